@@ -42,7 +42,7 @@ LDFLAGS := -s -w
 TEST_JOBS ?= $(shell expr "$$(nproc)" + 1)
 # Parallel tests that run at once in one package.
 TEST_PARALLEL ?= 4
-UI := ctld/web/ui
+UI := ctld/http/web/ui
 MKDOCS_MATERIAL_VERSION := 9.7.6
 MKDOCS_ENV = $(CACHE)/mkdocs-$(MKDOCS_MATERIAL_VERSION)
 MKDOCS ?= $(MKDOCS_ENV)/bin/mkdocs
@@ -312,7 +312,7 @@ ui: $(UI)/node_modules
 
 ui-check: $(UI)/node_modules
 	$(GO) test -tags full -vet=off -count=1 ./$(UI)/build
-	$(GO) run ./ctld/rest/openapi > $(UI)/openapi.json
+	$(GO) run ./ctld/http/rest/openapi > $(UI)/openapi.json
 	cd $(UI) && npm run --silent check
 
 $(UI)/node_modules: $(UI)/package-lock.json

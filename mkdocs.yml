@@ -17,8 +17,8 @@ not_in_nav: |
 theme:
   name: material
   font: false
-  logo: ctld/web/ui/src/logo.svg
-  favicon: ctld/web/ui/src/logo.svg
+  logo: ctld/http/web/ui/src/logo.svg
+  favicon: ctld/http/web/ui/src/logo.svg
   features: [navigation.tabs, navigation.sections, navigation.footer, search.highlight, content.code.copy]
 
 # These make lists, anchors and charts behave as on GitHub.

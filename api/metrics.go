@@ -17,5 +17,5 @@ type NodeMemory struct {
 
 // LoadHistoryReply holds a controller's samples of the cluster's load.
 type LoadHistoryReply struct {
-	Samples []byte `wire:"1"` // encoded by package ctld/loadhistory
+	Samples []byte `wire:"1"` // encoded by package ctld/read/loadhistory
 }

@@ -7,8 +7,8 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	v1 "muster/api/v1"
-	"muster/ctld/authz"
-	"muster/ctld/service"
+	"muster/ctld/auth/authz"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 )
 

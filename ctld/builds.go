@@ -7,8 +7,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
-	"muster/ctld/peers"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/store/peers"
 	"muster/internal/english"
 )
 

@@ -23,7 +23,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/leader/task"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/internal/clock"
 	"muster/internal/version"
 	"muster/internal/wire"

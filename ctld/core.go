@@ -4,16 +4,16 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/backup"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/join"
-	"muster/ctld/service"
-	"muster/ctld/submitfilter"
+	"muster/ctld/auth/join"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/store/backup"
 	"muster/internal/faults"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/quota"
+	"muster/slurm/submitfilter"
 	"muster/state"
 )
 

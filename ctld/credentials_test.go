@@ -15,7 +15,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/httprpc"
+	"muster/ctld/http/httprpc"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"

@@ -13,9 +13,9 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 	"muster/health/hostcheck"
 	"muster/job"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/diagnoses"
+	"muster/ctld/read/diagnoses"
 	"muster/internal/retry"
 	"muster/job"
 )

@@ -12,7 +12,7 @@ import (
 
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/clock"
 	"muster/test/framework/ports"
 )

@@ -12,8 +12,8 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/authz"
-	"muster/ctld/service"
+	"muster/ctld/auth/authz"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api/pb"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/internal/panics"
 )
 

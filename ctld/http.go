@@ -8,12 +8,12 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/authz"
+	"muster/ctld/auth/authz"
+	"muster/ctld/auth/httpauth"
 	"muster/ctld/handler/query"
-	"muster/ctld/httpauth"
-	"muster/ctld/metrics"
-	"muster/ctld/service"
-	"muster/ctld/web"
+	"muster/ctld/handler/service"
+	"muster/ctld/http/web"
+	"muster/ctld/read/metrics"
 	"muster/internal/panics"
 	"muster/internal/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"

@@ -9,9 +9,9 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/httprpc"
-	"muster/ctld/loadhistory"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/http/httprpc"
+	"muster/ctld/read/loadhistory"
 )
 
 // Aggregates implements service.Core.

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Invalid membership changes are rejected with an error that gives the reason.

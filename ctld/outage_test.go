@@ -14,7 +14,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/internal/clock"
 	"muster/internal/wire"
 	"muster/job"

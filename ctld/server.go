@@ -18,8 +18,8 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/diagnoses"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
+	"muster/ctld/read/diagnoses"
 	"muster/job"
 )
 

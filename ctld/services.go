@@ -5,9 +5,9 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
+	"muster/ctld/handler/service"
 	"muster/ctld/leader/replicas"
 	"muster/ctld/leader/task"
-	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // startBlockedReads starts every read handler with a client that never accepts data. It returns

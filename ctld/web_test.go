@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/web"
+	"muster/ctld/http/web"
 )
 
 func (c *Controller) webHandler() http.Handler { return web.NewHandler(c.webConfig()) }

@@ -10,7 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/retry"
-	"muster/noded/journal"
+	"muster/noded/attempt/journal"
 	"muster/noded/shepherd"
 )
 

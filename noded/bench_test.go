@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
-	"muster/api/slurm"
 	"muster/job"
+	"muster/slurm"
 )
 
 // concurrentJobs is how many jobs BenchmarkLaunch keeps on the node, as if that many CPUs were

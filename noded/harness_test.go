@@ -27,8 +27,8 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/container"
+	"muster/noded/data/transfer"
 	"muster/noded/shepherd"
-	"muster/noded/transfer"
 )
 
 // TestMain lets the test binary act as the shepherd when it is executed under that name.

@@ -17,8 +17,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/health/nodehealth"
 	"muster/noded/hook"
-	"muster/noded/nodehealth"
 	"muster/noded/shepherd"
 )
 

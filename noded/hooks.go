@@ -6,6 +6,7 @@ import (
 	"muster/api/pb"
 	"muster/health"
 	"muster/internal/portfilter"
+	"muster/noded/attempt/launch"
 	"muster/noded/hook"
 	"muster/noded/hook/checkpoint"
 	"muster/noded/hook/containerize"
@@ -18,8 +19,7 @@ import (
 	"muster/noded/hook/profile"
 	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
-	"muster/noded/inventory"
-	"muster/noded/launch"
+	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
-	"muster/api/slurm"
 	"muster/job"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
+	"muster/slurm"
 )
 
 // needRoot skips the test unless it runs as root.

@@ -12,9 +12,9 @@ import (
 	"muster/internal/retry"
 	"muster/internal/version"
 	"muster/internal/wire"
+	"muster/noded/health/nodehealth"
 	"muster/noded/hook/sweep"
-	"muster/noded/inventory"
-	"muster/noded/nodehealth"
+	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 

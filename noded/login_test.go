@@ -11,7 +11,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/job"
-	"muster/noded/login"
+	"muster/noded/attempt/login"
 )
 
 // A root process, like that of an SSH login, is adopted into the user's newest job: it sees that

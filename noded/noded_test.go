@@ -18,7 +18,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
-	"muster/noded/procs"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 

@@ -10,7 +10,7 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/job"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // scratchBase creates a base directory for job scratch directories.

@@ -58,4 +58,4 @@ echo "$packages" | cut -d'|' -f1,2 | sort -u | while IFS='|' read -r module root
 done
 
 echo
-cat ctld/web/ui/dist/licenses.txt
+cat ctld/http/web/ui/dist/licenses.txt

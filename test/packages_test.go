@@ -33,7 +33,7 @@ var packageSections = []struct{ title, patterns string }{
 	{"RPC handlers", "ctld/handler/..."},
 	{"Leader tasks", "ctld/leader/..."},
 	{"Node", "noded/..."},
-	{"Protocols and Slurm formats", "api/..."},
+	{"Protocols and Slurm formats", "api/... slurm/... agent"},
 	{"Configuration", "conf/..."},
 	{"Programs", "cmd/..."},
 	{"Utilities", "internal/..."},

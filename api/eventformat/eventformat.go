@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm"
 	"muster/event"
 	"muster/health"
 	"muster/job"
+	"muster/slurm"
 )
 
 // Record is the JSON form of an event. Only the fields that apply to its type are present.

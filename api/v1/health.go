@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	"muster/health"
 	"muster/internal/timezone"
 	"muster/job"
+	"muster/slurm/format"
 )
 
 type (

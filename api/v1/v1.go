@@ -1,4 +1,4 @@
-// Package v1 defines the documents of Muster's REST API, /api/v1. Package ctld/rest serves them and
+// Package v1 defines the documents of Muster's REST API, /api/v1. Package ctld/http/rest serves them and
 // derives the OpenAPI description from their struct tags.
 //
 // Most documents are also the JSON replies of view RPCs (see View), so they are built once, by

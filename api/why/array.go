@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/slurm"
 )
 
 // FailureGroup is the tasks of an array that failed for one cause.

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/job"
+	"muster/slurm"
 )
 
 // obstacleText holds the words for an obstacle.

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/job"
 	"muster/job/failure"
+	"muster/slurm"
 )
 
 // This file explains the failures of a job's own programs.

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/internal/progress"
 	"muster/job"
+	"muster/slurm"
 )
 
 // summarizeRunning says what a job that holds nodes is doing and, if it underuses its GPUs, the likely reason.

@@ -19,10 +19,10 @@ import (
 	"muster/noded/container/bundle"
 	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
-	"muster/noded/postmortem"
+	"muster/noded/data/postmortem"
+	"muster/noded/data/transfer"
 	"muster/noded/shepherd"
-	"muster/noded/sshserver"
-	"muster/noded/transfer"
+	"muster/noded/steps/sshserver"
 )
 
 // Keep the main thread out of the container's namespaces: it represents the whole process in /proc/self.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"muster/gres/gpumon"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 	"muster/noded/telemetry"
 )
 

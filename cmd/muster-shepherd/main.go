@@ -12,11 +12,11 @@ import (
 
 	"muster/internal/gctune"
 	"muster/internal/timerslack"
-	"muster/noded/joboutput/fileread"
-	"muster/noded/pmi"
-	"muster/noded/progress/filewatch"
+	"muster/noded/data/joboutput/fileread"
 	"muster/noded/shepherd"
-	"muster/noded/x11proxy"
+	"muster/noded/steps/pmi"
+	"muster/noded/steps/x11proxy"
+	"muster/noded/telemetry/progress/filewatch"
 )
 
 // gcPercent is the default of GOGC. The live heap is so small that 100 would collect constantly.

@@ -10,10 +10,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/timezone"
 	"muster/job"
+	"muster/slurm"
 )
 
 func auditCommand() *cli.Command {

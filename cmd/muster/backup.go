@@ -14,7 +14,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/internal/atomicfile"
 	"muster/internal/wire"
 )

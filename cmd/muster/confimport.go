@@ -8,7 +8,7 @@ import (
 
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
-	"muster/conf/migrate"
+	"muster/slurm/migrate"
 )
 
 func confImportCommand() *cli.Command {

@@ -12,12 +12,12 @@ import (
 
 	"muster/api"
 	"muster/api/eventformat"
-	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/event"
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
 )
 
 const (

@@ -8,11 +8,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/healthview"
 	"muster/job"
+	"muster/slurm"
 )
 
 func healthCommand() *cli.Command {

@@ -8,11 +8,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/incidentview"
 	"muster/internal/table"
 	"muster/job"
+	"muster/slurm"
 )
 
 func incidentsCommand() *cli.Command {

@@ -9,10 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/hostlist"
 	"muster/internal/timezone"
 	"muster/job"
+	"muster/slurm"
 )
 
 // showDaemonLogs prints what the controllers and nodes have logged about a job.

@@ -14,13 +14,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/sim"
 	"muster/conf/settings"
-	"muster/ctld/submitfilter"
 	"muster/internal/luaproc"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/submitfilter"
 	"muster/state"
 )
 

@@ -7,10 +7,10 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/submitfilter"
 	"muster/gres"
 	"muster/internal/luaproc"
 	"muster/job"
+	"muster/slurm/submitfilter"
 	"muster/test/framework/handlertest"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/internal/table"
+	"muster/slurm"
 )
 
 func quotaCommand() *cli.Command {

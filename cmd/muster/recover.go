@@ -7,7 +7,7 @@ import (
 
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 )
 
 func recoverCommand() *cli.Command {

@@ -10,11 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/sbatch"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
+	"muster/slurm"
+	"muster/slurm/sbatch"
 )
 
 func rerunCommand() *cli.Command {

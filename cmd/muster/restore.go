@@ -13,7 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/cmd/muster/cmdline"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/job"
 )
 

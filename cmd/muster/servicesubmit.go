@@ -14,12 +14,12 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/rlimit"
+	"muster/slurm"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // serviceFlags returns the options of muster service create and update. They are parsed together with those of sbatch.

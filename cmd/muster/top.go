@@ -11,11 +11,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/top"
 	"muster/internal/hostlist"
 	"muster/internal/table"
+	"muster/slurm"
 )
 
 const (

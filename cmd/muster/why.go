@@ -8,11 +8,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
+	"muster/slurm"
 )
 
 func whyCommand() *cli.Command {

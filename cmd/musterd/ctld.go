@@ -15,7 +15,7 @@ import (
 
 	"muster/conf"
 	"muster/ctld"
-	"muster/ctld/flowcontrol"
+	"muster/ctld/handler/flowcontrol"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"

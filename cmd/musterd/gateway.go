@@ -9,12 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/agent"
 	"muster/api/identity"
 	"muster/ctld/gateway"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
-	"muster/noded/agent"
 )
 
 func gatewayCommand() *cli.Command {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/agent"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
@@ -26,9 +27,8 @@ import (
 	"muster/internal/owneddir"
 	"muster/internal/panics"
 	"muster/noded"
-	"muster/noded/agent"
+	"muster/noded/attempt/login"
 	"muster/noded/hook/containerize"
-	"muster/noded/login"
 )
 
 // maxNodeProcs caps noded's GOMAXPROCS. A compute node's CPUs belong to its jobs, and the garbage

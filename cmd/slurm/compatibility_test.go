@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"muster/api/slurm"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/control"
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/steps"
 	"muster/cmd/slurm/submit"
+	"muster/slurm"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 	"muster/test/compat/slurmdiff"
 )
 
@@ -406,7 +406,7 @@ func TestCompatibility(t *testing.T) {
 		t.Skip("reads the whole module")
 	}
 	all := surfaces()
-	const slurmAPI = "../../api/slurm"
+	const slurmAPI = "../../slurm"
 	commands := readSources(t, "cli", "submit", "steps", "listing", "accounts", "control",
 		"../../api", slurmAPI, slurmAPI+"/opt", slurmAPI+"/env")
 	jobs := readSources(t, "submit", "steps", slurmAPI, slurmAPI+"/opt", slurmAPI+"/env",

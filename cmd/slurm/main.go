@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/steps"
 	"muster/cmd/slurm/submit"
+	"muster/slurm/opt"
 )
 
 // lookupCommand returns the command with the given name, or nil if there is none.

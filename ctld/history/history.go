@@ -20,7 +20,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/ledger"
 	"muster/api/pb"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/clock"
 	"muster/internal/setof"
 	"muster/internal/wire"

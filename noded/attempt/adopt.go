@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/attempt/journal"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
-	"muster/noded/journal"
-	"muster/noded/launch"
 	"muster/noded/shepherd"
 )
 

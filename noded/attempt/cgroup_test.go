@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
-	"muster/noded/cgroup"
-	"muster/noded/journal"
+	"muster/noded/attempt/journal"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 	"muster/test/framework/poll"
 )

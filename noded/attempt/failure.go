@@ -6,8 +6,8 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/job/failure"
-	"muster/noded/launch"
-	"muster/noded/postmortem"
+	"muster/noded/attempt/launch"
+	"muster/noded/data/postmortem"
 	"muster/noded/shepherd"
 )
 

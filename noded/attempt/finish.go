@@ -16,8 +16,8 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/cgroup"
 	"muster/noded/hook"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
 

@@ -11,11 +11,11 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/attempt/journal"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
-	"muster/noded/journal"
-	"muster/noded/launch"
-	"muster/noded/procs"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )

@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
-	"muster/noded/launch"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )

@@ -17,14 +17,14 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/internal/nss"
-	"muster/noded/energy"
+	"muster/noded/attempt/journal"
+	"muster/noded/attempt/launch"
 	"muster/noded/hook"
-	"muster/noded/jobusage"
-	"muster/noded/journal"
-	"muster/noded/launch"
 	"muster/noded/loop"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
+	"muster/noded/telemetry/energy"
+	"muster/noded/telemetry/jobusage"
 )
 
 // Config connects a Set to the other parts of the node.

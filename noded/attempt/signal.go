@@ -9,7 +9,7 @@ import (
 	"muster/api/pb"
 	"muster/job"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/procs"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )

@@ -12,12 +12,12 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/nss"
+	"muster/noded/attempt/journal"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/health/nodehealth"
 	"muster/noded/hook"
-	"muster/noded/journal"
-	"muster/noded/launch"
-	"muster/noded/nodehealth"
-	"muster/noded/procs"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/launch"
 	"muster/noded/shepherd"
 	"muster/noded/steps"
 )

@@ -11,9 +11,9 @@ import (
 	"muster/api/pb"
 	"muster/internal/siteprogram"
 	"muster/job"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/cgroup"
-	"muster/noded/launch"
+	"muster/noded/host/cgroup"
 )
 
 // unkillableProgramTimeout is how long the UnkillableStepProgram may run, as in Slurm.

@@ -10,14 +10,14 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/cgroup"
-	"muster/noded/energy"
 	"muster/noded/hook"
-	"muster/noded/jobusage"
-	"muster/noded/launch"
-	"muster/noded/procs"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/procs"
 	"muster/noded/steps"
+	"muster/noded/telemetry/energy"
+	"muster/noded/telemetry/jobusage"
 )
 
 // memoryPollInterval is how often job memory is checked when no cgroup limits it.

@@ -3,9 +3,9 @@ package attempt
 import (
 	"testing"
 
-	"muster/noded/cgroup"
-	"muster/noded/launch"
-	"muster/noded/procs"
+	"muster/noded/attempt/launch"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/procs"
 )
 
 func TestBatchUsage_ExcludesSteps(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"muster/internal/wire"
 	"muster/noded/attempt"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/command/diagnostics"
 	"muster/noded/container"
-	"muster/noded/diagnostics"
 )
 
 // Bounds on the looks at an attempt's processes, which any user who can see the job can cause.

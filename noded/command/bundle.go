@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/noded/checks/kmsg"
-	"muster/noded/hostio"
-	"muster/noded/support"
+	"muster/noded/command/support"
+	"muster/noded/health/checks/kmsg"
+	"muster/noded/host/hostio"
 )
 
 // bundleTimeout is the time for the vendor's tools. It is shorter than the time that the leader allows for a bundle.

@@ -13,8 +13,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
+	"muster/noded/data/cache"
 )
 
 // cacheCommandTimeout bounds a command of muster cache. The leader has stopped waiting by then.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 func TestMatchesCacheFilter(t *testing.T) {

@@ -22,14 +22,14 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt"
-	"muster/noded/cache"
-	"muster/noded/hardware"
-	"muster/noded/joboutput"
-	"muster/noded/jobusage"
+	"muster/noded/data/cache"
+	"muster/noded/data/joboutput"
+	"muster/noded/health/nodehealth"
+	"muster/noded/host/hardware"
 	"muster/noded/link"
 	"muster/noded/loop"
-	"muster/noded/nodehealth"
 	"muster/noded/steps"
+	"muster/noded/telemetry/jobusage"
 )
 
 // preflightLookupWait is shorter than the time that the leader allows for a preflight check.

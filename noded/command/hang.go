@@ -18,9 +18,9 @@ import (
 	"muster/internal/capture"
 	"muster/internal/siteprogram"
 	"muster/noded/attempt"
-	"muster/noded/cgroup"
-	"muster/noded/diagnostics"
-	"muster/noded/launch"
+	"muster/noded/attempt/launch"
+	"muster/noded/command/diagnostics"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
 

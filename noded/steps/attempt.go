@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/job"
-	"muster/noded/jobusage"
 	"muster/noded/shepherd"
+	"muster/noded/telemetry/jobusage"
 )
 
 // TaskProcess identifies the main process of a task, which is a session leader.

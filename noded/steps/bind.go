@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
 	"muster/internal/bitset"
-	"muster/noded/bind"
 	"muster/noded/shepherd"
+	"muster/noded/steps/bind"
+	"muster/slurm"
 )
 
 // bindTasks computes the CPU and memory bindings of the step's tasks on this node. If the node

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/job"
-	"muster/noded/cgroup"
-	"muster/noded/procs"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/procs"
 )
 
 // killTimeout is how long a step's leftover processes may take to die.

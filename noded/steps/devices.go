@@ -11,7 +11,7 @@ import (
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // deviceEnv returns the GPU environment variables of a task, for its share of the step's GPUs or

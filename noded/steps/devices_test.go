@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // Two tasks share four GPUs of two types. The first two GPUs are near core 1, the others near core

@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
+	"muster/slurm"
+	"muster/slurm/env"
+	"muster/slurm/format"
 )
 
 // Memory that an element of a list takes in addition to its contents, in bytes.

@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/job"
 	"muster/job/failure"
-	"muster/noded/postmortem"
+	"muster/noded/data/postmortem"
 	"muster/noded/shepherd"
 )
 

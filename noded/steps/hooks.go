@@ -5,7 +5,7 @@ import (
 
 	"muster/api"
 	"muster/noded/hook"
-	"muster/noded/procs"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 

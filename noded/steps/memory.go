@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm"
 	"muster/noded/shepherd"
+	"muster/slurm"
 )
 
 // bindMemory computes the tasks' NUMA memory policies (srun(1), --mem-bind) and their verbose

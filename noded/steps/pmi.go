@@ -8,8 +8,8 @@ import (
 
 	"muster/api"
 	"muster/internal/wire"
-	"muster/noded/pmi"
 	"muster/noded/shepherd"
+	"muster/noded/steps/pmi"
 )
 
 // pmiServer is the mpiServer for PMI-1 and PMI-2. Its helper is a subcommand of muster-shepherd

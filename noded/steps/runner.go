@@ -20,10 +20,10 @@ import (
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
-	"muster/noded/cgroup"
+	"muster/noded/data/postmortem"
 	"muster/noded/hook"
-	"muster/noded/inventory"
-	"muster/noded/postmortem"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 

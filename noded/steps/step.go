@@ -12,8 +12,8 @@ import (
 	"muster/api"
 	"muster/internal/owneddir"
 	"muster/job"
-	"muster/noded/cgroup"
 	"muster/noded/hook"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
 

@@ -12,9 +12,9 @@ import (
 	"muster/api/pb"
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/noded/cgroup"
 	"muster/noded/hook"
-	"muster/noded/inventory"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/inventory"
 )
 
 // newTestStep returns step 7.2 with the given ranks on a node that has 4 GPUs and 4 cores of two

@@ -14,7 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/job"
-	"muster/noded/cgroup"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/api/slurm"
 	"muster/noded/shepherd"
+	"muster/slurm"
 )
 
 // announceTimeout is how long a signal is delayed so that its reason reaches srun first.

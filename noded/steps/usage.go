@@ -11,8 +11,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/noded/cgroup"
-	"muster/noded/procs"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 

@@ -11,7 +11,7 @@ import (
 	"muster/api"
 	"muster/internal/wire"
 	"muster/noded/shepherd"
-	"muster/noded/x11proxy"
+	"muster/noded/steps/x11proxy"
 )
 
 // x11Relay starts the X11 proxy of a step on this node and relays its frames, without interpreting

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/gres/gpumon"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // notReported is Sample.Lost of an expected GPU that is missing from the monitor's samples.

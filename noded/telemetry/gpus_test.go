@@ -11,8 +11,8 @@ import (
 	"muster/api/pb"
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 func TestGPUTable_MatchesSamples(t *testing.T) {

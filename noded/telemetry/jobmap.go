@@ -16,7 +16,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/atomicfile"
 	"muster/job"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // Assignment records that a job holds a GPU or one of its MIG slices.

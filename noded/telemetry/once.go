@@ -7,8 +7,8 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 	"muster/noded/telemetry/builtin"
 )
 

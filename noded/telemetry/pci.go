@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"muster/gres"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 // pciDevices is the directory with a link to each device on the PCI bus.

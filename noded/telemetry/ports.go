@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"muster/noded/hostio"
+	"muster/noded/host/hostio"
 )
 
 // counterInterval is the time between reads of the ports' speeds and counters, unless a state

@@ -11,8 +11,8 @@ import (
 
 	"muster/gres/gpumon"
 	"muster/internal/refresh"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 	"muster/noded/telemetry/builtin"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 // testSampler is a running Sampler with short delays.

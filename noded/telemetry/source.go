@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/gres"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 	"muster/noded/telemetry/builtin"
 )
 

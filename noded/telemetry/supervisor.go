@@ -18,7 +18,7 @@ import (
 	"muster/internal/refresh"
 	"muster/internal/retry"
 	"muster/internal/siteprogram"
-	"muster/noded/hostio"
+	"muster/noded/host/hostio"
 	"muster/noded/telemetry/builtin"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"muster/gres"
-	"muster/noded/hostio"
+	"muster/noded/host/hostio"
 )
 
 // fakeHost returns a host with the given files. A content that begins with "-> " makes a symbolic link.

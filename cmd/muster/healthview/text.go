@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
 	"muster/health"
 	"muster/internal/english"
 	"muster/internal/table"
 	"muster/job"
+	"muster/slurm/format"
 )
 
 // printer collects lines of text, aligning the tab-separated cells of adjacent lines.

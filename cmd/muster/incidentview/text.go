@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/table"
 	"muster/internal/timezone"
 	"muster/job"
+	"muster/slurm"
 )
 
 const timeLayout = "2006-01-02T15:04:05"

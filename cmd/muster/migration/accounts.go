@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"muster/accounting"
-	"muster/api/slurm"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm"
+	"muster/slurm/dumpfile"
 )
 
 // dumpWriter converts the tables of an archive to a file for sacctmgr load with api.LoadReplace.

@@ -24,7 +24,7 @@ import (
 	"time"
 
 	"muster/accounting"
-	"muster/api/slurm/sacctfile"
+	"muster/slurm/sacctfile"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/conf/slurmconf"
+	"muster/slurm/slurmconf"
 )
 
 // companionPatterns match the files next to slurm.conf that are exported. Others may be keys.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm/sacctfile"
 	"muster/internal/retry"
+	"muster/slurm/sacctfile"
 )
 
 // slurmdbd builds each response in memory, so the history is read in periods, in seconds, that aim

@@ -12,11 +12,11 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm/sacctfile"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm/sacctfile"
 )
 
 // Sizes of the batches of an import. A batch exceeds maxBatchBytes only if it has a single job.

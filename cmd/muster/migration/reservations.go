@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/partition"
+	"muster/slurm"
 )
 
 // Flags that show how the nodes of a reservation were chosen.

@@ -12,7 +12,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/handler/accounts"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm/dumpfile"
 )
 
 // verification is the result of muster migrate verify.

@@ -8,9 +8,9 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/sacctfile"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/sacctfile"
 )
 
 // lookupBatch is the number of records that one query looks up.

@@ -13,10 +13,10 @@ import (
 
 	"muster/api/identity"
 	"muster/conf"
-	"muster/conf/migrate"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
 	"muster/partition"
+	"muster/slurm/migrate"
 )
 
 const (

@@ -17,14 +17,14 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched/sim"
+	"muster/slurm"
 )
 
 func simLiveCommand() *cli.Command {

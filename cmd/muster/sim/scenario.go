@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/sched/sim/trace"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // readScenario parses a hand-written workload whose jobs are described with sbatch options.

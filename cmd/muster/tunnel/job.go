@@ -11,8 +11,8 @@ import (
 
 	"muster/api"
 	"muster/api/remote"
-	"muster/api/slurm"
 	"muster/job"
+	"muster/slurm"
 )
 
 // FindJob returns the caller's running job that has the given ID or, if the text is not an ID, name.

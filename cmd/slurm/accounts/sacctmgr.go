@@ -15,10 +15,10 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // SacctmgrFlags returns the options of sacctmgr(1), apart from those in TableFlags.

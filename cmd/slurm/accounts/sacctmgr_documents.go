@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/dataparser"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/dataparser"
 )
 
 // structuredEntities returns the entities that sacctmgr can print as JSON or YAML.

@@ -10,9 +10,9 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
 )
 
 // runShow implements "sacctmgr show" and "sacctmgr list".

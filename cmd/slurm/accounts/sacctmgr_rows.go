@@ -6,9 +6,9 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
 )
 
 // This file formats the records of "sacctmgr show". The fields are those of its columns.

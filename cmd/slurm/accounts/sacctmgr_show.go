@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
 	"muster/job"
+	"muster/slurm"
 )
 
 // setPeriod parses start= and end= of a history listing. Without a start, events are listed from

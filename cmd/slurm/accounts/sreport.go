@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // reportSpec describes one kind of sreport report.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/slurm"
 )
 
 // usageRow is the usage of one combination of account, user, wckey, QOS and partition.

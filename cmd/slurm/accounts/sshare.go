@@ -10,10 +10,10 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/opt"
 )
 
 // SshareFlags returns the options of sshare(1), apart from those in TableFlags.

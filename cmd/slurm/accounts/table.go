@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // column is one output column of sacctmgr, sreport or sshare.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // autocompletePattern returns PATTERN and true if the only argument is --autocomplete=PATTERN.

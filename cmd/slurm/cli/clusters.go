@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 // ClusterSelection holds the clusters named by -M (--clusters) or SLURM_CLUSTERS. Muster has only

@@ -5,7 +5,7 @@ import (
 	"os"
 	"strconv"
 
-	"muster/api/slurm/dataparser"
+	"muster/slurm/dataparser"
 )
 
 // PrintDocument prints one JSON or YAML document: the content written by fill, followed by the

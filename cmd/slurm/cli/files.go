@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // maxScriptSize is the size in bytes of the largest script that sbatch reads. The controller

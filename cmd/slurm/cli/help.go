@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // Values of opt.Flag.Help for options that several commands have.

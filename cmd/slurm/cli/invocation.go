@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/dataparser"
+	"muster/slurm/dataparser"
 )
 
 // Invocation is one run of a command, with its arguments and its access to the outside world.

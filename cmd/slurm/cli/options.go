@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // ParseOptions parses the command line against flags and returns the options and the remaining

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // siteOptionsTimeout bounds the RPC that fetches site-defined options. Every mistyped option

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
-	"muster/api/slurm/opt"
 	"muster/internal/nss"
+	"muster/slurm/opt"
 )
 
 // UserExists reports whether the host may know a user by that name or numeric ID. While the name service is

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 const listPartitions = "sinfo --noheader --format=%R 2>/dev/null"

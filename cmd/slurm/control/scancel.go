@@ -9,11 +9,11 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // ScancelFlags returns the options of scancel(1).

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"strings"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // ScontrolFlags returns the options of scontrol(1).

@@ -10,9 +10,9 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/partition"
+	"muster/slurm"
 )
 
 // assocMgrFilter selects the records that "scontrol show assoc_mgr" prints.

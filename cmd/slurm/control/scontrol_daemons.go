@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // localNodeName returns this host's node name: SLURMD_NODENAME if set, otherwise the short host

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // writeJobs prints jobs as JSON or YAML.

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/slurm"
 )
 
 // showHostnames implements "scontrol show hostnames". Without a list it expands the node list of

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // jobFieldBits returns the size in bits of a numeric field of "scontrol update JobId=", or 0 if

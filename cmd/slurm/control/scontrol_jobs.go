@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/format"
 )
 
 // jobAction returns the implementation of a subcommand that acts on a list of jobs, such as hold,

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // partitionFieldBits returns the size in bits of a numeric field of "scontrol update

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // scontrolPower powers nodes up or down. args are up|down [asap|force] NODES [Reason=TEXT].

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // scontrolReboot requests that nodes reboot once they have no jobs.

@@ -6,10 +6,10 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/steps"
 	"muster/internal/strerror"
+	"muster/slurm"
 )
 
 // resizedJobs returns the JobId value of an update and whether the update changes the job's nodes.

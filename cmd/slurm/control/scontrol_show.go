@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // Entity is a kind of object that "scontrol show" can display.

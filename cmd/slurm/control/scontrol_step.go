@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // updateStep implements "scontrol update StepId=JOB[.STEP] TimeLimit=T". Without a step number it

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // findUpdateEntity returns the kind of object that an update changes, taken from the first field

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/opt"
 )
 
 // SdiagTimeLayout is the time layout in the output of sdiag.

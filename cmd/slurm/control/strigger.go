@@ -1,8 +1,8 @@
 package control
 
 import (
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // noTriggers is the reason that strigger gives for every unsupported request.

@@ -2,10 +2,10 @@ package listing
 
 import (
 	"muster/api"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // printDocument prints the jobs as JSON or YAML.

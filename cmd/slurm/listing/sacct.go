@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/acctfilter"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // Built-in formats, from sacct(1).

@@ -4,11 +4,11 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/acctfilter"
+	"muster/slurm/opt"
 )
 
 // applyFilterOption applies g if it is a filter option and reports that in handled. If stop is true, the

@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm/acctfilter"
+	"muster/slurm/opt"
 )
 
 // sacct --flags selects jobs by their scheduling flags.

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/format"
 )
 
 // checkConflicts rejects invalid combinations of options.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // list prints the jobs as they arrive and returns the exit code.

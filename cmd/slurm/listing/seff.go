@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
+	"muster/slurm/acctfilter"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 func seffFlags() []opt.Flag {

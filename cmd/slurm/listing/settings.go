@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/slurm/opt"
 )
 
 // helpVerbose describes --verbose of sinfo, squeue and sprio.

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/partition"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // Built-in formats, from sinfo(1). A width of 0 fits the widest value.

@@ -4,9 +4,9 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/partition"
+	"muster/slurm/format"
 )
 
 // Nodes in state FUTURE are listed only with --future.

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/partition"
+	"muster/slurm"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // PriorityColumn is one output column of sprio.

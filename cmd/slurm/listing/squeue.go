@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // Built-in formats, from squeue(1).

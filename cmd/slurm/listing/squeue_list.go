@@ -5,12 +5,12 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm/acctfilter"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 )
 
 // table returns the output table for the requested format, or for the default one.

@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/acctfilter"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/acctfilter"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // sstatDefault is the default field list of sstat.

@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm/env"
+	"muster/slurm/format"
 )
 
 // Allocation is a job allocation granted to salloc or srun.

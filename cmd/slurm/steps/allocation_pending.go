@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	"muster/job"
+	"muster/slurm/format"
 )
 
 // fetchPendingJob returns the job's record, for its pending reason, or nil if it cannot be

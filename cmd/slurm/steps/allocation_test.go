@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm/opt"
 )
 
 // If a job misses its deadline while pending, the error names the deadline as the cause.

@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/env"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/slurm/env"
+	"muster/slurm/opt"
 )
 
 // parseStepCommand parses the command line of srun or salloc: options and a program, followed by

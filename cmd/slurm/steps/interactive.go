@@ -5,8 +5,8 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"muster/api/slurm/env"
 	"muster/job"
+	"muster/slurm/env"
 )
 
 // interactiveCommand returns the command with which salloc starts its shell in the job's

@@ -11,7 +11,7 @@ import (
 	"muster/api"
 )
 
-// Message name prefix and keys of the spawn requests that noded/pmi sends when an MPI process
+// Message name prefix and keys of the spawn requests that noded/steps/pmi sends when an MPI process
 // starts another program.
 const (
 	spawnPrefix = "spawn "

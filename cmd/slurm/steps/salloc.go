@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // Salloc implements salloc(1), which obtains an allocation, runs a command on the local host and

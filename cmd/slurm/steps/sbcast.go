@@ -11,14 +11,14 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // SbcastFlags returns the options of sbcast(1).

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 // makeDirectory, passed to api.CopyProgram as the library name, makes it create the library

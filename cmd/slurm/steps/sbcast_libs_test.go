@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 func TestParseLddOutput(t *testing.T) {

@@ -12,14 +12,14 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // Srun implements srun(1), which runs tasks as a job step. Outside a job it first obtains an

@@ -10,9 +10,9 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm/opt"
 )
 
 // asyncVariable marks the background srun that runs an asynchronous step. Its parent waits on file

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // broadcastProgram implements --bcast of srun(1): it copies the step's program to its nodes and

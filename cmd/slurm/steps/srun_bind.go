@@ -1,6 +1,6 @@
 package steps
 
-import "muster/api/slurm/opt"
+import "muster/slurm/opt"
 
 // bindHelp returns the text for --cpu-bind=help or --mem-bind=help, or "" if neither was given.
 func bindHelp(stepOpts *opt.StepOptions) string {

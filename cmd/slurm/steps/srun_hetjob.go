@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm/opt"
 )
 
 // parseHetGroups parses the value of --het-group, such as "0,2-3", into sorted, distinct component

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"muster/api/slurm"
-	"muster/api/slurm/env"
 	"muster/internal/strerror"
+	"muster/slurm"
+	"muster/slurm/env"
 )
 
 // Modes for access(2).

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // A step in srun's own allocation gets the resources that the allocation was requested with.

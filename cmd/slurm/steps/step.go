@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/rlimit"
 	"muster/internal/x11"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // stepRunner is srun's side of one step: it launches the tasks, relays their input and output and

@@ -8,12 +8,12 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/env"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // environment returns the environment common to all tasks: srun's own, filtered by --export, plus

@@ -14,12 +14,12 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/strerror"
 	"muster/job"
+	"muster/slurm/env"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // openInput sets up the tasks' standard input from the value of -i: srun's own input, a file that

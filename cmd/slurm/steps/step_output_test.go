@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // As in Slurm 26.05.3, srun prints whole lines, the remainder when a task exits, and overlong

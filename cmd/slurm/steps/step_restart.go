@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/env"
-	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/env"
+	"muster/slurm/opt"
 )
 
 // restartState is the state that srun carries from an interrupted step to the step that resumes it.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // infof prints a message from srun to standard error, unless --quiet was given.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
+	"muster/slurm/opt"
 )
 
 // With --no-kill, a lost node makes the step fail but does not terminate it.

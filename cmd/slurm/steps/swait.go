@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // SwaitFlags returns the options of swait(1).

@@ -10,8 +10,8 @@ import (
 	"time"
 	"unsafe"
 
-	"muster/api/slurm"
 	"muster/cmd/slurm/cli"
+	"muster/slurm"
 )
 
 // makeTerminalRaw puts srun's terminal into raw mode, so that keystrokes reach the task's terminal

@@ -14,11 +14,11 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // Sbatch implements sbatch(1), which submits a batch job.

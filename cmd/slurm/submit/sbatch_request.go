@@ -10,11 +10,11 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
-	"muster/api/slurm/sbatch"
 	"muster/cmd/slurm/cli"
 	"muster/internal/rlimit"
+	"muster/slurm"
+	"muster/slurm/opt"
+	"muster/slurm/sbatch"
 )
 
 // buildRequest builds the submit request from the resolved options.

@@ -10,11 +10,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/nss"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 )
 
 // crontabTemplate is the initial editor content for a user who has no crontab yet.

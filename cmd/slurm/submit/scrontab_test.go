@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"muster/api/slurm/opt"
 	"muster/cmd/slurm/cli"
 	"muster/internal/nss"
+	"muster/slurm/opt"
 )
 
 func TestCrontabRequest(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

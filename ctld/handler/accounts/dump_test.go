@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm/dumpfile"
 	"muster/test/framework/handlertest"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	"muster/job"
+	"muster/slurm"
 )
 
 // isField reports whether word is name or an abbreviation of it with at least minLen letters.

@@ -5,7 +5,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 // TRES limits are set, adjusted and removed individually.

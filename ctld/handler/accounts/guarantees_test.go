@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"muster/accounting"
-	"muster/api/slurm"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm"
+	"muster/slurm/dumpfile"
 	"muster/test/framework/handlertest"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm/dumpfile"
 )
 
 // loader computes the changes that make the registry contain everything in a dump file. The file

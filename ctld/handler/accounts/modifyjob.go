@@ -10,10 +10,10 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/timezone"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

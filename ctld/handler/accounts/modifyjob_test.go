@@ -10,7 +10,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/job"
 	"muster/state"

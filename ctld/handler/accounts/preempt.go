@@ -9,7 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 func setPreemptMode(q *accounting.QOS, p api.Pair) error {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"muster/accounting"
-	"muster/api/slurm"
+	"muster/slurm"
 )
 
 // formatSettings lists the non-default settings of a new association, with sacctmgr's labels and

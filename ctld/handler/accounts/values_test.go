@@ -9,7 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/dumpfile"
+	"muster/slurm/dumpfile"
 )
 
 func mustLoad(t *testing.T, registry *accounting.Registry, text string) *accounting.Registry {

@@ -4,7 +4,7 @@ package admin
 
 import (
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // backup streams a backup of the whole cluster. Only root may call it, because the backup contains

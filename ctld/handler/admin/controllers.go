@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // parseMemberOp returns the membership operation that verb names, or 0.

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/state"
 )
 

@@ -12,7 +12,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/state"
 )
 

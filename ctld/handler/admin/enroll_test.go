@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/conf"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/test/framework/handlertest"
 )
 

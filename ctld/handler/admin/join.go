@@ -11,7 +11,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"

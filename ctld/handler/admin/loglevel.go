@@ -7,10 +7,10 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/hostlist"
+	"muster/slurm"
 )
 
 // setLogLevel implements scontrol setdebug. It sets the log level of the controllers, or of the

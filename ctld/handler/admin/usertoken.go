@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

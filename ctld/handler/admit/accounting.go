@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/sched/fit"
 	"muster/state"

@@ -10,7 +10,7 @@ package admit
 
 import (
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Methods returns the RPCs that submit jobs, update them and install crontabs.

@@ -10,7 +10,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/gres"
 	"muster/internal/setof"
 	"muster/job"

@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

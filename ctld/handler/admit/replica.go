@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
 	"muster/conf/settings"
-	"muster/ctld/service"
-	"muster/ctld/submitfilter"
+	"muster/ctld/handler/service"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
+	"muster/slurm/submitfilter"
 	"muster/state"
 )
 

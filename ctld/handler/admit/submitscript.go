@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/opt"
-	"muster/ctld/submitfilter"
 	"muster/job"
+	"muster/slurm/opt"
+	"muster/slurm/submitfilter"
 )
 
 // runSubmitScript passes each component of a checked request to the job submit script, before any default is

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/job"
+	"muster/slurm/opt"
 )
 
 // taskLicenses returns the licenses that all of a job's tasks request with --tres-per-task.

@@ -7,12 +7,12 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/opt"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/opt"
 	"muster/state"
 )
 

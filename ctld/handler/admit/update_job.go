@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/partition/placement"
+	"muster/slurm"
 	"muster/state"
 )
 

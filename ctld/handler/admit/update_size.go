@@ -4,10 +4,10 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 )
 
 // shrink reduces a running job to its first nodes and its spares. A running job cannot grow.

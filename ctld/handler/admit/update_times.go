@@ -5,9 +5,9 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
+	"muster/slurm"
 )
 
 // setTimeLimit sets the time limit or adjusts it with += or -=. Only operators may extend a

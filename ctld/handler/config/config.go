@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health/hostcheck"
 	"muster/job"
+	"muster/slurm/opt"
 	"muster/state"
 )
 

@@ -9,7 +9,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/event"
 	"muster/health"
 	"muster/job"

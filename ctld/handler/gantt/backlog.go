@@ -3,7 +3,7 @@ package gantt
 import (
 	"slices"
 
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/state"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -12,7 +12,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/reservations"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"

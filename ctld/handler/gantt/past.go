@@ -8,7 +8,7 @@ import (
 
 	"muster/accounting"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"

@@ -14,7 +14,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

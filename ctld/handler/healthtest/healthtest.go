@@ -10,8 +10,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
-	"muster/ctld/testjob"
+	"muster/ctld/handler/service"
+	"muster/ctld/leader/testjob"
 	"muster/health"
 	"muster/job"
 	"muster/partition"

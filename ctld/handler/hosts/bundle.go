@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 )
 
 // recordBundle serves muster doctor --bundle, for operators and for root on the node itself.

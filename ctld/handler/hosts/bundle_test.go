@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/test/framework/handlertest"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/job"
 )

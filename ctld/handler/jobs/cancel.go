@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/setof"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
-	"muster/ctld/submitfilter"
+	"muster/ctld/handler/service"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/submitfilter"
 	"muster/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

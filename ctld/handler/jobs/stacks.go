@@ -10,10 +10,10 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/nodecmd"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/read/readmodel"
 	"muster/job"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/test/framework/handlertest"
 )

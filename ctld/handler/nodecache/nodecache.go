@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/wire"
 	"muster/state"
 )

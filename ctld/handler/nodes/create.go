@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/state"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/partition"

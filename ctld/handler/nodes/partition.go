@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 )
 

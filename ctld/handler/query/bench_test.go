@@ -9,12 +9,12 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/dataparser"
-	"muster/api/slurm/format"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/dataparser"
+	"muster/slurm/format"
 	"muster/state"
 )
 

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/hostlist"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -10,13 +10,13 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf/settings"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/conf/settings"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/nss"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/dataparser"
 	"muster/conf/settings"
+	"muster/slurm/dataparser"
 )
 
 // Every parameter that scontrol show config prints has the same value with --json.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // getCrontab handles crontab.show, which returns the caller's crontab.

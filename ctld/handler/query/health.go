@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/health"
 	"muster/internal/hostlist"
 	"muster/internal/setof"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

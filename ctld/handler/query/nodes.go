@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/setof"
 )
 

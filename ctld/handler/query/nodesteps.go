@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 )
 
 // listNodeSteps returns the steps running on a node, as reported by its daemon.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"

@@ -8,7 +8,7 @@ package query
 
 import (
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Methods returns the read-only RPCs. Any controller serves them from its own snapshot, except

@@ -6,7 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/readmodel"
+	"muster/ctld/read/readmodel"
 	"muster/sched/quota"
 )
 

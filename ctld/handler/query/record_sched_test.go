@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
+	"muster/slurm/format"
 	"muster/state"
 )
 

@@ -9,16 +9,16 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/handler/dumpfile"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 	"muster/sched/feed"
 	"muster/sched/priority"
+	"muster/slurm"
+	"muster/slurm/dumpfile"
 	"muster/state"
 )
 

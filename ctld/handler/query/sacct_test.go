@@ -8,8 +8,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/job"
 	"muster/state"
 )

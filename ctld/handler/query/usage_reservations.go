@@ -7,7 +7,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

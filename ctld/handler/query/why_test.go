@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/readmodel"
+	"muster/ctld/read/readmodel"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched"

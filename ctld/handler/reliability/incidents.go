@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
 	"muster/job"

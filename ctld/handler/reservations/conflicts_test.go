@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 )
 
 // supportedFlags lists the supported reservation flags in the order in which Slurm prints them.

@@ -1,10 +1,10 @@
 // Package reservations handles scontrol create, update and delete of advance reservations. It
-// parses and validates the request; package ctld/reservation selects the resources.
+// parses and validates the request; package ctld/leader/reservation selects the resources.
 package reservations
 
 import (
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Methods returns the RPC that creates, updates and deletes reservations.

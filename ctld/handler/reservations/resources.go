@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/gres"
 	"muster/partition"
 )

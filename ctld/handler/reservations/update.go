@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/ctld/reservation"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 	"muster/state"
 )
 

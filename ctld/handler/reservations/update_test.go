@@ -9,7 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/english"
 	"muster/job"
 	"muster/state"

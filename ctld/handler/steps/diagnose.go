@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 	"muster/health"
 	"muster/internal/retry"
 	"muster/job"

@@ -6,10 +6,10 @@ import (
 	"strconv"
 
 	"muster/api"
-	"muster/api/slurm/env"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/slurm/env"
 	"muster/state"
 )
 

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm/opt"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/job/failure"
 	"muster/partition/placement"
+	"muster/slurm/opt"
 	"muster/state"
 )
 

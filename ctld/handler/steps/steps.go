@@ -8,7 +8,7 @@ package steps
 
 import (
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Methods returns the RPCs that create, update, diagnose and end steps.

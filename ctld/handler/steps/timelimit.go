@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

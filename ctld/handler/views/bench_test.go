@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 	"muster/test/bench/schedbench"

@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/reliability"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/job"
 	"muster/test/framework/handlertest"

@@ -8,14 +8,14 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
 	"muster/api/why"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/format"
 	"muster/state"
 )
 

@@ -13,16 +13,16 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/api/slurm"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	v1 "muster/api/v1"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/nodecmd"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/read/readmodel"
 	"muster/job"
+	"muster/slurm"
+	"muster/slurm/env"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // Bounds on a v1.JobOutputFiles.

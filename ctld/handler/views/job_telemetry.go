@@ -9,9 +9,9 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	v1 "muster/api/v1"
-	"muster/ctld/nodecmd"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/job"
 )

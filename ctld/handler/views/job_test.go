@@ -15,7 +15,7 @@ import (
 	"muster/api/pb"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/admit"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
 	"muster/api/why"
-	"muster/ctld/flowcontrol"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/job"
 	"muster/sched/explain"
+	"muster/slurm"
 )
 
 const (

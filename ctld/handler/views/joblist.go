@@ -10,8 +10,8 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/job"
 	"muster/state"
 )

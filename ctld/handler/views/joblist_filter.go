@@ -7,11 +7,11 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/api/slurm"
 	v1 "muster/api/v1"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/job"
+	"muster/slurm"
 	"muster/state"
 )
 

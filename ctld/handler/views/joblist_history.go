@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/accounting"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 )
 

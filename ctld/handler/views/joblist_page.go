@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // jobRank is a job's place in a sort order. No two jobs have the same rank.

@@ -14,7 +14,7 @@ import (
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/sched"
 	"muster/state"

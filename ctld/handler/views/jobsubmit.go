@@ -6,7 +6,7 @@ import (
 	"time"
 
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/partition"

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
 	"muster/api/why"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/internal/english"
 	"muster/job"
+	"muster/slurm/format"
 	"muster/state"
 )
 

@@ -7,18 +7,18 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/events"
-	"muster/ctld/nodecmd"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/read/readmodel"
 	"muster/event"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm/format"
 	"muster/state"
 )
 

@@ -8,14 +8,14 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/format"
 	v1 "muster/api/v1"
-	"muster/ctld/readmodel"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
 	"muster/partition"
+	"muster/slurm/format"
 	"muster/state"
 )
 

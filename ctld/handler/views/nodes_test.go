@@ -14,7 +14,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

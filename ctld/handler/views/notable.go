@@ -10,7 +10,7 @@ import (
 	"muster/api/eventformat"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/events"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/event"
 	"muster/health"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/gantt"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/partition"
 )
 

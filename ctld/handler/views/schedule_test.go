@@ -5,7 +5,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/test/framework/handlertest"
 )
 

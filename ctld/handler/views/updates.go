@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

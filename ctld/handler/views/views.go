@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	v1 "muster/api/v1"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 )
 
 // Methods returns the RPCs of this package.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/test/framework/poll"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api/pb"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

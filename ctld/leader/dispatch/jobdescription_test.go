@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

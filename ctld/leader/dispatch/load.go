@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/wire"
 	"muster/job"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"muster/api/pb"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/english"

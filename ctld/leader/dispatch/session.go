@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/nodeconn"
+	"muster/ctld/nodes/nodeconn"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

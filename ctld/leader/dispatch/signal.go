@@ -11,8 +11,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/setof"
 	"muster/job"
 )

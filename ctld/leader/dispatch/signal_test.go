@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

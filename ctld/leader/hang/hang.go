@@ -1,6 +1,6 @@
 // Package hang detects jobs that have stopped making progress (sbatch --hang-timeout).
 //
-// Each node measures the time since its last sign of progress (package noded/progress). Progress on any
+// Each node measures the time since its last sign of progress (package noded/telemetry/progress). Progress on any
 // node counts, so the leader queries all nodes of a job whenever its timeout could have passed. The
 // measurements stay on the nodes, and a new leader continues with them.
 package hang
@@ -11,7 +11,7 @@ import (
 
 	"muster/api/pb"
 	"muster/ctld/leader/task"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/internal/retry"
 	"muster/job"
 	"muster/state"

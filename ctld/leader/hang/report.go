@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/job"
 	"muster/state"
 )

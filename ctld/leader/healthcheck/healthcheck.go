@@ -13,7 +13,7 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"muster/ctld/leader/task"
-	"muster/ctld/testjob"
+	"muster/ctld/leader/testjob"
 	"muster/job"
 	"muster/sched"
 	"muster/state"

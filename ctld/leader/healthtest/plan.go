@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"muster/ctld/testjob"
+	"muster/ctld/leader/testjob"
 	"muster/health"
 	"muster/internal/bitset"
 	"muster/job"

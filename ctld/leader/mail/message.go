@@ -8,10 +8,10 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/internal/siteprogram"
 	"muster/job"
+	"muster/slurm"
 )
 
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes

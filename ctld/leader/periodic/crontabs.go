@@ -3,7 +3,7 @@ package periodic
 import (
 	"log/slog"
 
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"muster/ctld/leader/reservation"
 	"muster/ctld/leader/task"
-	"muster/ctld/reservation"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm/env"
-	"muster/api/slurm/format"
-	"muster/api/slurm/opt"
 	"muster/internal/hostlist"
 	"muster/internal/siteprogram"
 	"muster/job"
+	"muster/slurm/env"
+	"muster/slurm/format"
+	"muster/slurm/opt"
 	"muster/state"
 )
 

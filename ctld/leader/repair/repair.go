@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"muster/ctld/leader/task"
-	"muster/ctld/nodecmd"
+	"muster/ctld/nodes/nodecmd"
 	"muster/health"
 	"muster/internal/retry"
 	"muster/internal/siteprogram"

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

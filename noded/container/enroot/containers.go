@@ -13,10 +13,10 @@ import (
 	"unicode"
 
 	"muster/api"
-	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/image"
 	"muster/noded/container/sandbox"
+	"muster/noded/data/cache"
 )
 
 // maxNameBytes is the longest name that enroot accepts, which is that of a directory.

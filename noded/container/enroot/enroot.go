@@ -16,8 +16,8 @@ import (
 
 	"muster/api"
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container/sandbox"
+	"muster/noded/data/cache"
 )
 
 // Program is the name under which muster-container runs Main.

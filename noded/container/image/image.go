@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // Options configures Open.

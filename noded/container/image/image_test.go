@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 const testCacheBytes = 16 << 20

@@ -16,7 +16,7 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // tagAnnotation holds the tag of an image in a layout's index.

@@ -14,7 +14,7 @@ import (
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"golang.org/x/sync/errgroup"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // parallelLayers is the number of layers that are downloaded and unpacked at a time.

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // offlineTimeout bounds the wait for a registry if a cached image can be used instead.

@@ -26,7 +26,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 	"muster/test/framework/images"
 )
 

@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"time"
 
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/noded/cache"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // Container describes one of the user's containers on this node.

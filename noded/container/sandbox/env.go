@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
-	slurmenv "muster/api/slurm/env"
 	"muster/internal/hostlist"
 	"muster/noded/container"
+	slurmenv "muster/slurm/env"
 )
 
 // localeVariables are not passed to a container, which rarely has the host's locales.

@@ -17,9 +17,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api"
-	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // SaveRequest asks for an image or a container to be written to a squashfs file, outside any step.

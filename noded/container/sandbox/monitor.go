@@ -15,10 +15,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // reportTimeout is how long the other tasks wait for the first task to print a failure. If they exited

@@ -15,9 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // Files in the cache entry of a named container, besides the overlay's directories.

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/atomicfile"
-	"muster/noded/cache"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // upperDir, in rootFS.changesDir, is the overlay's upper directory.

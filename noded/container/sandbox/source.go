@@ -10,9 +10,9 @@ import (
 
 	"muster/api"
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
 	"muster/noded/container/image"
+	"muster/noded/data/cache"
 )
 
 // imageSource opens images on behalf of a job.

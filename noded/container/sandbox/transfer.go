@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"muster/api"
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // Transfer implements container.TransferCommand. Only the container's changes and the name of its image travel; the

@@ -16,8 +16,8 @@ import (
 	"muster/api/pb"
 	"muster/job"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/attempt/spool"
 	"muster/noded/hook"
-	"muster/noded/spool"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/attempt/spool"
 	"muster/noded/hook"
-	"muster/noded/spool"
 	"muster/test/framework/hooktest"
 )
 

@@ -26,9 +26,9 @@ import (
 	"muster/internal/refresh"
 	"muster/internal/siteprogram"
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
-	"muster/noded/inventory"
+	"muster/noded/data/cache"
+	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 

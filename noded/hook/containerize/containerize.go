@@ -15,9 +15,9 @@ import (
 
 	"muster/internal/nss"
 	"muster/internal/owneddir"
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 	"muster/noded/hook"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 // Provider provides containers.

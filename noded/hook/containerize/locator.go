@@ -6,7 +6,7 @@ import (
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
-	"muster/noded/cache"
+	"muster/noded/data/cache"
 )
 
 // Locator tells the enroot command, which may run outside any job, where a user's containers are. The zero value is

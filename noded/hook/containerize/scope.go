@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
+	"muster/noded/data/cache"
 	"muster/noded/hook"
 )
 

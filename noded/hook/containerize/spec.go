@@ -9,9 +9,9 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/job"
-	"muster/noded/cache"
 	"muster/noded/container"
-	"muster/noded/inventory"
+	"muster/noded/data/cache"
+	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 

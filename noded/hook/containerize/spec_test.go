@@ -6,7 +6,7 @@ import (
 
 	"muster/api/pb"
 	"muster/noded/container"
-	"muster/noded/inventory"
+	"muster/noded/host/inventory"
 )
 
 func TestJobDevices(t *testing.T) {

@@ -15,11 +15,11 @@ import (
 	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/attempt/launch"
 	"muster/noded/hook"
-	"muster/noded/launch"
-	"muster/noded/progress"
-	"muster/noded/progress/filewatch"
 	"muster/noded/shepherd"
+	"muster/noded/telemetry/progress"
+	"muster/noded/telemetry/progress/filewatch"
 )
 
 // Shepherd is the connection to the shepherd; see shepherd.Client.

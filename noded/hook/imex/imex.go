@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/noded/attempt/journal"
 	"muster/noded/hook"
-	"muster/noded/journal"
 	"muster/noded/shepherd"
 )
 

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/noded/attempt/journal"
 	"muster/noded/hook"
-	"muster/noded/journal"
 	"muster/test/framework/hooktest"
 )
 

@@ -15,8 +15,8 @@ import (
 	"muster/api/pb"
 	"muster/internal/hostlist"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/attempt/spool"
 	"muster/noded/hook"
-	"muster/noded/spool"
 )
 
 const (

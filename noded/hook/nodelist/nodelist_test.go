@@ -10,8 +10,8 @@ import (
 
 	"muster/api/pb"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/attempt/spool"
 	"muster/noded/hook"
-	"muster/noded/spool"
 	"muster/test/framework/hooktest"
 )
 

@@ -20,10 +20,10 @@ import (
 	"muster/internal/siteprogram"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/attempt/launch"
 	"muster/noded/hook"
-	"muster/noded/jobusage"
-	"muster/noded/launch"
 	"muster/noded/shepherd"
+	"muster/noded/telemetry/jobusage"
 )
 
 const (

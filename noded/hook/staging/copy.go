@@ -22,10 +22,10 @@ import (
 	"muster/internal/capture"
 	"muster/internal/english"
 	"muster/internal/siteprogram"
-	"muster/noded/cgroup"
 	"muster/noded/container"
+	"muster/noded/data/transfer"
+	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
-	"muster/noded/transfer"
 )
 
 const (

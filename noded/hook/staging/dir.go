@@ -11,7 +11,7 @@ import (
 
 	"muster/internal/atomicfile"
 	"muster/internal/owneddir"
-	"muster/noded/transfer"
+	"muster/noded/data/transfer"
 )
 
 // state says what an attempt's scratch directory holds. It is the name of a marker file, which changes only by a

@@ -19,10 +19,10 @@ import (
 	"muster/internal/nss"
 	"muster/internal/rmtree"
 	"muster/job"
-	"muster/noded/cache"
-	"muster/noded/cgroup"
+	"muster/noded/data/cache"
+	"muster/noded/data/transfer"
 	"muster/noded/hook"
-	"muster/noded/transfer"
+	"muster/noded/host/cgroup"
 )
 
 // Provider provides data staging.

@@ -13,7 +13,7 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
+	"muster/noded/host/hostio"
 )
 
 // The files of the amdgpu driver are described in Linux's Documentation/gpu/amdgpu: thermal.rst, ras.rst and

@@ -16,8 +16,8 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 // method describes how the devices of one vendor are monitored.

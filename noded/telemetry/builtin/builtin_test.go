@@ -17,8 +17,8 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 // fakeHost has files, and the output of each command line. Other commands fail.

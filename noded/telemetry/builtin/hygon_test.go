@@ -10,8 +10,8 @@ import (
 
 	"muster/gres"
 	"muster/gres/gpumon"
-	"muster/noded/hostio"
-	"muster/noded/inventory"
+	"muster/noded/host/hostio"
+	"muster/noded/host/inventory"
 )
 
 func TestHygon_FallsBackToItsTool(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/accounting/ledger"
-	"muster/api/slurm/sacctfile"
+	"muster/slurm/sacctfile"
 )
 
 // writeLedger appends the jobs to the ledger in dir, as an import would. It continues after

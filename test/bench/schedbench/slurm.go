@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm"
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 )
 
 // ExportSlurm renders a newly created World as input files for Slurm. It returns their lines by

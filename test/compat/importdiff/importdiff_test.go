@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
-	"muster/api/slurm/format"
 	"muster/conf"
-	"muster/conf/migrate"
 	"muster/ctld/handler/query"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
+	"muster/slurm"
+	"muster/slurm/format"
+	"muster/slurm/migrate"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )

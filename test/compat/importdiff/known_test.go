@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/conf/migrate"
+	"muster/slurm/migrate"
 )
 
 // spellings maps a field to the pattern of the parts that do not affect its meaning.

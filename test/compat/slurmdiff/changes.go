@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // family is a group of change cases that share setup, inspection and cleanup commands.

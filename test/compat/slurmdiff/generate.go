@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // DefaultSeed is the seed of the recorded cases. It selects the values and spellings used in

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // knownDifference describes an accepted difference from Slurm. It matches a Difference if all its

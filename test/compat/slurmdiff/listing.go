@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"muster/api/slurm/format"
+	"muster/slurm/format"
 )
 
 // queueJobs returns the sbatch arguments of the jobs that the listing cases display. A leading "r"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // allocationOption is an option of salloc and srun whose effect shows in scontrol show job.

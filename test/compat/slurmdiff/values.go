@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/slurm/opt"
+	"muster/slurm/opt"
 )
 
 // valueSet holds the test values for one kind of option: valid ones, and edge cases that may be

@@ -64,7 +64,7 @@ func startBusyCluster(t *testing.T) (url, token string) {
 
 // Every view is accessible in both themes, fits a phone, and loads nothing from elsewhere.
 func TestViews(t *testing.T) {
-	axe, err := os.ReadFile("../../../ctld/web/ui/node_modules/axe-core/axe.min.js")
+	axe, err := os.ReadFile("../../../ctld/http/web/ui/node_modules/axe-core/axe.min.js")
 	if err != nil {
 		t.Skip("needs the web UI's npm packages, which make ui and make test-full install")
 	}

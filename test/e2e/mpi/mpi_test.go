@@ -181,7 +181,7 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 		}
 	})
 	t.Run("libpmi2", func(t *testing.T) {
-		program := s.compile(t, "../../../noded/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
+		program := s.compile(t, "../../../noded/steps/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
 		stdout, stderr, _ := s.shell("srun -N4 -n4 " + program + " | sort")
 		var want strings.Builder
 		for rank := range 4 {
@@ -275,7 +275,7 @@ func checkGracefulCancel(t *testing.T, s *session, l library) {
 func TestPMI_SurvivesDaemonRestarts(t *testing.T) {
 	t.Parallel()
 	s := &session{cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "4", "--mem", "4000"), t.TempDir()}
-	program := s.compile(t, "../../../noded/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
+	program := s.compile(t, "../../../noded/steps/pmi/testdata/client.c", "gcc libpmi2-0-dev", "cc", "-lpmi2")
 	stopFile := filepath.Join(s.dir, "until")
 	if _, stderr, code := s.shell("salloc -Q --no-shell -N2 -n2 -J held"); code != 0 {
 		t.Fatal(stderr)

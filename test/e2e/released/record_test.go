@@ -8,7 +8,7 @@ import (
 
 	"muster/accounting/ledger"
 	"muster/api"
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/internal/version"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"

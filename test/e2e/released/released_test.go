@@ -19,12 +19,12 @@ import (
 	"github.com/hashicorp/raft"
 
 	"muster/accounting/ledger"
-	"muster/ctld/restore"
 	"muster/ctld/store"
+	"muster/ctld/store/restore"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/noded/journal"
+	"muster/noded/attempt/journal"
 	"muster/state"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"muster/api/slurm"
 	v1 "muster/api/v1"
+	"muster/slurm"
 )
 
 // agreement compares what the interfaces report for objects with random values.

@@ -22,7 +22,7 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/legacy"
 
-	"muster/ctld/rest"
+	"muster/ctld/http/rest"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )

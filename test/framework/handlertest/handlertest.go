@@ -17,8 +17,7 @@ import (
 	"muster/api/pb"
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/ctld/service"
-	"muster/ctld/submitfilter"
+	"muster/ctld/handler/service"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/bitset"
@@ -27,6 +26,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/slurm/submitfilter"
 	"muster/state"
 )
 

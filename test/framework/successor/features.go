@@ -23,9 +23,9 @@ var edits = []struct{ path, pattern, replacement string }{
 	{"internal/version/version.go", `Newest Cluster = \d+`, "Newest Cluster = NEXT_VERSION"},
 
 	{"job/request.go", `type Request struct {`, "$0\nProject string `wire:\"999SINCE_TAG\"`"},
-	{"api/slurm/opt/table_lifecycle.go", `withValue\("wckey"`,
+	{"slurm/opt/table_lifecycle.go", `withValue\("wckey"`,
 		`withValue("project", 0, "NAME", "project of the job", stringSetter(func(o *Options) *string { return &o.Job.Project })),` + "\n$0"},
-	{"api/slurm/format/scontrol_job.go", `if q.WCKey != "" {`, `if q.Project != "" { w.add("Project", q.Project) }` + "\n$0"},
+	{"slurm/format/scontrol_job.go", `if q.WCKey != "" {`, `if q.Project != "" { w.add("Project", q.Project) }` + "\n$0"},
 
 	{"job/straggler.go", `\tStragglerIgnore\n`, "$0 StragglerMark // SINCE_COMMENT\n"},
 	{"job/straggler.go", `StragglerIgnore: +"ignore",`, `$0 StragglerMark: "mark",`},
@@ -46,7 +46,7 @@ var edits = []struct{ path, pattern, replacement string }{
 	{"api/pb/muster.pb.go", `const (\w+_rawDesc) =`, "const $1 = descriptorWithMark\nconst _ ="},
 	{"noded/command/command.go", `case \*pb.NodeCommand_Ping:`, "case *pb.NodeCommand_Mark:\n$0"},
 
-	{"noded/journal/launches.go", `type Record struct {`, "$0\nIsMarked bool `wire:\"999SINCE_TAG\"`"},
+	{"noded/attempt/journal/launches.go", `type Record struct {`, "$0\nIsMarked bool `wire:\"999SINCE_TAG\"`"},
 	{"noded/attempt/start.go", `journal.Record{`, "$0 IsMarked: true,"},
 }
 
@@ -92,8 +92,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/nodecmd"
-	"muster/ctld/service"
+	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/handler/service"
 	"muster/state"
 )
 

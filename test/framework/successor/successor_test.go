@@ -33,7 +33,7 @@ func TestGenerate_RefusesAdditionsWithoutVersionMarks(t *testing.T) {
 		"state.counters 999 (Marks uint64)",
 		"api.Method mark (api.Method[*api.MarkRequest, *api.Empty])",
 		"api/pb.NodeCommand 999 (Mark bool)",
-		"noded/journal.Record 999 (IsMarked bool)",
+		"noded/attempt/journal.Record 999 (IsMarked bool)",
 	}
 	const complaint = " is added without a version"
 	for _, addition := range additions {

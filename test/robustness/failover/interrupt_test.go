@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/ctld/restore"
+	"muster/ctld/store/restore"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 	"muster/test/framework/slurmarchive"

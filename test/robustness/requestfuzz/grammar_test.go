@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/gres"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/slurm"
 )
 
 // production generates realistic requests for one method.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/panics"
 )
 

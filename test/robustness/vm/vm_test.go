@@ -44,8 +44,8 @@ var nodedTests = []string{
 // suites maps each package that is tested in the VM to its -test.run pattern.
 func suites() map[string]string {
 	return map[string]string{
-		"noded/cgroup": ".",
-		"noded":        "^(" + strings.Join(nodedTests, "|") + ")$",
+		"noded/host/cgroup": ".",
+		"noded":             "^(" + strings.Join(nodedTests, "|") + ")$",
 	}
 }
 

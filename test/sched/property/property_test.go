@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm/opt"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
@@ -18,6 +17,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/slurm/opt"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )

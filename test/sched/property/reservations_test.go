@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/ctld/reservation"
+	"muster/ctld/leader/reservation"
 	"muster/job"
 	"muster/sched"
 	"muster/state"

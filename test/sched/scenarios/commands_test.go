@@ -15,15 +15,15 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/slurm"
 	"muster/api/why"
 	"muster/cmd/slurm/accounts"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/submit"
-	"muster/ctld/service"
+	"muster/ctld/handler/service"
 	"muster/internal/wire"
+	"muster/slurm"
 )
 
 // programs returns the commands that a scenario can run.

@@ -1,0 +1,63 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/http/httprpc"
+)
+
+func registerSchedule(spec huma.API) {
+	registerView(spec, v1.MethodPlan, huma.Operation{
+		OperationID: "getPlan", Path: "/plan", Summary: "Chart finished, running and planned jobs, incidents and reservations",
+	})
+	register(spec, huma.Operation{
+		OperationID: "planMaintenance", Method: http.MethodPost, Path: "/reservations", Summary: "Reserve nodes for maintenance",
+		Description: "Like scontrol create reservation with Users=root and Flags=MAINT. Requires operator rights.",
+	}, planMaintenance)
+	register(spec, huma.Operation{
+		OperationID: "deleteReservation", Method: http.MethodDelete, Path: "/reservations/{name}", Summary: "Delete a reservation",
+		Description: "Like scontrol delete, and with the same rights.",
+	}, deleteReservation)
+}
+
+// MaintenanceRequest describes a maintenance reservation.
+type MaintenanceRequest struct {
+	Name            string `json:"name" minLength:"1"`
+	Nodes           string `json:"nodes" minLength:"1" doc:"A hostlist, or ALL."`
+	Start           int64  `json:"start" minimum:"1" doc:"In Unix milliseconds."`
+	DurationMinutes int    `json:"duration_minutes" minimum:"1"`
+	IgnoreJobs      bool   `json:"ignore_jobs,omitempty" doc:"Reserve the nodes even if running jobs may not have ended by the start."`
+}
+
+func planMaintenance(ctx context.Context, in *struct{ Body MaintenanceRequest }) (*struct{}, error) {
+	flags := "MAINT"
+	if in.Body.IgnoreJobs {
+		flags += ",IGNORE_JOBS"
+	}
+	return nil, updateReservation(ctx, "create",
+		api.Pair{Name: "ReservationName", Value: in.Body.Name},
+		api.Pair{Name: "Nodes", Value: in.Body.Nodes},
+		api.Pair{Name: "StartTime", Value: strconv.FormatInt(in.Body.Start/1000, 10)},
+		api.Pair{Name: "Duration", Value: strconv.Itoa(in.Body.DurationMinutes)},
+		api.Pair{Name: "Users", Value: "root"},
+		api.Pair{Name: "Flags", Value: flags},
+	)
+}
+
+type reservationInput struct {
+	Name string `path:"name"`
+}
+
+func deleteReservation(ctx context.Context, in *reservationInput) (*struct{}, error) {
+	return nil, updateReservation(ctx, "delete", api.Pair{Name: "ReservationName", Value: in.Name})
+}
+
+func updateReservation(ctx context.Context, action string, pairs ...api.Pair) error {
+	return httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodUpdateReservation, &api.UpdateRequest{Action: action, Pairs: pairs}, &api.ChangeReply{})
+}

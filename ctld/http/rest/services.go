@@ -1,0 +1,166 @@
+package rest
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/ctld/http/httprpc"
+)
+
+// ServiceRef names a service. It is exported because huma ignores the fields of unexported embedded types.
+type ServiceRef struct {
+	Name string `path:"name" minLength:"1" maxLength:"64"`
+	User string `query:"user" maxLength:"256" doc:"The owner. The default is the caller."`
+}
+
+type serviceListInput struct {
+	User string `query:"user" maxLength:"256" doc:"List only this user's services."`
+}
+
+type serviceCreationInput struct{ Body v1.ServiceCreation }
+
+type serviceUpdateInput struct {
+	ServiceRef
+	Body v1.ServiceUpdate
+}
+
+type serviceScaleInput struct {
+	ServiceRef
+	Body api.ReplicaRange
+}
+
+type serviceListOutput struct{ Body v1.ServiceList }
+
+type serviceOutput struct{ Body api.ServiceRecord }
+
+type changedServiceOutput struct{ Body v1.ChangedService }
+
+type createdServiceOutput struct {
+	Location string `header:"Location"`
+	Body     v1.ChangedService
+}
+
+func registerServices(spec huma.API) {
+	register(spec, huma.Operation{
+		OperationID: "listServices", Method: http.MethodGet, Path: "/services", Summary: "List the services that the caller may see or call",
+	}, listServices)
+	register(spec, huma.Operation{
+		OperationID: "getService", Method: http.MethodGet, Path: "/services/{name}", Summary: "Describe a service and its replicas",
+	}, getService)
+	register(spec, huma.Operation{
+		OperationID: "createService", Method: http.MethodPost, Path: "/services", Summary: "Create a service", DefaultStatus: http.StatusCreated,
+	}, createService)
+	register(spec, huma.Operation{
+		OperationID: "updateService", Method: http.MethodPatch, Path: "/services/{name}", Summary: "Change a service's job, settings or sharing",
+	}, updateService)
+	register(spec, huma.Operation{
+		OperationID: "scaleService", Method: http.MethodPost, Path: "/services/{name}/scale", Summary: "Set the bounds on a service's replicas",
+	}, scaleService)
+	register(spec, huma.Operation{
+		OperationID: "deleteService", Method: http.MethodDelete, Path: "/services/{name}", Summary: "Delete a service and end its replicas",
+	}, deleteService)
+}
+
+func queryServices(ctx context.Context, query *api.ServiceQuery) ([]api.ServiceRecord, error) {
+	var list api.ServiceList
+	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodServices.At(api.ReadLive), query, &list); err != nil {
+		return nil, err
+	}
+	services := make([]api.ServiceRecord, len(list.Services))
+	for i, s := range list.Services {
+		services[i] = withEmptyLists(s)
+	}
+	return services, nil
+}
+
+// withEmptyLists replaces nil slices, which JSON would show as null.
+func withEmptyLists(s api.ServiceRecord) api.ServiceRecord {
+	s.Notes = append([]string{}, s.Notes...)
+	s.Replicas = append([]api.ReplicaRecord{}, s.Replicas...)
+	s.Users = append([]string{}, s.Users...)
+	s.Accounts = append([]string{}, s.Accounts...)
+	s.Keys = append([]api.ServiceKeyRecord{}, s.Keys...)
+	return s
+}
+
+func listServices(ctx context.Context, in *serviceListInput) (*serviceListOutput, error) {
+	services, err := queryServices(ctx, &api.ServiceQuery{User: in.User})
+	return &serviceListOutput{Body: v1.ServiceList{Services: services}}, err
+}
+
+func getService(ctx context.Context, in *ServiceRef) (*serviceOutput, error) {
+	caller := httprpc.FromContext(ctx).Caller
+	services, err := queryServices(ctx, &api.ServiceQuery{Name: in.Name, User: in.User, IsOwn: in.User == ""})
+	if err != nil {
+		return nil, err
+	}
+	if len(services) == 0 {
+		return nil, api.Errorf(api.ErrNotFound, "%s has no service %q that you may see", cmp.Or(in.User, caller.User), in.Name)
+	}
+	return &serviceOutput{Body: services[0]}, nil
+}
+
+func createService(ctx context.Context, in *serviceCreationInput) (*createdServiceOutput, error) {
+	request := newServiceRequest(ServiceRef{Name: in.Body.Name}, &in.Body.ServiceSettings)
+	request.Create = true
+	changed, err := changeService(ctx, request, &in.Body.Job)
+	if err != nil {
+		return nil, err
+	}
+	return &createdServiceOutput{Location: Prefix + "/services/" + changed.Body.Service.Name, Body: changed.Body}, nil
+}
+
+func updateService(ctx context.Context, in *serviceUpdateInput) (*changedServiceOutput, error) {
+	request := newServiceRequest(in.ServiceRef, &in.Body.ServiceSettings)
+	request.RevokeKey = in.Body.RevokeKey
+	return changeService(ctx, request, in.Body.Job)
+}
+
+func scaleService(ctx context.Context, in *serviceScaleInput) (*changedServiceOutput, error) {
+	return changeService(ctx, &api.ServiceRequest{Name: in.Name, User: in.User, Replicas: &in.Body}, nil)
+}
+
+func deleteService(ctx context.Context, in *ServiceRef) (*struct{}, error) {
+	request := &api.ServiceRequest{Name: in.Name, User: in.User, Delete: true}
+	return nil, httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodChangeService, request, new(api.ServiceReply))
+}
+
+func newServiceRequest(ref ServiceRef, settings *v1.ServiceSettings) *api.ServiceRequest {
+	request := &api.ServiceRequest{
+		Name: ref.Name, User: ref.User, Replicas: settings.Replicas, ReadyPath: settings.ReadyPath,
+		StartupTimeoutMS: settings.StartupTimeoutMS, Target: settings.TargetRequests,
+	}
+	if settings.SharedUsers != nil {
+		request.Users = &api.NameList{Names: settings.SharedUsers}
+	}
+	if settings.SharedAccounts != nil {
+		request.Accounts = &api.NameList{Names: settings.SharedAccounts}
+	}
+	return request
+}
+
+// changeService sends a request, with a new job for the replicas unless template is nil.
+func changeService(ctx context.Context, request *api.ServiceRequest, template *v1.JobSubmission) (*changedServiceOutput, error) {
+	var warnings []string
+	if template != nil {
+		var err error
+		if request.Submit, warnings, err = parseSubmission(ctx, template, "POST "+Prefix+"/services"); err != nil {
+			return nil, err
+		}
+	}
+	var reply api.ServiceReply
+	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodChangeService, request, &reply); err != nil {
+		return nil, err
+	}
+	if reply.Service == nil {
+		return nil, api.Errorf(api.ErrNotFound, "service %q has just been deleted", request.Name)
+	}
+	warnings = append([]string{}, slices.Concat(warnings, reply.Messages)...)
+	return &changedServiceOutput{Body: v1.ChangedService{Service: withEmptyLists(*reply.Service), Warnings: warnings}}, nil
+}

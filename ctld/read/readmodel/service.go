@@ -1,0 +1,105 @@
+package readmodel
+
+import (
+	"fmt"
+
+	"muster/api"
+	"muster/ctld/handler/service"
+	"muster/internal/english"
+	"muster/job"
+	"muster/state"
+)
+
+// Service returns the record of a service for a caller who may see it.
+func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *state.Service) *api.ServiceRecord {
+	record := &api.ServiceRecord{
+		ID: v.ID, Name: v.Name, User: v.User, UID: v.UID, Account: v.Current.Account, URL: snap.Cluster().Gateway.Address(v.Label()),
+		Created: v.Created, Revision: v.Current.Revision, Range: api.ReplicaRange{Min: v.Scale.Min, Max: v.Scale.Max},
+		Desired: v.Desired, Target: v.Scale.Target, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS),
+	}
+	jobs := NewJobs(core, snap, 0)
+	visibility := r.Visibility(snap, "jobs")
+	var inUse, pending uint32
+	for _, j := range snap.Replicas(v) {
+		if j.IsRoutable() {
+			record.Ready++
+		}
+		if j.RetiredAt == 0 && !j.State.HasEnded() {
+			inUse++
+			record.IsUpdating = record.IsUpdating || j.Request.Endpoint.Revision != v.Current.Revision
+			if j.State == job.Pending {
+				pending++
+			}
+		}
+		if visibility.CanSeeJob(j) {
+			record.Replicas = append(record.Replicas, jobs.replica(j))
+		}
+	}
+	if visibility.CanSeeJobOf(v.UID, v.Current.Account) {
+		record.Notes = serviceNotes(snap, v, inUse > v.Desired && pending > 0)
+	}
+	if r.AccessTo(snap, v.UID) >= service.ScriptAccess {
+		record.ReadyPath = v.Current.ReadyPath
+		if snap.Trust().CheckOrigin(v.Sharing.Origin) == nil {
+			record.Users = v.Sharing.Users
+			record.Accounts = v.Sharing.Accounts
+		}
+		for _, k := range snap.ValidKeys(v) {
+			record.Keys = append(record.Keys, api.ServiceKeyRecord{Name: k.Name, Created: k.Created, Expires: k.Expires})
+		}
+	}
+	return record
+}
+
+// serviceNotes returns api.ServiceRecord.Notes.
+func serviceNotes(snap *state.Snapshot, v *state.Service, successorIsPending bool) (notes []string) {
+	if v.Previous != nil && v.Desired > 0 {
+		notes = append(notes, fmt.Sprintf("revision %d serves until a replica of revision %d is ready", v.Previous.Revision, v.Current.Revision))
+	}
+	for _, t := range v.Templates() {
+		if problem := t.Status.Problem(); problem != "" && v.Desired > 0 {
+			notes = append(notes, fmt.Sprintf("revision %d: %s", t.Revision, english.Printable(problem)))
+		} else if err := snap.Trust().CheckOrigin(t.Owner.Origin); err != nil {
+			notes = append(notes, fmt.Sprintf("revision %d gets no new replicas: %v; submit the script again with muster service update", t.Revision, err))
+		}
+	}
+	if successorIsPending {
+		notes = append(notes, "a successor is pending, and the replica that it replaces serves meanwhile; "+
+			"if muster why shows that it waits for that replica's resources, scancel makes room")
+	}
+	if err := snap.Trust().CheckOrigin(v.Sharing.Origin); err != nil {
+		notes = append(notes, fmt.Sprintf("the service is no longer shared: %v", err))
+	}
+	return notes
+}
+
+func (v *Jobs) replica(j *job.Job) api.ReplicaRecord {
+	r := v.Record(j)
+	replica := api.ReplicaRecord{
+		Job: j.ID, Revision: j.Request.Endpoint.Revision, State: j.State.String(), Nodes: r.Nodes,
+		IsReady: j.IsRoutable(), IsRetired: j.RetiredAt != 0, IsSurplus: j.IsSurplus, Status: english.Printable(j.Readiness()),
+	}
+	if j.State != job.Pending {
+		replica.Start = j.Times.Start
+	} else if r.Reason != job.ReasonNone && j.RetiredAt == 0 {
+		replica.Status += fmt.Sprintf(" (%s)", r.Reason)
+	}
+	return replica
+}
+
+// Endpoint describes a replica or a job with --expose. It returns nil for any other job.
+func Endpoint(snap *state.Snapshot, j *job.Job) *api.JobEndpoint {
+	e := j.Request.Endpoint
+	if e == nil {
+		return nil
+	}
+	record := &api.JobEndpoint{Revision: e.Revision, IsReady: j.IsRoutable(), Status: english.Printable(j.Readiness())}
+	gateway := &snap.Cluster().Gateway
+	if v := snap.Service(e.Service); v != nil {
+		record.Service = v.Name
+		record.URL = gateway.Address(v.Label())
+	} else if e.Service == 0 && !j.IsTerminal() && !j.IsArrayMeta() {
+		record.URL = gateway.Address(job.HostLabel(j.ID.String(), j.Owner.UID))
+	}
+	return record
+}

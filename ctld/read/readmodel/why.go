@@ -1,0 +1,220 @@
+package readmodel
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"muster/api"
+	"muster/api/why"
+	"muster/ctld/handler/service"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/sched/explain"
+	"muster/sched/feed"
+	"muster/sched/priority"
+	"muster/state"
+)
+
+// Why explains a job in any state and of any age, within what the caller may see. For a job that is pending, or waits
+// for nodes while it runs, it calls core.Explain.
+func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
+	snap := core.Snapshot()
+	r.Index = snap.Index()
+	v := NewJobs(core, snap, api.JobPlanned)
+	vis := r.Visibility(snap, "jobs")
+	found, err := v.latestRecords(ctx, ref, vis)
+	if err != nil {
+		return nil, err
+	}
+	j := unfinishedRecord(found)
+	if j == nil {
+		reply := v.explainEnded(r, found)
+		reply.Activity = v.activityInState(why.Decisive(found)) // it may still be completing
+		reply.Elastic = describeElastic(why.Decisive(found))
+		reply.Now = core.Now()
+		return reply, nil
+	}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Endpoint: Endpoint(snap, j)}
+	if reply.FailedTasks, err = v.failedTasks(ctx, ref, j, vis); err != nil {
+		return nil, err
+	}
+	if j.State != job.Pending {
+		reply.Booting = v.nodeNames(BootingNodes(snap, j))
+		reply.Waits = nodeWaits(snap, j)
+		reply.Staging = v.staging(j)
+		if err := v.fillActivity(ctx, r, &reply, j); err != nil {
+			return nil, err
+		}
+		reply.Standing = v.Standing(j)
+		if reply.Standing != nil {
+			reply.Now = core.Now()
+		}
+		if !v.fillWhyRunning(&reply, j) {
+			return &reply, nil
+		}
+		x, ok, err := core.Explain(ctx, j.ID)
+		if ok && x.IsRunning {
+			for _, w := range x.Reasons {
+				reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: RedactReason(snap, r, w)})
+			}
+		}
+		return &reply, err
+	}
+	x, ok, err := core.Explain(ctx, j.ID)
+	if err != nil {
+		return nil, err
+	}
+	if !ok || x.IsRunning {
+		return nil, api.Errorf(api.ErrState, "job %s is no longer pending, or another component of its heterogeneous job is not", reply.Job)
+	}
+	reply.Ahead = uint32(x.Ahead)
+	v.fillWhyStart(&reply, j, x)
+	v.fillWhyShortness(&reply, j)
+	for _, w := range x.Reasons {
+		w.Detail = RedactReason(snap, r, w)
+		if w.Reason == job.ReasonJobLaunchFailure || w.Reason == job.ReasonJobHoldMaxRequeue {
+			if cause := cmp.Or(j.Attempt.Result.SystemComment, j.FaultSummary()); cause != "" {
+				w.Detail += ": " + cause
+			}
+			w.Detail += "; release it with scontrol release " + reply.Job
+		}
+		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
+	}
+	reply.Never = x.Never
+	reply.AwaitsReservations = x.AwaitsReservations
+	for _, resv := range x.Reservations {
+		if !r.HidesReservation(snap, resv.Name) {
+			reply.Reservations = append(reply.Reservations, api.WhyReservation(resv))
+		}
+	}
+	reply.Unplanned = Redact(snap, r, x.Unplanned)
+	reply.Claim = redactClaim(snap, r, x.Claim)
+	v.fillWhyOthers(&reply, x, vis)
+	for _, s := range x.Suggestions {
+		reply.Suggestions = append(reply.Suggestions, api.WhySuggestion{Change: s.Change, Start: s.Start, Reclaims: s.Reclaims})
+	}
+	reply.Now = core.Now()
+	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt.Number {
+		reply.Preemption = &api.WhyPreemption{At: p.At, By: RedactStored(snap, r, fmt.Sprint("job ", p.By)), Cause: p.Cause}
+	}
+	reply.Likely = x.Likely.Before(reply.Latest(), reply.Now)
+	if len(j.Delays) > 0 {
+		reply.Postponed = RedactStored(snap, r, j.Delays[len(j.Delays)-1].Cause)
+	}
+	return &reply, nil
+}
+
+// fillWhyOthers lists the visible blockers and victims of a pending job, and counts the rest.
+func (v *Jobs) fillWhyOthers(reply *api.WhyReply, x *explain.Explanation, vis service.Visibility) {
+	for _, b := range x.Blockers {
+		if other := vis.Job(v.snap, b.Job); other != nil {
+			reply.Blockers = append(reply.Blockers, api.WhyBlocker{
+				Job: displayID(other), Running: b.Running, Nodes: b.Nodes, Start: b.Start, End: b.End, Holds: b.Holds, Obstacles: b.Obstacles,
+			})
+		}
+	}
+	for _, victim := range x.Victims {
+		if other := vis.Job(v.snap, victim.Job); other != nil {
+			reply.Victims = append(reply.Victims, api.WhyVictim{Job: displayID(other), At: victim.At, Moved: victim.Moved, Shrinks: victim.Shrinks})
+		}
+	}
+	reply.MoreBlockers = uint32(x.MoreBlockers + len(x.Blockers) - len(reply.Blockers))
+	reply.MoreVictims = uint32(x.MoreVictims + len(x.Victims) - len(reply.Victims))
+}
+
+// fillWhyRunning describes the nodes that a job needs after its start, and reports whether there are any.
+func (v *Jobs) fillWhyRunning(reply *api.WhyReply, j *job.Job) bool {
+	if j.IsRecovering() {
+		reply.Recovery = v.recovery(j)
+	}
+	if move, ok := v.snap.MoveOf(j); ok {
+		reply.Degraded = v.nodeNames(move.Nodes)
+		if !move.NeedsWarning {
+			reply.MoveDeadline = j.MoveDeadline
+		}
+	}
+	reply.Elastic = describeElastic(j)
+	reply.MissingSpares = uint32(j.MissingSpares())
+	if reply.NeedsNodes() || reply.Elastic != nil {
+		reply.Now = v.core.Now()
+	}
+	return reply.NeedsNodes()
+}
+
+// fillWhyStart fills in the start that squeue shows for a pending job. The explanation's own result
+// is used only for a job that no scheduling cycle has diagnosed yet.
+func (v *Jobs) fillWhyStart(reply *api.WhyReply, j *job.Job, x *explain.Explanation) {
+	var record api.JobRecord
+	v.fillReason(&record, j)
+	reply.Planned = record.Times.Planned
+	reply.Nodes = record.SchedNodes
+	if d, diagnosed := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID)); diagnosed {
+		reply.Tentative = d.Tentative
+	} else {
+		reply.Tentative = x.Tentative
+		reply.Planned = x.Planned
+		reply.Nodes = v.nodeNames(x.Nodes)
+	}
+	v.fillEarliestStart(&record, j)
+	if record.Times.Planned > reply.Planned {
+		reply.NotBefore = record.Times.Planned
+		reply.Planned = 0
+		reply.Nodes = ""
+	}
+}
+
+// fillWhyShortness fills in the most points for shortness that a job has in any of its partitions.
+func (v *Jobs) fillWhyShortness(reply *api.WhyReply, j *job.Job) {
+	shortness := feed.NewShortness(v.snap)
+	for _, part := range j.Request.Partitions {
+		if factor, ok := shortness.Factor(j, part, v.core.Now()); ok {
+			reply.MaxShortness = v.cluster.Policy.ShortnessWeight()
+			reply.Shortness = max(reply.Shortness, uint32(priority.Points(factor, reply.MaxShortness)))
+		}
+	}
+}
+
+// staging describes the staging of a job that has started, or returns nil if there is nothing to say.
+func (v *Jobs) staging(j *job.Job) *api.WhyStaging {
+	nodes := j.StagingNodes()
+	if len(nodes) == 0 && (j.Alloc == nil || j.Alloc.Unsaved == nil) {
+		return nil
+	}
+	s := &api.WhyStaging{Nodes: hostlist.Compress(nodes), IsOut: j.IsStagingOut(), Unsaved: j.Alloc.Unsaved}
+	if s.IsOut {
+		s.Deadline = j.Alloc.StageOut.Deadline
+	}
+	var unsaved []string
+	for i := range j.Alloc.Nodes {
+		if share := &j.Alloc.Nodes[i]; share.Unsaved {
+			unsaved = append(unsaved, share.Name)
+		}
+	}
+	s.UnsavedNodes = hostlist.Compress(unsaved)
+	return s
+}
+
+// nodeWaits returns the nodes that hold up a running or completing job, or nil if there are none.
+func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
+	if !j.Alloc.HoldsNodes() || j.IsBooting() {
+		return nil
+	}
+	var silent, absent []string
+	for _, share := range j.Alloc.Nodes {
+		switch n := snap.Node(share.Node); {
+		case share.Released || n == nil:
+		case n.IsAbsent():
+			absent = append(absent, n.Name)
+		case n.UnresponsiveSince != 0:
+			silent = append(silent, n.Name)
+		}
+	}
+	if len(silent)+len(absent) == 0 {
+		return nil
+	}
+	return &api.NodeWaits{
+		Silent: hostlist.Compress(silent), Absent: hostlist.Compress(absent),
+		Lease: j.Alloc.Lease, InPlace: j.State.IsActive() && j.NodeFailAction().IsInPlace(),
+	}
+}

@@ -1,0 +1,147 @@
+// Package joboutput reads parts of jobs' output files for muster logs and the REST API. Each read runs in a helper
+// process with the rights of a user; see package fileread.
+package joboutput
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+	"time"
+
+	"muster/api/pb"
+	"muster/internal/capture"
+	"muster/internal/nss"
+	"muster/internal/siteprogram"
+	"muster/noded/data/joboutput/fileread"
+	"muster/noded/shepherd"
+)
+
+const (
+	// readTimeout is shorter than the leader's timeout, so that a stalled read does not look like a
+	// silent node.
+	readTimeout = 5 * time.Second
+	// A helper counts toward these limits until it has exited, which a stalled file server can delay
+	// forever.
+	maxHelpers        = 32
+	maxHelpersPerUser = 4
+	// maxResponseBytes leaves room for the base64 encoding of the data.
+	maxResponseBytes = 2 * fileread.MaxBytes
+)
+
+// Reader reads files as their users. It is safe for concurrent use.
+type Reader struct {
+	program string
+	names   *nss.Resolver
+	timeout time.Duration
+
+	mu      sync.Mutex
+	total   int
+	helpers map[uint32]int // by UID
+}
+
+// NewReader returns a Reader. program is the path of muster-shepherd.
+func NewReader(program string, names *nss.Resolver) *Reader {
+	return &Reader{program: program, names: names, timeout: readTimeout, helpers: map[uint32]int{}}
+}
+
+// Read reads a part of a file. It returns within a few seconds, even if the helper is stuck.
+func (r *Reader) Read(ctx context.Context, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+	if request.Uid == 0 && !request.IsRootsOwn {
+		return nil, errors.New("only the output of root's own jobs is read as root")
+	}
+	if self := os.Geteuid(); self != 0 && self != int(request.Uid) {
+		return &pb.OutputChunk{Status: pb.OutputChunk_STATUS_DENIED}, nil // the helper could not switch users
+	}
+	if !r.acquire(request.Uid) {
+		return &pb.OutputChunk{Status: pb.OutputChunk_STATUS_BUSY}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	var chunk *pb.OutputChunk
+	done := make(chan error, 1)
+	go func() { // ends with the helper, which is killed when ctx is done
+		var err error
+		chunk, err = r.runHelper(ctx, request)
+		r.release(request.Uid)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		if ctx.Err() == nil {
+			return chunk, err
+		}
+	case <-ctx.Done():
+	}
+	return &pb.OutputChunk{Status: pb.OutputChunk_STATUS_BUSY}, nil
+}
+
+func (r *Reader) acquire(uid uint32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.total >= maxHelpers || r.helpers[uid] >= maxHelpersPerUser {
+		return false
+	}
+	r.total++
+	r.helpers[uid]++
+	return true
+}
+
+func (r *Reader) release(uid uint32) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.total--
+	r.helpers[uid]--
+	if r.helpers[uid] == 0 {
+		delete(r.helpers, uid)
+	}
+}
+
+var statuses = map[fileread.Status]pb.OutputChunk_Status{
+	fileread.OK:         pb.OutputChunk_STATUS_OK,
+	fileread.Missing:    pb.OutputChunk_STATUS_MISSING,
+	fileread.Denied:     pb.OutputChunk_STATUS_DENIED,
+	fileread.NotRegular: pb.OutputChunk_STATUS_NOT_REGULAR,
+}
+
+func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.OutputChunk, error) {
+	input, err := json.Marshal(fileread.Request{Path: request.Path, Offset: request.Offset, Limit: int64(request.Limit), Search: request.Search, Stat: request.Stat})
+	if err != nil {
+		return nil, err
+	}
+	account, err := r.names.Account(ctx, request.Uid, nss.ShortWait)
+	if err != nil {
+		return nil, fmt.Errorf("read job output: %w", err)
+	}
+	output := capture.Tail{Max: maxResponseBytes}
+	args := shepherd.HelperArgs(r.program, fileread.Command, request.Uid, account.PrimaryGroup(request.Gid), account.GIDs)
+	err = siteprogram.Run(ctx, r.timeout, args, func(cmd *exec.Cmd) {
+		cmd.Dir = "/"
+		cmd.Env = []string{"GOMAXPROCS=1"}
+		cmd.Stdin = bytes.NewReader(input)
+		cmd.Stdout = &output
+	}, nil)
+	if err != nil {
+		return nil, fmt.Errorf("read job output: %w: %s", err, bytes.TrimSpace(output.Bytes))
+	}
+	var response fileread.Response
+	if err := json.Unmarshal(output.Bytes, &response); err != nil {
+		return nil, fmt.Errorf("read job output: %w", err)
+	}
+	return toChunk(&response), nil
+}
+
+func toChunk(response *fileread.Response) *pb.OutputChunk {
+	chunk := &pb.OutputChunk{Status: statuses[response.Status], Offset: response.Offset, Size: response.Size, Data: response.Data, ModifiedMs: response.ModifiedMS}
+	for _, match := range response.Matches {
+		chunk.Matches = append(chunk.Matches, &pb.OutputMatch{Offset: match.Offset, Line: match.Line})
+	}
+	for i := range response.Files {
+		chunk.Files = append(chunk.Files, toChunk(&response.Files[i]))
+	}
+	return chunk
+}

@@ -1,0 +1,201 @@
+// Package transfer copies a job's input to its scratch directory, and its results away. It runs as the job's user,
+// in muster-container, so a job reaches only what its user may. noded sends it a Request and reads its Events.
+//
+// Buckets and rclone remotes are copied by rclone, and everything else by the site's copy program or, if there is
+// none, by this package.
+package transfer
+
+import (
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"muster/internal/retry"
+	"muster/internal/sharedpath"
+	"muster/job"
+	"muster/noded/data/cache"
+	"muster/noded/data/cache/dataset"
+)
+
+// Command is the subcommand of muster-container that calls Main.
+const Command = "stage"
+
+// Request describes the stage-in or the stage-out of one attempt on one node.
+type Request struct {
+	Node    string
+	Attempt string      // such as "41.0"; also the name of its cache.Entry.Pin
+	Scratch string      // the job's scratch directory
+	Staging job.Staging // either input or results, whose destinations have no patterns
+	Program []string    // the site's copy program; nil if there is none
+	User    User
+	Missing []string // results that do not exist, of which the user is warned
+
+	// The user's part of the node's cache, for Staging.Datasets; see cache.Open.
+	CacheDir   string
+	CacheBytes int64
+}
+
+// User holds the settings with which a job was submitted. They include credentials, so they are passed
+// neither in arguments nor in the environment of a process that starts as root.
+type User struct {
+	Env   []string
+	Log   string // the file for progress and errors; "" on all but the script's node
+	Umask uint32
+}
+
+// Encode writes the request for Main.
+func (r *Request) Encode(w io.Writer) error { return gob.NewEncoder(w).Encode(r) }
+
+// Main carries out the request in in, and writes events to out. Its error is meant for the user.
+func Main(ctx context.Context, in io.Reader, out io.Writer) error {
+	var req Request
+	if err := gob.NewDecoder(in).Decode(&req); err != nil {
+		return fmt.Errorf("decode the staging request: %w", err)
+	}
+	s := &stager{req: &req, reporter: newReporter(&req, out), backoff: retry.Backoff{Min: 2 * time.Second, Max: 10 * time.Second}}
+	for _, name := range req.Missing {
+		s.reporter.log(fmt.Sprintf("warning: --stage-out: %s does not exist in $MUSTER_SCRATCH on node %s", name, req.Node))
+	}
+	if len(req.Staging.Out) > 0 {
+		return s.stageOut(ctx)
+	}
+	err := s.stageIn(ctx)
+	if err != nil {
+		s.reporter.log(fmt.Sprintf("error: stage-in on node %s: %v", req.Node, err))
+	}
+	return err
+}
+
+// engine copies files and directories, and counts the bytes in a meter.
+type engine interface {
+	// fetch copies a source into an existing directory.
+	fetch(ctx context.Context, source, dir string, m *meter) error
+	// save copies a result to its destination. It may be repeated.
+	save(ctx context.Context, result, destination string, m *meter) error
+}
+
+// stager carries out one request.
+type stager struct {
+	req      *Request
+	reporter *reporter
+	backoff  retry.Backoff
+	rclone   *rclone // nil until it is needed
+}
+
+// engineFor returns the engine for a source or destination.
+func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
+	var local engine = &localCopy{writer: s.req.Attempt + "/" + s.req.Node}
+	if s.req.Program != nil {
+		local = siteCopy(s.req.Program)
+	}
+	remote, _, isRemote := job.SplitRemote(p)
+	if !isRemote {
+		return local, nil
+	}
+	var err error
+	if s.rclone == nil {
+		s.rclone, err = findRclone(s.req.User.Env, s.reporter.warn)
+	}
+	isBucket := strings.HasPrefix(p, job.S3Scheme)
+	if err == nil && !isBucket {
+		err = s.rclone.checkRemote(ctx, remote)
+	}
+	isOtherHost := !isBucket && (errors.Is(err, errNoRclone) || errors.Is(err, errNoRemote))
+	if isOtherHost && s.req.Program != nil {
+		return local, nil
+	}
+	return s.rclone, err
+}
+
+// stageIn stops at the first error. The job then does not start, so a partial copy is never used.
+func (s *stager) stageIn(ctx context.Context) error {
+	for _, source := range s.req.Staging.In {
+		e, err := s.engineFor(ctx, source)
+		if err == nil {
+			err = s.fetch(ctx, e, source, s.req.Scratch)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", source, err)
+		}
+	}
+	// Datasets come last, so that no copy can write through their links.
+	for _, d := range s.req.Staging.Datasets {
+		if err := s.stageDataset(ctx, d); err != nil {
+			return fmt.Errorf("%s: %w", d.Source, err)
+		}
+	}
+	return nil
+}
+
+func (s *stager) fetch(ctx context.Context, e engine, source, dir string) error {
+	return s.reporter.track(source, func(m *meter) error { return e.fetch(ctx, source, dir, m) })
+}
+
+func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
+	e, err := s.engineFor(ctx, d.Source)
+	if err := cmp.Or(err, sharedpath.CheckSource(d.Source)); err != nil {
+		return err
+	}
+	store, err := cache.Open(s.req.CacheDir, s.req.CacheBytes)
+	if err != nil {
+		return err
+	}
+	req := dataset.Request{
+		Source: d.Source, Version: d.Version, Scratch: s.req.Scratch, Pin: s.req.Attempt,
+		Copy: func(source, dir string) error { return s.fetch(ctx, e, source, dir) },
+	}
+	if r, ok := e.(*rclone); ok {
+		req.List = func() (*dataset.Summary, error) { return r.summarize(ctx, d.Source) }
+	}
+	return dataset.Stage(ctx, store, req)
+}
+
+// maxSaveTries is how often a result is copied before it counts as unsaved.
+const maxSaveTries = 3
+
+// stageOut tries all results before it retries any, so that one bad destination does not use up the time of the others.
+func (s *stager) stageOut(ctx context.Context) error {
+	left := s.req.Staging.Out
+	for try := 1; ; try++ {
+		var failed []job.FileCopy
+		var errs []error
+		for _, c := range left {
+			if err := s.save(ctx, c); err != nil {
+				failed = append(failed, c)
+				errs = append(errs, fmt.Errorf("copy %s to %s: %w", c.From, c.To, err))
+			}
+		}
+		if errs == nil || try == maxSaveTries {
+			return errors.Join(errs...)
+		}
+		s.reporter.warn(errs[0].Error())
+		if !s.backoff.Wait(ctx) {
+			return errors.Join(errs...)
+		}
+		left = failed
+	}
+}
+
+func (s *stager) save(ctx context.Context, c job.FileCopy) error {
+	e, err := s.engineFor(ctx, c.To)
+	if err != nil {
+		return err
+	}
+	return s.reporter.track(c.To, func(m *meter) error { return e.save(ctx, filepath.Join(s.req.Scratch, c.From), c.To, m) })
+}
+
+// describeKill explains the failure of a program that has died of SIGKILL, which only the kernel sends it alone.
+func describeKill(state *os.ProcessState, err error) error {
+	if state != nil && state.Sys().(syscall.WaitStatus).Signal() == syscall.SIGKILL {
+		return fmt.Errorf("%w; it may have exceeded the job's memory: raise --mem", err)
+	}
+	return err
+}

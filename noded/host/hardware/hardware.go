@@ -1,0 +1,313 @@
+// Package hardware holds a node's current inventory, and keeps its telemetry in step with the inventory, the
+// leader's configuration and the jobs that hold devices.
+package hardware
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/gres"
+	"muster/gres/gpumon"
+	"muster/internal/atomicfile"
+	"muster/internal/wire"
+	"muster/job"
+	"muster/noded/host/cgroup"
+	"muster/noded/host/inventory"
+	"muster/noded/loop"
+	"muster/noded/telemetry"
+)
+
+// gpuConfigFile, in the data directory, holds part of the last configuration. With it, a restarted daemon monitors
+// the same GPUs under the same names, and terminates jobs in the same way, before it reaches the leader.
+const gpuConfigFile = "gpu-config"
+
+// Config configures a Machine.
+type Config struct {
+	DataDir    string
+	BootID     string
+	JobMapDir  string       // see telemetry.JobMap
+	HostRoot   string       // see telemetry.Config
+	NVML       string       // path of muster-nvml
+	GPUMonitor []string     // command line of the GPU monitor, unless the leader names one
+	IsDeclared bool         // the inventory comes from a file, so no GPU monitor adds to it
+	Tree       *cgroup.Tree // nil if cgroups are unavailable
+	Loop       *loop.Loop
+	Log        *slog.Logger
+
+	// Launches returns the attempts on the node. It is called on the event loop.
+	Launches func() []*pb.Launch
+	// OnChange is called on the event loop if the node must register again with its hardware.
+	OnChange func()
+}
+
+// Machine is the hardware of a node. Its methods must be called on the event loop unless documented otherwise.
+type Machine struct {
+	Sampler *telemetry.Sampler
+	JobMap  *telemetry.JobMap
+
+	cfg         Config
+	inv         atomic.Pointer[inventory.Inventory]
+	saved       atomic.Pointer[settings.Node] // the content of gpuConfigFile
+	inventories chan monitorInventory
+	fabric      atomic.Pointer[Fabric]
+	managesIMEX atomic.Bool
+
+	config       *settings.Node // the last configuration from the leader; nil if there is none
+	hasInventory bool           // a GPU monitor's inventory has been applied
+}
+
+// monitorInventory is the inventory of a GPU monitor, which waits until applied is closed.
+type monitorInventory struct {
+	devices []gpumon.Device
+	applied chan struct{}
+}
+
+// New returns the machine with the detected inventory inv. The caller runs its Sampler and JobMap.
+func New(cfg Config, inv *inventory.Inventory) *Machine {
+	m := &Machine{JobMap: telemetry.NewJobMap(cfg.JobMapDir, cfg.Log), cfg: cfg, inventories: make(chan monitorInventory)}
+	m.inv.Store(m.keepLostDevices(inv, slices.ContainsFunc(inv.Devices, isNumberedByTool)))
+	m.fabric.Store(&Fabric{})
+	sampler := telemetry.Config{HostRoot: cfg.HostRoot, Log: cfg.Log}
+	if !cfg.IsDeclared {
+		sampler.NVML = cfg.NVML
+		sampler.OnInventory = m.submitInventory
+	}
+	m.Sampler = telemetry.NewSampler(sampler)
+	saved := new(settings.Node)
+	encoded, err := os.ReadFile(filepath.Join(cfg.DataDir, gpuConfigFile))
+	if err == nil {
+		err = wire.Decode(encoded, saved)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		cfg.Log.Warn("failed to read the saved GPU configuration", "err", err)
+	}
+	if err != nil {
+		saved = &settings.Node{Timers: settings.Timers{KillWait: 30}} // the default of kill_wait
+	}
+	m.saved.Store(saved)
+	m.configureSampler()
+	return m
+}
+
+// Inventory returns the current inventory. It is safe for concurrent use.
+func (m *Machine) Inventory() *inventory.Inventory { return m.inv.Load() }
+
+// HidesJobs reports whether the metrics must not identify jobs. It is safe for concurrent use.
+func (m *Machine) HidesJobs() bool { return m.saved.Load().PrivateJobs }
+
+// RefusesScrapes reports whether the node must serve no metrics. It is safe for concurrent use.
+func (m *Machine) RefusesScrapes() bool { return m.saved.Load().Access.NoMetrics }
+
+// SavedSettings returns the settings that a restarted node needs before it has reached the leader. All others are
+// zero. The result must not be modified.
+func (m *Machine) SavedSettings() *settings.Node { return m.saved.Load() }
+
+// Configure applies a configuration from the leader.
+func (m *Machine) Configure(w *settings.Node) {
+	if m.config != nil && !sameGRESDeclaration(m.config, w) {
+		m.cfg.OnChange() // the leader combines the declaration with the inventory in a hello
+	}
+	m.config = w
+	m.managesIMEX.Store(w.GRES.IMEXChannels > 0)
+	m.applyConfig(m.Inventory())
+	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access}
+	subset.Health.Checks.SampleIntervalMS = w.Health.Checks.SampleIntervalMS
+	subset.Timers.KillWait = w.Timers.KillWait
+	subset.SignalChildren = w.SignalChildren
+	subset.SendUserSignal = w.SendUserSignal
+	if reflect.DeepEqual(subset, m.saved.Load()) {
+		return
+	}
+	m.saved.Store(subset)
+	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, gpuConfigFile), wire.Encode(nil, subset), 0o600); err != nil {
+		m.cfg.Log.Warn("failed to save the GPU configuration", "err", err)
+	}
+	m.configureSampler()
+	m.UpdateJobMap()
+}
+
+func sameGRESDeclaration(a, b *settings.Node) bool {
+	return a.DeclaresGRES == b.DeclaresGRES && reflect.DeepEqual(a.Devices, b.Devices)
+}
+
+// applyConfig merges the leader's device configuration into base, and makes the result the inventory.
+func (m *Machine) applyConfig(base *inventory.Inventory) {
+	inv := base.WithConfig(m.config)
+	if names := inv.UnknownNICs(); names != nil {
+		m.cfg.Log.Warn("NICs configured in cluster.toml were not found; `muster gres show` lists the detected ones", "nics", names)
+	}
+	inv.HugePageSizes = slices.DeleteFunc(slices.Clone(inv.HugePageSizes), func(size uint64) bool {
+		err := cgroup.ErrUnavailable
+		if m.cfg.Tree != nil {
+			err = m.cfg.Tree.EnableHugePages(size)
+		}
+		if err != nil {
+			m.cfg.Log.Warn("cannot enforce huge page limits; jobs can use more than they requested", "page_bytes", size, "err", err)
+		}
+		return err != nil
+	})
+	m.inv.Store(inv)
+}
+
+// SetTmpDisk makes the disk that holds dir the one to which --tmp refers; "" is the default directory.
+func (m *Machine) SetTmpDisk(dir string) error {
+	size, err := inventory.DiskMB(cmp.Or(dir, inventory.TmpDir))
+	if err != nil || size == m.Inventory().TmpDiskMB {
+		return err
+	}
+	inv := *m.Inventory()
+	inv.TmpDiskMB = size
+	m.inv.Store(&inv)
+	m.cfg.OnChange()
+	return nil
+}
+
+// CheckDevices returns an error if any device file is missing.
+func (m *Machine) CheckDevices() error {
+	if problem := m.Inventory().MissingDevices(); problem != "" {
+		return errors.New(problem)
+	}
+	return nil
+}
+
+// physicalGPUs returns the node's GPUs according to the last known configuration.
+func (m *Machine) physicalGPUs() []inventory.GPU {
+	return m.Inventory().WithConfig(m.saved.Load()).GPUs()
+}
+
+func (m *Machine) configureSampler() {
+	command := m.saved.Load().GPUMonitor
+	if len(command) == 0 {
+		command = m.cfg.GPUMonitor
+	}
+	m.Sampler.SetInterval(time.Duration(m.saved.Load().Health.Checks.SampleIntervalMS) * time.Millisecond)
+	m.Sampler.Configure(m.physicalGPUs(), command)
+}
+
+// submitInventory hands a monitor's inventory to the node and waits until it has been applied.
+func (m *Machine) submitInventory(ctx context.Context, devices []gpumon.Device) {
+	request := monitorInventory{devices: devices, applied: make(chan struct{})}
+	select {
+	case m.inventories <- request:
+	case <-ctx.Done():
+	}
+	select {
+	case <-request.applied:
+	case <-ctx.Done():
+	}
+}
+
+// AwaitFirstSnapshot waits until the GPU monitor has reported or failed, so that the node
+// registers with its GPUs' models and MIG slices. It runs before the event loop.
+func (m *Machine) AwaitFirstSnapshot(ctx context.Context) {
+	for {
+		select {
+		case request := <-m.inventories:
+			m.applyMonitorInventory(request)
+		case <-m.Sampler.Ready():
+			m.detectFabric()
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// WatchInventory applies the inventory of a GPU monitor that starts working after the node has
+// registered, until ctx is canceled. It runs outside the event loop.
+func (m *Machine) WatchInventory(ctx context.Context) {
+	for {
+		select {
+		case request := <-m.inventories:
+			m.cfg.Loop.Post(ctx, func() {
+				if m.applyMonitorInventory(request) {
+					m.UpdateJobMap()
+					m.cfg.OnChange()
+				}
+			})
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// applyMonitorInventory detects the hardware again with the details from the GPU monitor, and
+// reports whether it did. Only the first inventory is used, because a later one that lacks a failed
+// GPU's slices would renumber the devices of running jobs.
+func (m *Machine) applyMonitorInventory(request monitorInventory) bool {
+	defer close(request.applied)
+	if m.hasInventory {
+		return false
+	}
+	inv, err := inventory.Detect(m.cfg.HostRoot, "", request.devices)
+	if err != nil {
+		m.cfg.Log.Warn("failed to apply the GPU monitor's inventory", "err", err)
+		return false
+	}
+	m.hasInventory = true
+	inv = m.keepLostDevices(inv, false)
+	if m.config == nil {
+		m.inv.Store(inv)
+	} else {
+		m.applyConfig(inv)
+	}
+	m.configureSampler()
+	return true
+}
+
+// assignments returns the GPUs that each job on the node holds, sorted by job ID.
+func (m *Machine) assignments() []telemetry.Assignment {
+	gpus := m.physicalGPUs()
+	var assignments []telemetry.Assignment
+	for _, l := range m.cfg.Launches() {
+		assignments = append(assignments, telemetry.Assign(job.ID(l.Attempt.GetJob()), l.GetResources().GetDevices(), gpus)...)
+	}
+	slices.SortFunc(assignments, func(a, b telemetry.Assignment) int {
+		return cmp.Or(cmp.Compare(a.Job, b.Job), cmp.Compare(a.GPU, b.GPU), cmp.Compare(a.Instance, b.Instance))
+	})
+	return slices.Compact(assignments) // two attempts of a job can overlap during cleanup
+}
+
+// UpdateJobMap publishes which jobs hold which GPUs.
+func (m *Machine) UpdateJobMap() { m.JobMap.Set(m.assignments()) }
+
+// HoldsGPUs reports whether an attempt holds a GPU of this node, or a slice or shard of one.
+func (m *Machine) HoldsGPUs(l *pb.Launch) bool {
+	devices := l.GetResources().GetDevices()
+	hasShards := slices.ContainsFunc(devices, func(g *pb.AllocatedGres) bool { return gres.IsShard(g.Name) })
+	return hasShards || len(telemetry.Assign(job.ID(l.Attempt.GetJob()), devices, m.physicalGPUs())) > 0
+}
+
+// BeginReset returns an error if a reset of the named GPU would disturb a job on the node. If it would disturb the other
+// GPUs too, new jobs wait for them until the caller calls end, which is safe for concurrent use.
+func (m *Machine) BeginReset(name string) (end func(), err error) {
+	gpus := m.Sampler.Latest().GPUs
+	i := slices.IndexFunc(gpus, func(g telemetry.GPU) bool { return g.Name == name })
+	if i < 0 {
+		return nil, errors.New("the node does not monitor " + name)
+	}
+	for _, a := range m.assignments() {
+		if a.GPU == gpus[i].Number {
+			return nil, fmt.Errorf("job %d still holds %s", a.Job, name)
+		}
+	}
+	if !m.Sampler.ResetsAllGPUs() {
+		return func() {}, nil
+	}
+	if slices.ContainsFunc(m.cfg.Launches(), m.HoldsGPUs) {
+		return nil, fmt.Errorf("a reset of %s can reset the node's other devices too, and jobs are using them", name)
+	}
+	return m.Sampler.HoldGPUs(), nil
+}

@@ -1,0 +1,359 @@
+package inventory
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/api/pb"
+	"muster/gres"
+	"muster/gres/gpumon"
+	"muster/gres/topo"
+	"muster/internal/bitset"
+	"muster/internal/hostlist"
+	"muster/slurm/env"
+)
+
+// Device is one GRES device of the node.
+type Device struct {
+	Name, Type string
+	Index      uint32
+	File       string      // device file; "" if the device is only counted
+	Parent     string      // for a MIG slice, the device file of its GPU, which is also needed
+	Instance   int         // for a MIG slice, its GPU instance ID
+	BusID      string      // PCI address; "" if the device was not found on the bus
+	Vendor     gres.Vendor // according to the PCI bus
+	UUID       string
+	Visible    string      // environment variables that select it; "" uses the defaults
+	Cores      *bitset.Set `json:"-"` // nearby cores; nil means all
+}
+
+// nicsVariable is always set to the NICs near a job's GPUs and the NICs allocated to it.
+const nicsVariable = "MUSTER_JOB_NICS"
+
+// VisibleEnv returns the environment entries that select the devices in held, which are those the
+// job can open. If given is not nil, it narrows them to one task's devices. restricted is true if
+// the kernel denies jobs access to other devices.
+func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name string, index int) bool, restricted bool) []string {
+	constrained := restricted && !inv.Unrestricted
+	hasSlices := slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.Parent != "" })
+	var accessible []env.Device
+	gpus := &bitset.Set{}
+	var allocatedNICs []string
+	for i := range inv.Devices {
+		d := &inv.Devices[i]
+		if !isHeld(held, d) {
+			continue
+		}
+		constrained = constrained && d.File != ""
+		assigned := given == nil || given(d.Name, int(d.Index))
+		host := inv.hostDevice(i)
+		if assigned && host.Name == "gpu" {
+			gpus.Add(int(host.Index))
+		}
+		if nic := inv.nicOf(d); assigned && nic != "" {
+			allocatedNICs = append(allocatedNICs, nic)
+		}
+		accessible = append(accessible, env.Device{
+			Name:      d.Name,
+			Type:      d.Type,
+			Index:     int(host.Index),
+			UUID:      d.UUID,
+			ByUUID:    hasSlices,
+			File:      d.File,
+			Variables: d.Visible,
+			Assigned:  assigned,
+		})
+	}
+	out := env.VisibleDevices(accessible, constrained)
+	for _, g := range held {
+		if g.Name == gres.MPS && g.Count > 0 && inv.ShardsPerGPU > 0 {
+			percentage := min(max(g.Count*100/uint64(inv.ShardsPerGPU), 1), 100)
+			out = append(out, "CUDA_MPS_ACTIVE_THREAD_PERCENTAGE="+strconv.FormatUint(percentage, 10))
+		}
+	}
+	nearNICs := slices.DeleteFunc(inv.nicsNear(gpus), inv.isGRES)
+	nics := strings.Join(append(nearNICs, allocatedNICs...), ",")
+	if nics == "" {
+		return out
+	}
+	for _, name := range append([]string{nicsVariable}, inv.NICVariables...) {
+		value := nics
+		if name == "UCX_NET_DEVICES" { // UCX also needs the port
+			value = strings.ReplaceAll(nics, ",", ":1,") + ":1"
+		}
+		out = append(out, name+"="+value)
+	}
+	return out
+}
+
+// DeviceVariables returns the names of the environment variables that select devices on this node.
+// Values inherited from the submit host are meaningless here.
+func (inv *Inventory) DeviceVariables() []string {
+	var all []env.Device
+	for _, d := range inv.Devices {
+		all = append(all, env.Device{Name: d.Name, Type: d.Type, Variables: d.Visible, Assigned: true})
+	}
+	out := env.VisibleDevices(all, false)
+	for i, e := range out {
+		out[i], _, _ = strings.Cut(e, "=")
+	}
+	return out
+}
+
+// applyTopology adds the GPU affinities, NICs and links from a topology description. Its GPUs are
+// matched to the node's by index.
+func (inv *Inventory) applyTopology(m *topo.Machine) {
+	inv.NICs = m.NICs
+	if len(m.Devices) != inv.count("gpu") {
+		inv.NICs = nil // a matrix for a different number of GPUs does not apply
+		return
+	}
+	inv.Links = m.Links
+	for i := range inv.Devices {
+		d := &inv.Devices[i]
+		if d.Name != "gpu" || int(d.Index) >= len(m.Devices) {
+			continue
+		}
+		d.Cores = inv.coresNear(m, int(d.Index))
+		if d.UUID == "" {
+			d.UUID = m.Devices[d.Index].UUID
+		}
+	}
+}
+
+// count returns the number of devices with a GRES name.
+func (inv *Inventory) count(name string) int {
+	n := 0
+	for i := range inv.Devices {
+		if inv.Devices[i].Name == name {
+			n++
+		}
+	}
+	return n
+}
+
+// coresNear returns the node's cores near a GPU, or nil if unknown. These are the cores of the
+// CPUs in the description or, if the node's CPUs are declared, the share of cores that corresponds
+// to the GPU's NUMA domain.
+func (inv *Inventory) coresNear(m *topo.Machine, gpu int) *bitset.Set {
+	out := &bitset.Set{}
+	if inv.Cores != nil {
+		cpus := m.Devices[gpu].Cores
+		for core, list := range inv.Cores {
+			if slices.ContainsFunc(list, func(cpu int) bool { return cpus.Has(cpu) }) {
+				out.Add(core)
+			}
+		}
+	} else {
+		domains := slices.Clone(m.NUMA)
+		slices.Sort(domains)
+		domains = slices.Compact(domains)
+		at := slices.Index(domains, m.NUMA[gpu])
+		cores := int(inv.Sockets * inv.CoresPerSocket)
+		if m.NUMA[gpu] >= 0 {
+			out.AddRange(at*cores/len(domains), (at+1)*cores/len(domains))
+		}
+	}
+	if out.Empty() {
+		return nil
+	}
+	return out
+}
+
+// loadTopology reads a topology description from a file.
+func loadTopology(file string) (*topo.Machine, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read device topology: %w", err)
+	}
+	m, err := topo.Parse(text)
+	if err != nil {
+		return nil, fmt.Errorf("parse device topology %s: %w", file, err)
+	}
+	return m, nil
+}
+
+// detectGPUs adds the GPUs found in sysfs.
+func (inv *Inventory) detectGPUs(sys fs.FS, monitored []gpumon.Device) error {
+	m, err := topo.Detect(sys, monitored)
+	if m == nil || err != nil {
+		return err
+	}
+	for i := range m.Devices {
+		d := &m.Devices[i]
+		inv.Devices = append(inv.Devices, Device{
+			Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Visible: d.VisibleEnv,
+			BusID: m.BusIDs[i], Vendor: m.Vendors[i], Parent: m.Slices[i].ParentFile, Instance: m.Slices[i].Instance,
+		})
+	}
+	inv.applyTopology(m)
+	return nil
+}
+
+// locateDeclared gives the declared accelerators the PCI addresses and vendors of those in sysfs, in order.
+func (inv *Inventory) locateDeclared(sys fs.FS) error {
+	m, err := topo.Detect(sys, nil)
+	if m == nil || err != nil {
+		return err
+	}
+	next := 0
+	for i := range inv.Devices {
+		if d := &inv.Devices[i]; gres.IsAccelerator(d.Name) && next < len(m.BusIDs) {
+			d.BusID = m.BusIDs[next]
+			d.Vendor = m.Vendors[next]
+			next++
+		}
+	}
+	return nil
+}
+
+// MissingDevices returns a message that lists missing device files, as when a driver is not
+// loaded, or "" if all exist.
+func (inv *Inventory) MissingDevices() string {
+	var missing []string
+	for i := range inv.Devices {
+		if file := inv.Devices[i].File; file != "" && !slices.Contains(missing, file) {
+			if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+				missing = append(missing, file)
+			}
+		}
+	}
+	if missing == nil {
+		return ""
+	}
+	return "no such device file: " + hostlist.Compress(missing)
+}
+
+// UnknownNICs returns the NICs that have a role in cluster.toml but were not detected.
+func (inv *Inventory) UnknownNICs() []string {
+	var out []string
+	for _, declared := range inv.NICRoles {
+		if !slices.ContainsFunc(inv.NICs, func(c gres.NIC) bool { return c.Name == declared.Name }) {
+			out = append(out, declared.Name)
+		}
+	}
+	return out
+}
+
+// HugePages returns how many pages of each of HugePageSizes a job with the GRES in held may use.
+func (inv *Inventory) HugePages(held []*pb.AllocatedGres) map[uint64]uint64 {
+	if len(inv.HugePageSizes) == 0 {
+		return nil
+	}
+	pages := map[uint64]uint64{}
+	for _, size := range inv.HugePageSizes {
+		pages[size] = 0
+	}
+	for _, d := range held {
+		if size, _ := gres.ParsePageSize(d.Type); d.Name == gres.HugePages && slices.Contains(inv.HugePageSizes, size) {
+			pages[size] += d.Count
+		}
+	}
+	return pages
+}
+
+// HeldDevices returns the devices that the GRES in held select, each with its index on the host.
+func (inv *Inventory) HeldDevices(held []*pb.AllocatedGres) []Device {
+	var out []Device
+	for i, d := range inv.Devices {
+		if isHeld(held, &d) {
+			d.Index = inv.hostDevice(i).Index
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// HostDevices is like HeldDevices for a job that holds all devices.
+func (inv *Inventory) HostDevices() []Device {
+	out := slices.Clone(inv.Devices)
+	for i := range out {
+		out[i].Index = inv.hostDevice(i).Index
+	}
+	return out
+}
+
+// DeniedToJob returns the device files that a job with the given allocation may not open: the files of
+// other GRES devices, and of the fabric NICs of other GPUs.
+func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
+	if inv.Unrestricted {
+		return nil
+	}
+	held := allocation.GetDevices()
+	files := inv.unneededFiles(held, func(*Device) bool { return true })
+	if inv.SharedNICs || allocation.GetWholeNode() {
+		return files
+	}
+	return append(files, inv.deniedFabricFiles(held)...)
+}
+
+// DeniedToStep returns the device files that a job may open but its step, with fewer devices, may
+// not.
+func (inv *Inventory) DeniedToStep(job, step []*pb.AllocatedGres) []string {
+	if inv.Unrestricted {
+		return nil
+	}
+	return inv.unneededFiles(step, func(d *Device) bool { return isHeld(job, d) })
+}
+
+// unneededFiles returns the files of the devices matched by include that the held devices do not
+// need. MIG slices of one GPU share files.
+func (inv *Inventory) unneededFiles(held []*pb.AllocatedGres, include func(*Device) bool) []string {
+	skip := map[string]bool{"": true}
+	for i := range inv.Devices {
+		if d := &inv.Devices[i]; isHeld(held, d) {
+			for _, file := range inv.filesOf(d) {
+				skip[file] = true
+			}
+		}
+	}
+	var out []string
+	for i := range inv.Devices {
+		d := &inv.Devices[i]
+		for _, file := range inv.filesOf(d) {
+			if !skip[file] && include(d) {
+				out = append(out, file)
+				skip[file] = true
+			}
+		}
+	}
+	return out
+}
+
+func isHeld(held []*pb.AllocatedGres, d *Device) bool {
+	return slices.ContainsFunc(held, func(p *pb.AllocatedGres) bool { return p.Name == d.Name && slices.Contains(p.Index, d.Index) })
+}
+
+// addDevicesTo adds the detected devices, NICs and links to the message for the controllers.
+func (inv *Inventory) addDevicesTo(m *pb.Inventory) {
+	for _, d := range inv.detectedDevices() {
+		p := &pb.Device{Name: d.Name, Type: d.Type, Index: d.Index, File: d.File, Uuid: d.UUID, Visible: d.Visible}
+		for c := range d.Cores.All {
+			p.Cores = append(p.Cores, uint32(c))
+		}
+		m.Devices = append(m.Devices, p)
+	}
+	for _, n := range inv.NICs {
+		m.Nics = append(m.Nics, &pb.NIC{Name: n.Name, Role: uint32(n.Role), Rdma: n.RDMA})
+	}
+	for _, l := range inv.Links {
+		m.Links = append(m.Links, uint32(l))
+	}
+}
+
+// nicsNear returns the fabric NICs near the given GPUs, which are identified by their host
+// indexes.
+func (inv *Inventory) nicsNear(gpus *bitset.Set) []string {
+	g := gres.Inventory{NICs: inv.NICs, Roles: inv.NICRoles, Links: inv.Links}
+	for _, d := range inv.detectedDevices() {
+		if d.Name == "gpu" {
+			g.Devices = append(g.Devices, gres.Device{Name: d.Name, Index: int(d.Index)})
+		}
+	}
+	return g.NearestNICs(gpus.Has)
+}

@@ -1,0 +1,212 @@
+// Package bind chooses the CPUs for each task of a step on one node, following --cpu-bind and
+// --distribution in srun(1). Choose is the entry point; it only computes CPU sets and does not
+// apply them.
+package bind
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"muster/internal/bitset"
+	"muster/slurm"
+)
+
+// CPU is one of the CPUs allocated to the step, with its position in the node's topology.
+type CPU struct{ ID, Core, Socket int }
+
+// Request holds the binding options of a step on one node.
+type Request struct {
+	Bind        slurm.CPUBind
+	Tasks       int
+	CPUsPerTask int
+	OneThread   bool   // one thread per core (--threads-per-core=1, --hint=nomultithread)
+	Dist        string // value of --distribution
+}
+
+// Choose returns the CPU set of each task; nil means that the task may use all of the step's CPUs.
+// If a task cannot be bound as requested, it is left unbound and a warning is returned.
+func Choose(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
+	sets = make([]*bitset.Set, r.Tasks)
+	usable := cpus
+	if r.OneThread {
+		usable = firstThreads(cpus)
+	}
+	if len(usable) == 0 || r.Tasks == 0 || r.Bind.Kind == "none" {
+		return sets, nil
+	}
+	kind := r.Bind.Kind
+	if kind == "" {
+		kind = autoBindKind(usable, r.Tasks*max(1, r.CPUsPerTask))
+	}
+	switch kind {
+	case "threads", "cores", "sockets", "ldoms":
+		d := newDistributor(usable, r.Dist)
+		for i := range sets {
+			sets[i] = widen(d.take(max(1, r.CPUsPerTask)), usable, kind)
+		}
+	case "rank_ldom":
+		for i := range sets {
+			sets[i] = numaDomainCPUs(usable, i%(maxKey(usable, socketOf)+1))
+		}
+	case "":
+		if r.OneThread {
+			for i := range sets {
+				sets[i] = cpuSet(usable)
+			}
+		}
+	default:
+		return bindByList(usable, r)
+	}
+	return sets, nil
+}
+
+func socketOf(c CPU) int { return c.Socket }
+func coreOf(c CPU) int   { return c.Core }
+
+// firstThreads returns the first CPU of each core.
+func firstThreads(cpus []CPU) []CPU {
+	var out []CPU
+	for _, c := range cpus {
+		if !slices.ContainsFunc(out, func(o CPU) bool { return o.Core == c.Core }) {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// autoBindKind returns the binding kind whose unit count equals the number of CPUs that the tasks
+// need, or "" if none does.
+func autoBindKind(cpus []CPU, need int) string {
+	switch need {
+	case countDistinct(cpus, socketOf):
+		return "sockets"
+	case countDistinct(cpus, coreOf):
+		return "cores"
+	case len(cpus):
+		return "threads"
+	}
+	return ""
+}
+
+func countDistinct(cpus []CPU, key func(CPU) int) int {
+	seen := map[int]bool{}
+	for _, c := range cpus {
+		seen[key(c)] = true
+	}
+	return len(seen)
+}
+
+func maxKey(cpus []CPU, key func(CPU) int) int {
+	n := 0
+	for _, c := range cpus {
+		n = max(n, key(c))
+	}
+	return n
+}
+
+func cpuSet(cpus []CPU) *bitset.Set {
+	out := &bitset.Set{}
+	for _, c := range cpus {
+		out.Add(c.ID)
+	}
+	return out
+}
+
+// numaDomainCPUs returns the step's CPUs in NUMA domain n, which is taken to be a socket, or nil
+// if there are none.
+func numaDomainCPUs(cpus []CPU, n int) *bitset.Set {
+	out := &bitset.Set{}
+	for _, c := range cpus {
+		if c.Socket == n {
+			out.Add(c.ID)
+		}
+	}
+	if out.Empty() {
+		return nil
+	}
+	return out
+}
+
+// widen extends a task's CPUs to the step's share of the cores or sockets that contain them.
+func widen(taken []CPU, all []CPU, kind string) *bitset.Set {
+	out := cpuSet(taken)
+	key := coreOf
+	switch kind {
+	case "threads":
+		return out
+	case "sockets", "ldoms":
+		key = socketOf
+	}
+	for _, c := range all {
+		if slices.ContainsFunc(taken, func(t CPU) bool { return key(t) == key(c) }) {
+			out.Add(c.ID)
+		}
+	}
+	return out
+}
+
+// bindByList binds tasks by an explicit list of CPUs, NUMA domains or masks. The list wraps around
+// if there are more tasks.
+func bindByList(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
+	have := cpuSet(cpus)
+	for i := range r.Tasks {
+		text := r.Bind.List[i%len(r.Bind.List)]
+		var want *bitset.Set
+		switch r.Bind.Kind {
+		case "map_cpu", "map_ldom":
+			n, err := strconv.ParseInt(text, 0, 32)
+			if err != nil { // a decimal with leading zeros
+				n, _ = strconv.ParseInt(text, 10, 32)
+			}
+			want = bitset.Of(int(n))
+		default:
+			want = ParseMask(text)
+		}
+		if strings.HasSuffix(r.Bind.Kind, "ldom") {
+			domainCPUs := &bitset.Set{}
+			for n := range want.All {
+				domainCPUs.Union(numaDomainCPUs(cpus, n))
+			}
+			want = domainCPUs
+		}
+		want.Intersect(have)
+		if want.Empty() {
+			warnings = append(warnings, fmt.Sprintf("--cpu-bind=%s:%s: none of these CPUs is allocated to the step; local task %d is not bound", r.Bind.Kind, text, i))
+			want = nil
+		}
+		sets = append(sets, want)
+	}
+	return sets, warnings
+}
+
+// ParseMask parses a hexadecimal mask of any length. Invalid digits count as 0.
+func ParseMask(text string) *bitset.Set {
+	out := &bitset.Set{}
+	digits := strings.TrimPrefix(strings.ToLower(text), "0x")
+	for i := range len(digits) {
+		v, _ := strconv.ParseUint(digits[len(digits)-1-i:len(digits)-i], 16, 8)
+		for bit := range 4 {
+			if v>>bit&1 == 1 {
+				out.Add(4*i + bit)
+			}
+		}
+	}
+	return out
+}
+
+// Mask formats a set as a hexadecimal mask.
+func Mask(s *bitset.Set) string {
+	var b strings.Builder
+	for digit := s.Max() / 4; digit >= 0; digit-- {
+		v := 0
+		for bit := range 4 {
+			if s.Has(4*digit + bit) {
+				v |= 1 << bit
+			}
+		}
+		b.WriteString(strconv.FormatInt(int64(v), 16))
+	}
+	return "0x" + b.String()
+}

@@ -1,0 +1,81 @@
+package opt
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"muster/slurm"
+
+	"muster/job"
+)
+
+// maxValueLength is the maximum length of a free-text option value, in bytes.
+const maxValueLength = 64 << 10
+
+// stringSetter returns a setter that stores the value unchanged in the given field.
+func stringSetter(field func(*Options) *string) func(*Options, string) error {
+	return func(o *Options, v string) error {
+		if len(v) > maxValueLength {
+			return errValueTooLong()
+		}
+		*field(o) = v
+		return nil
+	}
+}
+
+func errValueTooLong() error {
+	return &Error{Text: "An option value is longer than 65536 bytes", Code: 1}
+}
+
+// uint16Setter returns a setter for a count from 1 to 65533. name is the option's name for error
+// messages.
+func uint16Setter(name string, field func(*Options) *uint16) func(*Options, string) error {
+	return func(o *Options, v string) error {
+		n, err := parseNumber(name, v, 1, math.MaxUint16-2)
+		if err == nil {
+			*field(o) = uint16(n)
+		}
+		return err
+	}
+}
+
+// parseNumber parses a numeric option value in the range min to max. As in Slurm, an invalid value
+// gives exit code 1, and an empty one means 0.
+func parseNumber(option, value string, min, max int64) (int64, error) {
+	digits := strings.TrimPrefix(strings.TrimLeft(value, slurm.Blanks), "+") // strtol(3) allows leading blanks and a plus sign
+	if value == "" && min == 0 {
+		return 0, nil
+	}
+	n, err := strconv.ParseInt(digits, 10, 64)
+	parsed := err == nil || errors.Is(err, strconv.ErrRange)
+	ok := parsed && digits != "" && slurm.AllDigits(digits)
+	switch {
+	case ok && n > max:
+		return 0, &Error{Text: fmt.Sprintf("Numeric argument (%d) too large for --%s.", n, option), Code: 1}
+	case !ok || n < min:
+		return 0, &Error{Text: fmt.Sprintf("Invalid numeric value \"%s\" for --%s.", value, option), Code: 1}
+	}
+	return n, nil
+}
+
+// validateNumber returns a setter that checks a numeric value and then discards it.
+func validateNumber(option string, min, max int64) func(*Options, string) error {
+	return func(_ *Options, v string) error {
+		_, err := parseNumber(option, v, min, max)
+		return err
+	}
+}
+
+// Set changes req as the named option of sbatch would. It suits only options that are stored at once.
+func Set(req *job.Request, name, value string) error {
+	o := NewOptions(&Input{Program: Sbatch})
+	o.Job = *req
+	if err := o.Apply([]ParsedFlag{{Flag: &Flag{Name: name}, Value: value}}, FromCommandLine); err != nil {
+		return err
+	}
+	*req = o.Job
+	return nil
+}
