@@ -334,12 +334,12 @@ $(MKDOCS_ENV)/bin/mkdocs:
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes|TestPackagesPage)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state ./test
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
 	@if command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
 
-# See "Stored formats" in CONTRIBUTING.md.
+# See "Stored formats" in docs/internals/releases.md.
 freeze: build
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
 	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }

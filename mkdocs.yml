@@ -127,7 +127,10 @@ nav:
       - Start:
           - Architecture: docs/internals/architecture.md
           - Contributing: CONTRIBUTING.md
-          - Go packages: docs/internals/packages.md
+          - Map of the code: docs/internals/packages.md
+          - Checklists: docs/internals/checklists.md
+          - Testing: docs/internals/testing.md
+          - Formats and releases: docs/internals/releases.md
           - Dependencies: docs/internals/dependencies.md
       - Components:
           - Controllers: docs/internals/controllers.md

@@ -13,7 +13,7 @@ import (
 const releasedFile = "test/testdata/released/formats.txt"
 
 const releasedHeader = `# The fields, constants, RPCs and settings of the last release. make freeze writes this file, and make generate checks it.
-# Edit a line only to follow a change of a Go name. See "Stored formats" in CONTRIBUTING.md.
+# Edit a line only to follow a change of a Go name. See "Stored formats" in docs/internals/releases.md.
 version %d
 `
 

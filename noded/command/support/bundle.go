@@ -1,5 +1,5 @@
 // Package support records and replays the bundles of muster doctor --bundle: a node's raw readings, together with
-// Muster's interpretation of them. CONTRIBUTING.md explains how a bundle becomes a regression test.
+// Muster's interpretation of them. docs/internals/checklists.md explains how a bundle becomes a regression test.
 package support
 
 import (

@@ -63,7 +63,7 @@ func TestBlocksAreMarked(t *testing.T) {
 		}
 		for _, step := range steps {
 			if step.Action == Unmarked && (isComplete || crontabPattern.MatchString(step.Text)) {
-				t.Errorf("%s:%d: this block is not tested; add prompts or a directive as CONTRIBUTING.md describes", page, step.Line)
+				t.Errorf("%s:%d: this block is not tested; add prompts or a directive as docs/internals/testing.md describes", page, step.Line)
 			}
 		}
 	}
