@@ -169,7 +169,13 @@ func (m *Machine) endPending(r *jobRow, to job.State, reason job.Reason, byUser 
 func (m *Machine) finish(r *jobRow) {
 	r.clampEnd()
 	m.endComponents(r)
-	defer m.failWithComponent(r) // once r is stored, or its leader would end it again
+	m.finishAlone(r)
+	m.failWithComponent(r) // once r is stored, or its leader would end it again
+}
+
+// finishAlone is finish without ending the other components of a heterogeneous job. It serves a component that
+// follows another, whose row may not be stored yet and must not be ended a second time.
+func (m *Machine) finishAlone(r *jobRow) {
 	if r.IsStagingOut() && !r.Alloc.HoldsNodes() {
 		m.concludeStageOut(r)
 	}

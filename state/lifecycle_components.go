@@ -50,7 +50,8 @@ func (m *Machine) endComponents(leader *jobRow) {
 		m.followComponent(r, &leader.Job)
 		r.Attempt.Result.ExitCode = leader.Attempt.Result.ExitCode
 		r.Attempt.Result.Signal = leader.Attempt.Result.Signal
-		m.finish(r)
+		r.clampEnd()
+		m.finishAlone(r)
 	}
 }
 
@@ -100,7 +101,7 @@ func (m *Machine) settleWithComponents(r *jobRow) bool {
 func (m *Machine) finishComponents(ended *jobRow) {
 	for _, id := range m.work.otherComponents(&ended.Job) {
 		if hasFailedProvisionally(m.work.Job(id)) {
-			m.finish(m.edit(id))
+			m.finishAlone(m.edit(id))
 		}
 	}
 }

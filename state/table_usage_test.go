@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/health"
 	"muster/job"
 
 	"pgregory.net/rapid"
@@ -421,5 +422,31 @@ func TestUsage_GrownJobIsChargedForEachSize(t *testing.T) {
 	spareSeconds := uint64(j.Times.End.Unix() - j.Times.Resized.Unix())
 	if got, want := h.assocUsage(), elapsed(j)+spareSeconds; got != want {
 		t.Errorf("usage = %d, want %d", got, want)
+	}
+}
+
+// The leader's exit ends the other component, whose fault in turn explains that exit.
+func TestUsage_HetJobThatFailsFromAFaultEndsOnce(t *testing.T) {
+	h := newUsageHarness(t, 0, accounting.QOS{})
+	component := newJob()
+	component.Request.Requeue = false
+	withQOS(&component)
+	ids := h.must(&Submit{Jobs: []NewJob{component, component}}).Jobs
+	h.startHetOnTwoNodes(ids)
+	h.wait(10_000)
+	h.sendEvent("n2", health.Event{Finding: health.Finding{Check: health.CheckLinkFlap, ErrorCode: health.CodeSingleFlap, Device: "mlx5_0/1", Severity: health.SeverityInfo}})
+	end := h.now
+	h.wait(3000)
+	h.must(&AttemptReport{Job: ids[0], Node: "n1", Ended: true, Released: true, At: end, Result: job.Result{ExitCode: 1}})
+	h.must(&AttemptReport{Job: ids[1], Node: "n2", Released: true})
+	var want uint64
+	for _, id := range ids {
+		want += elapsed(h.job(id))
+		if got := h.job(id).State; got != job.NodeFail {
+			t.Errorf("component %d is %s, want NODE_FAIL", id, got)
+		}
+	}
+	if got := h.m.Snapshot().Usage("acct", "user", "", "").Wall.Seconds(); got != want {
+		t.Errorf("charged %d seconds, but the components ran for %d", got, want)
 	}
 }
