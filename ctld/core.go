@@ -12,6 +12,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/probe"
 	"muster/sched/quota"
 	"muster/slurm/submitfilter"
 	"muster/state"
@@ -75,7 +76,7 @@ func (c *Controller) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 func (c *Controller) Guarantees() *quota.Report { return c.forecaster.Guarantees() }
 
 // Forecast implements service.Core.
-func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
+func (c *Controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*probe.Forecast, error) {
 	return c.forecaster.Forecast(ctx, snap, j)
 }
 

@@ -782,6 +782,18 @@ func (r *Request) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Reshape) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+	wire.Uint(coder, 3, &r.Op)
+	wire.Ints(coder, 4, &r.Leave)
+	wire.Slice(coder, 5, &r.Join)
+	wire.Uint(coder, 6, &r.Grace)
+	wire.Uint(coder, 7, &r.Cause)
+	wire.Uint(coder, 8, &r.For)
+}
+
+// Code implements wire.Message.
 func (r *Resize) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &r.At)
 	wire.Uint(coder, 2, &r.From)

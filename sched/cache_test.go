@@ -9,6 +9,7 @@ import (
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/cycle"
 	"muster/sched/internal/schedtest"
 	"muster/sched/view"
 )
@@ -120,8 +121,7 @@ func TestCache_ForgetsNeighborsWhenDomainChanges(t *testing.T) {
 	c.addPartition(partition.Partition{Name: "other"}, 1)
 	var cache Cache
 	areNeighbors := func() bool {
-		cache.begin(&c.View, c.now, false)
-		return cache.neighborsOf(&c.View)[0].Has(1)
+		return cycle.New(&cache.state, &c.View, c.now, Budget{}).Neighbors()[0].Has(1)
 	}
 	if areNeighbors() {
 		t.Error("partitions that share nothing are neighbors")

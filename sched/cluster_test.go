@@ -12,6 +12,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/cycle"
 	"muster/sched/internal/schedtest"
 	"muster/sched/limits"
 	"muster/sched/view"
@@ -49,7 +50,7 @@ func drawCluster(t *rapid.T) *testCluster {
 }
 
 // withAndWithoutGrid runs a subtest with each value of Budget.GridNodes that matters to a cluster
-// of fewer than DefaultGridNodes nodes.
+// of fewer than cycle.DefaultGridNodes nodes.
 func withAndWithoutGrid(t *testing.T, name string, test func(t *testing.T, grid int)) {
 	t.Helper()
 	for grid := range 2 {
@@ -456,7 +457,7 @@ func promiseOf(plan *Plan, id job.ID) *view.Promise {
 }
 
 // delayOf returns the delay that a plan reports for a job, or nil.
-func delayOf(plan *Plan, id job.ID) *Delay {
+func delayOf(plan *Plan, id job.ID) *cycle.Delay {
 	for i := range plan.Delays {
 		if plan.Delays[i].Job == id {
 			return &plan.Delays[i]
@@ -484,7 +485,7 @@ func wantNodes(t *testing.T, plan *Plan, id job.ID, names ...string) {
 // wantPending checks that a job remains pending and returns its diagnosis.
 func wantPending(t *testing.T, plan *Plan, id job.ID) *Diagnosis {
 	t.Helper()
-	d := plan.diagnosisOf(id)
+	d := plan.DiagnosisOf(id)
 	if d == nil {
 		t.Fatalf("job %d has no diagnosis; started jobs: %v", id, started(plan))
 	}

@@ -5,116 +5,116 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/sched/explain"
+	"muster/sched/cycle"
 	"muster/sched/fit"
 )
 
-var (
-	behindOthers = []job.PendingReason{explain.BehindOthers, fit.LacksResources}
-	plannedLimit = job.ReasonPriority.With("it has no planned start yet, because the planned starts ahead of it exhaust a limit of its association or QOS")
-)
+var behindOthers = []job.PendingReason{fit.BehindOthers, fit.LacksResources}
 
 // noteShortages determines what a job lacks now, before its own reservation counts as taken.
-func (c *cycle) noteShortages(j *candidate) {
-	if q := j.queries[j.stuck]; !c.budget.SkipReasons && c.finder.Infeasible(q) == nil {
-		c.finder.Shortages(q)
+func (bf *backfiller) noteShortages(j *cycle.Candidate) {
+	c := bf.cycle
+	if q := j.Queries[j.Stuck]; !c.Budget.SkipReasons && c.Finder.Infeasible(q) == nil {
+		c.Finder.Shortages(q)
 	}
-	if j.hasSeveralPartitions() {
-		j.progress.eligible = append(j.progress.eligible, j)
+	if j.HasSeveralPartitions() {
+		j.Progress.Eligible = append(j.Progress.Eligible, j)
 	}
 }
 
 // resourceReasons returns why an eligible job does not fit now. As in Slurm, the first such job in
 // a partition waits for Resources, and the others for Priority.
-func (c *cycle) resourceReasons(j *candidate) []job.PendingReason {
-	if c.budget.SkipReasons || j.hasLaterTasks() {
+func (bf *backfiller) resourceReasons(j *cycle.Candidate) []job.PendingReason {
+	c := bf.cycle
+	if c.Budget.SkipReasons || j.HasLaterTasks() {
 		return nil
 	}
-	q := j.queries[j.stuck]
-	if reasons := c.finder.Infeasible(q); reasons != nil && j.reserved == nil {
-		if stuck := j.components[j.stuck].Job; reasons[0].Unavailable > 0 && stuck.AvoidedNodes() != nil {
+	q := j.Queries[j.Stuck]
+	if reasons := c.Finder.Infeasible(q); reasons != nil && j.Reserved == nil {
+		if stuck := j.Components[j.Stuck].Job; reasons[0].Unavailable > 0 && stuck.AvoidedNodes() != nil {
 			return []job.PendingReason{stuck.RejectionReason()}
 		}
 		return reasons
 	}
-	reasons := c.finder.Shortages(q)
+	reasons := c.Finder.Shortages(q)
 	if reasons[0].Reason == job.ReasonResources {
-		if c.contended.Has(q.Target.Partition) {
+		if bf.contended.Has(q.Target.Partition) {
 			reasons = behindOthers
 		}
-		c.contended.Add(q.Target.Partition)
-		if j.reserved != nil {
-			if awaited := c.finder.AwaitedReservation(j.reserved[0].query, &j.reserved[0].slot); awaited.IsSet() {
+		bf.contended.Add(q.Target.Partition)
+		if j.Reserved != nil {
+			if awaited := c.Finder.AwaitedReservation(j.Reserved[0].Query, &j.Reserved[0].Slot); awaited.IsSet() {
 				reasons = append([]job.PendingReason{awaited}, reasons...)
 			}
 		}
 	}
-	if j.limitFull && j.reserved == nil {
-		reasons = append(slices.Clip(reasons), plannedLimit)
+	if j.LimitFull && j.Reserved == nil {
+		reasons = append(slices.Clip(reasons), cycle.PlannedLimitFull)
 	}
 	return reasons
 }
 
 // leavePending reports a job that remains pending in one of its partitions.
-func (c *cycle) leavePending(j *candidate, reasons []job.PendingReason) {
-	if j.hasLaterTasks() {
+func (bf *backfiller) leavePending(j *cycle.Candidate, reasons []job.PendingReason) {
+	c := bf.cycle
+	if j.HasLaterTasks() {
 		return
 	}
-	if j.progress != nil && j.progress.reservedTasks > 0 {
-		j.reserved = c.timetable.byJob[j.id()][:1]
+	if j.Progress != nil && j.Progress.ReservedTasks > 0 {
+		j.Reserved = c.Timetable.ByJob[j.ID()][:1]
 	}
-	if j.promise != nil && len(reasons) > 0 && j.reserved == nil && j.promise.old.Partition == c.partitionName(j) {
-		j.notePromiseLost(reasons[0].Describe(), nil)
+	if j.Promise != nil && len(reasons) > 0 && j.Reserved == nil && j.Promise.Old.Partition == bf.partitionName(j) {
+		j.NotePromiseLost(reasons[0].Describe(), nil)
 	}
 	best := j
-	if j.hasSeveralPartitions() {
-		p := j.progress
-		c.mergePartition(j, reasons)
-		if p.evaluated < p.partitions {
+	if j.HasSeveralPartitions() {
+		p := j.Progress
+		bf.mergePartition(j, reasons)
+		if p.Evaluated < p.Partitions {
 			return
 		}
-		c.finishPartitions(p, j.task)
-		delete(c.progress, j.entry.Index)
-		best = p.best
-		reasons = p.reasons
+		bf.finishPartitions(p, j.Task)
+		delete(c.Progress, j.Entry.Index)
+		best = p.Best
+		reasons = p.Reasons
 	}
 
-	d := Diagnosis{Job: j.id()}
-	if best != nil && best.reserved != nil {
-		first := c.firstReservation(best)
-		d.Planned = first[0].slot.Start
-		d.Tentative = first[0].tentative
-		for i := 0; !c.budget.SkipReasons && i < len(first); i++ {
-			d.Nodes = append(d.Nodes, c.view.NodeIDs(first[i].slot.Nodes)...)
+	d := Diagnosis{Job: j.ID()}
+	if best != nil && best.Reserved != nil {
+		first := bf.firstReservation(best)
+		d.Planned = first[0].Slot.Start
+		d.Tentative = first[0].Tentative
+		for i := 0; !c.Budget.SkipReasons && i < len(first); i++ {
+			d.Nodes = append(d.Nodes, c.View.NodeIDs(first[i].Slot.Nodes)...)
 		}
 	}
-	if !c.budget.SkipReasons {
+	if !c.Budget.SkipReasons {
 		d.Reasons = reasons
-	} else if d.Planned == 0 || c.budget.Quick {
+	} else if d.Planned == 0 || c.Budget.Quick {
 		return
 	}
-	c.plan.Diagnoses = append(c.plan.Diagnoses, d)
+	bf.plan.Diagnoses = append(bf.plan.Diagnoses, d)
 }
 
-func (c *cycle) partitionName(j *candidate) string {
-	if j.classes[0].index < 0 {
+func (bf *backfiller) partitionName(j *cycle.Candidate) string {
+	if j.Classes[0].Index < 0 {
 		return ""
 	}
-	return c.view.Partitions[j.classes[0].index].Name
+	return bf.cycle.View.Partitions[j.Classes[0].Index].Name
 }
 
 // firstReservation returns the bookings of a job's earliest planned start.
-func (c *cycle) firstReservation(j *candidate) []*booking {
-	if !j.isArray() {
-		return j.reserved
+func (bf *backfiller) firstReservation(j *cycle.Candidate) []*cycle.Booking {
+	if !j.IsArray() {
+		return j.Reserved
 	}
-	first := j.reserved[0]
-	for _, b := range c.timetable.byJob[j.id()] {
-		if b.slot.Start < first.slot.Start {
+	first := j.Reserved[0]
+	for _, b := range bf.cycle.Timetable.ByJob[j.ID()] {
+		if b.Slot.Start < first.Slot.Start {
 			first = b
 		}
 	}
-	return []*booking{first}
+	return []*cycle.Booking{first}
 }
 
 // Equal reports whether two diagnoses say the same.
@@ -180,4 +180,14 @@ func (p *Plan) Standing(earlier []Diagnosis, isPending func(job.ID) bool) []Diag
 		}
 	}
 	return all
+}
+
+// DiagnosisOf returns the diagnosis of a job, or nil.
+func (p *Plan) DiagnosisOf(id job.ID) *Diagnosis {
+	for i := len(p.Diagnoses) - 1; i >= 0; i-- {
+		if p.Diagnoses[i].Job == id {
+			return &p.Diagnoses[i]
+		}
+	}
+	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/cycle"
 	"muster/sched/internal/schedtest"
 	"muster/sched/view"
 )
@@ -52,8 +53,8 @@ func TestPromise_YieldsToEarlierStartOfJobAhead(t *testing.T) {
 	c.finish(long)
 	plan := c.runCycle()
 	wantStarts(t, plan, first)
-	want := Delay{Job: second, From: promised, To: c.now + 100*minute, Cause: fmt.Sprintf("job %d, which is ahead of it, needs node n1", first)}
-	if !slices.Equal(plan.Delays, []Delay{want}) {
+	want := cycle.Delay{Job: second, From: promised, To: c.now + 100*minute, Cause: fmt.Sprintf("job %d, which is ahead of it, needs node n1", first)}
+	if !slices.Equal(plan.Delays, []cycle.Delay{want}) {
 		t.Errorf("delays %+v, want %+v", plan.Delays, want)
 	}
 }

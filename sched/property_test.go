@@ -49,7 +49,7 @@ func checkStartedOrDiagnosed(t *rapid.T, c *testCluster, plan *Plan) {
 	}
 	for _, p := range c.Pending {
 		id := p.Job.ID
-		d := plan.diagnosisOf(id)
+		d := plan.DiagnosisOf(id)
 		if d == nil {
 			if len(startedTasks[id]) == 0 {
 				t.Fatalf("job %d has neither a start nor a diagnosis", id)
@@ -140,7 +140,7 @@ func TestBackfill_JobsBehindDoNotMovePlannedStarts(t *testing.T) {
 
 		after := c.runCycle()
 		for _, want := range before.Diagnoses {
-			if got := after.diagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
+			if got := after.DiagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
 				t.Fatalf("job %d was planned at %d; its diagnosis is now %+v", want.Job, want.Planned, got)
 			}
 		}
@@ -183,7 +183,7 @@ func TestBackfill_LowerRanksDelayNoJob(t *testing.T) {
 			}
 		}
 		for _, want := range before.Diagnoses {
-			if got := after.diagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
+			if got := after.DiagnosisOf(want.Job); got == nil || got.Planned != want.Planned {
 				t.Fatalf("job %d was planned at %d; its diagnosis is now %+v", want.Job, want.Planned, got)
 			}
 		}
@@ -215,7 +215,7 @@ func TestBackfill_JobsStartAsPlanned(t *testing.T) {
 			}
 			for id, start := range planned {
 				if start <= c.now {
-					t.Fatalf("job %d did not start at its planned time %d: %+v", id, start, plan.diagnosisOf(id))
+					t.Fatalf("job %d did not start at its planned time %d: %+v", id, start, plan.DiagnosisOf(id))
 				}
 			}
 			c.commitPromises(plan)

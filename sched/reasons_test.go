@@ -57,7 +57,7 @@ func TestDiagnosis_ReasonsAreComplete(t *testing.T) {
 
 		id := c.submit(options...)
 		var got []job.Reason
-		if d := c.runCycle().diagnosisOf(id); d != nil {
+		if d := c.runCycle().DiagnosisOf(id); d != nil {
 			for _, r := range d.Reasons {
 				got = append(got, r.Reason)
 			}

@@ -5,7 +5,6 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/limits"
 	"muster/sched/queue"
 	"muster/sched/view"
@@ -14,48 +13,49 @@ import (
 // startUncontested continues a quick cycle that has left part of the queue unreached. It starts the jobs that compete
 // with no waiting job ahead of them for nodes or under a limit. They cannot delay such a job, wherever a full cycle
 // would plan it, so a long queue in one partition does not hold up the others.
-func (c *cycle) startUncontested(unreached []queue.Entry) {
+func (r *Run) startUncontested(unreached []queue.Entry) {
+	c := r.Cycle
 	// Guarantees and spares are rights to nodes anywhere, which only the whole queue decides.
-	if len(unreached) == 0 || c.guarantees.ledger != nil || len(c.sparesDue) > 0 {
+	if len(unreached) == 0 || c.Guarantees.Ledger != nil || r.Reshaper.HasTurnsLeft() {
 		return
 	}
 	started := map[job.ID]bool{}
-	for i := range c.plan.Starts {
-		started[c.plan.Starts[i].Job] = true
+	for i := range r.Plan.Starts {
+		started[r.Plan.Starts[i].Job] = true
 	}
-	contest := newContest(c.view, c.cache.neighborsOf(c.view), c.limits.tracker)
-	for i := range c.queue {
-		c.plan.Truncated = c.hasAllStarts()
-		if c.plan.Truncated || c.idleCores <= 0 || contest.isEverywhere() {
+	contest := newContest(c.View, c.Neighbors(), c.Limits.Tracker)
+	for i := range r.Queue {
+		r.Plan.Truncated = r.starter.hasAllStarts()
+		if r.Plan.Truncated || r.starter.idleCores <= 0 || contest.isEverywhere() {
 			return
 		}
-		e := &c.queue[i]
-		p := &c.view.Pending[e.Index]
-		if p.Summary.ReadyAt > c.now && !p.Summary.Terminating || !p.Summary.InArray && started[p.Summary.ID] {
+		e := &r.Queue[i]
+		p := &c.View.Pending[e.Index]
+		if p.Summary.ReadyAt > c.Now && !p.Summary.Terminating || !p.Summary.InArray && started[p.Summary.ID] {
 			continue
 		}
-		c.preemptor.closeSurplus(p, int(e.Partition))
-		wasReached := i < len(c.queue)-len(unreached)
-		if wasReached || contest.affects(e, p) || !c.startAtOnce(e) {
+		r.Preemptor.CloseSurplus(p, int(e.Partition))
+		wasReached := i < len(r.Queue)-len(unreached)
+		if wasReached || contest.affects(e, p) || !r.startAtOnce(e) {
 			contest.add(p, int(e.Partition))
 		}
 	}
 }
 
 // startAtOnce starts as much of an entry as fits now, and reports whether that was all of it.
-func (c *cycle) startAtOnce(e *queue.Entry) bool {
-	j := c.newCandidate(e)
-	if c.checkEligibility(j) != nil {
+func (r *Run) startAtOnce(e *queue.Entry) bool {
+	j := r.Cycle.NewCandidate(e)
+	if r.Cycle.CheckEligibility(j) != nil {
 		return false
 	}
-	_, started := c.startTasks(j)
+	_, started := r.starter.startTasks(j)
 	return started
 }
 
 // contest records what the waiting jobs compete for.
 type contest struct {
 	view      *view.View
-	neighbors []bitset.Set    // see Cache.neighborsOf
+	neighbors []bitset.Set    // see cycle.State.Neighbors
 	tracker   *limits.Tracker // may be nil
 
 	partitions bitset.Set
@@ -116,50 +116,4 @@ func (c *contest) hasBucket(bucket int) bool {
 		}
 	}
 	return c.buckets.Has(bucket)
-}
-
-// neighborsOf returns for each partition the indexes of those in which its jobs can take resources: the partitions
-// that share a node with it, a leaf (--exclusive=topo) or an NVLink fabric (IMEX channels), and itself.
-func (cache *Cache) neighborsOf(v *view.View) []bitset.Set {
-	if cache.neighbors != nil {
-		return cache.neighbors
-	}
-	type place struct {
-		node, fabric string
-		leaf         *partition.Leaf
-	}
-	leaves := map[string][]*partition.Leaf{} // by node name
-	for _, t := range v.Topologies {
-		for i := range t.Leaves {
-			for _, name := range t.Leaves[i].Nodes {
-				leaves[name] = append(leaves[name], &t.Leaves[i])
-			}
-		}
-	}
-	cache.neighbors = make([]bitset.Set, len(v.Partitions))
-	present := map[place][]int{} // indexes of partitions
-	meet := func(part int, at place) {
-		if slices.Contains(present[at], part) {
-			return
-		}
-		present[at] = append(present[at], part)
-		for _, other := range present[at] {
-			cache.neighbors[part].Add(other)
-			cache.neighbors[other].Add(part)
-		}
-	}
-	for part := range v.Partitions {
-		cache.neighbors[part].Add(part)
-		for _, node := range v.Partitions[part].Nodes {
-			n := v.Nodes[node].Host.Node
-			meet(part, place{node: n.Name})
-			if n.Domain != "" {
-				meet(part, place{fabric: n.Domain.Fabric()})
-			}
-			for _, leaf := range leaves[n.Name] {
-				meet(part, place{leaf: leaf})
-			}
-		}
-	}
-	return cache.neighbors
 }

@@ -38,7 +38,7 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 			continue
 		}
 		r := m.edit(id)
-		shrink := &ShrinkJob{Nodes: nodes, Grace: m.work.drainGrace(j, nodes), Cause: job.ResizeDrain}
+		shrink := &job.Reshape{Leave: nodes, Grace: m.work.drainGrace(j, nodes), Cause: job.ResizeDrain}
 		if j.IsResizable() && !j.RestartsToResize() && m.beginShrink(r, shrink) {
 			res.Jobs = append(res.Jobs, id)
 			continue

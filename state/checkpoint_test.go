@@ -165,7 +165,7 @@ func TestCheckpoint_DrainRestartsInPlace(t *testing.T) {
 			h, id := newCheckpointHarness(t, action)
 			h.applyCheckpointEvents(id, "drain warn step-75 exit-75")
 			share := h.startCmd(id, job.NoTask, 0, "n3").Alloc.Nodes[0]
-			h.must(&ReplaceNodes{Job: id, Replacements: []Replacement{{Failed: h.node("n2").ID, Share: share}}})
+			h.must(&Reshape{Change: job.Reshape{Op: job.Replace, Job: id, Leave: []job.NodeID{h.node("n2").ID}, Join: []job.Share{share}}})
 			j := h.job(id)
 			if j.State != job.Running || j.Attempt.Number != 1 || j.Alloc.Nodes[1].Name != "n3" || inRow(j, job.CauseHealthCheck, job.CauseNodeFault) != 0 {
 				t.Fatalf("attempt %d is %s on %+v", j.Attempt.Number, j.State, j.Alloc.Nodes)
@@ -182,7 +182,7 @@ func TestCheckpoint_DrainWithoutReplacementIsNoNodeFailure(t *testing.T) {
 	h, id := newCheckpointHarness(t, job.NodeFailRestartJob)
 	h.applyCheckpointEvents(id, "drain warn step-75 exit-75")
 	h.now += 60_000
-	h.must(&ReplaceNodes{Job: id})
+	h.must(&Reshape{Change: job.Reshape{Op: job.Replace, Job: id}})
 	if got, want := h.describeRecovery(id), "PENDING 1 [] [CANCELLED]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

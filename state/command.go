@@ -92,7 +92,7 @@ const (
 
 // Command kinds of job recovery.
 const (
-	KindReplaceNodes Kind = 61 + iota
+	KindReshape Kind = 61 + iota
 	KindWarnOfDrains
 	KindReportHang
 	KindFirstProgress
@@ -100,9 +100,6 @@ const (
 	KindReportStragglers
 	KindEnableAutoResume
 	KindRecoverStep
-	KindUpdateSpares Kind = 74
-	KindShrinkJob    Kind = 95
-	KindGrowJob      Kind = 96
 )
 
 // Command kinds of power saving.
@@ -163,12 +160,9 @@ var commandConstructors = [...]func() Command{
 	KindHealthCheckExit:     func() Command { return new(HealthCheckExit) },
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
-	KindReplaceNodes:        func() Command { return new(ReplaceNodes) },
+	KindReshape:             func() Command { return new(Reshape) },
 	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
-	KindShrinkJob:           func() Command { return new(ShrinkJob) },
-	KindGrowJob:             func() Command { return new(GrowJob) },
-	KindUpdateSpares:        func() Command { return new(UpdateSpares) },
 	KindReportStragglers:    func() Command { return new(ReportStragglers) },
 	KindFirstProgress:       func() Command { return new(FirstProgress) },
 	KindSetSparePools:       func() Command { return new(SetSparePools) },

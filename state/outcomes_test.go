@@ -135,9 +135,9 @@ func (r *outcomeRun) happen(event string) {
 		r.do(&Reboot{Names: []string{"n2"}, ASAP: true})
 		r.do(&WarnOfDrains{Jobs: []job.ID{r.id}})
 	case "shrink":
-		r.do(&ShrinkJob{Job: r.id, Attempt: r.attempt, Nodes: r.ids("n2"), Grace: 30, Cause: job.ResizeReclaim})
+		r.do(&Reshape{Change: job.Reshape{Op: job.Shrink, Job: r.id, Attempt: r.attempt, Leave: r.ids("n2"), Grace: 30, Cause: job.ResizeReclaim}})
 	case "grow":
-		r.do(&GrowJob{Job: r.id, Attempt: r.attempt, Shares: r.startCmd(r.id, job.NoTask, 0, "n3").Alloc.Nodes})
+		r.do(&Reshape{Change: job.Reshape{Op: job.Grow, Job: r.id, Attempt: r.attempt, Join: r.startCmd(r.id, job.NoTask, 0, "n3").Alloc.Nodes}})
 	case "down":
 		r.do(&NodeUnresponsive{Nodes: r.ids("n2"), Down: true})
 	case "broken":
@@ -176,7 +176,7 @@ func (r *outcomeRun) settle(replacements map[string]string) {
 		if j.Attempt.Cancel != nil {
 			r.report("n1", AttemptReport{TimedOut: true})
 		}
-		r.do(&ShrinkJob{Job: r.id, Attempt: r.attempt})
+		r.do(&Reshape{Change: job.Reshape{Op: job.TakeOverdue, Job: r.id, Attempt: r.attempt}})
 	}
 	j := r.job(r.id)
 	if j.Alloc == nil {

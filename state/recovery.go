@@ -18,7 +18,7 @@ import (
 //  1. Interrupt. The share of the failed node is marked Failed. The shares on which the attempt must
 //     end are marked Stopping, and the dispatcher terminates it there.
 //  2. Fence. Each of these nodes reports that it has cleaned up, or its lease expires.
-//  3. Replace. The leader chooses nodes and commits ReplaceNodes, which also starts the next attempt
+//  3. Replace. The leader chooses nodes and commits job.Replace, which also starts the next attempt
 //     if the script restarts.
 //
 // docs/internals/recovery.md describes the protocol.

@@ -29,12 +29,13 @@ func newRecoveryHarness(t tester) *harness {
 }
 
 // replaceCmd returns the command for a list of replacements such as "n2>n4,n3>n5".
-func (h *harness) replaceCmd(id job.ID, list string) *ReplaceNodes {
-	c := &ReplaceNodes{Job: id, Attempt: h.job(id).Attempt.Number}
+func (h *harness) replaceCmd(id job.ID, list string) *Reshape {
+	c := &Reshape{Change: job.Reshape{Op: job.Replace, Job: id, Attempt: h.job(id).Attempt.Number}}
 	for pair := range strings.SplitSeq(list, ",") {
 		if failed, next, ok := strings.Cut(pair, ">"); ok {
 			share := h.startCmd(id, job.NoTask, 0, next).Alloc.Nodes[0]
-			c.Replacements = append(c.Replacements, Replacement{Failed: h.node(failed).ID, Share: share})
+			c.Change.Leave = append(c.Change.Leave, h.node(failed).ID)
+			c.Change.Join = append(c.Change.Join, share)
 		}
 	}
 	return c
@@ -426,9 +427,9 @@ func (g *generator) recoveryCmd() Command {
 	case 2:
 		return &RecoverStep{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Node, WasSilent: g.pick("silent", 2) == 0}
 	case 3, 4:
-		c := &UpdateSpares{Job: j.ID, Attempt: j.Attempt.Number}
+		c := &Reshape{Change: job.Reshape{Op: job.ReleaseSpares, Job: j.ID, Attempt: j.Attempt.Number}}
 		if node := g.node(); j.MissingSpares() > 0 && g.h.m.Snapshot().NodeByName(node) != nil {
-			c.Add = &g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes[0]
+			c.Change.Op, c.Change.Join = job.AddSpare, g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes
 		}
 		return c
 	}
@@ -439,11 +440,12 @@ func (g *generator) recoveryCmd() Command {
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: j.Alloc.Nodes[at].Name, Released: true, Joules: uint64(g.pick("joules", 2))}
 	}
 	g.h.now += job.Time(g.pick("minutes", 2)) * 60_000
-	c := &ReplaceNodes{Job: j.ID, Attempt: j.Attempt.Number}
+	c := &Reshape{Change: job.Reshape{Op: job.Replace, Job: j.ID, Attempt: j.Attempt.Number}}
 	for _, at := range j.Alloc.Vacancies() {
 		if node := g.node(); g.h.m.Snapshot().NodeByName(node) != nil && g.pick("replaced", 4) > 0 {
 			share := g.h.startCmd(j.ID, job.NoTask, g.pick("core", 4), node).Alloc.Nodes[0]
-			c.Replacements = append(c.Replacements, Replacement{Failed: j.Alloc.Nodes[at].Node, Share: share})
+			c.Change.Leave = append(c.Change.Leave, j.Alloc.Nodes[at].Node)
+			c.Change.Join = append(c.Change.Join, share)
 		}
 	}
 	return c

@@ -414,7 +414,7 @@ func TestUsage_GrownJobIsChargedForEachSize(t *testing.T) {
 	start.Alloc.Billing = 1
 	h.must(start)
 	h.wait(100_000)
-	h.must(&UpdateSpares{Job: id, Add: &h.startCmd(id, job.NoTask, 0, "n2").Alloc.Nodes[0]})
+	h.must(&Reshape{Change: job.Reshape{Op: job.AddSpare, Job: id, Join: h.startCmd(id, job.NoTask, 0, "n2").Alloc.Nodes}})
 	h.wait(10_000)
 	h.must(&DecayUsage{})
 	h.exitAfter(id, 10_000)

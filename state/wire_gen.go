@@ -254,13 +254,6 @@ func (f *FirstProgress) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (g *GrowJob) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &g.Job)
-	wire.Uint(coder, 2, &g.Attempt)
-	wire.Slice(coder, 3, &g.Shares)
-}
-
-// Code implements wire.Message.
 func (h *HealthCheckExit) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &h.Node)
 	wire.Int(coder, 2, &h.Started)
@@ -531,21 +524,6 @@ func (r *RecoverStep) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
-func (r *ReplaceNodes) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Job)
-	wire.Uint(coder, 2, &r.Attempt)
-	wire.Slice(coder, 3, &r.Replacements)
-	coder.Bool(4, &r.RestartScript)
-	wire.Ints(coder, 5, &r.GiveUp)
-}
-
-// Code implements wire.Message.
-func (r *Replacement) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &r.Failed)
-	wire.Struct(coder, 2, &r.Share)
-}
-
-// Code implements wire.Message.
 func (r *ReportHang) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &r.Run)
 	coder.String(2, &r.Evidence)
@@ -578,6 +556,11 @@ func (r *Requeue) Code(coder *wire.Coder) {
 func (r *ResetBreaker) Code(coder *wire.Coder) {
 	coder.Bool(1, &r.Close)
 	wire.Texts(coder, 2, &r.Apply)
+}
+
+// Code implements wire.Message.
+func (r *Reshape) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Change)
 }
 
 // Code implements wire.Message.
@@ -711,16 +694,6 @@ func (s *Sharing) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Users)
 	wire.Texts(coder, 2, &s.Accounts)
 	wire.Slice(coder, 3, (*[]job.Credential)(&s.Origin))
-}
-
-// Code implements wire.Message.
-func (s *ShrinkJob) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &s.Job)
-	wire.Uint(coder, 2, &s.Attempt)
-	wire.Ints(coder, 3, &s.Nodes)
-	wire.Uint(coder, 4, &s.Grace)
-	wire.Uint(coder, 5, &s.Cause)
-	wire.Uint(coder, 6, &s.For)
 }
 
 // Code implements wire.Message.
@@ -934,13 +907,6 @@ func (u *UpdateReplicas) Code(coder *wire.Coder) {
 	wire.Ints(coder, 7, &u.Surplus)
 	wire.Ints(coder, 8, &u.Needed)
 	wire.Ints(coder, 9, &u.Recovered)
-}
-
-// Code implements wire.Message.
-func (u *UpdateSpares) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &u.Job)
-	wire.Uint(coder, 2, &u.Attempt)
-	wire.Pointer(coder, 3, &u.Add)
 }
 
 // Code implements wire.Message.

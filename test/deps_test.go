@@ -41,7 +41,7 @@ func importRules() []importRule {
 		{"slurm/migrate slurm/slurmconf", model + " conf/... slurm/slurmconf " + formats, "Slurm's configuration is converted without daemons"},
 		{"slurm/submitfilter", protocol + " state", "the admin tool runs job_submit.lua without a controller"},
 		{"sched/...", model + " sched/... state", "the scheduler runs without daemons"},
-		{"sched sched/view sched/queue sched/fit sched/profile sched/limits sched/quota sched/priority sched/demand sched/explain sched/replace sched/predict",
+		{"sched sched/view sched/queue sched/fit sched/profile sched/limits sched/quota sched/priority sched/demand sched/explain sched/cycle sched/preempt sched/reshape sched/probe sched/predict",
 			model + " sched/...", "the scheduler is a pure function of its view, which sched/feed builds from the state"},
 
 		{"ctld/...", control + " ctld/... slurm/submitfilter health/hostcheck", "the controller does not depend on node code"},

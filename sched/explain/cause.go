@@ -146,7 +146,7 @@ func (q *inquiry) blameJobs(suspects []Blocker) cause {
 	}
 	// In Slurm's terms a job waits for Priority as soon as any job ahead waits, even for other nodes.
 	onlyRunning := len(found.blockers) > 0 && !slices.ContainsFunc(found.blockers, func(b Blocker) bool { return !b.Running })
-	if onlyRunning && (found.decisive != nil || c.Reasons[0] == BehindOthers && !q.helpsToRemove(q.pendingJobs())) {
+	if onlyRunning && (found.decisive != nil || c.Reasons[0] == fit.BehindOthers && !q.helpsToRemove(q.pendingJobs())) {
 		found.decisive = []job.Reason{job.ReasonResources}
 	}
 	return found

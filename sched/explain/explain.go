@@ -15,6 +15,7 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched/limits"
+	"muster/sched/preempt"
 	"muster/sched/view"
 )
 
@@ -27,7 +28,7 @@ type Cycle struct {
 	Reasons []job.PendingReason // the decisive one first; empty if the job starts in this cycle
 	Own     []Slot              // its backfill reservation, one slot per component; empty if none
 	Booked  []Slot              // starts and backfill reservations of the jobs ahead
-	Victims []Victim            // running jobs that the scheduler will preempt for it
+	Victims []preempt.Target    // running jobs that the scheduler will preempt for it
 	// Replacements maps each node that is set aside to replace a failed node to the job that needs it.
 	Replacements map[job.NodeID]job.ID
 
@@ -77,14 +78,6 @@ type Slot struct {
 	Nodes      []placement.Assignment // Candidate is an index in View.Nodes
 }
 
-// Victim is a running job that is to be preempted.
-type Victim struct {
-	Job     job.ID
-	At      job.Time // when it will be signaled; 0 if in this cycle
-	Moved   bool     // it restarts elsewhere
-	Shrinks bool     // it is elastic, and gives up only some nodes
-}
-
 // Explanation describes one pending job. Times that are not known are 0. Texts refer to other jobs
 // as "job 12" and to advance reservations as "reservation NAME", so that callers can redact them.
 type Explanation struct {
@@ -102,9 +95,9 @@ type Explanation struct {
 	Tentative bool   // Planned is a forecast; see Cycle.Tentative
 	Unplanned string // why it has no planned start, if Reasons do not say
 
-	Claim       *job.Claim // nil if guarantees do not concern it
-	Victims     []Victim   // by time
-	MoreVictims int        // victims beyond maxListed
+	Claim       *job.Claim       // nil if guarantees do not concern it
+	Victims     []preempt.Target // by time
+	MoreVictims int              // victims beyond maxListed
 
 	// Without all of its blockers the job would start earlier, and likewise without its Reservations; see findCause.
 	Blockers           []Blocker // by end time

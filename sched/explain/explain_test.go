@@ -17,6 +17,7 @@ import (
 	"muster/sched/explain"
 	"muster/sched/internal/schedtest"
 	"muster/sched/limits"
+	"muster/sched/probe"
 	"muster/sched/view"
 	"muster/test/framework/accounts"
 )
@@ -70,7 +71,7 @@ func (c *cluster) queue(r job.Request, deps ...job.Dependency) job.ID {
 func (c *cluster) explain(t *testing.T, r job.Request, deps ...job.Dependency) *explain.Explanation {
 	t.Helper()
 	id := c.queue(r, deps...)
-	x, ok := sched.Explain(c.View, now, c.budget, id)
+	x, ok := probe.Explain(c.View, now, c.budget, id)
 	if !ok {
 		t.Fatalf("job %d is not in the queue", id)
 	}

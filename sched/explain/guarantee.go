@@ -6,6 +6,7 @@ import (
 
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/sched/preempt"
 	"muster/sched/quota"
 	"muster/sched/view"
 )
@@ -199,7 +200,7 @@ func awaitedNodes(c *Cycle, demands []*demand) *bitset.Set {
 }
 
 // summarizeVictims returns the first victims to be preempted, and the number of the others.
-func summarizeVictims(victims []Victim) (listed []Victim, more int) {
-	listed = slices.SortedFunc(slices.Values(victims), func(a, b Victim) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Job, b.Job)) })
+func summarizeVictims(victims []preempt.Target) (listed []preempt.Target, more int) {
+	listed = slices.SortedFunc(slices.Values(victims), func(a, b preempt.Target) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Job, b.Job)) })
 	return listed[:min(len(listed), maxListed)], max(0, len(listed)-maxListed)
 }

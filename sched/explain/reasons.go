@@ -16,10 +16,6 @@ import (
 	"muster/sched/view"
 )
 
-// BehindOthers is the reason of a job that is not the first in its partition to wait for resources.
-// Explain adds the names of the others.
-var BehindOthers = job.ReasonPriority.With("jobs ahead of it are waiting for the same nodes")
-
 // describeReasons returns the cycle's pending reasons, each once and with full details, followed by
 // the circumstances that they do not cover.
 func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.PendingReason {
@@ -38,7 +34,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		switch {
 		case r.Reason == limit.reason.Reason:
 			add(limit.reason)
-		case r == BehindOthers:
+		case r == fit.BehindOthers:
 			add(describeJobsAhead(c, demands))
 		case r == fit.LacksResources:
 			add(describeResources(c, demands)...)
@@ -125,9 +121,9 @@ func describeJobsAhead(c *Cycle, demands []*demand) job.PendingReason {
 		}
 	}
 	if len(jobs) == 0 {
-		return BehindOthers
+		return fit.BehindOthers
 	}
-	return job.ReasonPriority.Withf("%s: %s", BehindOthers.Detail, formatJobs(jobs))
+	return job.ReasonPriority.Withf("%s: %s", fit.BehindOthers.Detail, formatJobs(jobs))
 }
 
 // describeMisfit adds to a PartitionConfig reason what the partition lacks, if it lacks resources.

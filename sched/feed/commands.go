@@ -6,7 +6,8 @@ import (
 
 	"muster/job"
 	"muster/sched"
-	"muster/sched/replace"
+	"muster/sched/preempt"
+	"muster/sched/reshape"
 	"muster/sched/view"
 	"muster/state"
 )
@@ -33,9 +34,14 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 		}
 		list = append(list, end)
 	}
-	for _, s := range plan.Shrinks {
-		if !slices.ContainsFunc(plan.Preempt, func(p sched.Preemption) bool { return p.Victim == s.Job && !p.Suspend }) {
-			list = slices.Insert(list, 0, state.Command(new(state.ShrinkJob(s)))) // before a suspension of the rest
+	var afterStarts []state.Command
+	for _, r := range plan.Reshapes {
+		ends := func(p preempt.Preemption) bool { return p.Victim == r.Job && !p.Suspend }
+		switch cmd := state.Command(&state.Reshape{Change: r}); {
+		case !r.Op.Shrinks():
+			afterStarts = append(afterStarts, cmd)
+		case !slices.ContainsFunc(plan.Preempt, ends):
+			list = slices.Insert(list, 0, cmd) // before a suspension of the rest
 		}
 	}
 	list = appendVictimPriorities(list, plan, snap)
@@ -44,29 +50,15 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	if len(plan.Moves) > 0 {
 		list = append(list, &state.WarnOfDrains{Jobs: plan.Moves, HasPlace: true})
 	}
-	for _, s := range plan.Spares {
-		list = append(list, &state.UpdateSpares{Job: s.Job, Attempt: s.Attempt, Add: &s.Share})
-	}
-	for _, g := range plan.Growths {
-		list = append(list, new(state.GrowJob(g)))
-	}
+	list = append(list, afterStarts...)
 	for _, id := range plan.Resume {
 		list = append(list, &state.Suspend{Targets: []state.Target{recordTarget(snap, id)}, Resume: true, Preempt: true})
 	}
 	return list
 }
 
-// ReplaceNodes converts the outcome of a recovery into its state command.
-func ReplaceNodes(r *replace.Recovery) *state.ReplaceNodes {
-	cmd := &state.ReplaceNodes{Job: r.Job, Attempt: r.Attempt, RestartScript: r.RestartScript, GiveUp: r.GiveUp}
-	for _, x := range r.Replacements {
-		cmd.Replacements = append(cmd.Replacements, state.Replacement(x))
-	}
-	return cmd
-}
-
-// SetSparePools converts the result of replace.Refill into its state command.
-func SetSparePools(changes []replace.PoolChange) *state.SetSparePools {
+// SetSparePools converts the result of reshape.Refill into its state command.
+func SetSparePools(changes []reshape.PoolChange) *state.SetSparePools {
 	cmd := &state.SetSparePools{}
 	for _, c := range changes {
 		cmd.Changes = append(cmd.Changes, state.PoolChange(c))

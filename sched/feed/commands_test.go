@@ -7,6 +7,7 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched"
+	"muster/sched/cycle"
 	"muster/sched/view"
 	"muster/state"
 	"muster/test/framework/statetest"
@@ -34,7 +35,7 @@ func TestPromises_OnlyChanges(t *testing.T) {
 		t.Fatalf("got command %+v for unchanged promises, want nil", c)
 	}
 	next := &sched.Plan{Promises: []view.Promise{newPromise(stays, 10), newPromise(moves, 20)}, Starts: []sched.Start{{Job: starts}},
-		Delays: []sched.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
+		Delays: []cycle.Delay{{Job: moves, From: 10, To: 20, Cause: "node n1 is not available"}}}
 	c = Promises(next, m.Snapshot())
 	want := &state.UpdatePromises{Drop: []job.ID{goes}, Delayed: []state.PromiseDelay{{Job: moves, Cause: "node n1 is not available"}}}
 	want.Set = []state.PromisedStart{toState(&next.Promises[1])}

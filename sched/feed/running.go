@@ -17,40 +17,39 @@ func mayNeedNodes(j *job.Job) bool {
 // updateRunning lists the running jobs that need nodes.
 func (f *Feed) updateRunning(snap *state.Snapshot) {
 	v := &f.view
-	v.Recovering = nil
-	v.Moves = nil
-	v.ShortOfSpares = nil
-	v.Elastic = nil
+	v.Needs = nil
 	v.HasGrownJobs = false
 	if cluster := snap.Cluster(); cluster != nil {
 		v.KillWait = cluster.Timers.KillWait
 	}
 	for j := range snap.RecoveringJobs() {
 		if j.State == job.Running {
-			v.Recovering = append(v.Recovering, j)
+			v.Needs = append(v.Needs, view.Need{Job: j, Purpose: view.Recovery})
 		}
 	}
 	if len(f.watched) == 0 {
 		return
 	}
-	var waiting []view.Move
+	var waiting []view.Need
 	for _, id := range slices.Sorted(maps.Keys(f.watched)) {
 		j := snap.Job(id)
 		if j.MissingSpares() > 0 {
-			v.ShortOfSpares = append(v.ShortOfSpares, j)
+			v.Needs = append(v.Needs, view.Need{Job: j, Purpose: view.Spare})
 		}
 		if j.Request.Recovery.Elastic && j.State.IsActive() && j.Attempt.Cancel == nil {
 			if j.MayGrow() || j.Alloc.Resize != nil {
-				v.Elastic = append(v.Elastic, j)
+				v.Needs = append(v.Needs, view.Need{Job: j, Purpose: view.Resize})
 			}
 			v.HasGrownJobs = v.HasGrownJobs || slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool { return s.Tenure == job.Grown })
 		}
-		switch move, ok := snap.MoveOf(j); {
+		move, ok := snap.MoveOf(j)
+		need := view.Need{Job: j, Purpose: view.Move, Leave: move.Nodes, InPlace: move.InPlace, NeedsWarning: move.NeedsWarning}
+		switch {
 		case ok && j.IsMoving(snap.Now()):
-			v.Moves = append(v.Moves, view.Move(move))
+			v.Needs = append(v.Needs, need)
 		case ok:
-			waiting = append(waiting, view.Move(move))
+			waiting = append(waiting, need)
 		}
 	}
-	v.Moves = append(v.Moves, waiting...)
+	v.Needs = append(v.Needs, waiting...)
 }

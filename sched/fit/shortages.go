@@ -11,6 +11,10 @@ import (
 // particulars on demand.
 var LacksResources = job.ReasonResources.With("the resources that it needs are not free")
 
+// BehindOthers is the reason of a job that is not the first in its partition to wait for resources. Package explain
+// adds the names of the others.
+var BehindOthers = job.ReasonPriority.With("jobs ahead of it are waiting for the same nodes")
+
 // The reasons of a job that advance reservations keep off its nodes, in Slurm's words.
 var (
 	ReservedForMaintenance = job.ReasonReqNodeNotAvail.With("Reserved for maintenance")

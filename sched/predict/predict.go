@@ -19,6 +19,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/probe"
 	"muster/sched/view"
 )
 
@@ -32,7 +33,7 @@ const MaxAhead = 1000
 // LikelyWait returns how much longer the pending job id is likely to wait, in round numbers. The range
 // is unknown if that cannot be predicted, for example because the job is held. It may end after the
 // job's planned start. The view is not modified. cache may be that of the job's explanation, or new.
-func LikelyWait(cache *sched.Cache, v *view.View, history History, now job.Time, id job.ID) job.WaitRange {
+func LikelyWait(cache *probe.Cache, v *view.View, history History, now job.Time, id job.ID) job.WaitRange {
 	byHistory := startByHistory(cache, v, history, now, id)
 	if byHistory == 0 {
 		return job.WaitRange{}
@@ -62,7 +63,7 @@ func includes(p view.PendingJob, id job.ID) bool {
 }
 
 // startByHistory returns when a job starts if all jobs ahead run as long as predicted, or 0.
-func startByHistory(cache *sched.Cache, v *view.View, history History, now job.Time, id job.ID) job.Time {
+func startByHistory(cache *probe.Cache, v *view.View, history History, now job.Time, id job.ID) job.Time {
 	ahead, found := jobsAhead(cache, v, now, id)
 	if !found {
 		return 0
@@ -74,7 +75,7 @@ func startByHistory(cache *sched.Cache, v *view.View, history History, now job.T
 	return forecastStart(cache, &predicted, now, id)
 }
 
-func forecastStart(cache *sched.Cache, v *view.View, now job.Time, id job.ID) job.Time {
+func forecastStart(cache *probe.Cache, v *view.View, now job.Time, id job.ID) job.Time {
 	forecast := cache.ForecastStart(v, now, sched.Budget{Steps: maxSteps}, id)
 	if forecast == nil || len(forecast.Holds) > 0 {
 		return 0
@@ -84,7 +85,7 @@ func forecastStart(cache *sched.Cache, v *view.View, now job.Time, id job.ID) jo
 
 // jobsAhead returns the indexes in v.Pending of the jobs that precede job id in the queue. It returns
 // false if the job is not in the queue or has more than MaxAhead jobs ahead of it.
-func jobsAhead(cache *sched.Cache, v *view.View, now job.Time, id job.ID) ([]int32, bool) {
+func jobsAhead(cache *probe.Cache, v *view.View, now job.Time, id job.ID) ([]int32, bool) {
 	var ahead []int32
 	for _, e := range cache.Queue(v, now) {
 		p := v.Pending[e.Index]

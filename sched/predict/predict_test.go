@@ -10,6 +10,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/state"
 )
 
@@ -97,7 +98,7 @@ func TestStartByHistory(t *testing.T) {
 			if tt.want != none {
 				want = origin + tt.want*minute
 			}
-			if got := startByHistory(&sched.Cache{}, v, history, origin+tt.now*minute, cmp.Or(tt.id, job.ID(len(tt.jobs)))); got != want {
+			if got := startByHistory(&probe.Cache{}, v, history, origin+tt.now*minute, cmp.Or(tt.id, job.ID(len(tt.jobs)))); got != want {
 				t.Errorf("likely start is %d, want %d; the first job started at %d", got, want, origin)
 			}
 		})

@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"muster/job"
-	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/probe"
 )
 
 func TestWaitRange(t *testing.T) {
@@ -30,7 +30,7 @@ func TestWaitRange(t *testing.T) {
 
 func TestLikelyWait_OnlyLatestStartBoundsIt(t *testing.T) {
 	v := feed.New().Update(startFirst(t, "", []testJob{{uid: ann, limit: 80}, {uid: bob, limit: 60}}))
-	wait := LikelyWait(&sched.Cache{}, v, History{ann: {30 * minute}}, origin, 2)
+	wait := LikelyWait(&probe.Cache{}, v, History{ann: {30 * minute}}, origin, 2)
 	for latest, want := range map[job.Time]job.WaitRange{
 		0:                  {Min: 15 * minute, Max: 2 * hour},
 		origin + 80*minute: {Min: 15 * minute, Max: 80 * minute},

@@ -111,7 +111,7 @@ func (l *Ledger) listRunning(v *view.View, fenceOf FenceFunc) []view.Part {
 			l.AddFence(j, v, fenceOf(a))
 		}
 	}
-	for _, record := range v.Recovering {
+	for _, record := range v.JobsNeeding(view.Recovery) {
 		if isCharged(record) && record.Alloc.UnreleasedCount() == 0 && !l.runsInReservation(v, record) { // all its nodes have failed
 			add(record, record.Times.LimitEnd)
 		}

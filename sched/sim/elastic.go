@@ -5,8 +5,7 @@ import (
 	"slices"
 
 	"muster/job"
-	"muster/sched/feed"
-	"muster/sched/replace"
+	"muster/sched/reshape"
 	"muster/state"
 )
 
@@ -89,7 +88,7 @@ func (s *simulation) nextResizeEvent() job.Time {
 		j := s.machine.Current().Job(s.elastic[i].record.ID)
 		at := savedTime(j)
 		if j.IsRecovering() {
-			at = replace.NextWakeup(j, s.now)
+			at = reshape.NextWakeup(j, s.now)
 		}
 		if at > s.now {
 			first = min(first, at)
@@ -121,10 +120,9 @@ func (s *simulation) advanceResizes() bool {
 	}
 	if list == nil && isRecovering {
 		// The next cycle makes the same choices, and commits all but these.
-		plan, _ := s.cache.Recover(s.updateView(), s.now)
-		for i := range plan.Complete {
-			if _, isElastic := s.findElastic(plan.Complete[i].Job); isElastic {
-				list = append(list, feed.ReplaceNodes(&plan.Complete[i]))
+		for _, r := range s.cache.Recover(s.updateView(), s.now).Reshapes {
+			if _, isElastic := s.findElastic(r.Job); isElastic && !r.Op.Shrinks() {
+				list = append(list, &state.Reshape{Change: r})
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"muster/sched/feed"
 	"muster/sched/predict"
 	"muster/sched/priority"
+	"muster/sched/probe"
 	"muster/sched/sim/measure"
 	"muster/sched/view"
 	"muster/state"
@@ -72,7 +73,7 @@ func (e *estimator) onPlan(snap *state.Snapshot, v *view.View, now job.Time, pla
 	}
 	for _, id := range e.fresh {
 		estimates := e.pending[id]
-		if wait := predict.LikelyWait(&sched.Cache{}, v, e.history, now, id).Before(upperBound(snap, now, plan, id), now); wait.IsKnown() {
+		if wait := predict.LikelyWait(&probe.Cache{}, v, e.history, now, id).Before(upperBound(snap, now, plan, id), now); wait.IsKnown() {
 			estimates.LikelyFrom = now + wait.Min
 			estimates.LikelyTo = now + wait.Max
 			e.pending[id] = estimates

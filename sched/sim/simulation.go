@@ -348,7 +348,7 @@ func (s *simulation) cycle() (bool, error) {
 		case *state.Suspend:
 			again = again || !c.Resume
 			s.onSuspend(c, &results[i])
-		case *state.ShrinkJob, *state.GrowJob:
+		case *state.Reshape:
 			again = again || results[i].Code == state.OK
 			if results[i].Code != state.OK {
 				s.result.Refused++
@@ -399,7 +399,7 @@ func (s *simulation) nextWake(v *view.View, plan *sched.Plan) job.Time {
 		}
 	}
 	hasEvents := len(s.ends) > 0 || s.next < len(s.Tasks)
-	if hasEvents || len(v.Elastic) == 0 || s.now < s.lastDecision+maxStall {
+	if hasEvents || v.JobsNeeding(view.Resize) == nil || s.now < s.lastDecision+maxStall {
 		consider(plan.Wake)
 	}
 	if s.priorities.timeDependent && len(v.Pending) > 0 && (hasEvents || at < never) {

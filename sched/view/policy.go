@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -135,4 +136,21 @@ func (v *View) StartLimit(j *job.Job, p *Partition, start job.Time, free job.Min
 		return limit
 	}
 	return job.Minutes(min(job.Time(limit), max(1, (t.Deadline-start)/Minute)))
+}
+
+// ReclaimTerms returns the minimum run time and the grace time, in seconds, of a running job whose resources
+// are taken by right of a guarantee.
+func (v *View) ReclaimTerms(j *job.Job) (minRunTime, grace uint32) {
+	rule := &v.Policy.Preempt
+	grace = rule.ReclaimGraceTime
+	var partitionQOS *accounting.QOS
+	if p := v.PartitionNamed(j.Alloc.Partition); p != nil {
+		partitionQOS = v.QOS(p.QOS)
+		grace = cmp.Or(p.GraceTime, grace)
+	}
+	qos := v.QOS(j.QOS)
+	if qos != nil {
+		grace = cmp.Or(qos.GraceTime, grace)
+	}
+	return ExemptTime(qos, partitionQOS, max(rule.ReclaimMinRunTime, rule.ExemptTime)), grace
 }

@@ -30,10 +30,7 @@ type View struct {
 	Licenses      []partition.License
 	LicenseAllocs []LicenseAlloc
 	Pending       []PendingJob         // by descending priority, then ascending ID
-	Recovering    []*job.Job           // running jobs with a recovery in place, the longest waiting first
-	Moves         []Move               // those that are under way first
-	ShortOfSpares []*job.Job           // running jobs that have lost spares, by ascending ID
-	Elastic       []*job.Job           // elastic jobs that are below their maximum or resizing, by ascending ID
+	Needs         []Need               // recoveries by age, moves under way before other moves, and otherwise by ID
 	Promises      []Promise            // at most one per job
 	Limits        *limits.Accounts     // nil if accounting is not enforced
 	Registry      *accounting.Registry // accounts and QOS; may be nil
@@ -51,17 +48,37 @@ type View struct {
 	KillWait uint32
 }
 
-// Move describes a running job that should leave degraded nodes.
-type Move struct {
-	Job          *job.Job
-	Nodes        []job.NodeID // all that it would leave
-	InPlace      bool         // otherwise it is requeued
-	NeedsWarning bool         // it has not been warned of all the nodes
+// Need is a running job's request for other or further nodes.
+type Need struct {
+	Job     *job.Job
+	Purpose Purpose
+
+	// These are set only for a Move.
+	Leave        []job.NodeID
+	InPlace      bool // otherwise the job is requeued
+	NeedsWarning bool // it has not been warned of all the nodes
 }
 
-// RunningJobsNeedNodes reports whether any job is recovering, moving, short of spares or may resize.
-func (v *View) RunningJobsNeedNodes() bool {
-	return len(v.Recovering)+len(v.Moves)+len(v.ShortOfSpares)+len(v.Elastic) > 0
+// Purpose is why a running job needs nodes.
+type Purpose uint8
+
+// The purposes of a Need.
+const (
+	Recovery Purpose = iota // it recovers in place from the loss of nodes
+	Move                    // it should leave degraded nodes
+	Spare                   // it has lost spares
+	Resize                  // it is elastic, and below its maximum or changing its size
+)
+
+// JobsNeeding returns the jobs of the needs with one of the given purposes, in a new slice.
+func (v *View) JobsNeeding(purposes ...Purpose) []*job.Job {
+	var jobs []*job.Job
+	for _, n := range v.Needs {
+		if slices.Contains(purposes, n.Purpose) {
+			jobs = append(jobs, n.Job)
+		}
+	}
+	return jobs
 }
 
 // FormatNodes formats nodes as a hostlist. A long list is cut short, and the rest counted.
@@ -192,6 +209,14 @@ func (v *View) PartitionIndex(name string) int {
 		}
 	}
 	return -1
+}
+
+// PartitionNamed returns a partition, or nil if it does not exist.
+func (v *View) PartitionNamed(name string) *partition.Partition {
+	if i := v.PartitionIndex(name); i >= 0 {
+		return v.Partitions[i].Partition
+	}
+	return nil
 }
 
 // NodeIDs returns the IDs of the nodes in a placement.

@@ -28,12 +28,8 @@ func (v *View) Without(r Removal) *View {
 	r.Jobs = v.withComponents(r.Jobs)
 	ended := w.removeAllocs(r.Jobs)
 	w.removePending(r.Jobs, ended)
-	isRemoved := func(j *job.Job) bool { return r.Jobs(j.ID) }
 	w.LicenseAllocs = slices.DeleteFunc(slices.Clone(v.LicenseAllocs), func(a LicenseAlloc) bool { return r.Jobs(a.Job) })
-	w.Recovering = slices.DeleteFunc(slices.Clone(v.Recovering), isRemoved)
-	w.ShortOfSpares = slices.DeleteFunc(slices.Clone(v.ShortOfSpares), isRemoved)
-	w.Elastic = slices.DeleteFunc(slices.Clone(v.Elastic), isRemoved)
-	w.Moves = slices.DeleteFunc(slices.Clone(v.Moves), func(m Move) bool { return isRemoved(m.Job) })
+	w.Needs = slices.DeleteFunc(slices.Clone(v.Needs), func(n Need) bool { return r.Jobs(n.Job.ID) })
 	w.Promises = slices.DeleteFunc(slices.Clone(v.Promises), func(p Promise) bool { return r.Jobs(p.Job) })
 	if v.Limits != nil {
 		accounts := *v.Limits

@@ -6,14 +6,14 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/sched/quota"
 	"muster/state"
 )
 
 func (c *fakeCore) Guarantees() *quota.Report {
-	return sched.ReportGuarantees(feed.New().Update(c.Snapshot()), c.Now())
+	return probe.ReportGuarantees(feed.New().Update(c.Snapshot()), c.Now())
 }
 
 func TestQuotas_PrivateData(t *testing.T) {

@@ -25,6 +25,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/probe"
 	"muster/sched/quota"
 	"muster/slurm/submitfilter"
 	"muster/state"
@@ -100,7 +101,7 @@ type Scheduler interface {
 	Guarantees() *quota.Report
 	// Forecast estimates when and where a job would start if it were submitted now. It returns nil
 	// if no start can be predicted, and ErrBusy if too many forecasts are in progress.
-	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error)
+	Forecast(ctx context.Context, snap *state.Snapshot, n *state.NewJob) (*probe.Forecast, error)
 }
 
 // Administration manages the controllers: their members, keys, logs and statistics.

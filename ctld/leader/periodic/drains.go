@@ -48,7 +48,7 @@ func (s *spareReleaser) commands(snap *state.Snapshot, now job.Time) []state.Com
 	var list []state.Command
 	for _, j := range s.jobs.Select(snap, hasSpares) {
 		if len(snap.UnusableSpares(j, now)) > 0 {
-			list = append(list, &state.UpdateSpares{Job: j.ID, Attempt: j.Attempt.Number})
+			list = append(list, &state.Reshape{Change: j.NewReshape(job.ReleaseSpares, nil)})
 		}
 	}
 	return list

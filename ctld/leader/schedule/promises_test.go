@@ -7,6 +7,7 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched"
+	"muster/sched/preempt"
 	"muster/sched/view"
 	"muster/state"
 	"muster/test/framework/statetest"
@@ -36,7 +37,7 @@ func TestPromiseThrottle(t *testing.T) {
 	if len(list) != 1 || wait != 0 {
 		t.Errorf("after the interval: got %v and wait %s, want a commit", list, wait)
 	}
-	next.Preempt = []sched.Preemption{{For: id}}
+	next.Preempt = []preempt.Preemption{{For: id}}
 	list, _ = p.commands(next, m.Snapshot(), now.Add(promiseCommitInterval))
 	if len(list) != 1 {
 		t.Error("the promises of a preempting plan were held back")

@@ -9,17 +9,17 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
-	"muster/sched/replace"
+	"muster/sched/reshape"
 	"muster/sched/wake"
 	"muster/state"
 )
 
 const (
-	// recoveryRetryDelay is the time before a job's ReplaceNodes is proposed again. A rejected command
+	// recoveryRetryDelay is the time before a job's Reshape is proposed again. A rejected command
 	// also changes the snapshot, so without the delay it would trigger its own repetition.
 	recoveryRetryDelay = 500 * time.Millisecond
 	// recoveryRetryLimit is how long a job's replacements may be rejected. Once both this time and the
-	// job's deadline have passed, ReplaceNodes is proposed without replacements, which the state machine
+	// job's deadline have passed, it is proposed without replacements, which the state machine
 	// always accepts.
 	recoveryRetryLimit = 5 * time.Second
 	// recoveryPollInterval is how often recovering jobs are checked during the pause after a cycle.
@@ -29,12 +29,12 @@ const (
 // recoveries is the leader's working state while jobs recover in place.
 type recoveries struct {
 	cache   sched.Cache
-	holders map[job.NodeID]job.ID // see replace.Plan.Holders
+	holders map[job.NodeID]job.ID // see sched.Plan.Held
 	// proposed holds the latest proposal for each job.
 	proposed map[job.ID]recoveryProposal
 }
 
-// recoveryProposal records that ReplaceNodes was proposed for one state of a job's recovery.
+// recoveryProposal records that a Reshape was proposed for one state of a job's recovery.
 type recoveryProposal struct {
 	recovery *job.Recovery
 	first    job.Time
@@ -49,7 +49,7 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	isAnyRecovering := false
 	for j := range snap.RecoveringJobs() {
 		isAnyRecovering = true
-		if next := replace.NextWakeup(j, now); next != 0 {
+		if next := reshape.NextWakeup(j, now); next != 0 {
 			due = min(due, next)
 		}
 	}
@@ -59,29 +59,33 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 	}
 
 	snap = s.repairReservations(ctx, snap)
-	plan, preemptions := s.recoveries.cache.Recover(s.planner.view(snap), now)
-	s.recoveries.holders = plan.Holders
-	list := feed.Commands(preemptions, snap)
+	plan := s.recoveries.cache.Recover(s.planner.view(snap), now)
+	s.recoveries.holders = plan.Held
+	var changes []job.Reshape
 	proposed := map[job.ID]recoveryProposal{}
-	for i := range plan.Complete {
-		cmd := feed.ReplaceNodes(&plan.Complete[i])
-		recovery := snap.Job(cmd.Job).Alloc.Recovery
-		last := s.recoveries.proposed[cmd.Job]
+	for _, change := range plan.Reshapes {
+		if change.Op.Shrinks() {
+			changes = append(changes, change)
+			continue
+		}
+		recovery := snap.Job(change.Job).Alloc.Recovery
+		last := s.recoveries.proposed[change.Job]
 		if last.recovery != recovery {
 			last = recoveryProposal{recovery: recovery, first: now}
 		}
-		if now >= max(recovery.Deadline, last.first.Add(recoveryRetryLimit)) {
-			cmd.Replacements = nil
+		if change.Op == job.Replace && now >= max(recovery.Deadline, last.first.Add(recoveryRetryLimit)) {
+			change.Leave, change.Join = nil, nil
 		}
 		if now >= last.retryAt {
-			list = append(list, cmd)
+			changes = append(changes, change)
 			last.retryAt = now.Add(recoveryRetryDelay)
 		}
-		proposed[cmd.Job] = last
+		proposed[change.Job] = last
 		due = min(due, last.retryAt)
 	}
 	s.recoveries.proposed = proposed
-	if len(list) > 0 {
+	plan.Reshapes = changes
+	if list := feed.Commands(plan, snap); len(list) > 0 {
 		s.Propose(ctx, "node replacements", list...)
 	}
 	return due.Sub(now)
@@ -112,7 +116,7 @@ func (s *Scheduler) refillPools(ctx context.Context) {
 	held := map[job.NodeID]job.ID{}
 	maps.Copy(held, s.held)
 	maps.Copy(held, s.recoveries.holders)
-	changes := replace.Refill(s.planner.view(snap), s.Core.Now(), held)
+	changes := reshape.Refill(s.planner.view(snap), s.Core.Now(), held)
 	s.withoutPools = nil
 	if len(changes) > 0 {
 		s.Propose(ctx, "spare pools", feed.SetSparePools(changes))

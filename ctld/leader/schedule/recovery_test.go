@@ -44,13 +44,13 @@ func TestScheduler_PacesRejectedReplacements(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var rejected []*state.ReplaceNodes
+		var rejected []*state.Reshape
 		log := slog.New(slog.DiscardHandler)
 		s := &Scheduler{
 			Core: tickingCore{c, time.Now()}, Clock: clock.System{}, Log: log, Guard: panics.NewGuard(log),
 			Propose: func(_ context.Context, _ string, cmds ...state.Command) bool {
 				for _, cmd := range cmds {
-					if replacement, ok := cmd.(*state.ReplaceNodes); ok {
+					if replacement, ok := cmd.(*state.Reshape); ok {
 						rejected = append(rejected, replacement)
 					} else {
 						c.MustApply(t, cmd)
@@ -76,8 +76,8 @@ func TestScheduler_PacesRejectedReplacements(t *testing.T) {
 		if want := int(recoveryRetryLimit/recoveryRetryDelay) + 1; len(rejected) != want {
 			t.Fatalf("got %d proposals, want %d", len(rejected), want)
 		}
-		first := rejected[0].Replacements
-		last := rejected[len(rejected)-1].Replacements
+		first := rejected[0].Change.Join
+		last := rejected[len(rejected)-1].Change.Join
 		if len(first) != 1 || len(last) != 0 {
 			t.Errorf("the first proposal has %d replacements and the last %d, want 1 and 0", len(first), len(last))
 		}

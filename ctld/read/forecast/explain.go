@@ -9,6 +9,7 @@ import (
 	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/sched/view"
 	"muster/state"
 )
@@ -23,13 +24,13 @@ type workspace struct {
 
 	mu     sync.Mutex
 	feed   *feed.Feed // nil while unused
-	cache  *sched.Cache
+	cache  *probe.Cache
 	expiry *time.Timer // nil before the first use
 }
 
 // use calls work with the view of the latest snapshot, one call at a time. It returns ctx's error
 // if the caller gave up while waiting for its turn.
-func (w *workspace) use(ctx context.Context, snapshot func() *state.Snapshot, work func(*view.View, *sched.Cache)) error {
+func (w *workspace) use(ctx context.Context, snapshot func() *state.Snapshot, work func(*view.View, *probe.Cache)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -39,7 +40,7 @@ func (w *workspace) use(ctx context.Context, snapshot func() *state.Snapshot, wo
 	cache := w.cache
 	if f == nil {
 		f = feed.NewExcluding(w.exclude)
-		cache = &sched.Cache{}
+		cache = &probe.Cache{}
 	}
 	w.feed = nil // a panic must not leave them half updated
 	work(f.Update(snapshot()), cache)
@@ -64,7 +65,7 @@ func (w *workspace) release() {
 // why a running job waits for nodes. It returns false for any other job.
 func (f *Forecaster) Explain(ctx context.Context, id job.ID) (x *explain.Explanation, ok bool, err error) {
 	budget := sched.Budget{Steps: maxForecastSteps, Planned: state.MaxPromises} // as in the leader's cycles
-	err = f.workspace.use(ctx, f.state.Snapshot, func(v *view.View, cache *sched.Cache) {
+	err = f.workspace.use(ctx, f.state.Snapshot, func(v *view.View, cache *probe.Cache) {
 		now := f.state.Now()
 		x, ok = cache.Explain(v, now, budget, id)
 		if ok && !x.IsRunning {

@@ -12,6 +12,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/state"
 )
 
@@ -54,8 +55,8 @@ func New(s State, c clock.Clock) *Forecaster {
 // Forecast predicts when and where j would start if it were submitted to snap. It
 // returns nil if no start is foreseeable, and service.ErrBusy if too many forecasts
 // are being requested.
-func (f *Forecaster) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
-	var result *sched.Forecast
+func (f *Forecaster) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*probe.Forecast, error) {
+	var result *probe.Forecast
 	err := f.runThrottled(ctx, func() {
 		result = feed.Forecast(snap, f.state.Now(), sched.Budget{Steps: maxForecastSteps}, j)
 	})

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"muster/sched"
+	"muster/sched/probe"
 	"muster/sched/quota"
 	"muster/sched/view"
 	"muster/state"
@@ -42,8 +42,8 @@ func (f *Forecaster) Guarantees() *quota.Report {
 	}
 	size := 0
 	// Other callers wait for the same report, so it is not canceled, and use cannot fail.
-	_ = c.workspace.use(context.Background(), func() *state.Snapshot { return snap }, func(v *view.View, _ *sched.Cache) {
-		c.report = sched.ReportGuarantees(v, f.state.Now())
+	_ = c.workspace.use(context.Background(), func() *state.Snapshot { return snap }, func(v *view.View, _ *probe.Cache) {
+		c.report = probe.ReportGuarantees(v, f.state.Now())
 		for i := range v.Nodes {
 			size += 1 + len(v.Nodes[i].Allocs)
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"muster/job"
-	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/predict"
+	"muster/sched/probe"
 	"muster/sched/view"
 )
 
@@ -16,7 +16,7 @@ const maxRecordsPerUser = 16
 
 // likelyWait predicts the wait of an explained job from past run times. It is unknown if there is
 // no prediction or the job history is unavailable.
-func (f *Forecaster) likelyWait(ctx context.Context, cache *sched.Cache, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.WaitRange {
+func (f *Forecaster) likelyWait(ctx context.Context, cache *probe.Cache, v *view.View, now job.Time, id job.ID, x *explain.Explanation) job.WaitRange {
 	// The prediction knows of a reclaim only once that is planned.
 	willReclaim := x.Claim != nil && x.Claim.Cover != job.Borrowing && x.Planned == 0
 	if x.Never || x.Ahead > predict.MaxAhead || willReclaim {

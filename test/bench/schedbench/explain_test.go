@@ -11,6 +11,7 @@ import (
 	"muster/sched/feed"
 	"muster/sched/limits"
 	"muster/sched/predict"
+	"muster/sched/probe"
 	"muster/sched/sim"
 	"muster/sched/view"
 )
@@ -26,7 +27,7 @@ func TestExplanationsMatchPlan(t *testing.T) {
 	budget := sched.Budget{Planned: 100}
 	v := feed.New().Update(w.Snapshot())
 	plan := sched.Schedule(v, w.Now(), budget)
-	cache := &sched.Cache{} // earlier explanations must leave no trace in it
+	cache := &probe.Cache{} // earlier explanations must leave no trace in it
 	badText := regexp.MustCompile(`\b1 (nodes|CPUs|GPUs)\b|\d{10}| -\d|%!`)
 	isPending := func(id job.ID) bool {
 		return slices.ContainsFunc(v.Pending, func(p view.PendingJob) bool { return p.Summary.ID == id })
@@ -91,7 +92,7 @@ func BenchmarkExplain(b *testing.B) {
 		step  int
 	}{{"head", 0, 1}, {"middle", len(queue) / 2, 1}, {"tail", len(queue) - 1, -1}} {
 		var f *feed.Feed
-		var cache *sched.Cache
+		var cache *probe.Cache
 		for _, mode := range []string{"cold", "warm"} {
 			b.Run(position.name+"/"+mode, func(b *testing.B) {
 				const jobs = 10
@@ -99,7 +100,7 @@ func BenchmarkExplain(b *testing.B) {
 				for i := 0; b.Loop(); i++ {
 					if mode == "cold" || f == nil {
 						f = feed.New()
-						cache = &sched.Cache{}
+						cache = &probe.Cache{}
 					}
 					id := queue[position.first+position.step*(i%jobs)].Job
 					v := f.Update(w.Snapshot())
@@ -133,14 +134,15 @@ func BenchmarkGuarantees(b *testing.B) {
 		})
 	}
 	warm := newFeed()
-	report := sched.ReportGuarantees(warm.Update(w.Snapshot()), w.Now())
+	report := probe.ReportGuarantees(warm.Update(w.Snapshot()), w.Now())
 	b.Logf("%d nodes, %d running jobs, %d charged", size.Nodes, len(slices.Collect(w.Snapshot().AllocatedJobs())), len(report.Jobs))
-	measure("report/cold", func(int) { sched.ReportGuarantees(newFeed().Update(w.Snapshot()), w.Now()) })
-	measure("report/warm", func(int) { sched.ReportGuarantees(warm.Update(w.Snapshot()), w.Now()) })
+	measure("report/cold", func(int) { probe.ReportGuarantees(newFeed().Update(w.Snapshot()), w.Now()) })
+	measure("report/warm", func(int) { probe.ReportGuarantees(warm.Update(w.Snapshot()), w.Now()) })
 
 	v := feed.New().Update(w.Snapshot())
 	gpuJobs := slices.DeleteFunc(slices.Clone(v.Pending), func(p view.PendingJob) bool { return p.Info.MinUsage.Get("gres/gpu") == 0 })
-	cache := &sched.Cache{}
-	measure("cycle", func(int) { cache.Schedule(v, w.Now(), sim.Budget()) })
+	cache := &probe.Cache{}
+	var cycles sched.Cache
+	measure("cycle", func(int) { cycles.Schedule(v, w.Now(), sim.Budget()) })
 	measure("explain", func(i int) { cache.Explain(v, w.Now(), sim.Budget(), gpuJobs[i%len(gpuJobs)].Summary.ID) })
 }

@@ -13,6 +13,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/preempt"
 	"muster/state"
 )
 
@@ -204,7 +205,7 @@ func (w *World) FinishJobs(n int) {
 }
 
 // Preempt applies a plan's preemptions and finishes the victims.
-func (w *World) Preempt(list []sched.Preemption) {
+func (w *World) Preempt(list []preempt.Preemption) {
 	gone := map[job.ID]bool{}
 	var ids []job.ID
 	for _, c := range feed.Commands(&sched.Plan{Preempt: list}, w.Snapshot()) {

@@ -26,6 +26,7 @@ import (
 	"muster/partition"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/slurm/submitfilter"
 	"muster/state"
 )
@@ -78,7 +79,7 @@ func (c *Core) SendCommand(_ context.Context, node string, _ *pb.NodeCommand) (*
 }
 
 // Forecast implements service.Core.
-func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob) (*sched.Forecast, error) {
+func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob) (*probe.Forecast, error) {
 	return feed.Forecast(snap, c.Time, sched.Budget{}, n), nil
 }
 

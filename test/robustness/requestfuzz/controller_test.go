@@ -30,6 +30,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/probe"
 	"muster/sched/quota"
 	"muster/state"
 	"muster/test/framework/handlertest"
@@ -186,7 +187,7 @@ func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanati
 // Guarantees implements service.Core.
 func (c *controller) Guarantees() *quota.Report { return c.forecaster.Guarantees() }
 
-func (c *controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*sched.Forecast, error) {
+func (c *controller) Forecast(ctx context.Context, snap *state.Snapshot, j *state.NewJob) (*probe.Forecast, error) {
 	return c.forecaster.Forecast(ctx, snap, j)
 }
 

@@ -11,13 +11,14 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/sched/probe"
 	"muster/sched/view"
 	"muster/state"
 )
 
 // explainPending returns the explanation of a pending job in the current state.
 func (tc *testCluster) explainPending(id job.ID) *explain.Explanation {
-	x, _ := sched.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)
+	x, _ := probe.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)
 	return x
 }
 

@@ -15,7 +15,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
-	"muster/sched/replace"
+	"muster/sched/reshape"
 	"muster/state"
 	"muster/test/framework/handlertest"
 )
@@ -269,7 +269,7 @@ func (w *elasticWorkload) runUntil(target job.Time) {
 		for j := range snap.AllocatedJobs() {
 			events = append(events, w.endTime(j), w.savedTime(j))
 			if j.IsRecovering() {
-				events = append(events, replace.NextWakeup(j, w.Time))
+				events = append(events, reshape.NextWakeup(j, w.Time))
 			}
 		}
 		for j := range snap.PendingJobs() {
@@ -332,11 +332,8 @@ func (w *elasticWorkload) report() bool {
 
 func (w *elasticWorkload) recoverJobs() bool {
 	snap := w.Snapshot()
-	plan, preemptions := w.cache.Recover(w.feed.Update(snap), w.Time)
-	list := feed.Commands(preemptions, snap)
-	for i := range plan.Complete {
-		list = append(list, feed.ReplaceNodes(&plan.Complete[i]))
-	}
+	plan := w.cache.Recover(w.feed.Update(snap), w.Time)
+	list := feed.Commands(plan, snap)
 	return w.apply(list...)
 }
 
@@ -357,10 +354,8 @@ func (w *elasticWorkload) schedule(quick bool) bool {
 func (w *elasticWorkload) apply(list ...state.Command) bool {
 	for _, c := range list {
 		switch c := c.(type) {
-		case *state.ShrinkJob, *state.Terminate:
+		case *state.Reshape, *state.Terminate:
 			w.logf("%T%+v", c, c)
-		case *state.GrowJob:
-			w.logf("offer of %d nodes to job %d", len(c.Shares), c.Job)
 		}
 		w.commit(c)
 		if w.t.Failed() {

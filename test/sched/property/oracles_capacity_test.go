@@ -9,6 +9,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/preempt"
 )
 
 // This file holds the oracles for double allocation and for determinism.
@@ -28,7 +29,7 @@ func (tc *testCluster) checkNoDoubleAllocation(p *sched.Plan) {
 		owners[resource] = id
 	}
 	add := func(id job.ID, a *job.Allocation) {
-		isSuspended := slices.ContainsFunc(p.Preempt, func(x sched.Preemption) bool { return x.Victim == id && x.Suspend })
+		isSuspended := slices.ContainsFunc(p.Preempt, func(x preempt.Preemption) bool { return x.Victim == id && x.Suspend })
 		for _, n := range a.Nodes {
 			if n.Released {
 				continue

@@ -7,6 +7,7 @@ import (
 
 	"muster/job"
 	"muster/sched"
+	"muster/sched/cycle"
 )
 
 // This file holds the oracle for postponed promises. A promise may move later only when a job ahead
@@ -117,13 +118,13 @@ func (tc *testCluster) exposeBehindMovedJobs(p *sched.Plan, queue []*job.Job) {
 
 // unjustifiedDelays returns the postponements in p for which no job ahead in queue is responsible.
 // It must see every plan.
-func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []sched.Delay {
+func (tc *testCluster) unjustifiedDelays(p *sched.Plan, queue []*job.Job) []cycle.Delay {
 	tc.exposeBehindMovedJobs(p, queue)
 	if p.Quick {
 		return nil
 	}
 	d := &tc.displacements
-	delays := slices.DeleteFunc(slices.Clone(p.Delays), func(x sched.Delay) bool { return d.exposed[x.Job] })
+	delays := slices.DeleteFunc(slices.Clone(p.Delays), func(x cycle.Delay) bool { return d.exposed[x.Job] })
 	*d = displacements{positions: map[job.ID]int{}}
 	for i, j := range queue {
 		d.positions[j.ID] = i
@@ -140,7 +141,7 @@ func (tc *testCluster) checkDelaysAreRecorded(p *sched.Plan) {
 		if before == nil || before.Tentative || before.Task != x.Task || x.Start <= before.Start || isComponent {
 			continue
 		}
-		if !slices.ContainsFunc(p.Delays, func(d sched.Delay) bool { return d.Job == x.Job && d.Cause != "" }) {
+		if !slices.ContainsFunc(p.Delays, func(d cycle.Delay) bool { return d.Job == x.Job && d.Cause != "" }) {
 			tc.t.Errorf("unrecorded delay: job %d (%v) is postponed by %d ms without a cause", x.Job, tc.jobOptions(x.Job), x.Start-before.Start)
 		}
 	}

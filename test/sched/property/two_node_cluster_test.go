@@ -9,9 +9,9 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/reservations"
 	"muster/job"
-	"muster/sched"
 	"muster/sched/explain"
 	"muster/sched/feed"
+	"muster/sched/probe"
 	"muster/test/framework/handlertest"
 )
 
@@ -92,7 +92,7 @@ func (tc *testCluster) nextHalfHour() string {
 func (tc *testCluster) explain(line string) *explain.Explanation {
 	tc.t.Helper()
 	id := tc.sbatch(line).ID
-	x, isPending := sched.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)
+	x, isPending := probe.Explain(tc.feed.Update(tc.Snapshot()), tc.Time, tc.budget, id)
 	if !isPending {
 		tc.t.Fatalf("job is not pending: %s", line)
 	}

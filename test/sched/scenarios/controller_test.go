@@ -30,7 +30,7 @@ import (
 	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/quota"
-	"muster/sched/replace"
+	"muster/sched/reshape"
 	"muster/sched/sim"
 	"muster/sched/wake"
 	"muster/state"
@@ -195,11 +195,8 @@ func (c *controller) lead() bool {
 // whether there was anything to do.
 func (c *controller) recoverJobs() bool {
 	snap := c.Snapshot()
-	plan, preemptions := new(sched.Cache).Recover(c.feed.Update(snap), c.Time)
-	commands := feed.Commands(preemptions, snap)
-	for i := range plan.Complete {
-		commands = append(commands, feed.ReplaceNodes(&plan.Complete[i]))
-	}
+	plan := new(sched.Cache).Recover(c.feed.Update(snap), c.Time)
+	commands := feed.Commands(plan, snap)
 	for j := range snap.RecoveringJobs() {
 		for _, share := range j.Alloc.Nodes {
 			if share.Stopping || share.Leaving {
@@ -238,7 +235,7 @@ func (c *controller) timers() []job.Time {
 		times = append(times, c.Time+powerTick-c.Time%powerTick)
 	}
 	for j := range snap.RecoveringJobs() {
-		times = append(times, replace.NextWakeup(j, c.Time))
+		times = append(times, reshape.NextWakeup(j, c.Time))
 	}
 	for _, p := range snap.Promises() {
 		times = append(times, p.Start)

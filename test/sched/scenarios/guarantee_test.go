@@ -13,6 +13,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	schedprobe "muster/sched/probe"
 	"muster/state"
 )
 
@@ -236,7 +237,7 @@ func (m *match) checkProbe() (outcome, error) {
 
 // checkExplained returns the excuse, unless a probe is planned well after it is due and is not told why.
 func checkExplained(now moment, probe job.ID, due job.Time, excuse outcome) (outcome, error) {
-	x, isPending := sched.Explain(feed.New().Update(now.snap), now.at, sched.Budget{}, probe)
+	x, isPending := schedprobe.Explain(feed.New().Update(now.snap), now.at, sched.Budget{}, probe)
 	isLate := isPending && (x.Planned == 0 || x.Planned > due+aftermath)
 	if isLate && (x.Claim == nil || len(x.Claim.Exceptions) == 0) {
 		return unexplainedWait, fmt.Errorf("at %s, its claim is %+v", formatTime(now.at), x.Claim)

@@ -1,0 +1,78 @@
+package reshape
+
+import (
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/sched/fit"
+)
+
+// makeRoom improves the matches of a job by preemption, and reports whether it did. It clears nodes
+// outside the spare pool only with anyNode, and only for vacancies that have no other prospect.
+func (p *Planner) makeRoom(r request, matches []match, anyNode bool) bool {
+	j := r.job
+	needsRoom := func(m match) bool { return m.vacancy != nil && (!m.found || m.source > freeNode) }
+	first := slices.IndexFunc(matches, needsRoom)
+	if first < 0 || p.preemptor.IsVictim(j.ID) {
+		return false
+	}
+	var allowed bitset.Set
+	for _, o := range p.optionsFor(r, matches[first].vacancy.Substitution) {
+		if o.source != ownSpare && o.source != offNode {
+			allowed.Add(o.node)
+		}
+	}
+	for _, m := range matches {
+		if m.found {
+			allowed.Remove(m.node)
+		}
+	}
+	queries := make([]*fit.Query, len(matches))
+	for i, m := range matches {
+		if needsRoom(m) {
+			hasProspect := m.found && (m.source != offNode || !isOverdue(j, p.now))
+			queries[i] = m.vacancy.Query(func(node int) bool {
+				return allowed.Has(node) && (anyNode && !hasProspect || p.node(node).SparePool != "")
+			})
+		}
+	}
+
+	search := p.preemptor.NewRoomSearch(j, j.Alloc.Recovery.Deadline)
+	rooms := search.FindEach(queries)
+	improved := slices.Clone(matches)
+	for i, room := range rooms {
+		if room != nil {
+			improved[i].found = true
+			improved[i].option = option{node: room.Slot.Nodes[0].Candidate, source: clearedNode}
+		}
+	}
+	if slices.Equal(improved, matches) || !r.isMetBy(improved) {
+		return false
+	}
+
+	copy(matches, improved)
+	for i, room := range rooms {
+		if m := &matches[i]; room != nil {
+			p.note(j, search.Clear(room))
+			if m.share = p.takeNode(j, m); m.share == nil {
+				p.finder.Hold(&room.Slot)
+				p.cycle.Held[p.node(m.node).ID] = j.ID
+			}
+		}
+	}
+	p.preemptor.CloseAllSurplus()
+	return true
+}
+
+// isMetBy reports whether the job can continue with the matches that have been found.
+func (r request) isMetBy(matches []match) bool {
+	j := r.job
+	next := *j.Alloc
+	next.Nodes = slices.Clone(next.Nodes)
+	isComplete := true
+	for i, at := range j.Alloc.Vacancies() {
+		next.Nodes[at].Released = !matches[i].found
+		isComplete = isComplete && matches[i].found
+	}
+	return isComplete || rightsOf[r.purpose].settlesForLess && j.MayShrinkTo(&next)
+}
