@@ -33,6 +33,7 @@ func orderByGuarantees(c *cycle.State, pr *preempt.Preemptor, entries []queue.En
 		preemptors: map[string]*preempt.Rank{},
 		isLimited:  map[string]bool{},
 	}
+	s.putInteractiveFirst()
 	s.addUnderWay(entries)
 	for i := range entries {
 		s.addIncumbentsBefore(&entries[i])
@@ -58,7 +59,8 @@ type claimSorter struct {
 	incumbents map[string][]*queue.Entry
 	// preemptors describes each account's first job without a full claim, if the cluster has a preemption policy.
 	preemptors map[string]*preempt.Rank
-	isLimited  map[string]bool // by account; see keepPlaceUnderLimit
+	isLimited  map[string]bool   // by account; see keepPlaceUnderLimit
+	sweeps     map[string]*sweep // by account; only of those with a waiting interactive job
 	booked     []*quota.Job
 	job        cycle.Candidate // buffer
 }
@@ -142,6 +144,7 @@ func (s *claimSorter) addIncumbentsBefore(e *queue.Entry) {
 	s.incumbents[account] = slices.DeleteFunc(s.incumbents[account], func(incumbent *queue.Entry) bool {
 		// View.Pending is in the order of priority without shortness.
 		staysAhead := incumbent == e || incumbent.Index < e.Index && !s.cycle.Order.Outranks(e, incumbent)
+		staysAhead = staysAhead && !(p.Summary.Interactive && s.isSweep(incumbent))
 		if staysAhead {
 			s.add(incumbent, false)
 		}
@@ -365,10 +368,9 @@ func (s *claimSorter) orderBorrowers(entries []queue.Entry) []queue.Entry {
 	c := s.cycle
 	groups := map[lendingGroup]*loanQueue{}
 	queueOf := make([]*loanQueue, len(entries))
-	var j cycle.Candidate
+	j := &s.job
 	for i := range entries {
-		c.InitCandidate(&j, &entries[i])
-		share := s.loanShare(&j)
+		share := s.loanShare(&entries[i])
 		if share == 0 {
 			continue
 		}
@@ -379,7 +381,7 @@ func (s *claimSorter) orderBorrowers(entries []queue.Entry) []queue.Entry {
 		queueOf[i] = groups[group]
 		tasks := 1
 		if claimed := s.claims[j.Entry.Index].tasks; claimed > 0 || !j.Entry.Repeated {
-			tasks = c.SchedulableTasks(&j) - claimed
+			tasks = c.SchedulableTasks(j) - claimed
 		}
 		queueOf[i].add(entries[i], quota.Loan{Account: j.Pending.Info.Subject.Account, Share: share}, tasks)
 	}
@@ -399,9 +401,10 @@ func (s *claimSorter) orderBorrowers(entries []queue.Entry) []queue.Entry {
 }
 
 // loanShare returns the share of the cluster that one task of a job would borrow. It is 0 for a job
-// that keeps its place in the queue.
-func (s *claimSorter) loanShare(j *cycle.Candidate) uint64 {
-	c := s.cycle
+// that keeps its place in the queue. It sets s.job to the entry's job.
+func (s *claimSorter) loanShare(e *queue.Entry) uint64 {
+	c, j := s.cycle, &s.job
+	c.InitCandidate(j, e)
 	summary := &j.Pending.Summary
 	keepsPlace := summary.FixedPriority || j.Pending.IsExpedited()
 	if summary.ReadyAt > c.Now || keepsPlace || j.Entry.Magnetic || !c.Guarantees.ApplyTo(j) {

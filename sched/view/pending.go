@@ -56,6 +56,7 @@ type JobSummary struct {
 	Throttle        uint32 // maximum number of running tasks of the array; 0 is unlimited
 	MinUsage        limits.MinUsage
 	InArray         bool
+	Interactive     bool
 	HasDeadline     bool
 	FixedPriority   bool // the priority was set explicitly
 	LoweredPriority bool // see job.Job.LoweredPriority
@@ -80,6 +81,7 @@ func NewJobInfo(j *job.Job, subject *limits.Subject) JobInfo {
 		Priority:        j.Priority,
 		Throttle:        j.Array.Throttle,
 		MinUsage:        limits.NewMinUsage(&info.MinUsage),
+		Interactive:     j.Request.Interactive,
 		InArray:         j.Array.JobID != 0,
 		HasDeadline:     j.Request.Timing.Deadline != 0,
 		FixedPriority:   j.FixedPriority,
