@@ -226,11 +226,15 @@ func SplitArrays(jobs []*api.JobRecord) []*api.JobRecord {
 			out = append(out, r)
 			continue
 		}
+		first := tasks.Next(0)
 		for task := range tasks.All {
 			split := *r
 			split.Array.Pending = ""
 			split.Array.AllPending = nil
 			split.Array.Task = uint32(task)
+			if task != first { // the plan is that of the next task
+				split.Times.Planned, split.SchedNodes = 0, ""
+			}
 			out = append(out, &split)
 		}
 	}

@@ -305,12 +305,25 @@ func (v *Jobs) fillReason(r *api.JobRecord, j *job.Job) {
 	if j.Reason == job.ReasonNone || len(diagnosis.Reasons) > 0 && diagnosis.Reasons[0].Reason != job.ReasonNone {
 		v.fillDiagnosedReason(r, j, diagnosis.Reasons)
 	}
+	if v.isBehindNextTask(j) {
+		return
+	}
 	if diagnosis.Planned != 0 {
 		r.Times.Planned = diagnosis.Planned
 	}
 	if v.wants(api.JobPlanned) {
 		r.SchedNodes = v.nodeNames(v.plannedNodes(j, diagnosis.Nodes))
 	}
+}
+
+// isBehindNextTask reports whether a record was narrowed to pending tasks of an array other than the next one, which alone has
+// a planned start.
+func (v *Jobs) isBehindNextTask(j *job.Job) bool {
+	if j.Array.JobID != j.ID {
+		return false
+	}
+	whole := v.snap.Job(j.ID)
+	return whole != nil && whole.IsArrayMeta() && !j.Tasks().Has(whole.Array.Pending.Next(0))
 }
 
 // fillRequeuing shows the hold and partitions of a requeuing job's next attempt.

@@ -35,6 +35,9 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 		reply.Now = core.Now()
 		return reply, nil
 	}
+	if v.isBehindNextTask(j) { // it waits with the rest of its array
+		j = snap.Job(j.ID)
+	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Endpoint: Endpoint(snap, j)}
 	if reply.FailedTasks, err = v.failedTasks(ctx, ref, j, vis); err != nil {
 		return nil, err
