@@ -80,6 +80,19 @@ func New(cache *Cache, v *view.View, now job.Time, b Budget) *State {
 	return c
 }
 
+// AddReshape adds a change to the plan. The shrinks of one job are merged, so that it is rounded to an allowed size only once.
+func (c *State) AddReshape(change job.Reshape) {
+	at := slices.IndexFunc(c.Reshapes, func(r job.Reshape) bool { return r.Job == change.Job && r.Op == job.Shrink })
+	if at < 0 || change.Op != job.Shrink {
+		c.Reshapes = append(c.Reshapes, change)
+		return
+	}
+	r := &c.Reshapes[at]
+	r.Leave = append(r.Leave, change.Leave...)
+	r.Grace = min(r.Grace, change.Grace)
+	r.Cause = max(r.Cause, change.Cause)
+}
+
 // Recycle hands the buffers of a finished cycle to the next one.
 func (c *State) Recycle() { c.cache.waiters = c.Limits.waiters }
 

@@ -46,23 +46,7 @@ func (f *Feed) modifyNode(at int) *view.Node {
 }
 
 func newAlloc(h *placement.Host, j *job.Job, s *job.Share, subject uint32) view.NodeAlloc {
-	until := j.Times.LimitEnd
-	if j.IsLimitPaused() {
-		until = 0
-	}
-	if j.State.HasEnded() || j.Attempt.Cancel != nil {
-		until = 1 // the job is about to end
-		if j.Attempt.Cancel != nil && j.Attempt.Cancel.Grace > 0 {
-			until = j.Attempt.Cancel.At + job.Time(j.Attempt.Cancel.Grace)*1000
-		}
-	}
-	if j.IsStagingOut() {
-		until = j.Alloc.StageOut.Deadline
-	}
-	if s.IsReturning() {
-		until = min(view.OrNever(until), s.ReturnBy)
-	}
-	return view.NodeAlloc{Job: j.ID, Subject: subject, Record: j, Share: s, Partition: j.Alloc.Partition, Until: until, Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
+	return view.NodeAlloc{Job: j.ID, Subject: subject, Record: j, Share: s, Partition: j.Alloc.Partition, Until: view.Until(j, s), Resources: h.ResourcesOf(s), PreemptSuspended: s.PreemptSuspended,
 		Expedited: j.WillBeExpedited(), ExclusiveTopo: j.Request.Placement.Sharing == job.ExclusiveTopo}
 }
 

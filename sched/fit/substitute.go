@@ -344,3 +344,18 @@ func (v *Vacancy) rails(h *placement.Host) railVotes {
 	}
 	return votes
 }
+
+// IsReservedAgainst reports whether advance reservations need any of what a running job holds on a node at a time. Nothing
+// else may have been taken from the profile yet.
+func (f *Finder) IsReservedAgainst(j *job.Job, node int, at job.Time) bool {
+	var access profile.Access
+	if i := slices.IndexFunc(f.view.Reservations, func(r *partition.Reservation) bool { return r.Name == j.Alloc.Reservation }); i >= 0 {
+		access.Reservation = f.view.Reservations[i]
+	} else if j.Request.Signal.Resv {
+		access.Borrower = j.Request
+	}
+	var free placement.Resources
+	f.profile.Node(node).MinFree(at, at+1, &free)
+	isOverbooked := free.Cores < 0 || slices.ContainsFunc(free.Devices, func(n int64) bool { return n < 0 })
+	return isOverbooked || f.profile.Conflict(node, at, at+1, access) != nil
+}

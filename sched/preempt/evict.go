@@ -77,21 +77,14 @@ func (pr *Preemptor) addPreemption(v *victim, j *cycle.Candidate) {
 	})
 }
 
-// addShrink adds a part of an elastic job to the plan. The parts of one job share a command, so that it is rounded to an
-// allowed size only once.
+// addShrink adds a part of an elastic job to the plan.
 func (pr *Preemptor) addShrink(v *victim, preemptor job.ID) {
-	c := pr.cycle
-	at := slices.IndexFunc(c.Reshapes, func(s job.Reshape) bool { return s.Job == v.job.ID && s.Op == job.Shrink })
-	if at < 0 {
-		at = len(c.Reshapes)
-		c.Reshapes = append(c.Reshapes, job.Reshape{Job: v.job.ID, Attempt: v.job.Attempt.Number, Op: job.Shrink, For: preemptor, Grace: uint32(v.grace / view.Second)})
-	}
-	s := &c.Reshapes[at]
-	s.Grace = min(s.Grace, uint32(v.grace/view.Second))
-	s.Cause = max(s.Cause, v.resizeCause())
+	change := v.job.NewReshape(job.Shrink, nil)
+	change.Grace, change.Cause, change.For = uint32(v.grace/view.Second), v.resizeCause(), preemptor
 	for i := range v.shares {
-		s.Leave = append(s.Leave, pr.view.Nodes[v.shares[i].node].Host.Node.ID)
+		change.Leave = append(change.Leave, pr.view.Nodes[v.shares[i].node].Host.Node.ID)
 	}
+	pr.cycle.AddReshape(change)
 }
 
 func (v *victim) resizeCause() job.ResizeCause {

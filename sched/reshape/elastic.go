@@ -22,13 +22,45 @@ const (
 	maxGrowthHorizon = 7 * 24 * 60 * view.Minute
 )
 
+// yieldToReservations takes back the nodes into which elastic jobs have grown, one grace time before an advance reservation
+// needs them.
+func (p *Planner) yieldToReservations() {
+	if !p.view.HasGrownJobs {
+		return
+	}
+	for _, r := range p.view.Reservations {
+		start, _, ok := r.Occurrence(p.now, view.Never)
+		for i := 0; ok && i < len(r.Nodes); i++ {
+			if node, known := p.finder.NodeIndex(r.Nodes[i]); known {
+				p.yieldNode(node, max(start, p.now))
+			}
+		}
+	}
+}
+
+func (p *Planner) yieldNode(node int, start job.Time) {
+	for _, a := range p.view.Nodes[node].Allocs {
+		if a.Share.Tenure != job.Grown || !a.IsPreemptible() || view.OrNever(a.Until) <= start || !p.finder.IsReservedAgainst(a.Record, node, start) {
+			continue
+		}
+		change := a.Record.NewReshape(job.Shrink, []job.NodeID{a.Share.Node})
+		change.Cause = job.ResizeTakeBack
+		_, change.Grace = p.view.ReclaimTerms(a.Record)
+		if due := start - job.Time(change.Grace)*view.Second - view.Overrun; due > p.now {
+			p.cycle.Alarm.Set(due)
+		} else if a.Record.SharesToReturn(change.Leave) != nil {
+			p.cycle.AddReshape(change)
+		}
+	}
+}
+
 // EnforceShrinks takes the nodes that elastic jobs have not given up within their grace time.
 func (p *Planner) EnforceShrinks() {
 	for _, j := range p.view.JobsNeeding(view.Resize) {
 		deadline := j.Alloc.ReturnDeadline()
 		p.cycle.Alarm.Set(deadline)
 		if deadline != 0 && deadline <= p.now {
-			p.add(j.NewReshape(job.TakeOverdue, nil))
+			p.cycle.AddReshape(j.NewReshape(job.TakeOverdue, nil))
 		}
 	}
 }
@@ -68,7 +100,7 @@ func (p *Planner) AfterQueue() {
 		isBlocked := p.Waits[j.ID] != nil
 		shares := p.takeIdleNodes(j, freeUntil)
 		if j.AwaitsGrowth() && !isBlocked || j.Alloc.Resize == nil && shares != nil {
-			p.add(j.NewReshape(job.Grow, nil, shares...))
+			p.cycle.AddReshape(j.NewReshape(job.Grow, nil, shares...))
 		}
 	}
 }

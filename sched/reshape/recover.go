@@ -174,6 +174,6 @@ func (p *Planner) shrink(j *job.Job, nodes []job.NodeID, matches []match) {
 		change.Cause = job.ResizeDrain
 	}
 	if j.Alloc.Recovery.Fenced {
-		p.add(change)
+		p.cycle.AddReshape(change)
 	}
 }

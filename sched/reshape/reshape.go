@@ -71,8 +71,9 @@ func New(c *cycle.State, pr *preempt.Preemptor) *Planner {
 	return &Planner{cycle: c, preemptor: pr, finder: c.Finder, view: c.View, now: c.Now, Waits: map[job.ID][]job.PendingReason{}}
 }
 
-// BeforeQueue serves the jobs that replace nodes.
+// BeforeQueue serves the jobs that give up or replace nodes.
 func (p *Planner) BeforeQueue() {
+	p.yieldToReservations()
 	p.serveRecoveries()
 	p.serveMoves()
 }
@@ -99,8 +100,6 @@ func (p *Planner) note(j *job.Job, reason job.PendingReason) {
 		p.Waits[j.ID] = append(p.Waits[j.ID], reason)
 	}
 }
-
-func (p *Planner) add(r job.Reshape) { p.cycle.Reshapes = append(p.cycle.Reshapes, r) }
 
 // checkEnlargement returns a reason if a job may not have further nodes: because its partition or advance reservation would
 // no longer start it, or because it would exceed a limit or delay a job that waits under one.

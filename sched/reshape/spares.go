@@ -59,7 +59,7 @@ func (p *Planner) addSpare(j *job.Job) {
 	if reason.IsSet() {
 		p.note(j, reason)
 	} else if share := p.takeNode(j, &m); share != nil {
-		p.add(j.NewReshape(job.AddSpare, nil, *share))
+		p.cycle.AddReshape(j.NewReshape(job.AddSpare, nil, *share))
 	}
 }
 

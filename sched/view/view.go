@@ -118,12 +118,33 @@ type NodeAlloc struct {
 	Record    *job.Job   // the job's record
 	Share     *job.Share // this node's entry in Record.Alloc
 	Partition string
-	Until     job.Time // end of the time limit; 0 if the job has none
+	Until     job.Time // see the function Until
 	Resources placement.Resources
 
 	PreemptSuspended bool // suspended for another job, which may use its cores
 	ExclusiveTopo    bool // no other job may use its blocks or leaf switches
 	Expedited        bool // Record.WillBeExpedited, cached because every cycle reads it
+}
+
+// Until returns when a job will have left a share at the latest, or 0 if that is not known. The time may have passed.
+func Until(j *job.Job, s *job.Share) job.Time {
+	until := j.Times.LimitEnd
+	if j.IsLimitPaused() {
+		until = 0
+	}
+	if j.State.HasEnded() || j.Attempt.Cancel != nil {
+		until = 1 // the job is about to end
+		if j.Attempt.Cancel != nil && j.Attempt.Cancel.Grace > 0 {
+			until = j.Attempt.Cancel.At + job.Time(j.Attempt.Cancel.Grace)*1000
+		}
+	}
+	if j.IsStagingOut() {
+		until = j.Alloc.StageOut.Deadline
+	}
+	if s.IsReturning() {
+		until = min(OrNever(until), s.ReturnBy)
+	}
+	return until
 }
 
 // Leader returns the ID of the heterogeneous job that the allocation belongs to, or else of its job.

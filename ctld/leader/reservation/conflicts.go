@@ -1,11 +1,14 @@
 package reservation
 
 import (
+	"cmp"
+	"iter"
 	"slices"
 	"time"
 
 	"muster/job"
 	"muster/partition"
+	"muster/sched/view"
 )
 
 // This file determines which resources other reservations and running jobs withhold from a
@@ -62,15 +65,22 @@ func (s *Selector) yieldsTo(other *partition.Reservation) bool {
 	return other.Name != v.Name && exclusive && s.firstOverlap(other) != 0
 }
 
-// yieldsToJob reports whether the resources that a running job holds are unavailable to the
-// reservation. As in Slurm, IGNORE_JOBS makes them available but MAINT does not.
-func (s *Selector) yieldsToJob(j *job.Job) bool {
+// heldShares yields the jobs whose resources on a node are unavailable to the reservation, with their shares. As in Slurm,
+// IGNORE_JOBS makes them available but MAINT does not. As for a job, a node into which an elastic job has grown is available:
+// the scheduler takes it back in time.
+func (s *Selector) heldShares(id job.NodeID) iter.Seq2[*job.Job, *job.Share] {
 	v := s.value
-	ignored := v.HasFlag(partition.FlagIgnoreJobs) && !s.onlyFree
-	if ignored || j.Alloc.Reservation == v.Name || j.Request.Reservation == v.Name {
-		return false
+	return func(yield func(*job.Job, *job.Share) bool) {
+		for j := range s.snap.JobsOnNode(id) {
+			share := &j.Alloc.Nodes[j.Alloc.ShareIndex(id)]
+			isIgnored := !s.onlyFree && (v.HasFlag(partition.FlagIgnoreJobs) || share.Tenure == job.Grown)
+			isOwn := j.Alloc.Reservation == v.Name || j.Request.Reservation == v.Name
+			until := view.OrNever(cmp.Or(view.Until(j, share), j.Times.LimitEnd))
+			if !isIgnored && !isOwn && until > max(v.Start, s.now) && !yield(j, share) {
+				return
+			}
+		}
 	}
-	return j.Times.LimitEnd == 0 || j.Times.LimitEnd > max(v.Start, s.now)
 }
 
 // Overlaps reports whether a conflicting reservation holds the node.
@@ -85,10 +95,8 @@ func (s *Selector) Overlaps(id job.NodeID) bool {
 
 // IsBusy reports whether a running job makes the node unavailable to the reservation.
 func (s *Selector) IsBusy(id job.NodeID) bool {
-	for j := range s.snap.JobsOnNode(id) {
-		if s.yieldsToJob(j) {
-			return true
-		}
+	for range s.heldShares(id) {
+		return true
 	}
 	return false
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -19,6 +20,7 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 	h := lastingHost(n)
 	free := h.Total()
 	free.Devices = slices.Clone(free.Devices)
+	pools := map[string]*placement.Resources{} // what each other reservation has left for its jobs
 	for other := range s.snap.Reservations() {
 		if !s.yieldsTo(other) {
 			continue
@@ -29,15 +31,24 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 			case i < len(other.Cores):
 				part := h.ResourcesFor(int(other.Cores[i]), other.GRESOn(id))
 				subtract(&free, &part)
+				pools[other.Name] = &part
 			default:
 				return placement.Resources{Devices: make([]int64, len(h.Kinds))}
 			}
 		}
 	}
-	for j := range s.snap.JobsOnNode(id) {
-		if at := j.Alloc.ShareIndex(id); at >= 0 && s.yieldsToJob(j) {
-			held := h.ResourcesOf(&j.Alloc.Nodes[at])
-			subtract(&free, &held)
+	var busy bitset.Set // jobs may share cores
+	for j, share := range s.heldShares(id) {
+		held := h.ResourcesOf(share)
+		before := busy.Len()
+		busy.Union(h.BlockedCores(share))
+		held.Cores = busy.Len() - before
+		subtract(cmp.Or(pools[j.Alloc.Reservation], &free), &held)
+	}
+	for _, pool := range pools { // their jobs may hold more than they have
+		free.Cores += min(0, pool.Cores)
+		for k, n := range pool.Devices {
+			free.Devices[k] += min(0, n)
 		}
 	}
 	return free

@@ -1,6 +1,7 @@
 package reservation
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -20,9 +21,10 @@ type nodeShare struct {
 	node        *partition.Node
 	cores, free int
 	devices     gres.Spec
+	freeDevices []int64 // indexed like node.GRES.Kinds
 }
 
-// allocateGRES reserves the GRES in d on the named nodes, evenly on d.Nodes nodes, or by filling
+// allocateGRES reserves the GRES in d on the named nodes, on d.Nodes nodes as evenly as they have room, or by filling
 // one node after another until the demand is met.
 func (s *Selector) allocateGRES(d *Demand) bool {
 	v := s.value
@@ -37,6 +39,26 @@ func (s *Selector) allocateGRES(d *Demand) bool {
 	} else if len(d.GRESPerNode) > 0 {
 		count = max(1, count)
 	}
+	if s.allocateGRESOn(names, count, d) {
+		return true
+	}
+
+	// The first nodes may have too little, although others have enough.
+	most := map[string]uint64{}
+	for _, name := range names {
+		n := s.snap.NodeByName(name)
+		free := s.freeResources(n.ID)
+		for i := range d.GRES {
+			most[name] += takeGRES(new(gres.Spec), n.GRES.Kinds(), free.Devices, &d.GRES[i], d.GRES[i].Count)
+		}
+	}
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(most[b], most[a]) })
+	return s.allocateGRESOn(names, count, d)
+}
+
+// allocateGRESOn takes the first count of the named nodes that can contribute, or as many as it needs if count is 0.
+func (s *Selector) allocateGRESOn(names []string, count int, d *Demand) bool {
+	v := s.value
 	left := slices.Clone(d.GRES)
 	var shares []nodeShare
 	for _, name := range names {
@@ -52,6 +74,12 @@ func (s *Selector) allocateGRES(d *Demand) bool {
 		}
 		if count == 0 && isSatisfied(left) {
 			break
+		}
+	}
+	for k := range shares { // what a later node lacked of its even part
+		for i := range left {
+			p := &shares[k]
+			left[i].Count -= takeGRES(&p.devices, p.node.GRES.Kinds(), p.freeDevices, &left[i], left[i].Count)
 		}
 	}
 	enoughNodes := len(shares) >= max(1, count)
@@ -87,7 +115,7 @@ func isSatisfied(list gres.Spec) bool {
 // too little free.
 func (s *Selector) takeShare(n *partition.Node, d *Demand, left gres.Spec, nodes int) (p nodeShare, ok bool) {
 	free := s.freeResources(n.ID)
-	p = nodeShare{node: n, cores: d.CoresPerNode, free: free.Cores}
+	p = nodeShare{node: n, cores: d.CoresPerNode, free: free.Cores, freeDevices: free.Devices}
 	switch whole := placement.NewHost(n).Cores; {
 	case len(d.GRESPerNode) > 0:
 		p.cores = max(1, p.cores)
@@ -123,7 +151,12 @@ func takeGRES(to *gres.Spec, kinds []gres.Kind, free []int64, it *gres.Item, lim
 			continue
 		}
 		if n := min(limit-got, uint64(max(0, free[k]))); n > 0 {
-			*to = append(*to, gres.Item{Name: kinds[k].Name, Type: kinds[k].Type, Count: n})
+			at := slices.IndexFunc(*to, func(x gres.Item) bool { return x.Name == kinds[k].Name && x.Type == kinds[k].Type })
+			if at < 0 {
+				at = len(*to)
+				*to = append(*to, gres.Item{Name: kinds[k].Name, Type: kinds[k].Type})
+			}
+			(*to)[at].Count += n
 			free[k] -= int64(n)
 			got += n
 		}

@@ -35,8 +35,10 @@ func ReplaceNodes(snap *state.Snapshot, now job.Time, r *partition.Reservation, 
 		}
 	}
 	busy := func(id job.NodeID) bool {
-		for range snap.JobsOnNode(id) {
-			return true
+		for j := range snap.JobsOnNode(id) {
+			if isOwn[id] || j.Alloc.Nodes[j.Alloc.ShareIndex(id)].Tenure != job.Grown {
+				return true
+			}
 		}
 		return allocated[id]
 	}
@@ -157,7 +159,7 @@ func hasAcceleratorsOf(n, other *partition.Node) bool {
 }
 
 // splitByPromise separates the nodes that are promised to a pending job before the reservation
-// ends from the free ones. Promised nodes may be idle only because backfill is accumulating them
+// ends, or lent to an elastic job, from the free ones. Promised nodes may be idle only because backfill is accumulating them
 // for that job.
 func splitByPromise(snap *state.Snapshot, r *partition.Reservation, names []string) (free, promised []string) {
 	taken := map[job.NodeID]bool{}
@@ -173,7 +175,7 @@ func splitByPromise(snap *state.Snapshot, r *partition.Reservation, names []stri
 		}
 	}
 	for _, name := range names {
-		if taken[snap.NodeByName(name).ID] {
+		if id := snap.NodeByName(name).ID; taken[id] || snap.NodeUse(id) != nil {
 			promised = append(promised, name)
 		} else {
 			free = append(free, name)
