@@ -301,7 +301,7 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 	admin := tc.client(identity.Controller, at, at)
 	revoke := &api.RevokeRequest{Role: "controller", Name: removed}
 	_, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke)
-	if end.Err == nil || !strings.Contains(end.Err.Text, "muster controllers remove "+removed) {
+	if end.Err == nil || !strings.Contains(end.Err.Text, "muster controllers delete "+removed) {
 		t.Errorf("revoking a member: got %v, want an error that names the remove command", end.Err)
 	}
 	old := tc.client(identity.Controller, removed, at)

@@ -24,7 +24,7 @@ func TestHoistFlags(t *testing.T) {
 		{"conf apply --force file", "conf apply --force -- file"},
 		{"report usage --period today -o out", "report --period today -o out -- usage"},
 		{"report usage --period=today", "report --period=today -- usage"},
-		{"conf import slurm.conf -o out", "conf import -o out -- slurm.conf"},
+		{"migrate conf slurm.conf -o out", "migrate conf -o out -- slurm.conf"},
 		{"controllers add c4 --wait 1m host:1 --no-vote", "controllers add --wait 1m --no-vote -- c4 host:1"},
 		{"join - --controllers c1", "join --controllers c1 -- -"},
 		{"dev up --ctld --web --dir d", "dev up --ctld --web --dir d"},
@@ -60,33 +60,27 @@ func TestRun_AcceptsFlagsAfterArguments(t *testing.T) {
 }
 
 func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
-	var check func(path string, commands []*cli.Command)
-	check = func(path string, commands []*cli.Command) {
-		for _, command := range commands {
-			name := path + " " + command.Name
-			if command.Usage == "" {
-				t.Errorf("%s has no description", name)
-			}
-			for _, flag := range command.Flags {
-				if described, ok := flag.(cli.DocGenerationFlag); !ok || described.GetUsage() == "" {
-					t.Errorf("%s --%s has no description", name, flag.Names()[0])
-				}
-			}
-			check(name, command.Subcommands)
+	walkCommands("muster", newApp().Commands, func(name string, command *cli.Command) {
+		if command.Usage == "" {
+			t.Errorf("%s has no description", name)
 		}
-	}
-	check("muster", newApp().Commands)
+		for _, flag := range command.Flags {
+			if described, ok := flag.(cli.DocGenerationFlag); !ok || described.GetUsage() == "" {
+				t.Errorf("%s --%s has no description", name, flag.Names()[0])
+			}
+		}
+	})
 }
 
 // notQueries lists the commands that need no --json, because they change something or print a file for
 // another program.
 var notQueries = []string{
 	"adopt", "backup", "cache warm", "certs init", "certs issue", "certs revoke", "completion",
-	"conf apply", "conf import", "conf init", "conf undo",
-	"controllers add", "controllers demote", "controllers recover", "controllers remove", "controllers replace",
+	"conf apply", "conf init", "conf undo",
+	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
 	"controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
-	"init", "join", "manual", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token create", "token drop", "upgrade finalize", "web",
+	"init", "join", "manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token create", "token revoke", "upgrade finalize", "web",
 }
 
 func TestEveryQueryHasJSON(t *testing.T) {

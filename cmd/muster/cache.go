@@ -37,7 +37,7 @@ const (
 func cacheCommand() *cli.Command {
 	filterFlags := func(extra ...cli.Flag) []cli.Flag {
 		return append(extra,
-			&cli.StringFlag{Name: "nodes", Aliases: []string{"w"}, Usage: "use only the nodes in `HOSTLIST`", DefaultText: "all"},
+			&cli.StringFlag{Name: "node", Aliases: []string{"w"}, Usage: "use only the nodes in `HOSTLIST`", DefaultText: "all"},
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "select the entries of `USER` (operators only)"},
 			&cli.StringFlag{Name: "kind", Usage: "select the entries of `KIND`: image, dataset or container"},
 			&cli.DurationFlag{Name: "older-than", Usage: "select the entries that were last used at least `DURATION` ago, such as 72h", DefaultText: "none"},
@@ -73,11 +73,11 @@ func cacheCommand() *cli.Command {
 			{
 				Name:      "warm",
 				Usage:     "copy an image or a dataset to the caches of nodes",
-				UsageText: "muster cache warm [--nodes HOSTLIST] --image IMAGE | --dataset SOURCE[@VERSION] [-- SBATCH_OPTION...]",
+				UsageText: "muster cache warm [--node HOSTLIST] --image IMAGE | --dataset SOURCE[@VERSION] [-- SBATCH_OPTION...]",
 				Description: "Runs a job with one CPU on each node and waits for it. Pass options such as --partition, --account\n" +
 					"and --time after \"--\". Each user has separate entries, so warm the cache as the user of the later jobs.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "nodes", Aliases: []string{"w"}, Usage: "warm the nodes in `HOSTLIST`", DefaultText: "the partition's nodes that have a free CPU"},
+					&cli.StringFlag{Name: "node", Aliases: []string{"w"}, Usage: "warm the nodes in `HOSTLIST`", DefaultText: "the partition's nodes that have a free CPU"},
 					&cli.StringFlag{Name: "image", Usage: "fetch `IMAGE`, as --container-image does"},
 					&cli.StringFlag{Name: "dataset", Usage: "copy `SOURCE[@VERSION]`, as --stage-in-cached does"},
 				},
@@ -137,7 +137,7 @@ func pruneCache(c *cli.Context) error {
 // parseCacheRequest converts the options that list and prune share.
 func parseCacheRequest(c *cli.Context) (*api.CacheRequest, error) {
 	request := &api.CacheRequest{Filter: api.CacheFilter{UID: uint32(os.Getuid()), Labels: c.Args().Slice()}}
-	if c.IsSet("nodes") {
+	if c.IsSet("node") {
 		nodes, err := expandCacheNodes(c)
 		if err != nil {
 			return nil, err
@@ -176,12 +176,12 @@ func resolveUID(ctx context.Context, name string) (uint32, error) {
 }
 
 func expandCacheNodes(c *cli.Context) ([]string, error) {
-	nodes, err := hostlist.Expand(c.String("nodes"))
+	nodes, err := hostlist.Expand(c.String("node"))
 	if err != nil {
-		return nil, fmt.Errorf("--nodes: %w", err)
+		return nil, fmt.Errorf("--node: %w", err)
 	}
 	if len(nodes) == 0 {
-		return nil, errors.New("--nodes: the list is empty")
+		return nil, errors.New("--node: the list is empty")
 	}
 	return slices.Compact(slices.Sorted(slices.Values(nodes))), nil
 }
@@ -271,13 +271,13 @@ func warmCache(c *cli.Context) error {
 	}
 	args := []string{"--job-name=cache-warm", "--ntasks-per-node=1", "--nodes=1-" + strconv.Itoa(math.MaxUint16)}
 	listing := &api.CacheRequest{Filter: api.CacheFilter{UID: uint32(os.Getuid())}}
-	if c.IsSet("nodes") {
+	if c.IsSet("node") {
 		nodes, err := expandCacheNodes(c)
 		if err != nil {
 			return err
 		}
 		listing.Nodes = nodes
-		args = append(args, "--nodes="+strconv.Itoa(len(nodes)), "--nodelist="+c.String("nodes"))
+		args = append(args, "--nodes="+strconv.Itoa(len(nodes)), "--nodelist="+c.String("node"))
 	}
 	defer cmdline.CatchInterrupts(c)() // to stop srun or sbatch
 	var err error

@@ -25,24 +25,24 @@ func certsCommand() *cli.Command {
 			{
 				Name:      "init",
 				Usage:     "create the certificate authority of a new cluster (ca.pem and ca-key.pem)",
-				UsageText: "muster certs init --cluster NAME --dir DIR",
+				UsageText: "muster certs init --cluster NAME --output DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "cluster", Required: true, Usage: "cluster `NAME`, as in cluster.toml"},
-					&cli.StringFlag{Name: "dir", Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
+					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
 				},
 				Action: initCerts,
 			},
 			{
 				Name:      "issue",
 				Usage:     "issue a certificate offline; controllers also get a copy of the CA key",
-				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] [--renew] --out DIR",
+				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] [--renew] --output DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "ca", Required: true, Usage: "`DIR` that holds ca.pem and ca-key.pem"},
 					&cli.StringFlag{Name: "role", Required: true, Usage: "certificate `ROLE`: controller, compute, login or remote"},
 					&cli.StringFlag{Name: "name", Required: true, Usage: "`NAME` of the controller or host, as in cluster.toml"},
 					&cli.StringSliceFlag{Name: "host", Usage: "`HOST` name or IP address at which HTTPS clients reach a controller, besides its name; repeatable"},
-					&cli.StringFlag{Name: "out", Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
-					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --out, keeping a copy of the old files"},
+					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
+					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --output, keeping a copy of the old files"},
 				},
 				Action: issueCert,
 			},
@@ -53,7 +53,7 @@ func certsCommand() *cli.Command {
 				Description: "The user tokens, browser sessions, portal tokens and join tokens that were created on the host, or by the user, end too.\n" +
 					"The jobs and crontab entries that were submitted through them are listed. New certificates and tokens can still be issued.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user"},
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers delete), or user"},
 					&cli.BoolFlag{Name: "hold", Usage: "hold the listed jobs and crontab entries until an operator runs scontrol release; running jobs continue"},
 					&cli.StringFlag{
 						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on or by NAME: revoke or keep",
@@ -78,7 +78,7 @@ func initCerts(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
 		return err
 	}
-	dir := c.String("dir")
+	dir := c.String("output")
 	if identity.HasAuthorityKey(dir) {
 		return fmt.Errorf("muster certs init: %s already contains a certificate authority; replacing it would invalidate the certificates it issued", dir)
 	}
@@ -98,7 +98,7 @@ func issueCert(c *cli.Context) error {
 		return err
 	}
 	role := identity.Role(c.String("role"))
-	out := c.String("out")
+	out := c.String("output")
 	if role != identity.Controller && c.IsSet("host") {
 		return errors.New("muster certs issue: --host applies only to --role controller")
 	}

@@ -1,12 +1,12 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"runtime"
 	"strings"
 
@@ -29,11 +29,11 @@ func confCommand() *cli.Command {
 			{
 				Name:      "init",
 				Usage:     "write a commented starter cluster.toml",
-				UsageText: "muster conf init [--name NAME] [--controllers c[1-3]] [--nodes n[1-4]] [--cpus N] [--mem MB] [--gres gpu:h100:8] [FILE]",
+				UsageText: "muster conf init [--name NAME] [--controllers c[1-3]] [--node n[1-4]] [--cpus N] [--mem MB] [--gres gpu:h100:8] [FILE]",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "name", Value: "cluster", Usage: "cluster `NAME`"},
 					&cli.StringFlag{Name: "controllers", Usage: "controller names as a `HOSTLIST` (default: this host)"},
-					&cli.StringFlag{Name: "nodes", Usage: "node names as a `HOSTLIST` (default: this host)"},
+					&cli.StringFlag{Name: "node", Usage: "node names as a `HOSTLIST` (default: this host)"},
 					&cli.IntFlag{Name: "cpus", Value: runtime.NumCPU(), Usage: "`N` CPUs per node"},
 					&cli.Uint64Flag{Name: "mem", Value: hostMemory(), Usage: "memory per node, in `MB`"},
 					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:h100:8"},
@@ -54,7 +54,7 @@ func confCommand() *cli.Command {
 				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}, cmdline.JSONFlag()},
 				Action:    confShow,
 			},
-			confImportCommand(),
+			confTestCommand(),
 		}, liveConfCommands()...),
 	}
 }
@@ -70,14 +70,6 @@ func hostMemory() uint64 {
 	return max(uint64(info.Totalram)*uint64(info.Unit)>>20/step*step, step)
 }
 
-// createClusterFile creates a file and its parent directories. It fails if the file exists.
-func createClusterFile(path string) (*os.File, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, err
-	}
-	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-}
-
 func confInit(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 0, 1, "the file to write, or none for standard output"); err != nil {
 		return err
@@ -86,7 +78,7 @@ func confInit(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	nodes := cmp.Or(c.String("nodes"), host)
+	nodes := cmp.Or(c.String("node"), host)
 	names, err := hostlist.Expand(cmp.Or(c.String("controllers"), host))
 	if err != nil {
 		return fmt.Errorf("--controllers: %w", err)
@@ -98,23 +90,17 @@ func confInit(c *cli.Context) error {
 	if c.Int("cpus") < 1 || c.Uint64("mem") < 1 {
 		return errors.New("--cpus and --mem: want 1 or more")
 	}
-	out := os.Stdout
-	if path := c.Args().First(); path != "" {
-		out, err = createClusterFile(path)
-		if err != nil {
-			return err
-		}
-	}
-	err = conf.Init(out, conf.Starter{
+	var text bytes.Buffer
+	err = conf.Init(&text, conf.Starter{
 		Name: c.String("name"), TimeZone: conf.HostZone(), Order: partition.OrderBalanced,
 		Controllers: controllers,
 		Nodes:       []conf.StarterNodes{{Names: nodes, Cores: uint32(c.Int("cpus")), MemoryMB: c.Uint64("mem"), GRES: c.StringSlice("gres")}},
 		ExpectGPUs:  true,
 	})
-	if out != os.Stdout {
-		err = errors.Join(err, out.Close())
+	if err != nil {
+		return err
 	}
-	return err
+	return cmdline.WriteOutput(c, c.Args().First(), text.Bytes())
 }
 
 func confCheck(c *cli.Context) error {

@@ -14,7 +14,7 @@ import (
 func TestConfInit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "etc", "cluster.toml")
 	app := &cli.App{Commands: []*cli.Command{confCommand()}, ExitErrHandler: func(*cli.Context, error) {}}
-	if err := app.Run([]string{"muster", "conf", "init", "--controllers", "c[1-3]", "--nodes", "gpu[001-128]", file}); err != nil {
+	if err := app.Run([]string{"muster", "conf", "init", "--controllers", "c[1-3]", "--node", "gpu[001-128]", file}); err != nil {
 		t.Fatal(err)
 	}
 	f, err := conf.Load(file)

@@ -37,11 +37,11 @@ func controllersCommand() *cli.Command {
 				Action:    membershipAction(2, 2, "a name and an address", (*membership).runAdd),
 			},
 			{
-				Name:      "remove",
-				Usage:     "remove a controller, first transferring leadership if it is the leader",
-				UsageText: "muster controllers remove [--force] NAME",
+				Name:      "delete",
+				Usage:     "delete a controller, first transferring leadership if it is the leader",
+				UsageText: "muster controllers delete [--force] NAME",
 				Flags:     []cli.Flag{force},
-				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runRemove),
+				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runDelete),
 			},
 			{
 				Name:      "replace",
@@ -233,7 +233,7 @@ func (m *membership) poll(done func() (bool, error)) error {
 	}
 }
 
-func (m *membership) runRemove() error { return m.remove(m.c.Args().First()) }
+func (m *membership) runDelete() error { return m.remove(m.c.Args().First()) }
 
 func (m *membership) remove(name string) error {
 	if err := m.stepDown(name); err != nil {

@@ -20,13 +20,13 @@ func initCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "init",
 		Usage:     "create a cluster with this host as its first controller",
-		UsageText: "muster init [--name NAME] [--config FILE | --import /etc/slurm/slurm.conf] [--node]",
+		UsageText: "muster init [--name NAME] [--conf FILE | --import /etc/slurm/slurm.conf] [--node]",
 		Description: "Run as root. It creates the certificate authority and /etc/muster/cluster.toml, starts the services, and\n" +
 			"prints the muster join commands for the other hosts. It keeps existing keys, data and configuration, so it is\n" +
 			"safe to run again.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "name", DefaultText: "cluster", Usage: "`NAME` of the cluster, which cannot be changed later"},
-			&cli.StringFlag{Name: "config", Usage: "use a copy of this cluster `FILE` instead of generating one"},
+			&cli.StringFlag{Name: "conf", Usage: "use a copy of this cluster `FILE` instead of generating one"},
 			&cli.StringFlag{Name: "import", Usage: "convert this slurm.conf `FILE`, and list the changes in behavior"},
 			&cli.BoolFlag{Name: "node", Usage: "run jobs on this host too"},
 			&cli.StringFlag{Name: "controller", DefaultText: "the short host name", Usage: "`NAME` of this controller"},
@@ -52,7 +52,7 @@ func initCluster(c *cli.Context) error {
 	defer cancel()
 	return host.Init(ctx, setup.InitOptions{
 		Name:       c.String("name"),
-		Config:     c.String("config"),
+		Config:     c.String("conf"),
 		Import:     c.String("import"),
 		Controller: c.String("controller"),
 		Address:    c.String("address"),

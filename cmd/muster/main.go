@@ -77,7 +77,6 @@ func commandGroups() []commandGroup {
 			joinCommand(),
 			tokenCommand(),
 			confCommand(),
-			policyCommand(),
 			controllersCommand(),
 			upgradeCommand(),
 			certsCommand(),

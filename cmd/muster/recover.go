@@ -14,13 +14,13 @@ func recoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recover",
 		Usage: "recover from a permanently lost quorum by making a stopped controller the only member",
-		UsageText: "muster controllers recover --data DIR [--config FILE] [--next-job-id ID]\n\n" +
+		UsageText: "muster controllers recover --data DIR [--conf FILE] [--next-job-id ID]\n\n" +
 			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
 			"times). Run this command there and start it. Then move the data directories of the others\n" +
 			"away, and add them again with muster join.",
 		Flags: []cli.Flag{
 			stoppedDataFlag(),
-			&cli.StringFlag{Name: "config", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
+			&cli.StringFlag{Name: "conf", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
 			nextJobIDFlag(),
 		},
 		Action: func(c *cli.Context) error {
@@ -31,7 +31,7 @@ func recoverCommand() *cli.Command {
 			if err != nil {
 				return err
 			}
-			file, err := conf.Load(c.String("config"))
+			file, err := conf.Load(c.String("conf"))
 			if err != nil {
 				return err
 			}

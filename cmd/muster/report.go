@@ -27,7 +27,7 @@ func reportCommand() *cli.Command {
 			cmdline.FormatFlag(report.Formats()...),
 			cmdline.JSONFlag(),
 			&cli.BoolFlag{Name: "reprice", Usage: "for chargeback, apply the current prices instead of those at each job's start"},
-			&cli.StringFlag{Name: "o", Usage: "write the report to `FILE`, replacing it atomically"},
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write the report to `FILE`, replacing it atomically"},
 			&cli.StringFlag{Name: "mail", Usage: "mail the report to these comma-separated `ADDRESSES` using " + sendmailPath},
 		},
 		Action: runReport,
@@ -70,7 +70,7 @@ func runReport(c *cli.Context) error {
 // prints the report.
 func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 	write := func(w io.Writer) error { return r.Write(w, m.format) }
-	file := c.String("o")
+	file := c.String("output")
 	if file == "" && len(m.to) == 0 {
 		return write(c.App.Writer)
 	}

@@ -106,7 +106,7 @@ func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) str
 			b.WriteString("- On each other controller, move the data directory away and run the join command that muster init prints.\n")
 		}
 	} else {
-		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --config %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
+		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --conf %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
 		for _, p := range r.Others {
 			fmt.Fprintf(&b, "- Start %s with --join and an empty data directory, and add it:\n    muster controllers add %s %s\n", p.Name, p.Name, p.Address)
 		}

@@ -45,7 +45,7 @@ func tokenCommand() *cli.Command {
 				Action: createToken,
 			},
 			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list [--json]", Flags: []cli.Flag{cmdline.JSONFlag()}, Action: listTokens},
-			{Name: "drop", Usage: "revoke a token", UsageText: "muster token drop ID", Action: dropToken},
+			{Name: "revoke", Usage: "revoke a token", UsageText: "muster token revoke ID", Action: revokeToken},
 		},
 	}
 }
@@ -183,14 +183,14 @@ func orAny(s string) string {
 	return s
 }
 
-func dropToken(c *cli.Context) error {
+func revokeToken(c *cli.Context) error {
 	if err := cmdline.CheckArgs(c, 1, 1, "a token ID"); err != nil {
 		return err
 	}
 	id, err := strconv.ParseUint(c.Args().First(), 16, 64)
 	if err != nil || id == 0 {
-		return fmt.Errorf("muster token drop: invalid token ID %q; want the 16 digits shown by `muster token list`", c.Args().First())
+		return fmt.Errorf("muster token revoke: invalid token ID %q; want the 16 digits shown by `muster token list`", c.Args().First())
 	}
-	_, err = callTokens(&api.TokenRequest{Verb: "drop", ID: id})
+	_, err = callTokens(&api.TokenRequest{Verb: "revoke", ID: id})
 	return err
 }

@@ -42,7 +42,7 @@ func ctldCommand() *cli.Command {
 			},
 			&cli.StringFlag{Name: "certs", Destination: &cfg.Certs, Usage: certsUsage},
 			&cli.StringFlag{
-				Name: "config", Destination: &cfg.File, Value: "/etc/muster/cluster.toml",
+				Name: "conf", Destination: &cfg.File, Value: "/etc/muster/cluster.toml",
 				Usage: "cluster configuration `FILE`",
 			},
 			&cli.StringFlag{

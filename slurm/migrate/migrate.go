@@ -121,7 +121,7 @@ func (m *migration) render() []byte {
 		}
 	}
 	var b strings.Builder
-	b.WriteString("# Generated from a Slurm configuration by muster conf import.\n")
+	b.WriteString("# Generated from a Slurm configuration by muster migrate conf.\n")
 	b.WriteString(m.section("").String())
 	for _, t := range tables {
 		b.WriteString("\n" + t.String())

@@ -99,10 +99,10 @@ func TestInstall_ManualSetup(t *testing.T) {
 	if err := errors.Join(os.WriteFile(file, []byte(text), 0o644), os.Chmod(dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--dir", "ca")
-	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--out", "etc/c1-certs")
+	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--output", "ca")
+	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--output", "etc/c1-certs")
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	ctld := i.startDaemon("ctld", "ctld", "--name", "c1", "--config", file, "--certs", "etc/c1-certs")
+	ctld := i.startDaemon("ctld", "ctld", "--name", "c1", "--conf", file, "--certs", "etc/c1-certs")
 	i.startDaemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
 	poll.Until(i.t, "a leader is elected", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil

@@ -83,7 +83,7 @@ func TestConfApply_LiveCluster(t *testing.T) {
 	s.checkContains("certs revoked after undo", revoked, "n4")
 	s.Kill("noded/n4")
 	s.MustRun(s.dir, "muster", "certs", "issue", "--renew", "--role", "compute", "--name", "n4",
-		"--ca", filepath.Join(s.Dir, "ctld", "c1", "certs"), "--out", filepath.Join(s.Dir, "noded", "n4", "certs"))
+		"--ca", filepath.Join(s.Dir, "ctld", "c1", "certs"), "--output", filepath.Join(s.Dir, "noded", "n4", "certs"))
 	s.Start("noded/n4")
 	s.await("n4 is back", func() bool {
 		return strings.Contains(s.MustRun(s.dir, "sinfo", "-h", "-N", "-n", "n4", "-o", "%T"), "idle")

@@ -3,7 +3,10 @@ package cmdline
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -127,3 +130,21 @@ func PrintJSON(c *cli.Context, document any) error {
 
 // List returns items, but an empty list in place of nil, which JSON would show as null.
 func List[T any](items []T) []T { return append([]T{}, items...) }
+
+// WriteOutput writes text to a new file, creating its parent directories, or to standard output if path is "".
+// It fails if the file exists.
+func WriteOutput(c *cli.Context, path string, text []byte) error {
+	if path == "" {
+		_, err := c.App.Writer.Write(text)
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Close())
+}

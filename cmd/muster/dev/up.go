@@ -183,7 +183,7 @@ func (c *Cluster) daemonArgs(d *Daemon) []string {
 	certs := filepath.Join(c.daemonDir(d), "certs")
 	switch d.Kind {
 	case kindController:
-		return []string{"ctld", "--name", d.Name, "--certs", certs, "--data", data, "--listen", loopback(d.Port), "--config", c.File(), "--allow-root"}
+		return []string{"ctld", "--name", d.Name, "--certs", certs, "--data", data, "--listen", loopback(d.Port), "--conf", c.File(), "--allow-root"}
 	case kindNode:
 		return []string{"noded", "--name", d.Name, "--certs", certs, "--data", data, "--controllers", c.controllerAddresses(),
 			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0)}

@@ -70,7 +70,7 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 			standbys = append(standbys, name)
 		}
 		if !c.Up {
-			r.add(Error, checkQuorum, name, "the controller does not respond", "Run muster doctor on its host. If the host is lost, replace it with muster join, or run muster controllers remove.")
+			r.add(Error, checkQuorum, name, "the controller does not respond", "Run muster doctor on its host. If the host is lost, replace it with muster join, or run muster controllers delete.")
 		}
 	}
 	leader := cmp.Or(status.Leader(), r.Host)

@@ -27,14 +27,14 @@ func Command() *cli.Command {
 			UsageText: "muster migrate export [--slurm-bin DIR] ARCHIVE",
 			Flags:     []cli.Flag{&cli.StringFlag{Name: "slurm-bin", Usage: "`DIR` with Slurm's commands (default: the first in PATH that are not Muster's)"}},
 			Action:    runExport,
-		}, {
+		}, confCommand(), {
 			Name:      "import",
 			Usage:     "load an archive into this cluster; repeat it after an interruption, or with a later export",
-			UsageText: "muster migrate import [--clean] [--force] ARCHIVE\n   muster migrate import --config-to DIR ARCHIVE",
+			UsageText: "muster migrate import [--clean] [--force] ARCHIVE\n   muster migrate import --conf-to DIR ARCHIVE",
 			Flags: []cli.Flag{
 				&cli.BoolFlag{Name: "clean", Usage: "delete the accounts, users, associations, QOS, resources and reservations that the archive lacks"},
 				&cli.BoolFlag{Name: "force", Usage: "import an archive that is older than the last one, which rolls back accounts, usage and reservations"},
-				&cli.StringFlag{Name: "config-to", Usage: "only extract Slurm's configuration files to the new directory `DIR`, for muster conf import; needs no cluster"},
+				&cli.StringFlag{Name: "conf-to", Usage: "only extract Slurm's configuration files to the new directory `DIR`, for muster migrate conf; needs no cluster"},
 			},
 			Action: withArchive(runImport, importIncomplete),
 		}, {
@@ -90,9 +90,9 @@ func withArchive(run func(*cli.Context, *archive) error, ifInterrupted string) c
 }
 
 func runImport(c *cli.Context, a *archive) error {
-	if dir := c.String("config-to"); dir != "" {
+	if dir := c.String("conf-to"); dir != "" {
 		if c.Bool("clean") || c.Bool("force") {
-			return errors.New("--config-to changes no cluster; omit --clean and --force")
+			return errors.New("--conf-to changes no cluster; omit --clean and --force")
 		}
 		return a.extractConfig(dir)
 	}

@@ -65,7 +65,7 @@ func (h *Host) clusterFile(o *InitOptions) (*conf.File, error) {
 		h.printf("Wrote %s.", path)
 	}
 	if invalid != nil && (exists || o.Import != "") {
-		return nil, fmt.Errorf("%w\ncorrect %s, then run muster init without --import or --config", invalid, path)
+		return nil, fmt.Errorf("%w\ncorrect %s, then run muster init without --import or --conf", invalid, path)
 	}
 	return file, invalid
 }

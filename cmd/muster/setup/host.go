@@ -119,7 +119,7 @@ func (h *Host) daemons(m member, s settings) []Daemon {
 		return []Daemon{agent}
 	}
 	// With --join, a controller that has lost its disk cannot start a second cluster.
-	flags := []string{"--config", h.Layout.Config, "--join"}
+	flags := []string{"--conf", h.Layout.Config, "--join"}
 	if h.Layout.ControllerData != "" {
 		flags = append(flags, "--data", h.Layout.ControllerData)
 	}

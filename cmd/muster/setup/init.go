@@ -37,7 +37,7 @@ type InitOptions struct {
 // ctx ends, and prints the commands with which other hosts join.
 func (h *Host) Init(ctx context.Context, o InitOptions) error {
 	if o.Config != "" && o.Import != "" {
-		return errors.New("--config and --import cannot be used together")
+		return errors.New("--conf and --import cannot be used together")
 	}
 	o.Controller = cmp.Or(o.Controller, ShortHostName())
 	if err := h.checkCanInit(ctx, o.Node); err != nil {

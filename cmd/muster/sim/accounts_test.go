@@ -26,7 +26,7 @@ func TestSimRun_Accounts(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			args := []string{"run", "--trace", scenario, "--format", "json",
-				"--cluster", writeTempFile(t, "cluster.toml", nodes+tt.policy),
+				"--conf", writeTempFile(t, "cluster.toml", nodes+tt.policy),
 				"--accounts", writeTempFile(t, "accounts.cfg", header+tt.dump+"\n")}
 			if tt.wantErr != "" {
 				if _, err := runSim(t, args...); err == nil || !strings.Contains(err.Error(), tt.wantErr) {

@@ -13,7 +13,7 @@ func TestSimRun_ReportsPredictedStarts(t *testing.T) {
 	scenario := writeTempFile(t, "s.txt", `run=10m user=ann count=2 every=10m -- --gres=gpu:2 -t 60
 at=11m run=10m user=bob -- --gres=gpu:2 -t 60
 `)
-	args := []string{"run", "--cluster", cluster, "--trace", scenario, "--format"}
+	args := []string{"run", "--conf", cluster, "--trace", scenario, "--format"}
 
 	text, err := runSim(t, append(args, "csv")...)
 	if err != nil {

@@ -24,9 +24,9 @@ func simRunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "run",
 		Usage:     "simulate a workload trace on a cluster",
-		UsageText: "muster sim run [--cluster cluster.toml] --trace FILE [--accounts FILE] [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
+		UsageText: "muster sim run [--conf cluster.toml] --trace FILE [--accounts FILE] [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "cluster", Usage: "cluster `FILE`, or an openb node list (.csv) (default: one machine with the trace's processor count)"},
+			&cli.StringFlag{Name: "conf", Usage: "cluster `FILE`, or an openb node list (.csv) (default: one machine with the trace's processor count)"},
 			&cli.StringFlag{Name: "trace", Usage: "workload `FILE`: SWF, sacct -P output, an openb pod list or a scenario; plain, .gz or .zst", Required: true},
 			accountsFlag(),
 			&cli.StringFlag{Name: "type", Usage: "trace `TYPE`: swf, sacct, openb or scenario (default: detected)"},
@@ -60,7 +60,7 @@ func simRun(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	cluster, err := simCluster(c.String("cluster"), c.String("policy"), w)
+	cluster, err := simCluster(c.String("conf"), c.String("policy"), w)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func simCluster(path, policy string, w *trace.Workload) (settings.Cluster, error
 	case w.Procs > 0:
 		cluster = sim.Machine(w.Procs)
 	default:
-		return cluster, errors.New("the trace does not specify a machine size; use --cluster")
+		return cluster, errors.New("the trace does not specify a machine size; use --conf")
 	}
 	switch policy {
 	case "":

@@ -103,7 +103,7 @@ memory = "8G"
 gres = ["gpu:a100:2"]
 `)
 	scenario := writeTempFile(t, "s.txt", "run=10m count=3 user=ann -- -n 1 --gres=gpu:2 --mem=1G -t 20\nat=5 run=1m -- -N 2 --exclusive -t 5\n")
-	a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
+	a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json")
 	if a["jobs"] != 4.0 || a["unstarted"] != 0.0 || a["refused_starts"] != 0.0 {
 		t.Errorf("%v", a)
 	}
@@ -135,7 +135,7 @@ name = "main"
 topology = "default"
 `)
 	scenario := writeTempFile(t, "s.txt", "run=1m -- -N 2 --switches=1@2 -t 5\n")
-	if a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
+	if a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
 		t.Errorf("%v", a)
 	}
 }
@@ -164,12 +164,12 @@ func TestSimRunPods(t *testing.T) {
 	nodes := writeTempFile(t, "nodes.csv", "sn,cpu_milli,memory_mib,gpu,model\na,8000,1000,2,T4\nb,8000,1000,1,V100\n")
 	pods := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time,scheduled_time\n"+
 		"p1,1500,100,1,1000,V100,0,100,0\np2,1000,100,1,500,V100|A10,0,120,20\np3,1000,100,2,1000,,0,60,0\np4,500,10,0,0,,0,60,0\n")
-	a := runSimJSON(t, "run", "--cluster", nodes, "--trace", pods, "--format", "json")
+	a := runSimJSON(t, "run", "--conf", nodes, "--trace", pods, "--format", "json")
 	if a["jobs"] != 4.0 || a["max_wait_s"] != 100.0 || a["unstarted"] != 0.0 || a["makespan_s"] != 200.0 {
 		t.Errorf("%v", a)
 	}
 	untimed := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np1,1500,100,1,1000\n")
-	if _, err := runSim(t, "run", "--cluster", nodes, "--trace", untimed); err == nil || !strings.Contains(err.Error(), "no creation and deletion times") {
+	if _, err := runSim(t, "run", "--conf", nodes, "--trace", untimed); err == nil || !strings.Contains(err.Error(), "no creation and deletion times") {
 		t.Errorf("%v", err)
 	}
 }
@@ -188,7 +188,7 @@ at=4 run=10 user=ann -- -n 1 --mem=1G -J one -d singleton -t 5
 at=4 run=10 user=bob -- -n 1 --mem=1G -J one -d singleton -t 5
 at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 `)
-	text, err := runSim(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "csv")
+	text, err := runSim(t, "run", "--conf", cluster, "--trace", scenario, "--format", "csv")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ at=5 run=10 -- -n 1 --mem=1G -d afternotok:last -t 5
 	if !maps.Equal(got, want) {
 		t.Errorf("starts\n%v, want\n%v", got, want)
 	}
-	if a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 13.0 || a["unstarted"] != 1.0 {
+	if a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 13.0 || a["unstarted"] != 1.0 {
 		t.Errorf("%v", a)
 	}
 }
@@ -234,7 +234,7 @@ func TestSim_InvalidArguments(t *testing.T) {
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --array=4-1\n")}, "--array=4-1"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --dependency=afterok:prep\n")}, "no earlier line has id=prep"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 id=a\nrun=5 -- --dependency=soon:a\n")}, "--dependency=soon:a"},
-		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- -n 4\n")}, "use --cluster"},
+		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- -n 4\n")}, "use --conf"},
 		{[]string{"run", "--trace", writeTempFile(t, "s.txt", "run=5 -- --nonsense\n")}, "line 1"},
 		{[]string{"replay"}, "no argument"},
 		{[]string{"live", "--from", "/nowhere"}, "nowhere"},
@@ -268,7 +268,7 @@ enforce = ["associations", "limits", "qos"]
 fair_share = 1000
 `)
 	scenario := writeTempFile(t, "s.txt", "run=10m count=3 user=ann -- -t 20 -A lab -q high\nat=60 run=1m -- -t 20\n")
-	a := runSimJSON(t, "run", "--cluster", cluster, "--trace", scenario, "--format", "json")
+	a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json")
 	if a["jobs"] != 4.0 || a["max_wait_s"] != 1260.0 {
 		t.Errorf("want all four to run, the last one second: %v", a)
 	}

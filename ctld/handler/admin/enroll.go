@@ -127,7 +127,7 @@ func forgetJoined(ctx context.Context, core service.Core, r *service.Request, na
 	if i < 0 {
 		return nil
 	}
-	return commitJoined(ctx, core, r, snap, slices.Delete(joined, i, i+1), "muster controllers remove "+name)
+	return commitJoined(ctx, core, r, snap, slices.Delete(joined, i, i+1), "muster controllers delete "+name)
 }
 
 // commitJoined commits snap's configuration with the given list of joined controllers.

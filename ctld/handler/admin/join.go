@@ -42,14 +42,14 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request, re
 		return createToken(ctx, core, r, req)
 	case "list":
 		return listTokens(core, r)
-	case "drop":
-		commandLine := new(service.CommandLine).Add("muster", "token", "drop", strconv.FormatUint(req.ID, 10))
+	case "revoke":
+		commandLine := new(service.CommandLine).Add("muster", "token", "revoke", strconv.FormatUint(req.ID, 10))
 		if err := commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, commandLine.String()); err != nil {
 			return nil, err
 		}
 		return &api.TokenReply{}, nil
 	}
-	return nil, api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or drop", req.Verb))
+	return nil, api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or revoke", req.Verb))
 }
 
 // currentTrust returns the credentials that are valid under the current CA.
@@ -137,7 +137,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 		return nil, err
 	}
 	if result.Duplicate { // the secret was only in the lost reply
-		return nil, api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; drop the newest token in `muster token list` and create another")
+		return nil, api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; revoke the newest token in `muster token list` and create another")
 	}
 	return &api.TokenReply{Token: text, Controllers: memberAddresses(core)}, nil
 }

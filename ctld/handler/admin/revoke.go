@@ -86,7 +86,7 @@ func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeReque
 	nameErr := identity.CheckName(req.Name)
 	switch {
 	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
-		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers remove %s`", req.Name, req.Name))
+		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers delete %s`", req.Name, req.Name))
 	case !slices.Contains(knownRoles, req.Role):
 		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
 	case req.Name == "":

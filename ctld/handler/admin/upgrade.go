@@ -45,7 +45,7 @@ func finalizeUpgrade(ctx context.Context, core service.Core, r *service.Request,
 		return nil, &api.Error{
 			Kind: api.ErrState,
 			Text: fmt.Sprintf("the cluster stays at version %d: %s", versions.Cluster, describeBlockers(blockers)),
-			Hint: "upgrade and start every controller, or remove a lost one with muster controllers remove",
+			Hint: "upgrade and start every controller, or remove a lost one with muster controllers delete",
 		}
 	}
 	reply := &api.FinalizeReply{From: versions.Cluster, To: target}

@@ -1,4 +1,4 @@
-// Package importdiff compares muster conf import with Slurm by differential testing.
+// Package importdiff compares muster migrate conf with Slurm by differential testing.
 //
 // A seeded generator writes Slurm configurations. TestImportMatchesSlurm imports each of them,
 // applies the result to a state machine, and compares scontrol show config, node and partition

@@ -21,7 +21,7 @@ func TestGeneratorsStart(t *testing.T) {
 		t.Run(generator, func(t *testing.T) {
 			imported := filepath.Join(t.TempDir(), "cluster.toml")
 			source := filepath.Join("testdata", "generators", generator, "slurm.conf")
-			command := exec.Command(filepath.Join(cluster.BinDir(t), "muster"), "conf", "import", "--zone=UTC", "--output="+imported, source)
+			command := exec.Command(filepath.Join(cluster.BinDir(t), "muster"), "migrate", "conf", "--zone=UTC", "--output="+imported, source)
 			if report, err := command.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, report)
 			}

@@ -65,7 +65,7 @@ func guideCommands(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	var commands []string
-	for _, m := range regexp.MustCompile(`(?m)^c1# (muster (?:migrate|conf import) .*)`).FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^c1# (muster migrate .*)`).FindAllStringSubmatch(string(text), -1) {
 		commands = append(commands, m[1])
 	}
 	return commands
@@ -98,7 +98,7 @@ func TestGuide_MovesEverything(t *testing.T) {
 	for _, command := range commands {
 		out := muster(command)
 		t.Logf("%s\n%s", command, out)
-		if strings.Contains(command, "conf import") {
+		if strings.Contains(command, "migrate conf") {
 			c = cluster.Up(t, "--conf", filepath.Join(s.dir, "cluster.toml"), "--controllers", "1")
 		}
 		if strings.Contains(command, "verify") && !strings.Contains(out, "fair-share factors of") {

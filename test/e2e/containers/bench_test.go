@@ -59,7 +59,7 @@ func BenchmarkStart(b *testing.B) {
 	b.Run("cold 1GiB", func(b *testing.B) {
 		var total time.Duration
 		for range b.N {
-			sh.run("muster cache prune --nodes=n2 --all")
+			sh.run("muster cache prune --node=n2 --all")
 			begin := time.Now()
 			sh.run("srun -Q -w n2 -c2 --container-image=" + large + " true")
 			total += time.Since(begin)

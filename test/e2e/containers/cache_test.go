@@ -25,9 +25,9 @@ func TestCache(t *testing.T) {
 		if got := s.registry.Downloads(t, layer); got != 4 {
 			t.Errorf("4 nodes downloaded the layer %d times, want 4", got)
 		}
-		poll.UntilWithin(t, commandTimeout, "the image is pruned", func() bool { return sh.start("muster cache prune --nodes n1 $IMAGE")().Code == 0 })
-		sh.expect(`muster cache list --nodes n1 --json $IMAGE`, "[]")
-		sh.expectFailure(`muster cache warm --nodes n1 --image $IMAGE-missing`, "warm the cache")
+		poll.UntilWithin(t, commandTimeout, "the image is pruned", func() bool { return sh.start("muster cache prune --node n1 $IMAGE")().Code == 0 })
+		sh.expect(`muster cache list --node n1 --json $IMAGE`, "[]")
+		sh.expectFailure(`muster cache warm --node n1 --image $IMAGE-missing`, "warm the cache")
 	})
 
 	t.Run("a named container is pruned only on request", func(t *testing.T) {

@@ -331,7 +331,7 @@ func (s *search) callRoutes(urls []string, token string, f *findings) {
 func TestReplies_HoldOnlyWhatTheRoleMaySee(t *testing.T) {
 	s := &search{site: newSite(t)}
 	login, remote := s.certs("login"), filepath.Join(t.TempDir(), "certs")
-	s.MustRun(s.dir, "muster", "certs", "issue", "--ca", s.certs("ctld/*"), "--role=remote", "--name=laptop", "--out", remote)
+	s.MustRun(s.dir, "muster", "certs", "issue", "--ca", s.certs("ctld/*"), "--role=remote", "--name=laptop", "--output", remote)
 	s.plantAll(s.peer(login, owner))
 	urls := s.routes()
 

@@ -142,7 +142,7 @@ func TestPortalToken(t *testing.T) {
 
 	for line := range strings.Lines(s.admin.run("muster", "token", "list")) {
 		if strings.Contains(line, "trusted("+user+"),privileged") {
-			s.admin.run("muster", "token", "drop", strings.Fields(line)[0])
+			s.admin.run("muster", "token", "revoke", strings.Fields(line)[0])
 		}
 	}
 	portal.expect(401, "GET", "/api/v1/session", nil)

@@ -60,7 +60,7 @@ script = "job_submit.lua"
 	want("scontrol: error: no updates\nUnspecified error for job 1", "scontrol", "update", "JobId=1", "Comment=x")
 	want("Submitted batch job 2", "sbatch", "--hold", "--wrap", "true")
 	want("no updates", "scontrol", "release", "2")
-	want("1 jobs: 0 unchanged, 1 changed", "muster", "policy", "test", "job_submit.lua")
+	want("1 jobs: 0 unchanged, 1 changed", "muster", "conf", "test", "job_submit.lua")
 }
 
 func TestClientsFollowTheScript(t *testing.T) {

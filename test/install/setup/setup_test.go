@@ -96,7 +96,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller", "--command"), "")
 	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
 
-	c1.run("muster", "controllers", "remove", "c3")
+	c1.run("muster", "controllers", "delete", "c3")
 	if source := c1.run("muster", "conf", "history", "6"); strings.Contains(source, `"c3"`) {
 		t.Errorf("the configuration still lists the removed controller:\n%s", source)
 	}

@@ -87,15 +87,15 @@ func (m *multiHostCluster) start() {
 		addresses = append(addresses, fmt.Sprintf("%s:%d", m.address(c), controllerPort))
 	}
 	must(m.t, os.WriteFile(m.path("cluster.toml"), []byte(text), 0o644))
-	m.muster("certs", "init", "--cluster", "machines", "--dir", m.path("ca"))
+	m.muster("certs", "init", "--cluster", "machines", "--output", m.path("ca"))
 	certs := func(role, name string) string {
 		out := m.path(name + "-certs")
-		m.muster("certs", "issue", "--ca", m.path("ca"), "--role", role, "--name", name, "--out", out)
+		m.muster("certs", "issue", "--ca", m.path("ca"), "--role", role, "--name", name, "--output", out)
 		return out
 	}
 	musterd := filepath.Join(m.bin, "musterd")
 	for _, c := range m.controllers {
-		m.startDaemon(m.dir, c, musterd, "ctld", "--name", c, "--config", m.path("cluster.toml"), "--certs", certs("controller", c), "--data", m.path(c), "--allow-root")
+		m.startDaemon(m.dir, c, musterd, "ctld", "--name", c, "--conf", m.path("cluster.toml"), "--certs", certs("controller", c), "--data", m.path(c), "--allow-root")
 	}
 	all := strings.Join(addresses, ",")
 	for _, n := range m.nodes {

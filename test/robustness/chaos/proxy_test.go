@@ -187,7 +187,7 @@ func configuredPort(t *testing.T, text, name string) string {
 func useProxiedConfigs(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	editDaemonArgs(t, c, func(name string, args []any) {
-		if i := slices.Index(args, any("--config")); i >= 0 {
+		if i := slices.Index(args, any("--conf")); i >= 0 {
 			args[i+1] = proxiedConfigPath(c, name)
 		}
 	})

@@ -47,7 +47,7 @@ func TestRestoreFromBackup(t *testing.T) {
 		t.Fatalf("muster restore: %v\n%s", err, out)
 	}
 	startDaemon(t, c, "c1", "ctld", "--name", "c1", "--data", filepath.Join(restored, "data"), "--certs", filepath.Join(restored, "certs"),
-		"--config", filepath.Join(restored, "cluster.toml"), "--allow-root")
+		"--conf", filepath.Join(restored, "cluster.toml"), "--allow-root")
 	// The login agent is still the old one; it trusts the restored controller through the original
 	// CA.
 	got := jobStates(c)
@@ -103,7 +103,7 @@ func TestRestoreFromBackup_NodeWithNewerTerm(t *testing.T) {
 		t.Errorf("restored directory is not accessible to a non-root controller (error: %v)", err)
 	}
 	startDaemon(t, c, "c1", "ctld", "--name", "c1", "--data", filepath.Join(restored, "data"), "--certs", filepath.Join(restored, "certs"),
-		"--config", filepath.Join(restored, "cluster.toml"), "--allow-root")
+		"--conf", filepath.Join(restored, "cluster.toml"), "--allow-root")
 	c.MustRun(c.Dir, "scontrol", "release", held)
 	poll.Until(t, "the job has completed", func() bool { return jobStates(c)[held] == "COMPLETED" })
 }

@@ -87,8 +87,8 @@ func TestMembership_AddLoseRemove(t *testing.T) {
 	c.Kill("ctld/" + leader)
 	c.Kill("ctld/" + other)
 	ids = append(ids, submit(t, c)) // three of five are still a quorum
-	runControllersCmd(t, c, "remove", leader)
-	runControllersCmd(t, c, "remove", other)
+	runControllersCmd(t, c, "delete", leader)
+	runControllersCmd(t, c, "delete", other)
 	ids = append(ids, submit(t, c))
 	for _, name := range []string{leader, other} {
 		if r := controllerRole(t, c, name); r != "" {
@@ -182,7 +182,7 @@ func TestMembership_RecoverFromQuorumLoss(t *testing.T) {
 	id := submit(t, c)
 	poll.Until(t, "all controllers have the job", func() bool { return allAtSameIndex(t, c) })
 	data := filepath.Join(c.Dir, "ctld", "c1", "data")
-	recovery := []string{"controllers", "recover", "--data", data, "--config", filepath.Join(c.Dir, "cluster.toml")}
+	recovery := []string{"controllers", "recover", "--data", data, "--conf", filepath.Join(c.Dir, "cluster.toml")}
 	c.Kill("ctld/c1")
 	if out, err := c.Muster(recovery...); err == nil || !strings.Contains(out, "c2") {
 		t.Fatalf("want recovery to be refused while peers respond, got: %v %s", err, out)

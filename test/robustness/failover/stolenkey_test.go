@@ -73,7 +73,7 @@ func TestStolenControllerKey(t *testing.T) {
 	}
 	c.Kill("noded/n2")
 	c.Kill("ctld/c3")
-	runControllersCmd(t, c, "remove", "c3")
+	runControllersCmd(t, c, "delete", "c3")
 	c.MustRun(c.Dir, "muster", "certs", "revoke", "--role", "controller", "c3")
 	ids := []string{submit(t, c)}
 	for _, name := range []string{"c1", "c2"} {
@@ -82,7 +82,7 @@ func TestStolenControllerKey(t *testing.T) {
 	poll.Until(t, "n1 and the login host have the revocation", func() bool { return hasRevocation(c, "noded/n1", "c3") && hasRevocation(c, "login", "c3") })
 	c.Start("noded/n2")
 	poll.Until(t, "the restarted node has the revocation", func() bool { return hasRevocation(c, "noded/n2", "c3") })
-	c.MustRun(c.Dir, "muster", "certs", "issue", "--renew", "--ca", filepath.Join(c.Dir, "ca"), "--role", "controller", "--name", "c3", "--out", certs)
+	c.MustRun(c.Dir, "muster", "certs", "issue", "--renew", "--ca", filepath.Join(c.Dir, "ca"), "--role", "controller", "--name", "c3", "--output", certs)
 	if err := os.RemoveAll(filepath.Join(c.Dir, "ctld", "c3", "data")); err != nil {
 		t.Fatal(err)
 	}
@@ -112,9 +112,9 @@ func TestStolenCAKey(t *testing.T) {
 	}
 	ca := filepath.Join(b.dir, "ca")
 	muster := func(args ...string) string { return strings.TrimSpace(b.c.MustRun(b.dir, "muster", args...)) }
-	muster("certs", "init", "--cluster", "dev", "--dir", ca)
+	muster("certs", "init", "--cluster", "dev", "--output", ca)
 	issue := func(role, name, host string) {
-		muster("certs", "issue", "--renew", "--ca", ca, "--role", role, "--name", name, "--out", filepath.Join(b.c.Dir, host, "certs"))
+		muster("certs", "issue", "--renew", "--ca", ca, "--role", role, "--name", name, "--output", filepath.Join(b.c.Dir, host, "certs"))
 	}
 	issue("login", "login", "login")
 	b.c.Start("login/login")

@@ -27,24 +27,21 @@ import (
 // localScriptTimeout is the time in seconds that a script gets outside a controller.
 const localScriptTimeout = 3
 
-func policyCommand() *cli.Command {
+func confTestCommand() *cli.Command {
 	return &cli.Command{
-		Name:  "policy",
-		Usage: "test job submit scripts (see docs/admin/job-submit-policy.md)",
-		Subcommands: []*cli.Command{{
-			Name:      "test",
-			Usage:     "run a job submit script against past jobs and report what it would have done",
-			UsageText: "muster policy test [--since TIME] [--interpreter LUA] [--json] FILE",
-			Description: "FILE is a job_submit.lua. It runs on this host, and sees the cluster's current partitions, accounts and jobs,\n" +
-				"which only administrators may read. Jobs are used as recorded: with their defaults, after the policy in effect\n" +
-				"at the time, and without their batch script or environment. The exit code is 1 if the script fails for any job.",
-			Flags: []cli.Flag{
-				&cli.StringFlag{Name: "since", Value: "now-1days", Usage: "use jobs from `TIME` on, in sacct -S format"},
-				&cli.StringFlag{Name: "interpreter", Usage: "run the script with the program `LUA`, instead of the newest Lua on this host"},
-				cmdline.JSONFlag(),
-			},
-			Action: testPolicy,
-		}},
+		Name:      "test",
+		Usage:     "run a job submit script against past jobs and report what it would have done",
+		UsageText: "muster conf test [--since TIME] [--interpreter LUA] [--json] FILE",
+		Description: "FILE is a job_submit.lua. It runs on this host, and sees the cluster's current partitions, accounts and jobs,\n" +
+			"which only administrators may read. Jobs are used as recorded: with their defaults, after the policy in effect\n" +
+			"at the time, and without their batch script or environment. The exit code is 1 if the script fails for any job.\n" +
+			"See docs/admin/job-submit-policy.md.",
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "since", Value: "now-1days", Usage: "use jobs from `TIME` on, in sacct -S format"},
+			&cli.StringFlag{Name: "interpreter", Usage: "run the script with the program `LUA`, instead of the newest Lua on this host"},
+			cmdline.JSONFlag(),
+		},
+		Action: testPolicy,
 	}
 }
 
@@ -114,7 +111,7 @@ func checkSubmitScript(script settings.JobSubmitScript, warnings io.Writer) erro
 	return submitfilter.NewRunner(submitfilter.Config{Log: slog.New(slog.NewTextHandler(warnings, nil))}).Check(script, nil)
 }
 
-// policyTrial is the result of muster policy test.
+// policyTrial is the result of muster conf test.
 type policyTrial struct {
 	Jobs      int            `json:"jobs"`
 	Unchanged int            `json:"unchanged"`
