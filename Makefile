@@ -143,10 +143,10 @@ help:
 
 # The commands also run inside containers, which may have any C library or none.
 build-static:
-	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
+	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-user-helper
 	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
-	@ln -sfn muster-container $(BIN)/enroot
+	@ln -sfn muster-user-helper $(BIN)/enroot
 
 # The programs that are linked against the C library. They are optional here; packaging/package.sh checks for them.
 build-cgo:
@@ -166,7 +166,7 @@ install:
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	@for f in $(INSTALL_FROM)/*; do \
 		to=$(DESTDIR)$(PREFIX)/bin/$${f##*/}; \
-		if [ $${f##*/} = enroot ] && [ -e $$to ] && [ "$$(readlink $$to)" != muster-container ]; then \
+		if [ $${f##*/} = enroot ] && [ -e $$to ] && [ "$$(readlink $$to)" != muster-user-helper ]; then \
 			echo "keeping NVIDIA's $$to, which cannot reach Muster's containers; choose another PREFIX to have both" >&2; \
 		elif [ -L $$f ]; then ln -sfn $$(readlink $$f) $$to; \
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
@@ -175,7 +175,7 @@ install:
 	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
 	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
 	install -D -t $(DESTDIR)$(PREFIX)/share/muster/apparmor packaging/apparmor/load-profile
-	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-container > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-container
+	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-user-helper > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-user-helper
 	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ]; then $(PREFIX)/share/muster/apparmor/load-profile; fi
 	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(INSTALL_FROM)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \

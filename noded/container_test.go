@@ -21,7 +21,7 @@ import (
 	"muster/test/framework/executable"
 )
 
-// fakeContainerProgram stands in for muster-container. It records its calls in the directory $work, and
+// fakeContainerProgram stands in for muster-user-helper. It records its calls in the directory $work, and
 // the files fail-COMMAND and hold-COMMAND there make a command fail or wait.
 const fakeContainerProgram = `#!/bin/sh
 PATH=/usr/bin:/bin
@@ -145,7 +145,7 @@ func TestContainer_SetupFailure(t *testing.T) {
 		want    string
 	}{
 		{"invalid options", job.Container{WorkDir: "/"}, func(*testNode) {}, "need --container-image"},
-		{"missing program", job.Container{Image: "base"}, func(s *testNode) { os.Remove(s.containerProgram()) }, "install muster-container"},
+		{"missing program", job.Container{Image: "base"}, func(s *testNode) { os.Remove(s.containerProgram()) }, "install muster-user-helper"},
 		{"start fails", job.Container{Image: "base"}, func(s *testNode) { s.writeFile("fail-start", "no namespaces") }, "node n1: no namespaces"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -77,10 +77,10 @@ add_service() {
 }
 
 stage_common() {
-	add_programs muster musterd muster-cmds muster-container
-	add_manuals muster-container
-	ln -s muster-container root/usr/lib/muster/bin/enroot
-	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-container"
+	add_programs muster musterd muster-cmds muster-user-helper
+	add_manuals muster-user-helper
+	ln -s muster-user-helper root/usr/lib/muster/bin/enroot
+	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-user-helper"
 	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
 	add_commands muster musterd
 	for command in $COMMANDS; do

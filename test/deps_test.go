@@ -61,7 +61,7 @@ func importRules() []importRule {
 
 		{"cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/store/restore ctld/handler/accounts slurm/...", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-container cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
+		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}
@@ -243,7 +243,7 @@ func TestImports_DetectsViolations(t *testing.T) {
 	}
 }
 
-// Root never runs the code that parses images, which only muster-container links.
+// Root never runs the code that parses images, which only muster-user-helper links.
 func TestDaemonsDoNotLinkImageCode(t *testing.T) {
 	pkgs := load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/musterd", "./cmd/muster-shepherd")
 	packages.Visit(pkgs, func(p *packages.Package) bool {

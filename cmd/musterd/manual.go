@@ -45,7 +45,7 @@ func helpersSection() manpage.Section {
 		Text:  "musterd noded runs these programs from the directory of its own executable. Do not run them by hand.",
 		Entries: []manpage.Entry{
 			{Term: "muster-shepherd", Description: "starts and supervises job processes, and outlives musterd"},
-			{Term: "muster-container", Description: "runs jobs and steps in containers"},
+			{Term: "muster-user-helper", Description: "runs containers, staging and muster ssh as the job's user"},
 			{Term: "muster-nvml", Description: "detects and monitors NVIDIA GPUs"},
 			{Term: "muster-pmix", Description: "implements srun --mpi=pmix"},
 		},

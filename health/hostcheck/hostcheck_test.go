@@ -95,10 +95,10 @@ func TestKernel(t *testing.T) {
 		{[]string{device + "vendor=0x1002", device + "class=0x120000"}, "/dev/kfd"},
 		{[]string{device + "vendor=0x1002", device + "class=0x030000"}, ""},
 		{[]string{"proc/sys/user/max_user_namespaces=0"}, "user.max_user_namespaces is 0"},
-		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1"}, "profile muster-container"},
-		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "etc/apparmor.d/muster-container="}, ""},
-		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "sys/kernel/security/apparmor/profiles=muster-container (unconfined)"}, ""},
-		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "etc/apparmor.d/muster-container=", "sys/kernel/security/apparmor/profiles=man (enforce)"}, "not loaded"},
+		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1"}, "profile muster-user-helper"},
+		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "etc/apparmor.d/muster-user-helper="}, ""},
+		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "sys/kernel/security/apparmor/profiles=muster-user-helper (unconfined)"}, ""},
+		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "etc/apparmor.d/muster-user-helper=", "sys/kernel/security/apparmor/profiles=man (enforce)"}, "not loaded"},
 	}
 	for _, test := range tests {
 		root := t.TempDir()

@@ -59,17 +59,17 @@ func (p *problems) checkUserNamespaces(root string) {
 	}
 	if readValue(root, "proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1" && !hasAppArmorProfile(root) {
 		p.addWarning(CheckNamespaces, "Run /usr/share/muster/apparmor/load-profile as root. After make install, it is below /usr/local.",
-			"container jobs cannot start, because AppArmor restricts user namespaces and the profile muster-container is not loaded")
+			"container jobs cannot start, because AppArmor restricts user namespaces and the profile muster-user-helper is not loaded")
 	}
 }
 
-// hasAppArmorProfile reports whether the profile of muster-container is loaded or, since only root can tell that, installed.
+// hasAppArmorProfile reports whether the profile of muster-user-helper is loaded or, since only root can tell that, installed.
 func hasAppArmorProfile(root string) bool {
 	loaded, err := os.ReadFile(filepath.Join(root, "sys/kernel/security/apparmor/profiles"))
 	if err != nil {
-		return exists(filepath.Join(root, "etc/apparmor.d/muster-container"))
+		return exists(filepath.Join(root, "etc/apparmor.d/muster-user-helper"))
 	}
-	return strings.Contains("\n"+string(loaded), "\nmuster-container (")
+	return strings.Contains("\n"+string(loaded), "\nmuster-user-helper (")
 }
 
 // ContainerProblems describes the result of a node's test container. failure is nil if it started.

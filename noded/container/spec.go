@@ -1,11 +1,11 @@
 // Package container defines how noded runs the processes of a step, or a batch script, in a container.
 //
-// All work is done by the muster-container program, which runs as the job's user inside the job's
+// All work is done by the muster-user-helper program, which runs as the job's user inside the job's
 // cgroup. noded writes a Spec to a directory and then runs three commands:
 //
-//	muster-container start DIR              once, before the tasks
-//	muster-container enter DIR PROGRAM ...  as each task
-//	muster-container stop DIR               once, after the last task
+//	muster-user-helper start DIR              once, before the tasks
+//	muster-user-helper enter DIR PROGRAM ...  as each task
+//	muster-user-helper stop DIR               once, after the last task
 //
 // The subpackages implement that program; noded imports none of them.
 package container
@@ -21,7 +21,7 @@ import (
 )
 
 // Program is the name of the executable, which is installed next to musterd.
-const Program = "muster-container"
+const Program = "muster-user-helper"
 
 // Subcommands of Program.
 const (

@@ -1,6 +1,6 @@
 // Package bundle runs a task in an OCI runtime bundle (Slurm's --container) with runc.
 //
-// As in Slurm, each task has its own container. Three processes of muster-container take part:
+// As in Slurm, each task has its own container. Three processes of muster-user-helper take part:
 //
 //   - Run stands in for the task on the host. It forwards signals and exits with the task's status.
 //   - The launcher enters a private mount namespace, protects the bundle and the cgroups from runc, and
@@ -31,7 +31,7 @@ import (
 	"muster/noded/container/cdi"
 )
 
-// Command is the internal subcommand of muster-container that must call Main.
+// Command is the internal subcommand of muster-user-helper that must call Main.
 const Command = "bundle"
 
 // Arguments of Command.

@@ -19,7 +19,7 @@ import (
 	"muster/noded/container/cdi"
 )
 
-// initPath is the path of muster-container inside the container.
+// initPath is the path of muster-user-helper inside the container.
 const initPath = "/.muster/init"
 
 // readConfig reads a bundle's configuration and makes its host paths absolute. The Root, Process, Linux

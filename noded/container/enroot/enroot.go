@@ -20,7 +20,7 @@ import (
 	"muster/noded/data/cache"
 )
 
-// Program is the name under which muster-container runs Main.
+// Program is the name under which muster-user-helper runs Main.
 const Program = "enroot"
 
 // version begins with the release of enroot whose interface this package has, because scripts compare it.

@@ -15,7 +15,7 @@
 // Everything here runs as the job's user, so nothing in this package is a security boundary.
 package sandbox
 
-// Subcommands of muster-container that only this package invokes.
+// Subcommands of muster-user-helper that only this package invokes.
 const (
 	MonitorCommand   = "monitor"    // runs Monitor
 	ExecCommand      = "exec"       // runs Exec

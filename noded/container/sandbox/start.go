@@ -17,7 +17,7 @@ const listenerFD = 3
 
 // userNamespaceHint is the remedy for a host that denies unprivileged user namespaces.
 const userNamespaceHint = "containers need unprivileged user namespaces; an administrator should check the sysctl settings " +
-	"user.max_user_namespaces and kernel.unprivileged_userns_clone and, on Ubuntu, that the AppArmor profile muster-container is loaded"
+	"user.max_user_namespaces and kernel.unprivileged_userns_clone and, on Ubuntu, that the AppArmor profile muster-user-helper is loaded"
 
 // monitorCapabilities are the capabilities that the monitor and its children keep in the container's
 // user namespace. The overlay mount also uses them for copying files up.

@@ -68,7 +68,7 @@ func (p *Process) hasOutput() bool { return len(p.Streams)+len(p.Files) > 0 }
 
 // Examiner runs the helpers. It is safe for concurrent use.
 type Examiner struct {
-	Program string // path of muster-container
+	Program string // path of muster-user-helper
 	Log     *slog.Logger
 
 	signatures atomic.Pointer[[]failure.SiteSignature]

@@ -12,7 +12,7 @@ import (
 	"muster/noded/data/joboutput/fileread"
 )
 
-// Command is the muster-container subcommand that runs Serve.
+// Command is the muster-user-helper subcommand that runs Serve.
 const Command = "examine"
 
 // MaxTailBytes is how much of a stream is examined at most. It holds the tracebacks of a node's ranks.

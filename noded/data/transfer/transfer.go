@@ -1,5 +1,5 @@
 // Package transfer copies a job's input to its scratch directory, and its results away. It runs as the job's user,
-// in muster-container, so a job reaches only what its user may. noded sends it a Request and reads its Events.
+// in muster-user-helper, so a job reaches only what its user may. noded sends it a Request and reads its Events.
 //
 // Buckets and rclone remotes are copied by rclone, and everything else by the site's copy program or, if there is
 // none, by this package.
@@ -25,7 +25,7 @@ import (
 	"muster/noded/data/cache/dataset"
 )
 
-// Command is the subcommand of muster-container that calls Main.
+// Command is the subcommand of muster-user-helper that calls Main.
 const Command = "stage"
 
 // Request describes the stage-in or the stage-out of one attempt on one node.

@@ -1,5 +1,5 @@
 // Package containerize is the attempt hook that runs a batch script, or the tasks of a step, in a
-// container. It only writes a container.Spec and runs muster-container as the job's user; package
+// container. It only writes a container.Spec and runs muster-user-helper as the job's user; package
 // container defines that contract.
 //
 // Root never reads a directory after giving it to the user, and removes it without following symlinks.
@@ -23,7 +23,7 @@ import (
 // Provider provides containers.
 type Provider struct {
 	Node     string // node name
-	BinDir   string // holds muster-container and the other programs
+	BinDir   string // holds muster-user-helper and the other programs
 	SpoolDir string
 	Socket   string // the agent's socket
 	// SharedPaths are the node's directories that every container needs.

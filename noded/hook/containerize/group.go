@@ -142,7 +142,7 @@ func (h *groupHook) Teardown(ctx context.Context) error {
 
 var errNoReason = errors.New("no reason given")
 
-// run runs a subcommand of muster-container and returns the reason for its failure.
+// run runs a subcommand of muster-user-helper and returns the reason for its failure.
 func (h *groupHook) run(ctx context.Context, id hook.HelperID, command string, limit time.Duration) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -138,7 +138,7 @@ func (sh *shell) runJob(options, script string) string {
 	sh.t.Helper()
 	writeFile(sh.t, filepath.Join(sh.dir, "job"), jobPrelude+script+"\n")
 	return sh.run(`id=$(sbatch --parsable --wait -o out ` + options + ` job) || { cat out; exit 1; }
-		sed -e '/^muster-container: \(pull\|unpack\)/d' -e "s/pyxis_${id}_/pyxis_JOB_/; s/_$id\./_JOB./; s/ *$//" out`)
+		sed -e '/^muster-user-helper: \(pull\|unpack\)/d' -e "s/pyxis_${id}_/pyxis_JOB_/; s/_$id\./_JOB./; s/ *$//" out`)
 }
 
 // removeAll is a command that removes the user's containers from n1 and n2. Those of a job that is ending may

@@ -120,7 +120,7 @@ func TestRegistry(t *testing.T) {
 
 	t.Run("a failure is printed once for each node", func(t *testing.T) {
 		sh := s.newShell(t, ordinaryUID())
-		sh.expect(`srun -Q -N1 -n8 --kill-on-bad-exit --container-image=${IMAGE%:*}:missing true 2>&1 | grep -c '^muster-container: error'`, "1")
+		sh.expect(`srun -Q -N1 -n8 --kill-on-bad-exit --container-image=${IMAGE%:*}:missing true 2>&1 | grep -c '^muster-user-helper: error'`, "1")
 	})
 }
 

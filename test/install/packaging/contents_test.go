@@ -97,8 +97,8 @@ func TestMakeInstall(t *testing.T) {
 	if out, err := exec.Command("make", "-C", "../../..", "install", "BIN="+cluster.BinDir(t), "DESTDIR="+root).CombinedOutput(); err != nil {
 		t.Fatalf("make install: %v\n%s", err, out)
 	}
-	profile, err := os.ReadFile(filepath.Join(root, "usr/local/share/muster/apparmor/muster-container"))
-	if !strings.Contains(string(profile), "profile muster-container /usr/local/bin/muster-container ") {
+	profile, err := os.ReadFile(filepath.Join(root, "usr/local/share/muster/apparmor/muster-user-helper"))
+	if !strings.Contains(string(profile), "profile muster-user-helper /usr/local/bin/muster-user-helper ") {
 		t.Errorf("the AppArmor profile is not for the installed program (error: %v):\n%s", err, profile)
 	}
 	for _, file := range []string{

@@ -119,7 +119,7 @@ func checkPrograms(t *testing.T, arch, bin, docs string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"muster", "musterd", "muster-cmds", "muster-container", "muster-shepherd", "muster-nvml", "muster-pmix"} {
+	for _, name := range []string{"muster", "musterd", "muster-cmds", "muster-user-helper", "muster-shepherd", "muster-nvml", "muster-pmix"} {
 		program, err := elf.Open(filepath.Join(bin, name))
 		if err != nil {
 			t.Fatal(err)

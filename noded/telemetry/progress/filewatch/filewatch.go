@@ -146,9 +146,9 @@ var ownMessages = []struct {
 	prefix   string
 	activity Activity
 }{
-	{"muster-container: error", Idle},
-	{"muster-container: warning: ", Idle},
-	{"muster-container: ", Preparing},
+	{"muster-user-helper: error", Idle},
+	{"muster-user-helper: warning: ", Idle},
+	{"muster-user-helper: ", Preparing},
 	{"muster-pmix: ", Idle},
 	{"muster-shepherd: ", Idle},
 	{"muster: ", Idle},

@@ -25,7 +25,7 @@ func TestServe(t *testing.T) {
 		{"output is touched", File{IsOutput: true}, old, old, Idle},
 		{"only messages", File{IsOutput: true}, old, old + "slurmstepd: error: notice\nsrun: retrying\n", Idle},
 		{"output before a message", File{IsOutput: true}, old, old + "step 1\nsrun: retrying\n", Progressing},
-		{"image pull", File{IsOutput: true}, old, old + "muster-container: pulling image ubuntu\n", Preparing},
+		{"image pull", File{IsOutput: true}, old, old + "muster-user-helper: pulling image ubuntu\n", Preparing},
 		{"same output after truncation", File{IsOutput: true, Truncated: true}, old, old, Progressing},
 		{"message after truncation", File{IsOutput: true, Truncated: true}, old, "slurmstepd: error: " + old, Idle},
 	} {
@@ -70,23 +70,23 @@ func TestServe(t *testing.T) {
 }
 
 func TestClassifyOutput(t *testing.T) {
-	const pull = "muster-container: pulling image ubuntu\n"
+	const pull = "muster-user-helper: pulling image ubuntu\n"
 	for text, want := range map[string]Activity{
-		"":                                   Idle,
-		"\n":                                 Progressing,
-		"step 1":                             Progressing,
-		" 3: step 1\n":                       Progressing,
-		"3: \n":                              Progressing,
-		"using srun: yes\n":                  Progressing,
-		" 3: slurmstepd: error: notice\n":    Idle,
-		"muster: warning: --profile: EIO\n":  Idle,
-		"cpu-bind=MASK - n1, task  0  0\n":   Idle,
-		"muster-container: error on n1: x\n": Idle,
-		"sbcast: Bytes: 10\n":                Idle,
-		pull:                                 Preparing,
-		"12: " + pull:                        Preparing,
-		pull + "srun: retrying\n":            Preparing,
-		pull + "step 1\n" + pull:             Progressing,
+		"":                                     Idle,
+		"\n":                                   Progressing,
+		"step 1":                               Progressing,
+		" 3: step 1\n":                         Progressing,
+		"3: \n":                                Progressing,
+		"using srun: yes\n":                    Progressing,
+		" 3: slurmstepd: error: notice\n":      Idle,
+		"muster: warning: --profile: EIO\n":    Idle,
+		"cpu-bind=MASK - n1, task  0  0\n":     Idle,
+		"muster-user-helper: error on n1: x\n": Idle,
+		"sbcast: Bytes: 10\n":                  Idle,
+		pull:                                   Preparing,
+		"12: " + pull:                          Preparing,
+		pull + "srun: retrying\n":              Preparing,
+		pull + "step 1\n" + pull:               Progressing,
 	} {
 		if got := ClassifyOutput([]byte(text)); got != want {
 			t.Errorf("ClassifyOutput(%q): got activity %c, want %c", text, got, want)

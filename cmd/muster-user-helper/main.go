@@ -1,4 +1,4 @@
-// Command muster-container builds containers, stages data, fills the node's cache, serves muster ssh and examines the output of failed jobs.
+// Command muster-user-helper builds containers, stages data, fills the node's cache, serves muster ssh and examines the output of failed jobs.
 // noded runs it as the job's user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
