@@ -150,6 +150,9 @@ func checkImport(pkg, imported string) string {
 		}
 		return ""
 	}
+	if imported == "encoding/gob" {
+		return pkg + " imports encoding/gob, whose formats no tool guards across releases; use internal/wire"
+	}
 	if !strings.Contains(strings.SplitN(imported, "/", 2)[0], ".") {
 		return "" // standard library
 	}
@@ -232,6 +235,7 @@ func TestImports_DetectsViolations(t *testing.T) {
 		{"cmd/slurm", "google.golang.org/grpc", false},
 		{"cmd/slurm", "muster/conf", false},
 		{"cmd/slurm", "muster/slurm/format", true},
+		{"noded", "encoding/gob", false},
 		{"stray", "muster/job", false},
 		{"job", "github.com/unknown/thing", false},
 		{"ctld/store", "github.com/hashicorp/raft-boltdb/v2", true},

@@ -46,6 +46,9 @@ const (
 	TransferCommand = "transfer"
 )
 
+// MaxTaskBytes bounds the message that passes a task into a container. It is far above what exec accepts.
+const MaxTaskBytes = 64 << 20
+
 // ProbeTimeout is how long ProbeCommand may take.
 const ProbeTimeout = 30 * time.Second
 

@@ -12,7 +12,6 @@
 package bundle
 
 import (
-	"encoding/gob"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,6 +26,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/raise"
+	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
 )
@@ -175,26 +175,25 @@ func (r *runner) run(t *task) (unix.WaitStatus, error) {
 		return 0, err
 	}
 	defer conn.Close()
-	encoder := gob.NewEncoder(conn)
-	if err := encoder.Encode(t); err != nil {
+	if _, err := conn.Write(wire.AppendFrame(nil, t)); err != nil {
 		return 0, fmt.Errorf("send the task to the container: %w", err)
 	}
 	go func() {
 		for sig := range signals {
 			if sig != unix.SIGCHLD && sig != unix.SIGURG { // SIGURG belongs to the Go runtime
-				encoder.Encode(sig.(syscall.Signal)) // fails only if the task has exited
+				conn.Write([]byte{byte(sig.(syscall.Signal))}) // fails only if the task has exited
 			}
 		}
 	}()
 
-	var status unix.WaitStatus
-	reportErr := gob.NewDecoder(conn).Decode(&status)
+	var reported result
+	reportErr := wire.ReadFrame(conn, &reported, container.MaxTaskBytes)
 	// Reaping init adds the container's resource usage to this process's.
 	initStatus, err := waitFor(initPID, initPID)
 	if reportErr != nil {
 		return initStatus, err
 	}
-	return status, nil
+	return reported.Status, nil
 }
 
 // start runs the launcher and returns the connection to the container's init and its process ID.

@@ -1,7 +1,7 @@
 package bundle
 
 import (
-	"encoding/gob"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/strerror"
+	"muster/internal/wire"
+	"muster/noded/container"
 )
 
 // Descriptors that the task and init inherit.
@@ -23,29 +25,43 @@ const (
 	initPMIFD  = 4
 )
 
-// task is the first message from Run to init. Signal numbers follow it, and init replies with the wait
-// status. It includes the process attributes that runc would not preserve.
+// task is the first message from Run to init. Signal numbers follow it, one byte each, and init replies with a
+// result. It includes the process attributes that runc would not preserve.
 type task struct {
-	Args      []string
-	Env       []string
-	CPUs      unix.CPUSet
-	OpenFiles syscall.Rlimit
-	Umask     int
-	HasPMI    bool // descriptor taskPMIFD is open
-	Terminal  bool // standard input is the controlling terminal
+	Args         []string `wire:"1"`
+	Env          []string `wire:"2"`
+	CPUs         []int    `wire:"3"`
+	OpenFiles    uint64   `wire:"4"` // soft limit
+	MaxOpenFiles uint64   `wire:"5"` // hard limit
+	Umask        int      `wire:"6"`
+	HasPMI       bool     `wire:"7"` // descriptor taskPMIFD is open
+	Terminal     bool     `wire:"8"` // standard input is the controlling terminal
+}
+
+// result reports the end of a task.
+type result struct {
+	Status unix.WaitStatus `wire:"1"`
 }
 
 // newTask returns a task with the attributes of this process.
 func newTask(args, env []string) (*task, error) {
 	t := &task{Args: args, Env: env}
-	if err := unix.SchedGetaffinity(0, &t.CPUs); err != nil {
+	var cpus unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &cpus); err != nil {
 		return nil, os.NewSyscallError("sched_getaffinity", err)
+	}
+	for cpu := 0; len(t.CPUs) < cpus.Count(); cpu++ {
+		if cpus.IsSet(cpu) {
+			t.CPUs = append(t.CPUs, cpu)
+		}
 	}
 	// Go raises the limit on open files at startup. Only Exec restores it, even if it then fails.
 	syscall.Exec("", nil, nil)
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &t.OpenFiles); err != nil {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return nil, os.NewSyscallError("getrlimit", err)
 	}
+	t.OpenFiles, t.MaxOpenFiles = limit.Cur, limit.Max
 	t.Umask = unix.Umask(0o022)
 	flags, err := unix.FcntlInt(taskPMIFD, unix.F_GETFD, 0)
 	t.HasPMI = err == nil && flags&unix.FD_CLOEXEC == 0
@@ -68,9 +84,8 @@ func runInit() error {
 	signal.Notify(make(chan os.Signal, 1))
 	unix.CloseOnExec(initConnFD)
 	conn := os.NewFile(initConnFD, "host")
-	decoder := gob.NewDecoder(conn)
 	var t task
-	if err := decoder.Decode(&t); err != nil {
+	if err := wire.ReadFrame(conn, &t, container.MaxTaskBytes); err != nil {
 		return fmt.Errorf("receive the task: %w", err)
 	}
 	pid, err := t.start()
@@ -82,9 +97,9 @@ func runInit() error {
 		os.Exit(int(errno))
 	}
 	go func() {
-		var sig syscall.Signal
-		for decoder.Decode(&sig) == nil {
-			unix.Kill(pid, sig)
+		var sig uint8
+		for binary.Read(conn, binary.BigEndian, &sig) == nil {
+			unix.Kill(pid, unix.Signal(sig))
 		}
 		unix.Kill(-pid, unix.SIGKILL) // Run was killed
 	}()
@@ -92,17 +107,21 @@ func runInit() error {
 	if err != nil {
 		return err
 	}
-	gob.NewEncoder(conn).Encode(status) // fails only if Run was killed
+	conn.Write(wire.AppendFrame(nil, &result{status})) // fails only if Run was killed
 	return nil
 }
 
 // start starts the task in a new session and returns its process ID.
 func (t *task) start() (int, error) {
 	runtime.LockOSThread() // the task inherits this thread's CPU affinity
-	if err := unix.SchedSetaffinity(0, &t.CPUs); err != nil {
+	var cpus unix.CPUSet
+	for _, cpu := range t.CPUs {
+		cpus.Set(cpu)
+	}
+	if err := unix.SchedSetaffinity(0, &cpus); err != nil {
 		return 0, err
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &t.OpenFiles); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: t.OpenFiles, Max: t.MaxOpenFiles}); err != nil {
 		return 0, err
 	}
 	unix.Umask(t.Umask)

@@ -2,10 +2,8 @@ package sandbox
 
 import (
 	"cmp"
-	"encoding/gob"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/shepherd"
 )
@@ -26,12 +25,12 @@ var nsenterPaths = []string{"/usr/bin/nsenter", "/bin/nsenter", "/usr/local/bin/
 // task is the message from Enter to Exec. It travels in a memory file, so that the job's environment,
 // such as LD_PRELOAD, cannot affect nsenter.
 type task struct {
-	Args     []string
-	Env      []string
-	WorkDir  string
-	HostDir  string // the step's working directory on the host
-	FakeRoot bool
-	CloseFDs []int // descriptors that only nsenter needed
+	Args     []string `wire:"1"`
+	Env      []string `wire:"2"`
+	WorkDir  string   `wire:"3"`
+	HostDir  string   `wire:"4"` // the step's working directory on the host
+	FakeRoot bool     `wire:"5"`
+	CloseFDs []int    `wire:"6"` // descriptors that only nsenter needed
 }
 
 // Enter waits for the container in dir and replaces this process with args, running inside it. It returns
@@ -130,11 +129,7 @@ func (t *task) encode() (*os.File, error) {
 		return nil, err
 	}
 	f := os.NewFile(uintptr(fd), "task")
-	err = gob.NewEncoder(f).Encode(t) // unlike JSON, gob preserves strings that are not UTF-8
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
+	if _, err := f.WriteAt(wire.AppendFrame(nil, t), 0); err != nil { // leaves the offset at 0 for Exec
 		f.Close()
 		return nil, err
 	}
@@ -147,7 +142,7 @@ func Exec(fd int) int {
 	runtime.LockOSThread() // a seccomp filter applies to one thread
 	t := new(task)
 	f := os.NewFile(uintptr(fd), "task")
-	err := gob.NewDecoder(f).Decode(t)
+	err := wire.ReadFrame(f, t, container.MaxTaskBytes)
 	f.Close()
 	if err == nil {
 		err = t.prepare()

@@ -8,7 +8,6 @@ package transfer
 import (
 	"cmp"
 	"context"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +19,7 @@ import (
 
 	"muster/internal/retry"
 	"muster/internal/sharedpath"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/data/cache"
 	"muster/noded/data/cache/dataset"
@@ -30,34 +30,34 @@ const Command = "stage"
 
 // Request describes the stage-in or the stage-out of one attempt on one node.
 type Request struct {
-	Node    string
-	Attempt string      // such as "41.0"; also the name of its cache.Entry.Pin
-	Scratch string      // the job's scratch directory
-	Staging job.Staging // either input or results, whose destinations have no patterns
-	Program []string    // the site's copy program; nil if there is none
-	User    User
-	Missing []string // results that do not exist, of which the user is warned
+	Node    string      `wire:"1"`
+	Attempt string      `wire:"2"` // such as "41.0"; also the name of its cache.Entry.Pin
+	Scratch string      `wire:"3"` // the job's scratch directory
+	Staging job.Staging `wire:"4"` // either input or results, whose destinations have no patterns
+	Program []string    `wire:"5"` // the site's copy program; nil if there is none
+	User    User        `wire:"6"`
+	Missing []string    `wire:"7"` // results that do not exist, of which the user is warned
 
 	// The user's part of the node's cache, for Staging.Datasets; see cache.Open.
-	CacheDir   string
-	CacheBytes int64
+	CacheDir   string `wire:"8"`
+	CacheBytes int64  `wire:"9"`
 }
 
 // User holds the settings with which a job was submitted. They include credentials, so they are passed
 // neither in arguments nor in the environment of a process that starts as root.
 type User struct {
-	Env   []string
-	Log   string // the file for progress and errors; "" on all but the script's node
-	Umask uint32
+	Env   []string `wire:"1"`
+	Log   string   `wire:"2"` // the file for progress and errors; "" on all but the script's node
+	Umask uint32   `wire:"3"`
 }
 
-// Encode writes the request for Main.
-func (r *Request) Encode(w io.Writer) error { return gob.NewEncoder(w).Encode(r) }
+// maxRequestBytes is far above the size of an environment that exec accepts.
+const maxRequestBytes = 64 << 20
 
-// Main carries out the request in in, and writes events to out. Its error is meant for the user.
+// Main carries out the Request that in holds as a wire frame, and writes events to out. Its error is meant for the user.
 func Main(ctx context.Context, in io.Reader, out io.Writer) error {
 	var req Request
-	if err := gob.NewDecoder(in).Decode(&req); err != nil {
+	if err := wire.ReadFrame(in, &req, maxRequestBytes); err != nil {
 		return fmt.Errorf("decode the staging request: %w", err)
 	}
 	s := &stager{req: &req, reporter: newReporter(&req, out), backoff: retry.Backoff{Min: 2 * time.Second, Max: 10 * time.Second}}

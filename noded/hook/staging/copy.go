@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 	"muster/internal/capture"
 	"muster/internal/english"
 	"muster/internal/siteprogram"
+	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/data/transfer"
 	"muster/noded/host/cgroup"
@@ -90,14 +92,10 @@ func (s *stager) copy(ctx context.Context, direction string, req *transfer.Reque
 	if req.User, err = s.dir.readUser(); err != nil {
 		return "", err
 	}
-	var input bytes.Buffer
-	if err := req.Encode(&input); err != nil {
-		return "", err
-	}
 	timeout := time.Duration(s.settings.TimeoutS) * time.Second
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("stopped after the cluster's copy_timeout of %s", timeout))
 	defer cancel()
-	err = s.runAsUser(ctx, direction, &input)
+	err = s.runAsUser(ctx, direction, bytes.NewReader(wire.AppendFrame(nil, req)))
 	logged, problem := s.output.end()
 	switch {
 	case err == nil:
@@ -114,7 +112,7 @@ func (s *stager) copy(ctx context.Context, direction string, req *transfer.Reque
 
 // runAsUser runs transfer.Main as the job's user, and is killed if noded exits. A copy can run commands of the user's
 // choosing (ssh's ProxyCommand), so it gets the job's cgroup limits and any leftover processes are killed.
-func (s *stager) runAsUser(ctx context.Context, direction string, input *bytes.Buffer) error {
+func (s *stager) runAsUser(ctx context.Context, direction string, input io.Reader) error {
 	p := s.provider
 	l := s.attempt.Launch
 	account, err := p.Names.User(ctx, l.Uid)

@@ -2,7 +2,6 @@ package staging
 
 import (
 	"bytes"
-	"encoding/gob"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +10,7 @@ import (
 
 	"muster/internal/atomicfile"
 	"muster/internal/owneddir"
+	"muster/internal/wire"
 	"muster/noded/data/transfer"
 )
 
@@ -26,7 +26,8 @@ const (
 	stateKept    state = "staging.kept" // its results stay until the marker's modification time
 )
 
-// userFile holds the transfer.User. It also pins the attempt's datasets in the cache, for as long as it exists.
+// userFile holds the transfer.User as a wire frame, whose length reveals a partial write.
+// It also pins the attempt's datasets in the cache, for as long as it exists.
 const userFile = "staging.user"
 
 // attemptDir is a hook.Attempt.Dir, which belongs to the daemon.
@@ -65,12 +66,8 @@ func (d attemptDir) advance(from, next state) error {
 
 // create writes the user's settings and, unless the directory is inherited, a marker that survives a power loss.
 func (d attemptDir) create(user transfer.User, keep time.Duration) error {
-	var data bytes.Buffer
-	if err := gob.NewEncoder(&data).Encode(user); err != nil {
-		return err
-	}
 	return d.with(func(root *os.Root) error {
-		if err := root.WriteFile(userFile, data.Bytes(), 0o600); err != nil || d.state() != "" {
+		if err := root.WriteFile(userFile, wire.AppendFrame(nil, &user), 0o600); err != nil || d.state() != "" {
 			return err
 		}
 		return atomicfile.WriteDurably(d.path(stateNew), []byte(keep.String()), 0o600)
@@ -83,7 +80,7 @@ func (d attemptDir) readUser() (user transfer.User, err error) {
 		if err != nil {
 			return err
 		}
-		return gob.NewDecoder(bytes.NewReader(data)).Decode(&user)
+		return wire.ReadFrame(bytes.NewReader(data), &user, len(data))
 	})
 	if err != nil {
 		return user, fmt.Errorf("read the job's settings for staging: %w", err)

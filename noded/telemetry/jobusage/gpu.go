@@ -34,7 +34,7 @@ type Task struct {
 	Devices []*pb.AllocatedGres
 }
 
-// gpuRecord accumulates the GPU usage of one attempt. Its exported fields are saved.
+// gpuRecord accumulates the GPU usage of one attempt. It is saved as a savedAttempt.
 type gpuRecord struct {
 	Devices map[string]*deviceRecord     // by GPU name
 	Tasks   map[shepherd.Key]*taskRecord // the batch script has the attempt's key
@@ -45,20 +45,20 @@ type gpuRecord struct {
 
 // deviceRecord accumulates an attempt's use of one GPU.
 type deviceRecord struct {
-	Measured        time.Duration
-	Used            time.Duration // Measured weighted by utilization
-	Idle            time.Duration
-	Unused          time.Duration // length of the current period without use
-	PeakUtilization uint32
-	PeakMemoryMB    uint32
-	MemoryMB        uint32
-	Activity        job.GPUActivity // weighted by milliseconds
+	Measured        time.Duration   `wire:"1"`
+	Used            time.Duration   `wire:"2"` // Measured weighted by utilization
+	Idle            time.Duration   `wire:"3"`
+	Unused          time.Duration   `wire:"4"` // length of the current period without use
+	PeakUtilization uint32          `wire:"5"`
+	PeakMemoryMB    uint32          `wire:"6"`
+	MemoryMB        uint32          `wire:"7"`
+	Activity        job.GPUActivity `wire:"8"` // weighted by milliseconds
 
-	usedMemoryMB uint32 // at the latest sample, like the next two
-	watts        float64
-	isThrottled  bool
-	sampledAt    time.Time
-	hadTasks     bool // at the previous sample, a task had this GPU
+	usedMemoryMB uint32    `wire:"-"` // at the latest sample, like the next two
+	watts        float64   `wire:"-"`
+	isThrottled  bool      `wire:"-"`
+	sampledAt    time.Time `wire:"-"`
+	hadTasks     bool      `wire:"-"` // at the previous sample, a task had this GPU
 }
 
 const (

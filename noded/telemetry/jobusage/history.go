@@ -1,17 +1,17 @@
 package jobusage
 
 import (
-	"bytes"
 	"context"
-	"encoding/gob"
 	"errors"
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"muster/api/pb"
 	"muster/internal/atomicfile"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/shepherd"
 	"muster/noded/telemetry"
@@ -28,11 +28,11 @@ const (
 )
 
 // history holds an attempt's usage over its whole run time in constant memory: when it is full, it merges
-// neighboring periods. Its exported fields are saved.
+// neighboring periods.
 type history struct {
-	Periods []Sample
-	Merges  int // a complete period has 2^Merges samples
-	Latest  int // number of samples in the last period
+	Periods []Sample `wire:"1"`
+	Merges  int      `wire:"2"` // a complete period has 2^Merges samples
+	Latest  int      `wire:"3"` // number of samples in the last period
 }
 
 func (h *history) add(sample Sample) {
@@ -114,18 +114,6 @@ func (r *Recorder) Profile(attempt shepherd.Key, now time.Time, at job.Time) (pr
 
 func (r *Recorder) historyFile() string { return r.file + ".history" }
 
-// restoreHistories continues the histories that an earlier process has saved.
-func (r *Recorder) restoreHistories() {
-	saved, err := os.ReadFile(r.historyFile())
-	if err == nil {
-		err = gob.NewDecoder(bytes.NewReader(saved)).Decode(&r.histories)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		r.log.Warn("failed to restore the usage curves of running jobs; they start over", "file", r.historyFile(), "err", err)
-		clear(r.histories)
-	}
-}
-
 // KeepHistories saves the histories periodically, and a last time when ctx is canceled.
 func (r *Recorder) KeepHistories(ctx context.Context) {
 	ticker := time.NewTicker(historySaveInterval)
@@ -147,25 +135,22 @@ func (r *Recorder) KeepHistories(ctx context.Context) {
 
 // saveHistories writes the histories that cover at least minLength, or removes the file if there are none.
 func (r *Recorder) saveHistories(now time.Time, minLength time.Duration) error {
-	selected := map[shepherd.Key]history{}
+	var selected savedUsage
 	r.mu.Lock()
 	for attempt, h := range r.histories {
 		if len(h.Periods) == 0 || r.processes[attempt] == nil && now.Sub(h.Periods[len(h.Periods)-1].End) > maxHistoryAge {
 			delete(r.histories, attempt)
 		} else if h.measured() >= minLength {
-			selected[attempt] = history{Periods: append([]Sample(nil), h.Periods...), Merges: h.Merges, Latest: h.Latest}
+			copied := &history{Periods: slices.Clone(h.Periods), Merges: h.Merges, Latest: h.Latest}
+			selected.Attempts = append(selected.Attempts, savedAttempt{Key: attempt, History: copied})
 		}
 	}
 	r.mu.Unlock()
-	if len(selected) == 0 {
+	if len(selected.Attempts) == 0 {
 		if err := os.Remove(r.historyFile()); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
-	var encoded bytes.Buffer
-	if err := gob.NewEncoder(&encoded).Encode(selected); err != nil {
-		return err
-	}
-	return atomicfile.Write(r.historyFile(), encoded.Bytes(), 0o600)
+	return atomicfile.Write(r.historyFile(), wire.Encode(nil, &selected), 0o600)
 }

@@ -6,11 +6,7 @@
 package jobusage
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/gob"
-	"errors"
-	"io/fs"
 	"log/slog"
 	"os"
 	"slices"
@@ -56,19 +52,8 @@ func NewRecorder(file string, log *slog.Logger) *Recorder {
 		gpus:      map[shepherd.Key]*gpuRecord{},
 		histories: map[shepherd.Key]*history{},
 	}
-	r.restoreHistories()
-	saved, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return r
-	}
-	r.fileExists = true
-	if err == nil {
-		err = gob.NewDecoder(bytes.NewReader(saved)).Decode(&r.gpus)
-	}
-	if err != nil {
-		log.Warn("failed to restore the GPU usage of running jobs; their summaries will be partial", "file", file, "err", err)
-		clear(r.gpus)
-	}
+	r.restore(r.historyFile())
+	r.fileExists = r.restore(file)
 	return r
 }
 
@@ -77,10 +62,9 @@ func NewRecorder(file string, log *slog.Logger) *Recorder {
 func (r *Recorder) Save() {
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
-	encoded, err := r.encode()
-	switch {
-	case err != nil:
-	case encoded != nil:
+	var err error
+	switch encoded := r.encodeGPUs(); {
+	case len(encoded) > 0:
 		r.fileExists = true
 		err = atomicfile.Write(r.file, encoded, 0o600)
 	case r.fileExists:
@@ -91,18 +75,6 @@ func (r *Recorder) Save() {
 		r.log.Warn("failed to save the GPU usage of running jobs; a restart would leave their summaries partial", "err", err)
 	}
 	r.saveFailed = err != nil
-}
-
-// encode returns the encoded GPU records, or nil if there are none.
-func (r *Recorder) encode() ([]byte, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.gpus) == 0 {
-		return nil, nil
-	}
-	var b bytes.Buffer
-	err := gob.NewEncoder(&b).Encode(r.gpus)
-	return b.Bytes(), err
 }
 
 // Forget drops the records of an attempt that has left the node.

@@ -14,9 +14,9 @@ import (
 
 // taskRecord holds the GPU usage of a task or batch script.
 type taskRecord struct {
-	Peak    job.TaskGPUUsage
-	current job.TaskGPUUsage
-	absent  int // samples since the task was last seen running
+	Peak    job.TaskGPUUsage `wire:"1"`
+	current job.TaskGPUUsage `wire:"-"`
+	absent  int              `wire:"-"` // samples since the task was last seen running
 }
 
 // maxAbsentSamples is how long the record of an ended task is kept. Its exit may be reported late,
