@@ -11,7 +11,7 @@ import (
 	"runtime"
 
 	"muster/internal/gctune"
-	"muster/internal/timerslack"
+	"muster/internal/process"
 	"muster/noded/data/joboutput/fileread"
 	"muster/noded/shepherd"
 	"muster/noded/steps/pmi"
@@ -65,7 +65,7 @@ func main() {
 		}
 		return
 	}
-	if err := timerslack.Exec(timerslack.Daemon); err != nil {
+	if err := process.ExecWithTimerSlack(process.DaemonTimerSlack); err != nil {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: keeping the default timer slack:", err)
 	}
 	gctune.SetPercent(gcPercent)

@@ -15,8 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/internal/inherited"
-	"muster/internal/timerslack"
+	"muster/internal/process"
 	"muster/internal/version"
 )
 
@@ -35,11 +34,11 @@ const certsUsage = "`DIR` that holds ca.pem, cert.pem and key.pem (required)"
 func main() {
 	// All users' jobs traverse the directories created here. Secrets set their own mode.
 	syscall.Umask(0o022)
-	if err := inherited.SetCloseOnExec(); err != nil {
+	if err := process.SetCloseOnExec(); err != nil {
 		fmt.Fprintln(os.Stderr, "musterd:", err)
 		os.Exit(1)
 	}
-	if err := timerslack.Exec(timerslack.Daemon); err != nil {
+	if err := process.ExecWithTimerSlack(process.DaemonTimerSlack); err != nil {
 		fmt.Fprintln(os.Stderr, "musterd: failed to set timer slack, using the kernel's default:", err)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)

@@ -1,4 +1,4 @@
-// Package dirtree reads and measures directory trees. Its functions are safe for root to use on trees that a user
+// Package dirtree reads, measures and removes directory trees. Its functions are safe for root to use on trees that a user
 // controls.
 package dirtree
 

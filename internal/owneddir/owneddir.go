@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"muster/internal/rmtree"
+	"muster/internal/dirtree"
 )
 
 // Mode lets users traverse a directory but not list it.
@@ -110,7 +110,7 @@ func Remove(dir string) error {
 	if err != nil {
 		return err
 	}
-	return rmtree.Remove(dir)
+	return dirtree.Remove(dir)
 }
 
 // CreateFor creates a directory that only the given user can access, in a parent that passes Check. The

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/inherited"
+	"muster/internal/process"
 )
 
 // With syscall.ForkExec, one job's stalled file server blocks other jobs in three ways:
@@ -51,7 +51,7 @@ type spawner struct {
 
 func newSpawner(log *slog.Logger) (*spawner, error) {
 	// Children of forkExec must not inherit descriptors left open by noded's parent process.
-	if err := inherited.SetCloseOnExec(); err != nil {
+	if err := process.SetCloseOnExec(); err != nil {
 		return nil, err
 	}
 	limit, err := originalNofileLimit()

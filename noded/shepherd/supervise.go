@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/raise"
+	"muster/internal/process"
 	"muster/internal/strerror"
 )
 
@@ -60,7 +60,7 @@ func SuperviseMain(args []string) (code int) {
 	go forwardSignals(signals, task)
 	status := reapAll(task, args[0] == waitOnSuccess)
 	if status.Signaled() {
-		raise.Default(status.Signal())
+		process.Raise(status.Signal())
 		return 128 + int(status.Signal())
 	}
 	return status.ExitStatus()

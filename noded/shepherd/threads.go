@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/timerslack"
+	"muster/internal/process"
 )
 
 // Each launch runs on a dedicated OS thread, which temporarily takes on the job's working
@@ -257,7 +257,7 @@ func (t *thread) loop() {
 	runtime.LockOSThread()
 	unshareErr := unix.Unshare(unix.CLONE_FS)
 	// Jobs get the default timer slack, not the daemon's. The call cannot fail (prctl(2)).
-	_ = timerslack.Set(timerslack.Default)
+	_ = process.SetTimerSlack(process.DefaultTimerSlack)
 	self := t
 	if unshareErr != nil {
 		self = nil

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/internal/rmtree"
+	"muster/internal/dirtree"
 
 	"golang.org/x/sys/unix"
 
@@ -390,5 +390,5 @@ func removeTree(path string) error {
 	if err := os.RemoveAll(path); !errors.Is(err, os.ErrPermission) {
 		return err
 	}
-	return rmtree.Remove(path)
+	return dirtree.Remove(path)
 }

@@ -25,7 +25,7 @@ import (
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"muster/internal/raise"
+	"muster/internal/process"
 	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
@@ -76,7 +76,7 @@ func Run(dir string, spec *container.Spec, args, env []string) (int, error) {
 		return 0, fmt.Errorf("--container=%s: %w", spec.Options.Bundle, err)
 	}
 	if status.Signaled() {
-		raise.Default(status.Signal())
+		process.Raise(status.Signal())
 		return 128 + int(status.Signal()), nil
 	}
 	return status.ExitStatus(), nil

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"muster/internal/rmtree"
+	"muster/internal/dirtree"
 	"muster/noded/container/image"
 	"muster/noded/container/sandbox"
 )
@@ -55,7 +55,7 @@ func importImage(ctx context.Context, in *invocation) error {
 		if err != nil {
 			return fmt.Errorf("%w; set ENROOT_TEMP_PATH to a directory on a local disk", err)
 		}
-		defer rmtree.Remove(store.Dir)
+		defer dirtree.Remove(store.Dir)
 		store.MaxBytes = math.MaxInt64 / 2
 	}
 	if isEnabled("ENROOT_ALLOW_HTTP") {

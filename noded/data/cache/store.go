@@ -36,7 +36,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/dirtree"
-	"muster/internal/rmtree"
 )
 
 // Names in the layout.
@@ -168,7 +167,7 @@ func (s *Store) tryFill(id ID, fill func(dir string) error) (_ *Entry, err error
 		if err == nil {
 			return
 		}
-		if removeErr := rmtree.Remove(work); removeErr != nil && err == errRetry {
+		if removeErr := dirtree.Remove(work); removeErr != nil && err == errRetry {
 			err = removeErr
 		}
 		lock.Close()

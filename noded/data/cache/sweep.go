@@ -18,7 +18,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/dirtree"
-	"muster/internal/rmtree"
 )
 
 // measureBackoff limits the time spent on measuring a directory that is still changing: the next
@@ -397,7 +396,7 @@ func (s *sweeper) moveToTrash(path string) error {
 		err = unix.Rename(path, filepath.Join(trash, rand.Text()))
 	}
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		return rmtree.Remove(path) // the disk has no room even for a name
+		return dirtree.Remove(path) // the disk has no room even for a name
 	}
 	return err
 }
@@ -408,7 +407,7 @@ func emptyTrash(trash string) error {
 	for _, item := range items {
 		path := filepath.Join(trash, item.Name())
 		if item.IsDir() {
-			errs = append(errs, rmtree.Remove(path))
+			errs = append(errs, dirtree.Remove(path))
 		} else { // a user replaced the directory just before it was moved
 			errs = append(errs, os.Remove(path))
 		}

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/internal/dirtree"
 	"muster/internal/nss"
-	"muster/internal/rmtree"
 	"muster/job"
 	"muster/noded/data/cache"
 	"muster/noded/data/transfer"
@@ -120,7 +120,7 @@ func (s *stager) removeInput() {
 			continue
 		}
 		if path := filepath.Join(s.attempt.ScratchDir, name); os.Remove(path) != nil {
-			if err := rmtree.Remove(path); err != nil {
+			if err := dirtree.Remove(path); err != nil {
 				s.log.Warn("failed to remove staged input", "err", err)
 			}
 		}

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"muster/internal/rmtree"
+	"muster/internal/dirtree"
 	"muster/test/framework/ports"
 )
 
@@ -57,7 +57,7 @@ func UpWithSetup(t testing.TB, prepare func(dir string), args ...string) *Cluste
 			t.Logf("cluster files and logs are kept in %s", dir)
 			return
 		}
-		rmtree.Remove(dir) // node caches hold read-only directories
+		dirtree.Remove(dir) // node caches hold read-only directories
 	})
 	prepare(c.Dir)
 	if out, err := c.Muster(append([]string{"dev", "up", "--dir", c.Dir, "--port", firstPort}, args...)...); err != nil {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/internal/rmtree"
+	"muster/internal/dirtree"
 	"muster/noded/data/cache"
 )
 
@@ -28,7 +28,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		cacheDir = t.TempDir()
 	}
-	t.Cleanup(func() { rmtree.Remove(cacheDir) })
+	t.Cleanup(func() { dirtree.Remove(cacheDir) })
 	f := &fixture{t: t, cacheDir: cacheDir, source: filepath.Join(t.TempDir(), "data"), afterCopy: func() {}}
 	f.file = filepath.Join(f.source, "file")
 	f.store, err = cache.Open(cacheDir, 1<<20)

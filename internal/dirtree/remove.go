@@ -1,5 +1,4 @@
-// Package rmtree safely removes directory trees that untrusted users could write to.
-package rmtree
+package dirtree
 
 import (
 	"errors"

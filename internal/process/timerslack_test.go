@@ -1,4 +1,4 @@
-package timerslack
+package process
 
 import (
 	"fmt"
@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// childEnv, if set, makes the test binary call Exec and print the result.
+// childEnv, if set, makes the test binary call ExecWithTimerSlack and print the result.
 const childEnv = "TIMERSLACK_TEST_CHILD"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childEnv) == "" {
 		os.Exit(m.Run())
 	}
-	if err := Exec(Daemon); err != nil {
+	if err := ExecWithTimerSlack(DaemonTimerSlack); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
 	}
@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 	slack := make(chan time.Duration)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so it is not main's thread
-		d, _ := Get()
+		d, _ := timerSlack()
 		slack <- d
 	}()
 	fmt.Print(<-slack, " ", os.Getpid(), " ", os.Args[1:])
@@ -37,18 +37,18 @@ func TestExecGivesAllThreadsTheSlack(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	want := fmt.Sprint(Daemon, " ", cmd.Process.Pid, " ", []string{"-test.v=false", "an argument"})
+	want := fmt.Sprint(DaemonTimerSlack, " ", cmd.Process.Pid, " ", []string{"-test.v=false", "an argument"})
 	if string(out) != want {
 		t.Errorf("slack, process id and arguments: %s, want %s", out, want)
 	}
 }
 
-func TestSet(t *testing.T) {
+func TestSetTimerSlack(t *testing.T) {
 	runtime.LockOSThread() // the thread ends with the goroutine, so other tests are unaffected
-	if err := Set(7 * time.Microsecond); err != nil {
+	if err := SetTimerSlack(7 * time.Microsecond); err != nil {
 		t.Fatal(err)
 	}
-	if d, err := Get(); err != nil || d != 7*time.Microsecond {
+	if d, err := timerSlack(); err != nil || d != 7*time.Microsecond {
 		t.Errorf("slack %v, %v", d, err)
 	}
 }

@@ -1,4 +1,4 @@
-package rmtree
+package dirtree
 
 import (
 	"errors"
