@@ -15,7 +15,6 @@ import (
 	"muster/noded/hook/imex"
 	"muster/noded/hook/lease"
 	"muster/noded/hook/nodelist"
-	"muster/noded/hook/privatedirs"
 	"muster/noded/hook/profile"
 	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
@@ -53,7 +52,7 @@ func (n *Node) wireHooks() {
 	n.endpoints = endpoint.NewProvider(n.loop.Context(), portfilter.TableOf(cfg.DataDir), cfg.Log)
 	n.hooks = []hook.Provider{
 		n.scratch,
-		&privatedirs.Provider{
+		&scratch.PrivateDirs{
 			Node:     cfg.Name,
 			Keep:     []string{n.spool.Path, socketDir, binDir},
 			CanMount: n.canMount.Load,

@@ -13,7 +13,7 @@ import (
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/noded/health/nodehealth"
-	"muster/noded/hook/sweep"
+	"muster/noded/hook/staging"
 	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
@@ -186,13 +186,13 @@ func (n *Node) setScratchBase(base string) {
 		log.Error("failed to get size of scratch disk", "err", err)
 		return
 	}
-	orphans, err := sweep.Orphans(swept, n.cfg.Name, n.attempts.Launches())
+	orphans, err := staging.Orphans(swept, n.cfg.Name, n.attempts.Launches())
 	if err != nil {
 		log.Error("failed to sweep orphaned scratch directories", "err", err)
 	}
 	n.loop.Go(func() { // not on a worker: this may take minutes
 		for _, dir := range orphans {
-			if err := n.cfg.Panics.Run("scratch sweep", func() error { return sweep.Remove(dir, time.Now(), log) }); err != nil {
+			if err := n.cfg.Panics.Run("scratch sweep", func() error { return staging.RemoveOrphan(dir, time.Now(), log) }); err != nil {
 				log.Error("failed to remove orphaned scratch directory", "dir", dir, "err", err)
 			}
 		}
@@ -206,7 +206,7 @@ const expiryInterval = 10 * time.Second
 func (n *Node) removeExpiredResults(ctx context.Context) {
 	for retry.Wait(ctx, expiryInterval) {
 		if base := n.scratchBase.Load(); base != nil {
-			sweep.RemoveExpired(*base, n.cfg.Name, time.Now(), n.cfg.Log)
+			staging.RemoveExpired(*base, n.cfg.Name, time.Now(), n.cfg.Log)
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"muster/conf/settings"
 	"muster/job"
 	"muster/noded/hook/staging"
-	"muster/noded/hook/sweep"
 	"muster/test/framework/executable"
 )
 
@@ -184,11 +183,11 @@ func TestStageOut_ResultsSurviveReboot(t *testing.T) {
 		_, isKept := staging.KeptUntil(filepath.Dir(dir))
 		return isKept
 	})
-	sweep.RemoveExpired(base, "n1", time.Now().Add(59*time.Minute), s.cfg.Log)
+	staging.RemoveExpired(base, "n1", time.Now().Add(59*time.Minute), s.cfg.Log)
 	if data, err := os.ReadFile(filepath.Join(dir, "result")); string(data) != "kept\n" || s.output("log") != "out\n" {
 		t.Errorf("the result is %q (%v) after the copies %q", data, err, s.output("log"))
 	}
-	sweep.RemoveExpired(base, "n1", time.Now().Add(61*time.Minute), s.cfg.Log)
+	staging.RemoveExpired(base, "n1", time.Now().Add(61*time.Minute), s.cfg.Log)
 	waitRemoved(t, filepath.Dir(dir))
 }
 

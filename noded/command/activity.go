@@ -10,7 +10,6 @@ import (
 	"muster/internal/wire"
 	"muster/noded/attempt"
 	"muster/noded/attempt/lifecycle"
-	"muster/noded/command/diagnostics"
 	"muster/noded/container"
 )
 
@@ -56,12 +55,12 @@ func activityOf(a *attempt.Info) api.Activity {
 // pressure stall information misses most waits for a network file system.
 func lookAtProcesses(ctx context.Context, pids []int, activity *api.NodeActivity) {
 	for look := 0; look < processLooks && (look == 0 || retry.Wait(ctx, lookInterval)); look++ {
-		list := diagnostics.List(pids, nil)
-		if diagnostics.HasName(list, container.PullingName) {
+		list := listProcesses(pids, nil)
+		if hasProcessNamed(list, container.PullingName) {
 			activity.Activity = api.ActivityPullingImage
 			return
 		}
-		if diagnostics.HasBlocked(list) {
+		if hasBlockedProcess(list) {
 			activity.Blocked += 100 / processLooks
 		}
 	}

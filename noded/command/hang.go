@@ -19,7 +19,6 @@ import (
 	"muster/internal/siteprogram"
 	"muster/noded/attempt"
 	"muster/noded/attempt/launch"
-	"muster/noded/command/diagnostics"
 	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
@@ -35,17 +34,17 @@ func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequ
 		return failNotRunning
 	}
 	tracker := a.Tracker
-	tasks := map[int]diagnostics.Task{}
+	tasks := map[int]taskID{}
 	for _, t := range x.Attempts.Steps.TaskProcesses(a.Key) {
-		tasks[t.PID] = diagnostics.Task{Step: strconv.FormatUint(uint64(t.Step), 10), Rank: t.Rank}
+		tasks[t.PID] = taskID{Step: strconv.FormatUint(uint64(t.Step), 10), Rank: t.Rank}
 	}
 	return func(resp *pb.NodeCommandResult) error {
 		pids, err := tracker.PIDs()
 		if err != nil {
 			return fmt.Errorf("list processes: %w", err)
 		}
-		list := diagnostics.List(pids, tasks)
-		text := diagnostics.Describe(ctx, list)
+		list := listProcesses(pids, tasks)
+		text := describeProcesses(ctx, list)
 		maxBytes := maxInspectionPartBytes
 		if req.MaxBytes != 0 {
 			maxBytes = min(maxBytes, int(req.MaxBytes/2))
@@ -61,7 +60,7 @@ func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequ
 			}
 			text = append(text, stacks...)
 		}
-		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: diagnostics.Suspects(list)}}
+		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: suspectProcesses(list)}}
 		return nil
 	}
 }
@@ -109,7 +108,7 @@ func abandonAfter[T any](ctx context.Context, limit time.Duration, f func() T) (
 }
 
 // dumpStacks runs the site's stack dump program and returns its section of the report.
-func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []diagnostics.Process, maxBytes int) []byte {
+func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []processState, maxBytes int) []byte {
 	args := []string{req.Program}
 	for _, process := range list {
 		args = append(args, strconv.Itoa(process.PID))

@@ -19,7 +19,6 @@ import (
 	"muster/noded/health/checks"
 	"muster/noded/health/checks/report"
 	"muster/noded/health/healthcheck"
-	"muster/noded/health/preflight"
 	"muster/noded/host/inventory"
 	"muster/noded/telemetry"
 )
@@ -70,7 +69,7 @@ type Checks struct {
 	Containers ContainerCheck
 
 	cfg       ChecksConfig
-	preflight *preflight.Checker
+	preflight *preflightChecker
 }
 
 // OpenChecks restores the node's health findings and subscribes its checks to the telemetry.
@@ -97,7 +96,7 @@ func OpenChecks(cfg ChecksConfig) *Checks {
 		Monitor:   monitor,
 		Program:   &healthcheck.Runner{Host: cfg.Host, Log: cfg.Log, Report: func(f []health.Finding) { reporter.Set(source, f) }},
 		cfg:       cfg,
-		preflight: &preflight.Checker{Host: cfg.Host, Reporter: reporter, Probe: monitor.Leftovers, Log: cfg.Log},
+		preflight: &preflightChecker{Host: cfg.Host, Reporter: reporter, Probe: monitor.Leftovers, Log: cfg.Log},
 	}
 }
 
@@ -183,7 +182,7 @@ func (c *Checks) Preflight(ctx context.Context, l *pb.Launch) error {
 		return fmt.Errorf("decode preflight request: %w", err)
 	}
 	devices := l.GetResources().GetDevices()
-	job := &preflight.Job{Devices: map[string][]uint32{}}
+	job := &preflightJob{Devices: map[string][]uint32{}}
 	for _, d := range devices {
 		job.Devices[d.Name] = append(job.Devices[d.Name], d.Index...)
 	}

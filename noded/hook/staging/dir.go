@@ -108,8 +108,8 @@ func KeptUntil(dir string) (time.Time, bool) {
 	return info.ModTime(), true
 }
 
-// KeepOrphan starts to keep any unsaved results in a directory whose attempt is gone, as after a power loss.
-func KeepOrphan(dir string, now time.Time) error {
+// keepOrphan starts to keep any unsaved results in a directory whose attempt is gone, as after a power loss.
+func keepOrphan(dir string, now time.Time) error {
 	d := attemptDir(dir)
 	if d.state() != stateUnsaved {
 		return nil

@@ -1,9 +1,4 @@
-// Package preflight checks a node just before a job starts there.
-//
-// The leader schedules around the faults that it knows. The check closes the gap for faults that
-// have not reached it yet, and runs the site's preflight program. A rejection is always backed by a
-// finding that the leader receives first, so the scheduler does not choose the same node or GPU again.
-package preflight
+package nodehealth
 
 import (
 	"context"
@@ -18,8 +13,8 @@ import (
 )
 
 const (
-	// source names the checker's findings in the health report.
-	source = "preflight"
+	// preflightSource names the checker's findings in the health report.
+	preflightSource = "preflight"
 	// flushTimeout bounds the wait for the leader to acknowledge the findings behind a rejection.
 	flushTimeout = time.Second
 	// recheckInterval is the time between repetitions of a failed check.
@@ -28,30 +23,34 @@ const (
 	programRecheckInterval = 10 * time.Second
 )
 
-// Reporter is the part of the node's health reporter that a Checker uses.
-type Reporter interface {
+// preflightReporter is the part of the node's health reporter that a preflightChecker uses.
+type preflightReporter interface {
 	Config() health.NodeConfig
 	Findings() []health.Finding
-	Set(source string, findings []health.Finding)
+	Set(preflightSource string, findings []health.Finding)
 	Flush(ctx context.Context) error
 }
 
-// Job describes the part of a job that is about to start on the node.
-type Job struct {
+// preflightJob describes the part of a job that is about to start on the node.
+type preflightJob struct {
 	Devices map[string][]uint32 // device indexes by GRES name
 	Env     []string            // for the site's program
 }
 
 // isAffectedBy reports whether f is serious and concerns the node or one of the job's devices.
-func (j *Job) isAffectedBy(f *health.Finding) bool {
+func (j *preflightJob) isAffectedBy(f *health.Finding) bool {
 	isHeld := func(index uint32) bool { return slices.Contains(j.Devices[f.GRES], index) }
 	return f.Severity >= health.SeverityDegraded && (len(f.Indexes) == 0 || slices.ContainsFunc(f.Indexes, isHeld))
 }
 
-// Checker runs preflight checks. It is safe for concurrent use.
-type Checker struct {
+// preflightChecker checks the node just before a job starts there. It is safe for concurrent use.
+//
+// The leader schedules around the faults that it knows. The check closes the gap for faults that
+// have not reached it yet, and runs the site's preflight program. A rejection is always backed by a
+// finding that the leader receives first, so the scheduler does not choose the same node or GPU again.
+type preflightChecker struct {
 	Host     healthcheck.Host
-	Reporter Reporter
+	Reporter preflightReporter
 	// Probe returns faults that the periodic checks report only once they have lasted a while.
 	Probe func(context.Context) []health.Finding
 	Log   *slog.Logger
@@ -69,7 +68,7 @@ type programFailure struct {
 }
 
 // Check returns why the job must not start on the node, or "" if it may.
-func (c *Checker) Check(ctx context.Context, job *Job, req *health.PreflightRequest) string {
+func (c *preflightChecker) Check(ctx context.Context, job *preflightJob, req *health.PreflightRequest) string {
 	rejects := func(f health.Finding) bool { return job.isAffectedBy(&f) && !req.Tolerates(&f) }
 	// All findings pass through the reporter, which filters out disabled checks.
 	c.addProbed(slices.DeleteFunc(c.Probe(ctx), func(f health.Finding) bool { return !rejects(f) }))
@@ -93,7 +92,7 @@ func (c *Checker) Check(ctx context.Context, job *Job, req *health.PreflightRequ
 }
 
 // Run repeats failed checks, so that their findings clear, until ctx is canceled.
-func (c *Checker) Run(ctx context.Context) {
+func (c *preflightChecker) Run(ctx context.Context) {
 	c.update(func() {}) // drops the findings of the previous daemon
 	tick := time.NewTicker(recheckInterval)
 	defer tick.Stop()
@@ -108,7 +107,7 @@ func (c *Checker) Run(ctx context.Context) {
 }
 
 // recheck repeats the failed checks that are due.
-func (c *Checker) recheck(ctx context.Context, now time.Time) {
+func (c *preflightChecker) recheck(ctx context.Context, now time.Time) {
 	c.mu.Lock()
 	hasProbed := len(c.probed) > 0
 	failure := c.program
@@ -130,7 +129,7 @@ func (c *Checker) recheck(ctx context.Context, now time.Time) {
 
 // runProgram runs the site's program. It returns nil if there is none, it succeeds or ctx is
 // canceled.
-func (c *Checker) runProgram(ctx context.Context, env []string) *programFailure {
+func (c *preflightChecker) runProgram(ctx context.Context, env []string) *programFailure {
 	config := c.Reporter.Config().Preflight
 	if config.Program == "" {
 		return nil
@@ -148,7 +147,7 @@ func (c *Checker) runProgram(ctx context.Context, env []string) *programFailure 
 	return &programFailure{finding: finding, env: env, at: time.Now()}
 }
 
-func (c *Checker) addProbed(findings []health.Finding) {
+func (c *preflightChecker) addProbed(findings []health.Finding) {
 	if len(findings) == 0 {
 		return
 	}
@@ -162,12 +161,12 @@ func (c *Checker) addProbed(findings []health.Finding) {
 	})
 }
 
-func (c *Checker) setProgram(failure *programFailure) {
+func (c *preflightChecker) setProgram(failure *programFailure) {
 	c.update(func() { c.program = failure })
 }
 
 // update makes a change under the lock and reports the resulting findings.
-func (c *Checker) update(change func()) {
+func (c *preflightChecker) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
@@ -175,5 +174,5 @@ func (c *Checker) update(change func()) {
 	if c.program != nil {
 		findings = append(findings, c.program.finding)
 	}
-	c.Reporter.Set(source, findings)
+	c.Reporter.Set(preflightSource, findings)
 }

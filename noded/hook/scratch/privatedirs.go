@@ -1,6 +1,4 @@
-// Package privatedirs is the attempt hook that replaces directories such as /tmp and /dev/shm with empty
-// ones that only the job sees. It must follow the scratch hook, whose directory holds their contents.
-package privatedirs
+package scratch
 
 import (
 	"context"
@@ -20,8 +18,9 @@ const memoryDir = "/dev/shm"
 
 var errCannotMount = errors.New("cannot give jobs private directories: the node daemon is not running as root, or the shepherd is too old (reboot the node to replace it)")
 
-// Provider provides private directories.
-type Provider struct {
+// PrivateDirs provides the hook that replaces directories such as /tmp and /dev/shm with empty ones that only the
+// job sees. It must follow Provider, whose directory holds their contents.
+type PrivateDirs struct {
 	Node string // node name
 	// Keep lists the node's directories that stay visible even if they are below a private directory.
 	Keep []string
@@ -30,7 +29,7 @@ type Provider struct {
 }
 
 // Bind implements hook.Provider.
-func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
+func (p *PrivateDirs) Bind(a *hook.Attempt) hook.Hook {
 	targets := a.Launch.GetScratch().GetPrivate()
 	if a.Dir == "" || len(targets) == 0 {
 		return nil
@@ -50,7 +49,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 
 // mounts is the hook for one attempt.
 type mounts struct {
-	provider *Provider
+	provider *PrivateDirs
 	sources  []string
 }
 

@@ -1,6 +1,4 @@
-// Package sweep removes the scratch directories that belong to no attempt. They remain after a failed
-// stage-out, or when launch records are lost in a crash.
-package sweep
+package staging
 
 import (
 	"log/slog"
@@ -11,11 +9,10 @@ import (
 	"muster/api/pb"
 	"muster/internal/owneddir"
 	"muster/noded/hook/scratch"
-	"muster/noded/hook/staging"
 )
 
-// Orphans returns the directories of a node below base that belong to none of the launches. After an error,
-// the list may be partial.
+// Orphans returns the directories of a node below base that belong to none of the launches. They remain after a failed
+// stage-out, or when launch records are lost in a crash. After an error, the list may be partial.
 func Orphans(base, node string, launches []*pb.Launch) ([]string, error) {
 	dirs, err := scratch.List(base, node)
 	known := map[string]bool{}
@@ -25,12 +22,12 @@ func Orphans(base, node string, launches []*pb.Launch) ([]string, error) {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return known[filepath.Base(dir)] }), err
 }
 
-// Remove removes an orphaned directory, unless it has unsaved results. RemoveExpired removes those.
-func Remove(dir string, now time.Time, log *slog.Logger) error {
-	if err := staging.KeepOrphan(dir, now); err != nil {
+// RemoveOrphan removes an orphaned directory, unless it has unsaved results. RemoveExpired removes those.
+func RemoveOrphan(dir string, now time.Time, log *slog.Logger) error {
+	if err := keepOrphan(dir, now); err != nil {
 		return err
 	}
-	if until, ok := staging.KeptUntil(dir); ok {
+	if until, ok := KeptUntil(dir); ok {
 		log.Info("keeping results that were not staged out", "dir", dir, "until", until)
 		return nil
 	}
@@ -42,7 +39,7 @@ func Remove(dir string, now time.Time, log *slog.Logger) error {
 func RemoveExpired(base, node string, now time.Time, log *slog.Logger) {
 	dirs, _ := scratch.List(base, node) // the node's readiness check reports a bad directory
 	for _, dir := range dirs {
-		if until, ok := staging.KeptUntil(dir); !ok || now.Before(until) {
+		if until, ok := KeptUntil(dir); !ok || now.Before(until) {
 			continue
 		}
 		log.Warn("removing results that were never staged out", "dir", dir)

@@ -1,5 +1,4 @@
-// Package diagnostics collects the state of a job's processes on one node.
-package diagnostics
+package command
 
 import (
 	"bytes"
@@ -25,34 +24,34 @@ const (
 	detailTimeout = time.Second
 )
 
-// Task identifies the task whose main process has a given PID.
-type Task struct {
+// taskID identifies the task whose main process has a given PID.
+type taskID struct {
 	Step string
 	Rank uint32
 }
 
-// Process is the state of one process.
-type Process struct {
+// processState is the state of one process.
+type processState struct {
 	PID    int
 	parent int
-	state  string // as in proc_pid_stat(5), such as "S"
-	task   *Task  // the task that it belongs to; nil for the script's own processes
+	state  string  // as in proc_pid_stat(5), such as "S"
+	task   *taskID // the task that it belongs to; nil for the script's own processes
 	name   string
 }
 
 // isSuspect reports whether the process is stopped or in uninterruptible sleep.
-func (p *Process) isSuspect() bool { return p.state == "T" || p.state == "t" || p.state == "D" }
+func (p *processState) isSuspect() bool { return p.state == "T" || p.state == "t" || p.state == "D" }
 
-// List returns the state of the given processes, with suspects first and then by rank. tasks holds
+// listProcesses returns the state of the given processes, with suspects first and then by rank. tasks holds
 // the tasks by the PID of their main process.
-func List(pids []int, tasks map[int]Task) []Process {
-	byPID := map[int]Process{}
+func listProcesses(pids []int, tasks map[int]taskID) []processState {
+	byPID := map[int]processState{}
 	for _, pid := range pids {
 		if p, ok := readProcess(pid); ok {
 			byPID[pid] = p
 		}
 	}
-	var list []Process
+	var list []processState
 	for _, p := range byPID {
 		// The bound guards against a cycle, which reused PIDs can produce.
 		for pid, depth := p.PID, 0; pid != 0 && p.task == nil && depth < 64; depth++ {
@@ -63,12 +62,14 @@ func List(pids []int, tasks map[int]Task) []Process {
 		}
 		list = append(list, p)
 	}
-	slices.SortFunc(list, func(a, b Process) int { return cmp.Or(cmp.Compare(a.order(), b.order()), cmp.Compare(a.PID, b.PID)) })
+	slices.SortFunc(list, func(a, b processState) int {
+		return cmp.Or(cmp.Compare(a.order(), b.order()), cmp.Compare(a.PID, b.PID))
+	})
 	return list[:min(len(list), maxProcesses)]
 }
 
-// order returns the key by which List sorts.
-func (p *Process) order() int64 {
+// order returns the key by which listProcesses sorts.
+func (p *processState) order() int64 {
 	key := int64(1 << 32)
 	if p.task != nil {
 		key = int64(p.task.Rank)
@@ -80,16 +81,16 @@ func (p *Process) order() int64 {
 }
 
 // readProcess parses /proc/PID/stat. It returns false if the process has exited.
-func readProcess(pid int) (Process, bool) {
+func readProcess(pid int) (processState, bool) {
 	stat := readProcFile(pid, "stat")
 	start := strings.IndexByte(stat, '(')
 	end := strings.LastIndexByte(stat, ')')
 	fields := strings.Fields(stat[end+1:])
 	if start < 0 || end < start || len(fields) < 2 {
-		return Process{}, false
+		return processState{}, false
 	}
 	parent, _ := strconv.Atoi(fields[1]) // 0 ends the search for a task
-	return Process{PID: pid, parent: parent, state: fields[0], name: stat[start+1 : end]}, true
+	return processState{PID: pid, parent: parent, state: fields[0], name: stat[start+1 : end]}, true
 }
 
 // readProcFile returns the beginning of a file in /proc/PID, or "" if it cannot be read.
@@ -104,18 +105,18 @@ func readProcFile(pid int, name string) string {
 	return string(buf[:n])
 }
 
-// HasName reports whether a process of list has the given name (proc_pid_comm(5)).
-func HasName(list []Process, name string) bool {
-	return slices.ContainsFunc(list, func(p Process) bool { return p.name == name })
+// hasProcessNamed reports whether a process of list has the given name (proc_pid_comm(5)).
+func hasProcessNamed(list []processState, name string) bool {
+	return slices.ContainsFunc(list, func(p processState) bool { return p.name == name })
 }
 
-// HasBlocked reports whether a process of list is in uninterruptible sleep.
-func HasBlocked(list []Process) bool {
-	return slices.ContainsFunc(list, func(p Process) bool { return p.state == "D" })
+// hasBlockedProcess reports whether a process of list is in uninterruptible sleep.
+func hasBlockedProcess(list []processState) bool {
+	return slices.ContainsFunc(list, func(p processState) bool { return p.state == "D" })
 }
 
-// Suspects returns the processes of list that are stopped or in uninterruptible sleep.
-func Suspects(list []Process) []*pb.SuspectProcess {
+// suspectProcesses returns the processes of list that are stopped or in uninterruptible sleep.
+func suspectProcesses(list []processState) []*pb.SuspectProcess {
 	var suspects []*pb.SuspectProcess
 	for _, p := range list {
 		if !p.isSuspect() {
@@ -131,8 +132,8 @@ func Suspects(list []Process) []*pb.SuspectProcess {
 	return suspects
 }
 
-// Describe returns a table of the processes, followed by the kernel stacks that are readable.
-func Describe(ctx context.Context, list []Process) []byte {
+// describeProcesses returns a table of the processes, followed by the kernel stacks that are readable.
+func describeProcesses(ctx context.Context, list []processState) []byte {
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
 	const row = "%8v %-5v %-5v %-5v %-24v %v\n"

@@ -1,4 +1,4 @@
-package preflight
+package nodehealth
 
 import (
 	"context"
@@ -27,12 +27,12 @@ func (r *fakeReporter) Flush(context.Context) error {
 	return nil
 }
 
-func newChecker(r *fakeReporter, probed *[]health.Finding) *Checker {
+func newChecker(r *fakeReporter, probed *[]health.Finding) *preflightChecker {
 	probe := func(context.Context) []health.Finding { return append([]health.Finding(nil), *probed...) }
-	return &Checker{Reporter: r, Probe: probe, Log: slog.New(slog.DiscardHandler)}
+	return &preflightChecker{Reporter: r, Probe: probe, Log: slog.New(slog.DiscardHandler)}
 }
 
-func TestCheck(t *testing.T) {
+func TestPreflight(t *testing.T) {
 	onGPU := func(index uint32, severity health.Severity) []health.Finding {
 		return []health.Finding{{Check: health.CheckXid, Device: "gpu", GRES: "gpu", Indexes: []uint32{index}, Severity: severity}}
 	}
@@ -60,7 +60,7 @@ func TestCheck(t *testing.T) {
 					probed = nil
 				}
 				c := newChecker(r, &probed)
-				failure := c.Check(t.Context(), &Job{Devices: map[string][]uint32{"gpu": {1}}}, &tt.request)
+				failure := c.Check(t.Context(), &preflightJob{Devices: map[string][]uint32{"gpu": {1}}}, &tt.request)
 				if rejected := failure != ""; rejected != tt.rejected || rejected && r.flushed == 0 {
 					t.Errorf("reported = %t: failure %q after flushing %d findings", isReported, failure, r.flushed)
 				}
@@ -75,7 +75,7 @@ func TestCheck(t *testing.T) {
 }
 
 // The finding of a failed program lasts until the program succeeds for the same GPUs.
-func TestCheck_Program(t *testing.T) {
+func TestPreflight_Program(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "check")
 	if err := os.WriteFile(program, []byte("#!/bin/sh\ntest $SLURM_JOB_GPUS = 0 -o -e $0.fixed\n"), 0o755); err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestCheck_Program(t *testing.T) {
 	r := &fakeReporter{config: health.NodeConfig{Preflight: health.PreflightConfig{Program: program, Timeout: 60}}}
 	c := newChecker(r, new([]health.Finding))
 	check := func(gpu string) string {
-		return c.Check(t.Context(), &Job{Env: []string{"SLURM_JOB_GPUS=" + gpu}}, &health.PreflightRequest{})
+		return c.Check(t.Context(), &preflightJob{Env: []string{"SLURM_JOB_GPUS=" + gpu}}, &health.PreflightRequest{})
 	}
 	if failure := check("0"); failure != "" {
 		t.Errorf("a passing program rejected the job: %s", failure)
