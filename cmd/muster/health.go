@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
-	"muster/cmd/muster/healthview"
+	"muster/cmd/muster/view"
 	"muster/job"
 	"muster/slurm"
 )
@@ -54,9 +54,9 @@ func showHealth(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return healthview.WriteJSON(c.App.Writer, list)
+		return view.WriteHealthJSON(c.App.Writer, list)
 	}
-	return healthview.WriteText(c.App.Writer, list, c.NArg() > 0)
+	return view.WriteHealth(c.App.Writer, list, c.NArg() > 0)
 }
 
 func queryHealth(q *api.HealthQuery) (*api.HealthList, error) {
@@ -175,7 +175,7 @@ func showBreaker(c *cli.Context) error {
 	if c.Bool("json") {
 		return cmdline.PrintJSON(c, v1.NewHealthReport(list).Breaker)
 	}
-	return healthview.WriteBreaker(c.App.Writer, &list.Summary)
+	return view.WriteBreaker(c.App.Writer, &list.Summary)
 }
 
 func applyWithheld(c *cli.Context) error {

@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
-	"muster/cmd/muster/incidentview"
+	"muster/cmd/muster/view"
 	"muster/internal/table"
 	"muster/job"
 	"muster/slurm"
@@ -45,13 +45,13 @@ func listIncidents(c *cli.Context) error {
 	}
 	switch {
 	case c.Bool("json"):
-		return incidentview.WriteJSON(c.App.Writer, &list)
+		return view.WriteIncidentsJSON(c.App.Writer, &list)
 	case len(list.Incidents) == 0 && len(list.Jobs) == 0:
 		_, err = fmt.Fprintln(c.App.ErrWriter, "muster incidents: no matching incidents")
 	case q.Job.ID != 0:
-		_, err = io.WriteString(c.App.Writer, incidentview.Details(&list))
+		_, err = io.WriteString(c.App.Writer, view.IncidentDetails(&list))
 	default:
-		_, err = io.WriteString(c.App.Writer, incidentview.Table(&list, table.Width(c.App.Writer)))
+		_, err = io.WriteString(c.App.Writer, view.IncidentTable(&list, table.Width(c.App.Writer)))
 	}
 	return err
 }

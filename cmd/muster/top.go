@@ -12,7 +12,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/cmd/muster/top"
+	"muster/cmd/muster/view"
 	"muster/internal/hostlist"
 	"muster/internal/table"
 	"muster/slurm"
@@ -104,7 +104,7 @@ func splitCommas(list string) []string {
 }
 
 // fetch queries the controllers and returns the view to display.
-func (r *topRequest) fetch() (*top.View, error) {
+func (r *topRequest) fetch() (*view.Top, error) {
 	var reply api.TopReply
 	if err := invoke(api.MethodTop, &r.query, &reply); err != nil {
 		return nil, err
@@ -115,7 +115,7 @@ func (r *topRequest) fetch() (*top.View, error) {
 	if len(r.query.Jobs) > 0 && len(reply.Jobs) == 0 {
 		return nil, errNoRunningJob
 	}
-	return top.NewView(&reply, r.tables, r.onlyIdle), nil
+	return view.NewTop(&reply, r.tables, r.onlyIdle), nil
 }
 
 var errNoRunningJob = errors.New("--job: no running job matches; for a job that has ended, use seff")
@@ -128,23 +128,23 @@ func runTop(c *cli.Context) error {
 	if c.Duration("interval") < minTopInterval {
 		return fmt.Errorf("--interval %v: want at least %v", c.Duration("interval"), minTopInterval)
 	}
-	view, err := r.fetch()
+	display, err := r.fetch()
 	if err != nil {
 		return err
 	}
 	out := c.App.Writer
 	switch {
 	case c.Bool("json"):
-		return view.WriteJSON(out)
+		return display.WriteJSON(out)
 	case c.Bool("once") || !table.IsTerminal(out):
-		return view.WriteText(out, table.Width(out), 0)
+		return display.WriteText(out, table.Width(out), 0)
 	}
-	return r.refresh(c, view)
+	return r.refresh(c, display)
 }
 
 // refresh redraws the terminal until the command is interrupted or the named jobs have ended. While
 // the controllers do not respond, it shows the error in place of outdated figures.
-func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
+func (r *topRequest) refresh(c *cli.Context, display *view.Top) error {
 	const (
 		clearScreen = "\x1b[H\x1b[J"
 		// Wrapped lines would scroll the summary off a narrow terminal.
@@ -157,7 +157,7 @@ func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
 		width, height := table.Size(c.App.Writer)
 		if fetchErr != nil {
 			fmt.Fprintf(screen, "muster top: %v; retrying\n", fetchErr)
-		} else if err := view.WriteText(screen, width, height-1); err != nil { // the cursor takes a line
+		} else if err := display.WriteText(screen, width, height-1); err != nil { // the cursor takes a line
 			return err
 		}
 		screen.WriteString(enableWrap)
@@ -165,7 +165,7 @@ func (r *topRequest) refresh(c *cli.Context, view *top.View) error {
 			return err
 		}
 		time.Sleep(c.Duration("interval"))
-		view, fetchErr = r.fetch()
+		display, fetchErr = r.fetch()
 		if errors.Is(fetchErr, errNoRunningJob) {
 			return nil
 		}

@@ -1,4 +1,4 @@
-package healthview
+package view
 
 import (
 	"cmp"
@@ -10,7 +10,7 @@ import (
 	"muster/internal/hostlist"
 )
 
-func (p *printer) printDrift() {
+func (p *healthPrinter) printDrift() {
 	for i, d := range p.summary.Drift {
 		if i == 0 {
 			p.line("\nDrift among like nodes:")
@@ -21,7 +21,7 @@ func (p *printer) printDrift() {
 }
 
 // printFacts prints one row for each value of each fact that is known.
-func (p *printer) printFacts(nodes []api.NodeHealth) {
+func (p *healthPrinter) printFacts(nodes []api.NodeHealth) {
 	type row struct {
 		name  health.FactName
 		value string

@@ -1,4 +1,4 @@
-package healthview
+package view
 
 import (
 	"strings"
@@ -6,7 +6,7 @@ import (
 	"muster/api"
 )
 
-func (p *printer) printProbation(nodes []api.NodeHealth) {
+func (p *healthPrinter) printProbation(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		status := &nodes[i].Status
@@ -26,7 +26,7 @@ func (p *printer) printProbation(nodes []api.NodeHealth) {
 	}
 }
 
-func (p *printer) printTestResults(nodes []api.NodeHealth) {
+func (p *healthPrinter) printTestResults(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		for _, r := range nodes[i].Status.TestResults {

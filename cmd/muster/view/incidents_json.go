@@ -1,4 +1,4 @@
-package incidentview
+package view
 
 import (
 	"encoding/json"
@@ -23,8 +23,8 @@ type (
 	}
 )
 
-// WriteJSON writes list as one JSON object.
-func WriteJSON(w io.Writer, list *api.IncidentList) error {
+// WriteIncidentsJSON writes list as one JSON object.
+func WriteIncidentsJSON(w io.Writer, list *api.IncidentList) error {
 	out := listJSON{Incidents: []v1.IncidentRecord{}}
 	zone := zoneOf(list)
 	for i := range list.Incidents {

@@ -1,4 +1,4 @@
-package healthview
+package view
 
 import (
 	"encoding/json"
@@ -8,8 +8,8 @@ import (
 	v1 "muster/api/v1"
 )
 
-// WriteJSON writes the list as one JSON document, with times in the cluster's time zone.
-func WriteJSON(out io.Writer, list *api.HealthList) error {
+// WriteHealthJSON writes the list as one JSON document, with times in the cluster's time zone.
+func WriteHealthJSON(out io.Writer, list *api.HealthList) error {
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")

@@ -1,5 +1,5 @@
-// Package healthview formats the output of muster health, as text or JSON.
-package healthview
+// Package view formats the output of muster health, muster incidents and muster top, as text or JSON.
+package view
 
 import (
 	"bytes"
@@ -18,30 +18,30 @@ import (
 	"muster/slurm/format"
 )
 
-// printer collects lines of text, aligning the tab-separated cells of adjacent lines.
-type printer struct {
+// healthPrinter collects lines of text, aligning the tab-separated cells of adjacent lines.
+type healthPrinter struct {
 	summary *api.HealthSummary
 	zone    *time.Location
 	text    bytes.Buffer
 }
 
-func newPrinter(summary *api.HealthSummary) *printer {
-	return &printer{summary: summary, zone: v1.HealthZone(summary)}
+func newHealthPrinter(summary *api.HealthSummary) *healthPrinter {
+	return &healthPrinter{summary: summary, zone: v1.HealthZone(summary)}
 }
 
-func (p *printer) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
+func (p *healthPrinter) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
 // row prints one row of a table, with a dash for each empty cell.
-func (p *printer) row(cells ...string) {
+func (p *healthPrinter) row(cells ...string) {
 	for i := range cells {
 		cells[i] = cmp.Or(cells[i], "-")
 	}
 	p.line("%s", strings.Join(cells, "\t"))
 }
 
-func (p *printer) date(t job.Time) string { return t.Std().In(p.zone).Format("2006-01-02T15:04:05") }
+func (p *healthPrinter) date(t job.Time) string { return t.Std().In(p.zone).Format(timeLayout) }
 
-func (p *printer) flush(out io.Writer) error {
+func (p *healthPrinter) flush(out io.Writer) error {
 	w := table.NewWriter(out, 2)
 	if _, err := p.text.WriteTo(w); err != nil {
 		return err
@@ -49,10 +49,10 @@ func (p *printer) flush(out io.Writer) error {
 	return w.Flush()
 }
 
-// WriteText writes the health of nodes, their conditions and the history as tables. If detailed is
+// WriteHealth writes the health of nodes, their conditions and the history as tables. If detailed is
 // set, it includes healthy nodes and the evidence for each condition.
-func WriteText(out io.Writer, list *api.HealthList, detailed bool) error {
-	p := newPrinter(&list.Summary)
+func WriteHealth(out io.Writer, list *api.HealthList, detailed bool) error {
+	p := newHealthPrinter(&list.Summary)
 	p.printCounts(list.Nodes)
 	p.printBreaker()
 	p.printNodes(list.Nodes, detailed)
@@ -72,12 +72,12 @@ func WriteText(out io.Writer, list *api.HealthList, detailed bool) error {
 
 // WriteBreaker writes the state of the circuit breaker.
 func WriteBreaker(out io.Writer, summary *api.HealthSummary) error {
-	p := newPrinter(summary)
+	p := newHealthPrinter(summary)
 	p.printBreaker()
 	return p.flush(out)
 }
 
-func (p *printer) printCounts(nodes []api.NodeHealth) {
+func (p *healthPrinter) printCounts(nodes []api.NodeHealth) {
 	counts := map[string]int{}
 	for i := range nodes {
 		counts[v1.HealthOf(&nodes[i])]++
@@ -91,7 +91,7 @@ func (p *printer) printCounts(nodes []api.NodeHealth) {
 	p.line("Nodes: %s", strings.Join(parts, ", "))
 }
 
-func (p *printer) printBreaker() {
+func (p *healthPrinter) printBreaker() {
 	b := &p.summary.Breaker
 	window := time.Duration(b.WindowSeconds) * time.Second
 	switch {
@@ -114,7 +114,7 @@ func (p *printer) printBreaker() {
 	}
 }
 
-func (p *printer) printNodes(nodes []api.NodeHealth, all bool) {
+func (p *healthPrinter) printNodes(nodes []api.NodeHealth, all bool) {
 	first := true
 	for i := range nodes {
 		n := &nodes[i]
@@ -138,7 +138,7 @@ const minNotableScore = 0.5
 
 func nodeState(n *api.NodeHealth) string { return format.NodeState(n.Base, n.Flags, false) }
 
-func (p *printer) printProblems(nodes []api.NodeHealth) {
+func (p *healthPrinter) printProblems(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		if nodes[i].Problem == "" {
@@ -153,7 +153,7 @@ func (p *printer) printProblems(nodes []api.NodeHealth) {
 	}
 }
 
-func (p *printer) printConditions(nodes []api.NodeHealth) {
+func (p *healthPrinter) printConditions(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		for _, c := range nodes[i].Status.Conditions {
@@ -170,7 +170,7 @@ func (p *printer) printConditions(nodes []api.NodeHealth) {
 }
 
 // printRepairs lists the repairs that are not done.
-func (p *printer) printRepairs(nodes []api.NodeHealth) {
+func (p *healthPrinter) printRepairs(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		for _, r := range nodes[i].Status.Repairs {
@@ -194,7 +194,7 @@ func describeAction(c *health.Condition) string {
 	return c.Action.String()
 }
 
-func (p *printer) printEvidence(nodes []api.NodeHealth) {
+func (p *healthPrinter) printEvidence(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
 		for _, c := range nodes[i].Status.Conditions {
@@ -210,7 +210,7 @@ func (p *printer) printEvidence(nodes []api.NodeHealth) {
 	}
 }
 
-func (p *printer) printHistory(history []health.Transition) {
+func (p *healthPrinter) printHistory(history []health.Transition) {
 	if len(history) == 0 {
 		return
 	}

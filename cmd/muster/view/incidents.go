@@ -1,5 +1,4 @@
-// Package incidentview formats the output of muster incidents.
-package incidentview
+package view
 
 import (
 	"cmp"
@@ -20,8 +19,8 @@ import (
 
 const timeLayout = "2006-01-02T15:04:05"
 
-// Table returns one line per incident, under a header. width is as for table.Format.
-func Table(list *api.IncidentList, width int) string {
+// IncidentTable returns one line per incident, under a header. width is as for table.Format.
+func IncidentTable(list *api.IncidentList, width int) string {
 	zone := zoneOf(list)
 	w := &strings.Builder{}
 	fmt.Fprintln(w, "DETECTED\tJOB\tUSER\tCAUSE\tNODE\tOUTCOME\tREPLACEMENT\tDETECT\tFENCE\tREPLACE\tPROGRESS\tEVIDENCE")
@@ -37,8 +36,8 @@ func Table(list *api.IncidentList, width int) string {
 	return table.Format(w.String(), width, 2)
 }
 
-// Details returns the timeline of each incident, followed by the ETTR of the jobs.
-func Details(list *api.IncidentList) string {
+// IncidentDetails returns the timeline of each incident, followed by the ETTR of the jobs.
+func IncidentDetails(list *api.IncidentList) string {
 	var out strings.Builder
 	for _, i := range list.Incidents {
 		writeIncident(&out, &i, zoneOf(list))

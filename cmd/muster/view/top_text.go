@@ -1,4 +1,4 @@
-package top
+package view
 
 import (
 	"cmp"
@@ -60,7 +60,7 @@ func activityCells(a *v1.GPUActivity) []string {
 
 // WriteText writes the summary and the tables that have rows. width is as for table.Format. If maxLines is
 // positive, it shortens the tables to fit that many lines, and notes how many rows are omitted.
-func (v *View) WriteText(w io.Writer, width, maxLines int) error {
+func (v *Top) WriteText(w io.Writer, width, maxLines int) error {
 	var summary strings.Builder
 	v.writeSummary(&summary)
 	tables := slices.DeleteFunc([]*section{v.nodeTable(), v.jobTable(), v.gpuTable()}, func(t *section) bool { return len(t.rows) == 0 })
@@ -109,7 +109,7 @@ func shorten(whole []*section, lines int) []*section {
 	return tables
 }
 
-func (v *View) writeSummary(w io.Writer) {
+func (v *Top) writeSummary(w io.Writer) {
 	fmt.Fprintf(w, "%s at %s", v.Cluster, v.Time.Local().Format(time.TimeOnly))
 	s := v.Summary
 	if s != nil {
@@ -149,7 +149,7 @@ func gpuCells(s *v1.TelemetryGPUSet) []string {
 	}
 }
 
-func (v *View) nodeTable() *section {
+func (v *Top) nodeTable() *section {
 	hasGPUs := slices.ContainsFunc(v.Nodes, func(n v1.TelemetryNode) bool { return n.TotalGPUs > 0 })
 	t := &section{noun: "node", keys: 1, header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
 	if hasGPUs {
@@ -167,7 +167,7 @@ func (v *View) nodeTable() *section {
 	return t
 }
 
-func (v *View) jobTable() *section {
+func (v *Top) jobTable() *section {
 	const maxNameLength = 16
 	hasGPUs := slices.ContainsFunc(v.Jobs, func(j v1.TelemetryJob) bool { return j.GPUs.Allocated > 0 })
 	t := &section{noun: "job", keys: 1, header: []string{"JOBID", "USER", "NAME", "NODES", "CPUS", "MEM"}}
@@ -198,7 +198,7 @@ func (v *View) jobTable() *section {
 	return t
 }
 
-func (v *View) gpuTable() *section {
+func (v *Top) gpuTable() *section {
 	t := &section{noun: "GPU", keys: 2, header: []string{"NODE", "GPU", "JOBS", "UTIL", "GPU_MEM", "TEMP", "POWER", "STATUS"}}
 	for i := range v.GPUs {
 		g := &v.GPUs[i]

@@ -1,4 +1,4 @@
-package top
+package view
 
 import (
 	"fmt"
@@ -34,7 +34,7 @@ func sampleReply() *api.TopReply {
 
 // render returns the lines of a view after the first, which has the time, with single spaces
 // between the columns.
-func render(t *testing.T, v *View, maxLines int) string {
+func render(t *testing.T, v *Top, maxLines int) string {
 	var out strings.Builder
 	if err := v.WriteText(&out, 0, maxLines); err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func render(t *testing.T, v *View, maxLines int) string {
 	return strings.Join(lines[1:], "\n")
 }
 
-func TestWriteText(t *testing.T) {
+func TestTopWriteText(t *testing.T) {
 	const summary = "GPUs: 3 of 6 allocated, 2 busy, 1 idle, mean utilization 45%\nNo GPU readings from n1\n"
 	for _, tt := range []struct {
 		name     string
@@ -75,27 +75,27 @@ NODE GPU JOBS UTIL GPU_MEM TEMP POWER STATUS
 n3 gpu0 9 0% - - - idle for 1m30s`},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := render(t, NewView(sampleReply(), tt.tables, tt.onlyIdle), 0); got != summary+tt.want {
+			if got := render(t, NewTop(sampleReply(), tt.tables, tt.onlyIdle), 0); got != summary+tt.want {
 				t.Errorf("got:\n%s\nwant:\n%s", got, summary+tt.want)
 			}
 		})
 	}
 }
 
-func TestWriteText_FitsTheTerminal(t *testing.T) {
+func TestTopWriteText_FitsTheTerminal(t *testing.T) {
 	r := sampleReply()
 	for i := range 100 {
 		r.Nodes = append(r.Nodes, api.TopNode{Name: fmt.Sprint("free", i)})
 	}
-	got := render(t, NewView(r, v1.TelemetryTables{Nodes: true, Jobs: true}, false), 20)
+	got := render(t, NewTop(r, v1.TelemetryTables{Nodes: true, Jobs: true}, false), 20)
 	if lines := 2 + strings.Count(got, "\n"); lines != 20 || !strings.Contains(got, "(93 more nodes") || !strings.Contains(got, "7_1 ann") {
 		t.Errorf("got %d lines, want 20 with all jobs and 10 nodes:\n%s", lines, got)
 	}
 }
 
-func TestWriteJSON_TellsZeroFromNotMeasured(t *testing.T) {
+func TestTopWriteJSON_TellsZeroFromNotMeasured(t *testing.T) {
 	var out strings.Builder
-	if err := NewView(sampleReply(), v1.TelemetryTables{Nodes: true}, false).WriteJSON(&out); err != nil {
+	if err := NewTop(sampleReply(), v1.TelemetryTables{Nodes: true}, false).WriteJSON(&out); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"utilization_percent": 0,`, `"utilization_percent": null,`, `"jobs": [],`} {
@@ -105,11 +105,11 @@ func TestWriteJSON_TellsZeroFromNotMeasured(t *testing.T) {
 	}
 }
 
-func TestWriteText_ShowsOnlyMeasuredActivity(t *testing.T) {
+func TestTopWriteText_ShowsOnlyMeasuredActivity(t *testing.T) {
 	r := sampleReply()
 	r.GPUs[0].Activity = job.GPUActivity{SM: job.Mean{Weight: 1}, PCIeReceived: job.Mean{Sum: 20480, Weight: 1}, PCIeSent: job.Mean{Weight: 1}}
 	r.Jobs[0].Load.GPUs.Add(&api.GPULoad{Activity: job.GPUActivity{Tensor: job.Mean{Sum: 80, Weight: 2}}})
-	got := render(t, NewView(r, v1.TelemetryTables{Jobs: true, GPUs: true}, false), 0)
+	got := render(t, NewTop(r, v1.TelemetryTables{Jobs: true, GPUs: true}, false), 0)
 	for _, want := range []string{"POWER TENSOR\n", "1200W 40%\n", "POWER SM PCIE_RX/TX STATUS\n", "- 0% 20G/0M idle", "gpu1 - - - - - - - GPU is lost"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("missing %q in:\n%s", want, got)
