@@ -124,7 +124,7 @@ without_vm = $$($(GO) list -tags 'full,$(PMIX)' $(1) | grep -v '/test/robustness
 # The packages that match the patterns $(1) and have tests. The others need no build.
 with_tests = $(shell $(GO) list -e -tags '$(PMIX)' -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1))
 # The packages outside test/ whose tests start controllers, node daemons or shepherds.
-DAEMON_PACKAGES := muster/ctld muster/noded muster/noded/shepherd
+DAEMON_PACKAGES := muster/ctld muster/noded muster/noded/shepherd/launcher
 UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(DAEMON_PACKAGES),$(call with_tests,./...))
 SMOKE_PACKAGE := muster/test/e2e/smoke
 # The packages that test less with -short, which also reduces the cases of rapid.

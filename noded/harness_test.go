@@ -29,6 +29,7 @@ import (
 	"muster/noded/container"
 	"muster/noded/data/transfer"
 	"muster/noded/shepherd"
+	"muster/noded/shepherd/launcher"
 )
 
 // TestMain lets the test binary act as the shepherd when it is executed under that name.
@@ -40,7 +41,7 @@ func TestMain(m *testing.M) {
 		if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
 			os.Exit(shepherd.AsUserMain(os.Args[2:]))
 		}
-		if err := shepherd.Main(os.Args[1:]); err != nil {
+		if err := launcher.Main(os.Args[1:]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

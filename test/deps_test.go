@@ -56,12 +56,12 @@ func importRules() []importRule {
 		{"noded/...", protocol + " noded/... agent conf gres/... health/hostcheck", "nodes do not depend on the replicated state or the scheduler"},
 		{"noded/shepherd noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch", "",
 			"the shepherd outlives noded, runs as root and must stay small"},
-		{"cmd/muster-shepherd", "noded/shepherd noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch",
+		{"cmd/muster-shepherd noded/shepherd/launcher", "noded/shepherd noded/shepherd/launcher noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch",
 			"the shepherd outlives noded, runs as root and must stay small"},
 
 		{"cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/store/restore ctld/handler/accounts slurm/...", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
+		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}
@@ -256,6 +256,15 @@ func TestDaemonsDoNotLinkImageCode(t *testing.T) {
 		}
 		return true
 	}, nil)
+}
+
+// The daemon starts job processes only through the shepherd's protocol.
+func TestDaemonDoesNotLinkTheLauncher(t *testing.T) {
+	packages.Visit(load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/musterd"), nil, func(p *packages.Package) {
+		if p.Imports["muster/noded/shepherd/launcher"] != nil {
+			t.Errorf("%s imports the launcher; use package shepherd", p.PkgPath)
+		}
+	})
 }
 
 // The commands must not link packages with slow initialization, even indirectly.

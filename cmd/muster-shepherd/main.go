@@ -14,6 +14,7 @@ import (
 	"muster/internal/process"
 	"muster/noded/data/joboutput/fileread"
 	"muster/noded/shepherd"
+	"muster/noded/shepherd/launcher"
 	"muster/noded/steps/pmi"
 	"muster/noded/steps/x11proxy"
 	"muster/noded/telemetry/progress/filewatch"
@@ -28,7 +29,7 @@ func init() { runtime.LockOSThread() }
 
 func main() {
 	if len(os.Args) > 1 && os.Args[1] == shepherd.TaskPrologCommand {
-		os.Exit(shepherd.TaskPrologMain(os.Args[2:]))
+		os.Exit(launcher.TaskPrologMain(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == shepherd.SuperviseCommand {
 		os.Exit(shepherd.SuperviseMain(os.Args[2:]))
@@ -69,7 +70,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: keeping the default timer slack:", err)
 	}
 	gctune.SetPercent(gcPercent)
-	err := shepherd.Main(os.Args[1:])
+	err := launcher.Main(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return
 	}

@@ -22,6 +22,7 @@ import (
 	"muster/noded/data/postmortem"
 	"muster/noded/data/transfer"
 	"muster/noded/shepherd"
+	"muster/noded/shepherd/launcher"
 	"muster/noded/steps/sshserver"
 )
 
@@ -149,7 +150,7 @@ func enter(dir string, args []string) int {
 	if spec.Options.Bundle == "" {
 		return sandbox.Enter(dir, spec, prologs, args)
 	}
-	env, status := shepherd.RunTaskPrologs(prologs, os.Environ())
+	env, status := launcher.RunTaskPrologs(prologs, os.Environ())
 	if status != 0 {
 		return status
 	}

@@ -16,6 +16,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/capture"
+	"muster/internal/process"
 	"muster/internal/siteprogram"
 	"muster/noded/attempt"
 	"muster/noded/attempt/launch"
@@ -122,7 +123,7 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 		}
 		if group, ok := tracker.(*cgroup.Job); ok { // the user can trace the process, so the job's limits must apply
 			enter = func(pid int) error {
-				return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+				return errors.Join(process.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
 			}
 		}
 	}

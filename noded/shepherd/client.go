@@ -1,7 +1,6 @@
 package shepherd
 
 import (
-	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -22,10 +21,8 @@ const PIDFile = "shepherd.pid"
 // Client is noded's end of the connection to its shepherd. Its request methods queue a message and
 // do not block; results arrive through Next. Launch and Ack must be called from one goroutine.
 type Client struct {
-	peer     *peer
-	r        *bufio.Reader
+	conn     *Conn
 	watchdog *watchdog
-	steps    stepDataTable
 }
 
 // Connect connects to the shepherd that serves dataDir and returns its current state. If no
@@ -39,15 +36,14 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	c := conn.(*net.UnixConn)
-	if err := checkPeer(c); err != nil {
-		c.Close()
+	c, err := NewConn(conn.(*net.UnixConn))
+	if err != nil {
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	cl := &Client{peer: newPeer(c), r: bufio.NewReaderSize(c, 64<<10), watchdog: newWatchdog(dataDir), steps: stepDataTable{}}
+	cl := &Client{conn: c, watchdog: newWatchdog(dataDir)}
 	cl.watchdog.expect(Key{})
 	var e Event
-	if err := readFrame(cl.r, &e); err != nil || e.Welcome == nil {
+	if err := readFrame(c.in, &e); err != nil || e.Welcome == nil {
 		cl.Close()
 		return nil, nil, fmt.Errorf("no welcome message from the shepherd: %w", cmp.Or(err, errors.New("it sent another event")))
 	}
@@ -58,48 +54,48 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 // Launch asks the shepherd to start a process. A Started or Failed event follows.
 func (c *Client) Launch(s *Spec) {
 	c.watchdog.expect(s.Key)
-	c.peer.send(c.steps.newLaunch(s))
+	c.conn.Send(c.conn.steps.newLaunch(s))
 }
 
 // Signal asks the shepherd to signal a process.
-func (c *Client) Signal(s *Signal) { c.peer.send(&Request{Signal: s}) }
+func (c *Client) Signal(s *Signal) { c.conn.Send(&Request{Signal: s}) }
 
 // WriteMessage asks the shepherd to write a message to a job's stderr.
-func (c *Client) WriteMessage(n *Message) { c.peer.send(&Request{Message: n}) }
+func (c *Client) WriteMessage(n *Message) { c.conn.Send(&Request{Message: n}) }
 
 // Ack lets the shepherd drop exit and failure records that are safely stored elsewhere. It is sent
 // lazily.
 func (c *Client) Ack(keys ...Key) {
-	c.steps.forget(keys)
-	c.peer.sendLazily(&Request{Ack: keys})
+	c.conn.steps.forget(keys)
+	c.conn.sendLazily(&Request{Ack: keys})
 }
 
 // CloseStdin closes the shepherd's write end of a process's input pipe.
-func (c *Client) CloseStdin(k Key) { c.peer.send(&Request{CloseStdin: &k}) }
+func (c *Client) CloseStdin(k Key) { c.conn.Send(&Request{CloseStdin: &k}) }
 
 // Resize sets the size of a process's terminal.
-func (c *Client) Resize(r *Resize) { c.peer.send(&Request{Resize: r}) }
+func (c *Client) Resize(r *Resize) { c.conn.Send(&Request{Resize: r}) }
 
 // Renew renews all leases.
-func (c *Client) Renew(r *Renewal) { c.peer.send(&Request{Renew: r}) }
+func (c *Client) Renew(r *Renewal) { c.conn.Send(&Request{Renew: r}) }
 
 // AddLease puts a running attempt under a lease. A LeaseAdded event follows.
-func (c *Client) AddLease(l *AttemptLease) { c.peer.send(&Request{AddLease: l}) }
+func (c *Client) AddLease(l *AttemptLease) { c.conn.Send(&Request{AddLease: l}) }
 
 // OpenRelay asks for a relay socket. It exists before any later launch starts.
-func (c *Client) OpenRelay(r *Relay) { c.peer.send(&Request{Relay: r}) }
+func (c *Client) OpenRelay(r *Relay) { c.conn.Send(&Request{Relay: r}) }
 
 // Release drops the leases, mount namespaces and sockets of attempts that have been fully cleaned up.
-func (c *Client) Release(keys ...Key) { c.peer.send(&Request{Release: keys}) }
+func (c *Client) Release(keys ...Key) { c.conn.Send(&Request{Release: keys}) }
 
 // JoinNamespace asks the shepherd to move a process into a job's mount namespace. A Joined event
 // follows.
-func (c *Client) JoinNamespace(e *JoinRequest) { c.peer.send(&Request{Join: e}) }
+func (c *Client) JoinNamespace(e *JoinRequest) { c.conn.Send(&Request{Join: e}) }
 
 // Next blocks until the next event arrives. It returns io.EOF when the connection is closed.
 func (c *Client) Next() (*Event, error) {
 	e := new(Event)
-	err := readFrame(c.r, e)
+	err := readFrame(c.conn.in, e)
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) {
 		return nil, io.EOF
 	}
@@ -113,7 +109,7 @@ func (c *Client) Next() (*Event, error) {
 // Close closes the connection. The shepherd and its processes keep running.
 func (c *Client) Close() {
 	c.watchdog.stop()
-	c.peer.close()
+	c.conn.Close()
 }
 
 // StartConfig describes how to start a shepherd.
@@ -127,7 +123,7 @@ type StartConfig struct {
 // Start starts a shepherd in its own session. Its socket accepts connections as soon as Start
 // returns. The caller must reap the process or leave that to init.
 func Start(cfg StartConfig) (*exec.Cmd, error) {
-	l, err := listen(cfg.DataDir)
+	l, err := Listen(cfg.DataDir)
 	if err != nil {
 		return nil, fmt.Errorf("create shepherd socket: %w", err)
 	}
@@ -152,8 +148,8 @@ func Start(cfg StartConfig) (*exec.Cmd, error) {
 	return c, nil
 }
 
-// listen creates the shepherd's socket, replacing a stale one.
-func listen(dataDir string) (*net.UnixListener, error) {
+// Listen creates the shepherd's socket, replacing a stale one.
+func Listen(dataDir string) (*net.UnixListener, error) {
 	var l *net.UnixListener
 	err := withShortPath(dataDir, func(dir string) error {
 		name := filepath.Join(dir, socketName)

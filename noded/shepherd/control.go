@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"muster/internal/owneddir"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -35,7 +37,7 @@ func ListenControl(name string) (*net.UnixListener, error) {
 
 // DialControl connects to a socket created by ListenControl.
 func DialControl(name string) (*net.UnixConn, error) {
-	fd, err := dialControlFD(name)
+	fd, err := DialControlFD(name)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +50,8 @@ func DialControl(name string) (*net.UnixConn, error) {
 	return c.(*net.UnixConn), nil
 }
 
-// dialControlFD connects to a control socket and returns the descriptor, or -1 if name is "".
-func dialControlFD(name string) (int, error) {
+// DialControlFD connects to a control socket and returns the descriptor, or -1 if name is "".
+func DialControlFD(name string) (int, error) {
 	if name == "" {
 		return -1, nil
 	}
@@ -66,4 +68,26 @@ func dialControlFD(name string) (int, error) {
 		return -1, fmt.Errorf("connect to control socket %s: %w", name, err)
 	}
 	return fd, nil
+}
+
+// ListenDatagrams replaces the file at path with a datagram socket to which only the given user can
+// write.
+func ListenDatagrams(path string, uid int) (*net.UnixConn, error) {
+	if err := owneddir.Check(filepath.Dir(path)); err != nil {
+		return nil, err
+	}
+	os.Remove(path) // if that fails, so does the bind
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
+	if err != nil {
+		return nil, err
+	}
+	err = os.Chmod(path, 0o600)
+	if err == nil && os.Geteuid() == 0 {
+		err = os.Chown(path, uid, -1)
+	}
+	if err != nil {
+		conn.Close()
+		return nil, fmt.Errorf("restrict access to socket: %w", err)
+	}
+	return conn, nil
 }

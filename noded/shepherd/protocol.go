@@ -2,6 +2,8 @@ package shepherd
 
 import (
 	"fmt"
+	"path/filepath"
+	"strings"
 	"time"
 
 	"muster/internal/clock"
@@ -91,8 +93,6 @@ type Spec struct {
 	StepArgs bool `wire:"32"`
 	// OptionalDir suppresses the message about a working directory that cannot be entered.
 	OptionalDir bool `wire:"156"`
-
-	files *stepFiles `wire:"-"` // set by the shepherd
 }
 
 // StepData is the part of a Spec that is large and the same for all processes of a step. It is
@@ -269,3 +269,60 @@ type Welcome struct {
 
 	Extension Extension `wire:"75"`
 }
+
+// JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount
+// namespace. The process must be single-threaded and owned by root.
+type JoinRequest struct {
+	PID            int            `wire:"1"`
+	Key            Key            `wire:"2"` // the attempt to join
+	UID            uint32         `wire:"3"`
+	GID            uint32         `wire:"4"`
+	MountNamespace MountNamespace `wire:"5"`
+}
+
+// JoinResult is the response to a JoinRequest.
+type JoinResult struct {
+	PID int    `wire:"1"`
+	Err string `wire:"2"` // "" on success
+}
+
+// MountNamespace describes the private mounts shared by the processes of one attempt. Creating it
+// requires root.
+type MountNamespace struct {
+	Mounts []Mount `wire:"1"`
+	// Keep lists directories of noded that must stay visible even if one of the mounts covers
+	// them.
+	Keep []string `wire:"2"`
+}
+
+// Mount describes one private directory.
+type Mount struct {
+	Target string `wire:"1"` // mount point
+	Source string `wire:"2"` // directory to bind-mount there; "" mounts an empty tmpfs
+}
+
+// Covers reports whether a directory is at or below one of the mount points.
+func (ns *MountNamespace) Covers(name string) bool {
+	for _, m := range ns.Mounts {
+		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.Target)+"/") {
+			return true
+		}
+	}
+	return false
+}
+
+// Relay requests a datagram socket for a job, whose messages the shepherd forwards to a socket of
+// noded. A client that is connected to it is therefore not affected by a restart of noded.
+type Relay struct {
+	Key  Key    `wire:"1"`
+	Path string `wire:"2"` // the socket to create, in a directory that users cannot change
+	UID  uint32 `wire:"3"` // the only user that may write to it
+	To   string `wire:"4"` // noded's socket
+}
+
+// ProbeCommand is the muster-shepherd subcommand that does nothing. noded launches it to find out
+// whether the node can start processes.
+const ProbeCommand = "probe"
+
+// MaxJobThreads is how many launches of one attempt can be in progress at once.
+const MaxJobThreads = 64

@@ -1,7 +1,6 @@
 package shepherd
 
 import (
-	"bytes"
 	"slices"
 )
 
@@ -30,7 +29,7 @@ func (t stepDataTable) resolve(req *Request) {
 	}
 	k := req.Launch.Key.stepDataKey()
 	if req.Step != nil {
-		req.Step.Env = terminated(req.Step.Env)
+		req.Step.Env = TerminateEnv(req.Step.Env)
 		t[k] = req.Step
 	}
 	req.Launch.Step = t[k]
@@ -45,59 +44,10 @@ func (t stepDataTable) forget(acked []Key) {
 	}
 }
 
-// terminated returns an environment whose last entry ends with a NUL byte, like the others.
-func terminated(env []byte) []byte {
+// TerminateEnv returns an environment whose last entry ends with a NUL byte, like the others.
+func TerminateEnv(env []byte) []byte {
 	if len(env) == 0 || env[len(env)-1] == 0 {
 		return env
 	}
 	return append(slices.Clip(env), 0)
-}
-
-// stepEnv returns the environment that the process shares with its step, or nil.
-func (s *Spec) stepEnv() []byte {
-	if s.Step == nil {
-		return nil
-	}
-	return s.Step.Env
-}
-
-// argv returns the complete argument list of the process.
-func (s *Spec) argv() []string {
-	if !s.StepArgs {
-		return s.Args
-	}
-	return slices.Concat(s.Args, s.Step.Args)
-}
-
-// envp returns the complete environment of the process as C strings, ending with pidEnvEntry. They
-// point into the step's environment instead of copying it.
-func (s *Spec) envp() []*byte {
-	own := terminated(s.Env)
-	overridden := map[string]bool{PIDVariable: true}
-	if s.Step != nil {
-		for _, name := range s.Unset {
-			overridden[name] = true
-		}
-		for entry := range bytes.SplitSeq(own, []byte{0}) {
-			overridden[string(envName(entry))] = true
-		}
-	}
-	var list []*byte
-	for entry := range bytes.SplitSeq(s.stepEnv(), []byte{0}) {
-		if len(entry) > 0 && !overridden[string(envName(entry))] {
-			list = append(list, &entry[0])
-		}
-	}
-	for entry := range bytes.SplitSeq(own, []byte{0}) {
-		if len(entry) > 0 {
-			list = append(list, &entry[0])
-		}
-	}
-	pidEntry := []byte(pidEnvEntry + "\x00")
-	return append(list, &pidEntry[0])
-}
-
-func envName(entry []byte) []byte {
-	name, _, _ := bytes.Cut(entry, []byte("="))
-	return name
 }

@@ -26,7 +26,7 @@ const (
 // descendant or, if failFast is set, as soon as the task fails. program is the path of
 // muster-shepherd.
 func (s *Spec) Supervise(program string, failFast bool) {
-	if s.Path != program { // TaskPrologMain searches PATH and reports exec errors as usual
+	if s.Path != program { // TaskPrologCommand searches PATH and reports exec errors as usual
 		s.Args = TaskPrologArgs(program, nil, s.Args)
 	}
 	mode := waitAlways

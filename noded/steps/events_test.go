@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/noded/shepherd"
+	"muster/noded/shepherd/launcher"
 )
 
 // countingHost is a Host that sums the CPU time of exited tasks.
@@ -26,7 +27,7 @@ func TestHandleEvent_DuplicateExitCountsOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := shepherd.NewServer(slog.New(slog.DiscardHandler))
+	s, err := launcher.NewServer(slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

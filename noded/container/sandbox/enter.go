@@ -17,6 +17,7 @@ import (
 	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/shepherd"
+	"muster/noded/shepherd/launcher"
 )
 
 // nsenterPaths are the locations of nsenter(1). The job's PATH may describe another container.
@@ -71,7 +72,7 @@ func enter(conn *net.UnixConn, spec *container.Spec, prologs []shepherd.Prolog, 
 	if err != nil {
 		return err
 	}
-	env, code := shepherd.RunTaskPrologs(prologs, inst.Edits.ApplyEnv(taskEnv(spec, inst.Env, os.Environ())))
+	env, code := launcher.RunTaskPrologs(prologs, inst.Edits.ApplyEnv(taskEnv(spec, inst.Env, os.Environ())))
 	if code != 0 {
 		return prologExit(code)
 	}
@@ -151,7 +152,7 @@ func Exec(fd int) int {
 		PrintError(err)
 		return 1
 	}
-	return shepherd.Exec(t.Args, t.Env)
+	return launcher.Exec(t.Args, t.Env)
 }
 
 // prepare sets up this process for the task, and adapts the task's variables to the container's

@@ -22,6 +22,7 @@ import (
 	"muster/api"
 	"muster/internal/capture"
 	"muster/internal/english"
+	"muster/internal/process"
 	"muster/internal/siteprogram"
 	"muster/internal/wire"
 	"muster/noded/container"
@@ -127,7 +128,7 @@ func (s *stager) runAsUser(ctx context.Context, direction string, input io.Reade
 		}
 		defer s.removeCgroup(group)
 		enter = func(pid int) error {
-			return errors.Join(shepherd.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+			return errors.Join(process.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
 		}
 	}
 	args := []string{filepath.Join(filepath.Dir(p.Shepherd), container.Program), transfer.Command}

@@ -1,0 +1,163 @@
+package launcher
+
+import (
+	"bytes"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/strerror"
+	"muster/noded/shepherd"
+)
+
+// streams holds the descriptors of a process's standard streams. out and err may refer to the same
+// open file.
+type streams struct {
+	in, out, err int
+	held         *heldPipes
+	from         shepherd.Offsets
+}
+
+// endOffset returns the size of an open file, or 0 if it has none.
+func endOffset(fd int) int64 {
+	size, _ := unix.Seek(fd, 0, unix.SEEK_END)
+	return max(size, 0)
+}
+
+func (f *streams) close() {
+	for _, fd := range []int{f.in, f.out, f.err} {
+		if fd >= 0 {
+			unix.Close(fd)
+		}
+	}
+	f.held.close()
+}
+
+// openStreams opens the standard streams with the thread's current identity. If stdout and stderr
+// have the same name, they share one open file and thus its offset.
+func openStreams(s *shepherd.Spec, outputs *stepFiles) (*streams, error) {
+	f := &streams{in: -1, out: -1, err: -1}
+	var err error
+	in := s.Stdin
+	if in == "" {
+		in = "/dev/null"
+	}
+	f.in, err = openStream(in, unix.O_RDONLY)
+	if err != nil {
+		return nil, fmt.Errorf("could not open stdin file %s: %w", in, err)
+	}
+	f.out, err = outputs.open(s.Stdout, s.Append)
+	if err != nil {
+		f.close()
+		return nil, fmt.Errorf("could not open stdout file %s: %w", s.Stdout, err)
+	}
+	if s.Stderr == "" || s.Stderr == s.Stdout {
+		f.err, err = unix.FcntlInt(uintptr(f.out), unix.F_DUPFD_CLOEXEC, 3)
+		if err != nil {
+			f.close()
+			return nil, fmt.Errorf("could not share stdout as stderr: %w", err)
+		}
+		return f, nil
+	}
+	f.err, err = outputs.open(s.Stderr, s.Append)
+	if err != nil {
+		f.close()
+		return nil, fmt.Errorf("could not open stderr file %s: %w", s.Stderr, err)
+	}
+	return f, nil
+}
+
+// openOutput opens an output file, creating missing parent directories. It truncates the file
+// unless keep is set.
+func openOutput(name string, keep bool) (int, error) {
+	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
+	if !keep {
+		flags |= unix.O_TRUNC
+	}
+	fd, err := openStream(name, flags)
+	if err != unix.ENOENT {
+		return fd, err
+	}
+	if err := makeDirs(filepath.Dir(name)); err != nil {
+		return -1, err
+	}
+	return openStream(name, flags)
+}
+
+// makeDirs is like mkdir -p, using the thread's identity and umask.
+func makeDirs(dir string) error {
+	err := makeDir(dir, 0o777)
+	if err == nil || err == unix.EEXIST {
+		return nil
+	}
+	if err != unix.ENOENT || dir == "/" || dir == "." {
+		return err
+	}
+	if err := makeDirs(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := makeDir(dir, 0o777); err != nil && err != unix.EEXIST {
+		return err
+	}
+	return nil
+}
+
+// enterWorkDir changes to dir or, like Slurm, falls back to /tmp. In that case it returns a
+// message for the job's stderr.
+func enterWorkDir(dir string) (string, error) {
+	err := changeDir(dir)
+	if err == nil {
+		return "", nil
+	}
+	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to /tmp instead\n", dir, strerror.Text(err))
+	if err := unix.Chdir("/tmp"); err != nil {
+		return text, fmt.Errorf("couldn't chdir to /tmp either: %w", err)
+	}
+	return text, nil
+}
+
+// probeInterpreter reads the interpreter named in a script's #! line, so that a hanging file
+// system blocks here rather than in exec, where the process might be unkillable. Errors are
+// ignored; exec reports them.
+func probeInterpreter(script string) {
+	name, ok := readInterpreter(script)
+	if !ok {
+		return
+	}
+	fd, err := openStream(name, unix.O_RDONLY|unix.O_NONBLOCK)
+	if err != nil {
+		return
+	}
+	defer unix.Close(fd)
+	unix.Pread(fd, make([]byte, 64), 0)
+}
+
+// readInterpreter returns the program named in a script's #! line.
+func readInterpreter(script string) (string, bool) {
+	fd, err := openStream(script, unix.O_RDONLY)
+	if err != nil {
+		return "", false
+	}
+	defer unix.Close(fd)
+	head := make([]byte, 256)
+	n, err := unix.Pread(fd, head, 0)
+	if err != nil || n < 3 || !bytes.HasPrefix(head, []byte("#!")) {
+		return "", false
+	}
+	line, _, _ := bytes.Cut(head[2:n], []byte("\n"))
+	words := strings.Fields(string(line))
+	if len(words) == 0 {
+		return "", false
+	}
+	return words[0], true
+}
+
+// writeStderr writes text to a job's stderr. Errors such as a full disk are the job's concern and
+// are ignored.
+func writeStderr(fd int, text string) {
+	if text != "" {
+		unix.Write(fd, []byte(text))
+	}
+}

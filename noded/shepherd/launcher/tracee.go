@@ -1,0 +1,117 @@
+package launcher
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"muster/internal/process"
+	"muster/noded/shepherd"
+
+	"golang.org/x/sys/unix"
+)
+
+// tracee is a stopped, ptraced process into which system calls can be injected, such as a child at
+// the first instruction of its program. A system call instruction is written at its program
+// counter and its registers are set for each call; restore undoes both.
+type tracee struct {
+	pid            int
+	pendingSignals []unix.Signal // signals intercepted during injection
+	regs           registers     // original registers
+	text           []byte        // original code at the program counter
+	scratchAddr    uintptr       // unused memory below the stack, for call arguments
+}
+
+// errForeignArch is returned for a process whose architecture does not support injection.
+var errForeignArch = errors.New("the program is not built for this machine's native architecture")
+
+// newTracee saves the state of a stopped process and prepares it for injection.
+func newTracee(pid int) (*tracee, error) {
+	t := &tracee{pid: pid, text: make([]byte, len(syscallInstruction))}
+	if err := getRegisters(pid, &t.regs); err != nil {
+		return nil, fmt.Errorf("get registers of process %d: %w", pid, err)
+	}
+	if !isNative(&t.regs) {
+		return nil, errForeignArch
+	}
+	t.scratchAddr = stackPointer(&t.regs)&^15 - 256
+	if _, err := unix.PtracePeekText(pid, programCounter(&t.regs), t.text); err != nil {
+		return nil, fmt.Errorf("read code of process %d: %w", pid, err)
+	}
+	if _, err := unix.PtracePokeText(pid, programCounter(&t.regs), syscallInstruction); err != nil {
+		return nil, fmt.Errorf("patch code of process %d: %w", pid, err)
+	}
+	return t, nil
+}
+
+// restore restores the original code and registers and redelivers intercepted signals. A process
+// that cannot be restored is killed, because the caller's next step is to detach and let it run.
+func (t *tracee) restore() {
+	_, err := unix.PtracePokeText(t.pid, programCounter(&t.regs), t.text)
+	if err := errors.Join(err, setRegisters(t.pid, &t.regs)); err != nil {
+		unix.Kill(t.pid, unix.SIGKILL)
+	}
+	for _, sig := range t.pendingSignals {
+		unix.Kill(t.pid, sig)
+	}
+}
+
+// setLimit makes the process set one of its own soft limits, which it may do up to the hard limit.
+func (t *tracee) setLimit(l shepherd.Limit) error {
+	old := make([]byte, 16) // struct rlimit64: soft, hard
+	if err := t.call(unix.SYS_PRLIMIT64, 0, uint64(l.Resource), 0, uint64(t.scratchAddr)); err != nil {
+		return err
+	}
+	if _, err := unix.PtracePeekData(t.pid, t.scratchAddr, old); err != nil {
+		return err
+	}
+	soft := binary.NativeEndian.Uint64(old)
+	hard := binary.NativeEndian.Uint64(old[8:])
+	want := min(l.Value, hard)
+	if want == soft {
+		return nil
+	}
+	binary.NativeEndian.PutUint64(old, want)
+	if _, err := unix.PtracePokeData(t.pid, t.scratchAddr, old); err != nil {
+		return err
+	}
+	return t.call(unix.SYS_PRLIMIT64, 0, uint64(l.Resource), uint64(t.scratchAddr), 0)
+}
+
+// call injects a system call and returns its error.
+func (t *tracee) call(number uint64, args ...uint64) error {
+	_, err := t.callResult(number, args...)
+	return err
+}
+
+// callResult injects a system call and returns its result and error.
+func (t *tracee) callResult(number uint64, args ...uint64) (uint64, error) {
+	r := t.regs
+	setSyscall(&r, number, args)
+	if err := setRegisters(t.pid, &r); err != nil {
+		return 0, fmt.Errorf("set registers of process %d: %w", t.pid, err)
+	}
+	for {
+		if err := unix.PtraceSingleStep(t.pid); err != nil {
+			return 0, fmt.Errorf("single-step process %d: %w", t.pid, err)
+		}
+		s, err := process.WaitStopReason(t.pid)
+		if err != nil {
+			return 0, err
+		}
+		if s.IsEventStop {
+			continue
+		}
+		if s.Signal == unix.SIGTRAP {
+			break
+		}
+		t.pendingSignals = append(t.pendingSignals, s.Signal) // arrived before the step
+	}
+	if err := getRegisters(t.pid, &r); err != nil {
+		return 0, fmt.Errorf("get registers of process %d: %w", t.pid, err)
+	}
+	if code := int64(syscallResult(&r)); code < 0 && code > -4096 {
+		return 0, unix.Errno(-code)
+	}
+	return syscallResult(&r), nil
+}
