@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -218,9 +217,7 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 	var err error
 	switch {
 	case c.Bool("json"):
-		encoder := json.NewEncoder(c.App.Writer)
-		encoder.SetIndent("", "  ")
-		err = encoder.Encode(rows)
+		err = cmdline.PrintJSON(c, rows)
 	case method == api.MethodCachePrune:
 		err = writeCacheTable(c.App.Writer, rows, "removed")
 	default:

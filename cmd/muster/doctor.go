@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -66,9 +65,7 @@ func runDoctor(c *cli.Context) error {
 	report := d.Run(c.Context)
 	var err error
 	if c.Bool("json") {
-		encoder := json.NewEncoder(c.App.Writer)
-		encoder.SetIndent("", "  ")
-		err = encoder.Encode(report)
+		err = cmdline.PrintJSON(c, report)
 	} else {
 		err = report.WriteText(c.App.Writer)
 	}

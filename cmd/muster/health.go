@@ -54,7 +54,7 @@ func showHealth(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return view.WriteHealthJSON(c.App.Writer, list)
+		return cmdline.PrintJSON(c, v1.NewHealthReport(list))
 	}
 	return view.WriteHealth(c.App.Writer, list, c.NArg() > 0)
 }

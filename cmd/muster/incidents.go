@@ -45,7 +45,7 @@ func listIncidents(c *cli.Context) error {
 	}
 	switch {
 	case c.Bool("json"):
-		return view.WriteIncidentsJSON(c.App.Writer, &list)
+		return cmdline.PrintJSON(c, view.IncidentsJSON(&list))
 	case len(list.Incidents) == 0 && len(list.Jobs) == 0:
 		_, err = fmt.Fprintln(c.App.ErrWriter, "muster incidents: no matching incidents")
 	case q.Job.ID != 0:

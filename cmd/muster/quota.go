@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/table"
 	"muster/slurm"
 )
@@ -67,13 +67,11 @@ func showQuota(c *cli.Context) error {
 		}
 		list.QuotaJobs = slices.DeleteFunc(list.QuotaJobs, func(j api.QuotaJobRecord) bool { return !isSelected[j.Account] })
 	}
-	encoder := json.NewEncoder(c.App.Writer)
-	encoder.SetIndent("", "  ")
 	switch {
 	case c.Bool("json") && c.Bool("jobs"):
-		return encoder.Encode(v1.NewQuotaJobs(list.QuotaJobs))
+		return cmdline.PrintJSON(c, v1.NewQuotaJobs(list.QuotaJobs))
 	case c.Bool("json"):
-		return encoder.Encode(rows)
+		return cmdline.PrintJSON(c, rows)
 	case c.Bool("jobs"):
 		return writeQuotaJobs(c.App.Writer, list.QuotaJobs, time.Now())
 	case len(rows) == 0:

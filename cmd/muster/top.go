@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
 	"muster/internal/hostlist"
 	"muster/internal/table"
@@ -135,7 +136,7 @@ func runTop(c *cli.Context) error {
 	out := c.App.Writer
 	switch {
 	case c.Bool("json"):
-		return display.WriteJSON(out)
+		return cmdline.PrintJSON(c, display)
 	case c.Bool("once") || !table.IsTerminal(out):
 		return display.WriteText(out, table.Width(out), 0)
 	}

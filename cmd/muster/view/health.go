@@ -1,4 +1,4 @@
-// Package view formats the output of muster health, muster incidents and muster top, as text or JSON.
+// Package view formats the output of muster health, muster incidents and muster top.
 package view
 
 import (

@@ -1,9 +1,6 @@
 package view
 
 import (
-	"encoding/json"
-	"io"
-
 	"muster/api"
 	v1 "muster/api/v1"
 )
@@ -23,8 +20,8 @@ type (
 	}
 )
 
-// WriteIncidentsJSON writes list as one JSON object.
-func WriteIncidentsJSON(w io.Writer, list *api.IncidentList) error {
+// IncidentsJSON returns the document that --json prints.
+func IncidentsJSON(list *api.IncidentList) any {
 	out := listJSON{Incidents: []v1.IncidentRecord{}}
 	zone := zoneOf(list)
 	for i := range list.Incidents {
@@ -41,8 +38,5 @@ func WriteIncidentsJSON(w io.Writer, list *api.IncidentList) error {
 		}
 		out.Jobs = append(out.Jobs, entry)
 	}
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(&out)
+	return &out
 }

@@ -1,11 +1,19 @@
 package view
 
 import (
-	"encoding/json"
+	"cmp"
+	"fmt"
 	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/internal/english"
+	"muster/internal/hostlist"
+	"muster/internal/table"
 )
 
 // Top is one display of muster top.
@@ -16,9 +24,272 @@ func NewTop(r *api.TopReply, tables v1.TelemetryTables, onlyIdle bool) *Top {
 	return (*Top)(v1.NewTelemetry(r, tables, onlyIdle))
 }
 
-// WriteJSON writes the view as one JSON object.
-func (v *Top) WriteJSON(w io.Writer) error {
-	encoder := json.NewEncoder(w)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(v)
+// notMeasured stands for a value that was not measured.
+const notMeasured = "-"
+
+// section is a header and its rows.
+type section struct {
+	noun   string // the subject of a row, such as "node"
+	keys   int    // the columns that identify a row
+	header []string
+	rows   [][]string
+}
+
+// insertActivity inserts, before column at, the columns of activity that any row has measured. activity returns that
+// of a row.
+func (t *section) insertActivity(at int, activity func(row int) *v1.GPUActivity) {
+	for column, header := range []string{"SM", "OCC", "TENSOR", "PCIE_RX/TX", "LINK_RX/TX"} {
+		var cells []string
+		for i := range t.rows {
+			cells = append(cells, activityCells(activity(i))[column])
+		}
+		if !slices.ContainsFunc(cells, func(cell string) bool { return cell != notMeasured }) {
+			continue
+		}
+		t.header = slices.Insert(t.header, at, header)
+		for i := range t.rows {
+			t.rows[i] = slices.Insert(t.rows[i], at, cells[i])
+		}
+		at++
+	}
+}
+
+func activityCells(a *v1.GPUActivity) []string {
+	rates := func(received, sent *uint64) string {
+		if received == nil && sent == nil {
+			return notMeasured
+		}
+		return formatSize(received) + "/" + formatSize(sent)
+	}
+	return []string{
+		formatNumber(a.SM, "%"), formatNumber(a.Occupancy, "%"), formatNumber(a.Tensor, "%"),
+		rates(a.PCIeReceived, a.PCIeSent), rates(a.LinkReceived, a.LinkSent),
+	}
+}
+
+// WriteText writes the summary and the tables that have rows. width is as for table.Format. If maxLines is
+// positive, it shortens the tables to fit that many lines, and notes how many rows are omitted.
+func (v *Top) WriteText(w io.Writer, width, maxLines int) error {
+	var summary strings.Builder
+	v.writeSummary(&summary)
+	tables := slices.DeleteFunc([]*section{v.nodeTable(), v.jobTable(), v.gpuTable()}, func(t *section) bool { return len(t.rows) == 0 })
+	if maxLines <= 0 {
+		_, err := io.WriteString(w, summary.String()+formatTables(tables, width))
+		return err
+	}
+	// On a narrow terminal, a row takes more than one line.
+	room := maxLines - strings.Count(summary.String(), "\n")
+	text := formatTables(shorten(tables, room), width)
+	for lines := room - 1; lines > 0 && strings.Count(text, "\n") > room; lines-- {
+		text = formatTables(shorten(tables, lines), width)
+	}
+	_, err := io.WriteString(w, summary.String()+text)
+	return err
+}
+
+func formatTables(tables []*section, width int) string {
+	var out strings.Builder
+	for _, t := range tables {
+		var text strings.Builder
+		for _, row := range slices.Concat([][]string{t.header}, t.rows) {
+			fmt.Fprintln(&text, strings.Join(row, "\t"))
+		}
+		out.WriteString("\n" + table.Format(text.String(), width, t.keys))
+	}
+	return out.String()
+}
+
+// shorten divides lines equally among the tables; a short table leaves its remainder to the others.
+func shorten(whole []*section, lines int) []*section {
+	const overhead = 2 // a blank line and the header
+	var tables []*section
+	for _, t := range whole {
+		tables = append(tables, new(*t))
+	}
+	bySize := slices.SortedFunc(slices.Values(tables), func(a, b *section) int { return cmp.Compare(len(a.rows), len(b.rows)) })
+	for i, t := range bySize {
+		room := max(1, lines/(len(bySize)-i)-overhead)
+		if len(t.rows) > room {
+			omitted := len(t.rows) - room + 1
+			t.rows = append(slices.Clip(t.rows[:room-1]), []string{fmt.Sprintf("(%d more %ss; use --once to list all)", omitted, t.noun)})
+		}
+		lines -= len(t.rows) + overhead
+	}
+	return tables
+}
+
+func (v *Top) writeSummary(w io.Writer) {
+	fmt.Fprintf(w, "%s at %s", v.Cluster, v.Time.Local().Format(time.TimeOnly))
+	s := v.Summary
+	if s != nil {
+		fmt.Fprintf(w, ": %s, %s", english.Count(s.Nodes, "node"), english.Count(s.Jobs, "running job"))
+		if s.OffNodes > 0 {
+			fmt.Fprintf(w, ", %s powered off", english.Count(s.OffNodes, "node"))
+		}
+		if silent := s.Nodes - s.ReportingNodes - s.OffNodes; silent > 0 {
+			fmt.Fprintf(w, ", %s not reporting", english.Count(silent, "node"))
+		}
+	}
+	fmt.Fprintln(w)
+	if s != nil && s.TotalGPUs > 0 {
+		fmt.Fprintf(w, "GPUs: %d of %d allocated", s.GPUs.Allocated, s.TotalGPUs)
+		if s.GPUs.Measured > 0 {
+			fmt.Fprintf(w, ", %d busy, %d idle, mean utilization %d%%\n", *s.GPUs.Busy, *s.GPUs.Idle, *s.GPUs.Utilization)
+		} else {
+			fmt.Fprintln(w, ", utilization not measured")
+		}
+	}
+	if len(v.Unreachable) > 0 {
+		fmt.Fprintf(w, "No GPU readings from %s\n", hostlist.Compress(v.Unreachable))
+	}
+}
+
+// gpuColumns returns the headers of the cells that gpuCells returns.
+func gpuColumns() []string { return []string{"BUSY", "IDLE", "UTIL", "GPU_MEM", "TEMP", "POWER"} }
+
+func gpuCells(s *v1.TelemetryGPUSet) []string {
+	return []string{
+		formatNumber(s.Busy, ""),
+		formatNumber(s.Idle, ""),
+		formatNumber(s.Utilization, "%"),
+		formatMemory(s.MemoryUsedMB, s.MemoryTotalMB),
+		formatNumber(s.Celsius, "C"),
+		formatNumber(s.Watts, "W"),
+	}
+}
+
+func (v *Top) nodeTable() *section {
+	hasGPUs := slices.ContainsFunc(v.Nodes, func(n v1.TelemetryNode) bool { return n.TotalGPUs > 0 })
+	t := &section{noun: "node", keys: 1, header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
+	if hasGPUs {
+		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
+	}
+	for i := range v.Nodes {
+		n := &v.Nodes[i]
+		row := []string{n.Name, fmt.Sprint(n.Jobs), formatCPUs(n.CPUsUsed, n.AllocatedCPUs), formatMemory(n.MemoryUsedMB, &n.MemoryMB)}
+		if hasGPUs {
+			row = append(row, fmt.Sprintf("%d/%d", n.GPUs.Allocated, n.TotalGPUs))
+			row = append(row, gpuCells(&n.GPUs)...)
+		}
+		t.rows = append(t.rows, row)
+	}
+	return t
+}
+
+func (v *Top) jobTable() *section {
+	const maxNameLength = 16
+	hasGPUs := slices.ContainsFunc(v.Jobs, func(j v1.TelemetryJob) bool { return j.GPUs.Allocated > 0 })
+	t := &section{noun: "job", keys: 1, header: []string{"JOBID", "USER", "NAME", "NODES", "CPUS", "MEM"}}
+	if hasGPUs {
+		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
+	}
+	for i := range v.Jobs {
+		j := &v.Jobs[i]
+		nodes := fmt.Sprint(j.Nodes)
+		if j.ReportingNodes > 0 && j.ReportingNodes < j.Nodes {
+			nodes = fmt.Sprintf("%d/%d", j.ReportingNodes, j.Nodes)
+		}
+		row := []string{
+			j.DisplayID,
+			sanitize(j.User),
+			fmt.Sprintf("%.*s", maxNameLength, sanitize(j.Name)),
+			nodes,
+			formatCPUs(j.CPUsUsed, j.AllocatedCPUs),
+			formatMemory(j.MemoryUsedMB, &j.MemoryMB),
+		}
+		if hasGPUs {
+			row = append(row, fmt.Sprint(j.GPUs.Allocated))
+			row = append(row, gpuCells(&j.GPUs)...)
+		}
+		t.rows = append(t.rows, row)
+	}
+	t.insertActivity(len(t.header), func(row int) *v1.GPUActivity { return &v.Jobs[row].GPUs.Activity })
+	return t
+}
+
+func (v *Top) gpuTable() *section {
+	t := &section{noun: "GPU", keys: 2, header: []string{"NODE", "GPU", "JOBS", "UTIL", "GPU_MEM", "TEMP", "POWER", "STATUS"}}
+	for i := range v.GPUs {
+		g := &v.GPUs[i]
+		var jobs []string
+		for _, id := range g.Jobs {
+			jobs = append(jobs, id.String())
+		}
+		t.rows = append(t.rows, []string{
+			g.Node,
+			sanitize(g.Name),
+			cmp.Or(strings.Join(jobs, ","), "-"),
+			formatNumber(g.Utilization, "%"),
+			formatMemory(g.MemoryUsedMB, g.MemoryTotalMB),
+			formatNumber(g.Celsius, "C"),
+			formatNumber(g.Watts, "W"),
+			gpuStatus(g),
+		})
+	}
+	t.insertActivity(len(t.header)-1, func(row int) *v1.GPUActivity { return &v.GPUs[row].Activity })
+	return t
+}
+
+func gpuStatus(g *v1.TelemetryGPU) string {
+	unused := time.Duration(g.UnusedSeconds) * time.Second
+	switch {
+	case g.Error != "":
+		return sanitize(g.Error)
+	case g.Utilization == nil:
+		return notMeasured
+	case *g.Utilization > 0:
+		return "busy"
+	case g.Idle:
+		return "idle for " + unused.String()
+	case unused > 0:
+		return "unused for " + unused.String()
+	}
+	return "unused"
+}
+
+// sanitize replaces the characters with which a job name could control the terminal or break a table.
+func sanitize(s string) string {
+	return strings.Map(func(r rune) rune {
+		if !strconv.IsPrint(r) {
+			return '?'
+		}
+		return r
+	}, s)
+}
+
+func formatNumber(value *uint64, unit string) string {
+	if value == nil {
+		return notMeasured
+	}
+	return strconv.FormatUint(*value, 10) + unit
+}
+
+func formatCPUs(used *float64, allocated uint32) string {
+	if used == nil {
+		return fmt.Sprintf("%s/%d", notMeasured, allocated)
+	}
+	return fmt.Sprintf("%.1f/%d", *used, allocated)
+}
+
+// formatMemory formats used and available memory, such as "512M/80G".
+func formatMemory(usedMB, totalMB *uint64) string {
+	if totalMB == nil || *totalMB == 0 {
+		return formatSize(usedMB)
+	}
+	return formatSize(usedMB) + "/" + formatSize(totalMB)
+}
+
+// formatSize formats megabytes in the largest unit that leaves at least two digits.
+func formatSize(mb *uint64) string {
+	if mb == nil {
+		return notMeasured
+	}
+	const units = "MGTP"
+	size := float64(*mb)
+	unit := 0
+	for size >= 10_000 && unit < len(units)-1 {
+		size /= 1024
+		unit++
+	}
+	return fmt.Sprintf("%.0f%c", size, units[unit])
 }

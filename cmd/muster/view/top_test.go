@@ -1,6 +1,7 @@
 package view
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -93,14 +94,14 @@ func TestTopWriteText_FitsTheTerminal(t *testing.T) {
 	}
 }
 
-func TestTopWriteJSON_TellsZeroFromNotMeasured(t *testing.T) {
-	var out strings.Builder
-	if err := NewTop(sampleReply(), v1.TelemetryTables{Nodes: true}, false).WriteJSON(&out); err != nil {
+func TestTopJSON_TellsZeroFromNotMeasured(t *testing.T) {
+	out, err := json.MarshalIndent(NewTop(sampleReply(), v1.TelemetryTables{Nodes: true}, false), "", " ")
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`"utilization_percent": 0,`, `"utilization_percent": null,`, `"jobs": [],`} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("missing %s in:\n%s", want, &out)
+		if !strings.Contains(string(out), want) {
+			t.Errorf("missing %s in:\n%s", want, out)
 		}
 	}
 }
