@@ -32,7 +32,7 @@ func adoptCommand() *cli.Command {
 			&cli.UintFlag{Name: "job", Usage: "adopt into job `ID` instead of the newest job"},
 			&cli.StringFlag{Name: "socket", DefaultText: api.DefaultSocket, Usage: "`PATH` of this node's agent socket; outside PAM, " + api.SocketEnv + " also sets it"},
 		},
-		Action: adopt,
+		Action: cmdline.NoArgs(adopt),
 	}
 }
 
@@ -45,9 +45,6 @@ func nodeSocket() string {
 }
 
 func adopt(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	environ, err := os.ReadFile("/proc/self/environ")
 	if err != nil {
 		return err

@@ -29,14 +29,11 @@ func auditCommand() *cli.Command {
 			&cli.StringFlag{Name: "node", Usage: "show changes to node `NAME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per line"},
 		},
-		Action: audit,
+		Action: cmdline.WithArgs(0, 0, "none; filter with flags", audit),
 	}
 }
 
 func audit(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none; filter with flags"); err != nil {
-		return err
-	}
 	q := &api.AuditQuery{User: c.String("user"), Job: c.String("job"), Node: c.String("node")}
 	for name, at := range map[string]*job.Time{"since": &q.From, "until": &q.To} {
 		if !c.IsSet(name) {

@@ -37,14 +37,11 @@ func backupCommand() *cli.Command {
 			&cli.BoolFlag{Name: "no-certs", Usage: "omit the certificate authority from the backup"},
 			&cli.BoolFlag{Name: "force", Usage: "replace FILE if it exists; the old file stays intact until the new backup is complete and verified"},
 		},
-		Action: backup,
+		Action: cmdline.WithArgs(1, 1, "the file to write", backup),
 	}
 }
 
 func backup(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the file to write"); err != nil {
-		return err
-	}
 	if c.IsSet("certs") && c.Bool("no-certs") {
 		return errors.New("--certs and --no-certs cannot be used together")
 	}

@@ -30,7 +30,7 @@ func certsCommand() *cli.Command {
 					&cli.StringFlag{Name: "cluster", Required: true, Usage: "cluster `NAME`, as in cluster.toml"},
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
 				},
-				Action: initCerts,
+				Action: cmdline.NoArgs(initCerts),
 			},
 			{
 				Name:      "issue",
@@ -44,7 +44,7 @@ func certsCommand() *cli.Command {
 					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
 					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --output, keeping a copy of the old files"},
 				},
-				Action: issueCert,
+				Action: cmdline.NoArgs(issueCert),
 			},
 			{
 				Name:      "revoke",
@@ -60,7 +60,7 @@ func certsCommand() *cli.Command {
 						DefaultText: "revoke; required if they include nodes, or if NAME is a controller or a user",
 					},
 				},
-				Action: revokeCert,
+				Action: cmdline.WithArgs(1, 1, "the name of a host", revokeCert),
 			},
 			{
 				Name:        "revoked",
@@ -68,16 +68,13 @@ func certsCommand() *cli.Command {
 				UsageText:   "muster certs revoked [--json]",
 				Flags:       []cli.Flag{cmdline.JSONFlag()},
 				Description: "Certificates and tokens issued after the listed time are valid. muster audit shows which hosts have joined.",
-				Action:      listRevoked,
+				Action:      cmdline.NoArgs(listRevoked),
 			},
 		},
 	}
 }
 
 func initCerts(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	dir := c.String("output")
 	if identity.HasAuthorityKey(dir) {
 		return fmt.Errorf("muster certs init: %s already contains a certificate authority; replacing it would invalidate the certificates it issued", dir)
@@ -90,9 +87,6 @@ func initCerts(c *cli.Context) error {
 }
 
 func issueCert(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	authority, err := identity.LoadAuthority(c.String("ca"))
 	if err != nil {
 		return err
@@ -135,9 +129,6 @@ func checkIssueTarget(dir string, authority *identity.Authority) error {
 }
 
 func revokeCert(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the name of a host"); err != nil {
-		return err
-	}
 	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
 	var reply api.RevokeReply
 	if err := invoke(api.MethodRevoke, req, &reply); err != nil {
@@ -188,9 +179,6 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 }
 
 func listRevoked(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
 	if err != nil {
 		return err

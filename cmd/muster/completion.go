@@ -38,10 +38,7 @@ func completionCommand() *cli.Command {
 		Description: "The packages and make install provide these scripts. Otherwise, add this to ~/.bashrc or ~/.zshrc,\n" +
 			"with the name of your shell:\n" +
 			"  eval \"$(muster completion bash)\"",
-		Action: func(c *cli.Context) error {
-			if err := cmdline.CheckArgs(c, 0, 1, "bash or zsh"); err != nil {
-				return err
-			}
+		Action: cmdline.WithArgs(0, 1, "bash or zsh", func(c *cli.Context) error {
 			script := bashCompletion
 			switch shell := c.Args().First(); shell {
 			case "", "bash":
@@ -52,6 +49,6 @@ func completionCommand() *cli.Command {
 			}
 			_, err := fmt.Fprint(c.App.Writer, script)
 			return err
-		},
+		}),
 	}
 }

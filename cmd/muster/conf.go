@@ -38,21 +38,21 @@ func confCommand() *cli.Command {
 					&cli.Uint64Flag{Name: "mem", Value: hostMemory(), Usage: "memory per node, in `MB`"},
 					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:h100:8"},
 				},
-				Action: confInit,
+				Action: cmdline.WithArgs(0, 1, "the file to write, or none for standard output", confInit),
 			},
 			{
 				Name:      "check",
 				Usage:     "validate a cluster file and report all its problems",
 				UsageText: "muster conf check FILE [--json]",
 				Flags:     []cli.Flag{cmdline.JSONFlag()},
-				Action:    confCheck,
+				Action:    cmdline.WithArgs(1, 1, "the cluster file", confCheck),
 			},
 			{
 				Name:      "show",
 				Usage:     "print the cluster file that is in effect, or the default value of every key",
 				UsageText: "muster conf show [--defaults] [--json]",
 				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}, cmdline.JSONFlag()},
-				Action:    confShow,
+				Action:    cmdline.NoArgs(confShow),
 			},
 			confTestCommand(),
 		}, liveConfCommands()...),
@@ -71,9 +71,6 @@ func hostMemory() uint64 {
 }
 
 func confInit(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "the file to write, or none for standard output"); err != nil {
-		return err
-	}
 	host, err := os.Hostname()
 	if err != nil {
 		return err
@@ -104,9 +101,6 @@ func confInit(c *cli.Context) error {
 }
 
 func confCheck(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the cluster file"); err != nil {
-		return err
-	}
 	file, err := conf.Load(c.Args().First())
 	if err == nil {
 		err = checkSubmitScript(file.Cluster.JobSubmit, c.App.ErrWriter)
@@ -147,9 +141,6 @@ func printClusterFile(c *cli.Context, text string) error {
 }
 
 func confShow(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	if c.Bool("defaults") {
 		return printClusterFile(c, conf.Defaults())
 	}

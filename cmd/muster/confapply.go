@@ -38,14 +38,14 @@ func liveConfCommands() []*cli.Command {
 			Usage:     "roll back to the previous configuration, or to an earlier one",
 			UsageText: "muster conf undo [--to NUMBER] [--force]",
 			Flags:     []cli.Flag{force, &cli.Uint64Flag{Name: "to", Usage: "roll back to configuration `NUMBER`, as listed by muster conf history"}},
-			Action:    confUndo,
+			Action:    cmdline.NoArgs(confUndo),
 		},
 		{
 			Name:      "history",
 			Usage:     "list past configurations and nodes with a stale one, or print one configuration",
 			UsageText: "muster conf history [NUMBER] [--json]",
 			Flags:     []cli.Flag{cmdline.JSONFlag()},
-			Action:    confHistory,
+			Action:    cmdline.WithArgs(0, 1, "a configuration number, or none", confHistory),
 		},
 	}
 }
@@ -77,9 +77,6 @@ func confApply(c *cli.Context) error {
 }
 
 func confUndo(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	return applyConfig(c, &api.ConfigureRequest{RollbackTo: c.Uint64("to"), RollbackPrevious: !c.IsSet("to")})
 }
 
@@ -151,9 +148,6 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 }
 
 func confHistory(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "a configuration number, or none"); err != nil {
-		return err
-	}
 	request := &api.ConfigHistoryRequest{}
 	if arg := c.Args().First(); arg != "" {
 		n, err := strconv.ParseUint(arg, 10, 64)

@@ -41,14 +41,11 @@ func confTestCommand() *cli.Command {
 			&cli.StringFlag{Name: "interpreter", Usage: "run the script with the program `LUA`, instead of the newest Lua on this host"},
 			cmdline.JSONFlag(),
 		},
-		Action: testPolicy,
+		Action: cmdline.WithArgs(1, 1, "a script file", testPolicy),
 	}
 }
 
 func testPolicy(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a script file"); err != nil {
-		return err
-	}
 	text, err := os.ReadFile(c.Args().First())
 	if err != nil {
 		return err

@@ -78,17 +78,14 @@ type membership struct {
 }
 
 func membershipAction(minArgs, maxArgs int, want string, f func(*membership) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if err := cmdline.CheckArgs(c, minArgs, maxArgs, want); err != nil {
-			return err
-		}
+	return cmdline.WithArgs(minArgs, maxArgs, want, func(c *cli.Context) error {
 		client, err := api.Connect()
 		if err != nil {
 			return err
 		}
 		defer client.Close()
 		return f(&membership{c: c, client: client, out: c.App.Writer})
-	}
+	})
 }
 
 // controllers returns the members as the leader sees them, waiting for an election if necessary.

@@ -46,7 +46,7 @@ func devCommand() *cli.Command {
 					&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
 					&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
 				},
-				Action: devUp,
+				Action: cmdline.NoArgs(devUp),
 			},
 			{
 				Name:      "env",
@@ -60,14 +60,14 @@ func devCommand() *cli.Command {
 				Usage:     "simulate a crash of one daemon; node/NAME simulates a power failure, killing noded, shepherd and jobs",
 				UsageText: "muster dev kill --dir DIR ctld/leader | ctld/2 | noded/n3 | node/n3 | node/n[1-2] | gateway",
 				Flags:     []cli.Flag{dir},
-				Action:    devKill,
+				Action:    cmdline.WithArgs(1, 1, "one, such as ctld/leader or node/n3", devKill),
 			},
 			{
 				Name:      "stop",
 				Usage:     "stop a daemon cleanly, as systemctl stop does; jobs keep running",
 				UsageText: "muster dev stop --dir DIR ctld/leader | ctld/2 | noded/n3 | noded/n[1-2] | gateway",
 				Flags:     []cli.Flag{dir},
-				Action:    devStop,
+				Action:    cmdline.WithArgs(1, 1, "one, such as noded/n3", devStop),
 			},
 			{
 				Name:  "start",
@@ -82,7 +82,7 @@ func devCommand() *cli.Command {
 					&cli.Uint64Flag{Name: "mem", Usage: "memory that the dynamic node detects, in `MB`", DefaultText: "a quarter of this host's memory"},
 					&cli.StringSliceFlag{Name: "gres", Usage: "devices that the dynamic node detects, as `GRES` such as gpu:a100:8"},
 				},
-				Action: devStart,
+				Action: cmdline.WithArgs(0, 1, "one at most, such as ctld/2 or node/n3", devStart),
 			},
 			devFaultCommand(dir),
 			devGPUMonitorCommand(),
@@ -91,16 +91,13 @@ func devCommand() *cli.Command {
 				Usage:     "stop the cluster and its jobs, and remove everything but the logs",
 				UsageText: "muster dev down --dir DIR",
 				Flags:     []cli.Flag{dir},
-				Action:    devDown,
+				Action:    cmdline.NoArgs(devDown),
 			},
 		},
 	}
 }
 
 func devUp(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	for _, name := range []string{"controllers", "cpus", "port"} {
 		if c.IsSet(name) && c.Int(name) < 1 {
 			return fmt.Errorf("--%s %d: want 1 or more", name, c.Int(name))
@@ -203,23 +200,14 @@ func devEnv(c *cli.Context) error {
 }
 
 func devStop(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "one, such as noded/n3"); err != nil {
-		return err
-	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Stop(c.Args().First()) })
 }
 
 func devKill(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "one, such as ctld/leader or node/n3"); err != nil {
-		return err
-	}
 	return withCluster(c, func(cluster *dev.Cluster) error { return cluster.Kill(c.Args().First()) })
 }
 
 func devStart(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "one at most, such as ctld/2 or node/n3"); err != nil {
-		return err
-	}
 	if c.Bool("dynamic") {
 		node := dev.DynamicNode{Features: c.String("features"), CPUs: int(c.Uint("cpus")), MemoryMB: c.Uint64("mem"), GRES: c.StringSlice("gres")}
 		return withCluster(c, func(cluster *dev.Cluster) error { return cluster.StartDynamic(c.Context, c.Args().First(), node) })
@@ -233,9 +221,6 @@ func devStart(c *cli.Context) error {
 }
 
 func devDown(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	return withCluster(c, (*dev.Cluster).Down)
 }
 

@@ -69,14 +69,11 @@ A kind that the vendor of the node's devices cannot show is refused.`,
 			&cli.StringFlag{Name: "message", Usage: "`TEXT` of the kernel's message"},
 			&cli.BoolFlag{Name: "transient", Usage: "let a GPU reset or a reboot repair the fault; otherwise only clear does"},
 		},
-		Action: devFault,
+		Action: cmdline.WithArgs(1, 1, "the kind of fault, such as xid or clear", devFault),
 	}
 }
 
 func devFault(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the kind of fault, such as xid or clear"); err != nil {
-		return err
-	}
 	kind := hardware.Kind(c.Args().First())
 	if err := checkFaultFlags(c, kind); err != nil {
 		return err

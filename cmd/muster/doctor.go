@@ -36,14 +36,11 @@ func doctorCommand() *cli.Command {
 			&cli.StringFlag{Name: "node", DefaultText: "this host", Usage: "with --bundle, the node `NAME`"},
 			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with muster init --dir or muster join --dir"},
 		},
-		Action: runDoctor,
+		Action: cmdline.NoArgs(runDoctor),
 	}
 }
 
 func runDoctor(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	d := &doctor.Doctor{Host: &setup.Host{Layout: setup.SystemLayout()}, Users: c.StringSlice("user")}
 	if len(d.Users) > api.MaxCheckedUsers {
 		return fmt.Errorf("--user: want at most %d users", api.MaxCheckedUsers)

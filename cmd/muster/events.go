@@ -46,14 +46,11 @@ func eventsCommand() *cli.Command {
 			&cli.StringFlag{Name: "since", Usage: "show events from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours, now"},
 			&cli.Uint64Flag{Name: "after", Usage: "show events after the one with this `CURSOR`"},
 		},
-		Action: runEvents,
+		Action: cmdline.WithArgs(0, 0, "none; filter with flags", runEvents),
 	}
 }
 
 func runEvents(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none; filter with flags"); err != nil {
-		return err
-	}
 	filter, err := parseEventFilter(c)
 	if err != nil {
 		return err

@@ -31,15 +31,12 @@ func gresCommand() *cli.Command {
 				&cli.StringFlag{Name: "from", Usage: "read the topology from `FILE` (- for standard input): nvidia-smi topo -m output, an NCCL or RCCL topology file, or hwloc XML"},
 				cmdline.JSONFlag(),
 			},
-			Action: gresShow,
+			Action: cmdline.NoArgs(gresShow),
 		}},
 	}
 }
 
 func gresShow(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	m, err := loadMachine(c.String("from"))
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func healthCommand() *cli.Command {
 			&cli.UintFlag{Name: "limit", Value: 50, Usage: "show at most the last `N` entries of the history"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON document, which lists healthy nodes too"},
 		},
-		Action: showHealth,
+		Action: cmdline.WithArgs(0, 1, "at most one list of nodes, such as n[1-4],n7", showHealth),
 		Subcommands: []*cli.Command{
 			clearHealthCommand(),
 			overrideHealthCommand(),
@@ -39,9 +39,6 @@ func healthCommand() *cli.Command {
 }
 
 func showHealth(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
-		return err
-	}
 	since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
 	if err != nil {
 		return fmt.Errorf("--since: %w", err)
@@ -76,14 +73,11 @@ func clearHealthCommand() *cli.Command {
 			&cli.StringFlag{Name: "check", Usage: "clear only the conditions of the check `NAME`, such as xid"},
 			&cli.StringFlag{Name: "device", Usage: "clear only the conditions of the device `NAME`, such as gpu3"},
 		},
-		Action: clearHealth,
+		Action: cmdline.WithArgs(1, 1, "a list of nodes, such as n[1-4],n7", clearHealth),
 	}
 }
 
 func clearHealth(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-4],n7"); err != nil {
-		return err
-	}
 	req := &api.ClearHealthRequest{Nodes: c.Args().First(), Check: c.String("check"), Device: c.String("device")}
 	var reply api.ClearHealthReply
 	if err := invoke(api.MethodClearHealth, req, &reply); err != nil {
@@ -115,14 +109,11 @@ func overrideHealthCommand() *cli.Command {
 			&cli.StringFlag{Name: "device", Usage: "override only the conditions of the device `NAME`, such as gpu3"},
 			&cli.BoolFlag{Name: "cancel", Usage: "end the override; this may end jobs"},
 		},
-		Action: overrideHealth,
+		Action: cmdline.WithArgs(1, 1, "a list of nodes, such as n[1-4],n7", overrideHealth),
 	}
 }
 
 func overrideHealth(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-4],n7"); err != nil {
-		return err
-	}
 	req := &api.OverrideHealthRequest{Nodes: c.Args().First(), Check: c.String("check"), Device: c.String("device"), Cancel: c.Bool("cancel")}
 	var reply api.OverrideHealthReply
 	if err := invoke(api.MethodOverrideHealth, req, &reply); err != nil {
@@ -152,13 +143,13 @@ func breakerCommand() *cli.Command {
 				Name:      "apply",
 				Usage:     "carry out the withheld actions of NODES, or of all nodes; this may end jobs",
 				UsageText: "muster health breaker apply [NODES]",
-				Action:    applyWithheld,
+				Action:    cmdline.WithArgs(0, 1, "at most one list of nodes, such as n[1-4],n7", applyWithheld),
 			},
 			{
 				Name:      "close",
 				Usage:     "close all breakers and restart their counts; withheld actions stay withheld",
 				UsageText: "muster health breaker close",
-				Action:    closeBreaker,
+				Action:    cmdline.NoArgs(closeBreaker),
 			},
 		},
 	}
@@ -179,9 +170,6 @@ func showBreaker(c *cli.Context) error {
 }
 
 func applyWithheld(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "at most one list of nodes, such as n[1-4],n7"); err != nil {
-		return err
-	}
 	var reply api.BreakerReply
 	if err := invoke(api.MethodResetBreaker, &api.BreakerRequest{Apply: cmp.Or(c.Args().First(), "ALL")}, &reply); err != nil {
 		return err
@@ -196,9 +184,6 @@ func applyWithheld(c *cli.Context) error {
 }
 
 func closeBreaker(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	if err := invoke(api.MethodResetBreaker, &api.BreakerRequest{Close: true}, &api.BreakerReply{}); err != nil {
 		return err
 	}

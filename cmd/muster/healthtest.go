@@ -51,14 +51,11 @@ func healthTestCommand() *cli.Command {
 			&cli.Float64Flag{Name: "tolerance", Value: 10, Usage: "do not report a node as slow if its result is within `PERCENT` of the median"},
 			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
 		},
-		Action: runHealthTests,
+		Action: cmdline.WithArgs(1, 1, "a list of nodes, such as n[1-8] or ALL", runHealthTests),
 	}
 }
 
 func runHealthTests(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a list of nodes, such as n[1-8] or ALL"); err != nil {
-		return err
-	}
 	tolerance := c.Float64("tolerance") / 100
 	if isValid := tolerance >= 0 && tolerance < 1; !isValid {
 		return errors.New("--tolerance must be at least 0 and below 100")

@@ -35,14 +35,11 @@ func initCommand() *cli.Command {
 			portFlag("node-port", "6818", "`PORT` of the compute nodes; change it to run beside Slurm"),
 			portFlag("http-port", "6820", "`PORT` of the web interface, the REST API and the metrics"),
 		}, hostFlags()...),
-		Action: initCluster,
+		Action: cmdline.NoArgs(initCluster),
 	}
 }
 
 func initCluster(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	host, err := newSetupHost(c)
 	if err != nil {
 		return err

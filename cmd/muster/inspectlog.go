@@ -40,10 +40,7 @@ func inspectLogCommand() *cli.Command {
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "with --replay, stop at a command that takes longer than `TIME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per command"},
 		},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-				return err
-			}
+		Action: cmdline.NoArgs(func(c *cli.Context) error {
 			opts := restore.InspectOptions{
 				From:      c.Uint64("from"),
 				To:        c.Uint64("to"),
@@ -59,7 +56,7 @@ func inspectLogCommand() *cli.Command {
 				return errors.New("--to must not be less than --from")
 			}
 			return restore.InspectLog(c.App.Writer, c.String("data"), opts, offlineLogger())
-		},
+		}),
 	}
 }
 
@@ -75,10 +72,7 @@ func skipEntryCommand() *cli.Command {
 			&cli.IntSliceFlag{Name: "command", Usage: "position `N` of the command in the entry; may be repeated; optional if the entry has only one"},
 			&cli.BoolFlag{Name: "all", Usage: "remove all commands of the entry"},
 		},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.CheckArgs(c, 1, 1, "the index of a log entry"); err != nil {
-				return err
-			}
+		Action: cmdline.WithArgs(1, 1, "the index of a log entry", func(c *cli.Context) error {
 			index, err := strconv.ParseUint(c.Args().First(), 10, 64)
 			if err != nil || index == 0 {
 				return fmt.Errorf("invalid index %q; use a number from muster controllers inspect-log", c.Args().First())
@@ -89,6 +83,6 @@ func skipEntryCommand() *cli.Command {
 			}
 			defer cmdline.CatchInterrupts(c)() // to finish rewriting the log
 			return restore.SkipEntry(c.App.Writer, c.String("data"), opts, offlineLogger())
-		},
+		}),
 	}
 }

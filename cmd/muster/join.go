@@ -32,14 +32,11 @@ func joinCommand() *cli.Command {
 			&cli.BoolFlag{Name: "renew", Usage: "replace this host's key and certificate, keeping a copy of the old files, and restart its services"},
 			&cli.StringFlag{Name: "certs", Usage: "write only the certificate, to `DIR`, and print the daemon's command; needs no root"},
 		}, hostFlags()...),
-		Action: join,
+		Action: cmdline.WithArgs(1, 1, "a token, or -", join),
 	}
 }
 
 func join(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a token, or -"); err != nil {
-		return err
-	}
 	text := c.Args().First()
 	if text == "-" {
 		if _, err := fmt.Fscanln(c.App.Reader, &text); err != nil {

@@ -50,14 +50,11 @@ func logsCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON object for each file of --list, or for each part of the output"},
 			&cli.BoolFlag{Name: "daemons", Usage: "show the daemons' recent log lines about the job (operators only)"},
 		},
-		Action: showLogs,
+		Action: cmdline.WithArgs(1, 1, "a job ID", showLogs),
 	}
 }
 
 func showLogs(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
-		return err
-	}
 	for _, pair := range [][2]string{
 		{"daemons", "follow"}, {"daemons", "tail"}, {"daemons", "file"}, {"daemons", "list"}, {"daemons", "raw"},
 		{"list", "follow"}, {"list", "tail"}, {"list", "raw"},

@@ -25,7 +25,7 @@ func portForwardCommand() *cli.Command {
 			"interrupt it or the job ends. JOB is an ID or a name. LOCAL defaults to PORT, and 0 selects a free port.\n\n" +
 			"Only your own programs can connect, and only if a process of the job listens on PORT.",
 		Flags:  targetFlags(),
-		Action: forwardPort,
+		Action: cmdline.WithArgs(2, 2, "a job's ID or name, and a port", forwardPort),
 	}
 }
 
@@ -44,9 +44,6 @@ func parsePorts(text string) (local, remote uint16, err error) {
 }
 
 func forwardPort(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 2, 2, "a job's ID or name, and a port"); err != nil {
-		return err
-	}
 	local, port, err := parsePorts(c.Args().Get(1))
 	if err != nil {
 		return err

@@ -23,10 +23,7 @@ func recoverCommand() *cli.Command {
 			&cli.StringFlag{Name: "conf", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
 			nextJobIDFlag(),
 		},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-				return err
-			}
+		Action: cmdline.NoArgs(func(c *cli.Context) error {
 			nextJob, err := parseNextJobID(c)
 			if err != nil {
 				return err
@@ -43,6 +40,6 @@ func recoverCommand() *cli.Command {
 			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. The next job gets ID %d.\nStart it, "+
 				"then move the data directories of the others away, and add them again with muster join.\n", r.Name, r.Index, r.NextJob)
 			return err
-		},
+		}),
 	}
 }

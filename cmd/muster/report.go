@@ -30,14 +30,11 @@ func reportCommand() *cli.Command {
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write the report to `FILE`, replacing it atomically"},
 			&cli.StringFlag{Name: "mail", Usage: "mail the report to these comma-separated `ADDRESSES` using " + sendmailPath},
 		},
-		Action: runReport,
+		Action: cmdline.WithArgs(1, 1, "one of "+strings.Join(report.Names(), ", "), runReport),
 	}
 }
 
 func runReport(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "one of "+strings.Join(report.Names(), ", ")); err != nil {
-		return err
-	}
 	name := c.Args().First()
 	format, err := cmdline.Format(c)
 	if err != nil {

@@ -34,14 +34,11 @@ func rerunCommand() *cli.Command {
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
 			cmdline.JSONFlag(),
 		},
-		Action: rerunJob,
+		Action: cmdline.WithArgs(1, math.MaxInt, "a job ID", rerunJob),
 	}
 }
 
 func rerunJob(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, math.MaxInt, "a job ID"); err != nil {
-		return err
-	}
 	if c.Bool("json") && c.Bool("parsable") {
 		return fmt.Errorf("--json cannot be combined with --parsable")
 	}

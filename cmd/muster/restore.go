@@ -31,7 +31,7 @@ func restoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "dir", Usage: "write cluster.toml, certs and data to `DIR` instead of the paths that the services use"},
 			nextJobIDFlag(),
 		},
-		Action: runRestore,
+		Action: cmdline.WithArgs(1, 1, "the backup", runRestore),
 	}
 }
 
@@ -50,9 +50,6 @@ func parseNextJobID(c *cli.Context) (job.ID, error) {
 }
 
 func runRestore(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the backup"); err != nil {
-		return err
-	}
 	nextJob, err := parseNextJobID(c)
 	if err != nil {
 		return err

@@ -33,11 +33,11 @@ func serviceCommand() *cli.Command {
 			{
 				Name: "list", Usage: "list the services that you can see", UsageText: "muster service list [options]",
 				Flags:  []cli.Flag{&cli.StringFlag{Name: "user", Usage: "list only the services of `USER`"}, cmdline.JSONFlag()},
-				Action: listServices,
+				Action: cmdline.NoArgs(listServices),
 			},
 			{
 				Name: "show", Usage: "show a service's address, replicas and problems", UsageText: "muster service show [options] NAME",
-				Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: showService,
+				Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: cmdline.WithArgs(1, 1, "a service", showService),
 			},
 			{
 				Name: "update", Usage: "change a service's script or settings",
@@ -55,7 +55,7 @@ func serviceCommand() *cli.Command {
 			},
 			{
 				Name: "delete", Usage: "delete a service and cancel its replicas at once", UsageText: "muster service delete [options] NAME",
-				Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: deleteService,
+				Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: cmdline.WithArgs(1, 1, "a service", deleteService),
 			},
 			{
 				Name: "key", Usage: "manage the keys with which clients call one service",
@@ -66,11 +66,11 @@ func serviceCommand() *cli.Command {
 							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, in s, m or h, such as 720h"},
 							cmdline.JSONFlag(),
 						},
-						Action: createServiceKey,
+						Action: cmdline.WithArgs(1, 2, "a service and, optionally, a name for the key", createServiceKey),
 					},
 					{
 						Name: "revoke", Usage: "revoke a key; muster service show lists their names", UsageText: "muster service key revoke [options] NAME KEY_NAME",
-						Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: revokeServiceKey,
+						Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: cmdline.WithArgs(2, 2, "a service and the name of a key", revokeServiceKey),
 					},
 				},
 			},
@@ -96,16 +96,10 @@ func scaleService(c *cli.Context) error {
 }
 
 func deleteService(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a service"); err != nil {
-		return err
-	}
 	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), Delete: true}, c.Bool("json"))
 }
 
 func revokeServiceKey(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 2, 2, "a service and the name of a key"); err != nil {
-		return err
-	}
 	if c.Args().Get(1) == "" {
 		return fmt.Errorf("the name of the key is empty; muster service show lists the keys")
 	}
@@ -142,9 +136,6 @@ func changeService(c *cli.Context, req *api.ServiceRequest, asJSON bool) error {
 }
 
 func createServiceKey(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 2, "a service and, optionally, a name for the key"); err != nil {
-		return err
-	}
 	key := api.ServiceKeyPrefix + rand.Text()
 	req := &api.ServiceKeyRequest{Service: c.Args().First(), Name: c.Args().Get(1), Hash: sha256.Sum256([]byte(key))}
 	if req.Name == "" {
@@ -185,9 +176,6 @@ func formatReplicas(r api.ReplicaRange) string {
 }
 
 func listServices(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	var list api.ServiceList
 	if err := invoke(api.MethodServices, &api.ServiceQuery{User: c.String("user")}, &list); err != nil {
 		return err
@@ -208,9 +196,6 @@ func listServices(c *cli.Context) error {
 }
 
 func showService(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a service"); err != nil {
-		return err
-	}
 	query := &api.ServiceQuery{Name: c.Args().First(), User: c.String("user"), IsOwn: c.String("user") == ""}
 	var list api.ServiceList
 	if err := invoke(api.MethodServices, query, &list); err != nil {

@@ -42,10 +42,10 @@ func tokenCommand() *cli.Command {
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
 					&cli.BoolFlag{Name: "command", Usage: "print the muster join command on standard output instead of the token; by default it goes to standard error"},
 				},
-				Action: createToken,
+				Action: cmdline.NoArgs(createToken),
 			},
-			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list [--json]", Flags: []cli.Flag{cmdline.JSONFlag()}, Action: listTokens},
-			{Name: "revoke", Usage: "revoke a token", UsageText: "muster token revoke ID", Action: revokeToken},
+			{Name: "list", Usage: "list valid tokens, without their secrets", UsageText: "muster token list [--json]", Flags: []cli.Flag{cmdline.JSONFlag()}, Action: cmdline.NoArgs(listTokens)},
+			{Name: "revoke", Usage: "revoke a token", UsageText: "muster token revoke ID", Action: cmdline.WithArgs(1, 1, "a token ID", revokeToken)},
 		},
 	}
 }
@@ -57,9 +57,6 @@ func callTokens(q *api.TokenRequest) (*api.TokenReply, error) {
 }
 
 func createToken(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	lifetime := c.Duration("lifetime")
 	if lifetime < time.Second || c.Uint("uses") > 1<<31 {
 		return fmt.Errorf("muster token create: --lifetime %s --uses %d: want at least a second, and at most %d uses", lifetime, c.Uint("uses"), 1<<31)
@@ -97,9 +94,6 @@ func createToken(c *cli.Context) error {
 }
 
 func listTokens(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
 	if err != nil {
 		return err
@@ -184,9 +178,6 @@ func orAny(s string) string {
 }
 
 func revokeToken(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a token ID"); err != nil {
-		return err
-	}
 	id, err := strconv.ParseUint(c.Args().First(), 16, 64)
 	if err != nil || id == 0 {
 		return fmt.Errorf("muster token revoke: invalid token ID %q; want the 16 digits shown by `muster token list`", c.Args().First())

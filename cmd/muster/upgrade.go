@@ -26,7 +26,7 @@ func upgradeCommand() *cli.Command {
 				Usage:     "show the cluster version, and the release and supported versions of every daemon",
 				UsageText: "muster upgrade status [--json]",
 				Flags:     []cli.Flag{cmdline.JSONFlag()},
-				Action:    showUpgradeStatus,
+				Action:    cmdline.NoArgs(showUpgradeStatus),
 			},
 			{
 				Name:  "finalize",
@@ -34,7 +34,7 @@ func upgradeCommand() *cli.Command {
 				UsageText: "muster upgrade finalize\n\n" +
 					"All controllers must be running the new release. Back up the cluster first: afterwards, the\n" +
 					"previous release refuses the controllers' data.",
-				Action: finalizeUpgrade,
+				Action: cmdline.NoArgs(finalizeUpgrade),
 			},
 		},
 	}
@@ -141,9 +141,6 @@ func fetchUpgradeStatus(client *api.Client) (*upgradeStatus, error) {
 }
 
 func showUpgradeStatus(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	client, err := api.Connect()
 	if err != nil {
 		return err
@@ -160,9 +157,6 @@ func showUpgradeStatus(c *cli.Context) error {
 }
 
 func finalizeUpgrade(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	client, err := api.Connect()
 	if err != nil {
 		return err

@@ -30,14 +30,11 @@ func webCommand() *cli.Command {
 				DefaultText: "$MUSTER_URL, web.url in cluster.toml, or a running controller",
 			},
 		},
-		Action: printWebLink,
+		Action: cmdline.WithArgs(0, 1, "a job ID or a page", printWebLink),
 	}
 }
 
 func printWebLink(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "a job ID or a page"); err != nil {
-		return err
-	}
 	ticket := rand.Text()
 	var reply api.WebLinkReply
 	if err := invoke(api.MethodWebLink, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {

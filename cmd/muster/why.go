@@ -35,14 +35,11 @@ func whyCommand() *cli.Command {
 			cmdline.JSONFlag(),
 			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
 		},
-		Action: explainJob,
+		Action: cmdline.WithArgs(1, 1, "a job ID", explainJob),
 	}
 }
 
 func explainJob(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "a job ID"); err != nil {
-		return err
-	}
 	if c.Bool("json") {
 		return printExplanationJSON(c)
 	}

@@ -91,6 +91,19 @@ func takesValue(command *cli.Command, name string) bool {
 	return false
 }
 
+// WithArgs returns an action that calls run if CheckArgs accepts the arguments.
+func WithArgs(minArgs, maxArgs int, want string, run cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := CheckArgs(c, minArgs, maxArgs, want); err != nil {
+			return err
+		}
+		return run(c)
+	}
+}
+
+// NoArgs is WithArgs for a command that takes no arguments.
+func NoArgs(run cli.ActionFunc) cli.ActionFunc { return WithArgs(0, 0, "none", run) }
+
 // CheckArgs returns an error unless the command has between minArgs and maxArgs arguments. want
 // describes the expected arguments for the error message.
 func CheckArgs(c *cli.Context, minArgs, maxArgs int, want string) error {

@@ -26,7 +26,7 @@ func Command() *cli.Command {
 			Usage:     "write an archive of the Slurm cluster that this host belongs to, without changing it",
 			UsageText: "muster migrate export [--slurm-bin DIR] ARCHIVE",
 			Flags:     []cli.Flag{&cli.StringFlag{Name: "slurm-bin", Usage: "`DIR` with Slurm's commands (default: the first in PATH that are not Muster's)"}},
-			Action:    runExport,
+			Action:    cmdline.WithArgs(1, 1, "the archive to write", runExport),
 		}, confCommand(), {
 			Name:      "import",
 			Usage:     "load an archive into this cluster; repeat it after an interruption, or with a later export",
@@ -48,9 +48,6 @@ func Command() *cli.Command {
 }
 
 func runExport(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the archive to write"); err != nil {
-		return err
-	}
 	dirs := filepath.SplitList(os.Getenv("PATH"))
 	if c.IsSet("slurm-bin") {
 		dir, err := filepath.Abs(c.String("slurm-bin"))
@@ -69,10 +66,7 @@ func runExport(c *cli.Context) error {
 
 // withArchive returns an action that calls run with the open archive. ifInterrupted describes what a signal leaves.
 func withArchive(run func(*cli.Context, *archive) error, ifInterrupted string) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if err := cmdline.CheckArgs(c, 1, 1, "an archive"); err != nil {
-			return err
-		}
+	return cmdline.WithArgs(1, 1, "an archive", func(c *cli.Context) error {
 		defer cmdline.CatchInterrupts(c)()
 		err := cmdline.Await(c.Context, func() error {
 			a, err := openArchive(c.Args().First(), c.App.ErrWriter)
@@ -86,7 +80,7 @@ func withArchive(run func(*cli.Context, *archive) error, ifInterrupted string) c
 			return fmt.Errorf("%w; %s", err, ifInterrupted)
 		}
 		return err
-	}
+	})
 }
 
 func runImport(c *cli.Context, a *archive) error {

@@ -20,14 +20,11 @@ func confCommand() *cli.Command {
 			&cli.StringFlag{Name: "zone", Value: conf.HostZone(), Usage: "the cluster's time zone, as an IANA `NAME`"},
 			&cli.BoolFlag{Name: "quiet", Usage: "report only the behavior changes"},
 		},
-		Action: convertConf,
+		Action: cmdline.WithArgs(0, 1, "the slurm.conf to read", convertConf),
 	}
 }
 
 func convertConf(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 1, "the slurm.conf to read"); err != nil {
-		return err
-	}
 	path := c.Args().First()
 	if path == "" {
 		path = "/etc/slurm/slurm.conf"
