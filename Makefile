@@ -1,4 +1,5 @@
 # make build             build the programs in bin/
+# make install           copy them, with systemd units and manual pages, to PREFIX (default: /usr/local)
 # make demo              watch a local cluster survive a broken GPU and a killed controller
 # make test              run the unit tests, and the main tasks on a cluster of real daemons
 # make test-integration  run the other end-to-end tests, the simulations and the slow unit tests
@@ -8,7 +9,6 @@
 #
 # The top of the Makefile lists further targets, for packages, benchmarks and the web UI.
 
-# make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make tar             the same for an archive of the files that make install copies
 # make release         build complete packages and archives for both architectures, with checksums, in dist/VERSION
@@ -20,6 +20,7 @@
 # make pilot           run jobs that combine features on that site for 25 minutes, with noise, faults and administration (needs root)
 # make pilot-selftest  check that the pilot detects deliberately injected bugs (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
+# make vulncheck       look for known vulnerabilities in the code that the programs call (needs vuln.go.dev)
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
 # make bench           benchmark a cluster of three controllers and four nodes
@@ -87,6 +88,7 @@ INSTALL_FROM = $(BIN)
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+GOVULNCHECK_VERSION := v1.11.0
 NFPM_VERSION := v2.48.0
 NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
@@ -133,7 +135,7 @@ SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testi
 INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint cover conformance bench \
+.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
         bench-slurm bench-compare bench-live bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate freeze clean
 
 build: build-cgo build-static
@@ -280,6 +282,9 @@ lint: vet
 
 vet:
 	$(GO) vet -tags 'full,record,$(PMIX)' ./...
+
+vulncheck:
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION) -tags '$(PMIX)' ./cmd/...
 
 cover:
 	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh

@@ -39,3 +39,15 @@ jobs:
         run: sudo --preserve-env=CI,XDG_CACHE_HOME,GOMODCACHE env "PATH=$PATH" .ci/run ${{ matrix.part }}
       - name: Let the runner save the cache
         run: sudo chown -R "$USER" /tmp/ci-cache
+
+  # Not part of .ci/run, because its result depends on a database on the internet.
+  vulncheck:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable # go.mod names the oldest release, which lacks later security fixes
+          cache: false
+      - run: make vulncheck
