@@ -5,7 +5,7 @@ const (
 	VerbAdd      = "add"      // add a non-voting member
 	VerbPromote  = "promote"  // make a voter; rejected until it has caught up
 	VerbDemote   = "demote"   // make a non-voter
-	VerbRemove   = "remove"   // remove from the Raft group
+	VerbDelete   = "delete"   // remove from the Raft group
 	VerbTransfer = "transfer" // transfer leadership; without a name, to any other voter
 	// VerbEnroll adds a joining controller to the configuration and, as a non-voter, to the Raft
 	// group. It can be repeated.

@@ -41,7 +41,7 @@ type JoinReply struct {
 
 // TokenRequest creates, lists or drops join tokens.
 type TokenRequest struct {
-	Verb     string   `wire:"1"` // create, list, drop
+	Verb     string   `wire:"1"` // create, list, revoke
 	Role     string   `wire:"2"`
 	Names    string   `wire:"3"`
 	Subnets  []string `wire:"4"`

@@ -309,7 +309,7 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 		t.Fatal(end.Err)
 	}
 	tc.stop(removed)
-	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers.Name}, &api.ControllersRequest{Verb: "remove", Name: removed}); end.Err != nil {
+	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers.Name}, &api.ControllersRequest{Verb: api.VerbDelete, Name: removed}); end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke); end.Err != nil {

@@ -236,7 +236,7 @@ func (m *membership) remove(name string) error {
 	if err := m.stepDown(name); err != nil {
 		return err
 	}
-	if err := m.change(api.VerbRemove, name, ""); err != nil {
+	if err := m.change(api.VerbDelete, name, ""); err != nil {
 		return err
 	}
 	return m.printLine("Removed %s. Stop it, and do not restart it with its old data directory.", name)

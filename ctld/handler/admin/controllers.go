@@ -19,7 +19,7 @@ func parseMemberOp(verb string) service.MemberOp {
 		return service.Promote
 	case api.VerbDemote:
 		return service.Demote
-	case api.VerbRemove:
+	case api.VerbDelete:
 		return service.RemoveMember
 	case api.VerbTransfer:
 		return service.Transfer
@@ -46,7 +46,7 @@ func applyControllerVerb(ctx context.Context, core service.Core, r *service.Requ
 	c := service.MemberChange{Op: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
 	switch {
 	case c.Op == 0:
-		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use add, promote, demote, remove or transfer")
+		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use add, promote, demote, delete or transfer")
 	case c.Name == "" && c.Op != service.Transfer:
 		return api.Invalid("a controller name is required")
 	case c.Op == service.AddMember:

@@ -16,7 +16,7 @@ func TestChangeControllers_RejectsInvalid(t *testing.T) {
 		req  api.ControllersRequest
 		want string
 	}{
-		{1000, api.ControllersRequest{Verb: api.VerbRemove, Name: "c1"}, "Invalid user"},
+		{1000, api.ControllersRequest{Verb: api.VerbDelete, Name: "c1"}, "Invalid user"},
 		{0, api.ControllersRequest{Verb: "crown", Name: "c1"}, "crown"},
 		{0, api.ControllersRequest{Verb: api.VerbDemote}, "name"},
 		{0, api.ControllersRequest{Verb: api.VerbAdd, Name: "c4", Address: "here"}, "host:port"},
