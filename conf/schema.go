@@ -25,7 +25,7 @@ type schema struct {
 
 	FailureSignatures []failureSignatureTable `toml:"failure_signature" doc:"An error message by which muster why recognizes the cause of a job's failure, in addition to the built-in ones. See [Find out why a job failed](../user/failed-jobs.md#add-the-errors-of-your-site)."`
 
-	Submit submitTable `toml:"submit" doc:"The job submit script, for policies that rules cannot express. It is Slurm's job_submit.lua, and runs before the rules when a job is submitted or updated. See docs/admin/job-submit-policy.md for examples; muster policy test runs a script against past jobs."`
+	Submit submitTable `toml:"submit" doc:"The job submit script, for policies that rules cannot express. It is Slurm's job_submit.lua, and runs before the rules when a job is submitted or updated. See docs/admin/job-submit-policy.md for examples; muster conf test runs a script against past jobs."`
 
 	Timers   timersTable   `toml:"timers" doc:"Timeouts and intervals used by the daemons."`
 	Programs programsTable `toml:"programs" doc:"Site programs that run before and after jobs, steps and tasks, and defaults for MPI."`
@@ -42,7 +42,7 @@ type schema struct {
 	Containers containersTable `toml:"containers" doc:"Defaults for the containers of --container-image, which need no configuration to work. Changes apply to jobs that start afterwards. See [Containers](../admin/containers.md)."`
 	Cache      cacheTable      `toml:"cache" doc:"The cache of container images, named containers and datasets on each node. See [Containers](../admin/containers.md#the-cache)."`
 
-	Access accessTable `toml:"access" doc:"Features that are available by default and that a site can withhold. muster conf import turns off those that are off in Slurm."`
+	Access accessTable `toml:"access" doc:"Features that are available by default and that a site can withhold. muster migrate conf turns off those that are off in Slurm."`
 
 	Web webTable `toml:"web" doc:"TLS and sign-in for the REST API and the web interface, which need no configuration to work. See [REST API and web interface](../admin/web.md)."`
 
