@@ -1,4 +1,5 @@
 # make build             build the programs in bin/
+# make install           copy them, with systemd units and manual pages, to PREFIX (default: /usr/local)
 # make demo              watch a local cluster survive a broken GPU and a killed controller
 # make test              run the unit tests, and the main tasks on a cluster of real daemons
 # make test-integration  run the other end-to-end tests, the simulations and the slow unit tests
@@ -8,7 +9,6 @@
 #
 # The top of the Makefile lists further targets, for packages, benchmarks and the web UI.
 
-# make install         copy them, with systemd units, manual pages, completions and monitoring files, to $(DESTDIR)$(PREFIX)
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make tar             the same for an archive of the files that make install copies
 # make release         build complete packages and archives for both architectures, with checksums, in dist/VERSION
@@ -20,6 +20,7 @@
 # make pilot           run jobs that combine features on that site for 25 minutes, with noise, faults and administration (needs root)
 # make pilot-selftest  check that the pilot detects deliberately injected bugs (needs root)
 # make fuzz            fuzz the controller with user requests for FUZZ_TIME, then flood it for FLOOD_TIME
+# make vulncheck       look for known vulnerabilities in the code that the programs call (needs vuln.go.dev)
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
 # make bench           benchmark a cluster of three controllers and four nodes
@@ -87,6 +88,7 @@ INSTALL_FROM = $(BIN)
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+GOVULNCHECK_VERSION := v1.11.0
 NFPM_VERSION := v2.48.0
 NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
@@ -124,7 +126,7 @@ without_vm = $$($(GO) list -tags 'full,$(PMIX)' $(1) | grep -v '/test/robustness
 # The packages that match the patterns $(1) and have tests. The others need no build.
 with_tests = $(shell $(GO) list -e -tags '$(PMIX)' -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1))
 # The packages outside test/ whose tests start controllers, node daemons or shepherds.
-DAEMON_PACKAGES := muster/ctld muster/noded muster/noded/shepherd
+DAEMON_PACKAGES := muster/ctld muster/noded muster/noded/shepherd/launcher
 UNIT_PACKAGES = $(filter-out muster/test muster/test/% $(DAEMON_PACKAGES),$(call with_tests,./...))
 SMOKE_PACKAGE := muster/test/e2e/smoke
 # The packages that test less with -short, which also reduces the cases of rapid.
@@ -133,7 +135,7 @@ SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testi
 INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint cover conformance bench \
+.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
         bench-slurm bench-compare bench-live bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate freeze clean
 
 build: build-cgo build-static
@@ -143,10 +145,10 @@ help:
 
 # The commands also run inside containers, which may have any C library or none.
 build-static:
-	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-container
+	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-user-helper
 	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
-	@ln -sfn muster-container $(BIN)/enroot
+	@ln -sfn muster-user-helper $(BIN)/enroot
 
 # The programs that are linked against the C library. They are optional here; packaging/package.sh checks for them.
 build-cgo:
@@ -166,7 +168,7 @@ install:
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	@for f in $(INSTALL_FROM)/*; do \
 		to=$(DESTDIR)$(PREFIX)/bin/$${f##*/}; \
-		if [ $${f##*/} = enroot ] && [ -e $$to ] && [ "$$(readlink $$to)" != muster-container ]; then \
+		if [ $${f##*/} = enroot ] && [ -e $$to ] && [ "$$(readlink $$to)" != muster-user-helper ]; then \
 			echo "keeping NVIDIA's $$to, which cannot reach Muster's containers; choose another PREFIX to have both" >&2; \
 		elif [ -L $$f ]; then ln -sfn $$(readlink $$f) $$to; \
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
@@ -175,7 +177,7 @@ install:
 	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
 	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
 	install -D -t $(DESTDIR)$(PREFIX)/share/muster/apparmor packaging/apparmor/load-profile
-	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-container > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-container
+	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-user-helper > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-user-helper
 	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ]; then $(PREFIX)/share/muster/apparmor/load-profile; fi
 	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(INSTALL_FROM)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \
@@ -280,6 +282,9 @@ lint: vet
 
 vet:
 	$(GO) vet -tags 'full,record,$(PMIX)' ./...
+
+vulncheck:
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION) -tags '$(PMIX)' ./cmd/...
 
 cover:
 	OUT="$(abspath $(COVER_DIR))" GO=$(GO) test/cover.sh

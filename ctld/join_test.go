@@ -301,7 +301,7 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 	admin := tc.client(identity.Controller, at, at)
 	revoke := &api.RevokeRequest{Role: "controller", Name: removed}
 	_, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke)
-	if end.Err == nil || !strings.Contains(end.Err.Text, "muster controllers remove "+removed) {
+	if end.Err == nil || !strings.Contains(end.Err.Text, "muster controllers delete "+removed) {
 		t.Errorf("revoking a member: got %v, want an error that names the remove command", end.Err)
 	}
 	old := tc.client(identity.Controller, removed, at)
@@ -309,7 +309,7 @@ func TestRevoke_ControllerCertificate(t *testing.T) {
 		t.Fatal(end.Err)
 	}
 	tc.stop(removed)
-	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers.Name}, &api.ControllersRequest{Verb: "remove", Name: removed}); end.Err != nil {
+	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodControllers.Name}, &api.ControllersRequest{Verb: api.VerbDelete, Name: removed}); end.Err != nil {
 		t.Fatal(end.Err)
 	}
 	if _, end := call(t, admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke); end.Err != nil {

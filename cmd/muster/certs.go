@@ -25,26 +25,26 @@ func certsCommand() *cli.Command {
 			{
 				Name:      "init",
 				Usage:     "create the certificate authority of a new cluster (ca.pem and ca-key.pem)",
-				UsageText: "muster certs init --cluster NAME --dir DIR",
+				UsageText: "muster certs init --cluster NAME --output DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "cluster", Required: true, Usage: "cluster `NAME`, as in cluster.toml"},
-					&cli.StringFlag{Name: "dir", Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
+					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`; must not already contain a certificate authority"},
 				},
-				Action: initCerts,
+				Action: cmdline.NoArgs(initCerts),
 			},
 			{
 				Name:      "issue",
 				Usage:     "issue a certificate offline; controllers also get a copy of the CA key",
-				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] [--renew] --out DIR",
+				UsageText: "muster certs issue --ca DIR --role controller|compute|login|remote --name NAME [--host HOST …] [--renew] --output DIR",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "ca", Required: true, Usage: "`DIR` that holds ca.pem and ca-key.pem"},
 					&cli.StringFlag{Name: "role", Required: true, Usage: "certificate `ROLE`: controller, compute, login or remote"},
 					&cli.StringFlag{Name: "name", Required: true, Usage: "`NAME` of the controller or host, as in cluster.toml"},
 					&cli.StringSliceFlag{Name: "host", Usage: "`HOST` name or IP address at which HTTPS clients reach a controller, besides its name; repeatable"},
-					&cli.StringFlag{Name: "out", Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
-					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --out, keeping a copy of the old files"},
+					&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Required: true, Usage: "output `DIR`, to pass to musterd --certs on that host"},
+					&cli.BoolFlag{Name: "renew", Usage: "replace the key and certificate in --output, keeping a copy of the old files"},
 				},
-				Action: issueCert,
+				Action: cmdline.NoArgs(issueCert),
 			},
 			{
 				Name:      "revoke",
@@ -53,14 +53,14 @@ func certsCommand() *cli.Command {
 				Description: "The user tokens, browser sessions, portal tokens and join tokens that were created on the host, or by the user, end too.\n" +
 					"The jobs and crontab entries that were submitted through them are listed. New certificates and tokens can still be issued.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers remove), or user"},
+					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers delete), or user"},
 					&cli.BoolFlag{Name: "hold", Usage: "hold the listed jobs and crontab entries until an operator runs scontrol release; running jobs continue"},
 					&cli.StringFlag{
 						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on or by NAME: revoke or keep",
 						DefaultText: "revoke; required if they include nodes, or if NAME is a controller or a user",
 					},
 				},
-				Action: revokeCert,
+				Action: cmdline.WithArgs(1, 1, "the name of a host", revokeCert),
 			},
 			{
 				Name:        "revoked",
@@ -68,17 +68,14 @@ func certsCommand() *cli.Command {
 				UsageText:   "muster certs revoked [--json]",
 				Flags:       []cli.Flag{cmdline.JSONFlag()},
 				Description: "Certificates and tokens issued after the listed time are valid. muster audit shows which hosts have joined.",
-				Action:      listRevoked,
+				Action:      cmdline.NoArgs(listRevoked),
 			},
 		},
 	}
 }
 
 func initCerts(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
-	dir := c.String("dir")
+	dir := c.String("output")
 	if identity.HasAuthorityKey(dir) {
 		return fmt.Errorf("muster certs init: %s already contains a certificate authority; replacing it would invalidate the certificates it issued", dir)
 	}
@@ -90,15 +87,12 @@ func initCerts(c *cli.Context) error {
 }
 
 func issueCert(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	authority, err := identity.LoadAuthority(c.String("ca"))
 	if err != nil {
 		return err
 	}
 	role := identity.Role(c.String("role"))
-	out := c.String("out")
+	out := c.String("output")
 	if role != identity.Controller && c.IsSet("host") {
 		return errors.New("muster certs issue: --host applies only to --role controller")
 	}
@@ -135,9 +129,6 @@ func checkIssueTarget(dir string, authority *identity.Authority) error {
 }
 
 func revokeCert(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the name of a host"); err != nil {
-		return err
-	}
 	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
 	var reply api.RevokeReply
 	if err := invoke(api.MethodRevoke, req, &reply); err != nil {
@@ -188,9 +179,6 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 }
 
 func listRevoked(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	reply, err := callTokens(&api.TokenRequest{Verb: "list"})
 	if err != nil {
 		return err

@@ -37,11 +37,11 @@ func controllersCommand() *cli.Command {
 				Action:    membershipAction(2, 2, "a name and an address", (*membership).runAdd),
 			},
 			{
-				Name:      "remove",
-				Usage:     "remove a controller, first transferring leadership if it is the leader",
-				UsageText: "muster controllers remove [--force] NAME",
+				Name:      "delete",
+				Usage:     "delete a controller, first transferring leadership if it is the leader",
+				UsageText: "muster controllers delete [--force] NAME",
 				Flags:     []cli.Flag{force},
-				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runRemove),
+				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runDelete),
 			},
 			{
 				Name:      "replace",
@@ -78,17 +78,14 @@ type membership struct {
 }
 
 func membershipAction(minArgs, maxArgs int, want string, f func(*membership) error) cli.ActionFunc {
-	return func(c *cli.Context) error {
-		if err := cmdline.CheckArgs(c, minArgs, maxArgs, want); err != nil {
-			return err
-		}
+	return cmdline.WithArgs(minArgs, maxArgs, want, func(c *cli.Context) error {
 		client, err := api.Connect()
 		if err != nil {
 			return err
 		}
 		defer client.Close()
 		return f(&membership{c: c, client: client, out: c.App.Writer})
-	}
+	})
 }
 
 // controllers returns the members as the leader sees them, waiting for an election if necessary.
@@ -233,13 +230,13 @@ func (m *membership) poll(done func() (bool, error)) error {
 	}
 }
 
-func (m *membership) runRemove() error { return m.remove(m.c.Args().First()) }
+func (m *membership) runDelete() error { return m.remove(m.c.Args().First()) }
 
 func (m *membership) remove(name string) error {
 	if err := m.stepDown(name); err != nil {
 		return err
 	}
-	if err := m.change(api.VerbRemove, name, ""); err != nil {
+	if err := m.change(api.VerbDelete, name, ""); err != nil {
 		return err
 	}
 	return m.printLine("Removed %s. Stop it, and do not restart it with its old data directory.", name)

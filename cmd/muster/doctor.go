@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -37,14 +36,11 @@ func doctorCommand() *cli.Command {
 			&cli.StringFlag{Name: "node", DefaultText: "this host", Usage: "with --bundle, the node `NAME`"},
 			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with muster init --dir or muster join --dir"},
 		},
-		Action: runDoctor,
+		Action: cmdline.NoArgs(runDoctor),
 	}
 }
 
 func runDoctor(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-		return err
-	}
 	d := &doctor.Doctor{Host: &setup.Host{Layout: setup.SystemLayout()}, Users: c.StringSlice("user")}
 	if len(d.Users) > api.MaxCheckedUsers {
 		return fmt.Errorf("--user: want at most %d users", api.MaxCheckedUsers)
@@ -66,9 +62,7 @@ func runDoctor(c *cli.Context) error {
 	report := d.Run(c.Context)
 	var err error
 	if c.Bool("json") {
-		encoder := json.NewEncoder(c.App.Writer)
-		encoder.SetIndent("", "  ")
-		err = encoder.Encode(report)
+		err = cmdline.PrintJSON(c, report)
 	} else {
 		err = report.WriteText(c.App.Writer)
 	}

@@ -14,24 +14,21 @@ func recoverCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "recover",
 		Usage: "recover from a permanently lost quorum by making a stopped controller the only member",
-		UsageText: "muster controllers recover --data DIR [--config FILE] [--next-job-id ID]\n\n" +
+		UsageText: "muster controllers recover --data DIR [--conf FILE] [--next-job-id ID]\n\n" +
 			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
 			"times). Run this command there and start it. Then move the data directories of the others\n" +
 			"away, and add them again with muster join.",
 		Flags: []cli.Flag{
 			stoppedDataFlag(),
-			&cli.StringFlag{Name: "config", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
+			&cli.StringFlag{Name: "conf", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
 			nextJobIDFlag(),
 		},
-		Action: func(c *cli.Context) error {
-			if err := cmdline.CheckArgs(c, 0, 0, "none"); err != nil {
-				return err
-			}
+		Action: cmdline.NoArgs(func(c *cli.Context) error {
 			nextJob, err := parseNextJobID(c)
 			if err != nil {
 				return err
 			}
-			file, err := conf.Load(c.String("config"))
+			file, err := conf.Load(c.String("conf"))
 			if err != nil {
 				return err
 			}
@@ -43,6 +40,6 @@ func recoverCommand() *cli.Command {
 			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. The next job gets ID %d.\nStart it, "+
 				"then move the data directories of the others away, and add them again with muster join.\n", r.Name, r.Index, r.NextJob)
 			return err
-		},
+		}),
 	}
 }

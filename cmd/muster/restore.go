@@ -31,7 +31,7 @@ func restoreCommand() *cli.Command {
 			&cli.StringFlag{Name: "dir", Usage: "write cluster.toml, certs and data to `DIR` instead of the paths that the services use"},
 			nextJobIDFlag(),
 		},
-		Action: runRestore,
+		Action: cmdline.WithArgs(1, 1, "the backup", runRestore),
 	}
 }
 
@@ -50,9 +50,6 @@ func parseNextJobID(c *cli.Context) (job.ID, error) {
 }
 
 func runRestore(c *cli.Context) error {
-	if err := cmdline.CheckArgs(c, 1, 1, "the backup"); err != nil {
-		return err
-	}
 	nextJob, err := parseNextJobID(c)
 	if err != nil {
 		return err
@@ -106,7 +103,7 @@ func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) str
 			b.WriteString("- On each other controller, move the data directory away and run the join command that muster init prints.\n")
 		}
 	} else {
-		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --config %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
+		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --conf %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
 		for _, p := range r.Others {
 			fmt.Fprintf(&b, "- Start %s with --join and an empty data directory, and add it:\n    muster controllers add %s %s\n", p.Name, p.Name, p.Address)
 		}

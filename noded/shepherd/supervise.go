@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/raise"
+	"muster/internal/process"
 	"muster/internal/strerror"
 )
 
@@ -26,7 +26,7 @@ const (
 // descendant or, if failFast is set, as soon as the task fails. program is the path of
 // muster-shepherd.
 func (s *Spec) Supervise(program string, failFast bool) {
-	if s.Path != program { // TaskPrologMain searches PATH and reports exec errors as usual
+	if s.Path != program { // TaskPrologCommand searches PATH and reports exec errors as usual
 		s.Args = TaskPrologArgs(program, nil, s.Args)
 	}
 	mode := waitAlways
@@ -60,7 +60,7 @@ func SuperviseMain(args []string) (code int) {
 	go forwardSignals(signals, task)
 	status := reapAll(task, args[0] == waitOnSuccess)
 	if status.Signaled() {
-		raise.Default(status.Signal())
+		process.Raise(status.Signal())
 		return 128 + int(status.Signal())
 	}
 	return status.ExitStatus()

@@ -3,7 +3,10 @@ package cmdline
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -88,6 +91,19 @@ func takesValue(command *cli.Command, name string) bool {
 	return false
 }
 
+// WithArgs returns an action that calls run if CheckArgs accepts the arguments.
+func WithArgs(minArgs, maxArgs int, want string, run cli.ActionFunc) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := CheckArgs(c, minArgs, maxArgs, want); err != nil {
+			return err
+		}
+		return run(c)
+	}
+}
+
+// NoArgs is WithArgs for a command that takes no arguments.
+func NoArgs(run cli.ActionFunc) cli.ActionFunc { return WithArgs(0, 0, "none", run) }
+
 // CheckArgs returns an error unless the command has between minArgs and maxArgs arguments. want
 // describes the expected arguments for the error message.
 func CheckArgs(c *cli.Context, minArgs, maxArgs int, want string) error {
@@ -127,3 +143,21 @@ func PrintJSON(c *cli.Context, document any) error {
 
 // List returns items, but an empty list in place of nil, which JSON would show as null.
 func List[T any](items []T) []T { return append([]T{}, items...) }
+
+// WriteOutput writes text to a new file, creating its parent directories, or to standard output if path is "".
+// It fails if the file exists.
+func WriteOutput(c *cli.Context, path string, text []byte) error {
+	if path == "" {
+		_, err := c.App.Writer.Write(text)
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	return errors.Join(err, f.Close())
+}

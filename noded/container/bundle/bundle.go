@@ -1,6 +1,6 @@
 // Package bundle runs a task in an OCI runtime bundle (Slurm's --container) with runc.
 //
-// As in Slurm, each task has its own container. Three processes of muster-container take part:
+// As in Slurm, each task has its own container. Three processes of muster-user-helper take part:
 //
 //   - Run stands in for the task on the host. It forwards signals and exits with the task's status.
 //   - The launcher enters a private mount namespace, protects the bundle and the cgroups from runc, and
@@ -12,7 +12,6 @@
 package bundle
 
 import (
-	"encoding/gob"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,12 +25,13 @@ import (
 	oci "github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"muster/internal/raise"
+	"muster/internal/process"
+	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/container/cdi"
 )
 
-// Command is the internal subcommand of muster-container that must call Main.
+// Command is the internal subcommand of muster-user-helper that must call Main.
 const Command = "bundle"
 
 // Arguments of Command.
@@ -76,7 +76,7 @@ func Run(dir string, spec *container.Spec, args, env []string) (int, error) {
 		return 0, fmt.Errorf("--container=%s: %w", spec.Options.Bundle, err)
 	}
 	if status.Signaled() {
-		raise.Default(status.Signal())
+		process.Raise(status.Signal())
 		return 128 + int(status.Signal()), nil
 	}
 	return status.ExitStatus(), nil
@@ -175,26 +175,25 @@ func (r *runner) run(t *task) (unix.WaitStatus, error) {
 		return 0, err
 	}
 	defer conn.Close()
-	encoder := gob.NewEncoder(conn)
-	if err := encoder.Encode(t); err != nil {
+	if _, err := conn.Write(wire.AppendFrame(nil, t)); err != nil {
 		return 0, fmt.Errorf("send the task to the container: %w", err)
 	}
 	go func() {
 		for sig := range signals {
 			if sig != unix.SIGCHLD && sig != unix.SIGURG { // SIGURG belongs to the Go runtime
-				encoder.Encode(sig.(syscall.Signal)) // fails only if the task has exited
+				conn.Write([]byte{byte(sig.(syscall.Signal))}) // fails only if the task has exited
 			}
 		}
 	}()
 
-	var status unix.WaitStatus
-	reportErr := gob.NewDecoder(conn).Decode(&status)
+	var reported result
+	reportErr := wire.ReadFrame(conn, &reported, container.MaxTaskBytes)
 	// Reaping init adds the container's resource usage to this process's.
 	initStatus, err := waitFor(initPID, initPID)
 	if reportErr != nil {
 		return initStatus, err
 	}
-	return status, nil
+	return reported.Status, nil
 }
 
 // start runs the launcher and returns the connection to the container's init and its process ID.
