@@ -5,9 +5,9 @@
 // reference to an undefined node is an error that names the file and line. Diff compares two Files
 // and Init writes a starter file.
 //
-// The keys are declared as struct tags in schema.go. A decoder fills the schema from TOML, and a
-// builder validates it and produces the File. Defaults and Reference render the same tags as
-// documentation.
+// Each key is declared once, by the tags of the field that stores it; see package settings. A decoder fills those fields
+// from TOML. A builder then adds the nodes, partitions and topologies, and checks what involves several keys. Defaults and
+// Reference render the same tags as documentation.
 package conf
 
 import (
@@ -31,8 +31,9 @@ type File struct {
 	Nodes       []Daemon // parallel to Cluster.Nodes
 	// Need is the oldest cluster version that knows all keys in the text. The text is stored, so a key counts even if it
 	// has its default.
-	Need   wire.Need
-	schema *schema // decoded values, for Diff
+	Need     wire.Need
+	schema   *schema
+	settings []setting // for Diff
 }
 
 // Daemon holds the addresses and host-local settings of a controller or noded.
@@ -127,7 +128,7 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	}
 	d := &decoder{lines: scanLines(string(text))}
 	var s schema
-	d.decodeTable("", raw, &s)
+	decoded := d.decodeTable("", raw, &s)
 	b := &builder{decoder: d, schema: &s}
 	file := b.build()
 	if strict && len(d.problems) > 0 {
@@ -137,6 +138,7 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	file.Cluster.Source = string(text)
 	file.Need = d.need
 	file.schema = &s
+	file.settings = decoded
 	return file, nil
 }
 

@@ -229,7 +229,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "bind = '[::]'\n", "without port and brackets"},
 		{minimalConfig + "[[controller]]\nname = 'c'\nhttp_port = 6817\n", "http_port: 6817 is also the controller's port"},
 		{minimalConfig + "[[controller]]\nname = 'c'\nhttp_bind = 'c:6820'\n", "without port and brackets"},
-		{minimalConfig + "[policy]\nhttp_trusted_networks = ['lan']\n", `"lan" is not a network`},
+		{minimalConfig + "[web]\nhttp_trusted_networks = ['lan']\n", `"lan" is not a network`},
 		{minimalConfig + "[[controller]]\nname = 'c'\naddresses = 'c:6817'\n", "without port and brackets"},
 		{minimalConfig + "gres = 'gpu:-1'\n", "want name:count"},
 		{minimalConfig + "gres = 'gpu:2K'\n", "at most 1024 GPUs"},
@@ -309,8 +309,8 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[health.repair]\nsteps = \"reset\"\nprogram = \"/fix\"\n", "would never run"},
 		{minimalConfig + "[health.repair]\nattempts = 11\n", "want at most 10"},
 		{minimalConfig + "[health.preflight]\ntimeout = 0\n", "want at least 1s"},
-		{minimalConfig + "[limits]\nmax_script = \"1G\"\n", "max_script and max_environment: want at most 14M together"},
-		{minimalConfig + "[limits]\nmax_environment = \"0\"\n", "max_environment: want at least 1M"},
+		{minimalConfig + "[limits]\nmax_script = \"13M\"\n", "max_script and max_environment: want at most 14M together"},
+		{minimalConfig + "[limits]\nmax_environment = \"0\"\n", "max_environment: want 1M to 13M"},
 		{minimalConfig + "[limits]\nmax_array_size = 5000000\n", "at most 4000001"},
 		{minimalConfig + "[limits]\nfirst_job_id = 67108864\n", "at most 67108863"},
 		{minimalConfig + "[[option]]\nname = \"Big_Pages\"\nhelp = \"x\"\n", "cluster.toml:5: option Big_Pages: the name may contain only lowercase letters, digits and -"},
@@ -368,7 +368,7 @@ func TestBillingWeights(t *testing.T) {
 func TestPrices(t *testing.T) {
 	f := parse(t, minimalConfig+"[policy]\nprices = [\"CPU=0.0125\", \"gres/gpu:a100=2\"]\ncurrency = \"EUR\"\n")
 	want := []partition.Price{{TRES: "cpu", Millionths: 12_500}, {TRES: "gres/gpu:a100", Millionths: 2_000_000}}
-	if got := f.Cluster.Policy.Prices; !reflect.DeepEqual(got, want) || f.Cluster.Policy.Currency != "EUR" {
+	if got := f.Cluster.Pricing.Prices; !reflect.DeepEqual(got, want) || f.Cluster.Pricing.Currency != "EUR" {
 		t.Errorf("got %v", got)
 	}
 	for _, bad := range []string{"cpu", "cpu=", "=1", "cpu=-1", "cpu=0.1234567", "cpu=free", "cpu=1\", \"cpu=2"} {
@@ -390,43 +390,43 @@ func TestScanLines_MultilineValues(t *testing.T) {
 
 func TestValues(t *testing.T) {
 	for _, c := range []struct {
-		into setter
+		kind string
 		raw  any
-		want any
+		want uint64
 	}{
-		{new(seconds), int64(30), seconds(30)},
-		{new(seconds), "7d", seconds(7 * 86400)},
-		{new(seconds), "2000ms", seconds(2)},
-		{new(millis), int64(30), millis(30)},
-		{new(millis), "2s", millis(2000)},
-		{new(timeLimit), int64(30), timeLimit(30)},
-		{new(timeLimit), "30", timeLimit(30)},
-		{new(timeLimit), "0", timeLimit(0)},
-		{new(timeLimit), "30:01", timeLimit(31)},
-		{new(timeLimit), "1:30:00", timeLimit(90)},
-		{new(timeLimit), "2-12", timeLimit(3600)},
-		{new(timeLimit), "2d", timeLimit(2880)},
-		{new(timeLimit), "90s", timeLimit(2)},
-		{new(timeLimit), "1-00:05", timeLimit(1445)},
-		{new(timeLimit), "infinite", timeLimit(job.Unlimited)},
-		{new(megabytes), int64(4000), megabytes(4000)},
-		{new(megabytes), "64G", megabytes(65536)},
-		{new(megabytes), "1P", megabytes(1 << 30)},
+		{"seconds", int64(30), 30},
+		{"seconds", "7d", 7 * 86400},
+		{"seconds", "2000ms", 2},
+		{"milliseconds", int64(30), 30},
+		{"milliseconds", "2s", 2000},
+		{"minutes", int64(30), 30},
+		{"minutes", "30", 30},
+		{"minutes", "0", 0},
+		{"minutes", "30:01", 31},
+		{"minutes", "1:30:00", 90},
+		{"minutes", "2-12", 3600},
+		{"minutes", "2d", 2880},
+		{"minutes", "90s", 2},
+		{"minutes", "1-00:05", 1445},
+		{"minutes", "infinite", uint64(job.Unlimited)},
+		{"megabytes", int64(4000), 4000},
+		{"megabytes", "64G", 65536},
+		{"megabytes", "1P", 1 << 30},
 	} {
-		if err := c.into.set(c.raw); err != nil || reflect.ValueOf(c.into).Elem().Interface() != c.want {
-			t.Errorf("%T of %v: got %v, %v", c.into, c.raw, reflect.ValueOf(c.into).Elem(), err)
+		if got, err := valueTypes[c.kind].parse(c.raw); err != nil || got.Uint() != c.want {
+			t.Errorf("%s of %v: got %v, %v", c.kind, c.raw, got, err)
 		}
 	}
 	for _, c := range []struct {
-		into setter
+		kind string
 		raw  any
 	}{
-		{new(seconds), "1500ms"}, {new(seconds), ""}, {new(seconds), "s"}, {new(seconds), "9999999999999d"}, {new(seconds), true},
-		{new(millis), "0s"}, {new(timeLimit), "1:2:3:4"}, {new(timeLimit), "-5"},
-		{new(megabytes), "4k"}, {new(megabytes), "-1"}, {new(megabytes), "99999999P"}, {new(megabytes), int64(-1)}, {new(count), int64(0)}, {new(ports), int64(0)}, {new(ports), "[1-x]"},
+		{"seconds", "1500ms"}, {"seconds", ""}, {"seconds", "s"}, {"seconds", "9999999999999d"}, {"seconds", true},
+		{"milliseconds", "0s"}, {"minutes", "1:2:3:4"}, {"minutes", "-5"},
+		{"megabytes", "4k"}, {"megabytes", "-1"}, {"megabytes", "99999999P"}, {"megabytes", int64(-1)}, {"count", int64(0)}, {"ports", int64(0)}, {"ports", "[1-x]"},
 	} {
-		if err := c.into.set(c.raw); err == nil {
-			t.Errorf("%T accepted invalid value %v", c.into, c.raw)
+		if _, err := valueTypes[c.kind].parse(c.raw); err == nil {
+			t.Errorf("%s accepted invalid value %v", c.kind, c.raw)
 		}
 	}
 }
@@ -487,13 +487,6 @@ func TestReference(t *testing.T) {
 	text, err := os.ReadFile(page)
 	if err != nil || string(text) != Reference() {
 		t.Errorf("%s is out of date (%v); run make generate", page, err)
-	}
-	for _, table := range tableDocs() {
-		for _, f := range table.fields {
-			if f.Tag.Get("toml") == "" || f.Tag.Get("doc") == "" {
-				t.Errorf("%s in %s has no toml or doc tag", f.Name, table.header())
-			}
-		}
 	}
 }
 

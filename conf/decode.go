@@ -3,6 +3,7 @@ package conf
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
@@ -23,91 +24,127 @@ func (d *decoder) fail(path, format string, args ...any) {
 	d.problems = append(d.problems, Problem{d.lines.lookup(path), fmt.Sprintf(format, args...)})
 }
 
-// setter is implemented by schema types that parse and validate their own values.
-type setter interface {
-	// set parses a TOML value. Its error describes the accepted forms.
-	set(v any) error
+// hasFailed reports whether the line of a key path has a problem.
+func (d *decoder) hasFailed(path string) bool {
+	return slices.ContainsFunc(d.problems, func(p Problem) bool { return p.Line == d.lines.lookup(path) })
 }
 
-// decodeTable fills the struct that into points to, first with its defaults and then with the
-// values in raw.
-func (d *decoder) decodeTable(path string, raw map[string]any, into any) {
+// decodeTable fills the struct that into points to with the values in raw, or else with its defaults. It returns the
+// setting of every key.
+func (d *decoder) decodeTable(path string, raw map[string]any, into any) []setting {
 	v := reflect.ValueOf(into).Elem()
-	known := map[string]reflect.Value{}
-	var names []string
-	for i := range v.NumField() {
-		f := v.Type().Field(i)
-		name := f.Tag.Get("toml")
-		known[name] = v.Field(i)
-		names = append(names, name)
-		since, _ := strconv.Atoi(f.Tag.Get("since")) // 0 if it is missing
-		if raw[name] != nil && version.Cluster(since) > d.need.Version {
-			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + name + inTableSuffix(path)}
+	return d.decodeKeys(path, raw, keysOf(v.Type()), v)
+}
+
+func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into reflect.Value) []setting {
+	written := map[string]any{}
+	d.flatten(path, raw, written, namesByTable(path, keys))
+	out := make([]setting, len(keys))
+	for i := range keys {
+		k := &keys[i]
+		at := joinPath(path, k.path())
+		field := into.FieldByIndex(k.Index)
+		out[i] = setting{key: k, value: none}
+		if value := k.tagValue("default"); value != nil {
+			out[i].value = d.decodeValue(at, k, value, field)
 		}
-		if text, ok := f.Tag.Lookup("default"); ok {
-			if err := assign(v.Field(i), defaultValue(v.Field(i), text)); err != nil {
-				d.fail(path, "default of %s: %v", name, err)
-			}
-		}
-		if f.Type.Kind() == reflect.Struct && raw[name] == nil {
-			d.decodeTable(joinPath(path, name), nil, v.Field(i).Addr().Interface())
-		}
-	}
-	for _, key := range d.keysInFileOrder(path, raw) {
-		at := joinPath(path, key)
-		field, ok := known[key]
-		if !ok {
-			d.fail(at, "unknown key %s%s%s", key, inTableSuffix(path), suggestKey(key, names))
+		value, isWritten := written[at]
+		if !isWritten {
 			continue
 		}
-		d.decodeValue(at, key, raw[key], field)
+		since, _ := strconv.Atoi(k.Tag.Get("since")) // 0 if it is missing
+		if version.Cluster(since) > d.need.Version {
+			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + k.name + inTableSuffix(cmp.Or(path, k.table))}
+		}
+		if k.isTableArray() {
+			out[i].entries = d.decodeTableArray(at, k, value, field)
+		} else {
+			out[i].value = d.decodeValue(at, k, value, field)
+		}
+	}
+	return out
+}
+
+// namesByTable returns the names of the keys and tables that each table at or below path may contain.
+func namesByTable(path string, keys []key) map[string][]string {
+	names := map[string][]string{}
+	for i := range keys {
+		for at := joinPath(path, keys[i].path()); at != path; {
+			table, name := splitPath(at)
+			if !slices.Contains(names[table], name) {
+				names[table] = append(names[table], name)
+			}
+			at = table
+		}
+	}
+	return names
+}
+
+// flatten adds the values of a table and of the tables within it to byPath, and reports the keys that are not known.
+func (d *decoder) flatten(path string, raw, byPath map[string]any, known map[string][]string) {
+	for _, name := range slices.Sorted(maps.Keys(raw)) {
+		at := joinPath(path, name)
+		table, isTable := raw[name].(map[string]any)
+		switch {
+		case !slices.Contains(known[path], name):
+			d.fail(at, "unknown key %s%s%s", name, inTableSuffix(path), suggestKey(name, known[path]))
+		case known[at] == nil:
+			byPath[at] = raw[name]
+		case isTable:
+			d.flatten(at, table, byPath, known)
+		default:
+			d.fail(at, "%s is a table: write [%s] and its keys below it", name, at)
+		}
 	}
 }
 
-// keysInFileOrder returns the keys of a table in the order they appear in the file.
-func (d *decoder) keysInFileOrder(path string, raw map[string]any) []string {
-	keys := make([]string, 0, len(raw))
-	for k := range raw {
-		keys = append(keys, k)
+// decodeValue stores a TOML value in field, and returns it as Diff shows it.
+func (d *decoder) decodeValue(path string, k *key, raw any, field reflect.Value) string {
+	switch {
+	case k.isList():
+		return d.decodeList(path, k, raw, field)
+	case field.Kind() == reflect.Map:
+		d.decodeStringMap(path, k.name, raw, field)
+		return formatValue(raw)
 	}
-	slices.SortFunc(keys, func(a, b string) int {
-		return cmp.Or(d.lines.lookup(joinPath(path, a))-d.lines.lookup(joinPath(path, b)), cmp.Compare(a, b))
-	})
-	return keys
-}
-
-func (d *decoder) decodeValue(path, key string, raw any, field reflect.Value) {
-	switch field.Kind() {
-	case reflect.Struct:
-		if table, ok := raw.(map[string]any); ok {
-			d.decodeTable(path, table, field.Addr().Interface())
-			return
+	value, err := k.parse(raw)
+	if err != nil {
+		d.fail(path, "%s: %v", k.name, err)
+		if text, ok := raw.(string); ok && field.Kind() == reflect.String {
+			field.SetString(text) // or other keys that need this one would be reported too
 		}
-		d.fail(path, "%s is a table: write [%s] and its keys below it", key, path)
-	case reflect.Slice:
-		if _, ok := field.Addr().Interface().(setter); ok {
-			d.decodeScalar(path, key, raw, field)
-			return
-		}
-		if field.Type().Elem().Kind() == reflect.Struct {
-			d.decodeTableArray(path, key, raw, field)
-			return
-		}
-		d.decodeStringList(path, key, raw, field)
-	case reflect.Map:
-		d.decodeStringMap(path, key, raw, field)
-	case reflect.Pointer: // optional value
+		return formatValue(raw)
+	}
+	if field.Kind() == reflect.Pointer && value.Kind() != reflect.Pointer { // optional value
 		field.Set(reflect.New(field.Type().Elem()))
-		d.decodeValue(path, key, raw, field.Elem())
-	default:
-		d.decodeScalar(path, key, raw, field)
+		field = field.Elem()
 	}
+	if value.CanUint() && field.OverflowUint(value.Uint()) {
+		d.fail(path, "%s: %s is too large", k.name, describe(raw))
+		return formatValue(raw)
+	}
+	field.Set(value.Convert(field.Type()))
+	if k.syntax.format != nil {
+		return k.syntax.format(value.Interface())
+	}
+	return formatValue(raw)
 }
 
-func (d *decoder) decodeScalar(path, key string, raw any, field reflect.Value) {
-	if err := assign(field, raw); err != nil {
-		d.fail(path, "%s: %v", key, err)
+// decodeList is decodeValue for a list of strings.
+func (d *decoder) decodeList(path string, k *key, raw any, field reflect.Value) string {
+	field.SetZero()
+	for _, item := range asList(raw) {
+		if _, ok := item.(string); !ok {
+			d.fail(path, "%s: want a list of strings, got %s", k.name, describe(item))
+			break
+		}
+		if value, err := k.parse(item); err != nil {
+			d.fail(path, "%s: %v", k.name, err)
+		} else {
+			field.Set(reflect.Append(field, value.Convert(field.Type().Elem())))
+		}
 	}
+	return formatValue(asList(raw))
 }
 
 // decodeStringMap fills a map[string]string field from a TOML table.
@@ -118,7 +155,7 @@ func (d *decoder) decodeStringMap(path, key string, raw any, field reflect.Value
 		return
 	}
 	out := map[string]string{}
-	for _, k := range d.keysInFileOrder(path, table) {
+	for _, k := range slices.Sorted(maps.Keys(table)) {
 		text, ok := table[k].(string)
 		if !ok {
 			d.fail(joinPath(path, k), "%s: want a string, got %s", k, describe(table[k]))
@@ -129,81 +166,19 @@ func (d *decoder) decodeStringMap(path, key string, raw any, field reflect.Value
 	field.Set(reflect.ValueOf(out))
 }
 
-// decodeTableArray fills a slice of structs from a TOML array of tables.
-func (d *decoder) decodeTableArray(path, key string, raw any, field reflect.Value) {
+// decodeTableArray fills a slice of structs from a TOML array of tables, and returns the settings of each.
+func (d *decoder) decodeTableArray(path string, k *key, raw any, field reflect.Value) [][]setting {
 	list, ok := raw.([]map[string]any)
 	if !ok {
-		d.fail(path, "%s is a list of tables: write [[%s]] and its keys below it", key, path)
-		return
+		d.fail(path, "%s is a list of tables: write [[%s]] and its keys below it", k.name, path)
 	}
+	keys := keysOf(k.Type.Elem())
+	field.Set(reflect.MakeSlice(k.Type, len(list), len(list)))
+	var entries [][]setting
 	for i, table := range list {
-		elem := reflect.New(field.Type().Elem())
-		d.decodeTable(fmt.Sprintf("%s#%d", path, i), table, elem.Interface())
-		field.Set(reflect.Append(field, elem.Elem()))
+		entries = append(entries, d.decodeKeys(tablePath(path, i), table, keys, field.Index(i)))
 	}
-}
-
-// decodeStringList fills a []string field. A single string is treated as a list of one.
-func (d *decoder) decodeStringList(path, key string, raw any, field reflect.Value) {
-	items, ok := raw.([]any)
-	if !ok {
-		items = []any{raw}
-	}
-	texts := []string{}
-	for _, item := range items {
-		text, ok := item.(string)
-		if !ok {
-			d.fail(path, "%s: want a list of strings, got %s", key, describe(item))
-			return
-		}
-		texts = append(texts, text)
-	}
-	field.Set(reflect.ValueOf(texts))
-}
-
-// assign stores a scalar TOML value in field.
-func assign(field reflect.Value, raw any) error {
-	if s, ok := field.Addr().Interface().(setter); ok {
-		return s.set(raw)
-	}
-	switch field.Kind() {
-	case reflect.String:
-		if s, ok := raw.(string); ok {
-			field.SetString(s)
-			return nil
-		}
-		return fmt.Errorf("want a string, got %s", describe(raw))
-	case reflect.Bool:
-		if b, ok := raw.(bool); ok {
-			field.SetBool(b)
-			return nil
-		}
-		return fmt.Errorf("want true or false, got %s", describe(raw))
-	case reflect.Uint16, reflect.Uint32:
-		limit := uint64(1)<<field.Type().Bits() - 1
-		n, ok := raw.(int64)
-		if !ok || n < 0 || uint64(n) > limit {
-			return fmt.Errorf("want a number from 0 to %d, got %s", limit, describe(raw))
-		}
-		field.SetUint(uint64(n))
-		return nil
-	case reflect.Slice:
-		field.Set(reflect.ValueOf([]string{raw.(string)}))
-		return nil
-	}
-	return fmt.Errorf("unsupported schema field kind %s", field.Kind())
-}
-
-// defaultValue converts the text of a default tag to the value that the TOML parser would produce
-// for field.
-func defaultValue(field reflect.Value, text string) any {
-	if field.Kind() == reflect.Bool {
-		return text == "true"
-	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && field.Kind() != reflect.String {
-		return n
-	}
-	return text
+	return entries
 }
 
 // describe formats a TOML value for an error message.

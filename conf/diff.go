@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"hash/crc32"
 	"reflect"
@@ -8,8 +9,6 @@ import (
 	"strings"
 
 	"muster/internal/hostlist"
-	"muster/job"
-	"muster/partition"
 )
 
 // Change is one difference between two cluster files.
@@ -38,31 +37,42 @@ func (c Change) String() string {
 	return "- " + where
 }
 
-// Diff returns the differences between two cluster files in schema order: top-level keys, then
-// arrays of tables, then single tables. Comments, key order and equivalent spellings of a value
-// are ignored.
+// Diff returns the differences between two cluster files in the order of the reference page. Comments, key order and
+// equivalent spellings of a value are ignored.
 func Diff(before, after *File) []Change {
 	var out []Change
-	a := reflect.ValueOf(before.schema).Elem()
-	b := reflect.ValueOf(after.schema).Elem()
-	for i := range a.NumField() {
-		key := a.Type().Field(i).Tag.Get("toml")
-		switch x, y := a.Field(i), b.Field(i); {
-		case key == "node":
-			out = append(out, diffNodes(before, after)...)
-		case x.Kind() == reflect.Slice:
-			out = append(out, diffList(key, namedTables(x), namedTables(y))...)
-		case x.Kind() == reflect.Struct:
-			out = append(out, diffSettings(key, "", tableSettings(x), tableSettings(y))...)
-		case formatValue(x) != formatValue(y):
-			out = append(out, Change{Key: key, Old: formatValue(x), New: formatValue(y)})
+	for _, t := range tables {
+		for i, next := range after.settings {
+			switch k, old := next.key, before.settings[i]; {
+			case !k.isTableArray() || k.table != "": // the entries of nested arrays have no names to match them by
+				if k.table == t.name {
+					out = append(out, diffSettings(k.table, "", []setting{old}, []setting{next})...)
+				}
+			case k.name != t.name:
+			case k.name == "node":
+				out = append(out, diffNodes(nodeTables(before, old), nodeTables(after, next))...)
+			default:
+				out = append(out, diffList(k.name, namedTables(old), namedTables(next))...)
+			}
 		}
 	}
 	return out
 }
 
-// setting is a key and its formatted value.
-type setting struct{ key, value string }
+// setting is the value of a key in one file, formatted for display.
+type setting struct {
+	key     *key
+	value   string
+	entries [][]setting // of an array of tables
+}
+
+func (s setting) text() string {
+	var entries []string
+	for _, entry := range s.entries {
+		entries = append(entries, "{"+formatSettings(entry)+"}")
+	}
+	return cmp.Or(strings.Join(entries, ", "), s.value)
+}
 
 // namedTable is one entry of an array of tables.
 type namedTable struct {
@@ -70,53 +80,37 @@ type namedTable struct {
 	settings []setting
 }
 
-// tableSettings returns the keys and values of a table struct.
-func tableSettings(table reflect.Value) []setting {
-	var out []setting
-	for i := range table.NumField() {
-		out = append(out, setting{table.Type().Field(i).Tag.Get("toml"), formatValue(table.Field(i))})
-	}
-	return out
-}
-
-// namedTables returns the entries of an array of tables, whose first field must be the name.
-// Switch and block names are unique only within a topology, so theirs include it.
-func namedTables(list reflect.Value) []namedTable {
+// namedTables returns the entries of an array of tables, whose first key must be the name.
+// Switch and block names are unique only within a topology, which is their second key.
+func namedTables(array setting) []namedTable {
 	var out []namedTable
-	for i := range list.Len() {
-		table := list.Index(i)
-		all := tableSettings(table)
-		name := all[0].value
-		switch t := table.Interface().(type) {
-		case switchTable:
-			name += " of topology " + t.Topology
-		case blockTable:
-			name += " of topology " + t.Topology
+	for _, entry := range array.entries {
+		name := entry[0].value
+		if array.key.name == "switch" || array.key.name == "block" {
+			name += " of topology " + entry[1].value
 		}
-		out = append(out, namedTable{name, all[1:]})
+		out = append(out, namedTable{name, entry[1:]})
 	}
 	return out
 }
 
 // nodeTables returns one entry per node, with the settings of its [[node]] table.
-func nodeTables(f *File) []namedTable {
+func nodeTables(f *File, array setting) []namedTable {
 	var out []namedTable
-	for i := range f.schema.Nodes {
-		table := &f.schema.Nodes[i]
-		names, _ := hostlist.Expand(table.Names) // validated during parsing
-		all := tableSettings(reflect.ValueOf(table).Elem())
+	for i, entry := range array.entries {
+		names, _ := hostlist.Expand(f.schema.Nodes[i].Names) // validated during parsing
 		for _, name := range names {
 			d, _ := f.Node(name)
-			settings := slices.Clone(all[1:])
+			settings := slices.Clone(entry[1:])
 			for k := range settings {
-				switch settings[k].key {
+				switch settings[k].key.name {
 				case "addresses":
-					settings[k].value = formatValue(reflect.ValueOf(d.Addresses))
+					settings[k].value = formatValue(d.Addresses)
 					if slices.Equal(d.Addresses, []string{name}) {
 						settings[k].value = none
 					}
 				case "port":
-					settings[k].value = formatValue(reflect.ValueOf(d.Port))
+					settings[k].value = formatValue(d.Port)
 				}
 			}
 			out = append(out, namedTable{name, settings})
@@ -126,10 +120,10 @@ func nodeTables(f *File) []namedTable {
 }
 
 // diffNodes compares the nodes, merging identical changes into one with a hostlist.
-func diffNodes(before, after *File) []Change {
+func diffNodes(before, after []namedTable) []Change {
 	var out []Change
 	group := map[Change][]string{}
-	for _, c := range diffList("node", nodeTables(before), nodeTables(after)) {
+	for _, c := range diffList("node", before, after) {
 		name := c.Names
 		c.Names = ""
 		if group[c] == nil {
@@ -169,8 +163,8 @@ func diffList(table string, before, after []namedTable) []Change {
 func diffSettings(table, name string, before, after []setting) []Change {
 	var out []Change
 	for i := range after {
-		if before[i].value != after[i].value {
-			out = append(out, Change{Table: table, Names: name, Key: after[i].key, Old: before[i].value, New: after[i].value})
+		if old, next := before[i].text(), after[i].text(); old != next {
+			out = append(out, Change{Table: table, Names: name, Key: after[i].key.name, Old: old, New: next})
 		}
 	}
 	return out
@@ -180,8 +174,8 @@ func diffSettings(table, name string, before, after []setting) []Change {
 func formatSettings(list []setting) string {
 	var parts []string
 	for _, s := range list {
-		if s.value != none && s.value != "0" && s.value != "false" && s != (setting{"state", "UNKNOWN"}) {
-			parts = append(parts, s.key+" = "+s.value)
+		if s.value != none && s.value != "0" && s.value != "false" && (s.key.name != "state" || s.value != "UNKNOWN") {
+			parts = append(parts, s.key.name+" = "+s.value)
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -190,41 +184,16 @@ func formatSettings(list []setting) string {
 // none is displayed for an unset value.
 const none = "(none)"
 
-// formatValue formats a schema value for display.
-func formatValue(v reflect.Value) string {
-	switch v.Kind() {
-	case reflect.Pointer:
-		if v.IsNil() {
-			return none
-		}
-		return formatValue(v.Elem())
-	case reflect.String:
-		if v.Len() == 0 {
-			return none
-		}
-		if text := v.String(); strings.Contains(text, "\n") { // such as a script
-			return fmt.Sprintf("(%d bytes, checksum %08x)", len(text), crc32.ChecksumIEEE([]byte(text)))
-		}
-		return v.String()
-	case reflect.Struct:
-		return "{" + formatSettings(tableSettings(v)) + "}"
-	case reflect.Slice, reflect.Map:
+// formatValue formats a value for display.
+func formatValue(value any) string {
+	switch v := reflect.ValueOf(value); v.Kind() {
+	case reflect.String, reflect.Slice, reflect.Map:
 		if v.Len() == 0 {
 			return none
 		}
 	}
-	if v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct {
-		tables := make([]string, v.Len())
-		for i := range tables {
-			tables[i] = formatValue(v.Index(i))
-		}
-		return strings.Join(tables, ", ")
+	if text, ok := value.(string); ok && strings.Contains(text, "\n") { // such as a script
+		return fmt.Sprintf("(%d bytes, checksum %08x)", len(text), crc32.ChecksumIEEE([]byte(text)))
 	}
-	if limit, ok := v.Interface().(timeLimit); ok && job.Minutes(limit) == job.Unlimited {
-		return "UNLIMITED"
-	}
-	if idle, ok := v.Interface().(suspendTime); ok && idle == partition.NeverSuspend {
-		return "INFINITE"
-	}
-	return fmt.Sprint(v.Interface())
+	return fmt.Sprint(value)
 }

@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -44,6 +43,8 @@ func TestDiff(t *testing.T) {
 		"partition modified":  {[]string{`max_time = "2-00:00:00"`, "hidden = true"}, []string{"~ partition long: max_time: 2880 -> UNLIMITED", "~ partition long: hidden: false -> true"}},
 		"controller modified": {[]string{`name = "c1"`, "name = \"c1\"\nport = 7000"}, []string{"~ controller c1: port: [6817] -> [7000]"}},
 		"switches":            {[]string{"[timers]", "[[switch]]\nname = \"s\"\nnodes = \"n[1-4]\"\n[timers]"}, []string{"+ switch s of topology default: topology = default, nodes = n[1-4]"}},
+		"negated key":         {[]string{"[timers]", "[access]\nx11 = false\n[timers]"}, []string{"~ access: x11: true -> false"}},
+		"nested table":        {[]string{"[timers]", "[health.repair]\nsteps = 'reset'\n[timers]"}, []string{"~ health.repair: steps: reset,reboot,program -> reset"}},
 		"several keys":        {[]string{"15s\"", "15s\"\nheartbeat = \"3s\"\nkill_wait = \"5s\""}, []string{"~ timers: kill_wait: 30 -> 5", "~ timers: heartbeat: (none) -> 3000"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,16 +77,12 @@ func TestDiff(t *testing.T) {
 	}
 }
 
-// Diff identifies the entries of an array of tables by their first field.
+// Diff identifies the entries of a top-level array of tables by their first key.
 func TestSchema_TableArraysStartWithName(t *testing.T) {
-	s := reflect.TypeFor[schema]()
-	for i := range s.NumField() {
-		f := s.Field(i)
-		if f.Type.Kind() != reflect.Slice || f.Type.Elem().Kind() != reflect.Struct {
-			continue
-		}
-		if key := f.Type.Elem().Field(0).Tag.Get("toml"); key != "name" && f.Name != "Nodes" {
-			t.Errorf("[[%s]] begins with %s", f.Tag.Get("toml"), key)
+	for _, table := range tableDocs() {
+		isNamed := table.array && table.name != "node" && !strings.Contains(table.name, ".")
+		if isNamed && table.keys[0].name != "name" {
+			t.Errorf("%s begins with %s", table.header(), table.keys[0].name)
 		}
 	}
 }

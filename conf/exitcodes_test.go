@@ -13,10 +13,8 @@ func TestExitCodes(t *testing.T) {
 		{int64(99), "[99]"}, {"18, 1-3,2", "[1 2 3 18]"}, {[]any{int64(85), "254-255"}, "[85 254 255]"}, {"", "[]"},
 		{int64(0), ""}, {int64(256), ""}, {"3-1", ""}, {"1,", ""}, {true, ""},
 	} {
-		var codes exitCodes
 		got := ""
-		if codes.set(c.raw) == nil {
-			list, _ := codes.expand()
+		if list, err := parseExitCodes(c.raw); err == nil {
 			got = fmt.Sprint(list)
 		}
 		if got != c.want {

@@ -8,12 +8,6 @@ import (
 	"muster/job/failure"
 )
 
-type failureSignatureTable struct {
-	Name    string `toml:"name" doc:"Name of the cause, in lowercase letters, digits and underscores, such as license_server_down."`
-	Pattern string `toml:"pattern" doc:"Regular expression (RE2 syntax) that matches the line with the error message."`
-	Advice  string `toml:"advice" doc:"What the user should do, in one line."`
-}
-
 // Bounds on the signatures of a site, which are compiled for each failed job.
 const (
 	maxFailureSignatures = 100
@@ -21,8 +15,8 @@ const (
 	maxSignatureText     = 1024
 )
 
-func (b *builder) buildFailureSignatures() {
-	for i, s := range b.schema.FailureSignatures {
+func (b *builder) checkFailureSignatures() {
+	for i, s := range b.schema.Cluster.FailureSignatures {
 		path := tablePath("failure_signature", i)
 		if !b.checkName(path, "failure_signature", s.Name) || !b.define(path, "failure_signature", s.Name) {
 			continue
@@ -42,6 +36,5 @@ func (b *builder) buildFailureSignatures() {
 		case s.Advice == "" || s.Advice != english.Printable(s.Advice) || len(s.Advice) > maxSignatureText:
 			b.fail(path, "failure_signature %s: advice must be one line of at most %d bytes", s.Name, maxSignatureText)
 		}
-		b.file.Cluster.FailureSignatures = append(b.file.Cluster.FailureSignatures, failure.SiteSignature(s))
 	}
 }

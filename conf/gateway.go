@@ -7,17 +7,11 @@ import (
 	"strings"
 )
 
-type gatewayTable struct {
-	URL      string `toml:"url" doc:"Public URL of the gateways, such as https://*.svc.example.org. The * stands for the host name of each service. Without it, services have paths under one host, and browsers cannot use them."`
-	CertFile string `toml:"cert_file" doc:"PEM file on every gateway's host with the certificate chain for url. It is reloaded when it changes. Omit it if a proxy on the same host terminates TLS."`
-	KeyFile  string `toml:"key_file" doc:"PEM file with the private key of cert_file. The user muster-gateway must be able to read both."`
-}
-
 func (b *builder) buildGateway() {
-	t := &b.schema.Gateway
-	gateway := &b.file.Cluster.Gateway
-	gateway.CertFile, gateway.KeyFile = b.certificateFiles("gateway", t.CertFile, t.KeyFile)
-	u := b.secureURL("gateway", "url", strings.ToLower(strings.TrimSuffix(t.URL, "/")))
+	t := &b.file.Cluster.Gateway
+	b.checkCertificateFiles("gateway", t.CertFile, t.KeyFile)
+	t.URL = strings.TrimSuffix(t.URL, "/")
+	u := b.secureURL("gateway", "url", strings.ToLower(t.URL))
 	if u == nil {
 		return
 	}
@@ -32,7 +26,7 @@ func (b *builder) buildGateway() {
 			"give the gateway a domain of its own", describe(t.URL))
 	}
 	// Browsers omit the default port from the Origin header.
-	gateway.URL = u.Scheme + "://" + strings.TrimSuffix(u.Host, ":"+defaultPort(u))
+	t.URL = u.Scheme + "://" + strings.TrimSuffix(u.Host, ":"+defaultPort(u))
 }
 
 // overlapsWebInterface reports whether the gateway's URL has the origin of the web interface or, with a wildcard, could

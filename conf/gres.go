@@ -7,37 +7,17 @@ import (
 	"unicode"
 
 	"muster/gres"
-	"muster/partition"
 )
 
-type gresTable struct {
-	Constrain     bool              `toml:"constrain" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
-	ConstrainNICs bool              `toml:"constrain_nics" default:"true" doc:"With constrain, restrict a fabric NIC that shares a PCIe switch with GPUs to the jobs that hold those GPUs or the whole node. If false, all jobs can open every RDMA NIC that is not a GRES."`
-	OneType       bool              `toml:"one_type" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
-	UntypedSlices bool              `toml:"untyped_slices" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
-	IMEXChannels  uint32            `toml:"imex_channel_count" default:"2048" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`
-	NICVariables  []string          `toml:"nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`
-	Visible       map[string]string `toml:"visible" doc:"For each GRES name, the comma-separated environment variables that list the devices a job may use: { tpu = \"TPU_VISIBLE_CHIPS\" }. The variables for gpu, npu, mlu and dcu are built in."`
-}
-
-// gresPolicy validates and converts the [gres] table.
-func (b *builder) gresPolicy() partition.GRESPolicy {
-	g := &b.schema.GRES
-	for _, name := range g.NICVariables {
+func (b *builder) checkGRES() {
+	for _, name := range b.file.Cluster.Policy.GRES.NICVariables {
 		b.checkVariable("gres.nic_variables", name)
 	}
-	for kind, list := range g.Visible {
+	for kind, list := range b.schema.VisibleDevices {
 		b.checkName("gres.visible", "device", kind)
 		for name := range strings.SplitSeq(list, ",") {
 			b.checkVariable("gres.visible", name)
 		}
-	}
-	if g.IMEXChannels > partition.MaxIMEXChannel {
-		b.fail("gres.imex_channel_count", "imex_channel_count: must be at most %d", partition.MaxIMEXChannel)
-	}
-	return partition.GRESPolicy{
-		Unconstrained: !g.Constrain, SharedNICs: !g.ConstrainNICs, MixTypes: !g.OneType, UntypedSlices: g.UntypedSlices,
-		NICVariables: g.NICVariables, IMEXChannels: g.IMEXChannels,
 	}
 }
 

@@ -18,7 +18,6 @@ func TestHealthChecks_Values(t *testing.T) {
 		"defaults": {"", health.DefaultCheckConfig()},
 		"all keys": {`disable = ["leftover"]
 ignore_devices = ["mlx5_2/*"]
-mount_interval = "10s"
 mount_timeout = "30s"
 min_free_space = "1G"
 min_pcie_width = 16
@@ -26,7 +25,7 @@ max_errors_per_minute = 5
 max_clock_offset = "1s"
 sample_interval = "250ms"
 `, health.CheckConfig{
-			Disabled: []health.Check{health.CheckLeftover}, IgnoredDevices: []string{"mlx5_2/*"}, MountIntervalMS: 10000,
+			Disabled: []health.Check{health.CheckLeftover}, IgnoredDevices: []string{"mlx5_2/*"},
 			MountTimeoutMS: 30000, MinFreeMB: 1024, MinPCIeWidth: 16, MaxErrorsPerMinute: 5, MaxClockOffsetMS: 1000, SampleIntervalMS: 250,
 		}},
 	} {
@@ -47,7 +46,6 @@ func TestHealthChecks_RejectsInvalidValues(t *testing.T) {
 		`disable = ["thermals"]`,
 		`disable = ["test"]`,
 		`ignore_devices = ["gpu["]`,
-		`mount_interval = "1ms"`,
 		`mount_timeout = 5`,
 		`min_pcie_width = 64`,
 		`max_errors_per_minute = 0`,

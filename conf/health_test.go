@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/health"
 )
@@ -49,22 +50,36 @@ func TestHealthPolicy_Invalid(t *testing.T) {
 		{rule + "action = \"fail\"\ncheck = \"xid\"\ncode = 79", "unknown key code in [[health.rule]]"},
 		{"[[health.rule]]", "the health rule has no action"},
 		{"[health]\nbreaker_percent = 101", "breaker_percent: want 1 to 100"},
-		{"[health]\nbreaker_window = 0", "breaker_window: want at least 1s"},
 		{"[[health.require]]", "health.require: want at least one of kernel"},
 		{"[[health.require]]\nkernel = [\"6.[\"]", `kernel: "6.[" is not a valid pattern`},
 		{"[[health.require]]\nbios = [\"1\"]\nkernel = []", "kernel: want at least one version"},
 		{"[health.checks]\nsample_interval = \"6s\"", "sample_interval: want"},
-		{"[health]\nbreaker_min_nodes = 201", "breaker_min_nodes: 201 is more than"},
 		{"[health]\nmove_score = 0.001", "move_score: want a fault score from 0.01"},
 		{"[health]\nmove_score = nan", "move_score: want a fault score from 0.01"},
 		{"[health]\nmove_score = true", "move_score: want a fault score from 0.01"},
-		{"[health]\nescalate_users = 1", "escalate_users: want 2 to 100"},
 		{"[health]\nmounts = \"scratch\"", `mounts: "scratch" is not an absolute path`},
 	} {
 		text := minimalConfig + test.text + "\n"
 		want := fmt.Sprintf("cluster.toml:%d: %s", strings.Count(text, "\n"), test.want)
 		if _, err := Parse("cluster.toml", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestHealth_DerivedTimes(t *testing.T) {
+	for _, c := range []struct {
+		text          string
+		retryDelay    uint32
+		mountInterval time.Duration
+	}{
+		{"", 30, time.Second},
+		{"grace_period = 10\nchecks.mount_timeout = '1m'", 10, 12 * time.Second},
+		{"grace_period = 0\nchecks.mount_timeout = '100ms'", 1, time.Second},
+	} {
+		h := parse(t, minimalConfig+"[health]\n"+c.text).Cluster.Health
+		if interval := h.Node.Checks.MountInterval(); h.Repair.RetryDelay != c.retryDelay || interval != c.mountInterval {
+			t.Errorf("%q: got %d s and %v, want %d s and %v", c.text, h.Repair.RetryDelay, interval, c.retryDelay, c.mountInterval)
 		}
 	}
 }

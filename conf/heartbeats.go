@@ -10,24 +10,19 @@ const (
 	minUnresponsiveTimeout = 4
 )
 
-// buildHeartbeats sets the heartbeat interval and unresponsive_timeout. Their defaults grow with the declared nodes, so
+// buildHeartbeats derives heartbeat and unresponsive_timeout if they are unset. They grow with the declared nodes, so
 // that the controllers' work does not.
 func (b *builder) buildHeartbeats() {
-	written := &b.schema.Timers
 	t := &b.file.Cluster.Timers
-	if written.Heartbeat != nil {
-		t.HeartbeatInterval = uint32(*written.Heartbeat)
-	} else {
+	if t.HeartbeatInterval == 0 {
 		interval := uint32((len(b.nodes) + heartbeatsPerSecond - 1) / heartbeatsPerSecond)
 		interval = min(interval, t.Lease/heartbeatsPerTimeout, t.NodeTimeout/heartbeatsPerTimeout)
-		if written.UnresponsiveTimeout != nil {
-			interval = min(interval, uint32(*written.UnresponsiveTimeout)/heartbeatsPerTimeout)
+		if t.NotRespondingTimeout != 0 {
+			interval = min(interval, t.NotRespondingTimeout/heartbeatsPerTimeout)
 		}
 		t.HeartbeatInterval = max(interval, 1) * 1000
 	}
-	if written.UnresponsiveTimeout != nil {
-		t.NotRespondingTimeout = uint32(*written.UnresponsiveTimeout)
-	} else {
+	if t.NotRespondingTimeout == 0 {
 		twoHeartbeats := (t.HeartbeatInterval + 499) / 500
 		t.NotRespondingTimeout = max(minUnresponsiveTimeout, twoHeartbeats+2)
 	}

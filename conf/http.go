@@ -2,6 +2,7 @@ package conf
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 
 	"muster/conf/settings"
@@ -29,24 +30,14 @@ func (b *builder) addHTTPEndpoint(path string, c *controllerTable) {
 	http.Endpoints = append(http.Endpoints, settings.HTTPEndpoint{Controller: c.Name, Bind: cmp.Or(c.HTTPBind, c.Bind), Port: c.HTTPPort})
 }
 
-// buildHTTPAccess sets which HTTP clients are trusted, and how far.
-func (b *builder) buildHTTPAccess() {
-	http := &b.file.Cluster.HTTP
-	http.IgnorePrivateData = b.schema.Policy.HTTPIgnorePrivate
-	for _, text := range b.schema.Policy.HTTPTrusted {
-		network, err := parseNetwork(text)
-		if err != nil {
-			b.fail("policy.http_trusted_networks", "http_trusted_networks: %s is not a network; want one such as 10.1.0.0/24, or an IP address", describe(text))
-			continue
-		}
-		http.TrustedNetworks = append(http.TrustedNetworks, network.String())
-	}
-}
-
-// parseNetwork parses a network in CIDR notation or a single IP address.
-func parseNetwork(text string) (netip.Prefix, error) {
+// parseNetwork returns a network or a single IP address in CIDR notation.
+func parseNetwork(text string) (string, error) {
 	if addr, err := netip.ParseAddr(text); err == nil {
-		return addr.Prefix(addr.BitLen())
+		return netip.PrefixFrom(addr, addr.BitLen()).String(), nil
 	}
-	return netip.ParsePrefix(text)
+	network, err := netip.ParsePrefix(text)
+	if err != nil {
+		return "", fmt.Errorf("%q is not a network; want one such as 10.1.0.0/24, or an IP address", text)
+	}
+	return network.String(), nil
 }

@@ -2,7 +2,6 @@ package conf
 
 import (
 	"fmt"
-	"reflect"
 	"strings"
 
 	"muster/internal/manpage"
@@ -16,8 +15,8 @@ func ManualPage() *manpage.Page {
 		if t.name != "" {
 			table.Title = t.header()
 		}
-		for _, f := range t.fields {
-			table.Entries = append(table.Entries, manualEntry(f))
+		for _, k := range t.keys {
+			table.Entries = append(table.Entries, manualEntry(&k))
 		}
 		keys.Subsections = append(keys.Subsections, table)
 	}
@@ -29,7 +28,7 @@ func ManualPage() *manpage.Page {
 			"Run muster conf check to validate the file, and muster conf apply to apply it to a running cluster.",
 	}
 	types := manpage.Section{Title: "Value types"}
-	for _, t := range valueTypes {
+	for _, t := range valueFormats {
 		types.Entries = append(types.Entries, manpage.Entry{Term: t.name, Description: strings.ReplaceAll(t.format, "`", "")})
 	}
 	return &manpage.Page{
@@ -42,13 +41,13 @@ func ManualPage() *manpage.Page {
 	}
 }
 
-func manualEntry(f reflect.StructField) manpage.Entry {
-	details := typeName(f.Type)
-	if text, set := f.Tag.Lookup("default"); set {
-		details += "; default: " + defaultText(f, text)
+func manualEntry(k *key) manpage.Entry {
+	details := k.typeText()
+	if text := k.defaultText(); text != "" {
+		details += "; default: " + text
 	}
 	return manpage.Entry{
-		Term:        fmt.Sprintf("%s (%s)", f.Tag.Get("toml"), details),
-		Description: f.Tag.Get("doc"),
+		Term:        fmt.Sprintf("%s (%s)", k.name, details),
+		Description: k.Tag.Get("doc"),
 	}
 }

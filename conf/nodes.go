@@ -32,7 +32,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 	scratch := n.Scratch
 	switch scratch {
 	case "":
-		scratch = b.schema.Scratch.Base
+		scratch = b.schema.Cluster.Scratch.Base
 	case "none":
 		scratch = ""
 	default:
@@ -131,8 +131,8 @@ func (b *builder) nodeShape(path string, n *nodeTable) partition.Hardware {
 	}
 	return partition.Hardware{
 		Boards: uint16(n.Boards), Sockets: uint16(n.Sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: uint16(n.Threads),
-		CPUs: uint32(cpus), MemoryMB: uint64(n.Memory), TmpDiskMB: uint64(n.TmpDisk),
-		CoreSpec: n.CoreSpec, MemSpecMB: uint64(n.MemSpec), RestrictedCoresPerGPU: n.GPUCores,
+		CPUs: uint32(cpus), MemoryMB: n.Memory, TmpDiskMB: n.TmpDisk,
+		CoreSpec: n.CoreSpec, MemSpecMB: n.MemSpec, RestrictedCoresPerGPU: n.GPUCores,
 	}
 }
 
@@ -169,7 +169,7 @@ func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
 			continue
 		}
 		for range item.Count {
-			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], VisibleEnv: b.schema.GRES.Visible[item.Name]}
+			d := gres.Device{Name: item.Name, Type: item.Type, Index: used[item.Name], VisibleEnv: b.schema.VisibleDevices[item.Name]}
 			if f := files[item.Name]; d.Index < len(f) {
 				d.File = f[d.Index]
 			}
@@ -210,7 +210,7 @@ func (b *builder) markLinked(devices []gres.Device) {
 // hasVisibilityVariable reports whether an environment variable lists this GRES's devices to jobs,
 // in which case they need indexes.
 func (b *builder) hasVisibilityVariable(item gres.Item) bool {
-	known := gres.IsAccelerator(item.Name) || b.schema.GRES.Visible[item.Name] != ""
+	known := gres.IsAccelerator(item.Name) || b.schema.VisibleDevices[item.Name] != ""
 	return item.Name == gres.GPU || known && item.Count <= maxDevices
 }
 

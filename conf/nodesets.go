@@ -6,9 +6,9 @@ import (
 	"muster/conf/settings"
 )
 
-// buildNodeSets adds the node sets. The nodes must have been added.
-func (b *builder) buildNodeSets() {
-	for i, t := range b.schema.NodeSets {
+// checkNodeSets validates the node sets. The nodes must have been added.
+func (b *builder) checkNodeSets() {
+	for i, t := range b.schema.Cluster.NodeSets {
 		path := tablePath("nodeset", i)
 		if !b.checkName(path, "node set", t.Name) || !b.define(path, "node set", t.Name) {
 			continue
@@ -24,7 +24,6 @@ func (b *builder) buildNodeSets() {
 		if t.Nodes != "" && !strings.EqualFold(t.Nodes, settings.AllNodes) {
 			b.checkDeclared(path, "node set "+t.Name, b.expand(path, "nodes", t.Nodes))
 		}
-		b.file.Cluster.NodeSets = append(b.file.Cluster.NodeSets, settings.NodeSet(t))
 	}
 }
 

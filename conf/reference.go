@@ -6,22 +6,19 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
 )
 
 // referenceIntro is the introduction of the generated reference page.
 const referenceIntro = "# cluster.toml reference\n\n" +
-	"<!-- Generated from conf/schema.go by `make generate`. Do not edit. -->\n\n" +
+	"<!-- Generated from the tags of the settings by `make generate`. Do not edit. -->\n\n" +
 	"`cluster.toml` configures the whole cluster. This page lists every key; any other key is an error.\n" +
 	"Slurm's name for a setting is given in parentheses. The smallest valid file is:\n\n" +
 	"```toml\n[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n```\n\n" +
 	"Run `muster conf init` to generate a starter file, `muster conf check` to validate a file, and\n" +
-	"`muster conf show --defaults` to print all defaults.\n\n" +
-	"## Value types\n\n" +
-	"| Type | Format |\n|---|---|\n"
+	"`muster conf show --defaults` to print all defaults.\n"
 
-// valueTypes describes the types whose names do not explain their format.
-var valueTypes = []struct{ name, format string }{
+// valueFormats describes the types whose names do not explain their format.
+var valueFormats = []struct{ name, format string }{
 	{"size", "MB (2^20 bytes), or a string with a unit: `4000M`, `64G`, `1T`"},
 	{"time", "seconds, or a string with a unit: `30s`, `5m`, `2h`, `7d`"},
 	{"time (ms)", "milliseconds, or a string with a unit: `250ms`, `1s`"},
@@ -39,13 +36,12 @@ func Defaults() string {
 			// Arrays of tables have no entries by default, so they are commented out.
 			b.WriteString("\n" + commentPrefix(t.array) + t.header() + "\n")
 		}
-		for _, f := range t.fields {
-			text, set := f.Tag.Lookup("default")
-			if !set {
-				fmt.Fprintf(&b, "# %s =\n", f.Tag.Get("toml"))
-				continue
+		for _, k := range t.keys {
+			if text := k.defaultText(); text != "" {
+				fmt.Fprintf(&b, "%s%s = %s\n", commentPrefix(t.array), k.name, text)
+			} else {
+				fmt.Fprintf(&b, "# %s =\n", k.name)
 			}
-			fmt.Fprintf(&b, "%s%s = %s\n", commentPrefix(t.array), f.Tag.Get("toml"), defaultText(f, text))
 		}
 	}
 	return b.String()
@@ -62,7 +58,16 @@ func commentPrefix(on bool) string {
 func Reference() string {
 	var b strings.Builder
 	b.WriteString(referenceIntro)
-	for _, t := range valueTypes {
+	b.WriteString("\n## Common keys\n\nMost sites set only these.\n" + keyColumns)
+	for _, t := range tableDocs() {
+		for _, k := range t.keys {
+			if k.Tag.Get("common") != "" {
+				writeKeyRow(&b, strings.TrimSpace(t.header()+" "+k.name), &k)
+			}
+		}
+	}
+	b.WriteString("\n## Value types\n\n| Type | Format |\n|---|---|\n")
+	for _, t := range valueFormats {
 		fmt.Fprintf(&b, "| %s | %s |\n", t.name, t.format)
 	}
 	b.WriteString("\nNode lists are hostlist expressions, such as `n[1-4,7]` or `row[0-1]_n[01-16]`.\n")
@@ -71,32 +76,45 @@ func Reference() string {
 		if t.name != "" {
 			title = "`" + t.header() + "`"
 		}
-		b.WriteString("\n## " + title + "\n\n")
+		b.WriteString("\n## " + title + "\n")
 		if t.doc != "" {
-			b.WriteString(t.doc + "\n\n")
+			b.WriteString("\n" + t.doc + "\n")
 		}
-		b.WriteString("| Key | Type | Default | Description |\n|---|---|---|---|\n")
-		for _, f := range t.fields {
-			text, set := f.Tag.Lookup("default")
-			shown := ""
-			if set {
-				shown = "`" + defaultText(f, text) + "`"
+		for i, k := range t.keys {
+			if i == 0 || k.subject != t.keys[i-1].subject {
+				if k.subject != "" {
+					b.WriteString("\n### " + k.subject + "\n")
+				}
+				b.WriteString(keyColumns)
 			}
-			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", f.Tag.Get("toml"), typeName(f.Type), shown, f.Tag.Get("doc"))
+			writeKeyRow(&b, k.name, &k)
 		}
 	}
 	return b.String()
 }
 
+const keyColumns = "\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
+
+func writeKeyRow(b *strings.Builder, name string, k *key) {
+	shown := k.defaultText()
+	if shown != "" {
+		shown = "`" + shown + "`"
+	}
+	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", name, k.typeText(), shown, k.Tag.Get("doc"))
+}
+
 // tableDoc describes one TOML table for the reference page.
 type tableDoc struct {
-	name   string // "" for the top level
-	array  bool
-	doc    string
-	fields []reflect.StructField // keys only, without nested tables
+	name  string // "" for the top level
+	array bool
+	doc   string
+	keys  []key // grouped by subject, without nested tables
 }
 
 func (t tableDoc) header() string {
+	if t.name == "" {
+		return ""
+	}
 	if t.array {
 		return "[[" + t.name + "]]"
 	}
@@ -104,79 +122,41 @@ func (t tableDoc) header() string {
 }
 
 // tableDocs returns the schema's tables in order, starting with the top level.
-func tableDocs() []tableDoc { return describeTable(tableDoc{}, reflect.TypeFor[schema]()) }
-
-// describeTable returns t with the keys of the struct type table, followed by the tables nested in
-// it.
-func describeTable(t tableDoc, table reflect.Type) []tableDoc {
-	var nested []tableDoc
-	for f := range table.Fields() {
-		child := tableDoc{name: joinPath(t.name, f.Tag.Get("toml")), doc: f.Tag.Get("doc")}
-		inner := f.Type
-		if inner.Kind() == reflect.Slice {
-			child.array = true
-			inner = inner.Elem()
+func tableDocs() []tableDoc {
+	all := keysOf(reflect.TypeFor[schema]())
+	var docs []tableDoc
+	for _, table := range tables {
+		t := tableDoc{name: table.name, doc: table.doc}
+		subjects := []string{""}
+		for _, k := range all {
+			if k.isTableArray() && k.path() == t.name {
+				t.array = true
+				t.keys = keysOf(k.Type.Elem())
+			} else if !k.isTableArray() && k.table == t.name {
+				t.keys = append(t.keys, k)
+				subjects = append(subjects, k.subject)
+			}
 		}
-		if inner.Kind() == reflect.Struct {
-			nested = append(nested, describeTable(child, inner)...)
-		} else {
-			t.fields = append(t.fields, f)
-		}
+		slices.SortStableFunc(t.keys, func(a, b key) int { return slices.Index(subjects, a.subject) - slices.Index(subjects, b.subject) })
+		docs = append(docs, t)
 	}
-	return append([]tableDoc{t}, nested...)
+	return docs
 }
 
-// defaultText formats a field's default as a TOML value.
-func defaultText(f reflect.StructField, text string) string {
-	if f.Type.Kind() == reflect.Bool {
-		return text
+// defaultText formats the key's default as a TOML value, or returns "" if there is none.
+func (k *key) defaultText() string {
+	if text, ok := k.tagValue("default").(string); ok {
+		return quote(text)
 	}
-	if s, ok := defaultValue(reflect.New(f.Type).Elem(), text).(string); ok {
-		return quote(s)
-	}
-	return text
+	return k.Tag.Get("default")
 }
 
-// typeName returns the name of a schema type on the reference page.
-func typeName(t reflect.Type) string {
-	if t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	switch t {
-	case reflect.TypeFor[megabytes]():
-		return "size"
-	case reflect.TypeFor[seconds](), reflect.TypeFor[suspendTime]():
-		return "time"
-	case reflect.TypeFor[millis]():
-		return "time (ms)"
-	case reflect.TypeFor[timeLimit]():
-		return "time limit"
-	case reflect.TypeFor[exitCodes]():
-		return "exit codes"
-	case reflect.TypeFor[ports]():
-		return "port"
-	case reflect.TypeFor[count]():
-		return "positive number"
-	}
-	switch t.Kind() {
-	case reflect.Slice:
+// typeText describes the key's type and range.
+func (k *key) typeText() string {
+	if k.isList() {
 		return "list"
-	case reflect.Map:
-		return "table"
-	case reflect.Bool:
-		return "true or false"
-	case reflect.String:
-		return "string"
 	}
-	return "number"
+	return strings.TrimSuffix(k.syntax.name+", "+k.rangeText(), ", ")
 }
 
 func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
-
-func zoneExists(name string) bool {
-	if name == "" || name == "Local" {
-		return false
-	}
-	_, err := time.LoadLocation(name)
-	return err == nil
-}

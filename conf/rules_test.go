@@ -30,9 +30,9 @@ name = "closed"
 refuse = "Closed until Monday"
 `)
 	want := []settings.SubmitRule{
-		{Users: []string{"alice", "bob"}, Groups: []string{"phys"}, Accounts: []string{"a"}, Partitions: []string{"main"}, QOS: []string{"normal"},
+		{Name: "gpus", Users: []string{"alice", "bob"}, Groups: []string{"phys"}, Accounts: []string{"a"}, Partitions: []string{"main"}, QOS: []string{"normal"},
 			Device: "gpu", NodesOver: 2, TimeOver: 1440, SetPartitions: []string{"gpu"}, SetAccount: "b", SetQOS: "high"},
-		{Reject: "Closed until Monday"},
+		{Name: "closed", Reject: "Closed until Monday"},
 	}
 	if !reflect.DeepEqual(f.Cluster.Rules, want) {
 		t.Errorf("got %+v", f.Cluster.Rules)

@@ -4,13 +4,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"muster/conf/settings"
 )
 
-// buildScratch validates and converts the [scratch] table.
-func (b *builder) buildScratch() {
-	s := b.schema.Scratch
+// checkScratch validates the [scratch] table.
+func (b *builder) checkScratch() {
+	s := b.schema.Cluster.Scratch
 	for i, dir := range s.Private {
 		if !isCleanSubdir(dir) || isWithin(dir, "/proc") {
 			b.fail("scratch.private", "private: %s: want an absolute directory on the nodes, such as /tmp", describe(dir))
@@ -24,13 +22,6 @@ func (b *builder) buildScratch() {
 	if len(s.Copy) > 0 && !filepath.IsAbs(s.Copy[0]) {
 		b.fail("scratch.copy", "copy: %s: want the absolute path of a program", describe(s.Copy[0]))
 	}
-	if s.CopyTimeout == 0 {
-		b.fail("scratch.copy_timeout", "copy_timeout: want at least 1s")
-	}
-	b.file.Cluster.Scratch = settings.Scratch{
-		Base: s.Base, Private: s.Private, SizeMB: uint64(s.Size), Copy: s.Copy,
-		CopyTimeout: uint32(s.CopyTimeout), StageOutOverrun: uint32(s.StageOutOverrun), KeepUnsaved: uint32(s.KeepUnsaved),
-	}
 	if s.Base != "" {
 		b.checkScratchBase("scratch", "base", s.Base)
 	}
@@ -41,7 +32,7 @@ func (b *builder) checkScratchBase(path, key, dir string) {
 	if !isCleanSubdir(dir) {
 		b.fail(path+"."+key, "%s: %s: want a directory on a local disk of the nodes", key, describe(dir))
 	}
-	for _, p := range b.schema.Scratch.Private {
+	for _, p := range b.schema.Cluster.Scratch.Private {
 		if dir == p {
 			b.fail(path+"."+key, "%s: %s is also a private directory of jobs; use a subdirectory of it", key, dir)
 		}

@@ -2,7 +2,6 @@ package conf
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 )
@@ -32,23 +31,13 @@ func suggest(wrong string, known []string) string {
 // them, because a line appended to a file often lands in the wrong table.
 func suggestKey(wrong string, known []string) string {
 	var locations []string
-	for top := range reflect.TypeFor[schema]().Fields() {
-		name := top.Tag.Get("toml")
-		table := top.Type
-		if table.Kind() == reflect.Slice {
-			name = tablePath(name, 0)
-			table = table.Elem()
-		}
-		if table.Kind() != reflect.Struct {
-			if name == wrong {
-				locations = append(locations, "above the first table")
-			}
-			continue
-		}
-		for f := range table.Fields() {
-			if f.Tag.Get("toml") == wrong {
-				locations = append(locations, "in "+tableName(name))
-			}
+	for _, t := range tableDocs() {
+		switch {
+		case !slices.ContainsFunc(t.keys, func(k key) bool { return k.name == wrong }):
+		case t.name == "":
+			locations = append(locations, "above the first table")
+		default:
+			locations = append(locations, "in "+t.header())
 		}
 	}
 	if len(locations) == 0 || slices.ContainsFunc(known, func(k string) bool { return editDistance(wrong, k) == 1 }) {

@@ -60,9 +60,7 @@ func (b *builder) applyBlockSizes() {
 			b.fail(path, "topology %s has no switches or blocks", table.Name)
 			continue
 		}
-		for _, n := range table.BlockSizes {
-			b.file.Cluster.Topologies[at].Sizes = append(b.file.Cluster.Topologies[at].Sizes, uint32(n))
-		}
+		b.file.Cluster.Topologies[at].Sizes = table.BlockSizes
 	}
 }
 

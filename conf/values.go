@@ -2,58 +2,52 @@ package conf
 
 import (
 	"fmt"
+	"path"
 	"strconv"
 	"strings"
+	"time"
+	_ "time/tzdata" // hosts may lack a time zone database
 
 	"muster/internal/hostlist"
 	"muster/job"
 )
 
-// count is a positive number. The zero value means unset.
-type count uint32
-
-func (c *count) set(v any) error {
+// parseCount parses a positive number.
+func parseCount(v any) (uint32, error) {
 	n, ok := v.(int64)
 	if !ok || n < 1 || n > 1<<31 {
-		return fmt.Errorf("want a positive number, got %s", describe(v))
+		return 0, fmt.Errorf("want a positive number, got %s", describe(v))
 	}
-	*c = count(n)
-	return nil
+	return uint32(n), nil
 }
 
-// seconds is a duration in whole seconds, written as 30, "30s", "5m", "2h" or "7d".
-type seconds uint32
-
-func (s *seconds) set(v any) error {
-	ms, err := parseMillis(v, 1000)
+// parseSeconds parses a duration in whole seconds, written as 30, "30s", "5m", "2h" or "7d".
+func parseSeconds(v any) (uint32, error) {
+	ms, err := parseDuration(v, 1000)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if ms%1000 != 0 || ms/1000 >= 1<<32-1 {
-		return fmt.Errorf("want whole seconds below 2^32, got %s", describe(v))
+		return 0, fmt.Errorf("want whole seconds below 2^32, got %s", describe(v))
 	}
-	*s = seconds(ms / 1000)
-	return nil
+	return uint32(ms / 1000), nil
 }
 
-// millis is a duration in milliseconds, written as 250, "250ms" or "1s".
-type millis uint32
-
-func (m *millis) set(v any) error {
-	ms, err := parseMillis(v, 1)
+// parseMilliseconds parses a positive duration, written as 250, "250ms" or "1s".
+func parseMilliseconds(v any) (uint32, error) {
+	ms, err := parseDuration(v, 1)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if ms < 1 || ms >= 1<<32 {
-		return fmt.Errorf("want 1 millisecond to 49 days, got %s", describe(v))
+		return 0, fmt.Errorf("want 1 millisecond to 49 days, got %s", describe(v))
 	}
-	*m = millis(ms)
-	return nil
+	return uint32(ms), nil
 }
 
-// parseMillis parses a duration into milliseconds. unit is the number of milliseconds that a bare
+// parseDuration parses a duration into milliseconds. unit is the number of milliseconds that a bare
 // integer stands for.
-func parseMillis(v any, unit int64) (int64, error) {
+func parseDuration(v any, unit int64) (int64, error) {
 	const maxMillis = int64(1) << 42 // well over a century, far from overflow
 	text, isText := v.(string)
 	n, ok := v.(int64)
@@ -72,36 +66,30 @@ func parseMillis(v any, unit int64) (int64, error) {
 	return n * unit, nil
 }
 
-// timeLimit is a job time limit in one of Slurm's formats: 30 (minutes), "5:00", "1:30:00",
+// parseMinutes parses a job time limit in one of Slurm's formats: 30 (minutes), "5:00", "1:30:00",
 // "2-12", "1-00:00:00" or "UNLIMITED", or a duration such as "2d". Seconds are rounded up to minutes.
 // Unlike for a job, 0 does not mean UNLIMITED.
-type timeLimit job.Minutes
-
-func (l *timeLimit) set(v any) error {
+func parseMinutes(v any) (uint32, error) {
 	switch v := v.(type) {
 	case int64:
 		if v >= 0 && v < 1<<31 {
-			*l = timeLimit(v)
-			return nil
+			return uint32(v), nil
 		}
 	case string:
 		if strings.EqualFold(v, "UNLIMITED") || strings.EqualFold(v, "INFINITE") {
-			*l = timeLimit(job.Unlimited)
-			return nil
+			return uint32(job.Unlimited), nil
 		}
 		if s, ok := parseTimeLimit(v); ok && s < 1<<36 {
-			*l = timeLimit((s + 59) / 60)
-			return nil
+			return uint32((s + 59) / 60), nil
 		}
-		if ms, err := parseMillis(v, 0); err == nil && ms > 0 {
-			*l = timeLimit((ms + 59_999) / 60_000)
-			return nil
+		if ms, err := parseDuration(v, 0); err == nil && ms > 0 {
+			return uint32((ms + 59_999) / 60_000), nil
 		}
 	}
-	return fmt.Errorf(`want minutes, or a time such as "2d", "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, describe(v))
+	return 0, fmt.Errorf(`want minutes, or a time such as "2d", "1:30:00", "1-00:00:00" or "UNLIMITED", got %s`, describe(v))
 }
 
-// parseTimeLimit parses the numeric formats of timeLimit into seconds.
+// parseTimeLimit parses the numeric formats of a time limit into seconds.
 func parseTimeLimit(text string) (int64, bool) {
 	days, clock, hasDays := strings.Cut(text, "-")
 	if !hasDays {
@@ -134,34 +122,27 @@ func parseUint31(s string) (int64, bool) {
 	return int64(n), err == nil
 }
 
-// megabytes is an amount of memory or disk in MB of 2^20 bytes: 4000, "4000M",
-// "64G", "1T".
-type megabytes uint64
-
-func (m *megabytes) set(v any) error {
+// parseMegabytes parses an amount of memory or disk into MB of 2^20 bytes: 4000, "4000M", "64G", "1T".
+func parseMegabytes(v any) (uint64, error) {
 	const maxMB = 1 << 43 // 2^63 bytes
 	switch v := v.(type) {
 	case int64:
 		if v >= 0 && v < maxMB {
-			*m = megabytes(v)
-			return nil
+			return uint64(v), nil
 		}
 	case string:
 		digits := strings.TrimRight(v, "MGTP")
 		n, err := strconv.ParseUint(digits, 10, 43)
 		shift, ok := map[string]uint{"": 0, "M": 0, "G": 10, "T": 20, "P": 30}[v[len(digits):]]
 		if err == nil && ok && n < maxMB>>shift {
-			*m = megabytes(n << shift)
-			return nil
+			return n << shift, nil
 		}
 	}
-	return fmt.Errorf(`want MB, or a size such as "4000M" or "64G", got %s`, describe(v))
+	return 0, fmt.Errorf(`want MB, or a size such as "4000M" or "64G", got %s`, describe(v))
 }
 
-// ports is a single port for a group of daemons (6818) or one port per daemon ("[7001-7004]").
-type ports []uint16
-
-func (p *ports) set(v any) error {
+// parsePorts parses a single port for a group of daemons (6818) or one port per daemon ("[7001-7004]").
+func parsePorts(v any) ([]uint16, error) {
 	names := []string{}
 	switch v := v.(type) {
 	case int64:
@@ -169,36 +150,114 @@ func (p *ports) set(v any) error {
 	case string:
 		var err error
 		if names, err = hostlist.Expand(v); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	*p = nil
+	var ports []uint16
 	for _, name := range names {
 		n, err := strconv.ParseUint(name, 10, 16)
 		if err != nil || n == 0 {
-			return fmt.Errorf("invalid port %s; want 1 to 65535", name)
+			return nil, fmt.Errorf("invalid port %s; want 1 to 65535", name)
 		}
-		*p = append(*p, uint16(n))
+		ports = append(ports, uint16(n))
 	}
-	if len(*p) == 0 {
-		return fmt.Errorf(`want a port from 1 to 65535 or a list such as "[7001-7004]", got %s`, describe(v))
+	if len(ports) == 0 {
+		return nil, fmt.Errorf(`want a port from 1 to 65535 or a list such as "[7001-7004]", got %s`, describe(v))
 	}
-	return nil
+	return ports, nil
 }
 
-// counts is a list of positive numbers.
-type counts []count
-
-func (c *counts) set(v any) error {
+// parseCounts parses a list of positive numbers.
+func parseCounts(v any) ([]uint32, error) {
 	list, ok := v.([]any)
 	if !ok {
-		return fmt.Errorf("want a list of numbers, got %s", describe(v))
+		return nil, fmt.Errorf("want a list of numbers, got %s", describe(v))
 	}
-	*c = make(counts, len(list))
+	counts := make([]uint32, len(list))
 	for i := range list {
-		if err := (*c)[i].set(list[i]); err != nil {
-			return err
+		var err error
+		if counts[i], err = parseCount(list[i]); err != nil {
+			return nil, err
 		}
 	}
-	return nil
+	return counts, nil
+}
+
+// parseBytes is like parseMegabytes, but returns bytes.
+func parseBytes(v any) (uint64, error) {
+	mb, err := parseMegabytes(v)
+	return mb << 20, err
+}
+
+func parseNumber(v any, limit uint64) (uint64, error) {
+	n, ok := v.(int64)
+	if !ok || n < 0 || uint64(n) > limit {
+		return 0, fmt.Errorf("want a number from 0 to %d, got %s", limit, describe(v))
+	}
+	return uint64(n), nil
+}
+
+func parseBool(v any) (bool, error) {
+	if b, ok := v.(bool); ok {
+		return b, nil
+	}
+	return false, fmt.Errorf("want true or false, got %s", describe(v))
+}
+
+func parseNegated(v any) (bool, error) {
+	b, err := parseBool(v)
+	return !b, err
+}
+
+// asList returns the items of a list. A single value is a list of one.
+func asList(v any) []any {
+	if items, ok := v.([]any); ok {
+		return items
+	}
+	return []any{v}
+}
+
+// parsePath accepts an absolute path, or "" for none.
+func parsePath(name string) (string, error) {
+	if name != "" && !path.IsAbs(name) {
+		return "", fmt.Errorf("%q: want an absolute path or an empty string", name)
+	}
+	return name, nil
+}
+
+func parsePattern(pattern string) (string, error) {
+	if _, err := path.Match(pattern, ""); err != nil {
+		return "", fmt.Errorf("%q is not a valid pattern", pattern)
+	}
+	return pattern, nil
+}
+
+func parsePathPattern(pattern string) (string, error) {
+	if _, err := parsePath(pattern); err != nil {
+		return "", err
+	}
+	return parsePattern(pattern)
+}
+
+func parseDirectory(dir string) (string, error) {
+	if !isCleanSubdir(dir) {
+		return "", fmt.Errorf("%q: want an absolute directory on the nodes", dir)
+	}
+	return dir, nil
+}
+
+func parseTimeZone(name string) (string, error) {
+	if !zoneExists(name) {
+		return "", fmt.Errorf("%q is not a time zone; use an IANA name such as Europe/Berlin", name)
+	}
+	return name, nil
+}
+
+// zoneExists reports whether name is an IANA time zone. "Local" is not, because it could differ between controllers.
+func zoneExists(name string) bool {
+	if name == "" || name == "Local" {
+		return false
+	}
+	_, err := time.LoadLocation(name)
+	return err == nil
 }

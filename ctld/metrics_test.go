@@ -117,7 +117,7 @@ func TestMetrics_PrivateData(t *testing.T) {
 		{`private_data = ["jobs"]`, []string{user, account}},
 		{`private_data = ["users", "nodes"]`, []string{user, node}},
 		{`private_data = ["accounts", "partitions"]`, []string{account, part}},
-		{"private_data = ['jobs', 'nodes']\nhttp_ignore_private_data = true", nil},
+		{"private_data = ['jobs', 'nodes']\n[web]\nhttp_ignore_private_data = true", nil},
 	} {
 		t.Run(c.policy, func(t *testing.T) {
 			t.Parallel()

@@ -96,7 +96,7 @@ func TestWeb_UnhealthyController(t *testing.T) {
 func TestWeb_NamesOnlyForTrustedClients(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 1)
-	tc.appendConfig("[policy]\nhttp_trusted_networks = ['10.1.0.0/24', '2001:db8::7']\n")
+	tc.appendConfig("[web]\nhttp_trusted_networks = ['10.1.0.0/24', '2001:db8::7']\n")
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
 	submitNamed(tc, "train")

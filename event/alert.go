@@ -53,11 +53,11 @@ func (r Receiver) String() string {
 
 // NotifyConfig is the [notify] table of cluster.toml.
 type NotifyConfig struct {
-	Webhook     string          `wire:"1"` // URL, which may contain a secret
-	WebhookFile string          `wire:"2"` // file on the controllers that contains the URL
-	Program     string          `wire:"3"`
-	MinSeverity health.Severity `wire:"4"`
-	Timeout     uint32          `wire:"5"` // seconds for one delivery
+	Webhook     string          `wire:"1" toml:"notify.webhook" type:"webhook" common:"true" doc:"HTTP or HTTPS URL to which the leader posts alerts, in the format of Alertmanager's webhook receiver. Anyone who can read cluster.toml can read it; use webhook_file for a URL that contains a secret."`
+	WebhookFile string          `wire:"2" toml:"notify.webhook_file" type:"path" doc:"File that contains the webhook's URL, instead of webhook. It must exist on every controller and is read for each delivery."`
+	Program     string          `wire:"3" toml:"notify.program" type:"path" doc:"Program that the leader runs, as its own user, with the same JSON on standard input. If it fails, it receives the same alerts again."`
+	MinSeverity health.Severity `wire:"4" toml:"notify.min_severity" type:"severity" default:"degraded" doc:"Lowest severity of a node condition that is sent: info, application, degraded or broken. All other alerts count as broken."`
+	Timeout     uint32          `wire:"5" toml:"notify.timeout" type:"seconds" default:"10s" min:"1s" doc:"Time limit for one request or one run of the program."`
 }
 
 // Has reports whether a receiver is configured.

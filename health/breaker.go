@@ -11,9 +11,9 @@ import (
 // BreakerConfig limits how many nodes the policy may act on, for one check, within a time window.
 type BreakerConfig struct {
 	Window   uint32 `wire:"1"` // seconds; 0 disables the breaker
-	Percent  uint32 `wire:"2"` // share of all nodes
-	MinNodes uint32 `wire:"3"` // lower and upper bound on the number of nodes that Percent yields
-	MaxNodes uint32 `wire:"4"`
+	Percent  uint32 `wire:"2" toml:"health.breaker_percent" default:"20" min:"1" max:"100" doc:"Percentage of all nodes that the policy may act on, for each check, within five minutes, and at least three nodes. Nodes that have recovered do not count."`
+	MinNodes uint32 `wire:"3"` // lower bound on the number of nodes that Percent yields
+	MaxNodes uint32 `wire:"4" toml:"health.breaker_max_nodes" type:"count" default:"200" max:"2000" hint:"set breaker = false to disable the breaker" doc:"Number of nodes that the policy may act on even if breaker_percent yields more."`
 }
 
 // Limit returns the number of nodes that may be acted on within the window, in a cluster of the

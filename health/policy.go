@@ -14,10 +14,10 @@ func (c Check) HasCodes() bool {
 
 // Rule is one row of the site's policy. A field with its zero value matches every finding.
 type Rule struct {
-	Check    Check    `wire:"1"`
-	Codes    []uint32 `wire:"2"`
-	Severity Severity `wire:"3"`
-	Action   Action   `wire:"4"`
+	Check    Check    `wire:"1" toml:"check" type:"optional check" doc:"Name of a check, such as xid, gpu-lost or mount-hang."`
+	Codes    []uint32 `wire:"2" toml:"codes" type:"error codes" doc:"Error codes of the check, such as 109 or [13, 31] for xid."`
+	Severity Severity `wire:"3" toml:"severity" type:"optional severity" doc:"Severity of the finding: info, application, degraded or broken."`
+	Action   Action   `wire:"4" toml:"action" type:"action" doc:"record (only record it and notify the affected jobs), drain (also keep new jobs off the GPU or node), repair (also repair it once idle) or fail (also end the affected jobs now). Required."`
 }
 
 func (r *Rule) matches(f *Finding) bool {

@@ -4,9 +4,9 @@ import "slices"
 
 // PreflightConfig is the [health.preflight] table of cluster.toml.
 type PreflightConfig struct {
-	Enabled bool   `wire:"1"`
-	Program string `wire:"2"` // optional site program
-	Timeout uint32 `wire:"3"` // seconds allowed for Program
+	Enabled bool   `wire:"1" toml:"health.preflight.enabled" default:"true" doc:"Check each node before a job starts there, and move the job to another node if the check fails."`
+	Program string `wire:"2" toml:"health.preflight.program" type:"path" doc:"Additional check, run on the node as noded's user before the prolog. If it fails, the node raises a preflight condition and runs it again periodically until it succeeds."`
+	Timeout uint32 `wire:"3" toml:"health.preflight.timeout" type:"seconds" default:"10s" min:"1s" doc:"Maximum run time of program. A program that exceeds it is killed and counts as failed."`
 }
 
 // PreflightRequest asks a node to check itself before a job starts there.

@@ -10,18 +10,17 @@ import (
 
 // RepairConfig is the [health.repair] table of cluster.toml. Times are in seconds.
 type RepairConfig struct {
-	Steps    []RepairStep `wire:"1"` // the ladder, in order; empty disables repairs
-	Attempts uint32       `wire:"2"` // per step, while it reports errors
+	Steps            []RepairStep `wire:"1" toml:"health.repair.steps" type:"repair steps" default:"reset,reboot,program" doc:"Comma-separated steps of the repair ladder, in order: reset (the GPU), reboot and program. reboot is skipped without [programs] reboot, and program without the key program. An empty string disables repairs."`
+	Attempts         uint32       `wire:"2" toml:"health.repair.attempts" type:"count" default:"2" max:"10" doc:"Number of times that a step is tried while it reports an error. A step that succeeds without curing the fault is not repeated."`
+	RecurrenceWindow uint32       `wire:"4" toml:"health.repair.recurrence_window" type:"seconds" default:"24h" doc:"Time after a repair during which a new fault of the same GPU or node continues the ladder instead of starting it again."`
+	MaxConcurrent    uint32       `wire:"5" toml:"health.repair.max_concurrent" type:"count" default:"10" doc:"Number of nodes on which a repair step may run at once."`
+	Program          string       `wire:"6" toml:"health.repair.program" type:"path" doc:"The site's repair program, which the leader runs as the controller's user with the node's name as its argument. It must exist on every controller, and runs again if the leader changes in the meantime."`
+	ResetServices    []string     `wire:"75" toml:"health.repair.reset_services" type:"systemd units" default:"nvidia-dcgm-exporter,dcgm-exporter,nvidia-dcgm" doc:"Comma-separated systemd units that keep GPUs open. muster-nvml stops the active ones in this order before a reset, and starts them again afterwards. Other GPU monitors get the list in MUSTER_RESET_SERVICES."`
+	Timeout          uint32       `wire:"7" toml:"health.repair.timeout" type:"seconds" default:"10m" min:"1s" doc:"Maximum time for a GPU reset or a run of program. Reboots use [timers] reboot_timeout."`
+
 	// RetryDelay is how long the first attempt of a step has to take effect. It doubles with each
 	// further attempt.
 	RetryDelay uint32 `wire:"3"`
-	// RecurrenceWindow is how long after a repair a new fault continues the ladder.
-	RecurrenceWindow uint32 `wire:"4"`
-	MaxConcurrent    uint32 `wire:"5"` // nodes on which a step may run at once
-	Program          string `wire:"6"`
-	Timeout          uint32 `wire:"7"` // for a reset or a run of Program
-	// ResetServices are the systemd units that are stopped during a GPU reset.
-	ResetServices []string `wire:"75"`
 }
 
 // RepairStep is a step of the repair ladder.

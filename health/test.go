@@ -9,21 +9,19 @@ import (
 	"muster/job"
 )
 
-// Test is a site-defined test ([[health.test]] in cluster.toml). It runs as an exclusive job.
+// Test is a site-defined test ([[health.test]] in cluster.toml). It runs as an exclusive job. If Minimum is nil,
+// the exit status alone decides.
 type Test struct {
-	Name    string      `wire:"1"`
-	Program []string    `wire:"2"` // absolute path and arguments
-	Pair    bool        `wire:"3"` // it runs on two nodes instead of one
-	Limit   job.Minutes `wire:"4"`
-	Nodes   []string    `wire:"5"` // sorted; empty means all nodes
-	User    string      `wire:"6"`
-	// AfterRepair means that a repaired node must run the test before it takes other jobs.
-	AfterRepair bool `wire:"7"`
-	// IdleSeconds is how long a node must be idle before the test runs there, and the interval at
-	// which the test repeats. 0 means that it does not run on idle nodes.
-	IdleSeconds uint32 `wire:"8"`
-	// Minimum is the lowest measurement that passes, or nil if the exit status alone decides.
-	Minimum *Measurement `wire:"9"`
+	Name        string       `wire:"1" toml:"name" doc:"Name of the test. Required."`
+	Pair        bool         `wire:"3" toml:"pair" default:"false" doc:"Run the test on two nodes at once. The program starts on one of them and reaches the other with srun."`
+	Limit       job.Minutes  `wire:"4" toml:"time_limit" type:"minutes" default:"10" doc:"Time limit of the test's job, in minutes or as in \"1:30:00\". A test that reaches it fails."`
+	User        string       `wire:"6" toml:"user" default:"root" doc:"User that the test runs as. The controllers and the nodes must know the user."`
+	AfterRepair bool         `wire:"7" toml:"after_repair" default:"true" doc:"Run the test on a repaired node before the node takes other jobs."`
+	IdleSeconds uint32       `wire:"8" toml:"idle_time" type:"seconds" default:"0" doc:"Run the test on a node that has been idle this long, and again at this interval. 0 means never."`
+	Minimum     *Measurement `wire:"9" toml:"minimum" type:"measurement" doc:"Lowest result that passes, in the unit that the program prints, such as \"20 GB/s\"."`
+
+	Program []string `wire:"2"` // absolute path and arguments
+	Nodes   []string `wire:"5"` // sorted; empty means all nodes
 }
 
 // Covers reports whether the test applies to the named node.

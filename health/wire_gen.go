@@ -33,7 +33,6 @@ func (b *Breakers) Code(coder *wire.Coder) {
 func (c *CheckConfig) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &c.Disabled)
 	wire.Texts(coder, 2, &c.IgnoredDevices)
-	wire.Uint(coder, 3, &c.MountIntervalMS)
 	wire.Uint(coder, 4, &c.MountTimeoutMS)
 	coder.Uint64(5, &c.MinFreeMB)
 	wire.Uint(coder, 6, &c.MinPCIeWidth)

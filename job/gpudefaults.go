@@ -10,8 +10,8 @@ import (
 // GPUDefaults holds the CPUs and memory that a job gets for each of its GPUs unless it requests
 // them itself (slurm.conf(5), DefCpuPerGPU and DefMemPerGPU). A zero field is unset.
 type GPUDefaults struct {
-	CPUs     uint16 `wire:"1"`
-	MemoryMB uint64 `wire:"2"`
+	CPUs     uint16 `wire:"1" toml:"policy.def_cpu_per_gpu" default:"0" doc:"CPUs for each GPU of a job that requests GPUs without --cpus-per-task, --cpus-per-gpu or --ntasks-per-gpu. 0 disables it (DefCpuPerGPU)."`
+	MemoryMB uint64 `wire:"2" toml:"policy.def_mem_per_gpu" type:"megabytes" default:"0" doc:"Memory for each GPU of a job that requests GPUs but no memory. For such a job it takes precedence over def_mem_per_cpu and def_mem_per_node, even those of a partition. 0 disables it (DefMemPerGPU)."`
 }
 
 // String formats the defaults like Slurm's JobDefaults: DefCpuPerGPU=8,DefMemPerGPU=4000. It

@@ -91,6 +91,6 @@ func (l *LicenseRequest) Validate(text string, total func(name string) uint32) e
 
 // License is a cluster-wide countable resource, such as a software license.
 type License struct {
-	Name  string `wire:"1"`
-	Total uint32 `wire:"2"`
+	Name  string `wire:"1" toml:"name" doc:"License name. Required."`
+	Total uint32 `wire:"2" toml:"total" type:"count" doc:"Number of licenses available. Required."`
 }

@@ -16,58 +16,53 @@ const (
 
 // Policy holds the cluster-wide scheduling and admission settings.
 type Policy struct {
-	EnforcePartLimits string     `wire:"1"`  // NO, ALL, ANY
-	Requeue           bool       `wire:"2"`  // JobRequeue: batch jobs may be requeued by default
-	ExpeditedRequeue  bool       `wire:"80"` // jobs may be submitted with --requeue=expedite
-	RequeueExit       []uint32   `wire:"75"` // exit codes that requeue a batch job, ascending
-	RequeueExitHold   []uint32   `wire:"76"` // exit codes that requeue it in SPECIAL_EXIT, ascending
-	AllocCores        bool       `wire:"3"`  // allocate whole cores (CR_Core) instead of single CPUs
-	TrackMemory       bool       `wire:"4"`  // memory is a consumable resource (CR_*_Memory)
-	Enforce           []string   `wire:"5"`  // AccountingStorageEnforce: associations, limits, qos, safe
-	PropagateExcept   []string   `wire:"6"`  // resource limits (ulimits) that jobs do not inherit
-	PrivateData       []string   `wire:"7"`
-	KillOnBadExit     bool       `wire:"85"` // default for srun --kill-on-bad-exit
-	OOMKillStep       bool       `wire:"86"` // default for --oom-kill-step
-	Priority          Priority   `wire:"8"`
-	GRES              GRESPolicy `wire:"14"`
-	Preempt           Preemption `wire:"16"`
-	Order             string     `wire:"15"`  // OrderSlurm or OrderBalanced; empty means OrderSlurm
-	ReservationDepth  uint32     `wire:"151"` // 0 means the default of Order; see BackfillDepth
-	ResizeInterval    uint32     `wire:"290"` // seconds from an elastic job's start or change of nodes until it may grow
-	DefMemory         job.Memory `wire:"10"`
-	MaxMemory         job.Memory `wire:"11"`
-	// SignalChildren sends the signals for a task or batch shell to its descendants as well
-	// (SignalChildrenProcesses).
-	SignalChildren bool `wire:"70"`
-	// GPUDefaults applies to jobs that request GPUs; see GPUDefaultsFor.
-	GPUDefaults job.GPUDefaults `wire:"105"`
-	// Administrators are the users who may change accounts and the configuration, as root may.
-	Administrators []string `wire:"19"`
-	// CompletionFile is a file on each controller that receives one JSON line per finished job.
-	// Empty disables it.
-	CompletionFile string `wire:"18"`
-	// CompletionProgram is run by the leader and receives one JSON line per finished job. Empty
-	// disables it.
-	CompletionProgram string `wire:"22"`
-	// Prices are the rates that usage reports charge. Empty means no charges.
-	Prices     []Price `wire:"20"`
-	Currency   string  `wire:"21"` // currency shown in reports, such as EUR
-	MailProg   string  `wire:"12"` // program that sends job mail; empty disables mail
-	MailDomain string  `wire:"13"` // appended to the user name if a job gives no mail address
-	// ConfigOverrides lets a node run jobs even if it reports fewer resources than cluster.toml
-	// declares.
-	ConfigOverrides bool `wire:"23"`
-	// UnconstrainedMemory and UnconstrainedCores let a job use more memory, and other cores, than it
-	// was allocated.
-	UnconstrainedMemory bool `wire:"245"`
-	UnconstrainedCores  bool `wire:"246"`
-	// NoHoldOnPrologFail makes a failed prolog count like any other failed launch, instead of holding
-	// the job at once.
-	NoHoldOnPrologFail bool `wire:"247"`
-	// KillInvalidDepend is the default for --kill-on-invalid-dep.
-	KillInvalidDepend bool `wire:"248"`
-	// RequeueDelay is in seconds; see BeginAfterRequeue.
-	RequeueDelay uint32 `wire:"265"`
+	// An empty Order means OrderSlurm.
+	Order             string   `wire:"15" toml:"policy.order" default:"slurm" values:"slurm,balanced" common:"true" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within 36 hours of waiting). muster conf init writes balanced. See docs/admin/queue-order.md."`
+	ReservationDepth  uint32   `wire:"151" toml:"policy.reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal rank that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
+	AllocCores        bool     `wire:"3" toml:"policy.allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
+	TrackMemory       bool     `wire:"4" toml:"policy.track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
+	Enforce           []string `wire:"5" toml:"policy.enforce" values:"associations,limits,qos,safe,wckeys" common:"true" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
+	EnforcePartLimits string   `wire:"1" toml:"policy.enforce_part_limits" default:"NO" values:"NO,ANY,ALL" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
+	KillInvalidDepend bool     `wire:"248" toml:"policy.kill_invalid_depend" default:"false" doc:"Cancel a job whose dependencies can never be satisfied, instead of leaving it pending. sbatch --kill-on-invalid-dep overrides it (DependencyParameters=kill_invalid_depend)."`
+	ResizeInterval    uint32   `wire:"290" toml:"policy.resize_interval" type:"seconds" default:"10m" doc:"Time that a job with --elastic runs after its start or a change of its nodes before it may grow."`
+	ConfigOverrides   bool     `wire:"23" toml:"policy.config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
+
+	Priority    Priority        `wire:"8"`
+	GRES        GRESPolicy      `wire:"14"`
+	Preempt     Preemption      `wire:"16" subject:"Preemption"`
+	DefMemory   job.Memory      `wire:"10"`
+	MaxMemory   job.Memory      `wire:"11"`
+	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
+
+	RequeuePolicy `wire:"inline" subject:"Requeueing"`
+	TaskPolicy    `wire:"inline" subject:"Tasks"`
+	Permissions   `wire:"inline" subject:"Permissions"`
+}
+
+// RequeuePolicy decides which jobs return to the queue, and when. The exit codes are in ascending order.
+type RequeuePolicy struct {
+	Requeue          bool     `wire:"2" toml:"policy.requeue" default:"true" doc:"Whether batch jobs may be requeued by default (JobRequeue)."`
+	ExpeditedRequeue bool     `wire:"80" toml:"policy.expedited_requeue" default:"true" doc:"Whether jobs may be submitted with --requeue=expedite, which puts them at the head of the queue after a node failure (SlurmctldParameters=enable_expedited_requeue). If false, such submissions are refused."`
+	HoldOnPrologFail bool     `wire:"247" toml:"policy.hold_on_prolog_fail" default:"true" doc:"Hold a job that is requeued because its prolog failed. If false, it can start on other nodes, and is held only after three failed launches (SchedulerParameters=nohold_on_prolog_fail)."`
+	RequeueExit      []uint32 `wire:"75" toml:"policy.requeue_exit" type:"exit codes" doc:"Exit codes of a batch script that requeue the job, such as 99, [85, 99] or \"1-9,18\" (RequeueExit). It can start again after requeue_delay. Canceled jobs and jobs with --no-requeue are exempt."`
+	RequeueExitHold  []uint32 `wire:"76" toml:"policy.requeue_exit_hold" type:"exit codes" doc:"Like requeue_exit, but the job is held in the state SPECIAL_EXIT until its owner releases it (RequeueExitHold)."`
+	RequeueDelay     uint32   `wire:"265" toml:"policy.requeue_delay" type:"seconds" default:"120s" doc:"How long a job waits after scontrol requeue, an exit code in requeue_exit or a failed controller prolog before it can start again. A job that lost a node does not wait."`
+}
+
+// TaskPolicy controls how nodes confine, signal and end a job's processes.
+type TaskPolicy struct {
+	ConstrainMemory bool     `wire:"245" toml:"policy.constrain_memory" default:"true" doc:"Kill the processes of a job or step that exceed its memory. If false, a job can use all the memory of its nodes, at the expense of other jobs (ConstrainRAMSpace in cgroup.conf)."`
+	ConstrainCores  bool     `wire:"246" toml:"policy.constrain_cores" default:"true" doc:"Confine each job to the cores allocated to it. If false, a job can run on all cores of its nodes; srun still binds tasks according to --cpu-bind (ConstrainCores in cgroup.conf)."`
+	KillOnBadExit   bool     `wire:"85" toml:"policy.kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
+	OOMKillStep     bool     `wire:"86" toml:"policy.oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
+	SignalChildren  bool     `wire:"70" toml:"policy.signal_children_processes" default:"false" doc:"Signal the child processes of a task together with the task. When a job is terminated or suspended, also signal the children of its batch shell. This kills child processes that do not handle them, such as data loader workers (SignalChildrenProcesses in cgroup.conf)."`
+	PropagateExcept []string `wire:"6" toml:"policy.propagate_except" values:"ALL,NONE,AS,CORE,CPU,DATA,FSIZE,MEMLOCK,NOFILE,NPROC,RSS,STACK" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
+}
+
+// Permissions says who may change the cluster, and what users may see of each other.
+type Permissions struct {
+	Administrators []string `wire:"19" toml:"policy.administrators" common:"true" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
+	PrivateData    []string `wire:"7" toml:"policy.private_data" values:"accounts,events,jobs,nodes,partitions,reservations,usage,users" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. nodes and events also hide the node and health events of muster events, and the reliability report. Users see only the reservations they may use."`
 }
 
 // DefaultRequeueDelay is the default of Policy.RequeueDelay, here and in Slurm.
@@ -129,40 +124,40 @@ type Tariff struct {
 	Currency string   `wire:"3"`
 }
 
-// GRESPolicy controls how generic resources are allocated and isolated.
+// GRESPolicy controls how generic resources are allocated and isolated. The zero value, which a node has until the
+// leader has sent its settings, confines jobs.
 type GRESPolicy struct {
-	Unconstrained bool     `wire:"1"`   // jobs may open devices not allocated to them (ConstrainDevices=no)
-	MixTypes      bool     `wire:"2"`   // a job that names no GPU type may get several types
-	NICVariables  []string `wire:"3"`   // environment variables that list the NICs near a job's GPUs
-	UntypedSlices bool     `wire:"85"`  // a job that names no GPU type may get MIG slices
-	SharedNICs    bool     `wire:"165"` // jobs may open the fabric NICs of GPUs that they do not hold
-	// IMEXChannels is the highest IMEX channel that jobs may get. With 0, channels are left to the site.
-	IMEXChannels uint32 `wire:"230"`
+	Unconstrained bool     `wire:"1" toml:"gres.constrain" type:"negated" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
+	SharedNICs    bool     `wire:"165" toml:"gres.constrain_nics" type:"negated" default:"true" doc:"With constrain, restrict a fabric NIC that shares a PCIe switch with GPUs to the jobs that hold those GPUs or the whole node. If false, all jobs can open every RDMA NIC that is not a GRES."`
+	MixTypes      bool     `wire:"2" toml:"gres.one_type" type:"negated" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
+	UntypedSlices bool     `wire:"85" toml:"gres.untyped_slices" default:"false" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
+	IMEXChannels  uint32   `wire:"230" toml:"gres.imex_channel_count" default:"2048" max:"65535" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`
+	NICVariables  []string `wire:"3" toml:"gres.nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`
 }
 
 // Priority holds the weights of the multifactor priority
 // (slurm.conf(5), PriorityWeight*).
 type Priority struct {
-	Multifactor bool   `wire:"1"`
-	Age         uint32 `wire:"2"`
-	FairShare   uint32 `wire:"3"`
-	JobSize     uint32 `wire:"4"`
-	Partition   uint32 `wire:"5"`
-	QOS         uint32 `wire:"6"`
-	Assoc       uint32 `wire:"7"`
-	Shortness   uint32 `wire:"151"` // 0 means a default; see Policy.ShortnessWeight
-	MaxAge      uint32 `wire:"8"`   // seconds of waiting at which the age factor reaches its maximum
-	FavorSmall  bool   `wire:"9"`
-	QOSTier     bool   `wire:"17"` // order jobs by QOS priority before job priority
-	UserTop     bool   `wire:"18"` // users may reorder their own jobs (scontrol top)
-	// HalfLife and CalcPeriod are in seconds. A HalfLife of 0 disables usage decay.
-	HalfLife        uint32           `wire:"10"`
-	CalcPeriod      uint32           `wire:"11"`
-	TRES            []job.TRESWeight `wire:"12"`
-	Classic         bool             `wire:"13"` // use the classic fair-share formula instead of Fair Tree
-	DampeningFactor uint32           `wire:"14"` // FairShareDampeningFactor of the classic formula, at least 1
-	Reset           UsageReset       `wire:"15"` // when accumulated usage is reset
-	Billing         job.BillingRule  `wire:"16"` // how TRESBillingWeights are combined
+	Multifactor bool   `wire:"1" toml:"priority.multifactor" default:"true" doc:"Order jobs by the factors below. If false, order them by submit time."`
+	Age         uint32 `wire:"2" toml:"priority.age" default:"0" doc:"Weight of the time that a job has been pending (PriorityWeightAge)."`
+	FairShare   uint32 `wire:"3" toml:"priority.fair_share" default:"0" common:"true" doc:"Weight of the fair-share factor (PriorityWeightFairshare)."`
+	JobSize     uint32 `wire:"4" toml:"priority.job_size" default:"0" doc:"Weight of the job's size, which is the mean of its shares of the cluster's nodes and CPUs (PriorityWeightJobSize)."`
+	Partition   uint32 `wire:"5" toml:"priority.partition" default:"0" doc:"Weight of the partition's priority_job_factor (PriorityWeightPartition)."`
+	QOS         uint32 `wire:"6" toml:"priority.qos" default:"0" doc:"Weight of the QOS priority (PriorityWeightQOS)."`
+	Assoc       uint32 `wire:"7" toml:"priority.association" default:"0" doc:"Weight of the association priority (PriorityWeightAssoc)."`
+	Shortness   uint32 `wire:"151" toml:"priority.shortness" default:"0" doc:"Weight of the shortness factor of the balanced order. 0 means the sum of age, fair_share and job_size, or 10000 if those are 0."`
+	MaxAge      uint32 `wire:"8" toml:"priority.max_age" type:"seconds" default:"7d" min:"1s" doc:"Pending time at which the age factor reaches its maximum (PriorityMaxAge)."`
+	FavorSmall  bool   `wire:"9" toml:"priority.favor_small" default:"false" doc:"Give small jobs the higher size factor (PriorityFavorSmall)."`
+	QOSTier     bool   `wire:"17" toml:"priority.qos_tier" default:"false" doc:"Within a priority_tier, schedule jobs with a higher QOS priority first, regardless of job priority. Jobs with a lower QOS priority can still be backfilled."`
+	UserTop     bool   `wire:"18" toml:"priority.user_top" default:"false" doc:"Let users reorder their own pending jobs with scontrol top. Otherwise only operators can (SchedulerParameters=enable_user_top)."`
+
+	HalfLife        uint32           `wire:"10" toml:"priority.half_life" type:"seconds" default:"7d" doc:"Half-life of past usage; 0 disables decay (PriorityDecayHalfLife)."`
+	Classic         bool             `wire:"13" toml:"priority.fair_share_rule" default:"fair_tree" values:"fair_tree,classic" doc:"Fair-share algorithm: fair_tree or classic."`
+	DampeningFactor uint32           `wire:"14" toml:"priority.fair_share_damping" default:"1" doc:"Dampening factor of the classic algorithm (FairShareDampeningFactor)."`
+	Reset           UsageReset       `wire:"15" toml:"priority.usage_reset" default:"NONE" values:"NONE,DAILY,WEEKLY,MONTHLY,QUARTERLY,YEARLY" doc:"When past usage is reset, at midnight in the cluster's time zone: NONE, DAILY, WEEKLY, MONTHLY, QUARTERLY or YEARLY (PriorityUsageResetPeriod)."`
+	Billing         job.BillingRule  `wire:"16" toml:"priority.billing" default:"SUM" values:"SUM,MAX_TRES,MAX_TRES_GRES" doc:"How a partition's tres_billing_weights are combined: SUM, MAX_TRES (the largest of CPUs, memory, nodes and GRES, plus the other TRES) or MAX_TRES_GRES (like MAX_TRES, but GRES are added)."`
+	CalcPeriod      uint32           `wire:"11" toml:"priority.calc_period" type:"seconds" default:"5m" min:"1s" doc:"Interval between updates of usage and priorities (PriorityCalcPeriod)."`
+	TRES            []job.TRESWeight `wire:"12" toml:"priority.tres" type:"TRES weight" doc:"Weights of TRES (cpu, mem, node, gres/NAME or license/NAME), such as cpu=1000 or gres/gpu=2.5. Each adds its weight times the fraction of the partition's total that the job requests (PriorityWeightTRES)."`
 }
 
 // UsageReset is the period at which accumulated fair-share usage is reset (slurm.conf(5),

@@ -14,11 +14,11 @@ import (
 // NeverSuspend is the suspend time that disables automatic suspension (SuspendTime=INFINITE).
 const NeverSuspend = math.MaxUint32
 
-// PowerTimers holds the power saving idle time and timeouts, in seconds.
+// PowerTimers holds the power saving idle time and timeouts, in seconds. SuspendTime may be NeverSuspend.
 type PowerTimers struct {
-	SuspendTime    uint32 `wire:"1"` // idle time before a node is suspended, or NeverSuspend
-	SuspendTimeout uint32 `wire:"2"` // time that a node needs to power down
-	ResumeTimeout  uint32 `wire:"3"` // time allowed for a node to power up and register
+	SuspendTime    uint32 `wire:"1" toml:"power.suspend_time" type:"suspend time" default:"INFINITE" doc:"Time after which an idle or down node is powered down. INFINITE disables this (SuspendTime)."`
+	SuspendTimeout uint32 `wire:"2" toml:"power.suspend_timeout" type:"seconds" default:"30s" doc:"Time that a node needs to power down. It is not powered up again earlier (SuspendTimeout)."`
+	ResumeTimeout  uint32 `wire:"3" toml:"power.resume_timeout" type:"seconds" default:"60s" min:"1s" hint:"allow the time that a node needs to boot" doc:"Time allowed for a node to power up and register. A node that takes longer is set DOWN, and its jobs start on other nodes (ResumeTimeout)."`
 }
 
 // PartitionPower overrides the power settings for the nodes of a partition. A nil value is unset.
@@ -32,9 +32,9 @@ type PartitionPower struct {
 
 // SuspendExclusions lists the nodes that are not suspended for being idle.
 type SuspendExclusions struct {
-	Nodes      string   `wire:"1"` // see ParseNodeExclusions
-	Partitions []string `wire:"2"`
-	States     []string `wire:"3"` // a subset of SuspendExcStates
+	Nodes      string   `wire:"1" toml:"power.suspend_exc_nodes" doc:"Nodes or node sets that suspend_time does not apply to. With a count, only that many usable nodes stay on: \"n[1-8]:2,gpu1\" (SuspendExcNodes)."`
+	Partitions []string `wire:"2" toml:"power.suspend_exc_parts" doc:"Partitions whose nodes suspend_time does not apply to (SuspendExcParts)."`
+	States     []string `wire:"3" toml:"power.suspend_exc_states" type:"suspend state" doc:"Node states in which suspend_time does not apply: CLOUD, DOWN, DRAIN, DYNAMIC_FUTURE, DYNAMIC_NORM, FAIL, INVALID_REG, MAINTENANCE, NOT_RESPONDING, PLANNED or RESERVED (SuspendExcStates)."`
 }
 
 // Equal reports whether e and other have the same entries in the same order.

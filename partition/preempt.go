@@ -52,22 +52,23 @@ func (m PreemptMode) String() string {
 
 // Preemption holds the cluster-wide preemption settings.
 type Preemption struct {
-	Type       string      `wire:"1"` // PreemptByQOS, PreemptByTier, or empty for no preemption
-	Mode       PreemptMode `wire:"2"` // used if neither the QOS nor the partition sets a mode
-	ExemptTime uint32      `wire:"3"` // seconds that a job runs before it can be preempted
+	// Type is PreemptByQOS, PreemptByTier, or empty for no preemption.
+	Type           string `wire:"1" toml:"policy.preempt" default:"none" values:"none,qos,partition_prio" common:"true" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`
+	ExemptTime     uint32 `wire:"3" toml:"policy.preempt_exempt_time" type:"seconds" default:"0" doc:"Minimum time that a job runs before it can be preempted (PreemptExemptTime)."`
+	SendUserSignal bool   `wire:"70" toml:"policy.send_user_signal" default:"false" doc:"Send a preempted job the signal that it requested with --signal, unless it has already received it. At the start of a grace time, that signal replaces SIGTERM (PreemptParameters=send_user_signal)."`
+
+	// These apply whatever Type is.
+	ReclaimMinRunTime   uint32 `wire:"75" toml:"policy.reclaim_min_run_time" type:"seconds" default:"5m" doc:"Minimum time that a job runs before an account can reclaim its GuaranteedTRES from it. A longer preempt_exempt_time also applies, and the PreemptExemptTime of a QOS overrides both."`
+	ReclaimGraceTime    uint32 `wire:"76" toml:"policy.reclaim_grace_time" type:"seconds" default:"1m" doc:"Grace time of a job whose borrowed resources are reclaimed, unless its QOS or partition sets one."`
+	RebalanceMinRunTime uint32 `wire:"77" toml:"policy.rebalance_min_run_time" type:"seconds" default:"0" doc:"If not 0, a borrower that has run this long can be requeued for a job of an account that has borrowed less for its Fairshare. If 0, borrowers make way only for owners."`
+
+	// The key preempt_mode sets the remaining fields.
+
+	Mode PreemptMode `wire:"2"` // used if neither the QOS nor the partition sets a mode
 	// Within lets a job preempt lower-priority jobs of its own QOS. A QOS can also set it.
 	Within bool `wire:"4"`
 	// ByPriority prevents a job from preempting jobs of higher priority. A QOS can also set it.
 	ByPriority bool `wire:"5"`
-	// SendUserSignal sends a job its --signal signal when it is preempted.
-	SendUserSignal bool `wire:"70"`
-	// ReclaimMinRunTime is the number of seconds that a job runs before the resources that it has
-	// borrowed can be reclaimed, and ReclaimGraceTime its grace time then. Both apply whatever Type is.
-	ReclaimMinRunTime uint32 `wire:"75"`
-	ReclaimGraceTime  uint32 `wire:"76"`
-	// RebalanceMinRunTime is the number of seconds after which a borrower can be requeued for an account
-	// that has borrowed less. 0 means never.
-	RebalanceMinRunTime uint32 `wire:"77"`
 }
 
 // SplitPreemptMode splits a comma-separated PreemptMode value (slurm.conf(5), sacctmgr(1)) into

@@ -206,41 +206,41 @@ func (p *PartitionPower) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *Permissions) Code(coder *wire.Coder) {
+	wire.Texts(coder, 7, &p.PrivateData)
+	wire.Texts(coder, 19, &p.Administrators)
+}
+
+// Code implements wire.Message.
 func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(1, &p.EnforcePartLimits)
-	coder.Bool(2, &p.Requeue)
+	coder.Bool(2, &p.RequeuePolicy.Requeue)
 	coder.Bool(3, &p.AllocCores)
 	coder.Bool(4, &p.TrackMemory)
 	wire.Texts(coder, 5, &p.Enforce)
-	wire.Texts(coder, 6, &p.PropagateExcept)
-	wire.Texts(coder, 7, &p.PrivateData)
+	wire.Texts(coder, 6, &p.TaskPolicy.PropagateExcept)
+	wire.Texts(coder, 7, &p.Permissions.PrivateData)
 	wire.Struct(coder, 8, &p.Priority)
 	wire.Struct(coder, 10, &p.DefMemory)
 	wire.Struct(coder, 11, &p.MaxMemory)
-	coder.String(12, &p.MailProg)
-	coder.String(13, &p.MailDomain)
 	wire.Struct(coder, 14, &p.GRES)
 	coder.String(15, &p.Order)
 	wire.Struct(coder, 16, &p.Preempt)
-	coder.String(18, &p.CompletionFile)
-	wire.Texts(coder, 19, &p.Administrators)
-	wire.Slice(coder, 20, &p.Prices)
-	coder.String(21, &p.Currency)
-	coder.String(22, &p.CompletionProgram)
+	wire.Texts(coder, 19, &p.Permissions.Administrators)
 	coder.Bool(23, &p.ConfigOverrides)
-	coder.Bool(70, &p.SignalChildren)
-	wire.Ints(coder, 75, &p.RequeueExit)
-	wire.Ints(coder, 76, &p.RequeueExitHold)
-	coder.Bool(80, &p.ExpeditedRequeue)
-	coder.Bool(85, &p.KillOnBadExit)
-	coder.Bool(86, &p.OOMKillStep)
+	coder.Bool(70, &p.TaskPolicy.SignalChildren)
+	wire.Ints(coder, 75, &p.RequeuePolicy.RequeueExit)
+	wire.Ints(coder, 76, &p.RequeuePolicy.RequeueExitHold)
+	coder.Bool(80, &p.RequeuePolicy.ExpeditedRequeue)
+	coder.Bool(85, &p.TaskPolicy.KillOnBadExit)
+	coder.Bool(86, &p.TaskPolicy.OOMKillStep)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	wire.Uint(coder, 151, &p.ReservationDepth)
-	coder.Bool(245, &p.UnconstrainedMemory)
-	coder.Bool(246, &p.UnconstrainedCores)
-	coder.Bool(247, &p.NoHoldOnPrologFail)
+	coder.Bool(245, &p.TaskPolicy.ConstrainMemory)
+	coder.Bool(246, &p.TaskPolicy.ConstrainCores)
+	coder.Bool(247, &p.RequeuePolicy.HoldOnPrologFail)
 	coder.Bool(248, &p.KillInvalidDepend)
-	wire.Uint(coder, 265, &p.RequeueDelay)
+	wire.Uint(coder, 265, &p.RequeuePolicy.RequeueDelay)
 	wire.Uint(coder, 290, &p.ResizeInterval)
 }
 
@@ -303,6 +303,16 @@ func (r *Reboot) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RequeuePolicy) Code(coder *wire.Coder) {
+	coder.Bool(2, &r.Requeue)
+	wire.Ints(coder, 75, &r.RequeueExit)
+	wire.Ints(coder, 76, &r.RequeueExitHold)
+	coder.Bool(80, &r.ExpeditedRequeue)
+	coder.Bool(247, &r.HoldOnPrologFail)
+	wire.Uint(coder, 265, &r.RequeueDelay)
+}
+
+// Code implements wire.Message.
 func (r *Reservation) Code(coder *wire.Coder) {
 	coder.String(1, &r.Name)
 	wire.Int(coder, 2, &r.Start)
@@ -349,6 +359,16 @@ func (t *Tariff) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &t.Since)
 	wire.Slice(coder, 2, &t.Prices)
 	coder.String(3, &t.Currency)
+}
+
+// Code implements wire.Message.
+func (t *TaskPolicy) Code(coder *wire.Coder) {
+	wire.Texts(coder, 6, &t.PropagateExcept)
+	coder.Bool(70, &t.SignalChildren)
+	coder.Bool(85, &t.KillOnBadExit)
+	coder.Bool(86, &t.OOMKillStep)
+	coder.Bool(245, &t.ConstrainMemory)
+	coder.Bool(246, &t.ConstrainCores)
 }
 
 // Code implements wire.Message.

@@ -108,7 +108,7 @@ func (c *SetRetention) apply(m *Machine) Result {
 func (s *Snapshot) Retention() accounting.Retention { return s.counters.Retention }
 
 // SetJobCompCursor stores the number of the first outbox record that has not been passed to the
-// job completion program (partition.Policy.CompletionProgram). 0 means that no such program is
+// job completion program (settings.Completion.Program). 0 means that no such program is
 // configured.
 type SetJobCompCursor struct {
 	Next uint64 `wire:"1"`

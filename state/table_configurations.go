@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
@@ -53,7 +54,7 @@ func (m *Machine) recordConfiguration(c *Configure) {
 	row := &configurationRow{Configuration: Configuration{
 		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
 		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
-		Tariffs: withTariff(m.work.Configuration().Tariffs, &c.Cluster.Policy, m.work.now),
+		Tariffs: withTariff(m.work.Configuration().Tariffs, &c.Cluster.Pricing, m.work.now),
 	}}
 	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
 	m.work.hash.add(row.hash)
@@ -65,13 +66,13 @@ func (m *Machine) recordConfiguration(c *Configure) {
 	m.work.configs = list
 }
 
-// withTariff appends the prices of a policy to list if they have changed.
-func withTariff(list []partition.Tariff, policy *partition.Policy, now job.Time) []partition.Tariff {
+// withTariff appends the prices to list if they have changed.
+func withTariff(list []partition.Tariff, pricing *settings.Pricing, now job.Time) []partition.Tariff {
 	var last partition.Tariff
 	if len(list) > 0 {
 		last = list[len(list)-1]
 	}
-	next := partition.Tariff{Since: now, Prices: policy.Prices, Currency: policy.Currency}
+	next := partition.Tariff{Since: now, Prices: pricing.Prices, Currency: pricing.Currency}
 	if len(next.Prices) == 0 { // jobs are free in any currency
 		next.Currency = last.Currency
 	}

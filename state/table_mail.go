@@ -172,7 +172,7 @@ func toSeconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
 // queueMail queues e as an event of the given type, if types includes that type and a mail program
 // is configured.
 func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
-	if types&eventType == 0 || t.work.cluster.Policy.MailProg == "" {
+	if types&eventType == 0 || t.work.cluster.Mail.Program == "" {
 		return
 	}
 	if t.work.mails.Len() >= maxQueuedMails {

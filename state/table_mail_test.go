@@ -227,7 +227,7 @@ func TestMail_Queue(t *testing.T) {
 func TestMail_NoMailProgram(t *testing.T) {
 	h := newHarness(t)
 	c := testCluster("n1", "n2", "n3", "n4")
-	c.Policy.MailProg = ""
+	c.Mail.Program = ""
 	h.must(&Configure{Cluster: c})
 	h.cancel(Target{Job: h.submit(withMail(job.MailEnd))})
 	h.wantMails()

@@ -8,17 +8,14 @@ import (
 
 // Access lists the features that a site withholds from its users.
 type Access struct {
-	NoScrontab   bool `wire:"1"`
-	NoX11        bool `wire:"2"`
-	NoContainers bool `wire:"3"`
-	NoMetrics    bool `wire:"4"` // controllers and nodes refuse Prometheus scrapes
-	// NoUserTokens reserves scontrol token, service keys and web sign-in links for administrators.
-	NoUserTokens bool `wire:"5"`
-	// MaxTokenLifespan limits the tokens, the service keys and the sessions from sign-in links of users other than
-	// administrators, in seconds. 0 means no limit.
-	MaxTokenLifespan uint32 `wire:"6"`
-	// KeepEnvironments is how long a job's environment outlasts it, in seconds.
-	KeepEnvironments uint32 `wire:"7"`
+	NoScrontab   bool `wire:"1" toml:"access.scrontab" type:"negated" default:"true" doc:"Whether users may install crontabs (ScronParameters=enable). Existing entries keep running, and can still be removed."`
+	NoX11        bool `wire:"2" toml:"access.x11" type:"negated" default:"true" doc:"Whether jobs may request --x11 (PrologFlags=X11)."`
+	NoContainers bool `wire:"3" toml:"access.containers" type:"negated" default:"true" doc:"Whether jobs and steps may use --container-image, --container-name and --container."`
+	NoMetrics    bool `wire:"4" toml:"access.metrics" type:"negated" default:"true" doc:"Whether controllers and nodes serve Prometheus metrics and service discovery, which need no authentication (MetricsType)."`
+	NoUserTokens bool `wire:"5" toml:"access.user_tokens" type:"negated" default:"true" doc:"Whether all users may run scontrol token, muster web and muster service key create (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
+
+	MaxTokenLifespan uint32 `wire:"6" toml:"access.max_token_lifespan" type:"seconds" default:"0" doc:"Longest lifespan of the tokens from scontrol token, of service keys, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
+	KeepEnvironments uint32 `wire:"7" toml:"access.keep_environments" type:"seconds" default:"168h" doc:"How long the environment of a job is kept after its end, for sacct --env-vars and muster rerun (AccountingStoreFlags=job_env). With 0, it ends with the job."`
 }
 
 // EnvironmentRetention returns KeepEnvironments as a duration.

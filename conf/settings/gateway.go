@@ -4,12 +4,9 @@ import "strings"
 
 // Gateway holds the settings of the gateways, through which clients reach services and exposed jobs.
 type Gateway struct {
-	// URL is the address of the gateways, without a path. A host such as *.svc.example.org gives each service a host
-	// name of its own. It is "" if the cluster has no gateway.
-	URL string `wire:"1"`
-	// CertFile and KeyFile are PEM files on each gateway's host. If they are "", it presents the host's own certificate.
-	CertFile string `wire:"2"`
-	KeyFile  string `wire:"3"`
+	URL      string `wire:"1" toml:"gateway.url" doc:"Public URL of the gateways, such as https://*.svc.example.org. The * stands for the host name of each service. Without it, services have paths under one host, and browsers cannot use them."`
+	CertFile string `wire:"2" toml:"gateway.cert_file" type:"path" doc:"PEM file on every gateway's host with the certificate chain for url. It is reloaded when it changes. Omit it if a proxy on the same host terminates TLS."`
+	KeyFile  string `wire:"3" toml:"gateway.key_file" type:"path" doc:"PEM file with the private key of cert_file. The user muster-gateway must be able to read both."`
 }
 
 // HasOrigins reports whether each service has its own host name, which browsers need.

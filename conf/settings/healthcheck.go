@@ -2,10 +2,10 @@ package settings
 
 // HealthCheck configures the site's HealthCheckProgram (slurm.conf(5)).
 type HealthCheck struct {
-	Program  string            `wire:"1"`
-	Interval uint32            `wire:"2"` // seconds between runs; 0 disables periodic runs
-	Timeout  uint32            `wire:"3"` // seconds allowed for one run
-	States   HealthCheckStates `wire:"4"`
+	Program  string            `wire:"1" toml:"programs.health_check" type:"path" doc:"Program that checks a node, such as /usr/sbin/nhc, run as noded's user when noded starts and every health_check_interval (HealthCheckProgram). It acts by itself, usually with scontrol update; its exit status is only logged."`
+	Interval uint32            `wire:"2" toml:"programs.health_check_interval" type:"seconds" default:"0s" doc:"Time between runs of health_check (HealthCheckInterval). With 0, it runs only if health_check_node_state is START_ONLY or REBOOT_ONLY."`
+	States   HealthCheckStates `wire:"4" toml:"programs.health_check_node_state" type:"health check states" default:"ANY" doc:"Comma-separated states of the nodes on which health_check runs: ANY, IDLE, NONDRAINED_IDLE, MIXED or ALLOC (HealthCheckNodeState). CYCLE spreads the runs over the interval. START_ONLY and REBOOT_ONLY, each on its own, run it only when noded starts or only after a reboot."`
+	Timeout  uint32            `wire:"3" toml:"programs.health_check_timeout" type:"seconds" default:"60s" min:"1s" doc:"Maximum run time of health_check (HealthCheckTimeout). A program that exceeds it is killed and raises a probe-hang condition."`
 }
 
 // HealthCheckStates is a set of the values of HealthCheckNodeState.

@@ -4,29 +4,26 @@ import "slices"
 
 // HTTP configures the controllers' HTTP endpoints.
 type HTTP struct {
-	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP
-	// TrustedNetworks lists, in CIDR notation, the networks whose clients may see the names of users,
-	// accounts and jobs.
-	TrustedNetworks []string `wire:"2"`
-	// IgnorePrivateData exempts the metrics of those clients from PrivateData.
-	IgnorePrivateData bool `wire:"3"`
+	PublicURL       string `wire:"170" toml:"web.url" doc:"Public URL of a load balancer or reverse proxy in front of the controllers, such as https://muster.example.org. Sign-in links and redirects use it. Defaults to the address of each controller."`
+	CertFile        string `wire:"171" toml:"web.cert_file" type:"path" doc:"PEM file on every controller with the certificate chain for HTTPS. It is reloaded when it changes. Defaults to the controller's certificate from the cluster's CA."`
+	KeyFile         string `wire:"172" toml:"web.key_file" type:"path" doc:"PEM file with the private key of cert_file."`
+	SessionLifetime uint32 `wire:"173" toml:"web.session_lifetime" type:"seconds" default:"12h" min:"1s" doc:"Time after which a browser must sign in again."`
 
-	PublicURL       string `wire:"170"` // of a load balancer, without a trailing slash; "" if there is none
-	CertFile        string `wire:"171"` // "" selects the controller's own certificate
-	KeyFile         string `wire:"172"`
-	SessionLifetime uint32 `wire:"173"` // seconds
-	OIDC            OIDC   `wire:"174"`
+	TrustedNetworks   []string `wire:"2" toml:"web.http_trusted_networks" type:"network" doc:"Networks, such as 10.1.0.0/24, or single addresses whose HTTP clients may see the names of users, accounts and jobs in /metrics/jobs-users-accts. Clients on the loopback interface always may."`
+	IgnorePrivateData bool     `wire:"3" toml:"web.http_ignore_private_data" default:"false" doc:"Serve complete metrics and service discovery to clients on the loopback interface and in http_trusted_networks, despite private_data (MetricsParameters=ignore_private_data)."`
+
+	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP
+	OIDC      OIDC           `wire:"174"`
 }
 
 // OIDC configures an OpenID Connect provider.
 type OIDC struct {
-	Issuer           string `wire:"1"` // "" disables OpenID Connect
-	ClientID         string `wire:"2"`
-	ClientSecretFile string `wire:"3"`
-	UserClaim        string `wire:"4"`
-	UserSuffix       string `wire:"5"` // required in the claim, and not part of the user name
-	// SystemUsers lists the system accounts for which the provider may act.
-	SystemUsers []string `wire:"6"`
+	Issuer           string   `wire:"1" toml:"web.oidc_issuer" doc:"Issuer URL of an OpenID Connect provider. It enables single sign-on, and the provider's ID tokens as bearer tokens."`
+	ClientID         string   `wire:"2" toml:"web.oidc_client_id" doc:"Muster's client ID at the provider. Tokens must name it as their audience."`
+	ClientSecretFile string   `wire:"3" toml:"web.oidc_client_secret_file" type:"path" doc:"File on every controller that contains the client secret. Omit it for a public client."`
+	UserClaim        string   `wire:"4" toml:"web.oidc_user_claim" doc:"Claim that holds the user name; required with oidc_issuer. The provider must not let users change it, and must never reassign a value."`
+	UserSuffix       string   `wire:"5" toml:"web.oidc_user_suffix" doc:"Suffix that the claim must have, and that is removed to get the user name, such as @example.org for the email claim."`
+	SystemUsers      []string `wire:"6" toml:"web.oidc_system_users" doc:"System accounts (UID below 1000, and nobody) for which the provider may act. It can never act for root or for the controllers' own system account."`
 }
 
 // IdentifiesLike reports whether o and other accept the same tokens, as the same users.

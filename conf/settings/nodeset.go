@@ -19,9 +19,9 @@ const MaxNodeCount = 65536
 // NodeSet is a named set of nodes that partitions may list (slurm.conf(5), NodeSet). It is the union
 // of the listed nodes and the nodes that have the feature.
 type NodeSet struct {
-	Name    string `wire:"1"`
-	Feature string `wire:"2"` // "" selects no nodes
-	Nodes   string `wire:"3"` // hostlist expression, AllNodes or ""
+	Name    string `wire:"1" toml:"name" doc:"Name of the node set. It must differ from every node's name. Required."`
+	Feature string `wire:"2" toml:"feature" doc:"The set includes every node that has this feature."`
+	Nodes   string `wire:"3" toml:"nodes" doc:"Declared nodes in the set, as a hostlist expression, or ALL."`
 }
 
 // NodeSelector is a partition's node list with its node sets resolved.

@@ -12,19 +12,20 @@ import (
 // every non-empty condition; a list matches if any entry does. A rule either rejects the job or
 // sets some of its fields.
 type SubmitRule struct {
-	Users      []string    `wire:"2"`
-	Groups     []string    `wire:"3"`
-	Accounts   []string    `wire:"4"`
-	Partitions []string    `wire:"5"`
-	QOS        []string    `wire:"6"`
-	Device     string      `wire:"7"` // GRES name that the job requests
-	NodesOver  uint32      `wire:"8"` // matches jobs with more nodes than this; 0 matches all
-	TimeOver   job.Minutes `wire:"9"` // matches jobs with a longer time limit; 0 matches all
+	Name       string      `wire:"1" toml:"name" doc:"Rule name. Required."`
+	Users      []string    `wire:"2" toml:"users" doc:"Condition: the job's user is in this list."`
+	Groups     []string    `wire:"3" toml:"groups" doc:"Condition: one of the user's groups is in this list."`
+	Accounts   []string    `wire:"4" toml:"accounts" doc:"Condition: the job's account, requested or default, is in this list."`
+	Partitions []string    `wire:"5" toml:"partitions" doc:"Condition: one of the job's partitions, requested or default, is in this list."`
+	QOS        []string    `wire:"6" toml:"qos" doc:"Condition: the job's QOS, requested or default, is in this list."`
+	Device     string      `wire:"7" toml:"device" doc:"Condition: the job requests a GRES with this name, such as gpu."`
+	NodesOver  uint32      `wire:"8" toml:"nodes_over" type:"count" doc:"Condition: the job requests more nodes than this, through a node count (the upper bound of a range), a node list, or tasks per node. A task count alone does not match, because the number of nodes is only known when the job starts."`
+	TimeOver   job.Minutes `wire:"9" toml:"time_over" type:"minutes" doc:"Condition: the job's time limit, requested or default, is longer than this."`
 
-	Reject        string   `wire:"10"` // if set, the job is rejected with this message
-	SetPartitions []string `wire:"11"` // like SetAccount and SetQOS, replaces the job's value
-	SetAccount    string   `wire:"12"`
-	SetQOS        string   `wire:"13"`
+	Reject        string   `wire:"10" toml:"refuse" doc:"Reject the job and show the user this one-line message."`
+	SetPartitions []string `wire:"11" toml:"set_partitions" doc:"Set the job's partitions."`
+	SetAccount    string   `wire:"12" toml:"set_account" doc:"Set the job's account."`
+	SetQOS        string   `wire:"13" toml:"set_qos" doc:"Set the job's QOS."`
 }
 
 // RuleInput holds the job attributes that submit rules match and modify.

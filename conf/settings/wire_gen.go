@@ -42,6 +42,9 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 13, &c.JobSubmit)
 	wire.Struct(coder, 14, &c.Scratch)
 	wire.Slice(coder, 15, &c.Options)
+	wire.Struct(coder, 16, &c.Mail)
+	wire.Struct(coder, 17, &c.Pricing)
+	wire.Struct(coder, 18, &c.Completion)
 	wire.Struct(coder, 20, &c.Health)
 	wire.Struct(coder, 66, &c.HTTP)
 	wire.Struct(coder, 76, &c.Notify)
@@ -54,6 +57,12 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	coder.String(211, &c.User)
 	wire.Struct(coder, 212, &c.Access)
 	wire.Struct(coder, 270, &c.Gateway)
+}
+
+// Code implements wire.Message.
+func (c *Completion) Code(coder *wire.Coder) {
+	coder.String(1, &c.File)
+	coder.String(2, &c.Program)
 }
 
 // Code implements wire.Message.
@@ -140,6 +149,12 @@ func (l *Limits) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (m *Mail) Code(coder *wire.Coder) {
+	coder.String(1, &m.Program)
+	coder.String(2, &m.Domain)
+}
+
+// Code implements wire.Message.
 func (n *Node) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &n.Timers)
 	wire.Struct(coder, 2, &n.Programs)
@@ -194,6 +209,12 @@ func (p *Power) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (p *Pricing) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &p.Prices)
+	coder.String(2, &p.Currency)
+}
+
+// Code implements wire.Message.
 func (p *Programs) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &p.JobPrograms.Prolog)
 	wire.Texts(coder, 2, &p.JobPrograms.Epilog)
@@ -220,10 +241,8 @@ func (r *Recovery) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &r.MaxBackoff)
 	wire.Uint(coder, 4, &r.MaxRestartsLimit)
 	coder.String(15, &r.StackDumpProgram)
-	wire.Uint(coder, 16, &r.StackDumpTimeout)
 	coder.Bool(17, &r.StackDumpPrivileged)
 	wire.Uint(coder, 23, &r.StragglerWindow)
-	wire.Uint(coder, 24, &r.StragglerWindows)
 	wire.Uint(coder, 25, &r.StragglerPercent)
 	coder.Bool(27, &r.ResumeAfterTimeLimit)
 }
@@ -256,6 +275,7 @@ func (s *SiteOption) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *SubmitRule) Code(coder *wire.Coder) {
+	coder.String(1, &s.Name)
 	wire.Texts(coder, 2, &s.Users)
 	wire.Texts(coder, 3, &s.Groups)
 	wire.Texts(coder, 4, &s.Accounts)

@@ -332,7 +332,7 @@ func TestCompletionFile_LosesNoJob(t *testing.T) {
 		path := filepath.Join(dir, "jobs")
 		c.maintain(c.open(nil))
 		c.finish() // before the file is configured
-		c.configure(func(config *settings.Cluster) { config.Policy.CompletionFile = path })
+		c.configure(func(config *settings.Cluster) { config.Completion.File = path })
 		unwritable := c.finish()
 		c.wantLines(path)
 		must(t, os.Mkdir(dir, 0o700))
@@ -350,7 +350,7 @@ func TestCompletionProgram_GetsJobsAgainAfterFailure(t *testing.T) {
 		must(t, executable.Write(program, []byte("#!/bin/sh\ncat >>$0.in\n[ -e $0.failed ] && exit\n: >$0.failed\nexit 1\n")))
 		l := c.open(nil)
 		c.finish() // before the program is configured
-		c.configure(func(config *settings.Cluster) { config.Policy.CompletionProgram = program })
+		c.configure(func(config *settings.Cluster) { config.Completion.Program = program })
 		first := c.finish()
 		c.store(l)
 		c.maintain(l)

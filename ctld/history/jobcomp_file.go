@@ -37,7 +37,7 @@ func (w *completionWriter) run(ctx context.Context) error {
 	path := ""
 	for {
 		snap := w.ledger.cfg.Core.Snapshot()
-		configured := snap.Cluster().Policy.CompletionFile
+		configured := snap.Cluster().Completion.File
 		if configured == path {
 			select {
 			case <-ctx.Done():

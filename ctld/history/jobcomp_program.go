@@ -33,7 +33,7 @@ func (l *Leader) completionProgramLoop(ctx context.Context) {
 	backoff := retry.Backoff{Min: minProgramBackoff, Max: maxProgramBackoff}
 	for ctx.Err() == nil {
 		snap := l.ledger.cfg.Core.Snapshot()
-		program := snap.Cluster().Policy.CompletionProgram
+		program := snap.Cluster().Completion.Program
 		next := snap.JobCompCursor()
 		switch {
 		case (program == "") != (next == 0):

@@ -279,9 +279,9 @@ var builtin = []Signature{
 
 // SiteSignature is a [[failure_signature]] of cluster.toml. Those of a site are tried before the built-in ones.
 type SiteSignature struct {
-	Name    string `wire:"1"`
-	Pattern string `wire:"2"` // RE2 expression for one line of output
-	Advice  string `wire:"3"`
+	Name    string `wire:"1" toml:"name" doc:"Name of the cause, in lowercase letters, digits and underscores, such as license_server_down."`
+	Pattern string `wire:"2" toml:"pattern" doc:"Regular expression (RE2 syntax) that matches the line with the error message."`
+	Advice  string `wire:"3" toml:"advice" doc:"What the user should do, in one line."`
 }
 
 // Builtin returns the names of the built-in signatures.

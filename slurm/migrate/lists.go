@@ -247,8 +247,8 @@ func metricsRules() []rule {
 			m.noteUnneeded(p, "Slurm ignores it because MetricsAuthUsers is set")
 			return
 		}
-		m.section("policy").setBool("http_ignore_private_data", true)
-		m.noteLost(p, "applies only to trusted clients; add your Prometheus host to http_trusted_networks in [policy]")
+		m.section("web").setBool("http_ignore_private_data", true)
+		m.noteLost(p, "applies only to trusted clients; add your Prometheus host to http_trusted_networks in [web]")
 	}}}
 }
 

@@ -19,7 +19,7 @@ func TestRepairLadder(t *testing.T) {
 	program := s.script("repair", "#!/bin/sh\necho \"$1 $MUSTER_CONDITIONS\" >$0.log\n")
 	reboot := s.script("reboot", "#!/bin/sh\nexec $(cat $0.path)\n")
 	s.Cluster = cluster.Up(t, "--conf", s.script("cluster.toml", fmt.Sprintf(
-		"[programs]\nreboot = %q\n[health.repair]\nattempts = 1\nretry_delay = 1\nprogram = %q\n"+
+		"[programs]\nreboot = %q\n[health]\ngrace_period = 1\n[health.repair]\nattempts = 1\nprogram = %q\n"+
 			"[[node]]\nnames = \"n[1-2]\"\ncpus = 4\nmemory = 1000\ngres = [\"gpu:2\"]\n", reboot, program)+adminPolicy(t)))
 	s.script("reboot.path", filepath.Join(s.Dir, "reboot-node"))
 	fault := func(args ...string) {

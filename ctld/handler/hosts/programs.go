@@ -28,9 +28,9 @@ func controllerPrograms(c *settings.Cluster) []api.SiteProgram {
 	var l programList
 	l.add("programs.prolog_slurmctld", c.Programs.PrologSlurmctld...)
 	l.add("programs.epilog_slurmctld", c.Programs.EpilogSlurmctld...)
-	l.add("policy.completion_program", c.Policy.CompletionProgram)
-	if c.Policy.MailProg != defaultMailProgram {
-		l.add("policy.mail_prog", c.Policy.MailProg)
+	l.add("policy.completion_program", c.Completion.Program)
+	if c.Mail.Program != defaultMailProgram {
+		l.add("policy.mail_prog", c.Mail.Program)
 	} else {
 		l = append(l, api.SiteProgram{Key: "policy.mail_prog", Path: defaultMailProgram, Loss: "job mail (--mail-type) is not sent"})
 	}

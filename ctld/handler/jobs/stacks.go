@@ -23,7 +23,7 @@ const (
 	stacksInterval = job.Time(30_000)
 	// maxStackCollections bounds the collections in progress. A user has at most one.
 	maxStackCollections = 4
-	// maxStackDumpSeconds shortens stack_dump_timeout, so that the reply arrives within api.ReadTimeout.
+	// maxStackDumpSeconds limits stack_dump_program, so that the reply arrives within api.ReadTimeout.
 	maxStackDumpSeconds = 10
 	stacksTimeout       = (maxStackDumpSeconds + 5) * time.Second
 	// minSectionBytes is what a node of a large job may still contribute.
@@ -65,7 +65,7 @@ func (c *stackCollector) handle(ctx context.Context, core service.Core, r *servi
 	settings := &snap.Cluster().Recovery
 	request := &pb.InspectionRequest{
 		Attempt: &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number},
-		Program: settings.StackDumpProgram, TimeoutS: min(settings.StackDumpTimeout, maxStackDumpSeconds), Privileged: settings.StackDumpPrivileged,
+		Program: settings.StackDumpProgram, TimeoutS: maxStackDumpSeconds, Privileged: settings.StackDumpPrivileged,
 		IsHealthy: true, MaxBytes: uint32(max(nodecmd.MaxReportBytes/max(len(nodes), 1), minSectionBytes)),
 	}
 	resume := flowcontrol.Yield(ctx)

@@ -74,8 +74,8 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("HealthCheckProgram", c.Programs.HealthCheck.Program),
 		secondsSetting("HealthCheckTimeout", c.Programs.HealthCheck.Timeout),
 		textSetting("JobAcctGatherFrequency", strconv.Itoa(int(t.SampleInterval))),
-		textSetting("JobCompLoc", cmp.Or(p.CompletionProgram, p.CompletionFile)),
-		textSetting("JobCompType", jobCompType(p)),
+		textSetting("JobCompLoc", cmp.Or(c.Completion.Program, c.Completion.File)),
+		textSetting("JobCompType", jobCompType(&c.Completion)),
 		numberSetting("JobFileAppend", 0, ""),
 		numberSetting("JobRequeue", oneIf(p.Requeue), ""),
 		numberSetting("KillOnBadExit", oneIf(p.KillOnBadExit), ""),
@@ -117,7 +117,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("RequeueExitHold", exitCodeRanges(p.RequeueExitHold)...),
 		numberSetting("ResvOverRun", 0, "min"),
 		textSetting("ReturnToService", "1"),
-		textSetting("SchedulerParameters", textIf(p.Priority.UserTop, "enable_user_top"), textIf(p.NoHoldOnPrologFail, "nohold_on_prolog_fail"),
+		textSetting("SchedulerParameters", textIf(p.Priority.UserTop, "enable_user_top"), textIf(!p.HoldOnPrologFail, "nohold_on_prolog_fail"),
 			textIf(p.RequeueDelay != partition.DefaultRequeueDelay, fmt.Sprintf("requeue_delay=%d", p.RequeueDelay))),
 		secondsSetting("SchedulerTimeSlice", 30),
 		textSetting("SchedulerType", "sched/backfill"),
@@ -202,11 +202,11 @@ func oneIf(b bool) int64 {
 func formatSpan(s uint32) string { return string(slurm.AppendDuration(nil, int64(s))) }
 
 // jobCompType returns the JobCompType that corresponds to the job completion settings.
-func jobCompType(p *partition.Policy) string {
+func jobCompType(c *settings.Completion) string {
 	switch {
-	case p.CompletionProgram != "":
+	case c.Program != "":
 		return "jobcomp/script"
-	case p.CompletionFile != "":
+	case c.File != "":
 		return "jobcomp/filetxt"
 	}
 	return ""

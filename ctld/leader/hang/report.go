@@ -15,6 +15,9 @@ import (
 // nodeWorkTimeout allows for a node's own timeouts while it reads process states or saves a report.
 const nodeWorkTimeout = 5 * time.Second
 
+// stackDumpSeconds limits stack_dump_program, which delays the job's recovery.
+const stackDumpSeconds = 30
+
 // reportHang collects the inspections of a hung job, asks a node to save them for the job's user, and
 // interrupts the job.
 func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastProgress job.Time) {
@@ -22,14 +25,14 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	settings := &snap.Cluster().Recovery
 	timeout := responseTimeout + nodeWorkTimeout
 	if settings.StackDumpProgram != "" {
-		timeout += time.Duration(settings.StackDumpTimeout) * time.Second
+		timeout += stackDumpSeconds * time.Second
 	}
 	nodes := slices.DeleteFunc(nodecmd.WorkerNames(j), func(name string) bool {
 		n := snap.NodeByName(name)
 		return n == nil || n.UnresponsiveSince != 0
 	})
 	replies := nodecmd.Inspect(&pb.InspectionRequest{
-		Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: settings.StackDumpTimeout, Privileged: settings.StackDumpPrivileged,
+		Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: stackDumpSeconds, Privileged: settings.StackDumpPrivileged,
 	}).AskAll(ctx, d.Nodes, nodes, timeout)
 	run := state.RunOf(j)
 	snap = d.Env.Core.Snapshot()

@@ -38,8 +38,8 @@ func newFakeCore(t *testing.T) *fakeCore {
 	c := &fakeCore{t: t, m: state.New(), now: 1_700_000_000_000, changed: make(chan struct{})}
 	c.apply(&state.Configure{Cluster: settings.Cluster{
 		Name: "c", Partitions: []partition.Partition{{Name: "main", NodeList: "ALL", Default: true}},
-		Policy: partition.Policy{MailProg: "/bin/mail", MailDomain: "example.org"},
-		Nodes:  []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
+		Mail:  settings.Mail{Program: "/bin/mail", Domain: "example.org"},
+		Nodes: []partition.Node{{Name: "n1", Declared: partition.Hardware{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 1, CPUs: 4, MemoryMB: 1000}}},
 	}})
 	return c
 }
@@ -262,7 +262,7 @@ func TestSender_RetriesCommit(t *testing.T) {
 //
 // Verifies: sbatch option mail-user
 func TestCompose_Recipients(t *testing.T) {
-	cluster := &settings.Cluster{Policy: partition.Policy{MailDomain: "example.org"}}
+	cluster := &settings.Cluster{Mail: settings.Mail{Domain: "example.org"}}
 	for given, want := range map[string]string{
 		"a@x.org, b@x.org": "a@x.org,b@x.org",
 		"<a@x.org>":        "a@x.org",
@@ -290,7 +290,7 @@ func TestRunProgram(t *testing.T) {
 		}
 	}
 	e := &job.MailEvent{Event: job.MailFail, Job: 4, Task: job.NoTask, Name: "a b", Owner: "anna", Recipient: "bert", State: job.Failed, MinStatus: 512, MaxStatus: 512, HasSeconds: true, Seconds: 9}
-	m := compose(&settings.Cluster{Name: "c", Policy: partition.Policy{MailProg: script, MailDomain: "example.org"}}, e)
+	m := compose(&settings.Cluster{Name: "c", Mail: settings.Mail{Program: script, Domain: "example.org"}}, e)
 	write("{ for a in \"$@\"; do echo \"[$a]\"; done; env | grep SLURM | sort; cat; } >" + dir + "/out\n")
 	if err := runProgram(context.Background(), m); err != nil {
 		t.Fatal(err)

@@ -17,12 +17,12 @@ import (
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
 // to its mail program (MailProg in slurm.conf(5)).
 func compose(c *settings.Cluster, e *job.MailEvent) *Message {
-	m := &Message{Program: c.Policy.MailProg, Subject: slurm.MailSubject(e)}
+	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(e)}
 	m.To, _ = slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
 	if m.To == "" {
 		m.To = e.Owner
-		if c.Policy.MailDomain != "" {
-			m.To += "@" + c.Policy.MailDomain
+		if c.Mail.Domain != "" {
+			m.To += "@" + c.Mail.Domain
 		}
 	}
 	set := func(name, value string) { m.Env = append(m.Env, name+"="+value) }

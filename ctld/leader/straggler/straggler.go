@@ -23,6 +23,8 @@ const (
 	samplesPerWindow = 10
 	// maxSampleInterval also bounds the time until a new window length takes effect.
 	maxSampleInterval = 5 * time.Second
+	// slowWindows is how many windows in a row a node must be slow in to count as a straggler.
+	slowWindows = 3
 )
 
 // Detector compares the nodes of each running job during one term of leadership.
@@ -106,7 +108,7 @@ func (d *Detector) sample(w *watch, j *job.Job) {
 
 // closeWindow returns the new stragglers of j, and the former stragglers that have caught up.
 func (w *watch) closeWindow(j *job.Job, config *settings.Recovery) *state.ReportStragglers {
-	thresholds := pace.Thresholds{Percent: int(config.StragglerPercent), Windows: int(config.StragglerWindows)}
+	thresholds := pace.Thresholds{Percent: int(config.StragglerPercent), Windows: slowWindows}
 	w.nodes.CloseWindow(thresholds)
 	report := &state.ReportStragglers{Run: state.RunOf(j)}
 	for _, share := range j.Alloc.Workers() {

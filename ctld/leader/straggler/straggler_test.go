@@ -41,7 +41,7 @@ type fixture struct {
 func newFixture(t *testing.T, options job.RecoveryOptions) *fixture {
 	f := &fixture{t: t, start: time.Now(), clocks: map[string]uint32{}, silent: map[string]job.Time{}}
 	f.Cluster = statetest.NewCluster(t, 4, func(config *settings.Cluster) {
-		config.Recovery = settings.Recovery{StragglerWindow: 60, StragglerWindows: 3, StragglerPercent: 15, MaxRestarts: 3, MaxRestartsLimit: 3}
+		config.Recovery = settings.Recovery{StragglerWindow: 60, StragglerPercent: 15, MaxRestarts: 3, MaxRestartsLimit: 3}
 	})
 	f.job = f.Run(job.Request{Recovery: options}, 8, 1, 2, 3)
 	return f

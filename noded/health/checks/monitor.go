@@ -142,7 +142,7 @@ func (m *Monitor) periodicProbes() []*periodicProbe {
 	cfg := &m.cfg
 	every := func(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
 	mountInterval := func() time.Duration {
-		return time.Duration(cfg.Reporter.Config().Checks.MountIntervalMS) * time.Millisecond
+		return cfg.Reporter.Config().Checks.MountInterval()
 	}
 	mounts := &mountProbe{hostRoot: cfg.HostRoot, log: cfg.Log, pending: map[string]*mountQuery{}}
 	return []*periodicProbe{

@@ -31,9 +31,7 @@ var edits = []struct{ path, pattern, replacement string }{
 	{"job/straggler.go", `StragglerIgnore: +"ignore",`, `$0 StragglerMark: "mark",`},
 	{"job/straggler.go", `action > StragglerIgnore`, "action > StragglerMark"},
 
-	{"conf/settings/cluster.go", `type Timers struct {`, "$0\nProjectTTL uint32 `wire:\"999SINCE_TAG\"`"},
-	{"conf/schema.go", `type timersTable struct {`, "$0\nProjectTTL seconds `toml:\"project_ttl\" default:\"0\" doc:\"Unused.\"SINCE_KEY`"},
-	{"conf/build.go", `Timers: settings.Timers{`, "$0\nProjectTTL: uint32(s.Timers.ProjectTTL),"},
+	{"conf/settings/cluster.go", `type Timers struct {`, "$0\nProjectTTL uint32 `wire:\"999SINCE_TAG\" toml:\"timers.project_ttl\" type:\"seconds\" default:\"0\" doc:\"Unused.\"SINCE_KEY`"},
 
 	{"state/table_rows.go", `type counters struct {`, "$0\nMarks uint64 `wire:\"999SINCE_TAG\"`"},
 	{"state/command.go", `var commandConstructors = .*{`, "$0\nKindMark: func() Command { return new(Mark) },"},

@@ -27,7 +27,7 @@ func TestGenerate_RefusesAdditionsWithoutVersionMarks(t *testing.T) {
 	additions := []string{
 		"job.Request 999 (Project string)",
 		"job.StragglerAction StragglerMark (4)",
-		`conf.timersTable project_ttl (key with default "0")`,
+		`conf/settings.Timers timers.project_ttl (key with default "0")`,
 		"conf/settings.Timers 999 (ProjectTTL uint32)",
 		"state.Kind KindMark (999)",
 		"state.counters 999 (Marks uint64)",
