@@ -90,7 +90,7 @@ func newSite(t testing.TB, extraConfig string) *site {
 // sharedTempDir returns a temporary directory that all users can traverse.
 func sharedTempDir(t testing.TB) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "muster-containers-")
+	dir, err := os.MkdirTemp("", "muster-user-helpers-")
 	if err != nil {
 		t.Fatal(err)
 	}
