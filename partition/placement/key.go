@@ -1,41 +1,39 @@
 package placement
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"reflect"
+	"strconv"
+)
 
 // AppendKey appends to b an encoding that is equal for two Requirements only if they are equal.
 func (req *Requirements) AppendKey(b []byte) []byte {
-	flags := uint64(0)
-	for i, on := range [...]bool{
-		req.Overcommit, req.WholeNodes, req.WholeCores, req.TrackMemory, req.Spread, req.UseMinNodes, req.Contiguous,
-		req.EnforceBinding, req.DisableBinding, req.MixTypes, req.Isolated, req.AllocateMinCPUs, req.TasksBound, req.IsHealthTest,
-	} {
-		if on {
-			flags |= 1 << i
+	return appendValue(b, reflect.ValueOf(req).Elem())
+}
+
+// appendValue omits unset fields, so that a field at the end of a struct can be added without invalidating stored promises.
+func appendValue(b []byte, v reflect.Value) []byte {
+	switch v.Kind() {
+	case reflect.Struct:
+		for i := range v.NumField() {
+			field := v.Field(i)
+			if isEmpty := field.Kind() == reflect.Slice && field.Len() == 0; !isEmpty && !field.IsZero() {
+				b = appendValue(append(b, byte(i+1)), field)
+			}
 		}
-	}
-	for _, v := range [...]uint64{
-		flags, uint64(req.MinNodes), uint64(req.MaxNodes), uint64(req.Tasks), uint64(req.TasksPerNode), uint64(req.CPUsPerTask), uint64(req.CPUsPerGPU),
-		uint64(req.MinCPUs), uint64(req.TasksPerCore), uint64(req.TasksPerSocket), uint64(req.TasksPerGPU), uint64(req.ThreadsUsed),
-		uint64(req.Memory.Per), req.Memory.MB, uint64(req.MaxMemory), uint64(req.MaxMemoryPerCPU), uint64(len(req.NodeCounts)),
-	} {
-		b = binary.AppendUvarint(b, v)
-	}
-	for _, v := range req.NodeCounts {
-		b = binary.AppendUvarint(b, uint64(v))
-	}
-	for _, text := range [...]string{req.GRES.Node.String(), req.GRES.Task.String(), req.GRES.Job.String()} {
-		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
-	}
-	if req.MaxCoreSharers > 0 { // omitted by default, which keeps stored promise keys stable
-		b = binary.AppendUvarint(b, uint64(req.MaxCoreSharers))
-	}
-	if req.GPUsPerSocket > 0 {
-		b = binary.AppendUvarint(append(b, 0), uint64(req.GPUsPerSocket))
-	}
-	for i, limit := range [...]*uint32{req.MaxCPUsPerNode, req.MaxCPUsPerSocket} {
-		if limit != nil {
-			b = binary.AppendUvarint(append(b, 0, 0, byte(i)), uint64(*limit))
+		return append(b, 0)
+	case reflect.Slice, reflect.String:
+		b = binary.AppendUvarint(b, uint64(v.Len()))
+		for i := range v.Len() {
+			b = appendValue(b, v.Index(i))
 		}
+		return b
+	case reflect.Pointer:
+		return appendValue(b, v.Elem())
+	case reflect.Bool:
+		return strconv.AppendBool(b, v.Bool())
+	case reflect.Int, reflect.Int64:
+		return binary.AppendVarint(b, v.Int())
 	}
-	return b
+	return binary.AppendUvarint(b, v.Uint())
 }

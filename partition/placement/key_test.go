@@ -44,3 +44,11 @@ func TestAppendKey_CoversAllFields(t *testing.T) {
 	}
 	try("", reflect.ValueOf(&req).Elem())
 }
+
+func BenchmarkAppendKey(b *testing.B) {
+	req := &Requirements{MinNodes: 2, CPUsPerTask: 1, WholeCores: true, GRES: GRESRequirements{Node: gres.Spec{{Name: "gpu", Count: 8}}}}
+	key := make([]byte, 0, 256)
+	for b.Loop() {
+		req.AppendKey(key)
+	}
+}

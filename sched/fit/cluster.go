@@ -40,6 +40,7 @@ type cluster struct {
 
 	networks        map[string]*network
 	sets            map[candidateKey]*candidateSet
+	filters         filterEncoder
 	listed          int  // nodes in all the sets
 	setsOfThisCycle bool // some sets belong to advance reservations
 }

@@ -2,10 +2,10 @@ package fit
 
 import (
 	"slices"
-	"strings"
 
 	"muster/internal/bitset"
 	"muster/internal/version"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
@@ -46,21 +46,34 @@ func (s *candidateSet) hosts(yield func(*placement.Host) bool) {
 
 // candidateKey holds everything that decides which nodes a request may use.
 type candidateKey struct {
-	partition               int
-	reservation             *partition.Reservation
-	constraint, prefer      string
-	nodes, exclude, avoid   string
-	sockets, cores, threads uint16
-	tasksPerCoreOrSocket    uint16
-	tmpDiskMB               uint64
-	sharing                 job.Sharing
-	choosesFromList         bool // the job needs only some of the listed nodes
-	onlyListed              bool // the job can have no other nodes than the listed ones
-	stagesData              bool
-	usesContainers          bool
-	usesSparePools          bool
-	version                 version.Cluster
-	testTrigger             job.TestTrigger // 0 unless the job is a health test
+	partition       int
+	reservation     *partition.Reservation
+	request         string // see filterEncoder
+	choosesFromList bool   // the job needs only some of the listed nodes
+	onlyListed      bool   // the job can have no other nodes than the listed ones
+	usesSparePools  bool
+	version         version.Cluster
+}
+
+// filterEncoder encodes the shapes of requests without the fields that are known to rule out no node.
+type filterEncoder struct {
+	shape job.Request
+	coder wire.Coder
+	bytes []byte
+}
+
+func (e *filterEncoder) encode(r *job.Request) string {
+	e.shape = view.Shape(r)
+	q, s, p := &e.shape, &e.shape.Size, &e.shape.Placement
+	q.Memory, q.GRES, q.Timing, q.Signal = job.Memory{}, job.GRESRequest{}, job.Timing{}, job.Signal{}
+	q.Partitions, s.NodeCounts = nil, nil
+	q.Reservation, q.Licenses, p.Dist, p.Hint, p.Network = "", "", "", "", ""
+	s.MinNodes, s.MaxNodes, s.Tasks, s.MinCPUs, s.CPUsPerTask, s.TasksPerNode, s.TasksPerGPU, s.MinCPUsPerNode = 0, 0, 0, 0, 0, 0, 0, 0
+	p.Switches, p.SwitchWait, p.Segment = 0, 0, 0
+	q.Reboot, s.Overcommit, p.Contiguous, p.Spread, p.UseMinNodes = false, false, false, false, false
+	p.SpreadSegments, p.ConsolidateSegments = false, false
+	e.bytes = e.coder.Append(e.bytes[:0], q)
+	return string(e.bytes)
 }
 
 // candidatesFor returns the nodes that a target may use. maxNodes is the most nodes that a job can
@@ -73,27 +86,11 @@ func (c *cluster) candidatesFor(t Target, maxNodes int) *candidateSet {
 	key := candidateKey{
 		partition:       t.Partition,
 		reservation:     r,
-		constraint:      p.Constraint,
-		prefer:          p.Prefer,
-		nodes:           strings.Join(p.Nodes, ","),
-		exclude:         strings.Join(p.Exclude, ","),
-		avoid:           strings.Join(p.Avoid, ","),
-		sockets:         req.Size.SocketsPerNode,
-		cores:           req.Size.CoresPerSocket,
-		threads:         req.Size.ThreadsPerCore,
-		tmpDiskMB:       p.TmpDiskMB,
-		sharing:         p.Sharing,
+		request:         c.filters.encode(req),
 		choosesFromList: placement.ChoosesFromNodelist(req),
-		stagesData:      req.Staging.HasFiles(),
-		usesContainers:  req.UsesContainers(),
 		version:         class.Version,
-
-		tasksPerCoreOrSocket: max(req.Size.TasksPerCore, req.Size.TasksPerSocket),
 		// A pool releases the nodes of an advance reservation when the reservation begins.
 		usesSparePools: t.UsesSparePools || req.HealthTest != nil || r.ConfinesToNodes(),
-	}
-	if req.HealthTest != nil {
-		key.testTrigger = req.HealthTest.Trigger
 	}
 	listFillsJob := maxNodes > 0 && maxNodes <= len(p.Nodes)
 	key.onlyListed = len(p.Nodes) > 0 && (key.choosesFromList || listFillsJob)

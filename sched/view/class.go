@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"strings"
 
-	"muster/gres"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
@@ -50,55 +49,50 @@ func NewClass(r *job.Request) *Class {
 
 // ClassKey returns a string that is equal for two requests if placement cannot tell them apart.
 func ClassKey(r *job.Request) string {
-	r = r.WithSpares()
-	s := &r.Size
-	p := &r.Placement
-	flags := packFlags(s.Overcommit, p.Contiguous, p.Spread, p.UseMinNodes, r.Staging.HasFiles(), r.Reboot, r.UsesContainers(),
-		p.SpreadSegments, p.ConsolidateSegments)
-	numbers := [...]uint64{
-		uint64(s.MinNodes), uint64(s.MaxNodes), uint64(s.Tasks), uint64(s.CPUsPerTask), uint64(s.TasksPerNode),
-		uint64(s.TasksPerCore), uint64(s.TasksPerSocket), uint64(s.TasksPerGPU), uint64(s.MinCPUsPerNode), uint64(s.MinCPUs),
-		uint64(s.SocketsPerNode), uint64(s.CoresPerSocket), uint64(s.ThreadsPerCore),
-		uint64(r.Memory.Per), r.Memory.MB, uint64(r.GRES.CPUsPerGPU), uint64(p.Sharing), p.TmpDiskMB, flags,
-		uint64(r.Timing.Limit), uint64(r.Timing.MinLimit), uint64(p.Switches), uint64(p.SwitchWait), uint64(p.Segment),
-		uint64(len(s.NodeCounts)), uint64(wire.NeedOf(r).Version),
-	}
+	scratch := &struct { // one allocation
+		shape job.Request
+		coder wire.Coder
+		bytes [512]byte
+	}{shape: Shape(r.WithSpares())}
+	b, need := wire.EncodeWithNeed(scratch.bytes[:0], r)
+	b = binary.AppendUvarint(b[:0], uint64(need.Version))
+	return string(scratch.coder.Append(b, &scratch.shape))
+}
 
-	b := make([]byte, 0, 160)
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
+// Shape returns r without the fields that are known to have no effect on where and how long it may run. A new field
+// therefore counts until it is cleared here, which at worst costs time. The result shares its lists with r.
+func Shape(r *job.Request) job.Request {
+	s := *r
+
+	// Labels, and what the queue and the limits read from each job.
+	s.Name, s.Comment, s.AdminComment, s.Extra, s.Cluster, s.SubmitLine = "", "", "", "", "", ""
+	s.Account, s.QOS, s.WCKey = "", "", ""
+	s.Nice, s.SitePriority, s.Timing.Begin, s.Timing.Deadline, s.Size.LikelyNodes = 0, 0, 0, 0, 0
+	s.QOSByAdmin, s.Size.ByAdmin, s.Timing.ByAdmin, s.Timing.ByPolicy, s.Timing.ZeroLimit = false, false, false, false, false
+	s.GRES.NodeText, s.GRES.TaskText, s.GRES.Implied = "", "", false
+
+	// How the job is launched, and what happens when it ends.
+	s.Batch, s.Mail, s.Cron = job.Batch{}, job.Mail{}, job.Cron{}
+	s.Invocation, s.Options, s.Endpoint, s.Container = nil, nil, nil, nil
+	s.Interactive, s.Requeue, s.Expedite, s.NoKill = false, false, false, false
+	s.KillOnInvalidDep, s.OOMKillStep, s.X11, s.Profile = 0, 0, 0, 0
+	s.GRES.Bind, s.GRES.Freq = "", ""
+
+	// Of these, only a part matters.
+	s.Placement.StartsContainers = r.UsesContainers()
+	s.Recovery = job.RecoveryOptions{SpareNodes: r.Recovery.SpareNodes}
+	s.Signal = job.Signal{}
+	if r.Signal.Resv {
+		s.Signal = job.Signal{Resv: true, Before: r.Signal.Before}
 	}
-	for _, n := range s.NodeCounts {
-		b = binary.AppendUvarint(b, uint64(n))
-	}
-	for _, spec := range [...]gres.Spec{r.GRES.PerNode, r.GRES.PerJob, r.GRES.PerSocket, r.GRES.PerTask} {
-		b = appendText(b, spec.String())
-	}
-	for _, text := range [...]string{p.Constraint, p.Prefer, p.Hint, p.Network, r.Licenses, r.Reservation, r.GRES.Flags} {
-		b = appendText(b, text)
-	}
-	for _, list := range [...][]string{r.Partitions, p.Nodes, p.Exclude, p.Avoid} {
-		b = appendText(b, strings.Join(list, ","))
+	if r.Staging.HasFiles() {
+		s.Staging = job.Staging{In: []string{"*"}}
 	}
 	if r.HealthTest != nil {
-		b = appendText(b, r.HealthTest.Trigger.String())
+		s.HealthTest = &job.HealthTest{Trigger: r.HealthTest.Trigger}
 	}
-	if r.Signal.Resv {
-		b = binary.AppendUvarint(b, uint64(r.Signal.Before))
+	if !strings.HasPrefix(r.Placement.Dist, "arbitrary") {
+		s.Placement.Dist = ""
 	}
-	return string(b)
-}
-
-func appendText(b []byte, s string) []byte {
-	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
-}
-
-func packFlags(flags ...bool) uint64 {
-	var bits uint64
-	for i, set := range flags {
-		if set {
-			bits |= 1 << i
-		}
-	}
-	return bits
+	return s
 }

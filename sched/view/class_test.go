@@ -14,6 +14,7 @@ func TestClassKey_DependsOnEveryPlacementField(t *testing.T) {
 	// These fields affect only display, accounting or job steps.
 	ignored := []string{"Bind", "Freq", "Dist", "LikelyNodes", "NodeText", "TaskText", "ByAdmin", "Implied"}
 	changes := map[string]func(*job.Request){
+		"Placement.Dist":  func(r *job.Request) { r.Placement.Dist = "arbitrary" },
 		"Partitions":      func(r *job.Request) { r.Partitions = []string{"p"} },
 		"Reservation":     func(r *job.Request) { r.Reservation = "r" },
 		"Licenses":        func(r *job.Request) { r.Licenses = "l" },
@@ -48,6 +49,19 @@ func TestClassKey_DependsOnEveryPlacementField(t *testing.T) {
 	}
 }
 
+// Jobs that differ only in such fields must share a class, or a cycle searches for each of them.
+func TestClassKey_IgnoresLabelsAndLaunch(t *testing.T) {
+	request := func(text string, n int) *job.Request {
+		return &job.Request{Name: text, Comment: text, Account: text, SubmitLine: text, Nice: int32(n),
+			Batch: job.Batch{WorkDir: text}, Timing: job.Timing{Begin: job.Time(n)}, Placement: job.Placement{Dist: text},
+			Staging: job.Staging{In: []string{text}}, Container: &job.Container{Image: text},
+			Invocation: &job.Invocation{Options: []string{text}}, Signal: job.Signal{Before: uint16(n)}}
+	}
+	if ClassKey(request("a", 1)) != ClassKey(request("b", 2)) {
+		t.Error("the keys differ")
+	}
+}
+
 func setNonZero(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch v.Interface().(type) {
@@ -66,5 +80,15 @@ func setNonZero(t *testing.T, v reflect.Value) {
 			t.Fatalf("cannot set a field of type %v; extend setNonZero", v.Type())
 		}
 		v.SetUint(1)
+	}
+}
+
+func BenchmarkClassKey(b *testing.B) {
+	r := &job.Request{Name: "train", Partitions: []string{"gpu"}, SubmitLine: "sbatch -N2 --gres=gpu:8 -t 60 train.sh",
+		Size: job.Size{MinNodes: 2, MaxNodes: 2, MinCPUs: 2}, Timing: job.Timing{Limit: 60},
+		GRES:  job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 8}}},
+		Batch: job.Batch{WorkDir: "/home/alice", Rlimits: slices.Repeat([]job.Rlimit{{Name: "NOFILE", Value: 1 << 20}}, 10)}}
+	for b.Loop() {
+		ClassKey(r)
 	}
 }
