@@ -1,7 +1,6 @@
 package admit
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -13,31 +12,28 @@ import (
 	"muster/state"
 )
 
-// resolveAccounting fills in the default account, QOS and WCKey, and rejects values that the user
+// resolveAssociation fills in the default account and QOS, and rejects values that the user
 // may not use, to the extent that the cluster enforces accounting.
-func (s *submission) resolveAccounting(req *job.Request, account, qos *string) error {
+func (s *submission) resolveAssociation(req *job.Request) error {
 	registry := s.snap.Registry()
 	rules := s.snap.Rules()
-	if lower := strings.ToLower(*account); registry.Account(*account) == nil && registry.Account(lower) != nil {
-		*account = lower // names are case-insensitive, as in Slurm
+	if lower := strings.ToLower(s.account); registry.Account(s.account) == nil && registry.Account(lower) != nil {
+		s.account = lower // names are case-insensitive, as in Slurm
 	}
-	if lower := strings.ToLower(*qos); registry.LookupQOS(*qos) == nil && registry.LookupQOS(lower) != nil {
-		*qos = lower
+	if lower := strings.ToLower(s.qos); registry.LookupQOS(s.qos) == nil && registry.LookupQOS(lower) != nil {
+		s.qos = lower
 	}
-	*account, *qos = s.withDefaultAccount(req, *account, *qos)
-	assoc := s.association(req, *account)
+	s.account, s.qos = s.withDefaultAccount(req, s.account, s.qos)
+	assoc := s.association(req, s.account)
 	if assoc == nil && rules.Associations {
 		return api.Reject(api.ErrDenied, api.CodeAccount)
 	}
-	unknown := registry.LookupQOS(*qos) == nil
-	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.AllowedQOS(assoc), *qos)
+	unknown := registry.LookupQOS(s.qos) == nil
+	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.AllowedQOS(assoc), s.qos)
 	if rules.Associations && unknown || forbidden {
 		return api.Reject(api.ErrDenied, api.CodeQOS)
 	}
-	if err := s.resolveWCKey(req); err != nil {
-		return err
-	}
-	return s.checkQOSFlags(req, *qos)
+	return nil
 }
 
 // resolveWCKey gives a job without a WCKey its user's default, prefixed with "*". If WCKeys are
@@ -58,7 +54,8 @@ func (s *submission) resolveWCKey(req *job.Request) error {
 // checkQOSFlags rejects a job whose QOS is a Relative partition QOS. If QOS are enforced, it also
 // rejects a job that has a RequiresReservation QOS but no reservation. A job keeps its
 // reservation, so this is not checked again when it starts.
-func (s *submission) checkQOSFlags(req *job.Request, name string) error {
+func (s *submission) checkQOSFlags(req *job.Request) error {
+	name := s.qos
 	qos := s.snap.Registry().LookupQOS(name)
 	if qos != nil && qos.Flags.Has(accounting.Relative) {
 		for p := range s.snap.Partitions() {
@@ -87,40 +84,37 @@ func (s *submission) association(req *job.Request, account string) *accounting.A
 	return s.snap.Registry().Assoc(account, s.owner.User, "")
 }
 
+// defaultTimeLimit gives a job that requests no time limit the longest that its limits allow.
+func (s *submission) defaultTimeLimit(req *job.Request) error {
+	if rules, t := s.snap.Rules(), &req.Timing; rules.Limits && (t.Limit == 0 || t.ByPolicy) {
+		t.Limit = s.snap.DefaultTimeLimit(rules, req, accounting.LimitRequest{Account: s.account, User: s.owner.User, QOS: s.qos})
+		t.ByPolicy = t.Limit != 0
+	}
+	return nil
+}
+
 // checkLimits rejects a job that exceeds a submit limit or, with DenyOnLimit, could never start
-// within its limits. It also derives a default time limit from the accounting limits.
-func (s *submission) checkLimits(out *state.NewJob) error {
-	if !s.snap.Rules().Limits {
+// within its limits. An operator's update may exceed them.
+func (s *submission) checkLimits(req *job.Request) error {
+	rules := s.snap.Rules()
+	if !rules.Limits {
 		return nil
 	}
-	req := &out.Request
-	limitReq := accounting.LimitRequest{Account: out.Account, User: s.owner.User, QOS: out.QOS, Want: accounting.InUse{Submitted: 1}}
-	if out.Tasks != nil {
-		limitReq.Want.Submitted = uint64(out.Tasks.Len())
+	limitReq := accounting.LimitRequest{Account: s.account, User: s.owner.User, QOS: s.qos, Want: accounting.InUse{Submitted: s.tasks}}
+	others := inUseWithout{snap: s.snap, jobs: s.tasks}
+	if s.old != nil {
+		if s.callerIsOperator() {
+			return nil
+		}
+		others.keys = slices.Collect(s.snap.UsageKeys(s.old))
 	}
-	s.defaultTimeLimit(req, limitReq)
-	return s.checkLimitsIn(s.snap, req, limitReq)
-}
-
-// defaultTimeLimit gives a job that requests no time limit the longest that its limits allow.
-func (s *submission) defaultTimeLimit(req *job.Request, limitReq accounting.LimitRequest) {
-	if req.Timing.Limit == 0 || req.Timing.ByPolicy {
-		req.Timing.Limit = s.snap.DefaultTimeLimit(s.snap.Rules(), req, limitReq)
-		req.Timing.ByPolicy = req.Timing.Limit != 0
-	}
-}
-
-// checkLimitsIn checks a job against the limits of its association and QOS. The submit limits count
-// the jobs in others, and are skipped if others is nil. Of limitReq.Want, only Submitted is used.
-func (s *submission) checkLimitsIn(others accounting.InUseSource, req *job.Request, limitReq accounting.LimitRequest) error {
-	rules := s.snap.Rules()
 	var obstacles []accounting.Refusal
 	for _, name := range req.Partitions { // as in Slurm, the job must pass in every partition
 		limitReq = s.limitRequestIn(name, req, limitReq)
 		if err := s.checkSpareLimits(req, limitReq); err != nil {
 			return err
 		}
-		if others != nil {
+		if s.hasNewAssociation {
 			if violation := rules.CheckSubmit(others, &limitReq); violation.Refused() {
 				return limitError(violation)
 			}
@@ -186,73 +180,6 @@ func (s *submission) setPriority(out *state.NewJob) {
 	rank := ranker.Rank(&j, s.now)
 	out.Priority = rank.Priority
 	out.PriorityOffsets = rank.Offsets
-}
-
-// accountAndQOS returns the job's account and QOS after the update.
-func (u *jobUpdate) accountAndQOS() (account, qos string) {
-	return *cmp.Or(u.cmd.Account, &u.job.Account), *cmp.Or(u.cmd.QOS, &u.job.QOS)
-}
-
-// changesAssociation reports whether the update sets the account or QOS or changes the partitions,
-// which together select the association and the limits.
-func (u *jobUpdate) changesAssociation() bool {
-	return u.cmd.Account != nil || u.cmd.QOS != nil || !slices.Equal(u.request.Partitions, u.job.AsPending().Partitions())
-}
-
-// checkAccounting rejects an update to an account, QOS, partition or WCKey that the job's owner may
-// not use.
-func (u *jobUpdate) checkAccounting() error {
-	account, qos := u.accountAndQOS()
-	if u.request.WCKey != u.oldWCKey {
-		if err := u.resolveWCKey(&u.request); err != nil {
-			return err
-		}
-	}
-	if !u.changesAssociation() {
-		if u.job.Request.Reservation != u.request.Reservation {
-			return u.checkQOSFlags(&u.request, qos)
-		}
-		return nil
-	}
-	if err := u.resolveAccounting(&u.request, &account, &qos); err != nil {
-		return err
-	}
-	if u.cmd.Account != nil {
-		u.cmd.Account = &account
-	}
-	if u.cmd.QOS != nil {
-		u.cmd.QOS = &qos
-	}
-	return nil
-}
-
-// checkLimits applies the accounting limits of a submission to an updated pending job. An operator
-// may exceed them.
-func (u *jobUpdate) checkLimits(account, qos string) error {
-	if !u.snap.Rules().Limits {
-		return nil
-	}
-	req := &u.request
-	limitReq := accounting.LimitRequest{Account: account, User: u.owner.User, QOS: qos}
-	limitReq.Want.Submitted = u.tasks
-	before := req.Timing
-	u.defaultTimeLimit(req, limitReq)
-	if req.Timing != before {
-		u.cmd.Limit = &req.Timing.Limit
-		u.changed = true
-	}
-	switch {
-	case u.callerIsOperator():
-		return nil
-	case u.changesAssociation():
-		return u.checkLimitsIn(u.otherJobs(), req, limitReq)
-	}
-	return u.checkLimitsIn(nil, req, limitReq)
-}
-
-// otherJobs returns the jobs in use, without the ones that are being updated.
-func (u *jobUpdate) otherJobs() accounting.InUseSource {
-	return inUseWithout{snap: u.snap, keys: slices.Collect(u.snap.UsageKeys(u.job)), jobs: u.tasks}
 }
 
 // inUseWithout is a snapshot's InUseSource with some submitted jobs subtracted under some keys.

@@ -21,7 +21,8 @@ func (s *submission) completeElastic(req *job.Request) error {
 	if !req.Recovery.Elastic {
 		return nil
 	}
-	if req.Size.MaxNodes == req.Size.MinNodes {
+	wasShrunk := s.old != nil && s.old.Request.Size.MaxNodes == s.old.Request.Size.MinNodes // while it ran
+	if req.Size.MaxNodes == req.Size.MinNodes && !wasShrunk {
 		return api.Invalid(job.ErrElasticRange.Error())
 	}
 	if !req.WantsCheckpointWarnings() {
@@ -63,7 +64,7 @@ func (s *submission) checkCheckpointSignal(req *job.Request) error {
 	if problem != "" {
 		return api.Invalid("--checkpoint-signal " + problem)
 	}
-	if !s.cluster.Recovery.ResumeAfterTimeLimit {
+	if s.old == nil && !s.cluster.Recovery.ResumeAfterTimeLimit {
 		s.messages = append(s.messages, "warning: this cluster does not resume jobs after their time limit ([recovery] resume_after_time_limit)")
 	}
 	return nil

@@ -24,9 +24,12 @@ const (
 	maxCount = 1 << 31   // tasks or CPUs
 )
 
-// checkStrings limits the length of the request's strings and rejects characters that would break
-// line-oriented output.
-func (s *submission) checkStrings(req *job.Request) error {
+// checkValues checks the range of each value by itself, whatever the configuration. It limits the length of strings,
+// and rejects characters that would break line-oriented output.
+func (s *submission) checkValues(req *job.Request) error {
+	if err := checkRanges(req); err != nil {
+		return err
+	}
 	b := &req.Batch
 	for _, t := range []struct{ what, text string }{
 		{"job name", req.Name}, {"QOS", req.QOS}, {"workload key", req.WCKey}, {"reservation", req.Reservation},
@@ -49,13 +52,13 @@ func (s *submission) checkStrings(req *job.Request) error {
 	}
 	for _, o := range req.Options {
 		switch {
-		case !slices.ContainsFunc(s.cluster.Options, func(have settings.SiteOption) bool { return have.Name == o.Name }):
+		case s.old == nil && !slices.ContainsFunc(s.cluster.Options, func(have settings.SiteOption) bool { return have.Name == o.Name }):
 			return api.Invalid(fmt.Sprintf("unrecognized option '--%s'", o.Name))
 		case len(o.Value) > maxPath || strings.ContainsAny(o.Value, "\x00\n"):
 			return api.Invalid(fmt.Sprintf("The value of --%s is longer than %d bytes or contains a line break", o.Name, maxPath))
 		}
 	}
-	if strings.HasPrefix(req.WCKey, "*") && req.WCKey != s.oldWCKey {
+	if strings.HasPrefix(req.WCKey, "*") && (s.old == nil || req.WCKey != s.old.Request.WCKey) {
 		return api.Reject(api.ErrInvalid, api.CodeWCKey)
 	}
 	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
@@ -64,6 +67,11 @@ func (s *submission) checkStrings(req *job.Request) error {
 			return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(hint)
 		}
 	}
+	return nil
+}
+
+// checkLaunch validates the options for staging, containers and profiling.
+func (s *submission) checkLaunch(req *job.Request) error {
 	if err := s.checkStaging(&req.Staging); err != nil {
 		return err
 	}
@@ -73,12 +81,22 @@ func (s *submission) checkStrings(req *job.Request) error {
 	if req.Profile != job.ProfileNone && req.Profile&^job.ProfileAll != 0 {
 		return api.Invalid("invalid --profile: use all, energy, lustre, network, task or none")
 	}
+	return nil
+}
+
+func (s *submission) checkHangDetection(req *job.Request) error {
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}
 	if strings.HasPrefix(path.Clean(req.Recovery.ProgressFile), "/dev/shm/") && slices.Contains(s.cluster.Scratch.Private, "/dev/shm") {
 		return api.Invalid("--progress cannot watch a file in /dev/shm, which is private to each job: choose another directory")
 	}
+	return nil
+}
+
+// checkScriptCall validates the directory and the arguments with which the script is run.
+func checkScriptCall(req *job.Request) error {
+	b := &req.Batch
 	if !path.IsAbs(b.WorkDir) {
 		return api.Invalid(fmt.Sprintf("The working directory %q is not an absolute path", b.WorkDir))
 	}
@@ -119,7 +137,7 @@ func (s *submission) checkNumbers(req *job.Request) error {
 		return api.Reject(api.ErrInvalid, api.CodeNoPreemption) // --signal=R: applies only to preemption by a reservation
 	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
 		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
-	case req.Timing.Deadline != 0 && !s.canMeetDeadline(req):
+	case s.hasNewShape && req.Timing.Deadline != 0 && !s.canMeetDeadline(req): // Slurm accepts any new deadline or begin time
 		if req.Timing.MinLimit != 0 && req.Timing.Deadline >= max(s.now, req.Timing.Begin) {
 			return api.Reject(api.ErrInvalid, api.CodeTimeMin)
 		}
@@ -253,11 +271,11 @@ func (s *submission) checkNodes(req *job.Request) error {
 
 // checkReservation checks that every requested reservation exists and admits the job in at least
 // one of its partitions.
-func (s *submission) checkReservation(req *job.Request, account, qos string) error {
+func (s *submission) checkReservation(req *job.Request) error {
 	if req.Reservation == "" {
 		return nil
 	}
-	requester := s.requester(account, qos)
+	requester := s.requester()
 	for name := range strings.SplitSeq(req.Reservation, ",") {
 		r := s.snap.Reservation(name)
 		acceptsIn := func(partition string) bool {
@@ -283,9 +301,9 @@ func (s *submission) checkReservation(req *job.Request, account, qos string) err
 }
 
 // requester returns the job owner's identity for partition and reservation access checks.
-func (s *submission) requester(account, qos string) *partition.Requester {
-	return &partition.Requester{UID: s.owner.UID, User: s.owner.User, Account: account, QOS: qos, Groups: s.owner.GroupNames,
-		Waived: s.snap.Registry().LookupQOS(qos).WaivedLimits(), Accounts: s.snap.Registry()}
+func (s *submission) requester() *partition.Requester {
+	return &partition.Requester{UID: s.owner.UID, User: s.owner.User, Account: s.account, QOS: s.qos, Groups: s.owner.GroupNames,
+		Waived: s.snap.Registry().LookupQOS(s.qos).WaivedLimits(), Accounts: s.snap.Registry()}
 }
 
 // canMeetDeadline reports whether the job would end by its deadline if it started as early as
@@ -312,7 +330,7 @@ func (s *submission) canMeetDeadline(req *job.Request) bool {
 // limit nor a partition DefaultTime, as Slurm does.
 func (s *submission) defaultTimeMin(req *job.Request) {
 	t := &req.Timing
-	hasLimit := t.Limit != 0 || t.MinLimit != 0
+	hasLimit := t.Limit != 0 && !t.ByPolicy || t.MinLimit != 0
 	if t.Deadline == 0 || hasLimit || len(req.Partitions) == 0 {
 		return
 	}

@@ -139,5 +139,5 @@ func (s *submission) admitEntry(ctx context.Context, e *api.CrontabEntry, env st
 	}
 	e.Job.Requeue = job.Yes // the job is requeued after each run
 	e.Job.Request.Timing.Begin = next
-	return blobs, s.admit(ctx, &e.Job, out)
+	return blobs, s.admitNew(ctx, &e.Job, out)
 }

@@ -47,16 +47,16 @@ func checkComponents(jobs []api.SubmitJob) error {
 	return nil
 }
 
-// checkComponents validates an updated component against the other components of its job.
-func (u *jobUpdate) checkComponents() error {
-	leader := u.snap.Job(u.job.Het.Leader)
+// checkUpdatedComponent validates an updated component against the other components of its job.
+func (s *submission) checkUpdatedComponent(req *job.Request) error {
+	leader := s.snap.Job(s.old.Het.Leader)
 	if leader == nil {
 		return nil
 	}
 	components := make([]api.SubmitJob, len(leader.Het.IDs))
 	for i, id := range leader.Het.IDs {
-		if other := u.snap.Job(id); id == u.job.ID {
-			components[i].Request = u.request
+		if other := s.snap.Job(id); id == s.old.ID {
+			components[i].Request = *req
 		} else if other != nil && other.State == job.Pending {
 			components[i].Request = *other.Request
 		}

@@ -31,14 +31,16 @@ func exceedsPartition(code api.Code, detail string) *obstacle {
 // checkPartitions checks that all the job's partitions exist and that at least one accepts new
 // jobs, admits the user and could run the job if it were empty. With EnforcePartLimits=ALL, every one must
 // admit it. It warns if the job is queued although it can start in none.
-func (s *submission) checkPartitions(req *job.Request, account, qos string) error {
+func (s *submission) checkPartitions(req *job.Request) error {
 	if len(req.Partitions) == 0 {
 		return api.Reject(api.ErrInvalid, api.CodeNoPartition).WithHint("use --partition, or mark a partition as the default in cluster.toml")
 	}
-	requester := s.requester(account, qos)
+	requester := s.requester()
 	req.Size.LikelyNodes = 0
 	if !requester.Waived.MinNodes {
-		s.raiseMinNodes(req)
+		if err := s.raiseMinNodes(req); err != nil {
+			return err
+		}
 	}
 	var rejections, obstacles []*obstacle
 	for _, name := range req.Partitions {
@@ -114,16 +116,19 @@ func (s *submission) findObstacle(req *job.Request, p *partition.Partition, requ
 // raiseMinNodes raises the job's node count to its partition's minimum (slurm.conf(5), MinNodes),
 // unless the job's own maximum is lower. With several partitions it uses the lowest minimum; the
 // scheduler applies the higher ones per partition.
-func (s *submission) raiseMinNodes(req *job.Request) {
+func (s *submission) raiseMinNodes(req *job.Request) error {
 	minNodes := uint32(math.MaxUint32)
 	for _, name := range req.Partitions {
 		if p := s.snap.Partition(name); p != nil {
 			minNodes = min(minNodes, p.MinNodes)
 		}
 	}
-	if minNodes != math.MaxUint32 && partition.GrowsToMinNodes(req, minNodes) {
-		req.Size.MinNodes = minNodes
+	if minNodes == math.MaxUint32 || !partition.GrowsToMinNodes(req, minNodes) {
+		return nil
 	}
+	removeTaskLicenses(req)
+	req.Size.MinNodes = minNodes
+	return cmp.Or(addTaskLicenses(req), s.checkLicenses(req))
 }
 
 // checkAccess applies a partition's access rules and limits, and returns nil if the job passes them.

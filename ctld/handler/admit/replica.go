@@ -54,6 +54,7 @@ func checkReplicaOptions(req *api.SubmitRequest) error {
 	}{
 		{"--array", j.Array != ""}, {"--dependency", j.Dependency != ""}, {"--hold", j.Hold}, {"--priority", j.HasPriority},
 		{"--begin", j.Request.Timing.Begin != 0}, {"--deadline", j.Request.Timing.Deadline != 0}, {"--test-only", req.TestOnly},
+		{"--elastic", j.Request.Recovery.Elastic},
 	} {
 		if o.isSet {
 			return api.Invalid(o.name + " does not apply to the replicas of a service; remove it")
@@ -119,7 +120,7 @@ func (s *submission) admitReplica(ctx context.Context, t *state.Template, script
 	blobs := []state.Blob{newBlob(req.Script), newBlob(req.Environment)}
 	setBlobs(&req.Jobs[0].Request.Batch, blobs[0], blobs[1])
 	jobs := make([]state.NewJob, 1)
-	if err := s.admit(ctx, &req.Jobs[0], &jobs[0]); err != nil {
+	if err := s.admitNew(ctx, &req.Jobs[0], &jobs[0]); err != nil {
 		return nil, nil, err
 	}
 	if s.cannotStart != "" {

@@ -27,7 +27,6 @@ const textPriorityIgnored = "warning: --priority requires operator rights and wa
 
 // submission holds the state needed to validate one job request.
 type submission struct {
-	oldWCKey  string // WCKey before an update, which may be kept as it is
 	core      service.Core
 	r         *service.Request
 	snap      *state.Snapshot
@@ -39,6 +38,14 @@ type submission struct {
 	testOnly  bool                // the job is only tested
 	grants    submitfilter.Grants // what the job submit script has set for the current job
 	messages  []string            // warnings and notices for the user
+
+	// The job that admit works on.
+	old               *job.Job                 // before an update; nil for a new job
+	account, qos      string                   // "" selects the default
+	tasks             uint64                   // the number of jobs or array tasks with this request
+	completeNewJob    func(*job.Request) error // resolves what a submission has besides the request
+	hasNewShape       bool                     // see view.Shape
+	hasNewAssociation bool                     // the account, QOS or partitions have changed
 
 	cannotStart string // the first cause given to warnCannotStart
 }
@@ -78,7 +85,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		j := &req.Jobs[i]
 		setBlobs(&j.Request.Batch, script, env)
 		s.grants = grants[i]
-		if err := s.admit(ctx, j, &cmd.Jobs[i]); err != nil {
+		if err := s.admitNew(ctx, j, &cmd.Jobs[i]); err != nil {
 			return nil, err
 		}
 		if err := service.ResultError(snap.CheckSubmitCost(cmd.Jobs[:i+1])); err != nil {
@@ -230,8 +237,8 @@ func (s *submission) checkCluster(list string) error {
 	return nil
 }
 
-// admit validates one job or heterogeneous job component and fills in out.
-func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.NewJob) error {
+// admitNew validates one new job or heterogeneous job component and fills in out.
+func (s *submission) admitNew(ctx context.Context, j *api.SubmitJob, out *state.NewJob) error {
 	req := &j.Request
 	s.owner = s.callerAsOwner()
 	out.Owner = s.owner
@@ -248,46 +255,18 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 	req.Placement.Avoid = nil
 	req.Placement.StartsContainers = false
 	s.applyDefaults(j, out)
-	if err := s.applyRules(req); err != nil {
+	s.account, s.qos, s.tasks = req.Account, req.QOS, 1
+	s.completeNewJob = func(*job.Request) error {
+		s.defaultTimeMin(req)
+		if err := s.setArray(j, out); err != nil {
+			return err
+		}
+		return s.setDependencies(ctx, j, out)
+	}
+	if err := s.admit(req); err != nil {
 		return err
 	}
-	if err := addTaskLicenses(req); err != nil {
-		return err
-	}
-	if err := s.checkExpedite(req); err != nil {
-		return err
-	}
-	if err := s.checkOptions(req); err != nil {
-		return err
-	}
-	out.Account = req.Account
-	out.QOS = req.QOS
-	if err := s.resolveAccounting(req, &out.Account, &out.QOS); err != nil {
-		return err
-	}
-	if err := s.checkEligibility(req, out.Account, out.QOS); err != nil {
-		return err
-	}
-	if err := s.checkTimeMin(req); err != nil {
-		return err
-	}
-	if err := s.completeElastic(req); err != nil {
-		return err
-	}
-	if err := s.checkCheckpointSignal(req); err != nil {
-		return err
-	}
-	if err := s.setArray(j, out); err != nil {
-		return err
-	}
-	if err := s.setDependencies(ctx, j, out); err != nil {
-		return err
-	}
-	s.defaultTimeMin(req)
-	out.Request = *req
-	if err := s.checkLimits(out); err != nil {
-		return err
-	}
+	out.Request, out.Account, out.QOS = *req, s.account, s.qos
 	s.setPriority(out)
 	return nil
 }
@@ -296,27 +275,6 @@ func (s *submission) admit(ctx context.Context, j *api.SubmitJob, out *state.New
 func (s *submission) callerAsOwner() job.Owner {
 	c := &s.r.Caller
 	return job.Owner{UID: c.UID, GID: c.GID, User: c.User, Group: c.Group, GroupNames: c.GroupNames, Origin: c.Origin}
-}
-
-// checkOptions runs the checks that do not depend on a partition.
-func (s *submission) checkOptions(req *job.Request) error {
-	for _, check := range []func(*job.Request) error{
-		s.checkSiteAccess, checkRanges, s.checkStrings, s.checkNumbers, s.checkReboot, s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures,
-		s.checkNodes, s.checkEndpoint, checkRecovery, s.checkRestartLimit,
-	} {
-		if err := check(req); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkEligibility checks that the job may use its reservation and partitions, and could run there.
-func (s *submission) checkEligibility(req *job.Request, account, qos string) error {
-	if err := s.checkReservation(req, account, qos); err != nil {
-		return err
-	}
-	return s.checkPartitions(req, account, qos)
 }
 
 // applyDefaults fills in unspecified options and overwrites the fields that a client may not set.
@@ -404,36 +362,28 @@ func (s *submission) resolveAlternate(name string) string {
 	return name
 }
 
-// dedupe removes duplicate names and keeps the order. Held jobs use it instead of sortPartitions
-// because Slurm shows a held job's partitions in the order given.
-func dedupe(names []string) []string {
-	var unique []string
+// setPartitions gives a job the named partitions, without duplicates and by descending priority tier, the order in which
+// they are tried. Slurm shows those of a held job in the order given.
+func (s *submission) setPartitions(req *job.Request, names []string) {
+	req.Partitions = nil
 	seen := map[string]bool{}
 	for _, name := range names {
 		if !seen[name] {
 			seen[name] = true
-			unique = append(unique, name)
+			req.Partitions = append(req.Partitions, name)
 		}
 	}
-	return unique
-}
-
-// sortPartitions removes duplicate partitions and sorts the rest by descending priority tier, the
-// order in which they are tried.
-func (s *submission) sortPartitions(req *job.Request) {
-	unique := dedupe(req.Partitions)
+	if s.held {
+		return
+	}
 	tier := func(name string) int {
 		if p := s.snap.Partition(name); p != nil {
 			return int(p.PriorityTier)
 		}
 		return 0
 	}
-	slices.SortStableFunc(unique, func(a, b string) int { return tier(b) - tier(a) })
-	req.Partitions = unique
+	slices.SortStableFunc(req.Partitions, func(a, b string) int { return tier(b) - tier(a) })
 }
-
-// callerIsRoot reports whether the caller is root.
-func (s *submission) callerIsRoot() bool { return s.r.Caller.UID == 0 }
 
 // callerIsOperator reports whether the caller has operator rights.
 func (s *submission) callerIsOperator() bool { return s.r.IsOperator(s.snap) }
@@ -460,6 +410,7 @@ func (s *submission) setArray(j *api.SubmitJob, out *state.NewJob) error {
 		return &api.Error{Kind: api.ErrInvalid, Errno: api.CodeArray, Text: err.Error()}
 	}
 	out.Tasks = a.Tasks
+	s.tasks = uint64(a.Tasks.Len())
 	out.Throttle = a.Limit
 	out.Bounds = a.Bounds
 	if b := j.Bounds; b != nil {

@@ -74,10 +74,10 @@ func (s *submission) checkBeforeScript(j *api.SubmitJob) error {
 
 // runSubmitScript passes an update to the job submit script, and returns the assignments to make.
 func (u *jobUpdate) runSubmitScript(fields []api.Pair) ([]api.Pair, error) {
-	if u.cluster.JobSubmit.Source == "" || u.job.State.HasEnded() {
+	if u.cluster.JobSubmit.Source == "" || u.old.State.HasEnded() {
 		return fields, nil
 	}
-	changed, verdict, err := u.core.SubmitFilter().Modify(u.ctx, u.cluster.JobSubmit, u.snap, u.job, u.r.Caller.UID, fields)
+	changed, verdict, err := u.core.SubmitFilter().Modify(u.ctx, u.cluster.JobSubmit, u.snap, u.old, u.r.Caller.UID, fields)
 	u.now = u.core.Now()
 	u.messages, err = submitfilter.JudgeUpdate(verdict, err, u.cluster.JobSubmit.FailOpen)
 	if err != nil || verdict == nil {

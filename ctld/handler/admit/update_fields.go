@@ -18,12 +18,11 @@ import (
 
 // field describes one job field that scontrol update JobId= can set.
 type field struct {
-	name      string
-	running   bool // accepted while the job is running; job.Request.MayChangeWhileRunning has the last word
-	operator  bool // requires operator rights
-	relative  bool // accepts += and -=
-	placement bool // affects where the job can run
-	set       func(u *jobUpdate, p api.Pair) error
+	name     string
+	running  bool // accepted while the job is running; job.Request.MayChangeWhileRunning has the last word
+	operator bool // requires operator rights
+	relative bool // accepts += and -=
+	set      func(u *jobUpdate, p api.Pair) error
 }
 
 // lookupField returns the field with the given full name, or nil if it cannot be updated.
@@ -46,9 +45,9 @@ var jobFields = []field{
 	{name: "MailUser", running: true, set: setMailUser},
 	{name: "MailType", running: true, set: setMailType},
 	{name: "Requeue", running: true, set: setRequeue},
-	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
+	{name: "TimeLimit", running: true, relative: true, set: setTimeLimit},
 	{name: "EndTime", running: true, set: setEndTime},
-	{name: "TimeMin", running: true, placement: true, set: setTimeMin},
+	{name: "TimeMin", running: true, set: setTimeMin},
 	{name: "ArrayTaskThrottle", running: true, set: setThrottle},
 	{name: "Priority", running: true, set: setPriority},
 	{name: "Nice", running: true, set: setNice},
@@ -57,40 +56,40 @@ var jobFields = []field{
 	{name: "Dependency", set: setDependency},
 	{name: "StartTime", set: setStartTime},
 	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", running: true, placement: true, set: setPartition},
-	{name: "ReservationName", running: true, placement: true, set: setReservation},
-	{name: "Licenses", running: true, placement: true, set: setLicenses},
-	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
-	{name: "Prefer", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Prefer })},
-	{name: "ReqNodeList", running: true, placement: true, set: setNodes},
-	{name: "ExcNodeList", placement: true, set: nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude })},
+	{name: "Partition", running: true, set: setPartition},
+	{name: "ReservationName", running: true, set: setReservation},
+	{name: "Licenses", running: true, set: setLicenses},
+	{name: "Features", set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
+	{name: "Prefer", set: stringSetter(func(req *job.Request) *string { return &req.Placement.Prefer })},
+	{name: "ReqNodeList", running: true, set: setNodes},
+	{name: "ExcNodeList", set: nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude })},
 	{name: "StdErr", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stderr })},
 	{name: "StdIn", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdin })},
 	{name: "StdOut", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdout })},
 	{name: "WorkDir", set: stringSetter(func(req *job.Request) *string { return &req.Batch.WorkDir })},
-	{name: "NumNodes", running: true, placement: true, set: setNumNodes},
-	{name: "NumTasks", placement: true, set: uint32Setter(func(req *job.Request) *uint32 { return &req.Size.Tasks })},
-	{name: "NumCPUs", placement: true, set: setNumCPUs},
-	{name: "CPUsPerTask", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CPUsPerTask })},
-	{name: "TasksPerNode", placement: true, operator: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.TasksPerNode })},
-	{name: "MinCPUsNode", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.MinCPUsPerNode })},
-	{name: "ReqSockets", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.SocketsPerNode })},
-	{name: "ReqCores", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CoresPerSocket })},
-	{name: "ReqThreads", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.ThreadsPerCore })},
-	{name: "MinMemoryNode", running: true, placement: true, set: memorySetter(job.MemoryPerNode)},
-	{name: "MinMemoryCPU", running: true, placement: true, set: memorySetter(job.MemoryPerCPU)},
-	{name: "MinTmpDiskNode", placement: true, set: setTmpDisk},
-	{name: "TresPerNode", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode })},
-	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
-	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
-	{name: "TresPerTask", placement: true, set: setTRESPerTask},
+	{name: "NumNodes", running: true, set: setNumNodes},
+	{name: "NumTasks", set: uint32Setter(func(req *job.Request) *uint32 { return &req.Size.Tasks })},
+	{name: "NumCPUs", set: setNumCPUs},
+	{name: "CPUsPerTask", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CPUsPerTask })},
+	{name: "TasksPerNode", operator: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.TasksPerNode })},
+	{name: "MinCPUsNode", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.MinCPUsPerNode })},
+	{name: "ReqSockets", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.SocketsPerNode })},
+	{name: "ReqCores", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CoresPerSocket })},
+	{name: "ReqThreads", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.ThreadsPerCore })},
+	{name: "MinMemoryNode", running: true, set: memorySetter(job.MemoryPerNode)},
+	{name: "MinMemoryCPU", running: true, set: memorySetter(job.MemoryPerCPU)},
+	{name: "MinTmpDiskNode", set: setTmpDisk},
+	{name: "TresPerNode", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode })},
+	{name: "TresPerJob", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
+	{name: "TresPerSocket", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
+	{name: "TresPerTask", set: setTRESPerTask},
 	{name: "TresBind", set: setTRESBind},
 	{name: "TresFreq", set: setTRESFreq},
-	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
-	{name: "Reboot", placement: true, operator: true, set: setReboot},
-	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
-	{name: "Switches", running: true, placement: true, set: setSwitches},
-	{name: "wait-for-switch", placement: true, set: setSwitchWait},
+	{name: "OverSubscribe", operator: true, set: setSharing},
+	{name: "Reboot", operator: true, set: setReboot},
+	{name: "Contiguous", operator: true, set: setContiguous},
+	{name: "Switches", running: true, set: setSwitches},
+	{name: "wait-for-switch", set: setSwitchWait},
 	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
 	{name: "SiteFactor", running: true, operator: true, set: setSiteFactor},
 	{name: "CoreSpec", running: true, set: rejectDenied},
@@ -119,7 +118,6 @@ func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) err
 			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
 		*get(&u.request) = p.Value
-		u.changed = true
 		return nil
 	}
 }
@@ -140,7 +138,6 @@ func uint32Setter(get func(*job.Request) *uint32) func(*jobUpdate, api.Pair) err
 			return err
 		}
 		*get(&u.request) = uint32(n)
-		u.changed = true
 		return nil
 	}
 }
@@ -152,14 +149,13 @@ func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) err
 			return err
 		}
 		*get(&u.request) = uint16(n)
-		u.changed = true
 		return nil
 	}
 }
 
 func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		switch u.job.State {
+		switch u.old.State {
 		case job.Running:
 			return api.Reject(api.ErrState, api.CodeExternStep)
 		case job.Suspended:
@@ -170,7 +166,6 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 			return service.InvalidValueError(p)
 		}
 		u.request.Memory = job.Memory{Per: per, MB: mb}.Normalized()
-		u.changed = true
 		return nil
 	}
 }
@@ -181,7 +176,6 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 		u.request.GRES.NodeText = ""
 		if p.Value == "0" { // removes the request
 			*get(&u.request) = nil
-			u.changed = true
 			return nil
 		}
 		spec, err := gres.ParseSpec(strings.ReplaceAll(p.Value, "=", ":"))
@@ -189,7 +183,6 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 			return api.Reject(api.ErrInvalid, api.CodeGRES)
 		}
 		*get(&u.request) = slices.DeleteFunc(spec, func(item gres.Item) bool { return item.Count == 0 })
-		u.changed = true
 		return nil
 	}
 }
@@ -212,7 +205,6 @@ func setTRESPerTask(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeGRES)
 	}
 	u.request.GRES.PerTask = slices.DeleteFunc(u.request.GRES.PerTask, func(item gres.Item) bool { return item.Count == 0 })
-	u.changed = true
 	return nil
 }
 
@@ -226,7 +218,6 @@ func nodeListSetter(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair)
 			}
 		}
 		*get(&u.request) = names
-		u.changed = true
 		return nil
 	}
 }
@@ -247,7 +238,6 @@ func setTRESBind(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gres/gpu:TYPE, with a TYPE as for --gpu-bind")
 	}
 	u.request.GRES.Bind = bind
-	u.changed = true
 	return nil
 }
 
@@ -258,12 +248,11 @@ func setTRESFreq(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gpu:SPEC, with a SPEC as for --gpu-freq")
 	}
 	u.request.GRES.Freq = p.Value
-	u.changed = true
 	return nil
 }
 
 func setMailUser(u *jobUpdate, p api.Pair) error {
-	u.request.Mail.IsRedirected = u.r.Caller.UID != u.job.Owner.UID
+	u.request.Mail.IsRedirected = u.r.Caller.UID != u.old.Owner.UID
 	return stringSetter(func(req *job.Request) *string { return &req.Mail.User })(u, p)
 }
 
@@ -273,7 +262,6 @@ func setMailType(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.request.Mail.Types = types
-	u.changed = true
 	return nil
 }
 
@@ -285,10 +273,6 @@ func setRequeue(u *jobUpdate, p api.Pair) error {
 		u.request.Requeue = true
 	default:
 		return service.InvalidValueError(p)
-	}
-	u.changed = true
-	if u.job.State == job.Pending {
-		return checkRecovery(&u.request)
 	}
 	return nil
 }
@@ -322,11 +306,11 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 		return nil
 	}
 	switch {
-	case u.job.State != job.Pending && !u.callerIsOperator():
+	case u.old.State != job.Pending && !u.callerIsOperator():
 		return api.Reject(api.ErrState, api.CodePriority)
-	case u.job.State == job.Pending && u.job.Hold.IsHeld():
+	case u.old.State == job.Pending && u.old.Hold.IsHeld():
 		return api.Reject(api.ErrState, api.CodeHeld)
-	case !u.callerIsOperator() && uint32(n) >= u.job.Priority:
+	case !u.callerIsOperator() && uint32(n) >= u.old.Priority:
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	priority := uint32(n)
@@ -345,7 +329,6 @@ func setNice(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.request.Nice = int32(n)
-	u.changed = true
 	return nil
 }
 
@@ -353,23 +336,21 @@ func setAccount(u *jobUpdate, p api.Pair) error {
 	if p.Value == "" {
 		return api.Reject(api.ErrInvalid, api.CodeAccount)
 	}
-	u.cmd.Account = &p.Value
+	u.account = p.Value
 	u.request.Account = p.Value
-	u.changed = true
 	return nil
 }
 
 func setQOS(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending {
-		if p.Value != u.job.QOS {
+	if u.old.State != job.Pending {
+		if p.Value != u.old.QOS {
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
 	}
-	u.cmd.QOS = &p.Value
+	u.qos = p.Value
 	u.request.QOS = p.Value
 	u.request.QOSByAdmin = u.callerIsOperator()
-	u.changed = true
 	return nil
 }
 
@@ -379,7 +360,7 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(list, func(d job.Dependency) bool { return d.On == u.job.ID }) {
+	if slices.ContainsFunc(list, func(d job.Dependency) bool { return d.On == u.old.ID }) {
 		return api.Reject(api.ErrInvalid, api.CodeDependency)
 	}
 	if u.dependsOnItself(list) {
@@ -403,7 +384,7 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 			continue
 		}
 		seen[on] = true
-		if on == u.job.ID || on == u.job.Array.JobID {
+		if on == u.old.ID || on == u.old.Array.JobID {
 			return true
 		}
 		if j := u.snap.Job(on); j != nil {
@@ -417,8 +398,8 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 // setPartition moves the job to other partitions. A time limit inherited from the old partition is
 // kept.
 func setPartition(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending {
-		if p.Value != u.job.Alloc.Partition {
+	if u.old.State != job.Pending {
+		if p.Value != u.old.Alloc.Partition {
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
@@ -430,11 +411,7 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTooLong)
 	}
 	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
-	u.request.Partitions = dedupe(u.resolveAlternates(names))
-	if !u.job.Hold.IsHeld() {
-		u.sortPartitions(&u.request)
-	}
-	u.changed = true
+	u.setPartitions(&u.request, u.resolveAlternates(names))
 	return nil
 }
 
@@ -443,14 +420,13 @@ func setNumNodes(u *jobUpdate, p api.Pair) error {
 	if err != nil || c.Min == 0 && c.Max == 0 {
 		return api.Reject(api.ErrInvalid, api.CodeNodeCount)
 	}
-	if u.job.State != job.Pending {
+	if u.old.State != job.Pending {
 		return u.shrink(c)
 	}
 	s := &u.request.Size
 	s.MinNodes = c.Min
 	s.MaxNodes = c.Max
 	s.NodeCounts = c.Sizes
-	u.changed = true
 	return nil
 }
 
@@ -462,7 +438,6 @@ func setNumCPUs(u *jobUpdate, p api.Pair) error {
 	}
 	u.numCPUs = uint32(n)
 	u.request.Size.ByAdmin = u.callerIsOperator()
-	u.changed = true
 	return nil
 }
 
@@ -472,7 +447,6 @@ func setTmpDisk(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.request.Placement.TmpDiskMB = mb
-	u.changed = true
 	return nil
 }
 
@@ -485,14 +459,12 @@ func setSharing(u *jobUpdate, p api.Pair) error {
 	default:
 		return service.InvalidValueError(p)
 	}
-	u.changed = true
 	return nil
 }
 
 // setReboot accepts YES, NO or a number. Permission is checked later, by checkReboot.
 func setReboot(u *jobUpdate, p api.Pair) error {
 	u.request.Reboot = p.Value != "NO" && p.Value != "0"
-	u.changed = true
 	return nil
 }
 
@@ -505,7 +477,6 @@ func setContiguous(u *jobUpdate, p api.Pair) error {
 	default:
 		return service.InvalidValueError(p)
 	}
-	u.changed = true
 	return nil
 }
 
@@ -519,7 +490,6 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 	}
 	place := &u.request.Placement
 	place.Switches = uint32(n)
-	u.changed = true
 	if !timed {
 		return nil
 	}
@@ -537,7 +507,6 @@ func setSwitchWait(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.request.Placement.SwitchWait = max(1, uint32(n)) // 0 stands for the default
-	u.changed = true
 	return nil
 }
 
@@ -558,6 +527,5 @@ func setSiteFactor(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.request.SitePriority = int32(n)
-	u.changed = true
 	return nil
 }

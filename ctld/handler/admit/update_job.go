@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +14,6 @@ import (
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/job"
-	"muster/partition/placement"
 	"muster/slurm"
 	"muster/state"
 )
@@ -210,12 +210,10 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 	}
 	j := t.Records[0]
 	u := &jobUpdate{
-		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner},
-		ctx:        ctx, array: t.Array, job: j, request: *j.Request, tasks: countTasks(t),
+		submission: submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), owner: *j.Owner,
+			old: j, account: j.Account, qos: j.QOS, tasks: countTasks(t), held: j.Hold.IsHeld()},
+		ctx: ctx, array: t.Array, request: *j.Request,
 		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
-	}
-	if j.State.IsActive() {
-		u.request.Partitions = j.Partitions()
 	}
 	if failure := u.checkDelegated(t, c.fields); failure != nil {
 		return []api.Failure{*failure}, nil
@@ -297,30 +295,25 @@ type scontrolError struct {
 
 func (e scontrolError) Error() string { return e.text }
 
-// jobUpdate builds the new request and the update command for one job. It embeds submission to
-// reuse the checks made at submit time.
+// jobUpdate builds the new request and the update command for one job.
 type jobUpdate struct {
 	submission
-	ctx              context.Context
-	array            bool // the update applies to the whole array
-	job              *job.Job
-	request          job.Request // the updated request
-	tasks            uint64      // number of jobs or array tasks that are updated
-	cmd              *state.Update
-	changed          bool       // request differs from the job's current one
-	placementChanged bool       // a field that affects placement was set
-	excess           int        // see measure
-	numCPUs          uint32     // NumCPUs=, applied last
-	granted          []api.Pair // assignments of the job submit script that need no operator
+	ctx     context.Context
+	array   bool        // the update applies to the whole array
+	request job.Request // the updated request
+	cmd     *state.Update
+	excess  int        // see measure
+	numCPUs uint32     // NumCPUs=, applied last
+	granted []api.Pair // assignments of the job submit script that need no operator
 }
 
 // checkDelegated refuses the assignments that only the job's owner and administrators may make.
 func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api.Failure {
-	if u.r.Caller.UID == u.job.Owner.UID || u.r.IsAdministrator(u.snap) {
+	if u.r.Caller.UID == u.old.Owner.UID || u.r.IsAdministrator(u.snap) {
 		return nil
 	}
 	for _, p := range fields {
-		selectsJob := p.Name == "JobName" && p.Value == u.job.Request.Name
+		selectsJob := p.Name == "JobName" && p.Value == u.old.Request.Name
 		if lookupField(p.Name) != nil && !selectsJob && !slices.Contains(delegatedFields, p.Name) {
 			failure := t.Failure(api.Reject(api.ErrDenied, api.CodeDenied))
 			failure.Text += " (only the owner and administrators may change " + p.Name + ")"
@@ -334,8 +327,8 @@ func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api
 func (u *jobUpdate) apply(fields []api.Pair) error {
 	// Whoever set these was allowed to, and their setters check a change.
 	u.grants.Nice = true
-	u.grants.Reboot = u.job.Request.Reboot
-	if u.job.State == job.Pending {
+	u.grants.Reboot = u.old.Request.Reboot
+	if u.old.State == job.Pending {
 		removeTaskLicenses(&u.request)
 	}
 	for _, p := range fields {
@@ -348,9 +341,9 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 			return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
 		case f.operator && f.running && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
-		case u.job.State.HasEnded():
+		case u.old.State.HasEnded():
 			return api.Reject(api.ErrState, api.CodeEnded)
-		case u.job.State != job.Pending && !f.running:
+		case u.old.State != job.Pending && !f.running:
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		case f.operator && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
@@ -359,7 +352,6 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 			return err
 		}
 		u.measure()
-		u.placementChanged = u.placementChanged || f.placement
 	}
 	return u.finish()
 }
@@ -374,93 +366,30 @@ func (u *jobUpdate) measure() {
 	u.excess += state.ExcessBytes(&u.request, deps)
 }
 
-// finish validates the updated request and stores it in the command.
+// finish admits the updated request and stores the changes in the command. A job that has started keeps its terms
+// (job.Request.MayChangeWhileRunning), so only its new values are checked.
 func (u *jobUpdate) finish() error {
-	req := &u.request
-	u.oldWCKey = u.job.Request.WCKey
-	if err := u.applyRules(); err != nil {
+	req, before := &u.request, u.old.Request
+	validate := u.checkValues
+	if u.old.State == job.Pending {
+		validate = u.admit
+	}
+	if u.numCPUs > 0 || !reflect.DeepEqual(req.Size, before.Size) || !slices.Equal(req.Partitions, before.Partitions) {
+		u.setCPUs(&req.Size)
+	}
+	if err := validate(req); err != nil {
 		return err
 	}
-	isPending := u.job.State == job.Pending
-	if isPending {
-		if err := addTaskLicenses(req); err != nil {
-			return err
-		}
+	u.cmd.OnlyPending = u.hasNewShape || u.hasNewAssociation // the rules for a running job are stricter
+	if u.account != u.old.Account || u.qos != u.old.QOS {
+		u.cmd.Account, u.cmd.QOS = &u.account, &u.qos
 	}
-	if isPending && u.placementChanged {
-		if err := u.checkPlacement(); err != nil {
-			return err
-		}
-	} else if u.changed {
-		if err := u.checkStrings(req); err != nil {
-			return err
-		}
+	if req.Timing.Limit != before.Timing.Limit {
+		u.cmd.Limit = &req.Timing.Limit
 	}
-	if err := u.checkAccounting(); err != nil {
-		return err
-	}
-	if isPending && (u.placementChanged || u.changesAssociation()) {
-		if err := u.checkAdmission(); err != nil {
-			return err
-		}
-		u.cmd.OnlyPending = true // the rules for a running job are stricter
-	}
-	if u.changed {
+	if u.cmd.OnlyPending || !reflect.DeepEqual(req, before) {
 		u.cmd.Request = req
-		if u.job.State.IsActive() && slices.Equal(req.Partitions, u.job.Partitions()) {
-			req.Partitions = u.job.Request.Partitions // for its next attempt
-		}
-		u.cmd.Revision = new(u.job.Revision)
-	}
-	return nil
-}
-
-// checkPlacement derives the size of a pending job from the updated fields, and runs the checks of
-// a submission that do not depend on the account or QOS.
-func (u *jobUpdate) checkPlacement() error {
-	req := &u.request
-	// As in Slurm, the node count may be raised above the task count, but the task count may not be
-	// lowered below the node count.
-	if req.Size.Tasks != 0 && req.Size.Tasks < req.Size.MinNodes && req.Size.Tasks != u.job.Request.Size.Tasks {
-		return api.Reject(api.ErrInvalid, api.CodeTaskCount)
-	}
-	u.setCPUs(&req.Size)
-	if !u.callerIsOperator() && req.Size.MinCPUs > u.job.Request.Size.MinCPUs {
-		req.Size.ByAdmin = false // CPUs added by the user are subject to limits again
-	}
-	if err := u.checkOptions(req); err != nil {
-		return err
-	}
-	return cmp.Or(u.checkTimeMin(req), u.checkCPUCount(req), u.checkComponents())
-}
-
-// checkAdmission runs the checks of a submission that depend on the account and QOS.
-func (u *jobUpdate) checkAdmission() error {
-	account, qos := u.accountAndQOS()
-	u.held = u.job.Hold.IsHeld() && !u.placementChanged // a held job may have been infeasible before
-	if err := u.checkEligibility(&u.request, account, qos); err != nil {
-		return err
-	}
-	return u.checkLimits(account, qos)
-}
-
-// checkCPUCount rejects growing a pending job beyond the CPUs of its first partition. A new job
-// may be that large, and waits for the partition to grow.
-func (u *jobUpdate) checkCPUCount(req *job.Request) error {
-	if req.Size.MinCPUs <= u.job.Request.Size.MinCPUs || len(req.Partitions) == 0 {
-		return nil
-	}
-	var all uint32
-	if p := u.snap.Partition(req.Partitions[0]); p != nil {
-		for _, id := range p.Nodes {
-			if n := u.snap.Node(id); n != nil {
-				h := placement.NewHost(n)
-				all += uint32(h.Cores * h.Threads)
-			}
-		}
-	}
-	if req.Size.MinCPUs > all {
-		return api.Reject(api.ErrInvalid, api.CodePartitionConfig)
+		u.cmd.Revision = new(u.old.Revision)
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 // shrink reduces a running job to its first nodes and its spares. A running job cannot grow.
 func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	var have []job.NodeID
-	for _, s := range u.job.Alloc.Workers() {
+	for _, s := range u.old.Alloc.Workers() {
 		if !s.Leaving {
 			have = append(have, s.Node)
 		}
@@ -30,14 +30,14 @@ func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 // keepWorkers shrinks a running job to the given workers. The job keeps its spare nodes.
 func (u *jobUpdate) keepWorkers(workers []job.NodeID) {
 	u.cmd.KeepNodes = workers
-	for _, spare := range u.job.Alloc.Spares() {
+	for _, spare := range u.old.Alloc.Spares() {
 		u.cmd.KeepNodes = append(u.cmd.KeepNodes, spare.Node)
 	}
 }
 
 // setNodes sets the required nodes of a pending job, or the nodes that a running job keeps.
 func setNodes(u *jobUpdate, p api.Pair) error {
-	if u.job.State == job.Pending {
+	if u.old.State == job.Pending {
 		return nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Nodes })(u, p)
 	}
 	names, err := hostlist.Expand(p.Value)
@@ -45,15 +45,15 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeNodeName).WithCause(err)
 	}
 	var keep []job.NodeID
-	for _, s := range u.job.Alloc.Workers() {
+	for _, s := range u.old.Alloc.Workers() {
 		if !s.Leaving && slices.Contains(names, s.Name) {
 			keep = append(keep, s.Node)
 		}
 	}
-	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.job.Alloc.Nodes[max(0, u.job.Alloc.ShareIndex(u.job.Alloc.BatchNode))].Node) {
+	if len(keep) == 0 || len(keep) != len(names) || !slices.Contains(keep, u.old.Alloc.Nodes[max(0, u.old.Alloc.ShareIndex(u.old.Alloc.BatchNode))].Node) {
 		return api.Reject(api.ErrInvalid, api.CodeNodeName)
 	}
-	if len(keep) < len(u.job.Alloc.Workers()) {
+	if len(keep) < len(u.old.Alloc.Workers()) {
 		u.keepWorkers(keep)
 	}
 	return nil
@@ -62,7 +62,7 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 // setReservation moves a pending job into a reservation, or out of its reservation if the value is
 // empty.
 func setReservation(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending {
+	if u.old.State != job.Pending {
 		isUnknown := u.snap.Reservation(p.Value) == nil || u.r.HidesReservation(u.snap, p.Value)
 		if p.Value != "" && isUnknown {
 			return api.Reject(api.ErrInvalid, api.CodeReservation)
@@ -75,7 +75,7 @@ func setReservation(u *jobUpdate, p api.Pair) error {
 // setLicenses changes a job's licenses. For a running job, operators may set any and the owner may
 // only release them all.
 func setLicenses(u *jobUpdate, p api.Pair) error {
-	if err := stringSetter(func(req *job.Request) *string { return &req.Licenses })(u, p); err != nil || u.job.State == job.Pending {
+	if err := stringSetter(func(req *job.Request) *string { return &req.Licenses })(u, p); err != nil || u.old.State == job.Pending {
 		return err
 	}
 	if p.Value != "" && !u.callerIsOperator() {

@@ -19,7 +19,7 @@ func setTimeLimit(u *jobUpdate, p api.Pair) error {
 	}
 	old := u.currentLimit()
 	if s, _ := slurm.ParseSeconds(p.Value); s == 0 && p.Op == "" { // here 0 means no time left; at submit it means no limit
-		if u.job.State.IsActive() {
+		if u.old.State.IsActive() {
 			u.cmd.Limit = new(job.Minutes)
 			return nil
 		}
@@ -46,8 +46,8 @@ func setTimeLimit(u *jobUpdate, p api.Pair) error {
 
 // currentLimit returns the job's time limit, falling back to its partition's for a pending job.
 func (u *jobUpdate) currentLimit() job.Minutes {
-	if u.job.State != job.Pending {
-		return u.job.Times.Limit
+	if u.old.State != job.Pending {
+		return u.old.Times.Limit
 	}
 	if u.request.Timing.Limit != 0 || len(u.request.Partitions) == 0 {
 		return u.request.Timing.Limit
@@ -62,7 +62,7 @@ func (u *jobUpdate) currentLimit() job.Minutes {
 // changeLimit changes the time limit from old to m. Without operator rights, a pending job's limit
 // may rise only to its partition's maximum and a running job's may not rise.
 func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
-	if u.job.State == job.Pending {
+	if u.old.State == job.Pending {
 		limit := job.Unlimited
 		if len(u.request.Partitions) > 0 {
 			if p := u.snap.Partition(u.request.Partitions[0]); p != nil && p.MaxTime != 0 {
@@ -72,15 +72,11 @@ func (u *jobUpdate) changeLimit(m, old job.Minutes) error {
 		if m > old && m > limit && !u.callerIsOperator() {
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
-		if before := u.request.Recovery.CheckpointSignal.Before; m != 0 && uint64(m)*60 <= uint64(before) {
-			return api.Errorf(api.ErrInvalid, "the time limit must exceed the %d seconds of the job's --checkpoint-signal", before)
-		}
 		t := &u.request.Timing
 		t.Limit = m
 		t.ByPolicy = false
 		t.ZeroLimit = false
 		t.ByAdmin = u.callerIsOperator()
-		u.changed = true
 		u.cmd.Limit = &m
 		return nil
 	}
@@ -98,8 +94,8 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 	if err != nil {
 		return err
 	}
-	start := u.job.Times.Start
-	if !u.job.State.IsActive() {
+	start := u.old.Times.Start
+	if !u.old.State.IsActive() {
 		return api.Reject(api.ErrState, api.CodeNotRunning)
 	}
 	if t <= start {
@@ -109,7 +105,7 @@ func setEndTime(u *jobUpdate, p api.Pair) error {
 	if minutes >= int64(job.Unlimited) {
 		return service.InvalidValueError(p)
 	}
-	return u.changeLimit(job.Minutes(minutes), u.job.Times.Limit)
+	return u.changeLimit(job.Minutes(minutes), u.old.Times.Limit)
 }
 
 func setTimeMin(u *jobUpdate, p api.Pair) error {
@@ -117,14 +113,13 @@ func setTimeMin(u *jobUpdate, p api.Pair) error {
 	if err != nil {
 		return service.InvalidValueError(p)
 	}
-	if u.job.State != job.Pending {
+	if u.old.State != job.Pending {
 		return nil // the time limit of a started job is already fixed
 	}
 	if m == job.Unlimited { // ParseTimeLimit maps 0 to Unlimited
 		m = 0
 	}
 	u.request.Timing.MinLimit = m
-	u.changed = true
 	return nil
 }
 
@@ -135,7 +130,6 @@ func setStartTime(u *jobUpdate, p api.Pair) error {
 	}
 	u.request.Timing.Begin = t
 	u.cmd.SetsBegin = true
-	u.changed = true
 	return err
 }
 
@@ -144,13 +138,12 @@ func setDeadline(u *jobUpdate, p api.Pair) error {
 	if t != 0 && t <= u.now {
 		return api.Reject(api.ErrInvalid, api.CodeTime)
 	}
-	if u.job.State != job.Pending {
+	if u.old.State != job.Pending {
 		return err // the job has already started, so a deadline has no effect
 	}
 	if !u.callerIsOperator() {
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	u.request.Timing.Deadline = t
-	u.changed = true
 	return err
 }
