@@ -3,10 +3,9 @@ package slurm
 import (
 	"fmt"
 	"strings"
-)
 
-// maxMegabytes is the largest accepted size, 1 EiB, which keeps sums of sizes far from overflow.
-const maxMegabytes = 1 << 40
+	"muster/slurm/field"
+)
 
 // ParseMegabytes parses a size as for --mem and --tmp and returns it in units of 2^20 bytes. The
 // number may have a case-insensitive suffix K, M (the default), G or T, optionally followed by B.
@@ -41,8 +40,8 @@ func ParseMegabytes(text string) (uint64, error) {
 	default:
 		return 0, errInvalid
 	}
-	if n > maxMegabytes/factor {
-		return 0, fmt.Errorf("size %q exceeds the maximum of %d MB", text, uint64(maxMegabytes))
+	if n > field.MaxMegabytes/factor {
+		return 0, fmt.Errorf("size %q exceeds the maximum of %d MB", text, uint64(field.MaxMegabytes))
 	}
 	return n * factor, nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/job"
+	"muster/slurm/field"
 )
 
 func TestParseTimeLimit(t *testing.T) {
@@ -227,7 +228,7 @@ func FuzzValues(f *testing.F) {
 		if m, err := ParseTimeLimit(s); err == nil && m == 0 {
 			t.Errorf("limit %q is 0", s)
 		}
-		if n, err := ParseMegabytes(s); err == nil && n > maxMegabytes {
+		if n, err := ParseMegabytes(s); err == nil && n > field.MaxMegabytes {
 			t.Errorf("size %q is %d", s, n)
 		}
 		if a, err := ParseArray(s, 1001); err == nil && (a.Tasks.Empty() || a.Tasks.Max() > 1000) {
@@ -256,4 +257,15 @@ func FuzzValues(f *testing.F) {
 			e.Environment([]string{"A=1"})
 		}
 	})
+}
+
+// The order of the declarations must not decide what an abbreviation means.
+func TestJobUpdateFields_HaveDistinctAbbreviations(t *testing.T) {
+	for _, f := range updateFieldsOf(UpdateJob) {
+		for n := f.minLen; n <= len(f.name); n++ {
+			if got, _, _ := FindUpdateField(UpdateJob, f.name[:n]); got == "" || got != f.name && got != f.aliasOf {
+				t.Errorf("%s selects %q, want %s", f.name[:n], got, f.name)
+			}
+		}
+	}
 }

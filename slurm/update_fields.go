@@ -1,6 +1,12 @@
 package slurm
 
-import "strings"
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"muster/slurm/field"
+)
 
 // Entity is the kind of object that scontrol update, create or delete acts on.
 type Entity uint8
@@ -22,76 +28,18 @@ type updateField struct {
 }
 
 // updateFields lists each entity's fields in scontrol's lookup order. The order matters because an
-// abbreviation selects the first match.
+// abbreviation selects the first match. Those of jobs are in package field, except for selectors and aliases.
 var updateFields = [...][]updateField{
 	UpdateJob: {
 		{"JobId", 3, "", false},
-		{"AdminComment", 6, "", false},
-		{"SiteFactor", 5, "", false},
-		{"ArrayTaskThrottle", 10, "", false},
-		{"Comment", 3, "", false},
-		{"Extra", 3, "", false},
-		{"TimeLimit", 5, "", false},
-		{"TimeMin", 5, "", false},
-		{"Priority", 2, "", false},
-		{"Nice", 2, "", false},
-		{"CPUsPerTask", 9, "", false},
-		{"NumCPUs", 6, "", false},
-		{"NumTasks", 8, "", false},
 		{"ReqProcs", 8, "NumTasks", false},
-		{"Requeue", 4, "", false},
 		{"ReqNodes", 8, "NumNodes", false},
-		{"NumNodes", 8, "", false},
-		{"ReqSockets", 4, "", false},
-		{"ReqCores", 4, "", false},
-		{"TasksPerNode", 2, "", false},
-		{"ReqThreads", 4, "", false},
-		{"MinCPUsNode", 4, "", false},
-		{"MinMemoryNode", 10, "", false},
-		{"MinMemoryCPU", 10, "", false},
-		{"MinTmpDiskNode", 5, "", false},
-		{"Partition", 2, "", false},
-		{"QOS", 2, "", false},
-		{"ReservationName", 3, "", false},
 		{"Name", 2, "JobName", false},
-		{"JobName", 4, "", false},
-		{"WCKey", 1, "", false},
-		{"StdErr", 6, "", false},
-		{"StdIn", 5, "", false},
-		{"StdOut", 6, "", false},
-		{"Switches", 5, "", false},
-		{"wait-for-switch", 5, "", false},
-		{"OverSubscribe", 2, "", false},
 		{"Shared", 2, "OverSubscribe", false},
-		{"Contiguous", 3, "", false},
-		{"CoreSpec", 4, "", false},
-		{"ThreadSpec", 4, "", false},
-		{"TresBind", 5, "", false},
-		{"TresFreq", 5, "", false},
-		{"TresPerJob", 8, "", false},
-		{"TresPerNode", 8, "", false},
-		{"TresPerSocket", 8, "", false},
-		{"TresPerTask", 8, "", false},
-		{"ExcNodeList", 3, "", false},
 		{"NodeList", 8, "ReqNodeList", false},
-		{"ReqNodeList", 8, "", false},
-		{"Features", 1, "", false},
-		{"Prefer", 3, "", false},
 		{"Gres", 2, "TresPerNode", false},
-		{"Account", 1, "", false},
-		{"BurstBuffer", 1, "", false},
-		{"Dependency", 1, "", false},
-		{"Licenses", 1, "", false},
 		{"EligibleTime", 2, "StartTime", true},
-		{"StartTime", 2, "", true},
-		{"EndTime", 2, "", true},
-		{"Reboot", 3, "", false},
 		{"UserId", 3, "", false},
-		{"Deadline", 3, "", true},
-		{"WorkDir", 2, "", false},
-		{"MailType", 5, "", false},
-		{"MailUser", 5, "", false},
-		{"ResetAccrueTime", 5, "", false},
 	},
 	UpdateNode: {
 		{"NodeName", 1, "", false},
@@ -177,16 +125,23 @@ var updateFields = [...][]updateField{
 	},
 }
 
+func updateFieldsOf(e Entity) []updateField {
+	fields := slices.Clip(updateFields[e])
+	for _, f := range field.All {
+		if e == UpdateJob && f.Update != "" {
+			fields = append(fields, updateField{name: f.Update, minLen: cmp.Or(f.Abbrev, len(f.Update)), isTime: f.Rules.Has(field.Timestamp)})
+		}
+	}
+	return fields
+}
+
 // FindUpdateField returns the canonical name of an entity's field, given its name or an
 // abbreviation in any case. isTime reports whether the field's value is a timestamp.
 func FindUpdateField(e Entity, tag string) (name string, isTime, ok bool) {
-	for _, f := range updateFields[e] {
+	for _, f := range updateFieldsOf(e) {
 		n := max(len(tag), f.minLen)
 		if len(tag) >= f.minLen && n <= len(f.name) && strings.EqualFold(tag, f.name[:n]) {
-			if f.aliasOf != "" {
-				return f.aliasOf, f.isTime, true
-			}
-			return f.name, f.isTime, true
+			return cmp.Or(f.aliasOf, f.name), f.isTime, true
 		}
 	}
 	return "", false, false

@@ -53,8 +53,8 @@ func UnsupportedFieldHint(e Entity, name string) string {
 
 // UpdateFieldNames returns the names of the fields of an entity that can be set.
 func UpdateFieldNames(e Entity) []string {
-	names := make([]string, 0, len(updateFields[e]))
-	for _, f := range updateFields[e] {
+	var names []string
+	for _, f := range updateFieldsOf(e) {
 		names = append(names, f.name)
 	}
 	return names

@@ -26,7 +26,7 @@ func importRules() []importRule {
 	const (
 		base     = "job/... gres health event"
 		model    = base + " partition/... accounting conf/settings"
-		formats  = "slurm slurm/acctfilter slurm/dataparser slurm/dumpfile slurm/env slurm/format slurm/message slurm/opt slurm/sacctfile slurm/sbatch"
+		formats  = "slurm slurm/acctfilter slurm/dataparser slurm/dumpfile slurm/env slurm/field slurm/format slurm/message slurm/opt slurm/sacctfile slurm/sbatch"
 		protocol = model + " api/... " + formats
 		control  = protocol + " accounting/... conf/... state sched/..."
 	)
@@ -34,7 +34,8 @@ func importRules() []importRule {
 		{"internal/...", "", "internal packages know nothing of the domain"},
 		{"gres/...", "gres/...", "devices do not depend on jobs"},
 		{"job/... health event", base, "the job model does not depend on the cluster, storage or RPCs"},
-		{"partition/... conf/settings accounting/...", model + " accounting/...", "the cluster model does not depend on the state or daemons"},
+		{"partition/... conf/settings accounting/...", model + " accounting/... slurm/field", "the cluster model does not depend on the state or daemons"},
+		{"slurm/field", base, "the state machine audits the declared fields"},
 		{"state", model + " accounting/auditfields", "the state machine does not depend on daemons, the network or storage"},
 		{"api/... agent health/hostcheck " + formats, protocol, "the protocol does not depend on its handlers"},
 		{"conf/...", model + " conf/... " + formats, "the configuration is parsed without daemons"},

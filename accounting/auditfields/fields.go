@@ -1,6 +1,7 @@
 package auditfields
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm/field"
 )
 
 // FormatJobID returns the ID of a job as users see it: "123" for an ordinary job or an array meta
@@ -229,28 +231,30 @@ func fixedPriority(j *job.Job) string {
 	return ""
 }
 
-func requestFields(r *job.Request) []Field {
-	begin := ""
-	if r.Timing.Begin != 0 {
-		begin = FormatTime(r.Timing.Begin)
+// requestFields returns what an update can change in r, except for the account and QOS, which are audited as resolved.
+func requestFields(r *job.Request) (fields []Field) {
+	for i := range field.All {
+		if f := &field.All[i]; f.Value != nil && f.Update != "" && f.Update != "Account" && f.Update != "QOS" {
+			fields = append(fields, Field{f.Update, formatValue(f.In(r))})
+		}
 	}
-	s := &r.Size
-	p := &r.Placement
-	return []Field{
-		{"JobName", r.Name}, {"Partition", FormatList(r.Partitions)}, {"WCKey", r.WCKey}, {"Comment", r.Comment},
-		{"AdminComment", r.AdminComment}, {"Extra", r.Extra}, {"ReservationName", r.Reservation}, {"Licenses", r.Licenses},
-		{"Nice", strconv.FormatInt(int64(r.Nice), 10)}, {"SiteFactor", strconv.FormatInt(int64(r.SitePriority), 10)}, {"Requeue", formatBool(r.Requeue)},
-		{"NumNodes", FormatUint(s.MinNodes) + "-" + FormatUint(s.MaxNodes)}, {"NumTasks", FormatUint(s.Tasks)}, {"CPUs/Task", FormatUint(s.CPUsPerTask)},
-		{"NtasksPerNode", FormatUint(s.TasksPerNode)}, {"MinCPUsNode", FormatUint(s.MinCPUsPerNode)},
-		{"MinMemory", formatMemory(r.Memory)}, {"MinTmpDisk", FormatUint(p.TmpDiskMB)},
-		{"TresPerNode", r.GRES.PerNode.String()}, {"TresPerJob", r.GRES.PerJob.String()}, {"TresPerTask", r.GRES.PerTask.String()},
-		{"TresBind", r.GRES.Bind}, {"TresFreq", r.GRES.Freq},
-		{"Features", p.Constraint}, {"Prefer", p.Prefer}, {"ReqNodeList", hostlist.Compress(p.Nodes)}, {"ExcNodeList", hostlist.Compress(p.Exclude)},
-		{"OverSubscribe", FormatUint(uint8(p.Sharing))}, {"Contiguous", formatBool(p.Contiguous)}, {"Switches", FormatUint(p.Switches)},
-		{"TimeMin", formatMinutes(r.Timing.MinLimit)}, {"StartTime", begin}, {"Deadline", FormatTime(r.Timing.Deadline)},
-		{"StdIn", r.Batch.Stdin}, {"StdOut", r.Batch.Stdout}, {"StdErr", r.Batch.Stderr}, {"WorkDir", r.Batch.WorkDir},
-		{"MailType", FormatUint(r.Mail.Types)}, {"MailUser", r.Mail.User},
+	return fields
+}
+
+func formatValue(value any) string {
+	switch v := value.(type) {
+	case bool:
+		return formatBool(v)
+	case []string:
+		return FormatList(v)
+	case job.Time:
+		return FormatTime(v)
+	case job.Minutes:
+		return formatMinutes(v)
+	case job.Memory:
+		return formatMemory(v)
 	}
+	return fmt.Sprint(value)
 }
 
 // Account returns the audited fields of an account.

@@ -2,12 +2,14 @@ package format
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"muster/api"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 )
 
 // Shorthands for the optional record parts that a field needs.
@@ -59,26 +61,36 @@ func requestString(get func(*job.Request) string) jobFormatter {
 	return requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, get(q), null) })
 }
 
-// requestBool returns a formatter that prints a boolean in the request as 1 or 0.
-func requestBool(get func(*job.Request) bool) jobFormatter {
-	return requestField(func(dst []byte, q *job.Request) []byte {
-		if get(q) {
-			return append(dst, '1')
-		}
-		return append(dst, '0')
-	})
-}
-
 // JobFields returns all output fields of squeue for jobs.
 func JobFields() []Field[api.JobRecord] {
-	var all []jobField
-	for _, part := range [][]jobField{
-		jobIdentityFields(), jobRequestFields(), jobSizeFields(), jobTimeFields(), jobStateFields(), jobNodeFields(), jobConstantFields(),
-		jobRecoveryFields(),
-	} {
-		all = append(all, part...)
+	declared := make([]jobField, 0, 32)
+	for i := range field.All {
+		if c := &field.All[i].Column; c.Name != "" {
+			declared = append(declared, jobField{Name: c.Name, Letter: c.Letter, Header: c.Header, Needs: needRequest, Text: declaredField(&field.All[i])})
+		}
 	}
-	return all
+	return slices.Concat(declared, jobIdentityFields(), jobRequestFields(), jobSizeFields(), jobTimeFields(), jobStateFields(),
+		jobNodeFields(), jobConstantFields(), jobRecoveryFields())
+}
+
+// declaredField returns the formatter of a field's column.
+func declaredField(f *field.Field) jobFormatter {
+	return func(dst []byte, x *Context, r *api.JobRecord) []byte {
+		q := request(r)
+		switch at := f.Value.(type) {
+		case field.Text:
+			return appendOr(dst, *at(q), cmp.Or(f.Column.Unset, null))
+		case field.Flag:
+			return append(dst, boolDigit(*at(q))...)
+		case field.Megabytes:
+			return slurm.AppendSize(dst, *at(q), slurm.Mega, x.Unit)
+		case field.Count:
+			if n := *at(q); n > 0 {
+				return appendUint(dst, n)
+			}
+		}
+		return append(dst, cmp.Or(f.Column.Unset, "0")...)
+	}
 }
 
 // jobIdentityFields returns the squeue fields that identify a job and its owner.
@@ -95,7 +107,7 @@ func jobIdentityFields() []jobField {
 			return uint32(r.ID)
 		})},
 		{Name: "ArrayTaskId", Letter: 'K', Header: "ARRAY_TASK_ID", Text: appendArrayTaskID},
-		{Name: "BatchFlag", Header: "BATCH_FLAG", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return !q.Interactive })},
+		{Name: "BatchFlag", Header: "BATCH_FLAG", Needs: needRequest, Text: requestString(func(q *job.Request) string { return boolDigit(!q.Interactive) })},
 		{Name: "Cluster", Header: "CLUSTER", Text: func(dst []byte, x *Context, _ *api.JobRecord) []byte { return appendOr(dst, x.Cluster, null) }},
 		{Name: "CronJob", Header: "CRON_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
 			if q.Cron.Spec != "" {
@@ -164,21 +176,12 @@ func HetIDs(h *api.JobHet) string {
 // jobRequestFields returns the squeue fields for the textual parts of a request.
 func jobRequestFields() []jobField {
 	return []jobField{
-		{Name: "admin_comment", Header: "ADMIN_COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.AdminComment })},
-		{Name: "AllocNodes", Header: "ALLOC_NODES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.SubmitHost })},
-		{Name: "Command", Letter: 'o', Header: "COMMAND", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.Command })},
-		{Name: "Comment", Letter: 'k', Header: "COMMENT", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Comment })},
 		{Name: "Container", Header: "CONTAINER", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Container.Source() })},
 		{Name: "Dependency", Letter: 'E', Header: "DEPENDENCY", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return r.Deps })},
-		{Name: "Feature", Letter: 'f', Header: "FEATURES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Placement.Constraint })},
-		{Name: "Licenses", Letter: 'W', Header: "LICENSES", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Licenses })},
 		{Name: "LicensesAlloc", Header: "LICENSES_ALLOC", Needs: needResources, Text: stringField(func(r *api.JobRecord) string { return allocatedLicenses(r) })},
-		{Name: "Prefer", Header: "PREFER", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Placement.Prefer })},
 		{Name: "StdErr", Header: "STDERR", Needs: needRequest, Text: pathField(StderrPath)},
 		{Name: "StdIn", Header: "STDIN", Needs: needRequest, Text: pathField(StdinPath)},
 		{Name: "StdOut", Header: "STDOUT", Needs: needRequest, Text: pathField(StdoutPath)},
-		{Name: "WCKey", Letter: 'w', Header: "WCKEY", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.WCKey })},
-		{Name: "WorkDir", Letter: 'Z', Header: "WORK_DIR", Needs: needRequest, Text: requestString(func(q *job.Request) string { return q.Batch.WorkDir })},
 	}
 }
 
@@ -202,11 +205,8 @@ func allocatedLicenses(r *api.JobRecord) string {
 // jobSizeFields returns the squeue fields for counts and sizes.
 func jobSizeFields() []jobField {
 	return []jobField{
-		{Name: "Contiguous", Letter: 'O', Header: "CONTIGUOUS", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return q.Placement.Contiguous })},
-		{Name: "Cores", Letter: 'I', Header: "CORES_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.CoresPerSocket) })},
 		{Name: "CoreSpec", Letter: 'X', Header: "CORE_SPEC", Text: stringField(func(*api.JobRecord) string { return "N/A" })},
-		{Name: "CPUsPerTask", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
-		{Name: "cpus-per-task", Header: "CPUS_PER_TASK", Needs: needRequest, Text: requestField(appendCPUsPerTask)},
+		{Name: "cpus-per-task", Header: "CPUS_PER_TASK", Needs: needRequest, Text: declaredField(field.ForUpdate("CPUsPerTask"))},
 		{Name: "cpus-per-tres", Header: "CPUS_PER_TRES", Needs: needRequest, Text: stringField(func(r *api.JobRecord) string { return cmp.Or(CPUsPerTRES(r), "N/A") })},
 		{Name: "MaxCPUs", Header: "MAX_CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
 		{Name: "MaxNodes", Header: "MAX_NODES", Text: uintField(func(r *api.JobRecord) uint32 { return max(r.Count.MaxNodes, min(r.Count.Nodes, 1)) })},
@@ -215,13 +215,7 @@ func jobSizeFields() []jobField {
 		{Name: "MinMemory", Letter: 'm', Header: "MIN_MEMORY", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
 			return slurm.AppendSize(dst, r.Memory.MB, slurm.Mega, x.Unit)
 		}},
-		{Name: "MinTmpDisk", Letter: 'd', Header: "MIN_TMP_DISK", Needs: needRequest, Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
-			return slurm.AppendSize(dst, request(r).Placement.TmpDiskMB, slurm.Mega, x.Unit)
-		}},
 		{Name: "Nice", Letter: 'y', Header: "NICE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return strconv.AppendInt(dst, int64(q.Nice), 10) })},
-		{Name: "NTPerCore", Header: "NTASKS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerCore) })},
-		{Name: "NTPerNode", Header: "NTASKS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, q.Size.TasksPerNode) })},
-		{Name: "NTPerSocket", Header: "NTASKS_PER_SOCKET", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, q.Size.TasksPerSocket) })},
 		{Name: "NumCPUs", Letter: 'C', Header: "CPUS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.CPUs })},
 		{Name: "NumNodes", Letter: 'D', Header: "NODES", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Nodes })},
 		{Name: "NumTasks", Header: "TASKS", Text: uintField(func(r *api.JobRecord) uint32 { return r.Count.Tasks })},
@@ -230,14 +224,10 @@ func jobSizeFields() []jobField {
 			dst = append(AppendCountOrStar(dst, q.Size.CoresPerSocket), ':')
 			return AppendCountOrStar(dst, q.Size.ThreadsPerCore)
 		})},
-		{Name: "Network", Header: "NETWORK", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return append(dst, orNull(q.Placement.Network)...) })},
 		{Name: "SegmentSize", Header: "SEGMENT_SIZE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendCountOrNA(dst, uint16(q.Placement.Segment)) })},
-		{Name: "Sockets", Letter: 'H', Header: "SOCKETS_PER_NODE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.SocketsPerNode) })},
-		{Name: "Threads", Letter: 'J', Header: "THREADS_PER_CORE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return AppendCountOrStar(dst, q.Size.ThreadsPerCore) })},
 		{Name: "Tres", Header: "TRES_ALLOC", Hidden: true, Needs: needResources, Text: appendJobTRES},
 		{Name: "tres-alloc", Header: "TRES_ALLOC", Needs: needResources, Text: appendJobTRES},
 		{Name: "tres-bind", Header: "TRES_BIND", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.GRES.BindText(), "N/A") })},
-		{Name: "tres-freq", Header: "TRES_FREQ", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendOr(dst, q.GRES.Freq, "N/A") })},
 		{Name: "tres-per-job", Header: "TRES_PER_JOB", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte {
 			return appendOr(dst, job.FormatTRES(q.GRES.PerJob, ":"), "N/A")
 		})},
@@ -252,10 +242,6 @@ func jobSizeFields() []jobField {
 
 func appendPerNode(dst []byte, q *job.Request) []byte {
 	return appendOr(dst, q.GRES.PerNodeText(), "N/A")
-}
-
-func appendCPUsPerTask(dst []byte, q *job.Request) []byte {
-	return appendUint(dst, max(q.Size.CPUsPerTask, 1))
 }
 
 // appendJobTRES appends a job's allocated TRES or, if it has none yet, its requested TRES.

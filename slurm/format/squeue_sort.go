@@ -10,6 +10,7 @@ import (
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 )
 
 // Order is a parsed sort specification of squeue -S.
@@ -123,8 +124,6 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 		return compareBy(func(r *api.JobRecord) uint32 { return MinCPUs(request(r)) })
 	case 'C':
 		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.CPUs })
-	case 'd':
-		return compareBy(func(r *api.JobRecord) uint64 { return request(r).Placement.TmpDiskMB })
 	case 'D':
 		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.Nodes })
 	case 'e':
@@ -155,14 +154,22 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 		return func(_ *Context, a, b *api.JobRecord) int { return compareStart(a, b, false) }
 	case 'V':
 		return compareBy(func(r *api.JobRecord) job.Time { return r.Times.Submit })
-	case 'H', 'I', 'J':
-		return compareBy(func(r *api.JobRecord) uint16 { return layoutCount(request(r), letter) })
 	case 'n', 'O':
 		return func(*Context, *api.JobRecord, *api.JobRecord) int { return 0 } // as in Slurm
-	case 'b', 'B', 'f', 'g', 'h', 'j', 'N', 'v', 'z':
+	case 'b', 'B', 'g', 'h', 'j', 'N', 'v', 'z':
 		return compareByText(letter)
 	}
-	return nil
+	i := slices.IndexFunc(field.All, func(f field.Field) bool { return f.Column.Sorts && f.Column.Letter == letter })
+	if i < 0 {
+		return nil
+	}
+	switch at := field.All[i].Value.(type) {
+	case field.Count:
+		return compareBy(func(r *api.JobRecord) uint16 { return *at(request(r)) })
+	case field.Megabytes:
+		return compareBy(func(r *api.JobRecord) uint64 { return *at(request(r)) })
+	}
+	return compareByText(letter)
 }
 
 // compareByText returns a comparison of the formatted values of a field.
@@ -171,16 +178,6 @@ func compareByText(letter byte) func(x *Context, a, b *api.JobRecord) int {
 	return func(x *Context, a, b *api.JobRecord) int {
 		return strings.Compare(string(f.Text(nil, x, a)), string(f.Text(nil, x, b)))
 	}
-}
-
-func layoutCount(q *job.Request, letter byte) uint16 {
-	switch letter {
-	case 'H':
-		return q.Size.SocketsPerNode
-	case 'I':
-		return q.Size.CoresPerSocket
-	}
-	return q.Size.ThreadsPerCore
 }
 
 func timeLeft(r *api.JobRecord, now job.Time) int64 {

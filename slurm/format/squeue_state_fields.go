@@ -69,7 +69,6 @@ func jobStateFields() []jobField {
 		{Name: "PriorityLong", Letter: 'Q', Header: "PRIORITY", Text: uintField(func(r *api.JobRecord) uint32 { return r.Priority })},
 		{Name: "Reason", Letter: 'r', Header: "REASON", Text: stringField(Reason)},
 		{Name: "Profile", Header: "PROFILE", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return append(dst, q.Profile.String()...) })},
-		{Name: "Requeue", Header: "REQUEUE", Needs: needRequest, Text: requestBool(func(q *job.Request) bool { return q.Requeue })},
 		{Name: "RestartCnt", Header: "RESTART_COUNT", Text: uintField(RestartCount)},
 		{Name: "State", Letter: 'T', Header: "STATE", Text: stringField(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, false) })},
 		{Name: "StateCompact", Letter: 't', Header: "ST", Text: stringField(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, true) })},
@@ -99,7 +98,6 @@ func jobNodeFields() []jobField {
 			}
 			return append(dst, r.Nodes...)
 		}},
-		{Name: "Reboot", Header: "REBOOT", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return append(dst, boolDigit(q.Reboot)...) })},
 		{Name: "ReqNodes", Letter: 'n', Header: "REQ_NODES", Overflow: true, Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return append(dst, NodeNames(q.Placement.Nodes)...) })},
 		{Name: "ReqSwitch", Header: "REQ_SWITCH", Needs: needRequest, Text: requestField(func(dst []byte, q *job.Request) []byte { return appendUint(dst, q.Placement.Switches) })},
 		{Name: "SchedNodes", Letter: 'Y', Header: "SCHEDNODES", Overflow: true, HeaderOverflow: true, Needs: needPlanned, Text: stringField(func(r *api.JobRecord) string { return r.SchedNodes })},

@@ -2,9 +2,11 @@ package message
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"muster/api"
+	jobfield "muster/slurm/field"
 )
 
 // jobField maps a field of job_desc_msg onto sbatch and scontrol.
@@ -15,65 +17,62 @@ type jobField struct {
 	update  string // field of scontrol update; "" if an update cannot change the field
 }
 
-// jobFields lists the fields whose value is the value of one option.
-var jobFields = []jobField{
-	{"account", text, "account", "Account"},
+// jobFields lists the fields whose value is the value of one option, and jobSwitches those that select an option
+// without a value.
+var jobFields, jobSwitches = listJobFields()
+
+func listJobFields() (values, switches []jobField) {
+	values = slices.Clone(irregularJobFields)
+	for _, f := range jobfield.All {
+		if f.REST == "" {
+			continue
+		}
+		switch f.Value.(type) {
+		case jobfield.Text:
+			values = append(values, jobField{f.REST, text, f.Option.Name, f.Update})
+		case jobfield.Count:
+			values = append(values, jobField{f.REST, count16, f.Option.Name, f.Update})
+		case jobfield.Megabytes:
+			values = append(values, jobField{f.REST, count, f.Option.Name, f.Update})
+		case jobfield.Flag:
+			switches = append(switches, jobField{f.REST, boolean, f.Option.Name, f.Update})
+		}
+	}
+	slices.SortFunc(values, func(a, b jobField) int { return strings.Compare(a.key, b.key) })
+	return values, switches
+}
+
+var irregularJobFields = []jobField{
 	{"account_gather_frequency", text, "acctg-freq", ""},
-	{"admin_comment", text, "", "AdminComment"},
 	{"array", text, "array", ""},
 	{"batch_features", text, "batch", ""},
 	{"burst_buffer", text, "bb", ""},
 	{"cluster_constraint", text, "cluster-constraint", ""},
-	{"clusters", text, "clusters", ""},
-	{"comment", text, "comment", "Comment"},
-	{"constraints", text, "constraint", "Features"},
 	{"container", text, "container", ""},
 	{"container_id", text, "container-id", ""},
 	{"container_type", text, "container-type", ""},
 	{"core_specification", count16, "core-spec", "CoreSpec"},
-	{"cores_per_socket", count16, "cores-per-socket", "ReqCores"},
 	{"cpu_frequency", text, "cpu-freq", ""},
-	{"cpus_per_task", count16, "cpus-per-task", "CPUsPerTask"},
 	{"cpus_per_tres", gpuCounts, "cpus-per-gpu", ""},
-	{"current_working_directory", text, "chdir", "WorkDir"},
 	{"dependency", text, "dependency", "Dependency"},
 	{"end_time", timestamp, "", "EndTime"},
 	{"excluded_nodes", csv, "exclude", "ExcNodeList"},
-	{"extra", text, "extra", "Extra"},
-	{"licenses", text, "licenses", "Licenses"},
 	{"mail_type", choices(mailTypes), "mail-type", "MailType"},
-	{"mail_user", text, "mail-user", "MailUser"},
 	{"mcs_label", text, "mcs-label", ""},
 	{"memory_per_cpu", megabytes(count), "mem-per-cpu", "MinMemoryCPU"},
 	{"memory_per_node", megabytes(natural), "mem", "MinMemoryNode"},
 	{"memory_per_tres", gpuCounts, "mem-per-gpu", ""},
-	{"minimum_cpus_per_node", count16, "mincpus", "MinCPUsNode"},
-	{"name", text, "job-name", "JobName"},
-	{"network", text, "network", ""},
 	{"nice", integer, "nice", "Nice"},
-	{"ntasks_per_tres", count16, "ntasks-per-gpu", ""},
 	{"oom_kill_step", boolean, "oom-kill-step", ""},
 	{"open_mode", choices(map[string]string{"APPEND": "append", "TRUNCATE": "truncate"}), "open-mode", ""},
 	{"partition", text, "partition", "Partition"},
-	{"prefer", text, "prefer", "Prefer"},
 	{"profile", choices(profiles), "profile", ""},
-	{"qos", text, "qos", "QOS"},
 	{"required_nodes", csv, "nodelist", "ReqNodeList"},
-	{"reservation", text, "reservation", "ReservationName"},
 	{"segment_size", count16, "segment", ""},
 	{"selinux_context", text, "context", ""},
 	{"site_factor", count, "", "SiteFactor"},
-	{"sockets_per_node", count16, "sockets-per-node", "ReqSockets"},
-	{"standard_error", text, "error", "StdErr"},
-	{"standard_input", text, "input", "StdIn"},
-	{"standard_output", text, "output", "StdOut"},
 	{"tasks", count, "ntasks", "NumTasks"},
-	{"tasks_per_core", count16, "ntasks-per-core", ""},
-	{"tasks_per_node", count16, "ntasks-per-node", "TasksPerNode"},
-	{"tasks_per_socket", count16, "ntasks-per-socket", ""},
-	{"temporary_disk_per_node", count, "tmp", "MinTmpDiskNode"},
 	{"thread_specification", count16, "thread-spec", "ThreadSpec"},
-	{"threads_per_core", count16, "threads-per-core", "ReqThreads"},
 	{"time_limit", count, "time", "TimeLimit"},
 	{"time_minimum", count, "time-min", "TimeMin"},
 	{"tres_bind", tres, "tres-bind", "TresBind"},
@@ -82,7 +81,6 @@ var jobFields = []jobField{
 	{"tres_per_socket", gpuCounts, "gpus-per-socket", ""},
 	{"tres_per_task", tres, "tres-per-task", "TresPerTask"},
 	{"wait_all_nodes", boolean, "wait-all-nodes", ""},
-	{"wckey", text, "wckey", "WCKey"},
 }
 
 var mailTypes = map[string]string{

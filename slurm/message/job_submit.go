@@ -147,9 +147,9 @@ func (c *component) addOption(name, value string) {
 
 // readSwitches reads the fields that select options without a value.
 func (c *component) readSwitches(o *Object) {
-	for _, key := range []string{"contiguous", "hold", "overcommit", "reboot"} {
-		if o.get(key, boolean) == yes {
-			c.options = append(c.options, "--"+key)
+	for _, f := range append([]jobField{{key: "hold", option: "hold"}}, jobSwitches...) {
+		if o.get(f.key, boolean) == yes {
+			c.options = append(c.options, "--"+f.option)
 		}
 	}
 	if o.get("kill_on_node_fail", boolean) == no {

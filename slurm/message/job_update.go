@@ -20,10 +20,8 @@ type JobUpdate struct {
 // updateOnlyFields lists the fields whose syntax in scontrol differs from their syntax in sbatch.
 var updateOnlyFields = []field{
 	{"begin_time", timestamp, "StartTime"},
-	{"contiguous", boolean, "Contiguous"},
 	{"deadline", timestamp, "Deadline"},
 	{"minimum_cpus", count, "NumCPUs"},
-	{"reboot", boolean, "Reboot"},
 	{"requeue", boolean, "Requeue"},
 	{"required_switches", natural, "Switches"},
 	{"shared", choices(map[string]string{"OVERSUBSCRIBE": yes}), "OverSubscribe"},
@@ -41,7 +39,7 @@ func UpdateJob(body *Object, caller *api.Caller) (*JobUpdate, error) {
 		o = nested
 	}
 	u := &JobUpdate{Pairs: readPairs(o, updateOnlyFields)}
-	for _, f := range jobFields {
+	for _, f := range slices.Concat(jobSwitches, jobFields) {
 		if f.update == "" {
 			o.reject(fixed, f.key)
 		} else if value, ok := o.read(f.key, f.convert); ok {
@@ -63,7 +61,7 @@ func UpdateJob(body *Object, caller *api.Caller) (*JobUpdate, error) {
 		u.Pairs = append(u.Pairs, api.Pair{Name: "Priority", Value: priority})
 	}
 	o.reject(fixed, "distribution", "distribution_plane_size", "flags", "kill_on_node_fail",
-		"kill_warning_delay", "kill_warning_flags", "kill_warning_signal", "overcommit", "rlimits")
+		"kill_warning_delay", "kill_warning_flags", "kill_warning_signal", "rlimits")
 	o.ignore(fixed, "argv", "environment", "script")
 	skipUnusedJobFields(o, caller)
 	if len(u.Pairs) == 0 && u.Verb == "" {

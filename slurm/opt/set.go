@@ -3,25 +3,45 @@ package opt
 import (
 	"errors"
 	"fmt"
-	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"muster/slurm"
 
 	"muster/job"
+	"muster/slurm/field"
 )
 
 // maxValueLength is the maximum length of a free-text option value, in bytes.
 const maxValueLength = 64 << 10
 
+// setField stores the value of a declared field's option.
+func setField(o *Options, f *field.Field, v string) error {
+	switch at := f.Value.(type) {
+	case field.Text:
+		return stringSetter(func(o *Options) *string { return at(&o.Job) })(o, v)
+	case field.Count:
+		return uint16Setter(f.Option.Name, func(o *Options) *uint16 { return at(&o.Job) })(o, v)
+	case field.Flag:
+		*at(&o.Job) = true
+	case field.Megabytes:
+		mb, err := slurm.ParseMegabytes(v)
+		if err != nil {
+			return invalidValue(f.Option.Name)
+		}
+		*at(&o.Job) = mb
+	}
+	return nil
+}
+
 // stringSetter returns a setter that stores the value unchanged in the given field.
-func stringSetter(field func(*Options) *string) func(*Options, string) error {
+func stringSetter(at func(*Options) *string) func(*Options, string) error {
 	return func(o *Options, v string) error {
 		if len(v) > maxValueLength {
 			return errValueTooLong()
 		}
-		*field(o) = v
+		*at(o) = v
 		return nil
 	}
 }
@@ -32,11 +52,11 @@ func errValueTooLong() error {
 
 // uint16Setter returns a setter for a count from 1 to 65533. name is the option's name for error
 // messages.
-func uint16Setter(name string, field func(*Options) *uint16) func(*Options, string) error {
+func uint16Setter(name string, at func(*Options) *uint16) func(*Options, string) error {
 	return func(o *Options, v string) error {
-		n, err := parseNumber(name, v, 1, math.MaxUint16-2)
+		n, err := parseNumber(name, v, 1, field.MaxCount)
 		if err == nil {
-			*field(o) = uint16(n)
+			*at(o) = uint16(n)
 		}
 		return err
 	}
@@ -78,4 +98,23 @@ func Set(req *job.Request, name, value string) error {
 	}
 	*req = o.Job
 	return nil
+}
+
+// ReplaceCPUsPerTask sets the CPUs of each task, also if --tres-per-task has given them. 0 unsets them.
+func ReplaceCPUsPerTask(req *job.Request, cpus uint16) {
+	req.Size.CPUsPerTask = cpus
+	isCPUs := func(item string) bool { return strings.HasPrefix(strings.ToLower(item), "cpu") }
+	req.GRES.TaskText = strings.Join(slices.DeleteFunc(strings.Split(req.GRES.TaskText, ","), isCPUs), ",")
+}
+
+// QualifyTRES adds the gres/ that scontrol update lets users omit from the items of a list.
+func QualifyTRES(list string) []string {
+	items := strings.Split(list, ",")
+	for i, item := range items {
+		kind := item[:strings.IndexAny(item+":", "/:=")]
+		if !slices.Contains([]string{"", "0", "cpu", "gres", "license"}, kind) {
+			items[i] = "gres/" + item
+		}
+	}
+	return items
 }

@@ -53,15 +53,6 @@ func memorySetter(option string) func(*Options, string) error {
 	}
 }
 
-func setTmp(o *Options, v string) error {
-	mb, err := slurm.ParseMegabytes(v)
-	if err != nil {
-		return invalidValue("tmp")
-	}
-	o.Job.Placement.TmpDiskMB = mb
-	return nil
-}
-
 // textNoSpecialization ends Slurm's warning that -S or --thread-spec is ignored because the site
 // does not allow it.
 const textNoSpecialization = " since it's not allowed by configuration (AllowSpecResourcesUsage = No)"

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"muster/api"
+	"muster/slurm/field"
 )
 
 // Option is one entry of the job option table.
@@ -87,6 +88,17 @@ func ignored(name string, arg Arg, reason string, parse func(value string) ([]st
 	return o
 }
 
+// declared defines the option of a field.
+func declared(f *field.Field) Option {
+	d := &f.Option
+	o := withValue(d.Name, d.Short, d.Arg, d.Help, func(o *Options, v string) error { return setField(o, f, v) }, d.Env...)
+	o.PerComponent, o.Extension, o.Note = d.PerComponent, d.Extension, d.Note
+	if _, isFlag := f.Value.(field.Flag); isFlag {
+		o.Arg = NoArg
+	}
+	return o
+}
+
 // only restricts the option to the given commands.
 func (o Option) only(p Program) Option {
 	o.For = p
@@ -153,6 +165,11 @@ var optionTable = sync.OnceValue(func() []*Option {
 	// One preallocated slice is shared by all topics: copying the entries would cost more than
 	// creating them.
 	table := make([]Option, 0, 160)
+	for i := range field.All {
+		if f := &field.All[i]; f.Option.Help != "" {
+			table = append(table, declared(f))
+		}
+	}
 	table = appendSizeOptions(table)
 	table = appendGRESOptions(table)
 	table = appendPlacementOptions(table)

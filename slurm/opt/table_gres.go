@@ -33,8 +33,6 @@ func appendGRESOptions(table []Option) []Option {
 			rejectValues("use multiple-tasks-per-sharing", "one-task-per-sharing").
 			differs("enforce-binding applies to whole GPUs of a single type, and does not add cores to a job "+
 				"that has fewer cores than its GPUs have sockets; multiple-tasks-per-sharing is always in effect"),
-		withValue("licenses", 'L', "LIST", "licenses that the job needs: NAME[:COUNT],...",
-			stringSetter(func(o *Options) *string { return &o.Job.Licenses })).perComponent(),
 		withValue("mem-bind", 0, "TYPE", "bind the tasks of the job's steps to NUMA memory",
 			setMemBind, "SBATCH_MEM_BIND").only(Sbatch|Salloc).perComponent().
 			differs("applies to the job's steps, not to its batch script"),

@@ -7,8 +7,6 @@ const noteStaging = "a Muster extension that takes the place of Slurm's burst bu
 // and what happens when it ends or fails.
 func appendLifecycleOptions(table []Option) []Option {
 	return append(table,
-		withValue("account", 'A', "NAME", "charge the job's usage to this account",
-			stringSetter(func(o *Options) *string { return &o.Job.Account }), "SBATCH_ACCOUNT"),
 		ignored("acctg-freq", RequiredArg, "the sampling interval is set in cluster.toml",
 			parseAcctgFreq, "SBATCH_ACCTG_FREQ").perComponent(),
 		withValue("array", 'a', "INDEXES", "submit a job array, e.g. 0-9, 1,3,5-7, 0-100:10 (step), 0-15%4 (4 at a time)",
@@ -21,15 +19,11 @@ func appendLifecycleOptions(table []Option) []Option {
 		flag("elastic", 0, "shrink and grow within --nodes=MIN-MAX while running, by a checkpoint warning and a restart in place",
 			func(o *Options) { o.Job.Recovery.Elastic = true }, "SBATCH_ELASTIC").only(Sbatch).extension().
 			differs("a Muster extension; see [Elastic training](../user/elastic.md)"),
-		withValue("comment", 0, "TEXT", "attach a comment to the job",
-			stringSetter(func(o *Options) *string { return &o.Job.Comment })),
 		withValue("deadline", 0, "TIME", "cancel the job if it cannot finish by this time",
 			setDeadline),
 		withValue("dependency", 'd', "LIST", "wait for other jobs, e.g. afterok:ID, afterany:ID, singleton",
 			stringSetter(func(o *Options) *string { return &o.Dependency })),
 		unsupported("external", 0, NoArg, "Muster has no external jobs").only(Sbatch).perComponent(),
-		withValue("extra", 0, "TEXT", "attach arbitrary text to the job for use by site tools",
-			stringSetter(func(o *Options) *string { return &o.Job.Extra })),
 		withValue("gid", 0, "GROUP", "submit the job with this group (root only)",
 			stringSetter(func(o *Options) *string { return &o.Client.Group })).only(Sbatch).rootOnly(),
 		withOptionalValue("expose", 0, "PATH", "give the job a URL on the gateway; it must listen on $MUSTER_PORT, and is ready once PATH answers",
@@ -38,17 +32,11 @@ func appendLifecycleOptions(table []Option) []Option {
 			timeoutSetter("hang-timeout", func(o *Options) *uint32 { return &o.Job.Recovery.HangTimeout })).only(Sbatch).extension(),
 		flag("hold", 'H', "submit the job in a held state; start it with scontrol release",
 			func(o *Options) { o.Hold = true }),
-		withValue("job-name", 'J', "NAME", "name of the job",
-			stringSetter(func(o *Options) *string { return &o.Job.Name }), "SBATCH_JOB_NAME"),
 		withValue("kill-on-invalid-dep", 0, "yes|no", "cancel the job if its dependency can never be satisfied",
 			setKillOnInvalidDep).only(Sbatch),
 		withValue("mail-type", 0, "LIST", "send email on these events, e.g. BEGIN, END, FAIL, REQUEUE, TIME_LIMIT, ALL",
 			setMailType).perComponent().
 			differs("STAGE_OUT sends no mail"),
-		withValue("mail-user", 0, "ADDRESS", "recipient of the email requested with --mail-type",
-			stringSetter(func(o *Options) *string { return &o.Job.Mail.User })).perComponent().
-			differs("an entry that is not an address, such as `$USER@example.org`, is skipped with a warning; "+
-				"if none is left, mail goes to the job's user"),
 		withValue("max-restarts", 0, "N", "limit the restarts after crashes, hangs and time limits, and those after faults in a row",
 			setMaxRestarts, "SBATCH_MAX_RESTARTS").extension(),
 		withOptionalValue("nice", 0, "ADJUSTMENT", "lower the job's priority by this amount (default 100)",
@@ -72,8 +60,6 @@ func appendLifecycleOptions(table []Option) []Option {
 			differs("writes a CSV file for each node instead of HDF5, with the same columns for every type; for whole jobs only"),
 		withValue("progress", 0, "SIGN", "sign of progress for --hang-timeout: output (default), file:PATH or notify",
 			setProgress).only(Sbatch).extension(),
-		withValue("qos", 'q', "NAME", "run the job with this quality of service (QOS)",
-			stringSetter(func(o *Options) *string { return &o.Job.QOS }), "SBATCH_QOS"),
 		withOptionalValue("requeue", 0, "expedite", "allow requeueing; with expedite, go to the head of the queue after a node failure",
 			setRequeue, "SBATCH_REQUEUE").only(Sbatch).
 			differs("with expedite, a script that fails on healthy nodes ends as FAILED instead of being requeued and held, "+
@@ -106,7 +92,5 @@ func appendLifecycleOptions(table []Option) []Option {
 		withValue("uid", 0, "USER", "submit the job as this user (root only)",
 			stringSetter(func(o *Options) *string { return &o.Client.User })).only(Sbatch).rootOnly().
 			differs("partition access is checked with the user's permissions, not root's"),
-		withValue("wckey", 0, "KEY", "workload characterization key to record for the job",
-			stringSetter(func(o *Options) *string { return &o.Job.WCKey }), "SBATCH_WCKEY"),
 	)
 }

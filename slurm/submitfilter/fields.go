@@ -13,6 +13,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm"
+	jobfield "muster/slurm/field"
 	"muster/slurm/opt"
 )
 
@@ -59,46 +60,25 @@ func lookupField(name string) *field {
 }
 
 // fields lists job_desc, except for the fields that call.get derives from the owner or from other fields.
-var fields = []*field{
-	text("account", "Account", func(s *Submission) *string { return &s.Request.Account }),
+var fields = slices.Concat(declaredFields(), []*field{
 	text("admin_comment", "AdminComment", func(s *Submission) *string { return &s.Grants.AdminComment }),
 	text("array_inx", "", func(s *Submission) *string { return &s.Array }),
-	text("clusters", "", func(s *Submission) *string { return &s.Request.Cluster }),
-	text("comment", "Comment", func(s *Submission) *string { return &s.Request.Comment }),
 	text("dependency", "Dependency", func(s *Submission) *string { return &s.Dependency }),
-	text("extra", "Extra", func(s *Submission) *string { return &s.Request.Extra }),
-	text("features", "Features", func(s *Submission) *string { return &s.Request.Placement.Constraint }),
-	text("licenses", "Licenses", func(s *Submission) *string { return &s.Request.Licenses }),
-	text("mail_user", "MailUser", func(s *Submission) *string { return &s.Request.Mail.User }),
-	text("name", "JobName", func(s *Submission) *string { return &s.Request.Name }),
-	text("prefer", "Prefer", func(s *Submission) *string { return &s.Request.Placement.Prefer }),
-	text("qos", "QOS", func(s *Submission) *string { return &s.Request.QOS }),
-	text("reservation", "ReservationName", func(s *Submission) *string { return &s.Request.Reservation }),
 	fileName("std_err", "StdErr", func(s *Submission) *string { return &s.Request.Batch.Stderr }),
 	fileName("std_in", "StdIn", func(s *Submission) *string { return &s.Request.Batch.Stdin }).withGet(getStdin),
 	fileName("std_out", "StdOut", func(s *Submission) *string { return &s.Request.Batch.Stdout }),
-	text("wckey", "WCKey", func(s *Submission) *string { return &s.Request.WCKey }),
-	text("work_dir", "WorkDir", func(s *Submission) *string { return &s.Request.Batch.WorkDir }),
 	nodeList("exc_nodes", "ExcNodeList", func(s *Submission) *[]string { return &s.Request.Placement.Exclude }),
 	nodeList("req_nodes", "ReqNodeList", func(s *Submission) *[]string { return &s.Request.Placement.Nodes }),
 	{name: "partition", update: "Partition", get: getPartition, set: setPartition},
 	{name: "script", get: func(s *Submission) any { return orNil(string(s.Script)) }, set: setScript},
 	{name: "container", get: getContainer, set: setContainer},
 
-	count("cores_per_socket", "ReqCores", func(s *Submission) *uint16 { return &s.Request.Size.CoresPerSocket }),
 	count("cpus_per_task", "CPUsPerTask", func(s *Submission) *uint16 { return &s.Request.Size.CPUsPerTask }).withSet(setCPUsPerTask),
-	count("ntasks_per_core", "", func(s *Submission) *uint16 { return &s.Request.Size.TasksPerCore }).readOnly(),
-	count("ntasks_per_node", "TasksPerNode", func(s *Submission) *uint16 { return &s.Request.Size.TasksPerNode }),
-	count("ntasks_per_socket", "", func(s *Submission) *uint16 { return &s.Request.Size.TasksPerSocket }),
-	count("ntasks_per_tres", "", func(s *Submission) *uint16 { return &s.Request.Size.TasksPerGPU }),
 	count("pn_min_cpus", "MinCPUsNode", func(s *Submission) *uint16 { return &s.Request.Size.MinCPUsPerNode }).withGet(getCPUsPerNode),
-	count("sockets_per_node", "ReqSockets", func(s *Submission) *uint16 { return &s.Request.Size.SocketsPerNode }),
-	count("threads_per_core", "ReqThreads", func(s *Submission) *uint16 { return &s.Request.Size.ThreadsPerCore }),
 	count("num_tasks", "NumTasks", func(s *Submission) *uint32 { return &s.Request.Size.Tasks }).withGet(getTasks),
 	count("req_switch", "Switches", func(s *Submission) *uint32 { return &s.Request.Placement.Switches }).withParse(numberBefore("@")),
 	count("wait4switch", "wait-for-switch", func(s *Submission) *uint32 { return &s.Request.Placement.SwitchWait }),
 	count("segment_size", "", func(s *Submission) *uint32 { return &s.Request.Placement.Segment }).narrowed(16, noVal16),
-	count("pn_min_tmp_disk", "MinTmpDiskNode", func(s *Submission) *uint64 { return &s.Request.Placement.TmpDiskMB }).narrowed(32, noVal).withParse(parseDiskSize),
 	nodeCount("min_nodes", func(s *Submission) *uint32 { return &s.Request.Size.MinNodes }).withGet(getMinNodes),
 	nodeCount("max_nodes", func(s *Submission) *uint32 { return &s.Request.Size.MaxNodes }),
 	minutes("time_limit", "TimeLimit", func(s *Submission) *job.Minutes { return &s.Request.Timing.Limit }),
@@ -108,7 +88,6 @@ var fields = []*field{
 	{name: "min_cpus", bits: 32, unset: noVal, update: "NumCPUs", get: getMinCPUs, set: setMinCPUs, parse: numberBefore("-")},
 	{name: "begin_time", bits: 64, unset: 0.0, update: "StartTime", get: getBegin, set: setBegin},
 	{name: "bitflags", bits: 64, unset: 0.0, get: getFlags, set: setFlags, invalid: api.CodeNotSupported},
-	{name: "contiguous", bits: 16, unset: noVal16, update: "Contiguous", get: getContiguous, set: setContiguous},
 	{name: "mail_type", bits: 16, unset: noVal16, update: "MailType", get: getMailType, set: setMailType, parse: parseMailType, format: formatMailType},
 	{name: "nice", bits: 32, unset: noVal, update: "Nice", get: getNice, set: setNice, parse: parseNice, format: formatNice},
 	{name: "priority", bits: 32, unset: noVal, update: "Priority", get: getPriority, set: setPriority},
@@ -126,8 +105,6 @@ var fields = []*field{
 	{name: "cpus_per_tres", get: getCPUsPerGPU, set: setCPUsPerGPU, sizes: true, invalid: api.CodeGRES},
 	{name: "mem_per_tres", get: getMemoryPerGPU, set: setMemoryPerGPU, sizes: true, invalid: api.CodeGRES},
 
-	text("alloc_node", "", func(s *Submission) *string { return &s.Request.Batch.SubmitHost }).readOnly(),
-	text("network", "", func(s *Submission) *string { return &s.Request.Placement.Network }).readOnly(),
 	{name: "argc", isReadOnly: true, unset: 0.0, get: func(s *Submission) any { return float64(len(arguments(&s.Request))) }},
 	{name: "argv", isReadOnly: true, get: getArgv},
 	{name: "cron_job", isReadOnly: true, unset: false, get: func(s *Submission) any { return s.Request.Cron.Spec != "" }},
@@ -140,7 +117,32 @@ var fields = []*field{
 	absent("mcs_label", 0, nil), absent("selinux_context", 0, nil),
 	absent("core_spec", 16, nil), absent("thread_spec", 16, nil), absent("max_cpus", 32, noVal),
 	absent("cpu_freq_min", 32, noVal), absent("cpu_freq_max", 32, noVal), absent("cpu_freq_gov", 32, noVal),
-	absent("delay_boot", 32, noVal), absent("end_time", 64, 0.0).withUpdate("EndTime"),
+	absent("delay_boot", 32, noVal), {name: "end_time", bits: 64, unset: 0.0, update: "EndTime", get: constant(0.0)},
+})
+
+func declaredFields() (list []*field) {
+	for _, d := range jobfield.All {
+		var f *field
+		switch at := d.Value.(type) {
+		case jobfield.Text:
+			f = text(d.Lua, d.Update, inRequest(at))
+		case jobfield.Count:
+			f = count(d.Lua, d.Update, inRequest(at))
+		case jobfield.Megabytes:
+			f = count(d.Lua, d.Update, inRequest(at)).withParse(parseSize(noVal))
+		case jobfield.Flag:
+			f = flag(d.Lua, d.Update, inRequest(at))
+		}
+		if d.Lua != "" {
+			f.isReadOnly = d.LuaFixed
+			list = append(list, f)
+		}
+	}
+	return list
+}
+
+func inRequest[T any](at func(*job.Request) *T) func(*Submission) *T {
+	return func(s *Submission) *T { return at(&s.Request) }
 }
 
 func (f *field) withGet(get func(*Submission) any) *field {
@@ -155,11 +157,6 @@ func (f *field) withSet(set func(*Submission, any) error) *field {
 
 func (f *field) withParse(parse func(api.Pair, *job.Job) any) *field {
 	f.parse = parse
-	return f
-}
-
-func (f *field) withUpdate(name string) *field {
-	f.update = name
 	return f
 }
 
@@ -241,24 +238,18 @@ func numberBefore(separator string) func(api.Pair, *job.Job) any {
 	}
 }
 
-func parseDiskSize(p api.Pair, _ *job.Job) any {
-	mb, err := slurm.ParseMegabytes(p.Value)
-	if err != nil {
-		return noVal
+func parseSize(unset any) func(api.Pair, *job.Job) any {
+	return func(p api.Pair, _ *job.Job) any {
+		if mb, err := slurm.ParseMegabytes(p.Value); err == nil {
+			return float64(mb)
+		}
+		return unset
 	}
-	return float64(mb)
 }
 
 // parseTRES adds the gres/ that an update may leave out, because scripts search for it.
 func parseTRES(p api.Pair, _ *job.Job) any {
-	items := strings.Split(withSlashes(p.Value), ",")
-	for i, item := range items {
-		kind, _, _ := strings.Cut(strings.NewReplacer("/", ":", "=", ":").Replace(item), ":")
-		if !slices.Contains([]string{"", "0", "cpu", "gres", "license"}, kind) {
-			items[i] = "gres/" + item
-		}
-	}
-	return strings.Join(items, ",")
+	return strings.Join(opt.QualifyTRES(withSlashes(p.Value)), ",")
 }
 
 func nodeCount(name string, at func(*Submission) *uint32) *field {
@@ -319,13 +310,7 @@ func memory(name, update, rival string, per job.MemoryUnit) *field {
 			}
 			return nil
 		},
-		parse: func(p api.Pair, _ *job.Job) any {
-			mb, err := slurm.ParseMegabytes(p.Value)
-			if err != nil {
-				return nil
-			}
-			return float64(mb)
-		}}
+		parse: parseSize(nil)}
 }
 
 func nodeList(name, update string, at func(*Submission) *[]string) *field {
@@ -430,12 +415,10 @@ func setContainer(s *Submission, value any) error {
 }
 
 func setCPUsPerTask(s *Submission, value any) error {
-	s.Request.Size.CPUsPerTask = 0
-	if value != noVal16 {
-		s.Request.Size.CPUsPerTask = uint16(value.(float64))
+	if value == noVal16 {
+		value = 0.0
 	}
-	isCPUs := func(item string) bool { return strings.HasPrefix(strings.ToLower(item), "cpu") }
-	s.Request.GRES.TaskText = strings.Join(slices.DeleteFunc(strings.Split(s.Request.GRES.TaskText, ","), isCPUs), ",")
+	opt.ReplaceCPUsPerTask(&s.Request, uint16(value.(float64)))
 	return nil
 }
 
@@ -522,11 +505,13 @@ func setFlags(s *Submission, value any) error {
 // isOn reports whether a 16-bit switch is set and not 0.
 func isOn(value any) bool { return value != 0.0 && value != noVal16 }
 
-func getContiguous(s *Submission) any { return number(s.Request.Placement.Contiguous) }
-
-func setContiguous(s *Submission, value any) error {
-	s.Request.Placement.Contiguous = isOn(value)
-	return nil
+func flag(name, update string, at func(*Submission) *bool) *field {
+	return &field{name: name, update: update, bits: 16, unset: noVal16,
+		get: func(s *Submission) any { return number(*at(s)) },
+		set: func(s *Submission, value any) error {
+			*at(s) = isOn(value)
+			return nil
+		}}
 }
 
 // Slurm's mail bits are in the order of job.MailBegin and the following, except that INVALID_DEPEND is last.

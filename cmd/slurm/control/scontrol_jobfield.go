@@ -8,15 +8,24 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/slurm"
+	"muster/slurm/field"
 )
 
 // jobFieldBits returns the size in bits of a numeric field of "scontrol update JobId=", or 0 if
 // the field is not numeric.
-func jobFieldBits(field string) int {
-	switch field {
-	case "CPUsPerTask", "Requeue", "ReqSockets", "ReqCores", "TasksPerNode", "ReqThreads", "MinCPUsNode":
+func jobFieldBits(name string) int {
+	if f := field.ForUpdate(name); f != nil {
+		switch f.Value.(type) {
+		case field.Count:
+			return 16
+		case field.Megabytes:
+			return 32
+		}
+	}
+	switch name {
+	case "Requeue":
 		return 16
-	case "Priority", "NumTasks", "MinTmpDiskNode", "wait-for-switch":
+	case "Priority", "NumTasks", "wait-for-switch":
 		return 32
 	case "MinMemoryNode", "MinMemoryCPU":
 		return 64

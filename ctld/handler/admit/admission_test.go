@@ -12,10 +12,12 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm/field"
 	"muster/slurm/opt"
 	"muster/test/framework/handlertest"
 )
@@ -240,5 +242,42 @@ func TestReplica_CannotBeElastic(t *testing.T) {
 	req.Jobs[0].Request.Recovery.Elastic = true
 	if checkReplicaOptions(req) == nil {
 		t.Error("accepted")
+	}
+}
+
+func TestUpdate_ReplacesCPUsOfTRESPerTask(t *testing.T) {
+	c := newCore(t)
+	id, err := submitOptions(t, c, "--tres-per-task=cpu=2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustSucceed(t, updateAsOwner(t, c, id.String(), "CPUsPerTask=3"))
+	if got := c.Snapshot().Job(id).Request.PerTaskText(); got != "cpu=3" {
+		t.Errorf("got TresPerTask=%s, want cpu=3", got)
+	}
+}
+
+func TestUpdate_IsAudited(t *testing.T) {
+	c := newCore(t)
+	for _, name := range []string{"ReqSockets", "ReqCores", "ReqThreads", "NumCPUs", "MinTmpDiskNode", "wait-for-switch", "Comment"} {
+		id := submitAsOwner(t, c, func(j *api.SubmitJob) { j.Hold = true })
+		before := c.Snapshot().Job(id)
+		mustSucceed(t, updateAsOwner(t, c, id.String(), name+"=2"))
+		if _, after := auditfields.JobChange(before, c.Snapshot().Job(id)); !slices.Contains(after, auditfields.Field{Name: name, Value: "2"}) {
+			t.Errorf("%s is not in %v", name, after)
+		}
+	}
+}
+
+func TestCustomSetters_MatchTheDeclarations(t *testing.T) {
+	for name := range customSetters {
+		if field.ForUpdate(name) == nil {
+			t.Errorf("%s is not declared", name)
+		}
+	}
+	for _, f := range field.All {
+		if _, isCustom := f.Value.(field.Custom); (isCustom || f.Value == nil) && customSetters[f.Update] == nil {
+			t.Errorf("%s has no setter", f.Update)
+		}
 	}
 }

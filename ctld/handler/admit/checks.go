@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"path"
@@ -15,6 +16,7 @@ import (
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm/field"
 )
 
 // Limits on individual values of a request.
@@ -27,28 +29,8 @@ const (
 // checkValues checks the range of each value by itself, whatever the configuration. It limits the length of strings,
 // and rejects characters that would break line-oriented output.
 func (s *submission) checkValues(req *job.Request) error {
-	if err := checkRanges(req); err != nil {
+	if err := cmp.Or(checkRanges(req), checkTexts(req, field.Line), checkTexts(req, field.Path)); err != nil {
 		return err
-	}
-	b := &req.Batch
-	for _, t := range []struct{ what, text string }{
-		{"job name", req.Name}, {"QOS", req.QOS}, {"workload key", req.WCKey}, {"reservation", req.Reservation},
-		{"mail user", req.Mail.User}, {"host name", b.SubmitHost}, {"GPU frequency", req.GRES.Freq}, {"network specification", req.Placement.Network},
-	} {
-		if len(t.text) > service.MaxTextLen {
-			return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(fmt.Sprintf("the %s is longer than %d bytes", t.what, service.MaxTextLen))
-		}
-		if strings.ContainsAny(t.text, "\x00\n") {
-			return api.Invalid(fmt.Sprintf("The %s contains a line break or NUL byte", t.what))
-		}
-	}
-	for _, t := range []struct{ what, text string }{
-		{"working directory", b.WorkDir}, {"output file", b.Stdout}, {"error file", b.Stderr}, {"input file", b.Stdin},
-		{"submit directory", b.SubmitDir}, {"script path", b.Command},
-	} {
-		if len(t.text) > maxPath || strings.ContainsRune(t.text, 0) {
-			return api.Invalid(fmt.Sprintf("The %s is longer than %d bytes or contains a NUL byte", t.what, maxPath))
-		}
 	}
 	for _, o := range req.Options {
 		switch {
@@ -61,11 +43,31 @@ func (s *submission) checkValues(req *job.Request) error {
 	if strings.HasPrefix(req.WCKey, "*") && (s.old == nil || req.WCKey != s.old.Request.WCKey) {
 		return api.Reject(api.ErrInvalid, api.CodeWCKey)
 	}
-	for _, text := range []string{req.Account, req.Comment, req.Extra, strings.Join(req.Partitions, ",")} {
-		if len(text) > service.MaxTextLen {
-			hint := fmt.Sprintf("the account, comment, extra text and partition list are limited to %d bytes each", service.MaxTextLen)
-			return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(hint)
+	return cmp.Or(checkTexts(req, field.Note), checkText(strings.Join(req.Partitions, ","), field.Note, ""))
+}
+
+// checkTexts checks the declared texts that have the given limit.
+func checkTexts(req *job.Request, limit field.Limit) (err error) {
+	for i := range field.All {
+		f := &field.All[i]
+		if at, ok := f.Value.(field.Text); ok && f.Limit == limit && err == nil {
+			err = checkText(*at(req), limit, f.Noun)
 		}
+	}
+	return err
+}
+
+func checkText(text string, limit field.Limit, noun string) error {
+	switch isLong := len(text) > service.MaxTextLen; {
+	case limit == field.Line && isLong:
+		return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(fmt.Sprintf("the %s is longer than %d bytes", noun, service.MaxTextLen))
+	case limit == field.Line && strings.ContainsAny(text, "\x00\n"):
+		return api.Invalid(fmt.Sprintf("The %s contains a line break or NUL byte", noun))
+	case limit == field.Path && (len(text) > maxPath || strings.ContainsRune(text, 0)):
+		return api.Invalid(fmt.Sprintf("The %s is longer than %d bytes or contains a NUL byte", noun, maxPath))
+	case limit == field.Note && isLong:
+		hint := fmt.Sprintf("the account, comment, extra text and partition list are limited to %d bytes each", service.MaxTextLen)
+		return api.Reject(api.ErrInvalid, api.CodeTooLong).WithHint(hint)
 	}
 	return nil
 }
@@ -126,6 +128,10 @@ func (s *submission) checkSiteAccess(req *job.Request) error {
 func (s *submission) checkNumbers(req *job.Request) error {
 	size := &req.Size
 	tasks := uint64(max(1, size.Tasks, size.MinNodes))
+	isTooLarge := func(f field.Field) bool {
+		at, isSize := f.Value.(field.Megabytes)
+		return isSize && *at(req) > field.MaxMegabytes
+	}
 	switch {
 	case size.MaxNodes != 0 && size.MaxNodes < size.MinNodes, size.MinNodes > maxNodeCount, size.MaxNodes > maxNodeCount:
 		return api.Reject(api.ErrInvalid, api.CodeNodeCount)
@@ -135,7 +141,7 @@ func (s *submission) checkNumbers(req *job.Request) error {
 		return api.Reject(api.ErrInvalid, api.CodeNice)
 	case req.Signal.Resv && s.cluster.Policy.Preempt.Type == "":
 		return api.Reject(api.ErrInvalid, api.CodeNoPreemption) // --signal=R: applies only to preemption by a reservation
-	case req.Memory.MB > 1<<40, req.Placement.TmpDiskMB > 1<<40:
+	case req.Memory.MB > field.MaxMegabytes, slices.ContainsFunc(field.All, isTooLarge):
 		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 	case s.hasNewShape && req.Timing.Deadline != 0 && !s.canMeetDeadline(req): // Slurm accepts any new deadline or begin time
 		if req.Timing.MinLimit != 0 && req.Timing.Deadline >= max(s.now, req.Timing.Begin) {

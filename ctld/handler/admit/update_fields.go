@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -12,145 +13,84 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 	"muster/slurm/opt"
 	"muster/state"
 )
 
-// field describes one job field that scontrol update JobId= can set.
-type field struct {
-	name     string
-	running  bool // accepted while the job is running; job.Request.MayChangeWhileRunning has the last word
-	operator bool // requires operator rights
-	relative bool // accepts += and -=
-	set      func(u *jobUpdate, p api.Pair) error
+// customSetters has the fields of scontrol update for which setDeclared is not enough.
+var customSetters = map[string]func(*jobUpdate, api.Pair) error{
+	"Account": setAccount, "QOS": setQOS, "Partition": setPartition, "ReservationName": setReservation, "Licenses": setLicenses,
+	"Priority": setPriority, "Nice": setNice, "SiteFactor": setSiteFactor, "ResetAccrueTime": resetAccrueTime,
+	"ArrayTaskThrottle": setThrottle, "Dependency": setDependency, "MailUser": setMailUser, "MailType": setMailType,
+	"TimeLimit": setTimeLimit, "TimeMin": setTimeMin, "StartTime": setStartTime, "EndTime": setEndTime, "Deadline": setDeadline,
+	"NumNodes": setNumNodes, "NumTasks": setNumTasks, "NumCPUs": setNumCPUs, "CPUsPerTask": setCPUsPerTask,
+	"MinMemoryNode": memorySetter(job.MemoryPerNode), "MinMemoryCPU": memorySetter(job.MemoryPerCPU),
+	"ReqNodeList": setNodes, "ExcNodeList": nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude }),
+	"OverSubscribe": setSharing, "Reboot": setReboot, "Switches": setSwitches, "wait-for-switch": setSwitchWait,
+	"TresPerTask": setTRESPerTask, "TresBind": setTRESBind, "TresFreq": setTRESFreq,
+	"TresPerNode":   gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode }),
+	"TresPerJob":    gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob }),
+	"TresPerSocket": gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket }),
+	"CoreSpec":      rejectDenied, "ThreadSpec": rejectDenied, "BurstBuffer": rejectUnsupported,
 }
 
-// lookupField returns the field with the given full name, or nil if it cannot be updated.
-func lookupField(name string) *field {
-	for i := range jobFields {
-		if jobFields[i].name == name {
-			return &jobFields[i]
-		}
-	}
-	return nil
-}
-
-// jobFields lists the job fields that can be updated (scontrol(1), update).
-var jobFields = []field{
-	{name: "AdminComment", running: true, operator: true, set: stringSetter(func(req *job.Request) *string { return &req.AdminComment })},
-	{name: "Comment", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Comment })},
-	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
-	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
-	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
-	{name: "MailUser", running: true, set: setMailUser},
-	{name: "MailType", running: true, set: setMailType},
-	{name: "Requeue", running: true, set: setRequeue},
-	{name: "TimeLimit", running: true, relative: true, set: setTimeLimit},
-	{name: "EndTime", running: true, set: setEndTime},
-	{name: "TimeMin", running: true, set: setTimeMin},
-	{name: "ArrayTaskThrottle", running: true, set: setThrottle},
-	{name: "Priority", running: true, set: setPriority},
-	{name: "Nice", running: true, set: setNice},
-	{name: "Account", set: setAccount},
-	{name: "QOS", running: true, set: setQOS},
-	{name: "Dependency", set: setDependency},
-	{name: "StartTime", set: setStartTime},
-	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", running: true, set: setPartition},
-	{name: "ReservationName", running: true, set: setReservation},
-	{name: "Licenses", running: true, set: setLicenses},
-	{name: "Features", set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
-	{name: "Prefer", set: stringSetter(func(req *job.Request) *string { return &req.Placement.Prefer })},
-	{name: "ReqNodeList", running: true, set: setNodes},
-	{name: "ExcNodeList", set: nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude })},
-	{name: "StdErr", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stderr })},
-	{name: "StdIn", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdin })},
-	{name: "StdOut", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdout })},
-	{name: "WorkDir", set: stringSetter(func(req *job.Request) *string { return &req.Batch.WorkDir })},
-	{name: "NumNodes", running: true, set: setNumNodes},
-	{name: "NumTasks", set: uint32Setter(func(req *job.Request) *uint32 { return &req.Size.Tasks })},
-	{name: "NumCPUs", set: setNumCPUs},
-	{name: "CPUsPerTask", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CPUsPerTask })},
-	{name: "TasksPerNode", operator: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.TasksPerNode })},
-	{name: "MinCPUsNode", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.MinCPUsPerNode })},
-	{name: "ReqSockets", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.SocketsPerNode })},
-	{name: "ReqCores", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CoresPerSocket })},
-	{name: "ReqThreads", set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.ThreadsPerCore })},
-	{name: "MinMemoryNode", running: true, set: memorySetter(job.MemoryPerNode)},
-	{name: "MinMemoryCPU", running: true, set: memorySetter(job.MemoryPerCPU)},
-	{name: "MinTmpDiskNode", set: setTmpDisk},
-	{name: "TresPerNode", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode })},
-	{name: "TresPerJob", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
-	{name: "TresPerSocket", set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
-	{name: "TresPerTask", set: setTRESPerTask},
-	{name: "TresBind", set: setTRESBind},
-	{name: "TresFreq", set: setTRESFreq},
-	{name: "OverSubscribe", operator: true, set: setSharing},
-	{name: "Reboot", operator: true, set: setReboot},
-	{name: "Contiguous", operator: true, set: setContiguous},
-	{name: "Switches", running: true, set: setSwitches},
-	{name: "wait-for-switch", set: setSwitchWait},
-	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
-	{name: "SiteFactor", running: true, operator: true, set: setSiteFactor},
-	{name: "CoreSpec", running: true, set: rejectDenied},
-	{name: "ThreadSpec", running: true, set: rejectDenied},
-	{name: "BurstBuffer", running: true, set: rejectUnsupported},
-}
-
-// delegatedFields lists what coordinators and operators may change in another user's job. It must have no field that
-// can become part of a path, as JobName does through %x and $SLURM_JOB_NAME: whoever chooses a job's files can act as
-// its owner.
-var delegatedFields = []string{
-	"AdminComment", "Comment", "Extra", "MailUser", "MailType",
-	"Account", "QOS", "WCKey", "Partition", "ReservationName",
-	"Priority", "Nice", "SiteFactor", "ResetAccrueTime", "ArrayTaskThrottle", "Dependency", "Requeue",
-	"TimeLimit", "TimeMin", "StartTime", "EndTime", "Deadline",
-	"Features", "Prefer", "ReqNodeList", "ExcNodeList", "OverSubscribe", "Reboot", "Contiguous", "Switches", "wait-for-switch",
-	"NumNodes", "NumTasks", "NumCPUs", "CPUsPerTask", "TasksPerNode", "MinCPUsNode", "ReqSockets", "ReqCores", "ReqThreads",
-	"MinMemoryNode", "MinMemoryCPU", "MinTmpDiskNode", "Licenses",
-	"TresPerNode", "TresPerJob", "TresPerSocket", "TresPerTask", "TresBind", "TresFreq",
-}
-
-// stringSetter returns a setter for the string field that get selects.
-func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
+// setDeclared stores a value as the kind of its field prescribes.
+func setDeclared(u *jobUpdate, p api.Pair) (err error) {
+	switch at := field.ForUpdate(p.Name).Value.(type) {
+	case field.Text:
 		if len(p.Value) > maxRecordBytes/8 {
 			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
-		*get(&u.request) = p.Value
-		return nil
+		*at(&u.request) = p.Value
+	case field.Count:
+		*at(&u.request), err = parseNumber[uint16](p, 1, field.MaxCount)
+	case field.Megabytes:
+		*at(&u.request), err = parseMegabytes(p)
+	case field.Flag:
+		*at(&u.request), err = parseFlag(p)
+	default:
+		return rejectUnsupported(u, p)
 	}
+	return err
 }
 
-// parseCount parses an integer in the range 1 to max.
-func parseCount(p api.Pair, max uint64) (uint64, error) {
-	n, err := strconv.ParseUint(p.Value, 10, 64)
-	if err != nil || n < 1 || n > max {
+// parseNumber parses an integer in the range low to high. Only a range with negative numbers allows a sign.
+func parseNumber[T uint16 | uint32 | int32](p api.Pair, low, high T) (T, error) {
+	n, err := strconv.ParseInt(p.Value, 10, 64)
+	if err != nil || n < int64(low) || n > int64(high) || low >= 0 && !slurm.AllDigits(p.Value) {
 		return 0, service.InvalidValueError(p)
 	}
-	return n, nil
+	return T(n), nil
 }
 
-func uint32Setter(get func(*job.Request) *uint32) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
-		n, err := parseCount(p, maxCount-1)
-		if err != nil {
-			return err
-		}
-		*get(&u.request) = uint32(n)
-		return nil
+func parseMegabytes(p api.Pair) (uint64, error) {
+	mb, err := slurm.ParseMegabytes(p.Value)
+	if err != nil {
+		return 0, service.InvalidValueError(p)
 	}
+	return mb, nil
 }
 
-func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
-		n, err := parseCount(p, math.MaxUint16-2)
-		if err != nil {
-			return err
-		}
-		*get(&u.request) = uint16(n)
-		return nil
+func parseFlag(p api.Pair) (bool, error) {
+	switch strings.ToUpper(p.Value) {
+	case "YES", "1":
+		return true, nil
+	case "NO", "0":
+		return false, nil
 	}
+	return false, service.InvalidValueError(p)
+}
+
+func setNumTasks(u *jobUpdate, p api.Pair) (err error) {
+	u.request.Size.Tasks, err = parseNumber[uint32](p, 1, maxCount-1)
+	return err
+}
+
+func setCPUsPerTask(u *jobUpdate, p api.Pair) error {
+	cpus, err := parseNumber[uint16](p, 1, field.MaxCount)
+	opt.ReplaceCPUsPerTask(&u.request, cpus)
+	return err
 }
 
 func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
@@ -161,12 +101,9 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 		case job.Suspended:
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
-		mb, err := slurm.ParseMegabytes(p.Value)
-		if err != nil {
-			return service.InvalidValueError(p)
-		}
+		mb, err := parseMegabytes(p)
 		u.request.Memory = job.Memory{Per: per, MB: mb}.Normalized()
-		return nil
+		return err
 	}
 }
 
@@ -190,17 +127,7 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 // setTRESPerTask replaces the per-task resources with a list in the syntax of --tres-per-task. The gres/
 // before a GRES may be left out, and 0 removes the request.
 func setTRESPerTask(u *jobUpdate, p api.Pair) error {
-	var items []string
-	for item := range strings.SplitSeq(p.Value, ",") {
-		kind, _, _ := strings.Cut(strings.NewReplacer("/", ":", "=", ":").Replace(item), ":")
-		switch kind {
-		case "", "0":
-		case "cpu", "gres", "license":
-			items = append(items, item)
-		default:
-			items = append(items, "gres/"+item)
-		}
-	}
+	items := slices.DeleteFunc(opt.QualifyTRES(p.Value), func(item string) bool { return item == "" || item == "0" })
 	if err := opt.Set(&u.request, "tres-per-task", strings.Join(items, ",")); err != nil || len(p.Value) > service.MaxTextLen {
 		return api.Reject(api.ErrInvalid, api.CodeGRES)
 	}
@@ -253,7 +180,7 @@ func setTRESFreq(u *jobUpdate, p api.Pair) error {
 
 func setMailUser(u *jobUpdate, p api.Pair) error {
 	u.request.Mail.IsRedirected = u.r.Caller.UID != u.old.Owner.UID
-	return stringSetter(func(req *job.Request) *string { return &req.Mail.User })(u, p)
+	return setDeclared(u, p)
 }
 
 func setMailType(u *jobUpdate, p api.Pair) error {
@@ -265,29 +192,13 @@ func setMailType(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setRequeue(u *jobUpdate, p api.Pair) error {
-	switch p.Value {
-	case "0":
-		u.request.Requeue = false
-	case "1":
-		u.request.Requeue = true
-	default:
-		return service.InvalidValueError(p)
-	}
-	return nil
-}
-
 func setThrottle(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	if !u.array {
+	limit, err := parseNumber[uint32](p, 0, math.MaxInt32)
+	if err == nil && !u.array {
 		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", api.CodeNotSupported}
 	}
-	limit := uint32(n)
 	u.cmd.Throttle = &limit
-	return nil
+	return err
 }
 
 // setPriority sets the job's priority. Users may only lower it, operators may set any value, and 0
@@ -318,18 +229,13 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setNice(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseInt(p.Value, 10, 32)
-	switch {
-	case p.Value == "":
-		n = 100
-	case err != nil || n > maxNice || n < -maxNice:
-		return service.InvalidValueError(p)
-	case n < 0 && !u.callerIsOperator():
+func setNice(u *jobUpdate, p api.Pair) (err error) {
+	p.Value = cmp.Or(p.Value, "100")
+	u.request.Nice, err = parseNumber[int32](p, -maxNice, maxNice)
+	if u.request.Nice < 0 && !u.callerIsOperator() {
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
-	u.request.Nice = int32(n)
-	return nil
+	return err
 }
 
 func setAccount(u *jobUpdate, p api.Pair) error {
@@ -430,53 +336,25 @@ func setNumNodes(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setNumCPUs(u *jobUpdate, p api.Pair) error {
-	low, _, _ := strings.Cut(p.Value, "-")
-	n, err := parseCount(api.Pair{Name: p.Name, Value: low}, maxCount-1)
-	if err != nil {
-		return err
-	}
-	u.numCPUs = uint32(n)
+func setNumCPUs(u *jobUpdate, p api.Pair) (err error) {
+	p.Value, _, _ = strings.Cut(p.Value, "-")
+	u.numCPUs, err = parseNumber[uint32](p, 1, maxCount-1)
 	u.request.Size.ByAdmin = u.callerIsOperator()
-	return nil
-}
-
-func setTmpDisk(u *jobUpdate, p api.Pair) error {
-	mb, err := slurm.ParseMegabytes(p.Value)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	u.request.Placement.TmpDiskMB = mb
-	return nil
+	return err
 }
 
 func setSharing(u *jobUpdate, p api.Pair) error {
-	switch strings.ToUpper(p.Value) {
-	case "YES", "1":
+	isShared, err := parseFlag(p)
+	u.request.Placement.Sharing = job.ShareDefault
+	if isShared {
 		u.request.Placement.Sharing = job.Oversubscribe
-	case "NO", "0":
-		u.request.Placement.Sharing = job.ShareDefault
-	default:
-		return service.InvalidValueError(p)
 	}
-	return nil
+	return err
 }
 
 // setReboot accepts YES, NO or a number. Permission is checked later, by checkReboot.
 func setReboot(u *jobUpdate, p api.Pair) error {
 	u.request.Reboot = p.Value != "NO" && p.Value != "0"
-	return nil
-}
-
-func setContiguous(u *jobUpdate, p api.Pair) error {
-	switch strings.ToUpper(p.Value) {
-	case "YES", "1":
-		u.request.Placement.Contiguous = true
-	case "NO", "0":
-		u.request.Placement.Contiguous = false
-	default:
-		return service.InvalidValueError(p)
-	}
 	return nil
 }
 
@@ -502,12 +380,9 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 }
 
 func setSwitchWait(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	u.request.Placement.SwitchWait = max(1, uint32(n)) // 0 stands for the default
-	return nil
+	seconds, err := parseNumber[uint32](p, 0, math.MaxInt32)
+	u.request.Placement.SwitchWait = max(1, seconds) // 0 stands for the default
+	return err
 }
 
 // rejectDenied is the setter for fields that nobody may change, as in Slurm without
@@ -521,11 +396,7 @@ func rejectUnsupported(*jobUpdate, api.Pair) error {
 
 // setSiteFactor sets the amount that an administrator adds to the job's priority. It has the
 // range of a nice value.
-func setSiteFactor(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseInt(p.Value, 10, 32)
-	if err != nil || n > maxNice || n < -maxNice {
-		return service.InvalidValueError(p)
-	}
-	u.request.SitePriority = int32(n)
-	return nil
+func setSiteFactor(u *jobUpdate, p api.Pair) (err error) {
+	u.request.SitePriority, err = parseNumber[int32](p, -maxNice, maxNice)
+	return err
 }

@@ -15,6 +15,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 	"muster/state"
 )
 
@@ -314,7 +315,7 @@ func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api
 	}
 	for _, p := range fields {
 		selectsJob := p.Name == "JobName" && p.Value == u.old.Request.Name
-		if lookupField(p.Name) != nil && !selectsJob && !slices.Contains(delegatedFields, p.Name) {
+		if f := field.ForUpdate(p.Name); f != nil && !selectsJob && !f.Rules.Has(field.Delegated) {
 			failure := t.Failure(api.Reject(api.ErrDenied, api.CodeDenied))
 			failure.Text += " (only the owner and administrators may change " + p.Name + ")"
 			return failure
@@ -332,23 +333,27 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		removeTaskLicenses(&u.request)
 	}
 	for _, p := range fields {
-		f := lookupField(p.Name)
+		f := field.ForUpdate(p.Name)
 		isOperator := u.callerIsOperator() || slices.Contains(u.granted, p)
 		switch {
 		case f == nil:
 			return api.Invalid("Update of this parameter is not supported: " + p.Name + "=" + p.Value)
-		case p.Op != "" && !f.relative:
+		case p.Op != "" && !f.Rules.Has(field.Relative):
 			return api.Invalid("Option " + p.Name + " does not accept [+|-]= syntax")
-		case f.operator && f.running && !isOperator:
+		case f.Rules.Has(field.Operator|field.Running) && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		case u.old.State.HasEnded():
 			return api.Reject(api.ErrState, api.CodeEnded)
-		case u.old.State != job.Pending && !f.running:
+		case u.old.State != job.Pending && !f.Rules.Has(field.Running):
 			return api.Reject(api.ErrState, api.CodeNotPending)
-		case f.operator && !isOperator:
+		case f.Rules.Has(field.Operator) && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
-		if err := f.set(u, p); err != nil {
+		set, isCustom := customSetters[p.Name]
+		if !isCustom {
+			set = setDeclared
+		}
+		if err := set(u, p); err != nil {
 			return err
 		}
 		u.measure()

@@ -69,13 +69,13 @@ func setReservation(u *jobUpdate, p api.Pair) error {
 		}
 		return api.Reject(api.ErrState, api.CodeNotPending)
 	}
-	return stringSetter(func(req *job.Request) *string { return &req.Reservation })(u, p)
+	return setDeclared(u, p)
 }
 
 // setLicenses changes a job's licenses. For a running job, operators may set any and the owner may
 // only release them all.
 func setLicenses(u *jobUpdate, p api.Pair) error {
-	if err := stringSetter(func(req *job.Request) *string { return &req.Licenses })(u, p); err != nil || u.old.State == job.Pending {
+	if err := setDeclared(u, p); err != nil || u.old.State == job.Pending {
 		return err
 	}
 	if p.Value != "" && !u.callerIsOperator() {
