@@ -49,6 +49,9 @@ func (r *Runner) Submit(ctx context.Context, script settings.JobSubmitScript, sn
 	if c.verdict.Code != 0 {
 		return &c.verdict, nil
 	}
+	if value, ok := c.written["mem_per_tres"]; ok { // goes last, because it yields to the memory that remains set
+		c.remember(lookupField("mem_per_tres"), value)
+	}
 	changed := *s
 	isResized := false
 	for _, f := range c.changedFields(func(f *field) bool { return f.set != nil }) {

@@ -78,7 +78,7 @@ var fields = slices.Concat(declaredFields(), []*field{
 	count("num_tasks", "NumTasks", func(s *Submission) *uint32 { return &s.Request.Size.Tasks }).withGet(getTasks),
 	count("req_switch", "Switches", func(s *Submission) *uint32 { return &s.Request.Placement.Switches }).withParse(numberBefore("@")),
 	count("wait4switch", "wait-for-switch", func(s *Submission) *uint32 { return &s.Request.Placement.SwitchWait }),
-	count("segment_size", "", func(s *Submission) *uint32 { return &s.Request.Placement.Segment }).narrowed(16, noVal16),
+	count("segment_size", "", func(s *Submission) *uint32 { return &s.Request.Placement.Segment }).narrowed(16, 0),
 	nodeCount("min_nodes", func(s *Submission) *uint32 { return &s.Request.Size.MinNodes }).withGet(getMinNodes),
 	nodeCount("max_nodes", func(s *Submission) *uint32 { return &s.Request.Size.MaxNodes }),
 	minutes("time_limit", "TimeLimit", func(s *Submission) *job.Minutes { return &s.Request.Timing.Limit }),
@@ -111,8 +111,8 @@ var fields = slices.Concat(declaredFields(), []*field{
 	{name: "het_job_offset", isReadOnly: true, unset: noVal, get: func(s *Submission) any { return float64(s.Offset) }},
 	{name: "immediate", bits: 16, unset: 0.0, get: func(s *Submission) any { return number(s.Immediate) }},
 
-	absent("boards_per_node", 16, noVal16).readOnly(), absent("sockets_per_board", 16, noVal16).readOnly(),
-	absent("ntasks_per_board", 16, noVal16).readOnly(), absent("spank_job_env_size", 32, 0.0).readOnly(),
+	absent("boards_per_node", 16, 0.0).readOnly(), absent("sockets_per_board", 16, 0.0).readOnly(),
+	absent("ntasks_per_board", 16, 0.0).readOnly(), absent("spank_job_env_size", 32, 0.0).readOnly(),
 	absent("acctg_freq", 0, nil), absent("batch_features", 0, nil), absent("burst_buffer", 0, nil),
 	absent("mcs_label", 0, nil), absent("selinux_context", 0, nil),
 	absent("core_spec", 16, nil), absent("thread_spec", 16, nil), absent("max_cpus", 32, noVal),
@@ -222,7 +222,7 @@ func count[T ~uint16 | ~uint32 | ~uint64](name, update string, at func(*Submissi
 	}
 	f.set = func(s *Submission, value any) error {
 		*at(s) = 0
-		if value != f.unset {
+		if value != f.unset && (f.bits != 16 || value != noVal16) {
 			*at(s) = T(value.(float64))
 		}
 		return nil
@@ -369,10 +369,11 @@ func getStdin(s *Submission) any {
 	return inWorkDir(s, s.Request.Batch.Stdin)
 }
 
-// getTasks derives the task count from a fixed node count, as Slurm's commands do.
+// getTasks derives the task count from a fixed node count, as Slurm's commands do: sbatch only for a job with per-task resources.
 func getTasks(s *Submission) any {
 	size := &s.Request.Size
-	if size.Tasks == 0 && (size.MaxNodes == 0 || size.MaxNodes == size.MinNodes) {
+	isDerived := len(s.Script) == 0 || s.Request.PerTaskText() != ""
+	if size.Tasks == 0 && isDerived && (size.MaxNodes == 0 || size.MaxNodes == size.MinNodes) {
 		return cmp.Or(float64(size.MinNodes)*float64(size.TasksPerNode), noVal)
 	}
 	return cmp.Or(float64(size.Tasks), noVal)
@@ -684,7 +685,7 @@ func getMemoryPerGPU(s *Submission) any {
 
 func setMemoryPerGPU(s *Submission, value any) error {
 	mb, err := parsePerGPU(value, 1<<40)
-	if mb > 0 || s.Request.Memory.Per == job.MemoryPerGPU {
+	if per := s.Request.Memory.Per; per == job.MemoryUnset || per == job.MemoryPerGPU { // as in Slurm, the other units win
 		s.Request.Memory = job.Memory{Per: job.MemoryPerGPU, MB: mb}.Normalized()
 	}
 	return err

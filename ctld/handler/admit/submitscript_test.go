@@ -351,3 +351,31 @@ func TestSubmitScript_SeesEachReplicaAsSubmitted(t *testing.T) {
 		}
 	}
 }
+
+func TestSubmitScript_ReadsUnsetCountsAsSlurm(t *testing.T) {
+	c := newScriptCore(t, settings.JobSubmitScript{}, `
+		assert(j.segment_size == 0 and j.boards_per_node == 0 and j.sockets_per_board == 0 and j.ntasks_per_board == 0)
+		assert(j.num_tasks == (j.cpus_per_task == 2 and 4 or slurm.NO_VAL))
+		j.segment_size = slurm.NO_VAL16`, "")
+	for _, cpus := range []uint16{0, 2} {
+		j := mustSubmit(t, c, func(j *api.SubmitJob) {
+			j.Request.Size = job.Size{MinNodes: 2, MaxNodes: 2, TasksPerNode: 2, CPUsPerTask: cpus}
+		})
+		if size := j.Request.Placement.Segment; size != 0 {
+			t.Errorf("got segments of %d nodes, want none", size)
+		}
+	}
+}
+
+func TestSubmitScript_MemoryPerGPUYieldsToOtherMemory(t *testing.T) {
+	c := newScriptCore(t, settings.JobSubmitScript{}, `
+		j.gres = "gpu:1"; j.mem_per_tres = "gres/gpu:64"
+		if j.name == "cleared" then j.pn_min_memory = slurm.NO_VAL64 end`, "")
+	all := job.Memory{Per: job.MemoryPerNode}
+	for name, want := range map[string]job.Memory{"kept": all, "cleared": {Per: job.MemoryPerGPU, MB: 64}} {
+		j := mustSubmit(t, c, func(j *api.SubmitJob) { j.Request.Name, j.Request.Memory = name, all })
+		if j.Request.Memory != want {
+			t.Errorf("%s: got %+v, want %+v", name, j.Request.Memory, want)
+		}
+	}
+}
