@@ -58,6 +58,7 @@ type Options struct {
 	Step         StepOptions // options specific to srun and salloc
 	Warnings     []string    // for stderr
 	ExtraEnv     []string    // NAME=value entries for the job, from ignored options
+	ReachesSteps bool        // set before Finish if the job's steps will see ExtraEnv
 
 	in                 *Input
 	set                map[string]Source

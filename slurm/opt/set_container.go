@@ -189,6 +189,10 @@ func (o *Options) resolveContainer(inherited *job.Container) (*job.Container, er
 		return c, nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(given)) { // as with pyxis, the tasks run on the host
+		if o.ReachesSteps { // for those that name an image
+			o.ExtraEnv = append(o.ExtraEnv, pyxisVariable(key)+"="+given[key])
+			continue
+		}
 		name := key
 		if given[key] == switchOff && !takesContainerValue(key) {
 			name = oppositeOf(key)
@@ -196,6 +200,10 @@ func (o *Options) resolveContainer(inherited *job.Container) (*job.Container, er
 		o.warnOnce("warning: ignoring --" + name + " because neither --container-image nor --container-name is set")
 	}
 	return nil, nil
+}
+
+func pyxisVariable(name string) string {
+	return "PYXIS_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
 // oppositeOf returns the option that turns off the given one.
@@ -217,7 +225,7 @@ func (o *Options) applyContainerVariables(c, inherited *job.Container, dir strin
 		isSet[key] = true
 	}
 	for _, name := range pyxisVariableOptions {
-		variable := "PYXIS_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+		variable := pyxisVariable(name)
 		value, ok := opts.getenv(variable)
 		key := cmp.Or(containerOpposites[name], name)
 		// An empty image is an error, because the program would otherwise run on the host.

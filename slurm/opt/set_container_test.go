@@ -21,6 +21,7 @@ type containerCase struct {
 func (tc containerCase) parse() (*Options, error) {
 	in := &Input{Program: tc.program, Dir: "/w", InJob: true}
 	o := NewOptions(in)
+	o.ReachesSteps = tc.program != Srun
 	directives, err := ReadDirectives([]byte("#!/bin/sh\n#SBATCH "+tc.directive+"\n"), "script", false)
 	if err != nil {
 		return nil, err
@@ -186,4 +187,15 @@ func TestContainerOptions_Warnings(t *testing.T) {
 			t.Errorf("%s: got error %v and warnings %q, want %q", tc.line, err, o.Warnings, tc.warning)
 		}
 	}
+}
+
+func TestContainerOptions_OfJobOnHostReachItsSteps(t *testing.T) {
+	o, err := containerCase{program: Sbatch, line: "--container-mounts=/a:/b --container-readonly --container-workdir=/b"}.parse()
+	if err != nil || o.Job.Container != nil || len(o.Warnings) > 0 {
+		t.Fatalf("got %+v, %v; want a job on the host without warnings", o, err)
+	}
+	step := containerCase{program: Srun, env: strings.Join(o.ExtraEnv, " ")}
+	step.check(t, nil)
+	step.line = "--container-image=a --container-workdir=/c"
+	step.check(t, &job.Container{Image: "a", WorkDir: "/c", Writable: job.No, Mounts: []job.ContainerMount{{Source: "/a", Target: "/b"}}})
 }

@@ -123,6 +123,7 @@ func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag
 	if err := o.Apply(commandLine, opt.FromCommandLine); err != nil {
 		return err
 	}
+	o.ReachesSteps = n == 0
 	return o.Finish()
 }
 

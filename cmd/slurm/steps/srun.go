@@ -155,6 +155,7 @@ func newStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, int) {
 	case clientOpts.Version:
 		return nil, cli.PrintVersion(in)
 	}
+	c.opts.ReachesSteps = p == opt.Salloc && !c.opts.Step.NoShell
 	for _, component := range c.components() {
 		if err := component.opts.Finish(); err != nil {
 			return nil, reportOptionError(s, err, c.opts.Client.TestOnly)

@@ -20,6 +20,9 @@ var optionCases = []struct{ name, script, want string }{
 	{"image", `in_image ls ` + images.Marker, images.Marker},
 	{"pyxis syntax", `srun -Q --container-image "$(echo "$IMAGE" | sed 's,/,#,')" only-in-image`, "found"},
 	{"variables as options", `PYXIS_CONTAINER_IMAGE=$IMAGE PYXIS_CONTAINER_WORKDIR=/opt srun -Q sh -c 'pwd; only-in-image'`, "/opt\nfound"},
+	{"mounts of a job without an image", `echo text > file; step="srun -Q --container-image=$IMAGE cat /data/file"
+		sbatch -Q --wait -o out --container-mounts=$PWD:/data --wrap "$step" >/dev/null; tail -1 out
+		salloc -Q --container-mounts=$PWD:/data $step`, "text\ntext"},
 	{"exit code", `in_image sh -c 'exit 7' || echo $?`, "7"},
 	{"input", `echo text | in_image cat`, "text"},
 	{"arguments that are not UTF-8", `in_image sh -c 'printf %s "$1"' - "$(printf '\377')" | od -An -to1`, "377"},
