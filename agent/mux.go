@@ -108,18 +108,21 @@ func (s *muxStream) receiveLoop(stream grpc.BidiStreamingClient[pb.CallBatch, pb
 		for _, a := range m.Results {
 			s.mu.Lock()
 			result := s.waiting[a.Id]
-			delete(s.waiting, a.Id)
+			isFinal := len(a.Replies) > 0 // otherwise it is a keepalive
+			if isFinal {
+				delete(s.waiting, a.Id)
+			}
 			s.mu.Unlock()
-			if result != nil { // nil if the caller gave up
+			if result != nil && (isFinal || len(result) == 0) { // nil if the caller gave up
 				result <- a.Replies
 			}
 		}
 	}
 }
 
-// call queues a request. All its replies arrive together.
+// call queues a request. All its replies arrive together, and have room behind one unread keepalive.
 func (s *muxStream) call(ctx context.Context, r *pb.CallRequest) *muxCall {
-	c := &muxCall{ctx: ctx, stream: s, call: &pb.BatchedCall{Request: r}, result: make(chan []*pb.CallReply, 1)}
+	c := &muxCall{ctx: ctx, stream: s, call: &pb.BatchedCall{Request: r}, result: make(chan []*pb.CallReply, 2)}
 	s.mu.Lock()
 	s.lastID++
 	c.call.Id = s.lastID
@@ -135,44 +138,30 @@ type muxCall struct {
 	stream  *muxStream
 	call    *pb.BatchedCall
 	result  chan []*pb.CallReply
-	replies replyStream // nil until the replies arrive
+	replies []*pb.CallReply // the unread ones; nil until the replies arrive
 }
 
 // Recv implements replyStream.
 func (c *muxCall) Recv() (*pb.CallReply, error) {
 	if c.replies == nil {
-		var err error
-		c.replies, err = c.wait()
-		if err != nil {
-			return nil, err
+		select {
+		case c.replies = <-c.result:
+		case <-c.stream.done:
+			return nil, c.stream.err
+		case <-c.ctx.Done():
+			c.stream.mu.Lock()
+			defer c.stream.mu.Unlock()
+			delete(c.stream.waiting, c.call.Id)
+			return nil, c.ctx.Err()
 		}
 	}
-	return c.replies.Recv()
-}
-
-func (c *muxCall) wait() (replyStream, error) {
-	select {
-	case list := <-c.result:
-		return &bufferedReplies{list}, nil
-	case <-c.stream.done:
-		return nil, c.stream.err
-	case <-c.ctx.Done():
-		c.stream.mu.Lock()
-		defer c.stream.mu.Unlock()
-		delete(c.stream.waiting, c.call.Id)
-		return nil, c.ctx.Err()
-	}
-}
-
-// bufferedReplies is a replyStream over replies that have already arrived.
-type bufferedReplies struct{ replies []*pb.CallReply }
-
-// Recv implements replyStream.
-func (b *bufferedReplies) Recv() (*pb.CallReply, error) {
-	if len(b.replies) == 0 {
+	switch {
+	case c.replies == nil:
+		return &pb.CallReply{}, nil // a keepalive
+	case len(c.replies) == 0:
 		return nil, io.EOF
 	}
-	next := b.replies[0]
-	b.replies = b.replies[1:]
+	next := c.replies[0]
+	c.replies = c.replies[1:]
 	return next, nil
 }

@@ -47,8 +47,8 @@ func (b *builder) checkPartitionsExist(path string, names []string) {
 	}
 }
 
-// maxScriptTimeout, in seconds, leaves time to answer a submission before its agent tries another controller.
-const maxScriptTimeout = 3
+// maxScriptTimeout, in seconds, leaves time to answer a submission before its command gives up.
+const maxScriptTimeout = 30
 
 // buildSubmitScript adds the job submit script. The leader loads it before it applies the file.
 func (b *builder) buildSubmitScript() {

@@ -193,7 +193,7 @@ type submitTable struct {
 	Program     string  `toml:"program" doc:"The Lua source itself, instead of script. Enclose it in three single quotes."`
 	Embedded    string  `toml:"embedded" doc:"The content of script at the time when this file was applied. Muster writes this key."`
 	Interpreter string  `toml:"interpreter" doc:"Name or path of the Lua interpreter, of version 5.1 to 5.4. The default is the first of lua5.4, lua5.3, lua, lua5.2 and lua5.1 that the controller has."`
-	Timeout     seconds `toml:"timeout" default:"3s" doc:"Time that the script may take to load, and for each job; at most 3s. If it takes longer, it fails and is restarted."`
+	Timeout     seconds `toml:"timeout" default:"3s" doc:"Time that the script may take to load, and for each job; at most 30s. If it takes longer, it fails and is restarted."`
 	OnFailure   string  `toml:"on_failure" default:"refuse" doc:"What to do with a job when the script fails: refuse, or admit (accept it as submitted)."`
 }
 

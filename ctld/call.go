@@ -222,7 +222,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		if err := chargeRead(r, m); err != nil {
 			return err
 		}
-		return m.Handle(ctx, c, r)
+		return m.Handle(context.WithValue(ctx, streamKey{}, stream), c, r)
 	}()
 	if errors.Is(err, service.ErrNeedsLeader) {
 		return err

@@ -180,7 +180,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
 	c.memory = flowcontrol.NewMemory(func() int { return c.store.Snapshot().AllocatedCount() })
 	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.SpaceOf(c.cfg.Data) })
-	c.submitFilter = submitfilter.NewRunner(submitfilter.Config{Log: c.log, Launcher: c.cfg.Launcher, Yield: flowcontrol.Yield})
+	c.submitFilter = submitfilter.NewRunner(submitfilter.Config{Log: c.log, Launcher: c.cfg.Launcher, Yield: yieldToScript})
 	c.methods = map[string]service.Method{}
 	for _, m := range handler.Methods() {
 		c.methods[m.Name] = m

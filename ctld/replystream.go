@@ -1,12 +1,14 @@
 package ctld
 
 import (
+	"context"
 	"sync"
 	"time"
 
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/ctld/handler/flowcontrol"
 	"muster/internal/wire"
 )
 
@@ -57,6 +59,23 @@ func (s *keepaliveStream) stop() {
 	defer s.mu.Unlock()
 	s.stopped = true
 	s.timer.Stop()
+}
+
+// streamKey is the context key of a handler's replyStream.
+type streamKey struct{}
+
+// yieldToScript is flowcontrol.Yield for the job submit script, which may take longer than an agent waits in silence.
+func yieldToScript(ctx context.Context) (resume func()) {
+	reenter := flowcontrol.Yield(ctx)
+	stream, ok := ctx.Value(streamKey{}).(replyStream)
+	if !ok { // the leader submits a replica
+		return reenter
+	}
+	keepalive := startKeepalive(stream, keepaliveInterval)
+	return func() {
+		keepalive.stop()
+		reenter()
+	}
 }
 
 // throttledStream is the replyStream of a read that must hold a read slot while it

@@ -81,8 +81,10 @@ func (s *sharedStream) flush(send func(*pb.CallResultBatch) error) error {
 		if err := send(&pb.CallResultBatch{Results: batch}); err != nil {
 			return err
 		}
-		for range batch {
-			<-s.inFlight
+		for _, result := range batch {
+			if len(result.Replies) > 0 { // not a keepalive
+				<-s.inFlight
+			}
 		}
 	}
 	return nil
@@ -133,9 +135,9 @@ func (s *sharedStream) runWorker(call *pb.BatchedCall) {
 // serve handles one RPC and queues its result. An error that would end a dedicated
 // stream becomes the RPC's result instead.
 func (s *sharedStream) serve(call *pb.BatchedCall) {
-	buf := &replyBuffer{ctx: s.ctx}
+	buf := &replyBuffer{ctx: s.ctx, keepalive: func() { s.results.Put(&pb.CallResult{Id: call.GetId()}) }}
 	err := s.c.guard.Run("request", func() error { return s.handle(call.GetRequest(), buf) })
-	if err != nil {
+	if err != nil || len(buf.replies) == 0 {
 		end := &api.End{Err: api.Errorf(api.ErrUnavailable, "%s", status.Convert(err).Message())}
 		buf.replies = []*pb.CallReply{{End: wire.Encode(nil, end)}}
 	}
@@ -163,13 +165,18 @@ func (s *sharedStream) handle(req *pb.CallRequest, buf *replyBuffer) error {
 
 // replyBuffer is a replyStream that collects the replies to one RPC.
 type replyBuffer struct {
-	ctx     context.Context
-	replies []*pb.CallReply
+	ctx       context.Context
+	replies   []*pb.CallReply
+	keepalive func() // passes one on at once
 }
 
 // Send implements replyStream.
 func (b *replyBuffer) Send(r *pb.CallReply) error {
-	b.replies = append(b.replies, r)
+	if len(r.Chunk)+len(r.End) == 0 {
+		b.keepalive()
+	} else {
+		b.replies = append(b.replies, r)
+	}
 	return nil
 }
 

@@ -21,8 +21,7 @@ import (
 	"muster/state"
 )
 
-// maxWait is how long a call waits for its turn before its client is told to retry. Together with the
-// script's timeout it stays below the time after which an agent tries another controller.
+// maxWait is how long a call waits for its turn before its client is told to retry.
 const maxWait = time.Second
 
 // Runner calls the job submit script, one call at a time as Slurm does, because scripts keep state. It is

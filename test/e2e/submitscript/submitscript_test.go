@@ -146,3 +146,36 @@ func TestLicensesPerTaskAreAllocated(t *testing.T) {
 		t.Errorf("each task should see 4 licenses in use, got:\n%s", got)
 	}
 }
+
+// An agent tries again after five seconds of silence, which would run the script twice.
+func TestSlowScriptRunsOnce(t *testing.T) {
+	t.Parallel()
+	if _, err := luaproc.Find(""); err != nil {
+		t.Skip(err)
+	}
+	config := filepath.Join(t.TempDir(), "cluster.toml")
+	if err := os.WriteFile(config, []byte(`[[node]]
+names = "n1"
+cpus = 2
+memory = 1000
+[submit]
+timeout = "30s"
+program = """
+function slurm_job_submit(j)
+	calls = (calls or 0) + 1
+	os.execute("sleep " .. j.comment)
+	slurm.log_user("call %d", calls)
+end
+slurm_job_modify = slurm_job_submit"""
+`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.Up(t, "--controllers", "1", "--conf", config)
+	for i, line := range []string{"sbatch --hold --comment=6 --wrap=true", "scontrol update JobId=1 Comment=0.3", "srun --comment=0.3 true"} {
+		words := strings.Fields(line)
+		out := c.Run(t.Context(), "/", "", words[0], words[1:]...)
+		if want := fmt.Sprintf("call %d\n", i+1); out.Code != 0 || !strings.Contains(out.Stdout+out.Stderr, want) {
+			t.Errorf("%s: got %+v, want %q", line, out, want)
+		}
+	}
+}
