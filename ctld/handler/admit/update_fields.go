@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
@@ -12,166 +13,97 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 	"muster/slurm/opt"
 	"muster/state"
 )
 
-// field describes one job field that scontrol update JobId= can set.
-type field struct {
-	name      string
-	running   bool // accepted while the job is running; job.Request.MayChangeWhileRunning has the last word
-	operator  bool // requires operator rights
-	relative  bool // accepts += and -=
-	placement bool // affects where the job can run
-	set       func(u *jobUpdate, p api.Pair) error
+// customSetters has the fields of scontrol update for which setDeclared is not enough.
+var customSetters = map[string]func(*jobUpdate, api.Pair) error{
+	"Account": setAccount, "QOS": setQOS, "Partition": setPartition, "ReservationName": setReservation, "Licenses": setLicenses,
+	"Priority": setPriority, "Nice": setNice, "SiteFactor": setSiteFactor, "ResetAccrueTime": resetAccrueTime,
+	"ArrayTaskThrottle": setThrottle, "Dependency": setDependency, "MailUser": setMailUser, "MailType": setMailType,
+	"TimeLimit": setTimeLimit, "TimeMin": setTimeMin, "StartTime": setStartTime, "EndTime": setEndTime, "Deadline": setDeadline,
+	"NumNodes": setNumNodes, "NumTasks": setNumTasks, "NumCPUs": setNumCPUs, "CPUsPerTask": setCPUsPerTask,
+	"MinMemoryNode": memorySetter(job.MemoryPerNode), "MinMemoryCPU": memorySetter(job.MemoryPerCPU),
+	"ReqNodeList": setNodes, "ExcNodeList": nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude }),
+	"OverSubscribe": setSharing, "Reboot": setReboot, "Switches": setSwitches, "wait-for-switch": setSwitchWait,
+	"TresPerTask": setTRESPerTask, "TresBind": setTRESBind, "TresFreq": setTRESFreq,
+	"TresPerNode":   gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode }),
+	"TresPerJob":    gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob }),
+	"TresPerSocket": gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket }),
+	"CoreSpec":      rejectDenied, "ThreadSpec": rejectDenied, "BurstBuffer": rejectUnsupported,
 }
 
-// lookupField returns the field with the given full name, or nil if it cannot be updated.
-func lookupField(name string) *field {
-	for i := range jobFields {
-		if jobFields[i].name == name {
-			return &jobFields[i]
-		}
-	}
-	return nil
-}
-
-// jobFields lists the job fields that can be updated (scontrol(1), update).
-var jobFields = []field{
-	{name: "AdminComment", running: true, operator: true, set: stringSetter(func(req *job.Request) *string { return &req.AdminComment })},
-	{name: "Comment", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Comment })},
-	{name: "Extra", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Extra })},
-	{name: "JobName", running: true, set: stringSetter(func(req *job.Request) *string { return &req.Name })},
-	{name: "WCKey", set: stringSetter(func(req *job.Request) *string { return &req.WCKey })},
-	{name: "MailUser", running: true, set: setMailUser},
-	{name: "MailType", running: true, set: setMailType},
-	{name: "Requeue", running: true, set: setRequeue},
-	{name: "TimeLimit", running: true, relative: true, placement: true, set: setTimeLimit},
-	{name: "EndTime", running: true, set: setEndTime},
-	{name: "TimeMin", running: true, placement: true, set: setTimeMin},
-	{name: "ArrayTaskThrottle", running: true, set: setThrottle},
-	{name: "Priority", running: true, set: setPriority},
-	{name: "Nice", running: true, set: setNice},
-	{name: "Account", set: setAccount},
-	{name: "QOS", running: true, set: setQOS},
-	{name: "Dependency", set: setDependency},
-	{name: "StartTime", set: setStartTime},
-	{name: "Deadline", running: true, set: setDeadline},
-	{name: "Partition", running: true, placement: true, set: setPartition},
-	{name: "ReservationName", running: true, placement: true, set: setReservation},
-	{name: "Licenses", running: true, placement: true, set: setLicenses},
-	{name: "Features", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Constraint })},
-	{name: "Prefer", placement: true, set: stringSetter(func(req *job.Request) *string { return &req.Placement.Prefer })},
-	{name: "ReqNodeList", running: true, placement: true, set: setNodes},
-	{name: "ExcNodeList", placement: true, set: nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude })},
-	{name: "StdErr", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stderr })},
-	{name: "StdIn", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdin })},
-	{name: "StdOut", set: stringSetter(func(req *job.Request) *string { return &req.Batch.Stdout })},
-	{name: "WorkDir", set: stringSetter(func(req *job.Request) *string { return &req.Batch.WorkDir })},
-	{name: "NumNodes", running: true, placement: true, set: setNumNodes},
-	{name: "NumTasks", placement: true, set: uint32Setter(func(req *job.Request) *uint32 { return &req.Size.Tasks })},
-	{name: "NumCPUs", placement: true, set: setNumCPUs},
-	{name: "CPUsPerTask", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CPUsPerTask })},
-	{name: "TasksPerNode", placement: true, operator: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.TasksPerNode })},
-	{name: "MinCPUsNode", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.MinCPUsPerNode })},
-	{name: "ReqSockets", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.SocketsPerNode })},
-	{name: "ReqCores", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.CoresPerSocket })},
-	{name: "ReqThreads", placement: true, set: uint16Setter(func(req *job.Request) *uint16 { return &req.Size.ThreadsPerCore })},
-	{name: "MinMemoryNode", running: true, placement: true, set: memorySetter(job.MemoryPerNode)},
-	{name: "MinMemoryCPU", running: true, placement: true, set: memorySetter(job.MemoryPerCPU)},
-	{name: "MinTmpDiskNode", placement: true, set: setTmpDisk},
-	{name: "TresPerNode", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode })},
-	{name: "TresPerJob", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob })},
-	{name: "TresPerSocket", placement: true, set: gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket })},
-	{name: "TresPerTask", placement: true, set: setTRESPerTask},
-	{name: "TresBind", set: setTRESBind},
-	{name: "TresFreq", set: setTRESFreq},
-	{name: "OverSubscribe", placement: true, operator: true, set: setSharing},
-	{name: "Reboot", placement: true, operator: true, set: setReboot},
-	{name: "Contiguous", placement: true, operator: true, set: setContiguous},
-	{name: "Switches", running: true, placement: true, set: setSwitches},
-	{name: "wait-for-switch", placement: true, set: setSwitchWait},
-	{name: "ResetAccrueTime", relative: true, set: resetAccrueTime},
-	{name: "SiteFactor", running: true, operator: true, set: setSiteFactor},
-	{name: "CoreSpec", running: true, set: rejectDenied},
-	{name: "ThreadSpec", running: true, set: rejectDenied},
-	{name: "BurstBuffer", running: true, set: rejectUnsupported},
-}
-
-// delegatedFields lists what coordinators and operators may change in another user's job. It must have no field that
-// can become part of a path, as JobName does through %x and $SLURM_JOB_NAME: whoever chooses a job's files can act as
-// its owner.
-var delegatedFields = []string{
-	"AdminComment", "Comment", "Extra", "MailUser", "MailType",
-	"Account", "QOS", "WCKey", "Partition", "ReservationName",
-	"Priority", "Nice", "SiteFactor", "ResetAccrueTime", "ArrayTaskThrottle", "Dependency", "Requeue",
-	"TimeLimit", "TimeMin", "StartTime", "EndTime", "Deadline",
-	"Features", "Prefer", "ReqNodeList", "ExcNodeList", "OverSubscribe", "Reboot", "Contiguous", "Switches", "wait-for-switch",
-	"NumNodes", "NumTasks", "NumCPUs", "CPUsPerTask", "TasksPerNode", "MinCPUsNode", "ReqSockets", "ReqCores", "ReqThreads",
-	"MinMemoryNode", "MinMemoryCPU", "MinTmpDiskNode", "Licenses",
-	"TresPerNode", "TresPerJob", "TresPerSocket", "TresPerTask", "TresBind", "TresFreq",
-}
-
-// stringSetter returns a setter for the string field that get selects.
-func stringSetter(get func(*job.Request) *string) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
+// setDeclared stores a value as the kind of its field prescribes.
+func setDeclared(u *jobUpdate, p api.Pair) (err error) {
+	switch at := field.ForUpdate(p.Name).Value.(type) {
+	case field.Text:
 		if len(p.Value) > maxRecordBytes/8 {
 			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
 		}
-		*get(&u.request) = p.Value
-		u.changed = true
-		return nil
+		*at(&u.request) = p.Value
+	case field.Count:
+		*at(&u.request), err = parseNumber[uint16](p, 1, field.MaxCount)
+	case field.Megabytes:
+		*at(&u.request), err = parseMegabytes(p)
+	case field.Flag:
+		*at(&u.request), err = parseFlag(p)
+	default:
+		return rejectUnsupported(u, p)
 	}
+	return err
 }
 
-// parseCount parses an integer in the range 1 to max.
-func parseCount(p api.Pair, max uint64) (uint64, error) {
-	n, err := strconv.ParseUint(p.Value, 10, 64)
-	if err != nil || n < 1 || n > max {
+// parseNumber parses an integer in the range low to high. Only a range with negative numbers allows a sign.
+func parseNumber[T uint16 | uint32 | int32](p api.Pair, low, high T) (T, error) {
+	n, err := strconv.ParseInt(p.Value, 10, 64)
+	if err != nil || n < int64(low) || n > int64(high) || low >= 0 && !slurm.AllDigits(p.Value) {
 		return 0, service.InvalidValueError(p)
 	}
-	return n, nil
+	return T(n), nil
 }
 
-func uint32Setter(get func(*job.Request) *uint32) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
-		n, err := parseCount(p, maxCount-1)
-		if err != nil {
-			return err
-		}
-		*get(&u.request) = uint32(n)
-		u.changed = true
-		return nil
+func parseMegabytes(p api.Pair) (uint64, error) {
+	mb, err := slurm.ParseMegabytes(p.Value)
+	if err != nil {
+		return 0, service.InvalidValueError(p)
 	}
+	return mb, nil
 }
 
-func uint16Setter(get func(*job.Request) *uint16) func(*jobUpdate, api.Pair) error {
-	return func(u *jobUpdate, p api.Pair) error {
-		n, err := parseCount(p, math.MaxUint16-2)
-		if err != nil {
-			return err
-		}
-		*get(&u.request) = uint16(n)
-		u.changed = true
-		return nil
+func parseFlag(p api.Pair) (bool, error) {
+	switch strings.ToUpper(p.Value) {
+	case "YES", "1":
+		return true, nil
+	case "NO", "0":
+		return false, nil
 	}
+	return false, service.InvalidValueError(p)
+}
+
+func setNumTasks(u *jobUpdate, p api.Pair) (err error) {
+	u.request.Size.Tasks, err = parseNumber[uint32](p, 1, maxCount-1)
+	return err
+}
+
+func setCPUsPerTask(u *jobUpdate, p api.Pair) error {
+	cpus, err := parseNumber[uint16](p, 1, field.MaxCount)
+	opt.ReplaceCPUsPerTask(&u.request, cpus)
+	return err
 }
 
 func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
-		switch u.job.State {
+		switch u.old.State {
 		case job.Running:
 			return api.Reject(api.ErrState, api.CodeExternStep)
 		case job.Suspended:
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
-		mb, err := slurm.ParseMegabytes(p.Value)
-		if err != nil {
-			return service.InvalidValueError(p)
-		}
+		mb, err := parseMegabytes(p)
 		u.request.Memory = job.Memory{Per: per, MB: mb}.Normalized()
-		u.changed = true
-		return nil
+		return err
 	}
 }
 
@@ -181,7 +113,6 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 		u.request.GRES.NodeText = ""
 		if p.Value == "0" { // removes the request
 			*get(&u.request) = nil
-			u.changed = true
 			return nil
 		}
 		spec, err := gres.ParseSpec(strings.ReplaceAll(p.Value, "=", ":"))
@@ -189,7 +120,6 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 			return api.Reject(api.ErrInvalid, api.CodeGRES)
 		}
 		*get(&u.request) = slices.DeleteFunc(spec, func(item gres.Item) bool { return item.Count == 0 })
-		u.changed = true
 		return nil
 	}
 }
@@ -197,22 +127,11 @@ func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) er
 // setTRESPerTask replaces the per-task resources with a list in the syntax of --tres-per-task. The gres/
 // before a GRES may be left out, and 0 removes the request.
 func setTRESPerTask(u *jobUpdate, p api.Pair) error {
-	var items []string
-	for item := range strings.SplitSeq(p.Value, ",") {
-		kind, _, _ := strings.Cut(strings.NewReplacer("/", ":", "=", ":").Replace(item), ":")
-		switch kind {
-		case "", "0":
-		case "cpu", "gres", "license":
-			items = append(items, item)
-		default:
-			items = append(items, "gres/"+item)
-		}
-	}
+	items := slices.DeleteFunc(opt.QualifyTRES(p.Value), func(item string) bool { return item == "" || item == "0" })
 	if err := opt.Set(&u.request, "tres-per-task", strings.Join(items, ",")); err != nil || len(p.Value) > service.MaxTextLen {
 		return api.Reject(api.ErrInvalid, api.CodeGRES)
 	}
 	u.request.GRES.PerTask = slices.DeleteFunc(u.request.GRES.PerTask, func(item gres.Item) bool { return item.Count == 0 })
-	u.changed = true
 	return nil
 }
 
@@ -226,7 +145,6 @@ func nodeListSetter(get func(*job.Request) *[]string) func(*jobUpdate, api.Pair)
 			}
 		}
 		*get(&u.request) = names
-		u.changed = true
 		return nil
 	}
 }
@@ -247,7 +165,6 @@ func setTRESBind(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gres/gpu:TYPE, with a TYPE as for --gpu-bind")
 	}
 	u.request.GRES.Bind = bind
-	u.changed = true
 	return nil
 }
 
@@ -258,13 +175,12 @@ func setTRESFreq(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTRES).WithHint("use gpu:SPEC, with a SPEC as for --gpu-freq")
 	}
 	u.request.GRES.Freq = p.Value
-	u.changed = true
 	return nil
 }
 
 func setMailUser(u *jobUpdate, p api.Pair) error {
-	u.request.Mail.IsRedirected = u.r.Caller.UID != u.job.Owner.UID
-	return stringSetter(func(req *job.Request) *string { return &req.Mail.User })(u, p)
+	u.request.Mail.IsRedirected = u.r.Caller.UID != u.old.Owner.UID
+	return setDeclared(u, p)
 }
 
 func setMailType(u *jobUpdate, p api.Pair) error {
@@ -273,37 +189,16 @@ func setMailType(u *jobUpdate, p api.Pair) error {
 		return service.InvalidValueError(p)
 	}
 	u.request.Mail.Types = types
-	u.changed = true
-	return nil
-}
-
-func setRequeue(u *jobUpdate, p api.Pair) error {
-	switch p.Value {
-	case "0":
-		u.request.Requeue = false
-	case "1":
-		u.request.Requeue = true
-	default:
-		return service.InvalidValueError(p)
-	}
-	u.changed = true
-	if u.job.State == job.Pending {
-		return checkRecovery(&u.request)
-	}
 	return nil
 }
 
 func setThrottle(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	if !u.array {
+	limit, err := parseNumber[uint32](p, 0, math.MaxInt32)
+	if err == nil && !u.array {
 		return scontrolError{"Update of ArrayTaskThrottle is only allowed on ArrayJobId", api.CodeNotSupported}
 	}
-	limit := uint32(n)
 	u.cmd.Throttle = &limit
-	return nil
+	return err
 }
 
 // setPriority sets the job's priority. Users may only lower it, operators may set any value, and 0
@@ -322,11 +217,11 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 		return nil
 	}
 	switch {
-	case u.job.State != job.Pending && !u.callerIsOperator():
+	case u.old.State != job.Pending && !u.callerIsOperator():
 		return api.Reject(api.ErrState, api.CodePriority)
-	case u.job.State == job.Pending && u.job.Hold.IsHeld():
+	case u.old.State == job.Pending && u.old.Hold.IsHeld():
 		return api.Reject(api.ErrState, api.CodeHeld)
-	case !u.callerIsOperator() && uint32(n) >= u.job.Priority:
+	case !u.callerIsOperator() && uint32(n) >= u.old.Priority:
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	priority := uint32(n)
@@ -334,42 +229,34 @@ func setPriority(u *jobUpdate, p api.Pair) error {
 	return nil
 }
 
-func setNice(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseInt(p.Value, 10, 32)
-	switch {
-	case p.Value == "":
-		n = 100
-	case err != nil || n > maxNice || n < -maxNice:
-		return service.InvalidValueError(p)
-	case n < 0 && !u.callerIsOperator():
+func setNice(u *jobUpdate, p api.Pair) (err error) {
+	p.Value = cmp.Or(p.Value, "100")
+	u.request.Nice, err = parseNumber[int32](p, -maxNice, maxNice)
+	if u.request.Nice < 0 && !u.callerIsOperator() {
 		return api.Reject(api.ErrDenied, api.CodeDenied)
 	}
-	u.request.Nice = int32(n)
-	u.changed = true
-	return nil
+	return err
 }
 
 func setAccount(u *jobUpdate, p api.Pair) error {
 	if p.Value == "" {
 		return api.Reject(api.ErrInvalid, api.CodeAccount)
 	}
-	u.cmd.Account = &p.Value
+	u.account = p.Value
 	u.request.Account = p.Value
-	u.changed = true
 	return nil
 }
 
 func setQOS(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending {
-		if p.Value != u.job.QOS {
+	if u.old.State != job.Pending {
+		if p.Value != u.old.QOS {
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
 	}
-	u.cmd.QOS = &p.Value
+	u.qos = p.Value
 	u.request.QOS = p.Value
 	u.request.QOSByAdmin = u.callerIsOperator()
-	u.changed = true
 	return nil
 }
 
@@ -379,7 +266,7 @@ func setDependency(u *jobUpdate, p api.Pair) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(list, func(d job.Dependency) bool { return d.On == u.job.ID }) {
+	if slices.ContainsFunc(list, func(d job.Dependency) bool { return d.On == u.old.ID }) {
 		return api.Reject(api.ErrInvalid, api.CodeDependency)
 	}
 	if u.dependsOnItself(list) {
@@ -403,7 +290,7 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 			continue
 		}
 		seen[on] = true
-		if on == u.job.ID || on == u.job.Array.JobID {
+		if on == u.old.ID || on == u.old.Array.JobID {
 			return true
 		}
 		if j := u.snap.Job(on); j != nil {
@@ -417,8 +304,8 @@ func (u *jobUpdate) dependsOnItself(list []job.Dependency) bool {
 // setPartition moves the job to other partitions. A time limit inherited from the old partition is
 // kept.
 func setPartition(u *jobUpdate, p api.Pair) error {
-	if u.job.State != job.Pending {
-		if p.Value != u.job.Alloc.Partition {
+	if u.old.State != job.Pending {
+		if p.Value != u.old.Alloc.Partition {
 			return api.Reject(api.ErrState, api.CodeNotPending)
 		}
 		return nil
@@ -430,11 +317,7 @@ func setPartition(u *jobUpdate, p api.Pair) error {
 		return api.Reject(api.ErrInvalid, api.CodeTooLong)
 	}
 	names := strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' })
-	u.request.Partitions = dedupe(u.resolveAlternates(names))
-	if !u.job.Hold.IsHeld() {
-		u.sortPartitions(&u.request)
-	}
-	u.changed = true
+	u.setPartitions(&u.request, u.resolveAlternates(names))
 	return nil
 }
 
@@ -443,69 +326,35 @@ func setNumNodes(u *jobUpdate, p api.Pair) error {
 	if err != nil || c.Min == 0 && c.Max == 0 {
 		return api.Reject(api.ErrInvalid, api.CodeNodeCount)
 	}
-	if u.job.State != job.Pending {
+	if u.old.State != job.Pending {
 		return u.shrink(c)
 	}
 	s := &u.request.Size
 	s.MinNodes = c.Min
 	s.MaxNodes = c.Max
 	s.NodeCounts = c.Sizes
-	u.changed = true
 	return nil
 }
 
-func setNumCPUs(u *jobUpdate, p api.Pair) error {
-	low, _, _ := strings.Cut(p.Value, "-")
-	n, err := parseCount(api.Pair{Name: p.Name, Value: low}, maxCount-1)
-	if err != nil {
-		return err
-	}
-	u.numCPUs = uint32(n)
+func setNumCPUs(u *jobUpdate, p api.Pair) (err error) {
+	p.Value, _, _ = strings.Cut(p.Value, "-")
+	u.numCPUs, err = parseNumber[uint32](p, 1, maxCount-1)
 	u.request.Size.ByAdmin = u.callerIsOperator()
-	u.changed = true
-	return nil
-}
-
-func setTmpDisk(u *jobUpdate, p api.Pair) error {
-	mb, err := slurm.ParseMegabytes(p.Value)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	u.request.Placement.TmpDiskMB = mb
-	u.changed = true
-	return nil
+	return err
 }
 
 func setSharing(u *jobUpdate, p api.Pair) error {
-	switch strings.ToUpper(p.Value) {
-	case "YES", "1":
+	isShared, err := parseFlag(p)
+	u.request.Placement.Sharing = job.ShareDefault
+	if isShared {
 		u.request.Placement.Sharing = job.Oversubscribe
-	case "NO", "0":
-		u.request.Placement.Sharing = job.ShareDefault
-	default:
-		return service.InvalidValueError(p)
 	}
-	u.changed = true
-	return nil
+	return err
 }
 
 // setReboot accepts YES, NO or a number. Permission is checked later, by checkReboot.
 func setReboot(u *jobUpdate, p api.Pair) error {
 	u.request.Reboot = p.Value != "NO" && p.Value != "0"
-	u.changed = true
-	return nil
-}
-
-func setContiguous(u *jobUpdate, p api.Pair) error {
-	switch strings.ToUpper(p.Value) {
-	case "YES", "1":
-		u.request.Placement.Contiguous = true
-	case "NO", "0":
-		u.request.Placement.Contiguous = false
-	default:
-		return service.InvalidValueError(p)
-	}
-	u.changed = true
 	return nil
 }
 
@@ -519,7 +368,6 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 	}
 	place := &u.request.Placement
 	place.Switches = uint32(n)
-	u.changed = true
 	if !timed {
 		return nil
 	}
@@ -532,13 +380,9 @@ func setSwitches(u *jobUpdate, p api.Pair) error {
 }
 
 func setSwitchWait(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseUint(p.Value, 10, 31)
-	if err != nil {
-		return service.InvalidValueError(p)
-	}
-	u.request.Placement.SwitchWait = max(1, uint32(n)) // 0 stands for the default
-	u.changed = true
-	return nil
+	seconds, err := parseNumber[uint32](p, 0, math.MaxInt32)
+	u.request.Placement.SwitchWait = max(1, seconds) // 0 stands for the default
+	return err
 }
 
 // rejectDenied is the setter for fields that nobody may change, as in Slurm without
@@ -552,12 +396,7 @@ func rejectUnsupported(*jobUpdate, api.Pair) error {
 
 // setSiteFactor sets the amount that an administrator adds to the job's priority. It has the
 // range of a nice value.
-func setSiteFactor(u *jobUpdate, p api.Pair) error {
-	n, err := strconv.ParseInt(p.Value, 10, 32)
-	if err != nil || n > maxNice || n < -maxNice {
-		return service.InvalidValueError(p)
-	}
-	u.request.SitePriority = int32(n)
-	u.changed = true
-	return nil
+func setSiteFactor(u *jobUpdate, p api.Pair) (err error) {
+	u.request.SitePriority, err = parseNumber[int32](p, -maxNice, maxNice)
+	return err
 }
