@@ -47,7 +47,7 @@ func TestParse_MinimalFile(t *testing.T) {
 	if !reflect.DeepEqual(f.Controllers, wantController) {
 		t.Errorf("controllers: %+v", f.Controllers)
 	}
-	if c.Timers.KillWait != 30 || c.Limits.MaxArraySize != 1_000_001 || c.Limits.MaxScript != 4<<20 || !c.Policy.Requeue {
+	if c.Timers.KillWait != 30 || c.Limits.MaxArraySize != 1_000_001 || c.Limits.MaxScript != 4<<20 || !c.Policy.Requeueing.Requeue {
 		t.Errorf("defaults: %+v %+v %+v", c.Timers, c.Limits, c.Policy)
 	}
 }
@@ -89,7 +89,7 @@ func TestLoad_FullFile(t *testing.T) {
 		t.Errorf("devices: %+v", pol.GRES)
 	}
 	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []job.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||
-		pol.Priority.MaxAge != 14*86400 || !reflect.DeepEqual(pol.PropagateExcept, []string{"MEMLOCK"}) {
+		pol.Priority.MaxAge != 14*86400 || !reflect.DeepEqual(pol.Tasks.PropagateExcept, []string{"MEMLOCK"}) {
 		t.Errorf("policy: %+v", pol)
 	}
 	if len(f.Controllers) != 3 || f.Controllers[2].Addresses[1] != "fd00::13" || c.Licenses[0] != (partition.License{Name: "foo", Total: 4}) {
@@ -456,7 +456,7 @@ func TestInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := parse(t, b.String())
-	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 1000}) || !reflect.DeepEqual(got.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
+	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 1000}) || !reflect.DeepEqual(got.Tasks.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
 		t.Errorf("policy %+v", got)
 	}
 	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].GRES.Devices[1].File != "/tmp/gpu1" {

@@ -34,9 +34,9 @@ type Policy struct {
 	MaxMemory   job.Memory      `wire:"11"`
 	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
 
-	RequeuePolicy `wire:"inline" subject:"Requeueing"`
-	TaskPolicy    `wire:"inline" subject:"Tasks"`
-	Permissions   `wire:"inline" subject:"Permissions"`
+	Requeueing  RequeuePolicy `wire:"2" subject:"Requeueing"`
+	Tasks       TaskPolicy    `wire:"6" subject:"Tasks"`
+	Permissions Permissions   `wire:"7" subject:"Permissions"`
 }
 
 // RequeuePolicy decides which jobs return to the queue, and when. The exit codes are in ascending order.
@@ -65,13 +65,13 @@ type Permissions struct {
 	PrivateData    []string `wire:"7" toml:"policy.private_data" values:"accounts,events,jobs,nodes,partitions,reservations,usage,users" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. nodes and events also hide the node and health events of muster events, and the reliability report. Users see only the reservations they may use."`
 }
 
-// DefaultRequeueDelay is the default of Policy.RequeueDelay, here and in Slurm.
+// DefaultRequeueDelay is the default of Policy.Requeueing.RequeueDelay, here and in Slurm.
 const DefaultRequeueDelay = 120
 
 // BeginAfterRequeue returns when a job can start again after scontrol requeue, an exit code in RequeueExit or
 // a failed PrologSlurmctld. As in Slurm, that is one second more than the delay (slurm.conf(5), requeue_delay).
 func (pol *Policy) BeginAfterRequeue(now job.Time) job.Time {
-	return now.Add(time.Duration(pol.RequeueDelay)*time.Second + time.Second)
+	return now.Add(time.Duration(pol.Requeueing.RequeueDelay)*time.Second + time.Second)
 }
 
 // BackfillDepth returns how many jobs get a backfill reservation among those of equal rank that compete
@@ -100,7 +100,7 @@ func (pol *Policy) ShortnessWeight() uint32 {
 // KillsStepOnOOM reports whether an out-of-memory kill ends a whole step of the job that request
 // describes, unless srun says otherwise.
 func (pol *Policy) KillsStepOnOOM(request *job.Request) bool {
-	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.OOMKillStep
+	return request.OOMKillStep == job.Yes || request.OOMKillStep == job.Default && pol.Tasks.OOMKillStep
 }
 
 // KillsOnInvalidDep reports whether the job that request describes is canceled when its dependencies

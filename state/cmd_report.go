@@ -295,7 +295,7 @@ func (r *jobRow) setScriptResult(res job.Result) {
 // endLaunchFailed ends an attempt that could not be launched.
 func (m *Machine) endLaunchFailed(r *jobRow, c *AttemptReport, at job.Time) {
 	why := job.Interruption{Cause: job.CauseLaunchFailure, Node: c.Node}
-	if c.DrainReason != "" && m.work.cluster.Policy.HoldOnPrologFail {
+	if c.DrainReason != "" && m.work.cluster.Policy.Requeueing.HoldOnPrologFail {
 		why.Cause = job.CauseProlog
 	}
 	r.Detail = c.Detail

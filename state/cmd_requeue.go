@@ -113,9 +113,9 @@ func (m *Machine) requeueOnExit(r *jobRow) {
 	}
 	policy := &m.work.cluster.Policy
 	switch {
-	case slices.Contains(policy.RequeueExit, r.Attempt.Result.ExitCode):
+	case slices.Contains(policy.Requeueing.RequeueExit, r.Attempt.Result.ExitCode):
 		m.requestAction(r, job.CauseExitCode, job.ActionRequeue)
-	case slices.Contains(policy.RequeueExitHold, r.Attempt.Result.ExitCode):
+	case slices.Contains(policy.Requeueing.RequeueExitHold, r.Attempt.Result.ExitCode):
 		m.requestAction(r, job.CauseExitCode, job.ActionSpecialExit)
 	default:
 		return

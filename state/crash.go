@@ -93,7 +93,7 @@ func (m *Machine) recordCrash(r *jobRow) {
 // requeues jobs keeps that meaning.
 func (m *Machine) wantsRestart(r *jobRow, exit scriptExit) bool {
 	policy := &m.work.cluster.Policy
-	requeues := slices.Contains(policy.RequeueExit, exit.status) || slices.Contains(policy.RequeueExitHold, exit.status)
+	requeues := slices.Contains(policy.Requeueing.RequeueExit, exit.status) || slices.Contains(policy.Requeueing.RequeueExitHold, exit.status)
 	return r.Request.Recovery.RestartOnFailure && exit.status != 0 && !(requeues && r.Request.IsRequeueable())
 }
 

@@ -49,7 +49,7 @@ func testCluster(names ...string) settings.Cluster {
 	c := settings.Cluster{
 		Name:     "test",
 		Licenses: []partition.License{{Name: "lic", Total: 3}},
-		Policy:   partition.Policy{TrackMemory: true, AllocCores: true, RequeuePolicy: partition.RequeuePolicy{HoldOnPrologFail: true, RequeueDelay: partition.DefaultRequeueDelay}},
+		Policy:   partition.Policy{TrackMemory: true, AllocCores: true, Requeueing: partition.RequeuePolicy{HoldOnPrologFail: true, RequeueDelay: partition.DefaultRequeueDelay}},
 		Mail:     settings.Mail{Program: "/bin/mail"},
 		Partitions: []partition.Partition{
 			{Name: "main", NodeList: "ALL", Default: true},

@@ -317,7 +317,7 @@ func TestNodeProblem_KeepsDrainReason(t *testing.T) {
 func TestPrologFailure_NoHold(t *testing.T) {
 	h := newHarness(t)
 	cluster := testCluster("n1", "n2", "n3", "n4")
-	cluster.Policy.HoldOnPrologFail = false
+	cluster.Policy.Requeueing.HoldOnPrologFail = false
 	h.must(&Configure{Cluster: cluster})
 	id := h.submit(nil)
 	h.start(id, "n1")

@@ -309,7 +309,7 @@ func TestRecovery_KeepsResources(t *testing.T) {
 func TestRecovery_CheckKeepsExitStatus(t *testing.T) {
 	h := newRecoveryHarness(t)
 	cluster := *h.m.Snapshot().Cluster()
-	cluster.Policy.RequeueExit = []uint32{7}
+	cluster.Policy.Requeueing.RequeueExit = []uint32{7}
 	h.must(&Configure{Cluster: cluster})
 	id := h.submit(func(j *NewJob) { j.Request.Recovery.OnNodeFail = job.NodeFailRestartJob })
 	h.start(id, "n1", "n2")

@@ -68,7 +68,7 @@ func TestRequeueExit_AfterTermination(t *testing.T) {
 	for ended, want := range map[job.State]job.State{job.Timeout: job.Pending, job.Cancelled: job.Cancelled} {
 		h := newHarness(t)
 		cluster := testCluster("n1", "n2", "n3", "n4")
-		cluster.Policy.RequeueExit = []uint32{99}
+		cluster.Policy.Requeueing.RequeueExit = []uint32{99}
 		h.must(&Configure{Cluster: cluster})
 		id := h.submit(func(j *NewJob) { j.Request.Requeue = true })
 		h.start(id, "n1")

@@ -140,7 +140,7 @@ func toChange(r wire.Message) accounting.Change {
 // policy.administrators of cluster.toml are administrators; other users have the AdminLevel set
 // with sacctmgr(1).
 func (s *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
-	if uid == 0 || name != "" && slices.Contains(s.Cluster().Policy.Administrators, name) {
+	if uid == 0 || name != "" && slices.Contains(s.Cluster().Policy.Permissions.Administrators, name) {
 		return accounting.Administrator
 	}
 	if u := s.Registry().User(name); u != nil {

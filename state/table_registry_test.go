@@ -10,7 +10,7 @@ func TestAdminLevel(t *testing.T) {
 	h := newHarness(t)
 	h.must(h.registryUpdate(accounting.Change{User: &accounting.User{Name: "op", Admin: accounting.Operator}}))
 	cluster := *h.m.Snapshot().Cluster()
-	cluster.Policy.Administrators = []string{"carol"}
+	cluster.Policy.Permissions.Administrators = []string{"carol"}
 	r := *h.m.Snapshot()
 	r.cluster = &cluster
 	for _, c := range []struct {

@@ -118,7 +118,7 @@ type JobSubmitScript struct {
 	Source string `wire:"1"` // source code; empty means no script
 
 	Interpreter string `wire:"250" toml:"submit.interpreter" doc:"Name or path of the Lua interpreter, of version 5.1 to 5.4. The default is the first of lua5.4, lua5.3, lua, lua5.2 and lua5.1 that the controller has."`
-	Timeout     uint32 `wire:"251" toml:"submit.timeout" type:"seconds" default:"3s" min:"1s" max:"30s" hint:"the script must answer before the agent tries another controller" doc:"Time that the script may take to load, and for each job. If it takes longer, it fails and is restarted."`
+	Timeout     uint32 `wire:"251" toml:"submit.timeout" type:"seconds" default:"3s" min:"1s" max:"30s" hint:"the script must answer before the command gives up" doc:"Time that the script may take to load, and for each job. If it takes longer, it fails and is restarted."`
 	FailOpen    bool   `wire:"3" toml:"submit.on_failure" default:"refuse" values:"refuse,admit" doc:"What to do with a job when the script fails: refuse, or admit (accept it as submitted)."`
 }
 

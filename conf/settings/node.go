@@ -50,9 +50,9 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device, topology *p
 	inventory := n.FullGRES()
 	s := &Node{
 		Timers: c.Timers, Programs: c.Programs, Access: c.Access, Cache: c.Cache, Health: c.Health.Node, GRES: c.Policy.GRES,
-		SignalChildren: c.Policy.SignalChildren,
+		SignalChildren: c.Policy.Tasks.SignalChildren,
 		SendUserSignal: c.Policy.Preempt.SendUserSignal,
-		PrivateJobs:    slices.Contains(c.Policy.PrivateData, "jobs"),
+		PrivateJobs:    slices.Contains(c.Policy.Permissions.PrivateData, "jobs"),
 		Containers:     c.Containers,
 
 		FailureSignatures: c.FailureSignatures,

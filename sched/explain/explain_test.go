@@ -321,7 +321,7 @@ func TestExplain_JobAboveLimitOnItsOwn(t *testing.T) {
 func TestExplain_NamesReservationsUnlessPrivate(t *testing.T) {
 	for _, private := range [][]string{nil, {"reservations"}} {
 		c := newCluster(1)
-		c.Policy.PrivateData = private
+		c.Policy.Permissions.PrivateData = private
 		c.Reservations = []*partition.Reservation{
 			{Name: "soon", Start: in(5), End: in(20), Nodes: []job.NodeID{1}, Users: []string{"bob"}},
 			{Name: "later", Start: in(500), End: in(600), Nodes: []job.NodeID{1}, Users: []string{"bob"}},

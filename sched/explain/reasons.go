@@ -286,7 +286,7 @@ func describeSpares(c *Cycle, d *demand) []job.PendingReason {
 // describeReservations names the advance reservations that hold nodes or licenses which the job is
 // short of. It names none if reservations are private.
 func describeReservations(c *Cycle, d *demand) []job.PendingReason {
-	if slices.Contains(c.View.Policy.PrivateData, "reservations") {
+	if slices.Contains(c.View.Policy.Permissions.PrivateData, "reservations") {
 		return nil
 	}
 	lacksNodes := hasReason(c.Reasons, job.ReasonResources, job.ReasonReqNodeNotAvail)
@@ -338,7 +338,7 @@ func (d *demand) mayUse(v *view.View, id job.NodeID) bool {
 // are private.
 func describeWaitFor(v *view.View, reservations []Reservation) job.PendingReason {
 	names := []string{"a reservation"}
-	if !slices.Contains(v.Policy.PrivateData, "reservations") {
+	if !slices.Contains(v.Policy.Permissions.PrivateData, "reservations") {
 		names = nil
 		for _, r := range reservations {
 			names = append(names, "reservation "+r.Name)

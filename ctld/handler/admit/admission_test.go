@@ -173,7 +173,7 @@ func TestUpdate_UnrelatedFieldsIgnoreNewConfiguration(t *testing.T) {
 		c := newAccountingCore(t)
 		cluster := *c.Snapshot().Cluster()
 		cluster.Options = []settings.SiteOption{{Name: "site"}}
-		cluster.Policy.ExpeditedRequeue = true
+		cluster.Policy.Requeueing.ExpeditedRequeue = true
 		c.Configure(t, cluster)
 		id := submitAsOwner(t, c, func(j *api.SubmitJob) {
 			j.Request.Options = []job.Option{{Name: "site"}}
@@ -186,7 +186,7 @@ func TestUpdate_UnrelatedFieldsIgnoreNewConfiguration(t *testing.T) {
 			mustSucceed(t, updateAsOwner(t, c, id.String(), "TimeLimit=2")) // less than its --hang-timeout
 		}
 		cluster.Options = nil
-		cluster.Policy.ExpeditedRequeue = false
+		cluster.Policy.Requeueing.ExpeditedRequeue = false
 		cluster.Partitions = slices.Clone(cluster.Partitions)
 		cluster.Partitions[0].State = partition.PartitionDrain
 		cluster.Partitions[0].MinNodes = 2

@@ -420,7 +420,7 @@ func (s *submission) checkReboot(req *job.Request) error {
 
 // checkExpedite refuses --requeue=expedite if the cluster has disabled it.
 func (s *submission) checkExpedite(req *job.Request) error {
-	if req.Expedite && !s.cluster.Policy.ExpeditedRequeue {
+	if req.Expedite && !s.cluster.Policy.Requeueing.ExpeditedRequeue {
 		return api.Reject(api.ErrInvalid, api.CodeNotSupported).WithHint("--requeue=expedite is disabled on this cluster ([policy] expedited_requeue); use --requeue")
 	}
 	return nil

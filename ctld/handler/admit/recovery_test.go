@@ -14,7 +14,7 @@ import (
 func TestRecoveryOptions(t *testing.T) {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.Requeue = false
+	cluster.Policy.Requeueing.Requeue = false
 	cluster.Recovery.MaxRestartsLimit = 5
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, tc := range []struct {

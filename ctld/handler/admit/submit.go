@@ -288,7 +288,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	case job.No:
 		req.Requeue = false
 	default:
-		req.Requeue = s.cluster.Policy.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue() || req.WantsCheckpointWarnings()
+		req.Requeue = s.cluster.Policy.Requeueing.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue() || req.WantsCheckpointWarnings()
 	}
 	if j.Hold {
 		out.Hold = job.HeldByUser
@@ -393,7 +393,7 @@ func (s *submission) callerIsOperator() bool { return s.r.IsOperator(s.snap) }
 func (s *submission) propagatedLimits(limits []job.Rlimit) []job.Rlimit {
 	var out []job.Rlimit
 	for _, l := range limits {
-		if _, ok := slurm.LimitNumber(l.Name); ok && !slices.Contains(s.cluster.Policy.PropagateExcept, l.Name) {
+		if _, ok := slurm.LimitNumber(l.Name); ok && !slices.Contains(s.cluster.Policy.Tasks.PropagateExcept, l.Name) {
 			out = append(out, l)
 		}
 	}

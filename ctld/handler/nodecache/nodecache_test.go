@@ -67,7 +67,7 @@ func TestAuthorization(t *testing.T) {
 func TestPrivateNodes(t *testing.T) {
 	c := &recordingCore{Core: handlertest.New(t, Methods())}
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"nodes"}
+	cluster.Policy.Permissions.PrivateData = []string{"nodes"}
 	c.Configure(t, cluster)
 	for uid, wantName := range map[uint32]bool{0: true, 1001: false} {
 		var reply api.CacheReply

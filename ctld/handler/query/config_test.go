@@ -17,7 +17,7 @@ import (
 func TestConfig_JSONAgreesWithText(t *testing.T) {
 	c := newCore(t)
 	c.reconfigure(t, func(x *settings.Cluster) {
-		x.Policy.RequeueExit = []uint32{1, 2, 9}
+		x.Policy.Requeueing.RequeueExit = []uint32{1, 2, 9}
 		x.Policy.Priority.FavorSmall = true
 	})
 	var reply api.ConfigReply

@@ -43,7 +43,7 @@ func TestPrivateData(t *testing.T) {
 	for _, private := range []bool{false, true} {
 		cluster := *c.m.Snapshot().Cluster()
 		if private {
-			cluster.Policy.PrivateData = []string{"jobs", "nodes", "partitions", "reservations"}
+			cluster.Policy.Permissions.PrivateData = []string{"jobs", "nodes", "partitions", "reservations"}
 		}
 		c.mustApply(t, &state.Configure{Cluster: cluster})
 		for _, caller := range []struct {
@@ -87,7 +87,7 @@ func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
 	c := newSharesCore(t)
 	c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.Snapshot().Registry().Serial, Changes: []accounting.Change{{Account: &accounting.Account{Name: "phys", Coordinators: []string{"bob"}}}}})
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"jobs"}
+	cluster.Policy.Permissions.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for _, plain := range []bool{false, true} {
 		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Unprivileged: plain}}
@@ -118,7 +118,7 @@ func TestPrivateData_HidesOtherUsersInStats(t *testing.T) {
 	} {
 		c := newSharesCore(t)
 		cluster := *c.Snapshot().Cluster()
-		cluster.Policy.PrivateData = []string{tt.category}
+		cluster.Policy.Permissions.PrivateData = []string{tt.category}
 		c.mustApply(t, &state.Configure{Cluster: cluster})
 		var reply api.StatsReply
 		r := &service.Request{Caller: tt.caller}

@@ -32,7 +32,7 @@ func TestQuotas_PrivateData(t *testing.T) {
 			}
 			c.mustApply(t, &state.UpdateRegistry{BaseSerial: c.m.Snapshot().Registry().Serial, Changes: []accounting.Change{guarantee("bio", 1), guarantee("phys", 2)}})
 			cluster := *c.m.Snapshot().Cluster()
-			cluster.Policy.PrivateData = []string{tc.private}
+			cluster.Policy.Permissions.PrivateData = []string{tc.private}
 			c.mustApply(t, &state.Configure{Cluster: cluster})
 			quotas := c.list(t, "alice", api.AccountingListQuery{Kinds: api.ListQuotas}).Quotas
 			if got := describe(quotas, func(q *api.QuotaRecord) string { return fmt.Sprint(q.Account, "|", q.Guaranteed) }); got != tc.want {

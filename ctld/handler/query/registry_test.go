@@ -100,7 +100,7 @@ func TestListDeleted_KeepsValues(t *testing.T) {
 func TestPrivateAccounts(t *testing.T) {
 	c := newSharesCore(t)
 	cluster := *c.m.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"accounts", "users", "usage"}
+	cluster.Policy.Permissions.PrivateData = []string{"accounts", "users", "usage"}
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	for kind, want := range map[api.ListKinds]string{
 		api.ListAccounts: "phys", api.ListUsers: "alice", api.ListAssociations: "phys| phys|alice", api.ListShares: "phys| phys|alice",
@@ -129,7 +129,7 @@ func TestAssocManager_ShowsQOSWithoutPrivateUsage(t *testing.T) {
 			{User: &accounting.User{Name: "carol", DefaultAccount: "bio"}}, {Assoc: &accounting.Association{Account: "bio", User: "carol", Shares: 1}},
 		}})
 		cluster := *c.m.Snapshot().Cluster()
-		cluster.Policy.PrivateData = []string{category}
+		cluster.Policy.Permissions.PrivateData = []string{category}
 		c.mustApply(t, &state.Configure{Cluster: cluster})
 		for user, account := range map[string]string{"alice": "phys", "bob": "phys", "carol": "bio"} {
 			c.submit(t, func(n *state.NewJob) {

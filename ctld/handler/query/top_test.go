@@ -49,7 +49,7 @@ func newLoadedCore(t *testing.T, private ...string) *loadedCore {
 	c := newCore(t)
 	cluster := *c.Snapshot().Cluster()
 	cluster.Timers.HeartbeatInterval = 5000
-	cluster.Policy.PrivateData = private
+	cluster.Policy.Permissions.PrivateData = private
 	c.mustApply(t, &state.Configure{Cluster: cluster})
 	run := func(user string, uid uint32, slot int, nodes ...string) {
 		id := c.submit(t, func(n *state.NewJob) {

@@ -57,7 +57,7 @@ func TestWhy(t *testing.T) {
 func TestWhy_HidesPrivateJobs(t *testing.T) {
 	c := newCore(t)
 	conf := *c.m.Snapshot().Cluster()
-	conf.Policy.PrivateData = []string{"jobs"}
+	conf.Policy.Permissions.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: conf})
 	id := c.submit(t, nil)
 	c.diagnoses[id] = sched.Diagnosis{Reasons: []job.PendingReason{{Reason: job.ReasonPriority}}}
@@ -74,7 +74,7 @@ func TestWhy_HidesPrivateJobs(t *testing.T) {
 func TestWhy_HidesPrivateBlockers(t *testing.T) {
 	c := newCore(t)
 	conf := *c.m.Snapshot().Cluster()
-	conf.Policy.PrivateData = []string{"jobs"}
+	conf.Policy.Permissions.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: conf})
 	c.submit(t, func(n *state.NewJob) { n.Owner = job.Owner{UID: 1002, User: "bob"} }) // job 1, the blocker
 	id := c.submit(t, nil)

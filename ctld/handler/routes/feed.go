@@ -129,7 +129,7 @@ func settingsOf(snap *state.Snapshot, controllers []service.Controller) *api.Gat
 		KeyFile:         cluster.Gateway.KeyFile,
 		WebURL:          service.SignInURL(&cluster.HTTP, controllers),
 		NoMetrics:       cluster.Access.NoMetrics,
-		NamesRoutes:     cluster.HTTP.IgnorePrivateData || !slices.Contains(cluster.Policy.PrivateData, "jobs"),
+		NamesRoutes:     cluster.HTTP.IgnorePrivateData || !slices.Contains(cluster.Policy.Permissions.PrivateData, "jobs"),
 		TrustedNetworks: cluster.HTTP.TrustedNetworks,
 	}
 	for _, c := range controllers {

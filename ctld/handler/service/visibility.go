@@ -11,7 +11,7 @@ import (
 // IsPrivate reports whether a PrivateData category, such as "jobs", is hidden from the caller
 // (slurm.conf(5)). Root and operators see everything.
 func (r *Request) IsPrivate(snap *state.Snapshot, category string) bool {
-	return slices.Contains(snap.Cluster().Policy.PrivateData, category) && !r.IsOperator(snap)
+	return slices.Contains(snap.Cluster().Policy.Permissions.PrivateData, category) && !r.IsOperator(snap)
 }
 
 // Visibility says whose jobs and usage a caller may see: everyone's, or only the caller's own and

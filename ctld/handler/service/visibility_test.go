@@ -17,7 +17,7 @@ import (
 // makePrivate sets the cluster's private_data.
 func makePrivate(t *testing.T, c *handlertest.Core, categories ...string) {
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = categories
+	cluster.Policy.Permissions.PrivateData = categories
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 }
 

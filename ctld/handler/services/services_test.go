@@ -103,7 +103,7 @@ func TestOtherUsers(t *testing.T) {
 	wantError(t, c.change(t, 0, api.ServiceRequest{Name: "llm", User: "alice", Submit: handlertest.MinimalSubmit()}), "only alice")
 
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"jobs"}
+	cluster.Policy.Permissions.PrivateData = []string{"jobs"}
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	wantError(t, c.change(t, bob, remove), "no service")
 	for want, shared := range [][]string{nil, {"root"}} { // bob's account is below root

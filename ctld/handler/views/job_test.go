@@ -60,7 +60,7 @@ func (c *jobPageCore) SendCommand(_ context.Context, node string, cmd *pb.NodeCo
 func newJobPageCore(t testing.TB, privateData ...string) *jobPageCore {
 	c := &jobPageCore{Core: handlertest.New(t, admit.Methods())}
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = privateData
+	cluster.Policy.Permissions.PrivateData = privateData
 	c.Configure(t, cluster)
 	return c
 }

@@ -59,7 +59,7 @@ func TestJobList_RanksByIdleGPUsUnlessPrivate(t *testing.T) {
 	check(v1.JobSearch{Sort: "idle", Idle: true}, "1:1 2:2 ")
 
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"usage"}
+	cluster.Policy.Permissions.PrivateData = []string{"usage"}
 	c.Configure(t, cluster)
 	check(v1.JobSearch{Sort: "-idle"}, "1:1 3:0 2:0 ")
 	check(v1.JobSearch{Idle: true}, "1:1 ")

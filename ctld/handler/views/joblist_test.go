@@ -287,7 +287,7 @@ func TestJobSearch_PagesCoverAllJobs(t *testing.T) {
 func TestJobSearch_PrivateData(t *testing.T) {
 	c := newSearchFixture(t, historyWindow)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"jobs"}
+	cluster.Policy.Permissions.PrivateData = []string{"jobs"}
 	cluster.Timers.MinJobAge = 300 // enables the history cache, which the callers share
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, tt := range []struct {

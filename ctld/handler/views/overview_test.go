@@ -69,7 +69,7 @@ func newOverviewCore(t *testing.T, privateData ...string) overviewCore {
 		t.Fatal(err)
 	}
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = privateData
+	cluster.Policy.Permissions.PrivateData = privateData
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return overviewCore{c}
 }

@@ -55,7 +55,7 @@ func privateData(r *http.Request, cluster *settings.Cluster) []string {
 	if cluster.HTTP.IgnorePrivateData && isTrusted(r, cluster) {
 		return nil
 	}
-	return cluster.Policy.PrivateData
+	return cluster.Policy.Permissions.PrivateData
 }
 
 func (s *metricsServer) serveMetrics(w http.ResponseWriter, r *http.Request, endpoint metrics.Endpoint) {

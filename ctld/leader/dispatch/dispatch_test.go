@@ -45,7 +45,7 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	conf := settings.Cluster{Name: "test", TimeZone: "UTC",
 		Partitions: []partition.Partition{{Name: "debug", NodeList: "n[1-2]", Default: true, Nodes: []job.NodeID{1, 2}}},
 		Timers:     settings.Timers{KillWait: 5, HeartbeatInterval: 1000, NodeTimeout: 300, NotRespondingTimeout: 30, MinJobAge: 300},
-		Policy:     partition.Policy{RequeuePolicy: partition.RequeuePolicy{Requeue: true, HoldOnPrologFail: true}}}
+		Policy:     partition.Policy{Requeueing: partition.RequeuePolicy{Requeue: true, HoldOnPrologFail: true}}}
 	for _, name := range []string{"n1", "n2"} {
 		conf.Nodes = append(conf.Nodes, partition.Node{Name: name,
 			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 1000}})

@@ -195,7 +195,7 @@ func allocatedNodes(a *job.Allocation) []*pb.AllocatedNode {
 
 func newNodeResources(policy *partition.Policy, n *partition.Node, share *job.Share) *pb.NodeResources {
 	p := &pb.NodeResources{Cpus: share.CPUs, MemoryMb: share.MemoryMB, WholeNode: share.WholeNode, ImexChannel: share.Channel,
-		UnconstrainedMemory: !policy.ConstrainMemory, UnconstrainedCores: !policy.ConstrainCores}
+		UnconstrainedMemory: !policy.Tasks.ConstrainMemory, UnconstrainedCores: !policy.Tasks.ConstrainCores}
 	if share.Cores != nil {
 		for c := range share.Cores.All {
 			p.Cores = append(p.Cores, uint32(c))

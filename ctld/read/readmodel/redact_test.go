@@ -14,7 +14,7 @@ import (
 func TestRedactDetail(t *testing.T) {
 	c := handlertest.New(t)
 	cluster := *c.Snapshot().Cluster()
-	cluster.Policy.PrivateData = []string{"jobs", "reservations"}
+	cluster.Policy.Permissions.PrivateData = []string{"jobs", "reservations"}
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	for _, uid := range []uint32{1000, 1001} {
 		c.MustApply(t, &state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: uid}, Request: job.Request{Partitions: []string{"debug"}}}}})

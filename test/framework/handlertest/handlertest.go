@@ -152,7 +152,7 @@ func New(t testing.TB, methods ...[]service.Method) *Core {
 	}
 	cluster := settings.Cluster{Name: "test", Licenses: []partition.License{{Name: "foo", Total: 4}},
 		Limits: settings.Limits{MaxArraySize: 1001, MaxScript: 1 << 20, MaxEnv: 1 << 20},
-		Policy: partition.Policy{RequeuePolicy: partition.RequeuePolicy{Requeue: true, HoldOnPrologFail: true}, AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}}
+		Policy: partition.Policy{Requeueing: partition.RequeuePolicy{Requeue: true, HoldOnPrologFail: true}, AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}}
 	for _, n := range []string{"n1", "n2"} {
 		cluster.Nodes = append(cluster.Nodes, partition.Node{Name: n, GRES: inventory, Features: []string{"fast"},
 			Declared: partition.Hardware{Boards: 1, Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}})

@@ -47,7 +47,7 @@ type checker struct {
 
 func newChecker(snap *state.Snapshot) *checker {
 	return &checker{
-		private:      slices.Contains(snap.Cluster().Policy.PrivateData, "jobs"),
+		private:      slices.Contains(snap.Cluster().Policy.Permissions.PrivateData, "jobs"),
 		periodicEnds: map[job.ID][]job.Time{},
 	}
 }
