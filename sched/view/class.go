@@ -52,10 +52,12 @@ func ClassKey(r *job.Request) string {
 	scratch := &struct { // one allocation
 		shape job.Request
 		coder wire.Coder
-		bytes [512]byte
+		bytes [160]byte
 	}{shape: Shape(r.WithSpares())}
-	b, need := wire.EncodeWithNeed(scratch.bytes[:0], r)
-	b = binary.AppendUvarint(b[:0], uint64(need.Version))
+	b := scratch.bytes[:0]
+	if version.Oldest < version.Newest { // otherwise every node can read every request
+		b = binary.AppendUvarint(b, uint64(wire.NeedOf(r).Version))
+	}
 	return string(scratch.coder.Append(b, &scratch.shape))
 }
 
