@@ -15,6 +15,7 @@ import (
 	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/conf/settings"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm/field"
@@ -279,5 +280,16 @@ func TestCustomSetters_MatchTheDeclarations(t *testing.T) {
 		if _, isCustom := f.Value.(field.Custom); (isCustom || f.Value == nil) && customSetters[f.Update] == nil {
 			t.Errorf("%s has no setter", f.Update)
 		}
+	}
+}
+
+func TestUpdate_MakesImpliedGPUsExplicit(t *testing.T) {
+	c := newCore(t)
+	id := submitAsOwner(t, c, func(j *api.SubmitJob) {
+		j.Request.GRES = job.GRESRequest{PerJob: gres.Spec{{Name: "gpu", Count: 1}}, Implied: true}
+	})
+	mustSucceed(t, updateAsOwner(t, c, id.String(), "TresPerJob=gpu:2"))
+	if c.Snapshot().Job(id).Request.GRES.Implied {
+		t.Error("the GPUs still count as derived from --ntasks-per-gpu")
 	}
 }

@@ -110,7 +110,9 @@ func memorySetter(per job.MemoryUnit) func(*jobUpdate, api.Pair) error {
 func gresSetter(get func(*job.Request) *gres.Spec) func(*jobUpdate, api.Pair) error {
 	return func(u *jobUpdate, p api.Pair) error {
 		// The original command-line text no longer applies.
-		u.request.GRES.NodeText = ""
+		g := &u.request.GRES
+		g.NodeText = ""
+		g.Implied = g.Implied && get(&u.request) != &g.PerJob
 		if p.Value == "0" { // removes the request
 			*get(&u.request) = nil
 			return nil
