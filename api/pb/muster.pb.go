@@ -769,7 +769,7 @@ func (x *CallResultBatch) GetResults() []*CallResult {
 	return nil
 }
 
-// CallResult is the complete response to a BatchedCall.
+// CallResult is the complete response to a BatchedCall, or a keepalive if it has no replies.
 type CallResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id" json:"id,omitempty"`
