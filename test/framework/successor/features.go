@@ -23,7 +23,7 @@ var edits = []struct{ path, pattern, replacement string }{
 	{"internal/version/version.go", `Newest Cluster = \d+`, "Newest Cluster = NEXT_VERSION"},
 
 	{"job/request.go", `type Request struct {`, "$0\nProject string `wire:\"999SINCE_TAG\"`"},
-	{"slurm/opt/table_lifecycle.go", `withValue\("wckey"`,
+	{"slurm/opt/table_lifecycle.go", `withValue\("uid"`,
 		`withValue("project", 0, "NAME", "project of the job", stringSetter(func(o *Options) *string { return &o.Job.Project })),` + "\n$0"},
 	{"slurm/format/scontrol_job.go", `if q.WCKey != "" {`, `if q.Project != "" { w.add("Project", q.Project) }` + "\n$0"},
 
