@@ -31,7 +31,8 @@ func (s *Selector) freeResources(id job.NodeID) placement.Resources {
 			case i < len(other.Cores):
 				part := h.ResourcesFor(int(other.Cores[i]), other.GRESOn(id))
 				subtract(&free, &part)
-				pools[other.Name] = &part
+				pools[other.Name] = &placement.Resources{Cores: part.Cores, Devices: make([]int64, len(h.Kinds))}
+				copy(pools[other.Name].Devices, part.Devices)
 			default:
 				return placement.Resources{Devices: make([]int64, len(h.Kinds))}
 			}
