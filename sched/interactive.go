@@ -8,15 +8,17 @@ import (
 	"muster/job"
 	"muster/sched/limits"
 	"muster/sched/queue"
+	"muster/sched/view"
 )
 
 // A sweep can borrow any idle GPU, whereas an interactive job is confined to its account's guarantee. In the order of
 // submission, the sweep would take each GPU that it frees until its last job had started. Interactive jobs therefore pass it.
 
-// sweep stands for an account's arrays that have begun, and for its other waiting batch jobs up to some size. A larger job has
-// to gather resources, and interactive jobs could starve it.
+// sweep stands for an account's waiting batch jobs up to some size, and for those that wait behind them. A larger job at the
+// front has to gather resources, and interactive jobs could starve it.
 type sweep struct {
-	share uint64 // of the largest running batch job or waiting interactive job; see quota.Ledger.Share
+	share   uint64   // of the largest running batch job or waiting interactive job; see quota.Ledger.Share
+	planned job.Time // the first promised start of an interactive job, or Never
 
 	// The positions in the queue of a run of entries of the same rank.
 	interactive, batch []int
@@ -43,7 +45,7 @@ func (s *claimSorter) putInteractiveFirst() {
 		switch {
 		case p.Summary.Interactive:
 			w.interactive = append(w.interactive, i)
-		case s.isSweep(e):
+		case len(w.batch) > 0 || s.isSweep(e):
 			w.batch = append(w.batch, i)
 		default:
 			w.reorder(s.entries)
@@ -64,8 +66,9 @@ func (s *claimSorter) findSweeps() {
 			continue
 		}
 		if share := s.loanShare(e); share > 0 && c.Guarantees.HasRoom(&s.job, limits.FarFuture, 0) {
-			w := cmp.Or(s.sweeps[s.job.Account()], &sweep{})
+			w := cmp.Or(s.sweeps[s.job.Account()], &sweep{planned: view.Never})
 			w.share = max(w.share, share)
+			w.planned = min(w.planned, s.promisedStart(s.job.ID()))
 			s.sweeps[s.job.Account()] = w
 		}
 	}
@@ -87,9 +90,19 @@ func (s *claimSorter) findSweeps() {
 func (s *claimSorter) isSweep(e *queue.Entry) bool {
 	p := &s.cycle.View.Pending[e.Index]
 	w := s.sweeps[p.Info.Subject.Account]
-	a := &p.Job.Array
-	hasBegun := a.Pending != nil && a.Bounds != nil && a.Pending.Len() < int(cmp.Or(a.Bounds.Submitted, a.Bounds.Count))
-	return w != nil && !p.Summary.Interactive && (hasBegun || s.loanShare(e) <= w.share)
+	if w == nil || p.Summary.Interactive {
+		return false
+	}
+	// An array stays behind the jobs that have passed it, also at the moment when its last running task has ended.
+	wasPassed := p.Summary.InArray && w.planned != view.Never && w.planned <= s.promisedStart(p.Summary.ID)
+	return wasPassed || s.loanShare(e) <= w.share
+}
+
+func (s *claimSorter) promisedStart(id job.ID) job.Time {
+	if promise := s.cycle.Promises.ByJob[id]; promise != nil {
+		return promise.Old.Start
+	}
+	return view.Never
 }
 
 // reorder moves the interactive entries of the current run to its first positions, and begins the next run.

@@ -5,9 +5,11 @@ import (
 	"slices"
 
 	"muster/job"
+	"muster/partition"
 	"muster/sched/cycle"
 	"muster/sched/fit"
 	"muster/sched/limits"
+	"muster/sched/preempt"
 	"muster/sched/view"
 )
 
@@ -22,36 +24,58 @@ const (
 	maxGrowthHorizon = 7 * 24 * 60 * view.Minute
 )
 
-// yieldToReservations takes back the nodes into which elastic jobs have grown, one grace time before an advance reservation
-// needs them.
+// yieldToReservations takes back the nodes into which elastic jobs have grown when advance reservations need them. A job that
+// has lost others since, and cannot do without them, is requeued.
 func (p *Planner) yieldToReservations() {
-	if !p.view.HasGrownJobs {
+	if !p.view.HasGrownJobs && p.view.JobsNeeding(view.Resize) == nil {
 		return
 	}
+	var jobs []*job.Job
+	due := map[job.ID][]job.NodeID{}
 	for _, r := range p.view.Reservations {
-		start, _, ok := r.Occurrence(p.now, view.Never)
-		for i := 0; ok && i < len(r.Nodes); i++ {
-			if node, known := p.finder.NodeIndex(r.Nodes[i]); known {
-				p.yieldNode(node, max(start, p.now))
+		for _, id := range r.Nodes {
+			for _, j := range p.dueToLeave(r, id) {
+				if due[j.ID] == nil {
+					jobs = append(jobs, j)
+				}
+				due[j.ID] = append(due[j.ID], id)
 			}
+		}
+	}
+	for _, j := range jobs {
+		change := j.NewReshape(job.Shrink, due[j.ID])
+		change.Cause = job.ResizeTakeBack
+		_, change.Grace = p.view.ReclaimTerms(j)
+		if j.SharesToReturn(change.Leave) != nil {
+			p.cycle.AddReshape(change)
+		} else if j.IsResizable() && j.Request.IsRequeueable() {
+			p.preemptor.Preemptions = append(p.preemptor.Preemptions, preempt.Preemption{Victim: j.ID, Attempt: j.Attempt.Number, Requeue: true, Grace: change.Grace})
 		}
 	}
 }
 
-func (p *Planner) yieldNode(node int, start job.Time) {
+// dueToLeave returns the jobs that have grown into a node of a reservation, and must be told to leave it now: one grace time
+// before its start or, if they could not be requeued then, at once.
+func (p *Planner) dueToLeave(r *partition.Reservation, id job.NodeID) (jobs []*job.Job) {
+	start, _, occurs := r.Occurrence(p.now, view.Never)
+	node, known := p.finder.NodeIndex(id)
+	if !occurs || !known {
+		return nil
+	}
+	start = max(start, p.now)
 	for _, a := range p.view.Nodes[node].Allocs {
-		if a.Share.Tenure != job.Grown || !a.IsPreemptible() || view.OrNever(a.Until) <= start || !p.finder.IsReservedAgainst(a.Record, node, start) {
+		wasGrown := a.Share.Tenure == job.Grown || a.Share.JoinedIn > 0 && !r.HasFlag(partition.FlagIgnoreJobs)
+		if !wasGrown || !a.IsPreemptible() || view.OrNever(a.Until) <= start || !p.finder.IsReservedAgainst(a.Record, node, start) {
 			continue
 		}
-		change := a.Record.NewReshape(job.Shrink, []job.NodeID{a.Share.Node})
-		change.Cause = job.ResizeTakeBack
-		_, change.Grace = p.view.ReclaimTerms(a.Record)
-		if due := start - job.Time(change.Grace)*view.Second - view.Overrun; due > p.now {
+		_, grace := p.view.ReclaimTerms(a.Record)
+		if due := start - job.Time(grace)*view.Second - view.Overrun; due > p.now && a.Record.Request.IsRequeueable() {
 			p.cycle.Alarm.Set(due)
-		} else if a.Record.SharesToReturn(change.Leave) != nil {
-			p.cycle.AddReshape(change)
+		} else {
+			jobs = append(jobs, a.Record)
 		}
 	}
+	return jobs
 }
 
 // EnforceShrinks takes the nodes that elastic jobs have not given up within their grace time.
