@@ -67,6 +67,7 @@ func (s *submission) admit(req *job.Request) error {
 		{true, s.unlessFailedBefore(s.checkCheckpointSignal)},
 		{isNew, s.completeNewJob},
 		{hasNewTerms, s.checkLimits},
+		{!isNew && hasNewTerms, s.checkUpdatedComponent},
 	} {
 		if !step.applies {
 			continue

@@ -59,7 +59,10 @@ func (s *submission) checkCheckpointSignal(req *job.Request) error {
 	case !req.Requeue && !req.Recovery.OnNodeFail.IsInPlace():
 		problem = "contradicts --no-requeue, because the job could not be resumed; use --signal for a warning alone"
 	case limit != 0 && uint64(signal.Before) >= uint64(limit)*60:
-		problem = fmt.Sprintf("allows %d seconds to save, which leaves nothing of a time limit of %d min; give fewer seconds after the @", signal.Before, limit)
+		problem = fmt.Sprintf("allows %d seconds to save, which leaves nothing of a time limit of %d min; raise that, or give fewer seconds after the @", signal.Before, limit)
+	}
+	if problem != "" && req.Recovery.Elastic {
+		problem += " (--elastic implies this option)"
 	}
 	if problem != "" {
 		return api.Invalid("--checkpoint-signal " + problem)

@@ -53,15 +53,21 @@ func (s *submission) checkUpdatedComponent(req *job.Request) error {
 	if leader == nil {
 		return nil
 	}
+	var pending []state.NewJob
 	components := make([]api.SubmitJob, len(leader.Het.IDs))
 	for i, id := range leader.Het.IDs {
 		if other := s.snap.Job(id); id == s.old.ID {
 			components[i].Request = *req
+			pending = append(pending, state.NewJob{Request: *req, Account: s.account, QOS: s.qos})
 		} else if other != nil && other.State == job.Pending {
 			components[i].Request = *other.Request
+			pending = append(pending, state.NewJob{Request: *other.Request, Account: other.Account, QOS: other.QOS})
 		}
 	}
-	return checkComponents(components)
+	if err := checkComponents(components); err != nil || s.callerIsOperator() {
+		return err
+	}
+	return s.checkLimitsTogether(pending)
 }
 
 // checkComponentsTogether checks that the admitted components of a heterogeneous job could run at the same time,
@@ -109,7 +115,7 @@ func (s *submission) checkLimitsTogether(components []state.NewJob) error {
 		c := &components[i]
 		limitReq := accounting.LimitRequest{Account: c.Account, User: s.owner.User, QOS: c.QOS, Want: accounting.InUse{Submitted: 1}}
 		limitReq = s.limitRequestIn(c.Request.Partitions[0], &c.Request, limitReq)
-		if violation := rules.CheckSubmit(inUseSum{s.snap, earlier}, &limitReq); violation.Refused() {
+		if violation := rules.CheckSubmit(inUseSum{s.snap, earlier}, &limitReq); s.old == nil && violation.Refused() {
 			return limitError(violation)
 		}
 		at := scope{c.Account, c.QOS, s.snap.QOSFor(limitReq.Partition)}

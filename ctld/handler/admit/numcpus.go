@@ -35,7 +35,7 @@ func (s *submission) checkResize(req *job.Request) error {
 	if _, total := s.countCPUs(req); len(req.Partitions) > 0 && size.MinCPUs > max(before.MinCPUs, total) {
 		return api.Reject(api.ErrInvalid, api.CodePartitionConfig)
 	}
-	return s.checkUpdatedComponent(req)
+	return nil
 }
 
 // countCPUs returns the CPUs of the largest node, and of all nodes, in the job's first partition.

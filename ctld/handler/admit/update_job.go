@@ -220,8 +220,10 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		return []api.Failure{*failure}, nil
 	}
 	fields, err := u.runSubmitScript(c.fields)
-	if err == nil {
-		err = u.apply(fields)
+	if fromScript := u.messages; err == nil {
+		if err = u.apply(fields); err != nil {
+			u.messages = fromScript // the warnings are about a job that will not exist
+		}
 	}
 	if c.messages == nil {
 		c.messages = u.messages
