@@ -19,6 +19,7 @@ type knownDifference struct {
 	got          string   // matches Muster's value
 	anyOrder     bool     // the values have the same lines, in any order
 	extraLines   string   // the values are equal without Muster's lines that match this
+	extraText    string   // the values are equal without the matches of this in Muster's
 	missingLines string   // the values are equal without Slurm's lines that match this
 	reason       string   // printed on the compatibility page; write it for Slurm users
 }
@@ -111,6 +112,9 @@ func (k knownDifference) matches(d *Difference) bool {
 		if rest := withoutLines(d.Got, regexp.MustCompile(k.extraLines)); rest != d.Want && !d.isHint(rest) {
 			return false
 		}
+	}
+	if k.extraText != "" && regexp.MustCompile(k.extraText).ReplaceAllString(d.Got, "") != d.Want {
+		return false
 	}
 	if k.missingLines != "" && withoutLines(d.Want, regexp.MustCompile(k.missingLines)) != d.Got {
 		return false

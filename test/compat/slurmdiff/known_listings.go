@@ -20,6 +20,7 @@ func listingDifferences() []knownDifference {
 		{where: "stdout", key: `sacct .*(NodeList).*`, want: `[a-z0-9 |\n]*`, got: `[a-z0-9 |\n]*`, reason: placementReason},
 		{where: "stdout", key: `sacct .*-N n1 .*`, extraLines: "done|bad", reason: placementReason},
 		{where: "stdout", key: `sacct .*Comment.*`, want: `[a-z0-9 |\n]*`, got: `[a-z0-9 |\n]*\bfirst\b[a-z0-9 |\n]*`, reason: "Muster always stores a job's comment in accounting; Slurm does so only if configured to."},
+		{where: "stdout", key: `sacct .*`, extraText: `license/foo=1,`, reason: "Muster records every license among a job's TRES; Slurm records only those in `AccountingStorageTRES`."},
 		{where: "stdout", key: `sacct .*(AssocID|QOSRAW).*`, reason: "Muster derives these IDs from the association and QOS names."},
 		{where: "stdout", key: `sacct .*(Ave|Max|Min|TRESUsage).*`, want: "(?s)(run1|run2|done|bad|batch|energy=0|[|\n])*", reason: "Muster measures the usage of short jobs; the recorded Slurm cluster did not."},
 		{where: "stdout", key: `sacct -X .*-S now-1hours .*`, extraLines: `held|beg(in|\+)|arr(ay|\+)|dep(ends|\+)|gpus|gone|<J([4-79]|12)>`, reason: "Muster also lists jobs that are pending or were canceled before they could start: the record exists as soon as the job is submitted."},
