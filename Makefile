@@ -340,7 +340,7 @@ $(MKDOCS_ENV)/bin/mkdocs:
 generate:
 	$(GO) generate ./internal/wire
 	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
-	@if command -v protoc >/dev/null; then \
+	@if git diff --quiet HEAD -- api/pb/muster.proto 2>/dev/null; then :; elif command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
 

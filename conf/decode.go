@@ -47,6 +47,9 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 		out[i] = setting{key: k, value: none}
 		if value := k.tagValue("default"); value != nil {
 			out[i].value = d.decodeValue(at, k, value, field)
+			if k.Tag.Get("since") != "" { // or no file could be applied before the upgrade is finalized
+				field.SetZero()
+			}
 		}
 		value, isWritten := written[at]
 		if !isWritten {

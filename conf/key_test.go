@@ -123,3 +123,14 @@ func TestReference_StartsWithCommonKeys(t *testing.T) {
 		t.Errorf("the first section is:\n%s", first)
 	}
 }
+
+func TestDecode_StoresNoDefaultOfANewKey(t *testing.T) {
+	var table struct {
+		Released uint32 `toml:"released" default:"30"`
+		Added    uint32 `toml:"added" default:"30" since:"2"`
+	}
+	new(decoder).decodeTable("", nil, &table)
+	if table.Released != 30 || table.Added != 0 {
+		t.Errorf("got %+v, want only the default of the released key", table)
+	}
+}

@@ -19,5 +19,6 @@
 //   - default, min and max are written like the value. hint is added to the error for a value beyond min or max.
 //   - common puts the key at the top of the reference page, and subject below a heading within its table. The subject of
 //     a struct applies to its fields.
-//   - since is the cluster version that introduced the key.
+//   - since is the cluster version that introduced the key. The default of such a key is shown but not stored, so its
+//     reader must take zero for it.
 package settings
