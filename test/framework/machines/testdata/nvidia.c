@@ -1,0 +1,73 @@
+// A stand-in for libnvidia-ml.so.1 and libcuda.so.1. Like the real ones, it lists the GPUs in /proc/driver/nvidia whose
+// device files the process may open, in the order of the bus.
+#include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+typedef unsigned int u32;
+typedef unsigned long long u64;
+enum { SUCCESS = 0, NOT_SUPPORTED = 3, DRIVER_NOT_LOADED = 9, TIMEOUT = 10, VERSION_MISMATCH = 18 };
+enum { CUDA_NO_DEVICE = 100, CUDA_DRIVER_MISMATCH = 803 };
+
+typedef struct { char model[96], uuid[96]; u32 domain, bus, device, minor; } gpu;
+static gpu gpus[64];
+static u32 count;
+
+static int read_file(const char *path, char *text, size_t size) {
+	int fd = open(path, O_RDONLY);
+	ssize_t n = fd < 0 ? -1 : read(fd, text, size - 1);
+	close(fd);
+	text[n < 0 ? 0 : n] = 0;
+	return n >= 0;
+}
+
+int nvmlInit_v2(void) {
+	char text[1024];
+	if (!read_file("/proc/driver/nvidia/version", text, sizeof text)) return DRIVER_NOT_LOADED;
+	if (!strstr(text, "570.86.15")) return VERSION_MISMATCH;
+	glob_t found = {0};
+	glob("/proc/driver/nvidia/gpus/*/information", 0, NULL, &found);
+	count = 0;
+	for (size_t i = 0; i < found.gl_pathc; i++) {
+		gpu *g = &gpus[count];
+		read_file(found.gl_pathv[i], text, sizeof text);
+		sscanf(text, "Model: %95[^\n] GPU UUID: %95s Bus Location: %x:%x:%x.0 Device Minor: %u",
+			g->model, g->uuid, &g->domain, &g->bus, &g->device, &g->minor);
+		snprintf(text, sizeof text, "/dev/nvidia%u", g->minor);
+		if (open(text, O_RDWR) < 0 && errno == ENXIO) count++;
+	}
+	globfree(&found);
+	return SUCCESS;
+}
+
+int nvmlShutdown(void) { return SUCCESS; }
+
+const char *nvmlErrorString(int error) {
+	return error == VERSION_MISMATCH ? "Driver/library version mismatch" : error == DRIVER_NOT_LOADED ? "Driver Not Loaded" : "Unknown Error";
+}
+
+int nvmlDeviceGetCount_v2(u32 *n) { *n = count; return SUCCESS; }
+int nvmlDeviceGetHandleByIndex_v2(u32 i, gpu **g) { *g = &gpus[i]; return SUCCESS; }
+
+#define QUERY(name, body, ...) int nvmlDeviceGet##name(gpu *g, __VA_ARGS__) { body; return SUCCESS; }
+
+typedef struct { char legacy[16]; u32 domain, bus, device, id, subsystem; char text[32]; } pci;
+QUERY(PciInfo_v3, *p = ((pci){.domain = g->domain, .bus = g->bus, .device = g->device}), pci *p)
+QUERY(UUID, snprintf(text, size, "%s", g->uuid), char *text, u32 size)
+QUERY(Name, snprintf(text, size, "%s", g->model), char *text, u32 size)
+QUERY(MinorNumber, *v = g->minor, u32 *v)
+QUERY(UtilizationRates, v[0] = v[1] = 0, u32 *v)
+QUERY(MemoryInfo, v[0] = v[1] = 24ULL << 30; v[2] = 0, u64 *v)
+QUERY(Temperature, *v = 40, int sensor, u32 *v)
+
+int nvmlEventSetCreate(void **set) { *set = gpus; return SUCCESS; }
+int nvmlDeviceRegisterEvents(gpu *g, u64 types, void *set) { return SUCCESS; }
+int nvmlEventSetWait_v2(void *set, void *event, u32 timeout) { usleep(timeout * 1000); return TIMEOUT; }
+
+int cuInit(u32 flags) {
+	int result = nvmlInit_v2();
+	return result == VERSION_MISMATCH ? CUDA_DRIVER_MISMATCH : result != SUCCESS || count == 0 ? CUDA_NO_DEVICE : SUCCESS;
+}
