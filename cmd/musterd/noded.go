@@ -23,6 +23,7 @@ import (
 	"muster/conf"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
+	"muster/internal/loopback"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/internal/panics"
@@ -282,15 +283,16 @@ func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Lis
 	}
 	cfg.Port = uint32(port.Addr().(*net.TCPAddr).Port)
 	host, _, err := net.SplitHostPort(addr)
+	hosts := []string{host}
 	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() {
-		host, err = outboundAddress(cfg.Controllers)
+		hosts, err = ownAddresses(cfg.Controllers)
 		if err != nil {
 			err = fmt.Errorf("find the local address that reaches the controllers: %w; set it with --steps HOST:PORT", err)
 			return nil, errors.Join(err, port.Close())
 		}
 	}
 	// The node name stands for its addresses in cluster.toml, which agents try first.
-	cfg.Addresses = []string{cfg.Name, host}
+	cfg.Addresses = append([]string{cfg.Name}, hosts...)
 	return port, nil
 }
 
@@ -315,18 +317,55 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 	return l, nil
 }
 
-// outboundAddress returns the local IP address used to reach a controller. It sends no packets.
-func outboundAddress(controllers []string) (string, error) {
+// ownAddresses returns the addresses at which other hosts reach this one. That is normally the one with which it reaches a
+// controller. It is a loopback address only on a host that has no network.
+func ownAddresses(controllers []string) ([]string, error) {
 	var errs error
+	var self string // a controller on this host
 	for _, c := range controllers {
 		first, _, _ := strings.Cut(c, ",")
-		conn, err := net.Dial("udp", first)
-		if err != nil {
+		switch ip, err := sourceAddress(first); {
+		case err != nil:
 			errs = errors.Join(errs, err)
-			continue
+		case ip.IsLoopback(): // Debian and Ubuntu resolve a host's own name to 127.0.1.1
+			self, _, _ = net.SplitHostPort(first)
+		default:
+			return []string{ip.String()}, nil
 		}
-		defer conn.Close()
-		return conn.LocalAddr().(*net.UDPAddr).IP.String(), nil
 	}
-	return "", errs
+	if self == "" {
+		return nil, errs
+	}
+	switch ip := primaryAddress(); {
+	case ip == nil:
+		return []string{self}, nil
+	case loopback.IsHost(self):
+		return []string{ip.String()}, nil
+	default: // the cluster may be on another network than ip, but its hosts reach the controller
+		return []string{ip.String(), self}, nil
+	}
+}
+
+// sourceAddress returns the local IP address of connections to HOST:PORT. It sends no packets.
+func sourceAddress(target string) (net.IP, error) {
+	conn, err := net.Dial("udp", target)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return conn.LocalAddr().(*net.UDPAddr).IP, nil
+}
+
+// primaryAddress returns the address of the default route, or else the host's first routable one, or nil.
+func primaryAddress() net.IP {
+	if ip, err := sourceAddress("192.0.2.1:9"); err == nil { // reserved for documentation, so it has no route of its own
+		return ip
+	}
+	addresses, _ := net.InterfaceAddrs() // the caller has a fallback
+	for _, a := range addresses {
+		if network, ok := a.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
+			return network.IP
+		}
+	}
+	return nil
 }
