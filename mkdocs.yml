@@ -70,6 +70,7 @@ nav:
           - Quick start: docs/admin/quick-start.md
           - Planning: docs/admin/planning.md
           - Installation: docs/admin/installation.md
+          - A lab: docs/admin/lab.md
           - Packages: docs/admin/packages.md
           - Directories, file systems and booting: docs/admin/site.md
           - Migrating from Slurm: docs/admin/migrating.md

@@ -8,7 +8,7 @@ import (
 // TestPlanRequest asks which of the site's health tests can run on which nodes.
 type TestPlanRequest struct {
 	Nodes string   `wire:"1"` // hostlist expression, or ALL
-	Tests []string `wire:"2"` // empty means all tests
+	Tests []string `wire:"2"` // empty means the site's tests or, if it has none, the built-in one
 }
 
 // TestPlanReply lists the tests that apply to at least one of the requested nodes.
@@ -31,10 +31,11 @@ type TestGroup struct {
 	Spares []string `wire:"2"`
 }
 
-// UntestedNode is a node that cannot run a test, with the reason.
+// UntestedNode is a node that cannot run a test, or need not, with the reason.
 type UntestedNode struct {
-	Name   string `wire:"1"`
-	Reason string `wire:"2"`
+	Name    string         `wire:"1"`
+	Reason  string         `wire:"2"`
+	Verdict health.Verdict `wire:"3"` // of a built-in check that needs no job; otherwise 0
 }
 
 // TestSubmitRequest submits one test job.

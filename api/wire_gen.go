@@ -2342,6 +2342,7 @@ func (t *TransfersReply) Code(coder *wire.Coder) {
 func (u *UntestedNode) Code(coder *wire.Coder) {
 	coder.String(1, &u.Name)
 	coder.String(2, &u.Reason)
+	wire.Uint(coder, 3, &u.Verdict)
 }
 
 // Code implements wire.Message.

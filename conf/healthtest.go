@@ -47,6 +47,9 @@ func (b *builder) healthTest(path string, t *healthTestTable) health.Test {
 	if test.Limit == job.Unlimited {
 		b.fail(path+".time_limit", "time_limit: a health test needs a finite limit, such as 10 minutes")
 	}
+	if health.IsBuiltinName(test.Name) {
+		b.fail(path+".name", "health test %s: the name is reserved for the built-in test; choose another", test.Name)
+	}
 	if test.User == "" {
 		b.fail(path+".user", "user: want a user name; omit the key to run the test as root")
 	}

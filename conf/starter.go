@@ -22,9 +22,10 @@ type Starter struct {
 	MaxNodeCount uint32
 	User         string // user that the controllers switch to; "" omits the key
 	Order        string // value of [policy] order; "" omits the key
-	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, for a file to which an
+	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, and def_share_per_gpu, for a file to which an
 	// administrator will add them.
-	ExpectGPUs bool
+	ExpectGPUs    bool
+	SubmitOnNodes bool // value of [access] submit_on_nodes
 	// Administrators lists the users with administrator rights besides root.
 	Administrators []string
 }
@@ -79,7 +80,13 @@ func Init(w io.Writer, s Starter) error {
 	if s.MaxNodeCount != 0 {
 		fmt.Fprintf(&b, "\n[limits]\n# Nodes with a dynamic join token register themselves, up to this number.\nmax_node_count = %d\n", s.MaxNodeCount)
 	}
+	if s.SubmitOnNodes {
+		b.WriteString("\n[access]\n# Users log in to the nodes, and submit there.\nsubmit_on_nodes = true\n")
+	}
 	writePolicy(&b, s.Nodes, s.Order, s.Administrators)
+	if s.ExpectGPUs {
+		b.WriteString("# A job with GPUs that names no CPUs or memory gets its GPUs' share of the node.\ndef_share_per_gpu = true\n")
+	}
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
 	}

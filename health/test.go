@@ -114,7 +114,7 @@ type TestResult struct {
 	Job         job.ID       `wire:"4"`
 	Nodes       []string     `wire:"5"` // one node or a pair
 	Measurement *Measurement `wire:"6"` // nil if the test reported none
-	Detail      string       `wire:"7"` // why the test did not pass
+	Detail      string       `wire:"7"` // why the test did not pass, or what a built-in check has verified
 }
 
 // Evaluate returns the result of j, an ended job that ran the test. The last line of the job's
@@ -135,6 +135,8 @@ func (t *Test) Evaluate(j *job.Job) TestResult {
 		result.Verdict = VerdictPassed
 		if result.Detail != "" {
 			result.Verdict = VerdictFailed
+		} else if IsBuiltinName(t.Name) && result.Measurement == nil {
+			result.Detail = lastLine
 		}
 	case j.State == job.Failed && j.Attempt.Result.ExitCode == SkipStatus:
 		result.Verdict = VerdictSkipped

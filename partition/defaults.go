@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 
+	"muster/gres"
 	"muster/job"
 )
 
@@ -23,6 +24,26 @@ func (pol *Policy) GPUDefaultsFor(r *job.Request, p *Partition) job.GPUDefaults 
 	}
 	if r.Memory.Normalized().Per != job.MemoryUnset {
 		d.MemoryMB = 0
+	}
+	return d
+}
+
+// GPUShareFor reports whether a request in partition p, which may be nil, gets at least its GPUs' share of each node's cores,
+// and of its memory. A job with --mem-per-cpu gets no further CPUs, which would multiply its memory.
+func (pol *Policy) GPUShareFor(r *job.Request, p *Partition) (cores, memory bool) {
+	if !pol.SharePerGPU || !r.GRES.HasGPUs() {
+		return false, false
+	}
+	unit := r.Memory.Normalized().Per
+	namesCPUs := r.Size.CPUsPerTask > 0 || r.Size.MinCPUsPerNode > 0 || r.Size.Overcommit || pol.CPUsPerGPUFor(r, p) > 0
+	return !namesCPUs && unit != job.MemoryPerCPU, unit == job.MemoryUnset && pol.GPUDefaultsFor(r, p).MemoryMB == 0
+}
+
+// GPUDefaultsOf is like GPUDefaultsFor, and adds the memory that its GPUs' share has given a job that has started.
+func (pol *Policy) GPUDefaultsOf(j *job.Job, p *Partition) job.GPUDefaults {
+	d := pol.GPUDefaultsFor(j.Request, p)
+	if _, memory := pol.GPUShareFor(j.Request, p); memory && j.Alloc != nil {
+		d.MemoryMB = j.Alloc.MemoryMB / max(1, j.Request.CountGRESOn(gres.GPU, uint32(len(j.Alloc.Nodes))))
 	}
 	return d
 }
@@ -51,5 +72,6 @@ func (pol *Policy) MemoryFor(r *job.Request, p *Partition) job.Memory {
 // nodes: with --mem=0, or if memory is tracked and there is no default.
 func (pol *Policy) GrantsAllMemory(r *job.Request, p *Partition) bool {
 	m := pol.MemoryFor(r, p)
-	return m.MB == 0 && (m.Per != job.MemoryUnset || pol.TrackMemory)
+	_, isShare := pol.GPUShareFor(r, p)
+	return !isShare && m.MB == 0 && (m.Per != job.MemoryUnset || pol.TrackMemory)
 }

@@ -221,6 +221,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &p.Tasks)
 	wire.Struct(coder, 7, &p.Permissions)
 	wire.Struct(coder, 8, &p.Priority)
+	coder.Bool(9, &p.SharePerGPU)
 	wire.Struct(coder, 10, &p.DefMemory)
 	wire.Struct(coder, 11, &p.MaxMemory)
 	wire.Struct(coder, 14, &p.GRES)

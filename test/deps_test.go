@@ -32,6 +32,7 @@ func importRules() []importRule {
 	)
 	return []importRule{
 		{"internal/...", "", "internal packages know nothing of the domain"},
+		{"examples/health", "", "it only embeds scripts"},
 		{"gres/...", "gres/...", "devices do not depend on jobs"},
 		{"job/... health event", base, "the job model does not depend on the cluster, storage or RPCs"},
 		{"partition/... conf/settings accounting/...", model + " accounting/... slurm/field", "the cluster model does not depend on the state or daemons"},
@@ -54,7 +55,7 @@ func importRules() []importRule {
 		{"ctld/gateway", protocol, "the gateway is a process of its own, which reaches the cluster only through RPCs"},
 		{"ctld/http/httprpc ctld/http/rest/...", protocol + " ctld/handler/flowcontrol ctld/http/httprpc ctld/http/rest/...", "HTTP handlers reach the cluster only through RPCs"},
 
-		{"noded/...", protocol + " noded/... agent conf gres/... health/hostcheck", "nodes do not depend on the replicated state or the scheduler"},
+		{"noded/...", protocol + " noded/... agent conf examples/health gres/... health/hostcheck", "nodes do not depend on the replicated state or the scheduler"},
 		{"noded/shepherd noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch", "",
 			"the shepherd outlives noded, runs as root and must stay small"},
 		{"cmd/muster-shepherd noded/shepherd/launcher", "noded/shepherd noded/shepherd/launcher noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch",
@@ -62,7 +63,7 @@ func importRules() []importRule {
 
 		{"cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... health/hostcheck ctld/store/restore ctld/handler/accounts slurm/...", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
+		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon health noded/health/selftest noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}

@@ -1,4 +1,4 @@
-// Command muster-user-helper builds containers, stages data, fills the node's cache, serves muster ssh and examines the output of failed jobs.
+// Command muster-user-helper builds containers, stages data, fills the node's cache, serves muster ssh, tests the node and examines the output of failed jobs.
 // noded runs it as the job's user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
@@ -15,12 +15,14 @@ import (
 	"time"
 
 	"muster/api/remote"
+	"muster/health"
 	"muster/noded/container"
 	"muster/noded/container/bundle"
 	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
 	"muster/noded/data/postmortem"
 	"muster/noded/data/transfer"
+	"muster/noded/health/selftest"
 	"muster/noded/shepherd"
 	"muster/noded/shepherd/launcher"
 	"muster/noded/steps/sshserver"
@@ -70,6 +72,8 @@ func run(args []string) int {
 		return probe(args[0])
 	case command == postmortem.Command:
 		return exitCode(shepherd.RunHelper(args, postmortem.Serve))
+	case command == health.BuiltinCommand && len(args) == 2:
+		return selftest.Main(args[0], args[1])
 	case command == remote.Command:
 		return serveSSH()
 	case command == container.NoopCommand:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -87,14 +88,26 @@ func writeBundle(c *cli.Context, socket string) error {
 	}
 	client := api.New(socket)
 	defer client.Close()
+	return saveBundle(c.App.Writer, client, c.String("node"), func() (*os.File, error) {
+		return os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	})
+}
+
+// saveBundle records the support bundle of a node in the file that create returns, and tells w its name.
+func saveBundle(w io.Writer, client *api.Client, node string, create func() (*os.File, error)) error {
 	client.SetTimeout(bundleTimeout)
 	var reply api.BundleReply
-	if err := api.MethodBundle.Invoke(client, &api.BundleRequest{Node: c.String("node")}, &reply); err != nil {
+	if err := api.MethodBundle.Invoke(client, &api.BundleRequest{Node: node}, &reply); err != nil {
 		return fmt.Errorf("record the bundle: %w", err)
 	}
-	if err := os.WriteFile(file, reply.JSON, 0o600); err != nil {
+	f, err := create()
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "Wrote the bundle of node %s to %s. It includes host names and serial numbers; read it before you publish it.\n", reply.Node, file)
+	_, err = f.Write(reply.JSON)
+	if err := errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(w, "Wrote the bundle of node %s to %s. It includes host names and serial numbers; read it before you publish it.\n", reply.Node, f.Name())
 	return err
 }

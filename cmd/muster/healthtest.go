@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -37,9 +38,11 @@ const (
 func healthTestCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "test",
-		Usage:     "run the site's health tests on nodes, and report the nodes that fail or are slow",
+		Usage:     "check that jobs and GPUs work on nodes, or run the site's health tests there",
 		UsageText: "muster health test NODES [--test NAME]... [--timeout DURATION] [--tolerance PERCENT] [--json]",
-		Description: "Submits the tests of [[health.test]] in cluster.toml as exclusive jobs and waits for them. NODES is a\n" +
+		Description: "Without configured tests, or with --test builtin, it runs jobs that check the confinement of CPUs and GPUs, the\n" +
+			"GPUs' libraries, containers, PMIx and the network. That changes nothing, and a failure writes a support bundle.\n\n" +
+			"Otherwise it submits the tests of [[health.test]] in cluster.toml as exclusive jobs. NODES is a\n" +
 			"hostlist or ALL; drained nodes in it are tested too. If a pair fails or is slow, each of its nodes\n" +
 			"runs again with a known-good node. A node that fails gets a condition, and a pass clears it. A slow\n" +
 			"node is only reported. Interrupting the command cancels its jobs.\n\n" +
@@ -91,7 +94,29 @@ func runHealthTests(c *cli.Context) error {
 	if err := writeTestReports(c.App.Writer, reports, c.Bool("json")); err != nil {
 		return err
 	}
+	runner.writeBundles(reports)
 	return testExitError(reports)
+}
+
+// maxBundles is the number of failed nodes whose support bundles one run writes.
+const maxBundles = 3
+
+// writeBundles writes the support bundles of the first nodes that have failed a built-in check to temporary files.
+func (r *testRunner) writeBundles(reports []nodetest.Report) {
+	var nodes []string
+	for _, report := range reports {
+		for _, n := range report.Nodes {
+			if health.IsBuiltinName(report.Test) && n.Status == nodetest.Failed && len(nodes) < maxBundles && !slices.Contains(nodes, n.Node) {
+				nodes = append(nodes, n.Node)
+			}
+		}
+	}
+	for _, node := range nodes {
+		create := func() (*os.File, error) { return os.CreateTemp("", "muster-bundle-"+node+"-*.json") }
+		if err := saveBundle(r.progress.out, r.client, node, create); err != nil {
+			r.progress.printf("node %s: %v", node, err)
+		}
+	}
 }
 
 // testRunner submits test jobs and waits for their results.

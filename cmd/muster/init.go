@@ -20,7 +20,7 @@ func initCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "init",
 		Usage:     "create a cluster with this host as its first controller",
-		UsageText: "muster init [--name NAME] [--conf FILE | --import /etc/slurm/slurm.conf] [--node]",
+		UsageText: "muster init [--name NAME] [--conf FILE | --import /etc/slurm/slurm.conf] [--node | --lab]",
 		Description: "Run as root. It creates the certificate authority and /etc/muster/cluster.toml, starts the services, and\n" +
 			"prints the muster join commands for the other hosts. It keeps existing keys, data and configuration, so it is\n" +
 			"safe to run again.",
@@ -29,6 +29,7 @@ func initCommand() *cli.Command {
 			&cli.StringFlag{Name: "conf", Usage: "use a copy of this cluster `FILE` instead of generating one"},
 			&cli.StringFlag{Name: "import", Usage: "convert this slurm.conf `FILE`, and list the changes in behavior"},
 			&cli.BoolFlag{Name: "node", Usage: "run jobs on this host too"},
+			&cli.BoolFlag{Name: "lab", Usage: "like --node, and let users submit jobs on every node that joins"},
 			&cli.StringFlag{Name: "controller", DefaultText: "the short host name", Usage: "`NAME` of this controller"},
 			&cli.StringFlag{Name: "address", DefaultText: "the controller's name", Usage: "`HOST` name or IP address at which other hosts reach this controller"},
 			portFlag("port", "6817", "`PORT` of the controllers; change it to run beside Slurm"),
@@ -56,7 +57,8 @@ func initCluster(c *cli.Context) error {
 		Port:       uint16(c.Uint("port")),
 		NodePort:   uint16(c.Uint("node-port")),
 		HTTPPort:   uint16(c.Uint("http-port")),
-		Node:       c.Bool("node"),
+		Node:       c.Bool("node") || c.Bool("lab"),
+		Lab:        c.Bool("lab"),
 	})
 }
 

@@ -15,6 +15,7 @@ func (a *Access) Code(coder *wire.Coder) {
 	coder.Bool(5, &a.NoUserTokens)
 	wire.Uint(coder, 6, &a.MaxTokenLifespan)
 	wire.Uint(coder, 7, &a.KeepEnvironments)
+	coder.Bool(8, &a.SubmitOnNodes)
 }
 
 // Code implements wire.Message.

@@ -38,6 +38,8 @@ type Requirements struct {
 	// MaxCPUsPerNode and MaxCPUsPerSocket are those of the partition; nil means no limit.
 	MaxCPUsPerNode, MaxCPUsPerSocket *uint32
 
+	CoreShare, MemoryShare bool // see partition.Policy.GPUShareFor
+
 	GRES       GRESRequirements
 	WholeNodes bool // allocate whole nodes (--exclusive)
 	// Isolated keeps other jobs off the job's nodes, although it is allocated only what it
@@ -96,6 +98,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	if req.Isolated {
 		req.MaxCoreSharers = 0
 	}
+	req.CoreShare, req.MemoryShare = pol.GPUShareFor(r, p)
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
 	req.setGRES(&r.GRES, s)
@@ -343,6 +346,10 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 	if req.ThreadsUsed > 0 {
 		usable = min(usable, req.ThreadsUsed)
 	}
+	needed := cpus
+	if req.CoreShare {
+		cpus = max(cpus, req.coresOfGPUs(h, share)*usable)
+	}
 	share.Cores = (cpus + usable - 1) / usable
 	if req.TasksPerCore > 0 && !req.Overcommit {
 		share.Cores = max(share.Cores, (tasks+req.TasksPerCore-1)/req.TasksPerCore)
@@ -379,7 +386,37 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 		cpus = cpus / h.Threads * usable
 	}
 	share.MemoryMB = req.memoryMB(h, cpus, gpus)
+	if req.MemoryShare {
+		share.MemoryMB = max(req.memoryMB(h, needed, gpus), req.memoryOfGPUs(h, share))
+	}
 	return share.MemoryMB <= h.total.MemoryMB && (req.MaxMemory == 0 || share.MemoryMB <= req.MaxMemory)
+}
+
+// coresOfGPUs returns the cores that go with the GPUs of a share, within the limits that the job would then violate.
+func (req *Requirements) coresOfGPUs(h *Host, share *NodeShare) int {
+	cores := int(h.partOfGPUs(int64(h.Cores), share))
+	if req.SocketBound() { // all GPUs may be on one socket
+		cores /= max(1, int(h.Size.Sockets))
+	}
+	if req.LimitsCPUs() {
+		cores = min(cores, req.maxCores(h, share))
+	}
+	return cores
+}
+
+// memoryOfGPUs is like coresOfGPUs for memory, in MB.
+func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
+	mb := h.partOfGPUs(h.total.MemoryMB, share)
+	return min(mb, cmp.Or(req.MaxMemory, req.MaxMemoryPerCPU*int64(share.CPUs), mb))
+}
+
+// partOfGPUs returns the fraction of total that a share has of the host's GPUs, including those that are out of service.
+func (h *Host) partOfGPUs(total int64, share *NodeShare) int64 {
+	var installed int64
+	for _, k := range h.GPUs {
+		installed += int64(h.Kinds[k].Total)
+	}
+	return total * h.CountGPUs(&share.Resources) / max(1, installed)
 }
 
 func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {

@@ -199,7 +199,7 @@ func (c *Campaign) baseline() *Baseline {
 			values = append(values, toFloat(best.Measurement))
 		}
 	}
-	if len(values) < 2 {
+	if len(values) < 2 || health.IsBuiltinName(c.plan.Name) { // the latter runs on nodes of any kind
 		return nil
 	}
 	b := newBaseline(values, c.tolerance)

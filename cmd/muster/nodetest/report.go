@@ -58,7 +58,7 @@ func (c *Campaign) Report() Report {
 		}
 	}
 	for _, n := range c.plan.Unable {
-		report.Nodes = append(report.Nodes, NodeReport{Node: n.Name, Status: Untested, Detail: n.Reason})
+		report.Nodes = append(report.Nodes, NodeReport{Node: n.Name, Status: c.statusOf(n.Verdict), Detail: n.Reason})
 	}
 	for _, r := range c.results {
 		if r.Job == 0 { // it could not be submitted
@@ -74,7 +74,11 @@ func (c *Campaign) Report() Report {
 func (c *Campaign) judge(node string, baseline *Baseline) NodeReport {
 	history := c.history[node]
 	if len(history) == 0 {
-		return NodeReport{Node: node, Status: Untested, Detail: "no other node is available for the pair"}
+		report := NodeReport{Node: node, Status: Untested, Detail: "no other node is available for the pair"}
+		if health.IsBuiltinName(c.plan.Name) {
+			report.Status = Skipped // a single server is a complete cluster
+		}
+		return report
 	}
 	decisive, isDecided := c.decisive[node]
 	result := c.bestPass(node)
@@ -85,28 +89,35 @@ func (c *Campaign) judge(node string, baseline *Baseline) NodeReport {
 		result = &history[len(history)-1]
 	}
 
-	report := NodeReport{Node: node, Status: Untested, Job: result.Job, Detail: result.Detail}
+	report := NodeReport{Node: node, Status: c.statusOf(result.Verdict), Job: result.Job, Detail: result.Detail}
 	report.Value, report.Unit = splitMeasurement(result.Measurement)
 	for _, other := range result.Nodes {
 		if other != node {
 			report.Partner = other
 		}
 	}
-	switch result.Verdict {
-	case health.VerdictPassed:
-		report.Status = Passed
-		if baseline.isComparable(result.Measurement) && *report.Value < baseline.Threshold {
-			report.Status = Slow
-			report.Detail = fmt.Sprintf("%.0f%% below the median", 100*(1-*report.Value/baseline.Median))
-		}
-	case health.VerdictFailed:
-		report.Status = Failed
-	case health.VerdictInconclusive:
-		report.Status = Inconclusive
-	case health.VerdictSkipped:
-		report.Status = Skipped
+	if report.Status == Passed && baseline.isComparable(result.Measurement) && *report.Value < baseline.Threshold {
+		report.Status = Slow
+		report.Detail = fmt.Sprintf("%.0f%% below the median", 100*(1-*report.Value/baseline.Median))
 	}
 	return report
+}
+
+func (c *Campaign) statusOf(v health.Verdict) Status {
+	switch v {
+	case health.VerdictPassed:
+		return Passed
+	case health.VerdictFailed:
+		return Failed
+	case health.VerdictInconclusive:
+		if health.IsBuiltinName(c.plan.Name) { // the program is not in doubt, and names the direction
+			return Failed
+		}
+		return Inconclusive
+	case health.VerdictSkipped:
+		return Skipped
+	}
+	return Untested
 }
 
 func splitMeasurement(m *health.Measurement) (value *float64, unit string) {

@@ -83,6 +83,9 @@ func (o *InitOptions) checkAgainst(file *conf.File, path string) error {
 	if o.Name != "" && o.Name != file.Cluster.Name {
 		return fmt.Errorf("%s names the cluster %s, and a cluster cannot be renamed once it has started; omit --name", path, file.Cluster.Name)
 	}
+	if o.Lab && !file.Cluster.Access.SubmitOnNodes {
+		return fmt.Errorf("--lab changes only a generated file; use --node instead, and set submit_on_nodes = true under [access] in %s", path)
+	}
 	otherNodePort := o.NodePort != 0 && slices.ContainsFunc(file.Nodes, func(n conf.Daemon) bool { return n.Port != o.NodePort })
 	if otherNodePort || conflicts(self, &JoinOptions{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
 		return errConfigExists(path)
@@ -118,7 +121,7 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	case o.Config != "":
 		text, err = givenText(o.Config, self)
 	default:
-		text, err = starterText(self)
+		text, err = starterText(self, o.Lab)
 	}
 	if err != nil {
 		return nil, err
@@ -138,15 +141,16 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	return []byte(text), nil
 }
 
-func starterText(self conf.Daemon) (string, error) {
+func starterText(self conf.Daemon, isLab bool) (string, error) {
 	starter := conf.Starter{
-		Name:         "cluster",
-		TimeZone:     conf.HostZone(),
-		Order:        partition.OrderBalanced,
-		Controllers:  []conf.Daemon{self},
-		MaxNodeCount: defaultMaxNodeCount,
-		ExpectGPUs:   true,
-		User:         defaultUser(),
+		Name:          "cluster",
+		TimeZone:      conf.HostZone(),
+		Order:         partition.OrderBalanced,
+		Controllers:   []conf.Daemon{self},
+		MaxNodeCount:  defaultMaxNodeCount,
+		ExpectGPUs:    true,
+		SubmitOnNodes: isLab,
+		User:          defaultUser(),
 	}
 	if os.Geteuid() != 0 {
 		me, err := nss.System{}.CurrentUser(context.Background())

@@ -31,6 +31,7 @@ type InitOptions struct {
 	NodePort uint16
 	HTTPPort uint16
 	Node     bool // make this host a compute node too
+	Lab      bool // set [access] submit_on_nodes
 }
 
 // Init creates a cluster with this host as its only running controller, waits until it responds or
@@ -87,7 +88,7 @@ func (h *Host) Init(ctx context.Context, o InitOptions) error {
 	if err := h.printInvitations(ctx, client, active, o.NodePort); err != nil {
 		return err
 	}
-	h.printNextSteps(self)
+	h.printNextSteps(self, o.Node)
 	return nil
 }
 
@@ -200,7 +201,7 @@ func (h *Host) joinOwnNode(ctx context.Context, self conf.Daemon, port uint16) e
 	if err != nil {
 		return err
 	}
-	return h.Join(ctx, JoinOptions{Token: token, Controllers: self.Endpoints(), Name: self.Name, Port: port})
+	return h.join(ctx, JoinOptions{Token: token, Controllers: self.Endpoints(), Name: self.Name, Port: port})
 }
 
 // isController reports whether this host has the certificate of the named controller.
@@ -284,16 +285,23 @@ func (h *Host) printInvitations(ctx context.Context, client *controllerClient, a
 	return nil
 }
 
-func (h *Host) printNextSteps(self conf.Daemon) {
+func (h *Host) printNextSteps(self conf.Daemon, isNode bool) {
 	h.printf("\nNext steps:")
 	if h.Layout.Socket != api.DefaultSocket {
 		h.printf("  export %s=%s", api.SocketEnv, ShellQuote(h.Layout.Socket))
 	}
 	h.printf("  sinfo                  list the nodes")
+	if isNode {
+		h.printf("  %-21s  check that jobs and GPUs work", "muster health test "+self.Name)
+	}
 	h.printf("  srun hostname          run a first job, as an ordinary user")
 	h.printf("  muster doctor          check the hosts for mistakes")
 	h.printf("  muster token create    create another token")
 	if self.HTTPPort != 0 {
 		h.printf("  muster web             print a sign-in link for the web interface")
+	}
+	if os.Geteuid() == 0 && cmp.Or(os.Getenv("SUDO_USER"), "root") == "root" {
+		h.printf("\nYou are working as root, whose batch jobs cannot use srun. To run jobs, create a user with the same UID on every host:\n" +
+			"  useradd --create-home --shell /bin/bash --uid 2000 NAME\n  su - NAME")
 	}
 }

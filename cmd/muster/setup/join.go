@@ -69,6 +69,14 @@ func (o *JoinOptions) complete() error {
 // Join gives the host the role of the token, and waits until the role is operational or ctx ends.
 // If the host already has a valid certificate for that role, the token is not used.
 func (h *Host) Join(ctx context.Context, o JoinOptions) error {
+	err := h.join(ctx, o)
+	if err == nil && o.Token.Role() == identity.Compute {
+		h.printf("To check that its jobs and GPUs work, run this on a controller: muster health test %s", cmp.Or(o.Name, ShortHostName()))
+	}
+	return err
+}
+
+func (h *Host) join(ctx context.Context, o JoinOptions) error {
 	if err := o.complete(); err != nil {
 		return err
 	}

@@ -23,6 +23,10 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		// Root on the node could impersonate an administrator with a job there.
 		return deniedOnComputeNode(node)
 	}
+	if c := a.Store.Snapshot().Cluster(); c != nil && c.Access.SubmitOnNodes && r.Caller.UID != 0 {
+		r.Caller.Unprivileged = true
+		return nil
+	}
 	creds := new(jobCredentials)
 	// A public read, such as a ping, must not wait for a leader.
 	if r.Caller.UID != 0 && !m.Public {
@@ -37,7 +41,7 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		r.Caller.Unprivileged = true
 		return creds.restrict(&r.Caller, node, func() (nss.Account, error) { return a.Names.Account(ctx, r.Caller.UID, nss.ShortWait) })
 	case m.LeaderOnly:
-		return denied("only users with a job on compute node %s may make changes from it", node)
+		return denied("only users with a job on compute node %s may make changes from it; use a login host, or ask an administrator to set [access] submit_on_nodes", node)
 	case m.OwnerOnly:
 		return denied("only users with a job on compute node %s may read their private data from it", node)
 	}

@@ -1,8 +1,9 @@
-// Package healthtest handles the RPCs of `muster health test`, which runs site-defined health tests
+// Package healthtest handles the RPCs of `muster health test`, which runs health tests
 // on request. The command decides which nodes to pair.
 package healthtest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,13 +39,17 @@ func authorize(snap *state.Snapshot, r *service.Request) error {
 	return nil
 }
 
-// findTest returns the configured test with the given name.
-func findTest(snap *state.Snapshot, name string) (*health.Test, error) {
+// findTest returns the test with the given name. A built-in one runs as the caller, or as an ordinary user for root.
+func findTest(snap *state.Snapshot, r *service.Request, name string) (*health.Test, error) {
 	config := &snap.Cluster().Health
-	if test := config.Test(name); test != nil {
+	user := r.Caller.User
+	if r.Caller.UID == 0 {
+		user = "nobody"
+	}
+	if test := cmp.Or(config.Test(name), health.BuiltinTest(name, user)); test != nil {
 		return test, nil
 	}
-	return nil, &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("test %q is not configured", name), Hint: "the tests are: " + strings.Join(testNames(config), ", ")}
+	return nil, &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("test %q is not configured", name), Hint: "the tests are: " + strings.Join(append(testNames(config), health.BuiltinGroup), ", ")}
 }
 
 func testNames(config *health.Config) []string {
@@ -55,21 +60,40 @@ func testNames(config *health.Config) []string {
 	return names
 }
 
+// selectTests returns the named tests. Without names, those are the site's or, if it has none, the built-in ones.
+func selectTests(snap *state.Snapshot, r *service.Request, wanted []string) ([]*health.Test, error) {
+	if len(wanted) == 0 {
+		wanted = testNames(&snap.Cluster().Health)
+	}
+	var names []string
+	if len(wanted) == 0 || slices.Contains(wanted, health.BuiltinGroup) {
+		for _, check := range health.Builtins {
+			names = append(names, string(check))
+		}
+	}
+	var tests []*health.Test
+	for _, name := range append(names, wanted...) {
+		if name == health.BuiltinGroup || slices.ContainsFunc(tests, func(t *health.Test) bool { return t.Name == name }) {
+			continue
+		}
+		test, err := findTest(snap, r, name)
+		if err != nil {
+			return nil, err
+		}
+		tests = append(tests, test)
+	}
+	return tests, nil
+}
+
 // planTests handles health.test.plan.
 func planTests(ctx context.Context, core service.Core, r *service.Request, req *api.TestPlanRequest) (*api.TestPlanReply, error) {
 	snap := core.Snapshot()
 	if err := authorize(snap, r); err != nil {
 		return nil, err
 	}
-	configured := testNames(&snap.Cluster().Health)
-	if len(configured) == 0 {
-		return nil, &api.Error{Kind: api.ErrState, Text: "no health tests are configured",
-			Hint: "add a [[health.test]] table to cluster.toml and run muster conf apply; see docs/admin/node-tests.md"}
-	}
-	for _, name := range req.Tests {
-		if _, err := findTest(snap, name); err != nil {
-			return nil, err
-		}
+	tests, err := selectTests(snap, r, req.Tests)
+	if err != nil {
+		return nil, err
 	}
 	names, err := service.ExpandNodes(snap, req.Nodes)
 	if err != nil {
@@ -81,10 +105,8 @@ func planTests(ctx context.Context, core service.Core, r *service.Request, req *
 	}
 
 	reply := &api.TestPlanReply{}
-	for _, name := range configured {
-		test := snap.Cluster().Health.Test(name)
-		isSelected := len(req.Tests) == 0 || slices.Contains(req.Tests, name)
-		if !isSelected || !slices.ContainsFunc(names, test.Covers) {
+	for _, test := range tests {
+		if !slices.ContainsFunc(names, test.Covers) {
 			continue
 		}
 		builder, err := testjob.NewBuilder(ctx, snap, test, core.Now())
@@ -110,6 +132,10 @@ func planTest(snap *state.Snapshot, builder *testjob.Builder, test *health.Test,
 		}
 		if !requested[n.Name] {
 			others = append(others, n)
+			continue
+		}
+		if verdict, detail := testjob.JudgeWithoutJob(snap.Cluster(), health.Builtin(test.Name), n); verdict != 0 {
+			plan.Unable = append(plan.Unable, api.UntestedNode{Name: n.Name, Reason: detail, Verdict: verdict})
 			continue
 		}
 		location, err := builder.Locate(n, job.TriggerRequest)
@@ -154,7 +180,7 @@ func submitTest(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	result, answered := r.PriorResult(core, r.CommandID(0))
 	if !answered {
-		cmd, err := buildSubmit(ctx, snap, req, core.Now())
+		cmd, err := buildSubmit(ctx, snap, r, req, core.Now())
 		if err != nil {
 			return nil, err
 		}
@@ -172,8 +198,8 @@ func submitTest(ctx context.Context, core service.Core, r *service.Request, req 
 	return &api.SubmitReply{Jobs: result.Jobs}, nil
 }
 
-func buildSubmit(ctx context.Context, snap *state.Snapshot, req *api.TestSubmitRequest, now job.Time) (*state.Submit, error) {
-	test, err := findTest(snap, req.Test)
+func buildSubmit(ctx context.Context, snap *state.Snapshot, r *service.Request, req *api.TestSubmitRequest, now job.Time) (*state.Submit, error) {
+	test, err := findTest(snap, r, req.Test)
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +261,7 @@ func testStatus(ctx context.Context, core service.Core, r *service.Request, req 
 		case j.State == job.Pending:
 			reply.Pending = append(reply.Pending, j.ID)
 		case j.IsTerminal():
-			test, err := findTest(snap, j.Request.HealthTest.Name)
+			test, err := findTest(snap, r, j.Request.HealthTest.Name)
 			if err != nil {
 				return nil, err
 			}

@@ -3,7 +3,6 @@ package healthtest
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 
 	"muster/api"
@@ -69,11 +68,16 @@ func TestPlan(t *testing.T) {
 	}
 }
 
-func TestPlan_NoTests(t *testing.T) {
+func TestPlan_DefaultsToTheBuiltinTest(t *testing.T) {
 	c := handlertest.NewFromConfig(t, nodesConfig, Methods())
-	err := c.Call(t, 0, api.MethodTestPlan, &api.TestPlanRequest{Nodes: "n1"}, &api.TestPlanReply{})
-	if err == nil || !strings.Contains(err.Error(), "no health tests are configured") {
-		t.Errorf("got %v, want an error that says that there are no tests", err)
+	var reply api.TestPlanReply
+	if err := c.Call(t, 0, api.MethodTestPlan, &api.TestPlanRequest{Nodes: "n1"}, &reply); err != nil || len(reply.Tests) != len(health.Builtins) {
+		t.Fatalf("got %+v, %v; want every built-in check", reply, err)
+	}
+	for _, plan := range reply.Tests {
+		if health.Builtin(plan.Name).UsesGPUs() && (len(plan.Unable) != 1 || plan.Unable[0].Verdict != health.VerdictSkipped) {
+			t.Errorf("got %+v, want a node without GPUs to be skipped", plan)
+		}
 	}
 }
 

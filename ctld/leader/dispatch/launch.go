@@ -147,7 +147,7 @@ func newJobInfo(snap *state.Snapshot, j *job.Job, r *job.Request) *pb.JobInfo {
 	if c := snap.Cluster(); c != nil {
 		info.Cluster = c.Name
 		info.TimeZone = c.TimeZone
-		defaults := c.Policy.GPUDefaultsFor(r, snap.Partition(j.Alloc.Partition))
+		defaults := c.Policy.GPUDefaultsOf(j, snap.Partition(j.Alloc.Partition))
 		info.DefCpusPerGpu = uint32(defaults.CPUs)
 		info.DefMemoryPerGpuMb = defaults.MemoryMB
 	}

@@ -129,7 +129,7 @@ func (p *plan) cancellation(j *job.Job) *state.Terminate {
 	switch {
 	case j.State.HasEnded() || j.Attempt.Cancel != nil:
 		return nil
-	case p.config.Test(j.Request.HealthTest.Name) == nil:
+	case p.config.Test(j.Request.HealthTest.Name) == nil && !health.IsBuiltinName(j.Request.HealthTest.Name):
 		cmd.Detail = "the test is no longer configured"
 	case isIdleTest && p.delaysOtherJobs(j):
 		cmd.Detail = "other jobs are waiting for its nodes"

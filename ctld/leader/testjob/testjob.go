@@ -1,4 +1,4 @@
-// Package testjob builds the jobs that run site-defined health tests ([[health.test]] in
+// Package testjob builds the jobs that run health tests, both built in and site-defined ([[health.test]] in
 // cluster.toml), for the leader's loop and for `muster health test`.
 package testjob
 
@@ -68,6 +68,9 @@ func NewBuilder(ctx context.Context, snap *state.Snapshot, test *health.Test, no
 		reservations: map[job.NodeID]*partition.Reservation{},
 	}
 	b.assignPartitions()
+	if len(b.refusals) > 0 && health.IsBuiltinName(test.Name) && user.UID != 0 { // nobody has chosen the user, or given it an account
+		return NewBuilder(ctx, snap, health.BuiltinTest(test.Name, "root"), now)
+	}
 	b.assignReservations(now)
 	return b, nil
 }
@@ -177,6 +180,11 @@ func (b *Builder) Build(nodes []*partition.Node, suspect string, trigger job.Tes
 	}
 	if suspect != "" && !slices.Contains(request.Placement.Nodes, suspect) {
 		return nil, fmt.Errorf("the suspect %s is not one of the tested nodes", suspect)
+	}
+	if health.IsBuiltinName(b.test.Name) {
+		if err := fitToBuiltin(&request, health.Builtin(b.test.Name), nodes[0]); err != nil {
+			return nil, err
+		}
 	}
 	request.Partitions = []string{location.Partition}
 	request.Reservation = location.Reservation

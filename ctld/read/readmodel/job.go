@@ -98,7 +98,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	p := v.snap.Partition(firstItem(r.Partition))
 	terms := v.snap.Terms(j)
 	r.Memory = terms.Memory
-	r.GPUDefaults = v.cluster.Policy.GPUDefaultsFor(q, p)
+	r.GPUDefaults = v.cluster.Policy.GPUDefaultsOf(j, p)
 	r.Times.Limit = timeLimit(j, &terms)
 	r.Count = v.counts(j, p)
 	v.fillOptional(r, j, p, &terms)

@@ -1,0 +1,72 @@
+package hardware
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"muster/test/framework/cluster"
+	"muster/test/framework/machines"
+)
+
+// bootLab sets up two servers. The name of the one that joins sorts first, so it runs the scripts of jobs on both.
+func bootLab(t *testing.T, options string) (first, second *machines.Host) {
+	first = machines.Boot(t, "zeus", machines.Workstation(2))
+	second = machines.Boot(t, "athena", machines.Workstation(1))
+	first.Connect(second)
+	out := first.Init(options)
+	wantText(t, out, "muster health test zeus", "You are working as root")
+	wantText(t, second.Join(out), "muster health test athena")
+	return first, second
+}
+
+func wantText(t *testing.T, got string, want ...string) {
+	t.Helper()
+	for _, w := range want {
+		if !strings.Contains(got, w) {
+			t.Errorf("%q is missing from:\n%s", w, got)
+		}
+	}
+}
+
+func TestLab_UsersWorkOnAnyServer(t *testing.T) {
+	t.Parallel()
+	first, second := bootLab(t, "--lab")
+	wantText(t, first.User("scontrol show node zeus"), "NodeAddr=10.77.0.1 ")
+	for _, h := range []*machines.Host{first, second} {
+		wantText(t, h.User("id=$(sbatch --parsable --wait -N2 --wrap 'srun hostname'); muster logs $id; muster why $id"), "zeus\n", "athena\n", "completed")
+		wantText(t, h.User("srun -N2 --gpus-per-node=1 hostname; salloc -N2 srun true"), "zeus", "athena")
+		wantText(t, h.User("id=$(sbatch --parsable --hold --wrap true); scancel $id; sacct -X -j $id"), "CANCELLED")
+	}
+
+	// A node still acts neither as root nor with an administrator's rights.
+	user := cluster.OrdinaryUser(t)
+	first.Root("sacctmgr -i add account lab; sacctmgr -i add user " + user + " account=lab adminlevel=admin")
+	for name, command := range map[string]string{"root": "sbatch --wrap true", user: "scontrol update nodename=zeus state=drain reason=x"} {
+		if out := second.Try(name, command); out.Code == 0 {
+			t.Errorf("%s on a node may run %s", name, command)
+		}
+	}
+	wantChecks(t, first, "ALL", 0, map[string]string{"network": "passed"})
+}
+
+func TestNode_RefusesUsersWithoutJobsOutsideALab(t *testing.T) {
+	t.Parallel()
+	_, second := bootLab(t, "")
+	wantText(t, second.Try(cluster.OrdinaryUser(t), "sbatch --wrap true").Stderr, "submit_on_nodes")
+}
+
+func TestNewCluster_GivesAJobTheShareOfItsGPUs(t *testing.T) {
+	t.Parallel()
+	h := machines.Boot(t, "lab", machines.Workstation(2))
+	h.Init("")
+	if got, want := h.User("srun --gpus=2 nproc"), h.User("sinfo -h -o %c"); got != want {
+		t.Errorf("a job with all GPUs runs on %s of %s CPUs", got, want)
+	}
+	total, err := strconv.Atoi(h.User("sinfo -h -o %m"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	out := h.User(`sbatch -Q --wait --gpus=1 -o out --wrap 'srun -c1 scontrol -d show job $SLURM_JOB_ID; srun -c1 dd if=/dev/zero of=/dev/null bs=1200M count=1'; cat out`)
+	wantText(t, out, " Mem="+strconv.Itoa(total/2)+" ", "1+0 records out")
+}
