@@ -167,10 +167,10 @@ func parseCacheRequest(c *cli.Context) (*api.CacheRequest, error) {
 
 // resolveUID returns the ID of a user that is given by name or number.
 func resolveUID(ctx context.Context, name string) (uint32, error) {
-	if uid, err := strconv.ParseUint(name, 10, 32); err == nil {
+	user, err := nss.System{}.UserByName(ctx, name)
+	if uid, parseErr := strconv.ParseUint(name, 10, 32); parseErr == nil && errors.Is(err, nss.ErrUnknown) {
 		return uint32(uid), nil
 	}
-	user, err := nss.System{}.UserByName(ctx, name)
 	return user.UID, err
 }
 

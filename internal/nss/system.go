@@ -1,6 +1,7 @@
 package nss
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,12 @@ const (
 	exitNotFound = 2
 )
 
+// The columns that identify an entry of passwdDB or groupDB.
+const (
+	nameColumn = 0
+	idColumn   = 2
+)
+
 const (
 	// lookupTimeout bounds one run of getent. A cold cache and hundreds of groups can take many seconds.
 	lookupTimeout = 30 * time.Second
@@ -37,31 +44,31 @@ type System struct{}
 
 var _ Source = System{}
 
-// User returns the user with a name or a numeric ID.
+// User returns the user with a name or else a numeric ID, in the order of chown(1).
 func (System) User(ctx context.Context, key string) (User, error) {
-	line, err := findEntry(ctx, passwdDB, key)
-	if err != nil {
-		return User{}, fmt.Errorf("user %.64s: %w", key, err)
-	}
-	return parseUser(line)
+	return findUser(ctx, key, nameColumn, idColumn)
 }
 
 // UserByName implements Source.
-func (s System) UserByName(ctx context.Context, name string) (User, error) {
-	u, err := s.User(ctx, name)
-	if err == nil && u.Name != name { // a number, or another spelling
+func (System) UserByName(ctx context.Context, name string) (User, error) {
+	u, err := findUser(ctx, name, nameColumn)
+	if err == nil && u.Name != name { // another spelling
 		return User{}, fmt.Errorf("user %.64s: %w", name, ErrUnknown)
 	}
 	return u, err
 }
 
 // UserByID implements Source.
-func (s System) UserByID(ctx context.Context, uid uint32) (User, error) {
-	u, err := s.User(ctx, formatID(uid))
-	if err == nil && u.UID != uid {
-		return User{}, fmt.Errorf("user %d: %w, which returned UID %d", uid, ErrUnknown, u.UID)
+func (System) UserByID(ctx context.Context, uid uint32) (User, error) {
+	return findUser(ctx, formatID(uid), idColumn)
+}
+
+func findUser(ctx context.Context, key string, columns ...int) (User, error) {
+	line, err := findEntry(ctx, passwdDB, key, columns)
+	if err != nil {
+		return User{}, fmt.Errorf("user %.64s: %w", key, err)
 	}
-	return u, err
+	return parseUser(line)
 }
 
 // CurrentUser returns the user of this process.
@@ -88,9 +95,14 @@ func (System) Users(ctx context.Context, names []string) (map[string]User, error
 	add(readFile(passwdDB))
 	var remaining []string
 	for name, isValid := range wanted {
-		if isValid {
-			remaining = append(remaining, name)
+		if !isValid {
+			continue
 		}
+		key, err := passwdKey(ctx, name)
+		if err != nil {
+			return users, err
+		}
+		remaining = append(remaining, key)
 	}
 	for batch := range slices.Chunk(remaining, maxKeys) {
 		entries, err := getent(ctx, passwdDB, batch...)
@@ -102,9 +114,14 @@ func (System) Users(ctx context.Context, names []string) (map[string]User, error
 	return users, nil
 }
 
-// Group returns the group with a name or a numeric ID.
+// Group returns the group with a name or else a numeric ID. It finds a name that consists of digits only in
+// /etc/group, because no standard program asks a directory for one.
 func (System) Group(ctx context.Context, key string) (Group, error) {
-	line, err := findEntry(ctx, groupDB, key)
+	return findGroup(ctx, key, nameColumn, idColumn)
+}
+
+func findGroup(ctx context.Context, key string, columns ...int) (Group, error) {
+	line, err := findEntry(ctx, groupDB, key, columns)
 	if err != nil {
 		return Group{}, fmt.Errorf("group %.64s: %w", key, err)
 	}
@@ -120,8 +137,8 @@ func (System) Group(ctx context.Context, key string) (Group, error) {
 }
 
 // GroupByID implements Source.
-func (s System) GroupByID(ctx context.Context, gid uint32) (Group, error) {
-	return s.Group(ctx, formatID(gid))
+func (System) GroupByID(ctx context.Context, gid uint32) (Group, error) {
+	return findGroup(ctx, formatID(gid), idColumn)
 }
 
 // GroupIDs implements Source.
@@ -163,24 +180,56 @@ func listMemberships(ctx context.Context, name string) (gids []string, err error
 	return strings.Fields(strings.TrimPrefix(line, name)), CheckDaemons("/")
 }
 
-// findEntry returns the line of passwdDB or groupDB with a name or a numeric ID.
-func findEntry(ctx context.Context, database, key string) (string, error) {
-	if !isValidKey(key) {
-		return "", ErrUnknown
+// findEntry returns the line of passwdDB or groupDB that has key in one of the columns, which it tries in order.
+func findEntry(ctx context.Context, database, key string, columns []int) (line string, err error) {
+	for _, column := range columns {
+		if line, err = searchColumn(ctx, database, key, column); !errors.Is(err, ErrUnknown) {
+			break
+		}
 	}
-	column := 0
-	if _, err := parseID(key); err == nil {
-		column = 2
+	return line, err
+}
+
+func searchColumn(ctx context.Context, database, key string, column int) (line string, err error) {
+	if !isValidKey(key) || column == idColumn && !isNumber(key) {
+		return "", ErrUnknown
 	}
 	for line := range strings.Lines(readFile(database)) {
 		if f := strings.SplitN(line, ":", 4); len(f) == 4 && f[column] == key && isValidKey(f[0]) {
 			return line, nil
 		}
 	}
-	text, err := getent(ctx, database, key)
-	line, _, _ := strings.Cut(text, "\n")
+	query := key
+	switch {
+	case column == nameColumn && database == passwdDB:
+		if query, err = passwdKey(ctx, key); err != nil {
+			return "", err
+		}
+	case column == nameColumn && isNumber(key):
+		return "", ErrUnknown
+	}
+	text, err := getent(ctx, database, query)
+	line, _, _ = strings.Cut(text, "\n")
+	if f := strings.SplitN(line, ":", 4); err == nil && len(f) == 4 && isNumber(key) && f[column] != key {
+		return "", ErrUnknown
+	}
 	return line, err
 }
+
+// passwdKey returns the key with which getent finds a named user. getent takes any number for a UID, whereas id(1)
+// tries it as a name first. The entry may still be another user's, so the caller must compare its name.
+func passwdKey(ctx context.Context, name string) (string, error) {
+	if !isNumber(name) {
+		return name, nil
+	}
+	out, status, err := run(ctx, "id", "-u", name)
+	if status == 1 || errors.Is(err, exec.ErrNotFound) {
+		return name, nil // getent tells an unknown user from an unavailable service
+	}
+	return strings.TrimSpace(string(out.Bytes)), err
+}
+
+func isNumber(key string) bool { return strings.Trim(key, "0123456789") == "" }
 
 // readFile returns the local file of a database, or "" if it cannot be read. getent then decides.
 func readFile(database string) string {
@@ -198,29 +247,35 @@ func getent(ctx context.Context, database string, keys ...string) (string, error
 	if !hasGetent() {
 		return "", ErrUnknown
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "getent", append([]string{database}, keys...)...)
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
-	cmd.WaitDelay = time.Second // a child of an NSS module may keep the pipe open
-	out := capture.Head{Max: maxOutputBytes}
-	cmd.Stdout = &out
-	err := cmd.Run()
-	exit, hasExited := errors.AsType[*exec.ExitError](err)
+	out, status, err := run(ctx, "getent", append([]string{database}, keys...)...)
 	switch {
 	case out.Truncated && database != groupDB: // a group's members are not needed
 		return "", fmt.Errorf("%w: getent %s printed more than %d bytes", ErrUnavailable, database, out.Max)
-	case hasExited && exit.ExitCode() == exitNotFound: // also the status for a source that fails
-		if err := CheckDaemons("/"); err != nil {
-			return string(out.Bytes), err
-		}
-		return string(out.Bytes), ErrUnknown
-	case err == nil || errors.Is(err, exec.ErrWaitDelay):
-		return string(out.Bytes), nil
-	case ctx.Err() != nil:
-		return "", fmt.Errorf("%w: getent %s timed out", ErrUnavailable, database)
+	case status == exitNotFound: // also the status for a source that fails
+		return string(out.Bytes), cmp.Or(CheckDaemons("/"), ErrUnknown)
+	case err != nil:
+		return "", err
 	}
-	return "", fmt.Errorf("%w: getent %s: %w", ErrUnavailable, database, err)
+	return string(out.Bytes), nil
+}
+
+// run runs a program that asks the name service. status is -1 if it did not exit. Errors wrap ErrUnavailable.
+func run(ctx context.Context, program string, args ...string) (out *capture.Head, status int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "LC_ALL=C"}
+	cmd.WaitDelay = time.Second // a child of an NSS module may keep the pipe open
+	out = &capture.Head{Max: maxOutputBytes}
+	cmd.Stdout = out
+	err = cmd.Run()
+	switch {
+	case err == nil || errors.Is(err, exec.ErrWaitDelay):
+		return out, 0, nil
+	case ctx.Err() != nil:
+		return out, -1, fmt.Errorf("%w: %s %s timed out", ErrUnavailable, program, args[0])
+	}
+	return out, cmd.ProcessState.ExitCode(), fmt.Errorf("%w: %s %s: %w", ErrUnavailable, program, args[0], err)
 }
 
 func parseUser(line string) (User, error) {

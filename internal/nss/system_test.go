@@ -50,6 +50,34 @@ func fakeGetent(t *testing.T, script string) string {
 	return dir
 }
 
+func TestSystem_NameOfDigitsPrecedesUID(t *testing.T) {
+	dir := fakeGetent(t, `shift; for key; do case $key in
+		72001) echo other:x:72001:1:::;;
+		72002) echo 72001:x:72002:1:::;;
+		72003) echo 202312345678:x:72003:1:::;;
+		*) exit 2;; esac; done`)
+	const id = "#!/bin/sh\ncase $2 in 72001|72002) echo 72002;; 202312345678) echo 72003;; 72009) kill $$;; *) exit 1;; esac"
+	if err := os.WriteFile(filepath.Join(dir, "id"), []byte(id), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for key, want := range map[string]uint32{"72001": 72002, "72002": 72002, "202312345678": 72003} {
+		if u, err := (System{}).User(t.Context(), key); err != nil || u.UID != want {
+			t.Errorf("user %s: got %+v, %v, want UID %d", key, u, err, want)
+		}
+	}
+	for name, want := range map[string]error{"72001": nil, "72002": ErrUnknown, "72008": ErrUnknown, "72009": ErrUnavailable} {
+		if _, err := (System{}).UserByName(t.Context(), name); !errors.Is(err, want) {
+			t.Errorf("name %s: got %v, want %v", name, err, want)
+		}
+	}
+	if u, err := (System{}).UserByID(t.Context(), 72001); err != nil || u.Name != "other" {
+		t.Errorf("UID 72001: got %+v, %v", u, err)
+	}
+	if users, err := (System{}).Users(t.Context(), []string{"72001", "202312345678"}); err != nil || len(users) != 2 {
+		t.Errorf("got %v, %v, want both users", users, err)
+	}
+}
+
 func TestSystem_FailureIsNeitherUnknownNorEmpty(t *testing.T) {
 	for _, script := range []string{"exit 1", "kill -SEGV $$", "echo garbage", "seq 500000"} {
 		fakeGetent(t, script)
@@ -135,6 +163,9 @@ func TestUserOfAnotherModule(t *testing.T) {
 		if gids, err := (System{}).GroupIDs(t.Context(), u); err != nil || !slices.Equal(gids, []uint32{61235, 61236}) {
 			t.Errorf("got the groups %v, %v", gids, err)
 		}
+		if u, err := (System{}).User(t.Context(), "61234"); err != nil || u.UID != 61237 {
+			t.Errorf("a name that is another user's UID: got %+v, %v", u, err)
+		}
 		if u, err := (System{}).UserByID(t.Context(), 0); err != nil || u.Name != "root" {
 			t.Errorf("a user of the files: got %+v, %v", u, err)
 		}
@@ -150,7 +181,7 @@ func TestUserOfAnotherModule(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"nsswitch.conf": "passwd: files extrausers\ngroup: files extrausers\n",
-		"passwd":        "extra:x:61234:61235::/home/extra:/bin/sh\n",
+		"passwd":        "extra:x:61234:61235::/home/extra:/bin/sh\n61234:x:61237:61235::/:/bin/sh\n",
 		"group":         "extras:x:61235:\nmore:x:61236:extra\n",
 		"shadow":        "",
 	} {

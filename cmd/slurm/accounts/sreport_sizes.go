@@ -130,12 +130,13 @@ func (g *sizeGroups) columns() []column {
 func (r *usageReport) controllerFilter() (filter api.UsageFilter, err error) {
 	filter.Partitions = cli.SplitList(r.args["partitions"])
 	for _, w := range cli.SplitList(r.args["gid"]) {
-		n, err := strconv.ParseUint(w, 10, 32) // a deleted group can only be given by ID
-		gid := uint32(n)
+		gid, err := cli.LookupGID(w)
 		if err != nil {
-			if gid, err = cli.LookupGID(w); err != nil {
+			n, parseErr := strconv.ParseUint(w, 10, 32) // a deleted group can only be given by ID
+			if parseErr != nil {
 				return filter, err
 			}
+			gid = uint32(n)
 		}
 		filter.GIDs = append(filter.GIDs, gid)
 	}

@@ -264,7 +264,10 @@ func printShareFields(in *cli.Invocation) {
 func filterShares(in *cli.Invocation, shares []api.ShareRecord, o *tableOptions) []api.ShareRecord {
 	users := cli.SplitList(o.flags["users"])
 	if len(users) == 0 && !o.has("all") {
-		users = []string{cli.UserName(fmt.Sprint(in.UID))}
+		users = []string{fmt.Sprint(in.UID)}
+		if me, err := cli.LookupUser("", in.UID); err == nil {
+			users[0] = me.Name
+		}
 	}
 	accounts := cli.SplitList(o.flags["accounts"])
 	if o.has("verbose") {

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"strconv"
 
+	"muster/internal/nss"
 	"muster/slurm/dataparser"
 )
 
@@ -51,5 +53,8 @@ func (in *Invocation) EndDocument(w *dataparser.Writer, cluster string, errors [
 // currentGroupName returns the name of this process's group, or its numeric ID if the host has no
 // name for it.
 func currentGroupName() string {
-	return GroupName(strconv.Itoa(os.Getgid()))
+	if g, err := (nss.System{}).GroupByID(context.Background(), uint32(os.Getgid())); err == nil {
+		return g.Name
+	}
+	return strconv.Itoa(os.Getgid())
 }

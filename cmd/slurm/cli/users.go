@@ -70,10 +70,14 @@ func remappedUID(uidMap, jobUID string) uint32 {
 
 // LookupUser finds a user by name or numeric ID. An empty name selects defaultUID.
 func LookupUser(name string, defaultUID uint32) (*nss.User, error) {
+	var u nss.User
+	var err error
 	if name == "" {
 		name = strconv.FormatUint(uint64(defaultUID), 10)
+		u, err = nss.System{}.UserByID(context.Background(), defaultUID)
+	} else {
+		u, err = nss.System{}.User(context.Background(), name)
 	}
-	u, err := nss.System{}.User(context.Background(), name)
 	if errors.Is(err, nss.ErrUnknown) {
 		return nil, fmt.Errorf("Could not find user %s", name)
 	}

@@ -32,7 +32,7 @@ type Filter struct {
 // NewFilter returns a filter for q that also enforces the caller's visibility.
 func NewFilter(q *api.JobQuery, vis service.Visibility) *Filter {
 	f := &Filter{
-		q: q, visibility: vis, names: setof.List(q.Names), nodes: setof.List(q.Nodes), accounts: setof.List(q.Accounts), qos: setof.List(q.QOS),
+		q: q, visibility: vis, users: setof.List(q.Users), names: setof.List(q.Names), nodes: setof.List(q.Nodes), accounts: setof.List(q.Accounts), qos: setof.List(q.QOS),
 		partitions: setof.List(q.Partitions), reservations: setof.List(q.Reservations), licenses: setof.List(q.Licenses), jobs: map[api.JobRef]bool{},
 	}
 	for _, ref := range q.Jobs {
@@ -44,12 +44,7 @@ func NewFilter(q *api.JobQuery, vis service.Visibility) *Filter {
 				f.uids = map[uint32]bool{}
 			}
 			f.uids[uint32(n)] = true
-			continue
 		}
-		if f.users == nil {
-			f.users = map[string]bool{}
-		}
-		f.users[u] = true
 	}
 	return f
 }
