@@ -78,18 +78,18 @@ func clearEntry(top *os.File, name string, moved *int) error {
 
 // moveUp removes an entry or, if it is a non-empty directory, moves it into top.
 func moveUp(dir *os.File, name string, top *os.File, moved *int) error {
+	if gone, err := removeAt(dir, name); gone || err != nil {
+		return err
+	}
+	if os.Geteuid() != 0 { // moving a directory requires write permission on it
+		unix.Fchmodat(int(dir.Fd()), name, 0o700, 0)
+	}
+	// NFS and others lack RENAME_NOREPLACE. An unused name stays unused, because this process owns top.
 	for {
-		if gone, err := removeAt(dir, name); gone || err != nil {
-			return err
-		}
-		if os.Geteuid() != 0 { // moving a directory requires write permission on it
-			unix.Fchmodat(int(dir.Fd()), name, 0o700, 0)
-		}
 		*moved++
-		// If the name already exists, retry with the next one.
-		err := unix.Renameat2(int(dir.Fd()), name, int(top.Fd()), ".moved"+strconv.Itoa(*moved), unix.RENAME_NOREPLACE)
-		if err != unix.EEXIST {
-			return err
+		target := ".moved" + strconv.Itoa(*moved)
+		if unix.Fstatat(int(top.Fd()), target, &unix.Stat_t{}, unix.AT_SYMLINK_NOFOLLOW) != nil {
+			return unix.Renameat(int(dir.Fd()), name, int(top.Fd()), target)
 		}
 	}
 }
