@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -114,7 +116,7 @@ func ignoreUnsupported(err error) error {
 	return err
 }
 
-// treeCopy copies a file or a directory, with modes, modification times and symbolic links. It skips sockets, FIFOs and
+// treeCopy copies a file or a directory, with modes, modification times, symbolic and hard links. It skips sockets, FIFOs and
 // devices, which hold no data.
 type treeCopy struct {
 	meter *meter
@@ -128,6 +130,33 @@ type treeEntry struct {
 	name  string // of the copy
 	info  fs.FileInfo
 	isNew bool // a directory that the copy has created
+}
+
+// inode identifies a source file. The size and the time guard against file systems whose numbers are not unique.
+type inode struct {
+	device, number uint64
+	size, modified int64
+}
+
+// sharedCopy is the copy of an inode, to which its other names are linked.
+type sharedCopy struct {
+	mu   sync.Mutex // held while one of the names is copied
+	path string
+	info fs.FileInfo // nil until there is a copy
+}
+
+// link makes name a hard link to the copy, and reports whether it could. Not all file systems have hard links, and
+// another user may have replaced the copy in a shared directory.
+func (c *sharedCopy) link(name string) bool {
+	if c.info == nil || os.Link(c.path, name) != nil {
+		return false
+	}
+	info, err := os.Lstat(name)
+	if err == nil && os.SameFile(info, c.info) && sharedpath.OwnerOf(info) == sharedpath.OwnerOf(c.info) {
+		return true
+	}
+	os.Remove(name) // creating it reports any problem
+	return false
 }
 
 // run copies from to an entry of dir.
@@ -146,6 +175,7 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 	}
 	entries[0].name = name
 	copies := map[string]*sharedpath.Place{filepath.Dir(from.Path): dir} // of the directories, by their source
+	linked := map[inode]*sharedCopy{}
 	t.meter.done.Store(0)
 	t.meter.total.Store(totalBytes(entries))
 	files, filesCtx := errgroup.WithContext(ctx)
@@ -155,7 +185,13 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 		if parent := copies[filepath.Dir(e.from)]; e.info.IsDir() {
 			copies[e.from], err = e.createDir(parent)
 		} else {
-			files.Go(func() error { return t.copyFile(e, parent) })
+			shared := &sharedCopy{}
+			if stat := e.info.Sys().(*syscall.Stat_t); stat.Nlink > 1 {
+				key := inode{stat.Dev, stat.Ino, stat.Size, stat.Mtim.Nano()}
+				shared = cmp.Or(linked[key], shared)
+				linked[key] = shared
+			}
+			files.Go(func() error { return t.copyFile(e, parent, shared) })
 		}
 	}
 	if err := errors.Join(err, files.Wait(), ctx.Err()); err != nil {
@@ -259,7 +295,9 @@ func setAttributes(name string, source fs.FileInfo) error {
 	return errors.Join(ignoreUnsupported(os.Chmod(name, mode)), ignoreUnsupported(os.Chtimes(name, time.Time{}, source.ModTime())))
 }
 
-func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place) error {
+func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place, shared *sharedCopy) error {
+	shared.mu.Lock()
+	defer shared.mu.Unlock()
 	to := filepath.Join(parent.Path, e.name)
 	name := e.name
 	if t.partialName != nil {
@@ -270,10 +308,14 @@ func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place) error {
 			return fmt.Errorf("%s exists and is not a regular file", to)
 		}
 		os.Remove(dir + name) // left by an earlier try; creating it reports any problem
-		if e.info.Mode().IsRegular() {
-			err = t.writeFile(e, dir+name)
-		} else {
+		switch {
+		case !e.info.Mode().IsRegular():
 			err = copyLink(e.from, dir+name)
+		case shared.link(dir + name):
+			t.meter.done.Add(e.info.Size())
+		default:
+			shared.path = to
+			shared.info, err = t.writeFile(e, dir+name)
 		}
 		if err == nil && name != e.name {
 			err = os.Rename(dir+name, dir+e.name)
@@ -304,18 +346,18 @@ func copyLink(from, to string) error {
 	return os.Symlink(target, to)
 }
 
-func (t *treeCopy) writeFile(e *treeEntry, name string) error {
+func (t *treeCopy) writeFile(e *treeEntry, name string) (written fs.FileInfo, err error) {
 	in, err := os.Open(e.from)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer in.Close()
 	if info, err := in.Stat(); err != nil || sharedpath.OwnerOf(info) != sharedpath.OwnerOf(e.info) {
-		return cmp.Or(err, fmt.Errorf("%s was replaced during the copy", e.from))
+		return nil, cmp.Or(err, fmt.Errorf("%s was replaced during the copy", e.from))
 	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	err = t.copyData(out, in)
 	if err == nil && t.partialName != nil {
@@ -324,7 +366,8 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) error {
 	if err == nil {
 		err = setAttributes(sharedpath.DescriptorPath(out), e.info)
 	}
-	return errors.Join(err, out.Close())
+	written, statErr := out.Stat()
+	return written, errors.Join(err, statErr, out.Close())
 }
 
 // copyData copies the contents of a file, and keeps its holes; see lseek(2).

@@ -202,3 +202,36 @@ func TestRestoreLinks_WritesThroughNone(t *testing.T) {
 	}
 	wantTree(t, victim, map[string]string{})
 }
+
+func TestStaging_KeepsHardLinks(t *testing.T) {
+	data := writeTree(t, t.TempDir(), map[string]string{"set/a": "a", "set/sub/other": "o"})
+	if err := errors.Join(os.Link(data+"/set/a", data+"/set/sub/b"), os.Link(data+"/set/sub/other", data+"/outside")); err != nil {
+		t.Fatal(err)
+	}
+	results := t.TempDir()
+	req := &Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{data + "/set"}, Out: []job.FileCopy{{From: "set", To: results + "/"}}}}
+	for range 2 { // the second time replaces the files
+		if err := errors.Join(newStager(req).stageIn(t.Context()), newStager(req).stageOut(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		for _, dir := range []string{req.Scratch, results} {
+			wantTree(t, dir, map[string]string{"set/a": "a", "set/sub/b": "a", "set/sub/other": "o"})
+			var stat unix.Stat_t
+			if err := unix.Stat(dir+"/set/a", &stat); err != nil || stat.Nlink != 2 {
+				t.Errorf("%s/set/a has %d links (%v), want 2", dir, stat.Nlink, err)
+			}
+		}
+	}
+}
+
+func TestSharedCopy_LinksNoReplacedFile(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"written": "a", "planted": "b"})
+	info, err := os.Stat(dir + "/written")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if (&sharedCopy{path: dir + "/planted", info: info}).link(dir + "/new") {
+		t.Error("linked another file than the one that was written")
+	}
+	wantTree(t, dir, map[string]string{"written": "a", "planted": "b"})
+}
