@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"muster/internal/timezone"
 )
 
 // TimeError reports an invalid time specification. Slurm prints it on its own line before the
@@ -349,7 +351,7 @@ func (r *timeParser) resolve() (time.Time, error) {
 	if r.year < 0 {
 		r.year = r.nearestYear()
 	}
-	return time.Date(r.year, time.Month(r.month), r.day, r.hour, r.minute, r.second, 0, r.now.Location()), nil
+	return timezone.Date(r.year, time.Month(r.month), r.day, r.hour, r.minute, r.second, 0, r.now.Location()), nil
 }
 
 // nearestYear returns the year for a date that was given without one.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"muster/internal/timezone"
 )
 
 // Period is a reporting interval and the name that the user gave for it.
@@ -40,7 +42,7 @@ func ParsePeriod(name string, now time.Time) (Period, error) {
 // parseUnit parses a period other than a range. An hour is an instant, and so an empty period.
 func parseUnit(name string, now time.Time) (Period, bool) {
 	y, m, d := now.Date()
-	day := func(y int, m time.Month, d int) time.Time { return time.Date(y, m, d, 0, 0, 0, 0, now.Location()) }
+	day := func(y int, m time.Month, d int) time.Time { return timezone.Date(y, m, d, 0, 0, 0, 0, now.Location()) }
 	monday := d - (int(now.Weekday())+6)%7
 	named := map[string][2]time.Time{
 		"today":      {day(y, m, d), day(y, m, d+1)},

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"muster/internal/timezone"
 )
 
 // Schedule is a parsed cron schedule. The zero value never fires.
@@ -173,7 +175,16 @@ const maxSearchDays = 9 * 366
 
 // Next returns the first scheduled minute after t, in t's location, or the zero time if there is
 // none. A time skipped by daylight saving fires an hour later, and a repeated time fires once.
+// A schedule for every hour instead keeps its interval, as in cron(8).
 func (s *Schedule) Next(t time.Time) time.Time {
+	const everyHour = 1<<24 - 1
+	if s.hour == everyHour {
+		for at := t.Truncate(time.Minute).Add(time.Minute); s.matchesDay(at); at = at.Add(time.Minute) {
+			if s.minute>>at.Minute()&1 != 0 {
+				return at
+			}
+		}
+	}
 	year, month, day := t.Date()
 	for d := range maxSearchDays {
 		date := time.Date(year, month, day+d, 12, 0, 0, 0, t.Location()) // noon exists everywhere
@@ -189,7 +200,7 @@ func (s *Schedule) Next(t time.Time) time.Time {
 				if s.minute>>minute&1 == 0 {
 					continue
 				}
-				if at := time.Date(y, m, dd, h, minute, 0, 0, t.Location()); at.After(t) {
+				if at := timezone.Date(y, m, dd, h, minute, 0, 0, t.Location()); at.After(t) {
 					return at
 				}
 			}

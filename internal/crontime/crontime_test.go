@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	_ "time/tzdata"
 
 	"pgregory.net/rapid"
 )
@@ -68,6 +69,30 @@ func TestNext_DaylightSaving(t *testing.T) {
 	}
 	if want := "29T03:30+02 30T02:30+02 31T02:30+02 25T02:30+01 26T02:30+01 27T02:30+01"; strings.Join(got, " ") != want {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestNext_ClockChangesInEastAndWest(t *testing.T) {
+	for _, c := range []struct{ zone, schedule, from, want string }{
+		{"America/New_York", "30 2 * * *", "2027-03-14", "14T03:30-04 15T02:30-04"},
+		{"America/New_York", "30 1,2 * * *", "2027-03-14", "14T01:30-05 14T03:30-04 15T01:30-04"},
+		{"America/New_York", "30 * * * *", "2027-03-14", "14T00:30-05 14T01:30-05 14T03:30-04 14T04:30-04"},
+		{"America/New_York", "30 1 * * *", "2027-11-07", "07T01:30-04 08T01:30-05"},
+		{"America/New_York", "*/30 * * * *", "2027-11-07", "07T00:30-04 07T01:00-04 07T01:30-04 07T01:00-05 07T01:30-05 07T02:00-05"},
+		{"Europe/Berlin", "@hourly", "2027-10-31", "31T01:00+02 31T02:00+02 31T02:00+01 31T03:00+01"},
+	} {
+		zone, err := time.LoadLocation(c.zone)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, _ := Parse(c.schedule)
+		at, _ := time.ParseInLocation(time.DateOnly, c.from, zone)
+		for want := range strings.FieldsSeq(c.want) {
+			at = s.Next(at)
+			if got := at.Format("02T15:04-07"); got != want {
+				t.Errorf("%s in %s: got %s, want %s", c.schedule, c.zone, got, want)
+			}
+		}
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package timezone loads the cluster's time zone for display.
+// Package timezone loads the cluster's time zone for display, and converts its local times.
 package timezone
 
 import "time"
@@ -11,4 +11,13 @@ func LoadOrUTC(name string) *time.Location {
 		return time.UTC
 	}
 	return zone
+}
+
+// Date is like time.Date, but delays a time that a clock change skips by the length of the gap. time.Date does not
+// promise that, and returns an earlier time west of Greenwich.
+func Date(year int, month time.Month, day, hour, minute, second, nanosecond int, zone *time.Location) time.Time {
+	wanted := time.Date(year, month, day, hour, minute, second, nanosecond, time.UTC)
+	t := time.Date(year, month, day, hour, minute, second, nanosecond, zone)
+	_, offset := t.Zone()
+	return t.Add(max(0, wanted.Sub(t)-time.Duration(offset)*time.Second))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/format"
@@ -45,7 +46,7 @@ func (f *Filter) SetWindow(q *api.AcctQuery, hasStart, hasEnd bool, now time.Tim
 	case q.ByState:
 		q.From = second // states without a start time select the current state
 	default:
-		q.From = job.NewTime(time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location()))
+		q.From = job.NewTime(timezone.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location()))
 	}
 	if !hasEnd && q.ByState && q.From != 0 {
 		q.To = q.From // states without an end time select the state at the start time

@@ -9,6 +9,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 )
@@ -19,7 +20,7 @@ func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 	now := in.Now()
 	overridesPeriod := start != "" || q.allTime || q.onlyOpen || q.conditions["state"] != nil
 	if q.entity == "event" && !overridesPeriod {
-		q.from = job.NewTime(time.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
+		q.from = job.NewTime(timezone.Date(now.Year(), now.Month(), now.Day()-1, 0, 0, 0, 0, now.Location()))
 	}
 	for _, t := range []struct {
 		text string

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
@@ -261,8 +262,8 @@ func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptio
 	now := in.Now()
 	r.zone = now.Location()
 	y, m, d := now.Date()
-	from = time.Date(y, m, d-1, 0, 0, 0, 0, now.Location())
-	to = time.Date(y, m, d, 0, 0, 0, 0, now.Location())
+	from = timezone.Date(y, m, d-1, 0, 0, 0, 0, now.Location())
+	to = timezone.Date(y, m, d, 0, 0, 0, 0, now.Location())
 	var unknown error
 	if r.unit, unknown = parseTimeUnit(o.flags["time"]); unknown != nil { // fall back to minutes, as Slurm does
 		fmt.Fprintln(in.Stderr, unknown)

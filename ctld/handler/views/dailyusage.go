@@ -9,6 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/ctld/handler/service"
+	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -44,7 +45,7 @@ func (u *dailyUsage) read(ctx context.Context, core service.Core) ([]usageDay, e
 	now := core.Now().Std().In(zone)
 	days := make([]usageDay, usageDays)
 	for i := range days {
-		start := time.Date(now.Year(), now.Month(), now.Day()-(usageDays-1)+i, 0, 0, 0, 0, zone)
+		start := timezone.Date(now.Year(), now.Month(), now.Day()-(usageDays-1)+i, 0, 0, 0, 0, zone)
 		cached := slices.IndexFunc(u.days, func(day usageDay) bool { return day.start.Equal(start) && now.Before(day.expires) })
 		if cached >= 0 {
 			days[i] = u.days[cached]

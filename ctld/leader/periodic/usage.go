@@ -6,6 +6,7 @@ import (
 
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -58,5 +59,5 @@ func lastUsageReset(c *settings.Cluster, now job.Time) job.Time {
 	default:
 		return 0
 	}
-	return job.NewTime(time.Date(year, month, day, 0, 0, 0, 0, zone))
+	return job.NewTime(timezone.Date(year, month, day, 0, 0, 0, 0, zone))
 }

@@ -3,6 +3,7 @@ package reservation
 import (
 	"time"
 
+	"muster/internal/timezone"
 	"muster/job"
 	"muster/partition"
 )
@@ -41,8 +42,7 @@ func Advance(r *partition.Reservation, zone *time.Location) bool {
 // moveTo moves r, keeping its duration, to the local time in zone that t expresses as UTC.
 func moveTo(r *partition.Reservation, t time.Time, zone *time.Location) {
 	usual := job.NewTime(t)
-	start := job.NewTime(time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
-	start += max(0, usual-wallClock(start, zone)) // time.Date may return a time before the gap
+	start := job.NewTime(timezone.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), zone))
 	duration := r.End - r.Start
 	r.Start = start
 	r.End = start + duration
