@@ -11,10 +11,10 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
-	"unicode/utf8"
+	"unicode"
 
 	"golang.org/x/sys/unix"
+	eastasian "golang.org/x/text/width"
 )
 
 const (
@@ -103,10 +103,28 @@ func Format(text string, width, keys int) string {
 // column holds the cells of a column, beginning with the header.
 type column []string
 
+// runeWidth returns the number of terminal columns that r occupies, like wcwidth(3).
+func runeWidth(r rune) int {
+	switch kind := eastasian.LookupRune(r).Kind(); {
+	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		return 0
+	case kind == eastasian.EastAsianWide || kind == eastasian.EastAsianFullwidth:
+		return 2
+	}
+	return 1
+}
+
+func textWidth(text string) (width int) {
+	for _, r := range text {
+		width += runeWidth(r)
+	}
+	return width
+}
+
 // widest returns the width of the longest of the cells.
 func widest(cells []string) (width int) {
 	for _, cell := range cells {
-		width = max(width, utf8.RuneCountInString(cell))
+		width = max(width, textWidth(cell))
 	}
 	return width
 }
@@ -148,15 +166,25 @@ func layOut(rows [][]string, width, keys int) string {
 	return strings.Join(parts, "\n")
 }
 
+// align pads all cells but the last of each row. As in text/tabwriter, which cannot measure wide characters, a column
+// ends at a row that has no such cell in it.
 func align(rows [][]string) string {
-	var padded, out strings.Builder
-	w := tabwriter.NewWriter(&padded, 0, 0, gap, ' ', 0)
-	for _, row := range rows {
-		io.WriteString(w, strings.Join(row, "\t")+"\n") // a strings.Builder never fails
-	}
-	w.Flush()
-	for line := range strings.Lines(padded.String()) {
-		out.WriteString(strings.TrimRight(line, " \n") + "\n")
+	var out strings.Builder
+	var widths []int
+	for r, row := range rows {
+		last := len(row) - 1
+		widths = widths[:min(len(widths), last)]
+		line := ""
+		for c, cell := range row[:last] {
+			if c == len(widths) {
+				widths = append(widths, 0)
+				for i := r; i < len(rows) && c < len(rows[i])-1; i++ {
+					widths[c] = max(widths[c], textWidth(rows[i][c]))
+				}
+			}
+			line += cell + strings.Repeat(" ", widths[c]-textWidth(cell)+gap)
+		}
+		out.WriteString(strings.TrimRight(line+row[last], " ") + "\n")
 	}
 	return out.String()
 }
@@ -213,9 +241,12 @@ func wrapColumns(columns []column, width int) string {
 func Wrap(text string, width int) []string {
 	var lines []string
 	rest := []rune(text)
-	for width > 0 && len(rest) > width {
-		end := width
-		for i := width; i > 0 && rest[width] != ' '; i-- {
+	for width > 0 {
+		end := fittingRunes(rest, width)
+		if end == len(rest) {
+			break
+		}
+		for i := end; i > 0 && rest[end] != ' '; i-- {
 			if strings.ContainsRune(breakAfter, rest[i-1]) && strings.TrimSpace(string(rest[:i])) != "" {
 				end = i
 				break
@@ -228,4 +259,15 @@ func Wrap(text string, width int) []string {
 		}
 	}
 	return append(lines, string(rest))
+}
+
+// fittingRunes returns how many runes fit into a width. The first always does, so that wrapping makes progress.
+func fittingRunes(text []rune, width int) int {
+	for i, r := range text {
+		width -= runeWidth(r)
+		if width < 0 && i > 0 {
+			return i
+		}
+	}
+	return len(text)
 }

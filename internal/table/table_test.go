@@ -64,3 +64,15 @@ func TestWriteCSV_DefusesFormulas(t *testing.T) {
 		t.Errorf("got %q (%v), want %q", &out, err, want)
 	}
 }
+
+func TestFormat_MeasuresTerminalColumns(t *testing.T) {
+	const want = "name        id\n训练大模型  1\ncafe\u0301        2\n"
+	if got := Format("name\tid\n训练大模型\t1\ncafe\u0301\t2\n", 0, 1); got != want {
+		t.Errorf("got:\n%swant:\n%s", got, want)
+	}
+	for width, want := range map[int]string{1: "训 练 大 模 型", 5: "训练 大模 型", 10: "训练大模型"} {
+		if got := strings.Join(Wrap("训练大模型", width), " "); got != want {
+			t.Errorf("width %d: got %q, want %q", width, got, want)
+		}
+	}
+}
