@@ -85,7 +85,7 @@ func TestLoad_FullFile(t *testing.T) {
 		t.Errorf("partition long: %+v", p)
 	}
 	pol := c.Policy
-	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, SharedNICs: true, NICVariables: []string{"NCCL_IB_HCA"}, IMEXChannels: 2048}) {
+	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, NICVariables: []string{"NCCL_IB_HCA"}, IMEXChannels: 2048}) {
 		t.Errorf("devices: %+v", pol.GRES)
 	}
 	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []job.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||

@@ -129,7 +129,6 @@ type Tariff struct {
 // leader has sent its settings, confines jobs.
 type GRESPolicy struct {
 	Unconstrained bool     `wire:"1" toml:"gres.constrain" type:"negated" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
-	SharedNICs    bool     `wire:"165" toml:"gres.constrain_nics" type:"negated" default:"true" doc:"With constrain, restrict a fabric NIC that shares a PCIe switch with GPUs to the jobs that hold those GPUs or the whole node. If false, all jobs can open every RDMA NIC that is not a GRES."`
 	MixTypes      bool     `wire:"2" toml:"gres.one_type" type:"negated" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
 	UntypedSlices bool     `wire:"85" toml:"gres.untyped_slices" default:"false" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
 	IMEXChannels  uint32   `wire:"230" toml:"gres.imex_channel_count" default:"2048" max:"65535" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`

@@ -44,7 +44,6 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 	coder.Bool(2, &g.MixTypes)
 	wire.Texts(coder, 3, &g.NICVariables)
 	coder.Bool(85, &g.UntypedSlices)
-	coder.Bool(165, &g.SharedNICs)
 	wire.Uint(coder, 230, &g.IMEXChannels)
 }
 

@@ -126,14 +126,11 @@ func (m *migration) importCoreLimit(c *cgroupConf) {
 func (m *migration) importDeviceLimit(c *cgroupConf) {
 	gresTypes := m.slurm.Get("GresTypes")
 	gres := m.section("gres")
-	switch {
-	case !c.constrains("ConstrainDevices"):
+	if !c.constrains("ConstrainDevices") {
 		gres.setBool("constrain", false)
 		if gresTypes.Value != "" {
 			m.noteCarried(c.cause("ConstrainDevices"), "Slurm does not confine jobs to their GPUs and other devices, so constrain is false in [gres]; remove the key to confine them")
 		}
-	case hasItem(gresTypes, "gpu"):
-		gres.setBool("constrain_nics", false)
 	}
 	if hasItem(gresTypes, "gpu") {
 		gres.setBool("one_type", false)

@@ -14,7 +14,6 @@ import (
 func (inv *Inventory) WithConfig(w *settings.Node) *Inventory {
 	out := *inv
 	out.Unrestricted = w.GRES.Unconstrained
-	out.SharedNICs = w.GRES.SharedNICs
 	out.NICVariables = w.GRES.NICVariables
 	out.Address = w.TopologyAddress
 	out.AddressPattern = w.TopologyPattern

@@ -279,17 +279,12 @@ func (inv *Inventory) HostDevices() []Device {
 }
 
 // DeniedToJob returns the device files that a job with the given allocation may not open: the files of
-// other GRES devices, and of the fabric NICs of other GPUs.
+// other GRES devices. Other NICs stay open, because libfabric gives up on EFA if it cannot open them all.
 func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
 	if inv.Unrestricted {
 		return nil
 	}
-	held := allocation.GetDevices()
-	files := inv.unneededFiles(held, func(*Device) bool { return true })
-	if inv.SharedNICs || allocation.GetWholeNode() {
-		return files
-	}
-	return append(files, inv.deniedFabricFiles(held)...)
+	return inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })
 }
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may

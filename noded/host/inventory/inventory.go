@@ -29,7 +29,6 @@ type Inventory struct {
 	HugePageSizes                           []uint64   // page sizes in bytes for which job usage is enforced
 	Links                                   gres.Links // interconnects between GPUs and NICs
 	Unrestricted                            bool       // jobs may open all devices
-	SharedNICs                              bool       // jobs may open the fabric NICs of GPUs that they do not hold
 	NICVariables                            []string   // extra variables set to the NICs near a job's GPUs
 	Address, AddressPattern                 string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
 	HostName                                string     // declared host name; "" if none

@@ -6,10 +6,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-
-	"muster/api/pb"
-	"muster/gres"
-	"muster/internal/bitset"
 )
 
 // rdmaDeviceDir holds the device files of RDMA NICs.
@@ -70,51 +66,4 @@ func (inv *Inventory) filesOf(d *Device) []string {
 // isGRES reports whether a NIC is allocated to jobs as a GRES.
 func (inv *Inventory) isGRES(nic string) bool {
 	return slices.ContainsFunc(inv.Devices, func(d Device) bool { return inv.nicOf(&d) == nic })
-}
-
-// deniedFabricFiles returns the device files of the fabric NICs that belong to GPUs outside held.
-//
-// A NIC belongs to the GPUs to which it is nearest, provided that it shares a PCIe switch with a GPU. A
-// NIC on a host bridge, or the nearest NIC of all GPUs, serves the whole node, including jobs without
-// GPUs.
-func (inv *Inventory) deniedFabricFiles(held []*pb.AllocatedGres) []string {
-	if len(inv.rdmaFiles) == 0 {
-		return nil
-	}
-	allowed := map[string]bool{}
-	nearGPUs := map[string]int{} // number of GPUs to which each NIC is nearest
-	gpus := 0
-	for i := range inv.Devices {
-		host := inv.hostDevice(i)
-		if host.Name != "gpu" {
-			continue
-		}
-		gpus++
-		for _, nic := range inv.nicsNear(bitset.Of(int(host.Index))) {
-			nearGPUs[nic]++
-			allowed[nic] = allowed[nic] || isHeld(held, &inv.Devices[i])
-		}
-	}
-	var files []string
-	for k, nic := range inv.NICs {
-		belongsToGPUs := nearGPUs[nic.Name] > 0 && nearGPUs[nic.Name] < gpus && inv.sharesSwitchWithGPU(k)
-		if belongsToGPUs && !allowed[nic.Name] && !inv.isGRES(nic.Name) {
-			files = append(files, inv.rdmaFiles[nic.Name]...)
-		}
-	}
-	return files
-}
-
-// sharesSwitchWithGPU reports whether the k-th NIC reaches a GPU without crossing a host bridge. The
-// links must be known.
-func (inv *Inventory) sharesSwitchWithGPU(k int) bool {
-	gpus := 0
-	for _, d := range inv.detectedDevices() {
-		if d.Name == "gpu" {
-			gpus++
-		}
-	}
-	size := gpus + len(inv.NICs)
-	row := inv.Links[(gpus+k)*size:]
-	return slices.ContainsFunc(row[:gpus], func(link gres.Link) bool { return link.Path() >= gres.PXB })
 }

@@ -26,7 +26,6 @@ const (
 	firstSwitch  = "pci0000:00/0000:00:01.0/0000:01:00.0"
 	secondSwitch = "pci0000:80/0000:80:01.0/0000:81:00.0"
 	firstBridge  = "pci0000:00"
-	secondBridge = "pci0000:80"
 )
 
 // rdmaMachine returns the inventory of a machine with GPUs and RDMA NICs at the given positions, and with
@@ -81,20 +80,9 @@ func TestDeniedToJob_RDMA(t *testing.T) {
 		job        *pb.NodeResources
 		want       string
 	}{
-		{name: "one GPU", gpus: switches, nics: withStorage, job: allocate("gpu", 0), want: nic1},
-		{name: "all GPUs", gpus: switches, nics: withStorage, job: allocate("gpu", 0, 1)},
-		{name: "no GPU keeps the storage NIC", gpus: switches, nics: withStorage, want: nic0 + " " + nic1},
-		{name: "whole node", gpus: switches, nics: withStorage, job: &pb.NodeResources{WholeNode: true}},
-		{name: "two GPUs on a switch", gpus: []string{firstSwitch, firstSwitch, secondSwitch}, nics: switches, job: allocate("gpu", 1), want: nic1},
-		{name: "node without GPUs", nics: switches},
-		{name: "only NIC of the node", gpus: switches, nics: []string{firstSwitch}},
-		{name: "NICs on host bridges", gpus: switches, nics: []string{firstBridge, secondBridge}},
-		{name: "constrain_nics is false", gpus: switches, nics: switches, config: &settings.Node{GRES: partition.GRESPolicy{SharedNICs: true}}},
-		{name: "constrain is false", gpus: switches, nics: switches, config: &settings.Node{GRES: partition.GRESPolicy{Unconstrained: true}}},
-		{
-			name: "declared storage NIC", gpus: switches, nics: []string{firstSwitch, secondSwitch, secondSwitch}, job: allocate("gpu", 0), want: nic1,
-			config: &settings.Node{NICRoles: []gres.NIC{{Name: "mlx5_2", Role: gres.RoleStorage}}},
-		},
+		{name: "undeclared NICs with one GPU", gpus: switches, nics: withStorage, job: allocate("gpu", 0)},
+		{name: "undeclared NICs without a GPU", gpus: switches, nics: withStorage},
+		{name: "constrain is false", nics: switches, config: &settings.Node{Devices: nicsAsGRES().Devices, GRES: partition.GRESPolicy{Unconstrained: true}}},
 		{name: "GRES by name", nics: switches, config: nicsAsGRES(), job: allocate("nic", 1), want: nic0},
 		{name: "GRES by file", nics: switches, config: nicsAsGRES(), job: allocate("nic", 0), want: nic1},
 		{name: "GRES without its GPU", gpus: switches, nics: switches, config: nicsAsGRES(), job: allocate("nic", 0), want: nic1},
@@ -135,7 +123,8 @@ func TestDeniedToJob_RDMAInCgroup(t *testing.T) {
 		t.Skipf("needs a temporary directory without nodev: %v", err)
 	}
 	switches := []string{firstSwitch, secondSwitch}
-	group := createCgroup(t, rdmaMachine(t, dir, switches, switches).DeniedToJob(allocate("gpu", 0)))
+	config := &settings.Node{Devices: []gres.Device{{Name: "nic", File: "mlx5_0"}, {Name: "nic", Index: 1, File: "mlx5_1"}}}
+	group := createCgroup(t, rdmaMachine(t, dir, switches, switches).WithConfig(config).DeniedToJob(allocate("nic", 0)))
 
 	const script = `for dir; do echo $$ >"$dir/cgroup.procs"; done; for f in *; do true <$f && printf "$f "; done; true`
 	cmd := exec.Command("sh", "-c", script, "sh")
