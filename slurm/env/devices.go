@@ -17,6 +17,7 @@ type Device struct {
 	// Index differs from the vendor library's numbering, because it also counts MIG instances.
 	ByUUID    bool
 	File      string
+	BusID     string // PCI address, if the vendor library numbers devices by it
 	Variables string // comma-separated variables that select it; "" for the defaults
 	Assigned  bool   // the process should use this device
 }
@@ -58,12 +59,13 @@ const migPrefix = "MIG-"
 // assigned devices among those that a process can open.
 //
 // If constrained is true, the process can open no other devices, so libraries number them from 0
-// in device file order. Otherwise the node's indexes are used. NVIDIA MIG instances are always
-// named by UUID.
+// in the order of BusID and then File. Otherwise the node's indexes are used. NVIDIA MIG instances
+// are always named by UUID.
 func VisibleDevices(open []Device, constrained bool) []string {
 	open = slices.Clone(open)
 	slices.SortStableFunc(open, func(a, b Device) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(len(a.File), len(b.File)), cmp.Compare(a.File, b.File), cmp.Compare(a.Index, b.Index))
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.BusID, b.BusID),
+			cmp.Compare(len(a.File), len(b.File)), cmp.Compare(a.File, b.File), cmp.Compare(a.Index, b.Index))
 	})
 	var names []string
 	lists := map[string][]string{}

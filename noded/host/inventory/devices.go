@@ -58,6 +58,10 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 		if nic := inv.nicOf(d); assigned && nic != "" {
 			allocatedNICs = append(allocatedNICs, nic)
 		}
+		busID := ""
+		if d.Vendor == gres.NVIDIA { // CUDA follows the bus, which the minor numbers need not
+			busID = d.BusID
+		}
 		accessible = append(accessible, env.Device{
 			Name:      d.Name,
 			Type:      d.Type,
@@ -65,6 +69,7 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 			UUID:      d.UUID,
 			ByUUID:    hasSlices,
 			File:      d.File,
+			BusID:     busID,
 			Variables: d.Visible,
 			Assigned:  assigned,
 		})
