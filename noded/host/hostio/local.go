@@ -32,7 +32,7 @@ const (
 // toolDirs are the directories in which the vendors install their tools.
 var toolDirs = []string{
 	"usr/local/sbin", "usr/local/bin", "usr/sbin", "usr/bin", "usr/local/Ascend/driver/tools", "usr/local/neuware/bin",
-	"opt/dtk/bin",
+	"opt/hyhal/bin", "usr/local/hyhal/bin", "opt/dtk/bin",
 }
 
 // Local returns the host whose files are below root, which is "/" or "" except on a development node.

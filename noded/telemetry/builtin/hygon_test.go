@@ -2,6 +2,7 @@ package builtin
 
 import (
 	"context"
+	"io/fs"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -18,8 +19,14 @@ func TestHygon_FallsBackToItsTool(t *testing.T) {
 	const card = `{"card0": {"Card Series": "K100", "": "", "DCU use (%)": "97", "Average Graphics Package Power (W)": "250.5",
 		"Temperature (Sensor junction) (C)": "61.0", "Temperature (Sensor mem) (C)": "N/A",
 		"vram Total Memory (MiB)": "4", "vram Total Used Memory (MiB)": "1"}}`
+	installed := "rocm-smi"
 	read := func(output string, busIDs ...string) gpumon.Sample {
-		run := func(context.Context, string, ...string) ([]byte, error) { return []byte(output), nil }
+		run := func(_ context.Context, tool string, _ ...string) ([]byte, error) {
+			if tool != installed {
+				return nil, fs.ErrNotExist
+			}
+			return []byte(output), nil
+		}
 		var gpus []inventory.GPU
 		for i, busID := range busIDs {
 			gpus = append(gpus, inventory.GPU{Number: i, BusID: busID})
@@ -33,8 +40,13 @@ func TestHygon_FallsBackToItsTool(t *testing.T) {
 	if diff := cmp.Diff(want, read(card, "0000:05:00.0")); diff != "" {
 		t.Errorf("sample (-want +got):\n%s", diff)
 	}
+	installed = "hy-smi"
+	if diff := cmp.Diff(want, read(strings.ReplaceAll(card, "DCU", "HCU"), "0000:05:00.0")); diff != "" {
+		t.Errorf("sample of hy-smi (-want +got):\n%s", diff)
+	}
 	for reason, sample := range map[string]gpumon.Sample{
 		"printed an unknown format":   read(`{"card0": {"VRAM": "4"}}`, "0000:05:00.0"),
+		"hy-smi printed an unknown":   read(strings.ReplaceAll(card, "DCU", "XCU"), "0000:05:00.0"),
 		"does not list the 2 devices": read(card, "0000:05:00.0", "0000:06:00.0"),
 	} {
 		if !strings.Contains(sample.Unmonitored, reason) || sample.Lost != "" {
