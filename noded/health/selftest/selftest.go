@@ -151,10 +151,15 @@ func checkContainer() (string, error) {
 }
 
 func checkPMIx() (string, error) {
-	if err := requirePrograms("muster-pmix"); err != nil {
-		return "", err
+	program, err := exec.LookPath("muster-pmix")
+	if err != nil {
+		return "", skipError("muster-pmix is not installed")
 	}
-	_, err := output(stepTimeout, "srun", "--mpi=pmix", "printenv", "PMIX_RANK")
+	// The packages only suggest the library. One that is present but unusable fails below, with the loader's message.
+	if libraries, err := output(stepTimeout, "ldd", program); err == nil && strings.Contains(libraries, "libpmix.so.2 => not found") {
+		return "", skipError("the PMIx library is not installed (deb: libpmix2, rpm: pmix)")
+	}
+	_, err = output(stepTimeout, "srun", "--mpi=pmix", "printenv", "PMIX_RANK")
 	return "a step starts with a PMIx server", err
 }
 
