@@ -23,6 +23,7 @@ import (
 const usage = `Usage:
   muster-nvml              print the GPUs' inventory, readings and Xid errors as JSON lines
   muster-nvml --once       print one line with the inventory and readings, and exit
+  muster-nvml probe        initialize NVML and CUDA, print one line with the inventory, and exit
   muster-nvml reset INDEX  reset a GPU with nvidia-smi, with persistence mode off and the systemd
                            units in $MUSTER_RESET_SERVICES stopped; restore both afterwards
 
@@ -46,6 +47,8 @@ func main() {
 	case flag.NArg() == 0:
 		m := &monitor{lib: nvml.New(), proc: os.DirFS("/proc"), interval: interval, hangTimeout: *hangTimeout}
 		err = m.run(os.Stdout, *once)
+	case flag.NArg() == 1 && flag.Arg(0) == "probe":
+		err = probe(os.Stdout, nvml.New(), os.DirFS("/proc"))
 	case flag.NArg() == 2 && flag.Arg(0) == "reset":
 		err = runReset(flag.Arg(1))
 	default:

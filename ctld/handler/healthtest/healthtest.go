@@ -134,7 +134,7 @@ func planTest(snap *state.Snapshot, builder *testjob.Builder, test *health.Test,
 			others = append(others, n)
 			continue
 		}
-		if verdict, detail := testjob.JudgeWithoutJob(snap.Cluster(), health.Builtin(test.Name), n); verdict != 0 {
+		if verdict, detail := testjob.JudgeWithoutJob(snap, health.Builtin(test.Name), n); verdict != 0 {
 			plan.Unable = append(plan.Unable, api.UntestedNode{Name: n.Name, Reason: detail, Verdict: verdict})
 			continue
 		}

@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"slices"
 
-	"muster/conf/settings"
 	"muster/gres"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
 	"muster/partition/placement"
+	"muster/state"
 )
 
 // builtinMemoryMB is the memory of a built-in check that does not take the whole node.
@@ -39,7 +39,8 @@ func describe(n *partition.Node) health.BuiltinNode {
 }
 
 // JudgeWithoutJob returns the verdict of a built-in check if that needs no job, and otherwise 0.
-func JudgeWithoutJob(c *settings.Cluster, check health.Builtin, n *partition.Node) (verdict health.Verdict, detail string) {
+func JudgeWithoutJob(snap *state.Snapshot, check health.Builtin, n *partition.Node) (verdict health.Verdict, detail string) {
+	c := snap.Cluster()
 	gpus := describe(n).GPUs
 	opensGPUs := check == health.BuiltinIsolation || check == health.BuiltinGPUs || check == health.BuiltinDriver
 	switch {
@@ -55,10 +56,21 @@ func JudgeWithoutJob(c *settings.Cluster, check health.Builtin, n *partition.Nod
 		return health.VerdictSkipped, "its GPUs have no device files"
 	case check == health.BuiltinCPUs && !c.Policy.Tasks.ConstrainCores:
 		return health.VerdictSkipped, "the cluster does not confine cores"
+	case check == health.BuiltinNetwork && !sharesAPartition(snap, n):
+		return health.VerdictSkipped, "no other node is in its partitions"
 	case check == health.BuiltinContainer && c.Access.NoContainers:
 		return health.VerdictSkipped, "the cluster does not allow containers"
 	}
 	return 0, ""
+}
+
+func sharesAPartition(snap *state.Snapshot, n *partition.Node) bool {
+	for p := range snap.Partitions() {
+		if len(p.Nodes) > 1 && slices.Contains(p.Nodes, n.ID) {
+			return true
+		}
+	}
+	return false
 }
 
 func judgeHealth(n *partition.Node) (health.Verdict, string) {

@@ -74,7 +74,7 @@ func look(gpus []health.BuiltinGPU, probes bool) (string, error) {
 
 // probe returns the GPUs and MIG slices that NVIDIA's libraries show to the process.
 func probe() (list []listedGPU, err error) {
-	line, err := output(gpuStepTimeout, "muster-nvml", "--once")
+	line, err := output(gpuStepTimeout, "muster-nvml", "probe")
 	if err != nil {
 		return nil, err
 	}

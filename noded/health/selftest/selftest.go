@@ -121,9 +121,9 @@ func checkCPUs(node *health.BuiltinNode) (string, error) {
 	case allocated >= len(present):
 		return "", skipError("the smallest job gets all of its CPUs")
 	}
-	var set unix.CPUSet
-	set.Fill()
-	if err := errors.Join(unix.SchedSetaffinity(0, &set), unix.SchedGetaffinity(0, &set)); err != nil {
+	var all, set unix.CPUSet
+	all.Fill()
+	if err := errors.Join(unix.SchedSetaffinity(0, &all), unix.SchedGetaffinity(0, &set)); err != nil {
 		return "", fmt.Errorf("set the CPU affinity: %w", err)
 	}
 	if set.Count() > allocated {

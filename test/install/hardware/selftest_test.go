@@ -41,9 +41,8 @@ func TestBuiltinTest_SkipsWhatItCannotCheck(t *testing.T) {
 	h := machines.Boot(t, "lab", machines.Workstation(4))
 	h.Init("")
 	h.Root("scontrol update nodename=lab state=drain reason=new")
-	t.Log(h.Try("root", "muster health test lab"))
 	wantChecks(t, h, "lab", 0, map[string]string{
-		"health": "passed", "isolation": "passed", "gpus": "passed: .* 4 GPUs", "driver": "passed: .* 4 GPUs", "container": "passed",
+		"health": "passed", "cpus": "passed: a job of nobody|skipped: the smallest job", "isolation": "passed", "gpus": "passed: .* 4 GPUs", "driver": "passed: .* 4 GPUs", "container": "passed",
 		"network": "skipped: no other node", "dcgm": "skipped: dcgmi is not installed", "nccl": "skipped",
 	})
 
@@ -58,6 +57,7 @@ func TestBuiltinTest_NamesPlantedFaults(t *testing.T) {
 		"one device behind two files": {after: "rm /dev/nvidia1; cp -a /dev/nvidia0 /dev/nvidia1", check: "gpus", want: "a task with one GPU opens [02] of 2"},
 		"wrong device":                {after: "sed -i '/Minor/y/01/10/' /proc/driver/nvidia/gpus/*/information", check: "driver", want: "/dev/nvidia. is GPU-.*, but Muster has allocated"},
 		"driver mismatch":             {after: "echo 550.54.14 >" + machines.NVIDIAVersionFile, check: "driver", want: "version mismatch"},
+		"broken CUDA":                 {after: "cd /usr/local/lib; rm libcuda.so.1; echo 'int cuInit() { return 802; }' | cc -shared -xc -o libcuda.so.1 -", check: "driver", want: "initialize CUDA: error 802"},
 		"no cpuset":                   {before: "umount /sys/fs/cgroup/cpuset /run/real/sys/fs/cgroup/cpuset", check: "cpus", want: "no cpuset confines it"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,6 +67,9 @@ func TestBuiltinTest_NamesPlantedFaults(t *testing.T) {
 				t.Skip("needs a v1 hierarchy")
 			}
 			h.Init("")
+			if c.check == "cpus" && h.Root("sinfo -h -o %X:%Y") == "1:1" {
+				t.Skip("needs a v1 hierarchy and two cores")
+			}
 			h.Root(c.after)
 			wantChecks(t, h, "--test builtin."+c.check+" lab", 2, map[string]string{c.check: "failed: .*" + c.want})
 		})
