@@ -2,6 +2,7 @@ package gres
 
 import (
 	"strconv"
+	"strings"
 
 	"muster/internal/bitset"
 )
@@ -31,4 +32,22 @@ func FormatIndex(s *bitset.Set) string {
 		i = s.Next(end + 1)
 	}
 	return string(b)
+}
+
+// ParseCPUList parses a list such as 0-23,48-71. It returns nil if the text is not a list of numbers below 16,384.
+func ParseCPUList(text string) *bitset.Set {
+	out := &bitset.Set{}
+	for part := range strings.SplitSeq(text, ",") {
+		lo, hi, ranged := strings.Cut(part, "-")
+		if !ranged {
+			hi = lo
+		}
+		a, err1 := strconv.ParseUint(lo, 10, 14)
+		b, err2 := strconv.ParseUint(hi, 10, 14)
+		if err1 != nil || err2 != nil || a > b {
+			return nil
+		}
+		out.AddRange(int(a), int(b)+1)
+	}
+	return out
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"muster/gres"
-	"muster/internal/bitset"
 )
 
 // ansiEscapes matches the underline codes that nvidia-smi emits even into a file.
@@ -84,7 +83,7 @@ func (m *Machine) addGPU(rest []string) {
 	d := gres.Device{Name: gres.GPU, Index: len(m.Devices)}
 	numa := -1
 	if len(rest) > 0 {
-		d.Cores = parseCPUList(rest[0])
+		d.Cores = gres.ParseCPUList(rest[0])
 	}
 	if len(rest) > 1 {
 		if n, err := strconv.Atoi(rest[1]); err == nil {
@@ -93,24 +92,6 @@ func (m *Machine) addGPU(rest []string) {
 	}
 	m.Devices = append(m.Devices, d)
 	m.NUMA = append(m.NUMA, numa)
-}
-
-// parseCPUList parses a list such as 0-23,48-71. It returns nil if the text is not a list.
-func parseCPUList(text string) *bitset.Set {
-	out := &bitset.Set{}
-	for part := range strings.SplitSeq(text, ",") {
-		lo, hi, ranged := strings.Cut(part, "-")
-		if !ranged {
-			hi = lo
-		}
-		a, err1 := strconv.ParseUint(lo, 10, 14)
-		b, err2 := strconv.ParseUint(hi, 10, 14)
-		if err1 != nil || err2 != nil || a > b {
-			return nil
-		}
-		out.AddRange(int(a), int(b)+1)
-	}
-	return out
 }
 
 // Write prints the machine in the format of `nvidia-smi topo -m`, with the name and role of each

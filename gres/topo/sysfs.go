@@ -74,7 +74,7 @@ func (r *sysfsReader) addDevice(bus string) {
 	if !gpu && !strings.HasPrefix(class, "02") {
 		return
 	}
-	c := pciDevice{bus: strings.ToLower(bus), cpus: parseCPUList(r.readFile(dir + "/local_cpulist")), numa: -1}
+	c := pciDevice{bus: strings.ToLower(bus), cpus: gres.ParseCPUList(r.readFile(dir + "/local_cpulist")), numa: -1}
 	if n, err := strconv.Atoi(r.readFile(dir + "/numa_node")); err == nil && n >= 0 {
 		c.numa = n
 	}
