@@ -117,15 +117,16 @@ func (b *Binding) parseList(text string, base int) bool {
 
 // BindableDevice is a device allocated to a step on one node.
 type BindableDevice struct {
-	Index int         // device number on the node
-	Cores *bitset.Set // cores near the device; nil means all
+	Index  int         // device number on the node
+	Cores  *bitset.Set // cores near the device; nil means all
+	Socket *bitset.Set // all cores of the sockets that Cores are in; nil if unknown
 }
 
 // DevicesForTask returns the indices in devices that a task may use. task is the task's ID on its
-// node, and taskCores returns the cores that a task runs on, or nil for any. Maps and masks refer
+// node, and taskCores holds the cores that each task runs on, or nil for any. Maps and masks refer
 // to positions in devices or, if global is set, to the node's device numbers. If the binding
 // selects nothing, the task gets the first device and ok is false.
-func (b *Binding) DevicesForTask(task int, devices []BindableDevice, taskCores func(task int) *bitset.Set, global bool) (out []int, ok bool) {
+func (b *Binding) DevicesForTask(task int, devices []BindableDevice, taskCores []*bitset.Set, global bool) (out []int, ok bool) {
 	if len(devices) == 0 {
 		return nil, true
 	}
@@ -135,7 +136,7 @@ func (b *Binding) DevicesForTask(task int, devices []BindableDevice, taskCores f
 			out = append(out, i)
 		}
 	case BindClosest:
-		out, _ = splitByAffinity(devices, taskCores(task))
+		out = closest(devices, taskCores[task])
 	case BindSingle:
 		out = []int{b.assignSingle(task, devices, taskCores)}
 	case BindPerTask:
@@ -160,40 +161,69 @@ func (b *Binding) DevicesForTask(task int, devices []BindableDevice, taskCores f
 	return out, true
 }
 
-// assignSingle replays the assignment of tasks 0 to task. Each goes to the first nearby device
+// assignSingle replays the assignment of tasks 0 to task. Each goes to the device that it prefers among those
 // with fewer than Count tasks; when all are full, a new round starts.
-func (b *Binding) assignSingle(task int, devices []BindableDevice, taskCores func(int) *bitset.Set) (at int) {
+func (b *Binding) assignSingle(task int, devices []BindableDevice, taskCores []*bitset.Set) (at int) {
 	tasks := make([]int, len(devices))
-	for t := range task + 1 {
-		near, far := splitByAffinity(devices, taskCores(t))
-		if len(near) == 0 {
-			near = far
-		}
-		at = slices.MinFunc(near, func(x, y int) int { return tasks[x]/b.Count - tasks[y]/b.Count })
+	for _, order := range preferences(devices, taskCores)[:task+1] {
+		at = slices.MinFunc(order, func(x, y int) int { return tasks[x]/b.Count - tasks[y]/b.Count })
 		tasks[at]++
 	}
 	return at
 }
 
-// assignPerTask gives a task Count of the devices that earlier tasks left, nearby ones first.
-func (b *Binding) assignPerTask(task int, devices []BindableDevice, taskCores func(int) *bitset.Set) (assigned []int) {
+// assignPerTask gives a task the Count devices that it prefers among those that earlier tasks left.
+func (b *Binding) assignPerTask(task int, devices []BindableDevice, taskCores []*bitset.Set) (assigned []int) {
 	var taken []int
-	for t := range min(task, len(devices)) + 1 {
-		left := slices.DeleteFunc(slices.Concat(splitByAffinity(devices, taskCores(t))), func(i int) bool { return slices.Contains(taken, i) })
+	for _, order := range preferences(devices, taskCores)[:task+1] {
+		left := slices.DeleteFunc(order, func(i int) bool { return slices.Contains(taken, i) })
 		assigned = left[:min(b.Count, len(left))]
 		taken = append(taken, assigned...)
 	}
 	return assigned
 }
 
-// splitByAffinity returns the indices of the devices near the cores, and of the other devices.
-func splitByAffinity(devices []BindableDevice, cores *bitset.Set) (near, far []int) {
+func (d BindableDevice) isNear(cores *bitset.Set) bool {
+	return d.Cores == nil || cores == nil || d.Cores.Overlaps(cores)
+}
+
+// closest returns the indices of the devices near the cores or, if there are none, of those on their sockets.
+func closest(devices []BindableDevice, cores *bitset.Set) []int {
+	var near, onSocket []int
 	for i, d := range devices {
-		if d.Cores == nil || cores == nil || d.Cores.Overlaps(cores) {
+		if d.isNear(cores) {
 			near = append(near, i)
-		} else {
-			far = append(far, i)
+		} else if d.Socket.Overlaps(cores) {
+			onSocket = append(onSocket, i)
 		}
 	}
-	return near, far
+	if near == nil {
+		return onSocket
+	}
+	return near
+}
+
+// preferences returns the indices of all devices for each task, nearest first. Among the devices that only share
+// a socket with the task, those that are near a later task come last.
+func preferences(devices []BindableDevice, taskCores []*bitset.Set) [][]int {
+	orders := make([][]int, len(taskCores))
+	isNearLaterTask := make([]bool, len(devices))
+	for task, cores := range slices.Backward(taskCores) {
+		var near, onSocket, contested, far []int
+		for i, d := range devices {
+			switch {
+			case d.isNear(cores):
+				near = append(near, i)
+				isNearLaterTask[i] = true
+			case !d.Socket.Overlaps(cores):
+				far = append(far, i)
+			case isNearLaterTask[i]:
+				contested = append(contested, i)
+			default:
+				onSocket = append(onSocket, i)
+			}
+		}
+		orders[task] = slices.Concat(near, onSocket, contested, far)
+	}
+	return orders
 }

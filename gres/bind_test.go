@@ -30,7 +30,7 @@ func TestParseBinding(t *testing.T) {
 
 func TestDevicesForTask(t *testing.T) {
 	// The step has GPUs 4 to 7: two near cores 0-3 and two near cores 4-7.
-	four := []BindableDevice{{4, bitset.Range(0, 4)}, {5, bitset.Range(0, 4)}, {6, bitset.Range(4, 8)}, {7, bitset.Range(4, 8)}}
+	four := []BindableDevice{{4, bitset.Range(0, 4), nil}, {5, bitset.Range(0, 4), nil}, {6, bitset.Range(4, 8), nil}, {7, bitset.Range(4, 8), nil}}
 	left := bitset.Range(0, 2)
 	right := bitset.Range(4, 6)
 	cases := []struct {
@@ -45,7 +45,8 @@ func TestDevicesForTask(t *testing.T) {
 		{"closest", 0, nil, false, []int{0, 1, 2, 3}},
 		{"closest", 0, bitset.Of(9), false, []int{0}},
 		{"single:1", 1, left, false, []int{1}},
-		{"single:1", 2, left, false, []int{0}},
+		{"single:1", 2, left, false, []int{2}}, // a distant GPU before a shared one
+		{"single:1", 4, left, false, []int{0}},
 		{"single:2", 1, right, false, []int{2}},
 		{"single:2", 2, right, false, []int{3}},
 		{"single:1", 1, bitset.Of(9), false, []int{1}},
@@ -77,18 +78,18 @@ func TestDevicesForTask(t *testing.T) {
 	}
 }
 
-// cyclicCores binds tasks to the sets of cores in round-robin order.
-func cyclicCores(sets ...*bitset.Set) func(int) *bitset.Set {
-	return func(task int) *bitset.Set { return sets[task%len(sets)] }
+// cyclicCores binds eight tasks to the sets of cores in round-robin order.
+func cyclicCores(sets ...*bitset.Set) []*bitset.Set {
+	return slices.Repeat(sets, 8/len(sets))
 }
 
 func TestDevicesForTask_TwoSockets(t *testing.T) {
 	left := bitset.Range(0, 4)
 	right := bitset.Range(4, 8)
-	four := []BindableDevice{{0, left}, {1, left}, {2, right}, {3, right}}
+	four := []BindableDevice{{0, left, nil}, {1, left, nil}, {2, right, nil}, {3, right, nil}}
 	for _, text := range []string{"single:1", "per_task:1"} {
 		b, _ := ParseBinding(text)
-		for want, taskCores := range map[[4]int]func(int) *bitset.Set{
+		for want, taskCores := range map[[4]int][]*bitset.Set{
 			{0, 1, 2, 3}: cyclicCores(left, left, right, right),
 			{0, 2, 1, 3}: cyclicCores(left, right),
 		} {

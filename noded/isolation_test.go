@@ -97,8 +97,11 @@ func TestCPUs_LimitedToAllocation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := v.CPUList([]uint32{0})
-	if got := strings.Fields(s.output("o")); len(got) != 2 || strings.ReplaceAll(got[1], "-", ",") != want {
+	want, err := v.CPUList(&pb.NodeResources{Cores: []uint32{0}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Fields(s.output("o")); len(got) != 2 || got[1] != want {
 		t.Errorf("the job may run on %q, want %s", got, want)
 	}
 }

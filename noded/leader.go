@@ -34,7 +34,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 	}
 	inv := n.machine.Inventory()
 	system, arch := inventory.System()
-	if inv.Cores == nil { // the only node-supplied free text in scontrol show node
+	if inv.Machine == nil { // the only node-supplied free text in scontrol show node
 		system += " (declared CPUs: jobs get no cpuset)"
 	}
 	h := &pb.Hello{
@@ -156,6 +156,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 	n.attempts.Settings = s
 	n.updateHeartbeatInterval()
 	n.machine.Configure(s)
+	n.problems.Record(nodehealth.CPUs, n.machine.Inventory().LayoutErr)
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	n.checks.Configure(s)
 	n.examiner.Configure(s.FailureSignatures)

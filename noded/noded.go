@@ -272,6 +272,9 @@ func (n *Node) openCgroups(inv *inventory.Inventory) {
 		log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", n.treeErr)
 		return
 	}
+	if !n.tree.HasCpusets() {
+		log.Error("the cpuset controller is not mounted; jobs can use CPUs they were not allocated")
+	}
 	if err := n.tree.DeviceRulesError(); err != nil && inv.HasDeviceFiles() {
 		log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
 	}

@@ -42,6 +42,8 @@ type Node struct {
 	TopologyPattern string `wire:"17"`
 	// ShardsPerGPU is how many shards, or units of gres/mps, make up a GPU.
 	ShardsPerGPU uint32 `wire:"260"`
+	// Size is the hardware that the scheduler assumes. Allocations refer to its cores.
+	Size partition.Hardware `wire:"19"`
 }
 
 // ForNode returns the settings of node n, for which the given devices are declared. topology
@@ -60,6 +62,7 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device, topology *p
 		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
 		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,
 		ShardsPerGPU: uint32(inventory.Shards().PerGPU),
+		Size:         n.Size(),
 	}
 	s.Programs.PrologSlurmctld = nil
 	s.Programs.EpilogSlurmctld = nil

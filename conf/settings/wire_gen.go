@@ -175,6 +175,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(16, &n.TopologyAddress)
 	coder.String(17, &n.TopologyPattern)
 	wire.Struct(coder, 18, &n.Containers)
+	wire.Struct(coder, 19, &n.Size)
 	wire.Slice(coder, 185, &n.FailureSignatures)
 	wire.Uint(coder, 260, &n.ShardsPerGPU)
 }

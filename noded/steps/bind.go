@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"muster/internal/bitset"
+	"muster/noded/host/inventory"
+	"muster/noded/host/processors"
 	"muster/noded/shepherd"
 	"muster/noded/steps/bind"
 	"muster/slurm"
@@ -23,7 +25,7 @@ func (st *step) bindTasks() error {
 	sets := make([]*bitset.Set, len(st.nodeGrant.Tasks))
 	warnings := []string(nil)
 	cpus := st.cpus()
-	if cpus != nil {
+	if len(cpus) > 0 {
 		sets, warnings = bind.Choose(cpus, bind.Request{
 			Bind: requested, Tasks: len(sets), CPUsPerTask: int(s.CPUsPerTask), OneThread: s.OneThread, Dist: s.Dist,
 		})
@@ -34,7 +36,7 @@ func (st *step) bindTasks() error {
 	for i, set := range sets {
 		b := &st.bindings[i]
 		if set == nil && st.nodeGrant.Cores != nil { // confine a step to its share of the job's cores
-			set = cpuSet(cpus)
+			set = processors.IDs(cpus)
 		}
 		for cpu := range set.All {
 			b.cpus = append(b.cpus, uint32(cpu))
@@ -65,21 +67,9 @@ type binding struct {
 
 // cpus returns the machine CPUs allocated to the step, or nil if the node's declared CPUs are not
 // the machine's.
-func (st *step) cpus() []bind.CPU {
-	inv := st.runner.cfg.Inventory()
-	if inv.Cores == nil {
-		return nil
-	}
-	var out []bind.CPU
-	for c := range st.cores().All {
-		if c >= len(inv.Cores) {
-			return nil
-		}
-		for _, id := range inv.Cores[c] {
-			out = append(out, bind.CPU{ID: id, Core: c, Socket: c / int(max(1, inv.CoresPerSocket))})
-		}
-	}
-	return out
+func (st *step) cpus() []processors.CPU {
+	cpus, _ := st.runner.cfg.Inventory().Layout.Select(st.cores()) // bindTasks warns
+	return cpus
 }
 
 // cores returns the node's cores that are allocated to the step.
@@ -87,35 +77,22 @@ func (st *step) cores() *bitset.Set {
 	if st.nodeGrant.Cores != nil {
 		return st.nodeGrant.Cores
 	}
-	out := &bitset.Set{}
-	for _, c := range st.job.Launch.GetResources().GetCores() {
-		out.Add(int(c))
-	}
-	return out
+	return inventory.AllocatedCores(st.job.Launch.GetResources())
 }
 
 // taskCores returns the cores that a task is bound to, or all of the step's cores if it is
 // unbound.
 func (st *step) taskCores(local uint32) *bitset.Set {
-	cpus := st.bindings[local].cpus
-	if len(cpus) == 0 {
+	if len(st.bindings[local].cpus) == 0 {
 		return st.cores()
 	}
-	out := &bitset.Set{}
-	for _, c := range st.cpus() {
-		if slices.Contains(cpus, uint32(c.ID)) {
-			out.Add(c.Core)
-		}
-	}
-	return out
+	return st.runner.cfg.Inventory().Layout.Cores(processors.IDs(st.taskCPUs(int(local))))
 }
 
-func cpuSet(cpus []bind.CPU) *bitset.Set {
-	out := &bitset.Set{}
-	for _, c := range cpus {
-		out.Add(c.ID)
-	}
-	return out
+// taskCPUs returns the CPUs that a task is bound to, or all of the step's if it is unbound.
+func (st *step) taskCPUs(local int) []processors.CPU {
+	bound := st.bindings[local].cpus
+	return slices.DeleteFunc(st.cpus(), func(c processors.CPU) bool { return len(bound) > 0 && !slices.Contains(bound, uint32(c.ID)) })
 }
 
 // cpuBindReport returns the --cpu-bind=verbose line in the format of Slurm's task/affinity plugin.
@@ -135,7 +112,7 @@ func (st *step) cpuBindReport(local int, requested *slurm.CPUBind, set *bitset.S
 		kind = "LDMASK"
 	}
 	if set.Empty() {
-		set = cpuSet(st.cpus())
+		set = processors.IDs(st.cpus())
 	}
 	return fmt.Sprintf("cpu-bind=%s - %s, task %2d %2d [%s]: mask %s%s\n", kind, st.runner.cfg.Node,
 		st.start.TaskOffset+st.nodeGrant.Tasks[local], local, shepherd.PIDPlaceholder, bind.Mask(set), suffix)

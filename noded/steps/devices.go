@@ -145,10 +145,13 @@ func (t *task) boundGPUs(bind *gres.Binding, ids []int) (out []int, ok bool) {
 	for i, id := range ids {
 		gpus[i].Index = id
 		if at := slices.IndexFunc(inv.Devices, func(d inventory.Device) bool { return d.Name == "gpu" && int(d.Index) == id }); at >= 0 {
-			gpus[i].Cores = inv.Devices[at].Cores
+			gpus[i].Cores, gpus[i].Socket = inv.CoresNear(inv.Devices[at])
 		}
 	}
-	cores := func(task int) *bitset.Set { return t.step.bindings[task].cores }
+	cores := make([]*bitset.Set, len(t.step.bindings))
+	for i, b := range t.step.bindings {
+		cores[i] = b.cores
+	}
 	global := inv.Unrestricted || !t.step.runner.cfg.HasCgroups
 	picked, ok := bind.DevicesForTask(int(t.local), gpus, cores, global)
 	for _, at := range picked {

@@ -15,7 +15,7 @@ import (
 func TestAssignedDevices(t *testing.T) {
 	v := &inventory.Inventory{}
 	for i := range 4 {
-		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: uint32(i), Cores: bitset.Of(1 - i/2)})
+		v.Devices = append(v.Devices, inventory.Device{Name: "gpu", Index: uint32(i), CPUs: bitset.Of(1 - i/2)})
 	}
 	runner := &Runner{}
 	runner.cfg.Inventory = func() *inventory.Inventory { return v }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/noded/host/processors"
 	"muster/noded/shepherd"
 	"muster/slurm"
 )
@@ -19,11 +20,22 @@ func (st *step) bindMemory() error {
 	for i := range st.bindings {
 		b := &st.bindings[i]
 		b.memory = shepherd.MemoryPolicy{Nodes: numaMask(&requested, i), Prefer: requested.Prefer}
+		if requested.Kind == "local" {
+			b.memory.Nodes = localMask(st.taskCPUs(i))
+		}
 		if requested.Verbose {
 			b.report += st.memBindReport(i, &requested, b.memory)
 		}
 	}
 	return nil
+}
+
+// localMask returns the mask of the NUMA nodes of some CPUs, or 0 if a mask cannot hold them.
+func localMask(cpus []processors.CPU) uint64 {
+	if words := processors.NUMANodes(cpus).Words(); len(words) == 1 {
+		return words[0]
+	}
+	return 0
 }
 
 // numaMask returns the NUMA node mask for the task with the given local index. 0 selects the
@@ -53,15 +65,14 @@ func (st *step) memBindReport(local int, requested *slurm.MemBind, m shepherd.Me
 	switch {
 	case requested.Kind == "none":
 		kind = "NONE"
-		suffix = ""
 	case kind == "":
 		kind = "NULL"
-		suffix = ""
 	case requested.Prefer:
 		mode = " PREFER "
 	}
-	if inv := st.runner.cfg.Inventory(); m.Nodes == 0 && inv.Cores != nil { // the default policy allows all NUMA nodes
-		m.Nodes = 1<<((len(inv.Cores)+int(inv.CoresPerSocket)-1)/int(max(1, inv.CoresPerSocket))) - 1
+	if m.Nodes == 0 { // the default policy allows all NUMA nodes
+		m.Nodes = localMask(st.runner.cfg.Inventory().Machine)
+		suffix = ""
 	}
 	return fmt.Sprintf("mem-bind%s%s - %s, task %2d %2d [%s]: mask 0x%X%s\n", mode, kind, st.runner.cfg.Node,
 		st.start.TaskOffset+st.nodeGrant.Tasks[local], local, shepherd.PIDPlaceholder, m.Nodes, suffix)

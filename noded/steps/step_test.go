@@ -15,16 +15,18 @@ import (
 	"muster/noded/hook"
 	"muster/noded/host/cgroup"
 	"muster/noded/host/inventory"
+	"muster/noded/host/processors"
 )
 
 // newTestStep returns step 7.2 with the given ranks on a node that has 4 GPUs and 4 cores of two
 // threads. Core c has the CPUs c and c+4. The job holds the cores 1 and 2, and the GPUs 2 and 3.
 func newTestStep(t *testing.T, ranks ...uint32) *step {
-	inv := &inventory.Inventory{Sockets: 1, CoresPerSocket: 4, ThreadsPerCore: 2}
+	inv := &inventory.Inventory{}
 	for i := range 4 {
-		inv.Cores = append(inv.Cores, []int{i, i + 4})
+		inv.Machine = append(inv.Machine, processors.CPU{ID: i, Core: i}, processors.CPU{ID: i + 4, Core: i})
 		inv.Devices = append(inv.Devices, inventory.Device{Name: "gpu", Index: uint32(i), File: fmt.Sprint("/dev/nvidia", i)})
 	}
+	inv.Layout = processors.Layout(inv.Machine)
 	resources := &pb.NodeResources{Cores: []uint32{1, 2}, Devices: []*pb.AllocatedGres{{Name: "gpu", Count: 2, Index: []uint32{2, 3}}}}
 	st := &step{
 		runner:    &Runner{cfg: Config{Node: "n1.example.com", Inventory: func() *inventory.Inventory { return inv }, Log: slog.New(slog.DiscardHandler)}},

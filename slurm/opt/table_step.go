@@ -29,7 +29,7 @@ var stepTable = sync.OnceValue(func() []Option {
 			differs("ignored: the file is sent uncompressed, with the same result"),
 		withValue("cpu-bind", 0, "TYPE", "bind tasks to CPUs: none, threads, cores, sockets, map_cpu:LIST, mask_cpu:LIST, ...",
 			setCPUBind, "SLURM_CPU_BIND").only(Srun).perComponent().
-			differs("map_cpu and mask_cpu apply to every step, limited to the CPUs that the step has; a socket means a NUMA domain"),
+			differs("map_cpu and mask_cpu apply to every step, limited to the CPUs that the step has"),
 		withValue("cpu_bind", 0, "TYPE", "same as --cpu-bind",
 			setCPUBind).only(Srun).perComponent().aliasOf("cpu-bind"),
 		unsupported("debugger-test", 0, NoArg, "Muster has no MPIR debugger interface").only(Srun),

@@ -53,6 +53,9 @@ func (p *Preparer) newTracker(a *hook.Attempt) (Tracker, error) {
 	if p.cfg.Tree == nil {
 		return p.procs.NewTracker(a.Key(), memoryLimitMB(l)), nil
 	}
+	if _, err := p.cfg.Inventory().CPUList(l.GetResources()); err != nil {
+		return nil, err
+	}
 	group, err := p.cfg.Tree.CreateJob(cgroup.JobName(l.Attempt.Job), p.cgroupLimits(l), l.Batch)
 	if err != nil {
 		return nil, err
@@ -138,9 +141,7 @@ func memoryLimitMB(l *pb.Launch) uint64 {
 // cgroupLimits returns the limits for an attempt's cgroup.
 func (p *Preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
 	lim := cgroup.Limits{MemoryMB: memoryLimitMB(l), PIDs: p.cfg.MaxPIDs}
-	if !l.GetResources().GetWholeNode() && !l.GetResources().GetUnconstrainedCores() {
-		lim.CPUs = p.cfg.Inventory().CPUList(l.GetResources().GetCores())
-	}
+	lim.CPUs, _ = p.cfg.Inventory().CPUList(l.GetResources()) // on an error, newTracker refuses the attempt
 	held := l.GetResources().GetDevices()
 	lim.DeniedDevices = p.cfg.Inventory().DeniedToJob(l.GetResources())
 	lim.HasDevices = len(p.cfg.Inventory().DeniedToStep(held, nil)) > 0

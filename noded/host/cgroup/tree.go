@@ -90,6 +90,9 @@ func Open(parent, name string, saved []string) (*Tree, error) {
 	return t, nil
 }
 
+// HasCpusets reports whether Limits.CPUs is enforced.
+func (t *Tree) HasCpusets() bool { return t.unified || t.v1["cpuset"] != "" }
+
 // existingDir returns the directory of a cgroup in the hierarchy mounted at mount, or "" if the path is
 // empty or does not exist.
 func existingDir(mount, path string) string {

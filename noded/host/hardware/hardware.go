@@ -97,6 +97,7 @@ func New(cfg Config, inv *inventory.Inventory) *Machine {
 		saved = &settings.Node{Timers: settings.Timers{KillWait: 30}} // the default of kill_wait
 	}
 	m.saved.Store(saved)
+	m.inv.Store(m.Inventory().WithSize(saved.Size))
 	m.configureSampler()
 	return m
 }
@@ -121,8 +122,17 @@ func (m *Machine) Configure(w *settings.Node) {
 	}
 	m.config = w
 	m.managesIMEX.Store(w.GRES.IMEXChannels > 0)
-	m.applyConfig(m.Inventory())
-	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access}
+	before := m.Inventory()
+	m.applyConfig(before)
+	if inv := m.Inventory(); !slices.Equal(inv.Layout, before.Layout) {
+		if len(inv.Layout) != len(inv.Machine) {
+			m.cfg.Log.Warn("the node does not declare as many CPUs as its machine has", "declared", len(inv.Layout), "online", len(inv.Machine))
+		}
+		if len(inv.Devices) > 0 {
+			m.cfg.OnChange() // a hello names the declared cores near each device
+		}
+	}
+	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access, Size: w.Size}
 	subset.Health.Checks.SampleIntervalMS = w.Health.Checks.SampleIntervalMS
 	subset.Timers.KillWait = w.Timers.KillWait
 	subset.SignalChildren = w.SignalChildren
@@ -259,7 +269,7 @@ func (m *Machine) applyMonitorInventory(request monitorInventory) bool {
 	m.hasInventory = true
 	inv = m.keepLostDevices(inv, false)
 	if m.config == nil {
-		m.inv.Store(inv)
+		m.inv.Store(inv.WithSize(m.saved.Load().Size))
 	} else {
 		m.applyConfig(inv)
 	}

@@ -40,7 +40,7 @@ func (m *Machine) keepLostDevices(inv *inventory.Inventory, isGuess bool) *inven
 	if isKnown && (hasLost || isGuess && len(known.Devices) >= len(inv.Devices)) {
 		for i, d := range known.Devices {
 			if at := find(d); at >= 0 {
-				known.Devices[i].Cores = inv.Devices[at].Cores // not saved
+				known.Devices[i].CPUs = inv.Devices[at].CPUs // not saved
 			}
 		}
 		kept := *inv

@@ -6,13 +6,15 @@ import (
 
 	"muster/conf/settings"
 	"muster/gres"
+	"muster/noded/host/processors"
+	"muster/partition"
 )
 
-// WithConfig returns a copy of the inventory with the device and topology settings from
+// WithConfig returns a copy of the inventory with the CPU, device and topology settings from
 // cluster.toml, replacing any applied earlier. The receiver is unchanged, since launches may be
 // reading it.
 func (inv *Inventory) WithConfig(w *settings.Node) *Inventory {
-	out := *inv
+	out := *inv.WithSize(w.Size)
 	out.Unrestricted = w.GRES.Unconstrained
 	out.SharedNICs = w.GRES.SharedNICs
 	out.NICVariables = w.GRES.NICVariables
@@ -23,6 +25,17 @@ func (inv *Inventory) WithConfig(w *settings.Node) *Inventory {
 	out.NICRoles = w.NICRoles
 	out.detected = cmp.Or(inv.detected, inv)
 	out.renumber(w.Devices)
+	return &out
+}
+
+// WithSize returns the inventory with the Layout for a node of that size, unless the size is zero. The receiver is unchanged.
+func (inv *Inventory) WithSize(size partition.Hardware) *Inventory {
+	shape := processors.Shape{Sockets: int(size.Sockets), Cores: int(size.CoresPerSocket), Threads: int(size.ThreadsPerCore)}
+	if inv.Machine == nil || shape.CPUs() == 0 {
+		return inv
+	}
+	out := *inv
+	out.Layout, out.LayoutErr = inv.Machine.Map(shape)
 	return &out
 }
 

@@ -29,7 +29,7 @@ type Device struct {
 	Vendor     gres.Vendor // according to the PCI bus
 	UUID       string
 	Visible    string      // environment variables that select it; "" uses the defaults
-	Cores      *bitset.Set `json:"-"` // nearby cores; nil means all
+	CPUs       *bitset.Set `json:"-"` // nearby CPUs, or cores if the CPUs are not real; nil means all
 }
 
 // nicsVariable is always set to the NICs near a job's GPUs and the NICs allocated to it.
@@ -119,7 +119,7 @@ func (inv *Inventory) applyTopology(m *topo.Machine) {
 		if d.Name != "gpu" || int(d.Index) >= len(m.Devices) {
 			continue
 		}
-		d.Cores = inv.coresNear(m, int(d.Index))
+		d.CPUs = inv.cpusNear(m, int(d.Index))
 		if d.UUID == "" {
 			d.UUID = m.Devices[d.Index].UUID
 		}
@@ -137,32 +137,35 @@ func (inv *Inventory) count(name string) int {
 	return n
 }
 
-// coresNear returns the node's cores near a GPU, or nil if unknown. These are the cores of the
-// CPUs in the description or, if the node's CPUs are declared, the share of cores that corresponds
-// to the GPU's NUMA domain.
-func (inv *Inventory) coresNear(m *topo.Machine, gpu int) *bitset.Set {
-	out := &bitset.Set{}
-	if inv.Cores != nil {
-		cpus := m.Devices[gpu].Cores
-		for core, list := range inv.Cores {
-			if slices.ContainsFunc(list, func(cpu int) bool { return cpus.Has(cpu) }) {
-				out.Add(core)
-			}
-		}
-	} else {
-		domains := slices.Clone(m.NUMA)
-		slices.Sort(domains)
-		domains = slices.Compact(domains)
-		at := slices.Index(domains, m.NUMA[gpu])
-		cores := int(inv.Sockets * inv.CoresPerSocket)
-		if m.NUMA[gpu] >= 0 {
-			out.AddRange(at*cores/len(domains), (at+1)*cores/len(domains))
-		}
+// cpusNear returns the value of Device.CPUs for a GPU. If the node's CPUs are not real, it is the share of
+// cores that corresponds to the GPU's NUMA domain.
+func (inv *Inventory) cpusNear(m *topo.Machine, gpu int) *bitset.Set {
+	if inv.Machine != nil {
+		return m.Devices[gpu].Cores
 	}
-	if out.Empty() {
+	if m.NUMA[gpu] < 0 {
 		return nil
 	}
-	return out
+	domains := slices.Compact(slices.Sorted(slices.Values(m.NUMA)))
+	at := slices.Index(domains, m.NUMA[gpu])
+	cores := inv.Shape.Sockets * inv.Shape.Cores
+	return bitset.Range(at*cores/len(domains), (at+1)*cores/len(domains))
+}
+
+// CoresNear returns the declared cores near a device, and those on the same sockets. Either is nil if unknown.
+func (inv *Inventory) CoresNear(d Device) (near, socket *bitset.Set) {
+	near = d.CPUs
+	if inv.Machine != nil {
+		near = inv.Layout.Cores(d.CPUs)
+		socket = inv.Layout.Cores(inv.Machine.WholeSockets(d.CPUs))
+	}
+	if near.Empty() {
+		near = socket
+	}
+	if near.Empty() {
+		return nil, nil
+	}
+	return near, socket
 }
 
 // loadTopology reads a topology description from a file.
@@ -333,7 +336,8 @@ func isHeld(held []*pb.AllocatedGres, d *Device) bool {
 func (inv *Inventory) addDevicesTo(m *pb.Inventory) {
 	for _, d := range inv.detectedDevices() {
 		p := &pb.Device{Name: d.Name, Type: d.Type, Index: d.Index, File: d.File, Uuid: d.UUID, Visible: d.Visible}
-		for c := range d.Cores.All {
+		near, _ := inv.CoresNear(d)
+		for c := range near.All {
 			p.Cores = append(p.Cores, uint32(c))
 		}
 		m.Devices = append(m.Devices, p)

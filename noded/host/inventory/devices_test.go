@@ -11,6 +11,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/noded/host/processors"
 	"muster/partition"
 )
 
@@ -76,14 +77,23 @@ func TestTopology_IgnoredOnMismatch(t *testing.T) {
 }
 
 func TestTopology_RealCores(t *testing.T) {
-	inv := &Inventory{Devices: []Device{{Name: "gpu"}}, Cores: [][]int{{0, 2}, {1, 3}, {4}}}
+	inv := &Inventory{Devices: []Device{{Name: "gpu"}}, Machine: processors.Machine{{ID: 0}, {ID: 1}, {ID: 2, Core: 1}, {ID: 3, Core: 1}}}
 	m, err := loadTopology(write(t, "\tGPU0\nGPU0\tX\t2-3\t0\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	inv.applyTopology(m)
-	if got := inv.Devices[0].Cores.Slice(); !slices.Equal(got, []int{0, 1}) {
-		t.Errorf("near cores %v, want 0 and 1", got)
+	for threads, want := range map[uint16][]uint32{1: {2, 3}, 2: {1}} {
+		inv := inv.WithConfig(&settings.Node{Size: partition.Hardware{Sockets: 1, CoresPerSocket: 4 / threads, ThreadsPerCore: threads}})
+		if got := inv.Message().Devices[0].Cores; !slices.Equal(got, want) {
+			t.Errorf("with %d threads declared: near cores %v, want %v", threads, got, want)
+		}
+		if list, err := inv.CPUList(&pb.NodeResources{Cores: want}); list != "2-3" || err != nil {
+			t.Errorf("cpuset of cores %v: %q, %v; want 2-3", want, list, err)
+		}
+		if list, err := inv.CPUList(&pb.NodeResources{Cores: []uint32{4}}); err == nil {
+			t.Errorf("cpuset of an undeclared core: %q, want an error", list)
+		}
 	}
 }
 

@@ -9,34 +9,37 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"muster/api/pb"
 	"muster/conf"
 	"muster/gres"
 	"muster/gres/gpumon"
+	"muster/internal/bitset"
+	"muster/noded/host/processors"
 )
 
 // Inventory describes a node's hardware. It must not be modified once it is shared.
 type Inventory struct {
-	Sockets, CoresPerSocket, ThreadsPerCore uint32
-	MemoryMB, TmpDiskMB                     uint64
-	Devices                                 []Device
-	NICs                                    []gres.NIC
-	NICRoles                                []gres.NIC // NIC roles configured in cluster.toml
-	HugePageSizes                           []uint64   // page sizes in bytes for which job usage is enforced
-	Links                                   gres.Links // interconnects between GPUs and NICs
-	Unrestricted                            bool       // jobs may open all devices
-	SharedNICs                              bool       // jobs may open the fabric NICs of GPUs that they do not hold
-	NICVariables                            []string   // extra variables set to the NICs near a job's GPUs
-	Address, AddressPattern                 string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
-	HostName                                string     // declared host name; "" if none
-	Cores                                   [][]int    // CPU numbers of each core; nil if the declared CPUs are not real
-	ShardsPerGPU                            uint32     // as declared; 0 if the GPUs are not shared
-	BootTime                                time.Time
-	EnergyDir                               string // sysfs root with the energy counters; "" if there is none
+	Shape     processors.Shape   // as reported to the controllers
+	Machine   processors.Machine // nil if the declared CPUs are not real
+	Layout    processors.Layout  // of the cores that the controllers allocate; nil if Machine is
+	LayoutErr error              // set if cluster.toml declares the CPUs ambiguously
+
+	MemoryMB, TmpDiskMB     uint64
+	Devices                 []Device
+	NICs                    []gres.NIC
+	NICRoles                []gres.NIC // NIC roles configured in cluster.toml
+	HugePageSizes           []uint64   // page sizes in bytes for which job usage is enforced
+	Links                   gres.Links // interconnects between GPUs and NICs
+	Unrestricted            bool       // jobs may open all devices
+	SharedNICs              bool       // jobs may open the fabric NICs of GPUs that they do not hold
+	NICVariables            []string   // extra variables set to the NICs near a job's GPUs
+	Address, AddressPattern string     // SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN
+	HostName                string     // declared host name; "" if none
+	ShardsPerGPU            uint32     // as declared; 0 if the GPUs are not shared
+	BootTime                time.Time
+	EnergyDir               string // sysfs root with the energy counters; "" if there is none
 
 	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
 	detected      *Inventory          // the inventory before WithConfig; nil if this is it
@@ -48,11 +51,10 @@ type Inventory struct {
 // hardware. gpus is the GPU monitor's inventory and may be nil. The devices are read from the sysfs below
 // hostRoot, where "" means /.
 func Detect(hostRoot, declare string, gpus []gpumon.Device) (*Inventory, error) {
-	machine, err := detectMachine("/sys/devices/system/cpu")
+	machine, err := detectMachine()
 	if err != nil {
 		return nil, err
 	}
-	machine.BootTime = bootTime()
 	sys := os.DirFS(filepath.Join(cmp.Or(hostRoot, "/"), "sys"))
 	if declare == "" {
 		machine.EnergyDir = "/sys"
@@ -74,15 +76,16 @@ func (inv *Inventory) withDeclaration(declare string) (*Inventory, error) {
 		return nil, err
 	}
 	declared := &Inventory{
-		Sockets: max(d.Sockets, 1), CoresPerSocket: max(d.CoresPerSocket, 1), ThreadsPerCore: max(d.Threads, 1),
+		Shape:    processors.Shape{Sockets: max(int(d.Sockets), 1), Cores: max(int(d.CoresPerSocket), 1), Threads: max(int(d.Threads), 1)},
 		MemoryMB: cmp.Or(d.MemoryMB, inv.MemoryMB), TmpDiskMB: cmp.Or(d.TmpDiskMB, inv.TmpDiskMB),
 		HostName: d.HostName, BootTime: inv.BootTime, EnergyDir: d.Counters,
 	}
 	if d.Real {
-		if n := declared.Sockets * declared.CoresPerSocket; int(n) > len(inv.Cores) {
-			return nil, fmt.Errorf("node declaration %s: requests %d real cores, but the machine has %d", declare, n, len(inv.Cores))
+		if n := declared.Shape.CPUs(); n > len(inv.Machine) {
+			return nil, fmt.Errorf("node declaration %s: requests %d real CPUs, but the machine has %d", declare, n, len(inv.Machine))
 		}
-		declared.Cores = inv.Cores
+		declared.Machine = inv.Machine
+		declared.Layout, declared.LayoutErr = inv.Machine.Map(declared.Shape)
 	}
 	for _, g := range d.GRES {
 		if len(g.Files) > 0 && g.Count != 0 && int(g.Count) != len(g.Files) {
@@ -140,29 +143,34 @@ func (inv *Inventory) HasDeviceFiles() bool {
 	return slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
 }
 
-// CPUList returns the cpuset list of the machine CPUs in the given cores, or "" if jobs cannot be
-// bound.
-func (inv *Inventory) CPUList(cores []uint32) string {
-	if inv.Cores == nil {
-		return ""
+// CPUList returns the cpuset list of an allocation, or "" if it needs no cpuset or the node's CPUs are not real.
+// It fails if the node lacks one of the cores.
+func (inv *Inventory) CPUList(allocation *pb.NodeResources) (string, error) {
+	if inv.Machine == nil || allocation.GetUnconstrainedCores() {
+		return "", nil
 	}
-	var out []string
-	for _, c := range cores {
-		if int(c) >= len(inv.Cores) {
-			return ""
-		}
-		for _, cpu := range inv.Cores[c] {
-			out = append(out, strconv.Itoa(cpu))
-		}
+	cpus, err := inv.Layout.Select(AllocatedCores(allocation))
+	ids := processors.IDs(cpus)
+	if ids.Empty() || allocation.GetWholeNode() && ids.Len() == len(inv.Machine) {
+		return "", err
 	}
-	return strings.Join(out, ",")
+	return gres.FormatIndex(ids), nil
+}
+
+// AllocatedCores returns the declared cores of an allocation.
+func AllocatedCores(allocation *pb.NodeResources) *bitset.Set {
+	cores := &bitset.Set{}
+	for _, c := range allocation.GetCores() {
+		cores.Add(int(c))
+	}
+	return cores
 }
 
 // Message returns the inventory in the form sent to the controllers.
 func (inv *Inventory) Message() *pb.Inventory {
 	m := &pb.Inventory{
-		Boards: 1, Sockets: inv.Sockets, CoresPerSocket: inv.CoresPerSocket, ThreadsPerCore: inv.ThreadsPerCore,
-		Cpus: inv.Sockets * inv.CoresPerSocket * inv.ThreadsPerCore, MemoryMb: inv.MemoryMB, TmpDiskMb: inv.TmpDiskMB,
+		Boards: 1, Sockets: uint32(inv.Shape.Sockets), CoresPerSocket: uint32(inv.Shape.Cores), ThreadsPerCore: uint32(inv.Shape.Threads),
+		Cpus: uint32(inv.Shape.CPUs()), MemoryMb: inv.MemoryMB, TmpDiskMb: inv.TmpDiskMB,
 	}
 	inv.addDevicesTo(m)
 	return m

@@ -10,11 +10,9 @@ import (
 	"strings"
 
 	"muster/internal/bitset"
+	"muster/noded/host/processors"
 	"muster/slurm"
 )
-
-// CPU is one of the CPUs allocated to the step, with its position in the node's topology.
-type CPU struct{ ID, Core, Socket int }
 
 // Request holds the binding options of a step on one node.
 type Request struct {
@@ -27,7 +25,7 @@ type Request struct {
 
 // Choose returns the CPU set of each task; nil means that the task may use all of the step's CPUs.
 // If a task cannot be bound as requested, it is left unbound and a warning is returned.
-func Choose(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
+func Choose(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []string) {
 	sets = make([]*bitset.Set, r.Tasks)
 	usable := cpus
 	if r.OneThread {
@@ -47,13 +45,14 @@ func Choose(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
 			sets[i] = widen(d.take(max(1, r.CPUsPerTask)), usable, kind)
 		}
 	case "rank_ldom":
+		nodes := processors.NUMANodes(usable).Slice()
 		for i := range sets {
-			sets[i] = numaDomainCPUs(usable, i%(maxKey(usable, socketOf)+1))
+			sets[i] = numaDomainCPUs(usable, nodes[i%len(nodes)])
 		}
 	case "":
 		if r.OneThread {
 			for i := range sets {
-				sets[i] = cpuSet(usable)
+				sets[i] = processors.IDs(usable)
 			}
 		}
 	default:
@@ -62,14 +61,14 @@ func Choose(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
 	return sets, nil
 }
 
-func socketOf(c CPU) int { return c.Socket }
-func coreOf(c CPU) int   { return c.Core }
+func socketOf(c processors.CPU) int { return c.Socket }
+func coreOf(c processors.CPU) int   { return c.Core }
 
 // firstThreads returns the first CPU of each core.
-func firstThreads(cpus []CPU) []CPU {
-	var out []CPU
+func firstThreads(cpus []processors.CPU) []processors.CPU {
+	var out []processors.CPU
 	for _, c := range cpus {
-		if !slices.ContainsFunc(out, func(o CPU) bool { return o.Core == c.Core }) {
+		if !slices.ContainsFunc(out, func(o processors.CPU) bool { return o.Core == c.Core }) {
 			out = append(out, c)
 		}
 	}
@@ -78,7 +77,7 @@ func firstThreads(cpus []CPU) []CPU {
 
 // autoBindKind returns the binding kind whose unit count equals the number of CPUs that the tasks
 // need, or "" if none does.
-func autoBindKind(cpus []CPU, need int) string {
+func autoBindKind(cpus []processors.CPU, need int) string {
 	switch need {
 	case countDistinct(cpus, socketOf):
 		return "sockets"
@@ -90,7 +89,7 @@ func autoBindKind(cpus []CPU, need int) string {
 	return ""
 }
 
-func countDistinct(cpus []CPU, key func(CPU) int) int {
+func countDistinct(cpus []processors.CPU, key func(processors.CPU) int) int {
 	seen := map[int]bool{}
 	for _, c := range cpus {
 		seen[key(c)] = true
@@ -98,28 +97,11 @@ func countDistinct(cpus []CPU, key func(CPU) int) int {
 	return len(seen)
 }
 
-func maxKey(cpus []CPU, key func(CPU) int) int {
-	n := 0
-	for _, c := range cpus {
-		n = max(n, key(c))
-	}
-	return n
-}
-
-func cpuSet(cpus []CPU) *bitset.Set {
+// numaDomainCPUs returns the step's CPUs in NUMA domain n, or nil if there are none.
+func numaDomainCPUs(cpus []processors.CPU, n int) *bitset.Set {
 	out := &bitset.Set{}
 	for _, c := range cpus {
-		out.Add(c.ID)
-	}
-	return out
-}
-
-// numaDomainCPUs returns the step's CPUs in NUMA domain n, which is taken to be a socket, or nil
-// if there are none.
-func numaDomainCPUs(cpus []CPU, n int) *bitset.Set {
-	out := &bitset.Set{}
-	for _, c := range cpus {
-		if c.Socket == n {
+		if c.NUMA == n {
 			out.Add(c.ID)
 		}
 	}
@@ -130,17 +112,19 @@ func numaDomainCPUs(cpus []CPU, n int) *bitset.Set {
 }
 
 // widen extends a task's CPUs to the step's share of the cores or sockets that contain them.
-func widen(taken []CPU, all []CPU, kind string) *bitset.Set {
-	out := cpuSet(taken)
+func widen(taken []processors.CPU, all []processors.CPU, kind string) *bitset.Set {
+	out := processors.IDs(taken)
 	key := coreOf
 	switch kind {
 	case "threads":
 		return out
-	case "sockets", "ldoms":
+	case "ldoms":
+		key = func(c processors.CPU) int { return c.NUMA }
+	case "sockets":
 		key = socketOf
 	}
 	for _, c := range all {
-		if slices.ContainsFunc(taken, func(t CPU) bool { return key(t) == key(c) }) {
+		if slices.ContainsFunc(taken, func(t processors.CPU) bool { return key(t) == key(c) }) {
 			out.Add(c.ID)
 		}
 	}
@@ -149,8 +133,8 @@ func widen(taken []CPU, all []CPU, kind string) *bitset.Set {
 
 // bindByList binds tasks by an explicit list of CPUs, NUMA domains or masks. The list wraps around
 // if there are more tasks.
-func bindByList(cpus []CPU, r Request) (sets []*bitset.Set, warnings []string) {
-	have := cpuSet(cpus)
+func bindByList(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []string) {
+	have := processors.IDs(cpus)
 	for i := range r.Tasks {
 		text := r.Bind.List[i%len(r.Bind.List)]
 		var want *bitset.Set

@@ -7,22 +7,23 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/noded/host/processors"
 	"muster/slurm"
 )
 
 // machine returns the CPUs of a machine, numbered as in Linux: the first thread of every core,
 // then the second.
-func machine(sockets, cores, threads int) []CPU {
-	var out []CPU
+func machine(sockets, cores, threads int) []processors.CPU {
+	var out []processors.CPU
 	for c := range sockets * cores {
 		for t := range threads {
-			out = append(out, CPU{ID: c + t*sockets*cores, Core: c, Socket: c / cores})
+			out = append(out, processors.CPU{ID: c + t*sockets*cores, Core: c, Socket: c / cores, NUMA: c / cores})
 		}
 	}
 	return out
 }
 
-func formatChoice(cpus []CPU, r Request) string {
+func formatChoice(cpus []processors.CPU, r Request) string {
 	sets, warnings := Choose(cpus, r)
 	var out []string
 	for _, s := range sets {
@@ -41,7 +42,7 @@ func formatChoice(cpus []CPU, r Request) string {
 func TestChoose(t *testing.T) {
 	for _, x := range []struct {
 		name       string
-		cpus       []CPU
+		cpus       []processors.CPU
 		bind, dist string
 		tasks, cpt int
 		one        bool

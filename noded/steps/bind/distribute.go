@@ -1,6 +1,10 @@
 package bind
 
-import "strings"
+import (
+	"strings"
+
+	"muster/noded/host/processors"
+)
 
 // method is how the next socket, or the next core of a socket, is chosen: the second and third
 // fields of --distribution.
@@ -38,8 +42,8 @@ func parseMethods(dist string) (sockets, cores method) {
 // distributor assigns a step's CPUs to tasks. Once all are assigned it starts over, for steps with
 // more tasks than CPUs.
 type distributor struct {
-	cpus    []CPU
-	free    map[int]map[int][]CPU // by socket and core
+	cpus    []processors.CPU
+	free    map[int]map[int][]processors.CPU // by socket and core
 	sockets ring
 	cores   map[int]*ring // by socket
 }
@@ -51,7 +55,7 @@ type ring struct {
 	method  method
 }
 
-func newDistributor(cpus []CPU, dist string) *distributor {
+func newDistributor(cpus []processors.CPU, dist string) *distributor {
 	sockets, cores := parseMethods(dist)
 	d := &distributor{cpus: cpus, sockets: ring{method: sockets}, cores: map[int]*ring{}}
 	for _, c := range cpus {
@@ -77,10 +81,10 @@ func (r *ring) add(n int) {
 }
 
 func (d *distributor) refill() {
-	d.free = map[int]map[int][]CPU{}
+	d.free = map[int]map[int][]processors.CPU{}
 	for _, c := range d.cpus {
 		if d.free[c.Socket] == nil {
-			d.free[c.Socket] = map[int][]CPU{}
+			d.free[c.Socket] = map[int][]processors.CPU{}
 		}
 		d.free[c.Socket][c.Core] = append(d.free[c.Socket][c.Core], c)
 	}
@@ -109,8 +113,8 @@ func (r *ring) advance(after method) {
 }
 
 // take returns the CPUs for the next task.
-func (d *distributor) take(count int) []CPU {
-	var out []CPU
+func (d *distributor) take(count int) []processors.CPU {
+	var out []processors.CPU
 	visited := map[int]bool{}
 	for range min(count, len(d.cpus)) {
 		socketHas := func(s int) bool { return len(d.free[s]) > 0 }
