@@ -1,17 +1,22 @@
 package gres
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // MatchDetected returns, for each declared device, the index of the matching detected device, or
 // -1. cluster.toml may reorder devices, omit some, or name them differently (npu), so devices are
-// matched by file, then by type, then by vendor, and finally by order. A MIG slice matches
-// only a declared slice of the same profile.
+// matched by file, then by type or a part of it, then by vendor, and finally by order. A MIG slice
+// matches only a declared slice of the same profile.
 func MatchDetected(declared, detected []Device) []int {
 	at := slices.Repeat([]int{-1}, len(declared))
 	taken := make([]bool, len(detected))
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
+		func(d, f *Device) bool { return d.Name == f.Name && hasWords(f.Type, d.Type) },
+		func(d, f *Device) bool { return d.Name == f.Name && hasWords(d.Type, f.Type) },
 		func(d, f *Device) bool {
 			return d.File == "" && f.VisibleEnv != "" && f.VisibleEnv == VendorOfGRES(d.Name).VisibleEnv()
 		},
@@ -27,6 +32,23 @@ func MatchDetected(declared, detected []Device) []int {
 		}
 	}
 	return at
+}
+
+// hasWords reports whether part spells consecutive words of a type, whatever the case and the separators:
+// "3090" and "RTX3090" do for "rtx_3090", but "a10" does not for "a100".
+func hasWords(typ, part string) bool {
+	split := func(s string) []string {
+		return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return r == '_' || r == '-' })
+	}
+	words, want := split(typ), strings.Join(split(part), "")
+	for first := range words {
+		for last := first; last < len(words); last++ {
+			if strings.Join(words[first:last+1], "") == want {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Relabel returns the detected inventory v with the names and numbers of the declared devices,
