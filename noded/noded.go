@@ -276,7 +276,7 @@ func (n *Node) openCgroups(inv *inventory.Inventory) {
 		log.Error("the cpuset controller is not mounted; jobs can use CPUs they were not allocated")
 	}
 	if err := n.tree.DeviceRulesError(); err != nil && inv.HasDeviceFiles() {
-		log.Error("cannot restrict device access; jobs can use devices they were not allocated", "err", err)
+		log.Warn("cannot confine jobs to their devices", "err", err)
 	}
 	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
 		log.Warn("failed to save cgroup paths", "err", err)

@@ -64,8 +64,9 @@ type Machine struct {
 	fabric      atomic.Pointer[Fabric]
 	managesIMEX atomic.Bool
 
-	config       *settings.Node // the last configuration from the leader; nil if there is none
-	hasInventory bool           // a GPU monitor's inventory has been applied
+	config       *settings.Node  // the last configuration from the leader; nil if there is none
+	hasInventory bool            // a GPU monitor's inventory has been applied
+	monitored    []gpumon.Device // that inventory
 }
 
 // monitorInventory is the inventory of a GPU monitor, which waits until applied is closed.
@@ -184,14 +185,6 @@ func (m *Machine) SetTmpDisk(dir string) error {
 	return nil
 }
 
-// CheckDevices returns an error if any device file is missing.
-func (m *Machine) CheckDevices() error {
-	if problem := m.Inventory().MissingDevices(); problem != "" {
-		return errors.New(problem)
-	}
-	return nil
-}
-
 // physicalGPUs returns the node's GPUs according to the last known configuration.
 func (m *Machine) physicalGPUs() []inventory.GPU {
 	return m.Inventory().WithConfig(m.saved.Load()).GPUs()
@@ -267,14 +260,20 @@ func (m *Machine) applyMonitorInventory(request monitorInventory) bool {
 		return false
 	}
 	m.hasInventory = true
-	inv = m.keepLostDevices(inv, false)
+	m.monitored = request.devices
+	m.adopt(m.keepLostDevices(inv, false))
+	return true
+}
+
+// adopt replaces the inventory with one that has just been detected.
+func (m *Machine) adopt(inv *inventory.Inventory) {
+	inv.TmpDiskMB = m.Inventory().TmpDiskMB // see SetTmpDisk
 	if m.config == nil {
 		m.inv.Store(inv.WithSize(m.saved.Load().Size))
 	} else {
 		m.applyConfig(inv)
 	}
 	m.configureSampler()
-	return true
 }
 
 // assignments returns the GPUs that each job on the node holds, sorted by job ID.

@@ -37,6 +37,7 @@ ip link set lo up
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/real/dev /run/real/sys /run/real/proc /run/etc/upper /run/etc/work
 for dir in dev sys proc; do mount --rbind /$dir /run/real/$dir; done
+umount -l /sys || true # or mountinfo would list the hidden cgroups; a user namespace forbids it
 for dir in /dev /sys /proc/driver /usr/local/bin /usr/local/lib; do mount -t tmpfs -o mode=755 tmpfs $dir; done
 for dir in dev/pts dev/shm sys/fs sys/kernel; do mkdir /$dir; mount --rbind /run/real/$dir /$dir; done
 cd /run/real/dev

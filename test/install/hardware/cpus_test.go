@@ -59,5 +59,5 @@ func TestAmbiguousCPUs_AreRefusedUntilCorrected(t *testing.T) {
 	const hasRemedy = "sinfo -h -o %E | grep 'declare sockets = 1, cores = 1, threads = 8'"
 	poll.Until(t, "the remedy", func() bool { return h.Try("root", hasRemedy).Code == 0 })
 	h.Root(`muster conf show | sed -E 's/^(cpus|threads) = .*/\1 = 8/; s/^cores = .*/cores = 1/' >new.toml; muster conf apply new.toml`)
-	poll.Until(t, "an idle node", func() bool { return h.Root("sinfo -h -o %T") == "idle" })
+	awaitIdle(t, h)
 }
