@@ -26,9 +26,9 @@ const (
 	BuiltinNCCL      Builtin = "builtin.nccl"
 )
 
-// Builtins lists the checks in the order in which they run. It is read-only.
+// Builtins lists the checks in the order in which they run, with those that wait for an empty node last. It is read-only.
 var Builtins = []Builtin{
-	BuiltinHealth, BuiltinCPUs, BuiltinIsolation, BuiltinGPUs, BuiltinDriver, BuiltinContainer, BuiltinPMIx, BuiltinNetwork, BuiltinDCGM, BuiltinNCCL,
+	BuiltinHealth, BuiltinCPUs, BuiltinIsolation, BuiltinContainer, BuiltinPMIx, BuiltinNetwork, BuiltinGPUs, BuiltinDriver, BuiltinDCGM, BuiltinNCCL,
 }
 
 // BuiltinCommand is the subcommand of muster-user-helper that runs a check in its job. Its arguments are the check's name and a

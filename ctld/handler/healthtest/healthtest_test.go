@@ -61,8 +61,8 @@ func TestPlan(t *testing.T) {
 	if err := c.Call(t, 0, api.MethodTestPlan, &api.TestPlanRequest{Nodes: "n[1-2,6-8]"}, &reply); err != nil {
 		t.Fatal(err)
 	}
-	const want = "[{net true [{[n1] [n5 n4]} {[n6 n7] []}] [{n2 it is out of service: port down} " +
-		"{n8 none of its partitions admits the job: requests 10 minutes; partition short allows 5 minutes}]} {disk false [{[n1] []}] []}]"
+	const want = "[{net true [{[n1] [n5 n4]} {[n6 n7] []}] [{n2 it is out of service: port down } " +
+		"{n8 none of its partitions admits the job: requests 10 minutes; partition short allows 5 minutes }]} {disk false [{[n1] []}] []}]"
 	if got := fmt.Sprint(reply.Tests); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}

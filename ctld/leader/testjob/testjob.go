@@ -68,9 +68,6 @@ func NewBuilder(ctx context.Context, snap *state.Snapshot, test *health.Test, no
 		reservations: map[job.NodeID]*partition.Reservation{},
 	}
 	b.assignPartitions()
-	if len(b.refusals) > 0 && health.IsBuiltinName(test.Name) && user.UID != 0 { // nobody has chosen the user, or given it an account
-		return NewBuilder(ctx, snap, health.BuiltinTest(test.Name, "root"), now)
-	}
 	b.assignReservations(now)
 	return b, nil
 }

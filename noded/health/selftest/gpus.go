@@ -38,7 +38,9 @@ func openable(gpus []health.BuiltinGPU) (indexes []int, err error) {
 		switch err {
 		case unix.EPERM: // from the cgroup
 			continue
-		case unix.ENOENT, unix.EACCES:
+		case unix.EACCES:
+			return nil, fmt.Errorf("open %q as UID %d: %w; run the test as an operator in the file's group", g.File, unix.Getuid(), err)
+		case unix.ENOENT:
 			return nil, fmt.Errorf("open %q: %w", g.File, err)
 		case nil:
 			unix.Close(fd)
