@@ -14,7 +14,7 @@ type Access struct {
 	NoMetrics    bool `wire:"4" toml:"access.metrics" type:"negated" default:"true" doc:"Whether controllers and nodes serve Prometheus metrics and service discovery, which need no authentication (MetricsType)."`
 	NoUserTokens bool `wire:"5" toml:"access.user_tokens" type:"negated" default:"true" doc:"Whether all users may run scontrol token, muster web and muster service key create (AuthAltTypes=auth/jwt). If false, only administrators may. Existing tokens, portal tokens and single sign-on are not affected."`
 
-	SubmitOnNodes bool `wire:"8" toml:"access.submit_on_nodes" default:"false" doc:"Whether users may submit and manage their jobs from any compute node, as in a lab without a login host. Root on a node can then run jobs as any user but root. If false, a node acts only for the users that have a job on it."`
+	SubmitOnNodes bool `wire:"8" toml:"access.submit_on_nodes" default:"false" doc:"Whether users may submit and manage their jobs from any compute node, as in a lab without a login host. Root on a node can then run jobs as any user but system accounts, operators and administrators. If false, a node acts only for the users that have a job on it."`
 
 	MaxTokenLifespan uint32 `wire:"6" toml:"access.max_token_lifespan" type:"seconds" default:"0" doc:"Longest lifespan of the tokens from scontrol token, of service keys, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
 	KeepEnvironments uint32 `wire:"7" toml:"access.keep_environments" type:"seconds" default:"168h" doc:"How long the environment of a job is kept after its end, for sacct --env-vars and muster rerun (AccountingStoreFlags=job_env). With 0, it ends with the job."`

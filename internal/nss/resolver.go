@@ -25,6 +25,9 @@ const (
 	LongWait = lookupTimeout
 )
 
+// FirstRegularUID is the default UID_MIN of login.defs(5). Lower IDs belong to system accounts.
+const FirstRegularUID = 1000
+
 // Account is a user with the user's current groups.
 type Account struct {
 	User

@@ -5,7 +5,7 @@
 // compute node key does not compromise the cluster:
 //   - A controller may speak for any user.
 //   - A login host may speak for any user, but may not write as root.
-//   - A compute node may speak only for users with a job on it or, with submit_on_nodes, for any user but root. They have
+//   - A compute node may speak only for users with a job on it or, with submit_on_nodes, for any ordinary user. They have
 //     no privileges there. Its root user may manage that node and comment on its jobs.
 //   - A host outside the cluster needs a user token.
 //

@@ -3,10 +3,13 @@ package authz
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/internal/nss"
@@ -23,9 +26,14 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		// Root on the node could impersonate an administrator with a job there.
 		return deniedOnComputeNode(node)
 	}
-	if c := a.Store.Snapshot().Cluster(); c != nil && c.Access.SubmitOnNodes && r.Caller.UID != 0 {
-		r.Caller.Unprivileged = true
-		return nil
+	advice := "use a login host, or ask an administrator to set [access] submit_on_nodes"
+	if c := a.Store.Snapshot().Cluster(); c != nil && c.Access.SubmitOnNodes && !m.Public {
+		err := a.checkOrdinary(ctx, &r.Caller)
+		if err == nil {
+			r.Caller.Unprivileged = true
+			return nil
+		}
+		advice = "submit_on_nodes does not apply: " + err.Error()
 	}
 	creds := new(jobCredentials)
 	// A public read, such as a ping, must not wait for a leader.
@@ -41,7 +49,7 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 		r.Caller.Unprivileged = true
 		return creds.restrict(&r.Caller, node, func() (nss.Account, error) { return a.Names.Account(ctx, r.Caller.UID, nss.ShortWait) })
 	case m.LeaderOnly:
-		return denied("only users with a job on compute node %s may make changes from it; use a login host, or ask an administrator to set [access] submit_on_nodes", node)
+		return denied("only users with a job on compute node %s may make changes from it; %s", node, advice)
 	case m.OwnerOnly:
 		return denied("only users with a job on compute node %s may read their private data from it", node)
 	}
@@ -49,6 +57,24 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	r.Caller = Nobody(node)
 	if isRoot {
 		r.Caller.RootOf = node
+	}
+	return nil
+}
+
+// checkOrdinary returns an error unless the caller is a person without privileges whom this host knows by the same name.
+// A controller's host may be a node too, where a job of any other account could read its keys or administer the cluster.
+func (a *Authorizer) checkOrdinary(ctx context.Context, caller *api.Caller) error {
+	snap := a.Store.Snapshot()
+	isDaemon := int(caller.UID) == os.Geteuid() || caller.User == snap.Cluster().User
+	if isDaemon || caller.UID < nss.FirstRegularUID || snap.AdminLevel(caller.UID, caller.User) >= accounting.Operator {
+		return fmt.Errorf("%s is a system account or has an AdminLevel; use a controller's host", caller.User)
+	}
+	account, err := a.Names.Account(ctx, caller.UID, nss.ShortWait)
+	if err != nil {
+		return fmt.Errorf("look up UID %d on the controller: %w", caller.UID, err)
+	}
+	if account.Name != caller.User {
+		return fmt.Errorf("UID %d is not %s on the controller; give each user the same UID on all hosts", caller.UID, caller.User)
 	}
 	return nil
 }

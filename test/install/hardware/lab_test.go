@@ -39,15 +39,20 @@ func TestLab_UsersWorkOnAnyServer(t *testing.T) {
 		wantText(t, h.User("id=$(sbatch --parsable --hold --wrap true); scancel $id; sacct -X -j $id"), "CANCELLED")
 	}
 
-	// A node still acts neither as root nor with an administrator's rights.
-	user := cluster.OrdinaryUser(t)
-	first.Root("sacctmgr -i add account lab; sacctmgr -i add user " + user + " account=lab adminlevel=admin")
-	for name, command := range map[string]string{"root": "sbatch --wrap true", user: "scontrol update nodename=zeus state=drain reason=x"} {
-		if out := second.Try(name, command); out.Code == 0 {
-			t.Errorf("%s on a node may run %s", name, command)
-		}
-	}
+	first.Root("scontrol create partitionname=old nodes=athena state=down")
 	wantChecks(t, first, "ALL", 0, map[string]string{"network": "passed"})
+}
+
+func TestLab_NodeActsOnlyForOrdinaryUsers(t *testing.T) {
+	t.Parallel()
+	first, second := bootLab(t, "--lab")
+	admin := cluster.OrdinaryUser(t)
+	first.Root("sacctmgr -i add account lab; sacctmgr -i add user " + admin + " account=lab adminlevel=admin")
+	first.Root("echo first:x:42001:42001::/:/bin/sh >>/etc/passwd")
+	second.Root("echo second:x:42001:42001::/:/bin/sh >>/etc/passwd")
+	for user, want := range map[string]string{"root": "may only drain", "daemon": "system account", admin: "AdminLevel", "second": "the same UID"} {
+		wantText(t, second.Try("root", "setpriv --reuid "+user+" sbatch --wrap true").Stderr, want)
+	}
 }
 
 func TestNode_RefusesUsersWithoutJobsOutsideALab(t *testing.T) {
