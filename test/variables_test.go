@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/token"
 	"go/types"
+	"strings"
 	"testing"
 
 	"golang.org/x/tools/go/packages"
@@ -15,7 +16,8 @@ import (
 func mutableVariables(p *packages.Package) []finding {
 	global := map[types.Object]bool{}
 	for _, name := range p.Types.Scope().Names() {
-		if v, ok := p.Types.Scope().Lookup(name).(*types.Var); ok {
+		isCFunction := strings.HasPrefix(name, "__cgofn_") // cgo declares each as a variable
+		if v, ok := p.Types.Scope().Lookup(name).(*types.Var); ok && !isCFunction {
 			global[v] = true
 		}
 	}
