@@ -186,7 +186,7 @@ func (c *Cluster) daemonArgs(d *Daemon) []string {
 		return []string{"ctld", "--name", d.Name, "--certs", certs, "--data", data, "--listen", loopback(d.Port), "--conf", c.File(), "--allow-root"}
 	case kindNode:
 		return []string{"noded", "--name", d.Name, "--certs", certs, "--data", data, "--controllers", c.controllerAddresses(),
-			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--metrics", loopback(0)}
+			"--socket", c.Socket(d.Name), "--declare", c.declarationPath(d.Name), "--steps", loopback(0), "--metrics", loopback(0)}
 	}
 	return []string{"noded", "--name", d.Name, "--certs", certs, "--login", "--controllers", c.controllerAddresses(), "--socket", c.LoginSocket()}
 }
