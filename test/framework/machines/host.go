@@ -197,7 +197,7 @@ func (h *Host) run(user, script string) string {
 	return strings.TrimSpace(out.Stdout)
 }
 
-// Opens returns those of the device files that match some shell patterns which a job with the given options of srun can open.
+// Opens runs a job with the given options of srun, and returns the device files that it can open among those matching patterns.
 func (h *Host) Opens(options, patterns string) []string {
 	h.t.Helper()
 	const script = `for f in %s; do if head -c0 $f 2>&1 | grep -q "No such device"; then echo $f; fi; done`
