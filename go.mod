@@ -5,6 +5,9 @@ go 1.26.0
 // Tests are built with cgo, but must resolve names as the static programs do.
 godebug netdns=go
 
+// make docs copies Go files there.
+ignore ./dist
+
 require (
 	github.com/BurntSushi/toml v1.6.0
 	github.com/NVIDIA/go-nvml v0.13.4-1

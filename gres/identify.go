@@ -15,6 +15,7 @@ func MatchDetected(declared, detected []Device) []int {
 	for _, same := range []func(d, f *Device) bool{
 		func(d, f *Device) bool { return d.File != "" && d.File == f.File },
 		func(d, f *Device) bool { return d.Name == f.Name && d.Type != "" && d.Type == f.Type },
+		func(d, f *Device) bool { return d.Name == f.Name && endAlike(f.Type, d.Type) }, // leaves an rtx_3090_ti to "3090ti"
 		func(d, f *Device) bool { return d.Name == f.Name && hasWords(f.Type, d.Type) },
 		func(d, f *Device) bool { return d.Name == f.Name && hasWords(d.Type, f.Type) },
 		func(d, f *Device) bool {
@@ -34,13 +35,25 @@ func MatchDetected(declared, detected []Device) []int {
 	return at
 }
 
+// NamesModel reports whether a declared type is a part of a detected one, or the reverse.
+func NamesModel(declared, detected string) bool {
+	return hasWords(detected, declared) || hasWords(declared, detected)
+}
+
+// endAlike reports whether one type is the end of the other.
+func endAlike(a, b string) bool {
+	x, y := strings.Join(typeWords(a), ""), strings.Join(typeWords(b), "")
+	return NamesModel(a, b) && (strings.HasSuffix(x, y) || strings.HasSuffix(y, x))
+}
+
+func typeWords(typ string) []string {
+	return strings.FieldsFunc(strings.ToLower(typ), func(r rune) bool { return r == '_' || r == '-' })
+}
+
 // hasWords reports whether part spells consecutive words of a type, whatever the case and the separators:
 // "3090" and "RTX3090" do for "rtx_3090", but "a10" does not for "a100".
 func hasWords(typ, part string) bool {
-	split := func(s string) []string {
-		return strings.FieldsFunc(strings.ToLower(s), func(r rune) bool { return r == '_' || r == '-' })
-	}
-	words, want := split(typ), strings.Join(split(part), "")
+	words, want := typeWords(typ), strings.Join(typeWords(part), "")
 	for first := range words {
 		for last := first; last < len(words); last++ {
 			if strings.Join(words[first:last+1], "") == want {

@@ -12,6 +12,9 @@ type Builtin string
 // BuiltinGroup selects all built-in checks, whose names it begins.
 const BuiltinGroup = "builtin"
 
+// BuiltinUser runs the built-in checks for root. Its jobs get the groups that own the device files, as the real users have.
+const BuiltinUser = "nobody"
+
 // The built-in checks.
 const (
 	BuiltinHealth    Builtin = "builtin.health"    // the node and its devices are in service; it runs no job

@@ -93,7 +93,7 @@ func TestCPUs_LimitedToAllocation(t *testing.T) {
 	s.launch(1, "grep Cpus_allowed_list /proc/self/status", stdout("o"),
 		func(l *pb.Launch, _ *job.Request) { l.Resources.Cores = []uint32{0} })
 	s.waitReleased(1)
-	v, err := inventory.Detect("", "", nil)
+	v, err := inventory.Detect("", "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -136,6 +136,9 @@ func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
 	n.cfg.Log.Debug("received desired state", "index", index, "all", d.Full, "launch", len(d.Launch), "attempts", len(d.Attempts))
 	n.attempts.Reconcile(d, index)
 	n.commands.Reboot(d.Reboot)
+	if d.Service != nil {
+		n.machine.SetDrained(d.Service.Drained)
+	}
 }
 
 // applyConfig applies the node configuration in w and, if its serial is new, confirms it with a heartbeat.

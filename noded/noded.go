@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/health"
 	"muster/health/hostcheck"
 	"muster/internal/clock"
 	"muster/internal/logbuf"
@@ -231,17 +233,19 @@ func open(cfg Config) (*Node, error) {
 		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
 	})
 	n.announceStart()
-	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile, nil)
+	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
 	if err != nil {
 		n.journal.Close()
 		n.close()
 		return nil, err
 	}
 	n.cfg.HostName = cmp.Or(cfg.HostName, inv.HostName)
-	n.openCgroups(inv)
+	n.openCgroups()
 	n.wireShepherd()
-	n.wireHealth(inv)
-	if err := n.wireAttempts(inv); err != nil {
+	if err = n.wireHealth(inv); err == nil {
+		err = n.wireAttempts(inv)
+	}
+	if err != nil {
 		n.journal.Close()
 		n.close()
 		return nil, err
@@ -258,7 +262,7 @@ func (n *Node) close() {
 
 // openCgroups creates the node's cgroup directories and saves their paths, for the next noded
 // process and for tools that kill all jobs of the node.
-func (n *Node) openCgroups(inv *inventory.Inventory) {
+func (n *Node) openCgroups() {
 	log := n.cfg.Log
 	file := filepath.Join(n.cfg.DataDir, "cgroups")
 	saved, err := os.ReadFile(file)
@@ -275,7 +279,7 @@ func (n *Node) openCgroups(inv *inventory.Inventory) {
 	if !n.tree.HasCpusets() {
 		log.Error("the cpuset controller is not mounted; jobs can use CPUs they were not allocated")
 	}
-	if err := n.tree.DeviceRulesError(); err != nil && inv.HasDeviceFiles() {
+	if err := n.tree.DeviceRulesError(); err != nil {
 		log.Warn("cannot confine jobs to their devices", "err", err)
 	}
 	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
@@ -319,17 +323,25 @@ func (n *Node) wireShepherd() {
 }
 
 // wireHealth creates the components that watch the machine.
-func (n *Node) wireHealth(inv *inventory.Inventory) {
+func (n *Node) wireHealth(inv *inventory.Inventory) (err error) {
 	cfg := &n.cfg
-	n.machine = hardware.New(hardware.Config{
+	n.machine, err = hardware.New(hardware.Config{
 		DataDir: cfg.DataDir, JobMapDir: cfg.JobMapDir, HostRoot: cfg.HostRoot, NVML: cfg.NVML, GPUMonitor: cfg.GPUMonitor,
 		BootID: cfg.BootID, IsDeclared: cfg.InventoryFile != "", Tree: n.tree, Loop: n.loop, Log: cfg.Log,
 		Launches: func() []*pb.Launch { return n.attempts.Launches() },
 		OnChange: n.link.Reconnect,
+		OnDevices: func(findings []health.Finding) {
+			n.checks.Reporter.Set("gpu-driver", findings)
+			n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
+		},
 	}, inv)
+	if err != nil {
+		return err
+	}
 	n.checks = nodehealth.OpenChecks(nodehealth.ChecksConfig{
 		Host:    healthcheck.Host{Node: cfg.Name, Socket: cfg.Socket, HostName: cfg.jobHostName()},
 		DataDir: cfg.DataDir, BootID: cfg.BootID, HostRoot: cfg.HostRoot, Sampler: n.machine.Sampler, Inventory: n.machine.Inventory,
+		AwaitDevices: n.machine.AwaitDevices, RecheckDevices: n.machine.Recheck,
 		LeaderNow: n.leaderClock.Now, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		JobPIDs: func(ctx context.Context) (map[int]bool, error) { return n.attempts.PIDs(ctx) },
 	})
@@ -347,6 +359,7 @@ func (n *Node) wireHealth(inv *inventory.Inventory) {
 		}
 		n.loop.Post(n.loop.Context(), func() { n.problems.Record(nodehealth.Journal, err) })
 	}
+	return nil
 }
 
 // gpuUsageFile, in the spool directory, holds the GPU usage of the running jobs.
@@ -439,7 +452,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start := func(run func(context.Context)) { loops.Go(func() { run(ctx) }) }
 	start(n.machine.Sampler.Run)
 	start(n.machine.JobMap.Run)
-	n.machine.AwaitFirstSnapshot(ctx)
+	n.machine.AwaitFirstSnapshot(ctx, slices.ContainsFunc(n.inherited, func(r journal.Record) bool { return n.machine.HoldsGPUs(r.Launch) }))
 	n.channels.Sweep(n.inherited)
 	n.attempts.Adopt(welcome, n.inherited)
 	n.inherited = nil
@@ -448,6 +461,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.checks.Run)
 	loops.Go(func() {
 		n.prober.Start(ctx) // so that the node registers with its faults
+		n.machine.StartChecks(ctx)
 		<-n.checks.Monitor.Ready()
 		if !deferStop() {
 			return
@@ -460,7 +474,6 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.attempts.MonitorUsage)
 	start(n.recordGPUUsage)
 	start(n.usage.KeepHistories)
-	start(n.machine.WatchInventory)
 	start(n.machine.WatchFabric)
 	start(n.prober.Run)
 	start(n.cache.Run)

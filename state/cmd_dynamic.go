@@ -270,11 +270,20 @@ func describeLostHardware(before, after *partition.Node) string {
 	}
 	for _, name := range gres.AcceleratorNames() {
 		count := after.FullGRES().Totals().Count(name)
-		if earlier := before.FullGRES().Totals().Count(name); count > 0 && count < earlier {
+		if earlier := before.FullGRES().Totals().Count(name); count > 0 && count < earlier && !hasGainedDevices(before, after) {
 			list = append(list, fmt.Sprintf("gres/%s %d of %d", name, count, earlier))
 		}
 	}
 	return strings.Join(list, ", ")
+}
+
+// hasGainedDevices reports whether a node has more GPUs of some type than before, as after they were partitioned differently.
+func hasGainedDevices(before, after *partition.Node) bool {
+	earlier := before.FullGRES().Totals()
+	return slices.ContainsFunc(after.FullGRES().Totals(), func(now gres.Item) bool {
+		covers := func(it gres.Item) bool { return it.Name == now.Name && it.Type == now.Type && it.Count >= now.Count }
+		return now.Name == gres.GPU && now.Type != "" && !slices.ContainsFunc(earlier, covers)
+	})
 }
 
 // updateMembership updates the partitions after the given nodes were added, removed, defined or given

@@ -3985,7 +3985,7 @@ func (x *CacheCommand) GetPrune() bool {
 // why tasks of an attempt have failed.
 type FailureCheck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`
+	Attempt       *Attempt               `protobuf:"bytes,1,opt,name=attempt" json:"attempt,omitempty"`           // if unset, everything is checked
 	AgeMs         int64                  `protobuf:"varint,2,opt,name=age_ms,json=ageMs" json:"age_ms,omitempty"` // time since the tasks failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5082,7 +5082,8 @@ type DesiredState struct {
 	Reboot   *Reboot                `protobuf:"bytes,10,opt,name=reboot" json:"reboot,omitempty"`
 	// With full: the cluster was restored from a backup, and may reuse attempts that the node runs or
 	// remembers. The node kills and forgets them all, and then reconnects with Hello.restore_id.
-	RestoreId     uint64 `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	RestoreId     uint64        `protobuf:"varint,11,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`
+	Service       *ServiceState `protobuf:"bytes,12,opt,name=service" json:"service,omitempty"` // with full, and when it changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5159,6 +5160,58 @@ func (x *DesiredState) GetRestoreId() uint64 {
 	return 0
 }
 
+func (x *DesiredState) GetService() *ServiceState {
+	if x != nil {
+		return x.Service
+	}
+	return nil
+}
+
+// ServiceState tells a node whether it is out of service, other than for a health condition.
+type ServiceState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drained       bool                   `protobuf:"varint,1,opt,name=drained" json:"drained,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServiceState) Reset() {
+	*x = ServiceState{}
+	mi := &file_api_pb_muster_proto_msgTypes[64]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServiceState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServiceState) ProtoMessage() {}
+
+func (x *ServiceState) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[64]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
+func (*ServiceState) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+}
+
+func (x *ServiceState) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
 // DesiredAttempt is all that the leader wants of one attempt on a node. A newer value replaces it, so a node
 // may skip a value, or receive it again.
 type DesiredAttempt struct {
@@ -5183,7 +5236,7 @@ type DesiredAttempt struct {
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5195,7 +5248,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5208,7 +5261,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5307,7 +5360,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5319,7 +5372,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5332,7 +5385,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -5370,7 +5423,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5382,7 +5435,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5395,7 +5448,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5436,7 +5489,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5448,7 +5501,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5461,7 +5514,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5482,7 +5535,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5494,7 +5547,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5507,7 +5560,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5537,7 +5590,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5549,7 +5602,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5562,7 +5615,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5615,7 +5668,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5627,7 +5680,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5693,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -5751,7 +5804,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5763,7 +5816,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5776,7 +5829,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -5994,7 +6047,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6006,7 +6059,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6019,7 +6072,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6056,7 +6109,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6068,7 +6121,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6081,7 +6134,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6122,7 +6175,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6134,7 +6187,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6147,7 +6200,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6174,7 +6227,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6186,7 +6239,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6199,7 +6252,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6261,7 +6314,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6273,7 +6326,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6286,7 +6339,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6311,7 +6364,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6323,7 +6376,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6336,7 +6389,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6400,7 +6453,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6412,7 +6465,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6425,7 +6478,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6502,7 +6555,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6567,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6580,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6555,7 +6608,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6567,7 +6620,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6580,7 +6633,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6629,7 +6682,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6641,7 +6694,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6654,7 +6707,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6827,7 +6880,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6839,7 +6892,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6852,7 +6905,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6918,7 +6971,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +6983,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +6996,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -6986,7 +7039,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6998,7 +7051,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7011,7 +7064,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7052,7 +7105,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7064,7 +7117,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7077,7 +7130,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7149,7 +7202,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7161,7 +7214,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7174,7 +7227,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7217,7 +7270,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7229,7 +7282,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7242,7 +7295,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7283,7 +7336,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7295,7 +7348,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7308,7 +7361,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7383,7 +7436,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7395,7 +7448,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7408,7 +7461,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7457,7 +7510,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7469,7 +7522,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7482,7 +7535,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7510,7 +7563,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7522,7 +7575,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7535,7 +7588,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7976,7 +8029,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06serial\x18\x01 \x01(\x04R\x06serial\x12\x1a\n" +
 	"\bsettings\x18\x02 \x01(\fR\bsettings\x121\n" +
 	"\x14controller_addresses\x18\x03 \x03(\tR\x13controllerAddresses\x12'\n" +
-	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\"\xef\x01\n" +
+	"\x0fcluster_version\x18\x04 \x01(\rR\x0eclusterVersion\"\x9f\x02\n" +
 	"\fDesiredState\x12\x12\n" +
 	"\x04full\x18\x01 \x01(\bR\x04full\x12&\n" +
 	"\x06launch\x18\x02 \x03(\v2\x0e.muster.LaunchR\x06launch\x122\n" +
@@ -7985,7 +8038,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06reboot\x18\n" +
 	" \x01(\v2\x0e.muster.RebootR\x06reboot\x12\x1d\n" +
 	"\n" +
-	"restore_id\x18\v \x01(\x04R\trestoreId\"\xcd\x03\n" +
+	"restore_id\x18\v \x01(\x04R\trestoreId\x12.\n" +
+	"\aservice\x18\f \x01(\v2\x14.muster.ServiceStateR\aservice\"(\n" +
+	"\fServiceState\x12\x18\n" +
+	"\adrained\x18\x01 \x01(\bR\adrained\"\xcd\x03\n" +
 	"\x0eDesiredAttempt\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x125\n" +
 	"\vtermination\x18\x02 \x01(\v2\x13.muster.TerminationR\vtermination\x120\n" +
@@ -8240,7 +8296,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8307,34 +8363,35 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Process)(nil),            // 62: muster.Process
 	(*NodeConfig)(nil),         // 63: muster.NodeConfig
 	(*DesiredState)(nil),       // 64: muster.DesiredState
-	(*DesiredAttempt)(nil),     // 65: muster.DesiredAttempt
-	(*Warning)(nil),            // 66: muster.Warning
-	(*NodeList)(nil),           // 67: muster.NodeList
-	(*EpilogEnv)(nil),          // 68: muster.EpilogEnv
-	(*Reboot)(nil),             // 69: muster.Reboot
-	(*Notice)(nil),             // 70: muster.Notice
-	(*Termination)(nil),        // 71: muster.Termination
-	(*Launch)(nil),             // 72: muster.Launch
-	(*Endpoint)(nil),           // 73: muster.Endpoint
-	(*ListenerReport)(nil),     // 74: muster.ListenerReport
-	(*ProfileFile)(nil),        // 75: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 76: muster.ProgressWatch
-	(*Preflight)(nil),          // 77: muster.Preflight
-	(*Scratch)(nil),            // 78: muster.Scratch
-	(*Staging)(nil),            // 79: muster.Staging
-	(*Dataset)(nil),            // 80: muster.Dataset
-	(*Copy)(nil),               // 81: muster.Copy
-	(*JobInfo)(nil),            // 82: muster.JobInfo
-	(*HetComponent)(nil),       // 83: muster.HetComponent
-	(*BatchScript)(nil),        // 84: muster.BatchScript
-	(*AllocatedNode)(nil),      // 85: muster.AllocatedNode
-	(*NodeResources)(nil),      // 86: muster.NodeResources
-	(*AllocatedGres)(nil),      // 87: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 88: muster.WarningSignal
-	(*Signal)(nil),             // 89: muster.Signal
-	(*RelayRequest)(nil),       // 90: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 91: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 92: muster.RelayReply
+	(*ServiceState)(nil),       // 65: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 66: muster.DesiredAttempt
+	(*Warning)(nil),            // 67: muster.Warning
+	(*NodeList)(nil),           // 68: muster.NodeList
+	(*EpilogEnv)(nil),          // 69: muster.EpilogEnv
+	(*Reboot)(nil),             // 70: muster.Reboot
+	(*Notice)(nil),             // 71: muster.Notice
+	(*Termination)(nil),        // 72: muster.Termination
+	(*Launch)(nil),             // 73: muster.Launch
+	(*Endpoint)(nil),           // 74: muster.Endpoint
+	(*ListenerReport)(nil),     // 75: muster.ListenerReport
+	(*ProfileFile)(nil),        // 76: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 77: muster.ProgressWatch
+	(*Preflight)(nil),          // 78: muster.Preflight
+	(*Scratch)(nil),            // 79: muster.Scratch
+	(*Staging)(nil),            // 80: muster.Staging
+	(*Dataset)(nil),            // 81: muster.Dataset
+	(*Copy)(nil),               // 82: muster.Copy
+	(*JobInfo)(nil),            // 83: muster.JobInfo
+	(*HetComponent)(nil),       // 84: muster.HetComponent
+	(*BatchScript)(nil),        // 85: muster.BatchScript
+	(*AllocatedNode)(nil),      // 86: muster.AllocatedNode
+	(*NodeResources)(nil),      // 87: muster.NodeResources
+	(*AllocatedGres)(nil),      // 88: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 89: muster.WarningSignal
+	(*Signal)(nil),             // 90: muster.Signal
+	(*RelayRequest)(nil),       // 91: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 92: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 93: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
@@ -8363,10 +8420,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 23: muster.Report.attempt:type_name -> muster.Attempt
 	33,  // 24: muster.Report.usage:type_name -> muster.Usage
 	35,  // 25: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	74,  // 26: muster.Report.listener:type_name -> muster.ListenerReport
+	75,  // 26: muster.Report.listener:type_name -> muster.ListenerReport
 	63,  // 27: muster.ToNode.config:type_name -> muster.NodeConfig
 	64,  // 28: muster.ToNode.desired:type_name -> muster.DesiredState
-	89,  // 29: muster.ToNode.signal:type_name -> muster.Signal
+	90,  // 29: muster.ToNode.signal:type_name -> muster.Signal
 	40,  // 30: muster.ToNode.command:type_name -> muster.NodeCommand
 	39,  // 31: muster.ToNode.revoked:type_name -> muster.Revocation
 	38,  // 32: muster.ToNode.absence:type_name -> muster.Absence
@@ -8375,7 +8432,7 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	41,  // 35: muster.NodeCommand.list_gpus:type_name -> muster.Empty
 	41,  // 36: muster.NodeCommand.health_check:type_name -> muster.Empty
 	50,  // 37: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	72,  // 38: muster.NodeCommand.preflight:type_name -> muster.Launch
+	73,  // 38: muster.NodeCommand.preflight:type_name -> muster.Launch
 	42,  // 39: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
 	54,  // 40: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
 	56,  // 41: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
@@ -8406,70 +8463,71 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	30,  // 66: muster.HangReport.attempt:type_name -> muster.Attempt
 	30,  // 67: muster.NodeStep.attempt:type_name -> muster.Attempt
 	62,  // 68: muster.NodeStep.processes:type_name -> muster.Process
-	72,  // 69: muster.DesiredState.launch:type_name -> muster.Launch
-	65,  // 70: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	70,  // 71: muster.DesiredState.notices:type_name -> muster.Notice
-	69,  // 72: muster.DesiredState.reboot:type_name -> muster.Reboot
-	30,  // 73: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	71,  // 74: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	68,  // 75: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	67,  // 76: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	66,  // 77: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	66,  // 78: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	30,  // 79: muster.Notice.attempt:type_name -> muster.Attempt
-	30,  // 80: muster.Launch.attempt:type_name -> muster.Attempt
-	82,  // 81: muster.Launch.info:type_name -> muster.JobInfo
-	84,  // 82: muster.Launch.script:type_name -> muster.BatchScript
-	85,  // 83: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	86,  // 84: muster.Launch.resources:type_name -> muster.NodeResources
-	88,  // 85: muster.Launch.signal:type_name -> muster.WarningSignal
-	78,  // 86: muster.Launch.scratch:type_name -> muster.Scratch
-	67,  // 87: muster.Launch.node_list:type_name -> muster.NodeList
-	77,  // 88: muster.Launch.preflight:type_name -> muster.Preflight
-	76,  // 89: muster.Launch.progress:type_name -> muster.ProgressWatch
-	75,  // 90: muster.Launch.profile:type_name -> muster.ProfileFile
-	88,  // 91: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	73,  // 92: muster.Launch.endpoint:type_name -> muster.Endpoint
-	79,  // 93: muster.Scratch.staging:type_name -> muster.Staging
-	81,  // 94: muster.Staging.out:type_name -> muster.Copy
-	80,  // 95: muster.Staging.datasets:type_name -> muster.Dataset
-	83,  // 96: muster.JobInfo.het:type_name -> muster.HetComponent
-	85,  // 97: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	87,  // 98: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	30,  // 99: muster.Signal.attempt:type_name -> muster.Attempt
-	25,  // 100: muster.RelayRequest.message:type_name -> muster.FromNode
-	91,  // 101: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	31,  // 102: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	37,  // 103: muster.RelayReply.message:type_name -> muster.ToNode
-	8,   // 104: muster.Controller.Call:input_type -> muster.CallRequest
-	10,  // 105: muster.Controller.Calls:input_type -> muster.CallBatch
-	25,  // 106: muster.Controller.Sync:input_type -> muster.FromNode
-	14,  // 107: muster.Controller.Blob:input_type -> muster.BlobRequest
-	16,  // 108: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	18,  // 109: muster.Controller.Plans:input_type -> muster.PlansRequest
-	90,  // 110: muster.Controller.Relay:input_type -> muster.RelayRequest
-	20,  // 111: muster.Controller.Index:input_type -> muster.IndexRequest
-	22,  // 112: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 113: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 114: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 115: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	9,   // 116: muster.Controller.Call:output_type -> muster.CallReply
-	12,  // 117: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	37,  // 118: muster.Controller.Sync:output_type -> muster.ToNode
-	15,  // 119: muster.Controller.Blob:output_type -> muster.BlobChunk
-	17,  // 120: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	19,  // 121: muster.Controller.Plans:output_type -> muster.PlansReply
-	92,  // 122: muster.Controller.Relay:output_type -> muster.RelayReply
-	21,  // 123: muster.Controller.Index:output_type -> muster.IndexReply
-	23,  // 124: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 125: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	7,   // 126: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 127: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	116, // [116:128] is the sub-list for method output_type
-	104, // [104:116] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	73,  // 69: muster.DesiredState.launch:type_name -> muster.Launch
+	66,  // 70: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	71,  // 71: muster.DesiredState.notices:type_name -> muster.Notice
+	70,  // 72: muster.DesiredState.reboot:type_name -> muster.Reboot
+	65,  // 73: muster.DesiredState.service:type_name -> muster.ServiceState
+	30,  // 74: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	72,  // 75: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	69,  // 76: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	68,  // 77: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	67,  // 78: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	67,  // 79: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	30,  // 80: muster.Notice.attempt:type_name -> muster.Attempt
+	30,  // 81: muster.Launch.attempt:type_name -> muster.Attempt
+	83,  // 82: muster.Launch.info:type_name -> muster.JobInfo
+	85,  // 83: muster.Launch.script:type_name -> muster.BatchScript
+	86,  // 84: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	87,  // 85: muster.Launch.resources:type_name -> muster.NodeResources
+	89,  // 86: muster.Launch.signal:type_name -> muster.WarningSignal
+	79,  // 87: muster.Launch.scratch:type_name -> muster.Scratch
+	68,  // 88: muster.Launch.node_list:type_name -> muster.NodeList
+	78,  // 89: muster.Launch.preflight:type_name -> muster.Preflight
+	77,  // 90: muster.Launch.progress:type_name -> muster.ProgressWatch
+	76,  // 91: muster.Launch.profile:type_name -> muster.ProfileFile
+	89,  // 92: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	74,  // 93: muster.Launch.endpoint:type_name -> muster.Endpoint
+	80,  // 94: muster.Scratch.staging:type_name -> muster.Staging
+	82,  // 95: muster.Staging.out:type_name -> muster.Copy
+	81,  // 96: muster.Staging.datasets:type_name -> muster.Dataset
+	84,  // 97: muster.JobInfo.het:type_name -> muster.HetComponent
+	86,  // 98: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	88,  // 99: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	30,  // 100: muster.Signal.attempt:type_name -> muster.Attempt
+	25,  // 101: muster.RelayRequest.message:type_name -> muster.FromNode
+	92,  // 102: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	31,  // 103: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	37,  // 104: muster.RelayReply.message:type_name -> muster.ToNode
+	8,   // 105: muster.Controller.Call:input_type -> muster.CallRequest
+	10,  // 106: muster.Controller.Calls:input_type -> muster.CallBatch
+	25,  // 107: muster.Controller.Sync:input_type -> muster.FromNode
+	14,  // 108: muster.Controller.Blob:input_type -> muster.BlobRequest
+	16,  // 109: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	18,  // 110: muster.Controller.Plans:input_type -> muster.PlansRequest
+	91,  // 111: muster.Controller.Relay:input_type -> muster.RelayRequest
+	20,  // 112: muster.Controller.Index:input_type -> muster.IndexRequest
+	22,  // 113: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 114: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 115: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 116: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	9,   // 117: muster.Controller.Call:output_type -> muster.CallReply
+	12,  // 118: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	37,  // 119: muster.Controller.Sync:output_type -> muster.ToNode
+	15,  // 120: muster.Controller.Blob:output_type -> muster.BlobChunk
+	17,  // 121: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	19,  // 122: muster.Controller.Plans:output_type -> muster.PlansReply
+	93,  // 123: muster.Controller.Relay:output_type -> muster.RelayReply
+	21,  // 124: muster.Controller.Index:output_type -> muster.IndexReply
+	23,  // 125: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 126: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	7,   // 127: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 128: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	117, // [117:129] is the sub-list for method output_type
+	105, // [105:117] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8520,7 +8578,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   92,
+			NumMessages:   93,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"regexp"
 	"strings"
 
@@ -32,10 +33,13 @@ func listGPUs(lib nvml.Interface, has features, proc fs.FS) ([]*gpu, []gpumon.De
 		g := &gpu{index: i, has: has, driver: driver}
 		gpus = append(gpus, g)
 		device, info, err := openGPU(lib, i)
-		if err == nil && has("MigMode") {
+		if err == nil && has("MigMode") && isInMIGMode(device) {
+			info.MIG = true
 			info.Slices, err = listMIGDevices(device, proc)
+			// After another error, as while instances are being destroyed, only this GPU is left without slices.
 			if cause, _ := errors.AsType[nvml.Return](err); err != nil && !isLost(cause) {
-				return nil, nil, fmt.Errorf("GPU %d: %w", i, err)
+				fmt.Fprintf(os.Stderr, "muster-nvml: GPU %d: %v\n", i, err)
+				err = nil
 			}
 		}
 		g.info = info
@@ -50,7 +54,7 @@ func listGPUs(lib nvml.Interface, has features, proc fs.FS) ([]*gpu, []gpumon.De
 		if has("VbiosVersion") {
 			g.firmware, _ = device.GetVbiosVersion()
 		}
-		if len(info.Slices) == 0 { // with MIG, the counters belong to the slices
+		if !info.MIG { // with MIG, the counters belong to the slices
 			g.gpm = openGPM(lib, device, has)
 		}
 		if has("NvLinkState") {
@@ -133,11 +137,13 @@ func endsAtSwitch(d nvml.Device, link int) bool {
 	return r == nvml.SUCCESS && kind == nvml.NVLINK_DEVICE_TYPE_SWITCH
 }
 
+func isInMIGMode(d nvml.Device) bool {
+	mode, _, r := d.GetMigMode() // most models lack MIG and report that as an error
+	return r == nvml.SUCCESS && mode == nvml.DEVICE_MIG_ENABLE
+}
+
 // listMIGDevices returns the MIG instances of a partitioned GPU (NVIDIA's MIG user guide).
 func listMIGDevices(d nvml.Device, proc fs.FS) ([]gpumon.Slice, error) {
-	if mode, _, r := d.GetMigMode(); r != nvml.SUCCESS || mode != nvml.DEVICE_MIG_ENABLE {
-		return nil, nil // most models lack MIG and report that as an error
-	}
 	minor, r := d.GetMinorNumber()
 	if r != nvml.SUCCESS {
 		return nil, fmt.Errorf("get device minor number: %w", r)

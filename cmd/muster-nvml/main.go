@@ -9,6 +9,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -23,7 +24,7 @@ import (
 const usage = `Usage:
   muster-nvml              print the GPUs' inventory, readings and Xid errors as JSON lines
   muster-nvml --once       print one line with the inventory and readings, and exit
-  muster-nvml probe        initialize NVML and CUDA, print one line with the inventory, and exit
+  muster-nvml probe        initialize NVML and CUDA, print one line with the inventory or the error, and exit
   muster-nvml reset INDEX  reset a GPU with nvidia-smi, with persistence mode off and the systemd
                            units in $MUSTER_RESET_SERVICES stopped; restore both afterwards
 
@@ -48,7 +49,8 @@ func main() {
 		m := &monitor{lib: nvml.New(), proc: os.DirFS("/proc"), interval: interval, hangTimeout: *hangTimeout}
 		err = m.run(os.Stdout, *once)
 	case flag.NArg() == 1 && flag.Arg(0) == "probe":
-		err = probe(os.Stdout, nvml.New(), os.DirFS("/proc"))
+		p := probe(nvml.New(), os.DirFS("/proc"))
+		err = errors.Join(json.NewEncoder(os.Stdout).Encode(p), p.Err())
 	case flag.NArg() == 2 && flag.Arg(0) == "reset":
 		err = runReset(flag.Arg(1))
 	default:

@@ -252,7 +252,7 @@ func TestListGPUs_MIG(t *testing.T) {
 	if got := gpus[0].Slices; len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("slices %+v, want %+v", got, want)
 	}
-	if _, _, err := listGPUs(mockLibrary(nil, whole), hasMIG, fstest.MapFS{}); err == nil || !strings.Contains(err.Error(), "gpu3/mig/gi7/access") {
-		t.Errorf("without the driver's files: %v", err)
+	if _, gpus, err := listGPUs(mockLibrary(nil, whole), hasMIG, fstest.MapFS{}); err != nil || !gpus[0].LacksSlices() {
+		t.Errorf("without the driver's files: %+v, %v; want only that GPU out of service", gpus, err)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/dl"
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
+	"cmp"
+
 	"muster/gres/gpumon"
 )
 
@@ -37,8 +39,8 @@ type monitor struct {
 // events until NVML fails or the reader is gone. It does not shut NVML down, since other goroutines
 // may be blocked in it; the process exits next.
 func (m *monitor) run(out io.Writer, once bool) error {
-	if r := m.lib.Init(); r != nvml.SUCCESS {
-		return fmt.Errorf("initialize the NVIDIA driver: %w", explainInit(r))
+	if err := initNVML(m.lib); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -221,13 +223,16 @@ func watchEvents(ctx context.Context, set nvml.EventSet, gpus []*gpu, events cha
 	return ctx.Err()
 }
 
-// explainInit returns the dynamic loader's message, which go-nvml discards, if NVML could not be
-// loaded, and otherwise r.
-func explainInit(r nvml.Return) error {
-	if r == nvml.ERROR_LIBRARY_NOT_FOUND {
-		if err := dl.New("libnvidia-ml.so.1", dl.RTLD_LAZY).Open(); err != nil {
-			return err
-		}
+func initNVML(lib nvml.Interface) error {
+	r := lib.Init()
+	var err error = r
+	switch r {
+	case nvml.SUCCESS:
+		return nil
+	case nvml.ERROR_LIB_RM_VERSION_MISMATCH:
+		err = fmt.Errorf("%w; %s", r, mismatchRemedy)
+	case nvml.ERROR_LIBRARY_NOT_FOUND: // go-nvml discards the dynamic loader's message
+		err = cmp.Or(dl.New("libnvidia-ml.so.1", dl.RTLD_LAZY).Open(), err)
 	}
-	return r
+	return fmt.Errorf("initialize the NVIDIA driver: %w", err)
 }

@@ -18,31 +18,67 @@ static int init_cuda(char **problem) {
 import "C"
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
 	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
 
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
 	"muster/gres/gpumon"
 )
 
-// probe initializes NVML and CUDA as a new program would, and prints the GPUs that this process can use. It creates no context.
-func probe(out io.Writer, lib nvml.Interface, proc fs.FS) error {
-	if r := lib.Init(); r != nvml.SUCCESS {
-		return fmt.Errorf("initialize the NVIDIA driver: %w", explainInit(r))
+// Results of cuInit, from cuda.h.
+const (
+	cudaSuccess           = 0
+	cudaOutOfMemory       = 2
+	cudaDeviceUnavailable = 46 // another process has a GPU in exclusive mode
+	cudaNoDevice          = 100
+	cudaSystemNotReady    = 802
+	cudaDriverMismatch    = 803
+)
+
+// mismatchRemedy applies when a package upgrade has replaced the libraries, but not the loaded kernel module.
+const mismatchRemedy = "reboot the node, or drain it and reload the driver"
+
+// probe initializes NVML and CUDA as a new program would, and lists the GPUs that this process can use. It creates no context,
+// so it takes no memory from jobs.
+func probe(lib nvml.Interface, proc fs.FS) *gpumon.Probe {
+	p := new(gpumon.Probe)
+	err := initNVML(lib)
+	if err == nil {
+		_, p.Inventory, err = listGPUs(lib, detectFeatures(lib), proc)
 	}
-	_, inventory, err := listGPUs(lib, detectFeatures(lib), proc)
 	if err != nil {
-		return err
+		p.NVMLError = err.Error()
+		return p
 	}
 	var problem *C.char
-	switch result := C.init_cuda(&problem); {
-	case problem != nil:
-		return fmt.Errorf("load CUDA: %s; install the driver's compute libraries", C.GoString(problem))
-	case result != 0:
-		return fmt.Errorf("initialize CUDA: error %d; check the kernel log and, with NVSwitch, nvidia-fabricmanager", result)
+	if result := int(C.init_cuda(&problem)); problem != nil {
+		p.CUDAError = fmt.Sprintf("load CUDA: %s; install the driver's compute libraries", C.GoString(problem))
+		p.LacksCUDA = true
+	} else if remedy := cudaRemedy(result, p.Inventory); remedy != "" {
+		p.CUDAError = fmt.Sprintf("initialize CUDA: error %d; %s", result, remedy)
 	}
-	return json.NewEncoder(out).Encode(gpumon.Message{Inventory: inventory, Samples: []gpumon.Sample{}})
+	// CUDA creates this file on demand, but cannot do so in a container. muster doctor reports it if this fails too.
+	if _, err := os.Stat("/dev/nvidia-uvm"); err != nil {
+		_ = exec.Command("nvidia-modprobe", "-u", "-c=0").Run()
+	}
+	return p
+}
+
+// cudaRemedy returns what to do about a result of cuInit, or "" if the driver is not at fault.
+func cudaRemedy(result int, inventory []gpumon.Device) string {
+	switch {
+	case result == cudaSuccess, result == cudaOutOfMemory, result == cudaDeviceUnavailable:
+		return ""
+	case result == cudaNoDevice && slices.ContainsFunc(inventory, gpumon.Device.LacksSlices):
+		return ""
+	case result == cudaSystemNotReady:
+		return "check that nvidia-fabricmanager is running"
+	case result == cudaDriverMismatch:
+		return mismatchRemedy
+	}
+	return "check the kernel log"
 }

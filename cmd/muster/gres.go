@@ -1,11 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,7 +41,7 @@ func gresShow(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if m == nil {
+	if len(m.Devices)+len(m.NICs) == 0 {
 		return errors.New("no GPUs or NICs found on this machine's PCI buses")
 	}
 	if c.Bool("json") {
@@ -81,7 +81,7 @@ func describeMachine(m *topo.Machine) map[string]any {
 // loadMachine reads a topology from file, or detects this machine's if file is empty.
 func loadMachine(file string) (*topo.Machine, error) {
 	if file == "" {
-		return topo.Detect(os.DirFS("/sys"), nvidiaGPUs())
+		return topo.Detect(os.DirFS("/"), nvidiaGPUs())
 	}
 	in := os.Stdin
 	if file != "-" {
@@ -117,15 +117,12 @@ func nvidiaGPUs() []gpumon.Device {
 	if err != nil {
 		self = "."
 	}
-	cmd := exec.Command(filepath.Join(filepath.Dir(self), "muster-nvml"), "--once")
-	cmd.Stderr = os.Stderr
-	out, err := cmd.Output()
+	p, err := gpumon.RunProbe(context.Background(), filepath.Join(filepath.Dir(self), "muster-nvml"))
+	if err == nil && p.NVMLError == "" {
+		return p.Inventory
+	}
 	if err == nil {
-		var line *gpumon.Message
-		line, err = gpumon.Parse(out)
-		if err == nil {
-			return line.Inventory
-		}
+		err = p.Err()
 	}
 	fmt.Fprintln(os.Stderr, "muster: failed to query NVIDIA GPU models and links:", err)
 	return nil

@@ -30,8 +30,12 @@ type Device struct {
 	File   string  `json:"file,omitempty"` // device file, such as /dev/nvidia3
 	Model  string  `json:"model,omitempty"`
 	Peers  []Peer  `json:"peers,omitempty"`
-	Slices []Slice `json:"slices,omitempty"` // MIG instances, if MIG is enabled
+	MIG    bool    `json:"mig,omitempty"`    // programs can use only its Slices, even if it has none
+	Slices []Slice `json:"slices,omitempty"` // MIG instances
 }
+
+// LacksSlices reports whether no program can use the device until MIG instances are created.
+func (d Device) LacksSlices() bool { return d.MIG && len(d.Slices) == 0 }
 
 // Peer is the bundle of a GPU's NVLinks that end at one device.
 type Peer struct {

@@ -13,189 +13,167 @@ import (
 	"muster/gres/gpumon"
 )
 
-// Detect discovers the GPUs and NICs of a machine from sys, its /sys file system. NVLinks are not
-// in sysfs and come from the GPU monitor's inventory, which may be nil. XGMI links come from the kfd
-// driver's topology (Linux, Documentation/gpu/amdgpu). Detect returns nil, nil if the machine has
-// neither GPUs nor NICs.
-func Detect(sys fs.FS, inventory []gpumon.Device) (*Machine, error) {
-	entries, err := fs.ReadDir(sys, "bus/pci/devices")
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("list PCI devices: %w", err)
-	}
-	r := &sysfsReader{sys: sys, ids: map[string]int{}, vendorCount: map[gres.Vendor]int{}}
-	r.hasHostBridges = true
-	for _, e := range entries { // sorted by bus ID
-		r.addDevice(e.Name())
-	}
-	if len(r.gpus)+len(r.nics) == 0 {
-		return nil, nil
-	}
-	r.applyInventory(inventory)
-	r.addXGMILinks()
-	m, err := r.machine()
+const pciDevices = "sys/bus/pci/devices/"
+
+// Detect returns the topology of the host with the root directory root. monitored is as for [Host.Cards].
+func Detect(root fs.FS, monitored []gpumon.Device) (*Machine, error) {
+	h, err := Scan(root)
 	if err != nil {
 		return nil, err
 	}
-	for _, gpu := range r.gpus {
-		m.BusIDs = append(m.BusIDs, gpu.bus)
-		m.Vendors = append(m.Vendors, gpu.vendor)
-	}
-	return m, nil
+	return h.Machine(h.Cards(monitored, nil))
 }
 
-type sysfsReader struct {
-	pciTree
-	sys         fs.FS
-	ids         map[string]int      // IDs of NUMA domains and bridges, by name
-	vendorCount map[gres.Vendor]int // devices seen so far, by vendor
+// Host is a scan of a host's PCI bus. It is not safe for concurrent use.
+type Host struct {
+	root      fs.FS
+	functions []function // by address
+	kfd       []kfdNode
+	ids       map[string]int // IDs of NUMA domains and bridges, by name
 }
 
-// readFile returns the trimmed content of a file, or "" if it cannot be read.
-func (r *sysfsReader) readFile(name string) string {
-	b, err := fs.ReadFile(r.sys, name)
-	if err != nil {
-		return ""
+// function is a network, graphics or accelerator function on the PCI bus.
+type function struct {
+	busID, class, device, product, driver string
+	vendor                                gres.Vendor
+}
+
+// Scan reads the PCI bus of the host with the root directory root. It reads no file that a hung driver would block.
+func Scan(root fs.FS) (*Host, error) {
+	entries, err := fs.ReadDir(root, path.Clean(pciDevices))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a virtual machine may have no bus
+		return nil, fmt.Errorf("list PCI devices: %w", err)
 	}
+	h := &Host{root: root, ids: map[string]int{}}
+	for _, e := range entries {
+		dir := pciDevices + e.Name()
+		vendor := h.read(dir + "/vendor")
+		f := function{busID: e.Name(), class: strings.TrimPrefix(h.read(dir+"/class"), "0x"), vendor: gres.VendorOfPCI(vendor)}
+		if !f.isNIC() && !f.isDisplay() && !f.isAccelerator() {
+			continue
+		}
+		if f.device = h.read(dir + "/device"); f.device != "" {
+			f.product = vendor + ":" + f.device
+		}
+		if link, err := fs.ReadLink(root, dir+"/driver"); err == nil {
+			f.driver = path.Base(link)
+		}
+		h.functions = append(h.functions, f)
+	}
+	h.kfd = h.readKFD()
+	return h, nil
+}
+
+// read returns the trimmed content of a file, or "" if it cannot be read.
+func (h *Host) read(name string) string {
+	b, _ := fs.ReadFile(h.root, name) // most files exist only for some models and drivers
 	return strings.TrimSpace(string(b))
 }
 
-func (r *sysfsReader) addDevice(bus string) {
-	dir := "bus/pci/devices/" + bus
-	class := strings.TrimPrefix(r.readFile(dir+"/class"), "0x")
-	vendor := r.readFile(dir + "/vendor")
-	isDesktopGPU := strings.HasPrefix(class, "0300") && vendor == gres.NVIDIA.PCIID()
-	isHygonDCU := strings.HasPrefix(class, "0b40") && vendor == gres.Hygon.PCIID() // classed as a co-processor
-	// Huawei's Kunpeng CPUs have compression engines in the class of accelerators.
-	isKunpengEngine := vendor == gres.Ascend.PCIID() && strings.HasPrefix(r.readFile(dir+"/device"), "0xa")
-	gpu := isGPU(class) && !isKunpengEngine || isDesktopGPU || isHygonDCU
-	if !gpu && !strings.HasPrefix(class, "02") {
-		return
-	}
-	c := pciDevice{bus: strings.ToLower(bus), cpus: gres.ParseCPUList(r.readFile(dir + "/local_cpulist")), numa: -1}
-	if n, err := strconv.Atoi(r.readFile(dir + "/numa_node")); err == nil && n >= 0 {
-		c.numa = n
-	}
-	c.ancestors = append(c.ancestors, r.idFor("numa "+strconv.Itoa(c.numa)))
-	for _, bridge := range r.bridges(dir, bus) {
-		c.ancestors = append(c.ancestors, r.idFor(bridge))
-	}
-	if gpu {
-		if device := r.readFile(dir + "/device"); device != "" {
-			c.product = vendor + ":" + device
-		}
-		c.vendor = gres.VendorOfPCI(vendor)
-		r.applyVendor(&c, dir)
-		r.gpus = append(r.gpus, c)
-		return
-	}
-	for _, kind := range []string{"infiniband", "net"} {
-		if list, err := fs.ReadDir(r.sys, dir+"/"+kind); err == nil && len(list) > 0 {
-			c.name = list[0].Name()
-			c.rdma = kind == "infiniband"
-			break
+// names returns the entries of a directory that begin with prefix, or nil if it cannot be read.
+func (h *Host) names(dir, prefix string) []string {
+	entries, _ := fs.ReadDir(h.root, dir)
+	var names []string
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), prefix) {
+			names = append(names, e.Name())
 		}
 	}
-	if c.name != "" { // a NIC without a name has no driver
-		r.nics = append(r.nics, c)
-	}
+	return names
 }
 
-// applyVendor sets a GPU's device file and visibility variable according to its PCI vendor. The
-// file is either numbered in bus order or is the driver's DRM render node.
-func (r *sysfsReader) applyVendor(c *pciDevice, dir string) {
-	if c.vendor == gres.OtherVendor {
-		return
+// function returns the function with a PCI address, or the zero function.
+func (h *Host) function(busID string) function {
+	if at := slices.IndexFunc(h.functions, func(f function) bool { return f.busID == busID }); at >= 0 {
+		return h.functions[at]
 	}
-	c.visibleEnv = c.vendor.VisibleEnv()
-	c.file = c.vendor.DeviceFile(r.vendorCount[c.vendor])
-	r.vendorCount[c.vendor]++
-	if c.file != "" {
-		return
+	return function{}
+}
+
+func (f function) isNIC() bool     { return strings.HasPrefix(f.class, "02") }
+func (f function) isDisplay() bool { return strings.HasPrefix(f.class, "03") }
+
+// isAccelerator reports whether the function has a class other than that of a console. Hygon's are co-processors.
+func (f function) isAccelerator() bool {
+	return isGPU(f.class) || f.vendor == gres.Hygon && strings.HasPrefix(f.class, "0b40")
+}
+
+// isDesktopGPU reports whether a compute driver may yet take a console. AMD's lower IDs are those of old servers' onboard video.
+func (f function) isDesktopGPU() bool {
+	return f.vendor == gres.NVIDIA || f.vendor == gres.AMD && f.device >= "0x6600"
+}
+
+func (f function) isPassedThrough() bool {
+	return strings.Contains(f.driver, "vfio") || f.driver == "pci-stub"
+}
+
+// isCPUEngine reports whether the function is one of the small accelerators in Intel's and Huawei's processors.
+func (f function) isCPUEngine() bool {
+	return f.vendor == gres.Intel && !f.isDisplay() || f.vendor == gres.Ascend && strings.HasPrefix(f.device, "0xa")
+}
+
+// isIntegrated reports whether f is the graphics of a processor. Intel's has a fixed address, and AMD's shares its slot with the
+// security processor.
+func (h *Host) isIntegrated(f function) bool {
+	const amdProcessors = "0x1022"
+	slot, _, _ := strings.Cut(f.busID, ".")
+	return f.vendor == gres.Intel && slot == "0000:00:02" ||
+		f.vendor == gres.AMD && f.isDisplay() && h.read(pciDevices+slot+".2/vendor") == amdProcessors
+}
+
+// Slot is the place of a function in the machine.
+type Slot struct {
+	BusID   string
+	NUMA    int      // -1 if unknown
+	CPUs    string   // the nearby ones, such as 0-3,8-11
+	Bridges []string // from the host bridge down
+}
+
+func (h *Host) slot(busID string) Slot {
+	dir := pciDevices + busID
+	s := Slot{BusID: busID, NUMA: -1, CPUs: h.read(dir + "/local_cpulist")}
+	if n, err := strconv.Atoi(h.read(dir + "/numa_node")); err == nil && n >= 0 {
+		s.NUMA = n
 	}
-	list, err := fs.ReadDir(r.sys, dir+"/drm")
+	link, err := fs.ReadLink(h.root, dir) // such as ../../../devices/pci0000:00/0000:00:01.0/0000:01:00.0
 	if err != nil {
-		return
+		s.Bridges = []string{"pci" + busID[:min(7, len(busID))]}
+		return s
 	}
-	for _, e := range list {
-		if strings.HasPrefix(e.Name(), "renderD") {
-			c.file = "/dev/dri/" + e.Name()
-		}
-	}
-}
-
-// idFor returns the ID of a NUMA domain or bridge, assigning a new one on first use.
-func (r *sysfsReader) idFor(name string) int {
-	if r.ids[name] == 0 {
-		r.ids[name] = len(r.ids) + 1
-	}
-	return r.ids[name]
-}
-
-// bridges returns the host bridge and PCI bridges above a device. They are the path elements of
-// its sysfs link, such as pci0000:00/0000:00:01.0/0000:01:00.0.
-func (r *sysfsReader) bridges(dir, bus string) []string {
-	link, err := fs.ReadLink(r.sys, dir)
-	if err != nil {
-		return []string{"pci" + bus[:min(7, len(bus))]}
-	}
-	var out []string
 	for _, part := range strings.Split(path.Dir(link), "/") {
-		if strings.HasPrefix(part, "pci") || len(out) > 0 {
-			out = append(out, part)
+		if strings.HasPrefix(part, "pci") || len(s.Bridges) > 0 {
+			s.Bridges = append(s.Bridges, part)
 		}
 	}
-	return out
+	return s
 }
 
-// kfdXGMI is the type of an XGMI link in the kfd driver's topology
-// (HSA_IOLINKTYPE_XGMI of the kernel's kfd_crat.h).
-const kfdXGMI = "11"
-
-// addXGMILinks records the links between AMD GPUs.
-func (r *sysfsReader) addXGMILinks() {
-	const nodes = "class/kfd/kfd/topology/nodes"
-	list, err := fs.ReadDir(r.sys, nodes)
-	if err != nil {
-		return
+// locate returns a device in a slot.
+func (h *Host) locate(s Slot) pciDevice {
+	d := pciDevice{bus: s.BusID, cpus: gres.ParseCPUList(s.CPUs), numa: s.NUMA}
+	for _, name := range append([]string{"numa " + strconv.Itoa(s.NUMA)}, s.Bridges...) {
+		if h.ids[name] == 0 {
+			h.ids[name] = len(h.ids) + 1
+		}
+		d.ancestors = append(d.ancestors, h.ids[name])
 	}
-	gpu := map[string]int{} // GPU index by kfd node number
-	for _, e := range list {
-		p := parseProperties(r.readFile(nodes + "/" + e.Name() + "/properties"))
-		domain, _ := strconv.ParseUint(p["domain"], 10, 32)
-		loc, err := strconv.ParseUint(p["location_id"], 10, 32)
-		if err != nil || loc == 0 {
-			continue
-		}
-		bus := fmt.Sprintf("%04x:%02x:%02x.%x", domain, loc>>8&255, loc>>3&31, loc&7)
-		if at := slices.IndexFunc(r.gpus, func(c pciDevice) bool { return c.bus == bus }); at >= 0 {
-			gpu[e.Name()] = at
-		}
-	}
-	for _, e := range list {
-		from, ok := gpu[e.Name()]
-		links, err := fs.ReadDir(r.sys, nodes+"/"+e.Name()+"/io_links")
-		if !ok || err != nil {
-			continue
-		}
-		for _, l := range links {
-			p := parseProperties(r.readFile(nodes + "/" + e.Name() + "/io_links/" + l.Name() + "/properties"))
-			if to, ok := gpu[p["node_to"]]; ok && to != from && p["type"] == kfdXGMI {
-				r.addLink(from, to, gres.NewLink(gres.XGMI, 1))
-			}
-		}
-	}
+	return d
 }
 
-// parseProperties parses lines of the form "name value".
-func parseProperties(text string) map[string]string {
-	out := map[string]string{}
-	for line := range strings.Lines(text) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
-			out[name] = value
+// nics returns up to limit NICs that have a driver. SR-IOV can create hundreds.
+func (h *Host) nics(limit int) []pciDevice {
+	var nics []pciDevice
+	for _, f := range h.functions {
+		if !f.isNIC() || len(nics) == limit {
+			continue
+		}
+		rdma := h.names(pciDevices+f.busID+"/infiniband", "")
+		if names := slices.Concat(rdma, h.names(pciDevices+f.busID+"/net", "")); len(names) > 0 {
+			nic := h.locate(h.slot(f.busID))
+			nic.name = names[0]
+			nic.rdma = rdma != nil
+			nics = append(nics, nic)
 		}
 	}
-	return out
+	return nics
 }

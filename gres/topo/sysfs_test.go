@@ -8,14 +8,14 @@ import (
 	"muster/gres/gpumon"
 )
 
-// fakeSysfs returns a /sys with the given files and symbolic links.
+// fakeSysfs returns a root directory whose /sys has the given files and symbolic links.
 func fakeSysfs(files map[string]string, links map[string]string) fstest.MapFS {
 	out := fstest.MapFS{}
 	for name, text := range files {
-		out[name] = &fstest.MapFile{Data: []byte(text + "\n")}
+		out["sys/"+name] = &fstest.MapFile{Data: []byte(text + "\n")}
 	}
 	for name, to := range links {
-		out[name] = &fstest.MapFile{Data: []byte(to), Mode: fs.ModeSymlink}
+		out["sys/"+name] = &fstest.MapFile{Data: []byte(to), Mode: fs.ModeSymlink}
 	}
 	return out
 }
@@ -73,7 +73,7 @@ NIC1 PHB PHB PHB SYS PHB X`
 
 func TestDetect_NoDevices(t *testing.T) {
 	for name, sys := range map[string]fstest.MapFS{"no PCI": {}, "no cards": fakeSysfs(map[string]string{"bus/pci/devices/0000:00:00.0/class": "0x060000"}, nil)} {
-		if m, err := Detect(sys, nil); m != nil || err != nil {
+		if m, err := Detect(sys, nil); err != nil || len(m.Devices)+len(m.NICs) > 0 {
 			t.Errorf("%s: %+v, %v", name, m, err)
 		}
 	}
@@ -162,5 +162,53 @@ func TestDetect_AscendChipsFollowTheirFiles(t *testing.T) {
 	}
 	if want := "c1/dev/davinci0 41/dev/davinci1 01/dev/davinci2 01/dev/davinci3 "; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestShortType_TellsProductsApart(t *testing.T) {
+	for model, want := range map[string]string{
+		"NVIDIA A100-SXM4-80GB": "a100", "NVIDIA GH200 480GB": "gh200", "Tesla V100S-PCIE-32GB": "v100s", "NVIDIA TITAN RTX": "titan_rtx",
+		"NVIDIA RTX PRO 4000 Blackwell": "rtx_pro_4000", "NVIDIA RTX PRO 6000 Blackwell Server Edition": "rtx_pro_6000",
+		"Quadro RTX 6000": "rtx_6000", "NVIDIA RTX 6000 Ada Generation": "rtx_6000_ada", "NVIDIA GeForce RTX 4070 Ti SUPER": "rtx_4070_ti_super",
+		"GRID A100-20C": "a100_20c", "NVIDIA A10-24Q": "a10_24q", "AMD Instinct MI300X OAM": "mi300x", "AMD Instinct MI250X / MI250": "mi250x",
+		"AMD Radeon RX 7900 XTX": "rx_7900_xtx", "910B3": "910b3", "a:b,(c)": "a_b_c", "": "",
+	} {
+		if got := shortType(model); got != want {
+			t.Errorf("%q has the type %q, want %q", model, got, want)
+		}
+	}
+}
+
+func TestCards_UseOfACardThatNoDriverLists(t *testing.T) {
+	for name, c := range map[string]struct {
+		vendor, device, class, driver string
+		want                          Use
+	}{
+		"failed twin":       {"0x10de", "0x2684", "0x030000", "", ForJobs},
+		"silent, but bound": {"0x10de", "0x2230", "0x030000", "nvidia", ForJobs},
+		"too old":           {"0x10de", "0x102d", "0x030200", "", Unclaimed},
+		"passed through":    {"0x10de", "0x2684", "0x030000", "vfio-pci", Unavailable},
+		"late Radeon":       {"0x1002", "0x744c", "0x030000", "", ForJobs},
+		"late Intel Max":    {"0x8086", "0x0bd5", "0x038000", "", ForJobs},
+		"old Radeon":        {"0x1002", "0x6779", "0x030000", "radeon", Unclaimed},
+		"onboard video":     {"0x1002", "0x515e", "0x030000", "", ForDisplay},
+		"Intel NPU":         {"0x8086", "0xad1d", "0x120000", "intel_vpu", Unavailable},
+		"FPGA":              {"0x10ee", "0x5004", "0x120000", "xocl", Unavailable},
+	} {
+		const gpu, other = "bus/pci/devices/0000:01:00.0/", "bus/pci/devices/0000:02:00.0/"
+		links := map[string]string{gpu + "driver": "nvidia"}
+		if c.driver != "" {
+			links[other+"driver"] = c.driver
+		}
+		h, err := Scan(fakeSysfs(map[string]string{
+			gpu + "vendor": "0x10de", gpu + "device": "0x2684", gpu + "class": "0x030000",
+			other + "vendor": c.vendor, other + "device": c.device, other + "class": c.class,
+		}, links))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := h.Cards(nil, nil)[1].Use; got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 // Package topo discovers and parses the topology of a node's GPUs and NICs.
 //
-// [Detect] reads it from sysfs and a GPU monitor's inventory. [Parse] reads it from the output of
+// [Detect] reads it from the host, where the drivers list the devices and the PCI bus locates them.
+// [Parse] reads it from the output of
 // `nvidia-smi topo -m`, an NCCL topology file or hwloc XML. Both return a [Machine], which
 // [Machine.Write] prints in nvidia-smi's format.
 package topo
@@ -11,6 +12,7 @@ import (
 	"fmt"
 
 	"muster/gres"
+	"muster/gres/gpumon"
 	"muster/internal/bitset"
 )
 
@@ -21,10 +23,14 @@ const maxDevices = 256
 // nearby CPUs, or nil if they are unknown.
 type Machine struct {
 	gres.Inventory
-	NUMA    []int         // NUMA domain of each GPU; -1 if unknown
-	BusIDs  []string      // PCI address of each GPU; set only by Detect
-	Vendors []gres.Vendor // vendor of each GPU; set only by Detect
-	Slices  map[int]Slice // MIG slices, by GPU index
+	NUMA        []int         // NUMA domain of each GPU; -1 if unknown
+	BusIDs      []string      // PCI address of each GPU; set only by Detect
+	Vendors     []gres.Vendor // vendor of each GPU; set only by Detect
+	LacksSlices []bool        // whether each GPU is in MIG mode without instances; set only by Detect
+	Slices      map[int]Slice // MIG slices, by GPU index
+	// Withheld lists further device files through which the GPUs' library would find a device, now or after a card is
+	// partitioned. A job may open one only if it holds that device.
+	Withheld []string
 }
 
 // Slice locates a MIG slice on its GPU.
@@ -50,21 +56,21 @@ func Parse(text []byte) (*Machine, error) {
 
 // pciDevice is a GPU or NIC with its position in the PCI tree.
 type pciDevice struct {
-	name       string
-	bus        string // PCI bus ID in lower case
-	ancestors  []int  // IDs of its ancestors, from the NUMA domain down to the nearest bridge
-	cpus       *bitset.Set
-	numa       int
-	model      string
-	uuid       string
-	file       string // device file
-	parentFile string // for a MIG slice, the device file of its GPU
-	instance   int    // for a MIG slice, its GPU instance ID
-	product    string // PCI vendor and device ID; empty if unknown
-	vendor     gres.Vendor
-	visibleEnv string // see gres.Device.VisibleEnv
-	rdma       bool
-	isChip     bool // its file and UUID come from applyChips
+	name        string
+	bus         string // PCI bus ID in lower case
+	ancestors   []int  // IDs of its ancestors, from the NUMA domain down to the nearest bridge
+	cpus        *bitset.Set
+	numa        int
+	model       string
+	uuid        string
+	file        string // device file
+	parentFile  string // for a MIG slice, the device file of its GPU
+	instance    int    // for a MIG slice, its GPU instance ID
+	vendor      gres.Vendor
+	visibleEnv  string // see gres.Device.VisibleEnv
+	rdma        bool
+	lacksSlices bool
+	peers       []gpumon.Peer
 }
 
 // pciTree is the intermediate form shared by all readers. A device's ancestors[0] is its NUMA

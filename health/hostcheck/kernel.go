@@ -9,40 +9,39 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api"
-)
-
-// PCI vendor IDs.
-const (
-	vendorNVIDIA = "0x10de"
-	vendorAMD    = "0x1002"
+	"muster/gres"
+	"muster/gres/topo"
 )
 
 // checkGPUs reports GPUs on the PCI bus that lack their driver.
 func (p *problems) checkGPUs(root, nvml string) {
-	const devices = "sys/bus/pci/devices"
+	host, err := topo.Scan(os.DirFS(root))
+	if err != nil {
+		p.addError(CheckGPUs, "Check that /sys is mounted.", "%v", err)
+		return
+	}
 	var hasNVIDIA, hasAMD bool
-	entries, _ := os.ReadDir(filepath.Join(root, devices)) // a virtual machine may have no PCI bus
-	for _, e := range entries {
-		dir := filepath.Join(root, devices, e.Name())
-		class := readValue(dir, "class")
-		isDisplay := strings.HasPrefix(class, "0x03")
-		// AMD's VGA controllers (0x0300) are usually the console, not accelerators.
-		isAccelerator := strings.HasPrefix(class, "0x0380") || strings.HasPrefix(class, "0x12")
-		vendor := readValue(dir, "vendor")
-		hasNVIDIA = hasNVIDIA || vendor == vendorNVIDIA && isDisplay
-		hasAMD = hasAMD || vendor == vendorAMD && isAccelerator
+	for _, c := range host.Cards(nil, nil) {
+		if c.Use == topo.Unclaimed {
+			p.addWarning(CheckGPUs, "Unless it only drives a screen, install a driver that supports it.",
+				"jobs do not get the %s card at %s, because no compute driver has taken it", c.Vendor, c.Slot.BusID)
+		}
+		hasNVIDIA = hasNVIDIA || c.Use == topo.ForJobs && c.Vendor == gres.NVIDIA
+		hasAMD = hasAMD || c.Use == topo.ForJobs && c.Vendor == gres.AMD
 	}
 	switch {
 	case !hasNVIDIA:
 	case !exists(filepath.Join(root, "proc/driver/nvidia/version")):
-		p.addError(CheckGPUs, "Install the NVIDIA driver, check it with nvidia-smi, and restart muster-noded.", "the node has NVIDIA GPUs, but their driver is not loaded")
+		p.addError(CheckGPUs, "Install the NVIDIA driver, and check it with nvidia-smi.", "the node has NVIDIA GPUs, but their driver is not loaded")
 	case !exists(filepath.Join(root, "dev/nvidiactl")):
-		p.addError(CheckGPUs, "Enable nvidia-persistenced or run nvidia-smi once, then restart muster-noded.", "the NVIDIA driver has not created its device files")
+		p.addError(CheckGPUs, "Enable nvidia-persistenced or run nvidia-smi once.", "the NVIDIA driver has not created its device files")
 	case nvml != "" && !exists(nvml):
 		p.addError(CheckGPUs, "Install the package muster-node, or build Muster with a C compiler.", "the node has NVIDIA GPUs, but %s is missing", nvml)
+	case nvml != "" && !exists(filepath.Join(root, "dev/nvidia-uvm")):
+		p.addError(CheckGPUs, "Install nvidia-modprobe, and run nvidia-modprobe -u -c=0.", "/dev/nvidia-uvm is missing, so CUDA does not work in containers")
 	}
 	if hasAMD && !exists(filepath.Join(root, "dev/kfd")) {
-		p.addError(CheckGPUs, "Install the amdgpu driver, check it with rocm-smi, and restart muster-noded.", "the node has AMD GPUs, but /dev/kfd is missing")
+		p.addError(CheckGPUs, "Install the amdgpu driver, and check it with rocm-smi.", "the node has AMD GPUs, but /dev/kfd is missing")
 	}
 }
 

@@ -31,6 +31,10 @@ func (l *Loop) Run(ctx context.Context, interval func() time.Duration, read func
 		l.mu.Lock()
 		done := l.next
 		l.next = nil
+		select {
+		case <-l.wakeups(): // this reading serves that request
+		default:
+		}
 		l.mu.Unlock()
 		read(done != nil)
 		due := time.After(interval())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -62,7 +63,7 @@ func (a *runner) prepare() {
 // assumeIdentity gives the attempt the current groups of its owner.
 func (a *runner) assumeIdentity(account *nss.Account) {
 	l := a.launch
-	l.Groups = account.GIDs
+	l.Groups = slices.Concat(account.GIDs, a.set.cfg.Preparer.TestGroups(l))
 	if gid := account.PrimaryGroup(l.Gid); gid != l.Gid {
 		if l.Batch {
 			a.output.queued += fmt.Sprintf("slurmstepd: warning: user %s is not a member of group %s: running with group %d instead\n", l.User, l.Group, gid)

@@ -108,10 +108,14 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		}
 	case *pb.NodeCommand_FailureCheck:
 		a, ok := x.Attempts.Find(c.FailureCheck.Attempt)
-		holdsGPUs := ok && x.Machine.HoldsGPUs(a.Launch)
+		isForOperator := c.FailureCheck.Attempt == nil
+		holdsGPUs := isForOperator || ok && x.Machine.HoldsGPUs(a.Launch)
 		failedAt := time.Now().Add(-time.Duration(c.FailureCheck.AgeMs) * time.Millisecond)
 		return func(*pb.NodeCommandResult) error {
 			x.Checks.Recheck(ctx, failedAt, holdsGPUs)
+			if isForOperator {
+				x.Checks.Reporter.SkipClearDelays()
+			}
 			x.Checks.FlushFindings(ctx)
 			return nil
 		}

@@ -117,10 +117,9 @@ func (t *gpuTable) all() []inventory.GPU { return slices.Concat(t.expected, t.un
 
 // newGPU returns one of the node's GPUs with the given sample and its state on the PCI bus.
 func (t *gpuTable) newGPU(known *inventory.GPU, sample gpumon.Sample) GPU {
-	gpu := GPU{Name: known.GRES + strconv.Itoa(known.Number), Number: known.Number, GRES: known.GRES, PCI: t.pci[known.BusID], Sample: sample}
+	gpu := GPU{Name: known.Name(), Number: known.Number, GRES: known.GRES, Indexes: known.Indexes(), PCI: t.pci[known.BusID], Sample: sample}
 	for _, d := range known.Devices {
-		gpu.Indexes = append(gpu.Indexes, d.Index)
-		gpu.IsSliced = d.Parent != ""
+		gpu.IsSliced = d.Parent != "" || d.LacksSlices
 	}
 	gpu.Sample.BusID = cmp.Or(sample.BusID, known.BusID)
 	gpu.Sample.UUID = cmp.Or(sample.UUID, known.UUID)

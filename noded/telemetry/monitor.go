@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"reflect"
 	"strings"
 	"syscall"
 	"time"
@@ -69,7 +70,7 @@ func (s *supervisor) runBuiltIn(ctx context.Context, src source, interval time.D
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	monitor := builtin.New(s.host, src.vendor, src.gpus)
-	hasInventory := false
+	var listed []gpumon.Device
 	s.readings.Run(ctx, func() time.Duration { return interval }, func(requested bool) {
 		if err := monitor.CheckDriver(); err != nil {
 			cancel(err)
@@ -82,8 +83,8 @@ func (s *supervisor) runBuiltIn(ctx context.Context, src source, interval time.D
 		if ctx.Err() != nil {
 			return
 		}
-		if message.Inventory != nil && !hasInventory {
-			hasInventory = true
+		if message.Inventory != nil && !reflect.DeepEqual(message.Inventory, listed) {
+			listed = message.Inventory
 			emit(outputLine{message: &gpumon.Message{Inventory: message.Inventory}})
 		}
 		emit(outputLine{message: &gpumon.Message{Samples: message.Samples}})

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -41,11 +42,14 @@ type Sampler struct {
 	portLoop refresh.Loop
 	ignores  func(port string) bool
 	hold     atomic.Pointer[chan struct{}] // see HoldGPUs
+	isPaused atomic.Bool
+	driver   chan struct{} // holds a value during a probe or a reset, which the probe would make fail
 
 	// mu guards the remaining fields, and is held during callbacks so that they run in order.
 	mu         sync.Mutex
 	gpus       gpuTable
-	resets     int // resets of GPUs that are in progress
+	resets     int  // resets of GPUs that are in progress
+	isStale    bool // the monitor has not reported since it was paused or restarted
 	ports      []Port
 	portsAt    time.Time
 	published  chan struct{} // closed and replaced after each snapshot
@@ -58,7 +62,7 @@ func NewSampler(cfg Config) *Sampler {
 	if cfg.HostRoot == "" {
 		cfg.HostRoot = "/"
 	}
-	s := &Sampler{cfg: cfg, ready: make(chan struct{}), published: make(chan struct{})}
+	s := &Sampler{cfg: cfg, ready: make(chan struct{}), published: make(chan struct{}), driver: make(chan struct{}, 1)}
 	s.ignores = func(string) bool { return false }
 	s.monitor = newSupervisor(s, cfg.Log)
 	return s
@@ -120,9 +124,10 @@ func (s *Sampler) AwaitGPUSample(ctx context.Context, t time.Time) {
 		s.mu.Lock() // excludes a snapshot whose callbacks are still running
 		snapshot := s.Latest()
 		published := s.published
+		isResuming := s.isStale && !s.isPaused.Load()
 		s.mu.Unlock()
 		isMonitored := snapshot != nil && !snapshot.GPUsAt.IsZero() && snapshot.MonitorError == ""
-		if !isMonitored || snapshot.GPUsAt.After(t) {
+		if !isMonitored && !isResuming || snapshot.GPUsAt.After(t) {
 			return
 		}
 		select {
@@ -158,6 +163,12 @@ func (s *Sampler) ResetGPU(ctx context.Context, name string, services ...string)
 	s.mu.Unlock()
 	if err != nil {
 		return err
+	}
+	select {
+	case s.driver <- struct{}{}:
+		defer func() { <-s.driver }()
+	case <-ctx.Done():
+		return fmt.Errorf("cannot reset %s: a probe or another reset has not finished: %w", name, ctx.Err())
 	}
 	s.countReset(1)
 	defer s.countReset(-1)
@@ -209,6 +220,7 @@ func (s *Sampler) handleSamples(samples []gpumon.Sample, monitorError string) {
 	defer s.mu.Unlock()
 	s.gpus.update(samples, time.Now())
 	s.gpus.monitorError = monitorError
+	s.isStale = s.isPaused.Load()
 	s.publish()
 }
 
@@ -216,6 +228,7 @@ func (s *Sampler) handleMonitorError(monitorError string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.gpus.monitorError = monitorError
+	s.isStale = s.isPaused.Load()
 	s.publish()
 }
 
@@ -266,10 +279,15 @@ func (s *Sampler) pollPorts(ctx context.Context) {
 
 // publish creates a snapshot and passes it to the subscribers. s.mu must be held.
 func (s *Sampler) publish() {
+	gpus := &s.gpus
+	if s.isStale { // the table keeps the samples for ResetGPU
+		gpus = &gpuTable{expected: gpus.expected, unmonitored: gpus.unmonitored, pci: gpus.pci}
+	}
 	snapshot := &Snapshot{
 		At:           time.Now(),
-		GPUs:         s.gpus.list(),
-		GPUsAt:       s.gpus.sampledAt,
+		GPUs:         gpus.list(),
+		GPUsAt:       gpus.sampledAt,
+		IsPaused:     s.isPaused.Load(),
 		MonitorError: s.gpus.monitorError,
 		Ports:        s.ports,
 		PortsAt:      s.portsAt,

@@ -18,6 +18,7 @@ type Snapshot struct {
 	// MonitorError explains why GPUs is missing or out of date. It is empty if the GPU monitor
 	// works or the node needs none.
 	MonitorError string
+	IsPaused     bool // see Sampler.Pause
 	Ports        []Port
 	PortsAt      time.Time // when the ports and the PCI bus were read; zero if never
 }
@@ -25,6 +26,9 @@ type Snapshot struct {
 // Failure returns why one of the snapshot's GPUs has no current readings, or "" if it has.
 func (s *Snapshot) Failure(gpu *GPU) string {
 	reason := cmp.Or(s.MonitorError, gpu.Sample.Unmonitored)
+	if s.IsPaused {
+		reason = "the node is drained"
+	}
 	if gpu.Sample.Lost == GoneFromBus || reason == "" {
 		return gpu.Sample.Failure()
 	}

@@ -11,12 +11,8 @@ import (
 	"muster/noded/telemetry/builtin"
 )
 
-const (
-	// pollInterval is the time between reads of sysfs, and the default time between samples of the GPUs.
-	pollInterval = time.Second
-	// nvmlStartTimeout is how long NVIDIA's driver may take to initialize all GPUs.
-	nvmlStartTimeout = time.Minute
-)
+// pollInterval is the time between reads of sysfs, and the default time between samples of the GPUs.
+const pollInterval = time.Second
 
 // source describes where GPU samples come from. The zero value means that GPUs are not monitored.
 type source struct {

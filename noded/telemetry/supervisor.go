@@ -53,7 +53,7 @@ type supervisor struct {
 	mu       sync.Mutex
 	source   source
 	interval time.Duration // between samples
-	changed  chan struct{} // closed when source or interval is replaced
+	changed  chan struct{} // closed when the monitor must stop or start again
 
 	// Owned by run.
 	failure    string // the current Snapshot.MonitorError
@@ -136,6 +136,11 @@ func (s *supervisor) run(ctx context.Context) {
 			s.pause(ctx, src, changed, nil)
 			continue
 		}
+		if s.sampler.isPaused.Load() {
+			previous = source{} // its failures are forgotten
+			s.pause(ctx, src, changed, nil)
+			continue
+		}
 		started := time.Now()
 		monitor := s.startMonitor(src, interval)
 		result := s.consume(ctx, monitor, src, changed)
@@ -205,7 +210,7 @@ func (s *supervisor) consume(ctx context.Context, monitor *monitorRun, src sourc
 	}
 	timeout := maxSilence
 	if src.vendor == gres.NVIDIA {
-		timeout = nvmlStartTimeout
+		timeout = gpumon.ProbeTimeout
 	}
 	// Silence is counted in ticks, so that time during which noded itself was stopped does not count.
 	tickInterval := s.timing.silence / 5

@@ -13,6 +13,7 @@ import (
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/ctld/leader/testjob"
+	"muster/ctld/nodes/nodecmd"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -44,9 +45,9 @@ func findTest(snap *state.Snapshot, r *service.Request, name string) (*health.Te
 	config := &snap.Cluster().Health
 	user := r.Caller.User
 	if r.Caller.UID == 0 {
-		user = "nobody"
+		user = health.BuiltinUser
 	}
-	if test := cmp.Or(config.Test(name), health.BuiltinTest(name, user)); test != nil {
+	if test := cmp.Or(config.Test(name), health.BuiltinTest(name, user), health.BuiltinTest(health.BuiltinGroup+"."+name, user)); test != nil {
 		return test, nil
 	}
 	return nil, &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("test %q is not configured", name), Hint: "the tests are: " + strings.Join(append(testNames(config), health.BuiltinGroup), ", ")}
@@ -103,6 +104,10 @@ func planTests(ctx context.Context, core service.Core, r *service.Request, req *
 	for _, name := range names {
 		requested[name] = true
 	}
+	// A drained node does not watch its GPUs, which may have been repaired. One that does not answer keeps its conditions.
+	drained := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !snap.NodeByName(name).IsDisabled() })
+	nodecmd.Recheck().SendAll(ctx, core, drained)
+	snap = core.Snapshot()
 
 	reply := &api.TestPlanReply{}
 	for _, test := range tests {

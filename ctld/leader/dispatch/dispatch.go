@@ -210,7 +210,7 @@ func (d *Dispatcher) advance(snap *state.Snapshot) {
 func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
 	d.evictRemovedNodes(snap)
 	d.reconfigure(snap)
-	d.sendReboots(snap)
+	d.sendNodeChanges(snap)
 	d.logTransitions(snap)
 	for id := range snap.DiffJobs(d.snap) {
 		j := snap.Job(id)

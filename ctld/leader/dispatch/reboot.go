@@ -6,18 +6,22 @@ import (
 	"muster/state"
 )
 
-// sendReboots queues a reboot for each node whose reboot was issued since d.snap.
-func (d *Dispatcher) sendReboots(snap *state.Snapshot) {
+// sendNodeChanges tells each node if its reboot was issued since d.snap, or if it was drained or resumed.
+func (d *Dispatcher) sendNodeChanges(snap *state.Snapshot) {
 	for id := range snap.DiffNodes(d.snap) {
-		n := snap.Node(id)
-		if n == nil || n.Reboot.Issued == 0 {
+		n, old := snap.Node(id), d.snap.Node(id)
+		if n == nil {
 			continue
 		}
-		if old := d.snap.Node(id); old != nil && old.Reboot.Issued == n.Reboot.Issued {
+		s := d.sessions[n.Name]
+		if s == nil || !s.synced {
 			continue
 		}
-		if s := d.sessions[n.Name]; s != nil && s.synced {
+		if n.Reboot.Issued != 0 && (old == nil || old.Reboot.Issued != n.Reboot.Issued) {
 			s.pendingUpdate().Reboot = s.rebootMessage(snap, n)
+		}
+		if old == nil || old.IsDisabled() != n.IsDisabled() {
+			s.pendingUpdate().Service = &pb.ServiceState{Drained: n.IsDisabled()}
 		}
 	}
 }

@@ -323,7 +323,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 	for _, a := range s.hello.Running {
 		running[state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt}] = true
 	}
-	full := &pb.DesiredState{Full: true, Reboot: s.rebootMessage(snap, n)}
+	full := &pb.DesiredState{Full: true, Reboot: s.rebootMessage(snap, n), Service: &pb.ServiceState{Drained: n.IsDisabled()}}
 	for j := range snap.JobsOnNode(n.ID) {
 		i := heldShareOn(j, n.ID)
 		if i < 0 || j.IsBooting() && shouldRun(j) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"muster/gres"
 	"muster/health"
@@ -44,7 +45,7 @@ func JudgeWithoutJob(snap *state.Snapshot, check health.Builtin, n *partition.No
 	gpus := describe(n).GPUs
 	opensGPUs := check == health.BuiltinIsolation || check == health.BuiltinGPUs || check == health.BuiltinDriver
 	switch {
-	case check == health.BuiltinHealth:
+	case check == health.BuiltinHealth, check == health.BuiltinDriver && n.Health.Any(isDriverFault):
 		return judgeHealth(n)
 	case (opensGPUs || check.UsesGPUs()) && len(gpus) == 0:
 		return health.VerdictSkipped, "the node has no GPUs"
@@ -73,10 +74,14 @@ func sharesAPartition(snap *state.Snapshot, n *partition.Node) bool {
 	return false
 }
 
+func isDriverFault(c *health.Condition) bool {
+	return c.Blocks() && c.Finding.Check == health.CheckGPUMonitor
+}
+
 func judgeHealth(n *partition.Node) (health.Verdict, string) {
 	for i := 0; n.Health != nil && i < len(n.Health.Conditions); i++ {
 		if c := &n.Health.Conditions[i]; c.Blocks() {
-			return health.VerdictFailed, c.Finding.Summary + ": " + c.Finding.Evidence
+			return health.VerdictFailed, strings.TrimSuffix(c.Finding.String()+": "+c.Finding.Evidence, ": ")
 		}
 	}
 	if !n.AvailableForTest(job.TriggerRequest) {

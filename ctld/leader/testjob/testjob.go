@@ -98,8 +98,17 @@ func (b *Builder) checkPartition(p *partition.Partition) string {
 		return err.Error()
 	}
 	request := b.newRequest()
+	request.Timing.Limit = b.limitIn(p)
 	_, detail := p.CheckJob(&request, &partition.Requester{UID: b.owner.UID, User: b.owner.User, Account: account, QOS: qos, Accounts: b.snap.Registry()})
 	return detail
+}
+
+// limitIn returns the test's time limit in a partition. That of a built-in check is only a bound, which nobody can configure.
+func (b *Builder) limitIn(p *partition.Partition) job.Minutes {
+	if health.IsBuiltinName(b.test.Name) && p.MaxTime != 0 {
+		return min(b.test.Limit, p.MaxTime)
+	}
+	return b.test.Limit
 }
 
 // accountIn returns the default account and QOS of the test's user in a partition.
@@ -184,6 +193,7 @@ func (b *Builder) Build(nodes []*partition.Node, suspect string, trigger job.Tes
 		}
 	}
 	request.Partitions = []string{location.Partition}
+	request.Timing.Limit = b.limitIn(b.snap.Partition(location.Partition))
 	request.Reservation = location.Reservation
 	request.HealthTest = &job.HealthTest{Name: b.test.Name, Trigger: trigger, Suspect: suspect}
 
@@ -210,7 +220,6 @@ func (b *Builder) newRequest() job.Request {
 		Size:      job.Size{MinNodes: nodes, MaxNodes: nodes, MinCPUs: nodes},
 		Memory:    job.Memory{Per: job.MemoryPerNode}, // all of it
 		Placement: job.Placement{Sharing: job.Exclusive},
-		Timing:    job.Timing{Limit: b.test.Limit},
 		Batch: job.Batch{
 			Script:     script.Hash,
 			ScriptSize: uint32(len(script.Data)),

@@ -45,6 +45,11 @@ func Ping() Command[None] {
 	return Command[None]{Message: &pb.NodeCommand{Command: &pb.NodeCommand_Ping{Ping: &pb.Empty{}}}, timeout: checkTimeout}
 }
 
+// Recheck returns when the node has run its health checks again, and their findings are committed.
+func Recheck() Command[None] {
+	return Command[None]{Message: &pb.NodeCommand{Command: &pb.NodeCommand_FailureCheck{FailureCheck: &pb.FailureCheck{}}}, timeout: recheckTimeout}
+}
+
 // CheckFailure returns when the node's health findings since a failure of the attempt's tasks, age ago, are
 // committed.
 func CheckFailure(id job.ID, attempt uint32, age time.Duration) Command[None] {

@@ -132,6 +132,7 @@ func merge(last, m *pb.ToNode) bool {
 		d.Attempts = append(slices.DeleteFunc(d.Attempts, isReplaced), next)
 	}
 	d.Reboot = cmp.Or(m.Desired.Reboot, d.Reboot)
+	d.Service = cmp.Or(m.Desired.Service, d.Service)
 	return true
 }
 

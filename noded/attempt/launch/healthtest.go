@@ -6,12 +6,15 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/gres"
+	"muster/health"
 	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
@@ -95,4 +98,20 @@ func lastLine(text string) string {
 		}
 		return r
 	}, line))
+}
+
+// TestGroups returns the groups that a job gets besides its user's; see health.BuiltinUser.
+func (p *Preparer) TestGroups(l *pb.Launch) []uint32 {
+	var req job.Request
+	if l.User != health.BuiltinUser || wire.Decode(l.GetInfo().GetRequest(), &req) != nil || req.HealthTest == nil || !health.IsBuiltinName(req.HealthTest.Name) {
+		return nil
+	}
+	var groups []uint32
+	for _, d := range p.cfg.Inventory().Devices {
+		var st unix.Stat_t
+		if gres.IsAccelerator(d.Name) && unix.Stat(d.File, &st) == nil && st.Gid != 0 && !slices.Contains(groups, st.Gid) {
+			groups = append(groups, st.Gid)
+		}
+	}
+	return groups
 }

@@ -4,7 +4,6 @@ package support
 
 import (
 	"context"
-	"io/fs"
 	"slices"
 	"time"
 
@@ -122,12 +121,8 @@ func (in *Input) interpret(ctx context.Context, host hostio.Host, now time.Time)
 }
 
 func detect(host hostio.Host) ([]DetectedDevice, error) {
-	sys, err := fs.Sub(host.FS, "sys")
+	machine, err := topo.Detect(host.FS, nil)
 	if err != nil {
-		return nil, err
-	}
-	machine, err := topo.Detect(sys, nil)
-	if machine == nil {
 		return nil, err
 	}
 	var devices []DetectedDevice

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"cmp"
+
 	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
@@ -42,6 +44,10 @@ type ChecksConfig struct {
 	Sampler  *telemetry.Sampler
 	// Inventory returns the node's current hardware inventory.
 	Inventory func() *inventory.Inventory
+	// AwaitDevices waits until a job can use its devices, and fails if it cannot.
+	AwaitDevices func(context.Context, *pb.Launch) error
+	// RecheckDevices checks the drivers of the GPUs, and waits for the findings.
+	RecheckDevices func(context.Context)
 	// JobPIDs returns the processes of all jobs.
 	JobPIDs   func(context.Context) (map[int]bool, error)
 	LeaderNow func() time.Time
@@ -142,6 +148,7 @@ func (c *Checks) Recheck(ctx context.Context, failedAt time.Time, holdsGPUs bool
 	readings.Go(func() { c.Containers.Recheck(ctx) })
 	readings.Go(func() { c.cfg.Sampler.RefreshPorts(ctx) })
 	if holdsGPUs {
+		readings.Go(func() { c.cfg.RecheckDevices(ctx) })
 		c.cfg.Sampler.AwaitGPUSample(ctx, failedAt.Add(gpuSampleLatency))
 	}
 	readings.Wait()
@@ -166,13 +173,10 @@ type Rejection string
 // Error implements error.
 func (e Rejection) Error() string { return string(e) }
 
-// Preflight runs the preflight check if l asks for it, and returns a Rejection if it fails. A job with devices
-// first waits for a reset that affects all GPUs.
+// Preflight runs the preflight check if l asks for it, and returns a Rejection if it fails. A job first waits for its devices.
 func (c *Checks) Preflight(ctx context.Context, l *pb.Launch) error {
-	if len(l.GetResources().GetDevices()) > 0 {
-		if err := c.cfg.Sampler.AwaitGPUs(ctx); err != nil {
-			return err
-		}
+	if err := c.cfg.AwaitDevices(ctx, l); err != nil {
+		return cmp.Or[error](ctx.Err(), Rejection(err.Error()))
 	}
 	if l.Preflight == nil {
 		return nil

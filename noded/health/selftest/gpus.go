@@ -1,6 +1,7 @@
 package selftest
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -76,15 +77,11 @@ func look(gpus []health.BuiltinGPU, probes bool) (string, error) {
 
 // probe returns the GPUs and MIG slices that NVIDIA's libraries show to the process.
 func probe() (list []listedGPU, err error) {
-	line, err := output(gpuStepTimeout, "muster-nvml", "probe")
+	p, err := gpumon.RunProbe(context.Background(), "muster-nvml")
 	if err != nil {
 		return nil, err
 	}
-	m, err := gpumon.Parse([]byte(line))
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range m.Inventory {
+	for _, d := range p.Inventory {
 		if len(d.Slices) == 0 {
 			list = append(list, listedGPU{d.UUID, d.Model})
 		}
@@ -92,7 +89,7 @@ func probe() (list []listedGPU, err error) {
 			list = append(list, listedGPU{s.UUID, d.Model + " MIG " + s.Profile})
 		}
 	}
-	return list, nil
+	return list, p.Err()
 }
 
 // checkEachGPU runs one task for each GPU, with a step for each type, and judges what they find.

@@ -39,9 +39,9 @@ func TestDetectFabric_OffersNoChannelsThatItCannotCreate(t *testing.T) {
 	if err := errors.Join(os.Mkdir(filepath.Dir(devices), 0o755), os.WriteFile(devices, []byte("4001 nvidia-caps-imex-channels\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	m := New(Config{DataDir: t.TempDir(), JobMapDir: t.TempDir(), HostRoot: root, IsDeclared: true, Log: slog.New(slog.DiscardHandler)}, new(inventory.Inventory))
+	m := newMachine(t, Config{DataDir: t.TempDir(), JobMapDir: t.TempDir(), HostRoot: root, IsDeclared: true, Log: slog.New(slog.DiscardHandler)}, new(inventory.Inventory))
 	go m.Sampler.Run(t.Context())
-	m.AwaitFirstSnapshot(t.Context()) // the host has no /dev
+	m.AwaitFirstSnapshot(t.Context(), false) // the host has no /dev
 	if got := m.Fabric().IMEX; got != (inventory.IMEX{}) {
 		t.Errorf("got %+v, want no channels", got)
 	}

@@ -4,7 +4,6 @@ package hardware
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,7 +18,7 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/gres"
-	"muster/gres/gpumon"
+	"muster/health"
 	"muster/internal/atomicfile"
 	"muster/internal/wire"
 	"muster/job"
@@ -50,6 +49,8 @@ type Config struct {
 	Launches func() []*pb.Launch
 	// OnChange is called on the event loop if the node must register again with its hardware.
 	OnChange func()
+	// OnDevices is called on the event loop with the faults of the GPUs' drivers. The result of CheckDevices may have changed too.
+	OnDevices func([]health.Finding)
 }
 
 // Machine is the hardware of a node. Its methods must be called on the event loop unless documented otherwise.
@@ -60,25 +61,18 @@ type Machine struct {
 	cfg         Config
 	inv         atomic.Pointer[inventory.Inventory]
 	saved       atomic.Pointer[settings.Node] // the content of gpuConfigFile
-	inventories chan monitorInventory
 	fabric      atomic.Pointer[Fabric]
 	managesIMEX atomic.Bool
 
-	config       *settings.Node  // the last configuration from the leader; nil if there is none
-	hasInventory bool            // a GPU monitor's inventory has been applied
-	monitored    []gpumon.Device // that inventory
+	config    *settings.Node // the last configuration from the leader; nil if there is none
+	discovery discovery
 }
 
-// monitorInventory is the inventory of a GPU monitor, which waits until applied is closed.
-type monitorInventory struct {
-	devices []gpumon.Device
-	applied chan struct{}
-}
-
-// New returns the machine with the detected inventory inv. The caller runs its Sampler and JobMap.
-func New(cfg Config, inv *inventory.Inventory) *Machine {
-	m := &Machine{JobMap: telemetry.NewJobMap(cfg.JobMapDir, cfg.Log), cfg: cfg, inventories: make(chan monitorInventory)}
-	m.inv.Store(m.keepLostDevices(inv, slices.ContainsFunc(inv.Devices, isNumberedByTool)))
+// New returns the machine with the inventory inv, to which it adds the devices unless they are declared. The caller runs its
+// Sampler and JobMap.
+func New(cfg Config, inv *inventory.Inventory) (*Machine, error) {
+	m := &Machine{JobMap: telemetry.NewJobMap(cfg.JobMapDir, cfg.Log), cfg: cfg}
+	m.inv.Store(inv)
 	m.fabric.Store(&Fabric{})
 	sampler := telemetry.Config{HostRoot: cfg.HostRoot, Log: cfg.Log}
 	if !cfg.IsDeclared {
@@ -99,8 +93,11 @@ func New(cfg Config, inv *inventory.Inventory) *Machine {
 	}
 	m.saved.Store(saved)
 	m.inv.Store(m.Inventory().WithSize(saved.Size))
+	if !cfg.IsDeclared {
+		return m, m.restoreCards()
+	}
 	m.configureSampler()
-	return m
+	return m, nil
 }
 
 // Inventory returns the current inventory. It is safe for concurrent use.
@@ -120,6 +117,7 @@ func (m *Machine) SavedSettings() *settings.Node { return m.saved.Load() }
 func (m *Machine) Configure(w *settings.Node) {
 	if m.config != nil && !sameGRESDeclaration(m.config, w) {
 		m.cfg.OnChange() // the leader combines the declaration with the inventory in a hello
+		m.discovery.checks.Request()
 	}
 	m.config = w
 	m.managesIMEX.Store(w.GRES.IMEXChannels > 0)
@@ -199,83 +197,6 @@ func (m *Machine) configureSampler() {
 	m.Sampler.Configure(m.physicalGPUs(), command)
 }
 
-// submitInventory hands a monitor's inventory to the node and waits until it has been applied.
-func (m *Machine) submitInventory(ctx context.Context, devices []gpumon.Device) {
-	request := monitorInventory{devices: devices, applied: make(chan struct{})}
-	select {
-	case m.inventories <- request:
-	case <-ctx.Done():
-	}
-	select {
-	case <-request.applied:
-	case <-ctx.Done():
-	}
-}
-
-// AwaitFirstSnapshot waits until the GPU monitor has reported or failed, so that the node
-// registers with its GPUs' models and MIG slices. It runs before the event loop.
-func (m *Machine) AwaitFirstSnapshot(ctx context.Context) {
-	for {
-		select {
-		case request := <-m.inventories:
-			m.applyMonitorInventory(request)
-		case <-m.Sampler.Ready():
-			m.detectFabric()
-			return
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// WatchInventory applies the inventory of a GPU monitor that starts working after the node has
-// registered, until ctx is canceled. It runs outside the event loop.
-func (m *Machine) WatchInventory(ctx context.Context) {
-	for {
-		select {
-		case request := <-m.inventories:
-			m.cfg.Loop.Post(ctx, func() {
-				if m.applyMonitorInventory(request) {
-					m.UpdateJobMap()
-					m.cfg.OnChange()
-				}
-			})
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// applyMonitorInventory detects the hardware again with the details from the GPU monitor, and
-// reports whether it did. Only the first inventory is used, because a later one that lacks a failed
-// GPU's slices would renumber the devices of running jobs.
-func (m *Machine) applyMonitorInventory(request monitorInventory) bool {
-	defer close(request.applied)
-	if m.hasInventory {
-		return false
-	}
-	inv, err := inventory.Detect(m.cfg.HostRoot, "", request.devices)
-	if err != nil {
-		m.cfg.Log.Warn("failed to apply the GPU monitor's inventory", "err", err)
-		return false
-	}
-	m.hasInventory = true
-	m.monitored = request.devices
-	m.adopt(m.keepLostDevices(inv, false))
-	return true
-}
-
-// adopt replaces the inventory with one that has just been detected.
-func (m *Machine) adopt(inv *inventory.Inventory) {
-	inv.TmpDiskMB = m.Inventory().TmpDiskMB // see SetTmpDisk
-	if m.config == nil {
-		m.inv.Store(inv.WithSize(m.saved.Load().Size))
-	} else {
-		m.applyConfig(inv)
-	}
-	m.configureSampler()
-}
-
 // assignments returns the GPUs that each job on the node holds, sorted by job ID.
 func (m *Machine) assignments() []telemetry.Assignment {
 	gpus := m.physicalGPUs()
@@ -290,14 +211,19 @@ func (m *Machine) assignments() []telemetry.Assignment {
 }
 
 // UpdateJobMap publishes which jobs hold which GPUs.
-func (m *Machine) UpdateJobMap() { m.JobMap.Set(m.assignments()) }
+func (m *Machine) UpdateJobMap() {
+	m.JobMap.Set(m.assignments())
+	m.updateRelease()
+}
 
-// HoldsGPUs reports whether an attempt holds a GPU of this node, or a slice or shard of one.
+// HoldsGPUs reports whether an attempt holds a GPU of this node, or a slice or shard of one. It is safe for concurrent use.
 func (m *Machine) HoldsGPUs(l *pb.Launch) bool {
 	devices := l.GetResources().GetDevices()
 	hasShards := slices.ContainsFunc(devices, func(g *pb.AllocatedGres) bool { return gres.IsShard(g.Name) })
 	return hasShards || len(telemetry.Assign(job.ID(l.Attempt.GetJob()), devices, m.physicalGPUs())) > 0
 }
+
+func (m *Machine) hasGPUJobs() bool { return slices.ContainsFunc(m.cfg.Launches(), m.HoldsGPUs) }
 
 // BeginReset returns an error if a reset of the named GPU would disturb a job on the node. If it would disturb the other
 // GPUs too, new jobs wait for them until the caller calls end, which is safe for concurrent use.
@@ -313,9 +239,9 @@ func (m *Machine) BeginReset(name string) (end func(), err error) {
 		}
 	}
 	if !m.Sampler.ResetsAllGPUs() {
-		return func() {}, nil
+		return func() { m.discovery.checks.Request() }, nil
 	}
-	if slices.ContainsFunc(m.cfg.Launches(), m.HoldsGPUs) {
+	if m.hasGPUJobs() {
 		return nil, fmt.Errorf("a reset of %s can reset the node's other devices too, and jobs are using them", name)
 	}
 	return m.Sampler.HoldGPUs(), nil

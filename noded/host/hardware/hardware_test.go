@@ -3,14 +3,18 @@ package hardware
 import (
 	"context"
 	"log/slog"
+	"os"
 	"testing"
+	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/gres"
+	"muster/gres/gpumon"
 	"muster/noded/host/inventory"
+	"muster/noded/telemetry"
 )
 
 func TestConfigure(t *testing.T) {
@@ -21,12 +25,12 @@ func TestConfigure(t *testing.T) {
 		Launches: func() []*pb.Launch { return []*pb.Launch{holder} },
 		OnChange: func() { registrations++ },
 	}
-	m := New(cfg, new(inventory.Inventory))
+	m := newMachine(t, cfg, new(inventory.Inventory))
 	if got := m.SavedSettings().Timers.KillWait; got != 30 {
 		t.Errorf("KillWait is %d before the first configuration, want the default", got)
 	}
 	m.Configure(new(settings.Node))
-	if got := New(cfg, new(inventory.Inventory)).SavedSettings().Timers.KillWait; got != 0 {
+	if got := newMachine(t, cfg, new(inventory.Inventory)).SavedSettings().Timers.KillWait; got != 0 {
 		t.Errorf("a restart changed KillWait from 0 to %d", got)
 	}
 	if m.HoldsGPUs(holder) {
@@ -41,14 +45,14 @@ func TestConfigure(t *testing.T) {
 	if got := m.JobMap.Assignments(); len(got) != 1 || got[0].Job != 7 {
 		t.Errorf("the job map is %+v, want job 7", got)
 	}
-	if restarted := New(cfg, new(inventory.Inventory)); !restarted.HoldsGPUs(holder) || !restarted.HidesJobs() {
+	if restarted := newMachine(t, cfg, new(inventory.Inventory)); !restarted.HoldsGPUs(holder) || !restarted.HidesJobs() {
 		t.Error("a restart lost the GPUs or the privacy of jobs")
 	}
 }
 
 func TestBeginReset_ProtectsJobsOnLinkedGPUs(t *testing.T) {
 	launches := []*pb.Launch{{Attempt: &pb.Attempt{Job: 7}, Resources: &pb.NodeResources{Devices: []*pb.AllocatedGres{{Name: "gpu", Count: 1, Index: []uint32{0}}}}}}
-	m := New(Config{
+	m := newMachine(t, Config{
 		DataDir: t.TempDir(), JobMapDir: t.TempDir(), HostRoot: t.TempDir(), IsDeclared: true, Log: slog.New(slog.DiscardHandler),
 		Launches: func() []*pb.Launch { return launches },
 	}, &inventory.Inventory{Devices: []inventory.Device{
@@ -75,42 +79,74 @@ func TestBeginReset_ProtectsJobsOnLinkedGPUs(t *testing.T) {
 	}
 }
 
-func TestNew_LostDeviceKeepsItsNumberUntilReboot(t *testing.T) {
-	dir := t.TempDir()
-	start := func(bootID string, busIDs ...string) (got []string) {
-		inv := new(inventory.Inventory)
-		for i, busID := range busIDs {
-			inv.Devices = append(inv.Devices, inventory.Device{Name: "gpu", Index: uint32(i), BusID: busID, Vendor: gres.AMD})
-		}
-		cfg := Config{DataDir: dir, BootID: bootID, JobMapDir: t.TempDir(), HostRoot: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-		for _, gpu := range New(cfg, inv).Inventory().GPUs() {
-			got = append(got, gpu.BusID)
-		}
-		return got
+func newMachine(t *testing.T, cfg Config, inv *inventory.Inventory) *Machine {
+	t.Helper()
+	m, err := New(cfg, inv)
+	if err != nil {
+		t.Fatal(err)
 	}
-	all := []string{"0000:05:00.0", "0000:26:00.0", "0000:46:00.0"}
-	start("boot1", all...)
-	for range 2 {
-		if diff := cmp.Diff(all, start("boot1", all[1:]...)); diff != "" {
-			t.Errorf("after a restart (-want +got):\n%s", diff)
-		}
+	return m
+}
+
+// startWith returns a machine with an Ascend card at each of the addresses.
+func startWith(t *testing.T, dataDir, bootID string, busIDs ...string) *Machine {
+	t.Helper()
+	files := fstest.MapFS{}
+	for _, busID := range busIDs {
+		files["sys/bus/pci/devices/"+busID+"/class"] = &fstest.MapFile{Data: []byte("0x120000")}
+		files["sys/bus/pci/devices/"+busID+"/vendor"] = &fstest.MapFile{Data: []byte(gres.Ascend.PCIID())}
 	}
-	if diff := cmp.Diff(all[1:], start("boot2", all[1:]...)); diff != "" {
-		t.Errorf("after a reboot (-want +got):\n%s", diff)
+	cfg := Config{DataDir: dataDir, BootID: bootID, JobMapDir: t.TempDir(), HostRoot: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
+	if err := os.CopyFS(cfg.HostRoot, files); err != nil {
+		t.Fatal(err)
+	}
+	m := newMachine(t, cfg, new(inventory.Inventory))
+	m.rescan(nil, false)
+	return m
+}
+
+func wantGPUs(t *testing.T, m *Machine, want ...string) {
+	t.Helper()
+	var got []string
+	for _, d := range m.Inventory().Devices {
+		got = append(got, d.BusID+d.Type)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("GPUs (-want +got):\n%s", diff)
 	}
 }
 
-func TestNew_KeepsTheNumberingOfTheVendorsTool(t *testing.T) {
-	cfg := Config{DataDir: t.TempDir(), BootID: "boot1", JobMapDir: t.TempDir(), HostRoot: t.TempDir(), Log: slog.New(slog.DiscardHandler)}
-	inOrder := func(busIDs ...string) *inventory.Inventory {
-		inv := new(inventory.Inventory)
-		for i, busID := range busIDs {
-			inv.Devices = append(inv.Devices, inventory.Device{Name: "gpu", Index: uint32(i), BusID: busID, Vendor: gres.Ascend})
-		}
-		return inv
+func TestNew_LostDeviceKeepsItsNumberUntilReboot(t *testing.T) {
+	dir := t.TempDir()
+	startWith(t, dir, "boot1", "a", "b", "c")
+	for range 2 {
+		wantGPUs(t, startWith(t, dir, "boot1", "b", "c"), "a", "b", "c")
 	}
-	New(cfg, inOrder("a", "b")).keepLostDevices(inOrder("b", "a"), false)
-	if first := New(cfg, inOrder("a", "b")).Inventory().GPUs()[0].BusID; first != "b" {
-		t.Errorf("after a restart, the first device is at %s, want b", first)
+	wantGPUs(t, startWith(t, dir, "boot2", "b", "c"), "b", "c")
+}
+
+func TestNew_KeepsNumbersWithinABootAndTypesBeyond(t *testing.T) {
+	dir := t.TempDir()
+	listed := []gpumon.Device{{BusID: "a", File: "/dev/davinci1", Model: "910"}, {BusID: "b", File: "/dev/davinci0", Model: "310"}}
+	startWith(t, dir, "boot1", "a", "b").rescan(listed, false)
+	wantGPUs(t, startWith(t, dir, "boot1", "a", "b"), "b310", "a910")
+	wantGPUs(t, startWith(t, dir, "boot2", "a", "b"), "a910", "b310")
+}
+
+func TestDriverError_BlamesAllGPUsOnlyIfNoneIsAtFault(t *testing.T) {
+	for name, c := range map[string]struct {
+		probe  gpumon.Probe
+		sample gpumon.Sample
+		want   string
+	}{
+		"NVML":           {gpumon.Probe{NVMLError: "x"}, gpumon.Sample{Lost: "gone"}, "x"},
+		"CUDA":           {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Fabric: gpumon.FabricReady}, "x"},
+		"no library":     {gpumon.Probe{CUDAError: "x", LacksCUDA: true}, gpumon.Sample{}, ""},
+		"lost GPU":       {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Lost: "gone"}, ""},
+		"joining fabric": {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Fabric: gpumon.FabricPending}, ""},
+	} {
+		if got := driverError(&c.probe, []telemetry.GPU{{}, {Sample: c.sample}}); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
 	}
 }

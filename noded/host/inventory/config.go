@@ -2,7 +2,9 @@ package inventory
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"muster/conf/settings"
 	"muster/gres"
@@ -82,4 +84,31 @@ func (inv *Inventory) renumber(list []gres.Device) {
 			inv.detectedIndex = append(inv.detectedIndex, k)
 		}
 	}
+}
+
+// detectedModels returns the distinct types of the whole GPUs that were detected.
+func (inv *Inventory) detectedModels() []string {
+	var types []string
+	for _, d := range inv.detectedDevices() {
+		if d.Type != "" && d.Parent == "" && !slices.Contains(types, d.Type) {
+			types = append(types, d.Type)
+		}
+	}
+	return types
+}
+
+// CheckDeclaration returns an error if it is not clear which GPUs the devices of the applied configuration stand for.
+func (inv *Inventory) CheckDeclaration(declared []gres.Device) error {
+	models := inv.detectedModels()
+	for i, d := range declared {
+		found := inv.hostDevice(i)
+		switch {
+		case d.File != "" || inv.detectedIndex[i] < 0 || found.Type == "" || found.Parent != "":
+		case d.Type != "" && len(models) > 1 && !gres.NamesModel(d.Type, found.Type):
+			return fmt.Errorf("no GPU is left for the type %s; use these types in the node's gres: %s", d.Type, strings.Join(models, ", "))
+		case d.Type != found.Type && len(declared) < len(inv.Devices) && inv.isPartition(found):
+			return fmt.Errorf("the GPUs are partitioned; use the type %s in the node's gres", found.Type)
+		}
+	}
+	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/gres/gpumon"
+	"muster/gres/topo"
 )
 
 // twoCards returns the inventory detected on a node with two PCI devices of the given class and
@@ -21,11 +22,43 @@ func twoCards(t *testing.T, class, vendor string, nvidia ...gpumon.Device) *Inve
 			sys[fmt.Sprintf("bus/pci/devices/0000:0%d:00.0/%s", i, name)] = &fstest.MapFile{Data: []byte(text)}
 		}
 	}
-	inv := &Inventory{}
-	if err := inv.detectGPUs(sys, nvidia); err != nil {
+	return detectDevices(t, sys, nvidia)
+}
+
+func detectDevices(t *testing.T, sys fstest.MapFS, monitored []gpumon.Device) *Inventory {
+	t.Helper()
+	root := fstest.MapFS{}
+	for name, file := range sys {
+		root["sys/"+name] = file
+	}
+	m, err := topo.Detect(root, monitored)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return inv
+	return new(Inventory).WithDevices(sys, m)
+}
+
+func TestCheckDeclaration_RefusesTypesThatSelectNoModel(t *testing.T) {
+	for _, c := range []struct {
+		models, types [2]string
+		want          string // the file of the first device; "" if the declaration is refused
+	}{
+		{[2]string{"RTX 3090", "RTX A6000"}, [2]string{"a6000", "3090"}, "/dev/nvidia1"},
+		{[2]string{"RTX 3090 Ti", "RTX 3090"}, [2]string{"3090", "3090ti"}, "/dev/nvidia1"},
+		{[2]string{"A100-PCIE-40GB", "A100 80GB PCIe"}, [2]string{"a100_80gb", "40gb"}, "/dev/nvidia1"},
+		{[2]string{"RTX 3090", "RTX 3090"}, [2]string{"big", "big"}, "/dev/nvidia0"},
+		{[2]string{"RTX 3090", "RTX A6000"}, [2]string{"big", "small"}, ""},
+		{[2]string{"RTX 3090", "RTX A6000"}, [2]string{"a6000", "a6000"}, ""},
+	} {
+		declared := []gres.Device{{Name: "gpu", Type: c.types[0]}, {Name: "gpu", Type: c.types[1], Index: 1}}
+		inv := twoCards(t, "0x030200", "0x10de",
+			gpumon.Device{BusID: "0000:00:00.0", File: "/dev/nvidia0", Model: c.models[0]},
+			gpumon.Device{BusID: "0000:01:00.0", File: "/dev/nvidia1", Model: c.models[1]},
+		).WithConfig(&settings.Node{Devices: declared})
+		if err := inv.CheckDeclaration(declared); (err != nil) != (c.want == "") || err == nil && inv.Devices[0].File != c.want {
+			t.Errorf("%v on %v: got %s, %v; want %q", c.types, c.models, inv.Devices[0].File, err, c.want)
+		}
+	}
 }
 
 func TestWithConfig_MatchesConfiguredDevice(t *testing.T) {

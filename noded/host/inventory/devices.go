@@ -9,9 +9,10 @@ import (
 	"strconv"
 	"strings"
 
+	"cmp"
+
 	"muster/api/pb"
 	"muster/gres"
-	"muster/gres/gpumon"
 	"muster/gres/topo"
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
@@ -20,16 +21,17 @@ import (
 
 // Device is one GRES device of the node.
 type Device struct {
-	Name, Type string
-	Index      uint32
-	File       string      // device file; "" if the device is only counted
-	Parent     string      // for a MIG slice, the device file of its GPU, which is also needed
-	Instance   int         // for a MIG slice, its GPU instance ID
-	BusID      string      // PCI address; "" if the device was not found on the bus
-	Vendor     gres.Vendor // according to the PCI bus
-	UUID       string
-	Visible    string      // environment variables that select it; "" uses the defaults
-	CPUs       *bitset.Set `json:"-"` // nearby CPUs, or cores if the CPUs are not real; nil means all
+	Name, Type  string
+	Index       uint32
+	File        string      // device file; "" if the device is only counted
+	Parent      string      // for a MIG slice, the device file of its GPU, which is also needed
+	Instance    int         // for a MIG slice, its GPU instance ID
+	LacksSlices bool        // see gpumon.Device.LacksSlices
+	BusID       string      // PCI address; "" if the device was not found on the bus
+	Vendor      gres.Vendor // according to the PCI bus
+	UUID        string
+	Visible     string      // environment variables that select it; "" uses the defaults
+	CPUs        *bitset.Set `json:"-"` // nearby CPUs, or cores if the CPUs are not real; nil means all
 }
 
 // nicsVariable is always set to the NICs near a job's GPUs and the NICs allocated to it.
@@ -67,7 +69,7 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 			Type:      d.Type,
 			Index:     int(host.Index),
 			UUID:      d.UUID,
-			ByUUID:    hasSlices,
+			ByUUID:    hasSlices || len(inv.withheld) > 0,
 			File:      d.File,
 			BusID:     busID,
 			Variables: d.Visible,
@@ -75,6 +77,10 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 		})
 	}
 	out := env.VisibleDevices(accessible, constrained)
+	isNVIDIA := func(d env.Device) bool { return d.BusID != "" }
+	if slices.ContainsFunc(accessible, isNVIDIA) && len(inv.detectedModels()) > 1 { // CUDA would put the fastest first
+		out = append(out, "CUDA_DEVICE_ORDER=PCI_BUS_ID")
+	}
 	for _, g := range held {
 		if g.Name == gres.MPS && g.Count > 0 && inv.ShardsPerGPU > 0 {
 			percentage := min(max(g.Count*100/uint64(inv.ShardsPerGPU), 1), 100)
@@ -186,27 +192,29 @@ func loadTopology(file string) (*topo.Machine, error) {
 	return m, nil
 }
 
-// detectGPUs adds the GPUs found in sysfs.
-func (inv *Inventory) detectGPUs(sys fs.FS, monitored []gpumon.Device) error {
-	m, err := topo.Detect(sys, monitored)
-	if m == nil || err != nil {
-		return err
-	}
-	for i := range m.Devices {
-		d := &m.Devices[i]
-		inv.Devices = append(inv.Devices, Device{
+// WithDevices returns a copy of the inventory with the GPUs and NICs of m, which was detected on the host whose /sys is sys. The
+// configuration must be applied again.
+func (inv *Inventory) WithDevices(sys fs.FS, m *topo.Machine) *Inventory {
+	out := *cmp.Or(inv.detected, inv)
+	out.TmpDiskMB = inv.TmpDiskMB
+	out.rdmaFiles = detectRDMAFiles(sys, rdmaDeviceDir)
+	out.withheld = m.Withheld
+	out.Devices = nil
+	for i, d := range m.Devices {
+		out.Devices = append(out.Devices, Device{
 			Name: d.Name, Type: d.Type, Index: uint32(d.Index), File: d.File, Visible: d.VisibleEnv,
 			BusID: m.BusIDs[i], Vendor: m.Vendors[i], Parent: m.Slices[i].ParentFile, Instance: m.Slices[i].Instance,
+			LacksSlices: m.LacksSlices[i],
 		})
 	}
-	inv.applyTopology(m)
-	return nil
+	out.applyTopology(m)
+	return &out
 }
 
 // locateDeclared gives the declared accelerators the PCI addresses and vendors of those in sysfs, in order.
-func (inv *Inventory) locateDeclared(sys fs.FS) error {
-	m, err := topo.Detect(sys, nil)
-	if m == nil || err != nil {
+func (inv *Inventory) locateDeclared(root fs.FS) error {
+	m, err := topo.Detect(root, nil)
+	if err != nil {
 		return err
 	}
 	next := 0
@@ -221,11 +229,11 @@ func (inv *Inventory) locateDeclared(sys fs.FS) error {
 }
 
 // MissingDevices returns a message that lists missing device files, as when a driver is not
-// loaded, or "" if all exist.
-func (inv *Inventory) MissingDevices() string {
+// loaded, or "" if all exist. It skips the devices for which isLost holds.
+func (inv *Inventory) MissingDevices(isLost func(Device) bool) string {
 	var missing []string
 	for i := range inv.Devices {
-		if file := inv.Devices[i].File; file != "" && !slices.Contains(missing, file) {
+		if file := inv.Devices[i].File; file != "" && !slices.Contains(missing, file) && !isLost(inv.Devices[i]) {
 			if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 				missing = append(missing, file)
 			}
@@ -292,7 +300,13 @@ func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
 	if inv.Unrestricted {
 		return nil
 	}
-	return inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })
+	denied := inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })
+	for _, file := range inv.withheld {
+		if !slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File == file }) {
+			denied = append(denied, file)
+		}
+	}
+	return denied
 }
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may
@@ -360,4 +374,17 @@ func (inv *Inventory) nicsNear(gpus *bitset.Set) []string {
 		}
 	}
 	return g.NearestNICs(gpus.Has)
+}
+
+// CheckAllocated returns an error if the node lacks one of the GPUs in held, or if that is of another type now.
+func (inv *Inventory) CheckAllocated(held []*pb.AllocatedGres) error {
+	for _, g := range held {
+		for _, index := range g.Index {
+			isMeant := func(d Device) bool { return d.Name == g.Name && d.Index == index && (g.Type == "" || d.Type == g.Type) }
+			if g.Name == gres.GPU && !slices.ContainsFunc(inv.Devices, isMeant) {
+				return fmt.Errorf("GPU %d has changed since it was allocated", index)
+			}
+		}
+	}
+	return nil
 }

@@ -37,7 +37,7 @@ func declaredAs(t *testing.T, name, description string) (*Inventory, error) {
 			t.Fatal(err)
 		}
 	}
-	return Detect("", declare, nil)
+	return Detect("", declare)
 }
 
 func TestTopology_Applied(t *testing.T) {

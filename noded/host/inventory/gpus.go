@@ -3,6 +3,7 @@ package inventory
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"muster/gres"
@@ -16,7 +17,19 @@ type GPU struct {
 	UUID    string // "" if it is unknown
 	Vendor  gres.Vendor
 	GRES    string
-	Devices []Device // the whole GPU, or its MIG slices
+	Devices []Device // the whole GPU, or its MIG slices or partitions
+}
+
+// Name returns the name under which the GPU is shown, such as "gpu3".
+func (g *GPU) Name() string { return g.GRES + strconv.Itoa(g.Number) }
+
+// Indexes returns the GRES indexes of the GPU's devices.
+func (g *GPU) Indexes() []uint32 {
+	var indexes []uint32
+	for _, d := range g.Devices {
+		indexes = append(indexes, d.Index)
+	}
+	return indexes
 }
 
 // GPUs returns the GPUs that cluster.toml declares in GRES index order. If it declares no devices,
@@ -60,13 +73,19 @@ func (inv *Inventory) numberDetectedGPUs() (numbers map[int]int, count int) {
 		if !gres.IsAccelerator(d.Name) {
 			continue
 		}
-		isNextSlice := i > 0 && d.Parent != "" && d.BusID != "" && d.BusID == detected[i-1].BusID
+		isNextSlice := i > 0 && (d.Parent != "" || inv.isPartition(&d)) && d.BusID != "" && d.BusID == detected[i-1].BusID
 		if !isNextSlice {
 			count++
 		}
 		numbers[i] = count - 1
 	}
 	return numbers, count
+}
+
+// isPartition reports whether a detected device is one of several on an AMD GPU. The chips of other vendors' cards are GPUs of their own.
+func (inv *Inventory) isPartition(d *Device) bool {
+	isSibling := func(other Device) bool { return other.BusID == d.BusID && other.Index != d.Index }
+	return d.Vendor == gres.AMD && slices.ContainsFunc(inv.detectedDevices(), isSibling)
 }
 
 func vendorOf(d *Device) gres.Vendor {

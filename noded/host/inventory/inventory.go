@@ -7,14 +7,12 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"muster/api/pb"
 	"muster/conf"
 	"muster/gres"
-	"muster/gres/gpumon"
 	"muster/internal/bitset"
 	"muster/noded/host/processors"
 )
@@ -41,30 +39,28 @@ type Inventory struct {
 	EnergyDir               string // sysfs root with the energy counters; "" if there is none
 
 	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
+	withheld      []string            // see topo.Machine.Withheld
 	detected      *Inventory          // the inventory before WithConfig; nil if this is it
 	configured    int                 // number of leading Devices that cluster.toml declares
 	detectedIndex []int               // index of each device in detected.Devices; -1 if only configured
 }
 
-// Detect returns the inventory declared in the file declare or, if that is "", the machine's real
-// hardware. gpus is the GPU monitor's inventory and may be nil. The devices are read from the sysfs below
-// hostRoot, where "" means /.
-func Detect(hostRoot, declare string, gpus []gpumon.Device) (*Inventory, error) {
+// Detect returns the inventory declared in the file declare or, if that is "", the machine's real CPUs, memory and disk, to which
+// WithDevices adds the rest. Declared devices are located in the sysfs below hostRoot, unless that is "".
+func Detect(hostRoot, declare string) (*Inventory, error) {
 	machine, err := detectMachine()
 	if err != nil {
 		return nil, err
 	}
-	sys := os.DirFS(filepath.Join(cmp.Or(hostRoot, "/"), "sys"))
 	if declare == "" {
 		machine.EnergyDir = "/sys"
-		machine.rdmaFiles = detectRDMAFiles(sys, rdmaDeviceDir)
-		return machine, machine.detectGPUs(sys, gpus)
+		return machine, nil
 	}
 	declared, err := machine.withDeclaration(declare)
 	if err != nil || hostRoot == "" {
 		return declared, err
 	}
-	return declared, declared.locateDeclared(sys)
+	return declared, declared.locateDeclared(os.DirFS(hostRoot))
 }
 
 // withDeclaration returns the inventory that a node of a development cluster declares. Unset

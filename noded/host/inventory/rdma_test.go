@@ -50,10 +50,8 @@ func rdmaMachine(t *testing.T, devDir string, gpus, nics []string) *Inventory {
 			sys[fmt.Sprintf("class/infiniband_%s%d/ibdev", file, k)] = &fstest.MapFile{Data: []byte(name + "\n")}
 		}
 	}
-	inv := &Inventory{rdmaFiles: detectRDMAFiles(sys, devDir)}
-	if err := inv.detectGPUs(sys, nil); err != nil {
-		t.Fatal(err)
-	}
+	inv := detectDevices(t, sys, nil)
+	inv.rdmaFiles = detectRDMAFiles(sys, devDir)
 	return inv
 }
 

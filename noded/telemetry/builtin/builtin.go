@@ -214,7 +214,7 @@ func (m *Monitor) inventory(devices []device) []gpumon.Device {
 	}
 	var list []gpumon.Device
 	for i, d := range devices {
-		list = append(list, gpumon.Device{BusID: d.sample.BusID, File: m.vendor.DeviceFile(numbers[i])})
+		list = append(list, gpumon.Device{BusID: d.sample.BusID, File: m.vendor.DeviceFile(numbers[i]), Model: d.sample.Model})
 	}
 	return list
 }

@@ -116,7 +116,7 @@ func TestAscend_Readings(t *testing.T) {
 	wantJSON(t, got.Samples[1], `{"index":1,"bus_id":"0000:c1:00.0","model":"910B3","driver_version":"24.1.0.3","firmware_version":"7.5.0.1.220",`+
 		`"utilization_percent":87,"memory_used_bytes":62915608576,"memory_total_bytes":68719476736,"temperature_celsius":58,`+
 		`"power_milliwatts":312500,"ecc_corrected":2,"ecc_uncorrected":0}`)
-	wantJSON(t, got.Inventory, `[{"bus_id":"0000:c1:00.0","file":"/dev/davinci0"},{"bus_id":"0000:01:00.0","file":"/dev/davinci1"}]`)
+	wantJSON(t, got.Inventory, `[{"bus_id":"0000:c1:00.0","file":"/dev/davinci0","model":"910B3"},{"bus_id":"0000:01:00.0","file":"/dev/davinci1","model":"910B3"}]`)
 }
 
 func TestAscend_Verdicts(t *testing.T) {
@@ -161,7 +161,7 @@ func TestAscend_ChipsShareAnAddress(t *testing.T) {
 	if first, second := got.Samples[0], got.Samples[1]; verdict(first) != "" || verdict(second) != "degraded ecc=5" || first.Power != nil {
 		t.Errorf("got %+v", got.Samples)
 	}
-	wantJSON(t, got.Inventory, `[{"bus_id":"0000:81:00.0","file":"/dev/davinci0"},{"bus_id":"0000:81:00.0","file":"/dev/davinci1"}]`)
+	wantJSON(t, got.Inventory, `[{"bus_id":"0000:81:00.0","file":"/dev/davinci0","model":"310P3"},{"bus_id":"0000:81:00.0","file":"/dev/davinci1","model":"310P3"}]`)
 }
 
 func TestAscend_SlowQueriesAreNotRepeated(t *testing.T) {

@@ -48,6 +48,17 @@ func (r *Reporter) Set(source string, findings []health.Finding) {
 	}
 }
 
+// SkipClearDelays makes the findings that their probes no longer find clear with the next report.
+func (r *Reporter) SkipClearDelays() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, e := range r.active {
+		if !e.clearAt.IsZero() {
+			e.clearAt = time.Now()
+		}
+	}
+}
+
 // Active returns the findings of the last call of Set for source, which may have been made by the
 // previous daemon.
 func (r *Reporter) Active(source string) []health.Finding {

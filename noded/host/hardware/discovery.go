@@ -1,0 +1,239 @@
+package hardware
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"muster/api/pb"
+	"muster/gres/gpumon"
+	"muster/gres/topo"
+	"muster/internal/refresh"
+	"muster/internal/retry"
+	"muster/noded/telemetry"
+)
+
+const (
+	// checkInterval is the time between checks of healthy devices. Those that await a driver or a repair are checked after
+	// a wait that grows from minRetry to maxRetry.
+	checkInterval = time.Minute
+	minRetry      = time.Second
+	maxRetry      = 15 * time.Second
+	// probeWait is how long a registration or a launch waits for a slow probe.
+	probeWait = 10 * time.Second
+)
+
+// discovery is what a Machine knows of its drivers. Apart from checks and inventories, it is owned by the event loop.
+type discovery struct {
+	checks      refresh.Loop
+	inventories chan monitorInventory
+
+	adopted     []topo.Card // the source of the inventory
+	found       []topo.Card // as last listed
+	driverError string      // of the last probe
+
+	isDrained  bool
+	isReleased bool // the node does not use NVIDIA's driver, so that an administrator can unload or reconfigure it
+	isLooking  bool // a check was requested meanwhile, and is running
+	// admit is set from a release until the next check has ended. It lets launches with GPUs continue.
+	admit func()
+}
+
+// monitorInventory is the inventory of a GPU monitor, which waits until applied is closed.
+type monitorInventory struct {
+	devices []gpumon.Device
+	applied chan struct{}
+}
+
+// submitInventory hands a monitor's inventory to the node and waits until it has been applied.
+func (m *Machine) submitInventory(ctx context.Context, devices []gpumon.Device) {
+	request := monitorInventory{devices: devices, applied: make(chan struct{})}
+	select {
+	case m.discovery.inventories <- request:
+		<-request.applied
+	case <-m.Sampler.Ready():
+		m.cfg.Loop.Call(ctx, func() { m.applyListing(devices) })
+	case <-ctx.Done():
+	}
+}
+
+// AwaitFirstSnapshot waits until the GPU monitor has reported or failed, so that the node registers with its GPUs' models and
+// MIG slices. It runs before the event loop. isBusy tells whether attempts of the previous daemon hold GPUs.
+func (m *Machine) AwaitFirstSnapshot(ctx context.Context, isBusy bool) {
+	for {
+		select {
+		case request := <-m.discovery.inventories:
+			m.rescan(request.devices, isBusy)
+			close(request.applied)
+		case <-m.Sampler.Ready():
+			m.detectFabric()
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// StartChecks checks the devices in the background until ctx is canceled, and waits up to probeWait for the first result. It runs
+// outside the event loop.
+func (m *Machine) StartChecks(ctx context.Context) {
+	if m.cfg.IsDeclared {
+		return
+	}
+	first := m.discovery.checks.Request()
+	backoff := retry.Backoff{Min: minRetry, Max: maxRetry}
+	interval := func() time.Duration {
+		var isFaulty bool
+		if m.cfg.Loop.Call(ctx, func() { isFaulty = m.awaitsDriver() }) && isFaulty {
+			return backoff.Next()
+		}
+		backoff.Reset()
+		return retry.Jitter(checkInterval)
+	}
+	// A probe can block in the driver forever, so nothing waits for this goroutine.
+	go m.discovery.checks.Run(ctx, interval, func(requested bool) { m.check(ctx, requested) })
+	select {
+	case <-first:
+	case <-time.After(probeWait):
+	case <-ctx.Done():
+	}
+}
+
+// Recheck checks the devices, also on a busy or drained node, and returns when that is done or ctx ends. It runs outside the event loop.
+func (m *Machine) Recheck(ctx context.Context) {
+	if !m.cfg.IsDeclared {
+		m.discovery.checks.Refresh(ctx)
+	}
+}
+
+// awaitsDriver reports whether a check could bring devices into service.
+func (m *Machine) awaitsDriver() bool {
+	return m.discovery.findings(m.physicalGPUs()) != nil || withoutRenderNode(m.Inventory().Devices) != nil
+}
+
+// check lists the devices. NVIDIA's need a probe in a new process, because the monitor keeps the libraries with which it
+// started. That takes seconds and the driver's locks, so it runs next to jobs only for a reason.
+func (m *Machine) check(ctx context.Context, requested bool) {
+	d := &m.discovery
+	var probes, resumes bool
+	if !m.cfg.Loop.Call(ctx, func() {
+		d.isLooking = requested && d.admit != nil
+		m.updateRelease()
+		resumes = d.isLooking
+		probes = m.Sampler.UsesNVML() && !d.isReleased && (requested || !m.hasGPUJobs() || m.awaitsDriver())
+	}) {
+		return
+	}
+	if resumes {
+		sampled, cancel := context.WithTimeout(ctx, probeWait)
+		m.Sampler.AwaitGPUSample(sampled, time.Now())
+		cancel()
+	}
+	before := m.Sampler.Latest()
+	var probe *gpumon.Probe
+	if probes {
+		var err error
+		if probe, err = m.Sampler.Probe(ctx); err != nil && ctx.Err() == nil { // the monitor reports a driver that hangs
+			m.cfg.Log.Warn("failed to probe the GPU driver", "err", err)
+		}
+	}
+	m.cfg.Loop.Call(ctx, func() {
+		m.applyProbe(probe, slices.Concat(before.GPUs, m.Sampler.Latest().GPUs))
+		if resumes {
+			d.isLooking = false
+			m.updateRelease()
+			d.admitLaunches()
+		}
+	})
+}
+
+// applyProbe applies the result of a probe, which is nil if there is none. sampled holds the GPUs from before and after it.
+func (m *Machine) applyProbe(p *gpumon.Probe, sampled []telemetry.GPU) {
+	if p == nil {
+		if !m.Sampler.UsesNVML() {
+			m.discovery.driverError = ""
+		}
+		m.applyListing(nil)
+		return
+	}
+	m.discovery.driverError = driverError(p, sampled)
+	if m.applyListing(p.Inventory) {
+		m.Sampler.Restart()
+	}
+}
+
+// driverError returns the error of a probe that all jobs would meet, or "". CUDA also fails if a single GPU is faulty or has
+// not joined its fabric. The health checks report that GPU, and jobs that are confined to the others can run.
+func driverError(p *gpumon.Probe, sampled []telemetry.GPU) string {
+	isAtFault := func(gpu telemetry.GPU) bool {
+		s := &gpu.Sample
+		return s.Lost != "" || s.Unresponsive != "" || s.Recovery != "" || s.Fabric != "" && s.Fabric != gpumon.FabricReady
+	}
+	if p.NVMLError != "" || p.LacksCUDA || slices.ContainsFunc(sampled, isAtFault) {
+		return p.NVMLError
+	}
+	return p.CUDAError
+}
+
+// applyListing is rescan for a node that may have registered.
+func (m *Machine) applyListing(monitored []gpumon.Device) bool {
+	d := &m.discovery
+	isAdopted := m.rescan(monitored, d.admit == nil && m.hasGPUJobs())
+	m.cfg.OnDevices(d.findings(m.physicalGPUs()))
+	if isAdopted {
+		m.cfg.Log.Info("the devices have changed", "devices", len(m.Inventory().Devices))
+		m.UpdateJobMap()
+		m.cfg.OnChange()
+	}
+	return isAdopted
+}
+
+// SetDrained tells the machine whether the node has been drained or set down, other than by a health condition.
+func (m *Machine) SetDrained(isDrained bool) {
+	m.discovery.isDrained = isDrained
+	m.updateRelease()
+}
+
+// updateRelease releases NVIDIA's driver on a drained node without GPU jobs, and otherwise takes it back. Anything may have
+// changed by then, so launches wait for a check.
+func (m *Machine) updateRelease() {
+	d := &m.discovery
+	releases := d.isDrained && !d.isLooking && !m.cfg.IsDeclared && m.Sampler.UsesNVML() && !m.hasGPUJobs()
+	if releases == d.isReleased {
+		return
+	}
+	d.isReleased = releases
+	m.Sampler.Pause(releases)
+	if releases {
+		if d.admit == nil {
+			d.admit = m.Sampler.HoldGPUs()
+		}
+		return
+	}
+	if !d.isLooking {
+		d.checks.Request()
+	}
+	time.AfterFunc(probeWait, func() { m.cfg.Loop.Post(m.cfg.Loop.Context(), d.admitLaunches) })
+}
+
+func (d *discovery) admitLaunches() {
+	if d.admit != nil && !d.isReleased {
+		d.admit()
+		d.admit = nil
+	}
+}
+
+// AwaitDevices makes a launch with GPUs wait for a reset that affects all GPUs, and for the check after a release. It fails if ctx
+// ends, or if the leader has allocated from a list that is out of date. It runs outside the event loop.
+func (m *Machine) AwaitDevices(ctx context.Context, l *pb.Launch) error {
+	held := l.GetResources().GetDevices()
+	if len(held) > 0 && m.HoldsGPUs(l) {
+		if err := m.Sampler.AwaitGPUs(ctx); err != nil {
+			return err
+		}
+	}
+	if m.cfg.IsDeclared {
+		return nil
+	}
+	return m.Inventory().CheckAllocated(held)
+}
