@@ -49,6 +49,7 @@ func (m *Machine) AddPCI(d PCIDevice) string {
 	if d.Driver != "" {
 		m.Files["/sys/bus/pci/drivers/"+d.Driver+"/uevent"] = ""
 		m.Links[dir+"/driver"] = "/sys/bus/pci/drivers/" + d.Driver
+		m.Links["/sys/bus/pci/drivers/"+d.Driver+"/"+d.Bus] = dir
 	}
 	return dir
 }
@@ -57,8 +58,19 @@ func (m *Machine) AddPCI(d PCIDevice) string {
 // libraries fail to initialize, as the real ones do after an upgrade.
 const NVIDIAVersionFile = "/proc/driver/nvidia/version"
 
-// nvidiaMajor is in the range for local use, so that a test host's real driver does not answer.
-const nvidiaMajor = 120
+// CUDAFile may hold the result of cuInit, and the seconds that it takes.
+const CUDAFile = "/proc/driver/nvidia/cuda"
+
+// UnloadNVIDIA is a command that fails if rmmod would, because a process has initialized the driver.
+const UnloadNVIDIA = "flock --nonblock /proc/driver/nvidia true"
+
+// The major numbers are in the range for local use, so that a test host's real drivers do not answer.
+const (
+	nvidiaMajor     = 120
+	drmMajor        = 122
+	capabilityMajor = 123
+	ascendMajor     = 124
+)
 
 // AddNVIDIA adds a GPU that NVIDIA's driver has bound. The stand-in libraries read it from /proc/driver.
 func (m *Machine) AddNVIDIA(d PCIDevice, model string, minor uint32) {
@@ -67,17 +79,46 @@ func (m *Machine) AddNVIDIA(d PCIDevice, model string, minor uint32) {
 	m.Files[NVIDIAVersionFile] = "NVRM version: NVIDIA UNIX x86_64 Kernel Module  570.86.15\n"
 	m.Files["/proc/driver/nvidia/gpus/"+d.Bus+"/information"] = fmt.Sprintf(
 		"Model: \t\t %s\nGPU UUID: \t GPU-%08x-0000-0000-0000-000000000000\nBus Location: \t %s\nDevice Minor: \t %d\n", model, minor, d.Bus, minor)
-	m.Devices[fmt.Sprintf("/dev/nvidia%d", minor)] = Device{nvidiaMajor, minor}
-	m.Devices["/dev/nvidiactl"] = Device{nvidiaMajor, 255}
-	m.Devices["/dev/nvidia-uvm"] = Device{nvidiaMajor + 1, 0}
+	m.Devices[fmt.Sprintf("/dev/nvidia%d", minor)] = Device{Major: nvidiaMajor, Minor: minor}
+	m.Devices["/dev/nvidiactl"] = Device{Major: nvidiaMajor, Minor: 255}
 }
 
-// Workstation returns a machine with that many RTX 4090 cards.
-func Workstation(gpus int) *Machine {
-	m := New()
-	for i := range gpus {
-		d := PCIDevice{Bus: fmt.Sprintf("0000:%02x:00.0", i+1), Bridges: []string{fmt.Sprintf("0000:00:01.%d", i)}, Device: 0x2684, Class: 0x030000, NUMA: -1}
-		m.AddNVIDIA(d, "NVIDIA GeForce RTX 4090", uint32(i))
+// SetMIG puts an NVIDIA GPU into MIG mode, with an instance for each profile. The capabilities are numbered as in NVIDIA's MIG user guide.
+func (m *Machine) SetMIG(bus string, minor uint32, profiles ...string) *Machine {
+	var list strings.Builder
+	for i, profile := range profiles {
+		instance := uint32(i + 1)
+		capability := 3 + 135*minor + 9*instance
+		fmt.Fprintln(&list, instance, capability, profile)
+		m.Files[fmt.Sprintf("/proc/driver/nvidia/capabilities/gpu%d/mig/gi%d/access", minor, instance)] = fmt.Sprintln("DeviceFileMinor:", capability)
+		m.Devices[fmt.Sprint("/dev/nvidia-caps/nvidia-cap", capability)] = Device{Major: capabilityMajor, Minor: capability}
 	}
+	m.Files["/proc/driver/nvidia/gpus/"+bus+"/mig"] = list.String()
 	return m
 }
+
+// AddRenderNode gives the device in dir a DRM render node.
+func (m *Machine) AddRenderNode(dir string, minor uint32) {
+	m.Files[fmt.Sprintf("%s/drm/renderD%d/uevent", dir, minor)] = ""
+	m.Devices[fmt.Sprint("/dev/dri/renderD", minor)] = Device{Major: drmMajor, Minor: minor}
+}
+
+// AddAMD adds a GPU that amdgpu has bound, and whose partitions kfd lists with the render nodes from minor on. target is the
+// version of its instruction set. It returns the GPU's directory.
+func (m *Machine) AddAMD(d PCIDevice, target, minor, partitions uint32) string {
+	d.Vendor, d.Driver = 0x1002, "amdgpu"
+	dir := m.AddPCI(d)
+	m.AddRenderNode(dir, minor)
+	m.Files[dir+"/gpu_busy_percent"] = "0\n"
+	m.Devices["/dev/kfd"] = Device{Major: drmMajor}
+	var bus uint32
+	fmt.Sscanf(d.Bus, "0000:%x", &bus)
+	for k := range partitions {
+		m.Files[kfdNode(minor+k)+"/properties"] = fmt.Sprintf(
+			"simd_count 152\ngfx_target_version %d\nlocation_id %d\ndomain 0\ndrm_render_minor %d\nnum_xcc %d\n", target, bus<<8+k, minor+k, 8/partitions)
+	}
+	return dir
+}
+
+// kfdNode returns the directory of the node with a render node, whose minor number it also has.
+func kfdNode(minor uint32) string { return fmt.Sprint("/sys/class/kfd/kfd/topology/nodes/", minor) }

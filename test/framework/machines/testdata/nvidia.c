@@ -1,19 +1,23 @@
 // A stand-in for libnvidia-ml.so.1 and libcuda.so.1. Like the real ones, it lists the GPUs in /proc/driver/nvidia whose
-// device files the process may open, in the order of the bus.
+// device files the process may open, in the order of the bus. The files mig, nvlinks and cuda there are our own.
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 typedef unsigned int u32;
 typedef unsigned long long u64;
-enum { SUCCESS = 0, NOT_SUPPORTED = 3, DRIVER_NOT_LOADED = 9, TIMEOUT = 10, VERSION_MISMATCH = 18 };
+enum { SUCCESS = 0, NOT_SUPPORTED = 3, NOT_FOUND = 6, DRIVER_NOT_LOADED = 9, TIMEOUT = 10, VERSION_MISMATCH = 18 };
 enum { CUDA_NO_DEVICE = 100, CUDA_DRIVER_MISMATCH = 803 };
 
-typedef struct { char model[96], uuid[96]; u32 domain, bus, device, minor; } gpu;
-static gpu gpus[64];
+typedef struct { char model[96], uuid[96]; u32 domain, bus, device, minor, links, mig, slices, instance; } gpu;
+static gpu gpus[64], slices[64][7];
 static u32 count;
 
 static int read_file(const char *path, char *text, size_t size) {
@@ -24,7 +28,33 @@ static int read_file(const char *path, char *text, size_t size) {
 	return n >= 0;
 }
 
+static int can_open(const char *format, u32 number) {
+	char path[64];
+	snprintf(path, sizeof path, format, number);
+	return open(path, O_RDWR) < 0 && errno == ENXIO;
+}
+
+static int read_setting(gpu *g, const char *name, char *text, size_t size) {
+	snprintf(text, size, "/proc/driver/nvidia/gpus/%04x:%02x:%02x.0/%s", g->domain, g->bus, g->device, name);
+	return read_file(text, text, size);
+}
+
+static void read_slices(gpu *g) {
+	char text[1024], profile[16];
+	u32 instance, capability;
+	g->mig = read_setting(g, "mig", text, sizeof text);
+	g->slices = 0;
+	for (int at = 0, n; sscanf(text + at, "%u %u %15s%n", &instance, &capability, profile, &n) == 3; at += n) {
+		if (!can_open("/dev/nvidia-caps/nvidia-cap%u", capability)) continue;
+		gpu *s = &slices[g - gpus][g->slices++];
+		s->instance = instance;
+		snprintf(s->model, sizeof s->model, "%.64s MIG %s", g->model, profile);
+		snprintf(s->uuid, sizeof s->uuid, "MIG-%u-%s", capability, profile);
+	}
+}
+
 int nvmlInit_v2(void) {
+	flock(open("/proc/driver/nvidia", O_RDONLY), LOCK_SH); // stands for the module's reference count
 	char text[1024];
 	if (!read_file("/proc/driver/nvidia/version", text, sizeof text)) return DRIVER_NOT_LOADED;
 	if (!strstr(text, "570.86.15")) return VERSION_MISMATCH;
@@ -36,8 +66,10 @@ int nvmlInit_v2(void) {
 		read_file(found.gl_pathv[i], text, sizeof text);
 		sscanf(text, "Model: %95[^\n] GPU UUID: %95s Bus Location: %x:%x:%x.0 Device Minor: %u",
 			g->model, g->uuid, &g->domain, &g->bus, &g->device, &g->minor);
-		snprintf(text, sizeof text, "/dev/nvidia%u", g->minor);
-		if (open(text, O_RDWR) < 0 && errno == ENXIO) count++;
+		read_setting(g, "nvlinks", text, sizeof text);
+		g->links = atoi(text);
+		read_slices(g);
+		count += can_open("/dev/nvidia%u", g->minor);
 	}
 	globfree(&found);
 	return SUCCESS;
@@ -62,12 +94,24 @@ QUERY(MinorNumber, *v = g->minor, u32 *v)
 QUERY(UtilizationRates, v[0] = v[1] = 0, u32 *v)
 QUERY(MemoryInfo, v[0] = v[1] = 24ULL << 30; v[2] = 0, u64 *v)
 QUERY(Temperature, *v = 40, int sensor, u32 *v)
+QUERY(NvLinkState, if (link >= g->links) return NOT_SUPPORTED; *up = !g->mig, u32 link, u32 *up)
+QUERY(NvLinkRemoteDeviceType, *v = 2 /* a switch */, u32 link, u32 *v)
+QUERY(MigMode, *current = *pending = g->mig, u32 *current, u32 *pending)
+QUERY(MaxMigDeviceCount, *v = 7, u32 *v)
+QUERY(MigDeviceHandleByIndex, if (i >= g->slices) return NOT_FOUND; *s = &slices[g - gpus][i], u32 i, gpu **s)
+QUERY(GpuInstanceId, *v = g->instance, u32 *v)
 
 int nvmlEventSetCreate(void **set) { *set = gpus; return SUCCESS; }
 int nvmlDeviceRegisterEvents(gpu *g, u64 types, void *set) { return SUCCESS; }
 int nvmlEventSetWait_v2(void *set, void *event, u32 timeout) { usleep(timeout * 1000); return TIMEOUT; }
 
 int cuInit(u32 flags) {
-	int result = nvmlInit_v2();
+	char text[64];
+	int result = nvmlInit_v2(), planted = 0, seconds = 0;
+	read_file("/proc/driver/nvidia/cuda", text, sizeof text);
+	sscanf(text, "%d %d", &planted, &seconds);
+	sleep(seconds);
+	if (planted) return planted;
+	if (mknod("/dev/nvidia-uvm", S_IFCHR, makedev(121, 0)) == 0) chmod("/dev/nvidia-uvm", 0666);
 	return result == VERSION_MISMATCH ? CUDA_DRIVER_MISMATCH : result != SUCCESS || count == 0 ? CUDA_NO_DEVICE : SUCCESS;
 }
