@@ -112,7 +112,7 @@ func (h *Host) useOf(c *Card, all []Card) Use {
 		return ForJobs
 	case f.isPassedThrough(), f.isCPUEngine():
 		return Unavailable
-	case c.Product != "" && anyTaken(func(other Card) bool { return other.Product == c.Product }):
+	case anyTaken(func(other Card) bool { return other.Vendor == c.Vendor && other.Product == c.Product }):
 		return ForJobs
 	case c.Vendor == gres.OtherVendor && anyTaken(func(other Card) bool { return !h.isIntegrated(h.function(other.Slot.BusID)) }):
 		return Unavailable // such as an FPGA next to the GPUs
