@@ -53,8 +53,10 @@ func createInstance(ctx context.Context, spec *container.Spec, root *rootFS, edi
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread exits with the goroutine
-		cgroups := ownCgroupMounts()
-		err := inst.unshare()
+		cgroups, err := ownCgroupMounts()
+		if err == nil {
+			err = inst.unshare()
+		}
 		if err == nil {
 			err = inst.enterRoot(ctx, spec, root, cgroups)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"muster/job"
@@ -153,7 +154,9 @@ func TestCgroupMounts(t *testing.T) {
 		{"outside the mount", "0::/other\n", "35 24 0:30 /host /sys/fs/cgroup rw - cgroup2 none rw\n", ""},
 	} {
 		var got []string
-		for _, mount := range cgroupMounts(tt.cgroups, tt.mountInfo) {
+		hostMounts, err := mountinfo.GetMountsFromReader(strings.NewReader(tt.mountInfo), nil)
+		must(t, err)
+		for _, mount := range cgroupMounts(tt.cgroups, hostMounts) {
 			got = append(got, mount.Source, mount.Target)
 		}
 		if got := strings.Join(got, " "); got != tt.want {
