@@ -5,18 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/api/pb"
 	"muster/internal/capture"
-	"muster/internal/process"
 	"muster/internal/siteprogram"
 	"muster/noded/attempt"
 	"muster/noded/attempt/launch"
@@ -116,16 +112,15 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 	}
 	runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
 	defer runtime.UnlockOSThread()
-	var enter func(pid int) error
 	if !req.Privileged {
-		if os.Geteuid() == 0 {
-			args = shepherd.AsUserArgs(x.Shepherd, l.Uid, l.Gid, l.Groups, args)
-		}
+		var cgroups []string
 		if group, ok := tracker.(*cgroup.Job); ok { // the user can trace the process, so the job's limits must apply
-			enter = func(pid int) error {
-				return errors.Join(process.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+			var err error
+			if cgroups, err = group.ExternDirs(); err != nil {
+				return fmt.Appendf(nil, "\n[%s was not run: %v]\n", req.Program, err)
 			}
 		}
+		args = shepherd.AsUserArgs(x.Shepherd, l.Uid, l.Gid, l.Groups, args, cgroups...)
 	}
 	output := capture.Head{Max: maxBytes}
 	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
@@ -134,8 +129,7 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 			fmt.Sprintf("SLURM_JOB_ID=%d", l.Attempt.Job), fmt.Sprintf("SLURM_JOB_UID=%d", l.Uid)}
 		cmd.Stdout = &output
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-		cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
-	}, enter)
+	}, nil)
 	text := fmt.Appendf(nil, "\nOutput of %s:\n%s", req.Program, output.Bytes)
 	if output.Truncated {
 		text = append(text, "\n[truncated]\n"...)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -19,9 +20,10 @@ import (
 const AsUserCommand = "as-user"
 
 // AsUserArgs returns the command line that runs args as the given user and kills it when its
-// parent exits. program is the path of muster-shepherd.
-func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string) []string {
-	return slices.Concat([]string{program, AsUserCommand}, formatIDs(uid, gid, groups), []string{"--"}, args)
+// parent exits. program is the path of muster-shepherd. The process first joins cgroups, which are
+// absolute paths. Only root changes its identity.
+func AsUserArgs(program string, uid, gid uint32, groups []uint32, args []string, cgroups ...string) []string {
+	return slices.Concat([]string{program, AsUserCommand}, cgroups, formatIDs(uid, gid, groups), []string{"--"}, args)
 }
 
 func formatIDs(uid, gid uint32, groups []uint32) []string {
@@ -32,8 +34,11 @@ func formatIDs(uid, gid uint32, groups []uint32) []string {
 	return out
 }
 
-// switchUser switches to the identity that formatIDs has encoded.
+// switchUser switches to the identity that formatIDs has encoded, if this process is root.
 func switchUser(args []string) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
 	if len(args) < 2 {
 		return errors.New("missing UID and GID")
 	}
@@ -58,9 +63,14 @@ func AsUserMain(args []string) int {
 }
 
 func execAs(args []string) error {
+	for ; len(args) > 0 && filepath.IsAbs(args[0]); args = args[1:] {
+		if err := os.WriteFile(filepath.Join(args[0], "cgroup.procs"), []byte("0"), 0); err != nil {
+			return fmt.Errorf("join the job's cgroup: %w", err)
+		}
+	}
 	end := slices.Index(args, "--")
 	if end < 2 || end == len(args)-1 {
-		return errors.New("usage: as-user UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
+		return errors.New("usage: as-user [CGROUP...] UID GID [GROUP...] -- PROGRAM [ARGUMENT...]")
 	}
 	command := args[end+1:]
 	parent := os.Getppid()

@@ -26,10 +26,8 @@ func HelperArgs(program, command string, uid, gid uint32, groups []uint32) []str
 // standard streams. Unlike with AsUserCommand there is no exec, so the user cannot trace the process,
 // which runs outside the job's cgroup.
 func RunHelper(args []string, serve func(io.Reader, io.Writer) error) error {
-	if os.Geteuid() == 0 {
-		if err := switchUser(args); err != nil {
-			return err
-		}
+	if err := switchUser(args); err != nil {
+		return err
 	}
 	return serve(os.Stdin, os.Stdout)
 }

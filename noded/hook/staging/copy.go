@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
@@ -17,12 +16,9 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/api"
 	"muster/internal/capture"
 	"muster/internal/english"
-	"muster/internal/process"
 	"muster/internal/siteprogram"
 	"muster/internal/wire"
 	"muster/noded/container"
@@ -120,21 +116,19 @@ func (s *stager) runAsUser(ctx context.Context, direction string, input io.Reade
 	if err != nil { // credentials are in the home directory, but results must not depend on the name service
 		s.log.Warn("staging without the user's home directory", "err", err)
 	}
-	var enter func(pid int) error
+	var cgroups []string
 	if p.Cgroups != nil {
 		group, err := p.Cgroups.CreateJob(cgroup.StagingName(l.Attempt.Job), p.Limits(l), false)
 		if err != nil {
 			return err
 		}
 		defer s.removeCgroup(group)
-		enter = func(pid int) error {
-			return errors.Join(process.WaitForStop(pid), group.AddProcess(pid), unix.PtraceDetach(pid))
+		if cgroups, err = group.ExternDirs(); err != nil {
+			return err
 		}
 	}
 	args := []string{filepath.Join(filepath.Dir(p.Shepherd), container.Program), transfer.Command}
-	if os.Geteuid() == 0 {
-		args = shepherd.AsUserArgs(p.Shepherd, l.Uid, l.Gid, l.Groups, args)
-	}
+	args = shepherd.AsUserArgs(p.Shepherd, l.Uid, l.Gid, l.Groups, args, cgroups...)
 	exited := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread() // Pdeathsig fires when the parent thread exits
@@ -145,8 +139,7 @@ func (s *stager) runAsUser(ctx context.Context, direction string, input io.Reade
 			cmd.Stdin = input
 			cmd.Stdout = &transfer.LineWriter{Handle: s.output.handleLine}
 			cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-			cmd.SysProcAttr.Ptrace = enter != nil // keep it stopped until it is in its cgroup
-		}, enter)
+		}, nil)
 	}()
 	select {
 	case err := <-exited:

@@ -173,19 +173,28 @@ func (j *Job) NonStepMemory() Memory {
 	return m
 }
 
-// AddProcess moves a running process into the job's extern step.
-func (j *Job) AddProcess(pid int) error {
+// ExternDirs returns the directories that a process must join to enter the job's extern step, which it creates.
+func (j *Job) ExternDirs() ([]string, error) {
 	step, err := j.CreateStepGroup(ExternStep, 0, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	dirs := step.V1Dirs()
 	if step.v2 != "" {
 		dirs = append(slices.Clip(dirs), step.v2)
 	}
+	return dirs, nil
+}
+
+// AddProcess moves a running process into the job's extern step.
+func (j *Job) AddProcess(pid int) error {
+	dirs, err := j.ExternDirs()
+	if err != nil {
+		return err
+	}
 	for _, dir := range dirs {
 		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
-			return fmt.Errorf("move process %d to cgroup %s: %w", pid, step.name, err)
+			return fmt.Errorf("move process %d to cgroup %s: %w", pid, dir, err)
 		}
 	}
 	return nil
