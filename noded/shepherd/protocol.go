@@ -43,7 +43,7 @@ const PIDPlaceholder = "\x01"
 // Spec describes a process to launch.
 type Spec struct {
 	Key        Key      `wire:"1"`
-	Path       string   `wire:"2"` // absolute path of a binary or #! script
+	Path       string   `wire:"2"` // absolute path of a binary or script
 	Args       []string `wire:"3"` // including Args[0]
 	Env        []byte   `wire:"4"` // NUL-separated NAME=value entries
 	Dir        string   `wire:"5"` // working directory; falls back to /tmp with a message on stderr

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"os/signal"
 
 	"muster/noded/shepherd"
 
@@ -50,7 +49,6 @@ func Main(args []string) error {
 			return fmt.Errorf("set the host name %s: %w", *host, err)
 		}
 	}
-	catchIgnoredSignals()
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 	s, err := NewServer(log)
 	if err != nil {
@@ -58,16 +56,4 @@ func Main(args []string) error {
 	}
 	log.Info("shepherd ready", "pid", os.Getpid(), "instance", s.instance)
 	return s.Serve(context.Background(), ul)
-}
-
-// catchIgnoredSignals keeps jobs from inheriting signals that were ignored when the shepherd
-// started, for example under nohup. exec resets caught signals to their default, but not ignored
-// ones.
-func catchIgnoredSignals() {
-	unread := make(chan os.Signal, 1)
-	for sig := unix.SIGHUP; sig <= unix.SIGSYS; sig++ {
-		if signal.Ignored(sig) {
-			signal.Notify(unread, sig)
-		}
-	}
 }

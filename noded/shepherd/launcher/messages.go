@@ -14,8 +14,8 @@ const maxQueuedMessages = 256
 // messageFile refers to a batch script's stderr, from its start until its exit is acknowledged. It
 // is guarded by Server.mu.
 //
-// The file is held through an O_PATH descriptor and reopened for each write. A child of forkExec
-// closes its copies of the shepherd's descriptors, and on NFS and FUSE close(2) waits for the
+// The file is held through an O_PATH descriptor and reopened for each write. Without isolation, a
+// child closes its copies of the shepherd's descriptors, and on NFS and FUSE close(2) waits for the
 // server, so one job's open file could block all launches. Closing an O_PATH descriptor does not
 // wait, and the descriptor still follows a rename.
 type messageFile struct {

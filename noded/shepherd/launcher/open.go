@@ -1,10 +1,8 @@
 package launcher
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -116,42 +114,6 @@ func enterWorkDir(dir string) (string, error) {
 		return text, fmt.Errorf("couldn't chdir to /tmp either: %w", err)
 	}
 	return text, nil
-}
-
-// probeInterpreter reads the interpreter named in a script's #! line, so that a hanging file
-// system blocks here rather than in exec, where the process might be unkillable. Errors are
-// ignored; exec reports them.
-func probeInterpreter(script string) {
-	name, ok := readInterpreter(script)
-	if !ok {
-		return
-	}
-	fd, err := openStream(name, unix.O_RDONLY|unix.O_NONBLOCK)
-	if err != nil {
-		return
-	}
-	defer unix.Close(fd)
-	unix.Pread(fd, make([]byte, 64), 0)
-}
-
-// readInterpreter returns the program named in a script's #! line.
-func readInterpreter(script string) (string, bool) {
-	fd, err := openStream(script, unix.O_RDONLY)
-	if err != nil {
-		return "", false
-	}
-	defer unix.Close(fd)
-	head := make([]byte, 256)
-	n, err := unix.Pread(fd, head, 0)
-	if err != nil || n < 3 || !bytes.HasPrefix(head, []byte("#!")) {
-		return "", false
-	}
-	line, _, _ := bytes.Cut(head[2:n], []byte("\n"))
-	words := strings.Fields(string(line))
-	if len(words) == 0 {
-		return "", false
-	}
-	return words[0], true
 }
 
 // writeStderr writes text to a job's stderr. Errors such as a full disk are the job's concern and

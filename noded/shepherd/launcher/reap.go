@@ -15,7 +15,7 @@ import (
 )
 
 // reaper waits for processes through their pidfds. Waiting for any child would steal the ptrace
-// stops of a child that another thread is still setting up.
+// stops of an SSH login, and the status of a child whose launch has failed.
 type reaper struct {
 	epoll  int      // epoll instance that watches the pidfds
 	file   *os.File // wraps epoll so that the runtime poller waits instead of a thread

@@ -56,7 +56,7 @@ func searchPath(name string, envs ...[]byte) (string, bool) {
 		if unix.Stat(file, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
 			continue
 		}
-		if unix.Faccessat(unix.AT_FDCWD, file, unix.X_OK, 0) == nil && st.Mode&0o111 != 0 {
+		if unix.Faccessat(unix.AT_FDCWD, file, unix.X_OK, unix.AT_EACCESS) == nil && st.Mode&0o111 != 0 {
 			return file, true
 		}
 		if found == "" {

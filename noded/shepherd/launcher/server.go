@@ -86,7 +86,7 @@ func NewServer(log *slog.Logger) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.threads = &threadPool{canSetLimits: hasCapSysResource(), limits: newInheritedLimits(), namespaces: namespaces, spawner: sp}
+	s.threads = &threadPool{namespaces: namespaces, spawner: sp}
 	return s, nil
 }
 

@@ -152,16 +152,3 @@ func TestSignal_WaitsForTheStartToBeRecorded(t *testing.T) {
 		t.Errorf("exit record %+v", e)
 	}
 }
-
-func TestLimits_ReportsFailure(t *testing.T) {
-	c, dir := serve(t)
-	s := newSpec(dir, 1, "ulimit -Sn")
-	s.Limits = []shepherd.Limit{{Name: "NONE", Resource: 99, Value: 12}, {Name: "NOFILE", Resource: unix.RLIMIT_NOFILE, Value: 99}}
-	c.Launch(s)
-	waitExit(t, c, 1)
-	b, err := os.ReadFile(filepath.Join(dir, "out"))
-	want := "slurmstepd: error: Can't propagate RLIMIT_NONE of 12 from submit host: Invalid argument\n99\n"
-	if err != nil || string(b) != want {
-		t.Errorf("output %q (%v), want %q", b, err, want)
-	}
-}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,7 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"muster/internal/process"
+	"muster/internal/rlimit"
+	"muster/internal/strerror"
 	"muster/noded/shepherd"
 )
 
@@ -26,60 +26,49 @@ import (
 //   - While its exec hangs, the child holds other jobs' pipes open, so their readers never see
 //     EOF.
 //
-// The shepherd therefore has its own fork (forkIsolated) and uses ForkExec only as a fallback.
+// The shepherd therefore has its own fork. Where the kernel cannot give the child an empty
+// descriptor table, it falls back to one that has only the second drawback.
 
-// command describes a child to spawn. The child leads a new session and is traced by the calling
-// thread.
+// command describes a child to spawn. The child leads a new session.
 type command struct {
-	path     string
-	args     []string
-	env      []*byte             // NUL-terminated entries
-	files    []uintptr           // become descriptors 0, 1, ...
-	user     *syscall.Credential // nil keeps the shepherd's credentials
-	cgroup   int                 // open v2 cgroup directory to start in, or -1; forkExec ignores it
-	terminal bool                // make stdin the controlling terminal
+	spec        *shepherd.Spec
+	files       []uintptr // become descriptors 0, 1, ...
+	switchUser  bool      // false keeps the shepherd's credentials
+	plainScript bool      // see isPlainScript
 }
 
-// unsupportedError means that forkIsolated does not work on this machine.
-type unsupportedError struct{ err error }
+// callError is the failure of the fork, or of one of the child's system calls.
+type callError struct {
+	purpose
+	errno syscall.Errno
+}
 
-func (u unsupportedError) Error() string { return u.err.Error() }
+func (e *callError) Error() string { return e.text + ": " + e.errno.Error() }
+func (e *callError) Unwrap() error { return e.errno }
+
+// isUnsupported reports whether an old kernel, a seccomp filter or a security module prevents an
+// isolated launch.
+func isUnsupported(err error) bool {
+	e, ok := errors.AsType[*callError](err)
+	return ok && e.kind == callIsolation && slices.Contains([]syscall.Errno{unix.ENOSYS, unix.EINVAL, unix.E2BIG, unix.EPERM, unix.EACCES}, e.errno)
+}
 
 // spawner creates child processes.
 type spawner struct {
 	log         *slog.Logger
 	nofileLimit uint64      // soft RLIMIT_NOFILE before the Go runtime raised it
-	fallback    atomic.Bool // forkIsolated is unsupported but forkExec works
+	fallback    atomic.Bool // isolated launches are unsupported, but others work
 }
 
 func newSpawner(log *slog.Logger) (*spawner, error) {
-	// Children of forkExec must not inherit descriptors left open by noded's parent process.
-	if err := process.SetCloseOnExec(); err != nil {
-		return nil, err
-	}
-	limit, err := originalNofileLimit()
+	limit, err := rlimit.Soft(unix.RLIMIT_NOFILE)
 	if err != nil {
-		return nil, fmt.Errorf("start a traced test process: %w", err)
+		return nil, fmt.Errorf("read the limit on open files: %w", err)
 	}
 	if err := occupyLowDescriptors(); err != nil {
 		return nil, fmt.Errorf("reserve descriptors: %w", err)
 	}
 	return &spawner{log: log, nofileLimit: limit}, nil
-}
-
-// originalNofileLimit returns the soft RLIMIT_NOFILE that this process started with. The Go
-// runtime reveals it only by restoring it in children, so it is read from a child that never runs.
-func originalNofileLimit() (uint64, error) {
-	runtime.LockOSThread() // ptrace is per thread
-	defer runtime.UnlockOSThread()
-	var h handle
-	if err := forkExec(&command{path: "/proc/self/exe", args: []string{"muster-shepherd"}, cgroup: -1}, &h); err != nil {
-		return 0, err
-	}
-	defer h.discard()
-	var limit unix.Rlimit
-	err := unix.Prlimit(int(h.pid.Load()), unix.RLIMIT_NOFILE, nil, &limit)
-	return limit.Cur, err
 }
 
 // occupyLowDescriptors fills the lowest descriptors so that no job file lands there. The kernel
@@ -98,42 +87,52 @@ func occupyLowDescriptors() error {
 	}
 }
 
-// spawn starts a child, records it in h, and returns once it has called exec or died. Errors are
-// of type syscall.Errno. inheritedKB is the peak RSS that the kernel attributes to the child for
-// having shared this process's memory, or 0 if unknown.
+// spawn starts a child, records it in h, and returns once it has called exec or been killed.
+// inheritedKB is the peak RSS that the kernel attributes to the child for having shared this
+// process's memory.
 func (s *spawner) spawn(cmd *command, h *handle) (inheritedKB uint64, err error) {
 	if s.fallback.Load() {
-		return 0, forkExec(cmd, h)
+		return s.fork(cmd, h, false)
 	}
-	inheritedKB, err = s.forkIsolated(cmd, h)
-	cause, isUnsupported := errors.AsType[unsupportedError](err)
-	if !isUnsupported {
-		return inheritedKB, err
+	inheritedKB, cause := s.fork(cmd, h, true)
+	if !isUnsupported(cause) {
+		return inheritedKB, cause
 	}
-	err = forkExec(cmd, h)
+	inheritedKB, err = s.fork(cmd, h, false)
 	if err == nil && !s.fallback.Swap(true) {
 		s.log.Warn("falling back to the standard fork, so a stalled file server can block other launches; "+
-			"isolated launches need x86-64, Linux 5.9 and permission to call clone3 and pidfd_getfd", "err", cause)
+			"isolated launches need Linux 5.9 and permission to call clone3 and pidfd_getfd (see kernel.yama.ptrace_scope)", "err", cause)
 	}
-	return 0, err
+	return inheritedKB, err
 }
 
-// forkExec spawns a child with syscall.ForkExec. The caller must move it into its v2 cgroup, because starting it
-// there needs clone3.
-func forkExec(cmd *command, h *handle) error {
-	pidfd := -1
-	sys := &syscall.SysProcAttr{Setsid: true, PidFD: &pidfd, Ptrace: true, Setctty: cmd.terminal, Credential: cmd.user}
-	env := make([]string, len(cmd.env))
-	for i, entry := range cmd.env {
-		env[i] = unix.BytePtrToString(entry)
+// fork implements spawn, with or without isolation. A child cannot format a message, so if an
+// optional call fails, fork reports that and starts another child without the call.
+func (s *spawner) fork(cmd *command, h *handle, isolated bool) (inheritedKB uint64, err error) {
+	p := &childPlan{isolated: isolated, cgroup: -1, calls: make([]childCall, 0, 64)}
+	defer p.release()
+	if err := p.build(cmd, s.nofileLimit); err != nil {
+		return 0, err
 	}
-	pid, err := syscall.ForkExec(cmd.path, cmd.args, &syscall.ProcAttr{Env: env, Files: cmd.files, Sys: sys})
-	h.pidfd.Store(int32(pidfd))
-	h.pid.Store(int32(pid))
-	return err
+	for {
+		if errno := p.clone(h); errno != 0 {
+			return 0, &callError{purpose{callIsolation, "fork"}, errno}
+		}
+		i := slices.IndexFunc(p.calls, func(c childCall) bool { return c.errno != 0 })
+		if i < 0 {
+			return uint64(p.usage.Maxrss), nil
+		}
+		h.discard()
+		failed := p.calls[i]
+		if failed.kind != callOptional {
+			return 0, &callError{failed.purpose, failed.errno}
+		}
+		writeStderr(int(cmd.files[2]), fmt.Sprintf("slurmstepd: error: %s: %s\n", failed.text, strerror.Text(failed.errno)))
+		p.calls = slices.Delete(p.calls, i, i+1)
+	}
 }
 
-// handle refers to a child that is being launched. The kernel fills it in during the fork, so
+// handle refers to a child that is being launched. It is filled in during the fork, so
 // other goroutines can kill the child while the launch thread still waits for its exec.
 type handle struct {
 	mu    sync.Mutex   // keeps pidfd open
@@ -182,7 +181,7 @@ func argv(s *shepherd.Spec) []string {
 	return slices.Concat(s.Args, s.Step.Args)
 }
 
-// envp returns the complete environment of the process as C strings, ending with pidEnvEntry. They
+// envp returns the environment of the process as C strings, without shepherd.PIDVariable. They
 // point into the step's environment instead of copying it.
 func envp(s *shepherd.Spec) []*byte {
 	own := shepherd.TerminateEnv(s.Env)
@@ -206,8 +205,7 @@ func envp(s *shepherd.Spec) []*byte {
 			list = append(list, &entry[0])
 		}
 	}
-	pidEntry := []byte(pidEnvEntry + "\x00")
-	return append(list, &pidEntry[0])
+	return list
 }
 
 func envName(entry []byte) []byte {

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -60,14 +61,11 @@ func Exec(command, env []string) (code int) {
 	if found {
 		err = syscall.Exec(path, command, env)
 	}
-	subject := path
-	if name, ok := readInterpreter(path); ok && errors.Is(err, unix.ENOENT) {
-		subject = "bad interpreter(" + name + ")"
+	head := readProgramHead(path)
+	if err == unix.ENOEXEC && head.isPlainScript() {
+		err = syscall.Exec(shell, shellArgs(path, command), env)
 	}
-	if subject == "" {
-		subject = command[0]
-	}
-	fmt.Fprintf(os.Stderr, "slurmstepd: error: execve(): %s: %s\n", subject, strerror.Text(err))
+	fmt.Fprint(os.Stderr, head.execErrorText(cmp.Or(path, command[0]), err))
 	var errno unix.Errno
 	if errors.As(err, &errno) {
 		return int(errno)

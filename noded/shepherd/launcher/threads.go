@@ -31,7 +31,7 @@ const (
 	maxUserParallelThreads = 256
 )
 
-// maxIdleThreads is how many threads are kept for later launches.
+// maxIdleThreads is how many threads are kept for later launches; but see thread.isParent.
 const maxIdleThreads = 8
 
 // stuckThreshold is how long a launch may take before queued launches get another thread. An
@@ -49,12 +49,8 @@ type threadPool struct {
 	users      map[uint32]*userShare
 	lastStart  time.Time   // when a thread last began a launch; zero if none is busy
 	stuckTimer *time.Timer // detects a stalled queue; nil if not armed
-	// canSetLimits is true if this process may set the resource limits of any process.
-	canSetLimits bool
-	limits       *inheritedLimits
-	spawner      *spawner
-	namespaces   *namespaceTable
-	homes        homeCgroups
+	spawner    *spawner
+	namespaces *namespaceTable
 }
 
 // work is a function that runs on a launch thread on behalf of a job.
@@ -91,9 +87,9 @@ type thread struct {
 	pool *threadPool
 	work chan *work
 	root bool
-	// cgroupErr is set if the thread could not leave a job's cgroups. It then runs no more
-	// launches.
-	cgroupErr error
+	// isParent is set once the thread has started a process. It then never exits, because that would
+	// signal the programs that have asked to die with their parent (PR_SET_PDEATHSIG).
+	isParent bool
 }
 
 // submit schedules w on a launch thread. It fails if the node has no thread left.
@@ -190,11 +186,8 @@ const interruptSignal = unix.Signal(40)
 // installs its handlers with SA_RESTART, which would resume the call.
 func enableInterrupts() error {
 	signal.Notify(make(chan os.Signal, 1), interruptSignal)
-	const (
-		sigsetBytes = 8
-		saRestart   = 0x10000000
-	)
-	var action struct{ handler, flags, restorer, mask uint64 }
+	const saRestart = 0x10000000
+	var action sigaction
 	_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(interruptSignal), 0, uintptr(unsafe.Pointer(&action)), sigsetBytes, 0, 0)
 	if errno == 0 {
 		action.flags &^= saRestart
@@ -267,10 +260,6 @@ func (t *thread) loop() {
 				w.run(self)
 			}
 			t.pool.end(w)
-			if t.cgroupErr != nil {
-				t.pool.retire()
-				return
-			}
 			var stay bool
 			w, stay = t.pool.next(t)
 			if !stay {
@@ -298,17 +287,6 @@ func (p *threadPool) end(w *work) {
 	p.watchQueueLocked()
 }
 
-// retire accounts for a thread that exits because it is unusable.
-func (p *threadPool) retire() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.live--
-	p.lastStart = time.Time{}
-	if len(p.queue) > 0 {
-		p.dispatchLocked(p.popLocked())
-	}
-}
-
 // next returns the next launch for t, or nil if t should wait for one. stay is false if t should
 // exit because enough threads are idle.
 func (p *threadPool) next(t *thread) (w *work, stay bool) {
@@ -319,7 +297,7 @@ func (p *threadPool) next(t *thread) (w *work, stay bool) {
 		return p.popLocked(), true
 	}
 	p.lastStart = time.Time{}
-	if len(p.idle) >= maxIdleThreads {
+	if len(p.idle) >= maxIdleThreads && !t.isParent {
 		p.live--
 		return nil, false
 	}

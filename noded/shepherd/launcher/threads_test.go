@@ -13,7 +13,7 @@ import (
 
 // Hanging launches do not block those queued right behind them.
 func TestThreadPool_HangingLaunchesDoNotBlock(t *testing.T) {
-	p := &threadPool{limits: newInheritedLimits()}
+	p := &threadPool{}
 	release := make(chan struct{})
 	var hanging, others sync.WaitGroup
 	for range 3 {
@@ -38,7 +38,7 @@ func TestThreadPool_HangingLaunchesDoNotBlock(t *testing.T) {
 
 // Launches that arrive while another is in progress run on the same thread.
 func TestThreadPool_ReusesThread(t *testing.T) {
-	p := &threadPool{limits: newInheritedLimits()}
+	p := &threadPool{}
 	var all sync.WaitGroup
 	used := map[*thread]int{} // guarded by p.mu
 	all.Add(21)
@@ -72,7 +72,7 @@ func TestThreadPool_ReusesThread(t *testing.T) {
 }
 
 func TestThreadPool_RejectsWhenFull(t *testing.T) {
-	p := &threadPool{live: maxThreads, limits: newInheritedLimits()}
+	p := &threadPool{live: maxThreads}
 	if err := submit(p, func(*thread) {}); err == nil {
 		t.Error("run succeeded at maxThreads, want an error")
 	}

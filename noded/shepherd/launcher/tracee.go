@@ -1,25 +1,22 @@
 package launcher
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"muster/internal/process"
-	"muster/noded/shepherd"
 
 	"golang.org/x/sys/unix"
 )
 
-// tracee is a stopped, ptraced process into which system calls can be injected, such as a child at
-// the first instruction of its program. A system call instruction is written at its program
-// counter and its registers are set for each call; restore undoes both.
+// tracee is a stopped, ptraced process into which system calls can be injected. A system call
+// instruction is written at its program counter and its registers are set for each call; restore
+// undoes both.
 type tracee struct {
 	pid            int
 	pendingSignals []unix.Signal // signals intercepted during injection
 	regs           registers     // original registers
 	text           []byte        // original code at the program counter
-	scratchAddr    uintptr       // unused memory below the stack, for call arguments
 }
 
 // errForeignArch is returned for a process whose architecture does not support injection.
@@ -34,7 +31,6 @@ func newTracee(pid int) (*tracee, error) {
 	if !isNative(&t.regs) {
 		return nil, errForeignArch
 	}
-	t.scratchAddr = stackPointer(&t.regs)&^15 - 256
 	if _, err := unix.PtracePeekText(pid, programCounter(&t.regs), t.text); err != nil {
 		return nil, fmt.Errorf("read code of process %d: %w", pid, err)
 	}
@@ -54,28 +50,6 @@ func (t *tracee) restore() {
 	for _, sig := range t.pendingSignals {
 		unix.Kill(t.pid, sig)
 	}
-}
-
-// setLimit makes the process set one of its own soft limits, which it may do up to the hard limit.
-func (t *tracee) setLimit(l shepherd.Limit) error {
-	old := make([]byte, 16) // struct rlimit64: soft, hard
-	if err := t.call(unix.SYS_PRLIMIT64, 0, uint64(l.Resource), 0, uint64(t.scratchAddr)); err != nil {
-		return err
-	}
-	if _, err := unix.PtracePeekData(t.pid, t.scratchAddr, old); err != nil {
-		return err
-	}
-	soft := binary.NativeEndian.Uint64(old)
-	hard := binary.NativeEndian.Uint64(old[8:])
-	want := min(l.Value, hard)
-	if want == soft {
-		return nil
-	}
-	binary.NativeEndian.PutUint64(old, want)
-	if _, err := unix.PtracePokeData(t.pid, t.scratchAddr, old); err != nil {
-		return err
-	}
-	return t.call(unix.SYS_PRLIMIT64, 0, uint64(l.Resource), uint64(t.scratchAddr), 0)
 }
 
 // call injects a system call and returns its error.

@@ -6,84 +6,14 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 
-	"muster/internal/process"
 	"muster/noded/shepherd"
 
 	"golang.org/x/sys/unix"
 )
-
-// A stopped child is made to set its own limits, as when root lacks CAP_SYS_RESOURCE, and then
-// runs normally.
-func TestTracee_SetsOwnLimits(t *testing.T) {
-	runtime.LockOSThread() // ptrace is per thread
-	defer runtime.UnlockOSThread()
-	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	pid, err := syscall.ForkExec("/bin/sh", []string{"sh", "-c", "ulimit -Sn; ulimit -Hn; ulimit -Sc; ulimit -Hc; echo $0"}, &syscall.ProcAttr{
-		Env:   []string{"PATH=/usr/bin:/bin"},
-		Files: []uintptr{0, w.Fd(), 2},
-		Sys:   &syscall.SysProcAttr{Ptrace: true},
-	})
-	w.Close()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := process.WaitForStop(pid); err != nil {
-		t.Fatal(err)
-	}
-	var before registers
-	if err := getRegisters(pid, &before); err != nil {
-		t.Fatal(err)
-	}
-	var files unix.Rlimit
-	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &files); err != nil {
-		t.Fatal(err)
-	}
-	p, err := newTracee(pid)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, l := range []shepherd.Limit{{Name: "NOFILE", Resource: unix.RLIMIT_NOFILE, Value: 123}, {Name: "NOFILE", Resource: unix.RLIMIT_NOFILE, Value: 77}, {Name: "CORE", Resource: unix.RLIMIT_CORE, Value: unix.RLIM_INFINITY}} {
-		if err := p.setLimit(l); err != nil {
-			t.Errorf("%s: %v", l.Name, err)
-		}
-	}
-	if err := p.setLimit(shepherd.Limit{Name: "NONE", Resource: 99, Value: 1}); err != unix.EINVAL {
-		t.Errorf("unknown limit: got %v, want EINVAL", err)
-	}
-	p.restore()
-	var after registers
-	if err := getRegisters(pid, &after); err != nil {
-		t.Fatal(err)
-	}
-	if before != after {
-		t.Errorf("registers were %+v, are %+v", before, after)
-	}
-	if err := unix.PtraceDetach(pid); err != nil {
-		t.Fatal(err)
-	}
-	out, err := io.ReadAll(r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ws unix.WaitStatus
-	if _, err := unix.Wait4(pid, &ws, 0, nil); err != nil || ws.ExitStatus() != 0 {
-		t.Errorf("the child ended with %v (%v)", ws, err)
-	}
-	f := strings.Fields(string(out))
-	if len(f) != 5 || f[0] != "77" || f[1] != limitText(files.Max) || f[2] != f[3] || f[4] != "sh" {
-		t.Errorf("child printed %q, want soft NOFILE 77, hard NOFILE %s, soft CORE equal to hard, and its name", f, limitText(files.Max))
-	}
-}
 
 // attackVariable names the PID that the test binary attacks instead of running tests.
 const attackVariable = "SHEPHERD_TEST_ATTACK"
@@ -92,6 +22,9 @@ func TestMain(m *testing.M) {
 	if pid, err := strconv.Atoi(os.Getenv(attackVariable)); err == nil {
 		attack(pid)
 		return
+	}
+	if len(os.Args) > 1 && os.Args[1] == shepherd.TaskPrologCommand {
+		syscall.Exit(TaskPrologMain(os.Args[2:])) // with -cover, os.Exit would add a warning to the output
 	}
 	os.Exit(m.Run())
 }

@@ -16,8 +16,6 @@ import (
 	"muster/test/framework/executable"
 )
 
-// These tests depend on the shepherd's own fork implementation, which exists only for amd64.
-
 // Job 1's launch has its input open on a stalled server and is waiting for a reader of its output.
 func TestLaunch_StalledFileBlocksOnlyItsJob(t *testing.T) {
 	// Not parallel: a hung mount could block the other tests.
