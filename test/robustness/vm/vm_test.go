@@ -61,23 +61,33 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 		kernel = debianKernel(t, t.TempDir())
 	}
 	root := t.TempDir()
-	buildRootFS(t, root)
+	buildRootFS(t, root, "amd64", suites())
+	copyGuestPrograms(t, root)
+	boot(t, root, "qemu-system-x86_64", "-cpu", "max", "-kernel", kernel, "-append", "console=ttyS0 quiet hugepages=8 panic=-1")
+}
+
+// boot runs a machine with root as its initramfs, and checks that all programs in /tests pass.
+func boot(t *testing.T, root, qemu string, args ...string) {
+	t.Helper()
 	initrd := filepath.Join(t.TempDir(), "initrd.gz")
 	sh(t, root, "find . | cpio --quiet -o -H newc -R 0:0 | gzip -1 >"+initrd)
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "1500", "-nodefaults", "-no-user-config",
-		"-display", "none", "-no-reboot", "-serial", "stdio", "-kernel", kernel, "-initrd", initrd,
-		"-append", "console=ttyS0 quiet hugepages=8 panic=-1 rdinit=/init")
-	out, err := cmd.CombinedOutput()
+	args = append(args, "-accel", "tcg", "-smp", "2", "-m", "1500", "-nodefaults", "-no-user-config",
+		"-display", "none", "-no-reboot", "-serial", "stdio", "-initrd", initrd)
+	out, err := exec.CommandContext(ctx, qemu, args...).CombinedOutput()
 	text := strings.ReplaceAll(string(out), "\r", "")
 	t.Logf("VM console output:\n%s", text)
 	if err != nil {
 		t.Fatalf("qemu: %v", err)
 	}
-	for pkg := range suites() {
-		if want := "init: " + filepath.Base(pkg) + ".test ended: <nil>\n"; !strings.Contains(text, want) {
-			t.Errorf("tests of %s did not pass in the VM", pkg)
+	programs, err := filepath.Glob(filepath.Join(root, "tests/*.test"))
+	if err != nil || len(programs) == 0 {
+		t.Fatalf("the VM has no tests: %v", err)
+	}
+	for _, program := range programs {
+		if name := filepath.Base(program); !strings.Contains(text, "init: "+name+" ended: <nil>\n") {
+			t.Errorf("%s did not pass in the VM", name)
 		}
 	}
 	if skipped := regexp.MustCompile(`(?m)^\s*--- SKIP.*$`).FindAllString(text, -1); len(skipped) > 0 {
@@ -99,11 +109,10 @@ func debianKernel(t *testing.T, dir string) string {
 	return images[0]
 }
 
-// buildRootFS populates root with init, the test binaries, and guestPrograms with their shared
-// libraries.
-func buildRootFS(t *testing.T, root string) {
+// buildRootFS populates root with init and the test binaries of suites, for the architecture arch.
+func buildRootFS(t *testing.T, root, arch string, suites map[string]string) {
 	t.Helper()
-	for _, dir := range []string{"tests", "etc", "dev", "proc", "sys", "run", "tmp", "usr/bin", "usr/lib", "usr/lib64"} {
+	for _, dir := range []string{"tests", "etc", "dev", "proc", "sys", "run", "tmp", "usr/bin", "usr/sbin", "usr/lib", "usr/lib64"} {
 		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -118,16 +127,20 @@ func buildRootFS(t *testing.T, root string) {
 		}
 	}
 	repoRoot := checkout.Root(t)
-	sh(t, repoRoot, "CGO_ENABLED=0 go build -o "+filepath.Join(root, "init")+" ./test/robustness/vm/init")
-	for pkg, run := range suites() {
+	sh(t, repoRoot, "CGO_ENABLED=0 GOARCH="+arch+" go build -o "+filepath.Join(root, "init")+" ./test/robustness/vm/init")
+	for pkg, run := range suites {
 		file := filepath.Join(root, "tests", filepath.Base(pkg))
-		sh(t, repoRoot, "CGO_ENABLED=0 go test -c -o "+file+".test ./"+pkg)
+		sh(t, repoRoot, "CGO_ENABLED=0 GOARCH="+arch+" go test -c -o "+file+".test ./"+pkg)
 		if err := os.WriteFile(file+".args", []byte("-test.v\n-test.timeout=5m\n-test.run\n"+run+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	// Copy each library to the path that the dynamic linker reports.
-	sh(t, root, "ln -s usr/bin usr/lib usr/lib64 .")
+	sh(t, root, "ln -s usr/bin usr/sbin usr/lib usr/lib64 .")
+}
+
+// copyGuestPrograms copies guestPrograms into root, and each of their libraries to the path that the dynamic linker reports.
+func copyGuestPrograms(t *testing.T, root string) {
+	t.Helper()
 	sh(t, "/", `
 		set -e
 		PATH=/usr/bin:/bin

@@ -32,7 +32,7 @@ func main() {
 func setUpSystem() error {
 	for _, m := range []struct{ kind, at string }{
 		{"proc", "/proc"}, {"sysfs", "/sys"}, {"devtmpfs", "/dev"}, {"tmpfs", "/dev/shm"},
-		{"tmpfs", "/run"}, {"tmpfs", "/tmp"}, {"cgroup2", "/sys/fs/cgroup"},
+		{"tmpfs", "/run"}, {"tmpfs", "/tmp"}, {"cgroup2", "/sys/fs/cgroup"}, {"devpts", "/dev/pts"},
 	} {
 		if err := os.MkdirAll(m.at, 0o755); err != nil {
 			return err
@@ -44,7 +44,21 @@ func setUpSystem() error {
 	if err := os.Chmod("/tmp", os.ModeSticky|0o777); err != nil {
 		return err
 	}
+	if err := loadModules(); err != nil {
+		return err
+	}
 	return enableLoopback()
+}
+
+// loadModules loads the kernel modules in the root directory.
+func loadModules() error {
+	modules, _ := filepath.Glob("/*.ko*") // the pattern is valid
+	for _, module := range modules {
+		if out, err := exec.Command("/sbin/insmod", module).CombinedOutput(); err != nil {
+			return fmt.Errorf("load %s: %w: %s", module, err, out)
+		}
+	}
+	return nil
 }
 
 // enableLoopback does the equivalent of `ip link set lo up`.
