@@ -21,8 +21,7 @@ const PIDFile = "shepherd.pid"
 // Client is noded's end of the connection to its shepherd. Its request methods queue a message and
 // do not block; results arrive through Next. Launch and Ack must be called from one goroutine.
 type Client struct {
-	conn     *Conn
-	watchdog *watchdog
+	conn *Conn
 }
 
 // Connect connects to the shepherd that serves dataDir and returns its current state. If no
@@ -40,22 +39,17 @@ func Connect(dataDir string) (*Client, *Welcome, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("connect to the shepherd: %w", err)
 	}
-	cl := &Client{conn: c, watchdog: newWatchdog(dataDir)}
-	cl.watchdog.expect(Key{})
+	cl := &Client{conn: c}
 	var e Event
 	if err := readFrame(c.in, &e); err != nil || e.Welcome == nil {
 		cl.Close()
 		return nil, nil, fmt.Errorf("no welcome message from the shepherd: %w", cmp.Or(err, errors.New("it sent another event")))
 	}
-	cl.watchdog.observe(&e)
 	return cl, e.Welcome, nil
 }
 
 // Launch asks the shepherd to start a process. A Started or Failed event follows.
-func (c *Client) Launch(s *Spec) {
-	c.watchdog.expect(s.Key)
-	c.conn.Send(c.conn.steps.newLaunch(s))
-}
+func (c *Client) Launch(s *Spec) { c.conn.Send(c.conn.steps.newLaunch(s)) }
 
 // Signal asks the shepherd to signal a process.
 func (c *Client) Signal(s *Signal) { c.conn.Send(&Request{Signal: s}) }
@@ -102,15 +96,11 @@ func (c *Client) Next() (*Event, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.watchdog.observe(e)
 	return e, nil
 }
 
 // Close closes the connection. The shepherd and its processes keep running.
-func (c *Client) Close() {
-	c.watchdog.stop()
-	c.conn.Close()
-}
+func (c *Client) Close() { c.conn.Close() }
 
 // StartConfig describes how to start a shepherd.
 type StartConfig struct {

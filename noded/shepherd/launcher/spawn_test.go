@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 	"unsafe"
 
 	"muster/noded/shepherd"
@@ -192,6 +193,38 @@ func TestSpawn_RunsOnlyTextWithTheShell(t *testing.T) {
 			args := []string{program, "a b"}
 			expectOutput(t, c, programSpec(dir, args...), want)
 			expectOutput(t, c, programSpec(dir, shepherd.TaskPrologArgs("/proc/self/exe", nil, args)...), want)
+		}
+	})
+}
+
+// A user can stop a child before its exec. Here a banner that overfills a pipe holds it there.
+func TestSpawn_StoppedChildBlocksOnlyItsJob(t *testing.T) {
+	withBothForks(t, func(t *testing.T, c *shepherd.Client, dir string) {
+		otherR, otherW, err := os.Pipe()
+		must(t, err)
+		defer otherR.Close()
+		s := newSpec(dir, 2, "true")
+		s.Stdout = dir + "/fifo"
+		s.Banner = shepherd.PIDPlaceholder + strings.Repeat(" ", 32*os.Getpagesize())
+		must(t, unix.Mkfifo(s.Stdout, 0o600))
+		c.Launch(s)
+		banner, err := os.Open(s.Stdout)
+		must(t, err)
+		defer banner.Close()
+		var pid int
+		_, err = fmt.Fscan(banner, &pid)
+		must(t, err)
+		must(t, unix.Kill(pid, unix.SIGSTOP))
+
+		runtime.GC()
+		must(t, errors.Join(otherW.Close(), otherR.SetDeadline(time.Now().Add(30*time.Second))))
+		if _, err := io.ReadAll(otherR); err != nil {
+			t.Errorf("the child holds another job's pipe open: %v", err)
+		}
+		expectOutput(t, c, programSpec(dir, "echo", "ran"), "ran\n")
+		c.Signal(&shepherd.Signal{Key: s.Key, Number: uint32(unix.SIGKILL)})
+		if e := waitExit(t, c, 2); e.Signal != uint32(unix.SIGKILL) {
+			t.Errorf("exit record %+v", e)
 		}
 	})
 }
