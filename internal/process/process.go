@@ -37,19 +37,13 @@ func Raise(sig unix.Signal) {
 	unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
 }
 
-// WaitForStop waits until a traced process stops.
-func WaitForStop(pid int) error {
-	_, err := WaitStopReason(pid)
-	return err
-}
-
 // StopReason describes why a traced process stopped.
 type StopReason struct {
 	Signal      unix.Signal
 	IsEventStop bool // PTRACE_INTERRUPT or a job control stop; no signal to deliver
 }
 
-// WaitStopReason is like WaitForStop but also returns the reason.
+// WaitStopReason waits until a traced process stops, and returns the reason.
 func WaitStopReason(pid int) (StopReason, error) {
 	var ws unix.WaitStatus
 	for {
