@@ -52,7 +52,7 @@ func (m *reportMail) send(ctx context.Context, program string) error {
 	if err != nil {
 		return err
 	}
-	err = siteprogram.Run(ctx, mailTimeout, args, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(message) }, nil)
+	err = siteprogram.Run(ctx, mailTimeout, args, func(cmd *exec.Cmd) { cmd.Stdin = bytes.NewReader(message) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("report: failed to send mail: %s does not exist; install a mail server on this host", program)
 	}

@@ -92,5 +92,5 @@ func runProgram(ctx context.Context, program string, lines []byte) error {
 		cmd.Env = []string{siteprogram.PathEnv()}
 		cmd.Dir = "/"
 		cmd.Stdin = bytes.NewReader(lines)
-	}, nil)
+	})
 }

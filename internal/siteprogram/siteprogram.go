@@ -32,10 +32,9 @@ func PathEnv() string {
 const maxOutput = 1 << 10
 
 // Run runs a site program and kills its process group after limit. configure adjusts
-// the command before it starts. started, if not nil, is called with the PID once it runs. A
-// returned error includes the tail of the program's output, unless configure has set Stdout,
-// which then also receives the standard error.
-func Run(ctx context.Context, limit time.Duration, args []string, configure func(*exec.Cmd), started func(pid int) error) error {
+// the command before it starts. A returned error includes the tail of the program's output, unless
+// configure has set Stdout, which then also receives the standard error.
+func Run(ctx context.Context, limit time.Duration, args []string, configure func(*exec.Cmd)) error {
 	timeoutCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(timeoutCtx, args[0], args[1:]...)
@@ -48,16 +47,7 @@ func Run(ctx context.Context, limit time.Duration, args []string, configure func
 		cmd.Stdout = &output
 	}
 	cmd.Stderr = cmd.Stdout
-	err := cmd.Start()
-	if err == nil && started != nil {
-		if err = started(cmd.Process.Pid); err != nil {
-			cmd.Process.Kill()
-			err = errors.Join(err, cmd.Wait())
-		}
-	}
-	if err == nil {
-		err = cmd.Wait()
-	}
+	err := cmd.Run()
 	if errors.Is(err, exec.ErrWaitDelay) {
 		err = nil // the program itself succeeded
 	}

@@ -11,7 +11,7 @@ import (
 
 // Users control the output of the copy program, for example with --stage-out to /dev/stdout.
 func TestRun_BoundsOutput(t *testing.T) {
-	err := Run(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {}, nil)
+	err := Run(t.Context(), time.Minute, []string{"sh", "-c", "seq 100000; false"}, func(*exec.Cmd) {})
 	if err == nil || len(err.Error()) > 2*maxOutput {
 		t.Errorf("got %.100v, want an error with only the tail of the output", err)
 	}

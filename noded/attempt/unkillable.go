@@ -91,7 +91,7 @@ func (a *runner) reportUnkillable(step string) {
 		err := siteprogram.Run(a.set.ctx, unkillableProgramTimeout, []string{path}, func(cmd *exec.Cmd) {
 			cmd.Dir = "/"
 			cmd.Env = env
-		}, nil)
+		})
 		if err != nil && a.set.ctx.Err() == nil {
 			a.set.cfg.Log.Error("unkillable_step_program failed", "job", a.key.Job, "step", step, "program", path, "err", err)
 		}

@@ -129,7 +129,7 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 			fmt.Sprintf("SLURM_JOB_ID=%d", l.Attempt.Job), fmt.Sprintf("SLURM_JOB_UID=%d", l.Uid)}
 		cmd.Stdout = &output
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	}, nil)
+	})
 	text := fmt.Appendf(nil, "\nOutput of %s:\n%s", req.Program, output.Bytes)
 	if output.Truncated {
 		text = append(text, "\n[truncated]\n"...)
@@ -175,5 +175,5 @@ func (x *Executor) writeAsUser(ctx context.Context, l *pb.Launch, path string, c
 		cmd.Dir = "/"
 		cmd.Env = []string{}
 		cmd.Stdin = bytes.NewReader(append([]byte(path+"\x00"), content...))
-	}, nil)
+	})
 }

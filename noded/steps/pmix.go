@@ -45,7 +45,7 @@ func (r *Runner) CheckPMIx(ctx context.Context, isDefault bool) error {
 		return err
 	}
 	bindAllSymbols := func(cmd *exec.Cmd) { cmd.Env = append(os.Environ(), "LD_BIND_NOW=1") }
-	return siteprogram.Run(ctx, 3*time.Second, []string{program, "--version"}, bindAllSymbols, nil)
+	return siteprogram.Run(ctx, 3*time.Second, []string{program, "--version"}, bindAllSymbols)
 }
 
 func (st *step) newPMIxServer(ctx context.Context, world *api.World) (*pmixServer, error) {

@@ -331,7 +331,7 @@ func (s *supervisor) runReset(ctx context.Context, src source, request *resetReq
 			cmd.Env = append(cmd.Env, gpumon.ResetServicesVariable+"="+strings.Join(request.services, " "))
 			cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
 			cmd.WaitDelay = gpumon.ResetCleanupSeconds * time.Second
-		}, nil)
+		})
 	}
 	if err == nil {
 		s.sampler.handleReset(request.index)

@@ -69,7 +69,7 @@ func runProgram(ctx context.Context, m *Message) error {
 		if m.Body != "" {
 			cmd.Stdin = strings.NewReader(m.Body)
 		}
-	}, nil)
+	})
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("%w: %w", ctx.Err(), err)
 	}

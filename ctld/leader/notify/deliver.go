@@ -61,7 +61,7 @@ func runProgram(ctx context.Context, config *event.NotifyConfig, body []byte) er
 		cmd.Stdin = bytes.NewReader(append(body, '\n'))
 	}
 	timeout := time.Duration(config.Timeout) * time.Second
-	if err := siteprogram.Run(ctx, timeout, []string{config.Program}, configure, nil); err != nil {
+	if err := siteprogram.Run(ctx, timeout, []string{config.Program}, configure); err != nil {
 		return fmt.Errorf("run %s: %w", config.Program, err)
 	}
 	return nil

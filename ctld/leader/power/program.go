@@ -86,7 +86,7 @@ func (p *program) run(parent string) error {
 		cmd.Dir = "/"
 		cmd.Env = append(p.environment(), env...)
 		cmd.Stdout = output
-	}, nil)
+	})
 	if err != nil {
 		return &siteprogram.OutputError{Err: err, Output: p.outputTail(output)}
 	}

@@ -62,7 +62,7 @@ func (r *Runner) runPrograms(ctx context.Context, snap *state.Snapshot, t run) (
 		err := siteprogram.Run(ctx, time.Duration(config.Timeout)*time.Second, []string{program}, func(cmd *exec.Cmd) {
 			cmd.Dir = "/"
 			cmd.Env = environ
-		}, nil)
+		})
 		if err != nil && ctx.Err() == nil {
 			r.Env.Log.Error("controller prolog or epilog failed", "kind", name, "job", t.job, "attempt", t.attempt, "program", program, "err", err)
 			failure = fmt.Sprintf("%s %s failed; see the controller's log", name, program)

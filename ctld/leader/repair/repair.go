@@ -182,5 +182,5 @@ func runProgram(ctx context.Context, program string, n *partition.Node, repair *
 			fmt.Sprintf("MUSTER_REPAIR_ATTEMPT=%d", repair.Attempts),
 			"MUSTER_CONDITIONS=" + strings.Join(conditions, "\n"),
 		}
-	}, nil)
+	})
 }

@@ -102,7 +102,7 @@ func (p *Preparer) runSitePrograms(ctx context.Context, a *hook.Attempt, pattern
 		err := siteprogram.Run(ctx, time.Duration(a.Settings.Programs.Timeout)*time.Second, []string{program}, func(cmd *exec.Cmd) {
 			cmd.Dir = "/"
 			cmd.Env = env
-		}, nil)
+		})
 		if err != nil {
 			return fmt.Errorf("%s on node %s: %w", program, p.cfg.Node, err)
 		}

@@ -124,7 +124,7 @@ func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.
 		cmd.Env = []string{"GOMAXPROCS=1"}
 		cmd.Stdin = bytes.NewReader(input)
 		cmd.Stdout = &output
-	}, nil)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("read job output: %w: %s", err, bytes.TrimSpace(output.Bytes))
 	}

@@ -141,7 +141,7 @@ func (e *Examiner) runHelper(ctx context.Context, user User, processes []Process
 		cmd.Env = []string{"GOMAXPROCS=1"}
 		cmd.Stdin = bytes.NewReader(input)
 		cmd.Stdout = &output
-	}, nil)
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w: %.200s", e.Program, Command, err, output.Bytes)
 	}

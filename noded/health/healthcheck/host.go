@@ -64,5 +64,5 @@ func (h Host) runOnThread(ctx context.Context, path string, timeout time.Duratio
 		cmd.Dir = "/"
 		cmd.Env = append([]string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + h.Node, "MUSTER_SOCKET=" + h.Socket}, env...)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL // the next daemon starts a run of its own
-	}, nil)
+	})
 }

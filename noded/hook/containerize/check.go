@@ -238,7 +238,7 @@ func (c *Check) probe(ctx context.Context, s *settings.Node) (warnings []string,
 		cmd.Dir = "/"
 		cmd.Env = []string{siteprogram.PathEnv()}
 		cmd.Stdout = output
-	}, nil)
+	})
 	lines := strings.FieldsFunc(string(output.Bytes), func(r rune) bool { return r == '\n' })
 	switch {
 	case err == nil:

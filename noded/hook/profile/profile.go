@@ -193,7 +193,7 @@ func (w *writer) write(ctx context.Context) error {
 		cmd.Dir = "/"
 		cmd.Env = []string{}
 		cmd.Stdin = bytes.NewReader(bytes.Join([][]byte{l.Profile.Path, []byte(header), rows}, []byte{0}))
-	}, nil)
+	})
 	if err == nil {
 		w.mu.Lock()
 		w.pending = slices.Delete(w.pending, 0, len(rows))

@@ -139,7 +139,7 @@ func (s *stager) runAsUser(ctx context.Context, direction string, input io.Reade
 			cmd.Stdin = input
 			cmd.Stdout = &transfer.LineWriter{Handle: s.output.handleLine}
 			cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-		}, nil)
+		})
 	}()
 	select {
 	case err := <-exited:
