@@ -41,6 +41,7 @@ func allSettings() []setting {
 func withConfig(change func(*settings.Cluster)) func(*World) {
 	return func(w *World) {
 		c := newCluster(w.size)
+		c.Limits = w.Snapshot().Cluster().Limits
 		change(&c)
 		w.mustApply(&state.Configure{Cluster: c})
 	}

@@ -38,13 +38,14 @@ func New(s Size) (w *World, err error) {
 		case nil:
 		case applyError:
 			w = nil
-			err = stop.err
+			err = stop.error
 		default:
 			panic(stop)
 		}
 	}()
 	w = &World{size: s, machine: state.New(), now: startTime, rng: rand.New(rand.NewPCG(1, 2))}
 	conf := newCluster(s)
+	conf.Limits.MaxJobs = 0 // a benchmark adds records in every iteration
 	w.mustApply(&state.Configure{Cluster: conf})
 	w.mustApply(&state.UpdateRegistry{BaseSerial: w.machine.Snapshot().Registry().Serial, Changes: registryChanges(s)})
 	for i := range conf.Nodes {
@@ -92,7 +93,7 @@ func (w *World) popRandomRunning() job.ID {
 }
 
 // applyError is the panic value that mustApply raises for a rejected command.
-type applyError struct{ err error }
+type applyError struct{ error }
 
 // Snapshot returns the current state.
 func (w *World) Snapshot() *state.Snapshot { return w.machine.Snapshot() }
@@ -180,6 +181,9 @@ func (w *World) Submit(n int) {
 		j := randomJob(w.rng, w.shapes)
 		switch w.rng.IntN(40) {
 		case 0:
+			if len(w.running) == 0 {
+				break
+			}
 			on := w.running[w.rng.IntN(len(w.running))]
 			j.Deps = []job.Dependency{{Kind: job.DependAfterOK, On: on, Task: job.NoTask}}
 		case 1:
