@@ -226,3 +226,13 @@ func TestTimeLimit_ResumesJobWhetherOrNotItCouldSave(t *testing.T) {
 		}
 	}
 }
+
+func TestUpdate_LaterAttemptsInheritOnlyALimitThatLeavesTimeToWork(t *testing.T) {
+	h, id := newCheckpointHarness(t, 0)
+	for _, limit := range []job.Minutes{2, 1} {
+		h.must(&Update{Target: Target{Job: id}, Limit: &limit, ByOperator: true})
+	}
+	if j := h.job(id); j.Times.Limit != 1 || j.Request.Timing.Limit != 2 {
+		t.Errorf("this attempt has %d min and later ones %d, want 1 and 2", j.Times.Limit, j.Request.Timing.Limit)
+	}
+}
