@@ -40,7 +40,7 @@ func Choose(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []st
 	}
 	switch kind {
 	case "threads", "cores", "sockets", "ldoms":
-		d := newDistributor(usable, r.Dist)
+		d := newDistributor(usable, r.Dist, kind == "threads")
 		for i := range sets {
 			sets[i] = widen(d.take(max(1, r.CPUsPerTask)), usable, kind)
 		}

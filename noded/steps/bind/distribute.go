@@ -17,8 +17,8 @@ const (
 )
 
 // parseMethods parses --distribution. Sockets default to cyclic, and cores to the method for
-// sockets.
-func parseMethods(dist string) (sockets, cores method) {
+// sockets. As in Slurm, tasks that are bound to threads fill one core after another by default.
+func parseMethods(dist string, toThreads bool) (sockets, cores method) {
 	dist, _, _ = strings.Cut(dist, ",")
 	fields := strings.Split(dist, ":")
 	read := func(i int, fallback method) method {
@@ -36,6 +36,9 @@ func parseMethods(dist string) (sockets, cores method) {
 		return fallback
 	}
 	sockets = read(1, cyclic)
+	if toThreads {
+		return sockets, read(2, block)
+	}
 	return sockets, read(2, sockets)
 }
 
@@ -55,8 +58,8 @@ type ring struct {
 	method  method
 }
 
-func newDistributor(cpus []processors.CPU, dist string) *distributor {
-	sockets, cores := parseMethods(dist)
+func newDistributor(cpus []processors.CPU, dist string, toThreads bool) *distributor {
+	sockets, cores := parseMethods(dist, toThreads)
 	d := &distributor{cpus: cpus, sockets: ring{method: sockets}, cores: map[int]*ring{}}
 	for _, c := range cpus {
 		r := d.cores[c.Socket]
