@@ -166,7 +166,7 @@ type Node struct {
 	inherited []journal.Record // launch records left by the previous noded process
 	spool     *spool.Dir
 	tree      *cgroup.Tree // nil if cgroups are unavailable
-	treeErr   error        // why tree is nil
+	treeErr   error        // why tree is nil or does not confine CPUs
 	cache     *cache.Manager
 	usage     *jobusage.Recorder
 
@@ -277,7 +277,8 @@ func (n *Node) openCgroups() {
 		return
 	}
 	if !n.tree.HasCpusets() {
-		log.Error("the cpuset controller is not mounted; jobs can use CPUs they were not allocated")
+		n.treeErr = errors.New("the cpuset controller is not mounted")
+		log.Error("jobs can use CPUs they were not allocated", "err", n.treeErr)
 	}
 	if err := n.tree.DeviceRulesError(); err != nil {
 		log.Warn("cannot confine jobs to their devices", "err", err)

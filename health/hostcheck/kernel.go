@@ -108,11 +108,11 @@ func hasSystemCall(number uintptr) bool {
 	return errno != unix.ENOSYS
 }
 
-// CgroupProblem describes a node whose daemon could not create cgroups. Its jobs still run.
+// CgroupProblem describes a node whose daemon could not create cgroups, or has no cpusets. Its jobs still run.
 func CgroupProblem(cause error) api.HostProblem {
 	return api.HostProblem{
 		Check: CheckCgroups,
-		Text:  "jobs are not confined to their CPUs, memory and devices: " + cause.Error(),
+		Text:  "jobs can use more than they were allocated: " + cause.Error(),
 		Fix: "Run muster-noded as root with Delegate=yes, on a host where /sys/fs/cgroup is writable and " +
 			"has the cpu, cpuset, memory and pids controllers; then restart it.",
 	}

@@ -54,7 +54,7 @@ type Executor struct {
 	Outputs   *joboutput.Reader
 	Progress  func(*pb.ProgressQuery) *pb.ProgressStatus
 	Host      hostcheck.Host
-	CgroupErr error          // why cgroups are unavailable; nil if they are not
+	CgroupErr error          // why cgroups or cpusets are unavailable; nil if they are not
 	Level     *slog.LevelVar // nil if the level cannot be changed
 	LogBuffer *logbuf.Log    // nil if no log is kept
 

@@ -61,3 +61,13 @@ func TestAmbiguousCPUs_AreRefusedUntilCorrected(t *testing.T) {
 	h.Root(`muster conf show | sed -E 's/^(cpus|threads) = .*/\1 = 8/; s/^cores = .*/cores = 1/' >new.toml; muster conf apply new.toml`)
 	awaitIdle(t, h)
 }
+
+func TestNoCpusets_DoctorReportsIt(t *testing.T) {
+	t.Parallel()
+	h := machines.Boot(t, "lab", machines.New())
+	if h.Try("root", "umount /sys/fs/cgroup/cpuset /run/real/sys/fs/cgroup/cpuset").Code != 0 {
+		t.Skip("needs a v1 hierarchy")
+	}
+	h.Init("")
+	wantText(t, h.Try("root", "muster doctor").Stdout, "the cpuset controller is not mounted")
+}
