@@ -39,6 +39,11 @@ func MinRequested(q *job.Request, p *partition.Partition, pol *partition.Policy)
 	case job.MemoryPerGPU:
 		u.MemoryMB = m.MB * gpus
 	}
+	return u.BilledIn(p, pol)
+}
+
+// BilledIn returns u with the billing of its other resources in partition p, which may be nil.
+func (u InUse) BilledIn(p *partition.Partition, pol *partition.Policy) InUse {
 	u.Billing = u.CPUs
 	if p != nil && len(p.Billing) > 0 {
 		u.Billing = weightedBilling(&u, p.Billing, pol.Priority.Billing).Seconds()

@@ -201,6 +201,9 @@ type GRESRequest struct {
 	TaskText   string    `wire:"10"` // --tres-per-task, as given
 	// Implied is set if PerJob's GPUs were not requested but follow from --ntasks-per-gpu.
 	Implied bool `wire:"80"`
+	// MaxShare is set by the controller to the most that def_share_per_gpu gives the job for each GPU. The zero value means no
+	// bound; otherwise 0 CPUs means only those that its tasks need.
+	MaxShare GPUDefaults `wire:"11"`
 }
 
 // HasCounts reports whether g requests any GRES.

@@ -382,6 +382,7 @@ func (g *GRESRequest) Code(coder *wire.Coder) {
 	coder.String(8, &g.Flags)
 	coder.String(9, &g.NodeText)
 	coder.String(10, &g.TaskText)
+	wire.Struct(coder, 11, &g.MaxShare)
 	coder.Bool(80, &g.Implied)
 }
 

@@ -28,7 +28,7 @@ func (pol *Policy) GPUDefaultsFor(r *job.Request, p *Partition) job.GPUDefaults 
 	return d
 }
 
-// GPUShareFor reports whether a request in partition p, which may be nil, gets at least its GPUs' share of each node's cores,
+// GPUShareFor reports whether a request in partition p, which may be nil, gets its GPUs' share of each node's cores,
 // and of its memory. A job with --mem-per-cpu gets no further CPUs, which would multiply its memory.
 func (pol *Policy) GPUShareFor(r *job.Request, p *Partition) (cores, memory bool) {
 	if !pol.SharePerGPU || !r.GRES.HasGPUs() {
@@ -39,11 +39,14 @@ func (pol *Policy) GPUShareFor(r *job.Request, p *Partition) (cores, memory bool
 	return !namesCPUs && unit != job.MemoryPerCPU, unit == job.MemoryUnset && pol.GPUDefaultsFor(r, p).MemoryMB == 0
 }
 
-// GPUDefaultsOf is like GPUDefaultsFor, and adds the memory that its GPUs' share has given a job that has started.
+// GPUDefaultsOf is like GPUDefaultsFor, and adds the memory that its GPUs' share has given a job or, until
+// it starts, can give it.
 func (pol *Policy) GPUDefaultsOf(j *job.Job, p *Partition) job.GPUDefaults {
 	d := pol.GPUDefaultsFor(j.Request, p)
 	if _, memory := pol.GPUShareFor(j.Request, p); memory && j.Alloc != nil {
 		d.MemoryMB = j.Alloc.MemoryMB / max(1, j.Request.CountGRESOn(gres.GPU, uint32(len(j.Alloc.Nodes))))
+	} else if memory {
+		d.MemoryMB = j.Request.GRES.MaxShare.MemoryMB
 	}
 	return d
 }

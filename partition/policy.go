@@ -33,7 +33,7 @@ type Policy struct {
 	DefMemory   job.Memory      `wire:"10"`
 	MaxMemory   job.Memory      `wire:"11"`
 	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
-	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. muster init writes true."`
+	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and by up to half to other jobs on the node. muster init writes true."`
 
 	Requeueing  RequeuePolicy `wire:"2" subject:"Requeueing"`
 	Tasks       TaskPolicy    `wire:"6" subject:"Tasks"`

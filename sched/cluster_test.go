@@ -46,6 +46,7 @@ func newTestCluster(nodes, cores int) *testCluster {
 func drawCluster(t *rapid.T) *testCluster {
 	c := &testCluster{View: *schedtest.DrawView(t), now: schedtest.Now, nextID: 1}
 	c.grid = rapid.IntRange(0, 1).Draw(t, "grid")
+	c.Policy.SharePerGPU = rapid.Bool().Draw(t, "share per GPU")
 	return c
 }
 

@@ -50,7 +50,9 @@ func (s *Snapshot) Terms(j *job.Job) job.Terms {
 	if p != nil {
 		terms.Sharing = p.SharingFor(q)
 	}
-	if q.Memory.Per == job.MemoryUnset {
+	if mb := s.cluster.Policy.GPUDefaultsOf(j, p).MemoryMB; mb > 0 {
+		terms.Memory = job.Memory{Per: job.MemoryPerGPU, MB: mb}
+	} else if q.Memory.Per == job.MemoryUnset {
 		terms.Memory = s.cluster.Policy.MemoryFor(q, p)
 	}
 	terms.Requested = s.requestedResources(q.WithSpares(), terms.Memory, p)

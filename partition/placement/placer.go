@@ -62,6 +62,16 @@ type Placer struct {
 // the order of cluster.toml. If the candidates do not suffice, ok is false and fit is the number
 // of candidates that could run part of the job.
 func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Assignment, fit int, ok bool) {
+	placed, fit, ok = pl.placeOnBestType(req, cands)
+	if ok && (req.Share.Cores || req.Share.Memory) {
+		for i := range placed {
+			req.Enlarge(&cands[placed[i].Candidate], &placed[i].NodeShare)
+		}
+	}
+	return placed, fit, ok
+}
+
+func (pl *Placer) placeOnBestType(req *Requirements, cands []Candidate) (placed []Assignment, fit int, ok bool) {
 	types := gpuTypes(req, cands)
 	if len(types) < 2 {
 		return pl.place(req, cands)

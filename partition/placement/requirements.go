@@ -38,7 +38,7 @@ type Requirements struct {
 	// MaxCPUsPerNode and MaxCPUsPerSocket are those of the partition; nil means no limit.
 	MaxCPUsPerNode, MaxCPUsPerSocket *uint32
 
-	CoreShare, MemoryShare bool // see partition.Policy.GPUShareFor
+	Share GPUShare
 
 	GRES       GRESRequirements
 	WholeNodes bool // allocate whole nodes (--exclusive)
@@ -98,7 +98,8 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	if req.Isolated {
 		req.MaxCoreSharers = 0
 	}
-	req.CoreShare, req.MemoryShare = pol.GPUShareFor(r, p)
+	req.Share.Cores, req.Share.Memory = pol.GPUShareFor(r, p)
+	req.Share.Max = r.GRES.MaxShare
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
 	req.setGRES(&r.GRES, s)
@@ -347,8 +348,8 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 		usable = min(usable, req.ThreadsUsed)
 	}
 	needed := cpus
-	if req.CoreShare {
-		cpus = max(cpus, req.coresOfGPUs(h, share)*usable)
+	if req.Share.Cores && !req.Share.AcceptsFewer {
+		cpus = max(cpus, req.coresOfGPUs(h, share)/2*usable)
 	}
 	share.Cores = (cpus + usable - 1) / usable
 	if req.TasksPerCore > 0 && !req.Overcommit {
@@ -386,37 +387,10 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 		cpus = cpus / h.Threads * usable
 	}
 	share.MemoryMB = req.memoryMB(h, cpus, gpus)
-	if req.MemoryShare {
-		share.MemoryMB = max(req.memoryMB(h, needed, gpus), req.memoryOfGPUs(h, share))
+	if req.Share.Memory {
+		share.MemoryMB = max(req.memoryMB(h, needed, gpus), req.memoryOfGPUs(h, share)/2)
 	}
 	return share.MemoryMB <= h.total.MemoryMB && (req.MaxMemory == 0 || share.MemoryMB <= req.MaxMemory)
-}
-
-// coresOfGPUs returns the cores that go with the GPUs of a share, within the limits that the job would then violate.
-func (req *Requirements) coresOfGPUs(h *Host, share *NodeShare) int {
-	cores := int(h.partOfGPUs(int64(h.Cores), share))
-	if req.SocketBound() { // all GPUs may be on one socket
-		cores /= max(1, int(h.Size.Sockets))
-	}
-	if req.LimitsCPUs() {
-		cores = min(cores, req.maxCores(h, share))
-	}
-	return cores
-}
-
-// memoryOfGPUs is like coresOfGPUs for memory, in MB.
-func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
-	mb := h.partOfGPUs(h.total.MemoryMB, share)
-	return min(mb, cmp.Or(req.MaxMemory, req.MaxMemoryPerCPU*int64(share.CPUs), mb))
-}
-
-// partOfGPUs returns the fraction of total that a share has of the host's GPUs, including those that are out of service.
-func (h *Host) partOfGPUs(total int64, share *NodeShare) int64 {
-	var installed int64
-	for _, k := range h.GPUs {
-		installed += int64(h.Kinds[k].Total)
-	}
-	return total * h.CountGPUs(&share.Resources) / max(1, installed)
 }
 
 func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {

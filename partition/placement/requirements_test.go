@@ -71,37 +71,3 @@ func TestMinFree_AgreesWithCapacity(t *testing.T) {
 		}
 	})
 }
-
-func TestComputeShare_GivesTheShareOfTheGPUs(t *testing.T) {
-	n := &partition.Node{Declared: partition.Hardware{Sockets: 2, CoresPerSocket: 16, ThreadsPerCore: 2, CPUs: 64, MemoryMB: 256_000}}
-	for i := range 8 {
-		n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: gres.GPU, Index: i})
-	}
-	h := NewHost(n)
-	two := job.GRESRequest{PerNode: gpus(2)}
-	for name, c := range map[string]struct {
-		request   job.Request
-		partition partition.Partition
-		cpus      int
-		memoryMB  int64
-	}{
-		"only GPUs":       {request: job.Request{GRES: two}, cpus: 16, memoryMB: 64_000},
-		"all GPUs":        {request: job.Request{GRES: job.GRESRequest{PerNode: gpus(8)}}, cpus: 64, memoryMB: 256_000},
-		"no GPUs":         {cpus: 2, memoryMB: 2000},
-		"CPUs named":      {request: job.Request{GRES: two, Size: job.Size{CPUsPerTask: 4}}, cpus: 4, memoryMB: 64_000},
-		"memory named":    {request: job.Request{GRES: two, Memory: job.Memory{Per: job.MemoryPerNode, MB: 500}}, cpus: 16, memoryMB: 500},
-		"memory per CPU":  {request: job.Request{GRES: two, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 50_000}}, cpus: 2, memoryMB: 100_000},
-		"site's defaults": {request: job.Request{GRES: two}, partition: partition.Partition{GPUDefaults: job.GPUDefaults{CPUs: 2, MemoryMB: 100}}, cpus: 4, memoryMB: 200},
-		"site's limits": {
-			request: job.Request{GRES: two}, cpus: 8, memoryMB: 9000,
-			partition: partition.Partition{MaxCPUsPerNode: new(uint32(8)), MaxMemory: job.Memory{Per: job.MemoryPerNode, MB: 9000}},
-		},
-	} {
-		policy := &partition.Policy{SharePerGPU: true, AllocCores: true, TrackMemory: true, DefMemory: job.Memory{Per: job.MemoryPerCPU, MB: 1000}}
-		var got NodeShare
-		fits := NewRequirements(&c.request, &c.partition, policy).ComputeShare(h, new(h.Total()), 1, nil, &got)
-		if !fits || got.CPUs != c.cpus || got.MemoryMB != c.memoryMB {
-			t.Errorf("%s: got %d CPUs and %d MB (fits: %t), want %d and %d", name, got.CPUs, got.MemoryMB, fits, c.cpus, c.memoryMB)
-		}
-	}
-}

@@ -1,6 +1,8 @@
 package cycle
 
 import (
+	"slices"
+
 	"muster/accounting"
 	"muster/job"
 	"muster/sched/fit"
@@ -172,7 +174,7 @@ func (g *Limits) ExpectedRuns(e *queue.Entry, refused []limits.Run) []limits.Run
 	}
 	tracker := g.Tracker
 	if refused != nil && tracker.Feasible(refused) {
-		return refused
+		return g.withFullShares(&j, refused)
 	}
 	for _, place := range []func(*view.PendingJob, *fit.Query) (fit.Slot, bool){g.reservedSlot, g.idleSlot} {
 		var runs []limits.Run
@@ -187,9 +189,24 @@ func (g *Limits) ExpectedRuns(e *queue.Entry, refused []limits.Run) []limits.Run
 		if refused != nil && !tracker.CheckStarts(runs).Refused() {
 			return nil // its placement holds it back, not the usage of other jobs
 		}
-		return runs
+		return g.withFullShares(&j, runs)
 	}
 	return nil
+}
+
+// withFullShares allows for the larger share that a job's GPUs may bring by the time it starts.
+func (g *Limits) withFullShares(j *Candidate, runs []limits.Run) []limits.Run {
+	if !g.cycle.View.Policy.SharePerGPU {
+		return runs
+	}
+	full := slices.Clone(runs)
+	for i := range full {
+		full[i].Alloc = g.cycle.Finder.WithFullShare(j.Queries[i], full[i].Alloc)
+	}
+	if !g.Tracker.Feasible(full) {
+		return runs
+	}
+	return full
 }
 
 // waitsOnlyForCapacity reports whether a job is entitled to a reservation and would start if all

@@ -92,6 +92,22 @@ func (f *Finder) Amounts(q *Query, s *Slot) job.Allocation {
 	return alloc
 }
 
+// WithFullShare returns the amounts that an allocation would have if its nodes were idle; see placement.GPUShare.
+func (f *Finder) WithFullShare(q *Query, alloc *job.Allocation) *job.Allocation {
+	if !q.Need.Share.Cores && !q.Need.Share.Memory {
+		return alloc
+	}
+	s := Slot{Licenses: alloc.Licenses, Nodes: make([]placement.Assignment, len(alloc.Nodes))}
+	for i := range alloc.Nodes {
+		share, a := &alloc.Nodes[i], &s.Nodes[i]
+		a.Candidate = f.cluster.byID[share.Node]
+		h := f.host(a.Candidate)
+		a.NodeShare = placement.NodeShare{CPUs: int(share.CPUs), Resources: h.ResourcesOf(share)}
+		q.Need.Enlarge(&placement.Candidate{Host: h, Free: h.Total()}, &a.NodeShare)
+	}
+	return new(f.Amounts(q, &s))
+}
+
 // requestedCount returns an assignment's devices of one kind, without the shards of its whole GPUs.
 func requestedCount(h *placement.Host, a *placement.Assignment, kind int) int64 {
 	if kind == h.ShardKind() && a.Devices[kind] != 0 {

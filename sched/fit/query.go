@@ -90,6 +90,7 @@ func (f *Finder) NewQuery(t Target) *Query {
 		network:   f.cluster.networkOf(p),
 	}
 	need := q.Need
+	need.Share.AcceptsFewer = need.Share.Cores && t.Reservation.ConfinesJobs() && len(t.Reservation.Cores) > 0 // it may never have more
 	// With one partition, submission has already raised the request to the partition's minimum.
 	if len(r.Partitions) > 1 && partition.GrowsToMinNodes(r, p.MinNodes) {
 		need.MinNodes = max(need.MinNodes, int(p.MinNodes))

@@ -271,12 +271,19 @@ func (v *Vacancy) fit(node int, assumeIdle bool) bool {
 	if !assumeIdle && !f.hasChannelFor(v.job, v.share, node) {
 		return false
 	}
+	var c *placement.Candidate
 	// With --exclusive=topo, the profile counts the idle nodes in the job's own leaves as allocated.
 	if assumeIdle || q.exclusiveTopo() && f.states.isIdle(node) {
-		total := h.Total()
-		return q.Need.Capacity(h, &total, q.Need.Tasks, &f.share) == q.Need.Tasks
+		c = &placement.Candidate{Host: h, Free: h.Total()}
+	} else {
+		c = f.addCandidate(q, node, false, f.now, v.end)
+		f.dropLastCandidate()
 	}
-	return f.capacity(q, node, f.now, v.end, q.Need.Tasks) == q.Need.Tasks
+	if q.Need.Capacity(h, &c.Free, q.Need.Tasks, &f.share) < q.Need.Tasks {
+		return false
+	}
+	q.Need.Enlarge(c, &f.share)
+	return true
 }
 
 // Take allocates the share on a node, with the GPU indexes of the failed node where possible, and

@@ -248,3 +248,18 @@ func BenchmarkPlan(b *testing.B) {
 		}
 	})
 }
+
+func TestReplacement_GetsTheShareOfItsGPUs(t *testing.T) {
+	conf := newConfig(3)
+	conf.Policy.SharePerGPU = true
+	c := newCluster(t, conf)
+	id := c.submit("train", "n[1-2]", inPlace, withGPUs(2))
+	before := c.job(id).Alloc.Nodes[0]
+	c.breakNodes("n1")
+	c.cleanUp(id)
+	c.schedule()
+	c.expectJob(id, "n3 n2")
+	if got := c.job(id).Alloc.Nodes[0]; got.CPUs != before.CPUs || got.MemoryMB != before.MemoryMB {
+		t.Errorf("got %+v in place of %+v", got, before)
+	}
+}

@@ -71,6 +71,8 @@ func setNonZero(t *testing.T, v reflect.Value) {
 		v.Set(reflect.ValueOf([]string{"a"}))
 	case []uint32:
 		v.Set(reflect.ValueOf([]uint32{2}))
+	case job.GPUDefaults:
+		v.Set(reflect.ValueOf(job.GPUDefaults{MemoryMB: 1}))
 	case bool:
 		v.SetBool(true)
 	case string:

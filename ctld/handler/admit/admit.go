@@ -66,6 +66,7 @@ func (s *submission) admit(req *job.Request) error {
 		{s.hasNewShape, s.completeElastic},
 		{true, s.unlessFailedBefore(s.checkCheckpointSignal)},
 		{isNew, s.completeNewJob},
+		{hasNewTerms, s.defaultGPUShare},
 		{hasNewTerms, s.checkLimits},
 		{!isNew && hasNewTerms, s.checkUpdatedComponent},
 	} {

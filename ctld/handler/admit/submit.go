@@ -40,6 +40,7 @@ type submission struct {
 	messages  []string            // warnings and notices for the user
 
 	// The job that admit works on.
+	components        int                      // of its heterogeneous job; otherwise 0 or 1
 	old               *job.Job                 // before an update; nil for a new job
 	account, qos      string                   // "" selects the default
 	tasks             uint64                   // the number of jobs or array tasks with this request
@@ -67,7 +68,8 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		reply.Messages = announceAddress(snap, r, req, result.Jobs)
 		return reply, nil
 	}
-	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, testOnly: req.TestOnly}
+	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, testOnly: req.TestOnly,
+		components: len(req.Jobs)}
 	if err := s.checkRequest(req); err != nil {
 		return nil, err
 	}
@@ -249,6 +251,7 @@ func (s *submission) admitNew(ctx context.Context, j *api.SubmitJob, out *state.
 	req.Size.ByAdmin = false
 	req.QOSByAdmin = false
 	req.HealthTest = nil
+	req.GRES.MaxShare = job.GPUDefaults{}
 	if e := req.Endpoint; e != nil {
 		req.Endpoint = &job.Endpoint{ReadyPath: e.ReadyPath}
 	}

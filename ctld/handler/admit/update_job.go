@@ -216,6 +216,9 @@ func (c *updateCall) updateGroup(ctx context.Context, snap *state.Snapshot, t *s
 		ctx: ctx, array: t.Array, request: *j.Request,
 		cmd: &state.Update{Target: t.State, ByOperator: r.IsOperator(snap)},
 	}
+	if leader := snap.Job(j.Het.Leader); leader != nil {
+		u.components = len(leader.Het.IDs)
+	}
 	if failure := u.checkDelegated(t, c.fields); failure != nil {
 		return []api.Failure{*failure}, nil
 	}

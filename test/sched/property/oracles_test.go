@@ -22,6 +22,7 @@ type booking struct {
 	job        *job.Job
 	from, to   job.Time
 	cpus, gpus int
+	memoryMB   int
 }
 
 // bookings holds the bookings of each node.
@@ -29,7 +30,7 @@ type bookings map[job.NodeID][]booking
 
 func (b bookings) add(j *job.Job, a *job.Allocation, from, to job.Time) {
 	for _, n := range a.Nodes {
-		x := booking{job: j, from: from, to: to, cpus: int(n.CPUs)}
+		x := booking{job: j, from: from, to: to, cpus: int(n.CPUs), memoryMB: int(n.MemoryMB)}
 		for _, d := range n.GRES {
 			x.gpus += int(d.Count) // counting a shard as a GPU can only underestimate free resources
 		}
@@ -54,7 +55,7 @@ func (s *simulation) bookingsAfter(p *sched.Plan) bookings {
 		j := s.Snapshot().Job(x.Job)
 		end := s.endInReservation(j.Request.Reservation, x.Start+job.Time(cmp.Or(x.Limit, j.Request.Timing.Limit))*60_000)
 		for _, n := range x.Nodes {
-			y := booking{job: j, from: x.Start, to: end, cpus: n.Cores}
+			y := booking{job: j, from: x.Start, to: end, cpus: n.Cores, memoryMB: int(n.MemoryMB)}
 			for _, count := range n.Devices {
 				y.gpus += int(count)
 			}
@@ -95,19 +96,23 @@ func (s *simulation) startingNow() window { return window{s.Time, s.Time} }
 
 // hasRoom reports whether node has the given CPUs and GPUs left at a time, next to list.
 func (s *simulation) hasRoom(node job.NodeID, list []booking, at job.Time, cpus, gpus int) bool {
+	n := s.Snapshot().Node(node)
+	// Only the shares of GPUs can exhaust the memory.
+	hasShares := s.Snapshot().Cluster().Policy.SharePerGPU
+	memoryMB := max(100*cpus, int(n.Size().MemoryMB)*gpus/len(n.GRES.Devices)/2)
 	for _, x := range list {
 		if x.from <= at && at < x.to {
 			cpus += x.cpus
 			gpus += x.gpus
+			memoryMB += x.memoryMB
 		}
 	}
-	n := s.Snapshot().Node(node)
 	for _, d := range n.GRES.Devices {
 		if d.Name == "gpu" {
 			gpus--
 		}
 	}
-	return cpus <= int(n.Size().CPUs) && gpus <= 0
+	return cpus <= int(n.Size().CPUs) && gpus <= 0 && (!hasShares || memoryMB <= int(n.Size().MemoryMB))
 }
 
 // availableNodes returns the nodes of partition on which j fits throughout w. Only the bookings of
@@ -118,6 +123,9 @@ func (s *simulation) availableNodes(w window, j *job.Job, partition string, b bo
 	cpus := int(r.Size.CPUsPerTask)
 	gpus := int(r.GRES.PerNode.Count("gpu") + r.GRES.PerNode.Count("shard"))
 	for _, node := range s.Snapshot().Partition(partition).Nodes {
+		if n := s.Snapshot().Node(node); r.Size.CPUsPerTask == 0 && s.Snapshot().Cluster().Policy.SharePerGPU {
+			cpus = max(1, int(n.Size().CPUs)*gpus/len(n.GRES.Devices)/2)
+		}
 		others := slices.DeleteFunc(slices.Clone(b[node]), func(x booking) bool { return x.job == j || !counts(x.job) })
 		full := slices.ContainsFunc(others, func(x booking) bool {
 			return x.from < end && !s.hasRoom(node, others, max(x.from, w.from), cpus, gpus)

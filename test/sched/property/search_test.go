@@ -251,6 +251,9 @@ func (s *simulation) withRandomSize(line string, nodes int) string {
 			line += " " + o
 		}
 	}
+	if s.Snapshot().Cluster().Policy.SharePerGPU && strings.Contains(line, "gres=gpu") { // leave the CPUs to the default
+		return strings.Join(slices.DeleteFunc(strings.Fields(line), func(o string) bool { return strings.HasPrefix(o, "cpus-per-task=") }), " ")
+	}
 	return line
 }
 

@@ -1,0 +1,80 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"muster/internal/bitset"
+	"muster/job"
+)
+
+// GPUShare says which resources a job gets in proportion to its GPUs (def_share_per_gpu).
+//
+// The user has not asked for them, so a job fits wherever half of its share is free, and is enlarged once its nodes are
+// chosen. Whether it fits thus depends on fixed amounts, which the scheduler's searches rely on.
+type GPUShare struct {
+	Cores, Memory bool            // see partition.Policy.GPUShareFor
+	Max           job.GPUDefaults // see job.GRESRequest.MaxShare
+	AcceptsFewer  bool            // the job fits with less than half of the cores
+}
+
+// InstalledGPUs returns the number of the host's GPUs, including those that are out of service.
+func (h *Host) InstalledGPUs() (count int64) {
+	for _, k := range h.GPUs {
+		count += int64(h.Kinds[k].Total)
+	}
+	return count
+}
+
+// coresOfGPUs returns the cores that go with the GPUs of a share, within the limits that the job would then violate.
+func (req *Requirements) coresOfGPUs(h *Host, share *NodeShare) int {
+	cores := h.Cores
+	for _, s := range h.Sockets {
+		if req.EnforceBinding && !slices.ContainsFunc(s.GPUs, func(gpus *bitset.Set) bool { return !gpus.Empty() }) {
+			cores -= s.Cores.Len()
+		}
+	}
+	gpus := int(h.CountGPUs(&share.Resources))
+	cores = cores * gpus / int(max(1, h.InstalledGPUs()))
+	if limit := req.Share.Max; limit != (job.GPUDefaults{}) {
+		cores = min(cores, gpus*int(limit.CPUs)/h.Threads)
+	}
+	if req.LimitsCPUs() {
+		cores = min(cores, req.maxCores(h, share))
+	}
+	return cores
+}
+
+// memoryOfGPUs is like coresOfGPUs for memory, in MB.
+func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
+	gpus := h.CountGPUs(&share.Resources)
+	mb := h.total.MemoryMB * gpus / max(1, h.InstalledGPUs())
+	return min(mb, cmp.Or(gpus*int64(req.Share.Max.MemoryMB), mb), cmp.Or(req.MaxMemory, req.MaxMemoryPerCPU*int64(share.CPUs), mb))
+}
+
+// Enlarge raises a share that fits on a candidate toward the cores and memory of its GPUs. It leaves the other free GPUs
+// their part of what is free, so that the last of them stays usable.
+func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
+	h := c.Host
+	partOf := func(free int64) int64 {
+		return min(free, free*h.CountGPUs(&share.Resources)/max(1, h.CountGPUs(&c.Free)))
+	}
+	if req.Share.Cores {
+		cores := min(req.coresOfGPUs(h, share), int(partOf(int64(c.Free.Cores))), req.UsableCores(h, &c.Free, share))
+		for ; cores*h.Threads > share.CPUs; cores-- {
+			larger := *share
+			larger.CPUs = cores * h.Threads
+			larger.Cores = max(cores, share.Cores)
+			if req.FitsSockets(h, c.Free.Sockets, &larger) {
+				*share = larger
+			}
+		}
+	}
+	if req.Share.Memory {
+		mb := req.memoryOfGPUs(h, share)
+		if req.TrackMemory {
+			mb = min(mb, partOf(c.Free.MemoryMB))
+		}
+		share.MemoryMB = max(share.MemoryMB, mb)
+	}
+}
