@@ -9,6 +9,8 @@
 //     no privileges there. Its root user may manage that node and comment on its jobs.
 //   - A host outside the cluster needs a user token.
 //
+// Further limits apply where a controller's or login host is also a node; see sharedhost.go.
+//
 // Whether the authenticated user may perform the operation is left to the handlers.
 package authz
 
@@ -101,7 +103,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued j
 	case isRootWrite:
 		return denied("the controllers do not trust root on %s; run the command on a controller host", peer.Name)
 	}
-	return nil
+	return a.authorizeLoginUser(peer.Name, r, m)
 }
 
 // MayFetchBlob reports whether a host other than a controller may read the script or environment with hash h: only a

@@ -5,11 +5,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strconv"
 
-	"muster/accounting"
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/internal/nss"
@@ -45,6 +43,9 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	}
 	switch {
 	case creds.jobs > 0:
+		if err := a.confineToJobs(ctx, node, r, m); err != nil {
+			return err
+		}
 		// Drop privileges: root on the node could impersonate an operator.
 		r.Caller.Unprivileged = true
 		return creds.restrict(&r.Caller, node, func() (nss.Account, error) { return a.Names.Account(ctx, r.Caller.UID, nss.ShortWait) })
@@ -62,11 +63,8 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 }
 
 // checkOrdinary returns an error unless the caller is a person without privileges whom this host knows by the same name.
-// A controller's host may be a node too, where a job of any other account could read its keys or administer the cluster.
 func (a *Authorizer) checkOrdinary(ctx context.Context, caller *api.Caller) error {
-	snap := a.Store.Snapshot()
-	isDaemon := int(caller.UID) == os.Geteuid() || caller.User == snap.Cluster().User
-	if isDaemon || caller.UID < nss.FirstRegularUID || snap.AdminLevel(caller.UID, caller.User) >= accounting.Operator {
+	if isPrivileged(a.Store.Snapshot(), caller) {
 		return fmt.Errorf("%s is a system account or has an AdminLevel; use a controller's host", caller.User)
 	}
 	account, err := a.Names.Account(ctx, caller.UID, nss.ShortWait)

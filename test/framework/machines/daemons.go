@@ -47,6 +47,17 @@ func (h *Host) Join(initOutput string) string {
 	return h.finishSetup("muster join --dir " + Dir + " " + found[1])
 }
 
+// JoinAsLoginHost is like Join for the command with which login hosts join.
+func (h *Host) JoinAsLoginHost(initOutput string) {
+	h.t.Helper()
+	found := regexp.MustCompile(`Login .*\n +muster join (.*)`).FindStringSubmatch(initOutput)
+	if found == nil {
+		h.t.Fatalf("no join command for login hosts in:\n%s", initOutput)
+	}
+	h.startNamed(h.Root("muster join --dir " + Dir + " " + found[1]))
+	poll.Until(h.t, "the agent of "+h.Name, func() bool { return h.Try("root", "sinfo").Code == 0 })
+}
+
 func (h *Host) finishSetup(command string) string {
 	h.t.Helper()
 	out := h.Root(command)

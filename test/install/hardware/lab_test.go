@@ -55,6 +55,40 @@ func TestLab_NodeActsOnlyForOrdinaryUsers(t *testing.T) {
 	}
 }
 
+// A job on the first server could use the controller's agent, and so administer the cluster.
+func TestLab_NodeStaysInTheJobsOfAnAdministrator(t *testing.T) {
+	t.Parallel()
+	first, second := bootLab(t, "--lab")
+	admin := cluster.OrdinaryUser(t)
+	first.Root("sacctmgr -i add account lab; sacctmgr -i add user " + admin + " account=lab adminlevel=admin")
+	wantText(t, first.User("muster logs $(sbatch --parsable --wait -N2 --wrap 'srun hostname')"), "zeus", "athena")
+	wantText(t, first.User("srun -w zeus sbatch --hold --wrap true"), "Submitted")
+	first.User("salloc --no-shell -w athena")
+	elsewhere := first.User("salloc --no-shell -w zeus; squeue -h -t R -w zeus -o %i")
+	for _, command := range []string{
+		"sbatch -w zeus --wrap true", "srun -I -w zeus true", "srun --jobid " + elsewhere + " true",
+		"scontrol update job $(squeue -h -t PD -o %i | head -1) StdOut=.profile", "echo '@daily true' | scrontab -",
+	} {
+		if out := second.Try(admin, command); out.Code == 0 || !strings.Contains(out.Stderr, "permission denied") {
+			t.Errorf("%s: got %+v, want a refusal", command, out)
+		}
+	}
+}
+
+// A job of the controller's own account could read the CA key.
+func TestLoginHost_RunsNoSystemAccountOnAController(t *testing.T) {
+	t.Parallel()
+	first := machines.Boot(t, "zeus", machines.New())
+	login := machines.Boot(t, "hermes", machines.New())
+	first.Connect(login)
+	login.JoinAsLoginHost(first.Init(""))
+	wantText(t, login.User("srun hostname"), "zeus")
+	wantText(t, login.Try("daemon", "sinfo").Stdout, "zeus")
+	if out := login.Try("daemon", "srun id"); !strings.Contains(out.Stderr, "system account") {
+		t.Errorf("got %+v, want a refusal", out)
+	}
+}
+
 func TestNode_RefusesUsersWithoutJobsOutsideALab(t *testing.T) {
 	t.Parallel()
 	_, second := bootLab(t, "")
@@ -74,4 +108,7 @@ func TestNewCluster_GivesAJobTheShareOfItsGPUs(t *testing.T) {
 	}
 	out := h.User(`sbatch -Q --wait --gpus=1 -o out --wrap 'srun -c1 scontrol -d show job $SLURM_JOB_ID; srun -c1 dd if=/dev/zero of=/dev/null bs=1200M count=1'; cat out`)
 	wantText(t, out, " Mem="+strconv.Itoa(total/2)+" ", "1+0 records out")
+	if strings.Contains(out, "MinMemoryCPU") {
+		t.Errorf("the job shows the default per CPU:\n%s", out)
+	}
 }
