@@ -171,6 +171,12 @@ func (t *thread) fork(s *shepherd.Spec, h *handle, files *streams, controlFD int
 	t.regainRoot() // the child needs root to change its own credentials
 	cmd := &command{spec: s, switchUser: t.root, plainScript: head.isPlainScript(),
 		files: []uintptr{uintptr(files.in), uintptr(files.out), uintptr(files.err)}}
+	cmd.warn = func(text string) {
+		if t.impersonate(s) == nil { // root must not write to the user's file
+			writeStderr(files.err, text)
+		}
+		t.regainRoot()
+	}
 	if controlFD >= 0 {
 		cmd.files = append(cmd.files, uintptr(controlFD)) // becomes ControlFD
 	}

@@ -32,9 +32,10 @@ import (
 // command describes a child to spawn. The child leads a new session.
 type command struct {
 	spec        *shepherd.Spec
-	files       []uintptr // become descriptors 0, 1, ...
-	switchUser  bool      // false keeps the shepherd's credentials
-	plainScript bool      // see isPlainScript
+	files       []uintptr         // become descriptors 0, 1, ...
+	switchUser  bool              // false keeps the shepherd's credentials
+	plainScript bool              // see isPlainScript
+	warn        func(text string) // writes to the standard error of the child
 }
 
 // callError is the failure of the fork, or of one of the child's system calls.
@@ -127,7 +128,7 @@ func (s *spawner) fork(cmd *command, h *handle, isolated bool) (inheritedKB uint
 		if failed.kind != callOptional {
 			return 0, &callError{failed.purpose, failed.errno}
 		}
-		writeStderr(int(cmd.files[2]), fmt.Sprintf("slurmstepd: error: %s: %s\n", failed.text, strerror.Text(failed.errno)))
+		cmd.warn(fmt.Sprintf("slurmstepd: error: %s: %s\n", failed.text, strerror.Text(failed.errno)))
 		p.calls = slices.Delete(p.calls, i, i+1)
 	}
 }
