@@ -120,7 +120,7 @@ var responses = []Response{
 	{CheckGPULost, nil, broken, ActionFail, Certain, afterCollective, 0, "The GPU has left the PCI bus, the driver reports it as lost, or the monitor does not list it."},
 	{CheckGPUHang, nil, degraded, ActionRepair, Timeout, afterCollective, 0, "A query of the GPU has blocked for 30 seconds, or the GPU does not respond on the PCI bus."},
 	{CheckGPUMonitor, codes{CodeDriverFails}, degraded, ActionDrain, Heuristic, afterIO, 0, "A new process cannot initialize NVML or CUDA, as after an upgrade of the driver's packages."},
-	{CheckGPUMonitor, codes{CodeReconfigured}, degraded, ActionDrain, Heuristic, afterIO, 0, "The GPU is in MIG mode without instances, or was partitioned while jobs held GPUs."},
+	{CheckGPUMonitor, codes{CodeReconfigured}, degraded, ActionDrain, Heuristic, afterIO, 0, "The GPU is in MIG mode without instances, lacks its device file, or was partitioned while jobs held GPUs."},
 	{CheckGPUMonitor, nil, degraded, ActionDrain, Timeout, 0, 0, "The GPU monitor fails, hangs or prints invalid output."},
 	{CheckUnmonitored, nil, info, ActionRecord, Timeout, 0, 0, "No monitor covers a GPU, or the vendor's tool is missing, hangs or prints an unknown format."},
 	{CheckGPURecovery, nil, degraded, ActionRepair, Certain, afterCollective, 0, "The driver asks for a reset or a reboot."},

@@ -60,6 +60,7 @@ func probe(lib nvml.Interface, proc fs.FS) *gpumon.Probe {
 		p.LacksCUDA = true
 	} else if remedy := cudaRemedy(result, p.Inventory); remedy != "" {
 		p.CUDAError = fmt.Sprintf("initialize CUDA: error %d; %s", result, remedy)
+		p.IsSystemWide = result == cudaSystemNotReady || result == cudaDriverMismatch
 	}
 	// CUDA creates this file on demand, but cannot do so in a container. muster doctor reports it if this fails too.
 	if _, err := os.Stat("/dev/nvidia-uvm"); err != nil {

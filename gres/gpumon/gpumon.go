@@ -35,7 +35,7 @@ type Device struct {
 }
 
 // LacksSlices reports whether no program can use the device until MIG instances are created.
-func (d Device) LacksSlices() bool { return d.MIG && len(d.Slices) == 0 }
+func (d Device) LacksSlices() bool { return d.MIG && (len(d.Slices) == 0 || d.Slices[0].File == "") }
 
 // Peer is the bundle of a GPU's NVLinks that end at one device.
 type Peer struct {

@@ -19,6 +19,8 @@ type Probe struct {
 	// The errors include their remedies. CUDA is tried only if NVML works.
 	NVMLError string `json:"nvml_error,omitempty"`
 	CUDAError string `json:"cuda_error,omitempty"`
+	// IsSystemWide means that CUDAError cannot come from a single faulty GPU.
+	IsSystemWide bool `json:"system_wide,omitempty"`
 	// LacksCUDA means that CUDAError comes from loading the library, which a job may find elsewhere.
 	LacksCUDA bool `json:"lacks_cuda,omitempty"`
 }

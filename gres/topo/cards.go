@@ -47,15 +47,20 @@ func AfterReboot(cards []Card) []Card {
 	for _, c := range cards {
 		kept := Card{Slot: c.Slot, Product: c.Product}
 		for _, d := range c.Devices {
-			device := gpumon.Device{BusID: d.BusID, Model: d.Model}
-			for _, s := range d.Slices {
-				device.Slices = append(device.Slices, gpumon.Slice{Profile: s.Profile})
-			}
-			kept.Devices = append(kept.Devices, device)
+			kept.Devices = append(kept.Devices, gpumon.Device{BusID: d.BusID, Model: d.Model, Slices: profilesOf(d)})
 		}
 		out = append(out, kept)
 	}
 	return out
+}
+
+// profilesOf returns the slices of a device with nothing but their profiles.
+func profilesOf(d gpumon.Device) []gpumon.Slice {
+	var profiles []gpumon.Slice
+	for _, s := range d.Slices {
+		profiles = append(profiles, gpumon.Slice{Profile: s.Profile})
+	}
+	return profiles
 }
 
 // Cards returns the host's cards in the order of the bus. monitored is the inventory of a GPU monitor, and known is an earlier
@@ -81,6 +86,8 @@ func (h *Host) Cards(monitored []gpumon.Device, known []Card) []Card {
 		case old.Product == c.Product && len(old.Devices) > len(c.Devices) && (old.IsListed || !c.IsListed):
 			c.Devices = old.Devices
 			c.IsListed = old.IsListed
+		case len(c.Devices) == 1 && len(old.Devices) == 1 && c.Devices[0].LacksSlices(): // as after each boot
+			c.Devices[0].Slices = profilesOf(old.Devices[0])
 		}
 		cards = append(cards, c)
 	}
@@ -108,11 +115,9 @@ func (h *Host) useOf(c *Card, all []Card) Use {
 	switch {
 	case h.isIntegrated(f), len(c.Devices) > 0 && strings.HasSuffix(c.Devices[0].Model, "DGX Display"):
 		return ForDisplay
-	case isTaken(*c):
-		return ForJobs
-	case f.isPassedThrough(), f.isCPUEngine():
+	case f.isPassedThrough(), f.isCPUEngine() && !c.IsListed:
 		return Unavailable
-	case anyTaken(func(other Card) bool { return other.Vendor == c.Vendor && other.Product == c.Product }):
+	case isTaken(*c), anyTaken(func(other Card) bool { return other.Vendor == c.Vendor && other.Product == c.Product }):
 		return ForJobs
 	case c.Vendor == gres.OtherVendor && anyTaken(func(other Card) bool { return !h.isIntegrated(h.function(other.Slot.BusID)) }):
 		return Unavailable // such as an FPGA next to the GPUs

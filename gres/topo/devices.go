@@ -36,6 +36,7 @@ func (h *Host) Machine(cards []Card) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.PrimaryNodes = h.primaryNodes(cards)
 	m.Withheld = h.withheldFiles(cards)
 	for _, gpu := range t.gpus {
 		m.BusIDs = append(m.BusIDs, gpu.bus)
@@ -67,6 +68,7 @@ func (h *Host) devicesOf(c Card, all []Card, spareFile func(gres.Vendor) string)
 		whole.model = distinctType(d.Model, all)
 		whole.uuid = d.UUID
 		whole.file = d.File
+		whole.lacksSlices = d.LacksSlices()
 		for _, s := range d.Slices {
 			slice := whole
 			slice.uuid = s.UUID
@@ -78,7 +80,6 @@ func (h *Host) devicesOf(c Card, all []Card, spareFile func(gres.Vendor) string)
 		}
 		if len(d.Slices) == 0 { // slices have no NVLinks
 			whole.peers = d.Peers
-			whole.lacksSlices = d.MIG
 			out = append(out, whole)
 		}
 	}
@@ -87,7 +88,10 @@ func (h *Host) devicesOf(c Card, all []Card, spareFile func(gres.Vendor) string)
 
 // withheldFiles returns Machine.Withheld.
 func (h *Host) withheldFiles(cards []Card) []string {
-	files := h.partitionFiles()
+	var files []string
+	for _, dir := range h.partitionDirs() {
+		files = append(files, h.drmFile(dir, "renderD"))
+	}
 	for _, c := range cards {
 		hasLibrary := slices.ContainsFunc(cards, func(other Card) bool { return other.Use == ForJobs && other.Vendor == c.Vendor })
 		if c.Use == ForDisplay && c.IsListed && hasLibrary {

@@ -67,12 +67,12 @@ func (h *Host) renderDevices(f function) []gpumon.Device {
 	}
 	nodes := slices.DeleteFunc(slices.Clone(h.kfd), func(n kfdNode) bool { return n.busID != f.busID || n.file == "" })
 	if len(nodes) == 0 {
-		names := h.names(pciDevices+f.busID+"/drm", "renderD")
+		file := h.drmFile(pciDevices+f.busID, "renderD")
 		isSkippedByKFD := f.vendor == gres.AMD && !f.isAccelerator() && len(h.kfd) > 0
-		if names == nil || isSkippedByKFD {
+		if file == "" || isSkippedByKFD {
 			return nil
 		}
-		nodes = []kfdNode{{file: renderDir + names[0]}}
+		nodes = []kfdNode{{file: file}}
 	}
 	model := h.productName(f, nodes[0]) + partitionMode(nodes)
 	var devices []gpumon.Device
@@ -113,16 +113,37 @@ func partitionMode(nodes []kfdNode) string {
 	return modes[len(nodes)]
 }
 
-// partitionFiles returns the render nodes that amdgpu has reserved for partitions. They exist in every mode.
-func (h *Host) partitionFiles() []string {
+// partitionDirs returns the devices that amdgpu has reserved for partitions. They exist in every mode.
+func (h *Host) partitionDirs() []string {
 	const platform = "sys/devices/platform"
-	var files []string
-	for _, device := range h.names(platform, "amdgpu_xcp") {
-		for _, name := range h.names(platform+"/"+device+"/drm", "renderD") {
-			files = append(files, renderDir+name)
+	var dirs []string
+	for _, name := range h.names(platform, "amdgpu_xcp") {
+		dirs = append(dirs, platform+"/"+name)
+	}
+	return dirs
+}
+
+// drmFile returns the file of a kind, "renderD" or "card", that belongs to the device in dir, or "".
+func (h *Host) drmFile(dir, kind string) string {
+	if names := h.names(dir+"/drm", kind); names != nil {
+		return renderDir + names[0]
+	}
+	return ""
+}
+
+// primaryNodes returns Machine.PrimaryNodes.
+func (h *Host) primaryNodes(cards []Card) map[string]string {
+	dirs := h.partitionDirs()
+	for _, c := range cards {
+		dirs = append(dirs, pciDevices+c.Slot.BusID)
+	}
+	nodes := map[string]string{}
+	for _, dir := range dirs {
+		if render := h.drmFile(dir, "renderD"); render != "" {
+			nodes[render] = h.drmFile(dir, "card")
 		}
 	}
-	return files
+	return nodes
 }
 
 // addXGMILinks records the links between AMD's GPUs. Those within a card count double, so that a job's partitions share one.

@@ -13,7 +13,6 @@ import (
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/ctld/leader/testjob"
-	"muster/ctld/nodes/nodecmd"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -104,10 +103,7 @@ func planTests(ctx context.Context, core service.Core, r *service.Request, req *
 	for _, name := range names {
 		requested[name] = true
 	}
-	// A drained node does not watch its GPUs, which may have been repaired. One that does not answer keeps its conditions.
-	drained := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !snap.NodeByName(name).IsDisabled() })
-	nodecmd.Recheck().SendAll(ctx, core, drained)
-	snap = core.Snapshot()
+	snap = service.RecheckDrained(ctx, core, names)
 
 	reply := &api.TestPlanReply{}
 	for _, test := range tests {

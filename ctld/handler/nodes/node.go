@@ -67,6 +67,10 @@ func updateNode(ctx context.Context, core service.Core, r *service.Request, req 
 	}
 	var refusal error // reported after the other nodes have been resumed, as in Slurm
 	if cmd.State == "RESUME" || cmd.State == "IDLE" {
+		rechecked := service.RecheckDrained(ctx, core, cmd.Names)
+		if !slices.ContainsFunc(cmd.Names, func(name string) bool { return rechecked.NodeByName(name) == nil }) {
+			snap = rechecked
+		}
 		refusal = skipUnresumable(snap, cmd)
 	}
 	if len(cmd.Names) == 0 {

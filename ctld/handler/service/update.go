@@ -1,6 +1,7 @@
 package service
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/ctld/nodes/nodecmd"
+	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm"
@@ -108,4 +111,15 @@ func ParseTimePair(p api.Pair) (job.Time, error) {
 		return 0, InvalidValueError(p)
 	}
 	return job.Time(n * 1000), nil
+}
+
+// RecheckDrained has the drained ones among the named nodes check their health, and returns a snapshot with the results. Such a
+// node does not watch its GPUs, which may have been repaired. One that does not answer keeps its conditions.
+func RecheckDrained(ctx context.Context, core Core, names []string) *state.Snapshot {
+	snap := core.Snapshot()
+	nodecmd.Recheck().SendAll(ctx, core, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		n := snap.NodeByName(name)
+		return n == nil || !n.IsDisabled() || !slices.ContainsFunc(n.GRES.Devices, func(d gres.Device) bool { return d.File != "" })
+	}))
+	return core.Snapshot()
 }

@@ -3,6 +3,9 @@ package cgroup
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
 
 	"github.com/moby/sys/userns"
 	"github.com/opencontainers/cgroups"
@@ -19,22 +22,53 @@ func denyRule(kind devices.Type, major, minor uint32) *devices.Rule {
 	return &devices.Rule{Type: kind, Major: int64(major), Minor: int64(minor), Permissions: anyAccess}
 }
 
-// denyRules returns a deny rule for each entry of files that is a device file.
+// denyRules returns a deny rule for each entry of files for which CanDeny holds.
 func denyRules(files []string) []*devices.Rule {
 	var rules []*devices.Rule
 	for _, name := range files {
-		var st unix.Stat_t
-		if unix.Stat(name, &st) != nil {
-			continue
-		}
-		switch major, minor := unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)); st.Mode & unix.S_IFMT {
-		case unix.S_IFCHR:
-			rules = append(rules, denyRule(devices.CharDevice, major, minor))
-		case unix.S_IFBLK:
-			rules = append(rules, denyRule(devices.BlockDevice, major, minor))
+		if rule := ruleFor(name); rule != nil {
+			rules = append(rules, rule)
 		}
 	}
 	return rules
+}
+
+// CanDeny reports whether name is a device file, or is missing but has a number that follows from the files beside it.
+func CanDeny(name string) bool { return ruleFor(name) != nil }
+
+// ruleFor returns the rule that denies a device file, or nil. The file may appear while a job runs, so /dev/nvidia3 is taken to
+// have the minor number 3 if /dev/nvidia0 has 0.
+func ruleFor(name string) *devices.Rule {
+	rule, err := ruleForExisting(name)
+	if err == nil {
+		return rule
+	}
+	prefix := strings.TrimRight(name, "0123456789")
+	minor, err := strconv.ParseInt(name[len(prefix):], 10, 32)
+	if err != nil {
+		return nil
+	}
+	siblings, _ := filepath.Glob(prefix + "[0-9]*") // a name that is no valid pattern has none
+	for _, sibling := range siblings {
+		if rule, _ := ruleForExisting(sibling); rule != nil && sibling == fmt.Sprint(prefix, rule.Minor) {
+			rule.Minor = minor
+			return rule
+		}
+	}
+	return nil
+}
+
+// ruleForExisting returns nil, nil for a file that is not a device.
+func ruleForExisting(name string) (*devices.Rule, error) {
+	var st unix.Stat_t
+	err := unix.Stat(name, &st)
+	switch major, minor := unix.Major(uint64(st.Rdev)), unix.Minor(uint64(st.Rdev)); st.Mode & unix.S_IFMT {
+	case unix.S_IFCHR:
+		return denyRule(devices.CharDevice, major, minor), nil
+	case unix.S_IFBLK:
+		return denyRule(devices.BlockDevice, major, minor), nil
+	}
+	return nil, err
 }
 
 // denyDeviceFiles prevents the group's processes from opening the given device files. The rules of

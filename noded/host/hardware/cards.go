@@ -103,6 +103,7 @@ func (d *discovery) findings(gpus []inventory.GPU) []health.Finding {
 			Check: health.CheckGPUMonitor, ErrorCode: health.CodeReconfigured, Severity: health.SeverityDegraded,
 			Device: gpu.Name(), GRES: gpu.GRES, Indexes: gpu.Indexes(),
 		}
+		missing := slices.IndexFunc(gpu.Devices, func(d inventory.Device) bool { return d.MissingFile() != "" })
 		switch {
 		case d.driverError != "" && gpu.Vendor == gres.NVIDIA:
 			f.ErrorCode = health.CodeDriverFails
@@ -113,6 +114,9 @@ func (d *discovery) findings(gpus []inventory.GPU) []health.Finding {
 		case d.isReconfigured(gpu.BusID):
 			f.Summary = "GPU has been reconfigured"
 			f.Evidence = "the node adopts the change when no job holds a GPU"
+		case missing >= 0 && gpu.BusID != "" && !d.isReleased:
+			f.Summary = gpu.Devices[missing].MissingFile() + " is missing"
+			f.Evidence = "check that the GPU is bound to its driver"
 		default:
 			continue
 		}

@@ -2,7 +2,9 @@ package hardware
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"muster/api/pb"
@@ -23,20 +25,21 @@ const (
 	probeWait = 10 * time.Second
 )
 
-// discovery is what a Machine knows of its drivers. Apart from checks and inventories, it is owned by the event loop.
+// discovery is what a Machine knows of its drivers. Apart from the first three fields, it is owned by the event loop.
 type discovery struct {
 	checks      refresh.Loop
 	inventories chan monitorInventory
+	// gate is set from a release until the next check has ended, which closes it. Launches with GPUs wait for that.
+	gate atomic.Pointer[chan struct{}]
 
 	adopted     []topo.Card // the source of the inventory
 	found       []topo.Card // as last listed
 	driverError string      // of the last probe
 
-	isDrained  bool
-	isReleased bool // the node does not use NVIDIA's driver, so that an administrator can unload or reconfigure it
-	isLooking  bool // a check was requested meanwhile, and is running
-	// admit is set from a release until the next check has ended. It lets launches with GPUs continue.
-	admit func()
+	isDrained   bool
+	isReleased  bool               // the node leaves the GPUs to an administrator, who may unload or reconfigure their driver
+	isLooking   bool               // a check was requested meanwhile, and is running
+	cancelProbe context.CancelFunc // of the last check; nil before the first
 }
 
 // monitorInventory is the inventory of a GPU monitor, which waits until applied is closed.
@@ -115,10 +118,13 @@ func (m *Machine) awaitsDriver() bool {
 // started. That takes seconds and the driver's locks, so it runs next to jobs only for a reason.
 func (m *Machine) check(ctx context.Context, requested bool) {
 	d := &m.discovery
+	probing, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var probes, resumes bool
 	if !m.cfg.Loop.Call(ctx, func() {
-		d.isLooking = requested && d.admit != nil
+		d.isLooking = requested && d.gate.Load() != nil
 		m.updateRelease()
+		d.cancelProbe = cancel
 		resumes = d.isLooking
 		probes = m.Sampler.UsesNVML() && !d.isReleased && (requested || !m.hasGPUJobs() || m.awaitsDriver())
 	}) {
@@ -132,10 +138,7 @@ func (m *Machine) check(ctx context.Context, requested bool) {
 	before := m.Sampler.Latest()
 	var probe *gpumon.Probe
 	if probes {
-		var err error
-		if probe, err = m.Sampler.Probe(ctx); err != nil && ctx.Err() == nil { // the monitor reports a driver that hangs
-			m.cfg.Log.Warn("failed to probe the GPU driver", "err", err)
-		}
+		probe = m.probe(probing)
 	}
 	m.cfg.Loop.Call(ctx, func() {
 		m.applyProbe(probe, slices.Concat(before.GPUs, m.Sampler.Latest().GPUs))
@@ -145,6 +148,19 @@ func (m *Machine) check(ctx context.Context, requested bool) {
 			d.admitLaunches()
 		}
 	})
+}
+
+// probe returns the result of a probe, or nil if there is none. One that hangs may never return, so a timer reports that.
+func (m *Machine) probe(ctx context.Context) *gpumon.Probe {
+	defer time.AfterFunc(gpumon.ProbeTimeout-time.Second, func() {
+		hung := &gpumon.Probe{CUDAError: "initialize the NVIDIA driver within a minute; check the kernel log"}
+		m.cfg.Loop.Post(ctx, func() { m.applyProbe(hung, m.Sampler.Latest().GPUs) })
+	}).Stop()
+	p, err := m.Sampler.Probe(ctx)
+	if err != nil && ctx.Err() == nil {
+		m.cfg.Log.Warn("failed to probe the GPU driver", "err", err)
+	}
+	return p
 }
 
 // applyProbe applies the result of a probe, which is nil if there is none. sampled holds the GPUs from before and after it.
@@ -167,7 +183,8 @@ func (m *Machine) applyProbe(p *gpumon.Probe, sampled []telemetry.GPU) {
 func driverError(p *gpumon.Probe, sampled []telemetry.GPU) string {
 	isAtFault := func(gpu telemetry.GPU) bool {
 		s := &gpu.Sample
-		return s.Lost != "" || s.Unresponsive != "" || s.Recovery != "" || s.Fabric != "" && s.Fabric != gpumon.FabricReady
+		isFaulty := s.Lost != "" || s.Unresponsive != "" || s.Recovery != ""
+		return isFaulty && !p.IsSystemWide || s.Fabric != "" && s.Fabric != gpumon.FabricReady
 	}
 	if p.NVMLError != "" || p.LacksCUDA || slices.ContainsFunc(sampled, isAtFault) {
 		return p.NVMLError
@@ -178,7 +195,7 @@ func driverError(p *gpumon.Probe, sampled []telemetry.GPU) string {
 // applyListing is rescan for a node that may have registered.
 func (m *Machine) applyListing(monitored []gpumon.Device) bool {
 	d := &m.discovery
-	isAdopted := m.rescan(monitored, d.admit == nil && m.hasGPUJobs())
+	isAdopted := m.rescan(monitored, d.gate.Load() == nil && m.hasGPUJobs())
 	m.cfg.OnDevices(d.findings(m.physicalGPUs()))
 	if isAdopted {
 		m.cfg.Log.Info("the devices have changed", "devices", len(m.Inventory().Devices))
@@ -194,19 +211,20 @@ func (m *Machine) SetDrained(isDrained bool) {
 	m.updateRelease()
 }
 
-// updateRelease releases NVIDIA's driver on a drained node without GPU jobs, and otherwise takes it back. Anything may have
+// updateRelease releases the driver on a drained node without GPU jobs, and otherwise takes it back. Anything may have
 // changed by then, so launches wait for a check.
 func (m *Machine) updateRelease() {
 	d := &m.discovery
-	releases := d.isDrained && !d.isLooking && !m.cfg.IsDeclared && m.Sampler.UsesNVML() && !m.hasGPUJobs()
+	releases := d.isDrained && !d.isLooking && len(d.adopted) > 0 && !m.hasGPUJobs()
 	if releases == d.isReleased {
 		return
 	}
 	d.isReleased = releases
-	m.Sampler.Pause(releases)
+	m.Sampler.Pause(releases && m.Sampler.UsesNVML())
 	if releases {
-		if d.admit == nil {
-			d.admit = m.Sampler.HoldGPUs()
+		d.gate.CompareAndSwap(nil, new(make(chan struct{})))
+		if d.cancelProbe != nil {
+			d.cancelProbe()
 		}
 		return
 	}
@@ -217,17 +235,24 @@ func (m *Machine) updateRelease() {
 }
 
 func (d *discovery) admitLaunches() {
-	if d.admit != nil && !d.isReleased {
-		d.admit()
-		d.admit = nil
+	if d.gate.Load() != nil && !d.isReleased {
+		close(*d.gate.Swap(nil))
 	}
 }
 
 // AwaitDevices makes a launch with GPUs wait for a reset that affects all GPUs, and for the check after a release. It fails if ctx
-// ends, or if the leader has allocated from a list that is out of date. It runs outside the event loop.
+// ends, if the job could not be confined, or if the leader has allocated from a list that is out of date.
+// It runs outside the event loop.
 func (m *Machine) AwaitDevices(ctx context.Context, l *pb.Launch) error {
 	held := l.GetResources().GetDevices()
 	if len(held) > 0 && m.HoldsGPUs(l) {
+		if gate := m.discovery.gate.Load(); gate != nil {
+			select {
+			case <-*gate:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
 		if err := m.Sampler.AwaitGPUs(ctx); err != nil {
 			return err
 		}
@@ -235,5 +260,5 @@ func (m *Machine) AwaitDevices(ctx context.Context, l *pb.Launch) error {
 	if m.cfg.IsDeclared {
 		return nil
 	}
-	return m.Inventory().CheckAllocated(held)
+	return errors.Join(checkFiles(m.Inventory()), m.Inventory().CheckAllocated(held))
 }

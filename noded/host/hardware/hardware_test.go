@@ -143,6 +143,7 @@ func TestDriverError_BlamesAllGPUsOnlyIfNoneIsAtFault(t *testing.T) {
 		"CUDA":           {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Fabric: gpumon.FabricReady}, "x"},
 		"no library":     {gpumon.Probe{CUDAError: "x", LacksCUDA: true}, gpumon.Sample{}, ""},
 		"lost GPU":       {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Lost: "gone"}, ""},
+		"and its fabric": {gpumon.Probe{CUDAError: "x", IsSystemWide: true}, gpumon.Sample{Lost: "gone"}, "x"},
 		"joining fabric": {gpumon.Probe{CUDAError: "x"}, gpumon.Sample{Fabric: gpumon.FabricPending}, ""},
 	} {
 		if got := driverError(&c.probe, []telemetry.GPU{{}, {Sample: c.sample}}); got != c.want {

@@ -3,12 +3,11 @@ package hardware
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"muster/gres"
-	"muster/gres/topo"
+	"muster/internal/hostlist"
 	"muster/noded/host/cgroup"
 	"muster/noded/host/inventory"
 )
@@ -27,28 +26,25 @@ func (m *Machine) CheckDevices() error {
 			errs = append(errs, m.checkRenderNodes(), m.checkDeviceRules())
 		}
 	}
-	// Nothing would create the files of a released driver again.
-	if problem := inv.MissingDevices(m.isLost); problem != "" && !m.discovery.isReleased {
-		errs = append(errs, errors.New(problem))
+	if !m.discovery.isReleased { // the driver may be unloaded on purpose
+		errs = append(errs, checkFiles(inv))
 	}
 	return errors.Join(errs...)
 }
 
-// isLost reports whether a device without its file is a fault of that device alone, because it has left the bus, was
-// reconfigured, or is the only one that its driver does not list. The health checks report it.
-func (m *Machine) isLost(d inventory.Device) bool {
-	isWorking := func(c topo.Card) bool {
-		if c.Vendor != d.Vendor || !c.IsListed {
-			return false
+// checkFiles returns an error if device files are missing. That of a detected device is a fault of that device alone, provided that
+// jobs can be kept from it.
+func checkFiles(inv *inventory.Inventory) error {
+	var missing []string
+	for _, d := range inv.Devices {
+		if file := d.MissingFile(); file != "" && (d.BusID == "" || !cgroup.CanDeny(file)) && !slices.Contains(missing, file) {
+			missing = append(missing, file)
 		}
-		_, err := os.Stat(c.Devices[0].File)
-		return err == nil
 	}
-	card := topo.CardAt(m.discovery.found, d.BusID)
-	if card.IsListed {
-		return card.IsGone || m.discovery.isReconfigured(d.BusID)
+	if missing == nil {
+		return nil
 	}
-	return d.BusID != "" && slices.ContainsFunc(m.discovery.found, isWorking)
+	return errors.New("no such device file: " + hostlist.Compress(missing))
 }
 
 func (m *Machine) checkDeviceRules() error {
@@ -79,7 +75,7 @@ func (m *Machine) checkRenderNodes() error {
 func withoutRenderNode(devices []inventory.Device) []string {
 	var buses []string
 	for _, d := range devices {
-		if d.File == "" && d.Vendor != gres.OtherVendor {
+		if d.File == "" && d.Parent == "" && d.Vendor != gres.OtherVendor {
 			buses = append(buses, d.BusID)
 		}
 	}

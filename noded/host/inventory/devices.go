@@ -15,7 +15,6 @@ import (
 	"muster/gres"
 	"muster/gres/topo"
 	"muster/internal/bitset"
-	"muster/internal/hostlist"
 	"muster/slurm/env"
 )
 
@@ -199,6 +198,7 @@ func (inv *Inventory) WithDevices(sys fs.FS, m *topo.Machine) *Inventory {
 	out.TmpDiskMB = inv.TmpDiskMB
 	out.rdmaFiles = detectRDMAFiles(sys, rdmaDeviceDir)
 	out.withheld = m.Withheld
+	out.primaryNodes = m.PrimaryNodes
 	out.Devices = nil
 	for i, d := range m.Devices {
 		out.Devices = append(out.Devices, Device{
@@ -228,21 +228,14 @@ func (inv *Inventory) locateDeclared(root fs.FS) error {
 	return nil
 }
 
-// MissingDevices returns a message that lists missing device files, as when a driver is not
-// loaded, or "" if all exist. It skips the devices for which isLost holds.
-func (inv *Inventory) MissingDevices(isLost func(Device) bool) string {
-	var missing []string
-	for i := range inv.Devices {
-		if file := inv.Devices[i].File; file != "" && !slices.Contains(missing, file) && !isLost(inv.Devices[i]) {
-			if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-				missing = append(missing, file)
-			}
+// MissingFile returns a file of the device that does not exist, as when its driver is not loaded, or "".
+func (d *Device) MissingFile() string {
+	for _, file := range []string{d.Parent, d.File} {
+		if _, err := os.Stat(file); file != "" && errors.Is(err, fs.ErrNotExist) {
+			return file
 		}
 	}
-	if missing == nil {
-		return ""
-	}
-	return "no such device file: " + hostlist.Compress(missing)
+	return ""
 }
 
 // UnknownNICs returns the NICs that have a role in cluster.toml but were not detected.
@@ -301,12 +294,31 @@ func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
 		return nil
 	}
 	denied := inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })
-	for _, file := range inv.withheld {
-		if !slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File == file }) {
-			denied = append(denied, file)
+	further := slices.Clone(inv.withheld)
+	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
+		further = append(further, instanceFiles(d)...)
+	}
+	for _, file := range further {
+		if !slices.Contains(denied, file) && !slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File == file }) {
+			denied = append(denied, inv.filesOf(&Device{File: file})...)
 		}
 	}
 	return denied
+}
+
+// instanceFiles returns the files of all instances that the GPU of a MIG slice can have, or nil for another device. Their numbers
+// are fixed; see "/dev based nvidia-capabilities" in NVIDIA's MIG user guide.
+func instanceFiles(d Device) []string {
+	const format, maxInstances, filesPerInstance = "/dev/nvidia-caps/nvidia-cap%d", 15, 9
+	var own int
+	if _, err := fmt.Sscanf(d.File, format, &own); err != nil || d.Parent == "" {
+		return nil
+	}
+	var files []string
+	for instance := range maxInstances {
+		files = append(files, fmt.Sprintf(format, own+(instance-d.Instance)*filesPerInstance))
+	}
+	return files
 }
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may
@@ -321,7 +333,7 @@ func (inv *Inventory) DeniedToStep(job, step []*pb.AllocatedGres) []string {
 // unneededFiles returns the files of the devices matched by include that the held devices do not
 // need. MIG slices of one GPU share files.
 func (inv *Inventory) unneededFiles(held []*pb.AllocatedGres, include func(*Device) bool) []string {
-	skip := map[string]bool{"": true}
+	skip := map[string]bool{}
 	for i := range inv.Devices {
 		if d := &inv.Devices[i]; isHeld(held, d) {
 			for _, file := range inv.filesOf(d) {
@@ -381,7 +393,7 @@ func (inv *Inventory) CheckAllocated(held []*pb.AllocatedGres) error {
 	for _, g := range held {
 		for _, index := range g.Index {
 			isMeant := func(d Device) bool { return d.Name == g.Name && d.Index == index && (g.Type == "" || d.Type == g.Type) }
-			if g.Name == gres.GPU && !slices.ContainsFunc(inv.Devices, isMeant) {
+			if at := slices.IndexFunc(inv.Devices, isMeant); g.Name == gres.GPU && (at < 0 || inv.isSlicedOtherwise(at) || inv.Devices[at].LacksSlices) {
 				return fmt.Errorf("GPU %d has changed since it was allocated", index)
 			}
 		}

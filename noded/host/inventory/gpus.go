@@ -44,7 +44,7 @@ func (inv *Inventory) GPUs() []GPU {
 			detectedAt = inv.detectedIndex[i]
 		}
 		number, isDetected := numbers[detectedAt]
-		if !isDetected && !gres.IsAccelerator(d.Name) {
+		if !isDetected && !gres.IsAccelerator(d.Name) || inv.isSlicedOtherwise(i) {
 			continue
 		}
 		if !isDetected {
@@ -80,6 +80,18 @@ func (inv *Inventory) numberDetectedGPUs() (numbers map[int]int, count int) {
 		numbers[i] = count - 1
 	}
 	return numbers, count
+}
+
+// isSlicedOtherwise reports whether the i'th device is declared, and was not found because the MIG instances are not as declared.
+// The registration is then invalid, but no GPU is lost.
+func (inv *Inventory) isSlicedOtherwise(i int) bool {
+	if i >= inv.configured || inv.detectedIndex[i] >= 0 {
+		return false
+	}
+	if gres.IsSliceType(inv.Devices[i].Type) {
+		return slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.Vendor == gres.NVIDIA })
+	}
+	return slices.ContainsFunc(inv.Devices[inv.configured:], func(d Device) bool { return d.Parent != "" })
 }
 
 // isPartition reports whether a detected device is one of several on an AMD GPU. The chips of other vendors' cards are GPUs of their own.

@@ -40,6 +40,7 @@ type Inventory struct {
 
 	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
 	withheld      []string            // see topo.Machine.Withheld
+	primaryNodes  map[string]string   // see topo.Machine.PrimaryNodes
 	detected      *Inventory          // the inventory before WithConfig; nil if this is it
 	configured    int                 // number of leading Devices that cluster.toml declares
 	detectedIndex []int               // index of each device in detected.Devices; -1 if only configured

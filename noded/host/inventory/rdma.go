@@ -49,7 +49,7 @@ func (inv *Inventory) nicOf(d *Device) string {
 	return ""
 }
 
-// filesOf returns the device files that a GRES device needs. Some may be "".
+// filesOf returns the device files that a GRES device needs.
 func (inv *Inventory) filesOf(d *Device) []string {
 	if nic := inv.nicOf(d); nic != "" {
 		return inv.rdmaFiles[nic]
@@ -60,7 +60,7 @@ func (inv *Inventory) filesOf(d *Device) []string {
 			return []string{d.File, channel}
 		}
 	}
-	return []string{d.File, d.Parent}
+	return slices.DeleteFunc([]string{d.File, d.Parent, inv.primaryNodes[d.File]}, func(file string) bool { return file == "" })
 }
 
 // isGRES reports whether a NIC is allocated to jobs as a GRES.

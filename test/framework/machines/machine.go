@@ -97,9 +97,11 @@ func (m *Machine) SetMIG(bus string, minor uint32, profiles ...string) *Machine 
 	return m
 }
 
-// AddRenderNode gives the device in dir a DRM render node.
+// AddRenderNode gives the device in dir a DRM render node, and the primary node that goes with it.
 func (m *Machine) AddRenderNode(dir string, minor uint32) {
 	m.Files[fmt.Sprintf("%s/drm/renderD%d/uevent", dir, minor)] = ""
+	m.Files[fmt.Sprintf("%s/drm/card%d/uevent", dir, minor-127)] = ""
+	m.Devices[fmt.Sprint("/dev/dri/card", minor-127)] = Device{Major: drmMajor, Minor: minor - 127}
 	m.Devices[fmt.Sprint("/dev/dri/renderD", minor)] = Device{Major: drmMajor, Minor: minor}
 }
 

@@ -126,6 +126,12 @@ func TestMIG_GPUIsOutOfServiceUntilItHasInstances(t *testing.T) {
 	wantGRES(t, h, "gpu:3g.40gb:2,gpu:a100:1")
 	awaitOutput(t, h, "muster health", "1 healthy")
 	wantOpens(t, h, "--gpus=3g.40gb:1", gpuFiles, "/dev/nvidia0", "/dev/nvidia-caps/nvidia-cap12")
+
+	h.Add(machines.New().SetMIG(firstBus, 0))
+	restartNode(t, h)
+	awaitOutput(t, h, "sinfo -h -o %E", "has no instances")
+	h.User("sbatch --gpus=3g.40gb:1 --wrap true")
+	wantOpens(t, h, "--gpus=1", "/dev/nvidia?", "/dev/nvidia1")
 }
 
 func TestMIG_ChangeWaitsForRunningJobs(t *testing.T) {
@@ -158,10 +164,15 @@ func TestDrainedNode_ReleasesTheDriver(t *testing.T) {
 	wantChecks(t, h, "--test health --test driver lab", 0, map[string]string{"health": "passed", "driver": "passed"})
 	poll.Until(t, "the release of the driver", canUnload)
 
+	// So does a resume.
+	h.Root(upgradePackages + "; ! scontrol update nodename=lab state=resume")
+	h.Root(reloadDriver + "; scontrol update nodename=lab state=resume; scontrol update nodename=lab state=drain reason=MIG")
+	poll.Until(t, "the release of the driver", canUnload)
+
 	// The leader starts this job before it knows that its GPU has another number.
 	h.User("sbatch --gpus=a100:1 --wrap 'muster-nvml probe >out'")
 	h.Add(machines.New().SetMIG(firstBus, 0, "7g.80gb"))
-	h.Root("scontrol update nodename=lab state=resume")
+	h.Root("scontrol update nodename=lab state=undrain")
 	wantGRES(t, h, "gpu:7g.80gb:1,gpu:a100:1")
 	awaitOutput(t, h, "cat out", "/dev/nvidia1")
 	if canUnload() {
@@ -185,4 +196,40 @@ func TestPartitions_AreNotOfferedAsDeclaredGPUs(t *testing.T) {
 	h.Write("/run/slurm.conf", "ClusterName=lab\nSlurmctldHost=lab\nGresTypes=gpu\nNodeName=lab RealMemory=500 Gres=gpu:mi300x:8\nPartitionName=main Nodes=lab Default=YES\n")
 	h.Init("--import /run/slurm.conf")
 	awaitRefusal(t, h, "use the type mi300x_dpx")
+}
+
+func TestPartitions_AreAdoptedWhenTheNodeReturns(t *testing.T) {
+	t.Parallel()
+	h := initNode(t, machines.MI300X(2))
+	h.Root("scontrol update nodename=lab state=drain reason=mode; rm -r /sys/class/kfd")
+	h.Add(machines.MI300X(1))
+	h.User(`sbatch --gpus=2 --wrap 'head -c0 /dev/dri/* 2>&1 | grep "No such" | grep -Eo "(card|renderD)[0-9]+" | xargs >out'`)
+	h.Root("scontrol update nodename=lab state=undrain")
+	awaitOutput(t, h, "cat out", "card1 card9 renderD128 renderD136\n")
+}
+
+func TestLateDeviceFiles_StayClosedToRunningJobs(t *testing.T) {
+	t.Parallel()
+	m := twoA100s().SetMIG(firstBus, 0, "3g.40gb")
+	delete(m.Devices, "/dev/nvidia1")
+	h := initNode(t, m)
+	h.User("mkfifo next; sbatch -o out --gpus=3g.40gb:1 --wrap 'echo started; cat next; head -c0 /dev/nvidia1 /dev/nvidia-caps/nvidia-cap21'")
+	awaitOutput(t, h, "cat out", "started")
+	h.Add(twoA100s().SetMIG(firstBus, 0, "3g.40gb", "3g.40gb"))
+	h.User(": >next")
+	awaitOutput(t, h, "grep -c 'not permitted' out", "2")
+}
+
+func TestUnloadedDriver_StartsNoJobUnconfined(t *testing.T) {
+	t.Parallel()
+	h := initNode(t, twoA100s())
+	h.Root("scontrol update nodename=lab state=drain reason=driver")
+	poll.Until(t, "the release of the driver", func() bool { return h.Try("root", machines.UnloadNVIDIA).Code == 0 })
+	h.Root("rm -r /dev/nvidia* /proc/driver/nvidia")
+	h.User("mkfifo next; sbatch -o out --wrap 'cat next; head -c0 /dev/nvidia?'")
+	h.Root("scontrol update nodename=lab state=undrain")
+	awaitRefusal(t, h, "no such device file")
+	h.Add(twoA100s())
+	h.User(": >next")
+	awaitOutput(t, h, "grep -c 'not permitted' out", "2")
 }

@@ -76,7 +76,7 @@ func TestMachines(t *testing.T) {
 			}
 		}},
 		"MI300X": {machines.MI300X(1), "gpu:mi300x:8", map[string]string{"mi300x:1": "/dev/dri/renderD128"}, wantLocal("128 136 144 152", "160 168 176 184")},
-		"MI300X in CPX mode": {machines.MI300X(8), "gpu:mi300x_cpx:63", map[string]string{"63": "/dev/dri/*"}, func(t *testing.T, h *machines.Host) {
+		"MI300X in CPX mode": {machines.MI300X(8), "gpu:mi300x_cpx:63", map[string]string{"63": "/dev/dri/render*"}, func(t *testing.T, h *machines.Host) {
 			files := h.Opens("--gpus=8", gpuFiles)
 			var first int
 			fmt.Sscanf(files[0], "/dev/dri/renderD%d", &first)
