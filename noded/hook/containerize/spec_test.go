@@ -1,6 +1,7 @@
 package containerize
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 
@@ -25,6 +26,9 @@ func TestJobDevices(t *testing.T) {
 			{Name: "counted", Files: []string{}}, // a CDI specification can describe it by index
 		},
 		Denied: []string{"/dev/nvidia0"},
+	}
+	for instance := 1; instance < 15; instance++ { // those that may yet be created
+		want.Denied = append(want.Denied, fmt.Sprint("/dev/nvidia-caps/nvidia-cap", 21+9*instance))
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
