@@ -151,6 +151,7 @@ func (l *fakeLeader) Sync(s pb.Controller_SyncServer) error {
 			l.health = m.Health
 		case m.Heartbeat != nil:
 			l.heartbeat = m.Heartbeat
+			l.sendLocked(new(pb.ToNode)) // keeps the stream, and renews nothing
 		case m.CommandResult != nil:
 			l.results = append(l.results, m.CommandResult)
 		case m.SignalResult != nil:

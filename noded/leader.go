@@ -69,7 +69,7 @@ func (n *Node) heartbeat(seq uint64) *pb.Heartbeat {
 		SentNs:         n.leases.Timestamp(),
 	}
 	n.attempts.FillHeartbeat(h)
-	n.updateHeartbeatInterval() // the leases may have changed
+	n.updateLinkTimers() // the leases may have changed
 	return h
 }
 
@@ -85,10 +85,8 @@ func (n *Node) replaceIdleShepherd() {
 	n.link.Reconnect()
 }
 
-func (n *Node) updateHeartbeatInterval() {
-	if ms := n.attempts.Settings.Timers.HeartbeatInterval; ms > 0 {
-		n.link.SetHeartbeatInterval(n.leases.LimitInterval(time.Duration(ms) * time.Millisecond))
-	}
+func (n *Node) updateLinkTimers() {
+	n.link.Configure(&n.attempts.Settings.Timers, n.leases.Shortest)
 }
 
 // handleMessage passes the parts of a message from the leader to the components that they concern.
@@ -157,7 +155,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 	n.problems.Record(nodehealth.Settings, nil)
 	previous := n.attempts.Settings
 	n.attempts.Settings = s
-	n.updateHeartbeatInterval()
+	n.updateLinkTimers()
 	n.machine.Configure(s)
 	n.problems.Record(nodehealth.CPUs, n.machine.Inventory().LayoutErr)
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())

@@ -2062,6 +2062,7 @@ type Heartbeat struct {
 	// jobs with a lease, and the leader echoes it in ToNode.lease_ns.
 	SentNs        int64  `protobuf:"varint,8,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`
 	Load          []byte `protobuf:"bytes,61,opt,name=load" json:"load,omitempty"` // wire-encoded api.NodeLoad
+	Ping          bool   `protobuf:"varint,9,opt,name=ping" json:"ping,omitempty"` // the controller that holds the stream answers with an empty message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2157,6 +2158,13 @@ func (x *Heartbeat) GetLoad() []byte {
 		return x.Load
 	}
 	return nil
+}
+
+func (x *Heartbeat) GetPing() bool {
+	if x != nil {
+		return x.Ping
+	}
+	return false
 }
 
 // AttemptUsage is a resource usage sample of a running attempt on one node.
@@ -7758,7 +7766,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\avisible\x18\a \x01(\tR\avisible\"5\n" +
 	"\aAttempt\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x18\n" +
-	"\aattempt\x18\x02 \x01(\rR\aattempt\"\xb6\x02\n" +
+	"\aattempt\x18\x02 \x01(\rR\aattempt\"\xca\x02\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12'\n" +
 	"\x0fload_hundredths\x18\x02 \x01(\rR\x0eloadHundredths\x12$\n" +
@@ -7769,7 +7777,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05usage\x18\x06 \x03(\v2\x14.muster.AttemptUsageR\x05usage\x12#\n" +
 	"\rconfig_serial\x18\a \x01(\x04R\fconfigSerial\x12\x17\n" +
 	"\asent_ns\x18\b \x01(\x03R\x06sentNs\x12\x12\n" +
-	"\x04load\x18= \x01(\fR\x04load\"^\n" +
+	"\x04load\x18= \x01(\fR\x04load\x12\x12\n" +
+	"\x04ping\x18\t \x01(\bR\x04ping\"^\n" +
 	"\fAttemptUsage\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12#\n" +
 	"\x05usage\x18\x02 \x01(\v2\r.muster.UsageR\x05usage\"\xde\x01\n" +

@@ -43,8 +43,8 @@ type Config struct {
 // Link maintains one stream to any one of the controllers. Messages sent while it is disconnected
 // are dropped; anything that must not be lost is in the journal. It is safe for concurrent use.
 type Link struct {
-	cfg         Config
-	heartbeatNS atomic.Int64 // heartbeat interval in nanoseconds
+	cfg    Config
+	timers atomic.Pointer[timers]
 
 	mu     sync.Mutex
 	addrs  []string
@@ -59,14 +59,11 @@ type Link struct {
 // New returns a link, which is disconnected until Run is called.
 func New(cfg Config) *Link {
 	l := &Link{cfg: cfg, addrs: slices.Clone(cfg.Controllers), up: make(chan struct{}), cancel: func(error) {}}
-	l.SetHeartbeatInterval(5 * time.Second)
+	l.timers.Store(newTimers(initialHeartbeat, initialTolerance))
 	return l
 }
 
-// SetHeartbeatInterval sets the time between heartbeats.
-func (l *Link) SetHeartbeatInterval(d time.Duration) { l.heartbeatNS.Store(int64(d)) }
-
-func (l *Link) nextHeartbeat() time.Time { return time.Now().Add(time.Duration(l.heartbeatNS.Load())) }
+func (l *Link) nextHeartbeat() time.Time { return time.Now().Add(l.timers.Load().heartbeat) }
 
 // extraHeartbeatSeq is the sequence number of a heartbeat sent outside the regular schedule.
 const extraHeartbeatSeq = 1
@@ -200,6 +197,7 @@ func (l *Link) Run(ctx context.Context) {
 			loggedRefusal = refusal
 		}
 		if responded {
+			next += rand.N(max(numAddrs-1, 1)) // share that controller's nodes among the others
 			tried = 0
 			loggedRefusal = ""
 			backoff.Reset()
@@ -229,8 +227,8 @@ func (l *Link) runStream(ctx context.Context, addr string) (responded bool, err 
 		return false, err
 	}
 	defer closer.Close()
-	timeout := time.AfterFunc(firstResponseTimeout, func() { cancel(errors.New("controller did not respond in time")) })
-	defer timeout.Stop()
+	watch := newWatchdog(cancel)
+	defer watch.heard()
 	s, err := client.Sync(ctx)
 	if err != nil {
 		return false, err
@@ -241,7 +239,7 @@ func (l *Link) runStream(ctx context.Context, addr string) (responded bool, err 
 	}
 	var sender sync.WaitGroup
 	sender.Go(func() {
-		if err := l.writeLoop(ctx, s, q); err != nil {
+		if err := l.writeLoop(ctx, s, q, watch); err != nil {
 			cancel(err)
 		}
 	})
@@ -256,10 +254,8 @@ func (l *Link) runStream(ctx context.Context, addr string) (responded bool, err 
 		if m.Refusal != "" {
 			return responded, refusedError(m.Refusal)
 		}
-		if !responded {
-			responded = true
-			timeout.Stop()
-		}
+		responded = true
+		watch.heard()
 		l.cfg.Loop.Post(nodeCtx, func() { l.cfg.Receive(m) })
 	}
 }
@@ -306,7 +302,7 @@ func (l *Link) close() {
 }
 
 // writeLoop sends queued messages and periodic heartbeats until ctx is canceled or a send fails.
-func (l *Link) writeLoop(ctx context.Context, s pb.Controller_SyncClient, q *sendQueue) error {
+func (l *Link) writeLoop(ctx context.Context, s pb.Controller_SyncClient, q *sendQueue, watch *watchdog) error {
 	due := l.nextHeartbeat()
 	for nextSeq := uint64(1); ; {
 		// Other traffic never postpones a heartbeat: only heartbeats renew leases.
@@ -326,6 +322,9 @@ func (l *Link) writeLoop(ctx context.Context, s pb.Controller_SyncClient, q *sen
 		}
 		timer.Stop()
 		for _, m := range q.take() {
+			if m.Heartbeat != nil {
+				watch.sending(m.Heartbeat, l.timers.Load())
+			}
 			if err := s.Send(m); err != nil {
 				return fmt.Errorf("send: %w", err)
 			}

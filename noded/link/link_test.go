@@ -12,6 +12,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"testing/synctest"
+
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/noded/loop"
@@ -73,7 +75,7 @@ func start(t *testing.T) (*Link, *controller, <-chan *pb.ToNode) {
 		Heartbeat: func(seq uint64) *pb.Heartbeat { return &pb.Heartbeat{Seq: seq} },
 		Receive:   func(m *pb.ToNode) { received <- m },
 	})
-	l.SetHeartbeatInterval(time.Hour)
+	l.timers.Store(newTimers(time.Hour, 3*time.Hour))
 	l.Send(&pb.FromNode{Health: []byte("dropped, because there is no stream")})
 	go events.Run()
 	go l.Run(events.Context())
@@ -106,7 +108,7 @@ func TestLink_EachStreamRepeatsHelloAndReports(t *testing.T) {
 func TestLink_ShorterHeartbeatIntervalAppliesAtOnce(t *testing.T) {
 	l, c, _ := start(t)
 	c.wantOpening(t, 1)
-	l.SetHeartbeatInterval(time.Millisecond)
+	l.timers.Store(newTimers(time.Millisecond, 3*time.Hour))
 	l.Send(new(pb.FromNode))
 	for seq := uint64(0); seq < 3; seq++ {
 		if m := <-c.fromNode; m.Heartbeat.GetSeq() != seq {
@@ -119,5 +121,49 @@ func TestTruncate(t *testing.T) {
 	got := Truncate("open " + strings.Repeat("é", 2000) + ": denied")
 	if len(got) > maxReportText || !utf8.ValidString(got) || !strings.HasPrefix(got, "open ") || !strings.HasSuffix(got, ": denied") {
 		t.Errorf("got %d bytes: %q", len(got), got)
+	}
+}
+
+func TestTimers_LeaveBeforeAnyLeaseEnds(t *testing.T) {
+	for lease := 2 * time.Second; lease < time.Hour; lease += time.Second {
+		limit := lease * 5 / 6
+		if lease >= 8*time.Second {
+			limit = lease * 8 / 15
+		}
+		if got := newTimers(time.Hour, lease); got.heartbeat+got.patience > limit {
+			t.Fatalf("a lease of %v has the timers %+v", lease, got)
+		}
+	}
+}
+
+func TestWatchdog_EndsOnlyASilentStream(t *testing.T) {
+	for name, c := range map[string]struct {
+		sentNS int64
+		want   time.Duration
+	}{"with a lease": {1, 5 * time.Second}, "without": {0, 9 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancelCause(t.Context())
+			w, defaults := newWatchdog(cancel), newTimers(time.Second, 20*time.Second)
+			beat := func() (isAnswerDue bool) {
+				time.Sleep(defaults.heartbeat)
+				synctest.Wait()
+				h := &pb.Heartbeat{SentNs: c.sentNS}
+				w.sending(h, defaults)
+				return h.Ping || h.SentNs != 0
+			}
+			w.heard()
+			for range 100 {
+				if beat() {
+					w.heard()
+				}
+			}
+			stalled := time.Now()
+			for ctx.Err() == nil && time.Since(stalled) < time.Minute {
+				beat()
+			}
+			if got := time.Since(stalled); got != c.want {
+				t.Errorf("%s: left %v after the stall, want %v", name, got, c.want)
+			}
+		})
 	}
 }

@@ -73,9 +73,8 @@ func holdsNode(j *job.Job, n job.NodeID) bool {
 func (sv *survey) shouldRevoke(lease expiredLease) bool {
 	timeout := leaseTimeout(lease.seconds)
 	// A healthy node is silent for less than half of any lease (three heartbeats).
-	silent := slices.DeleteFunc(slices.Clone(sv.leaseSilences), func(d time.Duration) bool { return d < lease.silence/2 })
-	slices.Sort(silent)
-	if sv.isMassOutage(silent, lease.silence) {
+	first, _ := slices.BinarySearch(sv.leaseSilences, lease.silence/2)
+	if sv.isMassOutage(sv.leaseSilences[first:], lease.silence) {
 		timeout *= massOutageFactor
 	}
 	return lease.silence > timeout

@@ -31,6 +31,7 @@ func TestSurvey_ShouldRevoke(t *testing.T) {
 				v.add(n, silence)
 				v.checkLeases(state.New().Snapshot(), n, silence, 0)
 			}
+			v.addReturned(nil)
 			q := expiredLease{silence: c.silent[0], seconds: c.seconds}
 			if got := v.shouldRevoke(q); got == c.wantWait {
 				t.Errorf("shouldRevoke = %v, want %v", got, !c.wantWait)

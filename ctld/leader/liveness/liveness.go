@@ -69,7 +69,7 @@ func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 		}
 		m.revokeLeases(ctx, sv)
 		if len(sv.leases) > 0 && now.Sub(lastMove) >= moveInterval {
-			m.moveJobs(ctx, sv.leases)
+			m.moveJobs(ctx, sv)
 			lastMove = m.Env.Clock.Now()
 		}
 	})
@@ -86,7 +86,20 @@ type survey struct {
 	silentMS      []uint64     // silence of each of toMark
 	toClear       []job.NodeID // nodes whose mark is to be cleared
 	leases        []expiredLease
-	leaseSilences []time.Duration // silence of each up node that has reached minLeaseSilence
+	leaseSilences []time.Duration // silence of each up node that has reached minLeaseSilence, and returned
+	returned      []time.Duration // see returns.current
+}
+
+// addReturned completes the survey with the silences of the nodes that have returned from an outage.
+func (sv *survey) addReturned(silences []time.Duration) {
+	sv.returned = silences
+	sv.leaseSilences = append(sv.leaseSilences, silences...)
+	slices.Sort(sv.leaseSilences)
+}
+
+// isReconnecting reports whether nodes that went silent with the given one are still coming back.
+func (sv *survey) isReconnecting(lease expiredLease) bool {
+	return slices.ContainsFunc(sv.returned, func(d time.Duration) bool { return d >= lease.silence/2 && d <= lease.silence+massOutageWindow })
 }
 
 type silentNode struct {
@@ -150,11 +163,11 @@ func (sv *survey) nodesToSetDown() []job.NodeID {
 	return out
 }
 
-// sortedSilences returns the silence of each unresponsive node, shortest first.
+// sortedSilences returns the silence of each node that is unresponsive or has just returned, shortest first.
 func (sv *survey) sortedSilences() []time.Duration {
-	out := make([]time.Duration, len(sv.unresponsive))
-	for i, q := range sv.unresponsive {
-		out[i] = q.silence
+	out := slices.DeleteFunc(slices.Clone(sv.returned), func(d time.Duration) bool { return d < sv.downAfter/2 })
+	for _, q := range sv.unresponsive {
+		out = append(out, q.silence)
 	}
 	slices.Sort(out)
 	return out

@@ -20,12 +20,15 @@ const moveInterval = time.Second
 
 // moveJobs ends the wait of a mass outage for each job that can replace all its silent nodes with nodes that
 // respond. Other jobs on the same nodes keep waiting.
-func (m *Monitor) moveJobs(ctx context.Context, leases []expiredLease) {
+func (m *Monitor) moveJobs(ctx context.Context, sv *survey) {
 	jobs := map[job.ID]bool{}
 	silences := map[job.NodeID]time.Duration{}
-	for _, lease := range leases {
+	for _, lease := range sv.leases {
 		if m.Nodes.RevokedLease(lease.node.Name) != 0 {
 			return // revokeLeases has yet to commit that
+		}
+		if sv.isReconnecting(lease) {
+			continue
 		}
 		silences[lease.node.ID] = lease.silence
 		for j := range m.Env.Core.Snapshot().JobsOnNode(lease.node.ID) {

@@ -13,9 +13,10 @@ import (
 // watch selects the nodes for each survey. It looks at a healthy node only when the heartbeat after the last one
 // that it has seen is due, so its work is bounded by the rate of heartbeats.
 type watch struct {
-	nodes  Nodes
-	start  time.Time
-	agenda agenda
+	nodes   Nodes
+	start   time.Time
+	agenda  agenda
+	returns returns
 
 	// When the heartbeat interval is lowered, the former timeout holds until the nodes have learned of that.
 	formerTimeout time.Duration
@@ -23,7 +24,7 @@ type watch struct {
 }
 
 func newWatch(nodes Nodes, now time.Time) *watch {
-	return &watch{nodes: nodes, start: now, agenda: agenda{}}
+	return &watch{nodes: nodes, start: now, agenda: agenda{}, returns: returns{silences: map[job.NodeID]time.Duration{}}}
 }
 
 // survey classifies the nodes that are overdue, or have changed since the previous survey. previous may be nil.
@@ -42,11 +43,14 @@ func (w *watch) survey(snap, previous *state.Snapshot, now time.Time) *survey {
 	for id := range due.All {
 		n := snap.Node(job.NodeID(id))
 		if n == nil {
+			delete(w.returns.silences, job.NodeID(id))
 			continue
 		}
 		silence := now.Sub(w.nodes.LastHeard(n.Name))
 		revoked := w.nodes.RevokedLease(n.Name)
 		hasJobs := snap.NodeUse(n.ID) != nil
+		interval := overdueAfter(snap, n)
+		w.returns.observe(n.ID, silence, 2*interval, now)
 		sv.add(n, silence)
 		if n.State == partition.NodeDown && hasJobs {
 			sv.addDown(n, silence)
@@ -58,9 +62,10 @@ func (w *watch) survey(snap, previous *state.Snapshot, now time.Time) *survey {
 		case revoked != 0 || isInService && n.Flags&partition.NodeNotResponding != 0:
 			w.agenda.add(n.ID, elapsed)
 		case isInService || hasJobs:
-			w.agenda.add(n.ID, elapsed+max(0, overdueAfter(snap, n)-silence))
+			w.agenda.add(n.ID, elapsed+max(0, interval-silence))
 		}
 	}
+	sv.addReturned(w.returns.current(now))
 	return sv
 }
 

@@ -101,3 +101,44 @@ func TestWatch_NoticesShortLeaseDespiteLongHeartbeatInterval(t *testing.T) {
 		t.Errorf("the lease expired after %s, want %s", nodes.elapsed, want)
 	}
 }
+
+// returningNodes go silent at the start, and return at the given times. The others never go silent.
+type returningNodes struct {
+	beatingNodes
+	returnAt map[string]time.Duration
+}
+
+func (r *returningNodes) LastHeard(node string) time.Time {
+	if r.elapsed < r.returnAt[node] {
+		return r.start
+	}
+	return r.start.Add(r.elapsed)
+}
+
+func TestWatch_LastNodeOfAnOutageKeepsItsProtection(t *testing.T) {
+	const s = time.Second
+	for name, c := range map[string]struct{ second, third, want time.Duration }{
+		"alone":                      {0, 0, 22 * s},
+		"others have long returned":  {5 * s, 6 * s, 22 * s},
+		"others are still returning": {19 * s, 24 * s, 24*s + returnPause},
+	} {
+		cluster := statetest.NewCluster(t, 10, func(c *settings.Cluster) {
+			c.Timers.HeartbeatInterval = 1000
+			c.Timers.NotRespondingTimeout = 4
+			c.Timers.Lease = 20
+			c.Partitions[0].Fence = partition.FenceLease
+		})
+		cluster.Run(job.Request{Requeue: true}, 1, 1)
+		nodes := &returningNodes{beatingNodes{start: time.Now()}, map[string]time.Duration{"n1": time.Hour, "n2": c.second, "n3": c.third}}
+		w := newWatch(nodes, nodes.start)
+		for ; nodes.elapsed < time.Minute; nodes.elapsed += checkInterval {
+			sv := w.survey(cluster.Snapshot(), nil, nodes.start.Add(nodes.elapsed))
+			if len(sv.leases) > 0 && sv.shouldRevoke(sv.leases[0]) && !sv.isReconnecting(sv.leases[0]) {
+				break
+			}
+		}
+		if nodes.elapsed != c.want+checkInterval {
+			t.Errorf("%s: the lease was revoked after %v, want just after %v", name, nodes.elapsed, c.want)
+		}
+	}
+}

@@ -158,6 +158,9 @@ func (c *conn) detachLocked() {
 // receive passes a node's message to the leader, after recording the parts that
 // the next leader would need.
 func (c *conn) receive(m *pb.FromNode) {
+	if m.Heartbeat.GetPing() {
+		c.mailbox.Send(new(pb.ToNode))
+	}
 	c.mu.Lock()
 	if m.Report != nil && len(c.reports) < maxUnackedReports {
 		c.reports = append(c.reports, m.Report)

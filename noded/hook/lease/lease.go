@@ -55,18 +55,14 @@ func (p *Provider) Timestamp() int64 {
 	return 0
 }
 
-// renewalsPerLease is the fewest heartbeats during one lease that cluster.toml accepts.
-const renewalsPerLease = 3
-
-// LimitInterval shortens a heartbeat interval that is too long for a current lease. An attempt keeps its lease when
-// the configuration changes.
-func (p *Provider) LimitInterval(interval time.Duration) time.Duration {
+// Shortest returns the shortest of limit and the current leases. An attempt keeps its lease when the configuration changes.
+func (p *Provider) Shortest(limit time.Duration) time.Duration {
 	for _, h := range p.holders {
 		if h.hasLease() {
-			interval = min(interval, time.Duration(h.attempt.Launch.LeaseS)*time.Second/renewalsPerLease)
+			limit = min(limit, time.Duration(h.attempt.Launch.LeaseS)*time.Second)
 		}
 	}
-	return interval
+	return limit
 }
 
 // Renew extends the leases from sentNS, the Timestamp of a heartbeat that the current leader has answered.

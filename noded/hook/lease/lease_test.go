@@ -94,10 +94,10 @@ func TestLease_RenewedAtLaunchBeforeItExpires(t *testing.T) {
 	n.Want("heartbeat")
 }
 
-func TestLease_LimitsHeartbeatInterval(t *testing.T) {
-	for seconds, want := range map[uint32]time.Duration{0: 5 * time.Second, 3: time.Second, 20: 5 * time.Second} {
-		if got := start(t, seconds).provider.LimitInterval(5 * time.Second); got != want {
-			t.Errorf("with a lease of %d s: got an interval of %s, want %s", seconds, got, want)
+func TestLease_Shortest(t *testing.T) {
+	for seconds, want := range map[uint32]time.Duration{0: 5 * time.Second, 3: 3 * time.Second, 20: 5 * time.Second} {
+		if got := start(t, seconds).provider.Shortest(5 * time.Second); got != want {
+			t.Errorf("with a lease of %d s: got %s, want %s", seconds, got, want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"syscall"
 	"time"
 
 	"muster/cmd/muster/dev/hardware"
@@ -28,6 +29,8 @@ type Backend interface {
 	PowerOn(host string) error
 	// RestartDaemon restarts the daemon of a node or controller.
 	RestartDaemon(host string) error
+	// SignalController sends a signal to the daemon of a controller.
+	SignalController(host string, signal syscall.Signal) error
 	// ControlNoded stops or starts a node's daemon cleanly; verb is "stop" or "start".
 	ControlNoded(verb, node string) error
 	// SetConnected cuts a node off the network, or connects it again.

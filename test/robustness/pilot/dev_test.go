@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 
 	"muster/cmd/muster/dev/hardware"
@@ -85,6 +86,10 @@ func (b *devBackend) RestartDaemon(host string) error {
 		return err
 	}
 	return b.dev("start", target(host, "noded/"))
+}
+
+func (b *devBackend) SignalController(host string, signal syscall.Signal) error {
+	return syscall.Kill(b.cluster.PID(host), signal)
 }
 
 func (b *devBackend) ControlNoded(verb, node string) error { return b.dev(verb, "noded/"+node) }

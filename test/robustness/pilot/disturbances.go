@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"muster/cmd/muster/dev/hardware"
@@ -57,6 +58,8 @@ var disturbances = []*disturbance{
 	{name: "full-tmp", needsSite: true, apply: onNode("! cat /dev/zero >/tmp/full\nsleep 7\nrm /tmp/full")},
 	{name: "cleared-tmp", needsSite: true, apply: onNode("find /tmp -mindepth 1 -delete\nsleep 2")},
 	{name: "ssh-logout", needsSite: true, apply: logInAndOut},
+	{name: "stalled-leader", everywhere: true, delays: true, apply: stallController(0)},
+	{name: "stalled-follower", everywhere: true, delays: true, apply: stallController(1)},
 
 	// Real faults.
 	{name: "fatal-xid", effect: check.Kills, aimsAt: usesGPUs, causes: unhealthy, apply: breakGPUs},
@@ -308,6 +311,20 @@ func killLeader(d *driver, _ *check.Event, _ check.Process) error {
 	}
 	time.Sleep(outage / 2)
 	return d.backend.PowerOn(leader)
+}
+
+// stallController returns an action that stops the controller at an offset from the leader for longer than a lease.
+func stallController(offset int) action {
+	return func(d *driver, _ *check.Event, _ check.Process) error {
+		leader, err := d.leader()
+		if err != nil {
+			return err
+		}
+		host := controllers[(slices.Index(controllers, leader)+offset)%len(controllers)]
+		return lasting(outage, func(on bool) error {
+			return d.backend.SignalController(host, either(on, syscall.SIGSTOP, syscall.SIGCONT))
+		})
+	}
 }
 
 func reconfigure(d *driver, _ *check.Event, _ check.Process) error {

@@ -294,7 +294,7 @@ func component(nodes int, perNode check.Resources) check.Component {
 	return check.Component{Nodes: nodes, PerNode: perNode}
 }
 
-func either(condition bool, yes, no string) string {
+func either[T any](condition bool, yes, no T) T {
 	if condition {
 		return yes
 	}

@@ -141,6 +141,11 @@ func (b *siteBackend) PowerOn(host string) error {
 	return err
 }
 
+func (b *siteBackend) SignalController(host string, signal syscall.Signal) error {
+	_, err := b.site.Host(host).Run(fmt.Sprintf("systemctl kill --signal=%d muster-ctld", signal))
+	return err
+}
+
 func (b *siteBackend) RestartDaemon(host string) error {
 	unit := "muster-ctld"
 	if slices.Contains(nodes, host) {
