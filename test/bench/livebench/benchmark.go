@@ -90,7 +90,7 @@ func connectNodes(ctx context.Context, nodes *swarm.Swarm, count int) error {
 	go nodes.Run(ctx, maxJoining)
 	for nodes.Stats().Connected < int64(count) {
 		if stats := nodes.Stats(); time.Since(begin) > registerTimeout {
-			return fmt.Errorf("only %d of %d nodes registered; last error: %s", stats.Connected, count, stats.LastError)
+			return fmt.Errorf("only %d of %d nodes registered", stats.Connected, count)
 		}
 		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			return err

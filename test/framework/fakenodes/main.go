@@ -83,9 +83,6 @@ func report(ctx context.Context, s *swarm.Swarm) {
 			fmt.Sprintf("%d jobs ended, %.0f/s", now.Ended, float64(now.Ended-last.Ended)/interval.Seconds()),
 			fmt.Sprintf("%.0f heartbeats/s", float64(now.Heartbeats-last.Heartbeats)/interval.Seconds()),
 		}, ", "))
-		if now.BrokenStreams > last.BrokenStreams {
-			fmt.Println("  last broken stream:", now.LastError)
-		}
 		last = now
 	}
 }

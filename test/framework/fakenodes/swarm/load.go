@@ -10,12 +10,6 @@ import (
 	"muster/job"
 )
 
-// runningAttempt is an attempt on a simulated node.
-type runningAttempt struct {
-	number uint32
-	gpus   uint32
-}
-
 func countGPUs(l *pb.Launch) (count uint32) {
 	for _, d := range l.GetResources().GetDevices() {
 		if d.Name == "gpu" {
@@ -40,7 +34,7 @@ func (n *node) usageHistory(id uint32) *pb.UsageHistory {
 	for i := range int64(points) {
 		percent := float32(utilization(id))
 		history.Points = append(history.Points, &pb.UsagePoint{
-			AgeMs: (points - i) * intervalMS, Cpus: percent / 100, MemoryMb: 1000, HasGpus: n.running[id].gpus > 0, GpuPercent: percent,
+			AgeMs: (points - i) * intervalMS, Cpus: percent / 100, MemoryMb: 1000, HasGpus: n.running[id] != nil && n.running[id].gpus > 0, GpuPercent: percent,
 		})
 	}
 	return history

@@ -1,10 +1,13 @@
 package swarm
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"syscall"
 	"time"
 
 	"muster/api"
@@ -14,52 +17,64 @@ import (
 	"muster/conf/settings"
 	"muster/health"
 	"muster/internal/wire"
+	"muster/noded/link"
+	"muster/noded/loop"
 )
 
-// node is a simulated compute node.
+// node is a simulated compute node. It reaches the controllers through the real daemon's link.
 type node struct {
 	swarm    *Swarm
 	name     string
 	hardware *pb.Inventory
 	id       *identity.Identity
-	started  int64 // Unix milliseconds
+	started  time.Time
+	port     uint32 // for steps
+	loop     *loop.Loop
+	link     *link.Link
 
-	running    map[uint32]runningAttempt // by job ID
-	reports    map[uint64]*pb.Report     // unacknowledged reports by number
-	lastReport uint64                    // number of the most recent report
-	finished   chan *pb.Attempt          // receives the attempts passed to Swarm.Finish
-	faults     chan health.Finding       // receives the findings passed to Swarm.Fail
+	// The remaining fields are owned by the loop.
+	running    map[uint32]*runningAttempt // by job ID
+	steps      map[*step]bool
+	reports    map[uint64]*pb.Report // unacknowledged reports by number
+	lastReport uint64                // number of the most recent report
 	health     health.Report
-	healthAck  uint64 // Seq of the last health report that the leader acknowledged
-	config     uint64 // configuration version in use
-	changed    bool   // whether running changed since the last heartbeat
+	healthAck  uint64    // Seq of the last health report that the leader acknowledged
+	config     uint64    // configuration version in use
+	changed    bool      // whether running changed since the last heartbeat
+	welcomed   bool      // a leader has answered on the current stream
+	renewed    time.Time // when the last answered renewal was requested
 }
 
-// run keeps a stream to a controller open until ctx is canceled. It starts with the controller at
-// index first and moves to the next one after each failure.
-func (n *node) run(ctx context.Context, first int) {
-	n.running = map[uint32]runningAttempt{}
-	n.reports = map[uint64]*pb.Report{}
-	for next := first; ctx.Err() == nil; next++ {
-		if err := n.stream(ctx, n.swarm.controllers[next%len(n.swarm.controllers)]); err != nil && ctx.Err() == nil {
-			n.swarm.brokenStreams.Add(1)
-			n.swarm.lastError.Store(fmt.Sprintf("%s: %v", n.name, err))
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second + rand.N(time.Second)):
-		}
+// runningAttempt is an attempt on a simulated node.
+type runningAttempt struct {
+	number   uint32
+	gpus     uint32
+	launched time.Time
+	lease    time.Duration // 0 if it has none
+}
+
+// connect creates the node's link.
+func (n *node) connect() {
+	n.link = link.New(link.Config{
+		Controllers: n.swarm.controllers, Loop: n.loop, Log: slog.New(slog.DiscardHandler), Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
+		Dial: func(addr string) (pb.ControllerClient, io.Closer, error) {
+			conn, err := rpc.Dial(n.id, addr)
+			return pb.NewControllerClient(conn), conn, err
+		},
+	})
+}
+
+func (n *node) hello() (*pb.Hello, []*pb.Report) {
+	if n.welcomed {
+		n.welcomed = false
+		n.swarm.connected.Add(-1)
+		n.swarm.brokenStreams.Add(1)
 	}
-}
-
-func (n *node) hello() *pb.Hello {
-	h := &pb.Hello{Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started, StartedMs: n.started,
-		Addresses: []string{"127.0.0.1"}, HostName: n.name, Os: "Linux", Arch: "x86_64", Build: pb.ThisBuild(), ConfigSerial: n.config,
-		Port:      1, // steps are granted, but nothing listens on this port
-		Inventory: n.hardware}
-	h.Running = n.attempts()
-	h.Health = wire.Encode(nil, &n.health)
-	return h
+	return &pb.Hello{
+		Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started.UnixMilli(), StartedMs: n.started.UnixMilli(),
+		Addresses: []string{"127.0.0.1"}, Port: n.port, HostName: n.name, Os: "Linux", Arch: "x86_64", Build: pb.ThisBuild(),
+		ConfigSerial: n.config, Inventory: n.hardware, Running: n.attempts(), Health: wire.Encode(nil, &n.health), RunsPreflight: n.swarm.runsSteps,
+	}, slices.Collect(maps.Values(n.reports))
 }
 
 func (n *node) attempts() (list []*pb.Attempt) {
@@ -69,123 +84,46 @@ func (n *node) attempts() (list []*pb.Attempt) {
 	return list
 }
 
-// connect opens a stream to a controller. Concurrent handshakes are limited because, unlike real
-// nodes, the simulated ones share the CPUs of one process.
-func (n *node) connect(ctx context.Context, controller string) (io.Closer, pb.Controller_SyncClient, error) {
-	select {
-	case n.swarm.handshakes <- struct{}{}:
-	case <-ctx.Done():
-		return nil, nil, ctx.Err()
+func (n *node) hasLease() bool {
+	for _, a := range n.running {
+		if a.lease != 0 {
+			return true
+		}
 	}
-	defer func() { <-n.swarm.handshakes }()
-	conn, err := rpc.Dial(n.id, controller)
-	if err != nil {
-		return nil, nil, err
-	}
-	s, err := pb.NewControllerClient(conn).Sync(ctx)
-	if err != nil {
-		conn.Close()
-		return nil, nil, err
-	}
-	return conn, s, nil
+	return false
 }
 
-// welcomeTimeout is how long to wait for the controller's welcome. A real node waits equally long.
-const welcomeTimeout = 5 * time.Second
-
-// stream connects to a controller and exchanges messages until the stream fails.
-func (n *node) stream(ctx context.Context, controller string) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	conn, s, err := n.connect(ctx, controller)
-	if err != nil {
-		return err
+func (n *node) heartbeat(seq uint64) *pb.Heartbeat {
+	h := &pb.Heartbeat{Seq: seq, ConfigSerial: n.config, FreeMemoryMb: n.hardware.MemoryMb, HasRunning: n.changed}
+	if n.changed {
+		h.Running = n.attempts()
+		n.changed = false
 	}
-	defer conn.Close()
-	welcomeTimer := time.AfterFunc(welcomeTimeout, cancel)
-	defer welcomeTimer.Stop()
-	if err := s.Send(&pb.FromNode{Hello: n.hello()}); err != nil {
-		return err
+	if n.hasLease() {
+		h.SentNs = int64(time.Since(n.started))
 	}
-	for _, r := range n.reports {
-		if err := s.Send(&pb.FromNode{Report: r}); err != nil {
-			return err
-		}
+	if n.swarm.ReportLoad {
+		h.Load = wire.Encode(nil, n.load())
 	}
-	welcomed := false
-	defer func() {
-		if welcomed {
-			n.swarm.connected.Add(-1)
-		}
-	}()
-	received := make(chan *pb.ToNode)
-	recvErr := make(chan error, 1)
-	go func() { // exits when the stream ends
-		for {
-			m, err := s.Recv()
-			if err != nil {
-				recvErr <- err
-				return
-			}
-			select {
-			case received <- m:
-			case <-ctx.Done():
-				recvErr <- ctx.Err()
-				return
-			}
-		}
-	}()
-	heartbeat := time.NewTicker(time.Hour) // the welcome sets the real interval
-	defer heartbeat.Stop()
-	for {
-		select {
-		case err := <-recvErr:
-			return err
-		case m := <-received:
-			if w := m.Config; w != nil {
-				if !welcomed {
-					welcomed = true
-					welcomeTimer.Stop()
-					n.swarm.connected.Add(1)
-				}
-				n.config = w.Serial
-				var current settings.Node
-				if err := wire.Decode(w.Settings, &current); err != nil {
-					return err
-				}
-				heartbeat.Reset(time.Duration(current.Timers.HeartbeatInterval) * time.Millisecond)
-			}
-			err = n.handleMessage(m, s.Send)
-		case <-heartbeat.C:
-			h := &pb.Heartbeat{ConfigSerial: n.config, FreeMemoryMb: n.hardware.MemoryMb, HasRunning: n.changed}
-			if n.changed {
-				h.Running = n.attempts()
-				n.changed = false
-			}
-			if n.swarm.ReportLoad {
-				h.Load = wire.Encode(nil, n.load())
-			}
-			n.swarm.heartbeats.Add(1)
-			err = s.Send(&pb.FromNode{Heartbeat: h})
-		case f := <-n.faults:
-			n.health.Seq++
-			n.health.Active = append(n.health.Active, f)
-			err = s.Send(&pb.FromNode{Health: wire.Encode(nil, &n.health)})
-		case a := <-n.finished:
-			if attempt, ok := n.running[a.Job]; ok && attempt.number == a.Attempt {
-				n.swarm.ended.Add(1)
-				err = n.endAttempt(a, true, s.Send)
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
+	n.swarm.heartbeats.Add(1)
+	return h
 }
 
-// handleMessage applies a message from the leader: it drops acknowledged reports, confirms
-// signals, and launches and ends attempts.
-func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error {
+// renew extends the leases. Like a real node, it reports the attempts that it would have frozen meanwhile.
+func (n *node) renew(from time.Time) {
+	for id, a := range n.running {
+		if expiry := n.renewed.Add(a.lease); a.lease != 0 && n.renewed.After(a.launched) && time.Now().After(expiry) {
+			n.report(&pb.Report{Attempt: &pb.Attempt{Job: id, Attempt: a.number}, FrozenSinceMs: expiry.UnixMilli()})
+		}
+	}
+	n.renewed = from
+}
+
+// handleMessage applies a message from the leader.
+func (n *node) handleMessage(m *pb.ToNode) {
+	if m.Config != nil {
+		n.configure(m.Config)
+	}
 	for _, number := range m.ReportAcks {
 		delete(n.reports, number)
 	}
@@ -195,67 +133,108 @@ func (n *node) handleMessage(m *pb.ToNode, send func(*pb.FromNode) error) error 
 			n.swarm.faultsRecorded.Add(1)
 		}
 	}
+	if m.LeaseNs != 0 {
+		n.renew(n.started.Add(time.Duration(m.LeaseNs)))
+	}
 	if m.Signal != nil {
-		if err := send(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}}); err != nil {
-			return err
+		n.signalSteps(m.Signal.Attempt, syscall.Signal(m.Signal.Number))
+		n.link.Send(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}})
+	}
+	if m.Command.GetId() != 0 {
+		n.link.Send(&pb.FromNode{CommandResult: n.execute(m.Command)})
+	}
+	if m.Desired != nil {
+		n.reconcile(m.Desired)
+	}
+}
+
+func (n *node) configure(w *pb.NodeConfig) {
+	var current settings.Node
+	if err := wire.Decode(w.Settings, &current); err != nil {
+		panic(fmt.Sprintf("the controllers are of another build: %v", err))
+	}
+	n.config = w.Serial
+	n.link.Configure(&current.Timers, func(lease time.Duration) time.Duration { return lease })
+	n.link.SendHeartbeat()
+	if !n.welcomed {
+		n.welcomed = true
+		n.swarm.connected.Add(1)
+	}
+}
+
+// execute answers a command. The tasks of a simulated node never show progress.
+func (n *node) execute(cmd *pb.NodeCommand) *pb.NodeCommandResult {
+	r := &pb.NodeCommandResult{Id: cmd.Id}
+	switch c := cmd.Command.(type) {
+	case *pb.NodeCommand_Ping, *pb.NodeCommand_Preflight, *pb.NodeCommand_FailureCheck:
+	case *pb.NodeCommand_UsageHistory:
+		r.Result = &pb.NodeCommandResult_UsageHistory{UsageHistory: n.usageHistory(c.UsageHistory.Job)}
+	case *pb.NodeCommand_Activity:
+		r.Result = &pb.NodeCommandResult_Activity{Activity: wire.Encode(nil, &api.NodeActivity{Activity: api.ActivityRunning})}
+	case *pb.NodeCommand_Progress:
+		if a := n.running[c.Progress.Attempt.Job]; a != nil {
+			age := time.Since(a.launched).Milliseconds()
+			r.Result = &pb.NodeCommandResult_Progress{Progress: &pb.ProgressStatus{IdleMs: age, RunningMs: age}}
 		}
+	case *pb.NodeCommand_Inspect:
+		r.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: []byte(strings.Repeat("    all_reduce (train.py:12)\n", 1000))}}
+	default:
+		r.Error = "a simulated node does not know this command"
 	}
-	if a := m.Command.GetUsageHistory(); a != nil {
-		result := &pb.NodeCommandResult{Id: m.Command.Id, Result: &pb.NodeCommandResult_UsageHistory{UsageHistory: n.usageHistory(a.Job)}}
-		if err := send(&pb.FromNode{CommandResult: result}); err != nil {
-			return err
-		}
-	}
-	if m.Command.GetActivity() != nil {
-		activity := &pb.NodeCommandResult_Activity{Activity: wire.Encode(nil, &api.NodeActivity{Activity: api.ActivityRunning})}
-		if err := send(&pb.FromNode{CommandResult: &pb.NodeCommandResult{Id: m.Command.Id, Result: activity}}); err != nil {
-			return err
-		}
-	}
-	if m.Desired == nil {
-		return nil
-	}
-	for _, l := range m.Desired.Launch {
+	return r
+}
+
+// reconcile launches and ends attempts.
+func (n *node) reconcile(d *pb.DesiredState) {
+	for _, l := range d.Launch {
 		a := l.Attempt
 		if n.hasAttempt(a) {
 			continue
 		}
-		n.running[a.Job] = runningAttempt{number: a.Attempt, gpus: countGPUs(l)}
+		n.running[a.Job] = &runningAttempt{number: a.Attempt, gpus: countGPUs(l), launched: time.Now(), lease: time.Duration(l.LeaseS) * time.Second}
 		n.changed = true
 		n.swarm.onLaunch(Launch{Node: n.name, Job: a.Job, Attempt: a.Attempt, Batch: l.Batch})
-	}
-	for _, e := range m.Desired.Attempts {
-		if e.Termination == nil {
-			continue
-		}
-		if err := n.endAttempt(e.Attempt, false, send); err != nil {
-			return err
+		if l.LeaseS != 0 {
+			n.link.SendHeartbeat()
 		}
 	}
-	return nil
+	for _, want := range d.Attempts {
+		if want.Termination != nil {
+			n.endAttempt(want.Attempt, false)
+		}
+	}
 }
 
-// hasAttempt reports whether the attempt is running or has an unacknowledged end report. It
+func (n *node) isRunning(a *pb.Attempt) bool {
+	return n.running[a.Job] != nil && n.running[a.Job].number == a.Attempt
+}
+
+// hasAttempt reports whether the attempt is running or has an unacknowledged report. It
 // detects duplicate launch messages.
 func (n *node) hasAttempt(a *pb.Attempt) bool {
-	if attempt, ok := n.running[a.Job]; ok && attempt.number == a.Attempt {
-		return true
-	}
 	for _, r := range n.reports {
 		if r.Attempt.Job == a.Job && r.Attempt.Attempt == a.Attempt {
 			return true
 		}
 	}
-	return false
+	return n.isRunning(a)
 }
 
 // endAttempt removes an attempt and reports its resources as released. completed is true if the
 // job's script ended, and false if the leader ended it.
-func (n *node) endAttempt(a *pb.Attempt, completed bool, send func(*pb.FromNode) error) error {
-	delete(n.running, a.Job)
-	n.lastReport++
+func (n *node) endAttempt(a *pb.Attempt, completed bool) {
+	if n.isRunning(a) {
+		delete(n.running, a.Job)
+	}
 	n.changed = true
-	r := &pb.Report{Number: n.lastReport, Attempt: a, Ended: completed, Released: true, AtMs: time.Now().UnixMilli()}
+	n.signalSteps(a, syscall.SIGKILL)
+	n.report(&pb.Report{Attempt: a, Ended: completed, Released: true})
+}
+
+func (n *node) report(r *pb.Report) {
+	n.lastReport++
+	r.Number = n.lastReport
+	r.AtMs = time.Now().UnixMilli()
 	n.reports[r.Number] = r
-	return send(&pb.FromNode{Report: r})
+	n.link.Send(&pb.FromNode{Report: r})
 }

@@ -5,6 +5,8 @@ package swarm
 
 import (
 	"context"
+	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -14,13 +16,14 @@ import (
 
 	"muster/api/identity"
 	"muster/api/pb"
+	"muster/api/rpc"
 	"muster/conf"
 	"muster/health"
+	"muster/internal/panics"
+	"muster/internal/wire"
+	"muster/noded/loop"
 	"muster/partition"
 )
-
-// maxHandshakes is the number of TLS handshakes that may be in progress at once.
-const maxHandshakes = 128
 
 // Launch is the start of a job attempt on one node.
 type Launch struct {
@@ -31,23 +34,23 @@ type Launch struct {
 
 // Stats holds the counters of a Swarm.
 type Stats struct {
-	Connected      int64  // nodes that a leader has welcomed on their current stream
-	Ended          int64  // jobs that were finished
-	FaultsRecorded int64  // health reports with a fault that the leader has acknowledged
-	Heartbeats     int64  // heartbeats sent
-	BrokenStreams  int64  // streams that failed
-	LastError      string // error of the most recent failed stream
+	Connected      int64 // nodes that a leader has welcomed on their current stream
+	Ended          int64 // jobs that were finished
+	FaultsRecorded int64 // health reports with a fault that the leader has acknowledged
+	Heartbeats     int64 // heartbeats sent
+	BrokenStreams  int64 // streams that nodes have replaced
 }
 
 // Swarm is a set of simulated nodes. It is safe for concurrent use.
 type Swarm struct {
 	// ReportLoad adds GPU readings to the heartbeats. It must be set before Run.
 	ReportLoad bool
+	// runsSteps is set by ServeSteps.
+	runsSteps bool
 
 	controllers []string // host:port
 	nodes       map[string]*node
 	onLaunch    func(Launch)
-	handshakes  chan struct{} // semaphore
 
 	// See Stats.
 	connected      atomic.Int64
@@ -55,7 +58,6 @@ type Swarm struct {
 	faultsRecorded atomic.Int64
 	heartbeats     atomic.Int64
 	brokenStreams  atomic.Int64
-	lastError      atomic.Value // string
 }
 
 // New creates nodes with the given names, hardware and devices for the development cluster in dir.
@@ -69,7 +71,7 @@ func New(dir string, nodes []partition.Node, onLaunch func(Launch)) (*Swarm, err
 	if err != nil {
 		return nil, err
 	}
-	s := &Swarm{nodes: map[string]*node{}, onLaunch: onLaunch, handshakes: make(chan struct{}, maxHandshakes)}
+	s := &Swarm{nodes: map[string]*node{}, onLaunch: onLaunch}
 	for _, c := range file.Controllers {
 		s.controllers = append(s.controllers, "127.0.0.1:"+strconv.Itoa(int(c.Port)))
 	}
@@ -88,41 +90,62 @@ func (s *Swarm) Run(ctx context.Context, maxJoining int) {
 		for started-int(s.connected.Load()) >= maxJoining && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 		}
-		first := started
-		wg.Go(func() { n.run(ctx, first) })
+		context.AfterFunc(ctx, n.loop.Stop)
+		wg.Go(n.loop.Run)
+		wg.Go(func() { n.link.Run(ctx) })
 		started++
 	}
 	wg.Wait()
 }
 
-// Finish makes the batch node of a job report that the script has ended. It blocks while that node
-// is disconnected, until ctx is canceled.
-func (s *Swarm) Finish(ctx context.Context, batch Launch) {
-	select {
-	case s.nodes[batch.Node].finished <- &pb.Attempt{Job: batch.Job, Attempt: batch.Attempt}:
-	case <-ctx.Done():
+// ServeSteps opens a port on each node until ctx is canceled, so that srun can start simulated tasks; see StartedLine. The nodes then
+// also take part in preflight checks. Call it before Run.
+func (s *Swarm) ServeSteps(ctx context.Context) error {
+	s.runsSteps = true
+	server := rpc.NewServer()
+	pb.RegisterNodeServer(server, &stepServer{swarm: s})
+	context.AfterFunc(ctx, server.Stop)
+	for _, n := range s.nodes {
+		listener, err := rpc.ListenNode("127.0.0.1:0", n.id, slog.New(slog.DiscardHandler))
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { listener.Close() })
+		n.port = uint32(listener.Addr().(*net.TCPAddr).Port)
+		go server.Serve(listener.GRPC())
 	}
+	return nil
 }
 
-// Fail makes a node report a fault from now on. It blocks only while the node has not yet taken an
-// earlier fault, until ctx is canceled.
+// Finish makes the batch node of a job report that the script has ended.
+func (s *Swarm) Finish(ctx context.Context, batch Launch) {
+	n := s.nodes[batch.Node]
+	n.loop.Post(ctx, func() {
+		if a := (&pb.Attempt{Job: batch.Job, Attempt: batch.Attempt}); n.isRunning(a) {
+			s.ended.Add(1)
+			n.endAttempt(a, true)
+		}
+	})
+}
+
+// Fail makes a node report a fault from now on.
 func (s *Swarm) Fail(ctx context.Context, node string, f health.Finding) {
-	select {
-	case s.nodes[node].faults <- f:
-	case <-ctx.Done():
-	}
+	n := s.nodes[node]
+	n.loop.Post(ctx, func() {
+		n.health.Seq++
+		n.health.Active = append(n.health.Active, f)
+		n.link.Send(&pb.FromNode{Health: wire.Encode(nil, &n.health)})
+	})
 }
 
 // Stats returns the current counters.
 func (s *Swarm) Stats() Stats {
-	lastError, _ := s.lastError.Load().(string)
 	return Stats{
 		Connected:      s.connected.Load(),
 		Ended:          s.ended.Load(),
 		FaultsRecorded: s.faultsRecorded.Load(),
 		Heartbeats:     s.heartbeats.Load(),
 		BrokenStreams:  s.brokenStreams.Load(),
-		LastError:      lastError,
 	}
 }
 
@@ -142,6 +165,7 @@ func (s *Swarm) createNodes(ca *identity.Authority, specs []partition.Node) erro
 	if err != nil {
 		return err
 	}
+	guard := panics.NewGuard(slog.Default())
 	for i := range specs {
 		name := specs[i].Name
 		cert, err := ca.Certify(request, identity.Compute, name, time.Now())
@@ -160,11 +184,15 @@ func (s *Swarm) createNodes(ca *identity.Authority, specs []partition.Node) erro
 			name:     name,
 			hardware: inventory(&specs[i]),
 			id:       id,
-			started:  time.Now().UnixMilli(),
-			finished: make(chan *pb.Attempt),
-			faults:   make(chan health.Finding, 1),
+			started:  time.Now(),
+			port:     1, // steps are granted, but nothing listens there
+			loop:     loop.New(guard),
+			running:  map[uint32]*runningAttempt{},
+			steps:    map[*step]bool{},
+			reports:  map[uint64]*pb.Report{},
 			health:   health.Report{Stream: name, Seq: 1},
 		}
+		s.nodes[name].connect()
 	}
 	return nil
 }
