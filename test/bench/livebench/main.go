@@ -6,7 +6,6 @@
 // queue. It reports the time from a job's end to the next start, the controllers' resource use,
 // and the run time of muster why.
 // With -faults, it measures the cost of health monitoring and the response to a storm of faults.
-// With -recovery, it measures how quickly a job on all nodes restarts after a GPU fault.
 // With -web, it measures the web UI and its effect on scheduling.
 //
 // docs/internals/benchmarks.md defines the measurements. Run it with make bench-live.
@@ -37,7 +36,6 @@ type settings struct {
 	heartbeat   time.Duration
 	scrape      bool
 	faults      int
-	recovery    bool
 	web         bool
 	screenshots string
 }
@@ -54,7 +52,6 @@ func main() {
 	flag.DurationVar(&s.heartbeat, "heartbeat", 0, "heartbeat interval of the nodes; 0 is the default of cluster.toml")
 	flag.BoolVar(&s.scrape, "scrape", false, "measure scrapes of the metrics endpoints instead of starts")
 	flag.IntVar(&s.faults, "faults", 0, "instead of starts, measure the health monitoring, with a fault on this many nodes at once")
-	flag.BoolVar(&s.recovery, "recovery", false, "instead of starts, measure the restart of a job on all nodes after a GPU fault")
 	flag.BoolVar(&s.web, "web", false, "measure the web UI's views in Chromium, and starts with and without 100 browsers")
 	flag.StringVar(&s.screenshots, "screenshots", "", "with -web, save each view in both themes in this directory")
 	flag.Parse()
@@ -85,9 +82,6 @@ func run(ctx context.Context, s settings) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	if s.recovery {
-		return measureRecovery(ctx, c, s)
-	}
 	b, err := newBenchmark(ctx, c, s)
 	if err != nil {
 		return err
