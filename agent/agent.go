@@ -87,13 +87,10 @@ func Listen(c Config) (*Agent, error) {
 		return nil, err
 	}
 	a := &Agent{config: c, listener: listener, upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
-	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) { return rpc.DialNode(c.Identity, at.node, at.addr) })
+	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) {
+		return rpc.DialNode(c.Identity, at.node, at.addr, grpc.WithReadBufferSize(0)) // TLS buffers already
+	})
 	return a, nil
-}
-
-// DialNode returns a pooled connection to a node and a function that releases it.
-func (a *Agent) DialNode(name, addr string) (*grpc.ClientConn, func(), error) {
-	return a.nodes.get(nodeAddr{name, addr})
 }
 
 // RunsStep reports whether a local process is running a step through this agent.

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -23,9 +22,6 @@ const watchDelay = 500 * time.Millisecond
 // has set down is alive, and reports how its tasks ended.
 const failedNodeGrace = time.Second
 
-// errNodeFailed means that the agent no longer connects to a node because it has failed.
-var errNodeFailed = errors.New("the node has failed")
-
 // nodeFailures tracks the failed nodes of one step. Nodes are indexes into the grant.
 type nodeFailures struct {
 	noKill bool        // the step continues without a failed node
@@ -33,26 +29,22 @@ type nodeFailures struct {
 
 	mu        sync.Mutex
 	abandoned map[int]bool
-	cancel    map[int]context.CancelFunc // closes the latest stream that carries a node's events
+	cancel    map[int]context.CancelFunc // closes a node's latest stream
 }
 
-// streamContext returns the context for a stream to b, which is canceled if a node of the branch
-// is abandoned. It returns errNodeFailed if the head already has been.
-func (f *nodeFailures) streamContext(parent context.Context, b *branch) (context.Context, context.CancelFunc, error) {
+// streamContext returns the context for a stream to node i, which is canceled once the node is abandoned.
+func (f *nodeFailures) streamContext(parent context.Context, i int) (context.Context, context.CancelFunc) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.abandoned[b.head] {
-		return nil, nil, errNodeFailed
-	}
 	if f.cancel == nil {
 		f.cancel = map[int]context.CancelFunc{}
 	}
 	ctx, cancel := context.WithCancel(parent)
-	f.cancel[b.head] = cancel
-	for _, i := range b.below {
-		f.cancel[int(i)] = cancel
+	f.cancel[i] = cancel
+	if f.abandoned[i] {
+		cancel()
 	}
-	return ctx, cancel, nil
+	return ctx, cancel
 }
 
 // isAbandoned reports whether abandon was called for a node.
@@ -62,8 +54,7 @@ func (f *nodeFailures) isAbandoned(i int) bool {
 	return f.abandoned[i]
 }
 
-// abandon stops waiting for a node. Other nodes that shared its stream are then connected
-// directly.
+// abandon stops waiting for a node.
 func (f *nodeFailures) abandon(i int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -168,7 +159,7 @@ func (r *stepRun) handleFailures(nodes []int, jobState job.State) {
 	})
 	if jobState.IsActive() && !r.failures.noKill && !r.grant.Attach {
 		r.failures.killed.Store(true)
-		r.broadcast(newKillRequest())
+		r.broadcast(&api.StepInput{Signal: uint8(syscall.SIGKILL)})
 	}
 	r.announceFailures(nodes)
 }
@@ -214,9 +205,4 @@ func (r *stepRun) noteTermination(input []byte) {
 	case in.EndReason != 0:
 		r.ending.Store(true)
 	}
-}
-
-// newKillRequest returns the message that kills a node's tasks.
-func newKillRequest() *pb.StepStreamRequest {
-	return &pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{Signal: uint8(syscall.SIGKILL)})}
 }

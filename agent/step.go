@@ -4,15 +4,18 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/status"
 
 	"muster/api"
@@ -54,7 +57,6 @@ const leaveTimeout = 10 * time.Second
 type stepRun struct {
 	c          *conn
 	start      []byte // encoded api.StepStart, without Resume
-	fanout     uint32 // number of nodes to contact directly
 	resumed    bool   // the client has reconnected to a running step
 	grant      *api.Grant
 	ctx        context.Context
@@ -64,12 +66,10 @@ type stepRun struct {
 	ended      atomic.Bool        // the step's end has been reported to the controllers
 	leave      func()             // tells the nodes that the client is gone; runs once
 
-	relays   sync.WaitGroup
-	linked   sync.WaitGroup // pending first connection attempts
-	linksMu  sync.Mutex     // guards links, finished and releases
-	links    []pb.Node_StepClient
-	finished []finishedNode
-	releases []func() // release the connections of finished nodes
+	queues     []atomic.Pointer[sendQueue] // of each node's latest stream
+	reserve    *semaphore.Weighted         // see stepReserveBytes
+	connecting chan struct{}               // see maxConnecting
+	finished   sync.WaitGroup              // streams that stay open for dismissNodes
 
 	mu         sync.Mutex // guards the fields below and writes to the client
 	nodes      []api.NodeResume
@@ -108,16 +108,20 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 			return // the client will resume with the next agent, or is finished
 		}
 		r.clientGone.Store(true)
-		r.broadcast(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
+		r.broadcast(&api.StepInput{ClientGone: true})
 		time.AfterFunc(leaveTimeout, cancel)
 	})
-	for _, b := range r.branches() {
-		r.linked.Add(1)
-		r.startRelay(b, r.resumed, sync.OnceFunc(r.linked.Done))
+	var relays sync.WaitGroup
+	for i := range r.nodes {
+		if r.nodes[i].Done {
+			r.queues[i].Load().close()
+			continue
+		}
+		relays.Go(func() { c.guard(func() { r.relayNode(i) }) })
 	}
 	go c.guard(r.forwardInput)
 	stopWatching := r.watchNodes()
-	r.relays.Wait()
+	relays.Wait()
 	stopWatching()
 	if ctx.Err() != nil {
 		return io.ErrUnexpectedEOF
@@ -170,7 +174,12 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 		return nil, api.Errorf(api.ErrInvalid, "the step's grant contains no nodes")
 	}
 	r.nodes = make([]api.NodeResume, len(r.grant.Nodes))
-	r.links = make([]pb.Node_StepClient, len(r.grant.Nodes))
+	r.queues = make([]atomic.Pointer[sendQueue], len(r.nodes))
+	for i := range r.queues {
+		r.queues[i].Store(newSendQueue())
+	}
+	r.reserve = semaphore.NewWeighted(stepReserveBytes + deliveryBytes*int64(len(r.nodes)))
+	r.connecting = make(chan struct{}, maxConnecting)
 	if resume := start.Resume; resume != nil {
 		r.resumed = true
 		copy(r.nodes, resume.Nodes)
@@ -186,74 +195,58 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	start.Resume = nil
 	r.start = wire.EncodeInstruction(nil, &start)
 	r.failures.noKill = start.NoKill
-	r.fanout = cmp.Or(start.Fanout, defaultTreeWidth)
 	r.end.Job = r.grant.Job
 	r.end.Attempt = r.grant.Attempt
 	r.end.Step = r.grant.Step
 	return r, nil
 }
 
-// resumeMessage returns the start message that resumes node i's part of the step.
-func (r *stepRun) resumeMessage(i int) ([]byte, error) {
-	r.mu.Lock()
-	position := &api.StepResume{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
-	r.mu.Unlock()
-	position.NoLaunch = r.isLaunching(i) && r.checkEnding(i)
-	r.c.user.decodeMu.Lock()
-	defer r.c.user.decodeMu.Unlock()
-	var start api.StepStart
-	if err := wire.Decode(r.start, &start); err != nil {
+// A step connects to maxConnecting nodes at a time, because thousands of concurrent handshakes would all time out
+// together. A node that takes longer than connectTurn no longer counts.
+const (
+	maxConnecting = 64
+	connectTurn   = 250 * time.Millisecond
+)
+
+// openStream opens a stream to node i, which lasts until ctx is canceled, and sends the start message. If resume is set,
+// it asks the node to resume a step it already has.
+func (r *stepRun) openStream(ctx context.Context, i int, resume bool) (pb.Node_StepClient, error) {
+	conn, release, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
+	if err != nil {
 		return nil, err
 	}
-	start.Resume = position
-	return wire.EncodeInstruction(nil, &start), nil
-}
-
-// openStream opens a stream to node i and sends the start message. If resume is set, it asks the
-// node to resume a step it already has.
-func (r *stepRun) openStream(ctx context.Context, i int, below []uint32, resume bool) (pb.Node_StepClient, func(), error) {
-	conn, done, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
+	context.AfterFunc(ctx, release)
+	r.connecting <- struct{}{}
+	turn := time.AfterFunc(connectTurn, func() { <-r.connecting })
+	codec := grpc.ForceCodecV2(sharingCodec{encoding.GetCodecV2(protocodec.Name)})
+	stream, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, r.c.caller.UID, len(r.start)), codec)
+	if turn.Stop() {
+		<-r.connecting
+	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	stream, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, r.c.caller.UID, len(r.start)))
-	start := r.start
-	if err == nil && resume {
-		start, err = r.resumeMessage(i)
+	first := &pb.StepStreamRequest{Start: r.start, Node: uint32(i)}
+	if resume {
+		r.mu.Lock()
+		first.Resume = &pb.StepPosition{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
+		r.mu.Unlock()
+		first.Resume.NoLaunch = r.isLaunching(i) && r.checkEnding(i)
 	}
-	if err == nil {
-		err = stream.Send(&pb.StepStreamRequest{Start: start, Node: uint32(i), Descendants: below, Fanout: r.fanout})
+	if err := stream.Send(first); err != nil && err != io.EOF { // after io.EOF, Recv returns the cause
+		return nil, err
 	}
-	if err != nil && err != io.EOF { // after io.EOF, Recv returns the cause
-		done()
-		return nil, nil, err
-	}
-	r.linksMu.Lock()
-	defer r.linksMu.Unlock()
-	r.links[i] = stream
-	if r.clientGone.Load() {
-		stream.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{ClientGone: true})})
-	}
-	if r.failures.killed.Load() {
-		stream.Send(newKillRequest())
-	}
-	return stream, done, nil
+	return stream, nil
 }
 
-// startRelay runs relayBranch in the background.
-func (r *stepRun) startRelay(b branch, resume bool, linked func()) {
-	r.relays.Go(func() { r.c.guard(func() { r.relayBranch(b, resume, linked) }) })
-}
-
-// relayBranch relays a branch's events to the client, reconnecting to its head as often as needed. Every stream but
+// relayNode relays the events of node i to the client, reconnecting as often as needed. Every stream but
 // the first resumes the step, because only the node knows whether the launch reached it.
-func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
-	i := b.head
-	defer linked()
+func (r *stepRun) relayNode(i int) {
+	resume := r.resumed
 	began := time.Now()
 	deadline := began.Add(nodeReconnectTimeout)
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; resume = true {
-		responded, err := r.relayStream(&b, resume, linked)
+		responded, err := r.relayStream(i, resume)
 		if err != nil && !responded && time.Until(deadline) < absenceCheckTime && r.queryNode(r.ctx, i).IsAbsent {
 			deadline = time.Now().Add(nodeReconnectTimeout)
 		}
@@ -279,6 +272,13 @@ func (r *stepRun) relayBranch(b branch, resume bool, linked func()) {
 		if !backoff.Wait(r.ctx) {
 			return
 		}
+		r.queues[i].Store(newSendQueue())
+		if r.clientGone.Load() {
+			r.queues[i].Load().put(newDelivery(&api.StepInput{ClientGone: true}))
+		}
+		if r.failures.killed.Load() {
+			r.queues[i].Load().put(newDelivery(&api.StepInput{Signal: uint8(syscall.SIGKILL)}))
+		}
 	}
 }
 
@@ -289,79 +289,43 @@ func (r *stepRun) isLaunching(i int) bool {
 	return r.nodes[i].Ack == 0 && !r.grant.Attach
 }
 
-// relayStream relays a branch's events over one stream. It returns nil once all nodes are done, or
-// an error if the stream breaks. Unfinished nodes below the head are then connected directly,
-// leaving only the head in b. responded reports whether the head sent any event.
-func (r *stepRun) relayStream(b *branch, resume bool, linked func()) (responded bool, err error) {
-	i := b.head
-	below := b.belowSet()
-	isLinked := len(below) == 0
+// relayStream relays the input and the events of node i over one stream. It returns nil once the node is done, or an
+// error if the stream breaks. responded reports whether the node sent any event.
+func (r *stepRun) relayStream(i int, resume bool) (responded bool, err error) {
+	ctx, cancel := r.failures.streamContext(r.ctx, i)
+	queue := r.queues[i].Load()
+	context.AfterFunc(ctx, queue.close)
 	defer func() {
-		linked()
-		for _, n := range slices.Sorted(maps.Keys(below)) {
-			r.reconnectDirectly(n)
-		}
-		b.below = nil
-	}()
-	ctx, cancel, err := r.failures.streamContext(r.ctx, b)
-	if err != nil {
-		return false, err
-	}
-	defer func() {
-		if err != nil { // otherwise dismissNodes still needs the stream
+		if err != nil {
 			cancel()
 		}
 	}()
-	stream, release, err := r.openStream(ctx, i, b.below, resume)
-	if isLinked {
-		linked()
-	}
+	stream, err := r.openStream(ctx, i, resume)
 	if err != nil {
 		return false, err
 	}
-	defer func() {
-		if err != nil {
-			release()
-			return
-		}
-		r.linksMu.Lock()
-		defer r.linksMu.Unlock()
-		r.releases = append(r.releases, release)
-	}()
-	for done := false; !done || len(below) > 0; {
+	go r.c.guard(func() { queue.sendTo(ctx, stream) })
+	for done := false; !done; responded = true {
 		m, err := stream.Recv()
 		if err != nil {
-			if done {
-				err = nil // the head itself has finished
-			}
 			return responded, err
-		}
-		if !isLinked {
-			isLinked = true
-			if !m.Forwarding {
-				r.splitBranch(below)
-			}
-			linked()
-		}
-		if m.Forwarding {
-			continue
 		}
 		var e api.StepEvent
 		if err := wire.DecodeUntrusted(m.Event, &e); err != nil {
 			return responded, fmt.Errorf("malformed event from node: %w", err)
 		}
-		if m.Node != 0 {
-			r.handleRelayed(b.head, m, &e, below)
-			continue
-		}
 		if resume && !responded && e.Lost == "" {
 			r.forwardEvent(i, &api.StepEvent{Reconnected: true})
 		}
-		responded = true
 		r.forwardEvent(i, &e)
-		r.recordIfFinal(i, i, &e)
-		done = done || e.Done || e.Lost != ""
+		done = e.Done || e.Lost != ""
 	}
+	r.finished.Go(func() {
+		defer cancel()
+		for err := error(nil); err == nil; {
+			_, err = stream.Recv()
+		}
+	})
 	return true, nil
 }
 
@@ -374,7 +338,8 @@ func (r *stepRun) forwardEvent(i int, e *api.StepEvent) {
 	if duplicate := r.recordEvent(i, e); duplicate || r.clientGone.Load() {
 		return
 	}
-	canDefer := e.Started != nil || e.Exit != nil || e.Done
+	isPMIReport := e.Fence != nil && e.Fence.Name == "" && e.Fence.Abort == ""
+	canDefer := e.Started != nil || e.Exit != nil || e.Done || isPMIReport
 	if r.c.writeChunk(wire.Encode(nil, e), !canDefer) != nil {
 		go r.leave()
 	}
@@ -397,45 +362,19 @@ func (r *stepRun) flush() {
 	}
 }
 
-// finishedNode is a node whose final event arrived on the stream to head.
-type finishedNode struct{ head, node int }
-
-// recordIfFinal records node i as finished if e is its final event.
-func (r *stepRun) recordIfFinal(head, i int, e *api.StepEvent) {
-	if e.Seq == 0 || !e.Done && e.Lost == "" {
-		return
-	}
-	r.linksMu.Lock()
-	defer r.linksMu.Unlock()
-	r.finished = append(r.finished, finishedNode{head, i})
-}
-
-// dismissTimeout is how long the nodes may take to clean up a step.
-const dismissTimeout = time.Second
+// The nodes may take dismissTimeout, and dismissTimePerNode for each of them, to clean up a step.
+const (
+	dismissTimeout     = time.Second
+	dismissTimePerNode = 5 * time.Millisecond
+)
 
 // dismissNodes acknowledges the nodes' final events and waits until they have cleaned up the step.
 // It is called only after the controllers know how the step ended; until then a node holds on to a
 // terminating job.
 func (r *stepRun) dismissNodes() {
-	r.linksMu.Lock()
-	var heads []pb.Node_StepClient
-	for _, h := range r.finished {
-		s := r.links[h.head]
-		if s.Send(&pb.StepStreamRequest{Input: wire.Encode(nil, &api.StepInput{Node: uint32(h.node), Ack: api.AckAll})}) == nil && !slices.Contains(heads, s) {
-			heads = append(heads, s)
-		}
-	}
-	releases := r.releases
-	r.linksMu.Unlock()
-	defer time.AfterFunc(dismissTimeout, r.cancel).Stop()
-	for _, s := range heads {
-		for err := error(nil); err == nil; {
-			_, err = s.Recv()
-		}
-	}
-	for _, release := range releases {
-		release()
-	}
+	r.broadcast(&api.StepInput{Ack: api.AckAll})
+	defer time.AfterFunc(dismissTimeout+time.Duration(len(r.nodes))*dismissTimePerNode, r.cancel).Stop()
+	r.finished.Wait()
 }
 
 // countSuccess records that a task on node i has exited with status 0.
@@ -475,55 +414,6 @@ func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 		r.end.Add(uint32(i), e.Exit)
 	}
 	return false
-}
-
-// forwardInput forwards the client's messages to the nodes until the client disconnects.
-func (r *stepRun) forwardInput() {
-	defer r.leave()
-	r.linked.Wait() // messages sent before the links are up would be lost
-	r.c.sock.SetReadDeadline(time.Time{})
-	for r.forwardFrame() {
-	}
-}
-
-// forwardFrame forwards one message from the client and reports whether more may follow. A large
-// one waits for its turn, or each of a user's connections could hold api.MaxFrame bytes.
-func (r *stepRun) forwardFrame() bool {
-	length, err := r.c.in.Peek(4)
-	if err != nil {
-		return false
-	}
-	isLarge := binary.BigEndian.Uint32(length) > smallFrameBytes
-	if isLarge {
-		select {
-		case r.c.user.largeInput <- struct{}{}:
-			defer func() { <-r.c.user.largeInput }()
-		case <-r.ctx.Done():
-			return false
-		}
-	}
-	kind, payload, err := api.ReadFrame(r.c.in, nil)
-	if err != nil || kind != api.FrameInput {
-		return false
-	}
-	r.noteTermination(payload)
-	r.broadcast(&pb.StepStreamRequest{Input: payload})
-	if isLarge {
-		// Send returns once a message is queued, but blocks until the one before it has left.
-		r.broadcast(&pb.StepStreamRequest{})
-	}
-	return true
-}
-
-// broadcast sends a message to all connected nodes. relayBranch detects broken streams.
-func (r *stepRun) broadcast(m *pb.StepStreamRequest) {
-	r.linksMu.Lock()
-	defer r.linksMu.Unlock()
-	for _, s := range r.links {
-		if s != nil {
-			s.Send(m)
-		}
-	}
 }
 
 // reportEnd reports the step's result to the controllers. A step with unfinished tasks and no

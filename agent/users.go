@@ -52,7 +52,8 @@ type user struct {
 	calls, large chan struct{}
 	largeInput   chan struct{} // messages of running steps that exceed smallFrameBytes
 	mediumBytes  *semaphore.Weighted
-	decodeMu     sync.Mutex // held while a step's start message is in decoded form, which can be far larger
+	queuedInput  *semaphore.Weighted // see maxUserQueuedBytes
+	decodeMu     sync.Mutex          // held while a step's start message is in decoded form, which can be far larger
 
 	mu          sync.Mutex
 	open        int // open connections; guarded by userTable.mu
@@ -77,6 +78,7 @@ func (t *userTable) connect(uid uint32) *user {
 		t.evictIdle()
 		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls),
 			largeInput: make(chan struct{}, maxUserLargeCalls), mediumBytes: semaphore.NewWeighted(maxUserMediumBytes)}
+		usr.queuedInput = semaphore.NewWeighted(maxUserQueuedBytes)
 		t.all[uid] = usr
 	}
 	if usr.open >= maxUserConnections {

@@ -35,6 +35,8 @@ type NodeActivity struct {
 	// The job's allocation on the node, which the controller fills in.
 	CPUs     uint32 `wire:"6"`
 	MemoryMB uint64 `wire:"7"`
+	// Wait is set if a step on the node is waiting for some of its nodes.
+	Wait *StepWait `wire:"8"`
 }
 
 // RecentUsage is the mean usage of a job on one node during the last minute.
@@ -71,6 +73,7 @@ type WhyActivity struct {
 	MoreSteps   uint32    `wire:"8"`
 	Unreachable string    `wire:"9"`  // hostlist of the nodes that were asked and did not respond
 	Usage       *WhyUsage `wire:"10"` // nil unless it is running and the caller may see its usage
+	Wait        *StepWait `wire:"11"` // set if a step is waiting for some of its nodes
 }
 
 // WhyStep is a running step.

@@ -89,7 +89,7 @@ var (
 	// MethodDiagnoseStep blocks until the nodes of a failed step are checked.
 	MethodDiagnoseStep = Method[*DiagnoseStepRequest, *DiagnoseStepReply]{
 		Name: "step.diagnose", LongPoll: true, Interactive: true, LeaderOnly: true}
-	// MethodRun runs a step. The client continues with StepInput frames.
+	// MethodRun runs a step. The client continues with AddressedInput frames.
 	MethodRun = Method[*StepStart, *StepEvent]{
 		Name: "step.run", LongPoll: true, Interactive: true, ServedByAgent: true}
 	// MethodAdopt moves a login session into a job on the agent's node.

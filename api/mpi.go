@@ -18,18 +18,19 @@ type WorldNode struct {
 
 // Fence is a message of a collective key-value exchange among the nodes of an MPI program. Each
 // node sends its pairs to srun. Once all participants of the named fence have arrived, srun sends
-// the combined pairs to every node.
+// the combined pairs to the recipients.
 type Fence struct {
 	Pairs []string `wire:"1"` // alternating keys and values
 	Name  string   `wire:"2"`
 	Nodes uint32   `wire:"3"` // number of participating nodes; 0 for all
-	// The participants' indexes in World; empty for all, or for the sender alone.
-	Participants []uint32 `wire:"6"`
-	Abort        string   `wire:"4"` // if set, this is a request to abort the program, with the reason
-	More         bool     `wire:"5"` // srun's response continues in another message
+	// Recipients holds indexes into World, and is empty for all nodes. Any other participant gets a response
+	// without pairs.
+	Recipients []uint32 `wire:"6"`
+	Abort      string   `wire:"4"` // if set, this is a request to abort the program, with the reason
+	More       bool     `wire:"5"` // srun's response continues in another message
 
-	// Seq numbers srun's responses, starting at 1. Ack is the Seq of the last response that a node
-	// has received. srun retains a response until all nodes have acknowledged it, and resends it
+	// Seq numbers srun's responses to a node, starting at 1. Ack is the Seq of the last one that the node
+	// has received. srun retains a response until the node has acknowledged it, and resends it
 	// after a lost connection.
 	Seq uint64 `wire:"7"`
 	Ack uint64 `wire:"8"`

@@ -178,23 +178,23 @@ const GrantLifetime = 10 * time.Minute
 // Grant is the credential for a step: it states which user may run how many tasks of which job on
 // which nodes. Nodes accept it because a controller has signed it.
 type Grant struct {
-	Cluster  string      `wire:"1"`
-	Job      job.ID      `wire:"2"`
-	Attempt  uint32      `wire:"3"`
-	Step     job.StepID  `wire:"4"`
-	UID      uint32      `wire:"5"`
-	Expires  job.Time    `wire:"6"` // deadline for launching with this grant
-	Tasks    uint32      `wire:"7"` // total over all nodes
-	Nodes    []GrantNode `wire:"8"`
-	Hidden   bool        `wire:"9"`
-	Attach   bool        `wire:"10"` // permits only attaching to the step's input and output
-	GPUBind  string      `wire:"11"` // --gpu-bind; "" binds according to GrantNode.PerTask
-	KillWait uint32      `wire:"12"` // seconds between SIGTERM and SIGKILL
-	Prolog   string      `wire:"13"` // site program that srun runs before the step; "" for none
-	Epilog   string      `wire:"14"` // site program that srun runs after the step; "" for none
-	MPI      string      `wire:"15"` // default for --mpi; "" for none
-	Ports    job.Ports   `wire:"16"` // reserved for the step
-	JobInfo  GrantJob    `wire:"80"`
+	Cluster  string     `wire:"1"`
+	Job      job.ID     `wire:"2"`
+	Attempt  uint32     `wire:"3"`
+	Step     job.StepID `wire:"4"`
+	UID      uint32     `wire:"5"`
+	Expires  job.Time   `wire:"6"` // deadline for launching with this grant
+	Tasks    uint32     `wire:"7"` // total over all nodes
+	Nodes    GrantNodes `wire:"8"`
+	Hidden   bool       `wire:"9"`
+	Attach   bool       `wire:"10"` // permits only attaching to the step's input and output
+	GPUBind  string     `wire:"11"` // --gpu-bind; "" binds according to GrantNode.PerTask
+	KillWait uint32     `wire:"12"` // seconds between SIGTERM and SIGKILL
+	Prolog   string     `wire:"13"` // site program that srun runs before the step; "" for none
+	Epilog   string     `wire:"14"` // site program that srun runs after the step; "" for none
+	MPI      string     `wire:"15"` // default for --mpi; "" for none
+	Ports    job.Ports  `wire:"16"` // reserved for the step
+	JobInfo  GrantJob   `wire:"80"`
 
 	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
 	KillOnBadExit bool   `wire:"85"`
@@ -332,9 +332,6 @@ type StepStart struct {
 
 	// Stat requests only the tasks' current resource usage. The grant is then an attach grant.
 	Stat bool `wire:"32"`
-	// Fanout is the number of nodes contacted directly; they relay to the others. 0 selects a
-	// suitable default, and DirectNodes contacts all of them.
-	Fanout uint32 `wire:"35"`
 
 	MemBind string `wire:"36"` // --mem-bind
 
@@ -373,14 +370,11 @@ const (
 	StdinNone int32 = -2
 )
 
-// DirectNodes is the StepStart.Fanout that disables relaying: every node is contacted directly.
-const DirectNodes = 1<<32 - 1
-
 // OutputAckBytes is the amount of output that srun receives between acknowledgments to the nodes.
 const OutputAckBytes = 256 << 10
 
-// Flow control windows for standard input: how many bytes srun may send beyond those that all
-// tasks have consumed. The wide window applies once every node has agreed to it (StepInput.Widen).
+// Flow control windows for standard input: how many bytes srun may send to a node beyond those that all
+// of its tasks have consumed. The wide window applies once the node has agreed to it (StepInput.Widen).
 const (
 	InputWindow     = 256 << 10
 	WideInputWindow = 64 << 20
@@ -425,11 +419,44 @@ type StepInput struct {
 	EndReason  uint8  `wire:"6"`  // why Signal terminates the step; reported in its output
 	Fence      *Fence `wire:"7"`  // MPI key-value exchange
 	Offset     uint64 `wire:"8"`  // offset of Data in the input stream
-	Node       uint32 `wire:"9"`  // index of the node that Ack and X11 refer to
-	Ack        uint64 `wire:"10"` // srun has received Node's events up to this sequence number
+	Ack        uint64 `wire:"10"` // srun has received the node's events up to this sequence number
 	ClientGone bool   `wire:"11"` // srun has exited; terminate the tasks
 	Widen      bool   `wire:"12"` // input is stalled; srun requests WideInputWindow
-	X11        []byte `wire:"90"` // frame of the X11 tunnel to Node
+	X11        []byte `wire:"90"` // frame of the node's X11 tunnel
+
+	// Wait replaces what the node tells muster why about the step. It has no nodes once the wait is over.
+	Wait *StepWait `wire:"13"`
+}
+
+// AddressedInput is the payload of a FrameInput, which the agent passes to nodes of the step.
+type AddressedInput struct {
+	To    []Destination `wire:"1"`        // empty for all nodes
+	Input []byte        `wire:"2,nocopy"` // an encoded StepInput
+}
+
+// Destination is a node that receives a StepInput.
+type Destination struct {
+	Node uint32 `wire:"1"` // index into Grant.Nodes
+	// FenceSeq is this node's Fence.Seq. It travels beside the input, so that all nodes can share one encoding of that.
+	FenceSeq uint64 `wire:"2"`
+}
+
+// StepWait names the nodes for which the other nodes of a step are waiting.
+type StepWait struct {
+	Step    job.StepID `wire:"1"`
+	Nodes   string     `wire:"2"` // hostlist, truncated to MaxWaitBytes
+	IsFence bool       `wire:"3"` // they have not reached a fence; otherwise they have not started their tasks
+}
+
+// MaxWaitBytes limits StepWait.Nodes.
+const MaxWaitBytes = 1024
+
+// String returns a phrase such as "waiting for n5 to start tasks".
+func (w *StepWait) String() string {
+	if w.IsFence {
+		return "waiting for " + w.Nodes + " to reach a PMI fence, as in MPI_Init or MPI_Finalize"
+	}
+	return "waiting for " + w.Nodes + " to start tasks"
 }
 
 // Values of StepInput.EndReason.

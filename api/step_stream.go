@@ -14,6 +14,7 @@ type StepStream struct {
 	client *Client
 	conn   *socket // a separate reference, so Send may race with Client.Close
 	buf    []byte
+	input  []byte
 	out    []byte
 }
 
@@ -65,10 +66,12 @@ func (s *StepStream) Next(e *StepEvent) (bool, error) {
 	return false, fmt.Errorf("read step event: %w: kind %d", ErrFrame, kind)
 }
 
-// Send sends input to the tasks. It blocks while they are not consuming input.
-func (s *StepStream) Send(in *StepInput) error {
+// Send sends input to the given nodes, or to all if there are none. It blocks while the agent holds too much of the user's
+// input.
+func (s *StepStream) Send(in *StepInput, to ...Destination) error {
 	var err error
-	if s.out, err = AppendMessage(s.out[:0], FrameInput, in); err != nil {
+	s.input = wire.Encode(s.input[:0], in)
+	if s.out, err = AppendMessage(s.out[:0], FrameInput, &AddressedInput{To: to, Input: s.input}); err != nil {
 		return err
 	}
 	if _, err := s.conn.Write(s.out); err != nil {

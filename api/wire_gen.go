@@ -101,6 +101,12 @@ func (a *AcctQuery) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (a *AddressedInput) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &a.To)
+	coder.BytesNoCopy(2, &a.Input)
+}
+
+// Code implements wire.Message.
 func (a *AdoptReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &a.Job)
 	coder.String(2, &a.Node)
@@ -514,6 +520,12 @@ func (d *DaemonBuild) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *Destination) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &d.Node)
+	coder.Uint64(2, &d.FenceSeq)
+}
+
+// Code implements wire.Message.
 func (d *DiagnoseStepReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &d.FailedNodes)
 }
@@ -593,7 +605,7 @@ func (f *Fence) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &f.Nodes)
 	coder.String(4, &f.Abort)
 	coder.Bool(5, &f.More)
-	wire.Ints(coder, 6, &f.Participants)
+	wire.Ints(coder, 6, &f.Recipients)
 	coder.Uint64(7, &f.Seq)
 	coder.Uint64(8, &f.Ack)
 	wire.Pointer(coder, 9, &f.Client)
@@ -685,7 +697,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &g.UID)
 	wire.Int(coder, 6, &g.Expires)
 	wire.Uint(coder, 7, &g.Tasks)
-	wire.Slice(coder, 8, &g.Nodes)
+	wire.Struct(coder, 8, &g.Nodes)
 	coder.Bool(9, &g.Hidden)
 	coder.Bool(10, &g.Attach)
 	coder.String(11, &g.GPUBind)
@@ -1130,6 +1142,7 @@ func (n *NodeActivity) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &n.Blocked)
 	wire.Uint(coder, 6, &n.CPUs)
 	coder.Uint64(7, &n.MemoryMB)
+	wire.Pointer(coder, 8, &n.Wait)
 }
 
 // Code implements wire.Message.
@@ -1960,10 +1973,10 @@ func (s *StepInput) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &s.EndReason)
 	wire.Pointer(coder, 7, &s.Fence)
 	coder.Uint64(8, &s.Offset)
-	wire.Uint(coder, 9, &s.Node)
 	coder.Uint64(10, &s.Ack)
 	coder.Bool(11, &s.ClientGone)
 	coder.Bool(12, &s.Widen)
+	wire.Pointer(coder, 13, &s.Wait)
 	coder.Bytes(90, &s.X11)
 }
 
@@ -2077,7 +2090,6 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(32, &s.Stat)
 	wire.Pointer(coder, 33, &s.Resume)
 	wire.Pointer(coder, 34, &s.World)
-	wire.Uint(coder, 35, &s.Fanout)
 	coder.String(36, &s.MemBind)
 	wire.Texts(coder, 37, &s.InitialPairs)
 	coder.Bool(38, &s.ShareDevices)
@@ -2090,6 +2102,13 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	wire.Ints(coder, 90, &s.X11Nodes)
 	wire.Pointer(coder, 150, &s.Container)
 	coder.Bool(155, &s.StderrIsTerminal)
+}
+
+// Code implements wire.Message.
+func (s *StepWait) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Step)
+	coder.String(2, &s.Nodes)
+	coder.Bool(3, &s.IsFence)
 }
 
 // Code implements wire.Message.
@@ -2585,6 +2604,7 @@ func (w *WhyActivity) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &w.MoreSteps)
 	coder.String(9, &w.Unreachable)
 	wire.Pointer(coder, 10, &w.Usage)
+	wire.Pointer(coder, 11, &w.Wait)
 }
 
 // Code implements wire.Message.
@@ -2745,4 +2765,12 @@ func (w *WorldNode) Code(coder *wire.Coder) {
 	coder.String(1, &w.Name)
 	wire.Ints(coder, 2, &w.Ranks)
 	wire.Uint(coder, 3, &w.Component)
+}
+
+// Code implements wire.Message.
+func (g *grantRun) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &g.First)
+	wire.Uint(coder, 2, &g.Stride)
+	wire.Texts(coder, 3, &g.Names)
+	wire.Texts(coder, 4, &g.Routes)
 }

@@ -38,15 +38,13 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 		what   string
 		change func(*api.Grant)
 		forged bool
-		below  []uint32 // nodes to be reached through this one
 		want   string
 	}{
-		{"valid grant", func(*api.Grant) {}, false, nil, ""},
-		{"tampered grant", func(*api.Grant) {}, true, nil, "not signed by a controller"},
-		{"a grant for another node", func(g *api.Grant) { g.Nodes[0].Name = "n2" }, false, nil, "is not for node n1"},
-		{"an old grant", func(g *api.Grant) { g.Expires = 1 }, false, nil, "has expired"},
-		{"another user's job", func(g *api.Grant) { g.UID++ }, false, nil, "does not accept steps"},
-		{"more nodes than the step has", func(*api.Grant) {}, false, make([]uint32, 1000), "the step has only 1"},
+		{"valid grant", func(*api.Grant) {}, false, ""},
+		{"tampered grant", func(*api.Grant) {}, true, "not signed by a controller"},
+		{"a grant for another node", func(g *api.Grant) { g.Nodes[0].Name = "n2" }, false, "is not for node n1"},
+		{"an old grant", func(g *api.Grant) { g.Expires = 1 }, false, "has expired"},
+		{"another user's job", func(g *api.Grant) { g.UID++ }, false, "does not accept steps"},
 	} {
 		g := &api.Grant{Job: 1, UID: s.uid, Expires: soon, Tasks: 1, Nodes: []api.GrantNode{{Name: "n1", Tasks: []uint32{0}}}}
 		c.change(g)
@@ -57,7 +55,7 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 			g.UID = 0
 			start.Grant = wire.Encode(nil, g)
 		}
-		got := runStep(t, client, &pb.StepStreamRequest{Start: wire.Encode(nil, start), Descendants: c.below})
+		got := runStep(t, client, &pb.StepStreamRequest{Start: wire.Encode(nil, start)})
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.what, got, c.want)
 		}

@@ -16,8 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/health"
@@ -104,9 +102,6 @@ type Config struct {
 	MaxPIDs uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
-	// DialNode connects to another node of a step and returns a function that releases the
-	// connection. If it is nil, this node does not relay steps to other nodes.
-	DialNode func(name, addr string) (*grpc.ClientConn, func(), error)
 	// RunsStep, if set, reports whether a local process is running a step through the agent, as
 	// srun does.
 	RunsStep func(pid int) bool
@@ -390,7 +385,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Send: n.link.Send, RunsStep: cfg.RunsStep, SavedSettings: *n.machine.SavedSettings(), Log: cfg.Log,
 		Steps: steps.Config{
 			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
-			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify, DialNode: cfg.DialNode,
+			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify,
 			Examiner:  n.examiner,
 			Inventory: n.machine.Inventory, LeaderNow: n.leaderClock.Now, Log: cfg.Log, Panics: cfg.Panics,
 			GPUUsage: func(task shepherd.Key, devices []*pb.AllocatedGres) (peak, current job.TaskGPUUsage) {

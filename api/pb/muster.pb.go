@@ -80,7 +80,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -350,15 +350,12 @@ func (x *ConnectReply) GetData() []byte {
 
 // StepStreamRequest is a message from srun's side to a node that runs a step.
 type StepStreamRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Start []byte                 `protobuf:"bytes,1,opt,name=start" json:"start,omitempty"` // api.StepStart, including a grant signed by a controller
-	Node  uint32                 `protobuf:"varint,2,opt,name=node" json:"node,omitempty"`  // with start: the receiving node's position in the grant
-	Input []byte                 `protobuf:"bytes,3,opt,name=input" json:"input,omitempty"` // api.StepInput
-	// Other nodes of the grant that are reached through the receiving node. It forwards
-	// every message after start to them, and passes their events back.
-	Descendants   []uint32 `protobuf:"varint,4,rep,packed,name=descendants" json:"descendants,omitempty"`
-	Fanout        uint32   `protobuf:"varint,5,opt,name=fanout" json:"fanout,omitempty"`                                   // number of descendants that the receiving node dials directly
-	ClientAddress string   `protobuf:"bytes,6,opt,name=client_address,json=clientAddress" json:"client_address,omitempty"` // address of srun's host, if the sender is another host
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         []byte                 `protobuf:"bytes,1,opt,name=start" json:"start,omitempty"`                        // api.StepStart, including a grant signed by a controller
+	Node          uint32                 `protobuf:"varint,2,opt,name=node" json:"node,omitempty"`                         // with start: the receiving node's position in the grant
+	Input         []byte                 `protobuf:"bytes,3,opt,name=input" json:"input,omitempty"`                        // api.StepInput
+	Resume        *StepPosition          `protobuf:"bytes,4,opt,name=resume" json:"resume,omitempty"`                      // with start: set unless this is the first attempt to launch
+	FenceSeq      uint64                 `protobuf:"varint,5,opt,name=fence_seq,json=fenceSeq" json:"fence_seq,omitempty"` // with input: see api.Destination
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -414,41 +411,92 @@ func (x *StepStreamRequest) GetInput() []byte {
 	return nil
 }
 
-func (x *StepStreamRequest) GetDescendants() []uint32 {
+func (x *StepStreamRequest) GetResume() *StepPosition {
 	if x != nil {
-		return x.Descendants
+		return x.Resume
 	}
 	return nil
 }
 
-func (x *StepStreamRequest) GetFanout() uint32 {
+func (x *StepStreamRequest) GetFenceSeq() uint64 {
 	if x != nil {
-		return x.Fanout
+		return x.FenceSeq
 	}
 	return 0
 }
 
-func (x *StepStreamRequest) GetClientAddress() string {
+// StepPosition is where a node resumes a step. See api.StepResume.
+type StepPosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ack           uint64                 `protobuf:"varint,1,opt,name=ack" json:"ack,omitempty"`
+	InputConsumed uint64                 `protobuf:"varint,2,opt,name=input_consumed,json=inputConsumed" json:"input_consumed,omitempty"`
+	NoLaunch      bool                   `protobuf:"varint,3,opt,name=no_launch,json=noLaunch" json:"no_launch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepPosition) Reset() {
+	*x = StepPosition{}
+	mi := &file_api_pb_muster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepPosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepPosition) ProtoMessage() {}
+
+func (x *StepPosition) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[6]
 	if x != nil {
-		return x.ClientAddress
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
 	}
-	return ""
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepPosition.ProtoReflect.Descriptor instead.
+func (*StepPosition) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *StepPosition) GetAck() uint64 {
+	if x != nil {
+		return x.Ack
+	}
+	return 0
+}
+
+func (x *StepPosition) GetInputConsumed() uint64 {
+	if x != nil {
+		return x.InputConsumed
+	}
+	return 0
+}
+
+func (x *StepPosition) GetNoLaunch() bool {
+	if x != nil {
+		return x.NoLaunch
+	}
+	return false
 }
 
 // StepStreamReply is a message from a node that runs a step to srun's side.
 type StepStreamReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Event         []byte                 `protobuf:"bytes,1,opt,name=event" json:"event,omitempty"`                             // api.StepEvent
-	Node          uint32                 `protobuf:"varint,2,opt,name=node" json:"node,omitempty"`                              // for a descendant's message: its position in the grant, plus one
-	LostReason    string                 `protobuf:"bytes,3,opt,name=lost_reason,json=lostReason" json:"lost_reason,omitempty"` // set when the connection to that descendant has ended
-	Forwarding    bool                   `protobuf:"varint,4,opt,name=forwarding" json:"forwarding,omitempty"`                  // set in the first reply if the node is dialing its descendants
+	Event         []byte                 `protobuf:"bytes,1,opt,name=event" json:"event,omitempty"` // api.StepEvent
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StepStreamReply) Reset() {
 	*x = StepStreamReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[6]
+	mi := &file_api_pb_muster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +508,7 @@ func (x *StepStreamReply) String() string {
 func (*StepStreamReply) ProtoMessage() {}
 
 func (x *StepStreamReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[6]
+	mi := &file_api_pb_muster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +521,7 @@ func (x *StepStreamReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStreamReply.ProtoReflect.Descriptor instead.
 func (*StepStreamReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{6}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StepStreamReply) GetEvent() []byte {
@@ -481,27 +529,6 @@ func (x *StepStreamReply) GetEvent() []byte {
 		return x.Event
 	}
 	return nil
-}
-
-func (x *StepStreamReply) GetNode() uint32 {
-	if x != nil {
-		return x.Node
-	}
-	return 0
-}
-
-func (x *StepStreamReply) GetLostReason() string {
-	if x != nil {
-		return x.LostReason
-	}
-	return ""
-}
-
-func (x *StepStreamReply) GetForwarding() bool {
-	if x != nil {
-		return x.Forwarding
-	}
-	return false
 }
 
 // CallRequest is one client RPC.
@@ -517,7 +544,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[7]
+	mi := &file_api_pb_muster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -529,7 +556,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[7]
+	mi := &file_api_pb_muster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -542,7 +569,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{7}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CallRequest) GetCall() []byte {
@@ -584,7 +611,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[8]
+	mi := &file_api_pb_muster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +623,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[8]
+	mi := &file_api_pb_muster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +636,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{8}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CallReply) GetChunk() []byte {
@@ -636,7 +663,7 @@ type CallBatch struct {
 
 func (x *CallBatch) Reset() {
 	*x = CallBatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[9]
+	mi := &file_api_pb_muster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -648,7 +675,7 @@ func (x *CallBatch) String() string {
 func (*CallBatch) ProtoMessage() {}
 
 func (x *CallBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[9]
+	mi := &file_api_pb_muster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -661,7 +688,7 @@ func (x *CallBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallBatch.ProtoReflect.Descriptor instead.
 func (*CallBatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{9}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CallBatch) GetCalls() []*BatchedCall {
@@ -682,7 +709,7 @@ type BatchedCall struct {
 
 func (x *BatchedCall) Reset() {
 	*x = BatchedCall{}
-	mi := &file_api_pb_muster_proto_msgTypes[10]
+	mi := &file_api_pb_muster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -694,7 +721,7 @@ func (x *BatchedCall) String() string {
 func (*BatchedCall) ProtoMessage() {}
 
 func (x *BatchedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[10]
+	mi := &file_api_pb_muster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -707,7 +734,7 @@ func (x *BatchedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchedCall.ProtoReflect.Descriptor instead.
 func (*BatchedCall) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{10}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BatchedCall) GetId() uint64 {
@@ -734,7 +761,7 @@ type CallResultBatch struct {
 
 func (x *CallResultBatch) Reset() {
 	*x = CallResultBatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[11]
+	mi := &file_api_pb_muster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +773,7 @@ func (x *CallResultBatch) String() string {
 func (*CallResultBatch) ProtoMessage() {}
 
 func (x *CallResultBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[11]
+	mi := &file_api_pb_muster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +786,7 @@ func (x *CallResultBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallResultBatch.ProtoReflect.Descriptor instead.
 func (*CallResultBatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{11}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CallResultBatch) GetResults() []*CallResult {
@@ -780,7 +807,7 @@ type CallResult struct {
 
 func (x *CallResult) Reset() {
 	*x = CallResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[12]
+	mi := &file_api_pb_muster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +819,7 @@ func (x *CallResult) String() string {
 func (*CallResult) ProtoMessage() {}
 
 func (x *CallResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[12]
+	mi := &file_api_pb_muster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +832,7 @@ func (x *CallResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallResult.ProtoReflect.Descriptor instead.
 func (*CallResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{12}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CallResult) GetId() uint64 {
@@ -832,7 +859,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[13]
+	mi := &file_api_pb_muster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +871,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[13]
+	mi := &file_api_pb_muster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +884,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{13}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BlobRequest) GetHash() []byte {
@@ -877,7 +904,7 @@ type BlobChunk struct {
 
 func (x *BlobChunk) Reset() {
 	*x = BlobChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[14]
+	mi := &file_api_pb_muster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +916,7 @@ func (x *BlobChunk) String() string {
 func (*BlobChunk) ProtoMessage() {}
 
 func (x *BlobChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[14]
+	mi := &file_api_pb_muster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +929,7 @@ func (x *BlobChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobChunk.ProtoReflect.Descriptor instead.
 func (*BlobChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{14}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BlobChunk) GetData() []byte {
@@ -924,7 +951,7 @@ type LedgerRequest struct {
 
 func (x *LedgerRequest) Reset() {
 	*x = LedgerRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[15]
+	mi := &file_api_pb_muster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -936,7 +963,7 @@ func (x *LedgerRequest) String() string {
 func (*LedgerRequest) ProtoMessage() {}
 
 func (x *LedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[15]
+	mi := &file_api_pb_muster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -949,7 +976,7 @@ func (x *LedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerRequest.ProtoReflect.Descriptor instead.
 func (*LedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{15}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LedgerRequest) GetFirst() uint64 {
@@ -977,7 +1004,7 @@ type LedgerChunk struct {
 
 func (x *LedgerChunk) Reset() {
 	*x = LedgerChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[16]
+	mi := &file_api_pb_muster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1016,7 @@ func (x *LedgerChunk) String() string {
 func (*LedgerChunk) ProtoMessage() {}
 
 func (x *LedgerChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[16]
+	mi := &file_api_pb_muster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1029,7 @@ func (x *LedgerChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerChunk.ProtoReflect.Descriptor instead.
 func (*LedgerChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{16}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LedgerChunk) GetFirst() uint64 {
@@ -1028,7 +1055,7 @@ type PlansRequest struct {
 
 func (x *PlansRequest) Reset() {
 	*x = PlansRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[17]
+	mi := &file_api_pb_muster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1040,7 +1067,7 @@ func (x *PlansRequest) String() string {
 func (*PlansRequest) ProtoMessage() {}
 
 func (x *PlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[17]
+	mi := &file_api_pb_muster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1053,7 +1080,7 @@ func (x *PlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlansRequest.ProtoReflect.Descriptor instead.
 func (*PlansRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{17}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{18}
 }
 
 // PlansReply carries either diagnoses or the leader's progress (index and now_ms).
@@ -1071,7 +1098,7 @@ type PlansReply struct {
 
 func (x *PlansReply) Reset() {
 	*x = PlansReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[18]
+	mi := &file_api_pb_muster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1083,7 +1110,7 @@ func (x *PlansReply) String() string {
 func (*PlansReply) ProtoMessage() {}
 
 func (x *PlansReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[18]
+	mi := &file_api_pb_muster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1096,7 +1123,7 @@ func (x *PlansReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlansReply.ProtoReflect.Descriptor instead.
 func (*PlansReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{18}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlansReply) GetDiagnoses() []byte {
@@ -1143,7 +1170,7 @@ type IndexRequest struct {
 
 func (x *IndexRequest) Reset() {
 	*x = IndexRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[19]
+	mi := &file_api_pb_muster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1182,7 @@ func (x *IndexRequest) String() string {
 func (*IndexRequest) ProtoMessage() {}
 
 func (x *IndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[19]
+	mi := &file_api_pb_muster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1195,7 @@ func (x *IndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexRequest.ProtoReflect.Descriptor instead.
 func (*IndexRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{19}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{20}
 }
 
 // IndexReply holds the leader's read index.
@@ -1181,7 +1208,7 @@ type IndexReply struct {
 
 func (x *IndexReply) Reset() {
 	*x = IndexReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[20]
+	mi := &file_api_pb_muster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1220,7 @@ func (x *IndexReply) String() string {
 func (*IndexReply) ProtoMessage() {}
 
 func (x *IndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[20]
+	mi := &file_api_pb_muster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1233,7 @@ func (x *IndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexReply.ProtoReflect.Descriptor instead.
 func (*IndexReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{20}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *IndexReply) GetIndex() uint64 {
@@ -1226,7 +1253,7 @@ type HashesRequest struct {
 
 func (x *HashesRequest) Reset() {
 	*x = HashesRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[21]
+	mi := &file_api_pb_muster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1238,7 +1265,7 @@ func (x *HashesRequest) String() string {
 func (*HashesRequest) ProtoMessage() {}
 
 func (x *HashesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[21]
+	mi := &file_api_pb_muster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1251,7 +1278,7 @@ func (x *HashesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashesRequest.ProtoReflect.Descriptor instead.
 func (*HashesRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{21}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HashesRequest) GetIndexes() []uint64 {
@@ -1275,7 +1302,7 @@ type HashesReply struct {
 
 func (x *HashesReply) Reset() {
 	*x = HashesReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[22]
+	mi := &file_api_pb_muster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1287,7 +1314,7 @@ func (x *HashesReply) String() string {
 func (*HashesReply) ProtoMessage() {}
 
 func (x *HashesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[22]
+	mi := &file_api_pb_muster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1300,7 +1327,7 @@ func (x *HashesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashesReply.ProtoReflect.Descriptor instead.
 func (*HashesReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{22}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HashesReply) GetHashes() []*StateHash {
@@ -1342,7 +1369,7 @@ type StateHash struct {
 
 func (x *StateHash) Reset() {
 	*x = StateHash{}
-	mi := &file_api_pb_muster_proto_msgTypes[23]
+	mi := &file_api_pb_muster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1354,7 +1381,7 @@ func (x *StateHash) String() string {
 func (*StateHash) ProtoMessage() {}
 
 func (x *StateHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[23]
+	mi := &file_api_pb_muster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1367,7 +1394,7 @@ func (x *StateHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHash.ProtoReflect.Descriptor instead.
 func (*StateHash) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{23}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StateHash) GetIndex() uint64 {
@@ -1399,7 +1426,7 @@ type FromNode struct {
 
 func (x *FromNode) Reset() {
 	*x = FromNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[24]
+	mi := &file_api_pb_muster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1438,7 @@ func (x *FromNode) String() string {
 func (*FromNode) ProtoMessage() {}
 
 func (x *FromNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[24]
+	mi := &file_api_pb_muster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1451,7 @@ func (x *FromNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromNode.ProtoReflect.Descriptor instead.
 func (*FromNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{24}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FromNode) GetHello() *Hello {
@@ -1505,7 +1532,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_api_pb_muster_proto_msgTypes[25]
+	mi := &file_api_pb_muster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1544,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[25]
+	mi := &file_api_pb_muster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1557,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{25}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Hello) GetName() string {
@@ -1729,7 +1756,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_api_pb_muster_proto_msgTypes[26]
+	mi := &file_api_pb_muster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +1768,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[26]
+	mi := &file_api_pb_muster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +1781,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{26}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Inventory) GetBoards() uint32 {
@@ -1853,7 +1880,7 @@ type NIC struct {
 
 func (x *NIC) Reset() {
 	*x = NIC{}
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1865,7 +1892,7 @@ func (x *NIC) String() string {
 func (*NIC) ProtoMessage() {}
 
 func (x *NIC) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1878,7 +1905,7 @@ func (x *NIC) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NIC.ProtoReflect.Descriptor instead.
 func (*NIC) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NIC) GetName() string {
@@ -1918,7 +1945,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1930,7 +1957,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1943,7 +1970,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Device) GetName() string {
@@ -2006,7 +2033,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2045,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2058,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Attempt) GetJob() uint32 {
@@ -2069,7 +2096,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2108,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2121,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Heartbeat) GetSeq() uint64 {
@@ -2178,7 +2205,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2217,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2230,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AttemptUsage) GetAttempt() *Attempt {
@@ -2237,7 +2264,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2249,7 +2276,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2262,7 +2289,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Usage) GetUserUs() uint64 {
@@ -2363,7 +2390,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2402,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2415,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Report) GetNumber() uint64 {
@@ -2628,7 +2655,7 @@ type UnsavedResults struct {
 
 func (x *UnsavedResults) Reset() {
 	*x = UnsavedResults{}
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2667,7 @@ func (x *UnsavedResults) String() string {
 func (*UnsavedResults) ProtoMessage() {}
 
 func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2680,7 @@ func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsavedResults.ProtoReflect.Descriptor instead.
 func (*UnsavedResults) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UnsavedResults) GetCause() string {
@@ -2695,7 +2722,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2734,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2747,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -2762,7 +2789,7 @@ type ToNode struct {
 
 func (x *ToNode) Reset() {
 	*x = ToNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2774,7 +2801,7 @@ func (x *ToNode) String() string {
 func (*ToNode) ProtoMessage() {}
 
 func (x *ToNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2787,7 +2814,7 @@ func (x *ToNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToNode.ProtoReflect.Descriptor instead.
 func (*ToNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ToNode) GetTerm() uint64 {
@@ -2891,7 +2918,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2903,7 +2930,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2916,7 +2943,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Absence) GetGrantedNs() int64 {
@@ -2938,7 +2965,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +2977,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +2990,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Revocation) GetRole() string {
@@ -3021,7 +3048,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3060,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3073,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -3361,7 +3388,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3373,7 +3400,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3386,7 +3413,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -3401,7 +3428,7 @@ type GPUReset struct {
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3413,7 +3440,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3426,7 +3453,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -3467,7 +3494,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3479,7 +3506,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3492,7 +3519,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3567,7 +3594,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3606,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +3619,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -3655,7 +3682,7 @@ type OutputMatch struct {
 
 func (x *OutputMatch) Reset() {
 	*x = OutputMatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3694,7 @@ func (x *OutputMatch) String() string {
 func (*OutputMatch) ProtoMessage() {}
 
 func (x *OutputMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3707,7 @@ func (x *OutputMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputMatch.ProtoReflect.Descriptor instead.
 func (*OutputMatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OutputMatch) GetOffset() int64 {
@@ -3708,7 +3735,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3720,7 +3747,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3733,7 +3760,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3768,7 +3795,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3807,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3820,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3873,7 +3900,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3885,7 +3912,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3898,7 +3925,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3947,7 +3974,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3959,7 +3986,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3972,7 +3999,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -4001,7 +4028,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4013,7 +4040,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4026,7 +4053,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -4073,7 +4100,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4085,7 +4112,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4098,7 +4125,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -4346,7 +4373,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4358,7 +4385,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4371,7 +4398,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -4391,7 +4418,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4403,7 +4430,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4416,7 +4443,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -4437,7 +4464,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4449,7 +4476,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4462,7 +4489,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -4492,7 +4519,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4504,7 +4531,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4517,7 +4544,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -4563,7 +4590,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4602,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4588,7 +4615,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -4644,7 +4671,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4656,7 +4683,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4669,7 +4696,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Inspection) GetText() []byte {
@@ -4699,7 +4726,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4711,7 +4738,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4724,7 +4751,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4767,7 +4794,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4779,7 +4806,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4792,7 +4819,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4827,7 +4854,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4839,7 +4866,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4852,7 +4879,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4882,7 +4909,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4894,7 +4921,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4907,7 +4934,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -4951,7 +4978,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4963,7 +4990,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4976,7 +5003,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -5022,7 +5049,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +5061,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +5074,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -5098,7 +5125,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5110,7 +5137,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5123,7 +5150,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -5185,7 +5212,7 @@ type ServiceState struct {
 
 func (x *ServiceState) Reset() {
 	*x = ServiceState{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5197,7 +5224,7 @@ func (x *ServiceState) String() string {
 func (*ServiceState) ProtoMessage() {}
 
 func (x *ServiceState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5210,7 +5237,7 @@ func (x *ServiceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
 func (*ServiceState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ServiceState) GetDrained() bool {
@@ -5244,7 +5271,7 @@ type DesiredAttempt struct {
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5256,7 +5283,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5269,7 +5296,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5368,7 +5395,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5380,7 +5407,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5393,7 +5420,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -5431,7 +5458,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5443,7 +5470,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5456,7 +5483,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5497,7 +5524,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5509,7 +5536,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5522,7 +5549,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5543,7 +5570,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5555,7 +5582,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5568,7 +5595,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5598,7 +5625,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5610,7 +5637,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5623,7 +5650,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5676,7 +5703,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5688,7 +5715,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5701,7 +5728,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -5812,7 +5839,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5824,7 +5851,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5837,7 +5864,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6055,7 +6082,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6067,7 +6094,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6080,7 +6107,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6117,7 +6144,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6129,7 +6156,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6142,7 +6169,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6183,7 +6210,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6195,7 +6222,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6208,7 +6235,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6235,7 +6262,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6274,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6287,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6322,7 +6349,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6334,7 +6361,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6347,7 +6374,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6372,7 +6399,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6411,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6424,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6461,7 +6488,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6473,7 +6500,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6486,7 +6513,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6563,7 +6590,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6575,7 +6602,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6588,7 +6615,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6616,7 +6643,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6628,7 +6655,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6641,7 +6668,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6690,7 +6717,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6702,7 +6729,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6715,7 +6742,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6888,7 +6915,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6900,7 +6927,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6913,7 +6940,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -6979,7 +7006,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6991,7 +7018,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7004,7 +7031,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7047,7 +7074,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7059,7 +7086,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7072,7 +7099,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7113,7 +7140,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7125,7 +7152,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7138,7 +7165,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7210,7 +7237,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7222,7 +7249,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7235,7 +7262,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7278,7 +7305,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7290,7 +7317,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7303,7 +7330,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7344,7 +7371,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7356,7 +7383,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7369,7 +7396,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7444,7 +7471,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7456,7 +7483,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7469,7 +7496,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7518,7 +7545,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7530,7 +7557,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7543,7 +7570,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7571,7 +7598,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7583,7 +7610,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7596,7 +7623,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7632,22 +7659,19 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\"\"\n" +
 	"\fConnectReply\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xb4\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\x9e\x01\n" +
 	"\x11StepStreamRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\fR\x05start\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\rR\x04node\x12\x14\n" +
-	"\x05input\x18\x03 \x01(\fR\x05input\x12 \n" +
-	"\vdescendants\x18\x04 \x03(\rR\vdescendants\x12\x16\n" +
-	"\x06fanout\x18\x05 \x01(\rR\x06fanout\x12%\n" +
-	"\x0eclient_address\x18\x06 \x01(\tR\rclientAddress\"|\n" +
+	"\x05input\x18\x03 \x01(\fR\x05input\x12,\n" +
+	"\x06resume\x18\x04 \x01(\v2\x14.muster.StepPositionR\x06resume\x12\x1b\n" +
+	"\tfence_seq\x18\x05 \x01(\x04R\bfenceSeq\"d\n" +
+	"\fStepPosition\x12\x10\n" +
+	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12%\n" +
+	"\x0einput_consumed\x18\x02 \x01(\x04R\rinputConsumed\x12\x1b\n" +
+	"\tno_launch\x18\x03 \x01(\bR\bnoLaunch\"'\n" +
 	"\x0fStepStreamReply\x12\x14\n" +
-	"\x05event\x18\x01 \x01(\fR\x05event\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\rR\x04node\x12\x1f\n" +
-	"\vlost_reason\x18\x03 \x01(\tR\n" +
-	"lostReason\x12\x1e\n" +
-	"\n" +
-	"forwarding\x18\x04 \x01(\bR\n" +
-	"forwarding\"r\n" +
+	"\x05event\x18\x01 \x01(\fR\x05event\"r\n" +
 	"\vCallRequest\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\fR\x04call\x12\x16\n" +
 	"\x06caller\x18\x02 \x01(\fR\x06caller\x12\x12\n" +
@@ -8305,7 +8329,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 93)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8314,229 +8338,231 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ConnectRequest)(nil),     // 4: muster.ConnectRequest
 	(*ConnectReply)(nil),       // 5: muster.ConnectReply
 	(*StepStreamRequest)(nil),  // 6: muster.StepStreamRequest
-	(*StepStreamReply)(nil),    // 7: muster.StepStreamReply
-	(*CallRequest)(nil),        // 8: muster.CallRequest
-	(*CallReply)(nil),          // 9: muster.CallReply
-	(*CallBatch)(nil),          // 10: muster.CallBatch
-	(*BatchedCall)(nil),        // 11: muster.BatchedCall
-	(*CallResultBatch)(nil),    // 12: muster.CallResultBatch
-	(*CallResult)(nil),         // 13: muster.CallResult
-	(*BlobRequest)(nil),        // 14: muster.BlobRequest
-	(*BlobChunk)(nil),          // 15: muster.BlobChunk
-	(*LedgerRequest)(nil),      // 16: muster.LedgerRequest
-	(*LedgerChunk)(nil),        // 17: muster.LedgerChunk
-	(*PlansRequest)(nil),       // 18: muster.PlansRequest
-	(*PlansReply)(nil),         // 19: muster.PlansReply
-	(*IndexRequest)(nil),       // 20: muster.IndexRequest
-	(*IndexReply)(nil),         // 21: muster.IndexReply
-	(*HashesRequest)(nil),      // 22: muster.HashesRequest
-	(*HashesReply)(nil),        // 23: muster.HashesReply
-	(*StateHash)(nil),          // 24: muster.StateHash
-	(*FromNode)(nil),           // 25: muster.FromNode
-	(*Hello)(nil),              // 26: muster.Hello
-	(*Inventory)(nil),          // 27: muster.Inventory
-	(*NIC)(nil),                // 28: muster.NIC
-	(*Device)(nil),             // 29: muster.Device
-	(*Attempt)(nil),            // 30: muster.Attempt
-	(*Heartbeat)(nil),          // 31: muster.Heartbeat
-	(*AttemptUsage)(nil),       // 32: muster.AttemptUsage
-	(*Usage)(nil),              // 33: muster.Usage
-	(*Report)(nil),             // 34: muster.Report
-	(*UnsavedResults)(nil),     // 35: muster.UnsavedResults
-	(*SignalResult)(nil),       // 36: muster.SignalResult
-	(*ToNode)(nil),             // 37: muster.ToNode
-	(*Absence)(nil),            // 38: muster.Absence
-	(*Revocation)(nil),         // 39: muster.Revocation
-	(*NodeCommand)(nil),        // 40: muster.NodeCommand
-	(*Empty)(nil),              // 41: muster.Empty
-	(*GPUReset)(nil),           // 42: muster.GPUReset
-	(*OutputRequest)(nil),      // 43: muster.OutputRequest
-	(*OutputChunk)(nil),        // 44: muster.OutputChunk
-	(*OutputMatch)(nil),        // 45: muster.OutputMatch
-	(*UsageHistory)(nil),       // 46: muster.UsageHistory
-	(*UsagePoint)(nil),         // 47: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 48: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 49: muster.CacheCommand
-	(*FailureCheck)(nil),       // 50: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 51: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 52: muster.NodeSteps
-	(*LogLines)(nil),           // 53: muster.LogLines
-	(*ProgressQuery)(nil),      // 54: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 55: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 56: muster.InspectionRequest
-	(*Inspection)(nil),         // 57: muster.Inspection
-	(*SuspectProcess)(nil),     // 58: muster.SuspectProcess
-	(*HangReport)(nil),         // 59: muster.HangReport
-	(*LogLine)(nil),            // 60: muster.LogLine
-	(*NodeStep)(nil),           // 61: muster.NodeStep
-	(*Process)(nil),            // 62: muster.Process
-	(*NodeConfig)(nil),         // 63: muster.NodeConfig
-	(*DesiredState)(nil),       // 64: muster.DesiredState
-	(*ServiceState)(nil),       // 65: muster.ServiceState
-	(*DesiredAttempt)(nil),     // 66: muster.DesiredAttempt
-	(*Warning)(nil),            // 67: muster.Warning
-	(*NodeList)(nil),           // 68: muster.NodeList
-	(*EpilogEnv)(nil),          // 69: muster.EpilogEnv
-	(*Reboot)(nil),             // 70: muster.Reboot
-	(*Notice)(nil),             // 71: muster.Notice
-	(*Termination)(nil),        // 72: muster.Termination
-	(*Launch)(nil),             // 73: muster.Launch
-	(*Endpoint)(nil),           // 74: muster.Endpoint
-	(*ListenerReport)(nil),     // 75: muster.ListenerReport
-	(*ProfileFile)(nil),        // 76: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 77: muster.ProgressWatch
-	(*Preflight)(nil),          // 78: muster.Preflight
-	(*Scratch)(nil),            // 79: muster.Scratch
-	(*Staging)(nil),            // 80: muster.Staging
-	(*Dataset)(nil),            // 81: muster.Dataset
-	(*Copy)(nil),               // 82: muster.Copy
-	(*JobInfo)(nil),            // 83: muster.JobInfo
-	(*HetComponent)(nil),       // 84: muster.HetComponent
-	(*BatchScript)(nil),        // 85: muster.BatchScript
-	(*AllocatedNode)(nil),      // 86: muster.AllocatedNode
-	(*NodeResources)(nil),      // 87: muster.NodeResources
-	(*AllocatedGres)(nil),      // 88: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 89: muster.WarningSignal
-	(*Signal)(nil),             // 90: muster.Signal
-	(*RelayRequest)(nil),       // 91: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 92: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 93: muster.RelayReply
+	(*StepPosition)(nil),       // 7: muster.StepPosition
+	(*StepStreamReply)(nil),    // 8: muster.StepStreamReply
+	(*CallRequest)(nil),        // 9: muster.CallRequest
+	(*CallReply)(nil),          // 10: muster.CallReply
+	(*CallBatch)(nil),          // 11: muster.CallBatch
+	(*BatchedCall)(nil),        // 12: muster.BatchedCall
+	(*CallResultBatch)(nil),    // 13: muster.CallResultBatch
+	(*CallResult)(nil),         // 14: muster.CallResult
+	(*BlobRequest)(nil),        // 15: muster.BlobRequest
+	(*BlobChunk)(nil),          // 16: muster.BlobChunk
+	(*LedgerRequest)(nil),      // 17: muster.LedgerRequest
+	(*LedgerChunk)(nil),        // 18: muster.LedgerChunk
+	(*PlansRequest)(nil),       // 19: muster.PlansRequest
+	(*PlansReply)(nil),         // 20: muster.PlansReply
+	(*IndexRequest)(nil),       // 21: muster.IndexRequest
+	(*IndexReply)(nil),         // 22: muster.IndexReply
+	(*HashesRequest)(nil),      // 23: muster.HashesRequest
+	(*HashesReply)(nil),        // 24: muster.HashesReply
+	(*StateHash)(nil),          // 25: muster.StateHash
+	(*FromNode)(nil),           // 26: muster.FromNode
+	(*Hello)(nil),              // 27: muster.Hello
+	(*Inventory)(nil),          // 28: muster.Inventory
+	(*NIC)(nil),                // 29: muster.NIC
+	(*Device)(nil),             // 30: muster.Device
+	(*Attempt)(nil),            // 31: muster.Attempt
+	(*Heartbeat)(nil),          // 32: muster.Heartbeat
+	(*AttemptUsage)(nil),       // 33: muster.AttemptUsage
+	(*Usage)(nil),              // 34: muster.Usage
+	(*Report)(nil),             // 35: muster.Report
+	(*UnsavedResults)(nil),     // 36: muster.UnsavedResults
+	(*SignalResult)(nil),       // 37: muster.SignalResult
+	(*ToNode)(nil),             // 38: muster.ToNode
+	(*Absence)(nil),            // 39: muster.Absence
+	(*Revocation)(nil),         // 40: muster.Revocation
+	(*NodeCommand)(nil),        // 41: muster.NodeCommand
+	(*Empty)(nil),              // 42: muster.Empty
+	(*GPUReset)(nil),           // 43: muster.GPUReset
+	(*OutputRequest)(nil),      // 44: muster.OutputRequest
+	(*OutputChunk)(nil),        // 45: muster.OutputChunk
+	(*OutputMatch)(nil),        // 46: muster.OutputMatch
+	(*UsageHistory)(nil),       // 47: muster.UsageHistory
+	(*UsagePoint)(nil),         // 48: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 49: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 50: muster.CacheCommand
+	(*FailureCheck)(nil),       // 51: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 52: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 53: muster.NodeSteps
+	(*LogLines)(nil),           // 54: muster.LogLines
+	(*ProgressQuery)(nil),      // 55: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 56: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 57: muster.InspectionRequest
+	(*Inspection)(nil),         // 58: muster.Inspection
+	(*SuspectProcess)(nil),     // 59: muster.SuspectProcess
+	(*HangReport)(nil),         // 60: muster.HangReport
+	(*LogLine)(nil),            // 61: muster.LogLine
+	(*NodeStep)(nil),           // 62: muster.NodeStep
+	(*Process)(nil),            // 63: muster.Process
+	(*NodeConfig)(nil),         // 64: muster.NodeConfig
+	(*DesiredState)(nil),       // 65: muster.DesiredState
+	(*ServiceState)(nil),       // 66: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 67: muster.DesiredAttempt
+	(*Warning)(nil),            // 68: muster.Warning
+	(*NodeList)(nil),           // 69: muster.NodeList
+	(*EpilogEnv)(nil),          // 70: muster.EpilogEnv
+	(*Reboot)(nil),             // 71: muster.Reboot
+	(*Notice)(nil),             // 72: muster.Notice
+	(*Termination)(nil),        // 73: muster.Termination
+	(*Launch)(nil),             // 74: muster.Launch
+	(*Endpoint)(nil),           // 75: muster.Endpoint
+	(*ListenerReport)(nil),     // 76: muster.ListenerReport
+	(*ProfileFile)(nil),        // 77: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 78: muster.ProgressWatch
+	(*Preflight)(nil),          // 79: muster.Preflight
+	(*Scratch)(nil),            // 80: muster.Scratch
+	(*Staging)(nil),            // 81: muster.Staging
+	(*Dataset)(nil),            // 82: muster.Dataset
+	(*Copy)(nil),               // 83: muster.Copy
+	(*JobInfo)(nil),            // 84: muster.JobInfo
+	(*HetComponent)(nil),       // 85: muster.HetComponent
+	(*BatchScript)(nil),        // 86: muster.BatchScript
+	(*AllocatedNode)(nil),      // 87: muster.AllocatedNode
+	(*NodeResources)(nil),      // 88: muster.NodeResources
+	(*AllocatedGres)(nil),      // 89: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 90: muster.WarningSignal
+	(*Signal)(nil),             // 91: muster.Signal
+	(*RelayRequest)(nil),       // 92: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 93: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 94: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
-	39,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	30,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
-	2,   // 3: muster.CallRequest.build:type_name -> muster.Build
-	11,  // 4: muster.CallBatch.calls:type_name -> muster.BatchedCall
-	8,   // 5: muster.BatchedCall.request:type_name -> muster.CallRequest
-	13,  // 6: muster.CallResultBatch.results:type_name -> muster.CallResult
-	9,   // 7: muster.CallResult.replies:type_name -> muster.CallReply
-	24,  // 8: muster.HashesReply.hashes:type_name -> muster.StateHash
-	26,  // 9: muster.FromNode.hello:type_name -> muster.Hello
-	31,  // 10: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	34,  // 11: muster.FromNode.report:type_name -> muster.Report
-	36,  // 12: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	51,  // 13: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
-	2,   // 14: muster.Hello.build:type_name -> muster.Build
-	27,  // 15: muster.Hello.inventory:type_name -> muster.Inventory
-	30,  // 16: muster.Hello.running:type_name -> muster.Attempt
-	29,  // 17: muster.Inventory.devices:type_name -> muster.Device
-	28,  // 18: muster.Inventory.nics:type_name -> muster.NIC
-	30,  // 19: muster.Heartbeat.running:type_name -> muster.Attempt
-	32,  // 20: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	30,  // 21: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	33,  // 22: muster.AttemptUsage.usage:type_name -> muster.Usage
-	30,  // 23: muster.Report.attempt:type_name -> muster.Attempt
-	33,  // 24: muster.Report.usage:type_name -> muster.Usage
-	35,  // 25: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	75,  // 26: muster.Report.listener:type_name -> muster.ListenerReport
-	63,  // 27: muster.ToNode.config:type_name -> muster.NodeConfig
-	64,  // 28: muster.ToNode.desired:type_name -> muster.DesiredState
-	90,  // 29: muster.ToNode.signal:type_name -> muster.Signal
-	40,  // 30: muster.ToNode.command:type_name -> muster.NodeCommand
-	39,  // 31: muster.ToNode.revoked:type_name -> muster.Revocation
-	38,  // 32: muster.ToNode.absence:type_name -> muster.Absence
-	41,  // 33: muster.NodeCommand.ping:type_name -> muster.Empty
-	41,  // 34: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	41,  // 35: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	41,  // 36: muster.NodeCommand.health_check:type_name -> muster.Empty
-	50,  // 37: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	73,  // 38: muster.NodeCommand.preflight:type_name -> muster.Launch
-	42,  // 39: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	54,  // 40: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	56,  // 41: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	59,  // 42: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	49,  // 43: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	43,  // 44: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	30,  // 45: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	30,  // 46: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	30,  // 47: muster.NodeCommand.activity:type_name -> muster.Attempt
-	41,  // 48: muster.NodeCommand.bundle:type_name -> muster.Empty
-	0,   // 49: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	45,  // 50: muster.OutputChunk.matches:type_name -> muster.OutputMatch
-	44,  // 51: muster.OutputChunk.files:type_name -> muster.OutputChunk
-	47,  // 52: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	48,  // 53: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	30,  // 54: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	52,  // 55: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	53,  // 56: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	55,  // 57: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	57,  // 58: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	44,  // 59: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	46,  // 60: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	61,  // 61: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	60,  // 62: muster.LogLines.lines:type_name -> muster.LogLine
-	30,  // 63: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	30,  // 64: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	58,  // 65: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	30,  // 66: muster.HangReport.attempt:type_name -> muster.Attempt
-	30,  // 67: muster.NodeStep.attempt:type_name -> muster.Attempt
-	62,  // 68: muster.NodeStep.processes:type_name -> muster.Process
-	73,  // 69: muster.DesiredState.launch:type_name -> muster.Launch
-	66,  // 70: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	71,  // 71: muster.DesiredState.notices:type_name -> muster.Notice
-	70,  // 72: muster.DesiredState.reboot:type_name -> muster.Reboot
-	65,  // 73: muster.DesiredState.service:type_name -> muster.ServiceState
-	30,  // 74: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	72,  // 75: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	69,  // 76: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	68,  // 77: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	67,  // 78: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	67,  // 79: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	30,  // 80: muster.Notice.attempt:type_name -> muster.Attempt
-	30,  // 81: muster.Launch.attempt:type_name -> muster.Attempt
-	83,  // 82: muster.Launch.info:type_name -> muster.JobInfo
-	85,  // 83: muster.Launch.script:type_name -> muster.BatchScript
-	86,  // 84: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	87,  // 85: muster.Launch.resources:type_name -> muster.NodeResources
-	89,  // 86: muster.Launch.signal:type_name -> muster.WarningSignal
-	79,  // 87: muster.Launch.scratch:type_name -> muster.Scratch
-	68,  // 88: muster.Launch.node_list:type_name -> muster.NodeList
-	78,  // 89: muster.Launch.preflight:type_name -> muster.Preflight
-	77,  // 90: muster.Launch.progress:type_name -> muster.ProgressWatch
-	76,  // 91: muster.Launch.profile:type_name -> muster.ProfileFile
-	89,  // 92: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	74,  // 93: muster.Launch.endpoint:type_name -> muster.Endpoint
-	80,  // 94: muster.Scratch.staging:type_name -> muster.Staging
-	82,  // 95: muster.Staging.out:type_name -> muster.Copy
-	81,  // 96: muster.Staging.datasets:type_name -> muster.Dataset
-	84,  // 97: muster.JobInfo.het:type_name -> muster.HetComponent
-	86,  // 98: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	88,  // 99: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	30,  // 100: muster.Signal.attempt:type_name -> muster.Attempt
-	25,  // 101: muster.RelayRequest.message:type_name -> muster.FromNode
-	92,  // 102: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	31,  // 103: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	37,  // 104: muster.RelayReply.message:type_name -> muster.ToNode
-	8,   // 105: muster.Controller.Call:input_type -> muster.CallRequest
-	10,  // 106: muster.Controller.Calls:input_type -> muster.CallBatch
-	25,  // 107: muster.Controller.Sync:input_type -> muster.FromNode
-	14,  // 108: muster.Controller.Blob:input_type -> muster.BlobRequest
-	16,  // 109: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	18,  // 110: muster.Controller.Plans:input_type -> muster.PlansRequest
-	91,  // 111: muster.Controller.Relay:input_type -> muster.RelayRequest
-	20,  // 112: muster.Controller.Index:input_type -> muster.IndexRequest
-	22,  // 113: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 114: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 115: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 116: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	9,   // 117: muster.Controller.Call:output_type -> muster.CallReply
-	12,  // 118: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	37,  // 119: muster.Controller.Sync:output_type -> muster.ToNode
-	15,  // 120: muster.Controller.Blob:output_type -> muster.BlobChunk
-	17,  // 121: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	19,  // 122: muster.Controller.Plans:output_type -> muster.PlansReply
-	93,  // 123: muster.Controller.Relay:output_type -> muster.RelayReply
-	21,  // 124: muster.Controller.Index:output_type -> muster.IndexReply
-	23,  // 125: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 126: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	7,   // 127: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 128: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	117, // [117:129] is the sub-list for method output_type
-	105, // [105:117] is the sub-list for method input_type
-	105, // [105:105] is the sub-list for extension type_name
-	105, // [105:105] is the sub-list for extension extendee
-	0,   // [0:105] is the sub-list for field type_name
+	40,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	31,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
+	7,   // 3: muster.StepStreamRequest.resume:type_name -> muster.StepPosition
+	2,   // 4: muster.CallRequest.build:type_name -> muster.Build
+	12,  // 5: muster.CallBatch.calls:type_name -> muster.BatchedCall
+	9,   // 6: muster.BatchedCall.request:type_name -> muster.CallRequest
+	14,  // 7: muster.CallResultBatch.results:type_name -> muster.CallResult
+	10,  // 8: muster.CallResult.replies:type_name -> muster.CallReply
+	25,  // 9: muster.HashesReply.hashes:type_name -> muster.StateHash
+	27,  // 10: muster.FromNode.hello:type_name -> muster.Hello
+	32,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	35,  // 12: muster.FromNode.report:type_name -> muster.Report
+	37,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	52,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	2,   // 15: muster.Hello.build:type_name -> muster.Build
+	28,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
+	31,  // 17: muster.Hello.running:type_name -> muster.Attempt
+	30,  // 18: muster.Inventory.devices:type_name -> muster.Device
+	29,  // 19: muster.Inventory.nics:type_name -> muster.NIC
+	31,  // 20: muster.Heartbeat.running:type_name -> muster.Attempt
+	33,  // 21: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	31,  // 22: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	34,  // 23: muster.AttemptUsage.usage:type_name -> muster.Usage
+	31,  // 24: muster.Report.attempt:type_name -> muster.Attempt
+	34,  // 25: muster.Report.usage:type_name -> muster.Usage
+	36,  // 26: muster.Report.unsaved:type_name -> muster.UnsavedResults
+	76,  // 27: muster.Report.listener:type_name -> muster.ListenerReport
+	64,  // 28: muster.ToNode.config:type_name -> muster.NodeConfig
+	65,  // 29: muster.ToNode.desired:type_name -> muster.DesiredState
+	91,  // 30: muster.ToNode.signal:type_name -> muster.Signal
+	41,  // 31: muster.ToNode.command:type_name -> muster.NodeCommand
+	40,  // 32: muster.ToNode.revoked:type_name -> muster.Revocation
+	39,  // 33: muster.ToNode.absence:type_name -> muster.Absence
+	42,  // 34: muster.NodeCommand.ping:type_name -> muster.Empty
+	42,  // 35: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	42,  // 36: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	42,  // 37: muster.NodeCommand.health_check:type_name -> muster.Empty
+	51,  // 38: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	74,  // 39: muster.NodeCommand.preflight:type_name -> muster.Launch
+	43,  // 40: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	55,  // 41: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	57,  // 42: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	60,  // 43: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	50,  // 44: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	44,  // 45: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	31,  // 46: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	31,  // 47: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	31,  // 48: muster.NodeCommand.activity:type_name -> muster.Attempt
+	42,  // 49: muster.NodeCommand.bundle:type_name -> muster.Empty
+	0,   // 50: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	46,  // 51: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	45,  // 52: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	48,  // 53: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	49,  // 54: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	31,  // 55: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	53,  // 56: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	54,  // 57: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	56,  // 58: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	58,  // 59: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	45,  // 60: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	47,  // 61: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	62,  // 62: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	61,  // 63: muster.LogLines.lines:type_name -> muster.LogLine
+	31,  // 64: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	31,  // 65: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	59,  // 66: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	31,  // 67: muster.HangReport.attempt:type_name -> muster.Attempt
+	31,  // 68: muster.NodeStep.attempt:type_name -> muster.Attempt
+	63,  // 69: muster.NodeStep.processes:type_name -> muster.Process
+	74,  // 70: muster.DesiredState.launch:type_name -> muster.Launch
+	67,  // 71: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	72,  // 72: muster.DesiredState.notices:type_name -> muster.Notice
+	71,  // 73: muster.DesiredState.reboot:type_name -> muster.Reboot
+	66,  // 74: muster.DesiredState.service:type_name -> muster.ServiceState
+	31,  // 75: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	73,  // 76: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	70,  // 77: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	69,  // 78: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	68,  // 79: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	68,  // 80: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	31,  // 81: muster.Notice.attempt:type_name -> muster.Attempt
+	31,  // 82: muster.Launch.attempt:type_name -> muster.Attempt
+	84,  // 83: muster.Launch.info:type_name -> muster.JobInfo
+	86,  // 84: muster.Launch.script:type_name -> muster.BatchScript
+	87,  // 85: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	88,  // 86: muster.Launch.resources:type_name -> muster.NodeResources
+	90,  // 87: muster.Launch.signal:type_name -> muster.WarningSignal
+	80,  // 88: muster.Launch.scratch:type_name -> muster.Scratch
+	69,  // 89: muster.Launch.node_list:type_name -> muster.NodeList
+	79,  // 90: muster.Launch.preflight:type_name -> muster.Preflight
+	78,  // 91: muster.Launch.progress:type_name -> muster.ProgressWatch
+	77,  // 92: muster.Launch.profile:type_name -> muster.ProfileFile
+	90,  // 93: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	75,  // 94: muster.Launch.endpoint:type_name -> muster.Endpoint
+	81,  // 95: muster.Scratch.staging:type_name -> muster.Staging
+	83,  // 96: muster.Staging.out:type_name -> muster.Copy
+	82,  // 97: muster.Staging.datasets:type_name -> muster.Dataset
+	85,  // 98: muster.JobInfo.het:type_name -> muster.HetComponent
+	87,  // 99: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	89,  // 100: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	31,  // 101: muster.Signal.attempt:type_name -> muster.Attempt
+	26,  // 102: muster.RelayRequest.message:type_name -> muster.FromNode
+	93,  // 103: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	32,  // 104: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	38,  // 105: muster.RelayReply.message:type_name -> muster.ToNode
+	9,   // 106: muster.Controller.Call:input_type -> muster.CallRequest
+	11,  // 107: muster.Controller.Calls:input_type -> muster.CallBatch
+	26,  // 108: muster.Controller.Sync:input_type -> muster.FromNode
+	15,  // 109: muster.Controller.Blob:input_type -> muster.BlobRequest
+	17,  // 110: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	19,  // 111: muster.Controller.Plans:input_type -> muster.PlansRequest
+	92,  // 112: muster.Controller.Relay:input_type -> muster.RelayRequest
+	21,  // 113: muster.Controller.Index:input_type -> muster.IndexRequest
+	23,  // 114: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 115: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 116: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 117: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	10,  // 118: muster.Controller.Call:output_type -> muster.CallReply
+	13,  // 119: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	38,  // 120: muster.Controller.Sync:output_type -> muster.ToNode
+	16,  // 121: muster.Controller.Blob:output_type -> muster.BlobChunk
+	18,  // 122: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	20,  // 123: muster.Controller.Plans:output_type -> muster.PlansReply
+	94,  // 124: muster.Controller.Relay:output_type -> muster.RelayReply
+	22,  // 125: muster.Controller.Index:output_type -> muster.IndexReply
+	24,  // 126: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 127: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	8,   // 128: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 129: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	118, // [118:130] is the sub-list for method output_type
+	106, // [106:118] is the sub-list for method input_type
+	106, // [106:106] is the sub-list for extension type_name
+	106, // [106:106] is the sub-list for extension extendee
+	0,   // [0:106] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8544,7 +8570,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[39].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[40].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -8565,7 +8591,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_Activity)(nil),
 		(*NodeCommand_Bundle)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[50].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[51].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -8587,7 +8613,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   93,
+			NumMessages:   94,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -37,7 +38,7 @@ type hub struct {
 	conns   []net.Conn
 	fences  map[string]*api.Fence
 	arrived map[string]int
-	sent    uint64 // results sent
+	sent    map[int]uint64 // results sent, by node
 }
 
 func (h *hub) gather(m *api.Fence) {
@@ -56,9 +57,12 @@ func (h *hub) gather(m *api.Fence) {
 	if h.arrived[m.Name] < int(m.Nodes) {
 		return
 	}
-	h.sent++
-	all.Seq = h.sent
-	for _, c := range h.conns {
+	for node, c := range h.conns {
+		if len(m.Recipients) > 0 && !slices.Contains(m.Recipients, uint32(node)) {
+			continue
+		}
+		h.sent[node]++
+		all.Seq = h.sent[node]
 		b, err := api.AppendMessage(nil, api.FrameChunk, all)
 		if err != nil {
 			h.t.Error(err)
@@ -150,7 +154,7 @@ func TestClient_ReadsLayoutAndNames(t *testing.T) {
 		for rank := range size {
 			world.Nodes = append(world.Nodes, api.WorldNode{Name: fmt.Sprint("n", rank+1), Ranks: []uint32{rank}})
 		}
-		h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
+		h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}, sent: map[int]uint64{}}
 		tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})
 		client := exec.Command("timeout", "60", program)
 		client.Env = append(os.Environ(), tasks[0].Env...)
@@ -166,7 +170,7 @@ func TestClient_ReadsLayoutAndNames(t *testing.T) {
 // Joining a program must therefore require its secret.
 func TestJoin_RequiresSecret(t *testing.T) {
 	program := compileClient(t, "testdata/join.c")
-	h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
+	h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}, sent: map[int]uint64{}}
 	world := api.World{Name: "7.0", Secret: "secret", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}}}
 	tasks := h.startNode(&api.PMIxStart{World: world, Dir: t.TempDir()})
 	for _, c := range []struct {
@@ -191,7 +195,7 @@ func TestOpenMPI(t *testing.T) {
 	}
 	for setting, asks := range map[string]bool{"OMPI_MCA_pmix_base_collect_data=1": false, "OMPI_MCA_pmix_base_collect_data=0": true} {
 		t.Run(setting, func(t *testing.T) {
-			h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}}
+			h := &hub{t: t, fences: map[string]*api.Fence{}, arrived: map[string]int{}, sent: map[int]uint64{}}
 			world := api.World{Name: "7.0", Nodes: []api.WorldNode{{Name: "n1", Ranks: []uint32{0, 1}}, {Name: "n2", Ranks: []uint32{2, 3}}}}
 			var tasks []api.PMIxTask
 			for here := range world.Nodes {

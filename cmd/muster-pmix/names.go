@@ -52,7 +52,11 @@ func (s *server) broadcast(kind string, pairs []string, then func()) {
 	name := fmt.Sprintf("%s %d.%d", kind, s.NodeIndex, s.requests)
 	s.waiting[name] = func([]string, bool) { then() }
 	s.mu.Unlock()
-	go s.send(api.Fence{Name: name, Nodes: 1, Pairs: pairs})
+	m := api.Fence{Name: name, Nodes: 1, Pairs: pairs}
+	if len(pairs) == 0 { // only waits for earlier broadcasts
+		m.Recipients = []uint32{s.NodeIndex}
+	}
+	go s.send(m)
 }
 
 // applyNameUpdate applies a publish or unpublish message and retries waiting lookups.

@@ -3,11 +3,11 @@
 package main
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -63,8 +63,7 @@ func (s *server) namespace() string { return s.World.Name + "." + s.World.Secret
 // ranks returns the ranks on this node.
 func (s *server) ranks() []uint32 { return s.World.Nodes[s.NodeIndex].Ranks }
 
-// send passes a fence contribution to noded. The result is delivered to all nodes, including this
-// one.
+// send passes a fence contribution to noded.
 func (s *server) send(m api.Fence) { s.conn.Send(m.Name, encodeMessage(m)) }
 
 // encodeMessage returns a function that encodes m with the current acknowledgment number.
@@ -81,7 +80,7 @@ func encodeMessage(m api.Fence) func(acked uint64) []byte {
 
 // contribute sends value to a fence of the given number of nodes, and registers then for the
 // result. It does not block, because it runs on the library's thread.
-func (s *server) contribute(name string, nodes int, members []uint32, value string, then resultFunc) {
+func (s *server) contribute(name string, nodes int, recipients []uint32, value string, then resultFunc) {
 	if len(value) > maxFenceBytes {
 		fmt.Fprintf(os.Stderr, "muster-pmix: processes on node %s published %d bytes of PMIx data, more than the limit of %d\n", s.World.Nodes[s.NodeIndex].Name, len(value), maxFenceBytes)
 		value = "" // readers then fail to find the data instead of hanging
@@ -91,7 +90,7 @@ func (s *server) contribute(name string, nodes int, members []uint32, value stri
 		s.waiting[name] = then
 		s.mu.Unlock()
 	}
-	go s.send(api.Fence{Name: name, Nodes: uint32(nodes), Participants: members, Pairs: []string{"", value}})
+	go s.send(api.Fence{Name: name, Nodes: uint32(nodes), Recipients: recipients, Pairs: []string{"", value}})
 }
 
 // fence exchanges this node's data with the nodes of the given ranks, or with all nodes if ranks
@@ -99,13 +98,13 @@ func (s *server) contribute(name string, nodes int, members []uint32, value stri
 func (s *server) fence(ranks []uint32, data string, then resultFunc) {
 	var members []uint32
 	for _, rank := range ranks {
-		if node := uint32(s.nodeOf[rank]); !slices.Contains(members, node) {
-			members = append(members, node)
-		}
+		members = append(members, uint32(s.nodeOf[rank]))
 	}
-	count := len(members)
-	if len(ranks) == 0 {
-		count = len(s.World.Nodes)
+	slices.Sort(members)
+	members = slices.Compact(members)
+	count := cmp.Or(len(members), len(s.World.Nodes))
+	if count == len(s.World.Nodes) {
+		members = nil
 	}
 	ranks = slices.Clone(ranks)
 	slices.Sort(ranks)
@@ -117,9 +116,7 @@ func (s *server) fence(ranks []uint32, data string, then resultFunc) {
 	s.contribute(name, count, members, data, then)
 }
 
-// fetchRemoteData requests the data of one process from its node. Request and response go to all
-// nodes, which is acceptable because fences normally distribute all data and such requests are
-// rare.
+// fetchRemoteData requests the data of one process from its node.
 func (s *server) fetchRemoteData(rank uint32, then resultFunc) {
 	node, ok := s.nodeOf[rank]
 	if !ok {
@@ -137,17 +134,11 @@ func (s *server) fetchRemoteData(rank uint32, then resultFunc) {
 // handleFenceResult deduplicates, processes and acknowledges a message from noded.
 func (s *server) handleFenceResult(m *api.Fence) {
 	name := m.Name
-	size := 0
 	if m.More {
 		name = ""
 	}
-	for _, text := range m.Pairs {
-		size += len(text)
-	}
-	isNew, confirm := s.conn.Accept(m.Seq, name, size)
-	if confirm {
-		defer s.conn.Acknowledge(encodeMessage(api.Fence{}))
-	}
+	isNew := s.conn.Accept(m.Seq, name)
+	s.conn.Acknowledge(encodeMessage(api.Fence{}))
 	if isNew {
 		s.dispatch(m)
 	}
@@ -155,12 +146,12 @@ func (s *server) handleFenceResult(m *api.Fence) {
 
 func (s *server) dispatch(m *api.Fence) {
 	s.applyNameUpdate(m)
-	if rest, ok := strings.CutPrefix(m.Name, "get "); ok {
-		word, requestID, _ := strings.Cut(rest, " ")
-		rank, err := strconv.ParseUint(word, 10, 32)
-		if node, ok := s.nodeOf[uint32(rank)]; err == nil && ok && node == int(s.NodeIndex) {
-			s.requestLocalData(uint32(rank), func(values []string, ok bool) {
-				s.contribute("got "+requestID, 1, nil, strings.Join(values, ""), nil)
+	var rank, asker uint32
+	var request int
+	if _, err := fmt.Sscanf(m.Name, "get %d %d.%d", &rank, &asker, &request); err == nil {
+		if node, ok := s.nodeOf[rank]; ok && node == int(s.NodeIndex) {
+			s.requestLocalData(rank, func(values []string, ok bool) {
+				s.contribute(fmt.Sprintf("got %d.%d", asker, request), 1, []uint32{asker}, strings.Join(values, ""), nil)
 			})
 		}
 		return

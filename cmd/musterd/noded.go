@@ -250,7 +250,6 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id
 		}
 	}
 	cfg.OnRevoked = a.AddRevocations
-	cfg.DialNode = a.DialNode
 	cfg.RunsStep = a.RunsStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -7,13 +7,6 @@ import (
 	"sync"
 )
 
-// The sender buffers messages until they are acknowledged, so the receiver acknowledges explicitly
-// after ackThreshold bytes if it has nothing else to send.
-const (
-	ackThreshold    = 1 << 20
-	messageOverhead = ackThreshold / 16 // charged per message, in addition to its length
-)
-
 // Conn is a helper process's logical connection to noded. The zero value is disconnected. It is
 // safe for concurrent use.
 type Conn struct {
@@ -21,7 +14,6 @@ type Conn struct {
 	daemon  io.Writer
 	pending []request // unanswered requests, oldest first
 	lastSeq uint64    // sequence number of the last accepted message
-	unacked int       // bytes received since the last acknowledgment
 }
 
 type request struct {
@@ -36,7 +28,6 @@ func (c *Conn) Send(name string, encode func(seq uint64) []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	req := request{name, encode(c.lastSeq)}
-	c.unacked = 0
 	c.pending = append(c.pending, req)
 	c.write(req.text)
 }
@@ -46,7 +37,6 @@ func (c *Conn) Send(name string, encode func(seq uint64) []byte) {
 func (c *Conn) Acknowledge(encode func(seq uint64) []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unacked = 0
 	c.write(encode(c.lastSeq))
 }
 
@@ -70,12 +60,12 @@ func (c *Conn) Reconnect(daemon io.Writer) {
 // Accept reports whether to process an incoming message, which it does only for the next sequence
 // number. Earlier numbers are duplicates, and later ones will be resent after the lost ones.
 // Number 0 is unsequenced and always accepted. A non-empty name answers the request with that
-// name. If needAck is true, the caller should call Acknowledge.
-func (c *Conn) Accept(number uint64, name string, size int) (accepted, needAck bool) {
+// name. The caller must then call Acknowledge, even for a duplicate: the first acknowledgment may have been lost.
+func (c *Conn) Accept(number uint64, name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if number != 0 && number != c.lastSeq+1 {
-		return false, false
+		return false
 	}
 	c.lastSeq = max(c.lastSeq, number)
 	for i, s := range c.pending {
@@ -84,6 +74,5 @@ func (c *Conn) Accept(number uint64, name string, size int) (accepted, needAck b
 			break
 		}
 	}
-	c.unacked += size + messageOverhead
-	return true, c.unacked >= ackThreshold
+	return true
 }

@@ -17,10 +17,10 @@ func TestReconnect_ResendsUnanswered(t *testing.T) {
 	c.Reconnect(&first)
 	send(&c, "a")
 	send(&c, "")
-	if accepted, _ := c.Accept(1, "a", 1); !accepted {
+	if !c.Accept(1, "a") {
 		t.Error("the first answer was not accepted")
 	}
-	if accepted, _ := c.Accept(2, "", 1); !accepted { // such as a partial answer
+	if !c.Accept(2, "") { // such as a partial answer
 		t.Error("a message that answers nothing was not accepted")
 	}
 	send(&c, "b")
@@ -38,38 +38,14 @@ func TestAccept_DeduplicatesInOrder(t *testing.T) {
 	var c Conn
 	var taken []uint64
 	for _, number := range []uint64{1, 2, 4, 1, 2, 3, 4, 4, 5} {
-		if accepted, _ := c.Accept(number, "x", 1); accepted {
+		if c.Accept(number, "x") {
 			taken = append(taken, number)
 		}
 	}
-	if accepted, _ := c.Accept(0, "x", 1); !accepted {
+	if !c.Accept(0, "x") {
 		t.Error("an unsequenced message was not accepted")
 	}
 	if fmt.Sprint(taken) != "[1 2 3 4 5]" {
 		t.Errorf("accepted %v", taken)
-	}
-}
-
-// An acknowledgment is requested before the sender has to buffer much.
-func TestAccept_RequestsAcknowledgment(t *testing.T) {
-	var c Conn
-	var out bytes.Buffer
-	c.Reconnect(&out)
-	if _, needAck := c.Accept(1, "", 2*ackThreshold); !needAck {
-		t.Error("a large message is not confirmed")
-	}
-	c.Acknowledge(func(seq uint64) []byte { return fmt.Append(nil, seq) })
-	kept := 0
-	for n := uint64(2); ; n++ {
-		kept++
-		if _, needAck := c.Accept(n, "", 1); needAck {
-			break
-		}
-		if kept > 16 {
-			t.Fatal("small messages are never confirmed")
-		}
-	}
-	if out.String() != "1" {
-		t.Errorf("the daemon received %q", out.String())
 	}
 }

@@ -63,6 +63,5 @@ func restrictToCopy(start *api.StepStart) (*api.StepStart, error) {
 		Stdin:     start.Stdin,
 		StdinRank: start.StdinRank,
 		Resume:    start.Resume,
-		Fanout:    start.Fanout,
 	}, nil
 }

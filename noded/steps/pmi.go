@@ -79,6 +79,9 @@ func (p *pmiServer) forwardFence(c net.Conn) error {
 		if m.Broadcast {
 			out.Nodes = 1
 		}
+		if m.Broadcast && len(m.Pairs) == 0 { // only waits for earlier broadcasts
+			out.Recipients = []uint32{p.step.start.NodeOffset + p.step.nodeIndex}
+		}
 		for _, pair := range m.Pairs {
 			out.Pairs = append(out.Pairs, pair.Key, pair.Value)
 		}

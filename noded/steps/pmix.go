@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"muster/api"
@@ -71,11 +70,12 @@ func (p *pmixServer) start(template *shepherd.Spec) error {
 	if _, err := os.Stat(p.args[0]); err != nil {
 		return errors.New("muster-pmix is not installed (building it requires libpmix-dev); run the program with its own mpirun inside an allocation instead")
 	}
-	nodes := p.config.World.Nodes
-	for i, n := range nodes {
-		if slices.ContainsFunc(nodes[:i], func(o api.WorldNode) bool { return o.Name == n.Name }) {
+	seen := map[string]bool{}
+	for _, n := range p.config.World.Nodes {
+		if seen[n.Name] {
 			return fmt.Errorf("PMIx does not support several heterogeneous job components on the same node (%s)", n.Name)
 		}
+		seen[n.Name] = true
 	}
 	p.stderr = filepath.Join(p.step.dir, "pmix.err") // outside config.Dir, in which the user could replace it
 	if err := os.WriteFile(p.stderr, nil, 0o600); err != nil {

@@ -30,10 +30,10 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if in.ClientGone {
 			st.abandon(daemonCtx)
 		}
-		if in.Ack > 0 && in.Node == st.nodeIndex {
+		if in.Ack > 0 {
 			st.events.ack(in.Ack)
 		}
-		if in.Ack == api.AckAll && in.Node == st.nodeIndex {
+		if in.Ack == api.AckAll {
 			st.events.close()
 		}
 		if in.Signal > 0 && in.Signal <= 64 {
@@ -41,9 +41,10 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 			st.signal(daemonCtx, unix.Signal(in.Signal))
 		}
 		if in.Fence != nil && st.mpi != nil {
+			in.Fence.Seq = m.FenceSeq
 			st.mpi.completeFence(in.Fence)
 		}
-		if len(in.X11) > 0 && in.Node == st.nodeIndex {
+		if len(in.X11) > 0 {
 			st.x11.forward(in.X11)
 		}
 		if in.Rows > 0 {

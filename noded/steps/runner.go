@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc"
 
 	"muster/api/pb"
 	"muster/internal/panics"
@@ -39,9 +38,6 @@ type Config struct {
 	HasCgroups, RestrictsDevices bool
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
-	// DialNode connects to another node of a step and returns a function that releases the
-	// connection. If it is nil, this node does not relay steps to other nodes.
-	DialNode func(name, addr string) (*grpc.ClientConn, func(), error)
 	// Inventory returns the node's current hardware inventory.
 	Inventory func() *inventory.Inventory
 	// GPUUsage returns the peak and the current GPU usage of a task or batch script that may use the

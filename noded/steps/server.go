@@ -54,12 +54,6 @@ func (s *server) handleStream(stream pb.Node_StepServer) error {
 	if p, ok := peer.FromContext(stream.Context()); ok {
 		st.peer, _, _ = net.SplitHostPort(p.Addr.String())
 	}
-	if first.ClientAddress != "" {
-		st.peer = first.ClientAddress
-	}
-	if len(first.Descendants) > 0 {
-		return s.serveFanout(stream, first, st)
-	}
 	return s.serve(stream, st)
 }
 
@@ -94,6 +88,9 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 		return nil, fmt.Errorf("malformed step start message: %w", err)
 	}
 	st.startBytes = size
+	if p := m.Resume; p != nil {
+		st.start.Resume = &api.StepResume{Ack: p.Ack, InputConsumed: p.InputConsumed, NoLaunch: p.NoLaunch}
+	}
 	if err := validateOptionLengths(st.start); err != nil {
 		return nil, err
 	}
@@ -109,8 +106,6 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 		return nil, fmt.Errorf("part %d of step %d.%d is not for node %s", m.Node, g.Job, g.Step, r.cfg.Node)
 	case job.NewTime(r.cfg.LeaderNow()) > g.Expires && st.start.Resume == nil:
 		return nil, fmt.Errorf("the grant of step %d.%d has expired", g.Job, g.Step)
-	case len(m.Descendants) >= len(g.Nodes):
-		return nil, fmt.Errorf("asked to relay to %d nodes of step %d.%d through node %s, but the step has only %d", len(m.Descendants), g.Job, g.Step, r.cfg.Node, len(g.Nodes))
 	case len(st.start.Programs) == 0:
 		return nil, errors.New("the step has no program to run")
 	}

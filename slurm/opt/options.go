@@ -207,7 +207,6 @@ type StepOptions struct {
 	HetGroup         string
 	MPI              string
 	JobID            string // --jobid
-	TreeWidth        uint32 // see api.StepStart.Fanout
 	Relative         int32  // -1 if not given
 	Immediate        int32  // seconds; -1 if not given, 0 for no wait
 	Ports            int32  // see api.StepRequest.Ports

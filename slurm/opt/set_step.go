@@ -128,16 +128,15 @@ func setIgnoreSignals(o *Options, v string) error {
 	return nil
 }
 
-// setTreeWidth parses --treewidth, the fanout of the tree through which srun reaches the nodes.
-func setTreeWidth(o *Options, v string) error {
-	n, err := strconv.ParseUint(v, 10, 16)
-	switch {
-	case strings.EqualFold(v, "off"):
-		n = api.DirectNodes
-	case err != nil:
+// checkTreeWidth validates --treewidth. srun always behaves as with "off".
+func checkTreeWidth(o *Options, v string) error {
+	if strings.EqualFold(v, "off") {
+		return nil
+	}
+	if _, err := strconv.ParseUint(v, 10, 16); err != nil {
 		return &Error{Text: "Invalid --treewidth value: " + v, Code: 255}
 	}
-	o.Step.TreeWidth = uint32(n)
+	o.warnIgnored("treewidth", "every node is contacted directly")
 	return nil
 }
 

@@ -39,19 +39,14 @@ func (s *session) checkLaunch(status string, ran ...string) {
 // A step whose launch finds the daemon of a node down waits for it. Every task runs once and gets its input.
 func TestStepLaunch_WaitsForRestartingNoded(t *testing.T) {
 	t.Parallel()
-	for name, srun := range map[string]string{"direct": "srun ./task", "relaying": "srun --treewidth=1 ./task"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, _ := startGatedLaunch(t, srun)
-			s.Kill("noded/n2")
-			s.script("go", "")
-			s.await("the other nodes have run their tasks", func() bool {
-				return s.exists("status") || s.exists("ran") && len(strings.Fields(s.read("ran"))) == 2
-			})
-			s.Start("noded/n2")
-			s.checkLaunch("0", "0:in", "1:in", "2:in")
-		})
-	}
+	s, _ := startGatedLaunch(t, "srun ./task")
+	s.Kill("noded/n2")
+	s.script("go", "")
+	s.await("the other nodes have run their tasks", func() bool {
+		return s.exists("status") || s.exists("ran") && len(strings.Fields(s.read("ran"))) == 2
+	})
+	s.Start("noded/n2")
+	s.checkLaunch("0", "0:in", "1:in", "2:in")
 }
 
 func TestStepLaunch_SurvivesRestartOfOwnAgent(t *testing.T) {

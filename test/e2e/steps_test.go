@@ -556,20 +556,19 @@ func TestStep_NodedKilledUnderLoad(t *testing.T) {
 	}
 }
 
-// TestStep_TreeForwarding runs a step whose nodes are reached through other nodes. Input and
-// output must be complete even if a forwarding noded is killed.
-func TestStep_TreeForwarding(t *testing.T) {
+// Input and output are complete although the daemons of two nodes are killed in turn.
+func TestStep_SurvivesCrashesOfSeveralNodeds(t *testing.T) {
 	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "1", "--nodes", "4", "--cpus", "2", "--mem", "4000"), t: t, dir: t.TempDir()}
 	checkOutput := s.setUpCounter()
 	ended := make(chan string, 1)
 	go func() {
-		_, stderr, code := s.runCommand("sh", "-c", "exec srun --treewidth=1 -N4 -n4 ./count.sh <input >out")
+		_, stderr, code := s.runCommand("sh", "-c", "exec srun -N4 -n4 ./count.sh <input >out")
 		ended <- fmt.Sprint(code, " ", stderr)
 	}()
 	s.awaitCounterStart(4)
-	s.crashNoded("n2") // forwards to n3 and n4
-	s.crashNoded("n1") // forwards to all other nodes
+	s.crashNoded("n2")
+	s.crashNoded("n1")
 	s.runCommand("touch", "finish")
 	if text := <-ended; !strings.HasPrefix(text, "6 ") {
 		t.Errorf("srun exited with %s, want 6", text)

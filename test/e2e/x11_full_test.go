@@ -53,7 +53,6 @@ func TestX11_Xvfb(t *testing.T) {
 	for _, tc := range []shellCase{
 		{"local display", `srun -N2 -n4 --x11 ` + client, "4\n"},
 		{"TCP display", `DISPLAY=localhost$DISPLAY.0 srun --x11 ` + client, "1\n"},
-		{"relayed node", `srun -N2 --treewidth=1 --x11 ` + client, "2\n"},
 		{"salloc", `salloc -N2 --x11 srun ` + client, "2\n"},
 		{"nested steps", `salloc -N2 --x11 srun --interactive srun ` + client, "2\n"},
 		{"heterogeneous job", `srun --x11 ` + client + ` : ` + client, "2\n"},

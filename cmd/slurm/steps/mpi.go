@@ -2,16 +2,18 @@ package steps
 
 import (
 	"cmp"
+	"iter"
+	"maps"
 	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"muster/api"
+	"muster/internal/setof"
 )
 
 // mpiTypes returns the output of --mpi=list. PMIx needs muster-pmix on the nodes, so it is omitted
@@ -38,9 +40,8 @@ type application struct {
 	mu            sync.Mutex               // guards the fields below
 	steps         []*stepRunner            // steps that have been launched
 	fences        map[string]*pendingFence // incomplete fences, by name
-	results       []*api.StepInput         // results not yet acknowledged by all nodes, for resending
-	lastSeq       uint64                   // sequence number of the last result
-	acked         map[uint32]uint64        // last result acknowledged, by node
+	results       map[uint32]*resultQueue  // by index in the api.World; a node that is done has none
+	unacked       map[string]int           // number of entries in results, by the name of their fence
 	clients       pmiClients
 	aborted       bool
 	spawns        map[string]bool // names of the spawn requests seen
@@ -56,8 +57,14 @@ type application struct {
 
 // pendingFence collects the contributions to one PMI fence.
 type pendingFence struct {
-	merged  *api.Fence // the first node's message, with the key-value pairs of all nodes
-	arrived []uint32   // nodes that have reached the fence
+	merged  *api.Fence      // the first node's message, with the key-value pairs of all nodes
+	arrived map[uint32]bool // nodes that have reached the fence
+}
+
+// resultQueue holds the fence results that a node has not acknowledged, for resending.
+type resultQueue struct {
+	acked   uint64       // sequence number of the result before pending[0]
+	pending []*api.Fence // shared with other nodes
 }
 
 // isComplete reports whether all expected nodes have reached the fence.
@@ -71,10 +78,14 @@ func (app *application) isComplete(f *pendingFence) bool {
 
 // newApplication combines the steps, one per component, into an application.
 func newApplication(steps ...*stepRunner) *application {
-	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, acked: map[uint32]uint64{}, spawns: map[string]bool{}}
+	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, results: map[uint32]*resultQueue{},
+		unacked: map[string]int{}, spawns: map[string]bool{}}
 	for _, s := range steps {
 		s.app = app
 		app.nodes += uint32(len(s.grant.Nodes))
+	}
+	for node := range app.nodes {
+		app.results[node] = new(resultQueue)
 	}
 	return app
 }
@@ -98,27 +109,31 @@ func (app *application) launch(s *stepRunner) (err error) {
 	app.steps = append(app.steps, s)
 	aborted := app.aborted
 	app.mu.Unlock()
-	app.resendResults(s)
+	for node := range s.grant.Nodes {
+		app.resendResults(s, uint32(node))
+	}
 	if aborted {
 		s.abort()
 	}
 	return nil
 }
 
-// resendResults sends the unacknowledged fence results to a step again. Nodes ignore duplicates.
-func (app *application) resendResults(s *stepRunner) {
+// resendResults sends the unacknowledged fence results to one node of a step again. Nodes ignore duplicates.
+func (app *application) resendResults(s *stepRunner, node uint32) {
 	if app == nil {
 		return
 	}
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	for _, result := range app.results {
-		s.send(result)
+	if q := app.results[s.start.NodeOffset+node]; q != nil {
+		for i, result := range q.pending {
+			s.send(&api.StepInput{Fence: result}, api.Destination{Node: node, FenceSeq: q.acked + uint64(i) + 1})
+		}
 	}
 }
 
 // handleFence records a node's contribution to a fence and, once the fence is complete, sends the
-// merged result to all nodes. All nodes receive results in the same order. Duplicate
+// merged result to its recipients. All nodes receive results in the same order. Duplicate
 // contributions, which a restarted noded sends, are ignored. Abort and spawn requests arrive the
 // same way.
 func (app *application) handleFence(node uint32, m *api.Fence) {
@@ -131,24 +146,24 @@ func (app *application) handleFence(node uint32, m *api.Fence) {
 	case m.Client != nil:
 		app.clients.update(m.Client)
 		app.terminateIfMPIFailed()
-	case m.Name == "", app.hasPendingResult(m.Name), app.spawns[m.Name]:
+	case m.Name == "", app.unacked[m.Name] > 0, app.spawns[m.Name]:
 	case strings.HasPrefix(m.Name, spawnPrefix):
 		app.spawns[m.Name] = true
-		go app.spawn(m)
+		go app.spawn(node, m)
 	default:
 		f := app.fences[m.Name]
 		switch {
 		case f == nil:
-			f = &pendingFence{merged: m}
+			f = &pendingFence{merged: m, arrived: map[uint32]bool{}}
 			app.fences[m.Name] = f
-		case slices.Contains(f.arrived, node):
+		case f.arrived[node]:
 			return
 		default:
 			f.merged.Pairs = append(f.merged.Pairs, m.Pairs...)
 		}
-		f.arrived = append(f.arrived, node)
+		f.arrived[node] = true
 		if app.isComplete(f) {
-			app.broadcastResult(f.merged)
+			app.complete(f)
 		}
 	}
 }
@@ -162,29 +177,20 @@ func (app *application) nodeDone(node uint32) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	app.acknowledge(node, math.MaxUint64)
+	delete(app.results, node)
 }
 
-// acknowledge records the last result that a node has received and discards the results that all
-// nodes have. The caller must hold the lock.
+// acknowledge discards a node's results up to sequence number seq. The caller must hold the lock.
 func (app *application) acknowledge(node uint32, seq uint64) {
-	if seq <= app.acked[node] {
-		return
+	for q := app.results[node]; q != nil && q.acked < seq && len(q.pending) > 0; q.acked++ {
+		name := q.pending[0].Name
+		q.pending[0] = nil
+		q.pending = q.pending[1:]
+		app.unacked[name]--
+		if app.unacked[name] == 0 {
+			delete(app.unacked, name)
+		}
 	}
-	app.acked[node] = seq
-	if len(app.acked) < int(app.nodes) {
-		return
-	}
-	minAcked := app.lastSeq
-	for _, n := range app.acked {
-		minAcked = min(minAcked, n)
-	}
-	app.results = slices.Clone(app.results[max(0, len(app.results)-int(app.lastSeq-minAcked)):])
-}
-
-// hasPendingResult reports whether the named fence is complete but not yet acknowledged by all
-// nodes.
-func (app *application) hasPendingResult(name string) bool {
-	return slices.ContainsFunc(app.results, func(a *api.StepInput) bool { return a.Fence.Name == name })
 }
 
 // abort prints reason and terminates the application. The caller must hold the lock.
@@ -195,21 +201,54 @@ func (app *application) abort(reason string) {
 	app.terminate((*stepRunner).abort)
 }
 
-// broadcastResult sends the result of a fence to all nodes, in several messages if necessary. The
-// caller must hold the lock.
-func (app *application) broadcastResult(m *api.Fence) {
+// complete sends the result of a fence. The caller must hold the lock.
+func (app *application) complete(f *pendingFence) {
+	m := f.merged
 	delete(app.fences, m.Name)
+	if len(m.Recipients) == 0 {
+		app.sendResult(m.Name, m.Pairs, maps.Keys(app.results))
+		return
+	}
+	app.sendResult(m.Name, m.Pairs, maps.Keys(setof.List(m.Recipients)))
+	for _, node := range m.Recipients {
+		delete(f.arrived, node)
+	}
+	app.sendResult(m.Name, nil, maps.Keys(f.arrived)) // or they would repeat their contributions after a restart
+}
+
+// sendResult sends pairs to nodes of the api.World, in several messages if necessary. The caller must hold the lock.
+func (app *application) sendResult(name string, pairs []string, nodes iter.Seq[uint32]) {
 	for more := true; more; {
 		var part []string
-		part, m.Pairs = cutPairs(m.Pairs)
-		more = len(m.Pairs) > 0
-		app.lastSeq++
-		result := &api.StepInput{Fence: &api.Fence{Name: m.Name, Pairs: part, More: more, Seq: app.lastSeq}}
-		for _, s := range app.steps {
-			s.send(result)
+		part, pairs = cutPairs(pairs)
+		more = len(pairs) > 0
+		result := &api.Fence{Name: name, Pairs: part, More: more}
+		destinations := map[*stepRunner][]api.Destination{}
+		for node := range nodes {
+			q := app.results[node]
+			if q == nil {
+				continue
+			}
+			q.pending = append(q.pending, result)
+			app.unacked[name]++
+			if s := app.stepOf(node); s != nil {
+				destinations[s] = append(destinations[s], api.Destination{Node: node - s.start.NodeOffset, FenceSeq: q.acked + uint64(len(q.pending))})
+			}
 		}
-		app.results = append(app.results, result)
+		for s, to := range destinations {
+			s.send(&api.StepInput{Fence: result}, to...)
+		}
 	}
+}
+
+// stepOf returns the step of a node of the api.World, or nil if it has not been launched. The caller must hold the lock.
+func (app *application) stepOf(node uint32) *stepRunner {
+	for _, s := range app.steps {
+		if first := s.start.NodeOffset; first <= node && node < first+uint32(len(s.grant.Nodes)) {
+			return s
+		}
+	}
+	return nil
 }
 
 // cutPairs splits off as many key-value pairs as fit in one message, and at least one.

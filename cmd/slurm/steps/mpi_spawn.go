@@ -29,9 +29,9 @@ const presetVariable = "MUSTER_MPI_KNOWN"
 // host, so the nodes could otherwise overload it.
 const maxSpawned = 64
 
-// spawn starts a program in the same allocation with a separate srun, and sends the nodes the
+// spawn starts a program in the same allocation with a separate srun, and sends the asking node the
 // error text, which is empty on success.
-func (app *application) spawn(m *api.Fence) {
+func (app *application) spawn(node uint32, m *api.Fence) {
 	cmd, err := app.startChild(m.Pairs)
 	errText := ""
 	if err != nil {
@@ -46,7 +46,7 @@ func (app *application) spawn(m *api.Fence) {
 			app.terminateChildren()
 		}
 	}
-	app.broadcastResult(&api.Fence{Name: m.Name, Pairs: []string{"\x00" + m.Name, errText}})
+	app.sendResult(m.Name, []string{"\x00" + m.Name, errText}, slices.Values([]uint32{node}))
 }
 
 // startChild starts the srun for a spawn request, unless maxSpawned are already running.

@@ -27,8 +27,8 @@ func SbcastFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
 		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + strings.Join(slurm.BcastExclude(), ",") + ")"},
-		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Help: "same as --treewidth"},
-		{Name: "treewidth", Arg: required, ArgName: "N", Help: "fan-out of the tree in which nodes forward the file"},
+		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Note: "ignored with a warning: every node is contacted directly"},
+		{Name: "treewidth", Arg: required, ArgName: "N", Note: "ignored with a warning: every node is contacted directly"},
 		{Name: "no-allocation", Short: 'Z', Unsupported: "files can be sent only within a job"},
 		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "copy only to these nodes of the job"},
 		{Name: "force", Short: 'f', Help: "replace an existing destination file"},
@@ -117,12 +117,11 @@ func (b *sbcastCommand) applyOption(g *opt.ParsedFlag) (code int, stop bool) {
 	case "preserve":
 		b.preserve = true
 	case "fanout", "treewidth":
-		width, err := strconv.ParseUint(g.Value, 10, 16)
-		if err != nil {
+		if _, err := strconv.ParseUint(g.Value, 10, 16); err != nil {
 			in.Errorf("Invalid --%s value: %s", g.Flag.Name, g.Value)
 			return 1, true
 		}
-		stepOpts.TreeWidth = uint32(width)
+		fmt.Fprintf(in.Stderr, "sbcast: warning: --%s has no effect here: every node is contacted directly\n", g.Flag.Name)
 	case "send-libs":
 		var ok bool
 		b.sendLibs, ok = opt.ParseYesNo(g.Value)

@@ -112,7 +112,6 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.MPI = s.mpiType()
 	outlivesNodes := o.Job.NoKill && s.grant.OnNodeFail != job.NodeFailRestartStep || s.grant.OnNodeFail == job.NodeFailContinue
 	st.NoKill = outlivesNodes && st.MPI == "" // MPI ranks would wait for the lost ones
-	st.Fanout = o.Step.TreeWidth
 	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
 	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
 	if b := o.Step.CPUBind; b != nil {
@@ -244,9 +243,11 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.InputConsumed > 0, e.Widened:
 		s.signalInputProgress()
 	case e.Reconnected:
-		s.resendInput()
-		s.sendTerminalSize()
-		s.app.resendResults(s)
+		s.resendInput(api.Destination{Node: e.Node})
+		if slices.Contains(s.grant.Nodes[e.Node].Tasks, 0) {
+			s.sendTerminalSize()
+		}
+		s.app.resendResults(s, e.Node)
 	}
 }
 
@@ -296,4 +297,14 @@ func (s *stepRunner) isRepeatedExit(text string) bool {
 		s.reportedExits = append(s.reportedExits, text)
 	}
 	return repeated
+}
+
+// nodesOf returns the node of the task with the given rank, or all nodes for api.StdinAll.
+func (s *stepRunner) nodesOf(rank int32) (nodes []api.Destination) {
+	for i := range s.grant.Nodes {
+		if rank == api.StdinAll || slices.Contains(s.grant.Nodes[i].Tasks, uint32(rank)) {
+			nodes = append(nodes, api.Destination{Node: uint32(i)})
+		}
+	}
+	return nodes
 }

@@ -83,7 +83,7 @@ func (s *stepRunner) recordEvent(e *api.StepEvent) {
 	s.resume.widened[e.Node] = s.resume.widened[e.Node] || e.Widened || n.Done
 	s.mu.Unlock()
 	if s.resume.isAckDue(e) {
-		s.send(&api.StepInput{Node: e.Node, Ack: got})
+		s.send(&api.StepInput{Ack: got}, api.Destination{Node: e.Node})
 	}
 }
 
@@ -153,13 +153,15 @@ func (s *stepRunner) reconnect(err error) bool {
 	return false
 }
 
-// send sends a message to the nodes. A message lost with the connection is not an error: input, MPI results,
+// send sends a message to the given nodes, or to all.
+//
+// A message lost with the connection is not an error: input, MPI results,
 // the terminal's size and SIGKILL are sent again after reconnecting. Other signals are not, because a task that gets one
 // twice may be interrupted while it handles the first.
-func (s *stepRunner) send(in *api.StepInput) {
+func (s *stepRunner) send(in *api.StepInput, to ...api.Destination) {
 	s.sendMu.Lock()
 	defer s.sendMu.Unlock()
-	s.stream.Send(in) // the event loop notices a lost connection
+	s.stream.Send(in, to...) // the event loop notices a lost connection
 }
 
 // maxInputChunk is the largest number of input bytes in one message.
@@ -253,17 +255,17 @@ func (s *stepRunner) requestWideWindow() {
 }
 
 // resendInput resends the buffered input, which a node may have lost.
-func (s *stepRunner) resendInput() {
+func (s *stepRunner) resendInput(to api.Destination) {
 	s.dropConsumedInput()
 	in := &s.inputBuf
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	end := len(in.data)
 	for from := 0; from < end; from += maxInputChunk {
-		s.send(in.message(from, min(from+maxInputChunk, end)))
+		s.send(in.message(from, min(from+maxInputChunk, end)), to)
 	}
 	if in.eof || in.widen {
-		s.send(in.message(end, end))
+		s.send(in.message(end, end), to)
 	}
 }
 

@@ -58,7 +58,7 @@ func (s *stepRunner) prepareX11() {
 	s.start.X11Nodes = nodes
 	s.tunnels = map[uint32]*x11.Tunnel{}
 	for _, node := range nodes {
-		s.tunnels[node] = x11.NewTunnel(func(frame []byte) { s.send(&api.StepInput{Node: node, X11: frame}) }, dial)
+		s.tunnels[node] = x11.NewTunnel(func(frame []byte) { s.send(&api.StepInput{X11: frame}, api.Destination{Node: node}) }, dial)
 	}
 }
 

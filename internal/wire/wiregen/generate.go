@@ -191,7 +191,7 @@ func (g *generator) argument(selector string, t types.Type) string {
 	case *types.Array:
 		return selector + "[:]"
 	case *types.Slice:
-		if named { // the codec functions take a pointer to an unnamed slice
+		if named && !hasCodeMethod(t) { // the codec functions take a pointer to an unnamed slice
 			return fmt.Sprintf("(*%s)(&%s)", types.TypeString(underlying, g.qualify), selector)
 		}
 	}
@@ -227,7 +227,7 @@ func codecFor(t types.Type) string {
 		return "wire.Int"
 	case isBasic(t, types.IsString):
 		return "wire.Text"
-	case isStruct(t):
+	case isStruct(t), hasCodeMethod(t):
 		return "wire.Struct"
 	}
 	switch t := t.Underlying().(type) {
@@ -280,6 +280,11 @@ func isBasic(t types.Type, info types.BasicInfo) bool {
 func isStruct(t types.Type) bool {
 	_, ok := t.Underlying().(*types.Struct)
 	return ok
+}
+
+// hasCodeMethod reports whether t implements wire.Message by hand.
+func hasCodeMethod(t types.Type) bool {
+	return types.NewMethodSet(types.NewPointer(t)).Lookup(nil, "Code") != nil
 }
 
 // isByte reports whether t is byte itself. A named 8-bit type is an integer, not raw data.

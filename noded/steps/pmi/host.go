@@ -164,21 +164,15 @@ func encodeMessage(msg HostMessage) func(acked uint64) []byte {
 // handleFenceResult processes the result of a fence, or one part of it.
 func (h *host) handleFenceResult(result *Fence) {
 	name := result.Name
-	size := 0
 	if result.More {
 		name = "" // only the last part completes the fence
 	}
-	for _, p := range result.Pairs {
-		size += p.size()
-	}
-	isNew, confirm := h.conn.Accept(result.Number, name, size)
+	isNew := h.conn.Accept(result.Number, name)
+	h.conn.Acknowledge(encodeMessage(HostMessage{}))
 	if !isNew {
 		return
 	}
 	if err := h.server.CompleteFence(name, result.Pairs); err != nil {
 		h.abort(err)
-	}
-	if confirm {
-		h.conn.Acknowledge(encodeMessage(HostMessage{}))
 	}
 }
