@@ -173,29 +173,27 @@ func (c *Cluster) restart(ctx context.Context, d *Daemon, daemonOnly bool) error
 // every process on the nodes.
 func (c *Cluster) Kill(target string) error {
 	targets, err := expandTarget(target)
-	if len(targets) > 1 { // killing a node takes a while, and the nodes must fail together
-		for _, t := range targets {
-			if d, wholeNode, findErr := c.find(t); findErr == nil && wholeNode { // killOne reports the error
-				_, stopErr := c.stopProcesses(d)
-				err = errors.Join(err, stopErr)
-			}
+	errs := []error{err}
+	var nodes []*Daemon
+	for _, t := range targets {
+		switch d, wholeNode, err := c.find(t); {
+		case err != nil:
+			errs = append(errs, err)
+		case wholeNode:
+			nodes = append(nodes, d)
+		default:
+			errs = append(errs, c.killDaemon(d, t))
 		}
 	}
-	for _, t := range targets {
-		err = errors.Join(err, c.killOne(t))
+	errs = append(errs, c.cutPower(nodes...))
+	for _, d := range nodes {
+		errs = append(errs, c.machine(d).Reboot())
 	}
-	return err
+	return errors.Join(errs...)
 }
 
-// killOne is Kill for a target that names one daemon.
-func (c *Cluster) killOne(target string) error {
-	d, wholeNode, err := c.find(target)
-	if err != nil {
-		return err
-	}
-	if wholeNode {
-		return errors.Join(c.cutPower(d), c.machine(d).Reboot())
-	}
+// killDaemon kills the daemon that target names, and leaves its children running.
+func (c *Cluster) killDaemon(d *Daemon, target string) error {
 	p, running := c.process(d)
 	if !running {
 		return fmt.Errorf("%s is not running", target)
@@ -211,30 +209,26 @@ func (c *Cluster) killOne(target string) error {
 	})
 }
 
-// stopProcesses sends SIGSTOP to all processes of a node, and returns them.
-func (c *Cluster) stopProcesses(d *Daemon) ([]process, error) {
-	all, err := c.nodeProcesses(d)
-	if err != nil {
-		return nil, err
+// cutPower kills the daemons, shepherds and job processes of nodes all at once, and assigns each node a new boot ID.
+func (c *Cluster) cutPower(nodes ...*Daemon) error {
+	if len(nodes) == 0 {
+		return nil
 	}
-	for _, p := range all {
-		if err := p.signal(unix.SIGSTOP); err != nil {
-			return nil, fmt.Errorf("stop process %d of node %s: %w", p.pid, d.Name, err)
-		}
-	}
-	return all, nil
-}
-
-// cutPower kills a node's daemon, shepherd and job processes, and assigns the node a new boot ID.
-func (c *Cluster) cutPower(d *Daemon) error {
-	all, err := c.stopProcesses(d) // first, so that none reacts to another's exit
+	all, err := c.nodeProcesses(nodes...)
 	if err != nil {
 		return err
 	}
-	d.BootID = newBootID()
-	d.Silent = false
+	for _, p := range all { // first, so that none reacts to another's exit
+		if err := p.signal(unix.SIGSTOP); err != nil {
+			return fmt.Errorf("stop process %d: %w", p.pid, err)
+		}
+	}
+	for _, d := range nodes {
+		d.BootID = newBootID()
+		d.Silent = false
+	}
 	err = waitGone(func() ([]process, error) {
-		more, err := c.nodeProcesses(d)
+		more, err := c.nodeProcesses(nodes...)
 		for _, p := range more {
 			if !slices.ContainsFunc(all, p.same) {
 				all = append(all, p)
@@ -252,16 +246,22 @@ func (c *Cluster) cutPower(d *Daemon) error {
 	return errors.Join(err, c.save())
 }
 
-// nodeProcesses returns the processes of a node: its daemons, identified by nodeVariable; its
+// nodeProcesses returns the processes of nodes: their daemons, identified by nodeVariable; their
 // jobs, identified by MUSTER_SOCKET; and their descendants.
-func (c *Cluster) nodeProcesses(d *Daemon) ([]process, error) {
+func (c *Cluster) nodeProcesses(nodes ...*Daemon) ([]process, error) {
 	all, err := listProcesses()
 	if err != nil {
 		return nil, err
 	}
+	markers := map[string]bool{}
+	for _, d := range nodes {
+		markers[c.marker(d)] = true
+		markers["MUSTER_SOCKET="+c.Socket(d.Name)] = true
+	}
 	onNode := map[int]bool{}
 	for _, p := range all {
-		if p.hasEnv(c.marker(d), "MUSTER_SOCKET="+c.Socket(d.Name)) || p.pid == d.PID && p.start == d.Start {
+		isDaemon := slices.ContainsFunc(nodes, func(d *Daemon) bool { return p.pid == d.PID && p.start == d.Start })
+		if isDaemon || p.hasEnv(markers) {
 			onNode[p.pid] = true
 		}
 	}
@@ -308,10 +308,7 @@ func newBootID() string {
 
 // Down stops the cluster and its jobs, and removes everything it created except the logs.
 func (c *Cluster) Down() error {
-	var errs []error
-	for _, d := range c.daemonsOfKind(kindNode) {
-		errs = append(errs, c.cutPower(d))
-	}
+	errs := []error{c.cutPower(c.daemonsOfKind(kindNode)...)}
 	errs = append(errs, c.stop(slices.Concat(c.daemonsOfKind(kindGateway), c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin)), 3*time.Second))
 	if target, err := os.Readlink(c.Link); err == nil && target == c.LoginSocket() {
 		errs = append(errs, os.Remove(c.Link))

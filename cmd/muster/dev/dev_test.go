@@ -13,6 +13,7 @@ import (
 	"muster/api"
 
 	"golang.org/x/sys/unix"
+
 	"muster/job"
 )
 
@@ -88,7 +89,9 @@ func TestCutPower_KillsAllProcesses(t *testing.T) {
 	dir := t.TempDir()
 	c := &Cluster{Dir: dir, Sockets: dir, Boot: hostBootID()}
 	d := &Daemon{Kind: kindNode, Name: "n1", BootID: newBootID()}
-	c.Daemons = []*Daemon{d}
+	second := &Daemon{Kind: kindNode, Name: "n3"}
+	c.Daemons = []*Daemon{d, second}
+	onSecond := startScript(t, "echo ready; exec sleep 600", c.marker(second))
 	other := startScript(t, "echo ready; exec sleep 600", nodeVariable+"="+dir+":n2")
 	marked := startScript(t, "echo ready; exec sleep 600", c.marker(d))
 	job := startScript(t, "env -i setsid sleep 600 & echo ready; wait", "MUSTER_SOCKET="+c.Socket("n1"))
@@ -100,10 +103,10 @@ func TestCutPower_KillsAllProcesses(t *testing.T) {
 		t.Errorf("%d processes found, want the daemon, the job and its child", len(found))
 	}
 	boot := d.BootID
-	if err := c.cutPower(d); err != nil {
+	if err := c.cutPower(d, second); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range append(found, marked, job) {
+	for _, p := range append(found, marked, job, onSecond) {
 		if now, err := readProcess(p.pid); err == nil && now.start == p.start && now.alive() {
 			t.Errorf("process %d survived", p.pid)
 		}
@@ -111,7 +114,7 @@ func TestCutPower_KillsAllProcesses(t *testing.T) {
 	if now, err := readProcess(other.pid); err != nil || !now.alive() {
 		t.Error("a process of another node was killed")
 	}
-	if d.BootID == boot {
+	if d.BootID == boot || second.BootID == "" {
 		t.Error("the boot ID did not change")
 	}
 	text, err := os.ReadFile(filepath.Join(dir, stateFile))

@@ -68,16 +68,14 @@ func listProcesses() ([]process, error) {
 }
 
 // hasEnv reports whether the process was started with any of the given NAME=VALUE variables.
-func (p process) hasEnv(variables ...string) bool {
+func (p process) hasEnv(variables map[string]bool) bool {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid))
 	if err != nil {
 		return false
 	}
 	for have := range bytes.SplitSeq(text, []byte{0}) {
-		for _, want := range variables {
-			if string(have) == want {
-				return true
-			}
+		if variables[string(have)] {
+			return true
 		}
 	}
 	return false
