@@ -84,6 +84,11 @@ func execAs(args []string) error {
 	if os.Getppid() != parent {
 		return errors.New("parent process has exited")
 	}
+	var all unix.CPUSet // noded may be confined to the reserved cores
+	all.Fill()
+	if err := unix.SchedSetaffinity(0, &all); err != nil {
+		return fmt.Errorf("reset the CPU affinity: %w", err)
+	}
 	path, err := exec.LookPath(command[0])
 	if err != nil {
 		return err

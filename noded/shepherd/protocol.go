@@ -64,7 +64,7 @@ type Spec struct {
 	Terminal bool         `wire:"18"`
 	Rows     uint16       `wire:"25"`
 	Columns  uint16       `wire:"26"`
-	CPUs     []uint32     `wire:"19"` // CPU affinity as machine CPU numbers; empty inherits the shepherd's
+	CPUs     []uint32     `wire:"19"` // CPU affinity as machine CPU numbers; empty allows all of its cpuset
 	Memory   MemoryPolicy `wire:"28"`
 	Banner   string       `wire:"20"` // written to stderr before the process runs; see PIDPlaceholder
 	Lease    Lease        `wire:"21"`

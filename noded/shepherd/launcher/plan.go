@@ -204,14 +204,16 @@ func (p *childPlan) addCgroups(s *shepherd.Spec, freeFD uintptr) error {
 
 // addBindings sets the CPU affinity and the NUMA memory policy.
 func (p *childPlan) addBindings(s *shepherd.Spec) {
-	if len(s.CPUs) > 0 {
-		set := new(unix.CPUSet)
-		for _, cpu := range s.CPUs {
-			set.Set(int(cpu))
-		}
-		why := purpose{callOptional, fmt.Sprintf("binding to CPUs %v", s.CPUs)}
-		p.add(why, unix.SYS_SCHED_SETAFFINITY, 0, unsafe.Sizeof(*set), pin(p, set))
+	set := new(unix.CPUSet)
+	for _, cpu := range s.CPUs {
+		set.Set(int(cpu))
 	}
+	action := fmt.Sprintf("binding to CPUs %v", s.CPUs)
+	if len(s.CPUs) == 0 { // the daemons may be confined to the reserved cores
+		set.Fill()
+		action = "resetting the CPU affinity"
+	}
+	p.add(purpose{callOptional, action}, unix.SYS_SCHED_SETAFFINITY, 0, unsafe.Sizeof(*set), pin(p, set))
 	if nodes := s.Memory.Nodes; nodes != 0 {
 		mode := uintptr(unix.MPOL_BIND)
 		if s.Memory.Prefer {
