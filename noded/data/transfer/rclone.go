@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/english"
+	"muster/internal/retry"
 	"muster/job"
 	"muster/noded/data/cache/dataset"
 )
@@ -105,6 +106,10 @@ type logRecord struct {
 	Stats  *struct{ Bytes, TotalBytes int64 }
 }
 
+// busyStatus matches the HTTP status of a throttled or overloaded S3 server in rclone's log. There is no other sign of
+// that: rclone has the same exit code for a wrong password, and calls a missing bucket temporary.
+var busyStatus = regexp.MustCompile(`(?i)status ?code: (408|429|50[0234])\b`)
+
 // run runs a command and returns the first error that it has logged, which names the object. m may be nil.
 func (r *rclone) run(cmd *exec.Cmd, m *meter) error {
 	var first, other string
@@ -128,7 +133,11 @@ func (r *rclone) run(cmd *exec.Cmd, m *meter) error {
 		return nil
 	}
 	if text := cmp.Or(first, other); text != "" && cmd.ProcessState.ExitCode() > 0 {
-		return fmt.Errorf("rclone: %s", r.redact(text))
+		err := fmt.Errorf("rclone: %s", r.redact(text))
+		if busyStatus.MatchString(text) {
+			return &retry.TransientError{Err: err}
+		}
+		return err
 	}
 	return fmt.Errorf("rclone: %w", describeKill(cmd.ProcessState, err))
 }

@@ -11,11 +11,15 @@ import (
 	"time"
 
 	"muster/internal/capture"
+	"muster/internal/retry"
 	"muster/internal/sharedpath"
 )
 
 // maxErrorBytes is how much of a program's output an error includes.
 const maxErrorBytes = 512
+
+// exitTempFail is EX_TEMPFAIL of sysexits.h, with which the site's program asks for a retry.
+const exitTempFail = 75
 
 // siteCopy is the engine that runs the site's copy program, of which it holds the leading arguments.
 type siteCopy []string
@@ -50,7 +54,11 @@ func (c siteCopy) run(ctx context.Context, from, to string, m *meter) error {
 	if cmd.ProcessState.Success() {
 		return nil
 	}
-	return fmt.Errorf("%s: %w: %s", c[0], describeKill(cmd.ProcessState, err), strings.TrimSpace(string(output.Bytes)))
+	err = fmt.Errorf("%s: %w: %s", c[0], describeKill(cmd.ProcessState, err), strings.TrimSpace(string(output.Bytes)))
+	if cmd.ProcessState.ExitCode() == exitTempFail {
+		return &retry.TransientError{Err: err}
+	}
+	return err
 }
 
 // estimateProgress counts the bytes that a process writes, against the size of a local source, until exited is closed.

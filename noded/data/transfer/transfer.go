@@ -60,7 +60,9 @@ func Main(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err := wire.ReadFrame(in, &req, maxRequestBytes); err != nil {
 		return fmt.Errorf("decode the staging request: %w", err)
 	}
-	s := &stager{req: &req, reporter: newReporter(&req, out), backoff: retry.Backoff{Min: 2 * time.Second, Max: 10 * time.Second}}
+	s := &stager{req: &req, reporter: newReporter(&req, out), retries: retry.ForTransfers()}
+	s.retries.Backoff.Min = time.Second // each try lists all files again
+	s.retries.OnWait = func(err error, _ time.Duration) { s.reporter.warn(err.Error()) }
 	for _, name := range req.Missing {
 		s.reporter.log(fmt.Sprintf("warning: --stage-out: %s does not exist in $MUSTER_SCRATCH on node %s", name, req.Node))
 	}
@@ -76,7 +78,7 @@ func Main(ctx context.Context, in io.Reader, out io.Writer) error {
 
 // engine copies files and directories, and counts the bytes in a meter.
 type engine interface {
-	// fetch copies a source into an existing directory.
+	// fetch copies a source into an existing directory. It may be repeated after a *retry.TransientError.
 	fetch(ctx context.Context, source, dir string, m *meter) error
 	// save copies a result to its destination. It may be repeated.
 	save(ctx context.Context, result, destination string, m *meter) error
@@ -86,7 +88,7 @@ type engine interface {
 type stager struct {
 	req      *Request
 	reporter *reporter
-	backoff  retry.Backoff
+	retries  retry.Policy
 	rclone   *rclone // nil until it is needed
 }
 
@@ -136,7 +138,9 @@ func (s *stager) stageIn(ctx context.Context) error {
 }
 
 func (s *stager) fetch(ctx context.Context, e engine, source, dir string) error {
-	return s.reporter.track(source, func(m *meter) error { return e.fetch(ctx, source, dir, m) })
+	return s.reporter.track(source, func(m *meter) error {
+		return s.retries.Do(ctx, func() error { return e.fetch(ctx, source, dir, m) })
+	})
 }
 
 func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
@@ -153,18 +157,21 @@ func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
 		Copy: func(source, dir string) error { return s.fetch(ctx, e, source, dir) },
 	}
 	if r, ok := e.(*rclone); ok {
-		req.List = func() (*dataset.Summary, error) { return r.summarize(ctx, d.Source) }
+		req.List = func() (summary *dataset.Summary, err error) {
+			err = s.retries.Do(ctx, func() (err error) {
+				summary, err = r.summarize(ctx, d.Source)
+				return err
+			})
+			return summary, err
+		}
 	}
 	return dataset.Stage(ctx, store, req)
 }
 
-// maxSaveTries is how often a result is copied before it counts as unsaved.
-const maxSaveTries = 3
-
 // stageOut tries all results before it retries any, so that one bad destination does not use up the time of the others.
 func (s *stager) stageOut(ctx context.Context) error {
 	left := s.req.Staging.Out
-	for try := 1; ; try++ {
+	return s.retries.Do(ctx, func() error {
 		var failed []job.FileCopy
 		var errs []error
 		for _, c := range left {
@@ -173,15 +180,14 @@ func (s *stager) stageOut(ctx context.Context) error {
 				errs = append(errs, fmt.Errorf("copy %s to %s: %w", c.From, c.To, err))
 			}
 		}
-		if errs == nil || try == maxSaveTries {
-			return errors.Join(errs...)
-		}
-		s.reporter.warn(errs[0].Error())
-		if !s.backoff.Wait(ctx) {
-			return errors.Join(errs...)
-		}
 		left = failed
-	}
+		err := errors.Join(errs...)
+		if err == nil {
+			return nil
+		}
+		// Results are too valuable to give up at once, whatever the error.
+		return &retry.TransientError{Err: err, Doubtful: !retry.IsTransient(err)}
+	})
 }
 
 func (s *stager) save(ctx context.Context, c job.FileCopy) error {

@@ -2,7 +2,9 @@ package transfer
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -53,7 +55,7 @@ func wantTree(t *testing.T, dir string, want map[string]string) {
 }
 
 func newStager(req *Request) *stager {
-	return &stager{req: req, reporter: newReporter(req, &bytes.Buffer{}), backoff: retry.Backoff{Min: time.Millisecond, Max: time.Millisecond}}
+	return &stager{req: req, reporter: newReporter(req, &bytes.Buffer{}), retries: retry.Policy{Patience: time.Minute}}
 }
 
 func TestStageIn_CopiesTreeBehindLink(t *testing.T) {
@@ -234,4 +236,27 @@ func TestSharedCopy_LinksNoReplacedFile(t *testing.T) {
 		t.Error("linked another file than the one that was written")
 	}
 	wantTree(t, dir, map[string]string{"written": "a", "planted": "b"})
+}
+
+func TestStaging_KeepsRetryingOnlyTemporaryFailures(t *testing.T) {
+	const failures = 2 * retry.MinTries
+	for _, test := range []struct {
+		stage               func(*stager, context.Context) error
+		exitCode, wantTries int
+	}{
+		{(*stager).stageIn, exitTempFail, failures + 1},
+		{(*stager).stageOut, exitTempFail, failures + 1},
+		{(*stager).stageIn, 1, 1},
+		{(*stager).stageOut, 1, retry.MinTries},
+	} {
+		dir := t.TempDir()
+		script := fmt.Sprintf(`echo >>"$0"; [ $(wc -l <"$0") -gt %d ] || exit %d`, failures, test.exitCode)
+		err := test.stage(newStager(&Request{
+			Scratch: dir, Program: []string{"sh", "-c", script, dir + "/tries"},
+			Staging: job.Staging{In: []string{dir}, Out: []job.FileCopy{{From: "result", To: dir}}},
+		}), t.Context())
+		if tries, _ := os.ReadFile(dir + "/tries"); len(tries) != test.wantTries || (err == nil) != (test.wantTries > failures) {
+			t.Errorf("exit code %d: %d tries (%v), want %d", test.exitCode, len(tries), err, test.wantTries)
+		}
+	}
 }
