@@ -13,12 +13,11 @@
 package pb
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -4583,7 +4582,6 @@ type InspectionRequest struct {
 	TimeoutS      uint32                 `protobuf:"varint,3,opt,name=timeout_s,json=timeoutS" json:"timeout_s,omitempty"`
 	Privileged    bool                   `protobuf:"varint,4,opt,name=privileged" json:"privileged,omitempty"`                  // run the program as noded's user instead of the job's
 	IsHealthy     bool                   `protobuf:"varint,180,opt,name=is_healthy,json=isHealthy" json:"is_healthy,omitempty"` // the job is not known to be hung, so the program must not endanger it
-	MaxBytes      uint32                 `protobuf:"varint,181,opt,name=max_bytes,json=maxBytes" json:"max_bytes,omitempty"`    // bounds Inspection.text further, unless it is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4653,18 +4651,11 @@ func (x *InspectionRequest) GetIsHealthy() bool {
 	return false
 }
 
-func (x *InspectionRequest) GetMaxBytes() uint32 {
-	if x != nil {
-		return x.MaxBytes
-	}
-	return 0
-}
-
 // Inspection describes the processes of a hung attempt on one node.
 type Inspection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Text          []byte                 `protobuf:"bytes,1,opt,name=text" json:"text,omitempty"` // the node's section of the report
 	Suspects      []*SuspectProcess      `protobuf:"bytes,2,rep,name=suspects" json:"suspects,omitempty"`
+	Stacks        []*Stack               `protobuf:"bytes,3,rep,name=stacks" json:"stacks,omitempty"` // the most unusual first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4699,18 +4690,103 @@ func (*Inspection) Descriptor() ([]byte, []int) {
 	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
-func (x *Inspection) GetText() []byte {
+func (x *Inspection) GetSuspects() []*SuspectProcess {
+	if x != nil {
+		return x.Suspects
+	}
+	return nil
+}
+
+func (x *Inspection) GetStacks() []*Stack {
+	if x != nil {
+		return x.Stacks
+	}
+	return nil
+}
+
+// Stack stands for the processes or threads of a node that are at the same place, or for a remark about the node.
+type Stack struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Key            uint64                 `protobuf:"fixed64,1,opt,name=key" json:"key,omitempty"` // equal for stacks that differ only in IDs, addresses and times
+	Text           []byte                 `protobuf:"bytes,2,opt,name=text" json:"text,omitempty"` // one of them, unchanged
+	Count          uint32                 `protobuf:"varint,3,opt,name=count" json:"count,omitempty"`
+	Ranks          []uint32               `protobuf:"varint,4,rep,packed,name=ranks" json:"ranks,omitempty"`                                    // of their tasks, where known
+	IsSuspect      bool                   `protobuf:"varint,5,opt,name=is_suspect,json=isSuspect" json:"is_suspect,omitempty"`                  // one belongs to a SuspectProcess
+	IsOutsideTasks bool                   `protobuf:"varint,6,opt,name=is_outside_tasks,json=isOutsideTasks" json:"is_outside_tasks,omitempty"` // all are known to belong to no task, as the batch script and srun do
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Stack) Reset() {
+	*x = Stack{}
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stack) ProtoMessage() {}
+
+func (x *Stack) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stack.ProtoReflect.Descriptor instead.
+func (*Stack) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Stack) GetKey() uint64 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
+func (x *Stack) GetText() []byte {
 	if x != nil {
 		return x.Text
 	}
 	return nil
 }
 
-func (x *Inspection) GetSuspects() []*SuspectProcess {
+func (x *Stack) GetCount() uint32 {
 	if x != nil {
-		return x.Suspects
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Stack) GetRanks() []uint32 {
+	if x != nil {
+		return x.Ranks
 	}
 	return nil
+}
+
+func (x *Stack) GetIsSuspect() bool {
+	if x != nil {
+		return x.IsSuspect
+	}
+	return false
+}
+
+func (x *Stack) GetIsOutsideTasks() bool {
+	if x != nil {
+		return x.IsOutsideTasks
+	}
+	return false
 }
 
 // SuspectProcess is a process that is stopped or in uninterruptible sleep.
@@ -4726,7 +4802,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +4814,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4827,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4794,7 +4870,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4806,7 +4882,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4819,7 +4895,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4854,7 +4930,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4866,7 +4942,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4879,7 +4955,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4909,7 +4985,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4921,7 +4997,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4934,7 +5010,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -4978,7 +5054,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4990,7 +5066,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5003,7 +5079,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -5049,7 +5125,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5137,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5150,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -5125,7 +5201,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5213,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5226,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -5212,7 +5288,7 @@ type ServiceState struct {
 
 func (x *ServiceState) Reset() {
 	*x = ServiceState{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5224,7 +5300,7 @@ func (x *ServiceState) String() string {
 func (*ServiceState) ProtoMessage() {}
 
 func (x *ServiceState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5237,7 +5313,7 @@ func (x *ServiceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
 func (*ServiceState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ServiceState) GetDrained() bool {
@@ -5265,13 +5341,14 @@ type DesiredAttempt struct {
 	NodeList      *NodeList `protobuf:"bytes,10,opt,name=node_list,json=nodeList" json:"node_list,omitempty"`
 	Drain         *Warning  `protobuf:"bytes,11,opt,name=drain" json:"drain,omitempty"`
 	Resize        *Warning  `protobuf:"bytes,12,opt,name=resize" json:"resize,omitempty"`
+	Prefetch      *Prefetch `protobuf:"bytes,20,opt,name=prefetch" json:"prefetch,omitempty"` // only for a spare
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5360,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5373,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5383,6 +5460,66 @@ func (x *DesiredAttempt) GetResize() *Warning {
 	return nil
 }
 
+func (x *DesiredAttempt) GetPrefetch() *Prefetch {
+	if x != nil {
+		return x.Prefetch
+	}
+	return nil
+}
+
+// Prefetch lists the images that a spare pulls before it is needed.
+type Prefetch struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Images          []string               `protobuf:"bytes,1,rep,name=images" json:"images,omitempty"`                                          // as for --container-image, with digests; the list only grows
+	EnvironmentHash []byte                 `protobuf:"bytes,2,opt,name=environment_hash,json=environmentHash" json:"environment_hash,omitempty"` // of the job's submitted environment, which may hold credentials
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Prefetch) Reset() {
+	*x = Prefetch{}
+	mi := &file_api_pb_muster_proto_msgTypes[68]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Prefetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Prefetch) ProtoMessage() {}
+
+func (x *Prefetch) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[68]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Prefetch.ProtoReflect.Descriptor instead.
+func (*Prefetch) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+}
+
+func (x *Prefetch) GetImages() []string {
+	if x != nil {
+		return x.Images
+	}
+	return nil
+}
+
+func (x *Prefetch) GetEnvironmentHash() []byte {
+	if x != nil {
+		return x.EnvironmentHash
+	}
+	return nil
+}
+
 // Warning asks an attempt to save a checkpoint, once for each value of count.
 type Warning struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5395,7 +5532,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5544,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5557,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -5458,7 +5595,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5470,7 +5607,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5483,7 +5620,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5524,7 +5661,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5536,7 +5673,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5549,7 +5686,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5570,7 +5707,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5582,7 +5719,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5595,7 +5732,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5625,7 +5762,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5637,7 +5774,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5650,7 +5787,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5703,7 +5840,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5715,7 +5852,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5728,7 +5865,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -5831,6 +5968,7 @@ type Launch struct {
 	Progress         *ProgressWatch `protobuf:"bytes,125,opt,name=progress" json:"progress,omitempty"`                                         // absent if the node need not watch the job
 	Profile          *ProfileFile   `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                           // absent without --profile
 	CheckpointSignal *WarningSignal `protobuf:"bytes,135,opt,name=checkpoint_signal,json=checkpointSignal" json:"checkpoint_signal,omitempty"` // --checkpoint-signal; its number is 0 for "none"
+	WantsSpares      bool           `protobuf:"varint,300,opt,name=wants_spares,json=wantsSpares" json:"wants_spares,omitempty"`               // the job has --spare-nodes
 	JoinedIn         uint32         `protobuf:"varint,290,opt,name=joined_in,json=joinedIn" json:"joined_in,omitempty"`                        // a higher value launches the attempt again on a node that has left it
 	Endpoint         *Endpoint      `protobuf:"bytes,270,opt,name=endpoint" json:"endpoint,omitempty"`                                         // only on the node of the batch script, if the job has a job.Endpoint
 	unknownFields    protoimpl.UnknownFields
@@ -5839,7 +5977,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +5989,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +6002,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6056,6 +6194,13 @@ func (x *Launch) GetCheckpointSignal() *WarningSignal {
 	return nil
 }
 
+func (x *Launch) GetWantsSpares() bool {
+	if x != nil {
+		return x.WantsSpares
+	}
+	return false
+}
+
 func (x *Launch) GetJoinedIn() uint32 {
 	if x != nil {
 		return x.JoinedIn
@@ -6082,7 +6227,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6094,7 +6239,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6107,7 +6252,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6144,7 +6289,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6156,7 +6301,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6169,7 +6314,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6210,7 +6355,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6222,7 +6367,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6235,7 +6380,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6262,7 +6407,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6274,7 +6419,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6287,7 +6432,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6349,7 +6494,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6361,7 +6506,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6374,7 +6519,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6399,7 +6544,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6411,7 +6556,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6569,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6488,7 +6633,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6500,7 +6645,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6513,7 +6658,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6590,7 +6735,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6602,7 +6747,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6615,7 +6760,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6643,7 +6788,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6655,7 +6800,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6668,7 +6813,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6717,7 +6862,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6729,7 +6874,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6742,7 +6887,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -6915,7 +7060,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6927,7 +7072,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6940,7 +7085,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7006,7 +7151,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7018,7 +7163,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7031,7 +7176,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7074,7 +7219,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7086,7 +7231,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7099,7 +7244,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7140,7 +7285,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7152,7 +7297,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7165,7 +7310,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7237,7 +7382,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7249,7 +7394,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7262,7 +7407,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7305,7 +7450,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7317,7 +7462,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7330,7 +7475,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7371,7 +7516,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7383,7 +7528,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7396,7 +7541,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7471,7 +7616,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7483,7 +7628,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7496,7 +7641,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7545,7 +7690,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7557,7 +7702,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7570,7 +7715,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7598,7 +7743,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7610,7 +7755,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7623,7 +7768,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -8019,7 +8164,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\ffirst_age_ms\x18\x03 \x01(\x03R\n" +
 	"firstAgeMs\x12\x1d\n" +
 	"\n" +
-	"running_ms\x18P \x01(\x03R\trunningMs\"\xd3\x01\n" +
+	"running_ms\x18P \x01(\x03R\trunningMs\"\xb5\x01\n" +
 	"\x11InspectionRequest\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x18\n" +
 	"\aprogram\x18\x02 \x01(\tR\aprogram\x12\x1b\n" +
@@ -8028,12 +8173,19 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"privileged\x18\x04 \x01(\bR\n" +
 	"privileged\x12\x1e\n" +
 	"\n" +
-	"is_healthy\x18\xb4\x01 \x01(\bR\tisHealthy\x12\x1c\n" +
-	"\tmax_bytes\x18\xb5\x01 \x01(\rR\bmaxBytes\"T\n" +
+	"is_healthy\x18\xb4\x01 \x01(\bR\tisHealthy\"g\n" +
 	"\n" +
-	"Inspection\x12\x12\n" +
-	"\x04text\x18\x01 \x01(\fR\x04text\x122\n" +
-	"\bsuspects\x18\x02 \x03(\v2\x16.muster.SuspectProcessR\bsuspects\"k\n" +
+	"Inspection\x122\n" +
+	"\bsuspects\x18\x02 \x03(\v2\x16.muster.SuspectProcessR\bsuspects\x12%\n" +
+	"\x06stacks\x18\x03 \x03(\v2\r.muster.StackR\x06stacks\"\xa2\x01\n" +
+	"\x05Stack\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\fR\x04text\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
+	"\x05ranks\x18\x04 \x03(\rR\x05ranks\x12\x1d\n" +
+	"\n" +
+	"is_suspect\x18\x05 \x01(\bR\tisSuspect\x12(\n" +
+	"\x10is_outside_tasks\x18\x06 \x01(\bR\x0eisOutsideTasks\"k\n" +
 	"\x0eSuspectProcess\x12\x10\n" +
 	"\x03pid\x18\x01 \x01(\rR\x03pid\x12\x18\n" +
 	"\astopped\x18\x02 \x01(\bR\astopped\x12\x19\n" +
@@ -8074,7 +8226,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"restore_id\x18\v \x01(\x04R\trestoreId\x12.\n" +
 	"\aservice\x18\f \x01(\v2\x14.muster.ServiceStateR\aservice\"(\n" +
 	"\fServiceState\x12\x18\n" +
-	"\adrained\x18\x01 \x01(\bR\adrained\"\xcd\x03\n" +
+	"\adrained\x18\x01 \x01(\bR\adrained\"\xfb\x03\n" +
 	"\x0eDesiredAttempt\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x125\n" +
 	"\vtermination\x18\x02 \x01(\v2\x13.muster.TerminationR\vtermination\x120\n" +
@@ -8090,7 +8242,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tnode_list\x18\n" +
 	" \x01(\v2\x10.muster.NodeListR\bnodeList\x12%\n" +
 	"\x05drain\x18\v \x01(\v2\x0f.muster.WarningR\x05drain\x12'\n" +
-	"\x06resize\x18\f \x01(\v2\x0f.muster.WarningR\x06resize\"T\n" +
+	"\x06resize\x18\f \x01(\v2\x0f.muster.WarningR\x06resize\x12,\n" +
+	"\bprefetch\x18\x14 \x01(\v2\x10.muster.PrefetchR\bprefetch\"M\n" +
+	"\bPrefetch\x12\x16\n" +
+	"\x06images\x18\x01 \x03(\tR\x06images\x12)\n" +
+	"\x10environment_hash\x18\x02 \x01(\fR\x0fenvironmentHash\"T\n" +
 	"\aWarning\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
@@ -8120,7 +8276,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x93\b\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xb7\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8153,7 +8309,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\tpreflight\x18+ \x01(\v2\x11.muster.PreflightR\tpreflight\x121\n" +
 	"\bprogress\x18} \x01(\v2\x15.muster.ProgressWatchR\bprogress\x12.\n" +
 	"\aprofile\x18\xb4\x01 \x01(\v2\x13.muster.ProfileFileR\aprofile\x12C\n" +
-	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x12\x1c\n" +
+	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x12\"\n" +
+	"\fwants_spares\x18\xac\x02 \x01(\bR\vwantsSpares\x12\x1c\n" +
 	"\tjoined_in\x18\xa2\x02 \x01(\rR\bjoinedIn\x12-\n" +
 	"\bendpoint\x18\x8e\x02 \x01(\v2\x10.muster.EndpointR\bendpoint\"U\n" +
 	"\bEndpoint\x12\x1d\n" +
@@ -8329,7 +8486,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8390,42 +8547,44 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*ProgressStatus)(nil),     // 56: muster.ProgressStatus
 	(*InspectionRequest)(nil),  // 57: muster.InspectionRequest
 	(*Inspection)(nil),         // 58: muster.Inspection
-	(*SuspectProcess)(nil),     // 59: muster.SuspectProcess
-	(*HangReport)(nil),         // 60: muster.HangReport
-	(*LogLine)(nil),            // 61: muster.LogLine
-	(*NodeStep)(nil),           // 62: muster.NodeStep
-	(*Process)(nil),            // 63: muster.Process
-	(*NodeConfig)(nil),         // 64: muster.NodeConfig
-	(*DesiredState)(nil),       // 65: muster.DesiredState
-	(*ServiceState)(nil),       // 66: muster.ServiceState
-	(*DesiredAttempt)(nil),     // 67: muster.DesiredAttempt
-	(*Warning)(nil),            // 68: muster.Warning
-	(*NodeList)(nil),           // 69: muster.NodeList
-	(*EpilogEnv)(nil),          // 70: muster.EpilogEnv
-	(*Reboot)(nil),             // 71: muster.Reboot
-	(*Notice)(nil),             // 72: muster.Notice
-	(*Termination)(nil),        // 73: muster.Termination
-	(*Launch)(nil),             // 74: muster.Launch
-	(*Endpoint)(nil),           // 75: muster.Endpoint
-	(*ListenerReport)(nil),     // 76: muster.ListenerReport
-	(*ProfileFile)(nil),        // 77: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 78: muster.ProgressWatch
-	(*Preflight)(nil),          // 79: muster.Preflight
-	(*Scratch)(nil),            // 80: muster.Scratch
-	(*Staging)(nil),            // 81: muster.Staging
-	(*Dataset)(nil),            // 82: muster.Dataset
-	(*Copy)(nil),               // 83: muster.Copy
-	(*JobInfo)(nil),            // 84: muster.JobInfo
-	(*HetComponent)(nil),       // 85: muster.HetComponent
-	(*BatchScript)(nil),        // 86: muster.BatchScript
-	(*AllocatedNode)(nil),      // 87: muster.AllocatedNode
-	(*NodeResources)(nil),      // 88: muster.NodeResources
-	(*AllocatedGres)(nil),      // 89: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 90: muster.WarningSignal
-	(*Signal)(nil),             // 91: muster.Signal
-	(*RelayRequest)(nil),       // 92: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 93: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 94: muster.RelayReply
+	(*Stack)(nil),              // 59: muster.Stack
+	(*SuspectProcess)(nil),     // 60: muster.SuspectProcess
+	(*HangReport)(nil),         // 61: muster.HangReport
+	(*LogLine)(nil),            // 62: muster.LogLine
+	(*NodeStep)(nil),           // 63: muster.NodeStep
+	(*Process)(nil),            // 64: muster.Process
+	(*NodeConfig)(nil),         // 65: muster.NodeConfig
+	(*DesiredState)(nil),       // 66: muster.DesiredState
+	(*ServiceState)(nil),       // 67: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 68: muster.DesiredAttempt
+	(*Prefetch)(nil),           // 69: muster.Prefetch
+	(*Warning)(nil),            // 70: muster.Warning
+	(*NodeList)(nil),           // 71: muster.NodeList
+	(*EpilogEnv)(nil),          // 72: muster.EpilogEnv
+	(*Reboot)(nil),             // 73: muster.Reboot
+	(*Notice)(nil),             // 74: muster.Notice
+	(*Termination)(nil),        // 75: muster.Termination
+	(*Launch)(nil),             // 76: muster.Launch
+	(*Endpoint)(nil),           // 77: muster.Endpoint
+	(*ListenerReport)(nil),     // 78: muster.ListenerReport
+	(*ProfileFile)(nil),        // 79: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 80: muster.ProgressWatch
+	(*Preflight)(nil),          // 81: muster.Preflight
+	(*Scratch)(nil),            // 82: muster.Scratch
+	(*Staging)(nil),            // 83: muster.Staging
+	(*Dataset)(nil),            // 84: muster.Dataset
+	(*Copy)(nil),               // 85: muster.Copy
+	(*JobInfo)(nil),            // 86: muster.JobInfo
+	(*HetComponent)(nil),       // 87: muster.HetComponent
+	(*BatchScript)(nil),        // 88: muster.BatchScript
+	(*AllocatedNode)(nil),      // 89: muster.AllocatedNode
+	(*NodeResources)(nil),      // 90: muster.NodeResources
+	(*AllocatedGres)(nil),      // 91: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 92: muster.WarningSignal
+	(*Signal)(nil),             // 93: muster.Signal
+	(*RelayRequest)(nil),       // 94: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 95: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 96: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
@@ -8455,10 +8614,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	31,  // 24: muster.Report.attempt:type_name -> muster.Attempt
 	34,  // 25: muster.Report.usage:type_name -> muster.Usage
 	36,  // 26: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	76,  // 27: muster.Report.listener:type_name -> muster.ListenerReport
-	64,  // 28: muster.ToNode.config:type_name -> muster.NodeConfig
-	65,  // 29: muster.ToNode.desired:type_name -> muster.DesiredState
-	91,  // 30: muster.ToNode.signal:type_name -> muster.Signal
+	78,  // 27: muster.Report.listener:type_name -> muster.ListenerReport
+	65,  // 28: muster.ToNode.config:type_name -> muster.NodeConfig
+	66,  // 29: muster.ToNode.desired:type_name -> muster.DesiredState
+	93,  // 30: muster.ToNode.signal:type_name -> muster.Signal
 	41,  // 31: muster.ToNode.command:type_name -> muster.NodeCommand
 	40,  // 32: muster.ToNode.revoked:type_name -> muster.Revocation
 	39,  // 33: muster.ToNode.absence:type_name -> muster.Absence
@@ -8467,11 +8626,11 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	42,  // 36: muster.NodeCommand.list_gpus:type_name -> muster.Empty
 	42,  // 37: muster.NodeCommand.health_check:type_name -> muster.Empty
 	51,  // 38: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	74,  // 39: muster.NodeCommand.preflight:type_name -> muster.Launch
+	76,  // 39: muster.NodeCommand.preflight:type_name -> muster.Launch
 	43,  // 40: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
 	55,  // 41: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
 	57,  // 42: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	60,  // 43: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	61,  // 43: muster.NodeCommand.hang_report:type_name -> muster.HangReport
 	50,  // 44: muster.NodeCommand.cache:type_name -> muster.CacheCommand
 	44,  // 45: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
 	31,  // 46: muster.NodeCommand.usage_history:type_name -> muster.Attempt
@@ -8490,79 +8649,81 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	58,  // 59: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
 	45,  // 60: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
 	47,  // 61: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	62,  // 62: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	61,  // 63: muster.LogLines.lines:type_name -> muster.LogLine
+	63,  // 62: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	62,  // 63: muster.LogLines.lines:type_name -> muster.LogLine
 	31,  // 64: muster.ProgressQuery.attempt:type_name -> muster.Attempt
 	31,  // 65: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	59,  // 66: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	31,  // 67: muster.HangReport.attempt:type_name -> muster.Attempt
-	31,  // 68: muster.NodeStep.attempt:type_name -> muster.Attempt
-	63,  // 69: muster.NodeStep.processes:type_name -> muster.Process
-	74,  // 70: muster.DesiredState.launch:type_name -> muster.Launch
-	67,  // 71: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	72,  // 72: muster.DesiredState.notices:type_name -> muster.Notice
-	71,  // 73: muster.DesiredState.reboot:type_name -> muster.Reboot
-	66,  // 74: muster.DesiredState.service:type_name -> muster.ServiceState
-	31,  // 75: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	73,  // 76: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	70,  // 77: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	69,  // 78: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	68,  // 79: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	68,  // 80: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	31,  // 81: muster.Notice.attempt:type_name -> muster.Attempt
-	31,  // 82: muster.Launch.attempt:type_name -> muster.Attempt
-	84,  // 83: muster.Launch.info:type_name -> muster.JobInfo
-	86,  // 84: muster.Launch.script:type_name -> muster.BatchScript
-	87,  // 85: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	88,  // 86: muster.Launch.resources:type_name -> muster.NodeResources
-	90,  // 87: muster.Launch.signal:type_name -> muster.WarningSignal
-	80,  // 88: muster.Launch.scratch:type_name -> muster.Scratch
-	69,  // 89: muster.Launch.node_list:type_name -> muster.NodeList
-	79,  // 90: muster.Launch.preflight:type_name -> muster.Preflight
-	78,  // 91: muster.Launch.progress:type_name -> muster.ProgressWatch
-	77,  // 92: muster.Launch.profile:type_name -> muster.ProfileFile
-	90,  // 93: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	75,  // 94: muster.Launch.endpoint:type_name -> muster.Endpoint
-	81,  // 95: muster.Scratch.staging:type_name -> muster.Staging
-	83,  // 96: muster.Staging.out:type_name -> muster.Copy
-	82,  // 97: muster.Staging.datasets:type_name -> muster.Dataset
-	85,  // 98: muster.JobInfo.het:type_name -> muster.HetComponent
-	87,  // 99: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	89,  // 100: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	31,  // 101: muster.Signal.attempt:type_name -> muster.Attempt
-	26,  // 102: muster.RelayRequest.message:type_name -> muster.FromNode
-	93,  // 103: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	32,  // 104: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	38,  // 105: muster.RelayReply.message:type_name -> muster.ToNode
-	9,   // 106: muster.Controller.Call:input_type -> muster.CallRequest
-	11,  // 107: muster.Controller.Calls:input_type -> muster.CallBatch
-	26,  // 108: muster.Controller.Sync:input_type -> muster.FromNode
-	15,  // 109: muster.Controller.Blob:input_type -> muster.BlobRequest
-	17,  // 110: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	19,  // 111: muster.Controller.Plans:input_type -> muster.PlansRequest
-	92,  // 112: muster.Controller.Relay:input_type -> muster.RelayRequest
-	21,  // 113: muster.Controller.Index:input_type -> muster.IndexRequest
-	23,  // 114: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 115: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 116: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 117: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	10,  // 118: muster.Controller.Call:output_type -> muster.CallReply
-	13,  // 119: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	38,  // 120: muster.Controller.Sync:output_type -> muster.ToNode
-	16,  // 121: muster.Controller.Blob:output_type -> muster.BlobChunk
-	18,  // 122: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	20,  // 123: muster.Controller.Plans:output_type -> muster.PlansReply
-	94,  // 124: muster.Controller.Relay:output_type -> muster.RelayReply
-	22,  // 125: muster.Controller.Index:output_type -> muster.IndexReply
-	24,  // 126: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 127: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	8,   // 128: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 129: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	118, // [118:130] is the sub-list for method output_type
-	106, // [106:118] is the sub-list for method input_type
-	106, // [106:106] is the sub-list for extension type_name
-	106, // [106:106] is the sub-list for extension extendee
-	0,   // [0:106] is the sub-list for field type_name
+	60,  // 66: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	59,  // 67: muster.Inspection.stacks:type_name -> muster.Stack
+	31,  // 68: muster.HangReport.attempt:type_name -> muster.Attempt
+	31,  // 69: muster.NodeStep.attempt:type_name -> muster.Attempt
+	64,  // 70: muster.NodeStep.processes:type_name -> muster.Process
+	76,  // 71: muster.DesiredState.launch:type_name -> muster.Launch
+	68,  // 72: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	74,  // 73: muster.DesiredState.notices:type_name -> muster.Notice
+	73,  // 74: muster.DesiredState.reboot:type_name -> muster.Reboot
+	67,  // 75: muster.DesiredState.service:type_name -> muster.ServiceState
+	31,  // 76: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	75,  // 77: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	72,  // 78: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	71,  // 79: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	70,  // 80: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	70,  // 81: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	69,  // 82: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
+	31,  // 83: muster.Notice.attempt:type_name -> muster.Attempt
+	31,  // 84: muster.Launch.attempt:type_name -> muster.Attempt
+	86,  // 85: muster.Launch.info:type_name -> muster.JobInfo
+	88,  // 86: muster.Launch.script:type_name -> muster.BatchScript
+	89,  // 87: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	90,  // 88: muster.Launch.resources:type_name -> muster.NodeResources
+	92,  // 89: muster.Launch.signal:type_name -> muster.WarningSignal
+	82,  // 90: muster.Launch.scratch:type_name -> muster.Scratch
+	71,  // 91: muster.Launch.node_list:type_name -> muster.NodeList
+	81,  // 92: muster.Launch.preflight:type_name -> muster.Preflight
+	80,  // 93: muster.Launch.progress:type_name -> muster.ProgressWatch
+	79,  // 94: muster.Launch.profile:type_name -> muster.ProfileFile
+	92,  // 95: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	77,  // 96: muster.Launch.endpoint:type_name -> muster.Endpoint
+	83,  // 97: muster.Scratch.staging:type_name -> muster.Staging
+	85,  // 98: muster.Staging.out:type_name -> muster.Copy
+	84,  // 99: muster.Staging.datasets:type_name -> muster.Dataset
+	87,  // 100: muster.JobInfo.het:type_name -> muster.HetComponent
+	89,  // 101: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	91,  // 102: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	31,  // 103: muster.Signal.attempt:type_name -> muster.Attempt
+	26,  // 104: muster.RelayRequest.message:type_name -> muster.FromNode
+	95,  // 105: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	32,  // 106: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	38,  // 107: muster.RelayReply.message:type_name -> muster.ToNode
+	9,   // 108: muster.Controller.Call:input_type -> muster.CallRequest
+	11,  // 109: muster.Controller.Calls:input_type -> muster.CallBatch
+	26,  // 110: muster.Controller.Sync:input_type -> muster.FromNode
+	15,  // 111: muster.Controller.Blob:input_type -> muster.BlobRequest
+	17,  // 112: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	19,  // 113: muster.Controller.Plans:input_type -> muster.PlansRequest
+	94,  // 114: muster.Controller.Relay:input_type -> muster.RelayRequest
+	21,  // 115: muster.Controller.Index:input_type -> muster.IndexRequest
+	23,  // 116: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 117: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 118: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 119: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	10,  // 120: muster.Controller.Call:output_type -> muster.CallReply
+	13,  // 121: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	38,  // 122: muster.Controller.Sync:output_type -> muster.ToNode
+	16,  // 123: muster.Controller.Blob:output_type -> muster.BlobChunk
+	18,  // 124: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	20,  // 125: muster.Controller.Plans:output_type -> muster.PlansReply
+	96,  // 126: muster.Controller.Relay:output_type -> muster.RelayReply
+	22,  // 127: muster.Controller.Index:output_type -> muster.IndexReply
+	24,  // 128: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 129: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	8,   // 130: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 131: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	120, // [120:132] is the sub-list for method output_type
+	108, // [108:120] is the sub-list for method input_type
+	108, // [108:108] is the sub-list for extension type_name
+	108, // [108:108] is the sub-list for extension extendee
+	0,   // [0:108] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8613,7 +8774,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   94,
+			NumMessages:   96,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

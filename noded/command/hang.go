@@ -20,8 +20,8 @@ import (
 	"muster/noded/shepherd"
 )
 
-// maxInspectionPartBytes bounds the process states of one node and, separately, its stack dump.
-const maxInspectionPartBytes = 96 << 10
+// maxDumpBytes bounds the output of the stack dump program, before equal stacks are merged.
+const maxDumpBytes = 1 << 20
 
 // prepareInspection returns a function that collects the inspection of an attempt outside the event
 // loop.
@@ -41,23 +41,20 @@ func (x *Executor) prepareInspection(ctx context.Context, req *pb.InspectionRequ
 			return fmt.Errorf("list processes: %w", err)
 		}
 		list := listProcesses(pids, tasks)
-		text := describeProcesses(ctx, list)
-		maxBytes := maxInspectionPartBytes
-		if req.MaxBytes != 0 {
-			maxBytes = min(maxBytes, int(req.MaxBytes/2))
-		}
-		text = text[:min(len(text), maxBytes)]
+		stacks := newStackSet(x.Node)
+		stacks.addProcesses(ctx, list)
 		if risk := dumpRisk(req, &a); risk != "" {
-			text = fmt.Appendf(text, "\n[%s was not run, because %s]\n", req.Program, risk)
+			stacks.add(fmt.Sprintf("[%s was not run, because %s]", req.Program, risk), nil)
 		} else if req.Program != "" && len(list) > 0 {
 			limit := time.Duration(req.TimeoutS)*time.Second + killTimeout
-			stacks, ok := abandonAfter(ctx, limit, func() []byte { return x.dumpStacks(ctx, a.Launch, tracker, req, list, maxBytes) })
+			dump, ok := abandonAfter(ctx, limit, func() stackDump { return x.dumpStacks(ctx, a.Launch, tracker, req, list) })
 			if !ok {
-				stacks = fmt.Appendf(nil, "\n[%s has timed out and cannot be killed]\n", req.Program)
+				dump.remark = fmt.Sprintf("[%s has timed out and cannot be killed]", req.Program)
 			}
-			text = append(text, stacks...)
+			stacks.add(dump.remark, nil)
+			stacks.addDump(dump.output, list)
 		}
-		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: text, Suspects: suspectProcesses(list)}}
+		resp.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Stacks: stacks.list(), Suspects: suspectProcesses(list)}}
 		return nil
 	}
 }
@@ -104,8 +101,14 @@ func abandonAfter[T any](ctx context.Context, limit time.Duration, f func() T) (
 	return result, false
 }
 
-// dumpStacks runs the site's stack dump program and returns its section of the report.
-func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []processState, maxBytes int) []byte {
+// stackDump is the result of the stack dump program.
+type stackDump struct {
+	output string
+	remark string // why the output is incomplete, or ""
+}
+
+// dumpStacks runs the site's stack dump program.
+func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.Tracker, req *pb.InspectionRequest, list []processState) stackDump {
 	args := []string{req.Program}
 	for _, process := range list {
 		args = append(args, strconv.Itoa(process.PID))
@@ -117,12 +120,12 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 		if group, ok := tracker.(*cgroup.Job); ok { // the user can trace the process, so the job's limits must apply
 			var err error
 			if cgroups, err = group.ExternDirs(); err != nil {
-				return fmt.Appendf(nil, "\n[%s was not run: %v]\n", req.Program, err)
+				return stackDump{remark: fmt.Sprintf("[%s was not run: %v]", req.Program, err)}
 			}
 		}
 		args = shepherd.AsUserArgs(x.Shepherd, l.Uid, l.Gid, l.Groups, args, cgroups...)
 	}
-	output := capture.Head{Max: maxBytes}
+	output := capture.Head{Max: maxDumpBytes}
 	err := siteprogram.Run(ctx, time.Duration(req.TimeoutS)*time.Second, args, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
 		cmd.Env = []string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + x.Node, "SLURM_JOB_USER=" + l.User,
@@ -130,15 +133,15 @@ func (x *Executor) dumpStacks(ctx context.Context, l *pb.Launch, tracker launch.
 		cmd.Stdout = &output
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	})
-	text := fmt.Appendf(nil, "\nOutput of %s:\n%s", req.Program, output.Bytes)
+	dump := stackDump{output: string(output.Bytes)}
 	if output.Truncated {
-		text = append(text, "\n[truncated]\n"...)
+		dump.remark = fmt.Sprintf("[the output of %s is truncated]\n", req.Program)
 	}
 	if err != nil {
 		x.Log.Warn("stack dump program failed", "job", l.Attempt.Job, "err", err)
-		text = fmt.Appendf(text, "\n[the program failed: %v]\n", err)
+		dump.remark += fmt.Sprintf("[%s failed: %v]", req.Program, err)
 	}
-	return text
+	return dump
 }
 
 // reportWriteTimeout bounds the writing of a hang report.

@@ -1,7 +1,6 @@
 package command
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -132,28 +131,19 @@ func suspectProcesses(list []processState) []*pb.SuspectProcess {
 	return suspects
 }
 
-// describeProcesses returns a table of the processes, followed by the kernel stacks that are readable.
-func describeProcesses(ctx context.Context, list []processState) []byte {
+// addProcesses adds the state of each process, with its kernel stack if that is readable.
+func (s *stackSet) addProcesses(ctx context.Context, list []processState) {
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	const row = "%8v %-5v %-5v %-5v %-24v %v\n"
-	var table, stacks bytes.Buffer
-	fmt.Fprintf(&table, row, "PID", "STEP", "RANK", "STATE", "WCHAN", "COMMAND")
 	for _, p := range list {
-		step := "-"
-		rank := "-"
+		task := ""
 		if p.task != nil {
-			step = p.task.Step
-			rank = strconv.FormatUint(uint64(p.task.Rank), 10)
+			task = fmt.Sprintf(" (step %s, rank %d)", p.task.Step, p.task.Rank)
 		}
 		d := readDetails(ctx, p.PID)
 		command := strings.Join(strings.Fields(strings.ReplaceAll(cmp.Or(d.command, p.name), "\x00", " ")), " ")
-		fmt.Fprintf(&table, row, p.PID, step, rank, p.state, cmp.Or(d.wchan, "-"), command[:min(len(command), maxCommandBytes)])
-		if d.stack != "" {
-			fmt.Fprintf(&stacks, "\nKernel stack of process %d:\n%s", p.PID, d.stack)
-		}
+		s.add(fmt.Sprintf("Process %d%s, state %s, wchan %s: %.*s\n%s", p.PID, task, p.state, cmp.Or(d.wchan, "-"), maxCommandBytes, command, d.stack), &p)
 	}
-	return append(table.Bytes(), stacks.Bytes()...)
 }
 
 type details struct{ wchan, stack, command string }

@@ -55,7 +55,7 @@ func TestHang(t *testing.T) {
 	s.checkContains("report", s.read("slurm-"+restarted+".hang-0.txt"), "rank 1 on n2 is stopped (T); restarting it")
 	s.awaitAttempts(stopped, "REQUEUED COMPLETED")
 	s.checkContains("report", s.read("slurm-"+stopped+".hang-0.txt"),
-		"no output for 2s; rank 1 on n2 is stopped (T); requeueing it", "stacks of job "+stopped+" on n1", "stacks of job "+stopped+" on n2")
+		"no output for 2s; rank 1 on n2 is stopped (T); requeueing it", "=== 1 on n2 (rank 1) ===\nProcess ", "=== 2 on n[1-2], as on n", "stacks of job "+stopped+" on n")
 	s.awaitAttempts(stale, "FAILED")
 	// The script still forks, so the line may also name a process that was caught in uninterruptible sleep.
 	s.checkContains("output", s.read("slurm-"+stale+".out"), "is hung: no change of the progress file for 2s; ", "; not restarting it", "hang-0.txt")

@@ -26,8 +26,6 @@ const (
 	// maxStackDumpSeconds limits stack_dump_program, so that the reply arrives within api.ReadTimeout.
 	maxStackDumpSeconds = 10
 	stacksTimeout       = (maxStackDumpSeconds + 5) * time.Second
-	// minSectionBytes is what a node of a large job may still contribute.
-	minSectionBytes = 4 << 10
 )
 
 // stackCollector serves job.stacks, and bounds how often.
@@ -66,16 +64,16 @@ func (c *stackCollector) handle(ctx context.Context, core service.Core, r *servi
 	request := &pb.InspectionRequest{
 		Attempt: &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number},
 		Program: settings.StackDumpProgram, TimeoutS: maxStackDumpSeconds, Privileged: settings.StackDumpPrivileged,
-		IsHealthy: true, MaxBytes: uint32(max(nodecmd.MaxReportBytes/max(len(nodes), 1), minSectionBytes)),
+		IsHealthy: true,
 	}
 	resume := flowcontrol.Yield(ctx)
-	replies := nodecmd.Inspect(request).AskAll(ctx, core, nodes, stacksTimeout)
+	stacks := nodecmd.CompareStacks(ctx, core, request, nodes, stacksTimeout)
 	resume()
-	summary := "Processes of job " + service.JobDisplayID(j) + nodecmd.DescribeSuspects(nodes, replies)
+	summary := "Processes of job " + service.JobDisplayID(j) + stacks.Suspects
 	if settings.StackDumpProgram == "" {
 		summary += "\nThe cluster has no stack_dump_program, so the program's own stacks are missing."
 	}
-	return &api.StacksReply{Text: nodecmd.FormatInspections(summary, nodes, replies)}, nil
+	return &api.StacksReply{Text: stacks.Format(summary)}, nil
 }
 
 // begin admits a collection, and returns the function that ends it.

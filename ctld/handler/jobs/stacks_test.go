@@ -22,7 +22,7 @@ func (c *inspectedCore) SendCommand(_ context.Context, _ string, cmd *pb.NodeCom
 	if cmd.GetInspect().GetIsHealthy() {
 		c.inspections++
 	}
-	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: []byte("states")}}}, nil
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Stacks: []*pb.Stack{{Text: []byte("states")}}}}}, nil
 }
 
 func TestStacks_OnlyForOwnerAndOperatorsAndNotOften(t *testing.T) {

@@ -27,23 +27,28 @@ func (d *Detector) reportHang(ctx context.Context, j *job.Job, v verdict, lastPr
 	if settings.StackDumpProgram != "" {
 		timeout += stackDumpSeconds * time.Second
 	}
-	nodes := slices.DeleteFunc(nodecmd.WorkerNames(j), func(name string) bool {
-		n := snap.NodeByName(name)
-		return n == nil || n.UnresponsiveSince != 0
-	})
-	replies := nodecmd.Inspect(&pb.InspectionRequest{
+	var nodes, unresponsive []string
+	for _, name := range nodecmd.WorkerNames(j) {
+		if n := snap.NodeByName(name); n == nil || n.UnresponsiveSince != 0 {
+			unresponsive = append(unresponsive, name)
+		} else {
+			nodes = append(nodes, name)
+		}
+	}
+	stacks := nodecmd.CompareStacks(ctx, d.Nodes, &pb.InspectionRequest{
 		Attempt: toAttempt(j), Program: settings.StackDumpProgram, TimeoutS: stackDumpSeconds, Privileged: settings.StackDumpPrivileged,
-	}).AskAll(ctx, d.Nodes, nodes, timeout)
+	}, nodes, timeout)
+	stacks.AddMissing("the node is not responding", unresponsive...)
 	run := state.RunOf(j)
 	snap = d.Env.Core.Snapshot()
 	j = snap.WatchedJob(run)
 	if j == nil || ctx.Err() != nil {
 		return
 	}
-	evidence := describeTimeout(&j.Request.Recovery, v) + nodecmd.DescribeSuspects(nodes, replies)
+	evidence := describeTimeout(&j.Request.Recovery, v) + stacks.Suspects
 	summary := fmt.Sprintf("job %d is hung: %s; %s", j.ID, evidence, snap.HangResponse(j))
 	d.Env.Log.Warn("job is hung", "job", j.ID, "attempt", j.Attempt.Number, "evidence", evidence)
-	report := &pb.HangReport{Attempt: toAttempt(j), Summary: summary, Text: nodecmd.FormatInspections(summary, nodes, replies)}
+	report := &pb.HangReport{Attempt: toAttempt(j), Summary: summary, Text: stacks.Format(summary)}
 	// Any node can save the report, but only the script's node can write to the job's output.
 	writer := nodes[:min(len(nodes), 1)]
 	if n := snap.Node(j.Alloc.BatchNode); n != nil && slices.Contains(nodes, n.Name) {

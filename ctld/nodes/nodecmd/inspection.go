@@ -12,14 +12,8 @@ import (
 	"muster/job"
 )
 
-const (
-	// MaxReportBytes bounds the sections of all nodes in FormatInspections together.
-	MaxReportBytes = 8 << 20
-	// maxSectionBytes bounds the section of one node.
-	maxSectionBytes = 256 << 10
-	// maxNamedSuspects bounds the processes that DescribeSuspects names.
-	maxNamedSuspects = 3
-)
+// maxNamedSuspects bounds the processes that describeSuspects names.
+const maxNamedSuspects = 3
 
 // AskAll sends the command to all nodes, and returns their replies in the same order. Unlike
 // SendAll it asks them all at once, because each inspection may take the whole timeout.
@@ -46,14 +40,12 @@ func WorkerNames(j *job.Job) []string {
 	return names
 }
 
-// DescribeSuspects names the first processes that are stopped or, failing that, in uninterruptible
+// describeSuspects names the first processes that are stopped or, failing that, in uninterruptible
 // sleep. Each is preceded by a semicolon.
-func DescribeSuspects(nodes []string, replies []Reply[*pb.Inspection]) string {
+func describeSuspects(nodes []string, replies []Reply[[]*pb.SuspectProcess]) string {
 	var stopped, sleeping []string
 	for i, node := range nodes {
-		suspects := replies[i].Result.GetSuspects()
-		const maxPerNode = 256
-		for _, s := range suspects[:min(len(suspects), maxPerNode)] {
+		for _, s := range replies[i].Result {
 			subject := fmt.Sprintf("process %d", s.Pid)
 			if s.HasRank {
 				subject = fmt.Sprintf("rank %d", s.Rank)
@@ -70,31 +62,4 @@ func DescribeSuspects(nodes []string, replies []Reply[*pb.Inspection]) string {
 		all = append(all[:maxNamedSuspects], fmt.Sprintf(" (and %d more)", more))
 	}
 	return strings.Join(all, "")
-}
-
-// FormatInspections joins the nodes' inspections. Nodes with suspects come first, so that the size limit does
-// not cut them off.
-func FormatInspections(summary string, nodes []string, replies []Reply[*pb.Inspection]) []byte {
-	text := []byte(summary + "\n")
-	for _, wantsSuspects := range []bool{true, false} {
-		for i, node := range nodes {
-			inspection := replies[i].Result
-			hasSuspects := len(inspection.GetSuspects()) > 0
-			if hasSuspects != wantsSuspects {
-				continue
-			}
-			section := inspection.GetText()
-			section = section[:min(len(section), maxSectionBytes)]
-			text = fmt.Appendf(text, "\n=== Node %s ===\n", node)
-			switch {
-			case replies[i].Err != nil:
-				text = fmt.Appendf(text, "[no process states: %.200s]\n", replies[i].Err)
-			case len(text)+len(section) > MaxReportBytes:
-				text = append(text, "[omitted: the report is too large]\n"...)
-			default:
-				text = append(text, section...)
-			}
-		}
-	}
-	return text
 }
