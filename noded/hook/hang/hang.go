@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,7 +17,9 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/launch"
+	"muster/noded/container"
 	"muster/noded/hook"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 	"muster/noded/telemetry/progress"
 	"muster/noded/telemetry/progress/filewatch"
@@ -71,7 +74,7 @@ func (p *Provider) Status(q *pb.ProgressQuery) *pb.ProgressStatus {
 		return &pb.ProgressStatus{}
 	}
 	now := time.Now()
-	w.watch.Clock.Tick(now, isPaused(w.runner.Status()))
+	w.watch.Clock.Tick(now, w.isPaused())
 	s := w.watch.Status(now, q.Generation)
 	status := &pb.ProgressStatus{IdleMs: s.Idle.Milliseconds(), ExtensionMs: s.Extension.Milliseconds(), RunningMs: s.Running.Milliseconds()}
 	if !s.First.IsZero() {
@@ -81,9 +84,11 @@ func (p *Provider) Status(q *pb.ProgressQuery) *pb.ProgressStatus {
 }
 
 // isPaused reports whether an attempt cannot be expected to make progress.
-func isPaused(s hook.Status) bool {
+func (w *watcher) isPaused() bool {
+	s := w.runner.Status()
+	isPulling := w.pullSinceMS != 0 && s.NowMS-w.pullSinceMS < maxPullPause.Milliseconds()
 	isEnding := s.Deadlines.Ending != nil || s.Deadlines.GraceEndMS != 0
-	return !s.Phase.IsLaunched() || isEnding || s.Deadlines.Suspended || s.Fenced
+	return !s.Phase.IsLaunched() || isEnding || s.Deadlines.Suspended || s.Fenced || isPulling
 }
 
 // watcher is the hook for one attempt.
@@ -93,6 +98,8 @@ type watcher struct {
 	runner   hook.Runner
 	socket   string          // the socket of sd_notify(3); "" if there is none
 	watch    *progress.Watch // nil unless Attach has succeeded
+	// pullSinceMS is when the current image pull was first seen, on the attempt clock; 0 if there is none.
+	pullSinceMS int64
 }
 
 var _ hook.Observer = (*watcher)(nil)
@@ -130,6 +137,9 @@ func (w *watcher) Attach(r hook.Runner) error {
 	p.watchers.Add(w.attempt, w)
 	w.openRelay()
 	r.After(0, w.tick) // once an adopted attempt has its phase
+	if cfg.Timeout != 0 {
+		r.After(0, w.lookForPull)
+	}
 	return nil
 }
 
@@ -218,6 +228,33 @@ func (w *watcher) openRelay() {
 
 // tick advances the progress clock until the attempt is removed.
 func (w *watcher) tick() {
-	w.watch.Clock.Tick(time.Now(), isPaused(w.runner.Status()))
+	w.watch.Clock.Tick(time.Now(), w.isPaused())
 	w.runner.After(progress.TickInterval, w.tick)
+}
+
+const (
+	// maxPullPause is how long a pull excuses a job. Only the network has timeouts, so a pull from a stalled file
+	// system would otherwise hide a hang forever.
+	maxPullPause = time.Hour
+	// looksPerTimeout bounds the part of the hang timeout that a pull can use up unnoticed.
+	looksPerTimeout = 8
+	maxLookInterval = 10 * time.Second
+)
+
+// lookForPull notes whether the attempt is pulling an image, again and again until it is removed.
+func (w *watcher) lookForPull() {
+	interval := min(time.Duration(w.attempt.Launch.Progress.TimeoutS)*time.Second/looksPerTimeout, maxLookInterval)
+	var isPulling bool
+	w.runner.Go(func() error {
+		pids, err := w.runner.Processes()
+		isPulling = slices.ContainsFunc(pids, func(pid int) bool { return procs.Name(pid) == container.PullingName })
+		return err
+	}, func(error) { // an error means that the attempt is ending
+		if !isPulling {
+			w.pullSinceMS = 0
+		} else if w.pullSinceMS == 0 {
+			w.pullSinceMS = w.runner.Status().NowMS
+		}
+		w.runner.After(interval, w.lookForPull)
+	})
 }

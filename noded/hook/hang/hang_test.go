@@ -1,13 +1,16 @@
 package hang
 
 import (
+	"errors"
 	"log/slog"
+	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/container"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
 	"muster/test/framework/hooktest"
@@ -42,4 +45,26 @@ func TestWatch_FollowsAttempt(t *testing.T) {
 	if s.relays != 2 || s.releases != 1 || len(p.watchers) != 0 {
 		t.Errorf("%d relays, %d releases and %d watchers, want 2, 1 and 0", s.relays, s.releases, len(p.watchers))
 	}
+}
+
+func TestWatch_PullPausesTheClockForALimitedTime(t *testing.T) {
+	pull := exec.Command("sh", "-c", "printf "+container.PullingName+" >/proc/self/comm; read line")
+	input, err := pull.StdinPipe()
+	if err := errors.Join(err, pull.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer pull.Wait()
+	defer input.Close()
+	p := &Provider{Context: t.Context(), Shepherd: new(fakeShepherd), Log: slog.New(slog.DiscardHandler)}
+	l := &pb.Launch{Attempt: &pb.Attempt{Job: 7}, Info: &pb.JobInfo{}, Progress: &pb.ProgressWatch{TimeoutS: 60, Sign: uint32(job.ProgressNotify)}}
+	r := hooktest.Attach(t, p, l)
+	isIdle := func() bool { return p.Status(&pb.ProgressQuery{Attempt: l.Attempt}).IdleMs > 0 }
+	poll.Until(t, "idle time", isIdle)
+	r.PIDs = []int{pull.Process.Pid}
+	poll.Until(t, "the pause", func() bool {
+		r.Advance(maxLookInterval)
+		return !isIdle()
+	})
+	r.Advance(maxPullPause)
+	poll.Until(t, "idle time during an endless pull", isIdle)
 }

@@ -11,6 +11,9 @@ import (
 // IsStopped reports whether a signal has stopped the process.
 func IsStopped(pid int) bool { return strings.HasPrefix(statusField(pid, "State"), "T") }
 
+// Name returns the name of the process (proc_pid_comm(5)), or "" if it has exited.
+func Name(pid int) string { return statusField(pid, "Name") }
+
 // Catches reports whether the process has a handler for sig.
 func Catches(pid int, sig unix.Signal) bool { return maskHas(pid, "SigCgt", sig) }
 
@@ -31,7 +34,7 @@ func statusField(pid int, name string) string {
 	if err != nil {
 		return ""
 	}
-	_, rest, _ := strings.Cut(string(status), "\n"+name+":\t")
+	_, rest, _ := strings.Cut("\n"+string(status), "\n"+name+":\t")
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
 }

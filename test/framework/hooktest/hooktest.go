@@ -22,6 +22,7 @@ const StartMS = 1_000_000
 // Runner implements hook.Runner. It does background work at once, and logs what the hooks ask for.
 type Runner struct {
 	State hook.Status // the test changes it freely
+	PIDs  []int       // likewise
 	Hooks *hook.Attempt
 
 	t      testing.TB
@@ -106,7 +107,10 @@ func (r *Runner) Status() hook.Status { return r.State }
 func (r *Runner) FreezerFile() (string, bool) { return "freezer", true }
 
 // Processes implements hook.Runner.
-func (r *Runner) Processes() ([]int, error) { return nil, nil }
+func (r *Runner) Processes() ([]int, error) { return r.PIDs, nil }
+
+// ExternCgroups implements hook.Runner.
+func (r *Runner) ExternCgroups() ([]string, error) { return nil, nil }
 
 // Signal implements hook.Runner.
 func (r *Runner) Signal(_ lifecycle.Route, sig syscall.Signal) { r.Logf("%s", sig) }
