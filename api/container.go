@@ -21,4 +21,5 @@ type ContainerStore struct {
 	SharedDir          string   `wire:"3"` // the cluster's shared cache directory, or ""
 	SharedMaxBytes     int64    `wire:"4"` // for each user
 	InsecureRegistries []string `wire:"5"`
+	Mirrors            []string `wire:"6"` // see settings.Containers
 }

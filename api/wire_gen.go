@@ -453,6 +453,7 @@ func (c *ContainerStore) Code(coder *wire.Coder) {
 	coder.String(3, &c.SharedDir)
 	coder.Int64(4, &c.SharedMaxBytes)
 	wire.Texts(coder, 5, &c.InsecureRegistries)
+	wire.Texts(coder, 6, &c.Mirrors)
 }
 
 // Code implements wire.Message.

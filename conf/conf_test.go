@@ -169,6 +169,7 @@ writable = false
 mounts = ["/data:/mnt:ro+nofail"]
 cdi_dirs = ["/opt/cdi"]
 insecure_registries = ["registry.example.com:5000"]
+mirrors = ["docker.io=cache:5000/hub"]
 [cache]
 dir = "/nvme/cache"
 size = "2G"
@@ -179,6 +180,7 @@ shared_size = "1G"
 		NoMountHome: true, RemapRoot: true, ReadOnly: true, JobScope: true,
 		Mounts:  []job.ContainerMount{{Source: "/data", Target: "/mnt", Flags: []string{"ro", "nofail"}}},
 		CDIDirs: []string{"/opt/cdi"}, InsecureRegistries: []string{"registry.example.com:5000"},
+		Mirrors: []string{"docker.io=cache:5000/hub"},
 	}
 	if !reflect.DeepEqual(c.Containers, want) {
 		t.Errorf("got %+v, want %+v", c.Containers, want)
@@ -273,6 +275,10 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "[containers]\nmounts = [\"./data:/data\"]\n", `cluster.toml:6: mounts: invalid source "./data"`},
 		{minimalConfig + "[containers]\ncdi_dirs = [\"cdi\"]\n", `cluster.toml:6: cdi_dirs: "cdi": want an absolute directory`},
 		{minimalConfig + "[containers]\ninsecure_registries = [\"http://registry.example.com\"]\n", "want HOST or HOST:PORT"},
+		{minimalConfig + "[containers]\nmirrors = [\"cache\"]\n", "want REGISTRY=HOST"},
+		{minimalConfig + "[containers]\nmirrors = [\"docker.io=https://cache\"]\n", "want REGISTRY=HOST"},
+		{minimalConfig + "[containers]\nmirrors = [\"docker.io=user:password@cache\"]\n", "want REGISTRY=HOST"},
+		{minimalConfig + "[containers]\nmirrors = [\"*=cache\"]\n", "want REGISTRY=HOST"},
 		{minimalConfig + "[[failure_signature]]\nname = \"disk_full\"\npattern = \"x\"\nadvice = \"y\"\n", "that of a built-in signature"},
 		{minimalConfig + "[[failure_signature]]\nname = \"own\"\npattern = \"(\"\nadvice = \"y\"\n", "failure_signature own: pattern: error parsing regexp"},
 		{minimalConfig + "[[failure_signature]]\nname = \"own\"\npattern = \"x*\"\nadvice = \"y\"\n", "must not match an empty line"},

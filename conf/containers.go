@@ -3,6 +3,8 @@ package conf
 import (
 	"fmt"
 	"net/url"
+	"regexp"
+	"strings"
 
 	"muster/job"
 )
@@ -12,6 +14,20 @@ func parseRegistry(registry string) (string, error) {
 		return "", fmt.Errorf("%q: want HOST or HOST:PORT", registry)
 	}
 	return registry, nil
+}
+
+// repositoryPrefix matches the leading components of a repository's name.
+var repositoryPrefix = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]*(/[a-z0-9][a-z0-9._-]*)*$`)
+
+func parseMirror(entry string) (string, error) {
+	registry, mirror, _ := strings.Cut(entry, "=")
+	host, prefix, hasPrefix := strings.Cut(mirror, "/")
+	_, registryErr := parseRegistry(registry)
+	_, hostErr := parseRegistry(host)
+	if registryErr != nil || hostErr != nil || strings.Contains(entry, "*") || hasPrefix && !repositoryPrefix.MatchString(prefix) {
+		return "", fmt.Errorf("%q: want REGISTRY=HOST[:PORT][/PREFIX], without a scheme or wildcards", entry)
+	}
+	return entry, nil
 }
 
 // checkContainers validates [containers] and [cache].

@@ -48,6 +48,7 @@ var valueTypes = map[string]valueType{
 	"fault score":         newType("number", parseFaultScore, nil),
 	"health check states": textType(parseHealthCheckStates),
 	"measurement":         textType(optional(health.ParseMeasurement)),
+	"mirror":              textType(parseMirror),
 	"mount":               textType(func(text string) (job.ContainerMount, error) { return job.ParseContainerMount(text, "") }),
 	"mount point":         textType(parseMountPoint),
 	"network":             textType(parseNetwork),

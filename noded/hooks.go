@@ -82,6 +82,9 @@ func (n *Node) wireHooks() {
 		},
 		// These follow staging, so that they are torn down even if it keeps the scratch directory.
 		&containerize.ScopeProvider{Cache: n.cache},
+		&containerize.PrefetchProvider{
+			Context: n.loop.Context(), Shepherd: cfg.Shepherd, Names: cfg.Names, Cache: n.cache, SubmittedEnv: n.preparer.SubmittedEnv, Log: cfg.Log,
+		},
 		n.channels,
 		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},
 		n.hangs,

@@ -50,18 +50,18 @@ for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev l
 	systemd-container mmdebstrap lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done
-# test/compat/migration starts Slurm's daemons itself, so installing them must not.
-slurm=
-for package in slurmctld slurmd slurmdbd slurm-client munge mariadb-server; do
-	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || slurm="$slurm $package"
+# test/compat/migration starts Slurm's daemons itself, and test/e2e/containers a registry, so installing them must not.
+daemons=
+for package in slurmctld slurmd slurmdbd slurm-client munge mariadb-server docker-registry; do
+	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || daemons="$daemons $package"
 done
-if [ -n "$slurm" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-	echo "installing$slurm without starting their services"
-	services=$(echo "$slurm" | sed 's/ slurm-client//; s/mariadb-server/mariadb/')
+if [ -n "$daemons" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+	echo "installing$daemons without starting their services"
+	services=$(echo "$daemons" | sed 's/ slurm-client//; s/mariadb-server/mariadb/')
 	systemctl mask $services 2>/dev/null
 	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove $slurm ||
-		echo "could not install:$slurm; tests that need them are skipped"
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove $daemons ||
+		echo "could not install:$daemons; tests that need them are skipped"
 	systemctl unmask $services 2>/dev/null
 	systemctl disable $services 2>/dev/null
 fi

@@ -76,6 +76,8 @@ func run(args []string) int {
 		return selftest.Main(args[0], args[1])
 	case command == remote.Command:
 		return serveSSH()
+	case command == container.PrefetchCommand && len(args) == 0:
+		return exitCode(sandbox.Prefetch(context.Background(), os.Stdin))
 	case command == container.NoopCommand:
 		return 0
 	case command == bundle.Command:

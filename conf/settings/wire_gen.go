@@ -75,6 +75,7 @@ func (c *Containers) Code(coder *wire.Coder) {
 	wire.Texts(coder, 5, &c.CDIDirs)
 	wire.Texts(coder, 6, &c.InsecureRegistries)
 	coder.Bool(7, &c.JobScope)
+	wire.Texts(coder, 8, &c.Mirrors)
 }
 
 // Code implements wire.Message.

@@ -15,6 +15,7 @@ import (
 	"muster/noded/attempt/launch"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
+	"muster/noded/host/cgroup"
 	"muster/noded/host/procs"
 	"muster/noded/steps"
 )
@@ -41,6 +42,18 @@ func (h hookRunner) Processes() ([]int, error) {
 		return nil, nil
 	}
 	return tracker.PIDs()
+}
+
+func (h hookRunner) ExternCgroups() ([]string, error) {
+	var tracker launch.Tracker
+	set := h.a.set
+	if !set.cfg.Loop.Call(set.ctx, func() { tracker = h.a.tracker }) || tracker == nil {
+		return nil, context.Canceled
+	}
+	if group, ok := tracker.(*cgroup.Job); ok {
+		return group.ExternDirs()
+	}
+	return nil, nil
 }
 
 func (h hookRunner) Signal(r lifecycle.Route, sig unix.Signal) { h.a.signal(r, sig, nil) }

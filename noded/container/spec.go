@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"muster/api"
 	"muster/job"
 )
 
@@ -37,6 +38,8 @@ const (
 	// ProbeCommand starts an empty container in DIR, which has only a Spec, and runs NoopCommand in it. If that
 	// fails, it prints the reason. Otherwise it prints a line for each warning.
 	ProbeCommand = "probe"
+	// PrefetchCommand carries out the JSON-encoded Prefetch on its standard input.
+	PrefetchCommand = "prefetch"
 	// NoopCommand does nothing.
 	NoopCommand = "noop"
 	// PullingName is the name (proc_pid_comm(5)) of the program while it opens an image, by which noded recognizes that.
@@ -79,10 +82,11 @@ type Spec struct {
 	// sets it.
 	UserEnv []string `json:"-"`
 
-	Job       job.ID // the job that stores image pins; the leader of a heterogeneous job
-	Attempt   string // identifies the attempt on this node, such as "41.0"
-	Batch     bool   // the container runs the batch script
-	FirstNode bool   // this is the first node of the step, which performs --container-save
+	Job         job.ID // the job that stores image pins; the leader of a heterogeneous job
+	Attempt     string // identifies the attempt on this node, such as "41.0"
+	Batch       bool   // the container runs the batch script
+	FirstNode   bool   // this is the first node of the step, which performs --container-save
+	WantsSpares bool   // the job has --spare-nodes
 	// AttemptDir belongs to the user and lasts as long as the attempt. The containers of the attempt
 	// share it.
 	AttemptDir string
@@ -98,6 +102,15 @@ type Spec struct {
 	Display     Display
 	// Probe is set only for ProbeCommand, and lists all devices of the node.
 	Probe *Devices
+}
+
+// Prefetch asks for an image to be pulled into the user's cache.
+type Prefetch struct {
+	Store api.ContainerStore
+	Image string
+	// Env holds NAME=value entries, of which later ones win. They are the user's, so a process that starts as root
+	// must not have them in its environment.
+	Env []string
 }
 
 // Display describes where the step's output appears; see image.Display.
@@ -116,6 +129,7 @@ type Site struct {
 	Mounts             []job.ContainerMount
 	CDIDirs            []string
 	InsecureRegistries []string
+	Mirrors            []string
 }
 
 // User is the job's user as the host knows it.

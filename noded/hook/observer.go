@@ -74,6 +74,8 @@ type Runner interface {
 	FreezerFile() (path string, ok bool)
 	// Processes lists the attempt's processes on this node. Unlike the other methods, it must be called outside the event loop.
 	Processes() ([]int, error)
+	// ExternCgroups returns the cgroups, if any, that put a helper under the attempt's limits. It is called like Processes.
+	ExternCgroups() ([]string, error)
 	// Signal sends sig to the recipients of a route.
 	Signal(r lifecycle.Route, sig unix.Signal)
 	// IsHeard reports whether a signal on a warning route may now reach a process that does not ignore it.

@@ -2,6 +2,7 @@ package dispatch
 
 import (
 	"cmp"
+	"strings"
 
 	"muster/api/pb"
 	"muster/job"
@@ -23,6 +24,7 @@ type desired struct {
 	resumed         bool
 	lease           uint32
 	nodeListVersion uint32
+	prefetchImages  int // how many of the job's image pins
 	drain, resize   warning
 }
 
@@ -72,6 +74,9 @@ func desiredOn(snap *state.Snapshot, j *job.Job, i int, sent *desired, now job.T
 	}
 	if j.Alloc.Nodes[i].LeasePending {
 		d.lease = j.Alloc.Lease
+	}
+	if j.Alloc.Nodes[i].Spare {
+		d.prefetchImages = len(j.ImagePins)
 	}
 	if w := j.Attempt.Drains; w != nil {
 		d.drain = warning{count: uint32(len(w.Nodes)), node: w.Nodes[len(w.Nodes)-1]}
@@ -131,6 +136,19 @@ func (s *Session) encodeDesired(snap *state.Snapshot, j *job.Job, d *desired) *p
 	}
 	if d.nodeListVersion != 0 {
 		out.NodeList = s.d.describeJob(snap, j).nodeList()
+	}
+	if d.prefetchImages > 0 {
+		out.Prefetch = newPrefetch(j)
+	}
+	return out
+}
+
+func newPrefetch(j *job.Job) *pb.Prefetch {
+	out := &pb.Prefetch{EnvironmentHash: hashBytes(j.Request.Batch.Environment)}
+	for _, pin := range j.ImagePins {
+		name, _, _ := strings.Cut(pin.Reference, "@")
+		// Without "#", a registry whose name has no dot would be taken for a user of Docker Hub.
+		out.Images = append(out.Images, "docker://"+strings.Replace(name, "/", "#", 1)+"@"+pin.Digest)
 	}
 	return out
 }

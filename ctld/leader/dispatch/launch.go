@@ -82,6 +82,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if sig := j.Request.Signal; sig.Number != 0 {
 		l.Signal = toWarningSignal(sig)
 	}
+	l.WantsSpares = j.Request.Recovery.SpareNodes > 0
 	l.JoinedIn = share.JoinedIn
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)

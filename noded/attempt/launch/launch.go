@@ -154,13 +154,22 @@ func (p *Preparer) writeScript(ctx context.Context, l *pb.Launch) (*batchScript,
 	return s, nil
 }
 
+// SubmittedEnv returns the NAME=value entries of the job environment with a hash, or none if the hash is empty.
+func (p *Preparer) SubmittedEnv(ctx context.Context, hash []byte) ([]string, error) {
+	env, err := p.resolveBlob(ctx, hash, nil)
+	if err != nil {
+		return nil, fmt.Errorf("get job environment: %w", err)
+	}
+	return slurm.SplitEnvironment(env), nil
+}
+
 // StagingUser returns the settings of a job that its staging needs.
 func (p *Preparer) StagingUser(ctx context.Context, l *pb.Launch) (transfer.User, error) {
-	env, err := p.resolveBlob(ctx, l.GetScratch().GetStaging().GetEnvironmentHash(), nil)
+	env, err := p.SubmittedEnv(ctx, l.GetScratch().GetStaging().GetEnvironmentHash())
 	if err != nil {
-		return transfer.User{}, fmt.Errorf("get job environment: %w", err)
+		return transfer.User{}, err
 	}
-	user := transfer.User{Env: slurm.SplitEnvironment(env)}
+	user := transfer.User{Env: env}
 	if !l.Batch {
 		return user, nil
 	}

@@ -9,8 +9,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"path"
+	"strconv"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/authn"
@@ -22,37 +26,12 @@ import (
 	"muster/internal/retry"
 )
 
-// maxAttempts bounds the attempts of a request or download.
-const maxAttempts = 4
-
-// transientError is a failure that is worth retrying.
-type transientError struct{ error }
-
-func (e transientError) Unwrap() error { return e.error }
-
-func isTransient(err error) bool {
-	_, ok := errors.AsType[transientError](err)
-	return ok
-}
-
-// retryTransient calls attempt until it returns nil or a permanent error, with exponential backoff.
-func retryTransient(ctx context.Context, delay time.Duration, attempt func() error) error {
-	for n := 1; ; n++ {
-		err := attempt()
-		if !isTransient(err) || n == maxAttempts {
-			return err
-		}
-		if !retry.Wait(ctx, delay) {
-			return context.Cause(ctx)
-		}
-		delay *= 2
-	}
-}
-
-// client reads from one repository of a registry. It does not retry.
+// client reads from one repository of a registry or mirror. It does not retry, but returns a *retry.TransientError
+// where that may help.
 type client struct {
 	ref       reference
 	transport *http.Transport
+	guard     *guardedTransport
 	// credentials and puller are evaluated on first use, which a cached image may not need.
 	credentials func() (authn.Authenticator, error)
 	puller      func() (*remote.Puller, error)
@@ -61,6 +40,7 @@ type client struct {
 func newClient(ctx context.Context, ref reference, opts Options) *client {
 	c := &client{ref: ref, transport: http.DefaultTransport.(*http.Transport).Clone()}
 	c.transport.ResponseHeaderTimeout = opts.stallTimeout
+	c.guard = &guardedTransport{next: c.transport, plainHTTP: ref.plainHTTP, stallTimeout: opts.stallTimeout}
 	c.credentials = sync.OnceValues(func() (authn.Authenticator, error) {
 		return findCredentials(ctx, ref, opts.Notify)
 	})
@@ -71,7 +51,7 @@ func newClient(ctx context.Context, ref reference, opts Options) *client {
 		}
 		return remote.NewPuller(
 			remote.WithAuth(auth),
-			remote.WithTransport(guardedTransport{next: c.transport, plainHTTP: ref.plainHTTP, stallTimeout: opts.stallTimeout}),
+			remote.WithTransport(c.guard),
 			remote.WithUserAgent("muster"),
 			remote.WithJobs(parallelLayers),
 			remote.WithRetryPredicate(func(error) bool { return false }),
@@ -81,8 +61,13 @@ func newClient(ctx context.Context, ref reference, opts Options) *client {
 	return c
 }
 
-// resolve returns the digest of a manifest, which also proves that the user may pull it.
-func (c *client) resolve(ctx context.Context, ref name.Reference) (string, error) {
+// resolve returns the digest of a manifest, which also proves that the user may pull it. The manifest is
+// that of digest or, if that is "", of the reference's tag.
+func (c *client) resolve(ctx context.Context, digest string) (string, error) {
+	var ref name.Reference = c.ref.repository.Tag(c.ref.tag)
+	if digest != "" {
+		ref = c.ref.repository.Digest(digest)
+	}
 	puller, err := c.puller()
 	if err != nil {
 		return "", err
@@ -91,7 +76,7 @@ func (c *client) resolve(ctx context.Context, ref name.Reference) (string, error
 	if err == nil {
 		return desc.Digest.String(), nil
 	}
-	if explained := c.explain(err); isTransient(explained) || isDenial(err) {
+	if explained := c.explain(err); retry.IsTransient(explained) || isDenial(err) {
 		return "", explained
 	}
 	// Some registries reject HEAD or omit the digest from the response.
@@ -137,8 +122,9 @@ func (c *client) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadClose
 	}
 	// The library verifies the digest.
 	return &checkedReader{source: body, limit: desc.Size, explain: func(err error) error {
-		return transientError{fmt.Errorf("the download from %s failed: %w; check the node's network and the registry, "+
-			"and try again", c.ref.repository.RegistryStr(), err)}
+		_, isInterrupted := errors.AsType[interruptedError](err) // or else the contents are wrong
+		return &retry.TransientError{Doubtful: !isInterrupted, Err: fmt.Errorf("the download from %s failed: %w; "+
+			"check the node's network and the registry, and try again", c.ref.repository.RegistryStr(), err)}
 	}}, nil
 }
 
@@ -149,6 +135,9 @@ func statusCode(err error) int {
 	}
 	return 0
 }
+
+// deniedError says that a host lacks an image or withholds it.
+type deniedError struct{ error }
 
 func isDenial(err error) bool {
 	status := statusCode(err)
@@ -163,12 +152,16 @@ func (c *client) explain(err error) error {
 		return fmt.Errorf("cannot verify the certificate of registry %s: %w; install its certificate authority on "+
 			"the node, or name it in SSL_CERT_FILE", registry, invalid.Err)
 	}
+	if isDenial(err) {
+		return deniedError{c.explainStatus(statusCode(err))}
+	}
 	if status := statusCode(err); status != 0 {
 		return c.explainStatus(status)
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return errMetadataTooLarge
 	}
+	_, isInterrupted := errors.AsType[interruptedError](err)
 	request, isRequest := errors.AsType[*url.Error](err)
 	switch {
 	case isRequest && !c.ref.plainHTTP && (request.Err == http.ErrSchemeMismatch || request.Err == errPlainHTTP):
@@ -176,11 +169,18 @@ func (c *client) explain(err error) error {
 			"insecure_registries", registry)
 	case isRequest:
 		err = request.Err
-	case !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, errStalled) && !errors.Is(err, context.DeadlineExceeded):
+	case !isInterrupted && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("invalid response from registry %s: %w", registry, err)
 	}
-	return transientError{fmt.Errorf("registry %s is unreachable: %w; check its name, the node's network and "+
-		"HTTPS_PROXY", registry, err)}
+	return &retry.TransientError{
+		Err:      fmt.Errorf("registry %s is unreachable: %w; check its name, the node's network and HTTPS_PROXY", registry, err),
+		Doubtful: !c.guard.exists.Load() && !suggestsOverload(err),
+	}
+}
+
+// suggestsOverload reports whether a connection has failed in the way of a busy host, and not of a mistyped one.
+func suggestsOverload(err error) bool {
+	return os.IsTimeout(err) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, io.EOF)
 }
 
 func (c *client) explainStatus(status int) error {
@@ -198,10 +198,10 @@ func (c *client) explainStatus(status int) error {
 		return fmt.Errorf("authentication to registry %s failed, or the image does not exist (%s); check the name "+
 			"and your credentials in %s or ~/.docker/config.json", registry, response, credentialsPath())
 	case status == http.StatusTooManyRequests:
-		return transientError{fmt.Errorf("registry %s limits the rate of pulls (%s); add credentials to %s, or try "+
-			"again later", registry, response, credentialsPath())}
+		return &retry.TransientError{After: c.guard.retryAfter(), Err: fmt.Errorf("registry %s %w (%s); add credentials to %s, or try "+
+			"again later", registry, errThrottled, response, credentialsPath())}
 	case status == http.StatusRequestTimeout || status >= http.StatusInternalServerError:
-		return transientError{fmt.Errorf("registry %s is unavailable (%s); try again later", registry, response)}
+		return &retry.TransientError{After: c.guard.retryAfter(), Err: fmt.Errorf("registry %s is unavailable (%s); try again later", registry, response)}
 	}
 	return fmt.Errorf("registry %s refused the request (%s); check the image's name", registry, response)
 }
@@ -209,17 +209,39 @@ func (c *client) explainStatus(status int) error {
 var (
 	errPlainHTTP = errors.New("plain HTTP is not allowed")
 	errStalled   = errors.New("the registry stopped sending data")
+	errThrottled = errors.New("limits the rate of pulls")
 )
 
+// interruptedError is a failure to receive the rest of a response.
+type interruptedError struct{ error }
+
+func (e interruptedError) Unwrap() error { return e.error }
+
 // guardedTransport enforces TLS, the size limit of manifests and the stall timeout. The library alone
-// would fall back to plain HTTP for every private address.
+// would fall back to plain HTTP for every private address, and its errors omit the response's headers.
 type guardedTransport struct {
 	next         http.RoundTripper
 	plainHTTP    bool
 	stallTimeout time.Duration
+
+	exists      atomic.Bool  // the host has responded, to this node or another
+	notBeforeMS atomic.Int64 // Unix time of the latest Retry-After
 }
 
-func (t guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+// retryAfter returns the rest of the wait that the host has asked for.
+func (t *guardedTransport) retryAfter() time.Duration {
+	return max(time.Until(time.UnixMilli(t.notBeforeMS.Load())), 0)
+}
+
+// parseRetryAfter returns the time that a Retry-After header names (RFC 9110, section 10.2.3).
+func parseRetryAfter(value string, now time.Time) (time.Time, error) {
+	if seconds, err := strconv.ParseUint(value, 10, 32); err == nil {
+		return now.Add(time.Duration(seconds) * time.Second), nil
+	}
+	return http.ParseTime(value)
+}
+
+func (t *guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.URL.Scheme != "https" && !t.plainHTTP {
 		return nil, errPlainHTTP
 	}
@@ -228,6 +250,10 @@ func (t guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		cancel(nil)
 		return nil, err
+	}
+	t.exists.Store(true)
+	if at, err := parseRetryAfter(resp.Header.Get("Retry-After"), time.Now()); err == nil {
+		t.notBeforeMS.Store(at.UnixMilli())
 	}
 	resp.Body = &watchedBody{body: resp.Body, timeout: t.stallTimeout, cancel: cancel}
 	if path.Base(path.Dir(req.URL.Path)) == "manifests" {
@@ -247,7 +273,10 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 	timer := time.AfterFunc(b.timeout, func() { b.cancel(errStalled) })
 	n, err := b.body.Read(p)
 	if !timer.Stop() {
-		return n, errStalled
+		err = errStalled
+	}
+	if err != nil && err != io.EOF {
+		return n, interruptedError{err}
 	}
 	return n, err
 }

@@ -13,9 +13,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
+	"muster/internal/retry"
 	"muster/noded/data/cache"
 )
 
@@ -26,9 +28,12 @@ type Options struct {
 	SharedMaxBytes     int64  // bounds the user's part of SharedDir
 	UID                uint32 // the user's ID on the host, which may differ from the ID in the user namespace
 	InsecureRegistries []string
+	Mirrors            []string // see settings.Containers
 	// Pin returns the job's digest for a fully qualified tag. It calls resolve only if the job has none
 	// yet. If Pin is nil, every Open resolves the tag.
 	Pin func(reference string, resolve func() (digest string, err error)) (digest string, err error)
+	// PinsDigests also passes references with a digest to Pin, from which the job's spares learn of them.
+	PinsDigests bool
 	// Notify reports progress or a warning to the user, as one line without a newline.
 	Notify func(message string)
 	// Display selects the form of the progress messages. The zero value gives occasional lines for a log.
@@ -44,14 +49,21 @@ type Options struct {
 	Arch string
 
 	// Tests shorten these intervals. Zero selects the defaults.
-	retryDelay   time.Duration
+	retries      retry.Policy
 	stallTimeout time.Duration
 }
 
-// Defaults for network operations.
+// warn reports a problem that many nodes may have at once, so only some of them print it.
+func (o *Options) warn(message string) {
+	if o.Display.logs(0) {
+		o.Notify("warning: " + message)
+	}
+}
+
 const (
-	defaultRetryDelay   = 500 * time.Millisecond // before the first retry
-	defaultStallTimeout = time.Minute            // without receiving a byte
+	defaultStallTimeout = time.Minute // without receiving a byte
+	// noticeableWait is the shortest wait before a retry that is explained to the user.
+	noticeableWait = 5 * time.Second
 )
 
 // Image is an open image. Its directories remain valid until Close.
@@ -83,8 +95,16 @@ func Open(ctx context.Context, source string, opts Options) (*Image, error) {
 	if opts.Notify == nil {
 		opts.Notify = func(string) {}
 	}
-	if opts.retryDelay == 0 {
-		opts.retryDelay = defaultRetryDelay
+	if opts.retries.Patience == 0 {
+		opts.retries = retry.ForTransfers()
+	}
+	var warning sync.Once
+	opts.retries.OnWait = func(err error, wait time.Duration) {
+		if wait >= noticeableWait {
+			warning.Do(func() {
+				opts.warn(fmt.Sprintf("retrying for up to %.0f minutes: %v", opts.retries.Patience.Minutes(), err))
+			})
+		}
 	}
 	if opts.stallTimeout == 0 {
 		opts.stallTimeout = defaultStallTimeout

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/retry"
 	"muster/noded/data/cache"
 )
 
@@ -30,7 +31,8 @@ func newNode(t testing.TB) *node {
 	n := &node{dir: t.TempDir()}
 	store, err := cache.Open(n.dir, testCacheBytes)
 	must(t, err)
-	n.opts = Options{Store: store, UID: 1234, SharedMaxBytes: testCacheBytes, retryDelay: time.Millisecond}
+	n.opts = Options{Store: store, UID: 1234, SharedMaxBytes: testCacheBytes}
+	n.opts.retries = retry.Policy{Backoff: retry.Backoff{Min: time.Millisecond, Max: time.Millisecond}, Patience: time.Nanosecond}
 	n.opts.Notify = func(message string) {
 		n.mu.Lock()
 		defer n.mu.Unlock()

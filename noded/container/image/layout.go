@@ -45,7 +45,7 @@ func openLayout(ctx context.Context, l layout, selector string, opts Options) (*
 		return nil, err
 	}
 	source := l.path + "@" + digest.String()
-	loader := &loader{source: l, store: opts.Store, arch: runtime.GOARCH, retryDelay: opts.retryDelay, meter: newMeter(unpacking, l.path+selector, opts)}
+	loader := &loader{source: l, store: opts.Store, arch: runtime.GOARCH, retries: opts.retries, meter: newMeter(unpacking, l.path+selector, opts)}
 	img, err := loader.load(ctx, cache.ID{Kind: cache.Image, Key: source, Label: l.path + selector}, digest)
 	if err != nil {
 		return nil, err

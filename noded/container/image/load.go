@@ -9,11 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"golang.org/x/sync/errgroup"
 
+	"muster/internal/retry"
 	"muster/noded/data/cache"
 )
 
@@ -28,12 +28,12 @@ const (
 
 // loader copies an OCI image to the node's cache.
 type loader struct {
-	source     blobSource
-	store      *cache.Store
-	arch       string // as in GOARCH
-	retryDelay time.Duration
-	meter      *meter
-	received   layerCounts
+	source   blobSource
+	store    *cache.Store
+	arch     string // as in GOARCH
+	retries  retry.Policy
+	meter    *meter
+	received layerCounts
 }
 
 // load opens the image with the given manifest or index, and fetches the parts that are not cached.
@@ -83,7 +83,7 @@ func (l *loader) loadLayers(ctx context.Context, c *contents, label string) (*Im
 	group.SetLimit(parallelLayers)
 	for i, desc := range c.Layers {
 		group.Go(func() error {
-			err := retryTransient(ctx, l.retryDelay, func() (err error) {
+			err := l.retries.Do(ctx, func() (err error) {
 				entries[i], infos[i], err = l.loadLayer(ctx, desc, label, space)
 				return err
 			})

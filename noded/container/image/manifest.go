@@ -94,7 +94,7 @@ func (l *loader) fetchManifest(ctx context.Context, digest v1.Hash) (*manifest, 
 }
 
 func (l *loader) fetchMetadata(ctx context.Context, value any, open func() (io.ReadCloser, error)) error {
-	return retryTransient(ctx, l.retryDelay, func() error {
+	return l.retries.Do(ctx, func() error {
 		r, err := open()
 		if err != nil {
 			return err

@@ -83,10 +83,14 @@ func splitRegistry(s string) (host, rest string) {
 		}
 	}
 	rest = strings.TrimLeft(rest, "/") // scripts join a registry that ends in "#" and a path
+	return canonicalRegistry(host), rest
+}
+
+func canonicalRegistry(host string) string {
 	if slices.Contains(dockerHubHosts, host) {
-		return name.DefaultRegistry, rest
+		return name.DefaultRegistry
 	}
-	return host, rest
+	return host
 }
 
 // allowsPlainHTTP reports whether a registry is on this host or is listed, with or without its port.

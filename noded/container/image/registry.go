@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"muster/internal/retry"
 	"muster/noded/data/cache"
 )
 
@@ -19,9 +19,9 @@ const offlineTimeout = 5 * time.Second
 
 // registryPull opens one image from a registry.
 type registryPull struct {
-	ref    reference
-	opts   Options
-	client *client
+	ref       reference
+	opts      Options
+	endpoints *endpoints
 	// checked is the digest that the registry has confirmed for the user, or that is used offline.
 	checked string
 }
@@ -31,8 +31,12 @@ func openRegistry(ctx context.Context, source string, opts Options) (*Image, err
 	if err != nil {
 		return nil, err
 	}
-	p := &registryPull{ref: ref, opts: opts, client: newClient(ctx, ref, opts)}
-	defer p.client.transport.CloseIdleConnections()
+	endpoints, err := newEndpoints(ctx, ref, opts)
+	if err != nil {
+		return nil, err
+	}
+	defer endpoints.close()
+	p := &registryPull{ref: ref, opts: opts, endpoints: endpoints}
 	digest, err := p.selectDigest(ctx)
 	if err != nil {
 		return nil, err
@@ -42,13 +46,18 @@ func openRegistry(ctx context.Context, source string, opts Options) (*Image, err
 		return nil, fmt.Errorf("invalid digest: %w", err)
 	}
 	if !opts.Verified && p.checked != digest {
-		if err := p.check(ctx, ref.repository.Digest(digest), digest); err != nil {
+		if err := p.check(ctx, digest, digest); err != nil {
 			return nil, err
 		}
 	}
+	if ref.digest != "" && opts.PinsDigests && !opts.Verified {
+		if _, err := opts.Pin(ref.String(), func() (string, error) { return digest, nil }); err != nil {
+			opts.warn(fmt.Sprintf("the job's spares will not pull %s in advance: %v", ref, err))
+		}
+	}
 
-	loader := &loader{store: opts.Store, arch: opts.Arch, retryDelay: opts.retryDelay, meter: newMeter(pulling, ref.String(), opts)}
-	loader.source = &downloads{blobSource: p.client, loader: loader}
+	loader := &loader{store: opts.Store, arch: opts.Arch, retries: opts.retries, meter: newMeter(pulling, ref.String(), opts)}
+	loader.source = &downloads{blobSource: endpoints, loader: loader}
 	if opts.SharedDir != "" {
 		shared := newSharedCache(loader.source, opts)
 		defer shared.close()
@@ -72,34 +81,41 @@ func (p *registryPull) selectDigest(ctx context.Context) (string, error) {
 		return p.ref.digest, nil
 	}
 	resolve := func() (string, error) {
-		err := p.check(ctx, p.ref.repository.Tag(p.ref.tag), p.lastDigest())
+		err := p.check(ctx, "", p.lastDigest())
 		return p.checked, err
 	}
 	if p.opts.Pin == nil {
 		return resolve()
 	}
-	return p.opts.Pin(p.ref.String(), resolve)
+	digest, err := p.opts.Pin(p.ref.String(), resolve)
+	p.endpoints.registry.guard.exists.Store(err == nil)
+	return digest, err
 }
 
-// check asks the registry for the digest of target and stores it in p.checked. If the registry is
+// check asks the registry for digest or, if that is "", for the tag, and stores the answer in p.checked. If it is
 // unreachable and the user's cache holds the whole image with the digest fallback, it selects that
 // image with a warning.
-func (p *registryPull) check(ctx context.Context, target name.Reference, fallback string) error {
-	attempt := func(ctx context.Context) (err error) {
-		p.checked, err = p.client.resolve(ctx, target)
-		return err
-	}
+func (p *registryPull) check(ctx context.Context, digest, fallback string) error {
 	if fallback == "" || !isCached(p.opts.Store, p.imageID(fallback)) {
-		return retryTransient(ctx, p.opts.retryDelay, func() error { return attempt(ctx) })
+		return p.opts.retries.Do(ctx, func() error {
+			_, err := p.endpoints.try(ctx, func(c *client) (err error) {
+				p.checked, err = c.resolve(ctx, digest)
+				return err
+			})
+			return err
+		})
 	}
-	// A slow credential helper must not count as an unreachable registry.
-	if _, err := p.client.credentials(); err != nil {
+	_, err := p.endpoints.try(ctx, func(c *client) (err error) {
+		// A slow credential helper must not count as an unreachable registry.
+		if _, err := c.credentials(); err != nil {
+			return err
+		}
+		limited, cancel := context.WithTimeout(ctx, offlineTimeout)
+		defer cancel()
+		p.checked, err = c.resolve(limited, digest)
 		return err
-	}
-	limited, cancel := context.WithTimeout(ctx, offlineTimeout)
-	defer cancel()
-	err := attempt(limited)
-	if !isTransient(err) || ctx.Err() != nil {
+	})
+	if !retry.IsTransient(err) || ctx.Err() != nil {
 		return err
 	}
 	p.opts.Notify(fmt.Sprintf("warning: using the cached copy of %s (%s) because %v", p.ref, fallback, err))

@@ -26,6 +26,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/static"
 	"github.com/google/go-containerregistry/pkg/v1/types"
 
+	"muster/internal/retry"
 	"muster/noded/data/cache"
 	"muster/test/framework/images"
 )
@@ -168,7 +169,7 @@ func TestOpen_RegistryFaults(t *testing.T) {
 		fault   http.HandlerFunc
 		wantErr string
 	}{
-		{"brief outage", "/v2/", maxAttempts - 1, status(503), ""},
+		{"brief outage", "/v2/", retry.MinTries - 1, status(503), ""},
 		{"long outage", "/manifests/", always, status(503), "is unavailable"},
 		{"rate limit", "/manifests/", always, status(429), "limits the rate"},
 		{"forbidden", "/manifests/", 1, status(403), "403 Forbidden"},
@@ -201,8 +202,8 @@ func TestOpen_RegistryFaults(t *testing.T) {
 				t.Errorf("the error contains the response: %v", err)
 			}
 			wantEmptyDir(t, n.dir)
-			if faults.Load() > maxAttempts {
-				t.Errorf("%d attempts, want at most %d", faults.Load(), maxAttempts)
+			if faults.Load() > retry.MinTries {
+				t.Errorf("%d attempts, want at most %d", faults.Load(), retry.MinTries)
 			}
 		})
 	}
@@ -274,7 +275,7 @@ func TestOpen_RequiresTLS(t *testing.T) {
 	c.transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return dial(ctx, network, registry.Host)
 	}
-	_, err = c.resolve(t.Context(), ref.repository.Tag("latest"))
+	_, err = c.resolve(t.Context(), "")
 	wantContains(t, fmt.Sprint(err), "uses plain HTTP", "insecure_registries")
 	if registry.Requests() != 0 {
 		t.Error("a request was sent without TLS")

@@ -106,7 +106,7 @@ func (s *sharedCache) open(ctx context.Context, digest v1.Hash, limit int64, fet
 				s.disable(err)
 			}
 		}
-		return transientError{fmt.Errorf("read %s in %s: %w; try again", name, s.path, err)}
+		return &retry.TransientError{Doubtful: true, Err: fmt.Errorf("read %s in %s: %w; try again", name, s.path, err)}
 	})
 }
 
@@ -234,7 +234,7 @@ func copyDownload(file *os.File, fetch func() (io.ReadCloser, error)) error {
 	}
 	defer blob.Close()
 	_, err = io.Copy(file, blob)
-	if isTransient(err) {
+	if retry.IsTransient(err) {
 		return registryError{err}
 	}
 	if err != nil {

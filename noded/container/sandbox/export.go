@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -28,14 +29,16 @@ type SaveRequest struct {
 	Image     string // a reference; "" if Container is set
 	Arch      string // see image.Options
 	Container string // see container.Spec.Name
-	Output    string // absolute path
+	Output    string // absolute path; "" only brings Image into the cache
 }
 
 // Run carries out the request in a child process, which has the namespaces for mounting the image. The child reports
 // progress on standard error.
 func (r *SaveRequest) Run(ctx context.Context) error {
-	if err := image.CheckSave(r.Output); err != nil {
-		return err
+	if r.Output != "" {
+		if err := image.CheckSave(r.Output); err != nil {
+			return err
+		}
 	}
 	encoded, err := json.Marshal(r)
 	if err != nil {
@@ -75,6 +78,19 @@ func (r *SaveRequest) Run(ctx context.Context) error {
 	return err
 }
 
+// Prefetch implements container.PrefetchCommand.
+func Prefetch(ctx context.Context, in io.Reader) error {
+	var p container.Prefetch
+	if err := json.NewDecoder(in).Decode(&p); err != nil {
+		return fmt.Errorf("decode the prefetch request: %w", err)
+	}
+	for _, entry := range p.Env {
+		name, value, _ := strings.Cut(entry, "=")
+		os.Setenv(name, value) // fails only for an entry without a name
+	}
+	return (&SaveRequest{Store: p.Store, Image: p.Image}).Run(ctx)
+}
+
 // Save is the child process of SaveRequest.Run.
 func Save(encoded string) error {
 	const reasonFD = 3
@@ -99,6 +115,7 @@ func Save(encoded string) error {
 		SharedMaxBytes:     r.Store.SharedMaxBytes,
 		UID:                uint32(os.Getuid()),
 		InsecureRegistries: r.Store.InsecureRegistries,
+		Mirrors:            r.Store.Mirrors,
 		Display:            image.Display{Terminal: notTerminal == nil},
 		Arch:               r.Arch,
 		Notify:             func(line string) { fmt.Fprintln(os.Stderr, line) },
@@ -111,6 +128,9 @@ func Save(encoded string) error {
 		return err
 	}
 	defer img.Close()
+	if r.Output == "" {
+		return nil
+	}
 	root, err := mountImage(store, img, nil)
 	if err != nil {
 		return err

@@ -33,6 +33,8 @@ func newImageSource(spec *container.Spec, notify func(string)) (*imageSource, er
 		SharedMaxBytes:     spec.Cache.SharedMaxBytes,
 		UID:                spec.User.UID,
 		InsecureRegistries: spec.Site.InsecureRegistries,
+		Mirrors:            spec.Site.Mirrors,
+		PinsDigests:        spec.WantsSpares && spec.FirstNode,
 		Pin:                s.pin,
 		Notify:             notify,
 		Display:            image.Display(spec.Display),
@@ -43,12 +45,12 @@ func newImageSource(spec *container.Spec, notify func(string)) (*imageSource, er
 // open opens the image of --container-image. Only the attempt's first use of an image on this node
 // contacts the registry and the controllers; later steps find the result in the attempt's directory.
 func (s *imageSource) open(ctx context.Context) (*image.Image, error) {
-	defer announcePull()()
 	requested := s.spec.Options.Image
 	link := filepath.Join(s.spec.AttemptDir, fmt.Sprintf("image-%x", sha256.Sum256([]byte(requested))))
 	if resolved, err := os.Readlink(link); err == nil {
 		return s.reopen(ctx, resolved, "")
 	}
+	defer announcePull()()
 	img, err := image.Open(ctx, requested, s.options)
 	if err != nil {
 		return nil, err
@@ -58,7 +60,7 @@ func (s *imageSource) open(ctx context.Context) (*image.Image, error) {
 	return img, nil
 }
 
-// announcePull renames the process until restore is called. The name serves only muster why, so errors are ignored.
+// announcePull renames the process until restore is called. The pull works without that, so errors are ignored.
 func announcePull() (restore func()) {
 	const file = "/proc/self/comm"
 	name, _ := os.ReadFile(file)
@@ -68,6 +70,7 @@ func announcePull() (restore func()) {
 
 // reopen opens an image that the user has opened before, given its Source and, optionally, its Version.
 func (s *imageSource) reopen(ctx context.Context, source, version string) (*image.Image, error) {
+	defer announcePull()()
 	options := s.options
 	options.Verified = true
 	options.Version = version

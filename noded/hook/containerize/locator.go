@@ -6,6 +6,7 @@ import (
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
+	"muster/noded/container"
 	"muster/noded/data/cache"
 )
 
@@ -40,11 +41,16 @@ func (l *Locator) Locate(uid, gid uint32) (*api.ContainerStore, *api.Error) {
 	if err != nil {
 		return nil, api.Errorf(api.ErrInvalid, "%v", err)
 	}
+	return describeStore(c, &s.Containers), nil
+}
+
+func describeStore(c container.Cache, site *settings.Containers) *api.ContainerStore {
 	return &api.ContainerStore{
 		Dir:                c.Dir,
 		MaxBytes:           c.MaxBytes,
 		SharedDir:          c.SharedDir,
 		SharedMaxBytes:     c.SharedMaxBytes,
-		InsecureRegistries: s.Containers.InsecureRegistries,
-	}, nil
+		InsecureRegistries: site.InsecureRegistries,
+		Mirrors:            site.Mirrors,
+	}
 }

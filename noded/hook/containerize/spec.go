@@ -39,6 +39,7 @@ func (h *groupHook) newSpec(ctx context.Context) (*container.Spec, error) {
 		Attempt:     a.Key().String(),
 		Batch:       h.group.IsScript(),
 		FirstNode:   h.group.FirstNode,
+		WantsSpares: l.WantsSpares,
 		AttemptDir:  h.parent.userDir(),
 		User:        user,
 		Socket:      p.Socket,
@@ -77,6 +78,7 @@ func siteSettings(c *settings.Containers) container.Site {
 		Mounts:             c.Mounts,
 		CDIDirs:            c.CDIDirs,
 		InsecureRegistries: c.InsecureRegistries,
+		Mirrors:            c.Mirrors,
 	}
 }
 

@@ -24,13 +24,14 @@ const (
 	commandTimeout = 2 * time.Minute
 )
 
-// siteConfig takes the name of the test's user and the site's directory. It ends with [scratch], so that
+// siteConfig takes the name of the test's user, the site's directory and keys of [containers]. It ends with [scratch], so that
 // a test can add keys to that table.
 const siteConfig = `
 [policy]
 administrators = [%[1]q]
 [containers]
 cdi_dirs = ["%[2]s/cdi"]
+%[3]s
 [[node]]
 names = "n[1-4]"
 cpus = 8
@@ -70,6 +71,12 @@ var baseImageFiles = images.Files{
 // newSite starts a cluster whose cluster.toml ends with extraConfig.
 func newSite(t testing.TB, extraConfig string) *site {
 	t.Helper()
+	return newSiteWith(t, "", extraConfig)
+}
+
+// newSiteWith is like newSite, and adds keys to [containers].
+func newSiteWith(t testing.TB, containerKeys, extraConfig string) *site {
+	t.Helper()
 	requireUserNamespaces(t, os.Getuid())
 	me, err := user.Current()
 	if err != nil {
@@ -77,7 +84,7 @@ func newSite(t testing.TB, extraConfig string) *site {
 	}
 	s := &site{dir: sharedTempDir(t), registry: images.NewRegistry(t)}
 	config := filepath.Join(s.dir, "cluster.toml")
-	writeFile(t, config, fmt.Sprintf(siteConfig, me.Username, s.dir)+extraConfig)
+	writeFile(t, config, fmt.Sprintf(siteConfig, me.Username, s.dir, containerKeys)+extraConfig)
 	if err := os.Mkdir(filepath.Join(s.dir, "scratch"), 0o755); err != nil {
 		t.Fatal(err)
 	}
