@@ -62,10 +62,9 @@ type stepRunner struct {
 	labeled [2]string           // per-task file patterns that srun writes, because of --label
 	files   map[string]*os.File // open files for those patterns, by path
 
-	sendMu        sync.Mutex // serializes sends on stream
-	inputBuf      inputBuffer
-	inputProgress chan struct{} // signals input progress to forwardInput
-	mu            sync.Mutex    // guards resume.nodes, resume.widened and exited
+	sendMu   sync.Mutex // serializes sends on stream
+	inputBuf inputBuffer
+	mu       sync.Mutex // guards resume.nodes and exited
 }
 
 // streamKey identifies the standard output or standard error of one task.
@@ -83,9 +82,7 @@ func (s *stepRunner) prepare(environ []string) error {
 	b := &s.cmd.opts.Job.Batch
 	s.partial = map[streamKey][]byte{}
 	s.received = map[streamKey]uint64{}
-	s.inputProgress = make(chan struct{}, 1)
 	s.resume = resumeState{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unacked: make([]int, len(s.grant.Nodes))}
-	s.resume.widened = make([]bool, len(s.grant.Nodes))
 	s.exited = map[uint32]bool{}
 	s.failedNodes = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
@@ -160,9 +157,7 @@ func (s *stepRunner) run() int {
 	defer stop()
 	defer s.reportFinish()
 	s.printLaunch()
-	if s.start.Stdin == "" {
-		go s.forwardInput()
-	}
+	s.startInput()
 	for {
 		var e api.StepEvent
 		more, err := s.stream.Next(&e)
@@ -197,6 +192,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	if int(e.Node) < len(s.grant.Nodes) {
 		name = s.grant.Nodes[e.Node].Name
 		s.recordEvent(e)
+		s.inputBuf.update(e)
 		s.handleX11Event(e)
 	}
 	switch {
@@ -208,7 +204,6 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
 		s.failedNodes[e.Node] = true
 		s.diagnoser.recordFailure()
-		s.signalInputProgress()
 		if !s.start.NoKill {
 			s.abort()
 		}
@@ -239,11 +234,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.reportAbort()
 	case e.Done:
 		s.app.nodeDone(s.start.NodeOffset + e.Node)
-		s.signalInputProgress()
-	case e.InputConsumed > 0, e.Widened:
-		s.signalInputProgress()
 	case e.Reconnected:
-		s.resendInput(api.Destination{Node: e.Node})
 		if slices.Contains(s.grant.Nodes[e.Node].Tasks, 0) {
 			s.sendTerminalSize()
 		}

@@ -43,3 +43,36 @@ func TestIsAckDue_CountsInputProgress(t *testing.T) {
 		}
 	}
 }
+
+func TestInputBuffer_SendsEachNodeWhatItLacks(t *testing.T) {
+	var got [3]int
+	var eofs [3]int
+	in := inputBuffer{wideWindow: copyWindow, nodes: []nodeInput{{isReading: true}, {isReading: true}, {}}}
+	in.send = func(m *api.StepInput, to ...api.Destination) {
+		for _, d := range to {
+			got[d.Node] += len(m.Data)
+			if m.EOF {
+				eofs[d.Node]++
+			}
+		}
+	}
+	check := func(when string, wantBytes, wantEOFs [3]int) {
+		t.Helper()
+		if got != wantBytes || eofs != wantEOFs {
+			t.Fatalf("%s: sent %v bytes and %v EOFs, want %v and %v", when, got, eofs, wantBytes, wantEOFs)
+		}
+	}
+	const size = copyWindow + maxInputChunk
+	in.update(&api.StepEvent{Node: 0, Widened: true})
+	in.readAhead()
+	for in.waitForRoom(0) {
+		in.push(make([]byte, maxInputChunk))
+	}
+	in.update(&api.StepEvent{Node: 0, InputConsumed: size - 5})
+	in.push(nil)
+	check("node 1 is silent", [3]int{size, api.InputWindow + maxInputChunk}, [3]int{1})
+	in.update(&api.StepEvent{Node: 1, Widened: true, InputConsumed: maxInputChunk})
+	check("node 1 is back", [3]int{size, size}, [3]int{1, 1})
+	in.update(&api.StepEvent{Node: 0, Reconnected: true})
+	check("node 0 has reconnected", [3]int{size + 5, size}, [3]int{2, 1})
+}
