@@ -25,8 +25,11 @@ func summarizeRunning(r *api.WhyReply) Summary {
 			s.Evidence = append(s.Evidence, fmt.Sprintf("%s: %s", t.Label(), t.Status))
 		}
 	}
+	if w := a.Wait; w != nil {
+		s.Evidence = append(s.Evidence, fmt.Sprintf("Step %s is %s.", slurm.StepName(w.Step), w))
+	}
 	if a.Usage != nil {
-		if b := findBottleneck(a.Usage); b != nil {
+		if b := findBottleneck(a.Usage); b != nil && a.Wait == nil { // a wait explains idle GPUs
 			s = Summary{Cause: b.cause, Title: b.title, IsLikely: b.isLikely, Evidence: b.evidence, NextSteps: b.nextSteps}
 			s.Sentence = fmt.Sprintf("Job %s is running, but %s.", r.Job, b.clause)
 			if r.Now-a.Since < startupTime {

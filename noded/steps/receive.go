@@ -47,6 +47,10 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 		if len(in.X11) > 0 {
 			st.x11.forward(in.X11)
 		}
+		if in.Wait != nil && len(in.Wait.Nodes) <= api.MaxWaitBytes {
+			in.Wait.Step = st.grant.Step
+			st.wait.Store(in.Wait)
+		}
 		if in.Rows > 0 {
 			st.resize(daemonCtx, in.Rows, in.Columns)
 		}
@@ -58,6 +62,16 @@ func (st *step) receiveLoop(daemonCtx context.Context, stream pb.Node_StepServer
 			st.input.put(&in)
 		}
 	}
+}
+
+// FindWait returns what the latest of an attempt's waiting steps waits for, according to its srun, or nil if none waits.
+func (r *Runner) FindWait(attempt shepherd.Key) (latest *api.StepWait) {
+	for _, st := range r.steps.byAttempt(attempt) {
+		if w := st.wait.Load(); w != nil && w.Nodes != "" && (latest == nil || w.Step > latest.Step) {
+			latest = w
+		}
+	}
+	return latest
 }
 
 // ackInput tells srun how many input bytes all tasks have consumed. After a reconnect this also

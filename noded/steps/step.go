@@ -64,6 +64,8 @@ type step struct {
 	reservedTasks     int64         // acquired from Runner.taskQuota
 	reservedBytes     int64         // acquired from Runner.memoryQuota
 	inputConsumed     atomic.Uint64 // input bytes that all tasks have consumed
+
+	wait atomic.Pointer[api.StepWait] // the latest from srun, or nil
 }
 
 // send sends an event to srun and to attached viewers. It reports whether srun was connected.

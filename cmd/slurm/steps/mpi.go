@@ -42,6 +42,7 @@ type application struct {
 	fences        map[string]*pendingFence // incomplete fences, by name
 	results       map[uint32]*resultQueue  // by index in the api.World; a node that is done has none
 	unacked       map[string]int           // number of entries in results, by the name of their fence
+	launched      map[uint32]bool          // see nodeLaunched
 	clients       pmiClients
 	aborted       bool
 	spawns        map[string]bool // names of the spawn requests seen
@@ -59,6 +60,7 @@ type application struct {
 type pendingFence struct {
 	merged  *api.Fence      // the first node's message, with the key-value pairs of all nodes
 	arrived map[uint32]bool // nodes that have reached the fence
+	began   time.Time
 }
 
 // resultQueue holds the fence results that a node has not acknowledged, for resending.
@@ -79,7 +81,7 @@ func (app *application) isComplete(f *pendingFence) bool {
 // newApplication combines the steps, one per component, into an application.
 func newApplication(steps ...*stepRunner) *application {
 	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, results: map[uint32]*resultQueue{},
-		unacked: map[string]int{}, spawns: map[string]bool{}}
+		unacked: map[string]int{}, launched: map[uint32]bool{}, spawns: map[string]bool{}}
 	for _, s := range steps {
 		s.app = app
 		app.nodes += uint32(len(s.grant.Nodes))
@@ -154,7 +156,7 @@ func (app *application) handleFence(node uint32, m *api.Fence) {
 		f := app.fences[m.Name]
 		switch {
 		case f == nil:
-			f = &pendingFence{merged: m, arrived: map[uint32]bool{}}
+			f = &pendingFence{merged: m, began: time.Now(), arrived: map[uint32]bool{}}
 			app.fences[m.Name] = f
 		case f.arrived[node]:
 			return

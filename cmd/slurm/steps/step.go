@@ -54,6 +54,8 @@ type stepRunner struct {
 	nodeExitCodes    []int                  // highest exit code by node
 	tunnels          map[uint32]*x11.Tunnel // by index of the nodes that get a display
 
+	wait atomic.Pointer[api.StepWait] // the latest that was reported
+
 	libraryDir string          // directory of copied libraries on the nodes, or ""
 	request    api.StepRequest // zero for the hidden steps of sbcast
 	record     *api.JobRecord  // the component's job; set only by createGroupSteps
@@ -158,6 +160,7 @@ func (s *stepRunner) run() int {
 	defer s.reportFinish()
 	s.printLaunch()
 	s.startInput()
+	defer s.watchWaits()()
 	for {
 		var e api.StepEvent
 		more, err := s.stream.Next(&e)
@@ -194,6 +197,9 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.recordEvent(e)
 		s.inputBuf.update(e)
 		s.handleX11Event(e)
+	}
+	if s.app != nil && (e.Started != nil || e.Exit != nil || e.Done || e.Lost != "") {
+		s.app.nodeLaunched(s.start.NodeOffset + e.Node)
 	}
 	switch {
 	case e.Output != nil:
@@ -239,6 +245,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 			s.sendTerminalSize()
 		}
 		s.app.resendResults(s, e.Node)
+		s.sendWait(api.Destination{Node: e.Node})
 	}
 }
 

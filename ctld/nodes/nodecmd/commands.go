@@ -296,6 +296,9 @@ func Activity(id job.ID, attempt uint32) Command[api.NodeActivity] {
 			if len(result.GetActivity()) == 0 {
 				activity.Activity = api.ActivityLaunching
 			}
+			if w := activity.Wait; w != nil {
+				w.Nodes = english.Printable(w.Nodes)
+			}
 			if t := activity.Transfer; t != nil {
 				t.Node = node
 				t.Path = english.Printable(t.Path)

@@ -48,9 +48,10 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 		}
 	}
 	usage, outliers := NewLoads(v.core, v.snap).survey(j, shares)
-	asked := spreadSample(shares, outliers)
+	asked := spreadSample(shares, append(outliers, endsOfSteps(j, a.Steps, shares)...))
 	usage.Nodes, a.Unreachable = askNodes(ctx, v.core, j, asked)
 	for i := range usage.Nodes {
+		a.Wait = cmp.Or(a.Wait, usage.Nodes[i].Wait)
 		if t := usage.Nodes[i].Transfer; t != nil && reply.Staging != nil {
 			reply.Staging.Transfers = append(reply.Staging.Transfers, *t)
 		}
@@ -179,6 +180,21 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 		outliers = append(outliers, slices.MinFunc(nodes, byPercent).share, slices.MaxFunc(nodes, byPercent).share, slices.MinFunc(nodes, byClock).share)
 	}
 	return usage, outliers
+}
+
+// endsOfSteps returns the first and the last node of each listed step that a sample of the shares could miss. A step's
+// nodes know what it waits for.
+func endsOfSteps(j *job.Job, listed []api.WhyStep, shares []*job.Share) []*job.Share {
+	isEnd := map[job.NodeID]bool{}
+	for i := range j.Attempt.Steps {
+		s := &j.Attempt.Steps[i]
+		isListed := slices.ContainsFunc(listed, func(l api.WhyStep) bool { return l.ID == s.ID })
+		if isListed && 1 < len(s.Nodes) && len(s.Nodes) < len(shares) {
+			isEnd[s.Nodes[0]] = true
+			isEnd[s.Nodes[len(s.Nodes)-1]] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(shares), func(s *job.Share) bool { return !isEnd[s.Node] })
 }
 
 // spreadSample returns at most maxAskedNodes of the shares, in their order: the outliers, and others evenly spread.
