@@ -27,8 +27,8 @@ func SbcastFlags() []opt.Flag {
 	return []opt.Flag{
 		{Name: "compress", Short: 'C', Arg: optional, ArgName: "LIBRARY", Note: "ignored: the file is sent uncompressed"},
 		{Name: "exclude", Arg: required, ArgName: "DIRS|NONE", Help: "directories whose libraries --send-libs skips (default: " + strings.Join(slurm.BcastExclude(), ",") + ")"},
-		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Note: "ignored with a warning: every node is contacted directly"},
-		{Name: "treewidth", Arg: required, ArgName: "N", Note: "ignored with a warning: every node is contacted directly"},
+		{Name: "fanout", Short: 'F', Arg: required, ArgName: "N", Note: "ignored: every node is contacted directly"},
+		{Name: "treewidth", Arg: required, ArgName: "N", Note: "ignored: every node is contacted directly"},
 		{Name: "no-allocation", Short: 'Z', Unsupported: "files can be sent only within a job"},
 		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "copy only to these nodes of the job"},
 		{Name: "force", Short: 'f', Help: "replace an existing destination file"},
