@@ -26,6 +26,7 @@ type stepRunner struct {
 	cmd              *StepCommand
 	start            *api.StepStart
 	grant            *api.Grant
+	taskNodes        map[uint32]uint32 // index into grant.Nodes, by rank
 	stream           *api.StepStream
 	input            io.Reader // nil if srun forwards no input
 	stdout           io.Writer
@@ -42,6 +43,7 @@ type stepRunner struct {
 	killed           atomic.Bool          // the tasks were sent SIGKILL
 	isQuiet          atomic.Bool          // see api.StepEvent.Quiet
 	abortReported    atomic.Bool          // the abort message was printed
+	abortOnLoss      sync.Once            // or each lost node would cause a message to all
 	started          []int                // started tasks per node, counted only with -v
 	exited           map[uint32]bool      // tasks that have exited
 	exits            exitReporter
@@ -85,6 +87,12 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.partial = map[streamKey][]byte{}
 	s.received = map[streamKey]uint64{}
 	s.resume = resumeState{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unacked: make([]int, len(s.grant.Nodes))}
+	s.taskNodes = make(map[uint32]uint32, s.grant.Tasks)
+	for i := range s.grant.Nodes {
+		for _, rank := range s.grant.Nodes[i].Tasks {
+			s.taskNodes[rank] = uint32(i)
+		}
+	}
 	s.exited = map[uint32]bool{}
 	s.failedNodes = map[uint32]bool{}
 	s.started = make([]int, len(s.grant.Nodes))
@@ -211,7 +219,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.failedNodes[e.Node] = true
 		s.diagnoser.recordFailure()
 		if !s.start.NoKill {
-			s.abort()
+			s.abortOnLoss.Do(s.abort)
 		}
 	case e.NodeFailed: // the agent kills the step
 		if !s.failedNodes[e.Node] {
@@ -241,7 +249,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.Done:
 		s.app.nodeDone(s.start.NodeOffset + e.Node)
 	case e.Reconnected:
-		if slices.Contains(s.grant.Nodes[e.Node].Tasks, 0) {
+		if e.Node == s.taskNodes[0] {
 			s.sendTerminalSize()
 		}
 		s.app.resendResults(s, e.Node)
@@ -295,14 +303,4 @@ func (s *stepRunner) isRepeatedExit(text string) bool {
 		s.reportedExits = append(s.reportedExits, text)
 	}
 	return repeated
-}
-
-// nodesOf returns the node of the task with the given rank, or all nodes for api.StdinAll.
-func (s *stepRunner) nodesOf(rank int32) (nodes []api.Destination) {
-	for i := range s.grant.Nodes {
-		if rank == api.StdinAll || slices.Contains(s.grant.Nodes[i].Tasks, uint32(rank)) {
-			nodes = append(nodes, api.Destination{Node: uint32(i)})
-		}
-	}
-	return nodes
 }

@@ -19,6 +19,7 @@ const exitBatchDelay = 25 * time.Millisecond
 type exitReporter struct {
 	mu      sync.Mutex
 	lines   []exitLine
+	index   map[[3]string]int // of lines, by node, text and step; valid while timer is set
 	timer   *time.Timer
 	verbose bool
 }
@@ -37,14 +38,15 @@ func (e *exitReporter) add(in *cli.Invocation, line exitLine, verbose bool) {
 	defer e.mu.Unlock()
 	e.verbose = verbose
 	if e.timer == nil {
+		e.index = map[[3]string]int{}
 		e.timer = time.AfterFunc(exitBatchDelay, func() { e.flush(in) })
 	}
-	for i := range e.lines {
-		if l := &e.lines[i]; l.node == line.node && l.text == line.text && l.step == line.step {
-			l.tasks = append(l.tasks, line.tasks...)
-			return
-		}
+	key := [...]string{line.node, line.text, line.step}
+	if i, ok := e.index[key]; ok {
+		e.lines[i].tasks = append(e.lines[i].tasks, line.tasks...)
+		return
 	}
+	e.index[key] = len(e.lines)
 	e.lines = append(e.lines, line)
 }
 

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"syscall"
 
@@ -223,11 +222,9 @@ func (s *stepRunner) expandTaskPath(pattern string, task uint32) string {
 		User: s.grant.JobInfo.User, Step: strconv.FormatUint(uint64(s.grant.Step), 10),
 		SLUID: string(format.AppendSLUID(nil, s.grant.JobInfo.SLUID)),
 	}
-	for i := range s.grant.Nodes {
-		if n := &s.grant.Nodes[i]; slices.Contains(n.Tasks, task) {
-			names.Node = n.Name
-			names.NodeIndex = s.start.NodeOffset + uint32(i)
-		}
+	if i, ok := s.taskNodes[task]; ok {
+		names.Node = s.grant.Nodes[i].Name
+		names.NodeIndex = s.start.NodeOffset + i
 	}
 	return env.ExpandStepPath(pattern, s.cmd.stepFiles(s.environ), names)
 }

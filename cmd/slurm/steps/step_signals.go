@@ -101,7 +101,7 @@ func (s *stepRunner) handleSignal(number syscall.Signal) {
 // sendTerminalSize gives the step's terminal, if it has one, the size of srun's.
 func (s *stepRunner) sendTerminalSize() {
 	if rows, columns, ok := terminalSize(0); ok && s.start.Terminal {
-		s.send(&api.StepInput{Rows: rows, Columns: columns}, s.nodesOf(0)...)
+		s.send(&api.StepInput{Rows: rows, Columns: columns}, api.Destination{Node: s.taskNodes[0]})
 	}
 }
 

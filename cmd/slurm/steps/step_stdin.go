@@ -189,8 +189,10 @@ func (s *stepRunner) startInput() {
 	if s.start.Stdin != "" {
 		return
 	}
-	for _, to := range s.nodesOf(s.start.StdinRank) {
-		s.inputBuf.nodes[to.Node].isReading = true
+	for rank, node := range s.taskNodes {
+		if s.start.StdinRank == api.StdinAll || s.start.StdinRank == int32(rank) {
+			s.inputBuf.nodes[node].isReading = true
+		}
 	}
 	go s.forwardInput()
 }
