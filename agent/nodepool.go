@@ -9,10 +9,10 @@ import (
 )
 
 // Up to maxIdleNodeConns unused node connections are kept for nodeIdleTimeout. One srun often
-// follows another in a job, and connecting costs more than the rest of a short step.
+// follows another in a job, and connecting costs more than the rest of a short step or the restart of a wide one.
 const (
 	nodeIdleTimeout  = 30 * time.Second
-	maxIdleNodeConns = 64
+	maxIdleNodeConns = 4096
 )
 
 // nodePool pools the connections to the nodes whose steps this agent relays. It is safe for
