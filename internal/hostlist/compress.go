@@ -2,6 +2,7 @@ package hostlist
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -64,7 +65,9 @@ func writeGroup(b *strings.Builder, names []string, i int, prefix string, first 
 func appendNumber(spans []span, n number) []span {
 	if k := len(spans) - 1; k >= 0 {
 		s := &spans[k]
-		if n.value == s.hi+1 && len(padded(n.value, s.width)) == n.width {
+		var buf [maxDigits]byte // padded would allocate for every name
+		digits := len(strconv.AppendInt(buf[:0], n.value, 10))
+		if n.value == s.hi+1 && max(digits, s.width) == n.width {
 			s.hi = n.value
 			return spans
 		}
