@@ -1,6 +1,10 @@
 package job
 
-import "muster/internal/bitset"
+import (
+	"sort"
+
+	"muster/internal/bitset"
+)
 
 // StepPart is the part of a job's share of one node that a step holds.
 type StepPart struct {
@@ -41,12 +45,26 @@ func (s *Step) IsActive() bool { return s.State.IsActive() }
 // FindStep returns the step with the given ID, or nil. The record of a running job holds only the
 // steps that have not ended.
 func (j *Job) FindStep(id StepID) *Step {
-	for i := range j.Attempt.Steps {
-		if j.Attempt.Steps[i].ID == id {
-			return &j.Attempt.Steps[i]
-		}
+	if at := j.StepIndex(id); at >= 0 {
+		return &j.Attempt.Steps[at]
 	}
 	return nil
+}
+
+// StepIndex returns the index of a step in j.Attempt.Steps, or -1. The steps of a running job are
+// sorted by ID, so it tries a binary search first.
+func (j *Job) StepIndex(id StepID) int {
+	steps := j.Attempt.Steps
+	at := sort.Search(len(steps), func(i int) bool { return steps[i].ID >= id })
+	if at < len(steps) && steps[at].ID == id {
+		return at
+	}
+	for i := range steps {
+		if steps[i].ID == id {
+			return i
+		}
+	}
+	return -1
 }
 
 // InGraceTime reports whether the job has been preempted but is still running out its grace time.

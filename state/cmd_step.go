@@ -111,7 +111,7 @@ func (m *Machine) addStep(r *jobRow, s *job.Step) Result {
 	for at > 0 && r.Attempt.Steps[at-1].ID > s.ID {
 		at--
 	}
-	r.Attempt.Steps = slices.Insert(slices.Clip(r.Attempt.Steps), at, *s)
+	m.hasher.replaceSteps(r, at, at, *s)
 	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	m.put(r)
 	return Result{Jobs: []job.ID{r.ID}, Step: s.ID}
@@ -125,7 +125,7 @@ func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
 		return false
 	}
 	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
-	r.Attempt.Steps = slices.Concat(r.Attempt.Steps[:at], r.Attempt.Steps[at+1:])
+	m.hasher.replaceSteps(r, at, at+1)
 	return true
 }
 
@@ -234,8 +234,8 @@ func (c *StepEnd) apply(m *Machine) Result {
 	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step && !s.State.HasEnded() })
-	if at < 0 {
+	at := r.StepIndex(c.Step)
+	if at < 0 || r.Attempt.Steps[at].State.HasEnded() {
 		return Result{Code: Stale, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
 	step := r.Attempt.Steps[at]
@@ -275,11 +275,10 @@ func (c *StepEnd) apply(m *Machine) Result {
 	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
 	if r.State.IsActive() {
-		r.Attempt.Steps = append(slices.Clip(r.Attempt.Steps[:at]), r.Attempt.Steps[at+1:]...)
+		m.hasher.replaceSteps(r, at, at+1)
 		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
 	} else {
-		r.Attempt.Steps = slices.Clone(r.Attempt.Steps)
-		r.Attempt.Steps[at] = step
+		m.hasher.replaceSteps(r, at, at+1, step)
 	}
 	r.noteStepEnd(s, r.Alloc, c.Failure)
 	m.shareStepEnd(&r.Job, s, c.Failure)
@@ -326,7 +325,7 @@ func (c *StepCancel) apply(m *Machine) Result {
 	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	at := r.StepIndex(c.Step)
 	if at < 0 || !r.State.IsActive() {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}
 	}
@@ -364,7 +363,7 @@ func (c *SetStepLimit) apply(m *Machine) Result {
 	if r == nil || r.Attempt.Number != c.Attempt {
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("job %d is not at attempt %d", c.Job, c.Attempt)}
 	}
-	at := slices.IndexFunc(r.Attempt.Steps, func(s job.Step) bool { return s.ID == c.Step })
+	at := r.StepIndex(c.Step)
 	switch {
 	case at < 0 || !r.State.IsActive():
 		return Result{Code: AlreadyDone, Text: fmt.Sprintf("step %d.%d has ended", c.Job, c.Step)}

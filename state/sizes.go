@@ -15,8 +15,7 @@ const (
 	MaxRequestBytes = 1 << 20
 	// MaxStepBytes limits all steps of one attempt together.
 	MaxStepBytes = 64 << 20
-	// maxRunningStepBytes limits the running steps of a job, which are hashed again whenever the
-	// job changes.
+	// maxRunningStepBytes limits the running steps of a job, which some changes hash again.
 	maxRunningStepBytes = 16 << 20
 	// maxOwnerBytes limits a job's user and group names and IDs.
 	maxOwnerBytes = 1 << 20

@@ -274,9 +274,13 @@ func (d *jobDecoder) decodeRow(s *section, table byte, key uint64, b []byte) (*j
 	if table == tableJobs {
 		key = uint64(row.ID)
 	}
-	d.hasher.begin(table, key)
-	d.hasher.buf = append(d.hasher.buf, b...)
-	row.hash = d.hasher.finishJob(row)
+	if row.isHashedInParts(table) {
+		row.hash = d.hasher.hashParts(row)
+	} else {
+		d.hasher.begin(table, key)
+		d.hasher.buf = append(d.hasher.buf, b...)
+		row.hash = d.hasher.finishJob(row)
+	}
 	row.hashed = true
 	s.hash.add(row.hash)
 	return row, nil

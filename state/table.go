@@ -142,7 +142,12 @@ func (t *tables) updateHash() {
 			continue
 		}
 		t.hashOwnerAndRequest(r)
-		r.hash = t.hasher.hashJob(tableJobs, uint64(id), r)
+		if r.isHashedInParts(tableJobs) {
+			r.hash = t.hasher.hashParts(r)
+		} else {
+			r.parts = nil
+			r.hash = t.hasher.hashJob(tableJobs, uint64(id), r)
+		}
 		r.hashed = true
 		t.work.hash.add(r.hash)
 	}

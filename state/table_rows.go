@@ -18,6 +18,7 @@ type jobRow struct {
 	hash        Hash
 	hashed      bool        // hash is valid and included in the state hash
 	endedSteps  *endedStep  // steps that ended while the job runs; Steps has the running ones
+	parts       *jobParts   // set by hashParts
 	holdAtSplit job.Hold    // hold of the array record that the row was split off
 	tasks       uint32      // number of array tasks in the record; 0 outside arrays
 	lastOutbox  uint64      // outbox number of the job's latest record, or 0

@@ -102,8 +102,8 @@ func (s *Snapshot) LastStep(id job.ID) *job.Step {
 		return nil
 	}
 	last := job.StepID(row.Attempt.StepSeq - 1)
-	if at := slices.IndexFunc(row.Attempt.Steps, func(step job.Step) bool { return step.ID == last }); at >= 0 {
-		return &row.Attempt.Steps[at]
+	if step := row.FindStep(last); step != nil {
+		return step
 	}
 	for e := row.endedSteps; e != nil; e = e.prev {
 		if e.step.ID == last {

@@ -213,6 +213,9 @@ func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
 	d.sendNodeChanges(snap)
 	d.logTransitions(snap)
 	for id := range snap.DiffJobs(d.snap) {
+		if snap.DiffersOnlyInSteps(d.snap, id) {
+			continue // nodes learn of steps from srun
+		}
 		j := snap.Job(id)
 		if j == nil || !j.State.IsActive() {
 			delete(d.usage, id)
