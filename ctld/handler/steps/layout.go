@@ -31,18 +31,20 @@ type stepLayout struct {
 
 // stepNode is one node of a stepLayout.
 type stepNode struct {
-	share     *job.Share
-	index     int    // index of share in the job's allocation
-	free      uint32 // CPUs not used by other steps
-	usable    uint32 // CPUs of the share that tasks may run on
-	named     bool   // listed in --nodelist
-	busy      bool   // another step is running on the node
-	part      job.StepPart
-	ranks     []uint32
-	unused    job.StepCapacity // resources not used by other steps
-	threads   uint32           // per core
-	equipped  bool             // the job has the GRES and memory that the step needs here
-	available bool             // and no other step is using them
+	share      *job.Share
+	index      int    // index of share in the job's allocation
+	free       uint32 // CPUs not used by other steps
+	usable     uint32 // CPUs of the share that tasks may run on
+	named      bool   // listed in --nodelist
+	busy       bool   // another step is running on the node
+	part       job.StepPart
+	ranks      []uint32
+	unused     job.StepCapacity // resources not used by other steps
+	threads    uint32           // per core
+	equipped   bool             // the job has the GRES and memory that the step needs here
+	available  bool             // and no other step is using them
+	isTooSmall bool             // the share has fewer CPUs than the step needs on an average node
+	drawbacks  uint             // see stepLayout.drawbacks
 }
 
 // layoutStep places a step within its job's allocation. If other steps hold resources that it
@@ -83,11 +85,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	if l.isArbitrary() && req.Tasks == 0 {
 		req.Tasks = uint32(len(req.Nodes))
 	}
-	nodes, err := l.candidates(snap, j)
-	if err != nil {
-		return nil, "", err
-	}
-	if err := l.selectNodes(l.rotateAfterLastStep(snap, j, nodes)); err != nil {
+	if err := l.chooseNodes(snap, j); err != nil {
 		return nil, "", err
 	}
 	if reason := l.unreadyReason(snap); reason != "" {
@@ -154,16 +152,71 @@ func (l *stepLayout) tasksForGPUs() (uint32, error) {
 	return uint32(min(gpus*perGPU, maxStepTasks)), nil
 }
 
-// candidates returns the job's nodes that the step may use.
-func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, error) {
+// chooseNodes sets l.nodes. It examines all of the job's nodes only if its shortlist might not be the
+// best choice, so that a small step is cheap in a wide job.
+func (l *stepLayout) chooseNodes(snap *state.Snapshot, j *job.Job) error {
+	if few := l.shortlist(snap, j); few != nil && l.chooseAmong(snap, j, few) == nil {
+		canImprove := func(n stepNode) bool { return !n.named && (n.drawbacks != 0 || n.isTooSmall) }
+		if len(l.nodes) == len(few) && !slices.ContainsFunc(l.nodes, canImprove) {
+			return nil
+		}
+	}
+	return l.chooseAmong(snap, j, nil)
+}
+
+// shortlist returns as many nodes as the step wants: those that it names, and then the next idle
+// ones. It returns nil if there are too few, or if their number depends on all nodes.
+func (l *stepLayout) shortlist(snap *state.Snapshot, j *job.Job) map[job.NodeID]bool {
+	shares := j.Alloc.Nodes
+	want := l.nodeCount(len(shares))
+	if want >= len(j.Alloc.Workers()) || l.isPacked() {
+		return nil
+	}
+	few := map[job.NodeID]bool{}
+	for _, name := range l.req.Nodes {
+		if n := snap.NodeByName(name); n != nil {
+			few[n.ID] = true
+		}
+	}
+	if len(few) >= want {
+		return few
+	}
+	busy := nodesWithSteps(j)
+	first := l.firstShare(snap, j)
+	for i := range shares {
+		if s := &shares[(first+i)%len(shares)]; !s.Spare && (l.req.Relative >= 0 || !busy.Has(int(s.Node))) {
+			few[s.Node] = true
+		}
+		if len(few) == want {
+			return few
+		}
+	}
+	return nil
+}
+
+// chooseAmong sets l.nodes to the best of the given nodes, or of all the job's nodes if only is nil.
+func (l *stepLayout) chooseAmong(snap *state.Snapshot, j *job.Job, only map[job.NodeID]bool) error {
+	nodes, err := l.candidates(snap, j, only)
+	if err != nil {
+		return err
+	}
+	first := l.firstShare(snap, j)
+	if from := slices.IndexFunc(nodes, func(n stepNode) bool { return n.index >= first }); from > 0 {
+		nodes = slices.Concat(nodes[from:], nodes[:from])
+	}
+	return l.selectNodes(nodes)
+}
+
+// candidates returns the job's nodes that the step may use. If only is not nil, it skips all others.
+func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job, only map[job.NodeID]bool) ([]stepNode, error) {
 	req := l.req
 	features, err := partition.ParseConstraint(req.Constraint)
 	if err != nil {
 		return nil, api.Reject(api.ErrInvalid, api.CodeFeature).WithCause(err)
 	}
-	var out []stepNode
 	lacking := 0
-	unusedByNode := j.FreeStepCapacity(nil)
+	unusedByNode := j.FreeStepCapacity(only)
+	out := make([]stepNode, 0, len(unusedByNode))
 	busy := nodesWithSteps(j)
 	excluded := setof.List(req.Exclude)
 	missing := setof.List(req.Nodes)
@@ -171,7 +224,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
 		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
-		if isGone || s.Spare || excluded[s.Name] || beforeRelative {
+		if unusedByNode[s.Node] == nil || isGone || s.Spare || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)
@@ -201,22 +254,20 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job) ([]stepNode, e
 	return out, nil
 }
 
+// nodeCount returns how many nodes the step asks for, given the number that it may use.
+func (l *stepLayout) nodeCount(usable int) int {
+	want := cmp.Or(int(l.req.MaxNodes), int(l.req.MinNodes), countDistinct(l.req.Nodes), usable)
+	if l.req.Tasks > 0 {
+		return min(want, int(l.req.Tasks))
+	}
+	return want
+}
+
 // selectNodes picks the step's nodes from all, in the order of compareNodes. Ties keep the order
 // of all.
 func (l *stepLayout) selectNodes(all []stepNode) error {
 	req := l.req
-	want := len(all)
-	switch {
-	case req.MaxNodes > 0:
-		want = int(req.MaxNodes)
-	case req.MinNodes > 0:
-		want = int(req.MinNodes)
-	case len(req.Nodes) > 0:
-		want = countDistinct(req.Nodes)
-	}
-	if req.Tasks > 0 {
-		want = min(want, int(req.Tasks))
-	}
+	want := l.nodeCount(len(all))
 	if int(req.MinNodes) > len(all) {
 		return api.Reject(api.ErrInvalid, api.CodeNodeConfig)
 	}
@@ -227,9 +278,12 @@ func (l *stepLayout) selectNodes(all []stepNode) error {
 	tasks := max(1, (req.Tasks+uint32(want)-1)/uint32(want))
 	cpusPerNode := l.cpusPerTask() * tasks
 	for i := range all {
-		l.checkResources(&all[i], tasks, want)
+		n := &all[i]
+		l.checkResources(n, tasks, want)
+		n.isTooSmall = n.share.CPUs < cpusPerNode
+		n.drawbacks = l.drawbacks(n, cpusPerNode)
 	}
-	slices.SortStableFunc(all, func(a, b stepNode) int { return l.compareNodes(&a, &b, cpusPerNode) })
+	slices.SortStableFunc(all, compareNodes)
 	l.nodes = slices.SortedFunc(slices.Values(all[:want]), func(a, b stepNode) int { return a.index - b.index })
 	return nil
 }
@@ -258,24 +312,21 @@ func (l *stepLayout) checkResources(n *stepNode, tasks uint32, nodes int) {
 	}
 }
 
-// rotateAfterLastStep rotates all to start after the nodes of the job's previous step, following
-// Slurm's round-robin order.
-func (l *stepLayout) rotateAfterLastStep(snap *state.Snapshot, j *job.Job, all []stepNode) []stepNode {
+// firstShare returns the index of the share at which the search for nodes starts. By default it follows
+// the nodes of the job's previous step, in Slurm's round-robin order.
+func (l *stepLayout) firstShare(snap *state.Snapshot, j *job.Job) int {
 	last := snap.LastStep(j.ID)
 	if last == nil || l.req.Hidden || l.req.Relative >= 0 {
-		return all
+		return max(0, int(l.req.Relative))
 	}
+	workers := j.Alloc.Workers()
 	nodes := setof.List(last.Nodes)
-	usedByLast := func(at int) bool { return nodes[j.Alloc.Nodes[at%len(j.Alloc.Workers())].Node] }
-	next := len(j.Alloc.Workers())
+	usedByLast := func(at int) bool { return nodes[workers[at%len(workers)].Node] }
+	next := len(workers)
 	for next > 0 && (!usedByLast(next-1) || usedByLast(next)) {
 		next--
 	}
-	from := slices.IndexFunc(all, func(n stepNode) bool { return n.index >= next })
-	if next == 0 || from < 0 {
-		return all
-	}
-	return slices.Concat(all[from:], all[:from])
+	return next
 }
 
 // isPacked reports whether the tasks should be packed onto as few nodes as possible.
@@ -293,31 +344,38 @@ func (l *stepLayout) minPackedNodes(all []stepNode) int {
 	return int((uint64(l.req.Tasks)*uint64(l.cpusPerTask()) + cpusPerNode - 1) / cpusPerNode)
 }
 
-// compareNodes orders two nodes by preference for a step that needs cpus CPUs per node. It
-// prefers, in turn, nodes that are named, have not failed, have enough CPUs, have the GRES and
+// drawbacks returns a bit for each preference that n misses, for a step that needs cpus CPUs per node.
+// From the highest bit down, it prefers nodes that have not failed, have enough CPUs, have the GRES and
 // memory, run no other step, and have those resources free. Concurrent steps therefore land on
 // separate nodes, as in Slurm. --relative ignores failures and other steps.
-func (l *stepLayout) compareNodes(a, b *stepNode, cpus uint32) int {
-	sharesFromRelative := l.req.Relative >= 0 && l.req.Overlap
-	for _, prefer := range []func(*stepNode) bool{
-		func(n *stepNode) bool { return n.named },
-		func(n *stepNode) bool { return !n.share.Failed || l.req.Relative >= 0 },
-		func(n *stepNode) bool { return l.req.Overcommit || n.share.CPUs >= cpus },
-		func(n *stepNode) bool { return n.equipped },
-		func(n *stepNode) bool { return !n.busy || l.req.Relative >= 0 },
-		func(n *stepNode) bool { return n.free >= cpus && n.available || sharesFromRelative },
+func (l *stepLayout) drawbacks(n *stepNode, cpus uint32) (bits uint) {
+	isRelative := l.req.Relative >= 0
+	for _, isMet := range []bool{
+		!n.share.Failed || isRelative,
+		!n.isTooSmall || l.req.Overcommit,
+		n.equipped,
+		!n.busy || isRelative,
+		n.free >= cpus && n.available || isRelative && l.req.Overlap,
 	} {
-		if x, y := prefer(a), prefer(b); x != y {
-			if x {
-				return -1
-			}
-			return 1
+		bits <<= 1
+		if !isMet {
+			bits |= 1
 		}
 	}
-	if a.share.CPUs < cpus { // both are too small; the larger leaves fewer tasks to other nodes
+	return bits
+}
+
+// compareNodes orders nodes by preference: named ones first, and then by their drawbacks.
+func compareNodes(a, b stepNode) int {
+	switch {
+	case a.named && !b.named:
+		return -1
+	case b.named && !a.named:
+		return 1
+	case a.drawbacks == b.drawbacks && (a.isTooSmall || b.isTooSmall): // the larger leaves fewer tasks to other nodes
 		return cmp.Compare(b.share.CPUs, a.share.CPUs)
 	}
-	return 0
+	return cmp.Compare(a.drawbacks, b.drawbacks)
 }
 
 // nodesWithSteps returns the IDs of the nodes on which the job has a running step.

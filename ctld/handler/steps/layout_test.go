@@ -2,14 +2,17 @@ package steps
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"strings"
 	"testing"
 
 	"muster/api"
+	"muster/ctld/handler/admit"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
+	"muster/state"
 	"muster/test/framework/handlertest"
 )
 
@@ -339,6 +342,57 @@ func TestLayout_StepUsesGPUsOfExclusiveNodeWithoutHoldingThem(t *testing.T) {
 		n := &l.nodes[0]
 		if usable := countWhole(l.usableGRES(j, n), gres.GPU); usable != tt.usable || n.gpus() != tt.held {
 			t.Errorf("%s: the step can use %d GPUs and holds %d, want %d and %d", tt.name, usable, n.gpus(), tt.usable, tt.held)
+		}
+	}
+}
+
+func TestChooseNodes_ShortlistChangesNoChoice(t *testing.T) {
+	c := handlertest.NewFromConfig(t, "name = 't'\n[[controller]]\nname = 'c'\n[[node]]\nnames = 'n[1-6]'\ncpus = 4\nmemory = 400\n", admit.Methods())
+	random := rand.New(rand.NewPCG(1, 0))
+	rarely := func() bool { return random.IntN(8) == 0 }
+	j := newRunningJob(c)
+	j.ID, _ = c.Submit(t, 1000, nil)
+	for i := range j.Alloc.Nodes {
+		j.Alloc.Nodes[i].GRES = nil
+		j.Alloc.Nodes[i].Cores = bitset.Of(0, 1, 2, 3)
+	}
+	j.Alloc.Partition = c.Snapshot().Job(j.ID).Request.Partitions[0]
+	j.Alloc.BatchNode = j.Alloc.Nodes[0].Node
+	j.Alloc.CPUs = 24
+	j.Alloc.MemoryMB = 2400
+	id := j.ID
+	c.MustApply(t, &state.Start{Job: id, Task: job.NoTask, Alloc: *j.Alloc, Limit: 10, Revision: c.Snapshot().Job(id).Revision})
+	for round := range 10_000 {
+		j := newRunningJob(c)
+		j.ID = id
+		if round%100 == 0 { // moves the start of the search
+			c.MustApply(t, &state.StepCreate{Job: id, Step: job.Step{Overlap: true, Nodes: []job.NodeID{j.Alloc.Nodes[random.IntN(6)].Node}, Parts: []job.StepPart{{Tasks: 1}}}})
+		}
+		req := &api.StepRequest{MinNodes: random.Uint32N(3), MaxNodes: random.Uint32N(4), Tasks: random.Uint32N(4), CPUsPerTask: random.Uint32N(4),
+			Relative: -1, Overlap: rarely(), Overcommit: rarely()}
+		if rarely() {
+			req.Relative = random.Int32N(7)
+		}
+		for i := range j.Alloc.Nodes {
+			s := &j.Alloc.Nodes[i]
+			s.CPUs -= random.Uint32N(3)
+			s.Failed = rarely()
+			s.Leaving = rarely()
+			s.Spare = i == 5 && rarely()
+			switch random.IntN(12) {
+			case 0:
+				req.Nodes = append(req.Nodes, s.Name)
+			case 1:
+				req.Exclude = append(req.Exclude, s.Name)
+			}
+			if random.IntN(3) == 0 {
+				j.Attempt.Steps = append(j.Attempt.Steps, job.Step{State: job.Running, Nodes: []job.NodeID{s.Node}, Parts: []job.StepPart{{CPUs: 2}}})
+			}
+		}
+		got, want := &stepLayout{req: req}, &stepLayout{req: req}
+		gotErr, wantErr := got.chooseNodes(c.Snapshot(), j), want.chooseAmong(c.Snapshot(), j, nil)
+		if fmt.Sprint(gotErr) != fmt.Sprint(wantErr) || wantErr == nil && formatLayout(got) != formatLayout(want) {
+			t.Fatalf("%+v: got %s, %v; want %s, %v", req, formatLayout(got), gotErr, formatLayout(want), wantErr)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func (l *stepLayout) reservePorts(snap *state.Snapshot, j *job.Job) (busy string
 // stepPorts returns the ports in a step's record.
 func stepPorts(j *job.Job, id job.StepID) job.Ports {
 	if j != nil {
-		if at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id }); at >= 0 {
+		if at := j.StepIndex(id); at >= 0 {
 			return j.Attempt.Steps[at].Ports
 		}
 	}

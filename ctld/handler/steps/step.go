@@ -268,7 +268,7 @@ func checkedFailure(snap *state.Snapshot, j *job.Job, f *job.Failure) *job.Failu
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the
 // step. It returns nil for a single task, whose totals say everything.
 func usageRanges(j *job.Job, req *api.StepEndRequest) []job.UsageRange {
-	at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == req.Step })
+	at := j.StepIndex(req.Step)
 	if at < 0 || j.Attempt.Steps[at].Tasks < 2 || !j.Attempt.Steps[at].AcceptsRanges(req.Ranges) {
 		return nil
 	}

@@ -3,7 +3,6 @@ package steps
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"muster/api"
 	"muster/ctld/handler/service"
@@ -48,7 +47,7 @@ func updateStepLimit(ctx context.Context, core service.Core, r *service.Request,
 		if j == nil {
 			return nil
 		}
-		at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id })
+		at := j.StepIndex(id)
 		if at < 0 {
 			return nil
 		}
