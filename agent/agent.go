@@ -51,7 +51,7 @@ type Config struct {
 }
 
 // maxConnections bounds the open client connections of all users together.
-const maxConnections = 4096
+const maxConnections = 4096 + maxStepConnections
 
 // maxSocketPath is the maximum length of a Unix socket path (unix(7)).
 const maxSocketPath = 107

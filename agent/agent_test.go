@@ -376,9 +376,57 @@ func TestUserTable_LimitsConnections(t *testing.T) {
 	if u.connect(8) == nil {
 		t.Error("another user was refused")
 	}
-	u.disconnect(u.all[7])
+	u.disconnect(u.all[7], false)
 	if u.connect(7) == nil {
 		t.Error("connection refused after another was closed")
+	}
+}
+
+func TestUserTable_LimitsSteps(t *testing.T) {
+	u := newUserTable()
+	for i := range maxStepConnections {
+		if !u.countAsStep(u.connect(7)) {
+			t.Fatalf("step %d was refused", i)
+		}
+	}
+	other := u.connect(8)
+	if u.countAsStep(other) {
+		t.Error("a step over the limit is exempt")
+	}
+	u.disconnect(u.all[7], true)
+	if !u.countAsStep(other) {
+		t.Error("a step that has ended still counts")
+	}
+}
+
+func TestAgent_StepsLeaveRoomForCommands(t *testing.T) {
+	s := newTestCluster(t)
+	begun := make(chan struct{})
+	c := s.startController("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		if call.Method == api.MethodStep.Name {
+			begun <- struct{}{}
+			<-r.Context().Done()
+		}
+		return endAt(1)
+	})
+	s.startAgent(c.addr)
+	for i := range maxStepConnections {
+		raw, err := net.Dial("unix", s.path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer raw.Close()
+		if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodStep.Name})); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-begun:
+		case <-time.After(time.Minute):
+			t.Fatalf("step %d has not reached the controller", i)
+		}
+	}
+	if _, err := s.client().Do(&api.Call{Method: api.MethodJobs.Name}, nil); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -427,7 +475,8 @@ func BenchmarkCall(b *testing.B) {
 }
 
 func TestCountsTowardLimit(t *testing.T) {
-	if !countsTowardLimit(api.MethodWaitJob.Name, largeFrameBytes) || countsTowardLimit(api.MethodWaitJob.Name, 100) || countsTowardLimit(api.MethodRun.Name, largeFrameBytes) {
+	if !countsTowardLimit(api.MethodWaitJob.Name, largeFrameBytes, false) || countsTowardLimit(api.MethodWaitJob.Name, 100, true) ||
+		!countsTowardLimit(api.MethodStep.Name, maxUncountedBytes, true) || countsTowardLimit(api.MethodRun.Name, largeFrameBytes, true) {
 		t.Error("want long-running requests to count only if they are large and held by a controller")
 	}
 }

@@ -39,6 +39,7 @@ type conn struct {
 	in           *bufio.Reader
 	out          []byte // buffered response bytes
 	user         *user
+	isStep       bool // see userTable.countAsStep
 	caller       api.Caller
 	callerBytes  []byte               // encoded caller, cached once its names are resolved
 	agentCtx     context.Context      // the agent's lifetime
@@ -75,7 +76,7 @@ func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})
 		return
 	}
-	defer a.users.disconnect(c.user)
+	defer func() { a.users.disconnect(c.user, c.isStep) }()
 	defer c.guard(c.releaseResources)
 	for {
 		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.uid)
@@ -135,7 +136,10 @@ func (c *conn) serveRequest(ctx context.Context) error {
 	if err := wire.Decode(payload, &call); err != nil || kind != api.FrameCall {
 		return c.refuse(api.Errorf(api.ErrInvalid, "malformed request (frame kind %d): %v", kind, err))
 	}
-	if countsTowardLimit(call.method, len(payload)) {
+	if !c.isStep && startsStep(call.method, len(payload)) {
+		c.isStep = c.agent.users.countAsStep(c.user)
+	}
+	if countsTowardLimit(call.method, len(payload), c.isStep) {
 		if err := acquireSlot(ctx, c.user.calls); err != nil {
 			return c.refuse(err)
 		}

@@ -116,10 +116,10 @@ func TestReserveRequest_LimitsBytesPerUser(t *testing.T) {
 		_, err := u.reserveRequest(ctx, size)
 		return err == nil
 	}
-	if admits(bob, smallFrameBytes+1) {
+	if admits(bob, smallRequestBytes+1) {
 		t.Error("admitted a request over the limit")
 	}
-	if !admits(bob, smallFrameBytes) || !admits(users.connect(2), largeFrameBytes) {
+	if !admits(bob, smallRequestBytes) || !admits(users.connect(2), largeFrameBytes) {
 		t.Error("rejected a small request or another user's")
 	}
 	release()

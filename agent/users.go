@@ -13,31 +13,45 @@ import (
 
 // Per-user limits of an agent.
 const (
-	maxUserConnections = 512     // open connections
+	maxUserConnections = 512     // open connections, apart from those of steps
 	maxUserCalls       = 64      // requests in flight
 	maxUserLargeCalls  = 4       // large requests in flight
 	largeFrameBytes    = 1 << 20 // size in bytes above which a request is large
 )
 
-// A user's requests that are larger than smallFrameBytes but not large may take maxUserMediumBytes
+// maxStepConnections is how many connections of steps, of all users together, are exempt from
+// maxUserConnections. It is as many steps as a job may run.
+const maxStepConnections = 4096
+
+// A user's requests that are larger than smallRequestBytes but not large may take maxUserMediumBytes
 // together. A step's request counts until the step ends.
 const (
-	smallFrameBytes    = 64 << 10
-	maxUserMediumBytes = 64 << 20
+	smallRequestBytes  = 8 << 10
+	maxUserMediumBytes = maxStepConnections * (64 << 10)
 )
+
+// smallFrameBytes is the size up to which the input of a running step need not wait for its turn.
+const smallFrameBytes = 64 << 10
 
 // slotTimeout is how long a request waits for the user's other requests to make room.
 const slotTimeout = 5 * time.Second
 
-// maxUncountedBytes is the largest long-running request that is exempt from maxUserCalls.
+// maxUncountedBytes is the largest long-running request that is exempt from maxUserCalls. On the
+// connections of steps, which are many more, it is smallRequestBytes.
 const maxUncountedBytes = 64 << 10
 
 // countsTowardLimit reports whether a request counts toward maxUserCalls. Controllers buffer a
 // limited number of bytes per host, and one user must not take them all. A running step holds
 // nothing on a controller.
-func countsTowardLimit(method string, bytes int) bool {
+func countsTowardLimit(method string, bytes int, isStep bool) bool {
+	isLarge := bytes > maxUncountedBytes || isStep && bytes > smallRequestBytes
 	info := api.LookUpMethod(method)
-	return !info.LongPoll || !info.ServedByAgent && bytes > maxUncountedBytes
+	return !info.LongPoll || !info.ServedByAgent && isLarge
+}
+
+// startsStep reports whether a request makes its connection that of a step.
+func startsStep(method string, bytes int) bool {
+	return method == api.MethodRun.Name || method == api.MethodStep.Name && bytes <= smallRequestBytes
 }
 
 // maxTrackedUsers is the table size at which users without a connection are evicted.
@@ -57,14 +71,16 @@ type user struct {
 
 	mu          sync.Mutex
 	open        int // open connections; guarded by userTable.mu
+	steps       int // those of open that belong to steps; guarded by userTable.mu
 	index       uint64
 	lastWriteAt time.Time
 }
 
 // userTable holds the state of current and recent users, by UID.
 type userTable struct {
-	mu  sync.Mutex
-	all map[uint32]*user
+	mu    sync.Mutex
+	all   map[uint32]*user
+	steps int // connections of steps
 }
 
 func newUserTable() *userTable { return &userTable{all: map[uint32]*user{}} }
@@ -81,17 +97,33 @@ func (t *userTable) connect(uid uint32) *user {
 		usr.queuedInput = semaphore.NewWeighted(maxUserQueuedBytes)
 		t.all[uid] = usr
 	}
-	if usr.open >= maxUserConnections {
+	if usr.open-usr.steps >= maxUserConnections {
 		return nil
 	}
 	usr.open++
 	return usr
 }
 
-func (t *userTable) disconnect(usr *user) {
+// countAsStep exempts an open connection from maxUserConnections, and reports whether there was room.
+func (t *userTable) countAsStep(usr *user) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.steps >= maxStepConnections {
+		return false
+	}
+	t.steps++
+	usr.steps++
+	return true
+}
+
+func (t *userTable) disconnect(usr *user, isStep bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	usr.open--
+	if isStep {
+		t.steps--
+		usr.steps--
+	}
 }
 
 // evictIdle removes all users without a connection if the table is full.
@@ -109,7 +141,7 @@ func (t *userTable) evictIdle() {
 // reserveRequest reserves the memory for a request of the given size, waiting up to slotTimeout.
 func (u *user) reserveRequest(ctx context.Context, size int64) (release func(), err error) {
 	switch {
-	case size <= smallFrameBytes:
+	case size <= smallRequestBytes:
 		return func() {}, nil
 	case size > largeFrameBytes:
 		if err := acquireSlot(ctx, u.large); err != nil {

@@ -16,7 +16,7 @@ import (
 // limit each of their users to far less. Controllers are exempt because they forward calls from
 // all hosts.
 const (
-	maxHostStreams       = 4096      // open streams; a login host has one per srun and salloc
+	maxHostStreams       = 8192      // open streams; an agent has one for each command and step
 	maxHostReads         = 8         // first messages being received, each up to maxMessageSize
 	maxHostSharedStreams = 8         // multiplexed streams; an agent has one, plus dead ones
 	maxHostBytes         = 256 << 20 // total size of the first messages of unanswered calls
