@@ -56,6 +56,21 @@ type JobRecord struct {
 	Standing          *job.Standing   `wire:"35"`  // nil unless the job runs and guarantees concern it
 	Endpoint          *JobEndpoint    `wire:"275"` // with JobRequest; nil unless the job serves HTTP
 	Period            *job.Period     `wire:"36"`
+	Shape             *JobShape       `wire:"37"`
+}
+
+// JobShape is what a job's environment says about its allocation. It does not grow with the number of equal nodes.
+type JobShape struct {
+	Workers []NodeRun `wire:"1"` // in rank order
+	Spares  string    `wire:"2"` // hostlist
+	First   job.Share `wire:"3"` // the share of the first node
+}
+
+// NodeRun describes consecutive nodes of a job that have the same CPUs and tasks.
+type NodeRun struct {
+	Nodes string `wire:"1"` // hostlist
+	CPUs  uint32 `wire:"2"` // on each node
+	Tasks uint32 `wire:"3"` // on each node
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

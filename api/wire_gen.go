@@ -1001,6 +1001,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Slice(coder, 34, &j.Ranks)
 	wire.Pointer(coder, 35, &j.Standing)
 	wire.Pointer(coder, 36, &j.Period)
+	wire.Pointer(coder, 37, &j.Shape)
 	coder.String(42, &j.Faults)
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)
@@ -1039,6 +1040,13 @@ func (j *JobRef) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &j.Step)
 	coder.Bool(7, &j.HasStep)
 	coder.Uint64(8, &j.SLUID)
+}
+
+// Code implements wire.Message.
+func (j *JobShape) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &j.Workers)
+	coder.String(2, &j.Spares)
+	wire.Struct(coder, 3, &j.First)
 }
 
 // Code implements wire.Message.
@@ -1266,6 +1274,13 @@ func (n *NodeResume) Code(coder *wire.Coder) {
 	coder.Uint64(1, &n.Ack)
 	coder.Uint64(2, &n.InputConsumed)
 	coder.Bool(3, &n.Done)
+}
+
+// Code implements wire.Message.
+func (n *NodeRun) Code(coder *wire.Coder) {
+	coder.String(1, &n.Nodes)
+	wire.Uint(coder, 2, &n.CPUs)
+	wire.Uint(coder, 3, &n.Tasks)
 }
 
 // Code implements wire.Message.

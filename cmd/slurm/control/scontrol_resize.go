@@ -46,8 +46,13 @@ func writeResizeScripts(in *cli.Invocation, id string) int {
 		return 0 // a pending job has no variables yet
 	}
 	a := &steps.Allocation{ID: r.ID, Record: r, Components: []*api.JobRecord{r}}
+	environ, err := a.Environment(nil)
+	if err != nil {
+		in.Errorf("%v", err)
+		return 1
+	}
 	current := map[string]string{}
-	for _, e := range a.Environment(nil) {
+	for _, e := range environ {
 		name, value, _ := strings.Cut(e, "=")
 		current[name] = value
 	}

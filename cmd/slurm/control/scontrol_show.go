@@ -122,9 +122,18 @@ func show(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	return e.Show(in, o, id)
 }
 
+// jobFields returns the parts of a job that "scontrol show job" prints. The shares of its nodes are most of a wide job.
+func (o *ScontrolOptions) jobFields() api.JobFields {
+	fields := api.JobAll&^api.JobSteps | api.JobStanding
+	if o.details || o.json || o.yaml {
+		return fields
+	}
+	return fields &^ api.JobAllocated
+}
+
 // showJobs implements "scontrol show job".
 func showJobs(in *cli.Invocation, o *ScontrolOptions, id string) int {
-	q := &api.JobQuery{Fields: api.JobAll&^api.JobSteps | api.JobStanding, AnyState: true}
+	q := &api.JobQuery{Fields: o.jobFields(), AnyState: true}
 	for _, w := range cli.SplitJobIDs(id) {
 		refs, err := slurm.ParseJobRefs(w)
 		if err != nil {

@@ -127,7 +127,7 @@ func (c *StepCommand) testPendingJob() int {
 	}
 	defer c.Client.Close()
 	s := &submit.Submission{In: in}
-	r, err := c.lookupJob(api.JobRef{ID: id})
+	r, err := c.lookupJob(api.JobRef{ID: id}, api.JobPlanned)
 	switch {
 	case err != nil:
 		return s.ReportRejection(&api.Error{Text: api.CodeNoSuchJob.Text()}, true)
@@ -356,16 +356,16 @@ func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {
 // LookupAllocationByRef returns the record of a job, array task or heterogeneous job component,
 // and fails if it has no allocation.
 func (c *StepCommand) LookupAllocationByRef(ref api.JobRef) (*api.JobRecord, error) {
-	r, err := c.lookupJob(ref)
+	r, err := c.lookupJob(ref, api.JobAllocated|api.JobShaped)
 	if err == nil && r.Alloc == nil {
 		return nil, fmt.Errorf("job %d has no allocation", r.ID)
 	}
 	return r, err
 }
 
-// lookupJob returns the record of a job in any state.
-func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
-	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | api.JobAllocated | api.JobPlanned, AnyState: true}
+// lookupJob returns the record of a job in any state, with its request and the given fields.
+func (c *StepCommand) lookupJob(ref api.JobRef, fields api.JobFields) (*api.JobRecord, error) {
+	q := &api.JobQuery{Jobs: []api.JobRef{ref}, Fields: api.JobRequest | fields, AnyState: true}
 	var list api.JobList
 	if err := api.MethodJobs.Invoke(c.Client, q, &list); err != nil {
 		return nil, err
@@ -379,8 +379,8 @@ func (c *StepCommand) lookupJob(ref api.JobRef) (*api.JobRecord, error) {
 	return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 }
 
-// Environment returns base with the job's SLURM_* variables set.
-func (a *Allocation) Environment(base []string) []string {
+// Environment returns base with the job's SLURM_* variables set. The record must have a Shape.
+func (a *Allocation) Environment(base []string) ([]string, error) {
 	r := a.Record
 	j := &env.Job{
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
@@ -391,16 +391,20 @@ func (a *Allocation) Environment(base []string) []string {
 	if len(a.Components) > 1 {
 		j.Het = hetEnvironment(a.Components)
 	}
-	j.SpareNodes = hostlist.Compress(r.Alloc.SpareNames())
-	for i := range r.Alloc.Workers() {
-		n := &r.Alloc.Nodes[i]
-		j.Nodes = append(j.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+	j.SpareNodes = r.Shape.Spares
+	for _, run := range r.Shape.Workers {
+		names, err := hostlist.Expand(run.Nodes)
+		if err != nil {
+			return nil, fmt.Errorf("expand the node list of job %d: %w", r.ID, err)
+		}
+		for _, name := range names {
+			j.Nodes = append(j.Nodes, env.NodeTasks{Name: name, CPUs: run.CPUs, Tasks: run.Tasks})
+		}
 	}
-	if len(r.Alloc.Nodes) > 0 {
-		j.CPUs = r.Alloc.Nodes[0].CPUs
-		j.MemoryMB = r.Alloc.Nodes[0].MemoryMB
-		j.WholeNodes = r.Alloc.Nodes[0].WholeNode
-		j.Cores = r.Alloc.Nodes[0].Cores.Len()
-	}
-	return env.ForAllocation(j, base)
+	first := &r.Shape.First
+	j.CPUs = first.CPUs
+	j.MemoryMB = first.MemoryMB
+	j.WholeNodes = first.WholeNode
+	j.Cores = first.Cores.Len()
+	return env.ForAllocation(j, base), nil
 }

@@ -96,7 +96,13 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	if errors.Is(cmd.Err, exec.ErrDot) { // allow it: the user put this directory in PATH
 		cmd.Err = nil
 	}
-	cmd.Env = append(a.Environment(in.Environ), sbatch.OptionVariables(c.opts, in.Getenv)...)
+	environ, err := a.Environment(in.Environ)
+	if err != nil {
+		in.Errorf("%v", err)
+		c.relinquish(a.ID, 1, 0)
+		return 1
+	}
+	cmd.Env = append(environ, sbatch.OptionVariables(c.opts, in.Getenv)...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
@@ -129,7 +135,6 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 			}
 		}
 	}()
-	var err error
 	select {
 	case err = <-ended:
 	case <-hungUp: // do not wait for the command; see SIGNALS in salloc(1)

@@ -206,7 +206,7 @@ func (s *stepRunner) requestAttach(ref *api.JobRef) error {
 		jobRef := *ref
 		jobRef.Step = 0
 		jobRef.HasStep = false
-		r, err := s.cmd.lookupJob(jobRef)
+		r, err := s.cmd.lookupJob(jobRef, 0)
 		if err != nil {
 			return err
 		}

@@ -84,28 +84,32 @@ func Srun(in *cli.Invocation) int {
 	case several:
 		return c.runHetGroups(id, in.Environ)
 	}
-	return c.runStep(id, c.jobEnvironment(id))
+	environ, err := c.jobEnvironment(id)
+	if err != nil {
+		return fatalf(in, "%v", err)
+	}
+	return c.runStep(id, environ)
 }
 
 // jobEnvironment returns srun's environment, extended by the job's variables if srun was started
 // outside the job.
-func (c *StepCommand) jobEnvironment(id job.ID) []string {
+func (c *StepCommand) jobEnvironment(id job.ID) ([]string, error) {
 	environ := c.In.Environ
 	if getenv(environ, "SLURM_JOB_NODELIST") != "" || c.connect() != nil {
-		return environ
+		return environ, nil
 	}
-	r, err := c.lookupAllocation(id)
-	if err != nil {
-		return environ // the step request will fail and report the reason
+	r, err := c.lookupJob(api.JobRef{ID: id}, api.JobShaped)
+	if err != nil || r.Shape == nil {
+		return environ, nil // the step request will fail and report the reason
 	}
 	r.Name = "" // tasks see the step's name, as in Slurm
-	environ = (&Allocation{ID: id, Record: r}).Environment(environ)
+	environ, err = (&Allocation{ID: id, Record: r}).Environment(environ)
 	// As in Slurm, set only the variables of the array as a whole; the job ID identifies the task.
 	if b := r.Array.Bounds; b != nil {
 		environ = append(environ, fmt.Sprintf("SLURM_ARRAY_TASK_COUNT=%d", b.Count), fmt.Sprintf("SLURM_ARRAY_TASK_MIN=%d", b.Min),
 			fmt.Sprintf("SLURM_ARRAY_TASK_MAX=%d", b.Max), fmt.Sprintf("SLURM_ARRAY_TASK_STEP=%d", b.Step))
 	}
-	return environ
+	return environ, err
 }
 
 // StepCommand is one run of srun or salloc, or one heterogeneous job component of it.
@@ -193,7 +197,7 @@ func (c *StepCommand) currentJob() (job.ID, error) {
 	if err := c.connect(); err != nil {
 		return 0, err
 	}
-	r, err := c.lookupJob(ref)
+	r, err := c.lookupJob(ref, 0)
 	if err != nil {
 		return 0, fmt.Errorf("Unable to confirm allocation for job %s: %w", text, err)
 	}
@@ -364,7 +368,11 @@ func (c *StepCommand) allocateAndRun() int {
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Placement.Hint = ""
 	a.Record.Request.Size.TasksPerGPU = 0
-	env := append(a.Environment(c.In.Environ), sbatch.OptionVariables(c.opts, c.In.Getenv)...)
+	env, err := a.Environment(c.In.Environ)
+	if err != nil {
+		return fatalf(c.In, "%v", err)
+	}
+	env = append(env, sbatch.OptionVariables(c.opts, c.In.Getenv)...)
 	env = slices.DeleteFunc(env, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		isCount := name == "SLURM_NNODES" || name == "SLURM_NTASKS" || name == "SLURM_NPROCS"

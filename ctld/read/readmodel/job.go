@@ -118,6 +118,9 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 	if v.wants(api.JobAllocated) && j.State != job.Pending {
 		r.Alloc = visibleAllocation(withoutLeavingNodes(j.Alloc), v.accessTo(j))
 	}
+	if v.wants(api.JobShaped) && j.State != job.Pending && j.Alloc != nil {
+		r.Shape = shapeOf(withoutLeavingNodes(j.Alloc))
+	}
 	if v.wants(api.JobSteps) {
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
 	}
@@ -225,6 +228,24 @@ func withoutLeavingNodes(a *job.Allocation) *job.Allocation {
 	out := *a
 	out.Nodes = slices.DeleteFunc(slices.Clone(a.Nodes), left)
 	return &out
+}
+
+func shapeOf(a *job.Allocation) *api.JobShape {
+	shape := &api.JobShape{Spares: hostlist.Compress(a.SpareNames())}
+	if len(a.Nodes) > 0 {
+		shape.First = a.Nodes[0]
+	}
+	workers := a.Workers()
+	names := make([]string, 0, len(workers))
+	for i := range workers {
+		s := &workers[i]
+		names = append(names, s.Name)
+		if i+1 == len(workers) || workers[i+1].CPUs != s.CPUs || workers[i+1].Tasks != s.Tasks {
+			shape.Workers = append(shape.Workers, api.NodeRun{Nodes: hostlist.Compress(names), CPUs: s.CPUs, Tasks: s.Tasks})
+			names = names[:0]
+		}
+	}
+	return shape
 }
 
 // fillArrayAndHet fills in the job's position in its array or heterogeneous job.
