@@ -92,6 +92,18 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 	if err != nil {
 		return sendError(stream, toAPIError(err))
 	}
+	if m.ReadOnly && !m.LongPoll {
+		keepalive := startKeepalive(stream, keepaliveInterval)
+		done, err := c.memory.AwaitRead(ctx, &r.Caller)
+		keepalive.stop()
+		if err == nil {
+			defer done()
+			err = r.Memory.Charge(flowcontrol.ReadCost)
+		}
+		if err != nil {
+			return sendError(stream, toAPIError(err))
+		}
+	}
 	if turn := rpc.NewReadPermit(ctx); turn != nil && isShortRead(m) {
 		stream, err = newThrottledStream(stream, turn)
 		if err != nil {
@@ -104,18 +116,7 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 			return err
 		}
 	}
-	if err := chargeRead(r, m); err != nil {
-		return sendError(stream, toAPIError(err))
-	}
 	return c.forward(ctx, in, r, m, stream)
-}
-
-// chargeRead charges for a read that is about to produce its response. Until then, it holds only its request.
-func chargeRead(r *service.Request, m service.Method) error {
-	if !m.ReadOnly || m.LongPoll {
-		return nil
-	}
-	return r.Memory.Charge(flowcontrol.ReadCost)
 }
 
 // chunkCharger charges for the largest chunk of a response, because chunks are sent one at a time.
@@ -219,9 +220,6 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	end := api.End{Leader: c.leaderAddress()}
 	err := func() error {
 		defer leaveGate() // also after a panic
-		if err := chargeRead(r, m); err != nil {
-			return err
-		}
 		return m.Handle(context.WithValue(ctx, streamKey{}, stream), c, r)
 	}()
 	if errors.Is(err, service.ErrNeedsLeader) {

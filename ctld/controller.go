@@ -178,7 +178,10 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.loadHistory = loadhistory.New(c.clock)
 	c.writeLimiter = flowcontrol.New(c.clock)
 	c.cpuGate = flowcontrol.NewCPUGate(max(minCPUSlots, runtime.GOMAXPROCS(0)/2))
-	c.memory = flowcontrol.NewMemory(func() int { return c.store.Snapshot().AllocatedCount() })
+	c.memory = flowcontrol.NewMemory(func() (jobs, nodes int) {
+		snap := c.store.Snapshot()
+		return snap.AllocatedCount(), snap.NodeCount()
+	})
 	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.SpaceOf(c.cfg.Data) })
 	c.submitFilter = submitfilter.NewRunner(submitfilter.Config{Log: c.log, Launcher: c.cfg.Launcher, Yield: yieldToScript})
 	c.methods = map[string]service.Method{}

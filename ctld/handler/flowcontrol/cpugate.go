@@ -14,27 +14,32 @@ import (
 // CPUGate is safe for concurrent use.
 type CPUGate struct {
 	slots int
+	semaphoreTable
+}
 
+// semaphoreTable holds a semaphore for each party. The zero value is empty.
+type semaphoreTable struct {
 	mu         sync.Mutex
 	semaphores map[party]*semaphore // of the parties with requests in progress
 }
 
 // party is either a user or a delegate; see delegateOf.
 type party struct {
-	uid      uint32
-	delegate string
+	uid         uint32
+	delegate    string
+	isDelegated bool // only the user's requests through delegates
 }
 
 // semaphore holds one party's slots.
 type semaphore struct {
 	party    party
 	taken    chan struct{}
-	requests int // guarded by CPUGate.mu
+	requests int // guarded by semaphoreTable.mu
 }
 
 // NewCPUGate returns a gate with the given number of slots for each user.
 func NewCPUGate(slots int) *CPUGate {
-	return &CPUGate{slots: slots, semaphores: map[party]*semaphore{}}
+	return &CPUGate{slots: slots}
 }
 
 // permit is one request's claim on a slot.
@@ -59,7 +64,7 @@ func (g *CPUGate) Enter(ctx context.Context, caller *api.Caller, isWrite bool) (
 	}
 	leave = func() {
 		p.finish()
-		g.unregister(p.semaphores)
+		g.unregister(p.semaphores...)
 	}
 	waitCtx := ctx
 	if isWrite {
@@ -77,9 +82,12 @@ func (g *CPUGate) Enter(ctx context.Context, caller *api.Caller, isWrite bool) (
 	return nil, nil, waitCtx.Err()
 }
 
-func (g *CPUGate) register(key party, slots int) *semaphore {
+func (g *semaphoreTable) register(key party, slots int) *semaphore {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if g.semaphores == nil {
+		g.semaphores = map[party]*semaphore{}
+	}
 	s := g.semaphores[key]
 	if s == nil {
 		s = &semaphore{party: key, taken: make(chan struct{}, slots)}
@@ -89,7 +97,7 @@ func (g *CPUGate) register(key party, slots int) *semaphore {
 	return s
 }
 
-func (g *CPUGate) unregister(semaphores []*semaphore) {
+func (g *semaphoreTable) unregister(semaphores ...*semaphore) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, s := range semaphores {

@@ -1,19 +1,26 @@
 package flowcontrol
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"muster/api"
 	"muster/internal/budget"
 )
 
 // The memory that all users' requests may hold on a controller is BaseCapacity plus capacityPerJob for each
-// running job, for whose srun or sbatch --wait the controller may keep a request open.
+// running job, for whose srun or sbatch --wait the controller may keep a request open, and capacityPerNode for
+// each node. A user gets half, which is a request from each of eight ranks and two steps.
 const (
-	BaseCapacity   = 256 << 20
-	capacityPerJob = 2 * RequestCost
+	BaseCapacity    = 256 << 20
+	capacityPerJob  = 2 * RequestCost
+	capacityPerNode = 2 * 10 * RequestCost
 )
+
+// maxReads is how many reads of a user are charged ReadCost at once. They take half of the user's share.
+const maxReads = BaseCapacity / 4 / ReadCost
 
 // Estimates of the memory that a request holds, in bytes.
 const (
@@ -28,11 +35,40 @@ const (
 
 // Memory is the budget for the memory that requests hold on a controller, from the time that their user is
 // known until their response has been sent. RPCs and HTTP requests share it. It is safe for concurrent use.
-type Memory struct{ pool *budget.Pool }
+type Memory struct {
+	pool  *budget.Pool
+	reads semaphoreTable
+}
 
-// NewMemory returns an unused budget. runningJobs returns the number of jobs that hold resources.
-func NewMemory(runningJobs func() int) *Memory {
-	return &Memory{budget.NewPool(func() int64 { return BaseCapacity + int64(runningJobs())*capacityPerJob })}
+// NewMemory returns an unused budget. size returns the number of jobs that hold resources, and of nodes.
+func NewMemory(size func() (jobs, nodes int)) *Memory {
+	return &Memory{pool: budget.NewPool(func() int64 {
+		jobs, nodes := size()
+		return BaseCapacity + int64(jobs)*capacityPerJob + int64(nodes)*capacityPerNode
+	})}
+}
+
+// AwaitRead blocks until it is the turn of a read of caller, so that a burst of reads queues instead of
+// exceeding the budget. done must be called after the response. It fails with api.ErrBusy after
+// api.ReadTimeout, because clients that do not read their responses can hold all turns.
+func (m *Memory) AwaitRead(ctx context.Context, caller *api.Caller) (done func(), err error) {
+	if caller.UID == 0 {
+		return func() {}, nil
+	}
+	turns := m.reads.register(party{uid: caller.UID, isDelegated: delegateOf(caller) != ""}, maxReads)
+	select {
+	case turns.taken <- struct{}{}:
+		return func() {
+			<-turns.taken
+			m.reads.unregister(turns)
+		}, nil
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-time.After(api.ReadTimeout):
+		err = api.Errorf(api.ErrBusy, "user %d has %d queries in progress at the controller; retry when they have ended", caller.UID, maxReads)
+	}
+	m.reads.unregister(turns)
+	return nil, err
 }
 
 // Used returns the bytes that requests are charged for.

@@ -10,7 +10,7 @@ import (
 )
 
 func TestDo_ChargesLargeCallsBeforeSendingThem(t *testing.T) {
-	memory := flowcontrol.NewMemory(func() int { return 0 })
+	memory := flowcontrol.NewMemory(func() (int, int) { return 0, 0 })
 	caller := api.Caller{UID: 1000, User: "alice"}
 	sent := 0
 	transport := func(context.Context, api.Caller, *api.Call, func([]byte) error) (*api.End, error) {

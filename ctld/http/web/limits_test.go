@@ -139,7 +139,7 @@ func TestReadBody(t *testing.T) {
 		{"too many values", values(maxBodyValues + 1), "the limit is 100000 JSON keys and values"},
 	} {
 		for _, length := range []int{len(c.body), -1} {
-			memory := flowcontrol.NewMemory(func() int { return 0 })
+			memory := flowcontrol.NewMemory(func() (int, int) { return 0, 0 })
 			request := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(c.body))
 			request.ContentLength = int64(length)
 			body, err := readBody(request, memory.Open(&api.Caller{UID: 1000}))
