@@ -110,7 +110,7 @@ func (c requestCost) String() string {
 	return fmt.Sprintf("response of %d bytes, %d allocations of %d bytes, %v of CPU", c.responseBytes, c.allocations, c.allocatedBytes, c.cpu)
 }
 
-// measureRequest returns the cost of the median request by allocations, which leaves out the leader's periodic work.
+// measureRequest returns the median cost, which leaves out the leader's periodic work.
 func measureRequest(request func() (responseBytes int)) requestCost {
 	const count = 100
 	cpuTime := func() time.Duration {
@@ -129,7 +129,10 @@ func measureRequest(request func() (responseBytes int)) requestCost {
 		costs = append(costs, requestCost{uint64(size), after.Mallocs - before.Mallocs, after.TotalAlloc - before.TotalAlloc, cpu})
 	}
 	slices.SortFunc(costs, func(a, b requestCost) int { return cmp.Compare(a.allocations, b.allocations) })
-	return costs[count/2]
+	median := costs[count/2]
+	slices.SortFunc(costs, func(a, b requestCost) int { return cmp.Compare(a.cpu, b.cpu) })
+	median.cpu = costs[count/2].cpu
+	return median
 }
 
 // The test is not parallel, because it counts the allocations of the whole process.
