@@ -16,6 +16,14 @@ if ! "$pytorch/bin/python" -c 'import torch, lightning, transformers, accelerate
 	fi
 fi
 
+# So does Ray. test/e2e/training looks for it in the same directory.
+ray=${MUSTER_RAY:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/ray}
+if [ -z "${MUSTER_RAY:-}" ] && [ ! -x "$ray/bin/ray" ]; then
+	echo "installing Ray in $ray"
+	micromamba create --yes --quiet --prefix "$ray" --override-channels --channel conda-forge ray-default ||
+		echo "could not install Ray (installing needs micromamba); tests that need it are skipped"
+fi
+
 # So does Apptainer, unless the host has it. test/e2e/containers looks for it in the same places.
 apptainer=${XDG_CACHE_HOME:-$HOME/.cache}/muster/apptainer
 [ "$(id -u)" != 0 ] || apptainer=/var/cache/muster-tests/apptainer # root's tests run it as an ordinary user
