@@ -177,7 +177,8 @@ func (n *node) execute(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 			r.Result = &pb.NodeCommandResult_Progress{Progress: &pb.ProgressStatus{IdleMs: age, RunningMs: age}}
 		}
 	case *pb.NodeCommand_Inspect:
-		r.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Text: []byte(strings.Repeat("    all_reduce (train.py:12)\n", 1000))}}
+		stack := &pb.Stack{Key: 1, Count: 1, Text: []byte(strings.Repeat("    all_reduce (train.py:12)\n", 100))}
+		r.Result = &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Stacks: []*pb.Stack{stack}}}
 	default:
 		r.Error = "a simulated node does not know this command"
 	}

@@ -117,17 +117,18 @@ func (s *stepServer) receive(stream pb.Node_StepServer, n *node, st *step) error
 		if err != nil || in.Ack == api.AckAll {
 			return err
 		}
-		n.loop.Post(stream.Context(), func() { st.handle(in) })
+		n.loop.Post(stream.Context(), func() { st.handle(in, m.FenceSeq) })
 	}
 }
 
-func (st *step) handle(in *api.StepInput) {
+func (st *step) handle(in *api.StepInput, fenceSeq uint64) {
 	switch {
 	case in.ClientGone:
 		st.signal(syscall.SIGKILL)
 	case in.Signal != 0:
 		st.signal(syscall.Signal(in.Signal))
 	case in.Fence != nil && !in.Fence.More:
+		st.send(&api.StepEvent{Fence: &api.Fence{Ack: fenceSeq}})
 		st.print(FencedLine)
 	}
 }
