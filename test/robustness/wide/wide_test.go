@@ -37,7 +37,9 @@ func TestWideJob(t *testing.T) {
 					t.Fatalf("%q is not a number of at least 4 nodes", word)
 				}
 				fmt.Printf("\n| %d %s nodes | Seconds | CPU s: controllers | real nodes | srun | simulation | kB per node | Raft entries |\n", width, kind)
-				live(newSite(t, width+1, realNodes(width+1)), width)
+				// Each has its own site, so that neither finds the connections of the other's srun.
+				t.Run("life", func(t *testing.T) { live(newSite(t, width+1, realNodes(width+1)), width) })
+				t.Run("steps", func(t *testing.T) { startStepOnEach(newSite(t, width, realNodes(width)), width) })
 			})
 		}
 	}
@@ -45,48 +47,60 @@ func TestWideJob(t *testing.T) {
 	forEach(*realWidths, "real", func(all int) int { return all })
 }
 
-// live runs the phases on a site that has one node more than width.
-func live(s *site, width int) {
-	phase := func(name string, run func()) {
-		c := s.measure(run)
-		fmt.Printf("| %s | %.1f | %.1f | %.1f | %.1f | %.1f | %.0f | %d |\n", name, c.elapsed.Seconds(),
-			c.cpu.controllers, c.cpu.nodes, c.cpu.srun, c.cpu.simulation, float64(c.bytes)/1000/float64(width), c.entries)
-	}
-	awaitRanks := func(name, line string, ranks int, do func()) { phase(name, func() { s.awaitLines(line, ranks, do) }) }
-	var id string
-	submit := func(script string, options ...string) {
-		id = s.run("sbatch", append(options, "--parsable", "--output=out", "--open-mode=append", "--wrap="+script)...)
-	}
-	cancel := func() {
-		s.run("scancel", id)
-		s.await("the end of the job", func() bool { return s.run("squeue", "-h", "-o%T") == "" })
-	}
+// phase runs a phase, and prints its row of the table.
+func (s *site) phase(name string, run func()) {
+	c := s.measure(run)
+	fmt.Printf("| %s | %.1f | %.1f | %.1f | %.1f | %.1f | %.0f | %d |\n", name, c.elapsed.Seconds(),
+		c.cpu.controllers, c.cpu.nodes, c.cpu.srun, c.cpu.simulation, float64(c.bytes)/1000/float64(len(s.file.Cluster.Nodes)), c.entries)
+}
 
-	awaitRanks("One srun for each node", swarm.StartedLine, width, func() {
-		submit("for n in $(scontrol show hostnames); do srun -N1 -n1 -w $n bash task.sh & done; wait", fmt.Sprint("--nodes=", width))
+// awaitRanks is a phase that lasts until that many ranks have printed a line.
+func (s *site) awaitRanks(name, line string, ranks int, do func()) {
+	s.phase(name, func() { s.awaitLines(line, ranks, do) })
+}
+
+// id is that of the only job on a site.
+const id = "1"
+
+func (s *site) submit(script string, options ...string) {
+	s.run("sbatch", append(options, "--output=out", "--open-mode=append", "--wrap="+script)...)
+}
+
+func (s *site) cancel() {
+	s.run("scancel", id)
+	s.await("the end of the job", func() bool { return s.run("squeue", "-h", "-o%T") == "" })
+}
+
+// startStepOnEach follows the pattern with which Ray starts its workers.
+func startStepOnEach(s *site, width int) {
+	s.awaitRanks("One srun for each node", swarm.StartedLine, width, func() {
+		s.submit("for n in $(scontrol show hostnames); do srun -N1 -n1 -w $n bash task.sh & done; wait", fmt.Sprint("--nodes=", width))
 	})
-	phase("Their cancellation", cancel)
+	s.phase("Their cancellation", s.cancel)
+}
 
+// live runs the phases of a training job on a site that has one node more than width.
+func live(s *site, width int) {
 	ranks := width * ranksPerNode
-	awaitRanks("Launch", swarm.StartedLine, ranks, func() {
-		submit("rm -f hang; srun --mpi=pmi2 bash task.sh", "--elastic", fmt.Sprintf("--nodes=%d-%d", width-1, width), "--spare-nodes=1",
+	s.awaitRanks("Launch", swarm.StartedLine, ranks, func() {
+		s.submit("rm -f hang; srun --mpi=pmi2 bash task.sh", "--elastic", fmt.Sprintf("--nodes=%d-%d", width-1, width), "--spare-nodes=1",
 			fmt.Sprint("--ntasks-per-node=", ranksPerNode), fmt.Sprint("--gpus-per-node=", ranksPerNode), fmt.Sprint("--hang-timeout=", hangTimeout))
 	})
-	awaitRanks("Fence", swarm.FencedLine, ranks, func() { s.run("scancel", "--signal=USR1", id+".0") })
+	s.awaitRanks("Fence", swarm.FencedLine, ranks, func() { s.run("scancel", "--signal=USR1", id+".0") })
 	for range *rounds {
-		phase("Stalled follower", func() { s.survive(id, 1, s.stall) })
-		phase("Stalled leader", func() { s.survive(id, 0, s.stall) })
-		phase("Killed follower", func() { s.survive(id, 2, s.kill) })
-		phase("Killed leader", func() { s.survive(id, 0, s.kill) })
+		s.phase("Stalled follower", func() { s.survive(1, s.stall) })
+		s.phase("Stalled leader", func() { s.survive(0, s.stall) })
+		s.phase("Killed follower", func() { s.survive(2, s.kill) })
+		s.phase("Killed leader", func() { s.survive(0, s.kill) })
 	}
-	awaitRanks("Fault with a spare", swarm.StartedLine, ranks, func() { s.breakGPU("n2") })
+	s.awaitRanks("Fault with a spare", swarm.StartedLine, ranks, func() { s.breakGPU("n2") })
 	ranks -= ranksPerNode
-	awaitRanks("Resize", swarm.StartedLine, ranks, func() { s.breakGPU("n3") })
-	awaitRanks("Hang", swarm.StartedLine, ranks, func() { s.must(os.WriteFile(filepath.Join(s.dir, "hang"), nil, 0o644)) })
+	s.awaitRanks("Resize", swarm.StartedLine, ranks, func() { s.breakGPU("n3") })
+	s.awaitRanks("Hang", swarm.StartedLine, ranks, func() { s.must(os.WriteFile(filepath.Join(s.dir, "hang"), nil, 0o644)) })
 	if job := s.run("scontrol", "show", "job", id); !strings.Contains(job, " Restarts=3 ") {
 		s.t.Errorf("want three restarts:\n%s\n%s", job, s.run("muster", "incidents"))
 	}
-	phase("Cancellation", cancel)
+	s.phase("Cancellation", s.cancel)
 }
 
 func (s *site) stall(controller string) (undo func()) {
@@ -101,7 +115,7 @@ func (s *site) kill(controller string) (undo func()) {
 }
 
 // survive takes away the controller at an offset from the leader for longer than a lease, and checks that the job is untouched.
-func (s *site) survive(id string, offset int, outage func(controller string) (undo func())) {
+func (s *site) survive(offset int, outage func(controller string) (undo func())) {
 	undo := outage(controllers[(slices.Index(controllers, s.c.Leader())+offset)%len(controllers)])
 	time.Sleep(*lease * 5 / 4)
 	silent := s.c.Run(s.t.Context(), s.dir, "", "sinfo", "-h", "--dead", "-o%N")
