@@ -13,9 +13,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/encoding"
-	protocodec "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/status"
 
 	"muster/api"
@@ -218,8 +215,7 @@ func (r *stepRun) openStream(ctx context.Context, i int, resume bool) (pb.Node_S
 	context.AfterFunc(ctx, release)
 	r.connecting <- struct{}{}
 	turn := time.AfterFunc(connectTurn, func() { <-r.connecting })
-	codec := grpc.ForceCodecV2(sharingCodec{encoding.GetCodecV2(protocodec.Name)})
-	stream, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, r.c.caller.UID, len(r.start)), codec)
+	stream, err := pb.NewNodeClient(conn).Step(rpc.AnnounceUpload(ctx, r.c.caller.UID, len(r.start)), rpc.ShareStepInput())
 	if turn.Stop() {
 		<-r.connecting
 	}

@@ -9,11 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/encoding"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
-	"google.golang.org/protobuf/proto"
-
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/wire"
@@ -106,24 +101,6 @@ func (q *sendQueue) sendTo(ctx context.Context, stream pb.Node_StepClient) {
 			d.release()
 		}
 	}
-}
-
-// sharingCodec is the codec of step streams. It refers to a request's start message or input, which gRPC's own codec would
-// copy for every node.
-type sharingCodec struct{ encoding.CodecV2 }
-
-// Marshal implements encoding.CodecV2 for a *pb.StepStreamRequest.
-func (sharingCodec) Marshal(v any) (mem.BufferSlice, error) {
-	const startField, inputField protowire.Number = 1, 3
-	m := v.(*pb.StepStreamRequest)
-	field, shared := inputField, m.Input
-	if len(m.Start) > 0 {
-		field, shared = startField, m.Start
-	}
-	head, err := proto.Marshal(&pb.StepStreamRequest{Node: m.Node, Resume: m.Resume, FenceSeq: m.FenceSeq})
-	head = protowire.AppendTag(head, field, protowire.BytesType)
-	head = protowire.AppendVarint(head, uint64(len(shared)))
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(shared)}, err
 }
 
 // forwardInput forwards the client's messages to the nodes until the client disconnects.
