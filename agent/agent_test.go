@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -428,6 +429,30 @@ func TestAgent_StepsLeaveRoomForCommands(t *testing.T) {
 	if _, err := s.client().Do(&api.Call{Method: api.MethodJobs.Name}, nil); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestAgent_RefusedStepsCountAsCommands(t *testing.T) {
+	s := newTestCluster(t)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		return &api.End{Err: api.Errorf(api.ErrNotFound, "no such job")}
+	})
+	s.startAgent(c.addr)
+	for i := range 2 * maxUserConnections {
+		raw, err := net.Dial("unix", s.path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer raw.Close()
+		_ = api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodStep.Name})) // fails once refused
+		var end api.End
+		if _, payload, err := api.ReadFrame(bufio.NewReader(raw), nil); err != nil || wire.Decode(payload, &end) != nil {
+			t.Fatalf("no response on connection %d: %v", i, err)
+		}
+		if end.Err.Kind == api.ErrBusy {
+			return
+		}
+	}
+	t.Error("a user without a job holds twice as many connections as allowed")
 }
 
 func TestSocket(t *testing.T) {

@@ -40,6 +40,7 @@ type conn struct {
 	out          []byte // buffered response bytes
 	user         *user
 	isStep       bool // see userTable.countAsStep
+	awaitsStep   bool // the last request was for a step whose job has no room for it yet
 	caller       api.Caller
 	callerBytes  []byte               // encoded caller, cached once its names are resolved
 	agentCtx     context.Context      // the agent's lifetime
@@ -145,7 +146,16 @@ func (c *conn) serveRequest(ctx context.Context) error {
 		}
 		defer func() { <-c.user.calls }()
 	}
-	return c.handleRequest(ctx, call, payload)
+	if err := c.handleRequest(ctx, call, payload); err != nil {
+		return err
+	}
+	if c.isStep && c.grant == nil && !c.ranStep && !c.awaitsStep {
+		c.isStep = false
+		if !c.agent.users.countAsCommand(c.user) {
+			return errors.New("the step was refused, and its user has too many other connections")
+		}
+	}
+	return nil
 }
 
 // refuse sends err to the client if it is an API error, and returns it so that the connection
@@ -225,6 +235,7 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	if outage != nil && end.Err != nil && end.Err.Kind == api.ErrUnavailable {
 		end.Err = api.NewOutageError(outage.Summary())
 	}
+	c.awaitsStep = call.method == api.MethodStep.Name && end.Err != nil && end.Err.Errno == api.CodeNodesBusy
 	if !isRead && end.Err == nil {
 		c.user.recordWrite(end.Index, time.Now())
 	}

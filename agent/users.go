@@ -116,6 +116,15 @@ func (t *userTable) countAsStep(usr *user) bool {
 	return true
 }
 
+// countAsCommand undoes countAsStep, and reports whether the user is within maxUserConnections.
+func (t *userTable) countAsCommand(usr *user) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.steps--
+	usr.steps--
+	return usr.open-usr.steps <= maxUserConnections
+}
+
 func (t *userTable) disconnect(usr *user, isStep bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
