@@ -28,6 +28,7 @@ if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
 if ! [ -w "$dir" ] || ! [ -x "$dir" ]; then fail "Permission denied" 13; fi
 part="$to.sbcast.$$"
 trap 'rm -f "$part"' EXIT
+trap 'exit 1' HUP INT TERM
 (umask 077; cat >"$part")
 chmod "$3" "$part"
 if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
