@@ -26,6 +26,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/nss"
 	"muster/job"
+	"muster/state"
 )
 
 const (
@@ -40,9 +41,16 @@ func Nobody(host string) api.Caller {
 	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host, Unprivileged: true}
 }
 
+// Store is the part of *store.Store that an Authorizer reads.
+type Store interface {
+	Snapshot() *state.Snapshot
+	Members() []store.Member
+	LeaderTerm() uint64
+}
+
 // Authorizer authorizes forwarded RPCs. It is safe for concurrent use.
 type Authorizer struct {
-	Store    *store.Store
+	Store    Store
 	Identity *identity.Identity // verifies user tokens
 	Names    *nss.Resolver      // the controller's name service
 	Clock    clock.Clock

@@ -24,6 +24,7 @@ import (
 	"muster/ctld/leader/task"
 	"muster/ctld/read/diagnoses"
 	"muster/ctld/read/forecast"
+	"muster/ctld/store"
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/internal/setof"
@@ -152,7 +153,7 @@ func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []
 	defer cancel()
 	c.checker.begin(call.Method)
 	c.meter.measure("handler "+call.Method, func() {
-		authorizer := authz.Authorizer{Clock: clock.System{}}
+		authorizer := authz.Authorizer{Store: leaderStore{c}, Clock: clock.System{}}
 		if denial := authorizer.Authorize(ctx, identity.Peer{Role: identity.Login, Name: "login"}, 0, r, method); denial != nil {
 			err = denial
 			return
@@ -162,6 +163,12 @@ func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []
 	c.checker.checkError(u, call.Method, err)
 	return reply, err
 }
+
+// leaderStore is the authz.Store of a leader that runs no jobs.
+type leaderStore struct{ *controller }
+
+func (leaderStore) Members() []store.Member { return nil }
+func (leaderStore) LeaderTerm() uint64      { return 1 }
 
 // callCore is the service.Core of one call. Nothing else happens during a call, so a handler that
 // would wait for a state change is canceled, as if the client had given up.
