@@ -77,9 +77,7 @@ func CompareStacks(ctx context.Context, sender Sender, request *pb.InspectionReq
 // AddMissing records why the report has nothing from some nodes.
 func (r *StackReport) AddMissing(reason string, nodes ...string) {
 	reason = fmt.Sprintf("no process states: %.200s", reason)
-	for _, node := range nodes {
-		r.gaps[reason] = append(r.gaps[reason], node)
-	}
+	r.gaps[reason] = append(r.gaps[reason], nodes...)
 }
 
 // add merges the stacks of a node, for whose new ones ownBytes are reserved.
