@@ -124,7 +124,7 @@ func readTree(module fs.FS) (tree, error) {
 		case err != nil:
 			return err
 		case d.IsDir() && path != "." && (d.Name()[0] == '.' || slices.Contains([]string{"node_modules", "testdata"}, d.Name()) ||
-			slices.Contains([]string{"bin", "bin-faults", "cover", "dist", "examples", "test"}, path)):
+			slices.Contains([]string{"bin", "bin-faults", "cover", "dist", "test"}, path)):
 			return fs.SkipDir
 		case !d.Type().IsRegular() || d.Name()[0] == '.' || d.Name() == "wire_gen.go" || strings.HasSuffix(path, "_test.go"):
 			return nil
