@@ -76,6 +76,9 @@ func CompareStacks(ctx context.Context, sender Sender, request *pb.InspectionReq
 
 // AddMissing records why the report has nothing from some nodes.
 func (r *StackReport) AddMissing(reason string, nodes ...string) {
+	if len(nodes) == 0 {
+		return
+	}
 	reason = fmt.Sprintf("no process states: %.200s", reason)
 	r.gaps[reason] = append(r.gaps[reason], nodes...)
 }
