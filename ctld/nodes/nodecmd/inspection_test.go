@@ -48,8 +48,10 @@ func compareWideJob(t *testing.T, stacksOf func(n uint32) []*pb.Stack) (report s
 	sender := senderFunc(func(_ context.Context, node string) (*pb.NodeCommandResult, error) {
 		n, _ := strconv.Atoi(node[1:])
 		time.Sleep(time.Duration(n))
-		if n > 2046 {
+		if n == 2048 {
 			heapBytes = heap() - before
+		}
+		if n > 2046 {
 			return nil, fmt.Errorf("node %s is not connected", node)
 		}
 		return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Inspection{Inspection: &pb.Inspection{Stacks: stacksOf(uint32(n))}}}, nil
