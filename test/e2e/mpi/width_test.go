@@ -70,15 +70,19 @@ func (s *session) awaitOutput(t *testing.T, text string, count int) {
 	})
 }
 
-// stepBytes returns the bytes that each open connection to the port of a node's daemon has received, by its peer.
+// stepBytes returns the bytes that each open connection to a node's daemon has received, by its peer. The daemon also
+// listens for metrics, which nobody reads here, and ss lists the ports in no fixed order.
 func (s *session) stepBytes(t *testing.T, node string) map[string]int {
 	t.Helper()
-	listener := regexp.MustCompile(fmt.Sprintf(`:(\d+) .*pid=%d,`, s.PID(node))).FindStringSubmatch(s.mustShell(t, "ss -Hltnp"))
-	if listener == nil {
+	var ports []string
+	for _, m := range regexp.MustCompile(fmt.Sprintf(`:(\d+) .*pid=%d,`, s.PID(node))).FindAllStringSubmatch(s.mustShell(t, "ss -Hltnp"), -1) {
+		ports = append(ports, "sport = :"+m[1])
+	}
+	if len(ports) == 0 {
 		t.Fatalf("the daemon of %s has no port", node)
 	}
 	counts := map[string]int{}
-	for _, m := range regexp.MustCompile(`(\S+:\d+) *\n.*bytes_received:(\d+)`).FindAllStringSubmatch(s.mustShell(t, "ss -Htni sport = :"+listener[1]), -1) {
+	for _, m := range regexp.MustCompile(`(\S+:\d+) *\n.*bytes_received:(\d+)`).FindAllStringSubmatch(s.mustShell(t, "ss -Htni "+strings.Join(ports, " or ")), -1) {
 		counts[m[1]], _ = strconv.Atoi(m[2]) // only digits match
 	}
 	return counts
