@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"muster/internal/nss"
 )
@@ -16,6 +17,7 @@ func TestMain(m *testing.M) {
 		main()
 		os.Exit(0)
 	}
+	time.Local = time.UTC // in which the tests expect times
 	os.Exit(m.Run())
 }
 

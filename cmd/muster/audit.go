@@ -62,7 +62,7 @@ func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
 		if asJSON {
 			err = writeAuditJSON(out, &list.Records[i], zone)
 		} else {
-			err = writeAudit(out, &list.Records[i], zone)
+			err = writeAudit(out, &list.Records[i])
 		}
 		if err != nil {
 			return err
@@ -73,9 +73,9 @@ func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
 
 // writeAudit prints a record as text: one line for the request and one per changed value.
 // Client-supplied strings are quoted if they contain control characters.
-func writeAudit(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
+func writeAudit(out io.Writer, a *api.AuditRecord) error {
 	p := &linePrinter{out: out}
-	p.printf("%s %s(%d)@%s: %s", a.At.Std().In(zone).Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Request))
+	p.printf("%s %s(%d)@%s: %s", a.At.Std().Local().Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Request))
 	for i := range a.Parts {
 		part := &a.Parts[i]
 		name := part.Kind + " " + printable(part.Objects)

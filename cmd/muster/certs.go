@@ -199,7 +199,7 @@ func listRevoked(c *cli.Context) error {
 	t := table.NewWriter(c.App.Writer, 2)
 	t.Row("ROLE", "NAME", "REVOKED")
 	for _, r := range reply.Revocations {
-		t.Row(r.Role, printable(r.Name), r.Through.Std().In(zone).Format("2006-01-02T15:04:05"))
+		t.Row(r.Role, printable(r.Name), r.Through.Std().Local().Format("2006-01-02T15:04:05"))
 	}
 	return t.Flush()
 }

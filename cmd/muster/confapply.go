@@ -188,9 +188,8 @@ func describeHistory(r *api.ConfigHistoryReply) map[string]any {
 	return map[string]any{"configurations": list, "stale_nodes": r.StaleNodes}
 }
 
-// writeHistory prints the list of configurations, with times in the cluster's time zone.
+// writeHistory prints the list of configurations.
 func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
-	zone := timezone.LoadOrUTC(r.Zone)
 	t := table.NewWriter(out, 1)
 	t.Row("NUMBER", "SINCE", "BY", "SOURCE")
 	for i, c := range r.Configs {
@@ -208,7 +207,7 @@ func writeHistory(out io.Writer, r *api.ConfigHistoryReply) error {
 		if c.Host != "" && c.Host != c.By {
 			by += "@" + c.Host
 		}
-		t.Row(fmt.Sprint(c.Serial), c.At.Std().In(zone).Format("2006-01-02T15:04:05"), by, source)
+		t.Row(fmt.Sprint(c.Serial), c.At.Std().Local().Format("2006-01-02T15:04:05"), by, source)
 	}
 	if r.StaleNodes != "" {
 		fmt.Fprintln(t, "Nodes with a stale configuration (no new jobs until updated):", r.StaleNodes)

@@ -156,7 +156,7 @@ func writeEvents(out io.Writer, page *api.EventList, asJSON bool) error {
 		if asJSON {
 			err = encoder.Encode(eventformat.NewRecord(e, zone))
 		} else {
-			at := e.At.Std().In(zone).Format("2006-01-02T15:04:05.000")
+			at := e.At.Std().Local().Format("2006-01-02T15:04:05.000")
 			_, err = fmt.Fprintf(w, "%s %6d  %-21s %s\n", at, e.Cursor, e.Type, printable(eventformat.Message(e)))
 		}
 		if err != nil {

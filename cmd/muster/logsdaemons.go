@@ -65,7 +65,7 @@ func showJobLogs(c *cli.Context, q *api.LogsRequest) error {
 			out.err = cmp.Or(out.err, printJSONLine(out.out, map[string]any{"time": l.At.Std().In(zone), "job": q.Job, "from": l.From, "text": l.Text}))
 			continue
 		}
-		out.printf("%s %s %s", l.At.Std().In(zone).Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
+		out.printf("%s %s %s", l.At.Std().Local().Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))
 	}
 	for _, name := range reply.Unresponsive {
 		fmt.Fprintf(c.App.ErrWriter, "muster: %s did not respond; its log lines for job %d are missing\n", name, q.Job)

@@ -120,7 +120,7 @@ func listTokens(c *cli.Context) error {
 			used = "-"
 			names = describePortal(&t)
 		}
-		w.Row(fmt.Sprintf("%016x", t.ID), t.Role, used, t.Expires.Std().In(zone).Format("2006-01-02T15:04:05"), t.By,
+		w.Row(fmt.Sprintf("%016x", t.ID), t.Role, used, t.Expires.Std().Local().Format("2006-01-02T15:04:05"), t.By,
 			names, orAny(strings.Join(t.Subnets, ",")), printable(t.Origin.String()))
 	}
 	return w.Flush()

@@ -21,12 +21,11 @@ import (
 // healthPrinter collects lines of text, aligning the tab-separated cells of adjacent lines.
 type healthPrinter struct {
 	summary *api.HealthSummary
-	zone    *time.Location
 	text    bytes.Buffer
 }
 
 func newHealthPrinter(summary *api.HealthSummary) *healthPrinter {
-	return &healthPrinter{summary: summary, zone: v1.HealthZone(summary)}
+	return &healthPrinter{summary: summary}
 }
 
 func (p *healthPrinter) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
@@ -39,7 +38,7 @@ func (p *healthPrinter) row(cells ...string) {
 	p.line("%s", strings.Join(cells, "\t"))
 }
 
-func (p *healthPrinter) date(t job.Time) string { return t.Std().In(p.zone).Format(timeLayout) }
+func (p *healthPrinter) date(t job.Time) string { return t.Std().Local().Format(timeLayout) }
 
 func (p *healthPrinter) flush(out io.Writer) error {
 	w := table.NewWriter(out, 2)

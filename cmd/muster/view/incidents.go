@@ -21,12 +21,11 @@ const timeLayout = "2006-01-02T15:04:05"
 
 // IncidentTable returns one line per incident, under a header. width is as for table.Format.
 func IncidentTable(list *api.IncidentList, width int) string {
-	zone := zoneOf(list)
 	w := &strings.Builder{}
 	fmt.Fprintln(w, "DETECTED\tJOB\tUSER\tCAUSE\tNODE\tOUTCOME\tREPLACEMENT\tDETECT\tFENCE\tREPLACE\tPROGRESS\tEVIDENCE")
 	for _, i := range list.Incidents {
 		cells := []string{
-			i.DetectedAt.Std().In(zone).Format(timeLayout), jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Cause.String(),
+			i.DetectedAt.Std().Local().Format(timeLayout), jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Cause.String(),
 			cmp.Or(nodeList(&i), "-"), i.Outcome.String(), cmp.Or(i.Replacement, "-"),
 			seconds(i.TimeToDetect()), seconds(i.TimeToFence()), seconds(i.TimeToReplace()), seconds(i.TimeToProgress()),
 			english.Printable(i.Evidence),
@@ -40,7 +39,7 @@ func IncidentTable(list *api.IncidentList, width int) string {
 func IncidentDetails(list *api.IncidentList) string {
 	var out strings.Builder
 	for _, i := range list.Incidents {
-		writeIncident(&out, &i, zoneOf(list))
+		writeIncident(&out, &i)
 		out.WriteString("\n")
 	}
 	for _, u := range list.Jobs {
@@ -56,7 +55,7 @@ func IncidentDetails(list *api.IncidentList) string {
 	return out.String()
 }
 
-func writeIncident(out *strings.Builder, i *job.Incident, zone *time.Location) {
+func writeIncident(out *strings.Builder, i *job.Incident) {
 	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Attempt, i.Cause)
 	if i.Node != "" {
 		fmt.Fprintf(out, " on %s", nodeList(i))
@@ -64,7 +63,7 @@ func writeIncident(out *strings.Builder, i *job.Incident, zone *time.Location) {
 	fmt.Fprintf(out, "\n  %-16s%s\n  %-16s%s\n", "Evidence:", cmp.Or(english.Printable(i.Evidence), "none"), "Outcome:", describeOutcome(i))
 	writeTime := func(label string, at job.Time, phase string) {
 		if at != 0 {
-			line := fmt.Sprintf("  %-16s%s  %s", label+":", at.Std().In(zone).Format(timeLayout+".000"), phase)
+			line := fmt.Sprintf("  %-16s%s  %s", label+":", at.Std().Local().Format(timeLayout+".000"), phase)
 			out.WriteString(strings.TrimRight(line, " ") + "\n")
 		}
 	}
