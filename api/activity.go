@@ -37,7 +37,18 @@ type NodeActivity struct {
 	MemoryMB uint64 `wire:"7"`
 	// Wait is set if a step on the node is waiting for some of its nodes.
 	Wait *StepWait `wire:"8"`
+	// Failures has at most MaxStepFailures. They quote the job's output, so the controller does not pass them on.
+	Failures []StepFailure `wire:"9"`
 }
+
+// StepFailure is the first failure among some of a step's tasks.
+type StepFailure struct {
+	Step  job.StepID  `wire:"1"`
+	First job.Failure `wire:"2"`
+}
+
+// MaxStepFailures bounds NodeActivity.Failures.
+const MaxStepFailures = 3
 
 // RecentUsage is the mean usage of a job on one node during the last minute.
 type RecentUsage struct {

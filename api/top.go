@@ -2,8 +2,9 @@ package api
 
 import (
 	"cmp"
-	"muster/job"
 	"slices"
+
+	"muster/job"
 )
 
 // GPULoad sums up the latest readings of a set of GPUs. MemoryTotalMB, Watts and MaxCelsius are 0
@@ -52,6 +53,8 @@ type JobLoad struct {
 	GPUUsage *job.GPUUsage `wire:"175"`
 
 	Pace Pace `wire:"130"` // set only in the load of a single node
+	// FailedAt is the time of the last of NodeActivity.Failures, or 0. It is set only in the load of a single node.
+	FailedAt job.Time `wire:"9"`
 }
 
 // Pace holds the measurements by which the nodes of a job are compared to find stragglers.

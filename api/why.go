@@ -7,7 +7,8 @@ import (
 
 // WhyRequest asks for the explanation of a job (muster why).
 type WhyRequest struct {
-	Job JobRef `wire:"1"`
+	Job  JobRef `wire:"1"`
+	Zone string `wire:"2"` // the caller's IANA time zone; "" selects the cluster's
 }
 
 // WhyReply explains a job in any state. Unknown times are 0.
@@ -22,7 +23,7 @@ type WhyReply struct {
 	Nodes       string          `wire:"6"` // hostlist of the planned nodes
 	Blockers    []WhyBlocker    `wire:"7"` // jobs without which it would start earlier, by end time
 	Suggestions []WhySuggestion `wire:"8"` // changes that would each let the job start sooner
-	Zone        string          `wire:"9"` // the cluster's IANA time zone
+	Zone        string          `wire:"9"` // see WhyRequest
 	Now         job.Time        `wire:"10"`
 	// NotBefore is the begin time of a job without a planned start, or the start of its advance
 	// reservation. squeue shows it in place of a planned start.
@@ -68,6 +69,8 @@ type WhyReply struct {
 	Activity *WhyActivity `wire:"182"`
 	// Ended explains a job that has ended. It is nil for any other.
 	Ended *WhySummary `wire:"185"`
+	// Trouble is what has gone wrong so far with a job that has not ended; see why.Trouble.
+	Trouble *WhySummary `wire:"187"`
 	// FailedTasks has a line for each cause for which tasks of an unfinished array have failed.
 	FailedTasks []string `wire:"186"`
 	// Endpoint is set for a replica of a service and a job with --expose.

@@ -926,6 +926,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	coder.Uint64(6, &j.CPUMicroseconds)
 	coder.Uint64(7, &j.ReadKB)
 	coder.Uint64(8, &j.WrittenKB)
+	wire.Int(coder, 9, &j.FailedAt)
 	wire.Struct(coder, 130, &j.Pace)
 	wire.Pointer(coder, 175, &j.GPUUsage)
 }
@@ -1152,6 +1153,7 @@ func (n *NodeActivity) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &n.CPUs)
 	coder.Uint64(7, &n.MemoryMB)
 	wire.Pointer(coder, 8, &n.Wait)
+	wire.Slice(coder, 9, &n.Failures)
 }
 
 // Code implements wire.Message.
@@ -1980,6 +1982,12 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *StepFailure) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Step)
+	wire.Struct(coder, 2, &s.First)
+}
+
+// Code implements wire.Message.
 func (s *StepInput) Code(coder *wire.Coder) {
 	coder.Bytes(1, &s.Data)
 	coder.Bool(2, &s.EOF)
@@ -2695,6 +2703,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 182, &w.Activity)
 	wire.Pointer(coder, 185, &w.Ended)
 	wire.Texts(coder, 186, &w.FailedTasks)
+	wire.Pointer(coder, 187, &w.Trouble)
 	coder.String(230, &w.Booting)
 	wire.Pointer(coder, 275, &w.Endpoint)
 	wire.Pointer(coder, 290, &w.Elastic)
@@ -2703,6 +2712,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (w *WhyRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &w.Job)
+	coder.String(2, &w.Zone)
 }
 
 // Code implements wire.Message.

@@ -61,6 +61,35 @@ type Failure struct {
 	MemoryMB  uint64  `wire:"7"` // the step's limit on Node; 0 if it has only the job's
 	Finding   Finding `wire:"8"`
 	Tally     Tally   `wire:"9"`
+	// Alike counts the other tasks that have failed in the same way.
+	Alike uint32 `wire:"10"`
+	// Other is the first task that has failed in a different way, or nil.
+	Other *OtherFailure `wire:"11"`
+}
+
+// OtherFailure has the fields of a Failure that describe one task. A recursive type would let a user's message nest
+// without bound.
+type OtherFailure struct {
+	Task      uint32  `wire:"1"`
+	Node      string  `wire:"2"`
+	At        Time    `wire:"3"`
+	ExitCode  uint32  `wire:"4"`
+	Signal    uint8   `wire:"5"`
+	IsStopped bool    `wire:"6"`
+	Finding   Finding `wire:"8"`
+	Alike     uint32  `wire:"10"`
+}
+
+// Failure converts o, which may be nil.
+func (o *OtherFailure) Failure() *Failure {
+	if o == nil {
+		return nil
+	}
+	return &Failure{Task: o.Task, Node: o.Node, At: o.At, ExitCode: o.ExitCode, Signal: o.Signal, IsStopped: o.IsStopped, Finding: o.Finding, Alike: o.Alike}
+}
+
+func (f *Failure) asOther() *OtherFailure {
+	return &OtherFailure{Task: f.Task, Node: f.Node, At: f.At, ExitCode: f.ExitCode, Signal: f.Signal, IsStopped: f.IsStopped, Finding: f.Finding, Alike: f.Alike}
 }
 
 // Tally counts the tasks of a step.
@@ -70,8 +99,6 @@ type Tally struct {
 	// the loss of another task.
 	Failed  uint32 `wire:"2"`
 	Victims uint32 `wire:"3"`
-	// IsMixed is set unless all failed tasks have the same exit status, signature and class of exception.
-	IsMixed bool `wire:"4"`
 	// RankSum is the sum of the ranks of the failed tasks.
 	RankSum uint64 `wire:"5"`
 }
@@ -101,20 +128,36 @@ type Finding struct {
 	IsShared bool `wire:"9"`
 	// IsDisconnect is set if the error is a lost connection, whose other end may or may not be another task.
 	IsDisconnect bool `wire:"10"`
+	// IsWrapper is set if the error only reports the failure of a child process, whose own error was not found.
+	IsWrapper   bool `wire:"11"`
+	IsException bool `wire:"12"` // Line begins with the type of a Python exception
 
-	// Line is the error message, and Excerpt the lines around it, or else the last ones. Only those who may read the
-	// job's output may see them.
-	Line    string   `wire:"7"`
+	// The remaining fields quote the job's output. Only those who may read that may see them.
+
+	Line     string `wire:"7"`  // the error message
+	Location string `wire:"13"` // the innermost frame in the user's code, as "file:line"; may be ""
+	// Before is an error that the process had printed before Line, or else the one that Earlier names. After is the last
+	// error that followed Line. Either may be "".
+	Before string `wire:"14"`
+	After  string `wire:"15"`
+	// Excerpt holds the lines around the error, or else the last ones.
 	Excerpt []string `wire:"8"`
 }
 
-// exception returns the class of the exception that Line reports, or "".
-func (f *Finding) exception() string {
-	name, _, _ := strings.Cut(f.Line, ":")
-	if strings.HasSuffix(name, "Error") || strings.HasSuffix(name, "Exception") {
-		return name
+// Kind returns a key that is equal for errors which differ only in their details. It consists of the signature and the
+// first words of the message, up to any quotation and without paths and numbers. It quotes the job's output.
+func (f *Finding) Kind() string {
+	const words = 3 // the type of an exception, and two more
+	key := []string{f.Signature}
+	for word := range strings.FieldsSeq(f.Line) {
+		if len(key) > words || strings.ContainsAny(word[:1], `'"`) {
+			break
+		}
+		if isType := f.IsException && len(key) == 1; isType || !strings.ContainsAny(word, "0123456789/=") {
+			key = append(key, word)
+		}
 	}
-	return ""
+	return strings.Join(key, " ")
 }
 
 // Worker is a process that a launcher has started.
@@ -131,6 +174,7 @@ type Worker struct {
 const (
 	MaxExcerptLines = 12
 	maxLineBytes    = 240
+	maxMessageBytes = 400
 	maxExcerptBytes = 1200
 	maxNameBytes    = 64
 )
@@ -143,6 +187,9 @@ func (f *Failure) Bounded() *Failure {
 	bounded := *f
 	bounded.Node = boundedText(f.Node, maxNameBytes)
 	bounded.Finding = f.Finding.Bounded()
+	if f.Other != nil {
+		bounded.Other = f.Other.Failure().Bounded().asOther()
+	}
 	return &bounded
 }
 
@@ -150,7 +197,10 @@ func (f *Failure) Bounded() *Failure {
 func (f Finding) Bounded() Finding {
 	f.Signature = boundedText(f.Signature, maxNameBytes)
 	f.Earlier = boundedText(f.Earlier, maxNameBytes)
-	f.Line = boundedText(f.Line, maxLineBytes)
+	f.Line = boundedText(f.Line, maxMessageBytes)
+	f.Location = boundedText(f.Location, maxLineBytes)
+	f.Before = boundedText(f.Before, maxLineBytes)
+	f.After = boundedText(f.After, maxLineBytes)
 	if f.Worker != nil {
 		w := *f.Worker
 		w.Launcher = boundedText(w.Launcher, maxNameBytes)
@@ -223,17 +273,70 @@ func FirstFailure(a, b *Failure) *Failure {
 		return b
 	case b == nil:
 		return a
-	case b.Precedes(a):
-		a, b = b, a
 	}
-	first := *a
-	t := &first.Tally
-	t.Failed += b.Tally.Failed
-	t.Victims += b.Tally.Victims
-	t.RankSum += b.Tally.RankSum
-	isDifferent := a.Status() != b.Status() || a.Finding.Signature != b.Finding.Signature || a.Finding.exception() != b.Finding.exception()
-	t.IsMixed = t.IsMixed || b.Tally.IsMixed || isDifferent && b.Tally.Failed > 0
+	var kinds []Failure
+	for _, f := range []*Failure{a, b, a.Other.Failure(), b.Other.Failure()} {
+		if f != nil {
+			kinds = addKind(kinds, *f)
+		}
+	}
+	first := kinds[0]
+	first.Tally = a.Tally
+	first.Tally.Failed += b.Tally.Failed
+	first.Tally.Victims += b.Tally.Victims
+	first.Tally.RankSum += b.Tally.RankSum
+	if len(kinds) > 1 {
+		first.Other = kinds[1].asOther()
+	}
 	return &first
+}
+
+// addKind adds f to a list that has the first failure of each kind, in the order of Precedes.
+func addKind(kinds []Failure, f Failure) []Failure {
+	f.Other = nil
+	isAlike := func(k Failure) bool {
+		return k.Status() == f.Status() && k.Finding.Kind() == f.Finding.Kind() && k.Finding.Earlier == f.Finding.Earlier
+	}
+	if i := slices.IndexFunc(kinds, isAlike); i >= 0 {
+		alike := kinds[i].Alike + f.Alike + 1
+		if kinds[i].Precedes(&f) {
+			f = kinds[i]
+		}
+		f.Alike = alike
+		kinds = slices.Delete(kinds, i, i+1)
+	}
+	if i := slices.IndexFunc(kinds, func(k Failure) bool { return f.Precedes(&k) }); i >= 0 {
+		return slices.Insert(kinds, i, f)
+	}
+	return append(kinds, f)
+}
+
+// Culprit returns the task to blame, given the first failure of a step. That is f, unless the tasks have ended together
+// with the same status, and a single one has an error that the others lack. The order of their exits is then chance.
+func (f *Failure) Culprit() *Failure {
+	odd := f.Other.Failure()
+	if odd == nil || odd.IsStopped || f.Alike+2 != f.Tally.Failed {
+		return f
+	}
+	endsAlike := odd.Status() == f.Status() && odd.weight() == f.weight() && odd.At.Sub(f.At) <= exitLag
+	differs := f.Alike > 0 && odd.Finding.errors() > 0 || odd.Finding.errors() > f.Finding.errors()
+	if !endsAlike || !differs {
+		return f
+	}
+	odd.Tally = f.Tally
+	odd.Other = f.asOther()
+	odd.Finding.IsLikely = true
+	return odd
+}
+
+// errors counts the errors that a finding quotes.
+func (f *Finding) errors() (count int) {
+	for _, message := range []string{f.Before, f.Line, f.After} {
+		if message != "" {
+			count++
+		}
+	}
+	return count
 }
 
 // WithStep returns the postmortem after the end of step s, which ran on nodes of alloc and whose first failure is

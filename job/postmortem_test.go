@@ -1,6 +1,9 @@
 package job
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 func failureOf(task uint32, at Time, isSecondary bool) *Failure {
 	f := &Failure{Task: task, At: at, ExitCode: 1, Finding: Finding{IsSecondary: isSecondary}, Tally: Tally{Tasks: 4, Failed: 1, RankSum: uint64(task)}}
@@ -19,7 +22,7 @@ func TestFirstFailure_PrefersCauseInAnyOrder(t *testing.T) {
 			first = FirstFailure(first, f)
 		}
 		survivor, isAlone := first.Tally.Survivor()
-		if first.Task != 3 || first.Tally.Failed != 3 || first.Tally.Victims != 1 || !first.Tally.IsMixed || survivor != 2 || !isAlone {
+		if first.Task != 3 || first.Tally.Failed != 3 || first.Tally.Victims != 1 || first.Other == nil || survivor != 2 || !isAlone {
 			t.Errorf("got %+v, with survivor %d (%t)", first, survivor, isAlone)
 		}
 	}
@@ -82,7 +85,7 @@ func TestFirstFailure_TellsExceptionsApart(t *testing.T) {
 	disconnected, origin := failureOf(0, 10, false), failureOf(1, 20, false)
 	disconnected.Finding = Finding{Signature: "python_exception", Line: "EOFError", IsDisconnect: true}
 	origin.Finding = Finding{Signature: "python_exception", Line: "KeyError: 'lr'"}
-	if first := FirstFailure(disconnected, origin); first.Task != 1 || !first.Tally.IsMixed {
+	if first := FirstFailure(disconnected, origin); first.Task != 1 || first.Other == nil {
 		t.Errorf("got %+v", first)
 	}
 }
@@ -95,5 +98,27 @@ func TestPostmortem_ForgetsRestartedStep(t *testing.T) {
 	}
 	if got := interrupted.WithoutRestartedStep(&Step{ID: 1, State: Failed, Start: 15}); got.Step == nil {
 		t.Error("a concurrent step hid the loss of the node")
+	}
+}
+
+func TestCulprit_IsTheTaskThatDiffers(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		lines []string // by task, in the order of their exits
+		want  uint32
+	}{
+		{"one error among aborts", []string{"", "KeyError: a"}, 1},
+		{"one among many", []string{"OSError: rank 0 gone", "OSError: rank 1 gone", "KeyError: a", "OSError: rank 3 gone"}, 2},
+		{"no majority", []string{"OSError: gone", "KeyError: a"}, 0},
+		{"three kinds", []string{"OSError: gone", "OSError: gone", "KeyError: a", "TypeError: b"}, 0},
+		{"a silent one among errors", []string{"KeyError: a", "KeyError: a", ""}, 0},
+	} {
+		var first *Failure
+		for task, line := range slices.Backward(c.lines) {
+			first = FirstFailure(first, &Failure{Task: uint32(task), At: Time(task), Signal: 6, Finding: Finding{Line: line}, Tally: Tally{Failed: 1}})
+		}
+		if got := first.Culprit(); got.Task != c.want || got.Finding.IsLikely != (c.want != 0) {
+			t.Errorf("%s: got %+v, want task %d", c.name, got, c.want)
+		}
 	}
 }

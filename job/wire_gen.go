@@ -307,6 +307,8 @@ func (f *Failure) Code(coder *wire.Coder) {
 	coder.Uint64(7, &f.MemoryMB)
 	wire.Struct(coder, 8, &f.Finding)
 	wire.Struct(coder, 9, &f.Tally)
+	wire.Uint(coder, 10, &f.Alike)
+	wire.Pointer(coder, 11, &f.Other)
 }
 
 // Code implements wire.Message.
@@ -336,6 +338,11 @@ func (f *Finding) Code(coder *wire.Coder) {
 	wire.Texts(coder, 8, &f.Excerpt)
 	coder.Bool(9, &f.IsShared)
 	coder.Bool(10, &f.IsDisconnect)
+	coder.Bool(11, &f.IsWrapper)
+	coder.Bool(12, &f.IsException)
+	coder.String(13, &f.Location)
+	coder.String(14, &f.Before)
+	coder.String(15, &f.After)
 }
 
 // Code implements wire.Message.
@@ -604,6 +611,18 @@ func (n *Notice) Code(coder *wire.Coder) {
 func (o *Option) Code(coder *wire.Coder) {
 	coder.String(1, &o.Name)
 	coder.String(2, &o.Value)
+}
+
+// Code implements wire.Message.
+func (o *OtherFailure) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &o.Task)
+	coder.String(2, &o.Node)
+	wire.Int(coder, 3, &o.At)
+	wire.Uint(coder, 4, &o.ExitCode)
+	wire.Uint(coder, 5, &o.Signal)
+	coder.Bool(6, &o.IsStopped)
+	wire.Struct(coder, 8, &o.Finding)
+	wire.Uint(coder, 10, &o.Alike)
 }
 
 // Code implements wire.Message.
@@ -999,7 +1018,6 @@ func (t *Tally) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &t.Tasks)
 	wire.Uint(coder, 2, &t.Failed)
 	wire.Uint(coder, 3, &t.Victims)
-	coder.Bool(4, &t.IsMixed)
 	coder.Uint64(5, &t.RankSum)
 }
 

@@ -60,11 +60,18 @@ func (n *Node) heartbeat(seq uint64) *pb.Heartbeat {
 	if n.problems.Has(nodehealth.Devices) { // a driver may be loaded late
 		n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	}
+	load := n.usage.Load(n.machine.Sampler.Latest(), n.attempts.JobsWithDevices())
+	for i := range load.Jobs {
+		l := &load.Jobs[i]
+		for _, f := range n.attempts.Steps.Failures(shepherd.Key{Job: uint32(l.Job), Attempt: l.Attempt}) {
+			l.FailedAt = f.First.At
+		}
+	}
 	h := &pb.Heartbeat{
 		Seq:            seq,
 		LoadHundredths: inventory.LoadAverage(),
 		FreeMemoryMb:   inventory.FreeMemoryMB(),
-		Load:           wire.Encode(nil, n.usage.Load(n.machine.Sampler.Latest(), n.attempts.JobsWithDevices())),
+		Load:           wire.Encode(nil, load),
 		ConfigSerial:   n.applied.configSerial,
 		SentNs:         n.leases.Timestamp(),
 	}

@@ -7,6 +7,12 @@ type JobPageQuery struct {
 	ID string `json:"id" path:"id" maxLength:"64" doc:"A job or a whole array (12), an array task (12_3) or a component (12+1)."`
 }
 
+// JobWhyQuery selects the job to explain.
+type JobWhyQuery struct {
+	JobPageQuery
+	Zone string `json:"zone,omitempty" query:"zone" maxLength:"64" doc:"IANA time zone of the times in the sentences. The default is the cluster's."`
+}
+
 // JobPage describes a job or a whole array.
 type JobPage struct {
 	Now     int64      `json:"now"`

@@ -30,7 +30,7 @@ var (
 	// MethodJob describes one job.
 	MethodJob = View[JobPageQuery, JobPage]{Name: "view.job", Read: api.ReadLive}
 	// MethodJobWhy explains a job in any state.
-	MethodJobWhy = View[JobPageQuery, JobWhy]{Name: "view.job.why", Read: api.ReadLinearizable}
+	MethodJobWhy = View[JobWhyQuery, JobWhy]{Name: "view.job.why", Read: api.ReadLinearizable}
 	// MethodJobTelemetry returns a job's usage over time.
 	MethodJobTelemetry = View[JobTelemetryQuery, JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}
 	// MethodJobOutput returns a part of a job's output.

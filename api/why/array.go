@@ -34,17 +34,21 @@ type NodeFailures struct {
 const maxGroupNodes = 10
 
 // GroupFailures groups the failed tasks of an array by cause and node, the largest group first. tasks holds
-// the latest record of each task.
-func GroupFailures(tasks []*job.Job) []FailureGroup {
-	type cause struct{ name, title string }
+// the latest record of each task. If mayQuote is set, the programs' own errors distinguish the groups and are their titles.
+func GroupFailures(tasks []*job.Job, mayQuote bool) []FailureGroup {
+	type cause struct{ name, kind string }
+	titles := map[cause]string{}
 	failures := map[cause]map[string][]int{} // indexes by node
-	for _, j := range tasks {
+	byIndex := func(a, b *job.Job) int { return cmp.Compare(a.Array.Task, b.Array.Task) }
+	for _, j := range slices.SortedFunc(slices.Values(tasks), byIndex) {
 		if !j.HasFailed() {
 			continue
 		}
-		var c cause
-		c.name, c.title = CauseOf(j)
+		e := newEnding(j, &Reader{MayReadOutput: mayQuote})
+		e.decide()
+		c := cause{e.Cause, cmp.Or(e.kind, e.Title)}
 		if failures[c] == nil {
+			titles[c] = e.Title
 			failures[c] = map[string][]int{}
 		}
 		node := j.Attempt.Result.FailedNode
@@ -55,7 +59,7 @@ func GroupFailures(tasks []*job.Job) []FailureGroup {
 	}
 	var groups []FailureGroup
 	for c, byNode := range failures {
-		group := FailureGroup{Cause: c.name, Title: c.title}
+		group := FailureGroup{Cause: c.name, Title: titles[c]}
 		var all []int
 		for node, indexes := range byNode {
 			all = append(all, indexes...)
@@ -86,7 +90,7 @@ const maxIndexesText = 2000
 
 // EndedArray explains an array whose tasks have all ended. example explains one of them, which should be a
 // task of the largest group of failures if there is any.
-func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
+func EndedArray(tasks []*job.Job, example *Summary, mayQuote, isOwn bool) *Summary {
 	id := tasks[0].Array.JobID
 	var total, cancelled, failed int
 	for _, j := range tasks {
@@ -104,7 +108,7 @@ func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
 		s.Sentence += fmt.Sprintf(", and %d %s canceled", cancelled, english.Choose(cancelled, "was", "were"))
 	}
 	s.Sentence += "."
-	s.Evidence = DescribeFailures(tasks)
+	s.Evidence = DescribeFailures(tasks, mayQuote)
 	if failed+cancelled > 0 {
 		s.Evidence = append(append(s.Evidence, "For example: "+example.Sentence), example.Evidence...)
 	}
@@ -114,10 +118,15 @@ func EndedArray(tasks []*job.Job, example *Summary, isOwn bool) *Summary {
 	return &s
 }
 
-// DescribeFailures returns a line for each group of GroupFailures.
-func DescribeFailures(tasks []*job.Job) []string {
+// DescribeFailures returns a line for each of the largest groups of GroupFailures.
+func DescribeFailures(tasks []*job.Job, mayQuote bool) []string {
+	const maxGroups = 20
 	var lines []string
-	for _, group := range GroupFailures(tasks) {
+	groups := GroupFailures(tasks, mayQuote)
+	for i, group := range groups {
+		if i == maxGroups {
+			return append(lines, fmt.Sprintf("The array's page lists %s.", english.Count(len(groups)-i, "more error")))
+		}
 		lines = append(lines, describeGroup(&group))
 	}
 	return lines
@@ -142,8 +151,8 @@ func describeGroup(group *FailureGroup) string {
 }
 
 // TypicalFailure returns the task with the lowest index in the largest group of failures, or nil.
-func TypicalFailure(tasks []*job.Job) *job.Job {
-	groups := GroupFailures(tasks)
+func TypicalFailure(tasks []*job.Job, mayQuote bool) *job.Job {
+	groups := GroupFailures(tasks, mayQuote)
 	for _, j := range tasks {
 		if len(groups) > 0 && j.HasFailed() && taskID(j, j.Tasks().Next(0)) == groups[0].Example {
 			return j

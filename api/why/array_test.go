@@ -25,7 +25,7 @@ func TestGroupFailures(t *testing.T) {
 	add(job.Cancelled, "n1")
 	add(job.NodeFail, "n1").Flags = job.Requeued | job.Completing
 	var got []string
-	for _, g := range GroupFailures(tasks) {
+	for _, g := range GroupFailures(tasks, false) {
 		got = append(got, fmt.Sprint(g.Count, " ", g.Indexes, " ", g.Example, " ", g.Nodes))
 	}
 	if want := "[3 2-4 7_2 [{n2 2 3-4} {n1 1 2}] 1 1 7_1 [{n1 1 1}]]"; fmt.Sprint(got) != want {

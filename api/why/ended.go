@@ -3,6 +3,7 @@ package why
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,11 +26,20 @@ type Reader struct {
 	Signatures    []failure.SiteSignature
 	// Preemptor names the job for which this one was preempted, such as "job 12". It is "" if that is private.
 	Preemptor string
+	// FinalException is the exception with which the script's output ends, if that has been read just now.
+	FinalException *job.Finding
 }
 
-// CauseOf returns the Cause and the Title of the summary of a job that has ended.
-func CauseOf(j *job.Job) (cause, title string) {
-	e := newEnding(j, &Reader{})
+// WantsFinalException reports whether the script of an attempt that has ended may have hidden a failure.
+func WantsFinalException(j *job.Job) bool {
+	isExamined := j.Attempt.Postmortem != nil && j.Attempt.Postmortem.Script != nil
+	return j.State == job.Completed || !isExamined && (j.State == job.Cancelled || j.Attempt.Ending.Cause == job.CauseHang)
+}
+
+// CauseOf returns the Cause and the Title of the summary of a job that has ended. For mayQuote, see
+// Reader.MayReadOutput.
+func CauseOf(j *job.Job, mayQuote bool) (cause, title string) {
+	e := newEnding(j, &Reader{MayReadOutput: mayQuote})
 	e.decide()
 	return e.Cause, e.Title
 }
@@ -55,6 +65,11 @@ func Ended(j *job.Job, reader *Reader) *Summary {
 	if !strings.HasSuffix(e.Sentence, ".") {
 		e.Sentence += "."
 	}
+	e.noteFinalException()
+	hasWaited := e.isWaiting || slices.Contains([]job.State{job.Completed, job.Cancelled, job.Timeout}, j.State) || j.Attempt.Ending.Cause == job.CauseHang
+	if hasWaited {
+		e.noteUnusedNodes("had")
+	}
 	e.addRecord()
 	return &e.Summary
 }
@@ -66,7 +81,9 @@ type ending struct {
 	postmortem   job.Postmortem
 	reader       *Reader
 	format       *printer
-	quotedSystem bool // Result.SystemComment is part of the sentence
+	kind         string // the job.Finding.Kind of the error that Title quotes, or ""
+	isWaiting    bool   // the process at fault has waited in vain for another
+	quotedSystem bool   // Result.SystemComment is part of the sentence
 }
 
 func newEnding(j *job.Job, reader *Reader) *ending {
@@ -212,12 +229,9 @@ func (e *ending) explainTimeout() {
 		return
 	}
 	e.conclude("time_limit", "Reached its time limit", "reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
-	if c := e.quoteEarlierFailure(); c != nil {
-		e.Sentence += ", but before that " + c.clause()
-		if !c.failure.IsStopped {
-			e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
-			return
-		}
+	if c := e.quoteEarlierFailure(); c != nil && c.step != nil && c.failure != nil && !c.failure.IsStopped {
+		e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
+		return
 	}
 	switch {
 	case j.IsRequeuing():

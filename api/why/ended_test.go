@@ -105,7 +105,7 @@ func TestEnded(t *testing.T) {
 	} {
 		j := endedJob(c.state, c.change)
 		s := Ended(j, &Reader{JobID: "7"})
-		if cause, title := CauseOf(j); s.Cause != c.cause || s.Sentence != "Job 7 "+c.want || cause != s.Cause || title != s.Title {
+		if cause, title := CauseOf(j, false); s.Cause != c.cause || s.Sentence != "Job 7 "+c.want || cause != s.Cause || title != s.Title {
 			t.Errorf("got %s (%s in a list): %s\nwant %s: Job 7 %s", s.Cause, cause, s.Sentence, c.cause, c.want)
 		}
 	}

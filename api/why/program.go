@@ -25,11 +25,12 @@ type culprit struct {
 	subject      string // such as "task 3 of step 0 on n1"
 	phrase       string // such as "ran out of GPU memory"
 	isLikely     bool
+	isQuoted     bool // title and phrase have the error message
 	advice       string
 }
 
 func (c *culprit) clause() string {
-	if c.isLikely && c.cause != CauseUnknown {
+	if c.isLikely && c.cause != CauseUnknown && !c.isQuoted {
 		return c.subject + " probably " + c.phrase
 	}
 	return c.subject + " " + c.phrase
@@ -67,7 +68,7 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	}
 	own := &script.Finding
 	// srun relays the output of the tasks, so the script's output may end with theirs.
-	isRelayed := own.IsSecondary || step.First != nil && isSameError(own, &step.First.Finding)
+	isRelayed := own.IsSecondary || own.IsWrapper || step.First != nil && isSameError(own, step.First)
 	hasOwnError := own.Line != "" && !isRelayed
 	_, hasCrashed := failure.OfSignal(script.Signal)
 	gap := script.At.Sub(step.End)
@@ -75,7 +76,7 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	switch {
 	case own.Worker != nil && !isRelayed: // mpirun's daemons are a step, which fails with it
 		return unrelated
-	case hasOwnError && own.Signature != "", hasCrashed && !isSameStatus:
+	case hasOwnError && own.Signature != failure.ProgramError, hasCrashed && !isSameStatus:
 		return unrelated
 	case isSameStatus && gap <= promptExit && !step.IsFollowed && !hasOwnError:
 		return direct
@@ -92,16 +93,22 @@ func isAftermath(last, origin *job.FailedStep, script *job.Failure) bool {
 	switch {
 	case origin == nil:
 		return false
-	case last.End.Sub(origin.End) <= aftermathTime, last.First != nil && last.First.Finding.Signature == failure.MissingFile:
+	case last.First != nil && last.First.Finding.Signature == failure.MissingFile:
+		return true
+	case last.End.Sub(origin.End) <= aftermathTime && (last.First == nil || last.First.Finding.Line == "" || last.First.Finding.IsSecondary):
 		return true
 	}
 	return script.Status() == origin.Status && script.Status() != last.Status
 }
 
 // isSameError reports whether a script's finding repeats that of a step. Each task prints its own message of MPI.
-func isSameError(script, step *job.Finding) bool {
+func isSameError(script *job.Finding, first *job.Failure) bool {
+	if first.Other != nil && isSameError(script, first.Other.Failure()) {
+		return true
+	}
+	step := &first.Finding
 	isFromMPI := script.Worker != nil && script.Worker.Launcher == failure.MPIRun
-	return script.Line != "" && script.Line == step.Line || isFromMPI && script.Signature != "" && script.Signature == step.Signature
+	return script.Line != "" && script.Kind() == step.Kind() || isFromMPI && script.Signature != "" && script.Signature == step.Signature
 }
 
 // explainProgramFailure explains a job whose script or command has failed on healthy nodes.
@@ -126,20 +133,15 @@ func (e *ending) explainProgramFailure() {
 		e.advise("Raise --time, or make the handler of the signal save its work and exit with 0.")
 	case c.cause == CauseUnknown:
 		e.conclude(c.cause, c.title, "failed for an unknown reason: %s", c.clause())
-	case link == plausible:
+	case link == plausible, c.isLikely:
 		c.isLikely = false
 		e.conclude(c.cause, c.title, "failed, probably because %s", c.clause())
 		e.IsLikely = true
 	default:
 		e.conclude(c.cause, c.title, "failed: %s", c.clause())
-		e.IsLikely = c.isLikely
 	}
-	e.show(c)
-	switch {
-	case link == plausible:
-		e.note("The script went on, and %s at %s.", describeExit(script.ExitCode, script.Signal), e.format.date(script.At))
-	case link == unrelated && step != nil && script.Finding.Worker == nil:
-		e.noteStep("Earlier", step)
+	if c.isQuoted {
+		e.kind = c.failure.Finding.Kind()
 	}
 	switch {
 	case other == nil:
@@ -147,6 +149,13 @@ func (e *ending) explainProgramFailure() {
 		e.noteStep("Earlier", other)
 	default:
 		e.noteStep("Afterwards", other)
+	}
+	if link == unrelated && step != nil && script.Finding.Worker == nil {
+		e.noteStep("Earlier", step)
+	}
+	e.show(c)
+	if link == plausible {
+		e.note("The script went on, and %s at %s.", describeExit(script.ExitCode, script.Signal), e.format.date(script.At))
 	}
 }
 
@@ -169,11 +178,12 @@ func (e *ending) quoteEarlierFailure() *culprit {
 	switch {
 	case step != nil && step.First != nil && step.End >= e.job.RunEnd() && (step.First.IsStopped || step.First.At < e.job.RunEnd()):
 		c = e.describeStep(step)
-	case script != nil && script.IsStopped && script.Finding.Signature != "":
+	case script != nil && script.Finding.Signature != "" && (script.IsStopped || e.job.State == job.Cancelled):
 		c = e.describeFailure(script, nil)
 	default:
 		return nil
 	}
+	e.Sentence += ", but before that " + c.clause()
 	e.show(c)
 	return c
 }
@@ -195,7 +205,7 @@ func (e *ending) describeStep(step *job.FailedStep) *culprit {
 	case step.First == nil:
 		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", step.Status), fmt.Sprintf("ended with exit code %d", step.Status), "")
 	default:
-		return e.describeFailure(step.First, step)
+		return e.describeFailure(step.First.Culprit(), step)
 	}
 	return c
 }
@@ -211,7 +221,17 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 	case finding.Signature != "":
 		s := failure.Lookup(finding.Signature, e.reader.Signatures)
 		c.set(s.Name, s.Title, s.Phrase, s.Advice)
-		c.isLikely = finding.IsLikely
+		c.isLikely = finding.IsLikely || finding.IsShared
+		if c.isQuoted = e.reader.MayReadOutput && finding.Line != ""; c.isQuoted {
+			c.title = english.Truncate(shorten(finding.Line), maxTitleBytes)
+			c.phrase += ": " + e.quote(finding)
+			if finding.IsException && !finding.IsSecondary {
+				c.phrase = "raised " + e.quote(finding)
+			}
+		}
+		if finding.IsSecondary && step == nil && finding.Worker == nil && e.job.Attempt.StepSeq == 0 {
+			c.advice = "The job started no step. If the program expects Muster to start its ranks, put srun before it."
+		}
 		if rank, ok := suspectOf(f); ok {
 			c.phrase += fmt.Sprintf("; task %d is the only one that reported no such error", rank)
 		}
@@ -223,6 +243,25 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", code), describeExit(code, 0), "")
 	}
 	return c
+}
+
+const maxTitleBytes = 120
+
+// quote returns an error message with its place in the user's code, and without a final period.
+func (e *ending) quote(f *job.Finding) string {
+	message := strings.TrimSuffix(shorten(f.Line), ".")
+	if f.Location == "" {
+		return message
+	}
+	return message + " (" + strings.TrimPrefix(f.Location, e.job.Request.Batch.WorkDir+"/") + ")"
+}
+
+// shorten removes the path of the script's copy from an error of the shell.
+func shorten(message string) string {
+	if file, rest, ok := strings.Cut(message, "/slurm_script: "); ok && !strings.Contains(file, " ") {
+		return rest
+	}
+	return message
 }
 
 // suspectOf returns the task that has stalled or left early, if all others have failed for want of it.
@@ -335,6 +374,8 @@ func (e *ending) show(c *culprit) {
 		e.FirstFailure.Launcher = w.Launcher
 		e.FirstFailure.Rank = new(w.Rank)
 	}
+	e.isWaiting = f.Finding.IsSecondary
+	e.showOtherErrors(c)
 	if f.IsStopped {
 		e.note("%s had reported that error before it was stopped.", capitalize(c.subject))
 	} else {
@@ -354,6 +395,26 @@ func (e *ending) show(c *culprit) {
 
 func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
 
+// showOtherErrors quotes what else could be the cause, right below the sentence.
+func (e *ending) showOtherErrors(c *culprit) {
+	finding := &c.failure.Finding
+	switch {
+	case !e.reader.MayReadOutput && finding.Earlier != "":
+		e.note("Its output has an earlier error, which may be unrelated: %s.", failure.Lookup(finding.Earlier, nil).Title)
+	case !e.reader.MayReadOutput:
+	case finding.After != "":
+		e.note("That was followed by: %s", shorten(finding.After))
+	case finding.Before != "":
+		e.note("Its output has an earlier error, which may be unrelated: %s", shorten(finding.Before))
+	}
+	if e.reader.MayReadOutput && c.cause == CauseUnknown && len(finding.Excerpt) > 0 {
+		e.note("Its last output was: %s", strings.TrimSpace(finding.Excerpt[len(finding.Excerpt)-1]))
+	}
+	if other := c.failure.Other.Failure(); other != nil && other.Finding.Line != "" && !other.Finding.IsSecondary {
+		e.note("Also, %s.", e.describeFailure(other, c.step).clause())
+	}
+}
+
 // showOtherTasks tells the tasks that failed because of f from those that failed by themselves.
 func (e *ending) showOtherTasks(f *job.Failure) {
 	t := &f.Tally
@@ -368,10 +429,12 @@ func (e *ending) showOtherTasks(f *job.Failure) {
 	case f.Finding.IsSecondary:
 		e.note("This is an effect, not a cause. No process reported an error of its own.")
 	case others == 0:
-	case !t.IsMixed && t.Failed == t.Tasks:
+	case f.Other == nil && t.Failed == t.Tasks:
 		e.note("All %d tasks failed in the same way.", t.Tasks)
-	case !t.IsMixed:
+	case f.Other == nil:
 		e.note("%s failed in the same way.", english.Count(others, "other task"))
+	case f.Other.At < f.At && t.Victims < others:
+		e.note("%s failed too, but not with this error.", english.Count(others-min(f.Alike, others), "other task"))
 	case t.Victims >= others:
 		e.note("It was the first to fail. %s then failed because of it.", english.Count(others, "other task"))
 	default:
@@ -384,18 +447,12 @@ func (e *ending) showOutput(c *culprit) {
 	if finding.IsShared {
 		e.note("Other tasks or jobs write to the same file, so the error may be theirs.")
 	}
-	if finding.Earlier != "" {
-		e.note("Its output has an earlier error, which may be unrelated: %s.", failure.Lookup(finding.Earlier, nil).Title)
-	}
 	switch {
 	case finding.IsUnread:
 		e.note("Its output could not be read when it failed.")
 	case len(finding.Excerpt) == 0:
 	case e.reader.MayReadOutput:
 		e.Output = finding.Excerpt
-		if !strings.HasSuffix(e.Output[len(e.Output)-1], finding.Line) {
-			e.note("The error is: %s", strings.TrimSpace(finding.Line))
-		}
 	default:
 		e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
 	}

@@ -1,6 +1,8 @@
 package why
 
 import (
+	"slices"
+
 	"muster/api"
 	"muster/job"
 )
@@ -18,6 +20,17 @@ func Summarize(r *api.WhyReply) Summary {
 		s = summarizePending(r)
 	default:
 		s = summarizeRunning(r)
+	}
+	switch t := r.Trouble; {
+	case t == nil:
+	case t.Sentence != "": // it explains any idle GPUs
+		evidence := s.Evidence
+		s = *t
+		s.Evidence = slices.Concat(t.Evidence, evidence)
+	default:
+		s.Evidence = slices.Concat(t.Evidence, s.Evidence)
+		s.NextSteps = slices.Concat(t.NextSteps, s.NextSteps)
+		s.Output = t.Output
 	}
 	for _, line := range r.FailedTasks {
 		s.Evidence = append(s.Evidence, "Failed so far: "+line)

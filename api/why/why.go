@@ -12,7 +12,7 @@ import (
 	"muster/job"
 )
 
-// Format returns the explanation for a job, with times in the cluster's time zone.
+// Format returns the explanation for a job, with times in the reply's time zone.
 func Format(r *api.WhyReply) string {
 	p := newPrinter(r)
 	summary := Summarize(r)

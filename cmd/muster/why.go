@@ -11,6 +11,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
+	"muster/conf"
 	"muster/internal/english"
 	"muster/slurm"
 )
@@ -48,7 +49,7 @@ func explainJob(c *cli.Context) error {
 		return err
 	}
 	var reply api.WhyReply
-	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0]}, &reply); err != nil {
+	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0], Zone: conf.HostZone()}, &reply); err != nil {
 		return err
 	}
 	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
@@ -86,7 +87,7 @@ func printExplanationJSON(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	document, err := readView(client, v1.MethodJobWhy, &v1.JobPageQuery{ID: c.Args().First()})
+	document, err := readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: c.Args().First()}, Zone: conf.HostZone()})
 	if err != nil {
 		return err
 	}

@@ -1,11 +1,13 @@
 package failure
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"muster/job"
@@ -37,7 +39,7 @@ type Stream struct {
 	Idle time.Duration
 }
 
-// Analyzer matches output against signatures. It is not safe for concurrent use.
+// Analyzer matches output against signatures. It is safe for concurrent use.
 type Analyzer struct {
 	signatures []Signature
 	patterns   []*regexp.Regexp // nil for a signature without a pattern
@@ -63,14 +65,21 @@ func NewAnalyzer(site []SiteSignature) (*Analyzer, error) {
 	return a, nil
 }
 
+var builtinAnalyzer = sync.OnceValue(func() *Analyzer {
+	a, _ := NewAnalyzer(nil) // only a site's pattern can be invalid
+	return a
+})
+
 const (
 	// A stream whose last write is older than that of the other by laggedStream was followed by further output, and
 	// by staleStream by so much that its errors are past.
 	laggedStream = 100 * time.Millisecond
-	staleStream  = 5 * time.Second
+	staleStream  = pythonExit
 	// longSilence is the time after an error from which it is doubtful that the exit is its result. A shell, which has
 	// nothing to clean up, exits within shellExit of an error of its own.
+	// Python may take pythonExit to shut down its libraries.
 	longSilence = 3 * time.Second
+	pythonExit  = 30 * time.Second
 	shellExit   = 200 * time.Millisecond
 	// stopSlack allows for the coarse clock of file times.
 	stopSlack = 10 * time.Millisecond
@@ -80,6 +89,8 @@ const (
 	maxAfterTraceback = 8
 	// maxScannedLines bounds the lines that are compared with the signatures, per stream and rank.
 	maxScannedLines = 60
+	// maxStackLines bounds the indented lines after a message, such as a native stack, that do not count as scanned.
+	maxStackLines = 100
 )
 
 // Analyze returns what the output of a process says about its failure.
@@ -88,6 +99,9 @@ func (a *Analyzer) Analyze(p *Process) job.Finding {
 	var report *launcherReport
 	for i := range p.Streams {
 		w := newWindow(p, &p.Streams[i])
+		if !p.IsScript { // srun writes to a task's file if that is the script's too
+			w.lines = slices.DeleteFunc(w.lines, func(l line) bool { return strings.HasPrefix(l.body, "srun: ") })
+		}
 		stepExit := lastIndex(w.lines, isStepExit)
 		if r := findReport(w, stepExit, p.IsScript); r != nil && report == nil && !a.hasErrorAfter(w, r.end) {
 			report = r
@@ -99,13 +113,39 @@ func (a *Analyzer) Analyze(p *Process) job.Finding {
 			break // the other stream has the step's output too, without a mark at its end
 		}
 	}
+	var finding job.Finding
 	if report != nil {
-		return a.explainReport(report, streams).Bounded()
+		finding = a.explainReport(report, streams)
+	} else {
+		finding = a.scanAll(streams, p.Exit)
 	}
-	finding := a.scanAll(streams, p.Exit)
 	finding.IsShared = p.IsShared && finding.Signature != ""
-	finding.IsLikely = finding.IsLikely || finding.IsShared
 	return finding.Bounded()
+}
+
+// FinalException returns the Python exception with which the output of a batch script ends, although the script has not
+// failed. It returns nil if there is none, or if the program has evidently handled it.
+func FinalException(s Stream) *job.Finding {
+	if !bytes.Contains(s.Tail, []byte(`", line `)) && !bytes.Contains(s.Tail, []byte(tracebackHeader)) {
+		return nil
+	}
+	a := builtinAnalyzer()
+	p := &Process{Exit: Exit{IsStopped: true}, IsScript: true}
+	w := newWindow(p, &s)
+	m, _ := a.lastError(w, 1)
+	if m == nil || !m.traceback.isOutermost || m.hasProgress {
+		return nil
+	}
+	header := lastIndex(w.lines[:m.at], func(body string) bool { return strings.Contains(body, tracebackHeader) })
+	for i := max(header-1, 0); i < len(w.lines); i++ {
+		l := &w.lines[i]
+		isLogged := i < header && strings.Contains(l.body, "ERROR") // by logging.exception
+		if l.role == ordinary && (isLogged || isRecovery(l.body)) {
+			return nil
+		}
+	}
+	o := a.findOrigin(w, m, 1)
+	return new(o.finding(w).Bounded())
 }
 
 func isStepExit(body string) bool {
@@ -120,11 +160,11 @@ type window struct {
 	silence   time.Duration // from the last write to the exit; 0 if the process was stopped
 	// isReaction is set if the end of the stream may be the process's reaction to being stopped.
 	isReaction bool
-	isShared   bool
+	isScript   bool
 }
 
 func newWindow(p *Process, s *Stream) window {
-	w := window{lines: splitLines(s), isShared: p.IsShared}
+	w := window{lines: splitLines(s), isScript: p.IsScript}
 	if !p.IsStopped {
 		w.silence = s.Idle
 	}
@@ -164,6 +204,7 @@ func (a *Analyzer) scanAll(streams []window, exit Exit) job.Finding {
 			return finding
 		}
 		fallback.Earlier = cmp.Or(fallback.Earlier, finding.Earlier)
+		fallback.Before = cmp.Or(fallback.Before, finding.Before)
 		if len(fallback.Excerpt) == 0 || w.following == 0 && streams[0].following > 1 {
 			fallback.Excerpt = finding.Excerpt
 		}
@@ -171,78 +212,106 @@ func (a *Analyzer) scanAll(streams []window, exit Exit) job.Finding {
 	return fallback
 }
 
-// match is a line that has a signature.
+// match is a line that reports an error.
 type match struct {
-	signature *Signature
-	at        int // index of the line
-	following int // later lines that suggest that the program went on
+	*line
+	signature   *Signature
+	message     string // the line with those that continue it
+	at          int    // index of the line
+	following   int    // later lines that suggest that the program went on
+	hasProgress bool   // they show that it did
+}
+
+// isWrapper reports whether the error says that a child process has failed.
+func (m *match) isWrapper() bool {
+	return m.role == exception && !m.signature.isSecondary && grammar().wrapper.MatchString(m.body)
+}
+
+// isEffect reports whether the error is usually the result of another.
+func (m *match) isEffect() bool {
+	s := m.signature
+	return s.isSecondary || s.signal == sigAbrt || s.Name == killed || m.isWrapper() || grammar().disconnect.MatchString(m.body)
 }
 
 // scan looks for the error that ended a process.
 func (a *Analyzer) scan(w window, exit Exit) job.Finding {
 	status := job.ShellStatus(exit.Code, exit.Signal)
 	m, unknown := a.lastError(w, status)
-	isPassed := unknown != nil && m != nil && m.following > m.signature.trailer
+	if unknown != nil && (unknown.following > maxAfterError || exit.IsStopped || exit.Signal != 0 && exit.Signal != sigAbrt) {
+		unknown = nil
+	}
 	finding := job.Finding{Excerpt: excerpt(w.lines, len(w.lines)-1, job.MaxExcerptLines)}
-	if unknown != nil && unknown.following <= maxAfterError {
-		finding.Line = w.lines[unknown.at].body
+	if unknown != nil {
+		finding.Signature = ProgramError
+		finding.Line = unknown.message
+		finding.IsLikely = unknown.following > 0 || w.silence > longSilence || m != nil
 	}
 	if m == nil {
 		return finding
 	}
 	isCause, isCertain := judge(m, w, exit)
+	isPassed := unknown != nil && m.following > m.signature.trailer && !(m.traceback.isOutermost && exit.Signal == sigAbrt)
+	o := a.findOrigin(w, m, status)
 	if !isCause || isPassed {
-		finding.Earlier = m.signature.Name
+		finding.Earlier = o.signature.Name
+		finding.Before = o.message
 		return finding
 	}
-	if earlier := a.exceptionBefore(w, m, status); earlier != nil && !exit.IsStopped {
-		m = earlier
-		isCertain = false
+	patience := longSilence
+	switch {
+	case m.traceback.isOutermost && status == 1:
+		patience = pythonExit
+	case status == 1 && grammar().shellError.MatchString(m.body):
+		patience = shellExit
 	}
-	before := 3
-	if w.lines[m.at].role == exception {
-		before = job.MaxExcerptLines
-	}
-	message := w.lines[m.at].body
-	isOld := w.silence > longSilence || w.silence > shellExit && status == 1 && grammar().shellError.MatchString(message)
-	return job.Finding{
-		Signature: m.signature.Name, IsSecondary: m.signature.isSecondary, IsLikely: !isCertain || isOld,
-		IsDisconnect: grammar().disconnect.MatchString(message), Line: message, Excerpt: excerpt(w.lines, m.at, before),
-	}
+	finding = o.finding(w)
+	finding.IsLikely = finding.IsLikely || !isCertain || o.role != exception && o.before != nil || w.silence > patience
+	return finding
 }
 
-// lastError returns the last line with a signature, and the last one after it that only looks like an error. Either
-// may be nil.
+// lastError returns the last line with a specific signature, and the last one after it that only looks like an error.
+// Either may be nil.
 func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
 	g := grammar()
 	following := w.following
+	progress := repetitions{}
+	hasProgress := false
 	continuations := 0
 	scanned := 0
 	for i := len(w.lines) - 1; i >= 0 && scanned < maxScannedLines; i-- {
 		l := &w.lines[i]
-		if l.role == ignored || l.role == frame {
+		if l.role == ignored || l.role == frame || l.role == userFrame || l.role == detail {
 			continue
 		}
-		scanned++
+		if l.role != indented || continuations > maxStackLines {
+			scanned++
+		}
 		if l.role != exception && g.warning.MatchString(l.body) {
 			continuations = 0
 			continue
 		}
-		switch s := a.signatureOf(l, status); {
-		case s != nil && s.isSecondary && w.isShared: // probably another task's
-		case s != nil && s.signal == sigAbrt && known == nil: // the shell's report, which follows the reason
-			known = &match{s, i, following}
-		case s != nil && (known == nil || following-known.following <= s.trailer):
-			return &match{s, i, following}, unknown
-		case s != nil:
+		m := a.matchAt(w, i, following, status)
+		isKnown := m != nil && m.signature.Name != ProgramError
+		if isKnown {
+			m.hasProgress = hasProgress
+		}
+		switch {
+		case isKnown && m.signature.signal == sigAbrt && known == nil: // the shell's report, which follows the reason
+			known = m
+		case isKnown && (known == nil || following-known.following <= m.signature.trailer):
+			return m, unknown
+		case isKnown:
 			return known, unknown
 		case l.role == indented:
 			continuations++
 			continue
 		case l.role == boxed || g.aftermath.MatchString(l.body):
 		default:
-			if unknown == nil && known == nil && g.errorLike.MatchString(l.body) && !g.failedCommand.MatchString(l.body) {
-				unknown = &match{at: i, following: following}
+			if unknown == nil && known == nil {
+				unknown = m
+			}
+			for k := i; k <= i+continuations && m == nil; k++ {
+				hasProgress = progress.add(&w.lines[k]) || hasProgress
 			}
 			following += 1 + continuations
 		}
@@ -251,22 +320,42 @@ func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
 	return known, unknown
 }
 
-// signatureOf returns the signature of a line, or nil.
-func (a *Analyzer) signatureOf(l *line, status uint32) *Signature {
+// matchAt returns the error that the line with the given index reports, or nil.
+func (a *Analyzer) matchAt(w window, at, following int, status uint32) *match {
+	l := &w.lines[at]
 	if l.role != exception && isRecovery(l.body) {
 		return nil
 	}
+	m := &match{line: l, message: messageAt(w.lines, at), at: at, following: following}
+	text := l.body
+	if l.role == exception {
+		text = m.message
+	}
 	for i := range a.signatures {
-		s := &a.signatures[i]
-		switch {
+		m.signature = &a.signatures[i]
+		switch s := m.signature; {
 		case s.Name == PythonException && l.role == exception:
-			return s
+			return m
 		case a.patterns[i] == nil, s.needsStatus && !slices.Contains(s.statuses, status):
-		case a.patterns[i].MatchString(l.body):
-			return s
+		case a.patterns[i].MatchString(text) && (s.Name != ProgramError || !grammar().failedCommand.MatchString(text)):
+			return m
 		}
 	}
 	return nil
+}
+
+// messageAt joins a line and the few that evidently continue it.
+func messageAt(lines []line, at int) string {
+	const maxContinuations = 4
+	message := strings.TrimSpace(lines[at].body)
+	for _, l := range lines[at+1 : min(at+1+maxContinuations, len(lines))] {
+		isAnnounced := strings.HasSuffix(message, ":") && (l.role == ordinary || l.role == indented) && !l.isNoise()
+		if l.label != lines[at].label || l.role != detail && !isAnnounced || len(message) > maxLineBytes {
+			break
+		}
+		message += " " + strings.TrimSpace(l.body)
+	}
+	return message
 }
 
 // isRecovery reports whether a line says that the program is dealing with an error.
@@ -282,10 +371,12 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	status := job.ShellStatus(exit.Code, exit.Signal)
 	statuses := s.statuses
 	slack := maxAfterError
-	if w.lines[m.at].role == exception {
+	if m.role == exception {
 		statuses = []uint32{1}
 		slack = maxAfterTraceback
 	}
+	// The lines after such an exception are the rest of its message, or come from the shutdown that it has begun.
+	isFatal := m.traceback.isOutermost && !m.hasProgress && w.following < maxScannedLines
 	isLast := m.following <= s.trailer
 	switch {
 	case exit.IsStopped:
@@ -293,8 +384,14 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 		// so its error message preceded the signal.
 		isAbort := s.Name == mpiAbort || s.Name == mpiError && exit.Signal == sigKill
 		return isLast && (!w.isReaction || isAbort), true
-	case w.lines[m.at].role == boxed: // mpirun has statuses of its own
+	case m.role == boxed: // mpirun has statuses of its own
 		return isLast, true
+	case s.isSecondary && isLast: // Lightning then kills itself
+		return true, true
+	case isFatal && status == 1:
+		return true, isLast || m.traceback.isUncaught || !w.isScript && w.following == 0
+	case isFatal && (status == 128+sigAbrt || m.traceback.isUncaught):
+		return true, false
 	case exit.Signal != 0 && exit.Signal != sigAbrt: // no program ends itself with these
 		return false, false
 	case slices.Contains(statuses, status), statuses == nil && status == 1:
@@ -303,24 +400,7 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 		return isLast, true
 	}
 	// A script may turn any status into 1, and a program may print its exception and then choose a status.
-	return isLast && (status == 1 || w.lines[m.at].role == exception), false
-}
-
-// exceptionBefore returns a Python exception just before the error m of a command with the same status. That command
-// is then cleaning up, or misses the results.
-func (a *Analyzer) exceptionBefore(w window, m *match, status uint32) *match {
-	if status != 1 || w.lines[m.at].role == exception {
-		return nil
-	}
-	for i := m.at - 1; i >= max(m.at-1-maxAfterError, 0); i-- {
-		if w.lines[i].role != exception {
-			continue
-		}
-		if s := a.signatureOf(&w.lines[i], status); s.Name != m.signature.Name && slices.Equal(m.signature.statuses, errnoStatuses) {
-			return &match{signature: s, at: i}
-		}
-	}
-	return nil
+	return isLast && (status == 1 || m.role == exception), false
 }
 
 // excerpt returns the line at the given index with up to before lines that precede it, and a few that follow.
@@ -334,7 +414,7 @@ func excerpt(lines []line, at, before int) []string {
 		}
 	}
 	slices.Reverse(shown)
-	for i := at + 1; i < min(at+1+after, len(lines)); i++ {
+	for i := at + 1; i < min(at+1+after, len(lines)) && lines[i].role != frame; i++ {
 		if isShown(&lines[i]) {
 			shown = append(shown, lines[i].text)
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	traceback = "Traceback (most recent call last):\n  File \"train.py\", line 3, in <module>\n    step()\n"
+	frames    = "Traceback (most recent call last):\n  File \"train.py\", line 3, in <module>\n    step()\n"
 	gpuMemory = "torch.OutOfMemoryError: CUDA out of memory. Tried to allocate 2.00 GiB\n"
 	peerLost  = "RuntimeError: [gloo/transport/tcp/pair.cc:561] Connection closed by peer [10.0.0.1]:32167\n"
 )
@@ -40,12 +40,12 @@ func TestAnalyze(t *testing.T) {
 		output string
 		want   string
 	}{
-		{"CUDA's advice follows its error", Exit{Code: 1}, traceback + "RuntimeError: CUDA error: device-side assert triggered\n" +
+		{"CUDA's advice follows its error", Exit{Code: 1}, frames + "RuntimeError: CUDA error: device-side assert triggered\n" +
 			"CUDA kernel errors might be asynchronously reported at some other API call\nFor debugging consider passing CUDA_LAUNCH_BLOCKING=1\n", "cuda_error"},
 		{"watchdog", abort, "terminate called after throwing an instance of 'c10::DistBackendError'\n" +
 			"  what():  [PG ID 0 Rank 3] Process group watchdog thread terminated with exception: Watchdog caught collective operation timeout: WorkNCCL\n" +
 			"Exception raised from checkTimeout at ProcessGroupNCCL.cpp:629 (most recent call first):\n" + strings.Repeat("frame #0: c10::Error::Error() + 0x96\n", 200), "collective_timeout"},
-		{"NCCL", Exit{Code: 1}, traceback + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled system error\n" +
+		{"NCCL", Exit{Code: 1}, frames + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled system error\n" +
 			"ncclSystemError: System call (e.g. socket, malloc) or external library call failed or device error.\nLast error:\nCall to ibv_reg_mr failed\n", "nccl_error"},
 		{"Lmod", Exit{Code: 1}, "Lmod has detected the following error: The following module(s) are unknown: \"cuda/99\"\n\n" +
 			"Please check the spelling or version number. Also try \"module spider ...\"\nIt is also possible your cache file is out-of-date; it may help to try:\n" +
@@ -54,26 +54,26 @@ func TestAnalyze(t *testing.T) {
 		{"dash", Exit{Code: 127}, "/spool/slurm_script: 4: pyhton: not found\n", "missing_command"},
 		{"the shell reports an abort after its reason", Exit{Code: 134}, "free(): double free detected\nslurm_script: line 3: 71 Aborted    ./a\n", "heap_corruption"},
 		{"abort without a reason", Exit{Code: 134}, "step 1\nslurm_script: line 3: 71 Aborted    ./a\n", "aborted"},
-		{"a site's signature comes first", Exit{Code: 1}, traceback + "OSError: [Errno 122] Disk quota exceeded: '/project/a'\n", "site_quota"},
-		{"colors and a progress bar", Exit{Code: 1}, " 10%|# |\r 20%|## |" + traceback + "\x1b[1;35mValueError\x1b[0m: \x1b[35mshape\x1b[0m\n", "python_exception"},
-		{"libraries clean up", Exit{Code: 1}, traceback + gpuMemory + strings.Repeat("wandb: syncing\n", 30) +
+		{"a site's signature comes first", Exit{Code: 1}, frames + "OSError: [Errno 122] Disk quota exceeded: '/project/a'\n", "site_quota"},
+		{"colors and a progress bar", Exit{Code: 1}, " 10%|# |\r 20%|## |" + frames + "\x1b[1;35mValueError\x1b[0m: \x1b[35mshape\x1b[0m\n", "python_exception"},
+		{"libraries clean up", Exit{Code: 1}, frames + gpuMemory + strings.Repeat("wandb: syncing\n", 30) +
 			"[rank0]:[W1229 15:52:29.1 ProcessGroupNCCL.cpp:1496] Warning: destroy_process_group() was not called\n" +
-			"Exception ignored in: <function Loader.__del__>\n" + traceback + "AttributeError: 'NoneType'\n", "cuda_out_of_memory"},
+			"Exception ignored in: <function Loader.__del__>\n" + frames + "AttributeError: 'NoneType'\n", "cuda_out_of_memory"},
 		{"exception group", Exit{Code: 1}, "  + Exception Group Traceback (most recent call last):\n  |   File \"a.py\", line 1, in <module>\n" +
 			"  | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)\n  +-+---------------- 1 ----------------\n" +
 			"    | Traceback (most recent call last):\n    |   File \"a.py\", line 5, in step\n    | " + gpuMemory + "    +------------------------------------\n", "cuda_out_of_memory"},
-		{"the script says goodbye", Exit{Code: 1}, traceback + gpuMemory + "finished at 12:00\n", "cuda_out_of_memory?"},
+		{"the script says goodbye", Exit{Code: 1}, frames + gpuMemory + "finished at 12:00\n", "cuda_out_of_memory?"},
 		{"the script replaces the status", Exit{Code: 1}, "slurm_script: line 3: x: command not found\n", "missing_command?"},
 
 		{"warning", Exit{Code: 1}, "WARNING: CUDA out of memory\n", ""},
 		{"retry", Exit{Code: 1}, "CUDA out of memory, retrying with a smaller batch\n", ""},
-		{"the program went on", Exit{Code: 1}, traceback + gpuMemory + strings.Repeat("step\n", 9), ""},
-		{"indented progress", Exit{Code: 1}, traceback + gpuMemory + "epoch 2\n" + strings.Repeat("  step\n", 9), ""},
-		{"a later error of another kind", Exit{Code: 1}, traceback + gpuMemory + "error: the loss is NaN\n", ""},
-		{"a crash after a survived error", Exit{Signal: sigSegv}, traceback + gpuMemory, ""},
+		{"the program went on", Exit{Code: 1}, frames + gpuMemory + strings.Repeat("step\n", 9), ""},
+		{"indented progress", Exit{Code: 1}, frames + gpuMemory + "epoch 2\n" + strings.Repeat("  step\n", 9), ""},
+		{"a later error of another kind", Exit{Code: 1}, frames + gpuMemory + "error: the loss is NaN\n", "program_error?"},
+		{"a crash after a survived error", Exit{Signal: sigSegv}, frames + gpuMemory, ""},
 		{"a shell's words with another status", Exit{Code: 1}, "Killed 3 stale workers\n", ""},
-		{"an exception of another thread", Exit{Code: 2}, "Exception in thread Thread-1 (log):\n" + traceback + "OSError: No space left on device\n", ""},
-		{"the output of an earlier step", Exit{Code: 1}, traceback + gpuMemory + "srun: error: n1: task 0: Exited with exit code 1\n", ""},
+		{"an exception of another thread", Exit{Code: 2}, "Exception in thread Thread-1 (log):\n" + frames + "OSError: No space left on device\n", ""},
+		{"the output of an earlier step", Exit{Code: 1}, frames + gpuMemory + "srun: error: n1: task 0: Exited with exit code 1\n", ""},
 		{"Open MPI's error after srun's notice of the abort", Exit{Code: 137}, "srun: error: rank 1: process aborted the MPI program with exit code 6\n" +
 			"[n1:18] *** An error occurred in MPI_Send\n[n1:18] *** reported by process [28,1]\nsrun: error: n1: task 1: Exited with exit code 6\n", ""},
 		{"no output", Exit{Code: 1}, "", ""},
@@ -96,12 +96,13 @@ func TestAnalyze_WeighsTheTimeOfAnError(t *testing.T) {
 		{"at the exit", false, 0, time.Hour, "cuda_out_of_memory"},
 		{"shortly before further output", false, time.Second, 0, "cuda_out_of_memory?"},
 		{"long before further output", false, time.Minute, 0, ""},
-		{"long before the exit", false, 5 * time.Second, time.Hour, "cuda_out_of_memory?"},
+		{"while Python shut down", false, 5 * time.Second, time.Hour, "cuda_out_of_memory"},
+		{"long before the exit", false, time.Minute, time.Hour, "cuda_out_of_memory?"},
 		{"before it was stopped", true, time.Hour, time.Hour, "cuda_out_of_memory"},
 		{"after it was stopped", true, -time.Second, time.Hour, ""},
 	} {
 		p := &Process{Exit: Exit{Code: 1, IsStopped: c.isStopped}, Streams: []Stream{
-			{Tail: []byte(traceback + gpuMemory), Idle: c.stderrIdle}, {Tail: []byte("step 1\n"), Idle: c.stdoutIdle},
+			{Tail: []byte(frames + gpuMemory), Idle: c.stderrIdle}, {Tail: []byte("step 1\n"), Idle: c.stdoutIdle},
 		}}
 		if got := summarize(analyzer.Analyze(p)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
@@ -133,7 +134,7 @@ func labeled(rank, text string) string {
 
 // torchrunReport names rank 0 as the root cause, and gives rank 1 another exit code.
 func torchrunReport(exitCode string) string {
-	return "E1229 api.py:874] failed (exitcode: 1) local_rank: 0 (pid: 7) of binary: python\n" + traceback +
+	return "E1229 api.py:874] failed (exitcode: 1) local_rank: 0 (pid: 7) of binary: python\n" + frames +
 		"torch.distributed.elastic.multiprocessing.errors.ChildFailedError: \n==========\ntrain.py FAILED\nFailures:\n" +
 		"[1]:\n  host      : n1\n  rank      : 1 (local_rank: 1)\n  exitcode  : " + exitCode + " (pid: 8)\n" +
 		"Root Cause (first observed failure):\n[0]:\n  host      : n1\n  rank      : 0 (local_rank: 0)\n  exitcode  : 1 (pid: 7)\n==========\n"
@@ -141,18 +142,18 @@ func torchrunReport(exitCode string) string {
 
 func TestAnalyze_LooksBeyondTheRootCauseOfTorchrun(t *testing.T) {
 	analyzer := newAnalyzer(t)
-	victim := labeled("0", traceback+peerLost)
+	victim := labeled("0", frames+peerLost)
 	for _, c := range []struct {
 		name, output string
 		rank         uint32
 		want         string
 	}{
-		{"the culprit exited later", labeled("1", traceback+gpuMemory) + victim + torchrunReport("1"), 1, "cuda_out_of_memory"},
-		{"the culprit was stopped while it exited", labeled("1", traceback+gpuMemory) + victim + torchrunReport("-15"), 1, "cuda_out_of_memory"},
+		{"the culprit exited later", labeled("1", frames+gpuMemory) + victim + torchrunReport("1"), 1, "cuda_out_of_memory"},
+		{"the culprit was stopped while it exited", labeled("1", frames+gpuMemory) + victim + torchrunReport("-15"), 1, "cuda_out_of_memory"},
 		{"the culprit was killed", victim + torchrunReport("-9"), 1, ""},
 		{"the culprit is on another node", victim + torchrunReport("-15"), 0, "peer_lost"},
 		{"torchrun killed a stuck rank", victim + "W1229 api.py:919] Unable to shutdown process 8 via 15\n" + torchrunReport("-9"), 0, "peer_lost"},
-		{"an error of an earlier round", labeled("1", traceback+gpuMemory) + "failed (exitcode: 1)\n" + victim + torchrunReport("-15"), 0, "peer_lost"},
+		{"an error of an earlier round", labeled("1", frames+gpuMemory) + "failed (exitcode: 1)\n" + victim + torchrunReport("-15"), 0, "peer_lost"},
 	} {
 		f := analyzer.Analyze(&Process{Exit: Exit{Code: 1}, Streams: []Stream{{Tail: []byte(c.output)}}})
 		if f.Worker == nil || f.Worker.Rank != c.rank || summarize(f) != c.want {
@@ -162,7 +163,7 @@ func TestAnalyze_LooksBeyondTheRootCauseOfTorchrun(t *testing.T) {
 }
 
 func TestAnalyze_SkipsVictimsInSharedFile(t *testing.T) {
-	p := &Process{Exit: Exit{Code: 1}, IsShared: true, Streams: []Stream{{Tail: []byte(traceback + gpuMemory + traceback + peerLost)}}}
+	p := &Process{Exit: Exit{Code: 1}, IsShared: true, Streams: []Stream{{Tail: []byte(frames + gpuMemory + frames + peerLost)}}}
 	if got := summarize(newAnalyzer(t).Analyze(p)); got != "cuda_out_of_memory?" {
 		t.Errorf("got %q", got)
 	}
@@ -181,7 +182,7 @@ func TestBuiltin_IsDocumented(t *testing.T) {
 }
 
 func FuzzAnalyze(f *testing.F) {
-	f.Add([]byte(labeled("1", traceback+gpuMemory)+torchrunReport("-99999999999")), uint32(1))
+	f.Add([]byte(labeled("1", frames+gpuMemory)+torchrunReport("-99999999999")), uint32(1))
 	f.Add([]byte("\x1b]0;title\a\x9b2J\u202e\x00"+strings.Repeat("\xff", 5000)+"\n[rank99999999999]:\n"+strings.Repeat("error: x\t", 999)), uint32(2))
 	analyzer := newAnalyzer(f)
 	f.Fuzz(func(t *testing.T, output []byte, code uint32) {

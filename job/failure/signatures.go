@@ -37,6 +37,9 @@ const (
 	NotExecutable    = "not_executable"
 	PermissionDenied = "permission_denied"
 	LaunchFailed     = "launch_failed"
+	TeardownFailed   = "teardown_failed"
+	ProgramError     = "program_error"
+	killed           = "killed"
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
 	mpiEarlyExit     = "mpi_early_exit"
@@ -74,10 +77,19 @@ func crash(signal uint8, name, title, phrase, shellWords, advice string) Signatu
 
 // builtin lists the specific signatures before the general ones, because the first that matches a line applies.
 var builtin = []Signature{
+	{ // The programs that prepare a task run in its place, and have only its standard error.
+		Name: LaunchFailed, Title: "Task could not start", Phrase: "could not be started",
+		Advice:  "Correct what the message names, or ask an administrator.",
+		pattern: `^muster-user-helper: error|^slurmstepd: error: (.*[Pp]rolog failed status=|run_command: |--wait-for-children: )`, trailer: 4,
+	},
+	{
+		Name: TeardownFailed, Title: "Container not saved or stopped", Phrase: "succeeded, but its container could not be saved or stopped",
+		Advice: "Correct what the message names, or ask an administrator.",
+	},
 	{
 		Name: "cuda_out_of_memory", Title: "Out of GPU memory", Phrase: "ran out of GPU memory",
 		Advice:  "Reduce the batch size or the model's share of each GPU, or request GPUs with more memory. --mem does not help.",
-		pattern: `(?i)\b(CUDA|HIP|NPU|MLU|XPU|GPU)( error:| failure \d* ?)? ?'?out[ -]of[ -]memory|(cuda|torch)\.OutOfMemoryError|cudaErrorMemoryAllocation|CUDA_ERROR_OUT_OF_MEMORY|CUBLAS_STATUS_ALLOC_FAILED|RESOURCE_EXHAUSTED: Out of memory|OOM when allocating tensor`,
+		pattern: `(?i)\b(CUDA|HIP|NPU|MLU|XPU|GPU)( error:| failure \d* ?)? ?'?out[ -]of[ -]memory|(cuda|torch)\.OutOfMemoryError|cudaErrorMemoryAllocation|CUDA_ERROR_OUT_OF_MEMORY|CUBLAS_STATUS_ALLOC_FAILED|RESOURCE_EXHAUSTED: Out of memory while|OOM when allocating tensor`,
 	},
 	{
 		Name: "gpu_hardware_error", Title: "GPU hardware error", Phrase: "reported a hardware error of its GPU",
@@ -112,8 +124,9 @@ var builtin = []Signature{
 	},
 	{
 		Name: "peer_lost", Title: "Lost another rank", Phrase: "lost its connection to another rank",
-		Advice:      "The rank that left first is at fault. Look for one that exited early or was killed.",
-		pattern:     `(?i)\b(gloo|NCCL|c10d|TCPStore)\b.*(closed by peer|reset by peer|broken pipe|connection refused|remote process exited)|ncclRemoteError|DistNetworkError|RendezvousC(onnection|losed)Error|SignalException: Process \d+ got signal`,
+		Advice: "The rank that left first is at fault. Look for one that exited early or was killed.",
+		pattern: `(?i)\b(gloo|NCCL|c10d|TCPStore)\b.*(closed by peer|reset by peer|broken pipe|connection refused|remote process exited)|ncclRemoteError|DistNetworkError|RendezvousC(onnection|losed)Error|SignalException: Process \d+ got signal|` +
+			`Forcefully terminating all other processes|JAX distributed service detected fatal errors`, trailer: 8,
 		isSecondary: true,
 	},
 	{
@@ -177,7 +190,7 @@ var builtin = []Signature{
 	{
 		Name: "disk_full", Title: "Disk full", Phrase: "wrote to a full disk",
 		Advice:  "Free some space, or write to another file system. Temporary files go to $TMPDIR.",
-		pattern: `No space left on device`,
+		pattern: `No space left on device|inline_container\.cc.*(unexpected pos|file write failed)`,
 	},
 	{
 		Name: "file_system_error", Title: "File system error", Phrase: "had a file system error",
@@ -212,7 +225,7 @@ var builtin = []Signature{
 	{
 		Name: "step_refused", Title: "Step could not start", Phrase: "could not start a step",
 		Advice:  "Correct the options of srun. A step cannot use more than its job was allocated.",
-		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open)|unrecognized option|invalid option|fatal: )`, trailer: 1,
+		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open|--|.* (must|requires?|cannot) )|unrecognized option|invalid option|fatal: )`, trailer: 1,
 	},
 	{
 		Name: "mpi_slots", Title: "Too few MPI slots", Phrase: "asked mpirun for more processes than the job has tasks",
@@ -250,14 +263,10 @@ var builtin = []Signature{
 	},
 	{
 		Name: PythonException, Title: "Python exception", Phrase: "raised a Python exception",
-		Advice: "Look at the last frames of the traceback.",
+		Advice: "Correct the error that it reports.",
 	},
 	{
-		Name: LaunchFailed, Title: "Task could not start", Phrase: "could not be started",
-		Advice: "Correct what the message names, or ask an administrator.",
-	},
-	{
-		Name: "killed", Title: "Killed by SIGKILL", Phrase: "had a command killed by SIGKILL",
+		Name: killed, Title: "Killed by SIGKILL", Phrase: "had a command killed by SIGKILL",
 		Advice:  "No limit of the job was reached. Look for a program that sends the signal, such as timeout or a launcher.",
 		pattern: `(^|: +\d+ )Killed\b`, statuses: []uint32{128 + sigKill}, needsStatus: true,
 	},
@@ -275,6 +284,11 @@ var builtin = []Signature{
 		"Raise ulimit -t. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
 	crash(sigXFsz, "file_size_limit", "File size limit", "exceeded its limit on the size of a file", "File size limit exceeded",
 		"Raise ulimit -f. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
+	{
+		Name: ProgramError, Title: "Error of the program", Phrase: "reported an error",
+		Advice:  "Correct the error that it reports.",
+		pattern: `(?i:^(\S+: )?(error|fatal|panic)\b)|^[\w.]*(Error|Exception)\b.*:|\b(ERROR|FATAL|CRITICAL)\b|^F\d{4} `,
+	},
 }
 
 // SiteSignature is a [[failure_signature]] of cluster.toml. Those of a site are tried before the built-in ones.

@@ -32,7 +32,6 @@ func (a *runner) examineScript(e *shepherd.Exit, timedOut bool) []byte {
 	}
 	p := postmortem.Process{EndedAt: e.Time()}
 	p.IsScript = true
-	p.IsShared = launch.SharesOutput(cfg.Node, l, &request.Batch)
 	p.Exit = failure.Exit{Code: e.Status, Signal: uint8(e.Signal), IsStopped: timedOut}
 	stdout, stderr := launch.OutputPaths(cfg.Node, l, &request.Batch)
 	p.AddFile(stdout, e.OutputFrom.Stdout, postmortem.MaxTailBytes, false)

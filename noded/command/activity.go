@@ -28,6 +28,7 @@ func (x *Executor) prepareActivity(ctx context.Context, id *pb.Attempt) commandF
 	}
 	activity := &api.NodeActivity{Activity: activityOf(&a), Transfer: a.Hooks.Progress(), Usage: x.Usage.Recent(a.Key)}
 	activity.Wait = x.Attempts.Steps.FindWait(a.Key)
+	activity.Failures = x.Attempts.Steps.Failures(a.Key)
 	return func(resp *pb.NodeCommandResult) error {
 		if activity.Activity == api.ActivityRunning && a.Tracker != nil {
 			pids, _ := a.Tracker.PIDs() // fails once the attempt has ended, and the rest is still true

@@ -134,6 +134,7 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 func (r *Runner) Forget(attempt shepherd.Key) {
 	r.Kill(attempt, nil)
 	delete(r.killed, attempt)
+	delete(r.failures, attempt)
 	delete(r.lostShepherd, attempt)
 	for _, st := range r.steps.byAttempt(attempt) {
 		go st.unlessResumed(collectTimeout, st.events.close)

@@ -3,6 +3,7 @@ package steps
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"syscall"
@@ -15,6 +16,7 @@ import (
 	"muster/job/failure"
 	"muster/noded/data/postmortem"
 	"muster/noded/shepherd"
+	"muster/slurm/env"
 )
 
 // taskEnd is what the examination of a failed task needs.
@@ -26,7 +28,7 @@ type taskEnd struct {
 
 	exit       *api.TaskExit
 	outputFrom shepherd.Offsets
-	finding    job.Finding // set if it could not be launched
+	finding    job.Finding // set if an error of Muster's own has made it fail
 }
 
 // noteEnd records when and why a task has ended. It runs on the event loop.
@@ -86,9 +88,73 @@ func (st *step) tailBytes() int64 {
 	return min(max(perStep/int64(max(len(st.nodeGrant.Tasks), 1)), atLeast), postmortem.MaxTailBytes)
 }
 
-// findFirstFailure examines the tasks of a step that has ended on this node. It returns nil if none has failed.
-func (st *step) findFirstFailure(ctx context.Context) *job.Failure {
-	failed := slices.DeleteFunc(slices.Clone(st.tasks), func(t *task) bool {
+// earlyExamination is how long after its failure a task is examined, if other tasks of its step are still running.
+const earlyExamination = 2 * time.Second
+
+// awaitTasks runs the tasks until all have ended. Meanwhile it publishes the first failure among them.
+func (st *step) awaitTasks(ctx context.Context) {
+	ended := make(chan *task)
+	for _, t := range st.tasks {
+		go func() {
+			st.guard(ctx, func() { t.run(ctx) })
+			ended <- t
+		}()
+	}
+	var first *job.Failure
+	var unexamined []*task
+	var due <-chan time.Time
+	for running := len(st.tasks); running > 0; {
+		select {
+		case t := <-ended:
+			running--
+			unexamined = append(unexamined, t)
+			if due == nil && running > 0 {
+				due = time.After(earlyExamination)
+			}
+		case <-due:
+			first = job.FirstFailure(first, st.findFirstFailure(ctx, unexamined))
+			st.publishFailure(ctx, first)
+			unexamined, due = nil, nil
+		}
+	}
+}
+
+// publishFailure keeps a failure for Runner.Failures, beyond the end of the step on this node. f may be nil.
+func (st *step) publishFailure(ctx context.Context, f *job.Failure) {
+	if f == nil || st.grant.Tasks < 2 {
+		return
+	}
+	r := st.runner
+	r.host.Post(ctx, func() {
+		if _, err := r.host.Job(st.attemptKey(), st.grant.UID); err != nil { // the attempt is over
+			return
+		}
+		list := slices.DeleteFunc(slices.Clone(r.failures[st.attemptKey()]), func(s api.StepFailure) bool { return s.Step == st.grant.Step })
+		list = append(list, api.StepFailure{Step: st.grant.Step, First: *f})
+		r.failures[st.attemptKey()] = list[max(len(list)-api.MaxStepFailures, 0):]
+	})
+}
+
+// Failures returns the latest failures of an attempt's tasks on this node, whose steps may still run. The result is
+// immutable.
+func (r *Runner) Failures(attempt shepherd.Key) []api.StepFailure { return r.failures[attempt] }
+
+// setupFailure describes a step that this node could not prepare.
+func (st *step) setupFailure(err error) *job.Failure {
+	return &job.Failure{
+		Task: st.start.TaskOffset + st.nodeGrant.Tasks[0], Node: st.runner.cfg.Node, ExitCode: 1,
+		At: job.Time(st.runner.cfg.LeaderNow().UnixMilli()), Finding: errorFinding(failure.LaunchFailed, err),
+	}
+}
+
+// errorFinding describes an error of Muster's own.
+func errorFinding(signature string, err error) job.Finding {
+	return job.Finding{Signature: signature, Line: err.Error()}.Bounded()
+}
+
+// findFirstFailure examines tasks that have ended. It returns nil if none has failed.
+func (st *step) findFirstFailure(ctx context.Context, ended []*task) *job.Failure {
+	failed := slices.DeleteFunc(slices.Clone(ended), func(t *task) bool {
 		return t.end.exit == nil || t.end.exit.Status == 0 && t.end.exit.Signal == 0
 	})
 	if len(failed) == 0 || !st.isWorkload() {
@@ -130,8 +196,10 @@ func (t *task) describeEnd() postmortem.Process {
 	if t.err == nil {
 		p.AddFile(t.spec.Stderr, t.end.outputFrom.Stderr, maxBytes, true)
 	}
-	errorFile := func(t *task) string { return cmp.Or(t.spec.Stderr, t.spec.Stdout) }
-	p.IsShared = slices.ContainsFunc(t.step.tasks, func(other *task) bool { return other != t && errorFile(other) == errorFile(t) })
+	if pattern := cmp.Or(t.step.start.Stderr, t.step.start.Stdout); pattern != "" && t.err == nil {
+		hasPeers := len(t.step.tasks) > 1 || t.step.grant.Tasks > 1 && !env.PatternHas(pattern, "nN")
+		p.IsShared = hasPeers && !env.PatternHas(pattern, "t") || !env.PatternNamesJob(pattern)
+	}
 	return p
 }
 
@@ -164,10 +232,13 @@ func (t *task) newFailure(finding job.Finding) *job.Failure {
 
 // readTail returns the end of the stream from its spool file, or false if there is none. o may be nil.
 func (o *output) readTail(maxBytes int64, endedAt time.Time) (failure.Stream, bool) {
-	if o == nil || o.direct || o.end == 0 {
+	if o == nil {
 		return failure.Stream{}, false
 	}
 	f, err := os.Open(o.path + spoolSuffix)
+	if errors.Is(err, os.ErrNotExist) { // nothing was written, or spooling was abandoned
+		return failure.Stream{}, false
+	}
 	var info os.FileInfo
 	if err == nil {
 		defer f.Close()
@@ -175,10 +246,10 @@ func (o *output) readTail(maxBytes int64, endedAt time.Time) (failure.Stream, bo
 	}
 	var stream failure.Stream
 	if err == nil {
-		stream, err = postmortem.ReadTail(f, 0, int64(o.end), maxBytes, endedAt.Sub(info.ModTime()))
+		stream, err = postmortem.ReadTail(f, 0, info.Size(), maxBytes, endedAt.Sub(info.ModTime()))
 	}
 	if err != nil {
 		o.task.step.runner.cfg.Log.Warn("failed to read the output of a failed task", "task", o.task.key.String(), "err", err)
 	}
-	return stream, err == nil
+	return stream, err == nil && len(stream.Tail) > 0
 }

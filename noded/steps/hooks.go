@@ -2,8 +2,10 @@ package steps
 
 import (
 	"context"
+	"slices"
 
 	"muster/api"
+	"muster/job/failure"
 	"muster/noded/hook"
 	"muster/noded/host/procs"
 	"muster/noded/shepherd"
@@ -81,6 +83,7 @@ func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 	st.writeStderr(ErrorLine(err))
 	if last.Status == 0 && last.Signal == 0 {
 		last.Status = 1
+		st.tasks[slices.Index(st.nodeGrant.Tasks, last.Task)].end.finding = errorFinding(failure.TeardownFailed, err)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/internal/panics"
 	"muster/job"
@@ -123,8 +124,9 @@ type Runner struct {
 	waiting map[*step]chan error                // steps that arrived before their job
 
 	// By attempt, until Forget.
-	killed       map[shepherd.Key]map[uint32]bool // IDs of the steps that were killed singly
-	lostShepherd map[shepherd.Key]bool            // an earlier shepherd may have run tasks
+	failures     map[shepherd.Key][]api.StepFailure // by attempt
+	killed       map[shepherd.Key]map[uint32]bool   // IDs of the steps that were killed singly
+	lostShepherd map[shepherd.Key]bool              // an earlier shepherd may have run tasks
 
 	// Safe for concurrent use.
 	steps        *stepTable // running steps
@@ -140,7 +142,8 @@ type Runner struct {
 func New(cfg Config, host Host) *Runner {
 	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan processResult{},
 		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, steps: newStepTable(),
-		killed: map[shepherd.Key]map[uint32]bool{}, lostShepherd: map[shepherd.Key]bool{},
+		failures: map[shepherd.Key][]api.StepFailure{},
+		killed:   map[shepherd.Key]map[uint32]bool{}, lostShepherd: map[shepherd.Key]bool{},
 		taskQuota: newQuota("tasks", taskCapacity()), memoryQuota: newQuota("bytes of environments, arguments and sattach buffers", memoryCapacity)}
 	r.helperBudget.Store(helperBudgetBytes)
 	r.inputBudget.Store(inputBudget)

@@ -112,7 +112,7 @@ func (st *step) run(daemonCtx context.Context) {
 			st.cgroup.Remove()
 		}
 		st.removeFiles()
-		st.send(&api.StepEvent{Lost: err.Error()})
+		st.send(&api.StepEvent{Lost: err.Error(), Failure: st.setupFailure(err)})
 		r.host.Post(daemonCtx, func() { r.host.LaunchFailed(st.job.Launch) })
 		return
 	}
@@ -131,11 +131,7 @@ func (st *step) run(daemonCtx context.Context) {
 	if st.start.OOMKillStep && st.cgroup != nil {
 		go st.guard(daemonCtx, func() { st.killOnOOM(ctx) })
 	}
-	var running sync.WaitGroup
-	for _, t := range st.tasks {
-		running.Go(func() { st.guard(daemonCtx, func() { t.run(daemonCtx) }) })
-	}
-	running.Wait()
+	st.awaitTasks(daemonCtx)
 	if daemonCtx.Err() != nil {
 		st.close()
 		return
@@ -147,7 +143,8 @@ func (st *step) run(daemonCtx context.Context) {
 	st.x11.stop()
 	st.killLeftovers(daemonCtx)
 	st.drain()
-	st.failure = st.findFirstFailure(daemonCtx)
+	st.failure = st.findFirstFailure(daemonCtx, st.tasks)
+	st.publishFailure(daemonCtx, st.failure)
 	r.host.Post(daemonCtx, func() { r.host.TasksEnded(daemonCtx, st.attemptKey()) })
 }
 

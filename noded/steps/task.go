@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/job"
+	"muster/job/failure"
 	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
@@ -203,7 +204,7 @@ func (t *task) handleFailure(ctx context.Context, f *shepherd.Failure) {
 	t.end.exit = exit
 	t.end.finding = launchFinding(f)
 	if !reachedShepherd { // the task's program is not to blame
-		t.end.finding = launchFinding(&shepherd.Failure{Fault: shepherd.FaultNode, Text: t.step.setupErr.Error()})
+		t.end.finding = errorFinding(failure.LaunchFailed, t.step.setupErr)
 	}
 	if t.end.at.IsZero() { // the event did not come from the shepherd
 		t.end.at = time.Now()

@@ -2,6 +2,7 @@ package env
 
 import (
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -134,4 +135,17 @@ func appendPadded(b []byte, n uint64, width int) []byte {
 		b = append(b, '0')
 	}
 	return append(b, s...)
+}
+
+// PatternHas reports whether a file name pattern has a % sequence with any of the letters.
+func PatternHas(pattern, letters string) bool {
+	sequences := strings.Split(strings.ReplaceAll(pattern, "%%", ""), "%")[1:]
+	return !strings.Contains(pattern, "\\") && slices.ContainsFunc(sequences, func(s string) bool {
+		return strings.IndexAny(strings.TrimLeft(s, "0123456789"), letters) == 0
+	})
+}
+
+// PatternNamesJob reports whether a pattern gives each job and array task a file of its own.
+func PatternNamesJob(pattern string) bool {
+	return PatternHas(pattern, "jJS") || PatternHas(pattern, "A") && PatternHas(pattern, "a")
 }

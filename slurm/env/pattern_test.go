@@ -38,3 +38,11 @@ func FuzzExpandPattern(f *testing.F) {
 		ExpandPattern(pattern, &PatternValues{Job: 1})
 	})
 }
+
+func TestPatternNamesJob(t *testing.T) {
+	for pattern, want := range map[string]bool{"%x-%5j.out": true, "%A_%a": true, "%A.log": false, "%x.log": false, "%%j": false, `\%j`: false, "a%": false} {
+		if got := PatternNamesJob(pattern); got != want {
+			t.Errorf("%s: got %t", pattern, got)
+		}
+	}
+}

@@ -123,12 +123,3 @@ func markListed(seen map[job.ID]*taskset.Set, j *job.Job) bool {
 	seen[j.ID] = taskset.Union(old, tasks)
 	return false
 }
-
-// explainJob serves muster why.
-func explainJob(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, error) {
-	reply, err := readmodel.Why(ctx, core, r, &q.Job)
-	if err != nil {
-		return nil, err
-	}
-	return reply, nil
-}

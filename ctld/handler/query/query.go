@@ -9,6 +9,7 @@ package query
 import (
 	"muster/api"
 	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 )
 
 // Methods returns the read-only RPCs. Any controller serves them from its own snapshot, except
@@ -26,7 +27,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodConfig, showConfig),
 		service.Stream(api.MethodAccounting, listAccounting),
 		service.Unary(api.MethodStats, getStats),
-		service.Unary(api.MethodWhy, explainJob),
+		service.Unary(api.MethodWhy, readmodel.Why),
 		service.Unary(api.MethodConfigHistory, listConfigHistory),
 		service.Stream(api.MethodAccountingList, listAccountingRecords),
 		service.Unary(api.MethodCrontab, getCrontab),

@@ -9,9 +9,9 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/job/failure"
 	"muster/partition/placement"
 	"muster/slurm/opt"
 	"muster/state"
@@ -244,25 +244,11 @@ func endStep(ctx context.Context, core service.Core, r *service.Request, req *ap
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
 		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededNodes: req.SucceededNodes,
-		Failure: checkedFailure(snap, j, req.Failure)}
+		Failure: readmodel.CheckedFailure(snap, req.Failure)}
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return nil, err
 	}
 	return &api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)}, nil
-}
-
-// checkedFailure returns the failure that a user has reported, without any text of theirs that other users would see.
-// f may be nil.
-func checkedFailure(snap *state.Snapshot, j *job.Job, f *job.Failure) *job.Failure {
-	if f == nil || j.Alloc == nil {
-		return nil
-	}
-	f = f.Bounded()
-	if snap.NodeByName(f.Node) == nil {
-		f.Node = ""
-	}
-	failure.DropUnknown(&f.Finding, snap.Cluster().FailureSignatures)
-	return f
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the

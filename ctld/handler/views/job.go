@@ -153,7 +153,7 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
 	q := record.Request
 	details := v1.JobDetails{
 		Command: q.Batch.Command, WorkDir: q.Batch.WorkDir,
-		Stdout: outputPath(record, format.StdoutPath, expand), Stderr: outputPath(record, format.StderrPath, expand),
+		Stdout: readmodel.OutputPath(record, format.StdoutPath, expand), Stderr: readmodel.OutputPath(record, format.StderrPath, expand),
 		QOS: record.QOS, GRES: gres.Spec(record.Requested.GRES).String(), Constraint: q.Placement.Constraint,
 		Dependency: record.Deps, Reservation: record.Reservation, Licenses: q.Licenses, Comment: q.Comment,
 	}
@@ -198,7 +198,7 @@ func describeArray(tasks []*job.Job, summarizer *jobSummarizer) *v1.JobArray {
 		counts[j.State] += j.TaskCount()
 	}
 	array := &v1.JobArray{Failures: []v1.JobArrayFailure{}}
-	for _, group := range why.GroupFailures(tasks) {
+	for _, group := range why.GroupFailures(tasks, readmodel.MayQuoteOutput(summarizer.snap, summarizer.request, tasks[0])) {
 		failure := v1.JobArrayFailure{
 			Cause: group.Cause, Title: group.Title, Count: int(group.Count), Indexes: group.Indexes, Example: group.Example,
 			Nodes: []v1.JobArrayNodeFailure{}, MoreNodes: int(group.MoreNodes),

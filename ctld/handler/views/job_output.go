@@ -2,7 +2,6 @@ package views
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -13,32 +12,11 @@ import (
 	"muster/api/pb"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/service"
-	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/read/readmodel"
 	"muster/internal/english"
 	"muster/internal/termfilter"
 	"muster/job"
-	"muster/partition"
-	"muster/state"
 )
-
-// maxOutputNodes bounds the nodes that one request tries to read a file on.
-const maxOutputNodes = 3
-
-// outputPath returns the path of an output file as the job's node computes it.
-func outputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, expand bool) string {
-	onNode := *record
-	onNode.BatchHost, _, _ = strings.Cut(record.BatchHost, ".")
-	return path(&onNode, expand)
-}
-
-// outputIdentity returns a request with the identity that a caller reads a job's output with. The job's owner chooses
-// the path, so root gets only the owner's rights.
-func outputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
-	if caller.UID != 0 {
-		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID}
-	}
-	return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID, IsRootsOwn: owner.UID == 0}
-}
 
 // checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
 const checkedBytes = 256
@@ -120,12 +98,12 @@ func searchJobOutput(ctx context.Context, core service.Core, r *service.Request,
 
 // send completes a request for a file and sends it. The status of the result is OK or MISSING.
 func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.OutputRequest) (*pb.OutputChunk, error) {
-	identity := outputIdentity(&o.request.Caller, o.latest().Owner)
+	identity := readmodel.OutputIdentity(&o.request.Caller, o.latest().Owner)
 	request.Uid = identity.Uid
 	request.Gid = identity.Gid
 	request.IsRootsOwn = identity.IsRootsOwn
 	request.Path = []byte(file.path)
-	chunk, err := readOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)
+	chunk, err := readmodel.ReadOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)
 	if err != nil {
 		return nil, err
 	}
@@ -152,60 +130,6 @@ func lastStartedAttempt(attempts []*job.Job) *job.Job {
 		}
 	}
 	return attempts[len(attempts)-1]
-}
-
-// readOnAnyNode reads a file on the node of a job that wrote it. If that fails, it tries other nodes,
-// which may share the file system.
-func readOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, writer string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
-	var cause error
-	if isResponsive(snap.NodeByName(writer)) {
-		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, writer)
-		if err == nil {
-			return chunk, nil
-		}
-		cause = err
-	}
-	for _, node := range fallbackNodes(snap, record, writer) {
-		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, node)
-		if err == nil && chunk.Status != pb.OutputChunk_STATUS_MISSING {
-			return chunk, nil
-		}
-	}
-	if rejection, ok := errors.AsType[*api.Error](cause); ok && rejection.Kind == api.ErrUnavailable {
-		return nil, cause // httprpc retries, in case the leader has changed
-	}
-	failure := &api.Error{Kind: api.ErrBusy, Text: fmt.Sprintf("cannot read %s on node %s or on another node", english.Printable(string(request.Path)), writer)}
-	failure.Hint = "the node is not responding; retry later"
-	if cause != nil {
-		failure.Hint = cause.Error()
-	}
-	return nil, failure
-}
-
-func isResponsive(n *partition.Node) bool {
-	return n != nil && !n.IsOff() && n.Flags&partition.NodeNotResponding == 0
-}
-
-// fallbackNodes returns a few other nodes of the job or, after these, of its partition.
-func fallbackNodes(snap *state.Snapshot, record *api.JobRecord, writer string) []string {
-	var candidates []job.NodeID
-	for i := range record.Alloc.Nodes {
-		candidates = append(candidates, record.Alloc.Nodes[i].Node)
-	}
-	if p := snap.Partition(record.Partition); p != nil {
-		candidates = append(candidates, p.Nodes...)
-	}
-	var names []string
-	for _, id := range candidates {
-		n := snap.Node(id)
-		if n != nil && n.IsReady() && n.Name != writer && !slices.Contains(names, n.Name) {
-			names = append(names, n.Name)
-		}
-		if len(names) == maxOutputNodes-1 {
-			break
-		}
-	}
-	return names
 }
 
 // fillOutput copies the part of a chunk from start, or its end if start is negative, to output. A text

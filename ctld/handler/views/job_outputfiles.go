@@ -196,9 +196,9 @@ func writesFiles(s job.Step) bool {
 
 func scriptSet(record *api.JobRecord, stream string) *outputSet {
 	hasStarted := record.BatchHost != ""
-	file := outputFile{path: outputPath(record, format.StdoutPath, hasStarted), node: record.BatchHost, record: record}
+	file := outputFile{path: readmodel.OutputPath(record, format.StdoutPath, hasStarted), node: record.BatchHost, record: record}
 	if stream == "stderr" {
-		file.path = cmp.Or(outputPath(record, format.StderrPath, hasStarted), file.path)
+		file.path = cmp.Or(readmodel.OutputPath(record, format.StderrPath, hasStarted), file.path)
 	}
 	return &outputSet{name: stream, count: 1, locate: func(int) outputFile { return file }}
 }
@@ -306,7 +306,7 @@ var fileStatuses = map[pb.OutputChunk_Status]string{
 // file system, and then the nodes of the files that this node lacks.
 func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1.JobOutputFile) {
 	newRequest := func(files []*v1.JobOutputFile) *pb.OutputRequest {
-		request := outputIdentity(&o.request.Caller, o.latest().Owner)
+		request := readmodel.OutputIdentity(&o.request.Caller, o.latest().Owner)
 		for _, file := range files {
 			request.Stat = append(request.Stat, []byte(file.Path))
 		}
@@ -331,8 +331,8 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 		all = append(all, &files[i])
 	}
 	first := files[0].Node
-	if !isResponsive(o.snap.NodeByName(first)) {
-		first = append(fallbackNodes(o.snap, record, first), first)[0]
+	if !readmodel.IsResponsive(o.snap.NodeByName(first)) {
+		first = append(readmodel.FallbackNodes(o.snap, record, first), first)[0]
 	}
 	chunk, _ := nodecmd.ReadOutput(newRequest(all)).Send(ctx, o.core, first) // a failure leaves the files unknown
 	fill(all, chunk, first)
@@ -340,7 +340,7 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 	byNode := map[string][]*v1.JobOutputFile{}
 	for _, file := range all {
 		hasRoom := len(byNode) < maxStatNodes || byNode[file.Node] != nil
-		if file.Status == v1.FileUnknown && file.Node != first && hasRoom && isResponsive(o.snap.NodeByName(file.Node)) {
+		if file.Status == v1.FileUnknown && file.Node != first && hasRoom && readmodel.IsResponsive(o.snap.NodeByName(file.Node)) {
 			byNode[file.Node] = append(byNode[file.Node], file)
 		}
 	}

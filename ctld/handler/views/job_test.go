@@ -76,7 +76,7 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 		q := v1.JobPageQuery{ID: id}
 		errs := make([]error, 6)
 		_, errs[0] = describeJobPage(t.Context(), c, jobPageRequest(uid), &q)
-		_, errs[1] = newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &q)
+		_, errs[1] = newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: q})
 		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &v1.JobTelemetryQuery{JobPageQuery: q})
 		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Limit: 100})
 		_, errs[4] = listJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputFilesQuery{JobPageQuery: q})
@@ -95,7 +95,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	c := newJobPageCore(t, "usage")
 	q := &v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}
 	for uid, seesUsage := range map[uint32]bool{0: true, 1000: true, 1001: false} {
-		got, err := newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), q)
+		got, err := newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: *q})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	}
 	r := jobPageRequest(1000)
 	r.OnFollower = true
-	if _, err := newJobExplainer().explain(t.Context(), c, r, q); !errors.Is(err, service.ErrNeedsLeader) {
+	if _, err := newJobExplainer().explain(t.Context(), c, r, &v1.JobWhyQuery{JobPageQuery: *q}); !errors.Is(err, service.ErrNeedsLeader) {
 		t.Errorf("on a follower: got %v", err)
 	}
 }
@@ -210,7 +210,7 @@ func TestJobWhy_SharesCycles(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 100 {
 		wg.Go(func() {
-			got, err := explainer.explain(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: id.String()})
+			got, err := explainer.explain(t.Context(), c, jobPageRequest(1000), &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}})
 			if err != nil || got.JobsAhead != 7 {
 				t.Errorf("got %+v, %v", got, err)
 			}

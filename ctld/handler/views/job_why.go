@@ -101,12 +101,12 @@ func (e *jobExplainer) awaitTurn(ctx context.Context) error {
 	}
 }
 
-func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *service.Request, q *v1.JobPageQuery) (*v1.JobWhy, error) {
+func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *service.Request, q *v1.JobWhyQuery) (*v1.JobWhy, error) {
 	ref, err := slurm.ParseOneJobRef(q.ID)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := readmodel.Why(ctx, rationedCore{core, e}, r, &ref)
+	reply, err := readmodel.Why(ctx, rationedCore{core, e}, r, &api.WhyRequest{Job: ref, Zone: q.Zone})
 	if err != nil {
 		return nil, err
 	}

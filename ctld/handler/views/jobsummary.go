@@ -67,7 +67,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	}
 	switch {
 	case j.HasOutcome():
-		summary.Cause, summary.ReasonText = why.CauseOf(j)
+		summary.Cause, summary.ReasonText = why.CauseOf(j, readmodel.MayQuoteOutput(s.snap, s.request, j))
 	case j.State != job.Pending:
 	case s.records.Reason(j) == job.ReasonJobLaunchFailure:
 		summary.Reason = job.ReasonJobLaunchFailure.String()

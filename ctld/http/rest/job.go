@@ -31,7 +31,7 @@ func registerJob(spec huma.API) {
 		OperationID: "getJob", Path: "/jobs/{id}", Summary: "Describe a live or finished job",
 	})
 	registerView(spec, v1.MethodJobWhy, huma.Operation{
-		OperationID: "explainJob", Path: "/jobs/{id}/why", Summary: "Explain why a job is pending",
+		OperationID: "explainJob", Path: "/jobs/{id}/why", Summary: "Explain why a job waits, is slow, or has failed",
 		Description: "An explanation costs a scheduling cycle, so do not poll it. The status is 429 if too many are requested.",
 	})
 	registerView(spec, v1.MethodJobTelemetry, huma.Operation{

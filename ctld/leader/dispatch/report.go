@@ -103,6 +103,10 @@ func (s *Session) proposeReport(r *pb.Report) {
 		s.proposeHealth(true) // a fault that explains the failure must be applied first
 	}
 	report := toStateReport(s.name, s.hello.BootId, r)
+	if f := report.Failure; f != nil && f.Finding.Line != "" {
+		snap := s.d.cfg.Core.Snapshot()
+		f.Finding.IsShared = sharesErrorFile(snap, snap.Job(report.Job))
+	}
 	err := s.submit(report, func(res state.Result, _ uint64, err error) { s.reportDone(r, res, err) })
 	if err != nil {
 		s.reportDone(r, state.Result{}, err)

@@ -283,7 +283,7 @@ func Transfer(id job.ID, attempt uint32) Command[*api.Transfer] {
 
 // Activity returns what an attempt is doing on the node. A node that does not have it yet is launching it.
 func Activity(id job.ID, attempt uint32) Command[api.NodeActivity] {
-	const maxBytes = 8 << 10
+	const maxBytes = 32 << 10
 	return Command[api.NodeActivity]{
 		Message: &pb.NodeCommand{Command: &pb.NodeCommand_Activity{Activity: &pb.Attempt{Job: uint32(id), Attempt: attempt}}},
 		timeout: displayTimeout,

@@ -3,6 +3,7 @@ package readmodel
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"muster/api"
@@ -20,21 +21,21 @@ const (
 	maxNameBytes   = 200
 )
 
-// fillActivity describes what a job that holds nodes is doing. It asks a few of them, so it returns
-// service.ErrNeedsLeader on a follower.
-func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.WhyReply, j *job.Job) error {
+// fillActivity describes what a job that holds nodes is doing, and returns the failures of its tasks. It asks a few of
+// the nodes, so it returns service.ErrNeedsLeader on a follower.
+func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.WhyReply, j *job.Job) (failures []api.StepFailure, err error) {
 	a := v.activityInState(j)
 	if a == nil {
-		return nil
+		return nil, nil
 	}
 	reply.Activity = a
 	reply.Now = v.core.Now()
 	isStaging := a.Activity == api.ActivityStagingIn || a.Activity == api.ActivityStagingOut
 	if !isStaging && a.Activity != api.ActivityRunning {
-		return nil
+		return nil, nil
 	}
 	if r.OnFollower {
-		return service.ErrNeedsLeader
+		return nil, service.ErrNeedsLeader
 	}
 
 	staging := map[string]bool{}
@@ -52,12 +53,16 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 	usage.Nodes, a.Unreachable = askNodes(ctx, v.core, j, asked)
 	for i := range usage.Nodes {
 		a.Wait = cmp.Or(a.Wait, usage.Nodes[i].Wait)
+		for _, f := range usage.Nodes[i].Failures {
+			failures = append(failures, api.StepFailure{Step: f.Step, First: *CheckedFailure(v.snap, &f.First)})
+		}
+		usage.Nodes[i].Failures = nil
 		if t := usage.Nodes[i].Transfer; t != nil && reply.Staging != nil {
 			reply.Staging.Transfers = append(reply.Staging.Transfers, *t)
 		}
 	}
 	if a.Activity == api.ActivityStagingOut {
-		return nil
+		return nil, nil
 	}
 
 	// The job is as far as the node that lags most.
@@ -72,7 +77,7 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 	case a.Activity == api.ActivityRunning && r.Visibility(v.snap, "usage").CanSeeJob(j):
 		a.Usage = usage
 	}
-	return nil
+	return failures, nil
 }
 
 // activityInState returns what the replicated state says that a job is doing, or nil if it is doing nothing.
@@ -141,8 +146,8 @@ func imageInUse(j *job.Job) (image string, since job.Time) {
 	return image, j.Times.Start
 }
 
-// survey sums the heartbeats of a job's nodes. It also returns the nodes that stand out: stragglers, and those with the
-// least and the most busy GPUs and with the lowest clock.
+// survey sums the heartbeats of a job's nodes. It also returns the nodes that stand out: those whose tasks failed
+// first, stragglers, and those with the least and the most busy GPUs and with the lowest clock.
 func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, outliers []*job.Share) {
 	type measured struct {
 		share          *job.Share
@@ -151,6 +156,8 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 	usage = &api.WhyUsage{NodeCount: uint32(len(shares))}
 	var nodes []measured
 	var idle, slow []string
+	failedAt := map[*job.Share]job.Time{}
+	oldestStep := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID != job.BatchStep && s.ID != job.ExternStep })
 	for _, s := range shares {
 		usage.GPUs += s.GPUs()
 		if j.Alloc.IsStraggler(s.Node) {
@@ -160,6 +167,9 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 		var load *api.JobLoad
 		if node := v.nodeLoad(s.Name); node != nil {
 			load = node.Find(j.ID, j.Attempt.Number)
+		}
+		if load != nil && oldestStep >= 0 && load.FailedAt >= j.Attempt.Steps[oldestStep].Start {
+			failedAt[s] = load.FailedAt
 		}
 		if load == nil || load.GPUs.Measured == 0 {
 			continue
@@ -173,6 +183,7 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 	}
 	usage.IdleNodes = hostlist.Compress(idle)
 	usage.Stragglers = hostlist.Compress(slow)
+	outliers = append(slices.SortedFunc(maps.Keys(failedAt), func(a, b *job.Share) int { return cmp.Compare(failedAt[a], failedAt[b]) }), outliers...)
 	outliers = outliers[:min(len(outliers), maxAskedNodes/4)]
 	if len(nodes) > 0 {
 		byPercent := func(a, b measured) int { return cmp.Compare(a.percent, b.percent) }

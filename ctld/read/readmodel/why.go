@@ -18,8 +18,10 @@ import (
 
 // Why explains a job in any state and of any age, within what the caller may see. For a job that is pending, or waits
 // for nodes while it runs, it calls core.Explain.
-func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.JobRef) (*api.WhyReply, error) {
+func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, error) {
 	snap := core.Snapshot()
+	ref := &q.Job
+	zone := cmp.Or(q.Zone, snap.Cluster().TimeZone)
 	r.Index = snap.Index()
 	v := NewJobs(core, snap, api.JobPlanned)
 	vis := r.Visibility(snap, "jobs")
@@ -29,7 +31,13 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	}
 	j := unfinishedRecord(found)
 	if j == nil {
-		reply := v.explainEnded(r, found)
+		var final *job.Finding
+		if j := why.Decisive(found); why.WantsFinalException(j) && (j.Array.JobID == 0 || len(found) == 1) {
+			if final, err = v.finalException(ctx, r, j); err != nil {
+				return nil, err
+			}
+		}
+		reply := v.explainEnded(r, found, zone, final)
 		reply.Activity = v.activityInState(why.Decisive(found)) // it may still be completing
 		reply.Elastic = describeElastic(why.Decisive(found))
 		reply.Now = core.Now()
@@ -38,17 +46,20 @@ func Why(ctx context.Context, core service.Core, r *service.Request, ref *api.Jo
 	if v.isBehindNextTask(j) { // it waits with the rest of its array
 		j = snap.Job(j.ID)
 	}
-	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Endpoint: Endpoint(snap, j)}
-	if reply.FailedTasks, err = v.failedTasks(ctx, ref, j, vis); err != nil {
-		return nil, err
-	}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: zone, Endpoint: Endpoint(snap, j)}
+	unfinished := &why.Unfinished{Job: snap.WithSteps(j)}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
-		if err := v.fillActivity(ctx, r, &reply, j); err != nil {
+		if unfinished.Failures, err = v.fillActivity(ctx, r, &reply, j); err != nil {
 			return nil, err
 		}
+	}
+	if err := v.fillTrouble(ctx, r, &reply, ref, unfinished); err != nil {
+		return nil, err
+	}
+	if j.State != job.Pending {
 		reply.Standing = v.Standing(j)
 		if reply.Standing != nil {
 			reply.Now = core.Now()

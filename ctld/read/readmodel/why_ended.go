@@ -54,26 +54,34 @@ func unfinishedRecord(found []*job.Job) *job.Job {
 	return nil
 }
 
-// explainEnd explains an attempt that has ended. Only the owner and root see its output, because a controller cannot
-// tell who else may read the file.
-func explainEnd(snap *state.Snapshot, r *service.Request, j *job.Job) *why.Summary {
-	reader := &why.Reader{
-		JobID: displayID(j), Zone: snap.Cluster().TimeZone, Signatures: snap.Cluster().FailureSignatures,
-		MayReadOutput: r.AccessTo(snap, j.Owner.UID) == service.EnvironmentAccess,
-	}
+// newReader returns what the explanation of j needs to know about the caller, whose time zone is given.
+func newReader(snap *state.Snapshot, r *service.Request, j *job.Job, zone string) *why.Reader {
+	reader := &why.Reader{JobID: displayID(j), Zone: zone, Signatures: snap.Cluster().FailureSignatures, MayReadOutput: MayQuoteOutput(snap, r, j)}
 	if j.WasPreempted() {
 		reader.Preemptor = RedactStored(snap, r, fmt.Sprint("job ", j.Preemption.By))
 	}
-	return why.Ended(j, reader)
+	return reader
 }
 
-// failedTasks describes the failures so far of the unfinished array that ref names, if it names one.
-func (v *Jobs) failedTasks(ctx context.Context, ref *api.JobRef, j *job.Job, vis service.Visibility) ([]string, error) {
-	if ref.HasTask || j.Array.JobID != ref.ID {
-		return nil, nil
+// fillTrouble describes what has gone wrong with an unfinished job, and with the other tasks if ref names its array.
+func (v *Jobs) fillTrouble(ctx context.Context, r *service.Request, reply *api.WhyReply, ref *api.JobRef, u *why.Unfinished) error {
+	j := u.Job
+	attempts, err := v.Attempts(ctx, *ref, r.Visibility(v.snap, "jobs"))
+	if err != nil {
+		return err
 	}
-	attempts, err := v.Attempts(ctx, *ref, vis)
-	return why.DescribeFailures(LatestAttempts(attempts)), err
+	reader := newReader(v.snap, r, j, reply.Zone)
+	if !ref.HasTask && j.Array.JobID == ref.ID {
+		reply.FailedTasks = why.DescribeFailures(LatestAttempts(attempts), reader.MayReadOutput)
+	}
+	if a := reply.Activity; a != nil && a.Activity == api.ActivityRunning && a.Unreachable == "" {
+		if reader.FinalException, err = v.finalException(ctx, r, j); err != nil {
+			return err
+		}
+	}
+	u.Earlier = slices.DeleteFunc(attempts, func(old *job.Job) bool { return old.ID != j.ID || old.Attempt.Number >= j.Attempt.Number })
+	reply.Trouble = why.Trouble(u, reader)
+	return nil
 }
 
 // lateStepWait is how long after a job's end its steps may take to report how they ended.
@@ -119,23 +127,27 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 	if e.IsRedirected {
 		r.Caller = api.Caller{UID: math.MaxUint32, Unprivileged: true} // no user has this ID
 	}
-	return why.Format(v.explainEnded(r, records)), nil
+	reply := v.explainEnded(r, records, v.cluster.TimeZone, nil)
+	return why.Format(reply) + "Times are in " + cmp.Or(reply.Zone, "UTC") + ".\n", nil
 }
 
-// explainEnded explains a job whose records, one for each task or component, have all ended.
-func (v *Jobs) explainEnded(r *service.Request, records []*job.Job) *api.WhyReply {
+// explainEnded explains a job whose records, one for each task or component, have all ended. For final, see
+// why.Reader.FinalException.
+func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string, final *job.Finding) *api.WhyReply {
 	j := why.Decisive(records)
 	isArray := j.Array.JobID != 0 && len(records) > 1
 	if isArray {
-		j = cmp.Or(why.TypicalFailure(records), j)
+		j = cmp.Or(why.TypicalFailure(records, MayQuoteOutput(v.snap, r, j)), j)
 	}
+	reader := newReader(v.snap, r, j, zone)
+	reader.FinalException = final
 	reply := &api.WhyReply{
-		Job: displayID(j), State: j.State, Zone: v.cluster.TimeZone, Ended: explainEnd(v.snap, r, j),
+		Job: displayID(j), State: j.State, Zone: zone, Ended: why.Ended(j, reader),
 		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j),
 	}
 	if isArray {
 		reply.Job = j.Array.JobID.String()
-		reply.Ended = why.EndedArray(records, reply.Ended, r.Caller.UID == j.Owner.UID)
+		reply.Ended = why.EndedArray(records, reply.Ended, reader.MayReadOutput, r.Caller.UID == j.Owner.UID)
 	}
 	return reply
 }

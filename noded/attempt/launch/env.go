@@ -137,19 +137,6 @@ func ExpandPattern(node string, l *pb.Launch, pattern string) string {
 	return env.ExpandPattern(pattern, patternValues(node, l))
 }
 
-// SharesOutput reports whether other jobs are likely to write to the file with the errors of the batch script of l. Its
-// name is then the same for all tasks of an array, or for all jobs that append to it.
-func SharesOutput(node string, l *pb.Launch, batch *job.Batch) bool {
-	pattern := cmp.Or(batch.Stderr, batch.Stdout)
-	own := patternValues(node, l)
-	other := *own
-	other.Job++
-	other.ArrayTask++
-	other.SLUID = ""
-	hasPeers := own.ArrayJob != 0 || batch.Append == job.Yes
-	return hasPeers && pattern != "" && env.ExpandPattern(pattern, own) == env.ExpandPattern(pattern, &other)
-}
-
 func patternValues(node string, l *pb.Launch) *env.PatternValues {
 	info := l.GetInfo()
 	short, _, _ := strings.Cut(node, ".")

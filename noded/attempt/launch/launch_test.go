@@ -191,24 +191,3 @@ func TestDefaultMaxPIDs(t *testing.T) {
 		}
 	}
 }
-
-func TestSharesOutput(t *testing.T) {
-	for _, c := range []struct {
-		array uint32
-		batch job.Batch
-		want  bool
-	}{
-		{7, job.Batch{}, false},
-		{7, job.Batch{Stdout: "%A.log"}, true},
-		{7, job.Batch{Stdout: "%A_%a.log"}, false},
-		{7, job.Batch{Stdout: "%A.log", Stderr: "%j.err"}, false},
-		{0, job.Batch{Stdout: "train.log"}, false},
-		{0, job.Batch{Stdout: "%x.log", Append: job.Yes}, true},
-		{0, job.Batch{Stdout: "%A.log", Append: job.Yes}, false},
-	} {
-		l := &pb.Launch{Attempt: &pb.Attempt{Job: 9}, Info: &pb.JobInfo{ArrayJob: c.array}}
-		if got := SharesOutput("n1", l, &c.batch); got != c.want {
-			t.Errorf("array %d, %+v: got %t", c.array, c.batch, got)
-		}
-	}
-}

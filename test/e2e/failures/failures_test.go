@@ -64,7 +64,7 @@ srun -n1 --overlap cp /etc/passwd /dev/full; status=$?; scancel $SLURM_JOB_ID.0;
 	{name: "cleanup step fails too", script: `trap 'srun cp /nonexistent .' EXIT; srun cp /etc/passwd /dev/full`,
 		cause: "disk_full", culprit: "step 0", text: "Afterwards", isDoubtful: true},
 	{name: "cleanup step succeeds", script: "srun nosuchcommand; status=$?; srun true; exit $status", cause: "missing_command", isDoubtful: true},
-	{name: "file of several jobs", options: "-o shared.out --open-mode=append", script: "nosuchcommand",
+	{name: "file of several tasks", options: "-N1 -n2", script: "srun -o shared-%j-%N.out --open-mode=append bash -c nosuchcommand",
 		cause: "missing_command", text: "may be theirs", isDoubtful: true},
 	{name: "error of an earlier run", options: "-o appended.out --open-mode=append", script: "exit 1", cause: "unknown"},
 	{name: "binary output", script: "head -c 3M /dev/urandom; exit 1", cause: "unknown"},
@@ -103,7 +103,7 @@ func TestFailedJobs(t *testing.T) {
 		if got := s.get(t, "/api/v1/jobs/"+id); !strings.Contains(got, `"reason_text":"`+why.Title+`"`) {
 			t.Errorf("the job's summary lacks %q:\n%s", why.Title, got)
 		}
-		if mail := s.awaitMail(id); mail != why.Text {
+		if mail := s.awaitMail(id); !strings.HasPrefix(mail, why.Text+"Times are in ") {
 			t.Errorf("the mail says\n%s\nwant\n%s", mail, why.Text)
 		}
 	})
@@ -122,7 +122,7 @@ func TestFailedJobs(t *testing.T) {
 		var got string
 		if !poll.Happens(time.Minute, func() bool {
 			got = s.run(t, "muster", "why", id)
-			return strings.Contains(got, "Failed so far: Command not found: 1 task") && strings.Contains(got, "ArrayTaskThrottle")
+			return strings.Contains(got, "Failed so far: line 3: nosuchcommand: command not found: 1 task") && strings.Contains(got, "ArrayTaskThrottle")
 		}) {
 			t.Errorf("got\n%s", got)
 		}
@@ -146,8 +146,8 @@ func TestFailedJobs(t *testing.T) {
 				t.Errorf("%v shows the output:\n%s", command, got)
 			}
 		}
-		if got := decode(t, s.RunAs(t, stranger, dir, "muster", "why", "--json", id)); got.Sentence != why.Sentence {
-			t.Errorf("got %q, want %q", got.Sentence, why.Sentence)
+		if got := decode(t, s.RunAs(t, stranger, dir, "muster", "why", "--json", id)); got.Cause != why.Cause || !strings.HasSuffix(got.Sentence, "could not find a file.") {
+			t.Errorf("got %s: %q", got.Cause, got.Sentence)
 		}
 	})
 	t.Run("output is read as the user", func(t *testing.T) {

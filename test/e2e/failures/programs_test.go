@@ -44,6 +44,13 @@ func TestPython(t *testing.T) {
 		{name: "exit after a caught exception", script: python(caught+"print('step 1')\nsys.exit(4)") + runPython, cause: "unknown"},
 		{name: "step goes on after a caught exception", script: python(caught+"time.sleep(1)\nprint('step 1')\nsys.exit(4)") + "srun " + runPython, cause: "unknown"},
 		{name: "error text in a source line", script: python("assert 1 == 2 or 'CUDA out of memory' == ''") + runPython, cause: "python_exception"},
+		{name: "child of a launcher", script: python("import subprocess\nsubprocess.run(['python3', '-c', '1 / 0'], check=True)") + runPython,
+			cause: "python_exception", culprit: "raised ZeroDivisionError"},
+		{name: "process pool", script: python("import concurrent.futures as c\ndef f():\n  1 / 0\nif __name__ == '__main__':\n  c.ProcessPoolExecutor().submit(f).result()") + runPython,
+			cause: "python_exception", culprit: ".py:3)"},
+		{name: "manager", script: python("import multiprocessing.managers as m\nif __name__ == '__main__':\n  m.SyncManager('x' * 200).start()") + runPython,
+			cause: "python_exception", culprit: "path too long"},
+		{name: "success after a caught exception", script: python(caught+"print('done')") + runPython, cause: "completed", culprit: "completed."},
 		{name: "time limit after a failure", options: "-n2 -t1", script: python("import os, time\n1 / int(os.environ['SLURM_PROCID'])\ntime.sleep(600)") + "srun " + runPython,
 			cause: "time_limit", culprit: "task 0", text: "--kill-on-bad-exit"},
 	})

@@ -14,7 +14,8 @@ const refreshMs = 60_000;
 const retryMs = 5_000;
 
 export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["JobSummary"]; isArray: boolean }) {
-  const resource = useResource<Why>(path + "/why", { live: false });
+  const zone = encodeURIComponent(Intl.DateTimeFormat().resolvedOptions().timeZone);
+  const resource = useResource<Why>(`${path}/why?zone=${zone}`, { live: false });
   const { data, error, reload } = resource;
   const trigger = JSON.stringify([job.state, job.reason, job.cause, job.held, job.time_limit_ms, job.partition, job.node_count]);
   useEffect(() => {

@@ -1,0 +1,147 @@
+package why
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"muster/api"
+	"muster/internal/english"
+	"muster/internal/hostlist"
+	"muster/job"
+)
+
+// Unfinished is what is known about a job that has not ended.
+type Unfinished struct {
+	Job     *job.Job   // with all steps of its attempt
+	Earlier []*job.Job // its earlier attempts, oldest first
+	// Failures holds the reports of its nodes, including those about steps that have ended.
+	Failures []api.StepFailure
+}
+
+// Trouble returns what has gone wrong so far. The summary has a cause and a sentence only if tasks of a running step
+// have failed.
+func Trouble(u *Unfinished, reader *Reader) *Summary {
+	e := newEnding(u.Job, reader)
+	if u.Job.State == job.Running && u.Job.Attempt.Phase == job.PhaseRunning && u.Job.Attempt.Cancel == nil {
+		e.explainDeadTasks(u.Failures)
+		if step := e.postmortem.Step; step != nil && step.First != nil {
+			e.noteStep("Earlier", step)
+		}
+		e.noteFinalException()
+		e.noteUnusedNodes("has")
+	}
+	e.noteInterruptions(u.Earlier)
+	return &e.Summary
+}
+
+func (e *ending) explainDeadTasks(failures []api.StepFailure) {
+	first := map[job.StepID]*job.Failure{}
+	for i, f := range failures {
+		first[f.Step] = job.FirstFailure(first[f.Step], &failures[i].First)
+	}
+	for _, step := range slices.Backward(e.job.Attempt.Steps) {
+		f := first[step.ID]
+		if f == nil || f.IsStopped || f.ExitCode == job.ExitSaved || step.State != job.Running {
+			continue
+		}
+		c := e.describeStep(&job.FailedStep{ID: step.ID, First: f})
+		if e.Cause != "" {
+			e.note("Also, %s.", c.clause())
+			continue
+		}
+		e.conclude("dead_task", "A task has failed", "Job %s is running, but %s.", e.reader.JobID, c.clause())
+		e.advise("If the other tasks need it, cancel the job with scancel %s. With --kill-on-bad-exit, srun ends such a step.", e.reader.JobID)
+		e.show(c)
+	}
+}
+
+// noteFinalException quotes Reader.FinalException, unless it is explained already. It is no verdict, because the
+// traceback of a handled exception can look the same.
+func (e *ending) noteFinalException() {
+	f := e.reader.FinalException
+	step := e.postmortem.Step
+	switch {
+	case f == nil, e.FirstFailure != nil:
+	case f.IsUnread:
+		e.note("Its output could not be read just now.")
+	case e.job.HasOutcome() || step == nil || step.First == nil || step.First.Finding.Line != f.Line:
+		e.note("Its output ends in a traceback: %s.", e.quote(f))
+		e.Output = f.Excerpt
+		if e.job.State == job.Completed {
+			e.advise("Unless the program has handled that, begin the script with set -eo pipefail, so that its status reflects it.")
+		}
+	}
+}
+
+// noteUnusedNodes names the nodes on which neither the script nor a step has run. tense is "has" or "had".
+func (e *ending) noteUnusedNodes(tense string) {
+	j := e.job
+	if j.Alloc == nil || j.Imported || j.Request.Interactive || j.Het.Offset > 0 || len(j.Alloc.Nodes) < 2 {
+		return
+	}
+	isUsed := map[job.NodeID]bool{j.Alloc.BatchNode: true}
+	for i := range j.Attempt.Steps {
+		if s := &j.Attempt.Steps[i]; s.ID != job.ExternStep {
+			for _, node := range s.Nodes {
+				isUsed[node] = true
+			}
+		}
+	}
+	var unused []string
+	for _, share := range j.Alloc.Workers() {
+		if !isUsed[share.Node] && len(share.Replaces) == 0 {
+			unused = append(unused, share.Name)
+		}
+	}
+	nodes := english.Truncate(hostlist.Compress(unused), 200)
+	switch {
+	case len(unused) == 0:
+	case j.Attempt.StepSeq > 0:
+		e.note("No step %s used %s.", tense, nodes)
+	default:
+		e.note("No step %s used %s, because the script %[1]s started none.", tense, nodes)
+		e.advise("A script runs only on the first node. To start a program on all nodes, put srun before it.")
+	}
+}
+
+// maxInterruptions bounds the earlier attempts that are described.
+const maxInterruptions = 5
+
+// noteInterruptions says how the latest of the earlier attempts have ended. printElastic lists the resizes.
+func (e *ending) noteInterruptions(earlier []*job.Job) {
+	earlier = slices.DeleteFunc(slices.Clone(earlier), func(j *job.Job) bool { return j.Attempt.Ending.Cause == job.CauseResize })
+	if older := len(earlier) - maxInterruptions; older > 0 {
+		e.note("sacct -D -j %s lists %s.", e.reader.JobID, english.Count(older, "older attempt"))
+		earlier = earlier[older:]
+	}
+	for _, j := range earlier {
+		ran := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)
+		e.note("At %s, after %s, attempt %d %s.", e.format.date(j.Times.End), ran, j.Attempt.Number+1, e.describeInterruption(j))
+	}
+	if log := e.job.Incidents; log != nil && log.Count > 0 {
+		e.note("It has had %s; see muster incidents %s.", english.Count(log.Count, "incident"), e.reader.JobID)
+	}
+}
+
+// describeInterruption continues a sentence about an earlier attempt. After a warning, its exit status says nothing.
+func (e *ending) describeInterruption(j *job.Job) string {
+	attempt := newEnding(j, e.reader)
+	switch cause := j.Attempt.Ending.Cause; {
+	case cause == job.CauseTimeLimit:
+		return fmt.Sprintf("reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
+	case cause == job.CauseDrain:
+		return "was moved off a node that had to be drained"
+	case cause == job.CauseRequeue:
+		return "was requeued"
+	case cause == job.CausePreemption:
+		attempt.explainPreemption()
+	case cause == job.CauseCrash && j.State != job.OutOfMemory:
+		attempt.explainProgramFailure()
+	case cause.IsNodeFailure():
+		attempt.explainNodeFailure(j.FinalInterruption())
+	default:
+		attempt.decide()
+	}
+	return attempt.Sentence
+}

@@ -1,0 +1,166 @@
+package failure
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"muster/internal/english"
+	"muster/job"
+)
+
+// Bounds on the search for the errors that precede the last one.
+const (
+	maxEarlierErrors = 32
+	// maxGap is the number of ordinary lines that may separate an error from the next one that it has caused.
+	maxGap = 40
+)
+
+// origin is the error that has led to the last one of a process.
+type origin struct {
+	*match
+	isGuessed bool     // only its position connects it with the last error
+	outer     string   // the location of a wrapper that was printed before it
+	before    *match   // an error just before it that may be unrelated, or nil
+	after     []*match // the errors from it to the last one, the latest first
+}
+
+// findOrigin follows chained exceptions, and errors that only report another one, back to the first.
+func (a *Analyzer) findOrigin(w window, last *match, status uint32) origin {
+	o := origin{match: last}
+	passed := []*match{last}
+	for _, m := range a.errorsBefore(w, last, status) {
+		later := passed[len(passed)-1]
+		isChained := later.traceback.chaining != unchained && m.role == exception && m.label == later.label
+		isAdjacent := m.following-later.following <= maxAfterError
+		isOrigin, isGuessed := false, false
+		switch {
+		case isChained:
+			isOrigin = !isInternal(m, later) || o.isEffect() && strings.Contains(m.message, ":")
+		case m.isEffect(), strings.HasSuffix(m.message, o.message): // another process has printed it too
+			o.outer = cmp.Or(o.outer, m.traceback.location)
+		case o.isWrapper():
+			isOrigin = true
+			isGuessed = !m.traceback.isOutermost && !isAdjacent
+		case m.traceback.isUncaught && o.signature.signal != 0: // it has crashed while shutting down
+			isOrigin = true
+		case o.isEffect():
+			isOrigin = m.traceback.isOutermost
+			isGuessed = !m.traceback.isUncaught
+		case m.role != exception:
+			isAnnouncement := strings.Contains(strings.ToLower(m.body), "exception") // by the logger of the traceback
+			if isAdjacent && o.role == exception && o.before == nil && !isAnnouncement {
+				o.before = m
+			}
+		case m.traceback.isOfChild && isAdjacent,
+			o.role != exception && status == 1 && m.following-later.following <= maxAfterTraceback:
+			isOrigin = true
+			isGuessed = m.signature.Name != o.signature.Name || m.traceback.isOfChild
+		case m.following-later.following <= maxAfterTraceback:
+			o.before = m
+			return o
+		default:
+			return o
+		}
+		if isOrigin {
+			o = origin{match: m, isGuessed: o.isGuessed || isGuessed, after: slices.Clone(passed)}
+		}
+		if isOrigin || m.role == exception && (isChained || later.traceback.chaining == unchained) {
+			passed = append(passed, m)
+		}
+	}
+	return o
+}
+
+// isInternal reports whether a library has caught an exception of its own in order to raise a clearer one, as for the
+// KeyError of an unknown model.
+func isInternal(caught, raised *match) bool {
+	isTerse := strings.Count(caught.message, " ") <= 1
+	isRecognized := caught.signature.Name != PythonException
+	return caught.traceback.location == "" && !isRecognized && (isTerse || raised.traceback.chaining == fromContext)
+}
+
+// errorsBefore returns the errors since the program last made progress, the latest first.
+func (a *Analyzer) errorsBefore(w window, last *match, status uint32) (found []*match) {
+	progress := repetitions{}
+	following := last.following
+	scanned := 0
+	for i := last.at - 1; i >= 0 && len(found) < maxEarlierErrors && scanned < maxGap; i-- {
+		l := &w.lines[i]
+		if l.role != ordinary && l.role != exception || l.isNoise() {
+			continue
+		}
+		if m := a.matchAt(w, i, following, status); m != nil {
+			found = append(found, m)
+			clear(progress)
+			scanned = 0
+			continue
+		}
+		if progress.add(l) {
+			break
+		}
+		following++
+		scanned++
+	}
+	return found
+}
+
+func (o *origin) finding(w window) job.Finding {
+	f := job.Finding{
+		Signature: o.signature.Name, IsSecondary: o.signature.isSecondary, IsLikely: o.isGuessed,
+		IsDisconnect: grammar().disconnect.MatchString(o.body), IsWrapper: o.isWrapper(),
+		IsException: o.role == exception && grammar().exception.MatchString(o.body),
+		Line:        o.message, Location: o.location(), After: o.consequence(), Excerpt: o.excerpt(w.lines),
+	}
+	if o.before != nil {
+		f.Before = o.before.message
+	}
+	return f
+}
+
+// location returns the innermost frame in the user's code. That of a child which ran only a library is in its parent.
+func (o *origin) location() string {
+	location := o.traceback.location
+	for _, m := range slices.Backward(o.after) {
+		location = cmp.Or(location, m.traceback.location)
+	}
+	return cmp.Or(location, o.outer)
+}
+
+// consequence returns the last message that adds something to the origin's, or "".
+func (o *origin) consequence() string {
+	for _, m := range o.after {
+		if m.message != o.message && (o.isGuessed || !m.isEffect()) {
+			return m.message
+		}
+	}
+	return ""
+}
+
+// excerpt returns the origin with its innermost frames in the user's code, and the errors that followed.
+func (o *origin) excerpt(lines []line) []string {
+	const maxFrames, maxLater, maxLaterBytes = 2, 3, 160
+	shown := excerpt(lines, o.at, 3)
+	if o.role == exception {
+		shown = excerpt(lines, o.at, 0)
+	}
+	for i, frames, count := o.at-1, 0, 0; i >= 0 && frames < o.traceback.frames && count < maxFrames; i-- {
+		if lines[i].label != o.label || !grammar().frame.MatchString(lines[i].body) {
+			continue
+		}
+		frames++
+		if lines[i].role == userFrame || o.traceback.location == "" {
+			count++
+			if source := &lines[i+1]; source.role == frame && source.label == o.label && strings.HasPrefix(source.body, "    ") {
+				shown = slices.Insert(shown, 0, source.text)
+			}
+			shown = slices.Insert(shown, 0, lines[i].text)
+		}
+	}
+	for _, m := range slices.Backward(o.after[:min(len(o.after), maxLater)]) {
+		if !slices.Contains(shown, m.text) {
+			shown = append(shown, english.Truncate(m.text, maxLaterBytes))
+		}
+	}
+	return shown
+}

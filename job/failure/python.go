@@ -1,0 +1,154 @@
+package failure
+
+import (
+	"slices"
+	"strings"
+)
+
+const tracebackHeader = "Traceback (most recent call last)"
+
+// chaining is how Python has linked a traceback to the one before it.
+type chaining uint8
+
+const (
+	unchained   chaining = iota
+	fromCause            // raise ... from
+	fromContext          // raised while the other was being handled
+)
+
+// traceback is what the frames of a Python traceback say about its exception.
+type traceback struct {
+	chaining chaining
+	frames   int
+	location string // of the innermost frame in the user's code, as "file:line"
+	// isOutermost is set if the exception has risen to the top of a process. A traceback begins in the function that
+	// has caught its exception, so one without this was handled.
+	isOutermost bool
+	isUncaught  bool // certainly so: torch.distributed has labeled it in its sys.excepthook
+	isOfChild   bool // the process was started by multiprocessing
+	isHarmless  bool // it belongs to a thread or a destructor, so the program continues
+}
+
+func (t *traceback) addFrame(file, number, function string) (isUsers bool) {
+	if t.frames == 0 {
+		t.isOfChild = function == "_bootstrap"
+	}
+	t.frames++
+	t.isOutermost = t.isOutermost || t.isOfChild || t.frames == 1 && slices.Contains([]string{"<module>", "_run_module_as_main", ""}, function)
+	if grammar().library.MatchString(file) {
+		return false
+	}
+	t.location = file + ":" + number
+	return true
+}
+
+// tracebackParser follows the tracebacks of the lines that have one label.
+type tracebackParser struct {
+	open     int // more than one if processes without labels have interleaved their lines
+	current  *traceback
+	upcoming traceback
+	previous role
+	// isHeadless is set if frames have come without a header, as for a syntax error or a task of Ray. They may also be a
+	// mere stack.
+	isHeadless bool
+}
+
+// next returns the role of a line, or ordinary if it is not part of a traceback.
+func (p *tracebackParser) next(l *line) role {
+	p.previous = p.classify(l)
+	return p.previous
+}
+
+func (p *tracebackParser) classify(l *line) role {
+	g := grammar()
+	switch {
+	case strings.HasPrefix(l.body, "Exception ignored "), strings.HasPrefix(l.body, "Exception in thread Thread-"):
+		p.upcoming.isHarmless = true
+		return ignored
+	case strings.HasPrefix(l.body, "The above exception was the direct cause"):
+		return p.chain(fromCause)
+	case strings.HasPrefix(l.body, "During handling of the above exception"):
+		return p.chain(fromContext)
+	case strings.HasPrefix(l.body, "Error executing job with overrides"): // Hydra removes the outer frames
+		p.upcoming.isOutermost = true
+		return ignored
+	case strings.Contains(l.body, tracebackHeader):
+		p.begin(false)
+		return frame
+	case l.isIndented():
+		return p.classifyIndented(l)
+	case p.open > 0 && g.exception.MatchString(l.body) && (!p.isHeadless || g.errorType.MatchString(l.body)):
+		return p.end(l)
+	case p.isHeadless:
+		p.open = 0
+	}
+	return ordinary
+}
+
+func (p *tracebackParser) classifyIndented(l *line) role {
+	if m := grammar().frame.FindStringSubmatch(l.body); m != nil {
+		if p.open == 0 {
+			p.begin(true)
+		}
+		if p.current.addFrame(m[1]+m[4], m[2]+m[5], m[3]+m[6]) {
+			return userFrame
+		}
+		return frame
+	}
+	switch {
+	case p.open > 0 && grammar().groupMember.MatchString(l.body):
+		l.body = strings.TrimLeft(l.body, " |")
+		return p.end(l)
+	case p.open > 0:
+		return frame
+	case p.previous == exception, p.previous == detail:
+		return detail
+	}
+	return ordinary
+}
+
+func (p *tracebackParser) chain(c chaining) role {
+	p.upcoming.chaining = c
+	p.upcoming.isHarmless = p.current != nil && p.current.isHarmless
+	return ignored
+}
+
+func (p *tracebackParser) begin(isHeadless bool) {
+	if p.isHeadless {
+		p.open = 0
+	}
+	p.open++
+	p.isHeadless = isHeadless
+	p.current = new(p.upcoming)
+	p.upcoming = traceback{}
+}
+
+func (p *tracebackParser) end(l *line) role {
+	p.open--
+	if p.current.isHarmless {
+		return ignored
+	}
+	l.traceback = *p.current
+	l.traceback.isUncaught = strings.Contains(l.label, "[rank")
+	l.traceback.isOutermost = l.traceback.isOutermost || l.traceback.isUncaught
+	return exception
+}
+
+// markHydraError finds the error that Hydra has printed without a traceback, given the lines before its footer.
+func markHydraError(lines []line) {
+	lines = lines[max(len(lines)-maxScannedLines, 0):]
+	start := -1
+	for i := len(lines) - 1; i >= 0 && lines[i].role != exception && lines[i].role != detail; i-- {
+		if grammar().hydraError.MatchString(lines[i].body) {
+			start = i
+		}
+	}
+	if start < 0 {
+		return
+	}
+	lines[start].role = exception
+	lines[start].traceback.isOutermost = true
+	for i := start + 1; i < len(lines); i++ {
+		lines[i].role = detail
+	}
+}
