@@ -71,7 +71,7 @@ func (a *runner) handleReportDurable(r *pb.Report) {
 		s.cfg.Shepherd.Release(a.key)
 	}
 	s.guard(a.key, func() { a.hooks.Observe(hook.Removed) })
-	s.Steps.Forget(a.key)
+	s.Steps.Forget(s.ctx, a.key)
 	s.cfg.Usage.Forget(a.key)
 	delete(s.runners, a.key)
 	s.noteChange(a)

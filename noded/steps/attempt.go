@@ -4,6 +4,7 @@ package steps
 
 import (
 	"cmp"
+	"context"
 	"iter"
 	"maps"
 	"slices"
@@ -85,7 +86,8 @@ func (r *Runner) KilledSteps() iter.Seq2[shepherd.Key, string] {
 		all := slices.Collect(maps.Values(r.steps.steps))
 		r.steps.mu.Unlock()
 		for _, st := range all {
-			if (st.killed || st.killsLeftovers.Load()) && !yield(st.attemptKey(), st.cgroupName()) {
+			killsAll := st.killed && !st.servesSSH() || st.killsLeftovers.Load()
+			if killsAll && !yield(st.attemptKey(), st.cgroupName()) {
 				return
 			}
 		}
@@ -131,7 +133,8 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 
 // Forget drops the record of which steps a finished attempt has launched, and aborts its launches
 // that still hang. Its steps wait for their srun for at most collectTimeout.
-func (r *Runner) Forget(attempt shepherd.Key) {
+func (r *Runner) Forget(ctx context.Context, attempt shepherd.Key) {
+	r.host.RunWorker(ctx, func() { r.removeTmuxDir(attempt) })
 	r.Kill(attempt, nil)
 	delete(r.killed, attempt)
 	delete(r.failures, attempt)

@@ -9,6 +9,7 @@ import (
 
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 	"muster/slurm"
 	"muster/slurm/env"
@@ -146,6 +147,9 @@ func (t *task) buildSpec() error {
 			s.Limits = append(s.Limits, shepherd.Limit{Name: lim.Name, Resource: number, Value: lim.Value})
 		}
 	}
+	if tracker, ok := st.job.Tracker.(*procs.Tracker); ok {
+		s.Limits = append(s.Limits, tracker.MarkerLimit())
+	}
 	extra, err := st.setUpMPITask(t, s)
 	if err != nil {
 		return err
@@ -154,7 +158,11 @@ func (t *task) buildSpec() error {
 	if err != nil {
 		return err
 	}
-	extra = slices.Concat(extra, display)
+	tmux, err := st.setUpTmux()
+	if err != nil {
+		return err
+	}
+	extra = slices.Concat(extra, display, tmux)
 	if len(extra) > 0 {
 		s.Env, s.Unset = t.environment(extra)
 	}

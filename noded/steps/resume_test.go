@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -19,6 +20,8 @@ func TestSweepDirs_RemovesOnlyStepsOfEndedAttempts(t *testing.T) {
 		r.stepDir(shepherd.Key{Job: 7, Attempt: 1, Step: 3}):  true,
 		r.stepDir(shepherd.Key{Job: 7, Attempt: 0, Step: 1}):  false,
 		r.stepDir(shepherd.Key{Job: 70, Attempt: 1, Step: 1}): false,
+		r.tmuxDir(shepherd.Key{Job: 7, Attempt: 1}):           true,
+		r.tmuxDir(shepherd.Key{Job: 7}):                       false,
 		filepath.Join(r.cfg.SpoolDir, "job00008"):             true,
 	}
 	for dir := range kept {
@@ -34,14 +37,19 @@ func TestSweepDirs_RemovesOnlyStepsOfEndedAttempts(t *testing.T) {
 	}
 }
 
+// workerHost runs workers at once.
+type workerHost struct{ Host }
+
+func (workerHost) RunWorker(_ context.Context, f func()) { f() }
+
 func TestForget_StopsWaitingForDeadSrun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Runner{steps: newStepTable()}
+		r := &Runner{steps: newStepTable(), host: workerHost{}}
 		st := &step{runner: r, grant: &api.Grant{Job: 7}, events: newEventQueue(0), done: make(chan struct{})}
 		r.steps.add(st)
 		st.send(&api.StepEvent{Done: true})
 		start := time.Now()
-		r.Forget(shepherd.Key{Job: 7})
+		r.Forget(t.Context(), shepherd.Key{Job: 7})
 		st.events.waitUntilAcked()
 		if waited := time.Since(start); waited != collectTimeout {
 			t.Errorf("step waited for %v, want %v", waited, collectTimeout)

@@ -141,7 +141,11 @@ func (st *step) run(daemonCtx context.Context) {
 		st.mpi.stop()
 	}
 	st.x11.stop()
-	st.killLeftovers(daemonCtx)
+	if st.servesSSH() {
+		st.leaveProcessesToJob()
+	} else {
+		st.killLeftovers(daemonCtx)
+	}
 	st.drain()
 	st.failure = st.findFirstFailure(daemonCtx, st.tasks)
 	st.publishFailure(daemonCtx, st.failure)

@@ -22,6 +22,9 @@ import (
 // processes can keep the terminal open.
 const drainTimeout = 100 * time.Millisecond
 
+// maxDrainBytes is the most that a terminal or a pipe buffers.
+const maxDrainBytes = 1 << 20
+
 // session is a channel that runs one shell, command or subsystem (RFC 4254, section 6).
 type session struct {
 	server    *server
@@ -172,25 +175,7 @@ func (c *session) start(args ...string) error {
 	if c.terminal != nil {
 		return c.startInTerminal(cmd)
 	}
-	stdin, err := cmd.StdinPipe() // unlike with cmd.Stdin, Wait does not wait for the client's input to end
-	if err != nil {
-		return err
-	}
-	cmd.Stdout = c.channel
-	cmd.Stderr = c.channel.Stderr()
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	c.run = func() {
-		go func() {
-			io.Copy(stdin, c.channel)
-			stdin.Close()
-			io.Copy(io.Discard, c.channel) // the client may need to finish writing before it reads
-		}()
-		cmd.Wait()
-		c.reportExit(cmd.ProcessState)
-	}
-	return nil
+	return c.startWithPipes(cmd)
 }
 
 func (c *session) startInTerminal(cmd *exec.Cmd) error {
@@ -218,7 +203,6 @@ func (c *session) startInTerminal(cmd *exec.Cmd) error {
 
 // copyFromTerminal sends the terminal's output until it is closed or, after the command has exited, drained.
 func (c *session) copyFromTerminal(exited <-chan struct{}) {
-	const maxDrainBytes = 1 << 20 // more than a terminal buffers
 	buffer := make([]byte, 32<<10)
 	for drained := 0; drained < maxDrainBytes; {
 		n, err := c.terminal.Read(buffer)

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"golang.org/x/crypto/ssh"
 
@@ -26,14 +27,22 @@ type server struct {
 	env  []string // of every session
 	dir  string   // in which sessions start
 
+	commands sync.Map // has the process group of each running command without a terminal
+
 	mu      sync.Mutex
 	dialers map[uint16]*portowner.Dialer
 }
 
-// Serve returns when the client disconnects or ctx ends. The end of the step then kills the sessions' processes.
+// Serve returns when the client disconnects or ctx ends. It hangs up on the commands that are still running.
+// Processes that have detached, or ignore that, last until the job ends.
 func Serve(ctx context.Context, in io.Reader, out io.WriteCloser) error {
+	s := &server{dir: startDir(), dialers: map[uint16]*portowner.Dialer{}}
+	defer s.commands.Range(func(pid, _ any) bool {
+		syscall.Kill(-pid.(int), syscall.SIGHUP)
+		return true
+	})
 	done := make(chan error, 1)
-	go func() { done <- serve(ctx, bufio.NewReaderSize(in, 64<<10), out) }() // nothing interrupts a read of stdin
+	go func() { done <- s.serve(ctx, bufio.NewReaderSize(in, 64<<10), out) }() // nothing interrupts a read of stdin
 	select {
 	case err := <-done:
 		return err
@@ -42,7 +51,7 @@ func Serve(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 	}
 }
 
-func serve(ctx context.Context, in *bufio.Reader, out io.WriteCloser) error {
+func (s *server) serve(ctx context.Context, in *bufio.Reader, out io.WriteCloser) error {
 	setup, err := remote.ReadSetup(in)
 	if err != nil {
 		return err
@@ -59,8 +68,8 @@ func serve(ctx context.Context, in *bufio.Reader, out io.WriteCloser) error {
 		return fmt.Errorf("SSH handshake: %w", err)
 	}
 	go ssh.DiscardRequests(requests) // this refuses ssh -R, whose port would be open to all users of the node
-	env := append(sessionEnvironment(os.Environ()), "SLURM_JOB_NAME="+setup.JobName)
-	s := &server{conn: conn, env: env, dir: startDir(), dialers: map[uint16]*portowner.Dialer{}}
+	s.env = append(sessionEnvironment(os.Environ()), "SLURM_JOB_NAME="+setup.JobName)
+	s.conn = conn
 	for request := range channels {
 		switch request.ChannelType() {
 		case "session":

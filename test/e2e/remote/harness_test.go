@@ -63,6 +63,8 @@ memory = 8000
 gres = ["gpu:4"]
 [policy]
 def_mem_per_cpu = 500
+[timers]
+unkillable_step_timeout = "3s"
 `
 
 // shell runs command lines as one user, in a directory that all users share.
