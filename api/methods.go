@@ -22,6 +22,9 @@ var (
 	// MethodJobs lists the jobs in memory.
 	MethodJobs = Method[*JobQuery, *JobList]{
 		Name: "job.list", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
+	// MethodFindJobs finds the caller's jobs by name, in memory and in the history.
+	MethodFindJobs = Method[*FindJobsRequest, *FoundJobs]{
+		Name: "job.find", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
 	// MethodScript returns a job's script or environment.
 	MethodScript = Method[*ScriptRequest, *ScriptReply]{
 		Name: "job.script", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
@@ -288,7 +291,7 @@ var MethodWatchRoutes = Method[*Empty, *RouteUpdate]{
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodFindJobs, MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodServices, MethodChangeService, MethodReportLoad,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,

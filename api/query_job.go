@@ -151,3 +151,24 @@ type AcctQuery struct {
 	MaxCPUs    uint32   `wire:"10"`
 	WCKeys     []string `wire:"11"`
 }
+
+// FindJobsRequest selects among the caller's jobs.
+type FindJobsRequest struct {
+	Name       string `wire:"1"` // "" selects the latest job that is neither a replica nor from scrontab
+	Unfinished bool   `wire:"2"` // omit the jobs that have ended
+}
+
+// FoundJobs holds the first matches: running jobs, then other unfinished ones, then the rest, each latest first.
+type FoundJobs struct {
+	Jobs []FoundJob `wire:"1"`
+	// IsTruncated is set if there are more matches, or older jobs that were not searched.
+	IsTruncated bool `wire:"2"`
+}
+
+// FoundJob is a job, a whole array or a whole heterogeneous job.
+type FoundJob struct {
+	ID     job.ID    `wire:"1"`
+	Name   string    `wire:"2"`
+	State  job.State `wire:"3"` // of its most active task or component, or else of one that did not complete
+	Submit job.Time  `wire:"4"`
+}

@@ -33,6 +33,8 @@ type Route struct {
 	Reason   string         `wire:"7"` // why Replicas is empty
 	// IsService is false for an exposed job, whose load the leader does not need.
 	IsService bool `wire:"8"`
+	// HasAffinity sends all requests of a user, or of a key, to one replica.
+	HasAffinity bool `wire:"9"`
 }
 
 // RouteKey is a key of one service.

@@ -21,6 +21,16 @@ type ServiceRequest struct {
 	Users            *NameList      `wire:"10"`
 	Accounts         *NameList      `wire:"11"`
 	RevokeKey        string         `wire:"12"` // name of a key
+	Edit             *JobEdit       `wire:"13"` // in place of Submit
+	Affinity         job.TriState   `wire:"14"` // see Route.HasAffinity
+}
+
+// JobEdit changes parts of a service's job. An empty field keeps its value, as do the directory and the environment.
+type JobEdit struct {
+	Script  []byte   `wire:"1"`
+	Command string   `wire:"2"` // the path of Script
+	Args    []string `wire:"3"`
+	Options []string `wire:"4"` // arguments of sbatch; each replaces the options of its name, and those that it excludes
 }
 
 // ReplicaRange holds the bounds on the number of replicas.
@@ -77,8 +87,15 @@ type ServiceRecord struct {
 	Target           uint32       `wire:"13" json:"target_requests"`
 	ReadyPath        string       `wire:"14" json:"ready_path"`
 	StartupTimeoutMS uint64       `wire:"15" json:"startup_timeout_ms"`
+	HasAffinity      bool         `wire:"21" json:"affinity"`
 	// Notes says what keeps the service from its desired state, in sentences without a period.
 	Notes []string `wire:"16" json:"notes"`
+
+	// These describe the current revision, as far as the caller could read them in a job. Command holds the script's path
+	// and arguments, and Options omits the script's directives.
+	Command []string `wire:"22" json:"command,omitempty"`
+	Options []string `wire:"23" json:"options,omitempty"`
+	WorkDir string   `wire:"24" json:"working_directory,omitempty"`
 
 	// Replicas omits the jobs that private_data hides.
 	Replicas []ReplicaRecord `wire:"17" json:"replicas"`
@@ -101,6 +118,12 @@ type ReplicaRecord struct {
 	IsRetired bool   `wire:"7" json:"retired"`
 	IsSurplus bool   `wire:"8" json:"surplus"`
 	Status    string `wire:"9" json:"status"` // "ready", or why it is not
+
+	// The resources are those allocated, or requested while the job is pending.
+	CPUs        uint32 `wire:"10" json:"cpus"`
+	GPUs        uint64 `wire:"11" json:"gpus"`
+	MemoryMB    uint64 `wire:"12" json:"memory_mb"`
+	TimeLimitMS uint64 `wire:"13" json:"time_limit_ms,omitempty"` // 0 if there is none
 }
 
 // ServiceKeyRecord describes a key, without its secret.

@@ -619,6 +619,26 @@ func (f *FinalizeReply) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (f *FindJobsRequest) Code(coder *wire.Coder) {
+	coder.String(1, &f.Name)
+	coder.Bool(2, &f.Unfinished)
+}
+
+// Code implements wire.Message.
+func (f *FoundJob) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &f.ID)
+	coder.String(2, &f.Name)
+	wire.Uint(coder, 3, &f.State)
+	wire.Int(coder, 4, &f.Submit)
+}
+
+// Code implements wire.Message.
+func (f *FoundJobs) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &f.Jobs)
+	coder.Bool(2, &f.IsTruncated)
+}
+
+// Code implements wire.Message.
 func (g *GPULoad) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &g.Measured)
 	wire.Uint(coder, 2, &g.Busy)
@@ -888,6 +908,14 @@ func (j *JobCount) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &j.MaxNodes)
 	wire.Uint(coder, 3, &j.CPUs)
 	wire.Uint(coder, 4, &j.Tasks)
+}
+
+// Code implements wire.Message.
+func (j *JobEdit) Code(coder *wire.Coder) {
+	coder.Bytes(1, &j.Script)
+	coder.String(2, &j.Command)
+	wire.Texts(coder, 3, &j.Args)
+	wire.Texts(coder, 4, &j.Options)
 }
 
 // Code implements wire.Message.
@@ -1653,6 +1681,10 @@ func (r *ReplicaRecord) Code(coder *wire.Coder) {
 	coder.Bool(7, &r.IsRetired)
 	coder.Bool(8, &r.IsSurplus)
 	coder.String(9, &r.Status)
+	wire.Uint(coder, 10, &r.CPUs)
+	coder.Uint64(11, &r.GPUs)
+	coder.Uint64(12, &r.MemoryMB)
+	coder.Uint64(13, &r.TimeLimitMS)
 }
 
 // Code implements wire.Message.
@@ -1736,6 +1768,7 @@ func (r *Route) Code(coder *wire.Coder) {
 	wire.Slice(coder, 6, &r.Replicas)
 	coder.String(7, &r.Reason)
 	coder.Bool(8, &r.IsService)
+	coder.Bool(9, &r.HasAffinity)
 }
 
 // Code implements wire.Message.
@@ -1823,6 +1856,10 @@ func (s *ServiceRecord) Code(coder *wire.Coder) {
 	wire.Texts(coder, 18, &s.Users)
 	wire.Texts(coder, 19, &s.Accounts)
 	wire.Slice(coder, 20, &s.Keys)
+	coder.Bool(21, &s.HasAffinity)
+	wire.Texts(coder, 22, &s.Command)
+	wire.Texts(coder, 23, &s.Options)
+	coder.String(24, &s.WorkDir)
 }
 
 // Code implements wire.Message.
@@ -1845,6 +1882,8 @@ func (s *ServiceRequest) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 10, &s.Users)
 	wire.Pointer(coder, 11, &s.Accounts)
 	coder.String(12, &s.RevokeKey)
+	wire.Pointer(coder, 13, &s.Edit)
+	wire.Uint(coder, 14, &s.Affinity)
 }
 
 // Code implements wire.Message.

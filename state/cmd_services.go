@@ -26,11 +26,12 @@ type ChangeService struct {
 	Create bool   `wire:"3"` // needs Template and Scale
 	Delete bool   `wire:"4"` // also cancels the replicas
 
-	Template  *Template   `wire:"5"` // becomes the next revision; its Revision and Status are ignored
-	Scale     *Scale      `wire:"6"`
-	Sharing   *Sharing    `wire:"7"`
-	AddKey    *ServiceKey `wire:"8"`
-	RevokeKey string      `wire:"9"` // name of a key
+	Template  *Template    `wire:"5"` // becomes the next revision; its Revision and Status are ignored
+	Scale     *Scale       `wire:"6"`
+	Sharing   *Sharing     `wire:"7"`
+	AddKey    *ServiceKey  `wire:"8"`
+	RevokeKey string       `wire:"9"` // name of a key
+	Affinity  job.TriState `wire:"10"`
 }
 
 // Kind implements Command.
@@ -92,6 +93,9 @@ func (s *Snapshot) changedService(c *ChangeService, now job.Time) (*Service, Res
 	}
 	if c.Sharing != nil {
 		v.Sharing = *c.Sharing
+	}
+	if c.Affinity != job.Default {
+		v.HasAffinity = c.Affinity == job.Yes
 	}
 	v.Keys = s.ValidKeys(v)
 	if err := v.changeKeys(c, now); err != nil {
@@ -183,6 +187,7 @@ func serviceFields(v *Service) []auditfields.Field {
 		{Name: "Origin", Value: v.Current.Owner.Origin.String()},
 		{Name: "Replicas", Value: fmt.Sprintf("%d-%d", v.Scale.Min, v.Scale.Max)},
 		{Name: "Target", Value: auditfields.FormatUint(v.Scale.Target)},
+		{Name: "Affinity", Value: fmt.Sprint(v.HasAffinity)},
 		{Name: "Users", Value: strings.Join(v.Sharing.Users, ",")},
 		{Name: "Accounts", Value: strings.Join(v.Sharing.Accounts, ",")},
 		{Name: "Keys", Value: strings.Join(keys, ",")},
@@ -277,6 +282,7 @@ func (c *UpdateReplicas) apply(m *Machine) Result {
 		if slices.Contains(c.Recovered, t.Revision) {
 			t.Status.Failures = 0
 			t.Status.Failure = ""
+			t.Status.FailedJob = 0
 		}
 	}
 	for _, retirement := range c.Retire {
@@ -314,6 +320,10 @@ func (m *Machine) retireReplica(v *Service, c Retirement) {
 		t.Status.Failures++
 		t.Status.FailedAt = m.work.now
 		t.Status.Failure = fmt.Sprintf("job %d %s", j.ID, c.Cause)
+		t.Status.FailedJob = 0
+		if j.HasFailed() {
+			t.Status.FailedJob = j.ID
+		}
 	}
 	if !j.IsTerminal() {
 		r := m.edit(j.ID)

@@ -24,6 +24,8 @@ type Service struct {
 
 	Scale   Scale  `wire:"8"`
 	Desired uint32 `wire:"9"` // the number of replicas, between Scale.Min and Scale.Max
+	// HasAffinity makes the gateways keep each caller on one replica.
+	HasAffinity bool `wire:"15"`
 
 	Sharing Sharing      `wire:"10"`
 	Keys    []ServiceKey `wire:"11"`
@@ -61,6 +63,8 @@ type TemplateStatus struct {
 	Failures uint32   `wire:"2"`
 	FailedAt job.Time `wire:"3"`
 	Failure  string   `wire:"4"`
+	// FailedJob is the replica of the latest failure if its own end was that failure, and otherwise 0.
+	FailedJob job.ID `wire:"6"`
 	// Refusal says why the latest replica was not admitted, or is "".
 	Refusal string `wire:"5"`
 }

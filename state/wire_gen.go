@@ -135,6 +135,7 @@ func (c *ChangeService) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 7, &c.Sharing)
 	wire.Pointer(coder, 8, &c.AddKey)
 	coder.String(9, &c.RevokeKey)
+	wire.Uint(coder, 10, &c.Affinity)
 }
 
 // Code implements wire.Message.
@@ -608,6 +609,7 @@ func (s *Service) Code(coder *wire.Coder) {
 	wire.Ints(coder, 12, &s.Replicas)
 	wire.Int(coder, 13, &s.ReleasedAt)
 	coder.Uint64(14, &s.Version)
+	coder.Bool(15, &s.HasAffinity)
 }
 
 // Code implements wire.Message.
@@ -802,6 +804,7 @@ func (t *TemplateStatus) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &t.FailedAt)
 	coder.String(4, &t.Failure)
 	coder.String(5, &t.Refusal)
+	wire.Uint(coder, 6, &t.FailedJob)
 }
 
 // Code implements wire.Message.

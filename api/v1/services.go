@@ -13,6 +13,7 @@ type ServiceSettings struct {
 	ReadyPath        *string           `json:"ready_path,omitempty" doc:"A replica is ready while a GET of this path succeeds or, if it is empty, while it accepts connections."`
 	StartupTimeoutMS *uint32           `json:"startup_timeout_ms,omitempty"`
 	TargetRequests   *uint32           `json:"target_requests,omitempty" doc:"The open requests per replica at which scaling aims."`
+	Affinity         *bool             `json:"affinity,omitempty" doc:"Send all requests of a user, or of a key, to one replica."`
 	SharedUsers      []string          `json:"shared_users,omitzero" required:"false" maxItems:"1000" doc:"Replaces the users who may call the service."`
 	SharedAccounts   []string          `json:"shared_accounts,omitzero" required:"false" maxItems:"1000" doc:"Replaces the accounts whose members may call the service."`
 }
@@ -27,6 +28,8 @@ type ServiceCreation struct {
 // ServiceUpdate changes a service.
 type ServiceUpdate struct {
 	Job       *JobSubmission `json:"job,omitempty" doc:"Replaces the script and all options of the replicas, in a rolling update."`
+	Script    string         `json:"script,omitempty" doc:"Replaces only the script. It cannot be combined with job."`
+	Options   []string       `json:"options,omitempty" doc:"Replaces only these options of sbatch, such as --gpus=2. It cannot be combined with job."`
 	RevokeKey string         `json:"revoke_key,omitempty" doc:"The name of a key to remove."`
 	ServiceSettings
 }

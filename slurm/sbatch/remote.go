@@ -59,6 +59,7 @@ type Remote struct {
 
 	original  *job.Request // of the job that is submitted again, or nil
 	overrides []string     // arguments that take precedence over the Options of every component
+	replaces  bool         // see Rerun.Replaces
 }
 
 // Request validates the submission as sbatch does and returns its request, with warnings for the
@@ -205,6 +206,9 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		if err != nil {
 			return nil, nil, err
 		}
+		given = slices.DeleteFunc(given, func(g opt.ParsedFlag) bool {
+			return r.replaces && slices.ContainsFunc(overrides, func(o opt.ParsedFlag) bool { return o.Flag == g.Flag })
+		})
 		given = opt.Override(given, overrides)
 		for _, g := range given {
 			sources.IgnorePBS = sources.IgnorePBS || g.Flag.Name == "ignore-pbs"

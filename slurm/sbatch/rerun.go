@@ -22,6 +22,8 @@ type Rerun struct {
 	More    []string // arguments of sbatch that override those of every component
 	Failed  bool     // run only the failed tasks of an array
 	Tasks   string   // run only these tasks, as in --array
+	// Replaces drops the options that More gives again, which would pile up over a series of changes.
+	Replaces bool
 
 	// These fields are as in Remote.
 	SubmitLine  string
@@ -164,7 +166,7 @@ func (r *Rerun) remote(original *api.Original) *Remote {
 	remote := &Remote{
 		Script: r.Script, Options: [][]string{nil}, Independent: q.Invocation.Independent, IgnoreDirectives: q.Invocation.IgnoreDirectives,
 		Environment: environment[:min(int(q.Invocation.Exported), len(environment))], Dir: q.Batch.SubmitDir, DefaultName: q.Name,
-		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q, overrides: r.More,
+		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q, overrides: r.More, replaces: r.Replaces,
 	}
 	if len(r.Script) == 0 {
 		remote.Script = original.Script

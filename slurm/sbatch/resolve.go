@@ -81,18 +81,23 @@ func formatOptions(components [][]opt.ParsedFlag) []string {
 			options = append(options, componentSeparator)
 		}
 		for _, g := range given {
-			switch {
-			case slices.Contains(commandOptions, g.Flag.Name):
-			case g.Flag.Name == "":
-				options = append(options, "-"+string(g.Flag.Short)+g.Value)
-			case g.HasValue:
-				options = append(options, "--"+g.Flag.Name+"="+g.Value)
-			default:
-				options = append(options, "--"+g.Flag.Name)
+			if !slices.Contains(commandOptions, g.Flag.Name) {
+				options = append(options, FormatOption(g))
 			}
 		}
 	}
 	return options
+}
+
+// FormatOption returns an option as one argument of sbatch.
+func FormatOption(g opt.ParsedFlag) string {
+	switch {
+	case g.Flag.Name == "":
+		return "-" + string(g.Flag.Short) + g.Value
+	case g.HasValue:
+		return "--" + g.Flag.Name + "=" + g.Value
+	}
+	return "--" + g.Flag.Name
 }
 
 // resolveComponent applies and validates the options of component n.
