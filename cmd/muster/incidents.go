@@ -57,7 +57,7 @@ func listIncidents(c *cli.Context) error {
 }
 
 func parseIncidentQuery(c *cli.Context) (*api.IncidentQuery, error) {
-	if err := cmdline.CheckArgs(c, 0, 1, "at most one job ID"); err != nil {
+	if err := cmdline.CheckArgs(c, 0, 1, "at most one job's ID or name"); err != nil {
 		return nil, err
 	}
 	q := &api.IncidentQuery{Nodes: c.String("node"), User: c.String("user")}
@@ -69,7 +69,11 @@ func parseIncidentQuery(c *cli.Context) (*api.IncidentQuery, error) {
 		q.Since = job.NewTime(since)
 	}
 	if c.Args().Present() {
-		refs, err := slurm.ParseJobRefs(c.Args().First())
+		id, err := resolveJob(c, c.Args().First(), toRead)
+		if err != nil {
+			return nil, err
+		}
+		refs, err := slurm.ParseJobRefs(id)
 		if err != nil || len(refs) != 1 || refs[0].ID == 0 || refs[0].HasStep || refs[0].HasHet {
 			return nil, fmt.Errorf("job %q: want a job ID such as 12, or an array task such as 12_3", c.Args().First())
 		}

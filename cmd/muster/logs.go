@@ -13,7 +13,6 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/retry"
 	"muster/internal/table"
@@ -34,10 +33,11 @@ func logsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
 		Usage:     "show or follow the output of a job",
-		UsageText: "muster logs [-f] [--tail LINES] [--file NAME] JOB\nmuster logs --list JOB\nmuster logs --daemons JOB",
+		UsageText: "muster logs [-f] [--tail LINES] [--file NAME] [JOB]\nmuster logs --list [JOB]\nmuster logs --daemons [JOB]",
 		Description: "Prints the output files of a job of any age: the batch script's output and errors, and the files of\n" +
-			"srun --output and --error. If there are several, each has a header. JOB is 12, 12_3 or 12+1. The files\n" +
-			"are read on the job's nodes with your rights, and only for the job's owner and operators.\n\n" +
+			"srun --output and --error. If there are several, each has a header. JOB is a name or an ID such as 12,\n" +
+			"12_3 or 12+1, and defaults to your latest job. The files are read on the job's nodes with your rights,\n" +
+			"and only for the job's owner and operators.\n\n" +
 			"Colors and progress bars are kept. Other control sequences are removed, unless --raw is given.\n\n" +
 			"--daemons shows operators what the controllers and nodes have logged about the job instead. Each daemon\n" +
 			"keeps its last few megabytes of log lines in memory, including those below its log level.",
@@ -50,11 +50,11 @@ func logsCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print a JSON object for each file of --list, or for each part of the output"},
 			&cli.BoolFlag{Name: "daemons", Usage: "show the daemons' recent log lines about the job (operators only)"},
 		},
-		Action: cmdline.WithArgs(1, 1, "a job ID", showLogs),
+		Action: withJob(showLogs),
 	}
 }
 
-func showLogs(c *cli.Context) error {
+func showLogs(c *cli.Context, jobID string) error {
 	for _, pair := range [][2]string{
 		{"daemons", "follow"}, {"daemons", "tail"}, {"daemons", "file"}, {"daemons", "list"}, {"daemons", "raw"},
 		{"list", "follow"}, {"list", "tail"}, {"list", "raw"},
@@ -64,14 +64,14 @@ func showLogs(c *cli.Context) error {
 		}
 	}
 	if c.Bool("daemons") {
-		return showDaemonLogs(c)
+		return showDaemonLogs(c, jobID)
 	}
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	reader := &logReader{c: c, client: client, job: v1.JobPageQuery{ID: c.Args().First()}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
+	reader := &logReader{c: c, client: client, job: v1.JobPageQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
 	if c.Bool("list") {
 		return reader.printList()
 	}

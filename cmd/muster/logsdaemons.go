@@ -16,8 +16,8 @@ import (
 )
 
 // showDaemonLogs prints what the controllers and nodes have logged about a job.
-func showDaemonLogs(c *cli.Context) error {
-	refs, err := slurm.ParseJobRefs(c.Args().First())
+func showDaemonLogs(c *cli.Context, jobID string) error {
+	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func showDaemonLogs(c *cli.Context) error {
 		requested[r.ID].Nodes = append(requested[r.ID].Nodes, nodes...)
 	}
 	if len(requested) == 0 {
-		return fmt.Errorf("job %s not found", c.Args().First())
+		return fmt.Errorf("job %s not found", jobID)
 	}
 	for _, id := range slices.Sorted(maps.Keys(requested)) {
 		if err := showJobLogs(c, requested[id]); err != nil {

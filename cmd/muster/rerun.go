@@ -24,7 +24,7 @@ func rerunCommand() *cli.Command {
 		UsageText: "muster rerun [--failed | --tasks INDEXES] [--script FILE] JOB [-- SBATCH_OPTION...]",
 		Description: "Submits a new job with the stored script of JOB and its arguments, options, working directory,\n" +
 			"environment, umask and resource limits. Options of sbatch after -- override the original's, as in\n" +
-			"muster rerun 12 -- --mem=64G. JOB is a job, an array or a task such as 12_3.\n\n" +
+			"muster rerun 12 -- --mem=64G. JOB is a name, or the ID of a job, an array or a task such as 12_3.\n\n" +
 			"Tasks that run again keep the array's limit on running tasks, and SLURM_ARRAY_TASK_COUNT, _MIN, _MAX\n" +
 			"and _STEP. Canceled tasks do not count as failed.",
 		Flags: []cli.Flag{
@@ -34,7 +34,7 @@ func rerunCommand() *cli.Command {
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
 			cmdline.JSONFlag(),
 		},
-		Action: cmdline.WithArgs(1, math.MaxInt, "a job ID", rerunJob),
+		Action: cmdline.WithArgs(1, math.MaxInt, "a job's ID or name", rerunJob),
 	}
 }
 
@@ -42,7 +42,11 @@ func rerunJob(c *cli.Context) error {
 	if c.Bool("json") && c.Bool("parsable") {
 		return fmt.Errorf("--json cannot be combined with --parsable")
 	}
-	ref, err := slurm.ParseOneJobRef(c.Args().First())
+	id, err := resolveJob(c, c.Args().First(), toRepeat)
+	if err != nil {
+		return err
+	}
+	ref, err := slurm.ParseOneJobRef(id)
 	if err != nil {
 		return err
 	}

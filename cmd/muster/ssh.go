@@ -32,7 +32,8 @@ func sshCommand() *cli.Command {
 			"muster ssh [OPTIONS] --stdio JOB",
 		ArgsUsage: "JOB " + cmdline.CommandArgs,
 		Description: "Runs a shell or COMMAND inside a running job, with its environment, GPUs and limits. JOB is an ID or\n" +
-			"a name. The exit status is the command's, or 255 if the connection fails.\n\n" +
+			"a name. The exit status is the command's, or 255 if the connection fails. What you leave running,\n" +
+			"for example with tmux or nohup, lasts until the job ends.\n\n" +
 			"--config prints lines for ~/.ssh/config on your own computer. With them, ssh, scp, rsync and VS Code\n" +
 			"reach your jobs through this host, as in ssh train.CLUSTER.",
 		Flags: append(targetFlags(),
@@ -56,13 +57,17 @@ func targetFlags() []cli.Flag {
 }
 
 func findTarget(c *cli.Context, idOrName string) (*tunnel.Target, error) {
+	id, err := resolveJob(c, idOrName, toEnter)
+	if err != nil {
+		return nil, err
+	}
 	client, err := api.Connect()
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
 	t := &tunnel.Target{Node: c.String("node"), Container: c.String("container-name")}
-	if t.Job, err = tunnel.FindJob(client, idOrName); err != nil {
+	if t.Job, err = tunnel.FindJob(client, id); err != nil {
 		return nil, err
 	}
 	if c.Bool("container") && t.Container == "" {

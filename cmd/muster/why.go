@@ -20,8 +20,9 @@ func whyCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "why",
 		Usage:     "explain why a job waits, is slow, or has failed",
-		UsageText: "muster why [options] JOB",
-		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n\n" +
+		UsageText: "muster why [options] [JOB]",
+		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n" +
+			"JOB is an ID or a name, and defaults to your latest job.\n\n" +
 			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
 			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
 			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
@@ -36,15 +37,15 @@ func whyCommand() *cli.Command {
 			cmdline.JSONFlag(),
 			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
 		},
-		Action: cmdline.WithArgs(1, 1, "a job ID", explainJob),
+		Action: withJob(explainJob),
 	}
 }
 
-func explainJob(c *cli.Context) error {
+func explainJob(c *cli.Context, jobID string) error {
 	if c.Bool("json") {
-		return printExplanationJSON(c)
+		return printExplanationJSON(c, jobID)
 	}
-	refs, err := slurm.ParseJobRefs(c.Args().First())
+	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return err
 	}
@@ -55,7 +56,7 @@ func explainJob(c *cli.Context) error {
 	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
 		return err
 	}
-	lines, err := collectStacks(c)
+	lines, err := collectStacks(c, jobID)
 	if err != nil {
 		return err
 	}
@@ -65,8 +66,8 @@ func explainJob(c *cli.Context) error {
 
 // collectStacks returns the lines of the report on a running job's processes. The job controls parts of them, so
 // they are made printable.
-func collectStacks(c *cli.Context) (lines []string, err error) {
-	refs, err := slurm.ParseJobRefs(c.Args().First())
+func collectStacks(c *cli.Context, jobID string) (lines []string, err error) {
+	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +82,13 @@ func collectStacks(c *cli.Context) (lines []string, err error) {
 }
 
 // printExplanationJSON prints the document of the REST API.
-func printExplanationJSON(c *cli.Context) error {
+func printExplanationJSON(c *cli.Context, jobID string) error {
 	client, err := api.Connect()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	document, err := readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: c.Args().First()}, Zone: conf.HostZone()})
+	document, err := readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
 	if err != nil {
 		return err
 	}
@@ -96,7 +97,7 @@ func printExplanationJSON(c *cli.Context) error {
 		Stacks []string `json:"stacks,omitempty"`
 	}{JobWhy: document}
 	if c.Bool("stacks") {
-		if output.Stacks, err = collectStacks(c); err != nil {
+		if output.Stacks, err = collectStacks(c, jobID); err != nil {
 			return err
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"muster/api"
@@ -15,29 +14,24 @@ import (
 	"muster/slurm"
 )
 
-// FindJob returns the caller's running job that has the given ID or, if the text is not an ID, name.
+// FindJob returns the caller's running job that has the ID in text.
 func FindJob(client *api.Client, text string) (*api.JobRecord, error) {
-	uid := uint32(os.Getuid())
-	query := &api.JobQuery{Fields: api.JobRequest | api.JobSteps}
-	if ref, err := slurm.ParseOneJobRef(text); err == nil {
-		query.Jobs = []api.JobRef{ref}
-		query.AnyState = true
-	} else {
-		query.Names = []string{text}
-		query.Users = []string{strconv.FormatUint(uint64(uid), 10)}
-		query.States = 1<<job.Pending | 1<<job.Running | 1<<job.Suspended
+	ref, err := slurm.ParseOneJobRef(text)
+	if err != nil {
+		return nil, err
 	}
+	query := &api.JobQuery{Fields: api.JobRequest | api.JobSteps, Jobs: []api.JobRef{ref}, AnyState: true}
 	var list api.JobList
 	if err := api.MethodJobs.Invoke(client, query, &list); err != nil {
 		return nil, fmt.Errorf("find job %s: %w", text, err)
 	}
-	// The ID or name of a heterogeneous job stands for its first component.
+	// The ID of a heterogeneous job stands for its first component.
 	matched := map[job.ID]bool{}
 	for i := range list.Jobs {
 		matched[list.Jobs[i].ID] = true
 	}
 	isOther := func(r api.JobRecord) bool { return r.Het.Offset > 0 && matched[r.Het.Leader] }
-	return selectJob(slices.DeleteFunc(list.Jobs, isOther), text, uid)
+	return selectJob(slices.DeleteFunc(list.Jobs, isOther), text, uint32(os.Getuid()))
 }
 
 // selectJob returns the only running job among those that match text.
@@ -45,7 +39,7 @@ func selectJob(matches []api.JobRecord, text string, uid uint32) (*api.JobRecord
 	running := slices.DeleteFunc(slices.Clone(matches), func(r api.JobRecord) bool { return r.State != job.Running })
 	switch {
 	case len(matches) == 0:
-		return nil, fmt.Errorf("you have no running job with the ID or name %q; squeue --me lists your jobs", text)
+		return nil, fmt.Errorf("you have no running job with the ID %s; squeue --me lists your jobs", text)
 	case matches[0].Owner.UID != uid:
 		return nil, fmt.Errorf("job %s belongs to another user; only its owner can connect to it", text)
 	case len(running) == 0:

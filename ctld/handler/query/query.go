@@ -18,6 +18,7 @@ func Methods() []service.Method {
 	return []service.Method{
 		service.Unary(api.MethodPing, ping),
 		service.Stream(api.MethodJobs, listJobs),
+		service.Unary(api.MethodFindJobs, findJobs),
 		service.Unary(api.MethodScript, getScript),
 		service.Unary(api.MethodOriginal, getOriginal),
 		service.Stream(api.MethodNodes, listNodes),

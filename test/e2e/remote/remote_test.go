@@ -24,13 +24,15 @@ func TestReachJob(t *testing.T) {
 		sh.expect("muster ssh train"+jobCgroups, sh.run("srun --jobid="+id+" --overlap -N1 -n1 -w n1"+jobCgroups))
 		sh.expect(`muster ssh -t train 'test -t 0 && echo terminal'`, "terminal")
 		sh.expect(`head -c 3000000 peer >data; muster ssh train cat <data | cmp - data`, "")
+		sh.expect(`muster ssh train 'sleep 600 & head -c 2150000 peer' | (sleep 3; wc -c)`, "2150000") // just over SSH's window
 		sh.expectFailure(`muster ssh train 'echo oops >&2; exit 7'`, 7, "oops")
 		sh.expectFailure(`muster ssh train 'kill -9 $$'`, 137, "")
 	})
 	t.Run("the job must be one running job", func(t *testing.T) {
 		sh := owner.in(t)
 		twin, _ := sh.startServer("twin", "")
-		sh.expectFailure("muster ssh twin true", 255, neighbor+", "+twin)
+		sh.expectFailure("muster ssh twin true", 255, "several of your jobs")
+		sh.expect("muster port-forward twin 80 2>&1 | awk '/RUNNING/ {print $1}'", twin+"\n"+neighbor)
 		sh.expectFailure("muster ssh nothing true", 255, "no running job")
 		sh.expectFailure("muster ssh $(sbatch --parsable --hold --wrap true) true", 255, "is not running")
 		sh.expectFailure("muster ssh -w n2 "+neighbor+" true", 255, "n2 is not allocated to the job")
