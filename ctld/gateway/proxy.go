@@ -119,7 +119,7 @@ func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	var tried []*replica
 	var failure *refusal
 	for range maxTries {
-		replica, reason := table.acquire(e.to.label, tried, time.Now())
+		replica, reason := table.acquire(e.to.label, e.caller, tried, time.Now())
 		switch {
 		case replica == nil && reason == "" && failure != nil:
 			return nil, failure

@@ -31,6 +31,8 @@ type table struct {
 	routes    map[string]*route
 	replicas  map[api.RouteReplica]*replica // those that are routed or have open requests
 	picks     uint64
+	pins      map[pinKey]pin // for routes with affinity
+	sweptAt   time.Time      // when expired pins were last removed
 }
 
 type route struct {
@@ -61,6 +63,7 @@ func newTable(connect connector) *table {
 		settings: new(api.GatewaySettings),
 		routes:   map[string]*route{},
 		replicas: map[api.RouteReplica]*replica{},
+		pins:     map[pinKey]pin{},
 	}
 }
 
@@ -206,20 +209,28 @@ func (t *table) lookUp(label string) *api.Route {
 
 // acquire counts a request against the best replica of a label, other than those in tried. The caller must release it. If
 // there is none, it returns nil and the controller's reason, which may be "".
-func (t *table) acquire(label string, tried []*replica, now time.Time) (best *replica, reason string) {
+func (t *table) acquire(label string, c *caller, tried []*replica, now time.Time) (best *replica, reason string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	route := t.routes[label]
 	if route == nil {
 		return nil, "it has ended"
 	}
+	compare := compareLoad
+	key := pinKey{label: label, uid: c.user.UID, key: c.hash}
+	if route.spec.HasAffinity {
+		compare = t.preferenceLocked(key, now)
+	}
 	for _, r := range route.replicas {
-		if !slices.Contains(tried, r) && (best == nil || r.isBetterThan(best, now)) {
+		if !slices.Contains(tried, r) && (best == nil || r.isBetterThan(best, now, compare)) {
 			best = r
 		}
 	}
 	if best == nil {
 		return nil, route.spec.Reason
+	}
+	if route.spec.HasAffinity {
+		t.pins[key] = pin{job: best.spec.Job, usedAt: now}
 	}
 	t.picks++
 	best.lastPick = t.picks
@@ -228,12 +239,17 @@ func (t *table) acquire(label string, tried []*replica, now time.Time) (best *re
 	return best, ""
 }
 
-// isBetterThan prefers a reachable replica, then the one with fewer open requests, then the one whose turn it is.
-func (r *replica) isBetterThan(other *replica, now time.Time) bool {
+// isBetterThan prefers a reachable replica, then the one that compare puts first.
+func (r *replica) isBetterThan(other *replica, now time.Time, compare func(a, b *replica) int) bool {
 	if isAvoided := now.Sub(r.failedAt) < avoidTime; isAvoided != (now.Sub(other.failedAt) < avoidTime) {
 		return !isAvoided
 	}
-	return cmp.Or(cmp.Compare(r.open, other.open), cmp.Compare(r.lastPick, other.lastPick)) < 0
+	return compare(r, other) < 0
+}
+
+// compareLoad puts the replica with fewer open requests first, then the one whose turn it is.
+func compareLoad(a, b *replica) int {
+	return cmp.Or(cmp.Compare(a.open, b.open), cmp.Compare(a.lastPick, b.lastPick))
 }
 
 func (t *table) release(r *replica) {

@@ -152,13 +152,14 @@ func exposedRoute(snap *state.Snapshot, label string, j *job.Job) *api.Route {
 
 func serviceRoute(snap *state.Snapshot, v *state.Service) *api.Route {
 	route := &api.Route{
-		Label:     v.Label(),
-		OwnerUID:  v.UID,
-		Owner:     v.User,
-		Users:     slices.Compact(slices.Sorted(snap.SharedUsers(v))),
-		Replicas:  replicasOf(snap, snap.Replicas(v)...),
-		Reason:    snap.WhyNoReplica(v),
-		IsService: true,
+		Label:       v.Label(),
+		OwnerUID:    v.UID,
+		Owner:       v.User,
+		Users:       slices.Compact(slices.Sorted(snap.SharedUsers(v))),
+		Replicas:    replicasOf(snap, snap.Replicas(v)...),
+		Reason:      snap.WhyNoReplica(v),
+		IsService:   true,
+		HasAffinity: v.HasAffinity,
 	}
 	for _, key := range snap.ValidKeys(v) {
 		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires})
