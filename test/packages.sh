@@ -51,10 +51,18 @@ if [ ! -x "$serving/bin/code-server" ]; then
 		echo "could not install them (installing needs micromamba); tests that need them are skipped"
 fi
 
+# Gradio is installed beside them, because it restricts the versions of many libraries.
+gradio=${serving%/*}/gradio
+if [ ! -x "$gradio/bin/gradio" ]; then
+	echo "installing Gradio in $gradio"
+	micromamba create --yes --quiet --prefix "$gradio" --override-channels --channel conda-forge gradio pytz || # Gradio omits this dependency
+		echo "could not install Gradio (installing needs micromamba); tests that need it are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables python3 python3-tqdm tzdata xvfb xauth x11-utils \
-	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync prometheus prometheus-alertmanager \
+	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
 	systemd-container mmdebstrap lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done

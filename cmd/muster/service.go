@@ -14,6 +14,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/table"
+	"muster/slurm"
 )
 
 func serviceCommand() *cli.Command {
@@ -36,17 +37,20 @@ func serviceCommand() *cli.Command {
 				Action: cmdline.NoArgs(listServices),
 			},
 			{
-				Name: "show", Usage: "show a service's address, replicas and problems", UsageText: "muster service show [options] NAME",
+				Name: "show", Usage: "show a service's address, options, replicas and problems", UsageText: "muster service show [options] NAME",
 				Flags: []cli.Flag{owner, cmdline.JSONFlag()}, Action: cmdline.WithArgs(1, 1, "a service", showService),
 			},
 			{
 				Name: "update", Usage: "change a service's script or settings",
-				UsageText: "muster service update NAME [options] [[SBATCH_OPTION...] SCRIPT [ARGUMENT...]]",
-				Description: "SCRIPT replaces the script, the options of sbatch, the directory and the environment. The options below\n" +
-					"keep their values unless you give them. SCRIPT, --ready and --startup-timeout start a new revision, whose\n" +
+				UsageText: "muster service update NAME [options] [SBATCH_OPTION...] [SCRIPT [ARGUMENT...]]",
+				Description: "Changes what you give, and keeps the rest: the script, its arguments, the options, the directory and the\n" +
+					"environment. SCRIPT, an option of sbatch, --ready and --startup-timeout start a new revision, whose\n" +
 					"replicas replace the old ones as they become ready.",
-				Flags: serviceFlags(), SkipFlagParsing: true,
-				Action: func(c *cli.Context) error { return submitService(c, false) },
+				Flags: append(serviceFlags(), &cli.BoolFlag{
+					Name: "reset", Usage: "with SCRIPT, drop the earlier arguments and options of sbatch, and use your current directory and environment",
+				}),
+				SkipFlagParsing: true,
+				Action:          func(c *cli.Context) error { return submitService(c, false) },
 			},
 			{
 				Name: "scale", Usage: "change the number of replicas; 0 stops the service", UsageText: "muster service scale [options] NAME MIN[-MAX]",
@@ -210,9 +214,13 @@ func showService(c *cli.Context) error {
 	}
 	printService(&linePrinter{out: c.App.Writer}, v)
 	w := table.NewWriter(c.App.Writer, 1)
-	w.Row("JOB", "REVISION", "NODES", "STATUS")
+	w.Row("JOB", "REVISION", "NODES", "CPUS", "MEM", "GPUS", "TIME_LIMIT", "STATUS")
 	for _, r := range v.Replicas {
-		w.Row(r.Job.String(), fmt.Sprint(r.Revision), r.Nodes, r.Status)
+		limit := "none"
+		if r.TimeLimitMS > 0 {
+			limit = (time.Duration(r.TimeLimitMS) * time.Millisecond).String()
+		}
+		w.Row(r.Job.String(), fmt.Sprint(r.Revision), r.Nodes, fmt.Sprint(r.CPUs), slurm.FormatTRESCount("mem", r.MemoryMB), fmt.Sprint(r.GPUs), limit, r.Status)
 	}
 	return w.Flush()
 }
@@ -236,6 +244,12 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 	field("URL", v.URL)
 	field("Revision", fmt.Sprint(v.Revision))
 	field("Replicas", replicas)
+	field("Command", strings.Join(v.Command, " "))
+	field("Options", strings.Join(v.Options, " "))
+	field("Directory", v.WorkDir)
+	if v.HasAffinity {
+		field("Affinity", "caller")
+	}
 	field("Ready path", v.ReadyPath)
 	field("Startup timeout", (time.Duration(v.StartupTimeoutMS) * time.Millisecond).String())
 	field("Shared users", strings.Join(v.Users, ","))

@@ -17,6 +17,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/rlimit"
+	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
 	"muster/slurm/sbatch"
@@ -31,6 +32,7 @@ func serviceFlags() []cli.Flag {
 		&cli.StringFlag{Name: "target-requests", Usage: "scale to `N` open requests per replica (default: 8)"},
 		&cli.StringFlag{Name: "share-users", Usage: "let these `USERS` call the service; \"\" for none"},
 		&cli.StringFlag{Name: "share-accounts", Usage: "let the users of these `ACCOUNTS` and their sub-accounts call it; \"\" for none"},
+		&cli.StringFlag{Name: "affinity", Usage: "with the `MODE` caller, send all requests of a user or key to one replica (default: none)"},
 		cmdline.JSONFlag(),
 	}
 }
@@ -39,6 +41,7 @@ func serviceFlags() []cli.Flag {
 type serviceArgs struct {
 	request        api.ServiceRequest
 	asJSON, isHelp bool
+	isReset        bool
 	options        []opt.ParsedFlag // of sbatch
 	script         []string         // its path and arguments
 }
@@ -49,13 +52,13 @@ func submitService(c *cli.Context, isNew bool) error {
 		return fmt.Errorf("get the working directory: %w", err)
 	}
 	input := &opt.Input{Program: opt.Sbatch, Now: time.Now(), Dir: dir, UID: uint32(os.Getuid()), ReadFile: os.ReadFile}
-	args, warnings, err := readService(c.Args().Slice(), input)
+	args, warnings, err := readService(c, input, isNew)
 	var config api.ConfigReply
 	if sbatch.IsUnknownOption(err) && invoke(api.MethodConfig, nil, &config) == nil {
 		for _, o := range config.Options {
 			input.Site = append(input.Site, opt.SiteFlag(o.Name, o.TakesValue))
 		}
-		args, warnings, err = readService(c.Args().Slice(), input)
+		args, warnings, err = readService(c, input, isNew)
 	}
 	if e, ok := errors.AsType[*opt.Error](err); ok && e.Hint != "" {
 		return fmt.Errorf("%w: %s", err, e.Hint)
@@ -66,7 +69,7 @@ func submitService(c *cli.Context, isNew bool) error {
 	case args.isHelp:
 		cli.HelpPrinter(c.App.Writer, cli.CommandHelpTemplate, c.Command)
 		return nil
-	case args.request.Name == "" || isNew && args.request.Submit == nil:
+	case args.request.Name == "":
 		return fmt.Errorf("usage: %s", c.Command.UsageText)
 	case args.request == api.ServiceRequest{Name: args.request.Name}:
 		return fmt.Errorf("nothing to change in service %s; give a script or an option", args.request.Name)
@@ -79,27 +82,45 @@ func submitService(c *cli.Context, isNew bool) error {
 }
 
 // readService parses a command line and reads its script, if it has one.
-func readService(words []string, input *opt.Input) (args *serviceArgs, warnings []string, err error) {
-	args, err = parseServiceArgs(words, input)
-	switch {
-	case err != nil || args.isHelp:
+func readService(c *cli.Context, input *opt.Input, isNew bool) (args *serviceArgs, warnings []string, err error) {
+	args, err = parseServiceArgs(c.Args().Slice(), c.Command.Flags, input)
+	if err != nil || args.isHelp {
 		return args, nil, err
-	case len(args.script) > 0:
-		args.request.Submit, warnings, err = args.submission(input)
-	case len(args.options) > 0:
-		err = errors.New("the options of sbatch need a script, with which they replace all earlier ones; --wrap is not supported")
+	}
+	edit := &api.JobEdit{}
+	if len(args.script) > 0 {
+		edit.Command, edit.Args = args.script[0], args.script[1:]
+		if edit.Script, err = os.ReadFile(edit.Command); err != nil {
+			return nil, nil, fmt.Errorf("read the script: %w", err)
+		}
+		if err := opt.CheckScript(edit.Script); err != nil {
+			return nil, nil, err
+		}
+	}
+	switch isWhole := isNew || args.isReset; {
+	case isWhole && len(args.script) == 0:
+		err = fmt.Errorf("a script is needed; usage: %s", c.Command.UsageText)
+	case isWhole:
+		args.request.Submit, warnings, err = args.submission(edit.Script, input)
+	case len(args.script)+len(args.options) > 0:
+		for _, g := range args.options {
+			edit.Options = append(edit.Options, sbatch.FormatOption(g))
+		}
+		args.request.Edit = edit
 	}
 	return args, warnings, err
 }
 
-func parseServiceArgs(words []string, input *opt.Input) (*serviceArgs, error) {
+func parseServiceArgs(words []string, ownFlags []cli.Flag, input *opt.Input) (*serviceArgs, error) {
 	var own []opt.Flag
-	for _, f := range serviceFlags() {
+	for _, f := range ownFlags {
 		flag := opt.Flag{Name: f.Names()[0], Arg: opt.RequiredArg, Extension: true}
 		if _, isBool := f.(*cli.BoolFlag); isBool {
 			flag.Arg = opt.NoArg
 		}
-		own = append(own, flag)
+		if f != cli.HelpFlag { // sbatch's also has -h
+			own = append(own, flag)
+		}
 	}
 	isOwn := func(f opt.Flag) bool {
 		return slices.ContainsFunc(own, func(o opt.Flag) bool { return o.Name == f.Name })
@@ -137,6 +158,13 @@ func (a *serviceArgs) set(g opt.ParsedFlag) (err error) {
 		a.asJSON = true
 	case "help", "usage":
 		a.isHelp = true
+	case "reset":
+		a.isReset = true
+	case "affinity":
+		req.Affinity = map[string]job.TriState{"caller": job.Yes, "none": job.No}[g.Value]
+		if req.Affinity == job.Default {
+			return fmt.Errorf("invalid --affinity %.40q: want caller or none", g.Value)
+		}
 	case "replicas":
 		req.Replicas, err = parseReplicas(g.Value)
 	case "ready":
@@ -185,14 +213,7 @@ func parseStartupTimeout(text string) (*uint32, error) {
 }
 
 // submission returns the request that sbatch would send.
-func (a *serviceArgs) submission(input *opt.Input) (*api.SubmitRequest, []string, error) {
-	script, err := os.ReadFile(a.script[0])
-	if err != nil {
-		return nil, nil, fmt.Errorf("read the script: %w", err)
-	}
-	if err := opt.CheckScript(script); err != nil {
-		return nil, nil, err
-	}
+func (a *serviceArgs) submission(script []byte, input *opt.Input) (*api.SubmitRequest, []string, error) {
 	sources := sbatch.Sources{
 		Input: input, Script: script, ScriptName: a.script[0], Getenv: os.LookupEnv, CommandLine: [][]opt.ParsedFlag{a.options},
 		IgnorePBS: slices.ContainsFunc(a.options, func(g opt.ParsedFlag) bool { return g.Flag.Name == "ignore-pbs" }),

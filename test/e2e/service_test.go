@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -79,9 +80,18 @@ func TestService_KeepsReplicas(t *testing.T) {
 	s.MustRun(s.dir, "scancel", ids[0])
 	awaitReady("the canceled replica is replaced", 1, 2, func(now []string) bool { return !slices.Contains(now, ids[0]) })
 	service("scale", "web", "1")
-	service("update", "web", s.script("bad.sh", "#!/bin/sh\n#SBATCH --mem=100\nexit 3\n"))
+	service("update", "web", s.script("bad.sh", "#!/bin/sh\n#SBATCH --mem=100\nno-such-server\n"))
 	awaitReady("the old revision outlives a failed update", 1, 1, func([]string) bool {
-		return strings.Contains(strings.Join(shown.Notes, " "), "exited with status 3")
+		notes := strings.Join(shown.Notes, " ")
+		failed := regexp.MustCompile(`revision 2: Job (\d+)`).FindStringSubmatch(notes)
+		if failed == nil {
+			return false
+		}
+		var why struct{ Sentence string }
+		if err := json.Unmarshal([]byte(s.MustRun(s.dir, "muster", "why", "--json", failed[1])), &why); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Contains(notes, "revision 2: "+strings.TrimSuffix(why.Sentence, ".")+" (")
 	})
 	t.Log(service("show", "web"))
 	service("update", "web", good)

@@ -73,21 +73,11 @@ func SubmitterOf(t *state.Template) api.Caller {
 // environment. The error includes any hint.
 func Replica(ctx context.Context, core service.Core, r *service.Request, t *state.Template) (*state.NewJob, []state.Blob, error) {
 	s := newSubmission(core, r)
-	if err := s.snap.Trust().CheckOrigin(r.Caller.Origin); err != nil {
-		return nil, nil, fmt.Errorf("%w; check the script, and submit it again with muster service update", err)
+	script, environment, err := ReadTemplate(ctx, core, t)
+	if err != nil {
+		return nil, nil, err
 	}
-	var content [2][]byte
-	for i, hash := range []job.Hash{t.Request.Batch.Script, t.Request.Batch.Environment} {
-		if hash == (job.Hash{}) {
-			continue
-		}
-		data, err := core.Blob(ctx, hash)
-		if err != nil {
-			return nil, nil, fmt.Errorf("read the service's script or environment: %w", err)
-		}
-		content[i] = data
-	}
-	n, blobs, err := s.admitReplica(ctx, t, content[0], content[1])
+	n, blobs, err := s.admitReplica(ctx, t, script, environment)
 	if err == nil {
 		err = r.AdmitExcess(core, state.ExcessBytes(&n.Request, nil))
 	}
@@ -130,4 +120,23 @@ func (s *submission) admitReplica(ctx context.Context, t *state.Template, script
 		return nil, nil, api.Invalid("the job submit script has made the replica a job array")
 	}
 	return &jobs[0], blobs, checkSizes(s.snap, jobs)
+}
+
+// ReadTemplate returns the script and environment of a template, unless they came through a revoked credential.
+func ReadTemplate(ctx context.Context, core service.Core, t *state.Template) (script, environment []byte, err error) {
+	if err := core.Snapshot().Trust().CheckOrigin(t.Owner.Origin); err != nil {
+		return nil, nil, fmt.Errorf("%w; check the script, and submit it again with muster service update --reset", err)
+	}
+	var content [2][]byte
+	for i, hash := range []job.Hash{t.Request.Batch.Script, t.Request.Batch.Environment} {
+		if hash == (job.Hash{}) {
+			continue
+		}
+		data, err := core.Blob(ctx, hash)
+		if err != nil {
+			return nil, nil, fmt.Errorf("read the service's script or environment: %w", err)
+		}
+		content[i] = data
+	}
+	return content[0], content[1], nil
 }

@@ -40,14 +40,14 @@ func Methods() []service.Method {
 	}
 }
 
-func list(_ context.Context, core service.Core, r *service.Request, q *api.ServiceQuery) (*api.ServiceList, error) {
+func list(ctx context.Context, core service.Core, r *service.Request, q *api.ServiceQuery) (*api.ServiceList, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := &api.ServiceList{}
 	for v := range snap.Services() {
 		isSelected := (q.Name == "" || q.Name == v.Name) && (q.User == "" || q.User == v.User) && (!q.IsOwn || v.UID == r.Caller.UID)
 		if isSelected && r.CanSeeService(snap, v) {
-			reply.Services = append(reply.Services, *readmodel.Service(core, snap, r, v))
+			reply.Services = append(reply.Services, *readmodel.Service(ctx, core, snap, r, v))
 		}
 	}
 	return reply, nil
@@ -86,7 +86,7 @@ func change(ctx context.Context, core service.Core, r *service.Request, req *api
 	if err != nil {
 		return nil, err
 	}
-	reply.Service = readmodel.Service(core, snap, r, v)
+	reply.Service = readmodel.Service(ctx, core, snap, r, v)
 	return reply, nil
 }
 
@@ -119,7 +119,7 @@ func (c *serviceChange) prepare(ctx context.Context) error {
 		return err
 	}
 	req := c.req
-	c.cmd = state.ChangeService{UID: c.old.UID, Name: req.Name, Create: req.Create, Delete: req.Delete, RevokeKey: req.RevokeKey}
+	c.cmd = state.ChangeService{UID: c.old.UID, Name: req.Name, Create: req.Create, Delete: req.Delete, RevokeKey: req.RevokeKey, Affinity: req.Affinity}
 	if req.Create || req.Replicas != nil || req.Target != nil {
 		scale := c.old.Scale
 		if req.Replicas != nil {
@@ -178,7 +178,7 @@ func (c *serviceChange) findAndAuthorize() (err error) {
 
 func (c *serviceChange) setTemplate(ctx context.Context) (err error) {
 	req := c.req
-	if req.Submit == nil && req.ReadyPath == nil && req.StartupTimeoutMS == nil {
+	if req.Submit == nil && req.Edit == nil && req.ReadyPath == nil && req.StartupTimeoutMS == nil {
 		return nil
 	}
 	path := *cmp.Or(req.ReadyPath, &c.old.Current.ReadyPath)
@@ -190,10 +190,16 @@ func (c *serviceChange) setTemplate(ctx context.Context) (err error) {
 		return api.Invalid("the startup timeout must be between 1 second and 24 hours")
 	}
 	t := new(c.old.Current)
-	if req.Submit != nil {
-		if t, c.blobs, c.messages, err = admit.Template(ctx, c.core, c.r, req.Submit); err != nil {
-			return err
-		}
+	switch {
+	case req.Submit != nil && req.Edit != nil:
+		err = api.Invalid("a request cannot both replace a service's job and change parts of it")
+	case req.Submit != nil:
+		t, c.blobs, c.messages, err = admit.Template(ctx, c.core, c.r, req.Submit)
+	case req.Edit != nil:
+		t, err = c.editedTemplate(ctx)
+	}
+	if err != nil {
+		return err
 	}
 	t.ReadyPath = path
 	t.StartupTimeoutMS = job.Time(timeout)
@@ -212,11 +218,7 @@ func (c *serviceChange) setSharing() error {
 	if keepsList := c.req.Users == nil && sharing.Users != nil || c.req.Accounts == nil && sharing.Accounts != nil; !keepsList {
 		sharing.Origin = nil
 	}
-	for _, credential := range c.r.NewOrigin(c.core) {
-		if !sharing.Origin.Includes(credential.Role, credential.Name) { // a revocation covers the older one first
-			sharing.Origin = sharing.Origin.With(credential)
-		}
-	}
+	sharing.Origin = c.extendOrigin(sharing.Origin)
 	if list := c.req.Users; list != nil {
 		sharing.Users = slices.Compact(slices.Sorted(slices.Values(list.Names)))
 	}
@@ -238,6 +240,16 @@ func (c *serviceChange) setSharing() error {
 	}
 	c.cmd.Sharing = &sharing
 	return nil
+}
+
+// extendOrigin returns the origin of something that the caller has changed in part.
+func (c *serviceChange) extendOrigin(origin job.Origin) job.Origin {
+	for _, credential := range c.r.NewOrigin(c.core) {
+		if !origin.Includes(credential.Role, credential.Name) { // a revocation covers the older one first
+			origin = origin.With(credential)
+		}
+	}
+	return origin
 }
 
 // commandLine describes a request for the audit log, whose record lists the changes.

@@ -76,10 +76,10 @@ func TestReplica_PassesAdmissionAgain(t *testing.T) {
 	if n, _, err := admit.Replica(t.Context(), c, &service.Request{Caller: admit.SubmitterOf(template)}, template); err != nil || n.Account != "phys" {
 		t.Fatalf("got %+v, %v", n, err)
 	}
-	revoked := admit.SubmitterOf(template)
-	revoked.Origin = job.Origin{{Role: "login", Name: "l1", Issued: 1}}
+	revoked := new(*template)
+	revoked.Owner.Origin = job.Origin{{Role: "login", Name: "l1", Issued: 1}}
 	c.MustApply(t, &state.ChangeTrust{Revoke: &state.Revocation{Role: "login", Name: "l1", Through: c.Time}})
-	_, _, err := admit.Replica(t.Context(), c, &service.Request{Caller: revoked}, template)
+	_, _, err := admit.Replica(t.Context(), c, &service.Request{Caller: admit.SubmitterOf(revoked)}, revoked)
 	wantError(t, err, "revoked")
 	if _, err := c.Sacctmgr(t, 0, "delete user alice"); err != nil {
 		t.Fatal(err)

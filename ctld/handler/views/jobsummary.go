@@ -10,7 +10,6 @@ import (
 	"muster/api/why"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
-	"muster/gres"
 	"muster/internal/english"
 	"muster/job"
 	"muster/slurm/format"
@@ -87,7 +86,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		summary.EndTime = int64(j.Times.End)
 	}
 	if !hasStarted {
-		summary.GPUs = countGPUs(&resources)
+		summary.GPUs = readmodel.GPUsOf(&resources)
 		return summary
 	}
 	summary.GPUs = j.Alloc.GPUs()
@@ -113,16 +112,6 @@ func setSummaryID(summary *v1.JobSummary, j *job.Job, record *api.JobRecord) {
 	summary.ID = j.Array.JobID.String()
 	summary.PendingTasks = format.PendingTasks(record, false)
 	summary.PendingTaskCount = j.Array.Pending.Len()
-}
-
-func countGPUs(resources *job.Resources) uint64 {
-	var count uint64
-	for _, item := range resources.GRES {
-		if gres.IsAccelerator(item.Name) {
-			count += item.Count
-		}
-	}
-	return count
 }
 
 // elapsedTime returns the run time of a job that has started, without suspensions.

@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
+	"muster/job"
 )
 
 // ServiceRef names a service. It is exported because huma ignores the fields of unexported embedded types.
@@ -119,6 +120,9 @@ func createService(ctx context.Context, in *serviceCreationInput) (*createdServi
 func updateService(ctx context.Context, in *serviceUpdateInput) (*changedServiceOutput, error) {
 	request := newServiceRequest(in.ServiceRef, &in.Body.ServiceSettings)
 	request.RevokeKey = in.Body.RevokeKey
+	if in.Body.Script != "" || len(in.Body.Options) > 0 {
+		request.Edit = &api.JobEdit{Script: []byte(in.Body.Script), Options: in.Body.Options}
+	}
 	return changeService(ctx, request, in.Body.Job)
 }
 
@@ -135,6 +139,12 @@ func newServiceRequest(ref ServiceRef, settings *v1.ServiceSettings) *api.Servic
 	request := &api.ServiceRequest{
 		Name: ref.Name, User: ref.User, Replicas: settings.Replicas, ReadyPath: settings.ReadyPath,
 		StartupTimeoutMS: settings.StartupTimeoutMS, Target: settings.TargetRequests,
+	}
+	if settings.Affinity != nil {
+		request.Affinity = job.No
+		if *settings.Affinity {
+			request.Affinity = job.Yes
+		}
 	}
 	if settings.SharedUsers != nil {
 		request.Users = &api.NameList{Names: settings.SharedUsers}

@@ -1,23 +1,28 @@
 package readmodel
 
 import (
+	"context"
 	"fmt"
+	"strings"
+	"time"
 
 	"muster/api"
+	"muster/api/why"
 	"muster/ctld/handler/service"
+	"muster/gres"
 	"muster/internal/english"
 	"muster/job"
 	"muster/state"
 )
 
 // Service returns the record of a service for a caller who may see it.
-func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *state.Service) *api.ServiceRecord {
+func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *service.Request, v *state.Service) *api.ServiceRecord {
 	record := &api.ServiceRecord{
 		ID: v.ID, Name: v.Name, User: v.User, UID: v.UID, Account: v.Current.Account, URL: snap.Cluster().Gateway.Address(v.Label()),
 		Created: v.Created, Revision: v.Current.Revision, Range: api.ReplicaRange{Min: v.Scale.Min, Max: v.Scale.Max},
-		Desired: v.Desired, Target: v.Scale.Target, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS),
+		Desired: v.Desired, Target: v.Scale.Target, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS), HasAffinity: v.HasAffinity,
 	}
-	jobs := NewJobs(core, snap, 0)
+	jobs := NewJobs(core, snap, api.JobResources)
 	visibility := r.Visibility(snap, "jobs")
 	var inUse, pending uint32
 	for _, j := range snap.Replicas(v) {
@@ -36,7 +41,15 @@ func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *sta
 		}
 	}
 	if visibility.CanSeeJobOf(v.UID, v.Current.Account) {
-		record.Notes = serviceNotes(snap, v, inUse > v.Desired && pending > 0)
+		record.Notes = serviceNotes(ctx, jobs, r, v, inUse > v.Desired && pending > 0)
+		q := VisibleRequest(&v.Current.Request, r.AccessTo(snap, v.UID))
+		record.WorkDir = q.Batch.WorkDir
+		if q.Batch.Command != "" {
+			record.Command = append([]string{q.Batch.Command}, q.Batch.Args...)
+		}
+		if q.Invocation != nil {
+			record.Options = q.Invocation.Options
+		}
 	}
 	if r.AccessTo(snap, v.UID) >= service.ScriptAccess {
 		record.ReadyPath = v.Current.ReadyPath
@@ -52,15 +65,16 @@ func Service(core service.Core, snap *state.Snapshot, r *service.Request, v *sta
 }
 
 // serviceNotes returns api.ServiceRecord.Notes.
-func serviceNotes(snap *state.Snapshot, v *state.Service, successorIsPending bool) (notes []string) {
+func serviceNotes(ctx context.Context, jobs *Jobs, r *service.Request, v *state.Service, successorIsPending bool) (notes []string) {
+	snap := jobs.snap
 	if v.Previous != nil && v.Desired > 0 {
 		notes = append(notes, fmt.Sprintf("revision %d serves until a replica of revision %d is ready", v.Previous.Revision, v.Current.Revision))
 	}
 	for _, t := range v.Templates() {
-		if problem := t.Status.Problem(); problem != "" && v.Desired > 0 {
+		if problem := jobs.problem(ctx, r, t.Status); problem != "" && v.Desired > 0 {
 			notes = append(notes, fmt.Sprintf("revision %d: %s", t.Revision, english.Printable(problem)))
 		} else if err := snap.Trust().CheckOrigin(t.Owner.Origin); err != nil {
-			notes = append(notes, fmt.Sprintf("revision %d gets no new replicas: %v; submit the script again with muster service update", t.Revision, err))
+			notes = append(notes, fmt.Sprintf("revision %d gets no new replicas: %v; submit the script again with muster service update --reset", t.Revision, err))
 		}
 	}
 	if successorIsPending {
@@ -73,11 +87,36 @@ func serviceNotes(snap *state.Snapshot, v *state.Service, successorIsPending boo
 	return notes
 }
 
+// problem is like status.Problem, but describes a failed replica as muster why does to the caller.
+func (v *Jobs) problem(ctx context.Context, r *service.Request, status state.TemplateStatus) string {
+	if status.FailedJob == 0 {
+		return status.Problem()
+	}
+	attempts, err := v.Attempts(ctx, api.JobRef{ID: status.FailedJob}, r.Visibility(v.snap, "jobs"))
+	if err != nil {
+		status.Failure += fmt.Sprintf(", and its record cannot be read: %v", err)
+	} else {
+		j := attempts[len(attempts)-1]
+		status.Failure = strings.TrimSuffix(why.Ended(j, newReader(v.snap, r, j, v.cluster.TimeZone)).Sentence, ".")
+	}
+	return status.Problem()
+}
+
 func (v *Jobs) replica(j *job.Job) api.ReplicaRecord {
 	r := v.Record(j)
 	replica := api.ReplicaRecord{
 		Job: j.ID, Revision: j.Request.Endpoint.Revision, State: j.State.String(), Nodes: r.Nodes,
 		IsReady: j.IsRoutable(), IsRetired: j.RetiredAt != 0, IsSurplus: j.IsSurplus, Status: english.Printable(j.Readiness()),
+	}
+	resources := r.Requested
+	if j.State != job.Pending && j.Alloc != nil {
+		resources = j.Period(v.core.Now()).Allocated
+	}
+	replica.CPUs = r.Count.CPUs
+	replica.GPUs = GPUsOf(&resources)
+	replica.MemoryMB = resources.MemoryMB
+	if limit := r.Times.Limit; limit != job.Unlimited {
+		replica.TimeLimitMS = uint64(limit) * uint64(time.Minute.Milliseconds())
 	}
 	if j.State != job.Pending {
 		replica.Start = j.Times.Start
@@ -102,4 +141,15 @@ func Endpoint(snap *state.Snapshot, j *job.Job) *api.JobEndpoint {
 		record.URL = gateway.Address(job.HostLabel(j.ID.String(), j.Owner.UID))
 	}
 	return record
+}
+
+// GPUsOf returns the number of accelerators among the resources.
+func GPUsOf(resources *job.Resources) uint64 {
+	var count uint64
+	for _, item := range resources.GRES {
+		if gres.IsAccelerator(item.Name) {
+			count += item.Count
+		}
+	}
+	return count
 }

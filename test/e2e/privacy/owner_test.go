@@ -130,6 +130,27 @@ func TestSharing_EndsWithTheNodeThatItCameThrough(t *testing.T) {
 	s.want(owner, "muster service show web", "no longer shared")
 }
 
+func TestServiceUpdate_DoesNotVouchForWhatItKeeps(t *testing.T) {
+	s := newSite(t)
+	script := s.script("sleep infinity")
+	s.shell(owner, "srun -w n2 muster service create web --replicas=0 "+script)
+	s.service("update", "web", "--time=5")
+	s.want("root", "muster certs revoke n2", "Service "+owner+"/web")
+	s.want(owner, "muster service update web --time=6", "--reset")
+	s.service("update", "web", "--reset", script)
+}
+
+func TestServiceShow_HidesOptionsAndErrorsFromOthers(t *testing.T) {
+	s := newSite(t)
+	script := s.script(`printf 'Traceback (most recent call last):\n  File "a.py", line 1, in f\nValueError: hunter2\n'; exit 1`)
+	s.service("create", "web", "--share-users="+otherUser, "--export=ALL,KEY=hunter2", script, "hunter2")
+	s.await("a replica has failed", func() bool { return strings.Contains(s.service("show", "web"), "revision 1: Job") })
+	s.want(owner, "muster service show web", "KEY=hunter2")
+	for _, user := range []string{otherUser, operator} {
+		s.want(user, "muster service show web --json --user="+owner+" | awk '/hunter2/ {n++} END {print (NR > 1), n+0, \"leaks\"}'", "1 0 leaks")
+	}
+}
+
 func TestStageOut_PlantedLinkIsRefusedAtSubmission(t *testing.T) {
 	s := newSite(t)
 	s.shell(otherUser, "mkdir loot; ln -s loot results")

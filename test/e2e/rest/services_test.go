@@ -2,6 +2,7 @@ package rest
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,6 +45,13 @@ func TestServices(t *testing.T) {
 	got := []any{services[0].Revision, services[0].ReadyPath, services[0].Range}
 	if diff := cmp.Diff([]any{service.Revision + 1, "/health", api.ReplicaRange{Min: 2, Max: 3}}, got); diff != "" {
 		t.Errorf("after an update of the job (-want +got):\n%s", diff)
+	}
+
+	owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{Options: []string{"-t", "7"}, ServiceSettings: v1.ServiceSettings{Affinity: new(true)}})
+	owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{Script: template.Script})
+	owner.expect(http.StatusBadRequest, http.MethodPatch, path, v1.ServiceUpdate{Script: template.Script, Job: &template})
+	if got := get[api.ServiceRecord](owner, path); !slices.Contains(got.Options, "--time=7") || !got.HasAffinity || got.WorkDir != s.dir {
+		t.Errorf("after partial updates: %+v", got)
 	}
 
 	t.Run("another user", func(t *testing.T) {

@@ -64,6 +64,9 @@ export function ServiceView({ name }: { name: string }) {
             <Facts
               items={[
                 ["Address", <Address url={service.url} />],
+                ["Command", service.command && <span class="mono">{service.command.join(" ")}</span>],
+                ["Options", service.options && <span class="mono">{service.options.join(" ")}</span>],
+                ["Affinity", service.affinity && "Each caller stays on one replica"],
                 ["Readiness", service.ready_path ? <span class="mono">GET {service.ready_path}</span> : "Accepts connections"],
                 ["Startup timeout", formatDuration(service.startup_timeout_ms)],
                 ["Shared with", canManage && ([...service.shared_users, ...service.shared_accounts.map((account) => `account ${account}`)].join(", ") || "Nobody")],
