@@ -101,6 +101,16 @@ func (p *Provider) Diagnose() []api.HostProblem {
 	return nil
 }
 
+// Env implements hook.EnvSource. It lets a server without a password refuse to start on an open port.
+func (s *server) Env() []string {
+	s.provider.mu.Lock()
+	defer s.provider.mu.Unlock()
+	if s.provider.filterErr != nil {
+		return []string{"MUSTER_PORT_PRIVATE=0"}
+	}
+	return []string{"MUSTER_PORT_PRIVATE=1"}
+}
+
 // warnIfOpen tells the user, once, that the filter does not protect the job.
 func (s *server) warnIfOpen() {
 	s.provider.mu.Lock()

@@ -3,6 +3,7 @@ package endpoint
 import (
 	"errors"
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,5 +72,13 @@ func TestFilter_FailureReachesUserAndDoctor(t *testing.T) {
 	filter.err = nil
 	if problems := p.Diagnose(); len(problems) != 0 || filter.owners[24000] != 1000 {
 		t.Errorf("after a repair, got the problems %+v and the ports %v", problems, filter.owners)
+	}
+}
+
+func TestFilter_JobLearnsWhetherItsPortIsPrivate(t *testing.T) {
+	for want, err := range map[string]error{"MUSTER_PORT_PRIVATE=1": nil, "MUSTER_PORT_PRIVATE=0": errors.New("no nftables")} {
+		if _, r := setUp(t, &fakeFilter{err: err}); !slices.Contains(r.Hooks.JobEnv(), want) {
+			t.Errorf("got %q, want %s", r.Hooks.JobEnv(), want)
+		}
 	}
 }
