@@ -50,6 +50,7 @@ func (b *builder) build() *File {
 	b.checkPower()
 	b.checkLicenses()
 	b.checkOptions()
+	b.checkTemplates()
 	b.checkFailureSignatures()
 	b.checkRules()
 	b.buildSubmitScript()

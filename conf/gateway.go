@@ -2,9 +2,14 @@ package conf
 
 import (
 	"cmp"
+	"errors"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+
+	"muster/conf/settings"
+	"muster/slurm/opt"
 )
 
 func (b *builder) buildGateway() {
@@ -58,4 +63,40 @@ func defaultPort(u *url.URL) string {
 		return "80"
 	}
 	return "443"
+}
+
+func (b *builder) checkTemplates() {
+	var site []opt.Flag
+	for _, o := range b.schema.Cluster.Options {
+		site = append(site, opt.SiteFlag(o.Name, o.TakesValue))
+	}
+	for i, t := range b.schema.Cluster.Templates {
+		path := tablePath("template", i)
+		if !b.checkName(path, "template", t.Name) || !b.define(path, "template", t.Name) {
+			continue
+		}
+		if err := checkTemplate(t, site); err != nil {
+			b.fail(path, "template %s: %v", t.Name, err)
+		}
+	}
+}
+
+func checkTemplate(t settings.Template, site []opt.Flag) error {
+	switch {
+	case !hasOnly(t.Name, "abcdefghijklmnopqrstuvwxyz0123456789-") || t.Name[0] == '-':
+		return errors.New("the name may contain only lowercase letters, digits and inner hyphens")
+	case t.Path == "" || t.Script == "":
+		return errors.New("no script was read; put the key script on its own line below [[template]], and use muster conf apply")
+	}
+	if err := opt.CheckScript([]byte(t.Script)); err != nil {
+		return err
+	}
+	directives, err := opt.ReadDirectives([]byte(t.Script), t.Path, false, site...)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(directives.Components[0], func(g opt.ParsedFlag) bool { return g.Flag.Name == "expose" }) {
+		return errors.New("the script needs the line #SBATCH --expose, and must listen on $MUSTER_PORT")
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -29,6 +30,23 @@ func TestGateway(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %s", table, got, want)
+		}
+	}
+}
+
+func TestTemplates_AreValidated(t *testing.T) {
+	const base = "[[node]]\nnames = 'n1'\ncpus = 1\nmemory = 100\n[[option]]\nname = 'site'\nhelp = 'h'\n[[template]]\nscript = 'a.sh'\n"
+	for _, c := range []struct{ name, script, want string }{
+		{"app", "#!/bin/sh\n#SBATCH --expose --site=x\n", "<nil>"},
+		{"App", "#!/bin/sh\n#SBATCH --expose\n", "lowercase"},
+		{"app", "#!/bin/sh\n", "needs the line #SBATCH --expose"},
+		{"app", "#!/bin/sh\n#SBATCH --expose --nonsense\n", "nonsense"},
+		{"app", "#SBATCH --expose\n", "batch script"},
+		{"app", "", "no script was read"},
+	} {
+		_, err := Parse("cluster.toml", fmt.Appendf(nil, base+"name = %q\nembedded = %q\n", c.name, c.script))
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s, %q: got %v, want %s", c.name, c.script, err, c.want)
 		}
 	}
 }

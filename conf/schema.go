@@ -47,6 +47,7 @@ var tables = []struct{ name, doc string }{
 	{"option", "A site-defined option for sbatch, salloc and srun, like those added by SPANK plugins. Its value is exported to the job, its steps, and the prolog and epilog: --image sets MUSTER_OPTION_IMAGE. The job's own programs and those in [programs] can act on it."},
 	{"rule", "A rule applied when a job is submitted or its owner updates it while pending. A job matches if it meets every condition; a list condition needs one matching entry, and a rule without conditions matches all jobs. Rules run in file order, and each sees the changes made by earlier rules. A rule either rejects the job or sets fields."},
 	{"failure_signature", "An error message by which muster why recognizes the cause of a job's failure, in addition to the built-in ones. See [Find out why a job failed](../user/failed-jobs.md#add-the-errors-of-your-site)."},
+	{"template", "A web application that muster open and the submit form offer. See [Gateway](../admin/gateway.md#offer-notebooks-and-other-applications)."},
 	{"submit", "The job submit script, for policies that rules cannot express. It is Slurm's job_submit.lua, and runs before the rules when a job is submitted or updated. See docs/admin/job-submit-policy.md for examples; muster conf test runs a script against past jobs."},
 	{"timers", "Timeouts and intervals used by the daemons."},
 	{"programs", "Site programs that run before and after jobs, steps and tasks, and defaults for MPI."},

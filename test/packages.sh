@@ -41,7 +41,7 @@ if [ ! -x "$s3/bin/weed" ]; then
 		echo "could not install rclone and SeaweedFS (installing needs micromamba); tests that need them are skipped"
 fi
 
-# So do the programs of examples/serving. test/e2e/services looks for them in the same directory.
+# So do the programs of conf/templates and examples/serving. test/e2e/services looks for them in the same directory.
 serving=${XDG_CACHE_HOME:-$HOME/.cache}/muster/serving
 [ "$(id -u)" != 0 ] || serving=/var/cache/muster-tests/serving # root's tests run them as an ordinary user
 if [ ! -x "$serving/bin/code-server" ]; then

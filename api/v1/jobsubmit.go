@@ -57,6 +57,16 @@ type SubmitChoices struct {
 	Accounts       []string          `json:"accounts"`
 	DefaultAccount string            `json:"default_account,omitempty"`
 	Partitions     []SubmitPartition `json:"partitions" doc:"Empty if partitions are private."`
+
+	Templates       []JobTemplate `json:"templates"`
+	TemplateProblem string        `json:"template_problem,omitempty" doc:"Why no browser could reach a template's job, and what to do. Omitted if one can."`
+}
+
+// JobTemplate is a batch script that starts a web application, such as a notebook.
+type JobTemplate struct {
+	Name        string `json:"name"`
+	Description string `json:"description" doc:"May be empty."`
+	Script      string `json:"script"`
 }
 
 // SubmitPartition is a partition that accepts the caller's jobs.

@@ -1,6 +1,6 @@
-// Package scriptfile embeds the job submit script in the text of a cluster file.
+// Package scriptfile embeds the job submit script and the templates in the text of a cluster file.
 //
-// The text is all that the cluster replicates, keeps in its history and backs up, so the script has
+// The text is all that the cluster replicates, keeps in its history and backs up, so a script has
 // to be part of it. The package does not parse TOML, because scontrol links it and must start quickly.
 package scriptfile
 
@@ -26,7 +26,7 @@ const (
 	embeddedPattern = `^\s*embedded\s*=`
 )
 
-// ReadClusterFile returns the text of the cluster file at path. If its [submit] table names a script,
+// ReadClusterFile returns the text of the cluster file at path. If a [submit] or [[template]] table names a script,
 // the key embedded is set to that file's content. A cluster file that already has the key, such as one
 // that muster join has written, keeps it on a host that lacks the script.
 func ReadClusterFile(path string) ([]byte, error) {
@@ -35,38 +35,55 @@ func ReadClusterFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	lines := strings.Split(string(text), "\n")
-	scriptRE := regexp.MustCompile(scriptPattern)
-	at := findKey(lines, scriptRE)
-	if at < 0 {
-		return text, nil
-	}
-	name := scriptRE.FindStringSubmatch(lines[at])[1]
-	if !filepath.IsAbs(name) {
-		name = filepath.Join(filepath.Dir(path), name)
-	}
-	earlier := findKey(lines, regexp.MustCompile(embeddedPattern))
-	source, err := os.ReadFile(name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist) && earlier >= 0:
-		return text, nil
-	case err != nil: // not wrapped, or callers would take the cluster file for missing
-		return nil, fmt.Errorf("%s:%d: script: %v", path, at+1, err)
-	case len(source) == 0 || len(source) > maxBytes:
-		return nil, fmt.Errorf("%s:%d: script: %s must have 1 to %d bytes", path, at+1, name, maxBytes)
-	}
-	line := `embedded = "` + escape(string(source), false) + `"`
-	if earlier >= 0 {
-		lines[earlier] = line
-	} else {
-		lines = slices.Insert(lines, at+1, line)
+	for _, t := range slices.Backward(findTables(lines)) { // an insertion moves the later lines
+		if t.script == "" || t.name != "submit" && t.name != "template" {
+			continue
+		}
+		source, err := t.readScript(filepath.Dir(path))
+		line := `embedded = "` + escape(source, false) + `"`
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && t.embeddedAt > 0:
+		case err != nil: // not wrapped, or callers would take the cluster file for missing
+			return nil, fmt.Errorf("%s:%d: script: %v", path, t.scriptAt+1, err)
+		case t.embeddedAt > 0:
+			lines[t.embeddedAt] = line
+		default:
+			lines = slices.Insert(lines, t.scriptAt+1, line)
+		}
 	}
 	return []byte(strings.Join(lines, "\n")), nil
 }
 
-// findKey returns the index of the line in [submit] that matches key, or -1.
-func findKey(lines []string, key *regexp.Regexp) int {
+// table locates the keys script and embedded in a table.
+type table struct {
+	name, script         string
+	scriptAt, embeddedAt int // indexes of lines; 0 if the key is missing
+}
+
+func (t *table) readScript(dir string) (string, error) {
+	name := t.script
+	if !filepath.IsAbs(name) {
+		name = filepath.Join(dir, name)
+	}
+	source, err := os.ReadFile(name)
+	switch {
+	case err != nil:
+		return "", err
+	case len(source) == 0 || len(source) > maxBytes:
+		return "", fmt.Errorf("%s must have 1 to %d bytes", name, maxBytes)
+	case t.name != "submit" && !utf8.Valid(source): // see escape
+		return "", fmt.Errorf("%s must be encoded in UTF-8", name)
+	}
+	return string(source), nil
+}
+
+// findTables returns the tables of a cluster file in order.
+func findTables(lines []string) []*table {
 	headerRE := regexp.MustCompile(headerPattern)
-	table := ""
+	scriptRE := regexp.MustCompile(scriptPattern)
+	embeddedRE := regexp.MustCompile(embeddedPattern)
+	var tables []*table
+	t := &table{}
 	quote := "" // delimiter of the multi-line string that the line is in
 	for i, line := range lines {
 		if quote != "" {
@@ -76,10 +93,15 @@ func findKey(lines []string, key *regexp.Regexp) int {
 			continue
 		}
 		if m := headerRE.FindStringSubmatch(line); m != nil {
-			table = m[1]
+			t = &table{name: m[1]}
+			tables = append(tables, t)
 		}
-		if table == "submit" && key.MatchString(line) {
-			return i
+		if m := scriptRE.FindStringSubmatch(line); m != nil {
+			t.script = m[1]
+			t.scriptAt = i
+		}
+		if embeddedRE.MatchString(line) {
+			t.embeddedAt = i
 		}
 		name, value, _ := strings.Cut(line, "=")
 		for _, q := range []string{`'''`, `"""`} {
@@ -88,7 +110,7 @@ func findKey(lines []string, key *regexp.Regexp) int {
 			}
 		}
 	}
-	return -1
+	return tables
 }
 
 // Literal returns Lua source as a multi-line TOML string.

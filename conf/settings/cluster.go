@@ -25,6 +25,7 @@ type Cluster struct {
 	Options           []SiteOption            `wire:"15" toml:"option"`
 	Rules             []SubmitRule            `wire:"12" toml:"rule"` // applied in order
 	FailureSignatures []failure.SiteSignature `wire:"185" toml:"failure_signature"`
+	Templates         []Template              `wire:"271" toml:"template"` // the site's own; see package templates
 
 	Policy     partition.Policy `wire:"9"`
 	Mail       Mail             `wire:"16" subject:"Mail"`

@@ -22,3 +22,10 @@ func (g *Gateway) Address(label string) string {
 	}
 	return g.URL + "/" + label
 }
+
+// Template is a batch script that starts a web application, such as a notebook.
+type Template struct {
+	Name   string `wire:"1" toml:"name" doc:"Name of the template and its jobs, of lowercase letters, digits and hyphens. The names jupyter, editor and tensorboard replace a built-in template. Required."`
+	Path   string `wire:"2" toml:"script" doc:"Path of a batch script with #SBATCH --expose, relative to this file. Its content becomes part of the configuration when this file is applied, and all users can read it. Required."`
+	Script string `wire:"3" toml:"embedded" doc:"The content of script at the time when this file was applied. Muster writes this key."`
+}

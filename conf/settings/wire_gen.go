@@ -58,6 +58,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	coder.String(211, &c.User)
 	wire.Struct(coder, 212, &c.Access)
 	wire.Struct(coder, 270, &c.Gateway)
+	wire.Slice(coder, 271, &c.Templates)
 }
 
 // Code implements wire.Message.
@@ -291,6 +292,13 @@ func (s *SubmitRule) Code(coder *wire.Coder) {
 	wire.Texts(coder, 11, &s.SetPartitions)
 	coder.String(12, &s.SetAccount)
 	coder.String(13, &s.SetQOS)
+}
+
+// Code implements wire.Message.
+func (t *Template) Code(coder *wire.Coder) {
+	coder.String(1, &t.Name)
+	coder.String(2, &t.Path)
+	coder.String(3, &t.Script)
 }
 
 // Code implements wire.Message.

@@ -6,7 +6,10 @@ import (
 	"time"
 
 	v1 "muster/api/v1"
+	"muster/conf/settings"
+	"muster/conf/templates"
 	"muster/ctld/handler/service"
+	"muster/internal/english"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/partition"
@@ -28,6 +31,11 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 	}
 	slices.Sort(choices.Accounts)
 	choices.Accounts = slices.Compact(choices.Accounts)
+	for _, t := range templates.All(snap.Cluster().Templates) {
+		description := english.Printable(templates.Description(t.Script))
+		choices.Templates = append(choices.Templates, v1.JobTemplate{Name: t.Name, Description: description, Script: t.Script})
+	}
+	choices.TemplateProblem = templateProblem(&snap.Cluster().Gateway)
 	if r.IsPrivate(snap, "partitions") {
 		return choices, nil
 	}
@@ -42,6 +50,19 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 		choices.Partitions = append(choices.Partitions, choice)
 	}
 	return choices, nil
+}
+
+// templateProblem says why browsers cannot reach exposed jobs, or returns "".
+func templateProblem(gateway *settings.Gateway) string {
+	const remedy = "; ask an administrator to set gateway.url to an address such as https://*.example.org (docs/admin/gateway.md), " +
+		"or run the program in a job of your own and use muster port-forward"
+	switch {
+	case gateway.URL == "":
+		return "this cluster has no gateway through which a browser could reach the job" + remedy
+	case !gateway.HasOrigins():
+		return "this cluster's gateway serves no browsers, because its address has no wildcard" + remedy
+	}
+	return ""
 }
 
 // admitsCaller reports whether the caller may use a partition with any of the accounts. It ignores the

@@ -29,7 +29,7 @@ type estimateOutput struct{ Body v1.JobEstimate }
 
 func registerJobSubmission(spec huma.API) {
 	registerView(spec, v1.MethodSubmitChoices, huma.Operation{
-		OperationID: "getSubmitChoices", Path: "/submit-choices", Summary: "List the caller's partitions, accounts and home directory",
+		OperationID: "getSubmitChoices", Path: "/submit-choices", Summary: "List the caller's partitions, accounts, templates and home directory",
 	})
 	register(spec, huma.Operation{
 		OperationID: "submitJob", Method: http.MethodPost, Path: "/jobs", Summary: "Submit a batch job",

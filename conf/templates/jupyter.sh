@@ -1,14 +1,18 @@
 #!/bin/bash
-#SBATCH --job-name=jupyter
+# JupyterLab notebooks
 #SBATCH --time=8:00:00
 #SBATCH --mem=2G
 #SBATCH --expose=/api
 
+if ! command -v jupyter-lab >/dev/null; then
+	echo "jupyter-lab: command not found; install it with 'pip install jupyterlab', and put it on your PATH" >&2
+	exit 127
+fi
 # The gateway presents the secret.
 export JUPYTER_TOKEN=$MUSTER_SECRET
 # Over TCP, kernels would show their cells to all users of the node. Unix sockets need a short, private path.
 JUPYTER_RUNTIME_DIR=$(mktemp -d /tmp/jupyter.XXXXXX) || exit
 export JUPYTER_RUNTIME_DIR
 trap 'rm -rf "$JUPYTER_RUNTIME_DIR"' EXIT
-jupyter lab --no-browser --ip=127.0.0.1 --port="$MUSTER_PORT" --KernelManager.transport=ipc \
+jupyter-lab --no-browser --allow-root --ip=127.0.0.1 --port="$MUSTER_PORT" --KernelManager.transport=ipc \
 	--ServerApp.port_retries=0 --ServerApp.allow_remote_access=True --ServerApp.trust_xheaders=True "$@"
