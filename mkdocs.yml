@@ -46,6 +46,7 @@ nav:
           - GPUs: docs/user/gpus.md
           - Arrays and dependencies: docs/user/arrays.md
           - Interactive use: docs/user/interactive.md
+          - Notebooks and editors: docs/user/notebooks.md
           - Containers: docs/user/containers.md
           - Storage: docs/user/storage.md
           - Signals: docs/user/signals.md

@@ -54,6 +54,7 @@ func commandGroups() []commandGroup {
 			whyCommand(),
 			logsCommand(),
 			rerunCommand(),
+			openCommand(),
 			sshCommand(),
 			portForwardCommand(),
 			serviceCommand(),

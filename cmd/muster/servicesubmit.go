@@ -46,23 +46,34 @@ type serviceArgs struct {
 	script         []string         // its path and arguments
 }
 
-func submitService(c *cli.Context, isNew bool) error {
+// withSbatchInput calls parse, which reads options of sbatch. After an unknown option, it calls it again with those of the site.
+func withSbatchInput(parse func(*opt.Input) error) error {
 	dir, err := os.Getwd()
 	if err != nil {
 		return fmt.Errorf("get the working directory: %w", err)
 	}
 	input := &opt.Input{Program: opt.Sbatch, Now: time.Now(), Dir: dir, UID: uint32(os.Getuid()), ReadFile: os.ReadFile}
-	args, warnings, err := readService(c, input, isNew)
+	err = parse(input)
 	var config api.ConfigReply
 	if sbatch.IsUnknownOption(err) && invoke(api.MethodConfig, nil, &config) == nil {
 		for _, o := range config.Options {
 			input.Site = append(input.Site, opt.SiteFlag(o.Name, o.TakesValue))
 		}
-		args, warnings, err = readService(c, input, isNew)
+		err = parse(input)
 	}
 	if e, ok := errors.AsType[*opt.Error](err); ok && e.Hint != "" {
 		return fmt.Errorf("%w: %s", err, e.Hint)
 	}
+	return err
+}
+
+func submitService(c *cli.Context, isNew bool) error {
+	var args *serviceArgs
+	var warnings []string
+	err := withSbatchInput(func(input *opt.Input) (err error) {
+		args, warnings, err = readService(c, input, isNew)
+		return err
+	})
 	switch {
 	case err != nil:
 		return err
@@ -101,7 +112,7 @@ func readService(c *cli.Context, input *opt.Input, isNew bool) (args *serviceArg
 	case isWhole && len(args.script) == 0:
 		err = fmt.Errorf("a script is needed; usage: %s", c.Command.UsageText)
 	case isWhole:
-		args.request.Submit, warnings, err = args.submission(edit.Script, input)
+		args.request.Submit, warnings, err = newSubmitRequest(sbatch.Sources{Input: input, Script: edit.Script}, args.request.Name, args.options, args.script)
 	case len(args.script)+len(args.options) > 0:
 		for _, g := range args.options {
 			edit.Options = append(edit.Options, sbatch.FormatOption(g))
@@ -212,19 +223,20 @@ func parseStartupTimeout(text string) (*uint32, error) {
 	return new(uint32(min(seconds, math.MaxUint32/1000)) * 1000), nil
 }
 
-// submission returns the request that sbatch would send.
-func (a *serviceArgs) submission(script []byte, input *opt.Input) (*api.SubmitRequest, []string, error) {
-	sources := sbatch.Sources{
-		Input: input, Script: script, ScriptName: a.script[0], Getenv: os.LookupEnv, CommandLine: [][]opt.ParsedFlag{a.options},
-		IgnorePBS: slices.ContainsFunc(a.options, func(g opt.ParsedFlag) bool { return g.Flag.Name == "ignore-pbs" }),
-		Check: func(o *opt.Options) error {
-			for _, name := range []string{"uid", "gid", "export-file", "wrap", "wait", "parsable", "version"} {
-				if o.SetFrom(name) != opt.Unset {
-					return fmt.Errorf("--%s works only with the sbatch command; remove it", name)
-				}
+// newSubmitRequest completes sources, which needs Input and Script, with the values of this process, and returns the request that
+// sbatch would send. name is the job's default name, and argv holds the script's name and arguments.
+func newSubmitRequest(sources sbatch.Sources, name string, options []opt.ParsedFlag, argv []string) (*api.SubmitRequest, []string, error) {
+	sources.ScriptName = argv[0]
+	sources.Getenv = os.LookupEnv
+	sources.CommandLine = [][]opt.ParsedFlag{options}
+	sources.IgnorePBS = slices.ContainsFunc(options, func(g opt.ParsedFlag) bool { return g.Flag.Name == "ignore-pbs" })
+	sources.Check = func(o *opt.Options) error {
+		for _, name := range []string{"uid", "gid", "export-file", "wrap", "wait", "parsable", "version"} {
+			if o.SetFrom(name) != opt.Unset {
+				return fmt.Errorf("--%s works only with the sbatch command; remove it", name)
 			}
-			return nil
-		},
+		}
+		return nil
 	}
 	jobs, warnings, err := sources.Resolve()
 	if err != nil {
@@ -234,9 +246,9 @@ func (a *serviceArgs) submission(script []byte, input *opt.Input) (*api.SubmitRe
 	syscall.Umask(umask)
 	const maxSubmitLine = 4096
 	origin := sbatch.Origin{
-		DefaultName: a.request.Name, Dir: input.Dir, Umask: uint32(umask), Argv: a.script, Environ: os.Environ(), Getenv: os.LookupEnv,
+		DefaultName: name, Dir: sources.Input.Dir, Umask: uint32(umask), Argv: argv, Environ: os.Environ(), Getenv: os.LookupEnv,
 		SubmitLine: english.Clip("muster "+strings.Join(os.Args[1:], " "), maxSubmitLine), SoftLimit: rlimit.Soft,
 	}
-	request, err := origin.NewRequest(script, jobs)
+	request, err := origin.NewRequest(sources.Script, jobs)
 	return request, warnings, err
 }

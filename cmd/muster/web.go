@@ -35,23 +35,32 @@ func webCommand() *cli.Command {
 }
 
 func printWebLink(c *cli.Context) error {
+	link, err := newWebLink(c.String("url"), c.Args().First())
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(c.App.Writer, link)
+	return err
+}
+
+// newWebLink returns a one-time sign-in link to a page. If address is "", it chooses a controller.
+func newWebLink(address, page string) (string, error) {
 	ticket := rand.Text()
 	var reply api.WebLinkReply
 	if err := invoke(api.MethodWebLink, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, &reply); err != nil {
-		return err
+		return "", err
 	}
 	base := strings.TrimSuffix(os.Getenv("MUSTER_URL"), "/")
 	switch {
-	case c.IsSet("url"):
-		base = strings.TrimSuffix(c.String("url"), "/")
+	case address != "":
+		base = strings.TrimSuffix(address, "/")
 	case base == "" || slices.Contains(reply.Down, base):
 		base = reply.URL
 	}
 	if base == "" {
-		return errors.New("no running controller serves HTTP; set http_port in cluster.toml, or use --url")
+		return "", errors.New("no running controller serves HTTP; set http_port in cluster.toml, or use --url")
 	}
-	_, err := fmt.Fprintln(c.App.Writer, webLink(base, ticket, c.Args().First()))
-	return err
+	return webLink(base, ticket, page), nil
 }
 
 var jobIDPattern = regexp.MustCompile(`^[0-9]+([_+][0-9]+)?$`)

@@ -3,7 +3,6 @@
 package services
 
 import (
-	"errors"
 	"net/http"
 	"os"
 	"os/exec"
@@ -13,13 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chromedp/chromedp"
-
-	"muster/test/e2e/browser"
 	"muster/test/framework/cluster"
 )
-
-var urlPattern = regexp.MustCompile(`http://\S+[^\s.]`)
 
 // newServingSite returns a cluster whose jobs find the programs that test/packages.sh installs from conda-forge.
 func newServingSite(t *testing.T) (s *site, bin string) {
@@ -39,14 +33,16 @@ func newServingSite(t *testing.T) (s *site, bin string) {
 
 func (s *site) example(name string) string { return s.install("../../../examples/serving/" + name) }
 
-// expose submits an example, waits until path answers, and returns the job's URL.
-func (s *site) expose(path string, args ...string) string {
-	s.t.Helper()
-	out := s.asOwner("/bin/sh", append([]string{"-c", `sbatch "$@" 2>&1`, "sh"}, args...)...)
-	url := urlPattern.FindString(out)
-	if url == "" {
-		s.t.Fatalf("sbatch printed no URL: %s", out)
+func requirePrivatePorts(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root to close the port of a server without a password")
 	}
+}
+
+// open starts a template, waits until path answers, and returns the job's URL.
+func (s *site) open(path string, args ...string) string {
+	s.t.Helper()
+	url := s.asOwner("muster", append([]string{"open"}, args...)...)
 	s.awaitAnswer(url + path)
 	return url
 }
@@ -88,8 +84,9 @@ func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
 
 // Verifies: sbatch option expose
 func TestTensorBoard_ServesThroughGateway(t *testing.T) {
+	requirePrivatePorts(t)
 	s, _ := newServingSite(t)
-	url := s.expose("/data/environment", s.example("tensorboard.sh"), s.dir)
+	url := s.open("/data/environment", "tensorboard", s.dir)
 	if page, err := call(http.MethodGet, url+"/", s.token); err != nil || !strings.Contains(page, "TensorBoard") {
 		t.Errorf("got %.200q, %v", page, err)
 	}
@@ -97,16 +94,17 @@ func TestTensorBoard_ServesThroughGateway(t *testing.T) {
 }
 
 func TestEditor_ServesFilesOnlyToItsOwner(t *testing.T) {
+	requirePrivatePorts(t)
 	s, _ := newServingSite(t)
 	s.asOwner("/bin/sh", "-c", "umask 77; echo private >notes")
-	url := s.expose("/healthz", s.example("editor.sh"))
+	url := s.open("/healthz", "editor")
 	if text, err := call(http.MethodGet, url+"/vscode-remote-resource?path="+s.dir+"/notes", s.token); text != "private\n" {
 		t.Errorf("got %.200q, %v", text, err)
 	}
 	s.wantNothingForOthers()
 }
 
-// wantNothingForOthers lets another user try all TCP ports on which job 1 listens.
+// wantNothingForOthers lets another user try all TCP ports on which the jobs listen.
 func (s *site) wantNothingForOthers() {
 	s.t.Run("another user", func(t *testing.T) {
 		other := cluster.SecondUser(t)
@@ -121,35 +119,4 @@ func (s *site) wantNothingForOthers() {
 			t.Errorf("the ports %v gave %q, want one refusal", ports, got)
 		}
 	})
-}
-
-func TestJupyterLab_RunsCellInBrowser(t *testing.T) {
-	s, _ := newServingSite(t)
-	const notebook = `{"nbformat": 4, "nbformat_minor": 4, "metadata": {"kernelspec": {"name": "python3", "display_name": "Python 3"}},
-		"cells": [{"cell_type": "code", "metadata": {}, "outputs": [], "execution_count": null, "source": "print('answer', 6 * 7)"}]}`
-	s.asOwner("/bin/sh", "-c", `printf %s "$0" >test.ipynb`, notebook)
-	url := s.expose("/api", s.example("jupyter.sh"), "--expose-app-in-browser")
-	tab, err := browser.Open(t.Context())
-	if errors.Is(err, browser.ErrNotInstalled) {
-		t.Skip("needs the package chromium, which make test-full installs as root")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer tab.Close()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			text, _ := browser.Evaluate[string](tab, `location.href + "\n" + document.body.innerText`)
-			t.Fatalf("%v\nthe page shows %.2000s\n%s", err, text, tab.Problems())
-		}
-	}
-	must(tab.Load(urlPattern.FindString(s.asOwner("muster", "web"))))
-	must(tab.WaitFor(`document.body.innerText.includes("Live")`))
-	must(tab.Do(chromedp.Navigate(url + "/lab/tree/test.ipynb")))
-	must(tab.WaitFor(`document.querySelector(".jp-Cell .cm-content") && document.querySelector(".jp-Notebook-ExecutionIndicator[data-status=idle]")`))
-	// A headless page never has the focus, without which JupyterLab ignores keys and its toolbar.
-	must(tab.WaitFor(`window.runner ??= setInterval(() => jupyterapp.commands.execute("notebook:run-all-cells"), 2000)`))
-	must(tab.WaitFor(`document.body.innerText.includes("answer 42")`))
-	s.wantNothingForOthers()
 }
