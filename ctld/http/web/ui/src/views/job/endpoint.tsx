@@ -1,16 +1,24 @@
+import { ExternalLink } from "lucide-preact";
 import type { Schemas } from "../../api";
 import { Card, Facts } from "../../components/layout";
+import { useSession } from "../../session";
 import { Address, capitalize, servicePath } from "../services/status";
 
 /** Links to what a replica or a job with --expose serves. */
 export function EndpointCard({ endpoint, job }: { endpoint: Schemas["JobEndpoint"]; job: Schemas["JobSummary"] }) {
-  const { service, revision, url, status } = endpoint;
-  const hasAddress = revision ? !!service : !job.end_time;
+  const { service, revision, url, ready, status } = endpoint;
+  const hasAddress = revision ? !!service : ready;
+  const isOwner = useSession().user === job.user;
+  const open = !revision && ready && isOwner && (
+    <a class="button primary" href={url} target="_blank" rel="noopener noreferrer">
+      Open <ExternalLink size={15} />
+    </a>
+  );
   return (
-    <Card title={revision ? "Replica of a service" : "Exposed port"}>
+    <Card title={revision ? "Replica of a service" : "Application"} actions={open}>
       <Facts
         items={[
-          ["Address", hasAddress && <Address url={url} />],
+          ["Address", hasAddress ? <Address url={url} /> : !revision && !job.end_time && "The link appears here when the application is ready."],
           ["Service", service ? <a href={servicePath({ name: service, user: job.user })}>{service}</a> : !!revision && "Deleted"],
           ["Revision", revision],
           ["Readiness", capitalize(status)],

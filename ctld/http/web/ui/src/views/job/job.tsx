@@ -43,7 +43,7 @@ export function JobView({ id }: { id: string }) {
         <div class="stack">
           {page.endpoint && <EndpointCard endpoint={page.endpoint} job={job} />}
           {page.array && page.array.failures.length > 0 && <FailuresCard id={id} failures={page.array.failures} canRerun={!!script.data?.can_rerun} />}
-          {job.cause !== "completed" && <WhyCard path={path} job={job} isArray={!!page.array} />}
+          {job.cause !== "completed" && <WhyCard key={String(page.endpoint?.ready)} path={path} job={job} isArray={!!page.array} />}
           {page.array && <ArrayCard id={id} array={page.array} />}
           {page.standing_notes && (
             <Card title="Guarantee">

@@ -7,9 +7,11 @@ import { useLocation } from "preact-iso/router";
 import { useRef, useState } from "preact/hooks";
 import { request, send, useResource, type ApiError, type Schemas } from "../../api";
 import { toast } from "../../components/actions";
-import { Card, Page } from "../../components/layout";
+import { Card, Page, Segmented } from "../../components/layout";
 import { ErrorNotice, Load, Notice } from "../../components/states";
 import { formatDuration, formatRelative, formatTime } from "../../format";
+import { useQuery } from "../../query";
+import { capitalize } from "../services/status";
 
 type Choices = Schemas["SubmitChoices"];
 type Estimate = Schemas["JobEstimate"];
@@ -55,9 +57,20 @@ function SubmitForm({ choices }: { choices: Choices }) {
   const form = useRef<HTMLFormElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [outcome, setOutcome] = useState<{ error?: ApiError; estimate?: Estimate }>({});
+  const [query, setQuery] = useQuery();
+  const template = choices.templates.find((t) => t.name === query.template);
+  const kind = template?.name ?? "";
+  const kinds: Choice[] = [["", "Batch script"], ...choices.templates.map((t): Choice => [t.name, t.name])];
+  const problem = template && choices.template_problem;
+  // By kind, so that a look at a template does not discard what the user has typed.
+  const [drafts, setDrafts] = useState(new Map<string, string>());
+  const choose = (name: string) => {
+    setOutcome({});
+    setQuery({ template: name || undefined });
+  };
 
   const run = async (action: (submission: unknown) => Promise<void>) => {
-    if (isBusy || !form.current!.reportValidity()) {
+    if (isBusy || problem || !form.current!.reportValidity()) {
       return;
     }
     setBusy(true);
@@ -79,23 +92,33 @@ function SubmitForm({ choices }: { choices: Choices }) {
 
   return (
     <form ref={form} class="job-form" onSubmit={onSubmit} onInput={() => outcome.estimate && setOutcome({})}>
+      <div class="row job-form-header">
+        <Segmented label="What to run" options={kinds} value={kind} onChange={choose} />
+        <span class="muted">{template?.description}</span>
+      </div>
+      {problem && (
+        <div class="job-form-header" role="alert">
+          <Notice tone="warn">{capitalize(problem)}.</Notice>
+        </div>
+      )}
       <Card title="Script">
-        <textarea class="mono" name="script" aria-label="Script" defaultValue={exampleScript} required spellcheck={false} autocapitalize="off" wrap="off" />
+        <textarea class="mono" name="script" aria-label="Script" required spellcheck={false} autocapitalize="off" wrap="off"
+          value={drafts.get(kind) ?? template?.script ?? exampleScript} onInput={(event) => setDrafts(new Map(drafts).set(kind, event.currentTarget.value))} />
         <p class="small muted">
           <code>#SBATCH</code> lines apply as with sbatch. A field that you fill in overrides them.
         </p>
       </Card>
       <Card title="Settings">
-        <Settings choices={choices} />
+        <Settings choices={choices} name={kind} />
       </Card>
       <div class="stack job-form-footer">
         {outcome.error && <ErrorNotice error={outcome.error} />}
         <div role="status">{outcome.estimate && <EstimateNotice estimate={outcome.estimate} />}</div>
         <div class="row">
-          <button class="primary" aria-disabled={isBusy}>
+          <button class="primary" aria-disabled={isBusy || !!problem}>
             <Send size={15} /> Submit job
           </button>
-          <button type="button" aria-disabled={isBusy} onClick={() => run(estimate)}>
+          <button type="button" aria-disabled={isBusy || !!problem} onClick={() => run(estimate)}>
             <CalendarClock size={15} /> When would it start?
           </button>
         </div>
@@ -104,13 +127,13 @@ function SubmitForm({ choices }: { choices: Choices }) {
   );
 }
 
-function Settings({ choices }: { choices: Choices }) {
+function Settings({ choices, name }: { choices: Choices; name: string }) {
   const defaultPartition = choices.partitions.find((p) => p.default)?.name;
   const partitions = choices.partitions.map((p): Choice => [p.name, p.max_time_ms ? `${p.name} (up to ${formatDuration(p.max_time_ms)})` : p.name]);
   return (
     <div class="job-fields">
       <Field label="Name" wide>
-        <input name="name" />
+        <input name="name" defaultValue={name} />
       </Field>
       <Field label="Partition">
         <Select name="partition" choices={partitions} fallback={defaultPartition} />

@@ -1,3 +1,4 @@
+import { NotebookPen } from "lucide-preact";
 import { useResource, withParams, type Schemas } from "../../api";
 import { Page } from "../../components/layout";
 import { Load } from "../../components/states";
@@ -16,8 +17,16 @@ export function OverviewView() {
   // A separate request, because it must succeed when the cluster has no leader.
   const controllers = useResource<Schemas["ControllerOverview"]>("/controllers");
   const status = controllers.error ? undefined : controllers.data;
+  const actions = (
+    <>
+      {status && <Controllers status={status} />}
+      <a class="button" href="/jobs/new?template=jupyter">
+        <NotebookPen size={16} /> Notebook or editor
+      </a>
+    </>
+  );
   return (
-    <Page title="Overview" actions={status && <Controllers status={status} />}>
+    <Page title="Overview" actions={actions}>
       {status && <ControllerNotice status={status} asOf={overview.data?.time} />}
       <Load resource={overview}>{(data) => <Dashboard overview={data} />}</Load>
     </Page>
