@@ -19,6 +19,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
+	"muster/conf"
 	"muster/internal/english"
 	"muster/internal/table"
 	"muster/job"
@@ -243,7 +244,7 @@ func awaitReady(ctx context.Context, progress io.Writer, id job.ID) (*api.JobRec
 
 func printWhy(out io.Writer, ref api.JobRef) error {
 	var reply api.WhyReply
-	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: ref}, &reply); err != nil {
+	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: ref, Zone: conf.HostZone()}, &reply); err != nil {
 		return fmt.Errorf("explain job %d: %w", ref.ID, err)
 	}
 	reply.Endpoint = nil // the address is of no use yet

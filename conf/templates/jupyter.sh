@@ -1,7 +1,6 @@
 #!/bin/bash
 # JupyterLab notebooks
 #SBATCH --time=8:00:00
-#SBATCH --mem=2G
 #SBATCH --expose=/api
 
 if ! command -v jupyter-lab >/dev/null; then

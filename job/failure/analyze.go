@@ -136,7 +136,7 @@ func FinalException(s Stream) *job.Finding {
 	if m == nil || !m.traceback.isOutermost || m.hasProgress {
 		return nil
 	}
-	header := lastIndex(w.lines[:m.at], func(body string) bool { return strings.Contains(body, tracebackHeader) })
+	header := lastIndex(w.lines[:m.at], isTracebackHeader)
 	for i := max(header-1, 0); i < len(w.lines); i++ {
 		l := &w.lines[i]
 		isLogged := i < header && strings.Contains(l.body, "ERROR") // by logging.exception
@@ -390,7 +390,7 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 		return true, true
 	case isFatal && status == 1:
 		return true, isLast || m.traceback.isUncaught || !w.isScript && w.following == 0
-	case isFatal && (status == 128+sigAbrt || m.traceback.isUncaught):
+	case isFatal && (status == 128+sigAbrt || m.traceback.isUncaught || exit.Signal == sigSegv && isLast && w.silence < pythonExit):
 		return true, false
 	case exit.Signal != 0 && exit.Signal != sigAbrt: // no program ends itself with these
 		return false, false

@@ -96,7 +96,7 @@ func findTorchrunReport(lines []line) *launcherReport {
 	isRoundEnd := func(body string) bool { return strings.Contains(body, "failed (exitcode: ") }
 	end := lastIndex(lines[:header], isRoundEnd)
 	if end < 0 {
-		end = max(lastIndex(lines[:header], func(body string) bool { return strings.Contains(body, tracebackHeader) }), 0)
+		end = max(lastIndex(lines[:header], isTracebackHeader), 0)
 	}
 	r.output.lines = lines[lastIndex(lines[:end], isRoundEnd)+1 : end]
 	r.hasKilled = lastIndex(r.output.lines, func(body string) bool { return strings.Contains(body, "Unable to shutdown process") }) >= 0

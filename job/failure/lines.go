@@ -78,7 +78,7 @@ var grammar = sync.OnceValue(func() (g struct {
 	g.label = regexp.MustCompile(`^((?: *\d+: )?(?:\[default\d+\]:)?(?:\[\d+,(\d+)\]<std(?:out|err)>: ?)?` +
 		`(?:\((?:.{0,80}pid=\d|raylet|autoscaler)[^()]*\) ?)*(?:\[rank(\d+)\]: ?)?)` +
 		`(?:ERROR [\d :-]+\[\S+:\d+\] ?)?`)
-	g.frame = regexp.MustCompile(`^[ |]+File "(.+)", line (\d+)(?:, in (.+))?$|^│ (\S+):(\d+) in (\S+)`)
+	g.frame = regexp.MustCompile(`^[ |]+File "(.+)", line (\d+)(?:, in (.+))?$|^│ (\S+):(\d+) (?:in )?(\S*)`)
 	g.library = regexp.MustCompile(`/(site|dist)-packages/|/lib(64)?/python\d|^<|/bin/[^/.]+$|\.(pyx|pxi)$`)
 	g.exception = regexp.MustCompile(`^(([\w<>]+\.)*_?[A-Z]\w*(\(\w+\))?(:.*)?$|\w+(\.\w+)+:)`)
 	g.errorType = regexp.MustCompile(`^[\w.<>]*(Error|Exception|\.[A-Z]\w*|[a-z][A-Z]\w*)(\(\w+\))?(:|$)`)
@@ -130,9 +130,11 @@ func splitLines(s *Stream) []line {
 // newLine returns false for a line that is blank or binary.
 func newLine(raw string) (line, bool) {
 	raw = strings.TrimRight(raw, "\r\n")
-	raw = raw[strings.LastIndexByte(raw, '\r')+1:]                                                  // the last state of a progress bar
-	if label := strings.LastIndex(raw, "[rank"); label > 0 && strings.Contains(raw[:label], "%|") { // after a progress bar
-		raw = raw[label:]
+	raw = raw[strings.LastIndexByte(raw, '\r')+1:] // the last state of a progress bar
+	if _, bar, ok := strings.Cut(raw, "%|"); ok {  // tqdm ends no line, so a message may follow the bar
+		if _, rest, _ := strings.Cut(bar, "]"); strings.TrimSpace(rest) != "" {
+			raw = rest
+		}
 	}
 	raw = raw[:min(len(raw), maxLineBytes)]
 	if strings.Contains(raw, "\x1b") {

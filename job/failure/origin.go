@@ -37,15 +37,16 @@ func (a *Analyzer) findOrigin(w window, last *match, status uint32) origin {
 		switch {
 		case isChained:
 			isOrigin = !isInternal(m, later) || o.isEffect() && strings.Contains(m.message, ":")
+		case m.traceback.isOutermost && o.signature.signal != 0: // Python has crashed while shutting down
+			isOrigin = true
+			isGuessed = !m.traceback.isUncaught
 		case m.isEffect(), strings.HasSuffix(m.message, o.message): // another process has printed it too
 			o.outer = cmp.Or(o.outer, m.traceback.location)
 		case o.isWrapper():
 			isOrigin = true
 			isGuessed = !m.traceback.isOutermost && !isAdjacent
-		case m.traceback.isUncaught && o.signature.signal != 0: // it has crashed while shutting down
-			isOrigin = true
 		case o.isEffect():
-			isOrigin = m.traceback.isOutermost
+			isOrigin = m.traceback.isOutermost || slices.Equal(m.signature.statuses, []uint32{128 + sigAbrt}) // either ends a process
 			isGuessed = !m.traceback.isUncaught
 		case m.role != exception:
 			isAnnouncement := strings.Contains(strings.ToLower(m.body), "exception") // by the logger of the traceback
@@ -114,6 +115,10 @@ func (o *origin) finding(w window) job.Finding {
 	}
 	if o.before != nil {
 		f.Before = o.before.message
+	}
+	if o.role == exception && f.Before == "" && strings.Contains(o.message, " above") { // it refers to a report before the traceback
+		header := max(lastIndex(w.lines[:o.at], isTracebackHeader), 0)
+		f.Excerpt = append(excerpt(w.lines[:header], header-1, 4), f.Excerpt...)
 	}
 	return f
 }

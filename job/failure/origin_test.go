@@ -45,7 +45,7 @@ func TestAnalyze_QuotesTheFirstError(t *testing.T) {
 			own, "child.py:7", true},
 		{"handled long before a lost peer", failed, raised("child.py", "f", own) + frames + peerLost, strings.TrimSpace(peerLost), "train.py:3", false},
 		{"srun shares the file", failed, child + "srun: error: n1: task 0: Exited with exit code 1\n", own, "child.py:7", false},
-		{"rich", failed, "╭── Traceback (most recent call last) ──╮\n│ /w/a.py:4 in <module> │\n│ ❱ 4 call() │\n╰──╯\n" + own + "\n", own, "/w/a.py:4", false},
+		{"rich", failed, "╭── Traceback (most recent call last) ──╮\n│ /w/a.py:4 in <module> │\n│ ❱ 4 call() │\n│ /env/site-packages/li │\n│ b.py:9 in f │\n╰──╯\n" + own + "\n", own, "/w/a.py:4", false},
 		{"syntax", failed, "  File \"a.py\", line 2\n    def f(:\n          ^\nSyntaxError: invalid syntax\n", "SyntaxError: invalid syntax", "a.py:2", false},
 	} {
 		f := analyzer.Analyze(&Process{Exit: c.exit, Streams: []Stream{{Tail: []byte(c.output)}}})

@@ -7,6 +7,8 @@ import (
 
 const tracebackHeader = "Traceback (most recent call last)"
 
+func isTracebackHeader(body string) bool { return strings.Contains(body, tracebackHeader) }
+
 // chaining is how Python has linked a traceback to the one before it.
 type chaining uint8
 
@@ -48,6 +50,7 @@ type tracebackParser struct {
 	current  *traceback
 	upcoming traceback
 	previous role
+	wrapped  string // the beginning of a path that rich continues on the next line
 	// isHeadless is set if frames have come without a header, as for a syntax error or a task of Ray. They may also be a
 	// mere stack.
 	isHeadless bool
@@ -86,6 +89,17 @@ func (p *tracebackParser) classify(l *line) role {
 }
 
 func (p *tracebackParser) classifyIndented(l *line) role {
+	if rest, isInBox := strings.CutPrefix(l.body, "│ "); isInBox {
+		if strings.HasPrefix(rest, "in ") {
+			rest = " " + rest
+		}
+		l.body = "│ " + p.wrapped + rest
+		p.wrapped = ""
+		if path := strings.Trim(l.body, "│ "); strings.HasPrefix(path, "/") && !strings.Contains(path, " ") && len(path) < maxLineBytes {
+			p.wrapped = path
+			return frame
+		}
+	}
 	if m := grammar().frame.FindStringSubmatch(l.body); m != nil {
 		if p.open == 0 {
 			p.begin(true)

@@ -109,7 +109,8 @@ function Headline({ page }: { page: JobPage }) {
 function Result({ page }: { page: JobPage }) {
   const { state, cause, reason_text, exit_code, signal, end_time } = page.summary;
   const status = signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
-  const value = cause === "completed" || cause === "unknown" ? status : (reason_text ?? humanize(state));
+  const isLong = (reason_text ?? "").length > 32; // it is quoted just below
+  const value = cause === "completed" || cause === "unknown" || isLong ? status : (reason_text ?? humanize(state));
   const detail = `At ${formatTime(end_time)}`;
   return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
 }

@@ -86,7 +86,7 @@ function Explanation({ why }: { why: Why }) {
 
 function Summary({ why }: { why: Why }) {
   const [decisive] = why.pending ? why.reasons : [];
-  const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state);
+  const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state) && why.cause !== "dead_task";
   return (
     <>
       <div class={`why-reason tone-${isCalm ? "neutral" : why.pending && !why.never ? "warn" : "bad"}`}>
