@@ -67,6 +67,9 @@ func (e *ending) noteFinalException() {
 		e.note("Its output could not be read just now.")
 	case e.job.HasOutcome() || step == nil || step.First == nil || step.First.Finding.Line != f.Line:
 		e.note("Its output ends in a traceback: %s.", e.quote(f))
+		if f.IsShared {
+			e.note("If other jobs write to the same file, the error may be theirs.")
+		}
 		e.Output = f.Excerpt
 		if e.job.State == job.Completed {
 			e.advise("Unless the program has handled that, begin the script with set -eo pipefail, so that its status reflects it.")

@@ -91,6 +91,8 @@ const (
 	maxScannedLines = 60
 	// maxStackLines bounds the indented lines after a message, such as a native stack, that do not count as scanned.
 	maxStackLines = 100
+	// lateBytes covers the buffered output that python -m writes after its traceback.
+	lateBytes = 16 << 10
 )
 
 // Analyze returns what the output of a process says about its failure.
@@ -125,7 +127,7 @@ func (a *Analyzer) Analyze(p *Process) job.Finding {
 
 // FinalException returns the Python exception with which the output of a batch script ends, although the script has not
 // failed. It returns nil if there is none, or if the program has evidently handled it.
-func FinalException(s Stream) *job.Finding {
+func FinalException(s Stream, hasExited bool) *job.Finding {
 	if !bytes.Contains(s.Tail, []byte(`", line `)) && !bytes.Contains(s.Tail, []byte(tracebackHeader)) {
 		return nil
 	}
@@ -133,16 +135,12 @@ func FinalException(s Stream) *job.Finding {
 	p := &Process{Exit: Exit{IsStopped: true}, IsScript: true}
 	w := newWindow(p, &s)
 	m, _ := a.lastError(w, 1)
-	if m == nil || !m.traceback.isOutermost || m.hasProgress {
+	if m == nil || !m.traceback.isOutermost {
 		return nil
 	}
-	header := lastIndex(w.lines[:m.at], isTracebackHeader)
-	for i := max(header-1, 0); i < len(w.lines); i++ {
-		l := &w.lines[i]
-		isLogged := i < header && strings.Contains(l.body, "ERROR") // by logging.exception
-		if l.role == ordinary && (isLogged || isRecovery(l.body)) {
-			return nil
-		}
+	isHandled := m.hasProgress || m.traceback.isLogged() || isRecovery(m.traceback.introduction) || lastIndex(w.lines[m.at+1:], isRecovery) >= 0
+	if isHandled && (!m.traceback.isUncaught || !hasExited) {
+		return nil
 	}
 	o := a.findOrigin(w, m, 1)
 	return new(o.finding(w).Bounded())
@@ -246,6 +244,10 @@ func (a *Analyzer) scan(w window, exit Exit) job.Finding {
 		finding.Line = unknown.message
 		finding.IsLikely = unknown.following > 0 || w.silence > longSilence || m != nil
 	}
+	if n := len(w.lines); m == nil && n > 0 && !exit.IsStopped && strings.HasPrefix(w.lines[n-1].body, "srun: error: ") {
+		// It may also be about a step that has run, whose own failure then counts.
+		return job.Finding{Signature: stepRefused, IsWrapper: true, Line: w.lines[n-1].body, Excerpt: finding.Excerpt}
+	}
 	if m == nil {
 		return finding
 	}
@@ -265,6 +267,12 @@ func (a *Analyzer) scan(w window, exit Exit) job.Finding {
 		patience = shellExit
 	}
 	finding = o.finding(w)
+	if m.traceback.isLogged() && (m.following > 0 || isRecovery(m.traceback.introduction)) {
+		isCertain = false
+		if last := &w.lines[len(w.lines)-1]; last.role == ordinary {
+			finding.After = cmp.Or(finding.After, last.body)
+		}
+	}
 	finding.IsLikely = finding.IsLikely || !isCertain || o.role != exception && o.before != nil || w.silence > patience
 	return finding
 }
@@ -316,6 +324,13 @@ func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
 			following += 1 + continuations
 		}
 		continuations = 0
+	}
+	for i, size := len(w.lines)-1, 0; known == nil && i >= 0 && size < lateBytes; i-- {
+		size += len(w.lines[i].text)
+		if w.lines[i].traceback.isUncaught {
+			known = a.matchAt(w, i, following, status)
+			known.hasProgress = true
+		}
 	}
 	return known, unknown
 }
@@ -376,7 +391,7 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 		slack = maxAfterTraceback
 	}
 	// The lines after such an exception are the rest of its message, or come from the shutdown that it has begun.
-	isFatal := m.traceback.isOutermost && !m.hasProgress && w.following < maxScannedLines
+	isFatal := m.traceback.isOutermost && (!m.hasProgress || m.traceback.isUncaught) && w.following < maxScannedLines
 	isLast := m.following <= s.trailer
 	switch {
 	case exit.IsStopped:
@@ -389,8 +404,8 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	case s.isSecondary && isLast: // Lightning then kills itself
 		return true, true
 	case isFatal && status == 1:
-		return true, isLast || m.traceback.isUncaught || !w.isScript && w.following == 0
-	case isFatal && (status == 128+sigAbrt || m.traceback.isUncaught || exit.Signal == sigSegv && isLast && w.silence < pythonExit):
+		return true, isLast || !m.hasProgress && (m.traceback.isUncaught || !w.isScript && w.following == 0)
+	case isFatal && !m.hasProgress && (status == 128+sigAbrt || m.traceback.isUncaught || exit.Signal == sigSegv && isLast && w.silence < pythonExit):
 		return true, false
 	case exit.Signal != 0 && exit.Signal != sigAbrt: // no program ends itself with these
 		return false, false

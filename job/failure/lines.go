@@ -60,7 +60,7 @@ func (r repetitions) add(l *line) bool {
 		return -1
 	}, l.body)
 	r[letters]++
-	return r[letters] > 3
+	return r[letters] > 3 && strings.IndexAny(l.body, "|+") != 0 // not a table, as of nvidia-smi
 }
 
 // maxLineBytes bounds the part of a line that is examined.

@@ -35,8 +35,13 @@ func (a *Analyzer) findOrigin(w window, last *match, status uint32) origin {
 		isAdjacent := m.following-later.following <= maxAfterError
 		isOrigin, isGuessed := false, false
 		switch {
+		case isChained && later.traceback.chaining == fromContext && isProbe(m) && !isInternal(m, later) && !o.isEffect():
+			o.before = m
+			o.isGuessed = true
+			return o
 		case isChained:
 			isOrigin = !isInternal(m, later) || o.isEffect() && strings.Contains(m.message, ":")
+			isGuessed = later.traceback.chaining == fromContext && !o.isEffect()
 		case m.traceback.isOutermost && o.signature.signal != 0: // Python has crashed while shutting down
 			isOrigin = true
 			isGuessed = !m.traceback.isUncaught
@@ -79,6 +84,12 @@ func isInternal(caught, raised *match) bool {
 	isTerse := strings.Count(caught.message, " ") <= 1
 	isRecognized := caught.signature.Name != PythonException
 	return caught.traceback.location == "" && !isRecognized && (isTerse || raised.traceback.chaining == fromContext)
+}
+
+// isProbe reports whether an exception is of a type that programs catch in order to take another way.
+func isProbe(m *match) bool {
+	name, _, _ := strings.Cut(m.message, ":")
+	return slices.Contains([]string{"ImportError", "ModuleNotFoundError", "FileNotFoundError", "KeyError", "AttributeError"}, name)
 }
 
 // errorsBefore returns the errors since the program last made progress, the latest first.

@@ -34,7 +34,10 @@ func TestAnalyze_QuotesTheFirstError(t *testing.T) {
 		{"launcher", failed, child + parent(calledProcess), own, "child.py:7", false},
 		{"launcher after progress", failed, child + strings.Repeat("step 1\n", 5) + parent(calledProcess), calledProcess, "main.py:7", false},
 		{"explicit chain", failed, raised(library, "f", own) + causes + parent("RuntimeError: no model"), own, "main.py:7", false},
-		{"bug in a handler", failed, raised("child.py", "f", own) + meanwhile + parent("NameError: log"), own, "child.py:7", false},
+		{"bug in a handler", failed, raised("child.py", "f", own) + meanwhile + parent("NameError: log"), own, "child.py:7", true},
+		{"bug in a fallback", failed, raised("child.py", "f", "ImportError: flash") + meanwhile + parent(own), own, "main.py:7", true},
+		{"logged and ignored", failed, "ERROR:root:upload failed, ignoring\n" + child, own, "child.py:7", true},
+		{"python -m flushes late", failed, raised("<frozen runpy>", "_run_module_as_main", own) + strings.Repeat("step 1\n", 200), own, "", true},
 		{"a library rewords its own", failed, raised(library, "f", "KeyError: 'x'") + meanwhile + parent(own), own, "main.py:7", false},
 		{"handled before", failed, raised("child.py", "f", "KeyError: 'x'") + parent(own), own, "main.py:7", false},
 		{"child of multiprocessing", failed, "Process SyncManager-1:\n" + raised(library, "_bootstrap", "OSError: AF_UNIX path too long") + parent("EOFError"),
@@ -88,7 +91,7 @@ func TestFinalException_IgnoresHandledOnes(t *testing.T) {
 		crash + "retrying\n":                  false,
 		crash + strings.Repeat("step 1\n", 4): false,
 	} {
-		if got := FinalException(Stream{Tail: []byte(output)}); (got != nil) != want {
+		if got := FinalException(Stream{Tail: []byte(output)}, true); (got != nil) != want {
 			t.Errorf("got %+v for\n%s", got, output)
 		}
 	}

@@ -1,7 +1,6 @@
 package failure
 
 import (
-	"slices"
 	"strings"
 )
 
@@ -25,18 +24,25 @@ type traceback struct {
 	location string // of the innermost frame in the user's code, as "file:line"
 	// isOutermost is set if the exception has risen to the top of a process. A traceback begins in the function that
 	// has caught its exception, so one without this was handled.
-	isOutermost bool
-	isUncaught  bool // certainly so: torch.distributed has labeled it in its sys.excepthook
-	isOfChild   bool // the process was started by multiprocessing
-	isHarmless  bool // it belongs to a thread or a destructor, so the program continues
+	isOutermost  bool
+	isUncaught   bool   // certainly so: it has left python -m, or torch.distributed has labeled it in its sys.excepthook
+	introduction string // the ordinary line just before it, which may be that of logging.exception
+	isOfChild    bool   // the process was started by multiprocessing
+	isHarmless   bool   // it belongs to a thread or a destructor, so the program continues
+}
+
+// isLogged reports whether the program seems to have caught and logged the exception.
+func (t *traceback) isLogged() bool {
+	return !t.isUncaught && strings.Contains(t.introduction, "ERROR")
 }
 
 func (t *traceback) addFrame(file, number, function string) (isUsers bool) {
 	if t.frames == 0 {
 		t.isOfChild = function == "_bootstrap"
+		t.isUncaught = function == "_run_module_as_main"
 	}
 	t.frames++
-	t.isOutermost = t.isOutermost || t.isOfChild || t.frames == 1 && slices.Contains([]string{"<module>", "_run_module_as_main", ""}, function)
+	t.isOutermost = t.isOutermost || t.isOfChild || t.frames == 1 && (function == "<module>" || function == "")
 	if grammar().library.MatchString(file) {
 		return false
 	}
@@ -59,6 +65,9 @@ type tracebackParser struct {
 // next returns the role of a line, or ordinary if it is not part of a traceback.
 func (p *tracebackParser) next(l *line) role {
 	p.previous = p.classify(l)
+	if p.previous == ordinary && p.open == 0 {
+		p.upcoming.introduction = l.body
+	}
 	return p.previous
 }
 
@@ -113,7 +122,7 @@ func (p *tracebackParser) classifyIndented(l *line) role {
 	case p.open > 0 && grammar().groupMember.MatchString(l.body):
 		l.body = strings.TrimLeft(l.body, " |")
 		return p.end(l)
-	case p.open > 0:
+	case p.open > 0, strings.Contains(l.body, "+-----"): // the end of a group
 		return frame
 	case p.previous == exception, p.previous == detail:
 		return detail
@@ -143,7 +152,7 @@ func (p *tracebackParser) end(l *line) role {
 		return ignored
 	}
 	l.traceback = *p.current
-	l.traceback.isUncaught = strings.Contains(l.label, "[rank")
+	l.traceback.isUncaught = l.traceback.isUncaught || strings.Contains(l.label, "[rank")
 	l.traceback.isOutermost = l.traceback.isOutermost || l.traceback.isUncaught
 	return exception
 }

@@ -39,6 +39,7 @@ const (
 	LaunchFailed     = "launch_failed"
 	TeardownFailed   = "teardown_failed"
 	ProgramError     = "program_error"
+	stepRefused      = "step_refused"
 	killed           = "killed"
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
@@ -223,9 +224,9 @@ var builtin = []Signature{
 		pattern: `^\S+: error: (unrecognized arguments|the following arguments are required|argument \S+: )`, statuses: []uint32{2},
 	},
 	{
-		Name: "step_refused", Title: "Step could not start", Phrase: "could not start a step",
+		Name: stepRefused, Title: "Step could not start", Phrase: "could not start a step",
 		Advice:  "Correct the options of srun. A step cannot use more than its job was allocated.",
-		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open|--|.* (must|requires?|cannot) )|unrecognized option|invalid option|fatal: )`, trailer: 1,
+		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open)|unrecognized option|invalid option|fatal: )`, trailer: 1,
 	},
 	{
 		Name: "mpi_slots", Title: "Too few MPI slots", Phrase: "asked mpirun for more processes than the job has tasks",

@@ -17,6 +17,7 @@ import (
 	"muster/job"
 	"muster/job/failure"
 	"muster/partition"
+	"muster/slurm/env"
 	"muster/slurm/format"
 	"muster/state"
 )
@@ -128,7 +129,11 @@ func (v *Jobs) finalException(ctx context.Context, r *service.Request, j *job.Jo
 	if written.Add(time.Second) < j.Times.AttemptStart() || j.HasOutcome() && written > j.Times.End.Add(lateOutput) { // by another run
 		return nil, nil
 	}
-	return failure.FinalException(failure.Stream{Tail: chunk.Data, IsPartial: chunk.Offset > 0}), nil
+	finding := failure.FinalException(failure.Stream{Tail: chunk.Data, IsPartial: chunk.Offset > 0}, j.HasOutcome())
+	if pattern := cmp.Or(j.Request.Batch.Stderr, j.Request.Batch.Stdout); finding != nil && pattern != "" {
+		finding.IsShared = !env.PatternNamesJob(pattern)
+	}
+	return finding, nil
 }
 
 // MayQuoteOutput reports whether an explanation may quote the output of j. Only the owner and root see that, because a

@@ -13,7 +13,7 @@ echo "Watchdog caught collective operation timeout" >&2; seq -f "frame #%g: watc
 	s := newSite(t, "1", "")
 	id := s.sbatch(t, "--job-name=train", "--nodelist=n[1-2]", "--ntasks-per-node=4", script)
 	p := s.signIn(t, s.admin, "jobs?state=failed")
-	p.waitForText("OutOfMemoryError: CUDA out of memory")
+	p.waitForText("RuntimeError: CUDA out of memory")
 	p.click(id)
 	p.waitForText("task 6 of step 0 on n2 ran out of GPU memory")
 	p.waitForText("7 other tasks then failed because of it")

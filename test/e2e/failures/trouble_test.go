@@ -39,6 +39,7 @@ func TestOwnErrorIsQuoted(t *testing.T) {
 			script: raise + `srun bash -c 'if [ $SLURM_PROCID = 2 ]; then
 	until [ $(grep -c barrier slurm-$SLURM_JOB_ID.out) = 2 ] && grep -q Exited slurm-$SLURM_JOB_ID.out; do sleep 0.1; done; raise "KeyError: secret"
 else raise "RuntimeError: barrier"; fi'`},
+		{name: "any error of srun", script: "srun --auto-resume=x true", cause: "step_refused"},
 		{name: "task prolog", script: "srun --task-prolog=/bin/false true", cause: "launch_failed"},
 		{name: "a fixed name that no other job uses", options: "-o alone.log", script: "nosuchcommand", cause: "missing_command", culprit: "failed: its script"},
 	})
