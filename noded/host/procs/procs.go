@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -30,7 +31,7 @@ type Scanner struct {
 
 	mu     sync.Mutex
 	last   []Process // result of the last scan
-	lastAt time.Time // time of the last scan
+	lastAt time.Time // when the last scan began
 }
 
 // Process describes one of this user's processes.
@@ -63,13 +64,16 @@ func (s *Scanner) NewTracker(k shepherd.Key, memoryMB uint64) *Tracker {
 	return &Tracker{scanner: s, Key: k, LimitMB: memoryMB}
 }
 
-// scan reads /proc, or returns the cached scan if it is younger than maxAge.
+// scan reads /proc, unless the last scan began at most maxAge before the call. Callers that wait for one scan thus share the next.
 func (s *Scanner) scan(maxAge time.Duration) ([]Process, error) {
+	oldest := time.Now().Add(-maxAge)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.lastAt) < maxAge {
+	if s.lastAt.After(oldest) {
 		return s.last, nil
 	}
+	runtime.Gosched() // jobs that have ended together get to ask before the scan begins
+	began := time.Now()
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
@@ -79,7 +83,6 @@ func (s *Scanner) scan(maxAge time.Duration) ([]Process, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
-	now := time.Now()
 	list := make([]Process, 0, len(names))
 	for _, name := range names {
 		if pid, err := strconv.Atoi(name); err == nil {
@@ -89,7 +92,7 @@ func (s *Scanner) scan(maxAge time.Duration) ([]Process, error) {
 		}
 	}
 	s.last = list
-	s.lastAt = now
+	s.lastAt = began
 	return list, nil
 }
 
@@ -108,7 +111,11 @@ func (s *Scanner) nodeMarker() uint64 { return 1<<30 | uint64(crc32.ChecksumIEEE
 // another user.
 func (s *Scanner) read(pid int) (Process, bool) {
 	var mark unix.Rlimit
-	marked := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark) == nil && mark.Cur>>32 == s.nodeMarker()
+	err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &mark)
+	if err == unix.EPERM && os.Geteuid() != 0 { // its environment would be denied too, at several times the cost
+		return Process{}, false
+	}
+	marked := err == nil && mark.Cur>>32 == s.nodeMarker()
 	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
 	if err != nil && !marked { // some processes, such as ssh-agent, hide it from their own user
 		return Process{}, false
