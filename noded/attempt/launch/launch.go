@@ -91,11 +91,11 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		}
 		return &Prepared{Tracker: tracker}, nil
 	}
-	var script *batchScript
-	tracker, err := p.newTrackerDuring(a, func() (err error) {
-		script, err = p.writeScript(ctx, l)
-		return err
-	})
+	script, err := p.writeScript(ctx, l)
+	if err != nil {
+		return nil, err
+	}
+	tracker, err := p.newTracker(a)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package launch
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -61,26 +60,6 @@ func (p *Preparer) newTracker(a *hook.Attempt) (Tracker, error) {
 		return nil, err
 	}
 	return group, nil
-}
-
-// newTrackerDuring creates an attempt's process tracker while it calls work. If either fails, no tracker remains.
-func (p *Preparer) newTrackerDuring(a *hook.Attempt, work func() error) (Tracker, error) {
-	var tracker Tracker
-	created := make(chan error, 1)
-	go func() {
-		created <- p.cfg.Panics.Run("cgroup creation", func() (err error) {
-			tracker, err = p.newTracker(a)
-			return err
-		}, "job", a.Key().Job)
-	}()
-	workErr := work()
-	if err := <-created; err != nil {
-		return nil, cmp.Or(workErr, err)
-	}
-	if workErr != nil {
-		return nil, errors.Join(workErr, tracker.Remove())
-	}
-	return tracker, nil
 }
 
 // trackerID returns the string that identifies a tracker in the launch record, or "" if it is not

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/dirtree"
 	"muster/internal/owneddir"
 	"muster/noded/shepherd"
 )
@@ -24,6 +25,9 @@ const (
 	// bootName is a symlink in the data directory. Its target is the ID of the boot that the
 	// spool's files belong to.
 	bootName = "spool.boot"
+	// emptyName is a directory in the data directory that holds emptied job directories, named from 0. Renaming one
+	// costs a fraction of allocating and freeing its inode and block.
+	emptyName = "spool.empty"
 	// scriptName is the file name of the batch script in the job directory.
 	scriptName = "slurm_script"
 )
@@ -34,7 +38,8 @@ type Dir struct {
 
 	// mu serializes the creation and removal of job directories. Threads that contend for one directory
 	// spin in the kernel, which cost twice as much as the work itself.
-	mu sync.Mutex
+	mu      sync.Mutex
+	emptied int // directories in emptyName; at most the number of jobs that have run at once
 }
 
 // Open creates the spool directory in dataDir, and empties it on the first start after a boot.
@@ -54,6 +59,10 @@ func Open(dataDir, bootID string, log *slog.Logger) (*Dir, error) {
 	}
 	if err := owneddir.Ensure(d.Path); err != nil {
 		return nil, fmt.Errorf("spool directory: %w", err)
+	}
+	empty := filepath.Join(dataDir, emptyName)
+	if err := errors.Join(owneddir.Remove(empty), owneddir.Ensure(empty)); err != nil {
+		log.Warn("failed to clear the unused job directories", "err", err)
 	}
 	exposure, err := owneddir.Inspect(d.Path, os.Geteuid())
 	if exposure.Closed != "" && os.Geteuid() == 0 {
@@ -136,28 +145,38 @@ func (d *Dir) WriteScript(k shepherd.Key, script []byte, uid, gid uint32) (strin
 
 // createJobDir returns a handle to a new, empty job directory.
 func (d *Dir) createJobDir(k shepherd.Key) (*os.Root, error) {
-	root, err := d.open()
-	if err != nil {
+	if err := owneddir.Ensure(d.Path); err != nil {
 		return nil, err
 	}
-	defer root.Close()
-	name := filepath.Base(d.JobDir(k))
-	err = root.Mkdir(name, owneddir.Mode)
-	if errors.Is(err, fs.ErrExist) { // left over from an attempt that was never launched
-		err = errors.Join(owneddir.Remove(d.JobDir(k)), root.Mkdir(name, owneddir.Mode))
+	dir := d.JobDir(k)
+	if d.emptied > 0 {
+		d.emptied--
+		if unix.Rename(d.emptyPath(), dir) == nil {
+			return os.OpenRoot(dir)
+		}
 	}
-	if err != nil {
+	// An attempt that was never launched may have left one.
+	if err := errors.Join(dirtree.Remove(dir), owneddir.Ensure(dir)); err != nil {
 		return nil, err
 	}
-	if err := root.Chmod(name, owneddir.Mode); err != nil { // whatever the umask
-		return nil, err
-	}
-	return root.OpenRoot(name)
+	return os.OpenRoot(dir)
+}
+
+// emptyPath returns the first unused name in emptyName.
+func (d *Dir) emptyPath() string {
+	return filepath.Join(filepath.Dir(d.Path), emptyName, strconv.Itoa(d.emptied))
 }
 
 // RemoveJobDir removes an attempt's job directory, if it exists.
 func (d *Dir) RemoveJobDir(k shepherd.Key) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return owneddir.Remove(d.JobDir(k))
+	dir := d.JobDir(k)
+	if owneddir.Check(dir) == nil && unix.Unlink(filepath.Join(dir, scriptName)) == nil {
+		if rest, err := os.ReadDir(dir); err == nil && len(rest) == 0 && unix.Rename(dir, d.emptyPath()) == nil {
+			d.emptied++
+			return nil
+		}
+	}
+	return owneddir.Remove(dir)
 }

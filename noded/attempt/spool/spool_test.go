@@ -39,3 +39,27 @@ func TestWriteScript_ReplacesLeftoverDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteScript_SharesNothingWithEarlierJobs(t *testing.T) {
+	d := open(t, t.TempDir(), "boot")
+	for id, leavesFile := range []bool{false, true, false, false} {
+		k := shepherd.Key{Job: uint32(id)}
+		if _, err := d.WriteScript(k, []byte("true"), uint32(os.Getuid()), uint32(os.Getgid())); err != nil {
+			t.Fatal(err)
+		}
+		if files, err := os.ReadDir(d.JobDir(k)); err != nil || len(files) != 1 {
+			t.Errorf("job %d has the files %v (%v)", id, files, err)
+		}
+		if leavesFile {
+			if err := os.WriteFile(filepath.Join(d.JobDir(k), "output"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := d.RemoveJobDir(k); err != nil {
+			t.Fatal(err)
+		}
+		if left, err := os.ReadDir(d.Path); err != nil || len(left) != 0 || (d.emptied == 0) != leavesFile {
+			t.Errorf("job %d has left %v, and %d directories are kept (%v)", id, left, d.emptied, err)
+		}
+	}
+}
