@@ -41,6 +41,7 @@ func Serve(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 		syscall.Kill(-pid.(int), syscall.SIGHUP)
 		return true
 	})
+	defer out.Close() // first, so that the client does not take the hangup for a command's own status
 	done := make(chan error, 1)
 	go func() { done <- s.serve(ctx, bufio.NewReaderSize(in, 64<<10), out) }() // nothing interrupts a read of stdin
 	select {
