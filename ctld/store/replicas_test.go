@@ -321,7 +321,7 @@ func TestLateReplica_GetsSnapshotAndBlobs(t *testing.T) {
 		if err := s.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 			t.Fatal(err)
 		}
-		if first, err := s.bolt.FirstIndex(); err != nil || first < 50 {
+		if first, err := s.log.FirstIndex(); err != nil || first < 50 {
 			t.Fatalf("the log of %s still begins at %d (%v): the test would prove nothing", s.cfg.Name, first, err)
 		}
 	}
