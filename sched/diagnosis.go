@@ -124,12 +124,12 @@ func (d *Diagnosis) Equal(o *Diagnosis) bool {
 
 // Differences returns the diagnoses in current that old does not have, and the jobs that only old
 // mentions. It walks both lists in step, and needs maps only for jobs that moved in the queue.
-func Differences(old, current []Diagnosis) (changed []Diagnosis, gone []job.ID) {
+func Differences(old, current []Diagnosis) (changed []*Diagnosis, gone []job.ID) {
 	onlyOld := map[job.ID]*Diagnosis{}
 	onlyCurrent := map[job.ID]*Diagnosis{}
 	compare := func(was, is *Diagnosis) {
 		if !is.Equal(was) {
-			changed = append(changed, *is)
+			changed = append(changed, is)
 		}
 	}
 	for len(old)+len(current) > 0 {
@@ -152,7 +152,7 @@ func Differences(old, current []Diagnosis) (changed []Diagnosis, gone []job.ID) 
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(onlyCurrent)) {
-		changed = append(changed, *onlyCurrent[id])
+		changed = append(changed, onlyCurrent[id])
 	}
 	return changed, slices.Sorted(maps.Keys(onlyOld))
 }

@@ -130,10 +130,10 @@ func TestDifferences_TransformOldIntoCurrent(t *testing.T) {
 		current, want := drawDiagnoses(t)
 		changed, gone := Differences(old, current)
 		for _, d := range changed {
-			if reflect.DeepEqual(got[d.Job], d) {
+			if reflect.DeepEqual(got[d.Job], *d) {
 				t.Fatalf("unchanged job %d is reported as changed", d.Job)
 			}
-			got[d.Job] = d
+			got[d.Job] = *d
 		}
 		for _, id := range gone {
 			delete(got, id)

@@ -41,8 +41,9 @@ type cluster struct {
 	networks        map[string]*network
 	sets            map[candidateKey]*candidateSet
 	filters         filterEncoder
-	listed          int  // nodes in all the sets
-	setsOfThisCycle bool // some sets belong to advance reservations
+	usable          []int // scratch space of filterNodes
+	listed          int   // nodes in all the sets
+	setsOfThisCycle bool  // some sets belong to advance reservations
 }
 
 func newCluster(v *view.View) *cluster {

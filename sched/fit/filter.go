@@ -114,7 +114,8 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 		reserved = c.nodesOf(key.reservation)
 	}
 
-	var usable, unavailable, pooled []int
+	var unavailable, pooled []int
+	usable := c.usable[:0]
 	checked := make([]bool, c.groupCount)
 	matches := make([]bool, c.groupCount)
 	for _, node := range c.view.Partitions[key.partition].Nodes {
@@ -137,6 +138,8 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 			usable = append(usable, node)
 		}
 	}
+	c.usable = usable
+	usable = slices.Clone(usable)
 	if p.Prefer != "" && class.Prefer != nil {
 		usable = c.preferredFirst(usable, class.Prefer)
 	}

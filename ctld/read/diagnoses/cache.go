@@ -53,7 +53,7 @@ func (c *Cache) Publish(plan *sched.Plan, isPending func(job.ID) bool) {
 	}
 	changed := removed
 	for _, d := range updated {
-		c.byJob[d.Job] = d
+		c.byJob[d.Job] = *d
 		changed = append(changed, d.Job)
 	}
 	c.releaseIfEmptyLocked()
