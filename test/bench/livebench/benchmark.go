@@ -17,6 +17,7 @@ import (
 	"muster/api"
 	"muster/job"
 	"muster/partition"
+	"muster/slurm"
 	"muster/state"
 	"muster/test/bench/schedbench"
 	"muster/test/framework/fakenodes/swarm"
@@ -37,6 +38,7 @@ const (
 	jobsPerShape    = 5               // as in schedbench.FullSize
 	quietPeriod     = 5 * time.Second // without a launch, after which the cluster counts as full
 	registerTimeout = 10 * time.Minute
+	firstAskerUID   = 50_000
 	whyRuns         = 3 // per position in the queue
 )
 
@@ -263,6 +265,40 @@ func (b *benchmark) measureWhy(ctx context.Context) (err error) {
 		fmt.Printf("muster why, %s of the queue: %s\n", position.name, summarize(times))
 	}
 	return nil
+}
+
+// measureAskers reports the time from a job's end to the next start while many users ask about random pending jobs.
+func (b *benchmark) measureAskers(ctx context.Context) error {
+	pending, err := b.cluster.pendingJobs()
+	if err != nil {
+		return err
+	}
+	refs := make([]api.JobRef, len(pending))
+	for i, id := range pending {
+		if refs[i], err = slurm.ParseOneJobRef(id); err != nil {
+			return err
+		}
+	}
+	period, cancel := context.WithCancel(ctx)
+	times := make([][]time.Duration, b.settings.askers)
+	errs := make([]error, b.settings.askers)
+	var askers sync.WaitGroup
+	for i := range times {
+		caller := &api.Caller{UID: uint32(firstAskerUID + i), User: fmt.Sprint("asker", i)}
+		askers.Go(func() {
+			for errs[i] == nil && sleep(period, rand.N(time.Second)) == nil {
+				begin := time.Now()
+				errs[i] = b.cluster.call(ctx, caller, api.MethodWhy.NewCall(&api.WhyRequest{Job: refs[rand.N(len(refs))]}))
+				times[i] = append(times[i], time.Since(begin))
+			}
+		})
+	}
+	b.recorder.resetWaits()
+	err = b.measureStarts(ctx)
+	cancel()
+	askers.Wait()
+	fmt.Printf("muster why, %d users at once: %s\n", len(times), summarize(slices.Concat(times...)))
+	return errors.Join(err, cmp.Or(errs...))
 }
 
 // timeWhy runs muster why on the first whyRuns of the jobs that are still pending.

@@ -154,10 +154,13 @@ func (c *cluster) submit(ctx context.Context, j state.NewJob) error {
 	request.QOS = j.QOS
 	request.Batch = job.Batch{WorkDir: "/", Stdout: "/dev/null"}
 	body := &api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: request}}}
-	call := api.MethodSubmit.NewCall(body)
+	return c.call(ctx, &api.Caller{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group}, api.MethodSubmit.NewCall(body))
+}
+
+// call makes a request and discards the reply.
+func (c *cluster) call(ctx context.Context, caller *api.Caller, call *api.Call) error {
 	call.FirstTry = time.Now().UnixMilli()
 	rand.Read(call.RequestID[:])
-	caller := &api.Caller{UID: j.Owner.UID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group}
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

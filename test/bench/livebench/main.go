@@ -36,6 +36,7 @@ type settings struct {
 	heartbeat   time.Duration
 	scrape      bool
 	faults      int
+	askers      int
 	web         bool
 	screenshots string
 }
@@ -52,6 +53,7 @@ func main() {
 	flag.DurationVar(&s.heartbeat, "heartbeat", 0, "heartbeat interval of the nodes; 0 is the default of cluster.toml")
 	flag.BoolVar(&s.scrape, "scrape", false, "measure scrapes of the metrics endpoints instead of starts")
 	flag.IntVar(&s.faults, "faults", 0, "instead of starts, measure the health monitoring, with a fault on this many nodes at once")
+	flag.IntVar(&s.askers, "askers", 0, "measure starts again while this many users each ask muster why every second")
 	flag.BoolVar(&s.web, "web", false, "measure the web UI's views in Chromium, and starts with and without 100 browsers")
 	flag.StringVar(&s.screenshots, "screenshots", "", "with -web, save each view in both themes in this directory")
 	flag.Parse()
@@ -111,6 +113,14 @@ func run(ctx context.Context, s settings) (err error) {
 		return err
 	}
 	if err := b.measureWhy(ctx); err != nil {
+		return err
+	}
+	if s.askers > 0 {
+		if err := b.measureAskers(ctx); err != nil {
+			return err
+		}
+	}
+	if err := usage.print(); err != nil { // explanations have a view and caches of their own
 		return err
 	}
 	fmt.Printf("broken node streams: %d\n", b.nodes.Stats().BrokenStreams)
