@@ -36,6 +36,9 @@ type WhyReply struct {
 	Postponed  string         `wire:"16"` // cause of the last postponement of the planned start
 	// Tentative is set if Planned is only a forecast, because the job is beyond the reservation depth.
 	Tentative bool `wire:"151"`
+	// IsPartial is set if the scheduler's analysis has not finished. The reply then has the reasons and the start from
+	// the last plan, but not Ahead, Never, Likely, Claim, Shortness, blockers, victims, reservations or suggestions.
+	IsPartial bool `wire:"21"`
 	// Shortness is the job's points for shortness, out of MaxShortness. That is 0 if the factor does not apply.
 	Shortness    uint32 `wire:"152"`
 	MaxShortness uint32 `wire:"153"`
@@ -161,7 +164,7 @@ type NodeWaits struct {
 
 // Latest returns Planned if it is the job's latest start, and 0 if it is a forecast or shorter jobs may go first.
 func (r *WhyReply) Latest() job.Time {
-	if r.Tentative || r.Shortness < r.MaxShortness {
+	if r.Tentative || r.IsPartial || r.Shortness < r.MaxShortness {
 		return 0
 	}
 	return r.Planned

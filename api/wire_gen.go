@@ -2727,6 +2727,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 18, &w.Standing)
 	wire.Slice(coder, 19, &w.Victims)
 	wire.Uint(coder, 20, &w.MoreVictims)
+	coder.Bool(21, &w.IsPartial)
 	coder.String(70, &w.Degraded)
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)

@@ -68,8 +68,9 @@ func (c *Controller) Ledger() service.Ledger { return c.ledger }
 func (c *Controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 
 // Explain implements service.Core.
-func (c *Controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
-	return c.forecaster.Explain(ctx, id)
+func (c *Controller) Explain(ctx context.Context, asker uint32, id job.ID) (*explain.Explanation, bool, error) {
+	defer flowcontrol.Yield(ctx)()
+	return c.explainer.Explain(ctx, asker, id)
 }
 
 // Guarantees implements service.Core.

@@ -24,7 +24,9 @@ func summarizePending(r *api.WhyReply) Summary {
 			s.Evidence = append(s.Evidence, fmt.Sprintf("It would start earlier without %s.", p.describeReservation(resv)))
 		}
 	}
-	s.Evidence = append(s.Evidence, fmt.Sprintf("Jobs ahead of it in the queue: %d.", r.Ahead))
+	if !r.IsPartial {
+		s.Evidence = append(s.Evidence, fmt.Sprintf("Jobs ahead of it in the queue: %d.", r.Ahead))
+	}
 	if len(r.Suggestions) > 0 {
 		s.NextSteps = append(s.NextSteps, fmt.Sprintf("To start it sooner, change its request, for example to %s.", r.Suggestions[0].Change))
 	}
@@ -61,6 +63,8 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 			s.NextSteps = []string{"Lower its time limit, or ask an administrator for access to the reservation."}
 		}
 		return s, " because its time limit overlaps " + p.describeReservation(first)
+	case reason == job.ReasonNone && r.IsPartial:
+		return summary("unexamined", "Not yet examined", wait), detail
 	case reason == job.ReasonNone:
 		return summary("starting", "About to start", wait), detail
 	case reason == job.ReasonJobLaunchFailure:

@@ -29,6 +29,9 @@ func Format(r *api.WhyReply) string {
 		p.printNodeWaits(r.Waits)
 		p.printStanding(r.Standing)
 	}
+	if r.IsPartial {
+		p.line("This is from the scheduler's last plan. For what is in the job's way and what would help, use muster why --wait.")
+	}
 	p.printNextSteps(&summary)
 	return p.text.String()
 }

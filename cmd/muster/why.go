@@ -4,17 +4,19 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/internal/english"
 	"muster/slurm"
 )
+
+const explanationPollInterval = 500 * time.Millisecond
 
 func whyCommand() *cli.Command {
 	return &cli.Command{
@@ -35,6 +37,7 @@ func whyCommand() *cli.Command {
 			"and why the jobs in its way are not reclaimed.",
 		Flags: []cli.Flag{
 			cmdline.JSONFlag(),
+			&cli.BoolFlag{Name: "wait", Usage: "wait for the whole analysis of a pending job, which takes seconds on a large cluster"},
 			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
 		},
 		Action: withJob(explainJob),
@@ -42,18 +45,18 @@ func whyCommand() *cli.Command {
 }
 
 func explainJob(c *cli.Context, jobID string) error {
-	if c.Bool("json") {
-		return printExplanationJSON(c, jobID)
+	document, err := readExplanation(jobID)
+	for err == nil && document.Partial && c.Bool("wait") {
+		time.Sleep(explanationPollInterval)
+		document, err = readExplanation(jobID)
 	}
-	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return err
 	}
-	var reply api.WhyReply
-	if err := invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0], Zone: conf.HostZone()}, &reply); err != nil {
-		return err
+	if c.Bool("json") {
+		return printExplanationJSON(c, jobID, document)
 	}
-	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
+	if _, err = io.WriteString(c.App.Writer, document.Text); err != nil || !c.Bool("stacks") {
 		return err
 	}
 	lines, err := collectStacks(c, jobID)
@@ -81,17 +84,17 @@ func collectStacks(c *cli.Context, jobID string) (lines []string, err error) {
 	return lines, nil
 }
 
-// printExplanationJSON prints the document of the REST API.
-func printExplanationJSON(c *cli.Context, jobID string) error {
+func readExplanation(jobID string) (*v1.JobWhy, error) {
 	client, err := api.Connect()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer client.Close()
-	document, err := readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
-	if err != nil {
-		return err
-	}
+	return readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
+}
+
+// printExplanationJSON prints the document of the REST API.
+func printExplanationJSON(c *cli.Context, jobID string, document *v1.JobWhy) (err error) {
 	output := struct {
 		*v1.JobWhy
 		Stacks []string `json:"stacks,omitempty"`

@@ -15,7 +15,7 @@ import (
 )
 
 // Explain implements service.Core from the test's diagnoses.
-func (c *fakeCore) Explain(_ context.Context, id job.ID) (*explain.Explanation, bool, error) {
+func (c *fakeCore) Explain(_ context.Context, _ uint32, id job.ID) (*explain.Explanation, bool, error) {
 	v, ok := c.diagnoses[id]
 	return &explain.Explanation{
 		Ahead:       1,

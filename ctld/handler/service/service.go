@@ -89,13 +89,17 @@ type Nodes interface {
 	ExportLoadHistory() []byte
 }
 
+// ErrUnfinished reports that Scheduler.Explain has used up its time budget.
+var ErrUnfinished = errors.New("the analysis of the job has not finished")
+
 // Scheduler explains and predicts the scheduler's decisions.
 type Scheduler interface {
 	// Diagnosis returns the scheduler's latest pending reason for a job, if it has one.
 	Diagnosis(id job.ID) (sched.Diagnosis, bool)
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
-	// pending. Each call costs a full scheduling cycle, and calls are serialized.
-	Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error)
+	// pending. asker is the caller's UID. The result is shared. If the analysis takes too long, Explain returns
+	// ErrUnfinished, and a later call gets the result.
+	Explain(ctx context.Context, asker uint32, id job.ID) (*explain.Explanation, bool, error)
 	// Guarantees returns the balances of accounts and the standing of running jobs. The result is shared, and
 	// on a large cluster may be a few seconds old.
 	Guarantees() *quota.Report

@@ -30,7 +30,7 @@ const (
 func jobMethods() []service.Method {
 	return []service.Method{
 		service.View(v1.MethodJob, describeJobPage),
-		service.View(v1.MethodJobWhy, newJobExplainer().explain),
+		service.View(v1.MethodJobWhy, explainJob),
 		service.View(v1.MethodJobTelemetry, newTelemetryReader().read),
 		service.View(v1.MethodJobOutput, readJobOutput),
 		service.View(v1.MethodJobOutputFiles, listJobOutput),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"muster/api"
@@ -274,4 +275,21 @@ func usageTotals(record *api.JobRecord) *v1.JobUsageTotals {
 		}
 	}
 	return totals
+}
+
+// expiringMap holds values for a short time. Its zero value is empty, and it is safe for concurrent use.
+type expiringMap[K comparable, V any] struct{ entries sync.Map }
+
+func (m *expiringMap[K, V]) get(key K) (value V, ok bool) {
+	entry, ok := m.entries.Load(key)
+	if ok {
+		value = entry.(V)
+	}
+	return value, ok
+}
+
+func (m *expiringMap[K, V]) set(key K, value V, lifetime time.Duration) {
+	if _, isPresent := m.entries.LoadOrStore(key, value); !isPresent {
+		time.AfterFunc(lifetime, func() { m.entries.Delete(key) })
+	}
 }

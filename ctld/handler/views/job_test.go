@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
+	"time"
 
 	"muster/accounting"
 	"muster/api"
@@ -26,17 +25,22 @@ import (
 // jobPageCore is a controller whose nodes record the requests for output.
 type jobPageCore struct {
 	*handlertest.Core
-	downNode string
-	reads    []string // "node uid path"
-	cycles   atomic.Int32
+	downNode   string
+	reads      []string // "node uid path"
+	diagnosis  sched.Diagnosis
+	explainErr error
 }
 
-func (*jobPageCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
-func (*jobPageCore) Live(string) (api.NodeLive, bool)         { return api.NodeLive{}, false }
-func (*jobPageCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
+func (c *jobPageCore) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
+	return c.diagnosis, c.diagnosis.Job == id
+}
+func (*jobPageCore) Live(string) (api.NodeLive, bool) { return api.NodeLive{}, false }
+func (*jobPageCore) Usage(job.ID) (job.Usage, bool)   { return job.Usage{}, false }
 
-func (c *jobPageCore) Explain(context.Context, job.ID) (*explain.Explanation, bool, error) {
-	c.cycles.Add(1)
+func (c *jobPageCore) Explain(context.Context, uint32, job.ID) (*explain.Explanation, bool, error) {
+	if c.explainErr != nil {
+		return nil, false, c.explainErr
+	}
 	return &explain.Explanation{Ahead: 7}, true, nil
 }
 
@@ -76,7 +80,7 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 		q := v1.JobPageQuery{ID: id}
 		errs := make([]error, 6)
 		_, errs[0] = describeJobPage(t.Context(), c, jobPageRequest(uid), &q)
-		_, errs[1] = newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: q})
+		_, errs[1] = explainJob(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: q})
 		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &v1.JobTelemetryQuery{JobPageQuery: q})
 		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Limit: 100})
 		_, errs[4] = listJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputFilesQuery{JobPageQuery: q})
@@ -95,7 +99,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	c := newJobPageCore(t, "usage")
 	q := &v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}
 	for uid, seesUsage := range map[uint32]bool{0: true, 1000: true, 1001: false} {
-		got, err := newJobExplainer().explain(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: *q})
+		got, err := explainJob(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: *q})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +109,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	}
 	r := jobPageRequest(1000)
 	r.OnFollower = true
-	if _, err := newJobExplainer().explain(t.Context(), c, r, &v1.JobWhyQuery{JobPageQuery: *q}); !errors.Is(err, service.ErrNeedsLeader) {
+	if _, err := explainJob(t.Context(), c, r, &v1.JobWhyQuery{JobPageQuery: *q}); !errors.Is(err, service.ErrNeedsLeader) {
 		t.Errorf("on a follower: got %v", err)
 	}
 }
@@ -200,25 +204,23 @@ func TestFillOutput(t *testing.T) {
 	}
 }
 
-func TestJobWhy_SharesCycles(t *testing.T) {
+func TestJobWhy_AnswersFromThePlanIfTheAnalysisIsLate(t *testing.T) {
 	c := newJobPageCore(t)
 	id, err := c.Submit(t, 1000, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	explainer := newJobExplainer()
-	var wg sync.WaitGroup
-	for range 100 {
-		wg.Go(func() {
-			got, err := explainer.explain(t.Context(), c, jobPageRequest(1000), &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}})
-			if err != nil || got.JobsAhead != 7 {
-				t.Errorf("got %+v, %v", got, err)
-			}
-		})
+	c.explainErr = service.ErrUnfinished
+	c.diagnosis = sched.Diagnosis{Job: id, Planned: c.Now().Add(time.Hour), Reasons: []job.PendingReason{{Reason: job.ReasonResources, Detail: "no free GPUs"}}}
+	got, err := explainJob(t.Context(), c, jobPageRequest(1000), &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}})
+	if err != nil {
+		t.Fatal(err)
 	}
-	wg.Wait()
-	if n := c.cycles.Load(); n != 1 {
-		t.Errorf("100 requests ran %d cycles, want 1", n)
+	if !got.Partial || got.Cause != "resources" || got.LatestStart != int64(c.diagnosis.Planned) {
+		t.Errorf("got %+v, want a partial answer with the plan's reason and start", got)
+	}
+	if !strings.Contains(got.Text, "no free GPUs") || !strings.Contains(got.Text, "muster why --wait") || strings.Contains(got.Text, "Jobs ahead") {
+		t.Errorf("the text must give the reason, say that it is partial, and invent no position:\n%s", got.Text)
 	}
 }
 

@@ -2,111 +2,22 @@ package views
 
 import (
 	"context"
-	"sync"
-	"time"
 
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/api/why"
-	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/job"
-	"muster/sched/explain"
 	"muster/slurm"
 )
 
-const (
-	// explanationLifetime is how long callers share the explanation of an unchanged job.
-	explanationLifetime = 10 * time.Second
-	// explainRestFactor is the pause after a scheduling cycle, as a multiple of its duration. It limits
-	// explanations for the REST API to a fifth of one CPU.
-	explainRestFactor = 4
-	// maxExplainWait is how long a request waits for its turn before it fails with api.ErrBusy.
-	maxExplainWait = 3 * time.Second
-)
-
-// expiringMap holds values for a short time. Its zero value is empty, and it is safe for concurrent use.
-type expiringMap[K comparable, V any] struct{ entries sync.Map }
-
-func (m *expiringMap[K, V]) get(key K) (value V, ok bool) {
-	entry, ok := m.entries.Load(key)
-	if ok {
-		value = entry.(V)
-	}
-	return value, ok
-}
-
-func (m *expiringMap[K, V]) set(key K, value V, lifetime time.Duration) {
-	if _, isPresent := m.entries.LoadOrStore(key, value); !isPresent {
-		time.AfterFunc(lifetime, func() { m.entries.Delete(key) })
-	}
-}
-
-// explanationKey changes whenever a job's explanation is certain to be outdated.
-type explanationKey struct {
-	record *job.Job // immutable, so any update replaces it
-	reason job.Reason
-}
-
-// jobExplainer rations the scheduling cycles that explanations cost.
-type jobExplainer struct {
-	turn   chan struct{} // full during a cycle and the pause after it
-	recent expiringMap[explanationKey, *explain.Explanation]
-}
-
-func newJobExplainer() *jobExplainer { return &jobExplainer{turn: make(chan struct{}, 1)} }
-
-// rationedCore is a service.Core whose explanations come from a jobExplainer.
-type rationedCore struct {
-	service.Core
-	explainer *jobExplainer
-}
-
-// Explain implements service.Core. The result is shared and must not be modified.
-func (c rationedCore) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
-	e := c.explainer
-	key := explanationKey{record: c.Snapshot().Job(id)}
-	if diagnosis, ok := c.Diagnosis(id); ok && len(diagnosis.Reasons) > 0 {
-		key.reason = diagnosis.Reasons[0].Reason
-	}
-	if x, ok := e.recent.get(key); ok {
-		return x, true, nil
-	}
-	if err := e.awaitTurn(ctx); err != nil {
-		return nil, false, err
-	}
-	if x, ok := e.recent.get(key); ok { // from the previous turn
-		<-e.turn
-		return x, true, nil
-	}
-	start := time.Now()
-	defer func() { time.AfterFunc(explainRestFactor*time.Since(start), func() { <-e.turn }) }()
-	x, ok, err := c.Core.Explain(ctx, id)
-	if ok && err == nil {
-		e.recent.set(key, x, explanationLifetime)
-	}
-	return x, ok, err
-}
-
-func (e *jobExplainer) awaitTurn(ctx context.Context) error {
-	defer flowcontrol.Yield(ctx)()
-	select {
-	case e.turn <- struct{}{}:
-		return nil
-	case <-time.After(maxExplainWait):
-		return &api.Error{Kind: api.ErrBusy, Text: "the scheduler is explaining other jobs", Hint: "retry in a few seconds"}
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *service.Request, q *v1.JobWhyQuery) (*v1.JobWhy, error) {
+func explainJob(ctx context.Context, core service.Core, r *service.Request, q *v1.JobWhyQuery) (*v1.JobWhy, error) {
 	ref, err := slurm.ParseOneJobRef(q.ID)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := readmodel.Why(ctx, rationedCore{core, e}, r, &api.WhyRequest{Job: ref, Zone: q.Zone})
+	reply, err := readmodel.Why(ctx, core, r, &api.WhyRequest{Job: ref, Zone: q.Zone})
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +27,7 @@ func (e *jobExplainer) explain(ctx context.Context, core service.Core, r *servic
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
 		Claim: describeClaim(reply.Claim), Standing: v1.NewJobStanding(reply.Standing),
-		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative,
+		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative, Partial: reply.IsPartial,
 	}
 	fillSummary(document, reply)
 	if reply.Likely.IsKnown() {

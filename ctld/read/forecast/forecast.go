@@ -19,7 +19,7 @@ import (
 // Each forecast costs a scheduling cycle, and any user can request them in a loop.
 const (
 	maxForecastSteps = 2_000_000
-	dutyCycleDivisor = 5                      // forecasts may use 1/5 of wall time
+	dutyCycleDivisor = 5                      // forecasts and explanations may each use 1/5 of wall time
 	maxBurst         = 2 * time.Second        // work allowed ahead of that rate
 	queueTimeout     = 250 * time.Millisecond // maximum wait for a running forecast
 )
@@ -38,8 +38,8 @@ type Forecaster struct {
 	state State
 	clock clock.Clock
 
-	slot      chan struct{} // semaphore held during a forecast; guards paidUntil
-	paidUntil time.Time     // when the work done so far is back within the duty cycle
+	slot chan struct{} // semaphore held during a forecast; guards duty
+	duty dutyCycle
 
 	workspace  workspace // of Explain
 	guarantees reportCache
@@ -75,11 +75,24 @@ func (f *Forecaster) runThrottled(ctx context.Context, work func()) error {
 		return ctx.Err()
 	}
 	start := f.clock.Now()
-	debt := max(0, f.paidUntil.Sub(start))
-	if debt > dutyCycleDivisor*maxBurst {
+	if f.duty.rest(start) > 0 {
 		return service.ErrBusy
 	}
 	work()
-	f.paidUntil = start.Add(debt + dutyCycleDivisor*f.clock.Now().Sub(start))
+	f.duty.charge(start, f.clock.Now())
 	return nil
+}
+
+// dutyCycle limits work to a share of wall time. The zero value is rested.
+type dutyCycle struct {
+	paidUntil time.Time // when the work done so far is back within the share
+}
+
+// rest returns how long further work must wait.
+func (d *dutyCycle) rest(now time.Time) time.Duration {
+	return max(0, d.paidUntil.Sub(now.Add(dutyCycleDivisor*maxBurst)))
+}
+
+func (d *dutyCycle) charge(start, end time.Time) {
+	d.paidUntil = start.Add(max(0, d.paidUntil.Sub(start)) + dutyCycleDivisor*end.Sub(start))
 }

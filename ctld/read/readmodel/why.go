@@ -3,6 +3,7 @@ package readmodel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"muster/api"
@@ -67,7 +68,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		if !v.fillWhyRunning(&reply, j) {
 			return &reply, nil
 		}
-		x, ok, err := core.Explain(ctx, j.ID)
+		x, ok, err := v.explain(ctx, r, &reply, j)
 		if ok && x.IsRunning {
 			for _, w := range x.Reasons {
 				reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: RedactReason(snap, r, w)})
@@ -75,7 +76,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		}
 		return &reply, err
 	}
-	x, ok, err := core.Explain(ctx, j.ID)
+	x, ok, err := v.explain(ctx, r, &reply, j)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +85,9 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 	}
 	reply.Ahead = uint32(x.Ahead)
 	v.fillWhyStart(&reply, j, x)
-	v.fillWhyShortness(&reply, j)
+	if !reply.IsPartial { // it reads all nodes of the partition
+		v.fillWhyShortness(&reply, j)
+	}
 	for _, w := range x.Reasons {
 		w.Detail = RedactReason(snap, r, w)
 		if w.Reason == job.ReasonJobLaunchFailure || w.Reason == job.ReasonJobHoldMaxRequeue {
@@ -117,6 +120,27 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		reply.Postponed = RedactStored(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
 	return &reply, nil
+}
+
+// explain returns the scheduler's analysis of a job. If that is late, it marks the reply as partial, and returns the reasons
+// from the last plan.
+func (v *Jobs) explain(ctx context.Context, r *service.Request, reply *api.WhyReply, j *job.Job) (*explain.Explanation, bool, error) {
+	x, ok, err := v.core.Explain(ctx, r.Caller.UID, j.ID)
+	if !errors.Is(err, service.ErrUnfinished) {
+		return x, ok, err
+	}
+	reply.IsPartial = true
+	if j.State != job.Pending {
+		return &explain.Explanation{IsRunning: true}, true, nil
+	}
+	var record api.JobRecord
+	v.fillReason(&record, j)
+	diagnosis, _ := v.core.Diagnosis(cmp.Or(j.Het.Leader, j.ID))
+	reasons := diagnosis.Reasons
+	if len(reasons) == 0 || reasons[0].Reason != record.Reason && (j.Hold.IsHeld() || reasons[0].Unavailable == 0) {
+		reasons = []job.PendingReason{{Reason: record.Reason, Detail: "the scheduler has not yet examined it in this state"}}
+	}
+	return &explain.Explanation{Reasons: reasons}, true, nil
 }
 
 // fillWhyOthers lists the visible blockers and victims of a pending job, and counts the rest.

@@ -187,7 +187,7 @@ func (c callCore) Changed(snap *state.Snapshot) <-chan struct{} {
 	return changed
 }
 
-func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
+func (c *controller) Explain(ctx context.Context, _ uint32, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

@@ -118,7 +118,7 @@ func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) {
 }
 
 // Explain implements service.Core.
-func (c *controller) Explain(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
+func (c *controller) Explain(ctx context.Context, _ uint32, id job.ID) (*explain.Explanation, bool, error) {
 	return c.forecaster.Explain(ctx, id)
 }
 

@@ -24,7 +24,7 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
     }
   }, [trigger]);
   useEffect(() => {
-    const timer = setInterval(() => document.hidden || reload(), (error ? retryMs : refreshMs) * (0.9 + Math.random() / 5));
+    const timer = setInterval(() => document.hidden || reload(), (error || data?.partial ? retryMs : refreshMs) * (0.9 + Math.random() / 5));
     return () => clearInterval(timer);
   }, [data, error]);
 
@@ -51,6 +51,7 @@ function Explanation({ why }: { why: Why }) {
       <section class="stack">
         <Summary why={why} />
         {why.latest_start || why.likely_wait ? <Forecast why={why} /> : null}
+        {why.partial && <Notice tone="neutral">This is from the scheduler's last plan. The search for what is in the job's way is still running.</Notice>}
         {why.notes.length > 0 && (
           <Notice tone={why.never ? "bad" : "neutral"}>
             {why.notes.map((note) => (
@@ -131,7 +132,7 @@ function describeWait({ min_ms, max_ms }: Schemas["JobWhyWait"]): string {
 
 function startLabel(why: Why) {
   if (why.tentative) return "Forecast start";
-  return (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
+  return why.partial || (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
 }
 
 function Forecast({ why }: { why: Why }) {
@@ -146,7 +147,7 @@ function Forecast({ why }: { why: Why }) {
     <div class="why-forecast">
       {why.likely_wait ? figure("Likely start", describeWait(why.likely_wait), "From past run times") : null}
       {why.latest_start ? figure(startLabel(why), untilStart(why.latest_start, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
-      {figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
+      {why.partial ? null : figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
     </div>
   );
 }
