@@ -222,7 +222,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		return err
 	}
 	c.forecaster = forecast.New(forecast.State{Snapshot: c.Snapshot, Now: c.Now, RecentJobs: c.ledger.RecentJobs}, c.clock)
-	c.explainer = forecast.NewExplainer(c.Snapshot, c.forecaster.Explain)
+	c.explainer = forecast.NewExplainer(c.Snapshot, &c.diagnoses, c.guard, c.forecaster.Explain)
 	opened := make(chan struct{}) // closed once c.members has the store
 	defer close(opened)
 	c.store, err = store.Open(store.Config{
@@ -293,7 +293,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 	tasks.Go(func() { c.runFollower(ctx) })
 	tasks.Go(func() { checker.Run(ctx) })
 	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot, c.members.Addresses) })
-	tasks.Go(func() { c.guard.Restart(ctx, "explanations", c.explainer.Run) })
+	tasks.Go(func() { c.explainer.Run(ctx) })
 	tasks.Go(func() { c.guard.Restart(ctx, "load history", c.recordLoad) }) // even without HTTP, because the leader serves the overview
 	start("maintain ledger", func() error { return c.ledger.Run(ctx) })
 	start("serve gRPC", func() error { return c.serveGRPC(ctx, listener) })

@@ -147,7 +147,7 @@ type JobWhy struct {
 	Output       []string         `json:"output,omitempty" doc:"The relevant lines of the failed process's output, without control characters. Only for the job's owner and root."`
 
 	Time         int64              `json:"time" doc:"When the explanation was requested. The analysis may be up to a minute older."`
-	Partial      bool               `json:"partial,omitempty" doc:"The analysis has not finished; ask again. The reasons and the start come from the last plan. jobs_ahead, never, shortness, likely_wait, claim, blockers, victims and suggestions are not known."`
+	Partial      bool               `json:"partial,omitempty" doc:"The analysis has not finished; ask again. The reasons and the start come from the last plan. jobs_ahead, never, shortness, likely_wait, claim, blockers, victims and suggestions are not known, and cause may become more specific."`
 	Pending      bool               `json:"pending"`
 	Reasons      []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
 	JobsAhead    uint32             `json:"jobs_ahead"`

@@ -97,6 +97,8 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 		return s, detail
 	case len(r.Blockers) > 0 && r.Blockers[0].Holds != "":
 		return summary("limit", "Waiting for room under a limit", "Wait for the jobs that hold the limit, or ask an administrator to raise it."), detail
+	case r.IsPartial:
+		return summary("policy", "Blocked by "+reason.String(), "Only the full analysis can tell whether waiting will help."), detail
 	}
 	return summary("policy", "Blocked by "+decisive.Reason.String(), "Wait, or ask an administrator about "+decisive.Reason.String()+"."), detail
 }

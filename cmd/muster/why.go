@@ -10,13 +10,12 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/internal/english"
 	"muster/slurm"
 )
-
-const explanationPollInterval = 500 * time.Millisecond
 
 func whyCommand() *cli.Command {
 	return &cli.Command{
@@ -45,18 +44,23 @@ func whyCommand() *cli.Command {
 }
 
 func explainJob(c *cli.Context, jobID string) error {
-	document, err := readExplanation(jobID)
-	for err == nil && document.Partial && c.Bool("wait") {
-		time.Sleep(explanationPollInterval)
-		document, err = readExplanation(jobID)
+	if c.Bool("json") {
+		return printExplanationJSON(c, jobID)
 	}
+	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return err
 	}
-	if c.Bool("json") {
-		return printExplanationJSON(c, jobID, document)
+	var reply api.WhyReply
+	err = awaitAnalysis(c, func() (isPartial bool, err error) {
+		reply = api.WhyReply{}
+		err = invoke(api.MethodWhy, &api.WhyRequest{Job: refs[0], Zone: conf.HostZone()}, &reply)
+		return reply.IsPartial, err
+	})
+	if err != nil {
+		return err
 	}
-	if _, err = io.WriteString(c.App.Writer, document.Text); err != nil || !c.Bool("stacks") {
+	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
 		return err
 	}
 	lines, err := collectStacks(c, jobID)
@@ -65,6 +69,17 @@ func explainJob(c *cli.Context, jobID string) error {
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "\n%s\n", strings.Join(lines, "\n"))
 	return err
+}
+
+// awaitAnalysis calls ask once or, with --wait, until its answer is complete.
+func awaitAnalysis(c *cli.Context, ask func() (isPartial bool, err error)) error {
+	const interval = 500 * time.Millisecond
+	for {
+		if isPartial, err := ask(); err != nil || !isPartial || !c.Bool("wait") {
+			return err
+		}
+		time.Sleep(interval)
+	}
 }
 
 // collectStacks returns the lines of the report on a running job's processes. The job controls parts of them, so
@@ -84,17 +99,21 @@ func collectStacks(c *cli.Context, jobID string) (lines []string, err error) {
 	return lines, nil
 }
 
-func readExplanation(jobID string) (*v1.JobWhy, error) {
+// printExplanationJSON prints the document of the REST API.
+func printExplanationJSON(c *cli.Context, jobID string) error {
 	client, err := api.Connect()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer client.Close()
-	return readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
-}
-
-// printExplanationJSON prints the document of the REST API.
-func printExplanationJSON(c *cli.Context, jobID string, document *v1.JobWhy) (err error) {
+	var document *v1.JobWhy
+	err = awaitAnalysis(c, func() (isPartial bool, err error) {
+		document, err = readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
+		return err == nil && document.Partial, err
+	})
+	if err != nil {
+		return err
+	}
 	output := struct {
 		*v1.JobWhy
 		Stacks []string `json:"stacks,omitempty"`

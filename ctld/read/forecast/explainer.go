@@ -2,10 +2,14 @@ package forecast
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"muster/ctld/handler/service"
+	"muster/ctld/read/diagnoses"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/sched/explain"
 	"muster/state"
@@ -16,7 +20,7 @@ const (
 	answerBudget = 500 * time.Millisecond
 	// With up to smallCluster nodes and jobs, an analysis takes milliseconds. It is late only if the host is
 	// overloaded, and then a partial answer would be late too.
-	smallCluster       = 500
+	smallCluster       = 100
 	smallClusterBudget = 10 * time.Second
 	// analysisLifetime is how long an analysis is kept for a caller who gave up: in the queue, and again once it is done.
 	analysisLifetime = 30 * time.Second
@@ -30,6 +34,8 @@ type AnalyzeFunc func(ctx context.Context, id job.ID) (*explain.Explanation, boo
 // Analyses run one at a time, and users take turns. It is safe for concurrent use.
 type Explainer struct {
 	snapshot func() *state.Snapshot
+	plan     *diagnoses.Cache
+	guard    *panics.Guard
 	analyze  AnalyzeFunc
 	queue    chan *analysis
 
@@ -43,6 +49,7 @@ type subject struct {
 	id      job.ID
 	state   job.State
 	hold    job.Hold
+	reason  job.Reason   // in the last plan
 	request *job.Request // immutable, so an update replaces it
 }
 
@@ -58,10 +65,23 @@ type analysis struct {
 	err    error
 }
 
+// isOutdated reports whether a finished analysis blames a job that has ended since.
+func (a *analysis) isOutdated(snap *state.Snapshot) bool {
+	select {
+	case <-a.done:
+		return a.ok && slices.ContainsFunc(a.result.Blockers, func(b explain.Blocker) bool {
+			j := snap.Job(b.Job)
+			return j == nil || j.IsTerminal()
+		})
+	default:
+		return false
+	}
+}
+
 // NewExplainer returns an explainer that answers while Run is running.
-func NewExplainer(snapshot func() *state.Snapshot, analyze AnalyzeFunc) *Explainer {
+func NewExplainer(snapshot func() *state.Snapshot, plan *diagnoses.Cache, guard *panics.Guard, analyze AnalyzeFunc) *Explainer {
 	return &Explainer{
-		snapshot: snapshot, analyze: analyze, queue: make(chan *analysis, maxQueued),
+		snapshot: snapshot, plan: plan, guard: guard, analyze: analyze, queue: make(chan *analysis, maxQueued),
 		bySubject: map[subject]*analysis{}, byAsker: map[uint32]*analysis{},
 	}
 }
@@ -72,6 +92,9 @@ func (e *Explainer) Explain(ctx context.Context, asker uint32, id job.ID) (*expl
 	s := subject{id: id}
 	if j := snap.Job(id); j != nil {
 		s = subject{id: id, state: j.State, hold: j.Hold, request: j.Request}
+	}
+	if d, _ := e.plan.Get(id); len(d.Reasons) > 0 {
+		s.reason = d.Reasons[0].Reason
 	}
 	budget := answerBudget
 	if snap.NodeCount()+snap.PendingCount()+snap.AllocatedCount() <= smallCluster {
@@ -99,7 +122,7 @@ func (e *Explainer) join(asker uint32, s subject) *analysis {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	a := e.bySubject[s]
-	if a == nil {
+	if a == nil || a.isOutdated(e.snapshot()) {
 		a = e.byAsker[asker]
 	}
 	if a == nil {
@@ -152,14 +175,18 @@ func (e *Explainer) Run(ctx context.Context) {
 }
 
 func (e *Explainer) perform(ctx context.Context, a *analysis) {
-	a.err = service.ErrUnfinished // also if the analysis panics
 	defer e.finish(a)
 	e.mu.Lock()
 	isWanted := a.waiting > 0 || time.Since(a.gaveUp) < analysisLifetime
 	e.mu.Unlock()
-	if isWanted {
-		a.result, a.ok, a.err = e.analyze(ctx, a.subject.id)
+	if !isWanted {
+		a.err = service.ErrUnfinished
+		return
 	}
+	a.err = e.guard.Run("explanation", func() (err error) {
+		a.result, a.ok, err = e.analyze(ctx, a.subject.id)
+		return err
+	}, "job", a.subject.id)
 }
 
 // finish keeps a result only if it came too late for a caller. Otherwise the next caller can afford a fresh one.
@@ -168,13 +195,15 @@ func (e *Explainer) finish(a *analysis) {
 	defer e.mu.Unlock()
 	close(a.done)
 	delete(e.byAsker, a.asker)
-	if a.err != nil || a.gaveUp.IsZero() {
+	if errors.Is(a.err, service.ErrUnfinished) || a.gaveUp.IsZero() {
 		delete(e.bySubject, a.subject)
 		return
 	}
 	time.AfterFunc(analysisLifetime, func() {
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		delete(e.bySubject, a.subject)
+		if e.bySubject[a.subject] == a {
+			delete(e.bySubject, a.subject)
+		}
 	})
 }

@@ -3,6 +3,7 @@ package forecast
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"sync"
 	"testing"
@@ -11,11 +12,19 @@ import (
 
 	"muster/conf/settings"
 	"muster/ctld/handler/service"
+	"muster/ctld/read/diagnoses"
+	"muster/internal/panics"
 	"muster/job"
 	"muster/partition"
+	"muster/sched"
 	"muster/sched/explain"
 	"muster/state"
 	"muster/test/framework/statetest"
+)
+
+const (
+	jobThatPanics       = 9001
+	jobWithEndedBlocker = 9002
 )
 
 // startExplainer runs an explainer on a queue of the given length. Each analysis takes cost, and analyzed lists
@@ -26,7 +35,7 @@ func startExplainer(t *testing.T, pending int, cost time.Duration) (e *Explainer
 	statetest.SubmitPending(t, m, pending)
 	var mu sync.Mutex
 	var ids []job.ID
-	e = NewExplainer(m.Snapshot, func(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
+	e = NewExplainer(m.Snapshot, new(diagnoses.Cache), panics.NewGuard(slog.New(slog.DiscardHandler)), func(ctx context.Context, id job.ID) (*explain.Explanation, bool, error) {
 		mu.Lock()
 		ids = append(ids, id)
 		mu.Unlock()
@@ -34,7 +43,14 @@ func startExplainer(t *testing.T, pending int, cost time.Duration) (e *Explainer
 		case <-time.After(cost):
 		case <-ctx.Done():
 		}
-		return &explain.Explanation{Ahead: int(id)}, true, nil
+		x := &explain.Explanation{Ahead: int(id)}
+		switch id {
+		case jobThatPanics:
+			panic("a bug")
+		case jobWithEndedBlocker:
+			x.Blockers = []explain.Blocker{{Job: 99_999}}
+		}
+		return x, true, nil
 	})
 	go e.Run(t.Context())
 	return e, func() []job.ID {
@@ -112,5 +128,22 @@ func TestExplainer_LimitsDutyCycleAndDropsAbandonedQuestions(t *testing.T) {
 		if n := len(analyzed()); n < 6 || n > 9 {
 			t.Errorf("analyses ran for %d seconds, want a fifth of %v plus the burst", n, analysisLifetime)
 		}
+	})
+}
+
+func TestExplainer_DiscardsOutdatedResultsAndReportsLateErrors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, _ := startExplainer(t, 2*smallCluster, time.Second)
+		for asker, id := range []job.ID{jobThatPanics, jobWithEndedBlocker, 7} {
+			wantUnfinished(t, e, uint32(asker), id)
+		}
+		time.Sleep(10 * time.Second)
+		if _, _, err := e.Explain(t.Context(), 0, jobThatPanics); err == nil || errors.Is(err, service.ErrUnfinished) {
+			t.Errorf("after a panic: got %v, want an error that ends the caller's wait", err)
+		}
+		wantUnfinished(t, e, 1, jobWithEndedBlocker)
+		wantAnswer(t, e, 2, 7)
+		e.plan.Publish(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 7, Reasons: []job.PendingReason{{Reason: job.ReasonPartitionDown}}}}}, nil)
+		wantUnfinished(t, e, 2, 7)
 	})
 }

@@ -51,7 +51,7 @@ function Explanation({ why }: { why: Why }) {
       <section class="stack">
         <Summary why={why} />
         {why.latest_start || why.likely_wait ? <Forecast why={why} /> : null}
-        {why.partial && <Notice tone="neutral">This is from the scheduler's last plan. The search for what is in the job's way is still running.</Notice>}
+        {why.partial && <Notice tone="neutral">This is from the scheduler's last plan. The search for what is in the job's way has not finished.</Notice>}
         {why.notes.length > 0 && (
           <Notice tone={why.never ? "bad" : "neutral"}>
             {why.notes.map((note) => (
