@@ -33,6 +33,7 @@
 # make ui              rebuild the web UI's bundle and check its types (needs Node.js and npm)
 # make ui-check        check its types, and that the committed bundle is reproducible
 # make docs            build the documentation site in dist/docs (needs micromamba, or set MKDOCS)
+# make record-logs     record the tests' Raft logs for an unreleased cluster version, and check their coverage
 # make freeze          record the stored formats, and files in them, as those of a release
 
 BIN     ?= bin
@@ -137,7 +138,7 @@ INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/c
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
 .PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
-        bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate freeze clean
+        bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
 
 build: build-cgo build-static
 
@@ -343,17 +344,21 @@ $(MKDOCS_ENV)/bin/mkdocs:
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestRecordedLogsGiveTheirHash|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
 	@if git diff --quiet HEAD -- api/pb/muster.proto 2>/dev/null; then :; elif command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi
+
+record-logs:
+	GO=$(GO) test/record-logs.sh
 
 # See "Stored formats" in docs/internals/releases.md.
 freeze: build
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
 	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }
 	$(GO) run ./internal/wire/wiregen -freeze
-	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestRecordedLogsGiveTheirHash|TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./state ./test/e2e/released
+	MUSTER_FREEZE=1 $(MAKE) record-logs
+	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./test/e2e/released
 	git rev-parse HEAD > test/testdata/released/version-$$(sed -n 's/^version //p' test/testdata/released/formats.txt)/commit
 
 clean:

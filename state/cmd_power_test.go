@@ -258,3 +258,12 @@ func TestPower_CloudMachine(t *testing.T) {
 		t.Errorf("revoked: %v, addresses %v, instance %q", isRevoked(), n.Address, n.InstanceID)
 	}
 }
+
+func TestSetSuspendExclusions_NeedsTheCurrentOnes(t *testing.T) {
+	h := newHarness(t)
+	h.must(&SetSuspendExclusions{New: partition.SuspendExclusions{Nodes: "n1"}})
+	h.mustFail(Conflict, &SetSuspendExclusions{New: partition.SuspendExclusions{Nodes: "n2"}})
+	if got := h.m.Snapshot().Cluster().Power.Exclusions.Nodes; got != "n1" {
+		t.Errorf("%q is excluded, want n1", got)
+	}
+}

@@ -58,3 +58,11 @@ func TestVerifySnapshot(t *testing.T) {
 		t.Errorf("changed byte: got %v, want ErrCorruptSnapshot", err)
 	}
 }
+
+func TestSkipped_UsesUpTheIDsOfItsJobs(t *testing.T) {
+	h := newHarness(t)
+	h.mustFail(Invalid, &Skipped{Original: KindSubmit, Jobs: 2})
+	if id := h.submit(nil); id != 3 {
+		t.Errorf("the next job is %d, want 3", id)
+	}
+}

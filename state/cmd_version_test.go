@@ -26,3 +26,11 @@ func TestApply_RefusesUnknownField(t *testing.T) {
 		t.Errorf("got %v, want an error about the field", err)
 	}
 }
+
+func TestRaiseVersion_NeverLowersIt(t *testing.T) {
+	h := newHarness(t)
+	h.must(&RaiseVersion{To: version.Newest - 1})
+	if got := h.m.Snapshot().Version(); got != version.Newest {
+		t.Errorf("the version is %d, want %d", got, version.Newest)
+	}
+}

@@ -9,10 +9,12 @@ import (
 	"muster/internal/version"
 	"muster/job"
 	"muster/partition"
+	"muster/test/framework/entrylog"
 )
 
 // tester is the subset of methods shared by testing.T and rapid.T.
 type tester interface {
+	Name() string
 	Helper()
 	Fatalf(format string, args ...any)
 	Errorf(format string, args ...any)
@@ -80,9 +82,16 @@ func (h *harness) do(c Command) Result {
 func (h *harness) apply(commands ...Envelope) []Result {
 	h.t.Helper()
 	h.now += 1000
+	return h.applyEntry(&Entry{Now: h.now, Commands: commands})
+}
+
+func (h *harness) applyEntry(e *Entry) []Result {
+	h.t.Helper()
 	h.index++
-	e := &Entry{Now: h.now, Commands: commands}
 	h.log = append(h.log, e.Encode(nil))
+	if err := entrylog.Observe(h.t.Name(), h, h.index, e); err != nil {
+		h.t.Fatalf("%v", err)
+	}
 	res, err := h.m.Apply(h.index, e)
 	if err != nil {
 		h.t.Fatalf("entry %d: %v", h.index, err)

@@ -14,12 +14,7 @@ const eightHours = job.Time(8 * 3_600_000)
 func (h *harness) outage(length job.Time) {
 	h.t.Helper()
 	h.now += length
-	h.index++
-	e := &Entry{Now: h.now, AfterOutage: true}
-	h.log = append(h.log, e.Encode(nil))
-	if _, err := h.m.Apply(h.index, e); err != nil {
-		h.t.Fatalf("entry %d: %v", h.index, err)
-	}
+	h.applyEntry(&Entry{Now: h.now, AfterOutage: true})
 }
 
 // Each job has run for 100 s when an outage of eight hours begins.

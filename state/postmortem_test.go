@@ -2,6 +2,7 @@ package state
 
 import (
 	"testing"
+	"time"
 
 	"muster/job"
 )
@@ -28,5 +29,23 @@ func TestPostmortem_BlamesLostNodeOnlyIfItEndedTheStep(t *testing.T) {
 		if got := r.Attempt.Postmortem.Step.LostNode; got != c.want {
 			t.Errorf("%s: the lost node is %q, want %q", c.name, got, c.want)
 		}
+	}
+}
+
+func TestAttemptReport_AddsUpTheProfilesOfAllNodes(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1", "n2")
+	for _, node := range []string{"n1", "n2"} {
+		h.now = h.now.Add(24 * time.Hour)
+		profile := job.NewProfile(h.now, job.ProfilePoint{Seconds: 10, CPUHundredths: 300})
+		h.must(&AttemptReport{Job: id, Node: node, Ended: node == "n1", Released: true, At: h.now, Profile: profile})
+	}
+	var cpu uint64
+	for _, point := range h.job(id).Alloc.Profile.Points() {
+		cpu += point.CPUHundredths
+	}
+	if cpu != 600 {
+		t.Errorf("the profile has %d hundredths of a CPU second, want 600", cpu)
 	}
 }

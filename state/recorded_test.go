@@ -2,151 +2,172 @@ package state
 
 import (
 	"bytes"
-	"encoding/binary"
+	"crypto/sha256"
+	"encoding/gob"
+	"errors"
 	"fmt"
-	"io"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
-	"pgregory.net/rapid"
+	"github.com/klauspost/compress/zstd"
 
 	"muster/internal/version"
+	"muster/internal/wire"
+	"muster/test/framework/entrylog"
 )
 
-// recordings matches the recorded logs of all cluster versions. Each stream in them is stored with
-// its final state hash.
-const recordings = "../test/testdata/recorded/version-*.log"
+// recordings matches the recorded logs of all cluster versions.
+const recordings = "../test/testdata/recorded/version-*.gob.zst"
 
-// currentRecording is the file of the newest cluster version. MUSTER_GENERATE=1 writes it only until that version is
-// released, and MUSTER_FREEZE=1 at the release.
-var currentRecording = fmt.Sprintf("../test/testdata/recorded/version-%d.log", version.Newest)
+// currentRecording is the file of the newest cluster version.
+var currentRecording = fmt.Sprintf("../test/testdata/recorded/version-%d.gob.zst", version.Newest)
 
-// isReleased reports whether the newest cluster version has been frozen.
-func isReleased() bool {
+// maxLogsPerSource is about how many logs are kept of a test that has more.
+const maxLogsPerSource = 1500
+
+// recording holds the logs of one test, and the digest of their replay.
+type recording struct {
+	Test   string
+	Logs   []entrylog.Log
+	Digest [sha256.Size]byte
+}
+
+// recordLogs writes the logs that make record-logs has collected.
+func recordLogs(dir string) error {
 	_, err := os.Stat(fmt.Sprintf("../test/testdata/released/version-%d", version.Newest))
-	return err == nil
-}
-
-// stream is a sequence of log entries and the state hash after the last one.
-type stream struct {
-	entries [][]byte
-	hash    Hash
-}
-
-// generateStreams returns the logs to record: one written by hand and several random ones from
-// fixed seeds.
-func generateStreams(t *testing.T) []stream {
-	h := newPopulatedHarness(t)
-	out := []stream{{h.log, h.m.Snapshot().Hash()}}
-	random := rapid.Custom(func(rt *rapid.T) stream {
-		g := &generator{T: rt, h: newHarness(rt), ends: map[[2]uint64]int{}, seen: 1}
-		for i := range 120 {
-			env := NewEnvelope(g.command(), g.h.actor, RequestID{})
-			if i%4 == 0 {
-				env.RequestID = RequestID{byte(1 + i%9)}
-			}
-			g.h.apply(env)
-		}
-		return stream{g.h.log, g.h.m.Snapshot().Hash()}
-	})
-	for seed := range 12 {
-		out = append(out, random.Example(seed))
+	if err == nil && os.Getenv("MUSTER_FREEZE") == "" {
+		return fmt.Errorf("cluster version %d is frozen: raise version.Newest, and gate the change on it", version.Newest)
 	}
-	return out
-}
-
-func writeStreams(path string, list []stream) error {
-	b := binary.AppendUvarint(nil, uint64(len(list)))
-	for _, s := range list {
-		b = binary.AppendUvarint(b, uint64(len(s.entries)))
-		for _, e := range s.entries {
-			b = append(binary.AppendUvarint(b, uint64(len(e))), e...)
-		}
-		b = append(b, s.hash[:]...)
-	}
-	return os.WriteFile(path, b, 0o644)
-}
-
-func readStreams(path string) ([]stream, error) {
-	b, err := os.ReadFile(path)
+	logs, err := entrylog.Read(dir)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r := bytes.NewReader(b)
-	number := func() uint64 {
-		n, e := binary.ReadUvarint(r)
-		if e != nil && err == nil {
-			err = e
-		}
-		return n
-	}
-	var out []stream
-	for range number() {
-		var s stream
-		for range number() {
-			e := make([]byte, min(number(), uint64(r.Len())))
-			if _, e2 := io.ReadFull(r, e); e2 != nil || err != nil {
-				return nil, fmt.Errorf("%s is truncated: %w", path, err)
+	var list []recording
+	for _, test := range slices.Sorted(maps.Keys(logs)) {
+		random := rand.New(rand.NewChaCha8(sha256.Sum256([]byte(test))))
+		originals := logs[test]
+		rec := recording{Test: test}
+		for range variationsPerSource + min(len(originals), maxLogsPerSource/4) {
+			varied, err := vary(random, originals[random.IntN(len(originals))])
+			if err != nil {
+				return fmt.Errorf("%s: %w", test, err)
 			}
-			s.entries = append(s.entries, e)
+			rec.Logs = append(rec.Logs, varied)
 		}
-		if _, err := io.ReadFull(r, s.hash[:]); err != nil {
-			return nil, fmt.Errorf("%s is truncated: %w", path, err)
+		for _, entries := range originals {
+			if random.IntN(len(originals)) < maxLogsPerSource {
+				rec.Logs = append(rec.Logs, entries)
+			}
 		}
-		out = append(out, s)
+		if rec.Digest, _, err = replay(rec.Logs); err != nil {
+			return fmt.Errorf("%s: %w", test, err)
+		}
+		list = append(list, rec)
 	}
-	return out, err
+	var file bytes.Buffer
+	w, err := zstd.NewWriter(&file, zstd.WithEncoderLevel(zstd.SpeedBestCompression))
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(gob.NewEncoder(w).Encode(list), w.Close()); err != nil {
+		return err
+	}
+	return os.WriteFile(currentRecording, file.Bytes(), 0o644)
 }
 
-// replayStream returns a new machine with all entries of s applied.
-func replayStream(t *testing.T, s stream) *Machine {
+func readRecordings(t *testing.T, path string) (list []recording) {
 	t.Helper()
-	m := New()
-	for i, b := range s.entries {
-		e, err := DecodeEntry(b)
-		if err != nil {
-			t.Fatalf("entry %d: %v", i+1, err)
-		}
-		if _, err := m.Apply(uint64(i+1), e); err != nil {
-			t.Fatalf("entry %d: %v", i+1, err)
-		}
+	if testing.Short() {
+		t.Skip("slow")
 	}
-	return m
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := zstd.NewReader(bytes.NewReader(data))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if err := gob.NewDecoder(r).Decode(&list); err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	return list
 }
 
-func loadRecordings(t *testing.T) map[string][]stream {
-	t.Helper()
+// replay applies each log to a new machine, and returns the final state of the last. The digest covers what replicas
+// must agree on after every entry. That includes the results, which are stored if a request has an ID.
+func replay(logs []entrylog.Log) (digest [sha256.Size]byte, last *Snapshot, err error) {
+	sum := sha256.New()
+	for _, entries := range logs {
+		m := New()
+		for i, data := range entries {
+			e, err := DecodeEntry(data)
+			if err != nil {
+				return digest, nil, fmt.Errorf("entry %d: %w", i+1, err)
+			}
+			results, err := m.Apply(uint64(i+1), e)
+			if err != nil {
+				return digest, nil, err
+			}
+			for _, res := range results {
+				sum.Write(wire.Encode(nil, &resultRow{result: res}))
+			}
+			fmt.Fprintf(sum, "%x %d\n", m.Snapshot().Hash(), m.Snapshot().LastCursor())
+		}
+		last = m.Snapshot()
+	}
+	return [sha256.Size]byte(sum.Sum(nil)), last, nil
+}
+
+func TestRecordedLogsGiveTheirHash(t *testing.T) {
+	if dir := os.Getenv(entrylog.DirEnv); dir != "" {
+		if err := recordLogs(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
 	paths, err := filepath.Glob(recordings)
 	if err != nil || len(paths) == 0 {
 		t.Fatalf("no recorded logs at %s: %v", recordings, err)
 	}
-	out := map[string][]stream{}
 	for _, path := range paths {
-		if out[path], err = readStreams(path); err != nil {
-			t.Fatal(err)
+		for _, rec := range readRecordings(t, path) {
+			digest, last, err := replay(rec.Logs)
+			if err != nil {
+				t.Fatalf("%s, the logs of %s: %v", path, rec.Test, err)
+			}
+			if digest != rec.Digest {
+				t.Errorf("%s: the logs of %s now have another effect. Gate the change on a new cluster version or, if this one is unreleased, run make record-logs", path, rec.Test)
+			}
+			if again := mustRestore(t, encodeSnapshot(t, last)); again.Snapshot().Hash() != last.Hash() {
+				t.Errorf("%s, the logs of %s: the hash changed after a restore", path, rec.Test)
+			}
 		}
 	}
-	return out
 }
 
-func TestRecordedLogsGiveTheirHash(t *testing.T) {
-	if os.Getenv("MUSTER_FREEZE") != "" || os.Getenv("MUSTER_GENERATE") != "" && !isReleased() {
-		if err := writeStreams(currentRecording, generateStreams(t)); err != nil {
-			t.Fatal(err)
+func TestRecordedLogs_HaveEveryCommand(t *testing.T) {
+	recorded := map[Kind]bool{}
+	for _, rec := range readRecordings(t, currentRecording) {
+		for _, data := range slices.Concat(rec.Logs...) {
+			e, err := DecodeEntry(data)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, c := range e.Commands {
+				recorded[c.Kind] = true
+			}
 		}
 	}
-	for path, list := range loadRecordings(t) {
-		for i, s := range list {
-			m := replayStream(t, s)
-			if got := m.Snapshot().Hash(); got != s.hash {
-				t.Errorf("%s, stream %d: hash = %x, want the recorded %x. The behavior of Apply has changed; gate the change on a new cluster version or, if this one is unreleased, run make generate", path, i, got, s.hash)
-			}
-			if again := mustRestore(t, encodeSnapshot(t, m.Snapshot())); again.Snapshot().Hash() != s.hash {
-				t.Errorf("%s, stream %d: hash changed after restore", path, i)
-			}
+	for kind := range Kind(len(commandConstructors)) {
+		if c := newCommand(kind); c != nil && !recorded[kind] {
+			t.Errorf("no recorded log has a %T: test it with a harness, and run make record-logs", c)
 		}
 	}
 }
@@ -156,10 +177,18 @@ const replayVariable = "MUSTER_REPLAY"
 // The recorded logs yield the same hashes and snapshot files regardless of GOMAXPROCS, time zone,
 // time zone database, locale and garbage collector settings.
 func TestDeterminism_Environment(t *testing.T) {
+	list := readRecordings(t, currentRecording)
 	if os.Getenv(replayVariable) != "" {
-		for _, s := range loadRecordings(t)[currentRecording] {
-			r := mustRestore(t, encodeSnapshot(t, replayStream(t, s).Snapshot())).Snapshot()
-			fmt.Printf("hash %x snapshot %x\n", r.Hash(), (&hasher{}).hashEncoded(0, 0, encodeSnapshot(t, r)))
+		for _, rec := range list {
+			if rec.Test != "TestRandomCommands" && rec.Test != "TestRestore_RoundTrip" { // these mix most commands
+				continue
+			}
+			digest, last, err := replay(rec.Logs)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := mustRestore(t, encodeSnapshot(t, last)).Snapshot()
+			fmt.Printf("hash %x snapshot %x\n", digest, (&hasher{}).hashEncoded(0, 0, encodeSnapshot(t, r)))
 		}
 		return
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/job"
 )
@@ -125,5 +126,28 @@ func TestResize_RecordsEnergyOnce(t *testing.T) {
 	}
 	if total != 300 {
 		t.Errorf("the records hold %d J, want 300", total)
+	}
+}
+
+func TestResize_JobThatContinuesKeepsItsAttempt(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(func(j *NewJob) {
+		j.Request.Size.MinNodes = 2
+		j.Request.Size.MaxNodes = 4
+		j.Request.Recovery.Elastic = true
+		j.Request.Recovery.OnNodeFail = job.NodeFailContinue
+	})
+	h.start(id, "n1", "n2", "n3")
+	for _, c := range []struct {
+		events string
+		size   uint32
+	}{{"grow:n4", 4}, {"shrink:n3 enforce", 3}} {
+		for event := range strings.FieldsSeq(c.events) {
+			h.now = h.now.Add(time.Minute)
+			h.applyResizeEvent(id, event)
+		}
+		if j := h.job(id); j.Alloc.Size() != c.size || j.Attempt.Number != 0 || j.State != job.Running {
+			t.Errorf("after %s: %s on %d nodes in attempt %d, want %d nodes", c.events, j.State, j.Alloc.Size(), j.Attempt.Number, c.size)
+		}
 	}
 }

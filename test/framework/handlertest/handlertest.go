@@ -29,6 +29,7 @@ import (
 	"muster/sched/probe"
 	"muster/slurm/submitfilter"
 	"muster/state"
+	"muster/test/framework/entrylog"
 )
 
 // Core is a fake service.Core that applies proposals synchronously. The embedded interface is nil,
@@ -104,7 +105,11 @@ func (c *Core) Signal(_ context.Context, signals ...service.Signal) []error {
 func (c *Core) Propose(_ context.Context, e state.Envelope, blobs ...state.Blob) (state.Result, uint64, error) {
 	c.index++
 	c.Time++
-	results, err := c.Machine.Apply(c.index, &state.Entry{Now: c.Time, Commands: []state.Envelope{e}, Blobs: blobs})
+	entry := &state.Entry{Now: c.Time, Commands: []state.Envelope{e}, Blobs: blobs}
+	if err := entrylog.Observe("", c.Machine, c.index, entry); err != nil {
+		return state.Result{}, 0, err
+	}
+	results, err := c.Machine.Apply(c.index, entry)
 	if err != nil {
 		return state.Result{}, 0, err
 	}

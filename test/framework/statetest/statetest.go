@@ -6,6 +6,7 @@ import (
 
 	"muster/job"
 	"muster/state"
+	"muster/test/framework/entrylog"
 )
 
 // Apply applies the commands to m as one log entry, timestamped one millisecond after the previous
@@ -23,6 +24,9 @@ func applyAt(m *state.Machine, now job.Time, commands []state.Command) ([]state.
 	e := &state.Entry{Now: now}
 	for _, c := range commands {
 		e.Commands = append(e.Commands, state.NewEnvelope(c, state.Actor{}, state.RequestID{}))
+	}
+	if err := entrylog.Observe("", m, m.Snapshot().Index()+1, e); err != nil {
+		return nil, err
 	}
 	return m.Apply(m.Snapshot().Index()+1, e)
 }
