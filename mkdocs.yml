@@ -106,6 +106,7 @@ nav:
   - Reference:
       - General:
           - Glossary: docs/glossary.md
+          - Known limitations: docs/limitations.md
           - cluster.toml: docs/reference/cluster-toml.md
           - Slurm compatibility: docs/reference/slurm-compatibility.md
           - Slurm's REST API: docs/reference/slurm-rest-api.md

@@ -89,7 +89,7 @@ stage_common() {
 	add_service muster-login.service
 	add_unit muster-gateway.service
 	mkdir -p root/usr/share/doc/muster-common
-	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md admin images internals reference user "$OLDPWD/root/usr/share/doc/muster-common/")
+	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md limitations.md admin images internals reference user "$OLDPWD/root/usr/share/doc/muster-common/")
 }
 
 stage_client() {
