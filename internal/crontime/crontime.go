@@ -7,14 +7,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"muster/internal/timezone"
 )
 
 // Schedule is a parsed cron schedule. The zero value never fires.
 type Schedule struct {
 	minute, hour, day, month, weekday uint64 // bit sets of the allowed values
 	anyDay, anyWeekday                bool   // the field is *
+	isFixedTime                       bool   // neither the minute nor the hour begins with *
 }
 
 // field describes one of the five fields of a schedule.
@@ -99,6 +98,7 @@ func Parse(text string) (Schedule, error) {
 		sets[i] = set
 	}
 	s := Schedule{minute: sets[0], hour: sets[1], day: sets[2], month: sets[3], weekday: sets[4], anyDay: words[2] == "*", anyWeekday: words[4] == "*"}
+	s.isFixedTime = words[0][0] != '*' && words[1][0] != '*'
 	if s.weekday>>7&1 != 0 { // 7 also means Sunday
 		s.weekday |= 1
 	}
@@ -174,36 +174,54 @@ func (f *field) parseValue(text string) (int, error) {
 const maxSearchDays = 9 * 366
 
 // Next returns the first scheduled minute after t, in t's location, or the zero time if there is
-// none. A time skipped by daylight saving fires an hour later, and a repeated time fires once.
-// A schedule for every hour instead keeps its interval, as in cron(8).
+// none. Clock changes are handled as in Vixie cron(8): a fixed time that is skipped fires right after
+// the change, and one that is repeated fires only the first time. A schedule whose minute or hour
+// begins with * fires whenever the clock shows a matching time.
 func (s *Schedule) Next(t time.Time) time.Time {
-	const everyHour = 1<<24 - 1
-	if s.hour == everyHour {
-		for at := t.Truncate(time.Minute).Add(time.Minute); s.matchesDay(at); at = at.Add(time.Minute) {
-			if s.minute>>at.Minute()&1 != 0 {
-				return at
+	at := t.Truncate(time.Minute).Add(time.Minute)
+	for { // over the periods between clock changes
+		start, end := at.ZoneBounds()
+		if !end.IsZero() && !end.After(at) { // ZoneBounds can end a leap year one day early
+			end = at.Add(24 * time.Hour)
+		}
+		from := clockReading(at)
+		if s.isFixedTime && !start.IsZero() {
+			reached := clockReading(start.Add(-time.Minute)).Add(time.Minute)
+			if at.Equal(start) || reached.After(from) {
+				from = reached
 			}
 		}
+		reading := s.firstReading(from)
+		if reading.IsZero() {
+			return time.Time{}
+		}
+		next := at.Add(max(0, reading.Sub(clockReading(at))))
+		if end.IsZero() || next.Before(end) {
+			return next
+		}
+		at = end
 	}
-	year, month, day := t.Date()
-	for d := range maxSearchDays {
-		date := time.Date(year, month, day+d, 12, 0, 0, 0, t.Location()) // noon exists everywhere
-		if !s.matchesDay(date) {
-			continue
-		}
-		y, m, dd := date.Date()
-		for h := range 24 {
-			if s.hour>>h&1 == 0 {
-				continue
-			}
-			for minute := range 60 {
-				if s.minute>>minute&1 == 0 {
-					continue
-				}
-				if at := timezone.Date(y, m, dd, h, minute, 0, 0, t.Location()); at.After(t) {
-					return at
-				}
-			}
+}
+
+// clockReading returns the time in UTC that has the same date and time of day as t.
+func clockReading(t time.Time) time.Time {
+	_, offset := t.Zone()
+	return t.UTC().Add(time.Duration(offset) * time.Second)
+}
+
+// firstReading returns the first scheduled clockReading at or after from, or the zero time.
+func (s *Schedule) firstReading(from time.Time) time.Time {
+	const day = 24 * time.Hour
+	for at := from; at.Sub(from) < maxSearchDays*day; {
+		switch {
+		case !s.matchesDay(at):
+			at = at.Truncate(day).Add(day)
+		case s.hour>>at.Hour()&1 == 0:
+			at = at.Truncate(time.Hour).Add(time.Hour)
+		case s.minute>>at.Minute()&1 == 0:
+			at = at.Add(time.Minute)
+		default:
+			return at
 		}
 	}
 	return time.Time{}

@@ -67,18 +67,24 @@ func TestNext_DaylightSaving(t *testing.T) {
 			got = append(got, from.Format("02T15:04-07"))
 		}
 	}
-	if want := "29T03:30+02 30T02:30+02 31T02:30+02 25T02:30+01 26T02:30+01 27T02:30+01"; strings.Join(got, " ") != want {
+	if want := "29T03:00+02 30T02:30+02 31T02:30+02 25T02:30+02 26T02:30+01 27T02:30+01"; strings.Join(got, " ") != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestNext_ClockChangesInEastAndWest(t *testing.T) {
 	for _, c := range []struct{ zone, schedule, from, want string }{
-		{"America/New_York", "30 2 * * *", "2027-03-14", "14T03:30-04 15T02:30-04"},
-		{"America/New_York", "30 1,2 * * *", "2027-03-14", "14T01:30-05 14T03:30-04 15T01:30-04"},
+		{"America/New_York", "30 2 * * *", "2027-03-14", "14T03:00-04 15T02:30-04"},
+		{"America/New_York", "30 1,2 * * *", "2027-03-14", "14T01:30-05 14T03:00-04 15T01:30-04"},
 		{"America/New_York", "30 * * * *", "2027-03-14", "14T00:30-05 14T01:30-05 14T03:30-04 14T04:30-04"},
 		{"America/New_York", "30 1 * * *", "2027-11-07", "07T01:30-04 08T01:30-05"},
 		{"America/New_York", "*/30 * * * *", "2027-11-07", "07T00:30-04 07T01:00-04 07T01:30-04 07T01:00-05 07T01:30-05 07T02:00-05"},
+		{"America/New_York", "*/30 1 * * *", "2027-11-07", "07T01:00-04 07T01:30-04 07T01:00-05 07T01:30-05 08T01:00-05"},
+		{"America/New_York", "*/30 2 * * *", "2027-03-14", "15T02:00-04"},
+		{"America/New_York", "15,45 2,3 * * *", "2027-03-14", "14T03:00-04 14T03:15-04 14T03:45-04"},
+		{"America/New_York", "0 12 * * *", "2040-12-30", "30T12:00-05 31T12:00-05 01T12:00-05"},
+		{"America/Santiago", "@daily", "2027-09-04", "05T01:00-03 06T00:00-03"},
+		{"Australia/Lord_Howe", "15 2 * * *", "2027-10-03", "03T02:30+11 04T02:15+11"},
 		{"Europe/Berlin", "@hourly", "2027-10-31", "31T01:00+02 31T02:00+02 31T02:00+01 31T03:00+01"},
 	} {
 		zone, err := time.LoadLocation(c.zone)
