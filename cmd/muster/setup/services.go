@@ -83,7 +83,6 @@ func (Systemd) Start(ctx context.Context, d Daemon) error {
 	if err := systemctl(ctx, "enable", d.Unit.Name); err != nil {
 		return err
 	}
-	_ = systemctl(ctx, "reset-failed", d.Unit.Name) // clears the start limit; fails if the unit is not loaded
 	return systemctl(ctx, "restart", d.Unit.Name)
 }
 
