@@ -115,6 +115,11 @@ func rejection(results []pingResult) *api.Error {
 // of, that response decides. Without any response, the agent's own list is returned.
 func mergePings(results []pingResult) *api.PingReply {
 	best := slices.MaxFunc(results, func(a, b pingResult) int { return cmp.Compare(authority(a), authority(b)) })
+	for _, r := range results {
+		if r.reply != nil && r.reply.ClockJump() != nil { // non-voters take it for a working leader
+			best = r
+		}
+	}
 	if best.reply == nil {
 		status := new(api.PingReply)
 		for _, r := range results {

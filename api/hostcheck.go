@@ -42,6 +42,8 @@ type HostReport struct {
 	SkewMS   int64         `wire:"7"`
 	Users    []HostUser    `wire:"8"` // parallel to HostCheck.Users
 	Problems []HostProblem `wire:"9"`
+	// Expiries lists the credentials that a controller knows to be due for renewal. Only operators get it.
+	Expiries []Expiry `wire:"10"`
 }
 
 // HostUser is a user's entry in the name service of one host.

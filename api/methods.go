@@ -221,6 +221,9 @@ var (
 	// MethodConfigHistory returns earlier configurations.
 	MethodConfigHistory = Method[*ConfigHistoryRequest, *ConfigHistoryReply]{
 		Name: "config.history", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
+	// MethodConfirmTime makes the only voter adopt its clock after a jump; see ControllerRecord.HasClockJump.
+	MethodConfirmTime = Method[*Empty, *ConfirmTimeReply]{
+		Name: "time.confirm", LeaderOnly: true, ClusterWide: true}
 	// MethodControllers changes the set of controllers or their leader.
 	MethodControllers = Method[*ControllersRequest, *ChangeReply]{
 		Name: "controllers.change", LeaderOnly: true, ClusterWide: true}
@@ -285,7 +288,7 @@ var (
 )
 
 // MethodWatchRoutes streams a gateway's table and its changes, until the controller loses contact with the leader.
-var MethodWatchRoutes = Method[*Empty, *RouteUpdate]{
+var MethodWatchRoutes = Method[*RouteRequest, *RouteUpdate]{
 	Name: "gateway.routes", ReadOnly: true, Read: ReadLinearizable, LongPoll: true, GatewaysOnly: true}
 
 // methods lists the declarations above.
@@ -301,7 +304,7 @@ var methods = []AnyMethod{
 	MethodCheckHosts, MethodCheckLocalHost, MethodBundle,
 	MethodAccountingChange, MethodAccountingList, MethodAccounting, MethodUsage, MethodReliability, MethodIncidents,
 	MethodAudit, MethodEvents, MethodImport,
-	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodBackup,
+	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodConfirmTime, MethodBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
 	MethodLocalLogs, MethodLocalLoadHistory, MethodVersions, MethodLocalVersions, MethodFinalize,
 	MethodTokens, MethodJoin, MethodRevoke, MethodUserToken, MethodWebLink, MethodWebSession, MethodWatchRoutes,

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // Leader returns the name of the leader, or "" if there is none.
@@ -39,6 +40,22 @@ func (p *PingReply) HasQuorum() bool {
 	return 2*up > voters
 }
 
+// ClockJump returns the controller that has HasClockJump set, or nil.
+func (p *PingReply) ClockJump() *ControllerRecord {
+	i := slices.IndexFunc(p.Controllers, func(c ControllerRecord) bool { return c.HasClockJump })
+	if i < 0 {
+		return nil
+	}
+	return &p.Controllers[i]
+}
+
+// DescribeClockJump says what is wrong with a controller that has HasClockJump set.
+func (c *ControllerRecord) DescribeClockJump() string {
+	const day = 24 * time.Hour
+	days := (time.Duration(c.ClockOffsetMS) * time.Millisecond).Round(day) / day
+	return fmt.Sprintf("controller %s was off for %d days, or its clock is wrong", c.Name, days)
+}
+
 // Summary describes the controllers' status in one line, such as "1 of 3 controllers are up; no
 // quorum".
 func (p *PingReply) Summary() string {
@@ -46,6 +63,8 @@ func (p *PingReply) Summary() string {
 	switch {
 	case p.Leader() != "":
 		return text
+	case p.ClockJump() != nil:
+		return p.ClockJump().DescribeClockJump() + "; if its date is right, run there as root: muster controllers confirm-time"
 	case !p.HasQuorum():
 		return text + "; no quorum"
 	}
@@ -58,6 +77,6 @@ func NewOutageError(summary string) *Error {
 	return &Error{
 		Kind: ErrUnavailable,
 		Text: "Unable to contact slurm controller (connect failure): " + summary,
-		Hint: "a majority of the controllers must be up and able to reach each other; scontrol ping shows which are down",
+		Hint: "scontrol ping shows the state of the controllers, and muster doctor says how to restore service",
 	}
 }

@@ -20,6 +20,15 @@ type ControllerRecord struct {
 	Up      bool   `wire:"4"`
 	Voter   bool   `wire:"5"`
 	Index   uint64 `wire:"6"` // its last known applied Raft index
+	// ClockOffsetMS is how far its clock is ahead of state time. A controller reports only its own.
+	ClockOffsetMS int64 `wire:"7"`
+	// HasClockJump is set if it is the only voter, and the offset is too large to adopt without MethodConfirmTime.
+	HasClockJump bool `wire:"8"`
+}
+
+// ConfirmTimeReply is the response to MethodConfirmTime.
+type ConfirmTimeReply struct {
+	Now job.Time `wire:"1"` // state time afterward
 }
 
 // ConfigReply is the current configuration for scontrol show config. Pairs uses Slurm's parameter

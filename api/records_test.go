@@ -22,7 +22,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(EventQuery), new(EventList), new(ReliabilityQuery), new(ReliabilityReply), new(IncidentQuery), new(IncidentList),
 		new(AccountingListQuery), new(AccountingList),
 		new(PinImageRequest), new(PinImageReply), new(ContainerStore),
-		new(RouteUpdate), new(GatewayGrant),
+		new(Expiry), new(ConfirmTimeReply), new(RouteRequest), new(RouteUpdate), new(GatewayGrant),
 		new(ServiceRequest), new(ServiceReply), new(ServiceKeyRequest), new(ServiceQuery), new(ServiceList), new(LoadReport),
 		new(UsageQuery), new(UsageReply), new(LoadHistoryReply),
 		new(LicenseList), new(LicenseRecord), new(StatsReply), new(StatsJobs), new(StatsCycles), new(StatsCall),

@@ -10,6 +10,11 @@ import (
 // RouteHeartbeat is the longest time between two RouteUpdates of a healthy stream.
 const RouteHeartbeat = 2 * time.Second
 
+// RouteRequest is the request of MethodWatchRoutes. A gateway starts a new stream when it changes.
+type RouteRequest struct {
+	Certificate Validity `wire:"1"` // of the site's HTTPS certificate; zero if the gateway serves none
+}
+
 // RouteUpdate is one message of MethodWatchRoutes. The updates of a stream start from an empty table.
 type RouteUpdate struct {
 	Routes  []Route  `wire:"1"` // new or changed

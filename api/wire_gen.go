@@ -447,6 +447,11 @@ func (c *ConfigureRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ConfirmTimeReply) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &c.Now)
+}
+
+// Code implements wire.Message.
 func (c *ContainerStore) Code(coder *wire.Coder) {
 	coder.String(1, &c.Dir)
 	coder.Int64(2, &c.MaxBytes)
@@ -473,6 +478,8 @@ func (c *ControllerRecord) Code(coder *wire.Coder) {
 	coder.Bool(4, &c.Up)
 	coder.Bool(5, &c.Voter)
 	coder.Uint64(6, &c.Index)
+	coder.Int64(7, &c.ClockOffsetMS)
+	coder.Bool(8, &c.HasClockJump)
 }
 
 // Code implements wire.Message.
@@ -579,6 +586,14 @@ func (e *EventQuery) Code(coder *wire.Coder) {
 	coder.Uint64(1, &e.After)
 	wire.Struct(coder, 2, &e.Filter)
 	coder.Bool(3, &e.Wait)
+}
+
+// Code implements wire.Message.
+func (e *Expiry) Code(coder *wire.Coder) {
+	wire.Text(coder, 1, &e.Kind)
+	coder.String(2, &e.Host)
+	coder.Uint64(3, &e.Token)
+	wire.Struct(coder, 4, &e.Validity)
 }
 
 // Code implements wire.Message.
@@ -831,6 +846,7 @@ func (h *HostReport) Code(coder *wire.Coder) {
 	coder.Int64(7, &h.SkewMS)
 	wire.Slice(coder, 8, &h.Users)
 	wire.Slice(coder, 9, &h.Problems)
+	wire.Slice(coder, 10, &h.Expiries)
 }
 
 // Code implements wire.Message.
@@ -1788,6 +1804,11 @@ func (r *RouteReplica) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RouteRequest) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Certificate)
+}
+
+// Code implements wire.Message.
 func (r *RouteUpdate) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &r.Routes)
 	wire.Texts(coder, 2, &r.Removed)
@@ -2594,6 +2615,12 @@ func (u *Utilization) Code(coder *wire.Coder) {
 	coder.Uint64(7, &u.Reported)
 	coder.Uint64(8, &u.Overcommitted)
 	coder.Uint64(116, &u.Spare)
+}
+
+// Code implements wire.Message.
+func (v *Validity) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &v.From)
+	wire.Int(coder, 2, &v.Until)
 }
 
 // Code implements wire.Message.

@@ -33,7 +33,7 @@ func TestAuthz_OnlyGatewaysGetRoutes(t *testing.T) {
 		{identity.Compute, gateway, "", false},
 		{identity.Remote, gateway, "", false},
 	} {
-		for _, call := range []*api.Call{api.MethodWatchRoutes.NewCall(nil), api.MethodReportLoad.NewCall(&api.LoadReport{Gateway: "g"})} {
+		for _, call := range []*api.Call{api.MethodWatchRoutes.NewCall(&api.RouteRequest{}), api.MethodReportLoad.NewCall(&api.LoadReport{Gateway: "g"})} {
 			call.Token = c.token
 			stream, err := tc.client(c.role, "n1", leader.cfg.Name).Call(t.Context(), &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, &c.caller)})
 			if err != nil {

@@ -65,6 +65,7 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			{"user's script, as root of the node", identity.Compute, "n1", root, api.MethodScript.Name, &api.ScriptRequest{Job: api.JobRef{ID: id}}, false},
 			{"account change from a compute node", identity.Compute, "n1", alice, api.MethodAccountingChange.Name, nil, false},
 			{"configuration change from a compute node", identity.Compute, "n1", alice, api.MethodConfigure.Name, nil, false},
+			{"time confirmation from a compute node", identity.Compute, "n1", alice, api.MethodConfirmTime.Name, nil, false},
 			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers.Name, nil, false},
 			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, true},
 			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, false},

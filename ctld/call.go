@@ -66,6 +66,11 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 			return sendError(stream, err)
 		}
 		if m.Name == api.MethodWatchRoutes.Name {
+			var request api.RouteRequest
+			if err := wire.DecodeUntrusted(r.Body, &request); err != nil {
+				return sendError(stream, api.Errorf(api.ErrInvalid, "malformed request: %v", err))
+			}
+			defer c.expiries.Track(api.ExpiryGateway, peer.Name, request.Certificate)()
 			defer c.builds.add(api.DaemonGateway, peer.Name, in.Build)()
 		}
 		if r.Token != "" && m.LongPoll {
@@ -144,6 +149,8 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 	isLeader := c.isLeader()
 	linearizable := r.Read != api.ReadLocal
 	switch {
+	case m.Name == api.MethodConfirmTime.Name && c.store.HasClockJump():
+		return true, nil
 	case m.LeaderOnly:
 		return isLeader || c.awaitLeader(ctx, ""), nil
 	case m.WithoutQuorum && !linearizable:
@@ -228,7 +235,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
 		return err
 	}
-	if isBuffered && r.Index == 0 {
+	if isBuffered && r.Index == 0 && !c.store.HasClockJump() { // then there is no other voter, and maybe no term
 		if verifyErr := c.verifyLeadership(ctx, term); verifyErr != nil {
 			buffered = nil
 			err = verifyErr

@@ -19,6 +19,7 @@ import (
 	"muster/api/rpc"
 	"muster/conf"
 	"muster/ctld/auth/authz"
+	"muster/ctld/auth/expiry"
 	"muster/ctld/auth/join"
 	"muster/ctld/auth/revocation"
 	"muster/ctld/handler"
@@ -35,6 +36,7 @@ import (
 	"muster/ctld/store/peers"
 	"muster/internal/clock"
 	"muster/internal/coalesce"
+	"muster/internal/httpserver"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"
 	"muster/internal/nss"
@@ -98,6 +100,8 @@ type Controller struct {
 	peers       *peers.Pool
 	members     *peers.Membership
 	builds      connectedBuilds
+	expiries    *expiry.Tracker
+	https       *httpserver.Certificates // nil if HTTP is disabled
 	nodes       *nodeconn.Registry
 	revocations *revocation.List
 	metrics     *metrics.Recorder
@@ -174,6 +178,10 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	c.startedAt = job.NewTime(c.clock.Now())
 	c.nodes = nodeconn.NewRegistry()
 	c.revocations = revocation.NewList()
+	if c.cfg.Web != "" {
+		c.https = &httpserver.Certificates{Files: c.httpsFiles, Fallback: c.id.Certificate(), Log: c.log}
+	}
+	c.expiries = expiry.NewTracker(c.id, c.https)
 	c.guard = panics.NewGuard(c.log)
 	c.metrics = metrics.New(c.guard, c.startedAt)
 	c.loadHistory = loadhistory.New(c.clock)

@@ -132,6 +132,11 @@ func (c *Controller) Controllers() []service.Controller {
 		if m.Name == c.cfg.Name {
 			info.Up = true
 			info.Index = c.store.Snapshot().Index()
+			info.ClockOffset = c.store.ClockOffsets()[m.Name]
+			info.HasClockJump = c.store.HasClockJump()
+			if info.HasClockJump {
+				info.Leader = c.isLeader()
+			}
 		} else {
 			status := c.peers.Status(m.Name)
 			info.Up = status.Connected
@@ -140,6 +145,12 @@ func (c *Controller) Controllers() []service.Controller {
 		out = append(out, info)
 	}
 	return out
+}
+
+// ConfirmTime implements service.Core.
+func (c *Controller) ConfirmTime(ctx context.Context) {
+	c.store.ConfirmTime()
+	c.awaitLeader(ctx, "")
 }
 
 // ChangeMember implements service.Core.

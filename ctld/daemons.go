@@ -132,9 +132,19 @@ func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) 
 
 // CheckController implements service.Core.
 func (c *Controller) CheckController(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error) {
-	if name == "" || name == c.cfg.Name {
-		return hostcheck.Host{Certs: c.cfg.Certs, DataDir: c.cfg.Data}.Run(ctx, request)
+	if name != "" && name != c.cfg.Name {
+		report := new(api.HostReport)
+		return report, callPeer(ctx, c, name, api.MethodCheckLocalHost, request, report)
 	}
-	report := new(api.HostReport)
-	return report, callPeer(ctx, c, name, api.MethodCheckLocalHost, request, report)
+	report, err := hostcheck.Host{Certs: c.cfg.Certs, DataDir: c.cfg.Data, IsController: true}.Run(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	now := c.Now()
+	report.Expiries = slices.DeleteFunc(c.listExpiries(), func(e api.Expiry) bool { return !e.Validity.IsRenewalDue(now) })
+	return report, nil
+}
+
+func (c *Controller) listExpiries() []api.Expiry {
+	return c.expiries.List(c.Snapshot().Trust(), c.Now())
 }

@@ -10,6 +10,7 @@ import (
 	"muster/api/pb"
 	"muster/ctld/auth/authz"
 	"muster/ctld/auth/httpauth"
+	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/web"
@@ -27,7 +28,12 @@ func (c *Controller) serveHTTP(ctx context.Context) {
 	defer tasks.Wait()
 	tasks.Go(func() { c.guard.Restart(ctx, "job counters", c.exporter().Run) })
 	cfg := c.webConfig()
-	web.Run(ctx, cfg, web.NewHandler(cfg), c.log)
+	web.Run(ctx, cfg, web.NewHandler(cfg), c.https, c.log)
+}
+
+func (c *Controller) httpsFiles() (certFile, keyFile string) {
+	http := &c.Snapshot().Cluster().HTTP
+	return http.CertFile, http.KeyFile
 }
 
 func (c *Controller) webConfig() web.Config {
@@ -125,6 +131,11 @@ func (c *Controller) exporter() *metrics.Exporter {
 		Recorder:    c.metrics,
 		StalenessMS: c.stalenessMS,
 		Live:        c.liveMetrics,
+		Expiries:    c.listExpiries,
+		DiskSpace: func() (free, total int64, err error) {
+			space, err := flowcontrol.SpaceOf(c.cfg.Data)
+			return space.Free, space.Total, err
+		},
 	}
 }
 

@@ -1,6 +1,7 @@
 package ctld
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -10,8 +11,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"muster/api"
 	"muster/api/identity"
+	"muster/api/pb"
+	"muster/internal/wire"
 	"muster/state"
 )
 
@@ -262,4 +267,37 @@ func TestMetrics_MatchDocumentation(t *testing.T) {
 			t.Errorf("%s is served, but Slurm has no such metric", name)
 		}
 	})
+}
+
+func TestExpiries_ReachMetricsAndDoctor(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	tc.connectNode("n1", "c1").ackConfig(tc)
+	if list := leader.listExpiries(); !slices.ContainsFunc(list, func(e api.Expiry) bool { return e.Host == "n1" }) {
+		t.Errorf("the node's certificate is not in %+v", list)
+	}
+
+	validity := api.Validity{From: leader.Now().Add(-1000 * time.Hour), Until: leader.Now().Add(time.Hour)}
+	ctx, disconnect := context.WithCancel(t.Context())
+	defer disconnect()
+	_, err := tc.client(identity.Login, "login", "c1").Call(ctx, &pb.CallRequest{
+		Call:   wire.Encode(nil, api.MethodWatchRoutes.NewCall(&api.RouteRequest{Certificate: validity})),
+		Caller: wire.Encode(nil, &api.Caller{User: "root", Group: "root", Host: "login", IsGateway: true}),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tc.waitForSeries(
+		`muster_credentials_expiring{kind="gateway-certificate"} 1`,
+		`muster_credentials_expiring{kind="host-certificate"} 0`,
+		`muster_credentials_expiring{kind="ca-certificate"} 0`)
+	report, err := leader.CheckController(ctx, "", &api.HostCheck{})
+	want := []api.Expiry{{Kind: api.ExpiryGateway, Host: "login", Validity: validity}}
+	if err != nil || !slices.Equal(report.Expiries, want) {
+		t.Errorf("got %+v and error %v, want the expiries %+v", report, err, want)
+	}
+	disconnect()
+	tc.waitFor("the gateway is forgotten", func() bool { return !slices.Contains(leader.listExpiries(), want[0]) })
 }

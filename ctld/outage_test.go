@@ -278,3 +278,58 @@ func TestRestore_DayOldBackup(t *testing.T) {
 	launch, clockMS := n1.waitLaunch(tc, due)
 	wantAbout(t, "time limit", job.Time(launch.EndMs).Sub(job.Time(clockMS)), time.Minute)
 }
+
+// restartAfterJump restarts the only controller with its clock at offset, and waits until it asks for confirmation.
+func (tc *testCluster) restartAfterJump(offset time.Duration) *runningController {
+	tc.t.Helper()
+	tc.stop("c1")
+	tc.setClocks(offset, "c1")
+	tc.start("c1")
+	c := tc.running["c1"]
+	tc.waitFor("c1 notices the jump", c.store.HasClockJump)
+	return c
+}
+
+func TestClockJump_WrongClockLeavesNoTrace(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	tc.waitLeader()
+	tc.submit(1, "c1")
+	tc.restartAfterJump(246 * 24 * time.Hour)
+	tc.stop("c1")
+	tc.setClocks(0, "c1")
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	if ahead := time.Until(leader.Now().Std()); ahead > time.Hour {
+		t.Errorf("state time is ahead by %s", ahead)
+	}
+}
+
+func TestClockJump_LongShutdownNeedsAnAdministrator(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 1)
+	tc.setClocks(-20*24*time.Hour, "c1")
+	tc.start("c1")
+	tc.waitLeader()
+	tc.submit(1, "c1")
+	c := tc.restartAfterJump(0)
+
+	client := tc.client(identity.Controller, "c1", "c1")
+	chunks, _ := call(t, client, alice, *api.MethodPing.NewCall(nil), nil)
+	var status api.PingReply
+	if err := wire.Decode(chunks[0], &status); err != nil || !strings.Contains(status.Summary(), "muster controllers confirm-time") {
+		t.Errorf("got status %q and error %v, want the command to run", status.Summary(), err)
+	}
+	confirm := *api.MethodConfirmTime.NewCall(nil)
+	if _, end := call(t, client, alice, confirm, nil); end.Err == nil || end.Err.Kind != api.ErrDenied || c.isLeader() {
+		t.Fatalf("a user's confirmation: got error %v, want a denial", end.Err)
+	}
+	tc.waitFor("root has confirmed the time", func() bool {
+		_, end := call(t, client, rootCaller, confirm, nil)
+		return end.Err == nil
+	})
+	if behind := time.Since(c.Snapshot().Now().Std()); behind > time.Hour {
+		t.Errorf("state time is behind by %s", behind)
+	}
+}

@@ -134,6 +134,9 @@ func (s *server) Call(req *pb.CallRequest, stream grpc.ServerStreamingServer[pb.
 
 // Sync implements pb.ControllerServer.
 func (s *server) Sync(stream grpc.BidiStreamingServer[pb.FromNode, pb.ToNode]) error {
+	if peer, ok := rpc.PeerFromContext(stream.Context()); ok {
+		defer s.c.expiries.Track(api.ExpiryHost, peer.Name, rpc.PeerValidity(stream.Context()))()
+	}
 	return s.nodes.Serve(s.stop, stream)
 }
 
@@ -141,6 +144,7 @@ func (s *server) Sync(stream grpc.BidiStreamingServer[pb.FromNode, pb.ToNode]) e
 func (s *server) Revocations(req *pb.RevocationsRequest, stream grpc.ServerStreamingServer[pb.RevocationsReply]) error {
 	if peer, ok := rpc.PeerFromContext(stream.Context()); ok && peer.Role != identity.Controller {
 		defer s.c.builds.add(api.DaemonAgent, peer.Name, req.Build)()
+		defer s.c.expiries.Track(api.ExpiryHost, peer.Name, rpc.PeerValidity(stream.Context()))()
 	}
 	return s.c.revocations.Serve(s.stop, stream)
 }

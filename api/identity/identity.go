@@ -105,7 +105,7 @@ type Identity struct {
 	Peer
 	pair        tls.Certificate
 	pool        *x509.CertPool
-	authority   []byte // CA certificate, DER
+	authority   *x509.Certificate
 	isRevoked   atomic.Pointer[func(Peer, int64) bool]
 	revocations revocations // received from controllers
 	lastSigner  atomic.Pointer[cachedSigner]
@@ -150,7 +150,11 @@ func newIdentity(ca []byte, pair tls.Certificate, dir string) (*Identity, error)
 		return nil, fmt.Errorf("load daemon certificate from %s: %w", dir, err)
 	}
 	block, _ := pem.Decode(ca)
-	return &Identity{Peer: peer, pair: pair, pool: pool, authority: block.Bytes}, nil
+	authority, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return nil, fmt.Errorf("parse %s: %w", filepath.Join(dir, fileCA), err)
+	}
+	return &Identity{Peer: peer, pair: pair, pool: pool, authority: authority}, nil
 }
 
 // SetRevocationCheck installs the function that reports whether a certificate is revoked, given
@@ -171,16 +175,19 @@ func checkKeyPermissions(path string) error {
 	return nil
 }
 
+// CA returns the certificate of the cluster's CA, which the caller must not modify.
+func (i *Identity) CA() *x509.Certificate { return i.authority }
+
 // Certificate returns the daemon's certificate and key, for serving HTTPS.
 func (i *Identity) Certificate() *tls.Certificate { return &i.pair }
 
 // AuthorityPEM returns the certificate of the cluster's CA.
 func (i *Identity) AuthorityPEM() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.authority})
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.authority.Raw})
 }
 
 // AuthorityID returns a hexadecimal hash that tells the cluster's CA from any that replaces it.
-func (i *Identity) AuthorityID() string { return fmt.Sprintf("%x", sha256.Sum256(i.authority)) }
+func (i *Identity) AuthorityID() string { return fmt.Sprintf("%x", sha256.Sum256(i.authority.Raw)) }
 
 // ServerConfig returns the TLS configuration for a listener that accepts peers of this cluster
 // with one of the given roles. protocols lists the supported ALPN names.

@@ -44,11 +44,7 @@ func (i *Identity) NewToken(role Role) (*Token, error) {
 	if _, err := rand.Read(t.Secret[:]); err != nil {
 		return nil, err
 	}
-	ca, err := x509.ParseCertificate(i.authority)
-	if err != nil {
-		return nil, err
-	}
-	t.Authority = fingerprint(ca)
+	t.Authority = fingerprint(i.authority)
 	return t, nil
 }
 
@@ -58,8 +54,7 @@ func (t *Token) Role() Role { return tokenRoles[t.ID[0]&roleMask] }
 
 // SharesAuthority reports whether the token and id come from the same CA.
 func (t *Token) SharesAuthority(id *Identity) bool {
-	ca, err := x509.ParseCertificate(id.authority)
-	return err == nil && fingerprint(ca) == t.Authority
+	return fingerprint(id.authority) == t.Authority
 }
 
 // fingerprint returns the SHA-256 hash of a CA's public key.
@@ -97,7 +92,7 @@ func HashSecret(secret []byte) [32]byte { return sha256.Sum256(secret) }
 // It includes the CA certificate in the chain so that they can compare it with their token.
 func (i *Identity) JoinServerConfig(protocol string) *tls.Config {
 	pair := i.pair
-	pair.Certificate = append(append([][]byte(nil), pair.Certificate...), i.authority)
+	pair.Certificate = append(append([][]byte(nil), pair.Certificate...), i.authority.Raw)
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{pair},

@@ -154,12 +154,24 @@ func PeerIssuedAt(ctx context.Context) int64 {
 	return info.issued
 }
 
+// PeerValidity returns the validity of the certificate of the peer that PeerFromContext returns, or the
+// zero value without a peer.
+func PeerValidity(ctx context.Context) api.Validity {
+	p, ok := peer.FromContext(ctx)
+	if !ok {
+		return api.Validity{}
+	}
+	info, _ := p.AuthInfo.(authInfo)
+	return info.validity
+}
+
 // authInfo is the identity of an accepted connection, as stored in gRPC's peer information.
 type authInfo struct {
 	credentials.CommonAuthInfo
-	peer   identity.Peer
-	issued int64              // identity.IssuedAt of the peer's certificate
-	self   *identity.Identity // the server's identity; nil in handler tests
+	peer     identity.Peer
+	issued   int64              // identity.IssuedAt of the peer's certificate
+	validity api.Validity       // of the peer's certificate
+	self     *identity.Identity // the server's identity; nil in handler tests
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -184,8 +196,8 @@ func (listenerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials
 		return nil, nil, err
 	}
 	common := credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}
-	issued := identity.IssuedAt(t.ConnectionState().PeerCertificates[0])
-	return conn, authInfo{CommonAuthInfo: common, peer: remote, issued: issued, self: inbound.self}, nil
+	cert := t.ConnectionState().PeerCertificates[0]
+	return conn, authInfo{CommonAuthInfo: common, peer: remote, issued: identity.IssuedAt(cert), validity: api.ValidityOf(cert), self: inbound.self}, nil
 }
 
 // ClientHandshake implements credentials.TransportCredentials. It always fails, since these

@@ -63,6 +63,15 @@ func controllersCommand() *cli.Command {
 				UsageText: "muster controllers transfer [NAME]",
 				Action:    membershipAction(0, 1, "the name of a controller, or none", (*membership).runTransfer),
 			},
+			{
+				Name:      "confirm-time",
+				Usage:     "confirm the date of a single controller that was off for more than 7 days",
+				UsageText: "muster controllers confirm-time",
+				Description: "A single controller cannot tell a long shutdown from a wrong clock, so it waits for this command if its\n" +
+					"clock is more than 7 days ahead of the cluster's time. Check its date first: the cluster's time never\n" +
+					"goes back. If the date is wrong, set the clock instead, and the controller continues by itself.",
+				Action: membershipAction(0, 0, "none", (*membership).runConfirmTime),
+			},
 			recoverCommand(),
 			inspectLogCommand(),
 			skipEntryCommand(),
@@ -155,6 +164,14 @@ func (m *membership) change(verb, name, address string) error {
 func (m *membership) printLine(format string, args ...any) error {
 	_, err := fmt.Fprintf(m.out, format+"\n", args...)
 	return err
+}
+
+func (m *membership) runConfirmTime() error {
+	var reply api.ConfirmTimeReply
+	if err := api.MethodConfirmTime.Invoke(m.client, nil, &reply); err != nil {
+		return err
+	}
+	return m.printLine("The cluster's time is %s.", reply.Now.Std().Local().Format(time.DateTime+" MST"))
 }
 
 func (m *membership) runAdd() error {

@@ -47,7 +47,7 @@ type Config struct {
 func Run(ctx context.Context, cfg Config) error {
 	nodes := &nodeDialer{identity: cfg.Identity, conns: map[nodeAddress]*nodeConn{}}
 	s := newServer(cfg, nodes.connect)
-	link := newLink(cfg, s.table)
+	link := newLink(cfg, s.table, s.https)
 	defer link.close()
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -74,25 +74,26 @@ type server struct {
 	memory  *budget.Pool
 	metrics *metrics
 	buffers bufferPool
+	https   *httpserver.Certificates
 }
 
 func newServer(cfg Config, connect connector) *server {
 	t := newTable(connect)
+	files := func() (certFile, keyFile string) {
+		settings := t.currentSettings()
+		return settings.CertFile, settings.KeyFile
+	}
 	return &server{
 		table:   t,
 		auth:    newAuthenticator(cfg, t),
 		memory:  budget.NewPool(func() int64 { return requestBudget }),
 		metrics: newMetrics(t),
+		https:   &httpserver.Certificates{Files: files, Fallback: cfg.Identity.Certificate(), Log: cfg.Log},
 	}
 }
 
 func (s *server) serve(ctx context.Context, cfg Config) error {
-	certificates := &httpserver.Certificates{Fallback: cfg.Identity.Certificate(), Log: cfg.Log}
-	certificates.Files = func() (certFile, keyFile string) {
-		settings := s.table.currentSettings()
-		return settings.CertFile, settings.KeyFile
-	}
-	return httpserver.ServeDual(ctx, cfg.Listener, s, certificates, httpserver.GatewayBudget, cfg.Log)
+	return httpserver.ServeDual(ctx, cfg.Listener, s, s.https, httpserver.GatewayBudget, cfg.Log)
 }
 
 // ServeHTTP implements http.Handler.

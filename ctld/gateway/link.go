@@ -15,6 +15,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/httpserver"
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
@@ -34,14 +35,15 @@ type link struct {
 	identity   *identity.Identity
 	configured []string
 	table      *table
+	https      *httpserver.Certificates
 	log        *slog.Logger
 
 	mu    sync.Mutex
 	conns map[string]*grpc.ClientConn // by address
 }
 
-func newLink(cfg Config, t *table) *link {
-	return &link{identity: cfg.Identity, configured: cfg.Controllers, table: t, log: cfg.Log, conns: map[string]*grpc.ClientConn{}}
+func newLink(cfg Config, t *table, https *httpserver.Certificates) *link {
+	return &link{identity: cfg.Identity, configured: cfg.Controllers, table: t, https: https, log: cfg.Log, conns: map[string]*grpc.ClientConn{}}
 }
 
 func (l *link) close() {
@@ -91,7 +93,7 @@ func (l *link) followRoutes(ctx context.Context) {
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}
 	lastContact := time.Now()
 	hasWarned := false
-	for turn := 0; ; turn++ {
+	for turn := 0; ; {
 		err := l.receiveRoutes(ctx, turn, func() {
 			if hasWarned {
 				l.log.Info("receiving routes from a controller")
@@ -100,6 +102,9 @@ func (l *link) followRoutes(ctx context.Context) {
 			lastContact = time.Now()
 			backoff.Reset()
 		})
+		if err != nil {
+			turn++
+		}
 		if !backoff.Wait(ctx) {
 			return
 		}
@@ -110,13 +115,15 @@ func (l *link) followRoutes(ctx context.Context) {
 	}
 }
 
-// receiveRoutes follows one stream until it fails, and calls onUpdate after each update.
+// receiveRoutes follows one stream until it fails, and calls onUpdate after each update. It returns nil when
+// the HTTPS certificate has changed, which the controller learns from the next stream.
 func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	watchdog := time.AfterFunc(silenceTimeout, cancel)
 	defer watchdog.Stop()
-	stream, err := l.call(ctx, turn, api.MethodWatchRoutes.NewCall(nil))
+	request := &api.RouteRequest{Certificate: api.ValidityOf(l.https.Site())}
+	stream, err := l.call(ctx, turn, api.MethodWatchRoutes.NewCall(request))
 	if err != nil {
 		return err
 	}
@@ -146,6 +153,9 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 		isFirst = false
 		update = new(api.RouteUpdate)
 		onUpdate()
+		if api.ValidityOf(l.https.Site()) != request.Certificate {
+			return nil
+		}
 	}
 }
 

@@ -19,6 +19,8 @@ const (
 	clockQuorumWait = 10 * time.Second
 	// clockRetryDelay is the minimum wait between two rounds of sampling.
 	clockRetryDelay = 20 * time.Millisecond
+	// jumpPollInterval is how often a controller that awaits confirmation of its clock reads it again.
+	jumpPollInterval = 100 * time.Millisecond
 )
 
 // ObservePeerClock records that another controller's wall clock had reached wall by local time at.
@@ -67,6 +69,35 @@ func (s *Store) awaitClocks(ctx context.Context) {
 		}
 		s.cfg.SampleClocks(ctx)
 		retry.Wait(ctx, clockRetryDelay)
+	}
+}
+
+// HasClockJump reports whether this controller is the only voter, and its clock is so far ahead that state
+// time follows it only after ConfirmTime. A leader continues on state time meanwhile, but no new term begins.
+func (s *Store) HasClockJump() bool {
+	// While the log is being replayed, state time is that of an old entry.
+	isCurrent := s.awaitsTime.Load() || s.LeaderTerm() != 0
+	return isCurrent && s.time.jump(s.voterNames()) != 0
+}
+
+// ConfirmTime steps state time to the local clock if HasClockJump is true.
+func (s *Store) ConfirmTime() {
+	if s.HasClockJump() {
+		step := s.time.confirm(s.voterNames())
+		s.cfg.Log.Info("stepped state time forward to the confirmed clock", "step", step.Round(time.Second), "now", s.Now().Std())
+	}
+}
+
+// awaitConfirmation waits until a jump of the clock is confirmed or corrected, or ctx is done.
+func (s *Store) awaitConfirmation(ctx context.Context) {
+	s.awaitsTime.Store(true)
+	defer s.awaitsTime.Store(false)
+	if s.HasClockJump() {
+		s.cfg.Log.Error("this controller was off for many days, or its clock is wrong; if the date is right, run: muster controllers confirm-time",
+			"last_active", s.Snapshot().Now().Std())
+	}
+	for s.HasClockJump() && ctx.Err() == nil {
+		retry.Wait(ctx, jumpPollInterval)
 	}
 }
 

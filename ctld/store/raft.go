@@ -180,10 +180,11 @@ func (s *Store) lead(ctx context.Context) {
 	}
 	s.catchUp.markCaughtUp() // an elected leader's log is the longest of a majority
 	s.awaitClocks(ctx)
+	s.time.advanceTo(s.Snapshot().Now())
+	s.awaitConfirmation(ctx)
 	if ctx.Err() != nil {
 		return
 	}
-	s.time.advanceTo(s.Snapshot().Now())
 	s.adjustTime(true)
 	term := s.raft.CurrentTerm()
 	s.batch.open(s.describeElection())

@@ -21,6 +21,8 @@ const (
 	// soleVoterStepDelay is how long the clock of a running cluster's only voter must stay ahead
 	// before state time steps to it. No second clock can contradict it, and a step is irreversible.
 	soleVoterStepDelay = time.Minute
+	// maxSoleVoterStep is the largest step that the only voter takes without confirmation.
+	maxSoleVoterStep = 7 * 24 * time.Hour
 )
 
 // stateTime is the clock that timestamps Raft entries. It advances with the monotonic clock, and
@@ -173,6 +175,10 @@ func (s *stateTime) adjust(voters []string, elected bool) (step time.Duration) {
 		s.ns += max(0, low)
 		return 0
 	}
+	if needsConfirmation(low, voters) {
+		s.aheadSince = time.Time{}
+		return 0
+	}
 	if s.aheadSince.IsZero() {
 		s.aheadSince = s.last
 	}
@@ -183,4 +189,33 @@ func (s *stateTime) adjust(voters []string, elected bool) (step time.Duration) {
 	s.ns += low
 	s.stepped = true
 	return low
+}
+
+func needsConfirmation(step time.Duration, voters []string) bool {
+	return len(voters) == 1 && step > maxSoleVoterStep
+}
+
+// jump returns the step to this controller's clock that awaits confirmation, or 0.
+func (s *stateTime) jump(voters []string) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.jumpLocked(voters)
+}
+
+func (s *stateTime) jumpLocked(voters []string) time.Duration {
+	step := s.offsetsLocked(voters)[s.self]
+	if s.ns == 0 || !needsConfirmation(step, voters) {
+		return 0
+	}
+	return step
+}
+
+// confirm takes the step that jump returns, and returns it.
+func (s *stateTime) confirm(voters []string) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	step := s.jumpLocked(voters)
+	s.ns += step
+	s.stepped = s.stepped || step != 0
+	return step
 }

@@ -120,6 +120,31 @@ func TestStateTime_SoleVoter(t *testing.T) {
 	}
 }
 
+func TestStateTime_OnlySoleVoterNeedsConfirmation(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	c := newTestClocks("c1")
+	check := func(when string, wantError, wantJump time.Duration) {
+		t.Helper()
+		c.lead(2 * soleVoterStepDelay)
+		if got, jump := c.error(), c.jump(c.voters); got != wantError || jump != wantJump {
+			t.Errorf("%s: off by %s with a jump of %s, want %s and %s", when, got, jump, wantError, wantJump)
+		}
+	}
+	c.elect(month)
+	check("after a long shutdown", -month, month)
+	c.confirm(c.voters)
+	check("after the confirmation", 0, 0)
+	c.errors["c1"] = month
+	check("with a wrong clock", 0, month)
+	c.errors["c1"] = 0
+	check("with the clock corrected", 0, 0)
+
+	c = newTestClocks("c1", "c2", "c3")
+	c.errors = clockErrors{"c1": 0, "c2": 0}
+	c.elect(month)
+	check("with a second clock", 0, 0)
+}
+
 func TestStateTime_OldSamplesFormNoQuorum(t *testing.T) {
 	c := newTestClocks("c1", "c2", "c3")
 	c.errors = clockErrors{"c1": 0, "c2": time.Hour, "c3": 0}

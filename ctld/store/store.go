@@ -118,6 +118,7 @@ type Store struct {
 	leaderChanged chan struct{} // signaled when the known leader changes
 
 	leaderTerm  atomic.Uint64          // term in which Config.Lead is running, or 0
+	awaitsTime  atomic.Bool            // set during awaitConfirmation
 	blockReason atomic.Pointer[string] // reason for rejecting commands, or nil
 	stop        context.CancelFunc
 	tasks       sync.WaitGroup

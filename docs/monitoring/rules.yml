@@ -167,8 +167,35 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The clock of controller {{ $labels.controller }} is wrong by more than 2 seconds.'
-          description: 'Check its time synchronization.'
+          summary: 'The clock of controller {{ $labels.controller }} differs from the time of the cluster by more than 2 seconds.'
+          description: 'Check its time synchronization, and run `muster doctor`. A single controller may be waiting for `muster controllers confirm-time`.'
+
+      - alert: MusterCredentialExpiring
+        expr: max by (cluster, kind) (muster_credentials_expiring) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A {{ $labels.kind }} expires soon or has expired.'
+          description: 'Run `muster doctor` as root on a controller for the date and the remedy.'
+
+      - alert: MusterDiskSpaceLow
+        expr: muster_data_free_bytes < 5 * 2^30 and muster_data_free_bytes < muster_data_size_bytes / 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Controller {{ $labels.instance }} has less than 5 GB of free disk space.'
+          description: 'Free space on the file system of its data directory, or enlarge it.'
+
+      - alert: MusterDiskAlmostFull
+        expr: muster_data_free_bytes < 2^30 and muster_data_free_bytes < muster_data_size_bytes / 4
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The disk of controller {{ $labels.instance }} is almost full.'
+          description: 'As the leader it refuses new jobs, and it stops when the disk is full. Free space now.'
 
       - alert: MusterPanic
         expr: increase(muster_panics_total[15m]) > 0

@@ -327,8 +327,8 @@ tests:
         exp_alerts:
           - exp_labels: {cluster: a, controller: c2, severity: warning}
             exp_annotations:
-              summary: 'The clock of controller c2 is wrong by more than 2 seconds.'
-              description: 'Check its time synchronization.'
+              summary: 'The clock of controller c2 differs from the time of the cluster by more than 2 seconds.'
+              description: 'Check its time synchronization, and run `muster doctor`. A single controller may be waiting for `muster controllers confirm-time`.'
 
   - name: MusterPanic
     interval: 1m
@@ -420,3 +420,69 @@ tests:
       - alertname: MusterHardwareFault
         eval_time: 3m
         exp_alerts: []
+
+  - name: MusterCredentialExpiring
+    interval: 1m
+    input_series:
+      - series: muster_credentials_expiring{cluster="a",instance="c1",kind="join-token"}
+        values: 1x10
+      - series: muster_credentials_expiring{cluster="a",instance="c2",kind="join-token"}
+        values: 1x10
+      - series: muster_credentials_expiring{cluster="a",instance="c1",kind="ca-certificate"}
+        values: 0x10
+    alert_rule_test:
+      - alertname: MusterCredentialExpiring
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, kind: join-token, severity: warning}
+            exp_annotations:
+              summary: 'A join-token expires soon or has expired.'
+              description: 'Run `muster doctor` as root on a controller for the date and the remedy.'
+
+  - name: MusterDiskSpaceLow
+    interval: 1m
+    input_series:
+      - series: muster_data_free_bytes{cluster="a",instance="c1"}
+        values: 4000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="c1"}
+        values: 100000000000x10
+      - series: muster_data_free_bytes{cluster="a",instance="small"}
+        values: 4000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="small"}
+        values: 6000000000x10
+      - series: muster_data_free_bytes{cluster="a",instance="c3"}
+        values: 6000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="c3"}
+        values: 100000000000x10
+    alert_rule_test:
+      - alertname: MusterDiskSpaceLow
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: c1, severity: warning}
+            exp_annotations:
+              summary: 'Controller c1 has less than 5 GB of free disk space.'
+              description: 'Free space on the file system of its data directory, or enlarge it.'
+
+  - name: MusterDiskAlmostFull
+    interval: 1m
+    input_series:
+      - series: muster_data_free_bytes{cluster="a",instance="c1"}
+        values: 1000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="c1"}
+        values: 100000000000x10
+      - series: muster_data_free_bytes{cluster="a",instance="small"}
+        values: 1000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="small"}
+        values: 1500000000x10
+      - series: muster_data_free_bytes{cluster="a",instance="c3"}
+        values: 2000000000x10
+      - series: muster_data_size_bytes{cluster="a",instance="c3"}
+        values: 100000000000x10
+    alert_rule_test:
+      - alertname: MusterDiskAlmostFull
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: c1, severity: critical}
+            exp_annotations:
+              summary: 'The disk of controller c1 is almost full.'
+              description: 'As the leader it refuses new jobs, and it stops when the disk is full. Free space now.'

@@ -14,10 +14,8 @@ import (
 	"muster/api/identity"
 	"muster/internal/owneddir"
 	"muster/internal/siteprogram"
+	"muster/job"
 )
-
-// renewalPeriod is how long before its expiry a certificate is reported.
-const renewalPeriod = 90 * 24 * time.Hour
 
 const renewFix = "Create a token for the host with muster token create, and run muster join --renew with it on the host."
 
@@ -36,28 +34,60 @@ func (p *problems) checkCertificates(dir string, now time.Time) {
 		p.addError(CheckCertificates, renewFix, "cannot read the certificate: %v", err)
 	case now.Before(cert.NotBefore):
 		p.addError(CheckCertificates, "Set this host's clock, which is probably behind.", "the certificate in %s is not valid before %s", dir, cert.NotBefore.Format(time.RFC3339))
-	case now.After(cert.NotAfter):
-		p.addError(CheckCertificates, renewFix, "the certificate in %s expired on %s", dir, cert.NotAfter.Format(time.DateOnly))
-	case now.Add(renewalPeriod).After(cert.NotAfter):
-		p.addWarning(CheckCertificates, renewFix, "the certificate in %s expires on %s", dir, cert.NotAfter.Format(time.DateOnly))
+	case api.ValidityOf(cert).IsRenewalDue(job.NewTime(now)):
+		*p = append(*p, DescribeExpiry(api.Expiry{Kind: api.ExpiryHost, Validity: api.ValidityOf(cert)}, now))
 	}
+}
+
+// DescribeExpiry returns the problem of a credential that is due for renewal: an error if it has
+// expired, and otherwise a warning.
+func DescribeExpiry(e api.Expiry, now time.Time) api.HostProblem {
+	until := e.Validity.Until.Std()
+	p := api.HostProblem{Check: CheckExpiry, IsError: now.After(until)}
+	subject := string(e.Kind)
+	switch e.Kind {
+	case api.ExpiryCA:
+		subject = "the certificate of the cluster's CA"
+		p.Fix = `Replace the CA; see "Certificate authority" in docs/admin/compromised-keys.md.`
+	case api.ExpiryHost:
+		subject = "the host's certificate"
+		p.Fix = renewFix
+	case api.ExpiryWeb:
+		subject = "the HTTPS certificate of the web interface"
+		p.Fix = "Renew the certificate and key that [web] in cluster.toml names. No restart is needed."
+	case api.ExpiryGateway:
+		subject = "the HTTPS certificate of the gateway"
+		p.Fix = "Renew the certificate and key that [gateway] in cluster.toml names. No restart is needed."
+	case api.ExpiryJoinToken, api.ExpiryPortalToken:
+		subject = fmt.Sprintf("the token %016x", e.Token)
+		p.Fix = fmt.Sprintf("Find it in muster token list. If hosts or a portal still use it, give them a new one from muster token create. Then run muster token revoke %016x.", e.Token)
+	}
+	verb := "expires"
+	if p.IsError {
+		verb = "expired"
+	}
+	p.Text = fmt.Sprintf("%s %s on %s", subject, verb, until.UTC().Format(time.DateOnly))
+	return p
 }
 
 // Thresholds for the free space of a data directory.
 const (
 	criticalSpace = 100 << 20
 	lowSpace      = 1 << 30
+	// A controller refuses jobs at lowSpace, so it warns earlier, once its disk is also half full. The alert
+	// MusterDiskSpaceLow has the same rule.
+	lowControllerSpace = 5 << 30
 )
 
-func (p *problems) checkDisk(dir string) {
+func (p *problems) checkDisk(dir string, isController bool) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
 		return // the daemon creates the directory, or reports why it cannot
 	}
-	p.judgeDisk(dir, &stat)
+	p.judgeDisk(dir, &stat, isController)
 }
 
-func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t) {
+func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t, isController bool) {
 	const fix = "Free space on that file system, or enlarge it."
 	free := stat.Bavail * uint64(stat.Bsize)
 	switch {
@@ -69,6 +99,8 @@ func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t) {
 		p.addError(CheckDisk, "Delete files on that file system.", "%s has no free inodes", dir)
 	case free < lowSpace:
 		p.addWarning(CheckDisk, fix, "%s has less than 1 GB free", dir)
+	case isController && free < lowControllerSpace && stat.Bavail < stat.Blocks/2:
+		p.addWarning(CheckDisk, fix, "%s has less than 5 GB free", dir)
 	}
 	if stat.Type == unix.NFS_SUPER_MAGIC {
 		p.addWarning(CheckDisk, "Move the data directory to a local disk.", "%s is on NFS", dir)

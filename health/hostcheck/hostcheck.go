@@ -19,6 +19,7 @@ import (
 // Names of the checks, as in api.HostProblem.Check.
 const (
 	CheckCertificates = "certificates"
+	CheckExpiry       = "expiry"
 	CheckDisk         = "disk"
 	CheckPrograms     = "programs"
 	CheckCgroups      = "cgroups"
@@ -39,8 +40,9 @@ const (
 
 // Host describes the files of one daemon. Empty paths are not checked.
 type Host struct {
-	Certs   string // certificate directory
-	DataDir string
+	Certs        string // certificate directory
+	DataDir      string
+	IsController bool
 	// Root is the directory that contains sys, proc and dev. It is set only for compute nodes, whose
 	// kernel and drivers are checked.
 	Root string
@@ -68,7 +70,7 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 		found.checkCertificates(h.Certs, now)
 	}
 	if h.DataDir != "" {
-		found.checkDisk(h.DataDir)
+		found.checkDisk(h.DataDir, h.IsController)
 		found.checkDataPath(h.DataDir, h.Root != "")
 	}
 	for _, program := range request.Programs {

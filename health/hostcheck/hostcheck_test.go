@@ -51,6 +51,7 @@ func TestCertificates(t *testing.T) {
 func TestDisk(t *testing.T) {
 	for want, stat := range map[string]unix.Statfs_t{
 		"":                 {Bavail: 2 << 30},
+		"less than 5 GB":   {Bavail: 4 << 30, Blocks: 100 << 30},
 		"less than 1 GB":   {Bavail: 500 << 20},
 		"less than 100 MB": {Bavail: 1 << 20},
 		"no free inodes":   {Bavail: 2 << 30, Files: 10},
@@ -59,7 +60,7 @@ func TestDisk(t *testing.T) {
 	} {
 		stat.Bsize = 1
 		var found problems
-		found.judgeDisk("/data", &stat)
+		found.judgeDisk("/data", &stat, true)
 		wantProblem(t, found, want)
 	}
 }

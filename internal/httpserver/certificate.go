@@ -2,6 +2,7 @@ package httpserver
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"log/slog"
 	"sync"
 	"time"
@@ -48,4 +49,12 @@ func (s *Certificates) get(now time.Time) *tls.Certificate {
 		return s.Fallback
 	}
 	return s.site
+}
+
+// Site returns the site's certificate that is being served, or nil if Fallback is.
+func (s *Certificates) Site() *x509.Certificate {
+	if served := s.get(time.Now()); served != s.Fallback {
+		return served.Leaf
+	}
+	return nil
 }

@@ -55,7 +55,7 @@ func (c *Cluster) notReadyReason() string {
 		return err.Error()
 	}
 	if ping.Leader() == "" {
-		return "no leader"
+		return "no leader: " + ping.Summary()
 	}
 	var list api.NodeList
 	if err := api.MethodNodes.Invoke(client, &api.NodeQuery{}, &list); err != nil {

@@ -32,6 +32,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	}
 	checkControllerPorts(ctx, r, addresses)
 	judgeQuorum(r, &status)
+	judgeClusterTime(r, &status)
 	if !status.HasQuorum() || status.Leader() == "" {
 		r.skip("the other hosts, because there is no leader")
 		return
@@ -75,6 +76,7 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 	}
 	leader := cmp.Or(status.Leader(), r.Host)
 	switch {
+	case status.ClockJump() != nil: // judgeClusterTime reports it
 	case !status.HasQuorum() || status.Leader() == "":
 		r.add(Error, checkQuorum, r.Host, status.Summary(),
 			"Start a majority of the voting controllers, and open their port to each other. If they are lost, see muster controllers recover.")
@@ -174,6 +176,9 @@ func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport
 			r.Nodes++
 		}
 		r.addProblems(host.Name, host.Problems)
+		for _, e := range host.Expiries {
+			r.addProblems(e.Host, []api.HostProblem{hostcheck.DescribeExpiry(e, time.UnixMilli(host.EndMS))})
+		}
 		compareWithLeader(r, host, leader)
 	}
 }
@@ -183,7 +188,25 @@ func compareWithLeader(r *Report, host, leader *api.HostReport) {
 		r.add(Warning, checkVersions, host.Name, fmt.Sprintf("Muster %s runs here, but %s on the leader %s", host.Version, leader.Version, leader.Name),
 			"Install the same version on all hosts, and restart their services.")
 	}
-	skew := time.Duration(host.SkewMS) * time.Millisecond
+	judgeSkew(r, host.Name, host.SkewMS, "the leader "+leader.Name, syncFix)
+}
+
+const syncFix = "Run chrony or systemd-timesyncd on all hosts, and check it with timedatectl."
+
+// judgeClusterTime compares the leader's clock, with which all others are compared, with state time.
+func judgeClusterTime(r *Report, status *api.PingReply) {
+	for _, c := range status.Controllers {
+		switch {
+		case c.HasClockJump:
+			r.add(Error, checkClocks, c.Name, c.DescribeClockJump(), "If its date is right, run muster controllers confirm-time there as root. Otherwise set its clock.")
+		case c.Leader:
+			judgeSkew(r, c.Name, c.ClockOffsetMS, "the cluster's time", syncFix+" If the cluster's time is ahead of correct clocks, it returns by 6 minutes an hour.")
+		}
+	}
+}
+
+func judgeSkew(r *Report, host string, skewMS int64, reference, fix string) {
+	skew := time.Duration(skewMS) * time.Millisecond
 	if skew.Abs() < warningSkew {
 		return
 	}
@@ -195,6 +218,5 @@ func compareWithLeader(r *Report, host, leader *api.HostReport) {
 	if skew < 0 {
 		direction = "behind"
 	}
-	r.add(severity, checkClocks, host.Name, fmt.Sprintf("the clock is %s %s the leader %s", skew.Abs().Round(time.Second), direction, leader.Name),
-		"Run chrony or systemd-timesyncd on all hosts, and check it with timedatectl.")
+	r.add(severity, checkClocks, host, fmt.Sprintf("the clock is %s %s %s", skew.Abs().Round(time.Second), direction, reference), fix)
 }

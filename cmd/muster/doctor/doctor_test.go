@@ -94,3 +94,19 @@ func TestFindings(t *testing.T) {
 		})
 	}
 }
+
+func TestClusterTime_DiffersFromLeadersClock(t *testing.T) {
+	for want, c := range map[string]api.ControllerRecord{
+		"1h0m0s behind the cluster's time": {Leader: true, ClockOffsetMS: -3600_000},
+		"off for 20 days":                  {HasClockJump: true, ClockOffsetMS: 20 * 86400_000},
+	} {
+		c.Name, c.Up, c.Voter = "c1", true, true
+		status := &api.PingReply{Controllers: []api.ControllerRecord{c}}
+		var r Report
+		judgeQuorum(&r, status)
+		judgeClusterTime(&r, status)
+		if r.Count(Error) != 1 || !strings.Contains(r.Findings[0].Problem, want) {
+			t.Errorf("got %d errors, want one with %q", r.Count(Error), want)
+		}
+	}
+}

@@ -27,7 +27,7 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 		r.skip("the services and files of %s, which muster init and muster join have not set up", r.Host)
 	}
 	for _, daemon := range installation.Daemons {
-		host := hostcheck.Host{Certs: daemon.Certs, DataDir: daemon.DataDir}
+		host := hostcheck.Host{Certs: daemon.Certs, DataDir: daemon.DataDir, IsController: daemon.Unit == setup.ControllerUnit}
 		if daemon.Unit == setup.NodeUnit {
 			host.Root = "/"
 		}

@@ -37,6 +37,8 @@ func awaitLeader(ctx context.Context, m member) error {
 			return nil // a controller responded, but requires a user token
 		case err != nil:
 			return err
+		case status.Leader() == "" && status.ClockJump() != nil:
+			return permanentError{errors.New(status.Summary())}
 		case status.Leader() == "":
 			return errors.New(status.Summary())
 		}

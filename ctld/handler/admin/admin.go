@@ -16,6 +16,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodImport, imports.importJobs),
 		service.Stream(api.MethodBackup, backup),
 		service.Unary(api.MethodControllers, changeControllers),
+		service.Unary(api.MethodConfirmTime, confirmTime),
 		service.Unary(api.MethodVersions, listVersions),
 		service.Unary(api.MethodLocalVersions, listLocalVersions),
 		service.Unary(api.MethodFinalize, finalizeUpgrade),

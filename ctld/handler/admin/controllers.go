@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"muster/accounting"
+	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/ctld/handler/service"
 )
@@ -97,4 +98,22 @@ func memberRole(core service.Core, name string) string {
 		}
 	}
 	return ""
+}
+
+// confirmTime handles time.confirm. The audit record follows the action, because nothing can be
+// committed while the controller waits.
+func confirmTime(ctx context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.ConfirmTimeReply, error) {
+	if !r.IsAdministrator(core.Snapshot()) {
+		return nil, api.Denied("only an administrator may confirm the time; run the command as root on the controller")
+	}
+	before := core.Now()
+	core.ConfirmTime(ctx)
+	now := core.Now()
+	p := accounting.AuditPart{Kind: accounting.AuditController}
+	p.SetObjects("clock", 1)
+	p.AddChange("Time", auditfields.FormatTime(before), auditfields.FormatTime(now))
+	if err := r.RecordAudit(ctx, core, "muster controllers confirm-time", 0, p); err != nil {
+		return nil, err
+	}
+	return &api.ConfirmTimeReply{Now: now}, nil
 }

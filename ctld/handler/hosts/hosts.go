@@ -92,7 +92,7 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 	if script := &snap.Cluster().JobSubmit; script.Source != "" {
 		controllerCheck.Lua = &script.Interpreter
 	}
-	reports := collect(ctx, controllers, core.CheckController, controllerCheck)
+	reports := collect(ctx, controllers, core.CheckController, controllerCheck, r.IsOperator(snap))
 	for i := range reports {
 		reports[i].IsController = true
 	}
@@ -116,7 +116,7 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 		if time.Now().After(deadline) {
 			break
 		}
-		if err := send(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck)}); err != nil {
+		if err := send(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck, false)}); err != nil {
 			return err
 		}
 		unchecked -= len(batch)
@@ -138,8 +138,9 @@ func runningNodes(snap *state.Snapshot) []string {
 
 type checkFunc func(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error)
 
-// collect checks the named hosts concurrently.
-func collect(ctx context.Context, names []string, check checkFunc, request *api.HostCheck) []api.HostReport {
+// collect checks the named hosts concurrently. keepExpiries is only for controllers, because expiries name
+// other hosts.
+func collect(ctx context.Context, names []string, check checkFunc, request *api.HostCheck, keepExpiries bool) []api.HostReport {
 	defer flowcontrol.Yield(ctx)()
 	ctx, cancel := context.WithTimeout(ctx, hostTimeout)
 	defer cancel()
@@ -151,6 +152,9 @@ func collect(ctx context.Context, names []string, check checkFunc, request *api.
 		}
 		clean := sanitizeReport(report, len(request.Users))
 		clean.SkewMS = hostcheck.Skew(report, sent, time.Now()).Milliseconds()
+		if keepExpiries {
+			clean.Expiries = report.Expiries
+		}
 		return clean, nil
 	})
 	reports := make([]api.HostReport, len(names))

@@ -17,11 +17,12 @@ func TestCollect_SanitizesReports(t *testing.T) {
 		}
 		report := &api.HostReport{Name: "c1", IsController: true, Users: make([]api.HostUser, 5), Problems: make([]api.HostProblem, 1000)}
 		report.Problems[0].Text = "\x1b[2J" + strings.Repeat("x", 10_000)
+		report.Expiries = []api.Expiry{{Host: "c1"}}
 		return report, nil
 	}
-	reports := collect(t.Context(), []string{"n1", "down"}, check, &api.HostCheck{Users: []string{"alice"}})
+	reports := collect(t.Context(), []string{"n1", "down"}, check, &api.HostCheck{Users: []string{"alice"}}, false)
 	got := reports[0]
-	if got.Name != "n1" || got.IsController || got.Users != nil || len(got.Problems) != maxProblems {
+	if got.Name != "n1" || got.IsController || got.Users != nil || got.Expiries != nil || len(got.Problems) != maxProblems {
 		t.Errorf("got host %s (controller: %t) with %d users and %d problems", got.Name, got.IsController, len(got.Users), len(got.Problems))
 	}
 	if text := got.Problems[0].Text; len(text) > maxText || strings.Contains(text, "\x1b") {

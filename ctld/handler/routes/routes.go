@@ -26,7 +26,7 @@ func Methods() []service.Method {
 
 // watch handles gateway.routes. It fails once the controller knows no leader, so that the gateway turns to one whose
 // state is current.
-func watch(ctx context.Context, core service.Core, r *service.Request, _ *api.Empty, send func(*api.RouteUpdate) error) error {
+func watch(ctx context.Context, core service.Core, r *service.Request, _ *api.RouteRequest, send func(*api.RouteUpdate) error) error {
 	feed := newFeed()
 	var sentAt time.Time
 	for {

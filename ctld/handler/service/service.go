@@ -115,6 +115,8 @@ type Administration interface {
 	// ChangeMember changes the Raft membership or transfers leadership, and returns when a quorum
 	// has committed the change. Leader only.
 	ChangeMember(ctx context.Context, change MemberChange) error
+	// ConfirmTime adopts this controller's clock after a jump, and waits briefly for its term to begin.
+	ConfirmTime(ctx context.Context)
 	// Backup streams everything needed to restore the cluster, consistent as of one log index.
 	// Leader only.
 	Backup(ctx context.Context, send func(*api.BackupPart) error) error
@@ -255,6 +257,9 @@ type Controller struct {
 	Up            bool   // this controller has had recent contact with it
 	Voter         bool   // false: serves reads but does not count toward quorum
 	Index         uint64 // its applied log index at the last contact
+	// ClockOffset and HasClockJump are as in api.ControllerRecord.
+	ClockOffset  time.Duration
+	HasClockJump bool
 }
 
 // MemberChange describes a Raft membership change or a leadership transfer.

@@ -17,6 +17,7 @@ import (
 	"muster/api/identity"
 	"muster/ctld/handler/flowcontrol"
 	"muster/internal/clock"
+	"muster/internal/httpserver"
 )
 
 func TestRenderCache(t *testing.T) {
@@ -164,7 +165,7 @@ func TestRun_WaitsForBusyPort(t *testing.T) {
 	clk := &retryClock{waiting: make(chan struct{}), elapsed: make(chan time.Time)}
 	var server sync.WaitGroup
 	server.Go(func() {
-		Run(ctx, Config{Identity: new(identity.Identity), Address: busy.Addr().String(), Clock: clk}, http.NotFoundHandler(), slog.New(slog.DiscardHandler))
+		Run(ctx, Config{Identity: new(identity.Identity), Address: busy.Addr().String(), Clock: clk}, http.NotFoundHandler(), new(httpserver.Certificates), slog.New(slog.DiscardHandler))
 	})
 	defer server.Wait()
 	defer cancel()

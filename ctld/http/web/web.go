@@ -149,15 +149,7 @@ func newPublicHandler(cfg Config) http.Handler {
 
 // Run serves handler over HTTPS and plain HTTP on cfg.Address until ctx is canceled. If it cannot listen, it logs
 // the error and keeps trying: a port that another program holds must not stop the controller.
-func Run(ctx context.Context, cfg Config, handler http.Handler, log *slog.Logger) {
-	certificates := &httpserver.Certificates{
-		Files: func() (certFile, keyFile string) {
-			http := &cfg.Core.Snapshot().Cluster().HTTP
-			return http.CertFile, http.KeyFile
-		},
-		Fallback: cfg.Identity.Certificate(),
-		Log:      log,
-	}
+func Run(ctx context.Context, cfg Config, handler http.Handler, certificates *httpserver.Certificates, log *slog.Logger) {
 	var logged string
 	for {
 		err := listenAndServe(ctx, cfg, handler, certificates, log)

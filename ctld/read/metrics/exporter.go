@@ -28,6 +28,10 @@ type Exporter struct {
 	StalenessMS func() uint64
 	// Live returns the leader's figures, or nil if the leader cannot be reached.
 	Live func(context.Context) *api.LiveMetrics
+	// Expiries lists the credentials that this controller knows, the first to expire first.
+	Expiries func() []api.Expiry
+	// DiskSpace returns the bytes of the file system that holds the data directory.
+	DiskSpace func() (free, total int64, err error)
 }
 
 // Endpoint is a set of metrics that is served at one URL path.

@@ -25,6 +25,13 @@ const bytesPerMB = 1 << 20
 func (e *Exporter) gatherNative(ctx context.Context) ([]*dto.MetricFamily, error) {
 	var f families
 	e.collectController(&f, e.Core.Snapshot())
+	collectExpiries(&f, e.Expiries(), e.Core.Now())
+	free, total, err := e.DiskSpace()
+	if err != nil {
+		return nil, err
+	}
+	f.gauge("muster_data_free_bytes", "Free space on the file system of this controller's data directory.").add(float64(free))
+	f.gauge("muster_data_size_bytes", "Size of the file system of this controller's data directory.").add(float64(total))
 	return e.gatherCluster(ctx, &f)
 }
 
@@ -84,6 +91,22 @@ func (e *Exporter) collectController(f *families, snap *state.Snapshot) {
 	offsets := e.Store.ClockOffsets()
 	for _, name := range slices.Sorted(maps.Keys(offsets)) {
 		offset.add(offsets[name].Seconds(), label("controller", name))
+	}
+}
+
+// collectExpiries summarizes a sorted list by kind. It names no host or token, because scrapers are not authenticated.
+func collectExpiries(f *families, list []api.Expiry, now job.Time) {
+	first := f.gauge("muster_credential_expiry_timestamp_seconds", "When the first certificate or token of a kind expires.")
+	expiring := f.gauge("muster_credentials_expiring", "Certificates and tokens that are due for renewal.")
+	due := map[api.ExpiryKind]float64{}
+	for _, e := range list {
+		if _, seen := due[e.Kind]; !seen {
+			first.add(float64(e.Validity.Until.Std().Unix()), label("kind", string(e.Kind)))
+		}
+		due[e.Kind] += boolValue(e.Validity.IsRenewalDue(now))
+	}
+	for _, kind := range slices.Sorted(maps.Keys(due)) {
+		expiring.add(due[kind], label("kind", string(kind)))
 	}
 }
 

@@ -88,11 +88,15 @@ func openStore(t *testing.T, dir string) (*store.Store, error) {
 		return nil, err
 	}
 	t.Cleanup(func() { s.Close() })
-	select {
-	case <-leads:
-		return s, nil
-	case <-s.Failed():
-		return nil, s.Err()
+	for {
+		select {
+		case <-leads:
+			return s, nil
+		case <-s.Failed():
+			return nil, s.Err()
+		case <-time.After(10 * time.Millisecond):
+			s.ConfirmTime() // the files are as old as their release
+		}
 	}
 }
 

@@ -202,6 +202,8 @@ func (*controller) CheckController(context.Context, string, *api.HostCheck) (*ap
 	return &api.HostReport{}, nil
 }
 
+func (*controller) ConfirmTime(context.Context) {}
+
 // SendCommand answers as a node that has nothing to report.
 func (*controller) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
 	return &pb.NodeCommandResult{}, nil
