@@ -212,7 +212,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	}
 	c.members = &peers.Membership{Self: c.cfg.Name, Initial: initial, Pool: c.peers, Clock: c.clock, Log: c.log}
 
-	if err := store.CheckVersion(c.cfg.Data); err != nil {
+	if err := store.PrepareDir(c.cfg.Data, history.Files()...); err != nil {
 		return err
 	}
 	c.ledger, err = history.Open(history.Config{

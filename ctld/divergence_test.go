@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
@@ -47,8 +48,8 @@ func (tc *testCluster) skipSubmissions(name string) {
 }
 
 // A replica that a quorum contradicts shuts down, saves its state for inspection and refuses to
-// restart with it. The others continue.
-func TestDivergence_DivergedReplicaStops(t *testing.T) {
+// restart with it. The others continue, and it can rejoin them.
+func TestDivergence_DivergedReplicaStopsAndRejoins(t *testing.T) {
 	t.Parallel()
 	tc := newTestCluster(t, 3)
 	tc.start(tc.names...)
@@ -81,11 +82,40 @@ func TestDivergence_DivergedReplicaStops(t *testing.T) {
 		t.Errorf("reopening the data directory: got %v, want an error that names %s", err, files[0])
 	}
 	tc.submit(2, "c1")
-	if err := os.RemoveAll(filepath.Join(tc.dir, "c3")); err != nil {
+	data := tc.config("c3").Data
+	archive, err := store.AllowRejoin(data, time.Now(), func() error { return nil })
+	if err != nil {
 		t.Fatal(err)
 	}
+	// The first start fails at its last step, and the second must not mistake the new log for the old.
+	obstacle := filepath.Join(archive, "state.snapshot")
+	if err := os.MkdirAll(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := open(tc.config("c3")); err == nil {
+		t.Fatal("c3 starts although its saved state cannot be moved")
+	}
+	if err := os.Remove(obstacle); err != nil {
+		t.Fatal(err)
+	}
+	tc.stop("c1")
+	tc.stop("c2")
 	tc.start("c3")
-	tc.waitFor("the wiped c3 has the same state as c1", func() bool {
+	if got, want := tc.running["c3"].store.RaftStatus().Term, r.store.RaftStatus().Term; got != want {
+		t.Errorf("c3 starts in term %d, want its last term %d", got, want)
+	}
+	if _, err := os.Stat(filepath.Join(data, "newcomer")); err != nil {
+		t.Errorf("c3 may vote with an empty log: %v", err)
+	}
+	kept, err := store.OpenOfflineLog(store.Config{Cluster: "test", Name: "c3", Dir: archive, Log: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := kept.Close(); err != nil || kept.First != 1 || kept.Last < index {
+		t.Errorf("the kept log has entries %d to %d, want 1 to at least %d; error %v", kept.First, kept.Last, index, err)
+	}
+	tc.start("c1", "c2")
+	tc.waitFor("c3 has the same state as c1", func() bool {
 		return tc.running["c3"].Snapshot().Index() >= index && tc.running["c3"].Snapshot().Hash() == tc.running["c1"].Snapshot().Hash()
 	})
 }

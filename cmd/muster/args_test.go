@@ -78,9 +78,9 @@ var notQueries = []string{
 	"adopt", "backup", "cache warm", "certs init", "certs issue", "certs revoke", "completion",
 	"conf apply", "conf init", "conf undo",
 	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
-	"controllers confirm-time", "controllers skip-entry", "controllers transfer", "dev",
+	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
-	"init", "join", "manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token create", "token revoke", "upgrade finalize", "web",
+	"init", "join", "manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token create", "token revoke", "upgrade drain", "upgrade finalize", "web",
 }
 
 func TestEveryQueryHasJSON(t *testing.T) {

@@ -72,6 +72,7 @@ func controllersCommand() *cli.Command {
 					"goes back. If the date is wrong, set the clock instead, and the controller continues by itself.",
 				Action: membershipAction(0, 0, "none", (*membership).runConfirmTime),
 			},
+			rejoinCommand(),
 			recoverCommand(),
 			inspectLogCommand(),
 			skipEntryCommand(),

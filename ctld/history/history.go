@@ -77,6 +77,15 @@ const (
 	maxWriteBytes = 32 << 20
 )
 
+// Names in the controller's data directory.
+const (
+	ledgerDir  = "ledger"
+	cursorFile = "completions"
+)
+
+// Files returns the names of what this package keeps in the controller's data directory.
+func Files() []string { return []string{ledgerDir, cursorFile} }
+
 // Open opens or creates the ledger in the controller's data directory.
 func Open(cfg Config) (*Ledger, error) {
 	l := &Ledger{
@@ -87,7 +96,7 @@ func Open(cfg Config) (*Ledger, error) {
 		watchers:  map[chan struct{}]bool{},
 	}
 	var err error
-	if l.file, err = ledger.OpenWithCallback(filepath.Join(cfg.Data, "ledger"), l.onDamage); err != nil {
+	if l.file, err = ledger.OpenWithCallback(filepath.Join(cfg.Data, ledgerDir), l.onDamage); err != nil {
 		return nil, err
 	}
 	return l, nil

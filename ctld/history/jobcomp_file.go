@@ -25,7 +25,7 @@ type completionWriter struct {
 }
 
 func newCompletionWriter(l *Ledger) *completionWriter {
-	return &completionWriter{ledger: l, cursorPath: filepath.Join(l.cfg.Data, "completions")}
+	return &completionWriter{ledger: l, cursorPath: filepath.Join(l.cfg.Data, cursorFile)}
 }
 
 // run writes lines until ctx is done. A write error does not stop the controller; the write is

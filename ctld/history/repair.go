@@ -20,7 +20,7 @@ const scrubInterval = 6 * time.Hour
 // that no controller has. It is removed once the missing range is filled.
 const acceptLossFile = "accept-loss"
 
-func (l *Ledger) acceptLossPath() string { return filepath.Join(l.cfg.Data, "ledger", acceptLossFile) }
+func (l *Ledger) acceptLossPath() string { return filepath.Join(l.cfg.Data, ledgerDir, acceptLossFile) }
 
 // onDamage reports a damaged file and starts its repair.
 func (l *Ledger) onDamage(e *ledger.DamageError) {

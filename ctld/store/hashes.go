@@ -1,16 +1,11 @@
 package store
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
-	"io"
-	"path/filepath"
 	"slices"
 	"sync"
 
 	"muster/api"
-	"muster/internal/atomicfile"
 	"muster/state"
 )
 
@@ -119,37 +114,4 @@ func (s *Store) blockedError() error {
 	}
 	return &api.Error{Kind: api.ErrUnavailable, Text: fmt.Sprintf("controller %s is not accepting changes: %s", s.cfg.Name, *reason),
 		Hint: "start the controllers that are down, so that a majority can determine the correct state"}
-}
-
-// evidenceGlob matches the files that FailDiverged leaves in the data directory.
-const evidenceGlob = "diverged-*.snapshot"
-
-// FailDiverged stops this replica because its state differs from the majority's. It saves the
-// state to a file in the data directory, and the replica refuses to start while that file exists.
-func (s *Store) FailDiverged(reason string) {
-	snap := s.Snapshot()
-	path := filepath.Join(s.cfg.Dir, fmt.Sprintf("diverged-%d.snapshot", snap.Index()))
-	err := fmt.Errorf("state of controller %s has diverged: %s; stopping, state at index %d saved to %s", s.cfg.Name, reason, snap.Index(), path)
-	if werr := writeEvidence(path, snap); werr != nil {
-		err = fmt.Errorf("state of controller %s has diverged: %s; stopping, failed to save the state: %w", s.cfg.Name, reason, werr)
-	}
-	s.cfg.Log.Error("state diverged from the majority of controllers", "index", snap.Index(), "err", err)
-	s.fail(err)
-}
-
-func writeEvidence(path string, snap *state.Snapshot) error {
-	return atomicfile.Stream(path, 0o600, func(f io.Writer) error {
-		w := bufio.NewWriterSize(f, snapshotBuffer)
-		return errors.Join(snap.WriteSnapshot(w), w.Flush())
-	})
-}
-
-// checkNotDiverged prevents a diverged replica from restarting with the same log and snapshots.
-func checkNotDiverged(dir string) error {
-	found, err := filepath.Glob(filepath.Join(dir, evidenceGlob))
-	if err != nil || len(found) == 0 {
-		return err
-	}
-	return fmt.Errorf("%s: the state in this data directory diverged from that of the other controllers; "+
-		"keep the directory for a bug report and start with an empty one, which will be filled by replication", found[0])
 }

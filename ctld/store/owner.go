@@ -18,7 +18,12 @@ type owner struct {
 	Name    string `json:"name"`
 }
 
-const ownerFile = "owner.json"
+// Names in a data directory.
+const (
+	ownerFile    = "owner.json"
+	blobsDir     = "blobs"
+	snapshotsDir = "snapshots"
+)
 
 // claimDir marks dir as the data directory of a controller, or verifies that it already is. It
 // rejects the directory of another cluster or controller, because two replicas must never share a

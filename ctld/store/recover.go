@@ -73,7 +73,7 @@ func openStopped(cfg Config) (*Store, raft.SnapshotStore, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if s.blobs, err = openBlobs(filepath.Join(cfg.Dir, "blobs")); err != nil {
+	if s.blobs, err = openBlobs(filepath.Join(cfg.Dir, blobsDir)); err != nil {
 		return nil, nil, errors.Join(err, s.log.Close(), s.bolt.Close())
 	}
 	return s, snaps, nil

@@ -29,7 +29,7 @@ type durableSnapshotStore struct {
 
 // openSnapshots opens the snapshot store in a data directory.
 func openSnapshots(data string, log raftLogger, onDamage func(string, error), fail func(error)) (*durableSnapshotStore, error) {
-	s := &durableSnapshotStore{dir: filepath.Join(data, "snapshots"), guard: panics.NewGuard(log.log), onDamage: onDamage, fail: fail}
+	s := &durableSnapshotStore{dir: filepath.Join(data, snapshotsDir), guard: panics.NewGuard(log.log), onDamage: onDamage, fail: fail}
 	var err error
 	s.FileSnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(data, math.MaxInt, log)
 	if err == nil {

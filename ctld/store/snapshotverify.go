@@ -97,7 +97,7 @@ func (s *Store) guardLoad(load func() error) (err error) {
 			err = s.Err()
 		case value != nil || err != nil && isLoadFailure(err):
 			err = fmt.Errorf("the snapshots in %s or the log after them are damaged or missing (%w)%s",
-				filepath.Join(s.cfg.Dir, "snapshots"), err, snapshotHint)
+				filepath.Join(s.cfg.Dir, snapshotsDir), err, snapshotHint)
 		}
 	}()
 	return load()

@@ -143,7 +143,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := checkNotDiverged(cfg.Dir); err != nil {
 		return nil, err
 	}
-	files, err := openBlobs(filepath.Join(cfg.Dir, "blobs"))
+	files, err := openBlobs(filepath.Join(cfg.Dir, blobsDir))
 	if err != nil {
 		return nil, err
 	}

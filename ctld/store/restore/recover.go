@@ -60,6 +60,20 @@ func Recover(ctx context.Context, data string, file *conf.File, nextJob job.ID, 
 	return result, nil
 }
 
+// Rejoin lets a diverged controller start without its data, unless checkOtherCopies objects. It returns the directory
+// in which the data will be kept.
+func Rejoin(data string, checkOtherCopies func(cluster, name string) error) (archive string, err error) {
+	cluster, name, err := store.Owner(data)
+	if err != nil {
+		return "", err
+	}
+	archive, err = store.AllowRejoin(data, time.Now(), func() error { return checkOtherCopies(cluster, name) })
+	if err != nil {
+		return "", fmt.Errorf("controller %s cannot rejoin: %w", name, err)
+	}
+	return archive, nil
+}
+
 func members(file *conf.File) []store.Member {
 	var out []store.Member
 	for _, d := range file.Controllers {

@@ -217,3 +217,9 @@ func createSegmentFile(path string) error {
 	}
 	return errors.Join(err, f.Sync(), f.Close())
 }
+
+// Files returns the names of the log's files in its directory.
+func Files() []string {
+	names := segmentPaths("")
+	return names[:]
+}
