@@ -63,6 +63,8 @@ func (r *Runner) Run(ctx context.Context) {
 		collect("time limit check", func(snap *state.Snapshot, now job.Time) []state.Command {
 			return overdueJobs(snap, now, c.Timers.OverTimeLimit, c.Timers.KillWait)
 		})
+		// This precedes the purge, which would take a cron job whose end was reported late, and so end its entry.
+		collect("cron job requeue", cron.commands)
 		collect("job purge", func(snap *state.Snapshot, now job.Time) []state.Command {
 			return purgeCommands(snap, now.Add(-time.Duration(c.Timers.MinJobAge)*time.Second))
 		})
@@ -70,7 +72,6 @@ func (r *Runner) Run(ctx context.Context) {
 		if snap.NeedsTick(now) {
 			list = append(list, &state.Tick{})
 		}
-		collect("cron job requeue", cron.commands)
 		collect("reservation update", reservations.commands)
 		collect("reboot check", reboots.commands)
 		collect("health timers", conditions.commands)
