@@ -167,6 +167,12 @@ func (b *usageBatch) decay(f accounting.Fraction) {
 // partition's QOS. As in priority/multifactor, the usage is decayed by the length of the interval.
 // If to is before from, the usage is subtracted.
 func (b *usageBatch) charge(j *job.Job, a *job.Allocation, from, to job.Time) {
+	count := &b.tables.work.counters
+	if reset := count.UsageReset; count.OutageStart < reset && reset <= count.OutageEnd && !b.imported {
+		// An outage is charged afterwards, and may be long. Its part before a reset belongs to the old period.
+		from = max(from, reset)
+		to = max(to, reset)
+	}
 	seconds := to.Unix() - from.Unix()
 	combine := (*accounting.Usage).Add
 	if seconds < 0 {

@@ -31,6 +31,10 @@ func (r *Runner) untilUsageUpdate(snap *state.Snapshot) time.Duration {
 	if snap.UsageAt() == 0 {
 		return 0
 	}
+	// An outage counts as an update. A reset that it has skipped must not wait, or it would erase the usage that the nodes report next.
+	if _, end := snap.LastOutage(); end == snap.UsageAt() && lastUsageReset(snap.Cluster(), end) > snap.UsageResetAt() {
+		return 0
+	}
 	return max(0, snap.UsageAt().Add(period).Sub(r.Env.Core.Now()))
 }
 
