@@ -236,6 +236,9 @@ var (
 	// MethodFinalize raises the cluster version.
 	MethodFinalize = Method[*Empty, *FinalizeReply]{
 		Name: "upgrade.finalize", LeaderOnly: true, ClusterWide: true}
+	// MethodUpgradeDrain drains nodes until their old shepherds have been replaced.
+	MethodUpgradeDrain = Method[*UpgradeDrainRequest, *Empty]{
+		Name: "upgrade.drain", LeaderOnly: true, ClusterWide: true}
 	// MethodBackup streams a backup; see BackupDecoder.
 	MethodBackup = Method[*Empty, *BackupPart]{
 		Name: "backup", LeaderOnly: true, ClusterWide: true, Unbuffered: true}
@@ -306,6 +309,6 @@ var methods = []AnyMethod{
 	MethodAudit, MethodEvents, MethodImport,
 	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodConfirmTime, MethodBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
-	MethodLocalLogs, MethodLocalLoadHistory, MethodVersions, MethodLocalVersions, MethodFinalize,
+	MethodLocalLogs, MethodLocalLoadHistory, MethodVersions, MethodLocalVersions, MethodFinalize, MethodUpgradeDrain,
 	MethodTokens, MethodJoin, MethodRevoke, MethodUserToken, MethodWebLink, MethodWebSession, MethodWatchRoutes,
 }

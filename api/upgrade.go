@@ -29,12 +29,20 @@ type DaemonBuild struct {
 	// Build is what a node has last reported, and the zero value for a controller that does not respond.
 	Build        Build `wire:"3"`
 	IsResponding bool  `wire:"4"`
+	// HasOldShepherd is set for a node that has the leader's release, but must become empty once to support its versions.
+	HasOldShepherd bool `wire:"5"`
+	IsDraining     bool `wire:"6"` // set only with HasOldShepherd
 }
 
 // VersionsReply lists the builds of a cluster's daemons. It includes agents and gateways only while they are connected.
 type VersionsReply struct {
 	Cluster version.Cluster `wire:"1"`
 	Daemons []DaemonBuild   `wire:"2"`
+}
+
+// UpgradeDrainRequest selects the nodes to drain if they have an old shepherd.
+type UpgradeDrainRequest struct {
+	Nodes string `wire:"1"` // a host list; "" means all
 }
 
 // FinalizeReply holds the cluster version before and after an upgrade was finalized.

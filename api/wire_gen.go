@@ -525,6 +525,8 @@ func (d *DaemonBuild) Code(coder *wire.Coder) {
 	coder.String(2, &d.Name)
 	wire.Struct(coder, 3, &d.Build)
 	coder.Bool(4, &d.IsResponding)
+	coder.Bool(5, &d.HasOldShepherd)
+	coder.Bool(6, &d.IsDraining)
 }
 
 // Code implements wire.Message.
@@ -2452,6 +2454,11 @@ func (u *UntestedNode) Code(coder *wire.Coder) {
 func (u *UpdateRequest) Code(coder *wire.Coder) {
 	coder.String(1, &u.Action)
 	wire.Slice(coder, 2, &u.Pairs)
+}
+
+// Code implements wire.Message.
+func (u *UpgradeDrainRequest) Code(coder *wire.Coder) {
+	coder.String(1, &u.Nodes)
 }
 
 // Code implements wire.Message.

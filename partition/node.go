@@ -211,6 +211,7 @@ const (
 	NodePoweredDown  // accepts jobs, which power it up
 	NodePowerUp      // powers up as soon as the resume rate allows
 	NodePoweringUp   // has not registered since the resume program was started; accepts jobs
+	NodeUpgradeDrain // NodeDrain is set only to replace an old shepherd
 )
 
 // ActiveFeatures returns the features that the node currently offers.
@@ -287,4 +288,10 @@ func (n *Node) Size() Hardware {
 // IsOlderThan reports whether the node is known not to support a cluster version yet.
 func (n *Node) IsOlderThan(v version.Cluster) bool {
 	return n.NewestVersion != 0 && n.NewestVersion < v
+}
+
+// HasOldShepherd reports whether the node runs this program's release, but lacks its newest cluster version because
+// its jobs keep an older shepherd alive. The result depends on the build, so the state machine must not use it.
+func (n *Node) HasOldShepherd() bool {
+	return n.Version == version.Number && n.IsOlderThan(version.Newest) && !n.IsOff()
 }

@@ -59,6 +59,7 @@ func (n *Node) RequestPowerUp(force, isIdle bool, now job.Time) {
 // BeginPowerDown makes the suspend program due for an idle node. With resume, the node returns to
 // service.
 func (n *Node) BeginPowerDown(resume bool, now job.Time) {
+	n.EndUpgradeDrain() // no job would power up a drained node
 	switch {
 	case resume && n.State != NodeFuture:
 		n.Resume(true)

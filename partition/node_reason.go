@@ -16,6 +16,7 @@ const (
 	CauseRebootIssued
 	CauseRebootTimedOut
 	CauseRebootComplete
+	CauseUpgrade
 )
 
 // ControllerUser is shown as the author of the reasons that the controller sets, as in Slurm.

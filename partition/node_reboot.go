@@ -20,7 +20,7 @@ func (n *Node) RequestReboot(after Reboot, drain bool, by string, now job.Time) 
 	n.Flags = n.Flags&^NodeRebootIssued | NodeRebootRequested
 	n.Reboot = Reboot{Resume: after.Resume, Down: after.Down, Drained: n.Reboot.Drained}
 	if drain {
-		n.Reboot.Drained = n.Reboot.Drained || n.Flags&NodeDrain == 0
+		n.Reboot.Drained = n.Reboot.Drained || !n.HasLastingDrain()
 		n.Drain()
 		n.setDefaultReason(CauseOther, "Reboot ASAP", by, now)
 	}

@@ -25,14 +25,37 @@ func (n *Node) Arrive() {
 }
 
 // Drain keeps new jobs off the node.
-func (n *Node) Drain() { n.Flags |= NodeDrain }
+func (n *Node) Drain() {
+	n.EndUpgradeDrain() // this drain must outlast it
+	n.Flags |= NodeDrain
+}
+
+// DrainForUpgrade drains the node until EndUpgradeDrain. It leaves a node alone that is drained, down or off.
+func (n *Node) DrainForUpgrade(by string, now job.Time) {
+	if n.IsDisabled() || n.IsOff() {
+		return
+	}
+	n.Flags |= NodeDrain | NodeUpgradeDrain
+	n.setDefaultReason(CauseUpgrade, "Finishing upgrade", by, now)
+}
+
+// EndUpgradeDrain undoes DrainForUpgrade, and no other drain.
+func (n *Node) EndUpgradeDrain() {
+	if n.Flags&NodeUpgradeDrain != 0 {
+		n.Flags &^= NodeDrain | NodeUpgradeDrain
+		n.withdrawReason(CauseUpgrade)
+	}
+}
+
+// HasLastingDrain reports whether Drain, rather than DrainForUpgrade, is in effect.
+func (n *Node) HasLastingDrain() bool { return n.Flags&(NodeDrain|NodeUpgradeDrain) == NodeDrain }
 
 // Fail is like Drain for a node that is expected to fail soon.
 func (n *Node) Fail() { n.Flags |= NodeFail }
 
 // Undrain undoes Drain and Fail. A node that is down keeps its reason.
 func (n *Node) Undrain() {
-	n.Flags &^= NodeDrain | NodeFail
+	n.Flags &^= NodeDrain | NodeUpgradeDrain | NodeFail
 	if n.State != NodeDown {
 		n.ClearReason()
 	}
@@ -47,7 +70,7 @@ func (n Node) WithoutDrain() *Node {
 // Resume returns the node to service and withdraws any reboot. hasPowerSaving tells whether the cluster
 // can power nodes up.
 func (n *Node) Resume(hasPowerSaving bool) {
-	n.Flags &^= NodeDrain | NodeFail | NodeLost | NodeRebootRequested | NodeRebootIssued
+	n.Flags &^= NodeDrain | NodeUpgradeDrain | NodeFail | NodeLost | NodeRebootRequested | NodeRebootIssued
 	n.Reboot = Reboot{}
 	if n.State == NodeDown || n.State == NodeFuture {
 		n.State = NodeUp

@@ -243,7 +243,7 @@ func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inven
 			n.Drain()
 		}
 		n.SetReason(def.Reason, partition.ControllerUser, m.work.now)
-	case !isNew && lost != "" && previous.Parameters == def.Dynamic.Parameters && n.Flags&partition.NodeDrain == 0:
+	case !isNew && lost != "" && previous.Parameters == def.Dynamic.Parameters && !n.HasLastingDrain():
 		n.Drain()
 		n.SetReason("has fewer resources than before: "+lost, partition.ControllerUser, m.work.now)
 	}

@@ -105,6 +105,9 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.OS = c.OS
 	n.Arch = c.Arch
 	n.MetricsPort = c.MetricsPort
+	if c.NewestVersion != n.NewestVersion || c.Version != n.Version { // a new shepherd, or a rollback
+		n.EndUpgradeDrain()
+	}
 	n.Version = c.Version
 	n.OldestVersion = c.OldestVersion
 	n.NewestVersion = c.NewestVersion
@@ -349,6 +352,8 @@ type UpdateNodes struct {
 	// Addresses and HostNames hold one value for all nodes or one for each of Names.
 	Addresses []string `wire:"210"`
 	HostNames []string `wire:"211"`
+	// DrainOlderThan drains those of the nodes that still lack this cluster version, until they register with other versions.
+	DrainOlderThan version.Cluster `wire:"290"`
 }
 
 // Kind implements Command.
@@ -428,6 +433,9 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) Result {
 		}
 	default:
 		return Result{Code: Invalid, Text: fmt.Sprintf("invalid node state %s; use DOWN, DRAIN, UNDRAIN, FAIL, RESUME, IDLE, FUTURE or CANCEL_REBOOT", c.State)}
+	}
+	if n.IsOlderThan(c.DrainOlderThan) {
+		n.DrainForUpgrade(m.actor.User, m.work.now)
 	}
 	if c.Weight != nil {
 		n.Weight = *c.Weight

@@ -174,7 +174,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 // drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
 // Epilog). A node that is already drained keeps its reason.
 func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
-	if old.Flags&partition.NodeDrain != 0 {
+	if old.HasLastingDrain() {
 		return
 	}
 	n := *old

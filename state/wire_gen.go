@@ -884,6 +884,7 @@ func (u *UpdateNodes) Code(coder *wire.Coder) {
 	wire.Texts(coder, 109, &u.InstanceTypes)
 	wire.Texts(coder, 210, &u.Addresses)
 	wire.Texts(coder, 211, &u.HostNames)
+	wire.Uint(coder, 290, &u.DrainOlderThan)
 }
 
 // Code implements wire.Message.

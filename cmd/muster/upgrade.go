@@ -29,6 +29,14 @@ func upgradeCommand() *cli.Command {
 				Action:    cmdline.NoArgs(showUpgradeStatus),
 			},
 			{
+				Name:  "drain",
+				Usage: "drain the upgraded nodes that still have an old shepherd; each resumes once it is empty",
+				UsageText: "muster upgrade drain [NODELIST]\n\n" +
+					"Without NODELIST, all such nodes drain at once. As in any drain, jobs with --checkpoint-signal are\n" +
+					"asked to move, and the others finish. A node that is drained for another reason stays drained.",
+				Action: cmdline.WithArgs(0, 1, "a list of nodes, or none", drainForUpgrade),
+			},
+			{
 				Name:  "finalize",
 				Usage: "raise the cluster version, which enables the new release's features and ends the option to roll back",
 				UsageText: "muster upgrade finalize\n\n" +
@@ -52,12 +60,14 @@ type upgradeStatus struct {
 
 // daemonGroup is the daemons of one kind that have the same build.
 type daemonGroup struct {
-	Kind       string          `json:"kind"`
-	Names      []string        `json:"names"`
-	Release    string          `json:"release"`
-	Oldest     version.Cluster `json:"oldest_version"`
-	Newest     version.Cluster `json:"newest_version"`
-	Responding bool            `json:"responding"`
+	Kind        string          `json:"kind"`
+	Names       []string        `json:"names"`
+	Release     string          `json:"release"`
+	Oldest      version.Cluster `json:"oldest_version"`
+	Newest      version.Cluster `json:"newest_version"`
+	Responding  bool            `json:"responding"`
+	OldShepherd bool            `json:"old_shepherd"`
+	Draining    bool            `json:"draining"` // set only with OldShepherd
 }
 
 func newUpgradeStatus(reply *api.VersionsReply) *upgradeStatus {
@@ -77,7 +87,8 @@ func newUpgradeStatus(reply *api.VersionsReply) *upgradeStatus {
 		if _, ok := positions[d]; !ok {
 			positions[d] = len(status.Daemons)
 			status.Daemons = append(status.Daemons, daemonGroup{
-				Kind: d.Kind, Release: d.Build.Release, Oldest: d.Build.Oldest, Newest: d.Build.Newest, Responding: d.IsResponding})
+				Kind: d.Kind, Release: d.Build.Release, Oldest: d.Build.Oldest, Newest: d.Build.Newest, Responding: d.IsResponding,
+				OldShepherd: d.HasOldShepherd, Draining: d.IsDraining})
 		}
 		group := &status.Daemons[positions[d]]
 		group.Names = append(group.Names, name)
@@ -117,19 +128,31 @@ func (s *upgradeStatus) print(out io.Writer) error {
 	case s.FinalizeTo > s.ClusterVersion:
 		next = fmt.Sprintf(" A rollback is safe until muster upgrade finalize raises it to %d.", s.FinalizeTo)
 	}
-	_, err := fmt.Fprintf(out, "\nThe cluster version is %d.%s\n", s.ClusterVersion, next)
+	_, err := fmt.Fprintf(out, "\nThe cluster version is %d.%s\n%s", s.ClusterVersion, next, s.describeShepherds())
 	return err
 }
 
-// olderNodes returns the names of the nodes that are known not to support a cluster version.
-func (s *upgradeStatus) olderNodes(v version.Cluster) []string {
+// nodes returns the nodes of the matching groups as a host list.
+func (s *upgradeStatus) nodes(match func(daemonGroup) bool) string {
 	var names []string
 	for _, g := range s.Daemons {
-		if g.Kind == api.DaemonNode && g.Newest != 0 && g.Newest < v {
+		if g.Kind == api.DaemonNode && match(g) {
 			names = append(names, g.Names...)
 		}
 	}
-	return names
+	return hostlist.Compress(names)
+}
+
+// describeShepherds returns lines about the nodes with an old shepherd, or "" if there are none.
+func (s *upgradeStatus) describeShepherds() string {
+	text := ""
+	if nodes := s.nodes(func(g daemonGroup) bool { return g.OldShepherd && !g.Draining }); nodes != "" {
+		text += "The new release needs one drain to replace the old shepherd on " + nodes + ": run muster upgrade drain.\n"
+	}
+	if nodes := s.nodes(func(g daemonGroup) bool { return g.Draining }); nodes != "" {
+		text += "Draining " + nodes + ". The old shepherd is replaced when a node's last job ends.\n"
+	}
+	return text
 }
 
 func fetchUpgradeStatus(client *api.Client) (*upgradeStatus, error) {
@@ -174,9 +197,27 @@ func finalizeUpgrade(c *cli.Context) error {
 	if reply.From == reply.To {
 		text = fmt.Sprintf("the cluster already has version %d, the newest that its controllers support", reply.To)
 	}
-	if older := status.olderNodes(reply.To); older != nil {
-		text += fmt.Sprintf("\nuntil they are upgraded, these nodes get no jobs that need version %d: %s", reply.To, hostlist.Compress(older))
+	isOlder := func(g daemonGroup) bool { return g.Newest != 0 && g.Newest < reply.To && !g.OldShepherd }
+	if older := status.nodes(isOlder); older != "" {
+		text += fmt.Sprintf("\nuntil they are upgraded, these nodes get no jobs that need version %d: %s", reply.To, older)
 	}
-	_, err = fmt.Fprintln(c.App.Writer, text)
+	_, err = fmt.Fprintf(c.App.Writer, "%s\n%s", text, status.describeShepherds())
+	return err
+}
+
+func drainForUpgrade(c *cli.Context) error {
+	client, err := api.Connect()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if err := api.MethodUpgradeDrain.Invoke(client, &api.UpgradeDrainRequest{Nodes: c.Args().First()}, &api.Empty{}); err != nil {
+		return err
+	}
+	status, err := fetchUpgradeStatus(client)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprint(c.App.Writer, cmp.Or(status.describeShepherds(), "No node with the leader's release needs a drain.\n"))
 	return err
 }

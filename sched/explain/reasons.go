@@ -43,7 +43,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		case r.Unavailable > 0 && len(containerFaults) > 0:
 			add(r.Reason.Withf("it needs nodes that are down, drained or unable to start containers: %s; sinfo -R says why", r.Detail))
 		case r.Unavailable > 0 && len(oldNodes) > 0:
-			add(r.Reason.Withf("it needs nodes that are down, drained or not yet upgraded: %s", r.Detail))
+			add(r.Reason.Withf("it needs nodes that are down, drained or still on an older cluster version: %s", r.Detail))
 		case r.Unavailable > 0:
 			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail))
 		default:
@@ -101,6 +101,11 @@ func describeOldNodes(c *Cycle, demands []*demand) []job.PendingReason {
 		if len(old) > 0 {
 			reasons = append(reasons, job.ReasonReqNodeNotAvail.Withf("it needs cluster version %d, for %s, and so avoids %s; see muster upgrade status",
 				need.Version, need.Field, c.View.FormatNodes(old)))
+		}
+		upgraded := slices.DeleteFunc(old, func(i int) bool { return !c.View.Nodes[i].Host.Node.HasOldShepherd() })
+		if len(upgraded) > 0 {
+			reasons = append(reasons, job.ReasonReqNodeNotAvail.Withf("the new release is installed on %s, but needs one drain to replace the old shepherd; "+
+				"an administrator starts that with muster upgrade drain", c.View.FormatNodes(upgraded)))
 		}
 	}
 	return reasons

@@ -20,6 +20,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodVersions, listVersions),
 		service.Unary(api.MethodLocalVersions, listLocalVersions),
 		service.Unary(api.MethodFinalize, finalizeUpgrade),
+		service.Unary(api.MethodUpgradeDrain, drainForUpgrade),
 		service.Unary(api.MethodTokens, manageTokens),
 		service.Unary(api.MethodUserToken, issuer.createUserToken),
 		service.Unary(api.MethodWebLink, issuer.createWebLink),

@@ -8,6 +8,9 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/handler/service"
+	"muster/internal/hostlist"
+	"muster/internal/setof"
+	"muster/internal/version"
 	"muster/partition"
 	"muster/state"
 )
@@ -23,7 +26,10 @@ func listVersions(ctx context.Context, core service.Core, r *service.Request, _ 
 		build := api.Build{Release: n.Version, Oldest: n.OldestVersion, Newest: n.NewestVersion}
 		_, isUp := core.Live(n.Name)
 		isUp = isUp && n.Flags&partition.NodeNotResponding == 0 && !n.IsOff()
-		reply.Daemons = append(reply.Daemons, api.DaemonBuild{Kind: api.DaemonNode, Name: n.Name, Build: build, IsResponding: isUp})
+		reply.Daemons = append(reply.Daemons, api.DaemonBuild{
+			Kind: api.DaemonNode, Name: n.Name, Build: build, IsResponding: isUp,
+			HasOldShepherd: n.HasOldShepherd(), IsDraining: n.HasOldShepherd() && n.IsDisabled(),
+		})
 	}
 	return reply, nil
 }
@@ -63,6 +69,38 @@ func finalizeUpgrade(ctx context.Context, core service.Core, r *service.Request,
 		return nil, err
 	}
 	return reply, service.ResultError(result)
+}
+
+// drainForUpgrade handles upgrade.drain.
+func drainForUpgrade(ctx context.Context, core service.Core, r *service.Request, req *api.UpgradeDrainRequest) (*api.Empty, error) {
+	snap := core.Snapshot()
+	if !r.IsAdministrator(snap) {
+		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
+	}
+	names, err := hostlist.Expand(req.Nodes)
+	if err != nil {
+		return nil, api.Errorf(api.ErrInvalid, "invalid node list %.64q; want names such as n[1-4],n7", req.Nodes)
+	}
+	for _, name := range names {
+		if snap.NodeByName(name) == nil {
+			return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+		}
+	}
+	named := setof.List(names)
+	cmd := &state.UpdateNodes{DrainOlderThan: version.Newest}
+	for n := range snap.Nodes() {
+		if n.HasOldShepherd() && (req.Nodes == "" || named[n.Name]) {
+			cmd.Names = append(cmd.Names, n.Name)
+		}
+	}
+	if cmd.Names == nil {
+		return &api.Empty{}, nil
+	}
+	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, "muster upgrade drain"))
+	if err != nil {
+		return nil, err
+	}
+	return &api.Empty{}, service.ResultError(result)
 }
 
 func describeBlockers(controllers []api.DaemonBuild) string {

@@ -319,7 +319,8 @@ func TestRollingUpgrade(t *testing.T) {
 	b.expectRefusal(b.newer, "muster upgrade finalize", "controller c2 does not respond")
 	b.newer.Start("ctld/c2")
 	b.awaitStatus(before, after, append(controlPlane, "node n4")...)
-	b.expectTexts("muster upgrade finalize", b.newer.MustRun(b.dir, "muster", "upgrade", "finalize"), fmt.Sprintf("from %d to %d", before, after), "n[1-3]")
+	b.expectTexts("muster upgrade finalize", b.newer.MustRun(b.dir, "muster", "upgrade", "finalize"), fmt.Sprintf("from %d to %d", before, after),
+		fmt.Sprintf("need version %d: n3\n", after), "old shepherd on n[1-2]: run muster upgrade drain")
 	b.awaitStatus(after, after, append(controlPlane, "node n4")...)
 
 	b.c = b.newer
@@ -360,6 +361,13 @@ func (b *upgradeBed) checkPlacement() {
 		}
 	}
 	b.expectTexts("muster why", b.newer.MustRun(b.dir, "muster", "why", waiting["n3"]), needsTexts[0], "avoids n[1-3]")
+	b.expectTexts("muster why", b.newer.MustRun(b.dir, "muster", "why", waiting["n2"]), "installed on n[1-2]", "muster upgrade drain")
+	b.expectTexts("muster upgrade status", b.newer.MustRun(b.dir, "muster", "upgrade", "status"), "old shepherd on n[1-2]:")
+	b.expectTexts("muster upgrade drain", b.newer.MustRun(b.dir, "muster", "upgrade", "drain", "n[2-4]"), "old shepherd on n1:", "Draining n2.")
+	b.expectTexts("muster upgrade drain", b.newer.MustRun(b.dir, "muster", "upgrade", "drain"), "Draining n[1-2].")
+	b.newer.MustRun(b.dir, "muster", "conf", "apply", filepath.Join(b.c.Dir, "cluster.toml")) // must not affect the drains
+	b.expectTexts("sinfo -R", b.newer.MustRun(b.dir, "sinfo", "-h", "-R", "-o", "%N %T %E"), "n[1-2] draining Finishing upgrade")
+	b.submit("step", "-w", "n2") // without the drain, it would keep the old shepherd alive
 	b.openGate("n2")
 	b.awaitState(waiting["n2"], "COMPLETED") // once the idle shepherd has been replaced
 }
