@@ -34,3 +34,25 @@ func TestRaiseVersion_NeverLowersIt(t *testing.T) {
 		t.Errorf("the version is %d, want %d", got, version.Newest)
 	}
 }
+
+func TestUpgradeDrain_EndsWithTheOldShepherdAndKeepsOtherDrains(t *testing.T) {
+	h := newHarness(t)
+	names := []string{"n1", "n2", "n3"}
+	register := func(v version.Cluster) {
+		for _, name := range names {
+			h.must(&NodeRegister{Name: name, BootID: "boot1", Journal: "j" + name, NewestVersion: v})
+		}
+	}
+	register(1)
+	h.must(&UpdateNodes{Names: []string{"n2"}, State: "DRAIN", Reason: new("before")})
+	h.must(&UpdateNodes{Names: names, DrainOlderThan: 2})
+	h.must(&UpdateNodes{Names: []string{"n3"}, State: "DRAIN", Reason: new("after")})
+	for _, v := range []version.Cluster{1, 2} {
+		register(v)
+		for _, name := range names {
+			if got, want := h.node(name).IsDisabled(), name != "n1" || v == 1; got != want {
+				t.Errorf("at version %d, %s is drained: %t, want %t", v, name, got, want)
+			}
+		}
+	}
+}
