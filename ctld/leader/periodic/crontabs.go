@@ -10,11 +10,11 @@ import (
 
 // cronRequeuer requeues each scrontab(1) job after a run, to begin at its next scheduled time.
 type cronRequeuer struct {
-	snap *state.Snapshot // snapshot of the previous check
+	snap *state.Snapshot // snapshot of the last check that found nothing
 	log  *slog.Logger
 }
 
-// commands returns the requeue commands for the cron jobs that have ended since the previous call.
+// commands returns the requeue commands for the cron jobs that have ended.
 func (c *cronRequeuer) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	var list []state.Command
 	for id := range snap.DiffJobs(c.snap) {
@@ -29,6 +29,8 @@ func (c *cronRequeuer) commands(snap *state.Snapshot, now job.Time) []state.Comm
 		}
 		list = append(list, &state.Requeue{Targets: []state.Target{{Job: id}}, Begin: next, OnlyCron: true})
 	}
-	c.snap = snap
+	if len(list) == 0 { // otherwise the next call looks again, because a lost requeue would end the entry
+		c.snap = snap
+	}
 	return list
 }

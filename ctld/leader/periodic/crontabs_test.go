@@ -55,6 +55,9 @@ func TestCronRequeuer(t *testing.T) {
 	if want := time.Date(2026, 12, 1, 11, 0, 0, 0, time.UTC); requeue.Targets[0].Job != ids[0] || !requeue.Begin.Std().Equal(want) {
 		t.Errorf("%+v begins at %s, want %s", requeue, requeue.Begin.Std().UTC(), want)
 	}
+	if list := c.commands(m.Snapshot(), now); len(list) != 1 {
+		t.Errorf("after a failed commit: got %v, want the requeue again", list)
+	}
 	apply(requeue)
 	if list := c.commands(m.Snapshot(), now); len(list) != 0 {
 		t.Errorf("after the requeue: got %v, want no commands", list)
