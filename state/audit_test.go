@@ -233,3 +233,35 @@ func TestAudit_Tokens(t *testing.T) {
 		"user@login revoke: certificate n1 Role=>compute RevokedThrough=>2023-11-14T22:13:20Z",
 	)
 }
+
+func (h *harness) lastAudit() (last *accounting.Audit) {
+	for _, r := range h.m.Snapshot().Outbox(0) {
+		if r.Audit != nil {
+			last = r.Audit
+		}
+	}
+	return last
+}
+
+func TestAudit_BoundsRegistryChanges(t *testing.T) {
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
+	h.auditText = "sacctmgr"
+	records := func(text string) []accounting.Change {
+		return []accounting.Change{
+			{QOS: &accounting.QOS{Name: "large", Description: text}},
+			{Assoc: &accounting.Association{Account: "acct", User: "user", Partition: "main", Comment: text}},
+		}
+	}
+	for i, change := range records(strings.Repeat("x", 20_000)) {
+		h.must(h.registryUpdate(change))
+		change.Delete = true
+		h.must(h.registryUpdate(change))
+		wantEqual(t, "deleted record", h.lastAudit().Parts[0].Deleted, &records("")[i])
+	}
+	var many []accounting.Change
+	for i := range accounting.MaxAuditParts + 2 {
+		many = append(many, accounting.Change{QOS: &accounting.QOS{Name: fmt.Sprint("q", i)}})
+	}
+	h.must(h.registryUpdate(many...))
+	wantEqual(t, "omitted parts", h.lastAudit().Omitted, 2)
+}

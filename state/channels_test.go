@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/internal/paged"
 	"muster/job"
@@ -77,4 +78,52 @@ func heldChannels(t tester, s *Snapshot) map[string]map[uint32]job.ID {
 		}
 	}
 	return held
+}
+
+// newDomainHarness returns a harness whose nodes n1 to n4 are in the given NVLink domains, with 4 channels.
+func newDomainHarness(t *testing.T, domains ...partition.Domain) *harness {
+	h := newHarness(t)
+	h.reconfigure(func(c *settings.Cluster) { c.Policy.GRES.IMEXChannels = 4 })
+	for i, domain := range domains {
+		name := fmt.Sprint("n", i+1)
+		h.must(&NodeRegister{Name: name, BootID: "boot1", Journal: "j" + name, Domain: domain, IMEXChannels: 4})
+	}
+	return h
+}
+
+// withGPU adds GPU 0 of each node to a start.
+func withGPU(c *Start) *Start {
+	for i := range c.Alloc.Nodes {
+		c.Alloc.Nodes[i].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: bitset.Of(0)}}
+	}
+	return c
+}
+
+func TestChannels_OnePerSegment(t *testing.T) {
+	for size, want := range map[uint32]int{1: 4, 2: 2, 4: 1} {
+		h := newDomainHarness(t, "a.1", "a.1", "a.1", "a.1")
+		id := h.submit(func(n *NewJob) { n.Request.Placement = job.Placement{Segment: size, Network: job.ChannelPerSegment} })
+		start := withGPU(h.startCmd(id, job.NoTask, 0, "n1", "n2", "n3", "n4"))
+		for i := range start.Alloc.Nodes {
+			start.Alloc.Nodes[i].Segment = uint32(i) / max(size, 2)
+		}
+		h.must(start)
+		wantEqual(t, "channels", h.m.Snapshot().channels.Len(), want)
+	}
+}
+
+func TestChannels_OnePerComponent(t *testing.T) {
+	h := newDomainHarness(t, "a.1", "a.1")
+	ids := h.submitHet(2)
+	h.must(&StartHet{Components: []Start{*withGPU(h.startCmd(ids[0], job.NoTask, 0, "n1")), *withGPU(h.startCmd(ids[1], job.NoTask, 0, "n2"))}})
+	wantEqual(t, "channels", h.m.Snapshot().channels.Len(), 2)
+}
+
+func TestChannels_SingleNodeJobsWithoutADomainGetHalf(t *testing.T) {
+	h := newDomainHarness(t, "", "", "")
+	for i, node := range []string{"n1", "n2", "n3"} {
+		id := h.submit(nil)
+		h.startOnGPU(id, node)
+		wantEqual(t, node+" has a channel", h.job(id).Alloc.Nodes[0].Channel != 0, i < 2)
+	}
 }

@@ -350,3 +350,20 @@ func TestDynamicNode_RejoinsAfterCrashUnderJob(t *testing.T) {
 	h.must(registration)
 	h.wantState(id, job.Pending, job.ReasonNone)
 }
+
+func TestDynamicNode_StartsInItsDeclaredState(t *testing.T) {
+	for _, isDown := range []bool{false, true} {
+		h := newDynamicHarness(t, 10)
+		h.must(h.joinCmd("d1", 1))
+		c := h.registerCmd("d1", 4)
+		c.Definition.Reason = "burn-in"
+		if isDown {
+			c.Definition.State = partition.NodeDown
+		} else {
+			c.Definition.Flags = partition.NodeDrain
+		}
+		h.must(c)
+		n := h.node("d1")
+		wantEqual(t, "down, drained, reason", []any{n.State == partition.NodeDown, n.Flags&partition.NodeDrain != 0, n.Reason}, []any{isDown, !isDown, "burn-in"})
+	}
+}

@@ -93,3 +93,29 @@ func TestDeletedAssociationLeavesItsUsage(t *testing.T) {
 		t.Errorf("after a later import the parent has %d, want 600", got)
 	}
 }
+
+func TestImportJobs_AcceptsOnlyPastNodeEvents(t *testing.T) {
+	h := newHarness(t)
+	for _, e := range []accounting.Event{
+		{From: 1, To: 2},
+		{Kind: accounting.Reserved, From: 1, To: 2},
+		{Kind: accounting.NodeDown, To: 2},
+		{Kind: accounting.NodeDown, From: 2, To: 2},
+		{Kind: accounting.NodeDown, From: 1, To: h.now + eightHours},
+	} {
+		h.mustFail(Invalid, &ImportJobs{Events: []accounting.Event{e}})
+	}
+	down := accounting.Event{Kind: accounting.NodeDown, Name: "old", From: 1000, To: 5000}
+	h.must(&ImportJobs{Events: []accounting.Event{down}, ExportedAt: 6000})
+	h.must(&ImportJobs{})
+	wantEqual(t, "events", len(h.events("old")), 1)
+	wantEqual(t, "export time", h.m.Snapshot().counters.ExportedAt, 6000)
+}
+
+func TestImportJobs_ChargesTheAccountOfAFormerUser(t *testing.T) {
+	h := newUsageHarness(t, 0, accounting.QOS{})
+	j := h.foreignJob(50, 100, 10)
+	j.Owner.User = "former"
+	h.must(&ImportJobs{Jobs: []job.Job{j}, Charge: true})
+	wantEqual(t, "usage", h.m.Snapshot().Usage("acct", "", "", "").Raw.Seconds(), 300)
+}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
@@ -214,4 +215,26 @@ func TestUpdateNodes_UndrainClearsReason(t *testing.T) {
 			t.Errorf("also %q: reason %q, want %q", also, got, want)
 		}
 	}
+}
+
+func TestUpdateNodes_GivesEachNodeItsValue(t *testing.T) {
+	h := newHarness(t)
+	names := []string{"n1", "n2"}
+	h.mustFail(FeatureUnavailable, &UpdateNodes{Names: names, SetFeatures: true, Features: []string{"a"}, SetActive: true, Active: []string{"b"}})
+	h.must(&UpdateNodes{Names: names, State: "FUTURE", InstanceIDs: []string{"i-n1", "i-n2"}})
+	for _, name := range names {
+		wantEqual(t, "instance", h.node(name).InstanceID, "i-"+name)
+		wantEqual(t, "state", h.node(name).State, partition.NodeFuture)
+	}
+}
+
+func TestUpdateNodes_KeepsGRESThatJobsHold(t *testing.T) {
+	h := newHarness(t)
+	start := h.limitedStart(0)
+	h.must(start)
+	c := &UpdateNodes{Names: []string{"n1"}, SetGRES: true, GRES: gres.Spec{{Name: "gpu", Type: "a100", Count: 2}, {Name: "scratch", Count: 1}}}
+	h.mustFail(Invalid, c)
+	h.exit(start.Job, 0)
+	h.must(c)
+	wantEqual(t, "scratch", h.node("n1").GRES.Totals().Count("scratch"), 1)
 }

@@ -51,3 +51,12 @@ func TestTerminate_KeepsPendingReason(t *testing.T) {
 	h.wantState(later, job.Cancelled, job.ReasonBeginTime)
 	h.wantState(free, job.Cancelled, job.ReasonNone)
 }
+
+func TestSetPartition_MovesTheDefault(t *testing.T) {
+	h := newHarness(t)
+	h.must(&SetPartition{Create: true, Value: partition.Partition{Name: "new", NodeList: "ALL", Default: true}})
+	for _, name := range []string{"main", "fenced", "new"} {
+		wantEqual(t, name, h.m.Snapshot().Partition(name).Default, name == "new")
+	}
+	h.checkRoundTrip()
+}

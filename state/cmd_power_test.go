@@ -267,3 +267,27 @@ func TestSetSuspendExclusions_NeedsTheCurrentOnes(t *testing.T) {
 		t.Errorf("%q is excluded, want n1", got)
 	}
 }
+
+func TestPower_OnlyTheLatestProgramExitCounts(t *testing.T) {
+	h := newPowerHarness(t, nil)
+	h.must(&ChangePower{Resume: h.ids("c1")})
+	n := h.node("c1")
+	for _, seq := range []uint32{n.Power.Seq - 1, n.Power.Seq} {
+		h.must(&ChangePower{Exited: []PowerRun{{Node: n.ID, Seq: seq}}})
+		wantEqual(t, "program is done", h.node("c1").Power.Pending == partition.PowerNone, seq == n.Power.Seq)
+	}
+}
+
+func TestPower_ResumeCompletesPowerDownAndForgetsFaults(t *testing.T) {
+	h := newPowerHarness(t, nil)
+	h.must(&ChangePower{Resume: h.ids("c1")})
+	h.must(&NodeRegister{Name: "c1", BootID: "boot", BootTime: h.now, Started: h.now})
+	h.sendActive("c1", downPort)
+	h.must(&UpdateNodes{Names: []string{"c1"}, State: "POWER_DOWN_FORCE"})
+	h.must(&ChangePower{Suspend: h.ids("c1")})
+	const power = partition.NodePoweringDown | partition.NodePoweredDown
+	wantEqual(t, "flags", h.node("c1").Flags&power, partition.NodePoweringDown)
+	h.must(&UpdateNodes{Names: []string{"c1"}, State: "RESUME"})
+	wantEqual(t, "flags", h.node("c1").Flags&power, partition.NodePoweredDown)
+	h.wantConditions("c1")
+}

@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 )
 
@@ -37,4 +38,14 @@ func TestProgramExit_GatesStartAndEnd(t *testing.T) {
 	want("CG")
 	h.must(&ProgramExit{Job: id, Attempt: 1, Epilog: true})
 	want("CD")
+}
+
+func TestProgramExit_FailedPrologRequeuesAllComponents(t *testing.T) {
+	h := newHarness(t)
+	h.reconfigure(func(c *settings.Cluster) { c.Programs.PrologSlurmctld = []string{"/prolog"} })
+	ids := h.submitHet(2)
+	h.startHetOnTwoNodes(ids)
+	h.must(&ProgramExit{Job: ids[1], Failure: "no disk"})
+	wantEqual(t, "state of the leader", h.job(ids[0]).State, job.Pending)
+	h.wantState(ids[1], job.Pending, job.ReasonBeginTime)
 }

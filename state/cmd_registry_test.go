@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/taskset"
 	"muster/job"
 )
@@ -243,5 +244,167 @@ func TestUpdateRegistry_RenameKeepsUsage(t *testing.T) {
 	}
 	if left := h.m.Snapshot().Usage("acct", "user", "", ""); !left.IsZero() {
 		t.Errorf("old user name still has usage %+v", left)
+	}
+}
+
+// limitedStart returns a command that starts a new job of QOS q on two nodes for 10 minutes.
+func (h *harness) limitedStart(core int) *Start {
+	c := h.startCmd(h.submit(withQOS), job.NoTask, core, "n1", "n2")
+	c.Alloc.Billing = 6
+	c.Alloc.Licenses = []job.License{{Name: "lic", Count: 1}}
+	for i := range c.Alloc.Nodes {
+		c.Alloc.Nodes[i].GRES = []job.GRESShare{{Name: "scratch", Count: 2}}
+	}
+	return c
+}
+
+// mustRefuse fails the test unless c is refused for the given reason.
+func (h *harness) mustRefuse(reason job.Reason, c Command) {
+	h.t.Helper()
+	if res := h.do(c); res.Code == OK || !strings.Contains(res.Text, reason.String()+":") {
+		h.t.Errorf("%T: code %d %q, want %s", c, res.Code, res.Text, reason)
+	}
+}
+
+func tresOf(name string, count uint64) accounting.TRESList {
+	return accounting.TRESList{{Name: name, Count: count}}
+}
+
+func TestStart_EnforcesJobLimitsOfEachTRES(t *testing.T) {
+	for _, tt := range []struct {
+		name                 string
+		count                uint64
+		size, minutes, least job.Reason
+	}{
+		{"cpu", 2, job.ReasonAssocMaxCpuPerJobLimit, job.ReasonAssocMaxCpuMinutesPerJobLimit, job.ReasonQOSMinCpuNotSatisfied},
+		{"mem", 200, job.ReasonAssocMaxMemPerJob, job.ReasonAssocMaxMemMinutesPerJob, job.ReasonQOSMinMemory},
+		{"node", 2, job.ReasonAssocMaxNodePerJobLimit, job.ReasonAssocMaxNodeMinutesPerJob, job.ReasonQOSMinNode},
+		{"billing", 6, job.ReasonAssocMaxBillingPerJob, job.ReasonAssocMaxBillingMinutesPerJob, job.ReasonQOSMinBilling},
+		{"license/lic", 1, job.ReasonAssocMaxLicensePerJob, job.ReasonAssocMaxLicenseMinutesPerJob, job.ReasonQOSMinLicense},
+		{"gres/scratch", 4, job.ReasonAssocMaxGRESPerJob, job.ReasonAssocMaxGRESMinutesPerJob, job.ReasonQOSMinGRES},
+	} {
+		h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{MaxTRES: tresOf(tt.name, tt.count-1)})
+		h.mustRefuse(tt.size, h.limitedStart(0))
+		h = newAccountingHarness(t, accounting.QOS{}, accounting.Limits{MaxTRESMins: tresOf(tt.name, 10*tt.count-1)})
+		h.mustRefuse(tt.minutes, h.limitedStart(0))
+		h = newAccountingHarness(t, accounting.QOS{MinTRES: tresOf(tt.name, tt.count+1)}, accounting.Limits{})
+		h.mustRefuse(tt.least, h.limitedStart(0))
+		exact := tresOf(tt.name, tt.count)
+		h = newAccountingHarness(t, accounting.QOS{MinTRES: exact}, accounting.Limits{MaxTRES: exact, MaxTRESMins: tresOf(tt.name, 10*tt.count)})
+		h.must(h.limitedStart(0))
+	}
+}
+
+func TestStart_EnforcesLimitsOnASecondJob(t *testing.T) {
+	type (
+		qos    = accounting.QOS
+		limits = accounting.Limits
+		member = accounting.MemberLimits
+	)
+	one := accounting.AtMost(1)
+	for _, tt := range []struct {
+		qos     qos
+		account limits
+		want    job.Reason
+	}{
+		{qos{}, limits{GrpJobs: one}, job.ReasonAssocGrpJobsLimit},
+		{qos{}, limits{MaxJobs: one}, job.ReasonAssocMaxJobsLimit},
+		{qos{}, limits{GrpWall: accounting.AtMost(10)}, job.ReasonAssocGrpWallLimit},
+		{qos{}, limits{GrpTRESMins: tresOf("billing", 110)}, job.ReasonAssocGrpBillingMinutes},
+		{qos{}, limits{GrpTRESMins: tresOf("billing", 121).With("gres/gpu", 0)}, job.ReasonNone},
+		{qos{}, limits{GrpTRESRunMins: tresOf("cpu", 30)}, job.ReasonAssocGrpCPURunMinutesLimit},
+		{qos{}, limits{MaxTRESPerNode: tresOf("mem", 100)}, job.ReasonAssocMaxMemPerNode},
+		{qos{PerAccount: member{Jobs: one}}, limits{}, job.ReasonMaxJobsPerAccount},
+		{qos{PerUser: member{TRES: tresOf("cpu", 3)}}, limits{}, job.ReasonQOSMaxCpuPerUserLimit},
+		{qos{Limits: limits{GrpWall: accounting.AtMost(10)}}, limits{}, job.ReasonQOSGrpWallLimit},
+		{qos{Limits: limits{GrpTRES: tresOf("cpu", 4)}}, limits{GrpTRES: tresOf("cpu", 1)}, job.ReasonNone},
+		{qos{LimitFactor: accounting.AtMost(2500)}, limits{GrpTRES: tresOf("cpu", 1), MaxTRES: tresOf("cpu", 1)}, job.ReasonAssocGrpCpuLimit},
+		{qos{UsageFactor: accounting.AtMost(0)}, limits{GrpTRESMins: tresOf("cpu", 20), GrpTRESRunMins: tresOf("cpu", 20)}, job.ReasonNone},
+		{qos{UsageFactor: accounting.AtMost(500), Flags: accounting.UsageFactorSafe}, limits{GrpTRESMins: tresOf("cpu", 10)}, job.ReasonAssocGrpCPUMinutesLimit},
+	} {
+		h := newAccountingHarness(t, tt.qos, limits{})
+		h.reconfigure(func(c *settings.Cluster) { c.Policy.Enforce = []string{"safe", "qos"} })
+		h.must(h.registryUpdate(accounting.Change{Assoc: &accounting.Association{Account: "acct", Parent: "root", Limits: tt.account}}))
+		h.must(h.limitedStart(0))
+		h.wait(120_000)
+		h.must(&DecayUsage{})
+		second := h.limitedStart(1)
+		second.Alloc.Nodes[0].MemoryMB += 2
+		second.Alloc.MemoryMB += 2
+		if tt.want == job.ReasonNone {
+			h.must(second)
+		} else {
+			h.mustRefuse(tt.want, second)
+		}
+	}
+}
+
+func TestSubmit_CountsComponentsAgainstQOSLimits(t *testing.T) {
+	two := accounting.MemberLimits{Submit: accounting.AtMost(2)}
+	for reason, q := range map[job.Reason]accounting.QOS{
+		job.ReasonMaxSubmitJobsPerAccount:     {PerAccount: two},
+		job.ReasonQOSMaxSubmitJobPerUserLimit: {PerUser: two},
+	} {
+		h := newAccountingHarness(t, q, accounting.Limits{})
+		n := newJob()
+		withQOS(&n)
+		h.mustRefuse(reason, &Submit{Jobs: []NewJob{n, n, n}})
+		h.must(&Submit{Jobs: []NewJob{n, n}})
+	}
+}
+
+func TestStart_UsesTheAssociationOfThePartition(t *testing.T) {
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
+	assoc := &accounting.Association{Account: "acct", User: "user", Partition: "main", Limits: accounting.Limits{GrpJobs: accounting.AtMost(1)}}
+	h.must(h.registryUpdate(accounting.Change{Assoc: assoc}))
+	h.mustRefuse(job.ReasonInvalidQOS, h.limitedStart(0))
+	assoc.QOS = []string{"q"}
+	h.must(h.registryUpdate(accounting.Change{Assoc: assoc}))
+	h.must(h.limitedStart(0))
+	h.mustRefuse(job.ReasonAssocGrpJobsLimit, h.limitedStart(1))
+}
+
+func TestUpdateRegistry_RejectsInconsistentAssociations(t *testing.T) {
+	h := newAccountingHarness(t, accounting.QOS{}, accounting.Limits{})
+	h.must(h.registryUpdate(accounting.Change{Assoc: &accounting.Association{Account: "acct", Parent: "root", GuaranteedTRES: tresOf("cpu", 2)}}))
+	for _, assoc := range []*accounting.Association{
+		nil,
+		{Account: "acct", User: "unknown"},
+		{Account: "root", Parent: "acct"},
+		{Account: "acct", Parent: "unknown"},
+		{Account: "acct", User: "user", GuaranteedTRES: tresOf("cpu", 1)},
+		{Account: "root", GuaranteedTRES: tresOf("cpu", 1)},
+		{Account: "acct", Parent: "root", GuaranteedTRES: tresOf("gres/gpu", 1).With("gres/gpu:a100", 2)},
+	} {
+		h.mustFail(Invalid, h.registryUpdate(accounting.Change{Assoc: assoc}))
+	}
+}
+
+func TestRemoteLicenses_LimitStartsAndUpdates(t *testing.T) {
+	for usable, resource := range map[uint32]accounting.Resource{
+		10: {Count: 50, Allowed: accounting.AtMost(20)},
+		17: {Count: 50, Allowed: accounting.AtMost(20), Absolute: true, Deficit: 3},
+		3:  {Count: 50}, // not given to this cluster, so the configured total applies
+	} {
+		h := newHarness(t)
+		h.reconfigure(func(c *settings.Cluster) { c.Licenses[0].Name = "cad@db" })
+		resource.Name = "cad"
+		resource.Server = "db"
+		h.doAudited("add", h.registryUpdate(accounting.Change{Resource: &resource}))
+		wantEqual(t, "audited object", h.lastAudit().Parts[0].Objects, "cad@db")
+		licenses := func(n uint32) []job.License { return []job.License{{Name: "cad@db", Count: n}} }
+		start := h.startCmd(h.submit(nil), job.NoTask, 0, "n1")
+		start.Alloc.Licenses = licenses(usable + 1)
+		h.mustFail(NoLongerFits, start)
+		start.Alloc.Licenses = licenses(2)
+		h.must(start)
+		update := func(n uint32, byOperator bool) *Update {
+			return &Update{Target: Target{Job: start.Job}, SetLicenses: true, Licenses: licenses(n), ByOperator: byOperator}
+		}
+		h.mustSkip(Denied, update(usable, false))
+		h.mustSkip(Invalid, update(0, true))
+		h.mustSkip(NoLongerFits, update(usable+1, true))
+		h.must(update(usable, true))
+		wantEqual(t, "licenses", h.job(start.Job).Alloc.Licenses, licenses(usable))
 	}
 }

@@ -96,3 +96,12 @@ func TestRepair_RebootTimesOut(t *testing.T) {
 		t.Errorf("the node is in state %d after it came back", n.State)
 	}
 }
+
+func TestRepair_IsExhaustedIfTheFaultOutlastsTheLastStep(t *testing.T) {
+	h, advance := newRepairHarness(t, health.StepProgram)
+	h.must(advance)
+	h.must(&AdvanceRepair{Node: advance.Node, Ended: h.now})
+	h.wait(60_000)
+	h.must(advance)
+	wantEqual(t, "exhausted since", exhaustedSince(h.node("n1")), h.now)
+}

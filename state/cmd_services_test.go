@@ -107,3 +107,40 @@ func TestService_GrantsEndWithTheirOrigin(t *testing.T) {
 	}
 	h.mustFail(Invalid, addReplicaCmd(v))
 }
+
+func TestService_KeysAreUniqueAndBounded(t *testing.T) {
+	h := newHarness(t)
+	h.must(newServiceCmd("web", 1))
+	add := func(i int) *ChangeService {
+		return &ChangeService{UID: 1000, Name: "web", AddKey: &ServiceKey{Name: fmt.Sprint("k", i), Hash: SecretHash{1, byte(i)}, Expires: h.now + eightHours}}
+	}
+	for i := range maxServiceKeys {
+		h.must(add(i))
+	}
+	h.mustFail(Invalid, add(maxServiceKeys))
+	h.must(&ChangeService{UID: 1000, Name: "web", RevokeKey: "k1"})
+	h.mustFail(Invalid, add(2))
+	h.must(add(1))
+}
+
+func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
+	h := newHarness(t)
+	for _, scale := range []Scale{{3, 2, 1}, {1, MaxReplicas + 1, 1}, {0, 2, 1}} {
+		c := newServiceCmd("web", 1)
+		c.Scale = &scale
+		h.mustFail(Invalid, c)
+	}
+	c := newServiceCmd("web", 1)
+	c.Template.Owner.UID++
+	h.mustFail(Invalid, c)
+}
+
+func TestAddReplica_KeepsARefusalUntilOneIsAdded(t *testing.T) {
+	h := newHarness(t)
+	h.must(newServiceCmd("web", 1))
+	add := addReplicaCmd(slices.Collect(h.m.Snapshot().Services())[0])
+	for _, c := range []*AddReplica{{Service: add.Service, Version: add.Version, Revision: add.Revision, Refusal: "over the limit"}, add} {
+		h.must(c)
+		wantEqual(t, "refusal", h.m.Snapshot().Service(c.Service).Current.Status.Refusal, c.Refusal)
+	}
+}

@@ -301,3 +301,43 @@ func TestStepCreate_Queue(t *testing.T) {
 		t.Errorf("steps: %+v", steps)
 	}
 }
+
+func TestStep_OutOfMemoryOutranksExitCodes(t *testing.T) {
+	h := newHarness(t)
+	id := h.startForIncidents(func(q *job.Request) { q.Interactive = true }, "n1")
+	for _, signal := range []uint8{0, job.OOMSignal, 0} {
+		step := h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)}).Step
+		h.must(&StepEnd{Job: id, Step: step, ExitCode: 5, Signal: signal, At: h.now})
+	}
+	h.must(&CompleteAllocation{Job: id, Signal: job.OOMSignal})
+	h.must(&AttemptReport{Job: id, Node: "n1", Released: true})
+	h.wantState(id, job.OutOfMemory, job.ReasonOutOfMemory)
+	wantEqual(t, "derived exit code", h.job(id).Attempt.Result.DerivedExitCode, 0)
+	wantEqual(t, "derived signal", h.job(id).Attempt.Result.DerivedSignal, job.OOMSignal)
+}
+
+func TestStep_WaitsForGPUsAndMemory(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.startOnGPU(id, "n1")
+	create := func(memoryMB uint64, gpus ...int) *StepCreate {
+		step := stepOn(h, "n1", 0, gpus...)
+		step.Parts[0].MemoryMB = memoryMB
+		return &StepCreate{Job: id, Step: step}
+	}
+	h.must(create(60, 0))
+	h.mustFail(StepMustWait, create(40, 0))
+	h.mustFail(StepMustWait, create(41))
+	h.must(create(40))
+}
+
+func TestStep_InteractiveStepRunsOnce(t *testing.T) {
+	h := newHarness(t)
+	id := h.startForIncidents(func(q *job.Request) { q.Interactive = true }, "n1")
+	create := &StepCreate{Job: id, Step: stepOn(h, "n1", 0), KeepID: true}
+	create.Step.ID = job.InteractiveStep
+	h.must(create)
+	h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+	h.must(&StepEnd{Job: id, Step: job.InteractiveStep, At: h.now})
+	h.mustFail(Invalid, create)
+}

@@ -44,3 +44,32 @@ func TestSuspend_PreemptionAndExplicit(t *testing.T) {
 	h.must(endPreemption)
 	h.wantState(id, job.Running, job.ReasonNone)
 }
+
+func TestSuspend_OwnerLeavesAPreemptedJobToTheScheduler(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	targets := []Target{{Job: id}}
+	endPreemption := &Suspend{Targets: targets, Preempt: true, Resume: true}
+	h.must(&Suspend{Targets: targets, ByUser: true})
+	h.must(&Suspend{Targets: targets, Preempt: true})
+	h.mustSkip(WrongState, endPreemption)
+	h.must(&Suspend{Targets: targets, ByUser: true, Resume: true})
+	wantEqual(t, "state", h.job(id).State, job.Suspended)
+	h.must(endPreemption)
+	h.wantState(id, job.Running, job.ReasonNone)
+	h.applyRecoveryEvent(id, "preempt")
+	h.mustSkip(AlreadyDone, &Suspend{Targets: targets, Preempt: true})
+}
+
+func TestSuspend_ZeroLimitExpiresOnResume(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&Suspend{Targets: []Target{{Job: id}}})
+	h.must(&Update{Target: Target{Job: id}, Limit: new(job.Minutes(0))})
+	h.must(&Suspend{Targets: []Target{{Job: id}}, Resume: true})
+	wantEqual(t, "end of the limit", h.job(id).Times.LimitEnd, h.now)
+	h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Timeout})
+	wantEqual(t, "cause", h.job(id).Attempt.Cancel.Cause, job.CauseTimeLimit)
+}

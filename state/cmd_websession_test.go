@@ -44,13 +44,13 @@ func TestWebSessionChange(t *testing.T) {
 }
 
 func TestWebSessionChange_EvictsOwnOldest(t *testing.T) {
-	trust := new(Trust)
+	h := newHarness(t)
 	for i := range maxWebSessionsPerUser + 2 {
-		change := WebSessionChange{Start: &WebSession{Cookie: SecretHash{1, byte(i)}, Owner: job.Owner{UID: uint32(min(i, 1))}, Expires: 1}}
-		change.applyTo(trust, 0)
+		change := WebSessionChange{Start: &WebSession{Cookie: SecretHash{1, byte(i)}, Owner: job.Owner{UID: uint32(min(i, 1))}, Expires: h.now + eightHours}}
+		h.must(&ChangeTrust{Session: &change})
 	}
 	for i, want := range []bool{true, false, true} {
-		if got := trust.SessionByCookie(SecretHash{1, byte(i)}, 0) != nil; got != want {
+		if got := h.m.Snapshot().Trust().SessionByCookie(SecretHash{1, byte(i)}, 0) != nil; got != want {
 			t.Errorf("session %d exists: got %t, want %t", i, got, want)
 		}
 	}
@@ -86,4 +86,33 @@ func TestConfigure_EndsSessionsOfChangedProvider(t *testing.T) {
 			t.Errorf("claim %s: got %d sessions, want %d", claim, got, 2-i)
 		}
 	}
+}
+
+func TestWebSession_FromLinkToSignOut(t *testing.T) {
+	h := newHarness(t)
+	owner := job.Owner{UID: 7, User: "user", Origin: job.Origin{{Role: "login", Name: "l1", Issued: 1}}}
+	start := func(redeem, cookie, ticket byte) *ChangeTrust {
+		s := &WebSession{Cookie: SecretHash{cookie}, Ticket: SecretHash{ticket}, Expires: h.now + 60_000}
+		if redeem == 0 {
+			s.Owner = owner
+		}
+		return &ChangeTrust{Session: &WebSessionChange{Redeem: SecretHash{redeem}, Start: s}}
+	}
+	h.auditText = "sign in"
+	h.must(start(0, 0, 1))
+	expires := h.now + 60_000
+	h.must(start(1, 10, 2))
+	h.mustFail(Invalid, start(1, 11, 3))
+	h.must(start(2, 11, 3))
+	h.mustFail(Invalid, start(2, 12, 4))
+	wantEqual(t, "sessions", h.m.Snapshot().Trust().Sessions, []WebSession{
+		{Cookie: SecretHash{10}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
+		{Cookie: SecretHash{11}, Ticket: SecretHash{3}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
+	})
+	h.must(start(0, 20, 5))
+	h.must(&ChangeTrust{Session: &WebSessionChange{End: SecretHash{10}}})
+	wantEqual(t, "sessions after signing out", len(h.m.Snapshot().Trust().Sessions), 1)
+	h.must(&ChangeTrust{Revoke: &Revocation{Role: "login", Name: "l1", Through: h.now}})
+	wantEqual(t, "sessions after the revocation", len(h.m.Snapshot().Trust().Sessions), 0)
+	h.mustFail(Invalid, start(0, 21, 6))
 }

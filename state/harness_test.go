@@ -1,6 +1,7 @@
 package state
 
 import (
+	"reflect"
 	"testing"
 
 	"muster/conf/settings"
@@ -219,3 +220,26 @@ func (h *harness) cancel(targets ...Target) Result {
 }
 
 var _ tester = (*testing.T)(nil)
+
+// mustSkip is like do but fails the test unless exactly one job is skipped, with the given code.
+func (h *harness) mustSkip(code Code, c Command) {
+	h.t.Helper()
+	if res := h.do(c); len(res.Skipped) != 1 || res.Skipped[0].Code != code {
+		h.t.Fatalf("%T: %+v, want a job skipped with code %d", c, res, code)
+	}
+}
+
+// reconfigure applies the configuration of newHarness, modified by edit.
+func (h *harness) reconfigure(edit func(*settings.Cluster)) {
+	h.t.Helper()
+	c := testCluster("n1", "n2", "n3", "n4")
+	edit(&c)
+	h.must(&Configure{Cluster: c})
+}
+
+func wantEqual[T any](t tester, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %+v, want %+v", what, got, want)
+	}
+}

@@ -354,3 +354,32 @@ func TestCrash_ReplacesOnlyNodesWithAFaultOfTheirOwn(t *testing.T) {
 		}
 	}
 }
+
+func TestCrash_InAContainerStepMarksPendingTasks(t *testing.T) {
+	for _, image := range []string{"", "image"} {
+		h := newRecoveryHarness(t)
+		array := h.submitArray(nil, 0, 1)
+		id := h.startTask(array, 0, "n1")
+		step := stepOn(h, "n1", 1)
+		step.Container = image
+		h.must(&StepCreate{Job: id, Step: step})
+		h.applyRecoveryEvent(id, "step-fails")
+		h.sendActive("n1", health.Finding{Check: health.CheckContainer, Severity: health.SeverityDegraded})
+		h.applyRecoveryEvent(id, "script-fails:n1")
+		wantEqual(t, "requeued", h.job(id).State == job.Pending, image != "")
+		for task := range h.m.Snapshot().ArrayJobs(array) {
+			wantEqual(t, "starts containers", task.StartsContainers, image != "")
+		}
+	}
+}
+
+func TestRecoverStep_KeepsANodeWhoseFaultHasPassed(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startWithSpare()
+	c := &RecoverStep{Job: id, Node: h.node("n2").ID, Started: h.now}
+	h.mustFail(WrongState, c)
+	h.flapPort("n2")
+	h.must(c)
+	wantEqual(t, "vacancies", len(h.job(id).Alloc.Vacancies()), 0)
+	wantEqual(t, "incidents", len(h.job(id).CurrentIncidents()), 1)
+}

@@ -451,3 +451,43 @@ func (g *generator) healthCmd() Command {
 	}
 	return c
 }
+
+func TestHealthTest_JudgesTheLastLine(t *testing.T) {
+	minimum := &health.Measurement{Milli: 2500, Unit: "GB/s"}
+	for _, tt := range []struct {
+		minimum *health.Measurement
+		line    string
+		signal  uint8
+		want    health.Verdict
+	}{
+		{minimum, "result: 2.5 GB/s", 0, health.VerdictPassed},
+		{minimum, "result: 2.5 MB/s", 0, health.VerdictFailed},
+		{minimum, "done", 0, health.VerdictFailed},
+		{nil, "result: 1", 0, health.VerdictPassed},
+		{nil, "result: 1", 11, health.VerdictFailed},
+		{nil, "result: fast", 0, health.VerdictFailed},
+		{nil, "result: 1 2 3", 0, health.VerdictFailed},
+	} {
+		h := newHarness(t)
+		h.configureHealth(health.Config{Tests: []health.Test{{Name: "speed", Program: []string{"/speed"}, Minimum: tt.minimum}}})
+		id := h.startForIncidents(func(q *job.Request) {
+			q.HealthTest = &job.HealthTest{Name: "speed", Suspect: "n1"}
+			q.Placement.Nodes = []string{"n1"}
+		}, "n1")
+		h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, Released: true, At: h.now, Detail: tt.line, Result: job.Result{Signal: tt.signal}})
+		wantEqual(t, tt.line, h.node("n1").Health.TestResults[0].Verdict, tt.want)
+	}
+}
+
+func TestFaults_FullListAdmitsOnlyWorseOnes(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.startOnGPU(id, "n1")
+	for code := range uint32(9) {
+		h.sendXid("n1", 0, 200+code, health.SeverityInfo)
+	}
+	wantEqual(t, "last fault", h.job(id).LastFault(), 8)
+	h.sendXid("n1", 0, 79, health.SeverityBroken)
+	wantEqual(t, "first fault", h.job(id).Faults[0].Number, 2)
+	wantEqual(t, "last fault", h.job(id).LastFault(), 9)
+}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/health"
 	"muster/internal/bitset"
 	"muster/job"
@@ -343,4 +344,34 @@ func TestHet_ComponentsWaitForEachOthersBoot(t *testing.T) {
 	if a, b := h.job(ids[0]), h.job(ids[1]); a.IsBooting() || b.IsBooting() || a.Times.Start != b.Times.Start {
 		t.Errorf("the components are %s and %s, since %d and %d", a.Attempt.Phase, b.Attempt.Phase, a.Times.Start, b.Times.Start)
 	}
+}
+
+func TestHetJob_RequeueIncludesFinishedComponents(t *testing.T) {
+	for _, isReleased := range []bool{false, true} {
+		h := newHarness(t)
+		h.reconfigure(func(c *settings.Cluster) { c.Policy.Requeueing.RequeueExit = []uint32{7} })
+		ids := h.submitHet(2)
+		h.startHetOnTwoNodes(ids)
+		h.must(&AttemptReport{Job: ids[1], Node: "n2", Ended: true, Released: isReleased, At: h.now})
+		h.exit(ids[0], 7)
+		if !isReleased {
+			h.must(&AttemptReport{Job: ids[1], Node: "n2", Released: true})
+		}
+		for _, id := range ids {
+			wantEqual(t, "state", h.job(id).State, job.Pending)
+			wantEqual(t, "attempt", h.job(id).Attempt.Number, 1)
+		}
+	}
+}
+
+func TestHetJob_DependentWaitsForAllComponents(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	dependent := h.submit(withDependency(job.DependAfterAny, ids[0]))
+	h.startHetOnTwoNodes(ids)
+	for _, id := range slices.Backward(ids) {
+		h.wantState(dependent, job.Pending, job.ReasonDependency)
+		h.exit(id, 0)
+	}
+	h.wantState(dependent, job.Pending, job.ReasonNone)
 }

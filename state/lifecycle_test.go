@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 
+	"muster/conf/settings"
+	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition"
@@ -453,4 +455,107 @@ func TestReservationsAndPartitions(t *testing.T) {
 	p.State = partition.PartitionDown
 	h.must(&SetPartition{Value: p})
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 0, "n2"))
+}
+
+func TestTerms_ApplyGPUDefaults(t *testing.T) {
+	for name, tt := range map[string]struct {
+		defaults job.GPUDefaults
+		memory   job.Memory
+		starts   bool
+		wantMB   uint64
+	}{
+		"default":         {defaults: job.GPUDefaults{CPUs: 2, MemoryMB: 300}, wantMB: 600},
+		"explicit":        {defaults: job.GPUDefaults{MemoryMB: 300}, memory: job.Memory{Per: job.MemoryPerGPU, MB: 20}, wantMB: 40},
+		"largest share":   {wantMB: 8000},
+		"allocated share": {starts: true, wantMB: 100},
+	} {
+		h := newHarness(t)
+		h.reconfigure(func(c *settings.Cluster) {
+			c.Policy.GPUDefaults = tt.defaults
+			c.Policy.SharePerGPU = true
+		})
+		id := h.submit(func(n *NewJob) {
+			n.Request.Memory = tt.memory
+			n.Request.GRES = job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}, MaxShare: job.GPUDefaults{MemoryMB: 4000}}
+		})
+		if tt.starts {
+			h.start(id, "n1")
+		}
+		h.cancel(Target{Job: id})
+		wantEqual(t, name, h.m.Snapshot().Terms(h.job(id)).Requested.MemoryMB, tt.wantMB)
+	}
+}
+
+func TestTerms_CountLicensesAndTheGPUsOfSpares(t *testing.T) {
+	for text, want := range map[string][]job.License{
+		"lic:2;lic=3,": {{Name: "lic", Count: 5}},
+		"lic,cad:2":    {{Name: "lic", Count: 1}, {Name: "cad", Count: 2}},
+		"lic|cad,lic":  nil,
+		"lic:x":        nil,
+		":1":           nil,
+	} {
+		h := newHarness(t)
+		id := h.submit(func(n *NewJob) {
+			n.Request.Licenses = text
+			n.Request.Size = job.Size{MinNodes: 2, MaxNodes: 2, NodeCounts: []uint32{2}}
+			n.Request.GRES.PerJob = gres.Spec{{Name: "gpu", Count: 4}}
+			n.Request.Recovery.SpareNodes = 1
+		})
+		h.cancel(Target{Job: id})
+		requested := h.m.Snapshot().Terms(h.job(id)).Requested
+		wantEqual(t, text, requested.Licenses, want)
+		wantEqual(t, "GPUs", requested.GRES.Count("gpu"), 6)
+	}
+}
+
+func TestTerms_KeepTheTariffOfTheStart(t *testing.T) {
+	h := newHarness(t)
+	var ids []job.ID
+	for i, price := range []uint64{5, 7, 7, 9} {
+		h.reconfigure(func(c *settings.Cluster) {
+			c.Pricing = settings.Pricing{Currency: "EUR", Prices: []partition.Price{{TRES: "cpu", Millionths: price}}}
+		})
+		ids = append(ids, h.submit(nil))
+		h.must(h.startCmd(ids[i], job.NoTask, i, "n1"))
+	}
+	for i, want := range []uint32{0, 1, 1, 2} {
+		h.exit(ids[i], 0)
+		wantEqual(t, "tariff", h.m.Snapshot().Terms(h.job(ids[i])).Tariff, want)
+	}
+}
+
+func TestUpdate_OnlyOperatorsFavorARunningJob(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	for _, c := range []*Update{{Limit: new(job.Minutes(11))}, {Priority: new(uint32(77))}} {
+		c.Target.Job = id
+		h.mustSkip(Denied, c)
+		c.ByOperator = true
+		h.must(c)
+	}
+	wantEqual(t, "limit", h.job(id).Times.Limit, 11)
+	wantEqual(t, "priority of the allocation", h.job(id).Alloc.Priority, 77)
+}
+
+func TestApply_RejectsMalformedCommands(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	withPartition := func(name, nodes string) *Configure {
+		c := testCluster("n1", "n2", "n3", "n4")
+		c.Partitions[1] = partition.Partition{Name: name, NodeList: nodes}
+		return &Configure{Cluster: c}
+	}
+	for _, c := range []Command{
+		&Configure{}, &Configure{Cluster: testCluster("n1", "n1")}, withPartition("main", "ALL"), withPartition("other", "n[1"),
+		&Submit{}, &SetPartition{Create: true}, &SetReservation{Create: true}, &StepCreate{Job: id},
+		&Reshape{Change: job.Reshape{Job: id, Op: job.AddSpare}}, &Reshape{Change: job.Reshape{Job: id, Op: 99}},
+		&ChangeService{Name: "web", Create: true},
+	} {
+		h.mustFail(Invalid, c)
+	}
+	h.mustFail(NoSuchNode, &Reboot{Names: []string{"unknown"}})
+	h.mustFail(AlreadyDone, &SetStepLimit{Job: id, Attempt: 1})
+	h.mustSkip(Invalid, &Terminate{Targets: []Target{{Job: id}}, FinalState: job.Completed})
 }

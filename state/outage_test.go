@@ -146,3 +146,41 @@ func TestRecover_KeepsNodeOutUntilItHasDiscardedAttempts(t *testing.T) {
 		}
 	}
 }
+
+func TestElection_RecordsTheTimeSinceTheLastContact(t *testing.T) {
+	for contact, from := range map[job.Time]job.Time{-1000: 0, 2000: 2000} {
+		h := newHarness(t)
+		h.applyEntry(&Entry{Now: h.now + 5000, Election: &Election{Leader: "c2", LastContact: h.now + contact}})
+		wantEqual(t, "outages", outages(h.m.Snapshot(), h.now), []accounting.Event{{Kind: accounting.ControllersDown, Name: "c2", From: from, To: 5000}})
+	}
+}
+
+func TestOutage_StoppedClockPostponesEarlierTimes(t *testing.T) {
+	for _, suspendsFirst := range []bool{false, true} {
+		h := newHarness(t)
+		id := h.submit(nil)
+		h.start(id, "n1", "n2")
+		h.must(&Update{Target: Target{Job: id}, KeepNodes: h.ids("n1")})
+		h.must(&StepCreate{Job: id, Step: stepOn(h, "n1", 1)})
+		suspend := &Suspend{Targets: []Target{{Job: id}}}
+		if suspendsFirst {
+			h.must(suspend)
+		}
+		h.outage(eightHours)
+		h.must(suspend)
+		before := h.job(id)
+		h.must(&AttemptReport{Job: id, Node: "n1", Confirms: h.now, At: h.now - eightHours})
+		want := before.Times
+		want.Start += eightHours
+		want.Resized += eightHours
+		want.LimitEnd += eightHours
+		if suspendsFirst {
+			want.Suspend += eightHours
+		} else {
+			want.PreSuspend -= eightHours
+		}
+		wantEqual(t, "times", h.job(id).Times, want)
+		wantEqual(t, "start of the step", h.job(id).Attempt.Steps[0].Start, before.Attempt.Steps[0].Start+eightHours)
+		h.checkRoundTrip()
+	}
+}

@@ -90,3 +90,17 @@ func TestRecordBroadcast_SpareCatchesUpWhenItTakesARank(t *testing.T) {
 		t.Errorf("n3 has missed %b, want 1", got)
 	}
 }
+
+func TestRecovery_SuspectKeepsItsDataUntilItIsFailed(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startWithInput(job.NodeFailRestartJob)
+	h.sendActive("n2", downPort)
+	h.must(&AttemptReport{Job: id, Node: "n1", Ended: true, At: h.now, Result: job.Result{ExitCode: 1}})
+	h.must(&AttemptReport{Job: id, Node: "n1", Parked: true})
+	h.must(&AttemptReport{Job: id, Node: "n2", Parked: true})
+	wantEqual(t, "suspects", h.job(id).Alloc.Recovery.Suspects, h.ids("n2"))
+	for i, node := range []string{"n1", "n2"} {
+		h.must(&Reshape{Change: job.Reshape{Op: job.FailSuspects, Job: id, Leave: h.ids(node)}})
+		wantEqual(t, "vacancies after failing "+node, len(h.job(id).Alloc.Vacancies()), i)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -548,4 +549,72 @@ func TestRecovery_BatchesStopReports(t *testing.T) {
 	if hashes[0] != hashes[1] {
 		t.Error("batching changed the state")
 	}
+}
+
+func TestReleaseSpares_DropsOnlyUnusableOnes(t *testing.T) {
+	for name, tt := range map[string]struct {
+		domains  []partition.Domain
+		isFaulty bool
+		want     string
+	}{
+		"same domain":       {[]partition.Domain{"a.1", "a.1", "a.1"}, false, "[n1 n2 +n3]"},
+		"other domain":      {[]partition.Domain{"a.1", "a.1", "b.1"}, false, "[n1 n2]"},
+		"unknown domain":    {[]partition.Domain{"a.1", "a.1", ""}, false, "[n1 n2 +n3]"},
+		"scattered workers": {[]partition.Domain{"a.1", "b.1", "c.1"}, false, "[n1 n2 +n3]"},
+		"faulty":            {nil, true, "[n1 n2]"},
+	} {
+		h := newDomainHarness(t, tt.domains...)
+		id := h.submit(func(n *NewJob) {
+			n.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartStep, SpareNodes: 1}
+		})
+		h.startOnGPU(id, "n1", "n2", "n3")
+		if tt.isFaulty {
+			h.sendActive("n3", downPort)
+			h.advanceHealth(time.Hour)
+		}
+		h.must(&Reshape{Change: job.Reshape{Op: job.ReleaseSpares, Job: id}})
+		wantEqual(t, name, h.describeRecovery(id), "RUNNING 0 "+tt.want+" []")
+	}
+}
+
+func TestRecovery_EscalatesToTheScriptOnlyIfRequeueable(t *testing.T) {
+	for requeue, want := range map[bool]Code{true: OK, false: WrongState} {
+		h := newRecoveryHarness(t)
+		id := h.startForIncidents(func(q *job.Request) {
+			q.Recovery.OnNodeFail = job.NodeFailRestartStep
+			q.Requeue = requeue
+		}, "n1", "n2")
+		h.applyRecoveryEvent(id, "expires:n2")
+		wantEqual(t, "code", h.do(&Reshape{Change: job.Reshape{Op: job.RestartScript, Job: id}}).Code, want)
+		wantEqual(t, "stops all nodes", h.job(id).Alloc.Recovery.StopsAllNodes(), requeue)
+	}
+}
+
+func TestRecovery_RemembersThatItPreempted(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startWithSpare()
+	victim := h.run("n4", 1)
+	h.applyRecoveryEvent(id, "expires:n2")
+	h.must(&Terminate{Targets: []Target{{Job: victim}}, FinalState: job.Preempted, Preemptor: id})
+	wantEqual(t, "has preempted", h.job(id).Alloc.Recovery.HasPreempted, true)
+}
+
+func TestRecovery_SwapsARebootedNodeWithTheSpare(t *testing.T) {
+	h := newDomainHarness(t, "a.1", "a.1", "a.1")
+	id := h.submit(func(n *NewJob) {
+		n.Request.Recovery = job.RecoveryOptions{OnNodeFail: job.NodeFailRestartJob, SpareNodes: 1, MaxRestarts: new(uint32(3))}
+	})
+	h.startOnGPU(id, "n1", "n2", "n3")
+	h.must(&NodeRegister{Name: "n2", BootID: "boot2", Journal: "jn2", Domain: "a.1", IMEXChannels: 4})
+	h.applyRecoveryEvent(id, "stops:n1,n3")
+	h.applyRecoveryEvent(id, "replace:n2>n3")
+	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 1 [n1 n3 +n2] [NODE_FAIL/n2]")
+	wantEqual(t, "channels", len(heldChannels(t, h.m.Snapshot())["a"]), 1)
+}
+
+func TestNoKill_SurvivesTheFaultOfAWorker(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startForIncidents(func(q *job.Request) { q.NoKill = true }, "n1", "n2")
+	h.applyRecoveryEvent(id, "faults:n2")
+	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 0 [n1] []")
 }

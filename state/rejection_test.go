@@ -154,3 +154,29 @@ func TestRequeue_OfFinishedJobForgetsItsGroups(t *testing.T) {
 		t.Errorf("the job is %s with the groups %v", j.State, j.Owner.GroupNames)
 	}
 }
+
+func TestInconclusiveFailure_WaitsOnlyForNodesThatMayMatch(t *testing.T) {
+	for _, tt := range []struct {
+		want        job.State
+		constraints []string
+	}{
+		{job.Failed, []string{"x", "a&x", "a,x", "a & b & x", "x|y", "a|b&x", "a&(x|y)", "[x]", "[x]&a", "x&[a]", "x&"}},
+		{job.Pending, []string{"a", "a&b", "x|y|b", "x&y|a", "a&(x|b)", "[a]&b"}},
+		// These do not apply to each node, so they rule none out.
+		{job.Pending, []string{"x*2", "[x|y]", "[x]|y", "[x*1&y*10]"}},
+		// Neither do invalid ones.
+		{job.Pending, []string{"x)", "(x", "x&()", "[x", "x&[]", "[[x]]", "([x])", "[x]&[y]", "[x&y]", "[x]&y|z", "x*1&y*1",
+			"[x*1|y*1]", "[x*1&y]", "(x*1)", "x*0", "(((((((((x)))))))))", strings.Repeat("x", 20_000)}},
+	} {
+		for _, constraint := range tt.constraints {
+			h := newHarness(t)
+			h.must(&UpdateNodes{Names: []string{"n2"}, SetFeatures: true, Features: []string{"a", "b"}})
+			id := h.submit(func(n *NewJob) { n.Request.Placement.Constraint = constraint })
+			for attempt := range uint32(secondOpinions + 1) {
+				h.startOnGPU(id, "n1")
+				h.must(&AttemptReport{Job: id, Attempt: attempt, Node: "n1", Ended: true, Inconclusive: true, Released: true, Result: job.Result{Signal: 53}})
+			}
+			wantEqual(t, constraint, h.job(id).State, tt.want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package state
 import (
 	"testing"
 
+	"muster/conf/settings"
 	"muster/job"
 )
 
@@ -116,5 +117,30 @@ func TestRequeue_OnlyPreemptedJobKeepsItsPlace(t *testing.T) {
 				t.Errorf("attempt %d has preemption %+v, want one of attempt 0 for job %d", j.Attempt.Number, j.Preemption, tc.preemptor)
 			}
 		})
+	}
+}
+
+func TestRequeueExitHold_HoldsOnlyForListedCodes(t *testing.T) {
+	for code, want := range map[uint32]string{7: "SPECIAL_EXIT", 8: "FAILED"} {
+		h := newHarness(t)
+		h.reconfigure(func(c *settings.Cluster) { c.Policy.Requeueing.RequeueExitHold = []uint32{7} })
+		id := h.submit(nil)
+		h.start(id, "n1", "n2")
+		h.exit(id, code)
+		j := h.job(id)
+		wantEqual(t, "state", job.StateName(j.State, j.Flags, false), want)
+		wantEqual(t, "held", j.Hold.IsHeld(), code == 7)
+	}
+}
+
+func TestRelease_DropsTheHoldOfARequeueInProgress(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1")
+	h.must(&Requeue{Targets: []Target{{Job: id}}, Hold: job.HeldByUser})
+	h.must(&Update{Target: Target{Job: id}, Hold: new(job.NotHeld)})
+	h.exit(id, 0)
+	if j := h.job(id); j.State != job.Pending || j.Hold.IsHeld() || j.Priority == 0 {
+		t.Errorf("the job is %s with hold %v and priority %d, want it released", j.State, j.Hold, j.Priority)
 	}
 }

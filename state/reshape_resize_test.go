@@ -151,3 +151,46 @@ func TestResize_JobThatContinuesKeepsItsAttempt(t *testing.T) {
 		}
 	}
 }
+
+func (h *harness) startContinuingElasticJob(sizes ...uint32) job.ID {
+	return h.startForIncidents(func(q *job.Request) {
+		q.Size = job.Size{MinNodes: sizes[0], MaxNodes: 4, NodeCounts: sizes}
+		q.Recovery = job.RecoveryOptions{Elastic: true, OnNodeFail: job.NodeFailContinue, CheckpointSignal: job.Signal{Number: 10, Before: 60}}
+	}, "n1", "n2", "n3", "n4")
+}
+
+func TestElastic_ShrinkByUserCapsGrowth(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startContinuingElasticJob(1, 2, 4)
+	h.must(&Update{Target: Target{Job: id}, KeepNodes: h.ids("n1", "n2")})
+	wantEqual(t, "size", h.job(id).Request.Size, job.Size{MinNodes: 1, MaxNodes: 2, NodeCounts: []uint32{1, 2}})
+}
+
+func TestElastic_DrainShrinksToAnAllowedSize(t *testing.T) {
+	h := newHarness(t)
+	h.configureResume(true)
+	id := h.startContinuingElasticJob(2, 4)
+	h.setNodeState("n3", "DRAIN")
+	h.must(&WarnOfDrains{Jobs: []job.ID{id}})
+	for i, share := range h.job(id).Alloc.Nodes {
+		wantEqual(t, share.Name+" is returning", share.IsReturning(), i >= 2)
+	}
+	h.applyRecoveryEvent(id, "reboots:n3")
+	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 0 [n1 n2 n4] []")
+}
+
+func TestElastic_GrowsOnlyToAllowedSizesOnDistinctNodes(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startContinuingElasticJob(2, 4)
+	for event := range strings.FieldsSeq("shrink:n3 minute enforce stops:n3,n4 quarter-hour") {
+		h.applyResizeEvent(id, event)
+	}
+	grow := func(nodes ...string) *Reshape {
+		return &Reshape{Change: job.Reshape{Op: job.Grow, Job: id, Join: h.startCmd(id, job.NoTask, 0, nodes...).Alloc.Nodes}}
+	}
+	h.mustFail(NoLongerFits, grow("n5"))
+	h.mustFail(NoLongerFits, grow("n5", "n5"))
+	h.must(grow("n5", "n3"))
+	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 0 [n1 n2 n5 n3] []")
+	h.mustSkip(Invalid, &Update{Target: Target{Job: id}, KeepNodes: h.ids("n1", "n5")})
+}
