@@ -46,6 +46,6 @@ func TestProgramExit_FailedPrologRequeuesAllComponents(t *testing.T) {
 	ids := h.submitHet(2)
 	h.startHetOnTwoNodes(ids)
 	h.must(&ProgramExit{Job: ids[1], Failure: "no disk"})
-	wantEqual(t, "state of the leader", h.job(ids[0]).State, job.Pending)
+	h.wantState(ids[0], job.Pending, job.ReasonBeginTime)
 	h.wantState(ids[1], job.Pending, job.ReasonBeginTime)
 }

@@ -113,6 +113,7 @@ func (m *Machine) requeueComponents(requeued *jobRow) {
 		switch r := m.edit(id); {
 		case r.State.IsActive() && r.Attempt.Cancel == nil:
 			m.terminate(r, &job.Cancel{Cause: job.CauseComponent, FinalState: job.Cancelled, Requested: job.ActionRequeue}, lifecycle.Event{})
+			r.deferBegin(requeued.DeferredUntil)
 			m.finish(r)
 		case !r.State.HasEnded(), r.State == job.Cancelled, r.IsRequeuing():
 		case !r.IsTerminal():
