@@ -18,7 +18,7 @@ var roundWaits = [...]job.Time{
 }
 
 // waitRange combines the waits that follow from predicted run times and from time limits. certain is
-// the part of both that does not depend on other jobs.
+// the part of both that does not depend on other jobs, and is not rounded.
 //
 // Predictions give the lower end. The upper end comes from the geometric mean of the two, so that the
 // range is wider the more the jobs ahead can outlive their predictions.
@@ -27,6 +27,12 @@ func waitRange(certain, byHistory, byLimits job.Time) job.WaitRange {
 	short := min(long, max(0, byHistory-certain))
 	low, _ := roundWait(certain + short/spread)
 	_, high := roundWait(certain + spread*geometricMean(max(short, minute), long))
+	if certain >= minute {
+		low = max(low, certain)
+		if long < minute { // no other job is in the way
+			high = low
+		}
+	}
 	return job.WaitRange{Min: low, Max: max(high, minute)}
 }
 

@@ -19,7 +19,8 @@ func TestWaitRange(t *testing.T) {
 		{name: "rounded outward", byHistory: 37 * minute, byLimits: 2 * hour, min: 15 * minute, max: 3 * hour},
 		{name: "a job ahead is predicted to end now", byLimits: day, max: 2 * hour},
 		{name: "history is later than the limits", byHistory: day, byLimits: hour, min: 30 * minute, max: 2 * hour},
-		{name: "begin time", certain: 5 * hour, byHistory: 5 * hour, byLimits: 5 * hour, min: 4 * hour, max: 6 * hour},
+		{name: "begin time", certain: 5 * hour, byHistory: 5 * hour, byLimits: 5 * hour, min: 5 * hour, max: 5 * hour},
+		{name: "begin time and a job ahead", certain: 5 * hour, byHistory: 6 * hour, byLimits: 6 * hour, min: 5 * hour, max: 8 * hour},
 		{name: "years", byHistory: 701 * day, byLimits: 701 * day, min: 50 * week, max: 201 * week},
 	} {
 		if got, want := waitRange(tt.certain, tt.byHistory, tt.byLimits), (job.WaitRange{Min: tt.min, Max: tt.max}); got != want {

@@ -115,7 +115,9 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 	if p := j.Preemption; p != nil && p.Attempt+1 == j.Attempt.Number {
 		reply.Preemption = &api.WhyPreemption{At: p.At, By: RedactStored(snap, r, fmt.Sprint("job ", p.By)), Cause: p.Cause}
 	}
-	reply.Likely = x.Likely.Before(reply.Latest(), reply.Now)
+	if x.Likely.Min < x.Likely.Max || reply.Latest() == 0 { // a certain wait would only repeat the planned start
+		reply.Likely = x.Likely.Before(reply.Latest(), reply.Now)
+	}
 	if len(j.Delays) > 0 {
 		reply.Postponed = RedactStored(snap, r, j.Delays[len(j.Delays)-1].Cause)
 	}
