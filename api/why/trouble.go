@@ -32,7 +32,21 @@ func Trouble(u *Unfinished, reader *Reader) *Summary {
 		e.noteUnusedNodes("has")
 	}
 	e.noteInterruptions(u.Earlier)
+	e.Evidence = append(e.Evidence, EarlierUnsaved(u.Job, u.Earlier)...)
 	return &e.Summary
+}
+
+// EarlierUnsaved returns a sentence for each attempt before j among records whose stage-out has failed. A later attempt
+// may succeed without producing the same files again.
+func EarlierUnsaved(j *job.Job, records []*job.Job) []string {
+	var notes []string
+	for _, old := range records {
+		isEarlier := old.ID == j.ID && old.Attempt.Number < j.Attempt.Number
+		if isEarlier && old.Alloc != nil && old.Alloc.Unsaved != nil && !old.Alloc.Unsaved.IsSuperseded {
+			notes = append(notes, fmt.Sprintf("In attempt %d, %s.", old.Attempt.Number+1, english.Printable(old.Alloc.Unsaved.String())))
+		}
+	}
+	return notes
 }
 
 func (e *ending) explainDeadTasks(failures []api.StepFailure) {

@@ -39,6 +39,13 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 			}
 		}
 		reply := v.explainEnded(r, found, zone, final)
+		if j := why.Decisive(found); j.Attempt.Number > 0 && (j.Array.JobID == 0 || len(found) == 1) {
+			attempts, err := v.Attempts(ctx, *ref, vis)
+			if err != nil {
+				return nil, err
+			}
+			reply.Ended.Evidence = append(reply.Ended.Evidence, why.EarlierUnsaved(j, attempts)...)
+		}
 		reply.Activity = v.activityInState(why.Decisive(found)) // it may still be completing
 		reply.Elastic = describeElastic(why.Decisive(found))
 		reply.Now = core.Now()
