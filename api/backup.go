@@ -17,6 +17,10 @@ const (
 	BackupEnd    = "end"    // Data: SHA-256 of all earlier parts; added by muster backup
 )
 
+// BackupOmitted is the kind of a part that is sent but not stored. First is the number of scripts and environments of
+// finished jobs that the backup lacks, and that an unreachable controller may have.
+const BackupOmitted = "omitted"
+
 // BackupFragment is the kind of the parts that carry a part too large for a frame. Data is the
 // next bytes of that part's encoding, and First is the number of bytes that remain after them.
 const BackupFragment = "fragment"

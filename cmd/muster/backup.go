@@ -108,10 +108,18 @@ func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
 		return err
 	}
 	_, err = client.Do(api.MethodBackup.NewCall(nil), func(part []byte) error {
-		if head.Kind == "" {
-			if err := wire.Decode(part, head); err != nil {
-				return err
-			}
+		var p api.BackupPart
+		if err := wire.Decode(part, &p); err != nil {
+			return err
+		}
+		switch {
+		case head.Kind == "":
+			*head = p
+		case p.Kind == api.BackupOmitted:
+			meter.Clear()
+			fmt.Fprintf(c.App.ErrWriter, "muster: warning: the backup lacks %d of the scripts and environments of finished jobs, which an unreachable "+
+				"controller may have; see muster controllers list, and back up again when it has returned\n", p.First)
+			return nil
 		}
 		return w.Add(part)
 	})

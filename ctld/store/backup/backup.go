@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/ctld/history"
 	"muster/ctld/store"
+	"muster/ctld/store/peers"
 	"muster/job"
 	"muster/state"
 )
@@ -79,14 +80,19 @@ func writeLedger(ctx context.Context, records *history.Ledger, snap *state.Snaps
 	return err
 }
 
-// writeKeptBlobs sends those of the blobs that a reachable controller still has, unless writeBlobs sends them.
+// writeKeptBlobs sends those of the blobs that a reachable controller still has, unless writeBlobs sends them. It
+// reports how many more an unreachable controller may have.
 func writeKeptBlobs(ctx context.Context, s *store.Store, snap *state.Snapshot, hashes []job.Hash, send func(*api.BackupPart) error) error {
+	var omitted uint64
 	for _, h := range hashes {
 		if snap.BlobRefs(h) > 0 {
 			continue
 		}
 		data, err := s.Blob(ctx, h)
 		if errors.Is(err, fs.ErrNotExist) && ctx.Err() == nil {
+			if errors.Is(err, peers.ErrUnreachable) {
+				omitted++
+			}
 			continue
 		}
 		if err != nil {
@@ -95,6 +101,9 @@ func writeKeptBlobs(ctx context.Context, s *store.Store, snap *state.Snapshot, h
 		if err := send(&api.BackupPart{Kind: api.BackupBlob, Data: data}); err != nil {
 			return err
 		}
+	}
+	if omitted > 0 {
+		return send(&api.BackupPart{Kind: api.BackupOmitted, First: omitted})
 	}
 	return nil
 }

@@ -15,7 +15,9 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/status"
 
 	"muster/api/identity"
 	"muster/api/pb"
@@ -177,7 +179,11 @@ func (p *Pool) Status(name string) Status {
 	}
 }
 
-// FetchBlob tries each controller in turn and returns the first copy of the blob.
+// ErrUnreachable means that a controller has not said whether it has a blob.
+var ErrUnreachable = errors.New("unreachable")
+
+// FetchBlob tries each controller in turn and returns the first copy of the blob. The error matches ErrUnreachable if
+// one of them may still have it.
 func (p *Pool) FetchBlob(ctx context.Context, h job.Hash) ([]byte, error) {
 	errs := []error{fmt.Errorf("no controller has blob %x", h)}
 	for _, name := range p.Names() {
@@ -188,6 +194,9 @@ func (p *Pool) FetchBlob(ctx context.Context, h job.Hash) ([]byte, error) {
 		data, err := readBlob(ctx, client, h)
 		if err == nil {
 			return data, nil
+		}
+		if status.Code(err) != codes.NotFound {
+			err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 		}
 		errs = append(errs, fmt.Errorf("controller %s: %w", name, err))
 	}
