@@ -72,7 +72,9 @@ func linkOf(script *job.Failure, step *job.FailedStep) link {
 	hasOwnError := own.Line != "" && !isRelayed
 	_, hasCrashed := failure.OfSignal(script.Signal)
 	gap := script.At.Sub(step.End)
-	isSameStatus := script.Status() == step.Status
+	// A step that srun could not launch is recorded as killed, although srun exits with a code.
+	isUnlaunched := step.First != nil && step.First.Finding.Signature == failure.LaunchFailed
+	isSameStatus := script.Status() == step.Status || isUnlaunched && script.Status() == step.First.Status()
 	switch {
 	case own.Worker != nil && !isRelayed: // mpirun's daemons are a step, which fails with it
 		return unrelated

@@ -473,7 +473,7 @@ func (c *StepCommand) launchStep(s *stepRunner, environ []string) int {
 		err = s.prepare(environ)
 	}
 	if err != nil {
-		c.In.Errorf("%v", err)
+		s.abortLaunch(err)
 		return 1
 	}
 	if s.grant.OnNodeFail == job.NodeFailRestartStep {

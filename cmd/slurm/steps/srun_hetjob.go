@@ -77,7 +77,7 @@ func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
 			err = s.prepare(environ)
 		}
 		if err != nil {
-			c.In.Errorf("%v", err)
+			s.abortLaunch(err)
 			return 1
 		}
 	}

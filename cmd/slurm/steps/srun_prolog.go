@@ -68,7 +68,7 @@ func (s *stepRunner) runWithHooks(environ []string, tasks func() int) int {
 	stepOpts := &s.cmd.opts.Step
 	code := 1
 	if rc := s.runHook(cmp.Or(stepOpts.Prolog, s.grant.Prolog), "prolog_srun", environ); rc != 0 {
-		s.cmd.In.Errorf("srun prolog failed rc = %d. Aborting step.", rc)
+		s.abortLaunch(fmt.Errorf("srun prolog failed rc = %d. Aborting step.", rc)) //lint:ignore ST1005 Slurm's text
 	} else {
 		code = tasks()
 	}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
+	"time"
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
@@ -16,6 +18,7 @@ import (
 	"muster/internal/rlimit"
 	"muster/internal/x11"
 	"muster/job"
+	"muster/job/failure"
 	"muster/slurm"
 	"muster/slurm/opt"
 )
@@ -147,6 +150,17 @@ func (s *stepRunner) prepare(environ []string) error {
 		return err
 	}
 	return s.openOutputs(b.Stdout, b.Stderr)
+}
+
+// abortLaunch prints why the step's tasks cannot be launched, and ends the step with that cause for muster why.
+func (s *stepRunner) abortLaunch(cause error) {
+	s.cmd.In.Errorf("%v", cause)
+	first := &job.Failure{
+		Task: s.start.TaskOffset, At: job.Time(time.Now().UnixMilli()), ExitCode: 1,
+		Finding: job.Finding{Signature: failure.LaunchFailed, Line: "srun: error: " + cause.Error()},
+	}
+	end := &api.StepEndRequest{Job: s.grant.Job, Attempt: s.grant.Attempt, Step: s.grant.Step, Signal: uint8(syscall.SIGKILL), Failure: first}
+	_ = api.MethodStepEnd.Invoke(s.cmd.Client, end, &api.StepEndReply{}) // otherwise the agent ends the step when srun exits
 }
 
 // run launches the tasks, relays their input and output until all have exited, and returns the
