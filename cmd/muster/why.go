@@ -23,7 +23,8 @@ func whyCommand() *cli.Command {
 		Usage:     "explain why a job waits, is slow, or has failed",
 		UsageText: "muster why [options] [JOB]",
 		Description: "Gives the cause in one sentence, the evidence, and what to do, for a job in any state and of any age.\n" +
-			"JOB is an ID or a name, and defaults to your latest job.\n\n" +
+			"JOB is an ID or a name, and defaults to your latest job. A step stands for its job, and a list of\n" +
+			"array tasks for the first of them.\n\n" +
 			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
 			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
 			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
@@ -44,12 +45,16 @@ func whyCommand() *cli.Command {
 }
 
 func explainJob(c *cli.Context, jobID string) error {
-	if c.Bool("json") {
-		return printExplanationJSON(c, jobID)
-	}
 	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return err
+	}
+	if c.Bool("json") { // the REST API takes neither a step nor a list of tasks
+		id, _, _ := strings.Cut(jobID, ".")
+		if refs[0].HasTask {
+			id = fmt.Sprintf("%d_%d", refs[0].ID, refs[0].Task)
+		}
+		return printExplanationJSON(c, id)
 	}
 	var reply api.WhyReply
 	err = awaitAnalysis(c, func() (isPartial bool, err error) {
