@@ -122,7 +122,7 @@ func (h *Host) launch(notifySocket string) error {
 	}
 	defer console.Close()
 	cmd := h.disk.nspawn(h.id, "--boot", "--console=read-only", "--hostname="+h.Name,
-		"--network-namespace-path="+h.network.path(), "--system-call-filter=bpf @keyring")
+		"--network-namespace-path="+h.network.path(), "--capability=CAP_NET_ADMIN", "--system-call-filter=bpf @keyring")
 	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+notifySocket)
 	cmd.Stdout = console
 	cmd.Stderr = console
