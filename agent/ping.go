@@ -114,7 +114,9 @@ func rejection(results []pingResult) *api.Error {
 // best-informed response. A member is up if it responded; for one that the agent has no address
 // of, that response decides. Without any response, the agent's own list is returned.
 func mergePings(results []pingResult) *api.PingReply {
-	best := slices.MaxFunc(results, func(a, b pingResult) int { return cmp.Compare(authority(a), authority(b)) })
+	best := slices.MaxFunc(results, func(a, b pingResult) int {
+		return cmp.Or(cmp.Compare(authority(a), authority(b)), cmp.Compare(ownIndex(a), ownIndex(b)))
+	})
 	for _, r := range results {
 		if r.reply != nil && r.reply.ClockJump() != nil { // non-voters take it for a working leader
 			best = r
@@ -144,8 +146,11 @@ func mergePings(results []pingResult) *api.PingReply {
 	return status
 }
 
-// ownIndex returns the Raft index that a responding controller reported for itself.
+// ownIndex returns the Raft index that a responding controller reported for itself, or 0.
 func ownIndex(r pingResult) uint64 {
+	if r.reply == nil {
+		return 0
+	}
 	for _, c := range r.reply.Controllers {
 		if c.Name == r.name {
 			return c.Index
