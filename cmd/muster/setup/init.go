@@ -265,6 +265,9 @@ func invitations(file *conf.File, nodePort uint16) []invitation {
 		}
 		list = append(list, dynamic)
 	}
+	if file.Cluster.Access.SubmitOnNodes { // a lab needs only nodes, and people copy the first command
+		return list[1:]
+	}
 	return append(list, invitation{
 		heading: "Login host (1 host, within 24 hours):",
 		request: api.TokenRequest{Role: string(identity.Login), Uses: 1, Lifetime: seconds(day)},

@@ -16,6 +16,9 @@ func bootLab(t *testing.T, options string) (first, second *machines.Host) {
 	first.Connect(second)
 	out := first.Init(options)
 	wantText(t, out, "muster health test zeus", "You are working as root")
+	if n := strings.Count(out, "muster join --controllers"); options == "--lab" && n != 1 {
+		t.Errorf("a lab gets %d join commands to choose from:\n%s", n, out)
+	}
 	wantText(t, second.Join(out), "muster health test athena")
 	return first, second
 }
