@@ -65,6 +65,9 @@ func Owner(dir string) (cluster, name string, err error) {
 	if err == nil {
 		err = json.Unmarshal(text, &found)
 	}
+	if errors.Is(err, os.ErrPermission) {
+		return "", "", fmt.Errorf("%w; run the command as root", err)
+	}
 	if err != nil {
 		return "", "", fmt.Errorf("%s is not a controller data directory: %w", dir, err)
 	}

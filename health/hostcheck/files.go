@@ -97,6 +97,8 @@ func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t, isController bool)
 		p.addError(CheckDisk, fix, "%s has less than 100 MB free", dir)
 	case stat.Files > 0 && stat.Ffree == 0:
 		p.addError(CheckDisk, "Delete files on that file system.", "%s has no free inodes", dir)
+	case isController && free < lowSpace && stat.Bavail < stat.Blocks/4:
+		p.addError(CheckDisk, fix, "%s has less than 1 GB free, so this controller refuses new jobs", dir)
 	case free < lowSpace:
 		p.addWarning(CheckDisk, fix, "%s has less than 1 GB free", dir)
 	case isController && free < lowControllerSpace && stat.Bavail < stat.Blocks/2:

@@ -53,6 +53,7 @@ func TestDisk(t *testing.T) {
 		"":                 {Bavail: 2 << 30},
 		"less than 5 GB":   {Bavail: 4 << 30, Blocks: 100 << 30},
 		"less than 1 GB":   {Bavail: 500 << 20},
+		"refuses new jobs": {Bavail: 500 << 20, Blocks: 100 << 30},
 		"less than 100 MB": {Bavail: 1 << 20},
 		"no free inodes":   {Bavail: 2 << 30, Files: 10},
 		"read-only":        {Bavail: 2 << 30, Flags: unix.ST_RDONLY},

@@ -75,7 +75,7 @@ func finalizeUpgrade(ctx context.Context, core service.Core, r *service.Request,
 func drainForUpgrade(ctx context.Context, core service.Core, r *service.Request, req *api.UpgradeDrainRequest) (*api.Empty, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
+		return nil, api.Denied("only an administrator may drain nodes for an upgrade; run the command as root on a controller")
 	}
 	names, err := hostlist.Expand(req.Nodes)
 	if err != nil {

@@ -62,7 +62,7 @@ func TestFinalize_NeedsEveryController(t *testing.T) {
 
 func TestUpgradeDrain_ChecksRequest(t *testing.T) {
 	c := handlertest.New(t, Methods())
-	for uid, refusal := range map[uint32]string{1000: "denied", 0: `"n3" does not exist`} {
+	for uid, refusal := range map[uint32]string{1000: "only an administrator", 0: `"n3" does not exist`} {
 		err := c.Call(t, uid, api.MethodUpgradeDrain, &api.UpgradeDrainRequest{Nodes: "n[1-3]"}, new(api.Empty))
 		if err == nil || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("user %d: got %v, want %q", uid, err, refusal)

@@ -59,7 +59,7 @@ func (s *Storage) Admit(uid uint32, excess int, now time.Time) error {
 	if space.Total > 0 && space.Free < needed {
 		return &api.Error{
 			Kind: api.ErrState,
-			Text: fmt.Sprintf("The controller is low on disk space: %d MiB are free, and the request needs %d", space.Free>>20, needed>>20),
+			Text: fmt.Sprintf("The controller is low on disk space: %d MiB are free, and the request needs %d MiB", space.Free>>20, needed>>20),
 			Hint: "ask an administrator to free space; whole jobs and arrays can still be canceled",
 		}
 	}
