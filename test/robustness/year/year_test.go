@@ -283,7 +283,7 @@ func (s *site) checkLevel(sizes []int) {
 // checkCron checks that each entry ran once whenever it was due, also when daylight saving time skips or repeats 02:30.
 func (s *site) checkCron() {
 	const layout = "Jan 2 15:04"
-	late := map[string]string{"Mar 26 02:30": "Mar 26 03:30", "Jun 1 00:00": "Jun 1 02:00"}
+	late := map[string]string{"Mar 26 02:30": "Mar 26 03:00", "Jun 1 00:00": "Jun 1 02:00"}
 	due := map[string][]string{}
 	for d := 1; d <= days+2; d++ {
 		date := s.date(time.January, d, 12)
