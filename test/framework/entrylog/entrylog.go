@@ -5,15 +5,14 @@ package entrylog
 import (
 	"bytes"
 	"cmp"
-	"encoding/gob"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 )
 
 // DirEnv names the directory in which entries are collected. If it is unset, Observe does nothing.
@@ -31,51 +30,28 @@ type Log [][]byte
 // observation is one record in the file of a test process.
 type observation struct {
 	Source  string
-	Machine int
+	Machine string // its address, which a later machine may reuse
+	Index   uint64
 	Entry   []byte
-}
-
-type progress struct {
-	machine int
-	entries uint64
-}
-
-// collected is the state of this process's file.
-var collected struct {
-	sync.Mutex
-	out      *gob.Encoder
-	machines map[any]*progress
 }
 
 // Observe notes that machine, a pointer, is about to apply an entry. A machine's log ends at the first index that is not
 // observed. test is the name of the test, or "" for that of the test program.
 func Observe(test string, machine any, index uint64, entry interface{ Encode([]byte) []byte }) error {
 	dir := os.Getenv(DirEnv)
-	if dir == "" {
+	if dir == "" || index > maxEntries {
 		return nil
 	}
-	collected.Lock()
-	defer collected.Unlock()
-	if collected.out == nil {
-		file, err := os.CreateTemp(dir, "") // open until the process exits
-		if err != nil {
-			return err
-		}
-		collected.out = gob.NewEncoder(file)
-		collected.machines = map[any]*progress{}
-	}
-	p := collected.machines[machine]
-	if p == nil {
-		p = &progress{machine: len(collected.machines)}
-		collected.machines[machine] = p
-	}
-	data := entry.Encode(nil)
-	if index != p.entries+1 || index > maxEntries || len(data) > maxEntryBytes {
-		return nil
-	}
-	p.entries++
 	test, _, _ = strings.Cut(test, "/")
-	return collected.out.Encode(observation{Source: cmp.Or(test, filepath.Base(os.Args[0])), Machine: p.machine, Entry: data})
+	o := observation{Source: cmp.Or(test, filepath.Base(os.Args[0])), Machine: fmt.Sprintf("%p", machine), Index: index, Entry: entry.Encode(nil)}
+	if len(o.Entry) > maxEntryBytes {
+		return nil
+	}
+	file, err := os.OpenFile(filepath.Join(dir, strconv.Itoa(os.Getpid())), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(json.NewEncoder(file).Encode(o), file.Close())
 }
 
 // Read returns the distinct logs that were collected in dir, sorted, by top-level test or test program.
@@ -102,20 +78,20 @@ func readFile(path string, logs map[string][]Log) error {
 	if err != nil {
 		return err
 	}
-	sources := map[int]string{}
-	byMachine := map[int]Log{}
-	for in := gob.NewDecoder(bytes.NewReader(data)); ; {
+	positions := map[[2]string]int{} // in logs[source], by source and machine
+	for line := range bytes.Lines(data) {
 		var o observation
-		if err := in.Decode(&o); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
+		if err := json.Unmarshal(line, &o); err != nil {
 			return fmt.Errorf("read %s: %w", path, err)
 		}
-		sources[o.Machine] = o.Source
-		byMachine[o.Machine] = append(byMachine[o.Machine], o.Entry)
-	}
-	for machine, source := range sources {
-		logs[source] = append(logs[source], byMachine[machine])
+		key := [2]string{o.Source, o.Machine}
+		list := logs[o.Source]
+		if o.Index == 1 {
+			positions[key] = len(list)
+			logs[o.Source] = append(list, Log{o.Entry})
+		} else if at, ok := positions[key]; ok && uint64(len(list[at]))+1 == o.Index {
+			list[at] = append(list[at], o.Entry)
+		}
 	}
 	return nil
 }
