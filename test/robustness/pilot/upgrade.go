@@ -23,7 +23,7 @@ var upgradeOrder = []string{"n1", "c2", "n2", loginHost, "n3", "c1", "n4", "n5",
 type upgradeStage struct {
 	release Release
 	hosts   []string
-	status  string // a pattern for the last line of muster upgrade status afterwards
+	status  string // a pattern for the cluster version's line in muster upgrade status afterwards
 }
 
 var upgradeStages = []upgradeStage{
@@ -43,7 +43,7 @@ func advanceUpgrade(d *driver, _ *check.Event, _ check.Process) error {
 	if err := d.install(stage.release, stage.hosts); err != nil {
 		return err
 	}
-	if err := d.admin("muster upgrade status | tee /dev/stderr | tail -n 1 | grep '%s'", stage.status); err != nil {
+	if err := d.admin("muster upgrade status | tee /dev/stderr | grep '^The cluster version is' | grep '%s'", stage.status); err != nil {
 		return err
 	}
 	if d.upgradeStage++; !d.isUpgraded() {
