@@ -78,7 +78,12 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 func findSingleJob(ctx context.Context, core service.Core, r *service.Request, id string) (*foundJob, error) {
 	found, err := findJob(ctx, core, r, id)
 	if err == nil && len(found.attempts) == 0 {
-		return nil, api.Errorf(api.ErrInvalid, "job %s is an array: name one of its tasks, as in %[1]s_1", id)
+		array := found.members[0].Array
+		task := int(array.Task)
+		if !array.Pending.Empty() {
+			task = array.Pending.Next(0)
+		}
+		return nil, api.Errorf(api.ErrInvalid, "job %s is an array: name one of its tasks, as in %[1]s_%d", id, task)
 	}
 	return found, err
 }
