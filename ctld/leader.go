@@ -34,7 +34,6 @@ import (
 	"muster/internal/panics"
 	"muster/internal/version"
 	"muster/job"
-	"muster/sched"
 	"muster/state"
 )
 
@@ -108,7 +107,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		Propose: func(ctx context.Context, purpose string, cmds ...state.Command) bool {
 			return env.Propose(ctx, purpose, cmds...) != task.Uncommitted // the next cycle sees what was rejected
 		},
-		Publish:    func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.store.Snapshot().IsPending) },
+		Publish:    c.diagnoses.Publish,
 		OnCPUTime:  c.metrics.ObserveCycleCPU,
 		OnCycle:    c.metrics.ObserveCycle,
 		RecordDir:  c.cfg.Cycles,

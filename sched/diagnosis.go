@@ -166,22 +166,6 @@ func moveFirst(list []Diagnosis, to map[job.ID]*Diagnosis) []Diagnosis {
 	return list[1:]
 }
 
-// Standing returns the diagnoses that hold after the plan: its own and, if it was truncated, the
-// earlier ones of the jobs that it did not reach and that are still pending.
-func (p *Plan) Standing(earlier []Diagnosis, isPending func(job.ID) bool) []Diagnosis {
-	if !p.Truncated {
-		return p.Diagnoses
-	}
-	_, unreached := Differences(earlier, p.Diagnoses)
-	all := slices.Clone(p.Diagnoses)
-	for _, d := range earlier {
-		if _, found := slices.BinarySearch(unreached, d.Job); found && isPending(d.Job) {
-			all = append(all, d)
-		}
-	}
-	return all
-}
-
 // DiagnosisOf returns the diagnosis of a job, or nil.
 func (p *Plan) DiagnosisOf(id job.ID) *Diagnosis {
 	for i := len(p.Diagnoses) - 1; i >= 0; i-- {

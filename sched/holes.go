@@ -78,8 +78,8 @@ func (h *holeSearch) fillHoles(j *cycle.Candidate) (done bool) {
 		if !j.AdvanceAfterStart() {
 			return true
 		}
-		if j.Tasks == 0 || h.starter.hasAllStarts() {
-			h.backfiller.leavePending(j, []job.PendingReason{h.starter.laterTasksReason(j)})
+		if j.Tasks == 0 {
+			h.backfiller.leavePending(j, []job.PendingReason{h.cycle.Throttles.Reason(j.Pending)})
 			return true
 		}
 	}

@@ -295,22 +295,6 @@ func TestPromise_IsStableForJobInTwoTiers(t *testing.T) {
 	}
 }
 
-// A truncated cycle does not change the promises of the jobs that it did not reach.
-func TestPromise_SurvivesTruncatedCycle(t *testing.T) {
-	c := newTestCluster(1, 2)
-	c.submit(cpuJob(2, 10))
-	for range 4 {
-		c.submit(cpuJob(1, 10))
-	}
-	c.settle()
-	c.now = c.Promises[0].Start
-	c.expire()
-	plan := c.runCycleWith(Budget{Starts: 1})
-	if len(plan.Starts) != 1 || !plan.Truncated || len(plan.Promises) != 3 || len(plan.Delays) != 0 {
-		t.Errorf("plan = %+v, want it truncated with 1 start, 3 promises and no delay", plan)
-	}
-}
-
 // Cores that are free earlier than planned go to an array before they go to the jobs
 // behind it, however many of these have a planned start.
 func TestPromise_ArrayGetsAllCoresFreedEarly(t *testing.T) {

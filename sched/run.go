@@ -44,11 +44,11 @@ func Begin(cache *cycle.Cache, v *view.View, now job.Time, b Budget) *Run {
 	return r
 }
 
-// Evaluate evaluates entries in order until the budget is exhausted, and returns the remaining entries.
+// Evaluate evaluates entries in order. Only a quick cycle can stop early, and then returns the remaining entries.
 func (r *Run) Evaluate(entries []queue.Entry) (unreached []queue.Entry) {
 	for i := range entries {
 		r.Approach(&entries[i])
-		if r.mustStop() {
+		if r.Cycle.Budget.Quick && r.isQuickCycleOver() {
 			return entries[i:]
 		}
 		r.evaluateEntry(&entries[i])
@@ -119,11 +119,9 @@ func (r *Run) Finish(unreached []queue.Entry) *Plan {
 
 	if !c.Budget.Quick {
 		plan.Resume = r.Preemptor.Resumable(plan.allocations)
-		plan.Promises, plan.Delays = c.Promises.Settle(unreached)
+		plan.Promises, plan.Delays = c.Promises.Settle()
 		r.Reshaper.InQueue(r.evaluated, r.PlanDeferred)
-		if !plan.Truncated {
-			r.Reshaper.AfterQueue()
-		}
+		r.Reshaper.AfterQueue()
 		plan.PowerUp = r.Reshaper.PowerUp
 		plan.Wake = c.NextWake()
 	}
@@ -158,12 +156,6 @@ func (r *Run) expectDiagnoses(jobs int) {
 	if !r.Cycle.Budget.SkipReasons {
 		r.Plan.Diagnoses = slices.Grow(r.Plan.Diagnoses, jobs)
 	}
-}
-
-// mustStop reports whether the budget allows for no further entry.
-func (r *Run) mustStop() bool {
-	r.Plan.Truncated = r.starter.hasAllStarts()
-	return r.Plan.Truncated || r.Cycle.Budget.Quick && r.isQuickCycleOver()
 }
 
 // quickDepth is the number of backfill reservations after which a quick cycle ends. It equals

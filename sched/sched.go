@@ -37,7 +37,6 @@ type Plan struct {
 
 	Steps      int
 	Backfilled int  // starts behind a job that has a backfill reservation
-	Truncated  bool // the cycle stopped at Budget.Starts
 	Quick      bool // see Budget.Quick
 
 	// Wake is when the next cycle is due even if nothing changes, because an exempt time or a wait

@@ -31,18 +31,10 @@ func (st *starter) startTasks(j *cycle.Candidate) (refusal fit.Refusal, allStart
 			return refusal, false
 		case !j.AdvanceAfterStart():
 			return fit.Refusal{}, true
-		case j.Tasks == 0 || st.hasAllStarts():
-			return fit.Refusal{Reason: st.laterTasksReason(j)}, false
+		case j.Tasks == 0:
+			return fit.Refusal{Reason: st.cycle.Throttles.Reason(j.Pending)}, false
 		}
 	}
-}
-
-// laterTasksReason returns why no further task of an array starts, although it might fit.
-func (st *starter) laterTasksReason(j *cycle.Candidate) job.PendingReason {
-	if j.Tasks == 0 {
-		return st.cycle.Throttles.Reason(j.Pending)
-	}
-	return job.ReasonPriority.With("more tasks will start in the next scheduling cycle")
 }
 
 // startTask starts a job, or the next task of an array, if it fits and nothing refuses it.
@@ -230,7 +222,7 @@ func (st *starter) startInMagneticReservations(j *cycle.Candidate) (allStarted b
 			continue
 		}
 		q := c.QueryFor(cp, r, c.WaitsForSwitches(record))
-		for !st.hasAllStarts() {
+		for {
 			s, ok := c.Finder.Now(q)
 			if !ok || isCutShort(q, &s) {
 				break
@@ -284,8 +276,4 @@ func (st *starter) chargeQuotas(j *cycle.Candidate, queries []*fit.Query, slots 
 		c.Guarantees.Ledger.Book(c.Guarantees.ChargeOf(j, queries, slots), quota.Running)
 	}
 	return reason
-}
-
-func (st *starter) hasAllStarts() bool {
-	return st.cycle.Budget.Starts > 0 && len(st.plan.Starts) >= st.cycle.Budget.Starts
 }

@@ -25,8 +25,7 @@ func (r *Run) startUncontested(unreached []queue.Entry) {
 	}
 	contest := newContest(c.View, c.Neighbors(), c.Limits.Tracker)
 	for i := range r.Queue {
-		r.Plan.Truncated = r.starter.hasAllStarts()
-		if r.Plan.Truncated || r.starter.idleCores <= 0 || contest.isEverywhere() {
+		if r.starter.idleCores <= 0 || contest.isEverywhere() {
 			return
 		}
 		e := &r.Queue[i]

@@ -11,8 +11,6 @@ type Budget struct {
 	// Steps limits the searches for backfill reservations. A step is about one look at one node.
 	// Zero means no limit.
 	Steps int
-	// Starts limits the jobs started. Zero means no limit.
-	Starts int
 	// Planned limits the backfill reservations, not counting those that prevent starvation. Zero
 	// means DefaultPlanned, and a negative value disables reservations.
 	Planned int

@@ -9,7 +9,6 @@ import (
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched/fit"
-	"muster/sched/queue"
 	"muster/sched/view"
 )
 
@@ -226,9 +225,8 @@ func (j *Candidate) NotePromiseLost(cause string, blocked *blockedSlot) {
 	}
 }
 
-// Settle returns the promises to commit, and those that were not kept. The promises of jobs that the cycle did not
-// reach stay as they are.
-func (ps *Promises) Settle(unreached []queue.Entry) ([]view.Promise, []Delay) {
+// Settle returns the promises to commit, and those that were not kept. The whole queue must have been evaluated.
+func (ps *Promises) Settle() ([]view.Promise, []Delay) {
 	c := ps.cycle
 	var indexes []int32
 	for _, b := range c.Timetable.All {
@@ -241,13 +239,6 @@ func (ps *Promises) Settle(unreached []queue.Entry) ([]view.Promise, []Delay) {
 			indexes = append(indexes, state.index)
 		}
 	}
-	var skipped bitset.Set
-	for _, e := range unreached {
-		if ps.ByJob[c.View.Pending[e.Index].Summary.ID] != nil {
-			skipped.Add(int(e.Index))
-			indexes = append(indexes, e.Index)
-		}
-	}
 	slices.Sort(indexes)
 
 	for _, index := range slices.Compact(indexes) {
@@ -256,13 +247,13 @@ func (ps *Promises) Settle(unreached []queue.Entry) ([]view.Promise, []Delay) {
 			components = c.View.Pending[index : index+1]
 		}
 		for i := range components {
-			ps.settlePromise(&components[i], c.View.Pending[index].Summary.ID, skipped.Has(int(index)))
+			ps.settlePromise(&components[i], c.View.Pending[index].Summary.ID)
 		}
 	}
 	return ps.next, ps.delays
 }
 
-func (ps *Promises) settlePromise(p *view.PendingJob, leader job.ID, skipped bool) {
+func (ps *Promises) settlePromise(p *view.PendingJob, leader job.ID) {
 	c := ps.cycle
 	id := p.Summary.ID
 	state := ps.ByJob[id]
@@ -276,8 +267,6 @@ func (ps *Promises) settlePromise(p *view.PendingJob, leader job.ID, skipped boo
 	old := state.Old
 	taskStarted := p.Job.IsArrayMeta() && !p.Job.Array.Pending.Has(int(old.Task))
 	switch {
-	case skipped && !ok:
-		ps.next = append(ps.next, *old)
 	case old.Tentative: // a forecast may move
 	case ok:
 		if next.Task == old.Task && next.Start > old.Start {

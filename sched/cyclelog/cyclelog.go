@@ -143,7 +143,7 @@ func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 		}
 		fmt.Fprintf(&b, "verdict %s\n", v)
 	}
-	fmt.Fprintf(&b, "steps %d cut %v\n", plan.Steps, plan.Truncated)
+	fmt.Fprintf(&b, "steps %d\n", plan.Steps)
 	return b.Bytes(), nil
 }
 

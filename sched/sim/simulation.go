@@ -301,7 +301,7 @@ func (s *simulation) purge() {
 }
 
 // cycle runs one scheduling cycle and applies its plan. It reports whether another cycle is needed
-// immediately, because the plan was truncated, or has preempted or resized jobs.
+// immediately, because the plan has preempted or resized jobs.
 func (s *simulation) cycle() (bool, error) {
 	snap := s.machine.Current()
 	if s.suspendedJobs == 0 && len(s.elastic) == 0 && isIdle(snap) {
@@ -333,7 +333,7 @@ func (s *simulation) cycle() (bool, error) {
 		return false, nil
 	}
 	results := s.machine.Apply(s.now, list)
-	again := plan.Truncated
+	again := false
 	for i, c := range list {
 		switch c := c.(type) {
 		case *state.Start:

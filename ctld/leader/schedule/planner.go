@@ -10,8 +10,7 @@ import (
 	"muster/state"
 )
 
-// maxStepsPerCycle bounds the work of one scheduling cycle. A truncated cycle continues in the
-// next one.
+// maxStepsPerCycle bounds one scheduling cycle's searches for backfill reservations.
 const maxStepsPerCycle = 2_000_000
 
 // incrementalPlanner updates its view of the cluster from each snapshot and keeps the scheduler's

@@ -124,10 +124,7 @@ func (s *Scheduler) loop(ctx context.Context) {
 		if s.updateSkipped(snap) {
 			s.resetPlanner()
 		}
-		more, pause, timeout := s.runCycle(ctx, snap)
-		if more {
-			continue
-		}
+		pause, timeout := s.runCycle(ctx, snap)
 		end := s.Clock.Now()
 		pause = s.fullCycles.limitPause(pause, end)
 		timeout = min(timeout, recoveryDue.Sub(end))
@@ -143,10 +140,9 @@ func (s *Scheduler) loop(ctx context.Context) {
 	}
 }
 
-// runCycle runs one scheduling cycle and commits its starts and promises. more reports that the
-// cycle was truncated and the next should run immediately. Otherwise the next cycle must wait at
+// runCycle runs one scheduling cycle and commits its starts and promises. The next cycle must wait at
 // least pause, and is due after timeout even if nothing changes.
-func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bool, pause, timeout time.Duration) {
+func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (pause, timeout time.Duration) {
 	start := s.Clock.Now()
 	quick := s.fullCycles.untilDue(start) > 0
 	now := s.Core.Now()
@@ -186,11 +182,11 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (more bo
 	s.OnCycle(end, end.Sub(start), plan)
 	for _, batch := range batchCommands(list, snap) {
 		if !s.Propose(ctx, "job starts", batch...) {
-			return false, pause, maxCycleInterval
+			return pause, maxCycleInterval
 		}
 	}
 	s.replaceAllocatedNodes(ctx, list)
-	return plan.Truncated, pause, timeout
+	return pause, timeout
 }
 
 // logDelays logs the promises that plan postpones, if they are being committed.

@@ -28,13 +28,11 @@ func (n *jobWait) totalsAt(now job.Time) job.WaitTimes {
 	return sum
 }
 
-// update records the pending reasons from a full cycle. Jobs that a truncated cycle did not reach
-// keep their previous reason.
+// update records the pending reasons from a full cycle.
 func (w *waitTracker) update(plan *sched.Plan, snap *state.Snapshot, now job.Time) {
-	standing := plan.Standing(w.previous, snap.IsPending)
-	changed, removed := sched.Differences(w.previous, standing)
-	w.previous = standing
-	if w.jobs == nil || len(standing) == 0 { // maps never shrink, so replace it when the queue is empty
+	changed, removed := sched.Differences(w.previous, plan.Diagnoses)
+	w.previous = plan.Diagnoses
+	if w.jobs == nil || len(plan.Diagnoses) == 0 { // maps never shrink, so replace it when the queue is empty
 		w.jobs = map[job.ID]*jobWait{}
 	}
 	for _, id := range removed {

@@ -36,13 +36,12 @@ func (c *Cache) Get(id job.ID) (sched.Diagnosis, bool) {
 	return d, ok
 }
 
-// Publish updates the cache from a plan computed on this controller. isPending
-// reports whether a job is still pending.
-func (c *Cache) Publish(plan *sched.Plan, isPending func(job.ID) bool) {
+// Publish updates the cache from a plan computed on this controller.
+func (c *Cache) Publish(plan *sched.Plan) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.listLocked()
-	c.ordered = plan.Standing(old, isPending)
+	c.ordered = plan.Diagnoses
 	updated, removed := sched.Differences(old, c.ordered)
 	if len(updated)+len(removed) == 0 {
 		return

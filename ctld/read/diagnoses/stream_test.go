@@ -39,7 +39,7 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 		return receiver.Apply(m)
 	})
 	publish := func(table map[job.ID]sched.Diagnosis) {
-		leader.Publish(&sched.Plan{Diagnoses: slices.Collect(maps.Values(table))}, nil)
+		leader.Publish(&sched.Plan{Diagnoses: slices.Collect(maps.Values(table))})
 	}
 	// replicate publishes want and returns the number of diagnoses sent.
 	replicate := func(want map[job.ID]sched.Diagnosis) int {

@@ -143,7 +143,7 @@ func TestExplainer_DiscardsOutdatedResultsAndReportsLateErrors(t *testing.T) {
 		}
 		wantUnfinished(t, e, 1, jobWithEndedBlocker)
 		wantAnswer(t, e, 2, 7)
-		e.plan.Publish(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 7, Reasons: []job.PendingReason{{Reason: job.ReasonPartitionDown}}}}}, nil)
+		e.plan.Publish(&sched.Plan{Diagnoses: []sched.Diagnosis{{Job: 7, Reasons: []job.PendingReason{{Reason: job.ReasonPartitionDown}}}}})
 		wantUnfinished(t, e, 2, 7)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -274,19 +273,9 @@ func (c *controller) startLoops(ctx context.Context) {
 			Log:       log,
 			Guard:     guard,
 			Propose:   c.proposeInternal,
-			Publish:   func(plan *sched.Plan) { c.diagnoses.Publish(plan, c.Snapshot().IsPending) },
+			Publish:   c.diagnoses.Publish,
 			OnCPUTime: func(time.Duration) {},
-			OnCycle: func(_ time.Time, _ time.Duration, plan *sched.Plan) {
-				if !plan.Truncated {
-					return
-				}
-				// The next cycle would follow immediately. Delay it, to measure it separately.
-				select {
-				case <-l.clock.After(time.Second):
-				case <-ctx.Done():
-					runtime.Goexit()
-				}
-			},
+			OnCycle:   func(time.Time, time.Duration, *sched.Plan) {},
 		}
 		scheduler.Run(ctx)
 	})
