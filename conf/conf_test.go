@@ -453,9 +453,8 @@ func TestInit(t *testing.T) {
 		Name: "dev", TimeZone: "Asia/Tokyo", Order: "balanced",
 		Controllers: []Daemon{{Name: "c1", Addresses: []string{"127.0.0.1"}, Bind: "127.0.0.1", Port: 7001, DataDir: `/tmp/a "b"`}},
 		Nodes: []StarterNodes{
-			{Names: "n[1-2]", Sockets: 2, Cores: 4, MemoryMB: 8000, GRES: []string{"gpu:a100:2"}, Devices: map[string]string{"gpu": "/tmp/gpu[0-1]"},
-				Addresses: []string{"127.0.0.[1-2]"}, Ports: []uint16{7101, 7102}},
-			{Names: "big", Sockets: 1, Cores: 2, MemoryMB: 64000},
+			{Names: "n[1-2]", Cores: 8, MemoryMB: 8000, GRES: []string{"gpu:a100:2"}},
+			{Names: "big", Cores: 2, MemoryMB: 64000},
 		},
 	})
 	if err != nil {
@@ -465,7 +464,7 @@ func TestInit(t *testing.T) {
 	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 1000}) || !reflect.DeepEqual(got.Tasks.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
 		t.Errorf("policy %+v", got)
 	}
-	if f.Controllers[0].DataDir != `/tmp/a "b"` || f.Nodes[1].Port != 7102 || f.Cluster.Nodes[0].GRES.Devices[1].File != "/tmp/gpu1" {
+	if f.Controllers[0].DataDir != `/tmp/a "b"` || len(f.Nodes) != 3 || len(f.Cluster.Nodes[0].GRES.Devices) != 2 {
 		t.Errorf("%s", b.String())
 	}
 	if z := HostZone(); !zoneExists(z) {

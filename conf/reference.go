@@ -2,7 +2,6 @@ package conf
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -158,5 +157,3 @@ func (k *key) typeText() string {
 	}
 	return strings.TrimSuffix(k.syntax.name+", "+k.rangeText(), ", ")
 }
-
-func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
 	"strings"
 
 	"muster/gres"
-	"muster/internal/hostlist"
 )
 
 // Starter holds the settings from which Init generates a cluster file.
@@ -32,21 +30,13 @@ type Starter struct {
 
 // StarterNodes describes a group of identical nodes for Init.
 type StarterNodes struct {
-	Names                   string // hostlist expression
-	Sockets, Cores, Threads uint32 // Cores is per socket, Threads per core; 0 means 1
-	MemoryMB                uint64
-	GRES                    []string // in cluster.toml syntax, such as gpu:a100:8
-	Devices                 map[string]string
-	Features                []string
-	Addresses               []string // hostlist expressions; empty means the node names
-	Bind                    string
-	Ports                   []uint16 // empty for the default, one for all nodes, or one per node
-	DataDir                 string
+	Names    string // hostlist expression
+	Cores    uint32 // on one socket, with one thread each; 0 means 1
+	MemoryMB uint64
+	GRES     []string // in cluster.toml syntax, such as gpu:a100:8
 }
 
-func (n StarterNodes) cpus() uint64 {
-	return uint64(max(n.Sockets, 1)) * uint64(max(n.Cores, 1)) * uint64(max(n.Threads, 1))
-}
+func (n StarterNodes) cpus() uint64 { return uint64(max(n.Cores, 1)) }
 
 // count returns the number of each node's devices with a GRES name. It skips invalid GRES, which Parse reports.
 func (n StarterNodes) count(name string) uint64 {
@@ -111,26 +101,8 @@ func writeController(b *strings.Builder, c Daemon) {
 func writeNodes(b *strings.Builder, n StarterNodes) {
 	b.WriteString("\n[[node]]\n")
 	writeString(b, "names", n.Names)
-	fmt.Fprintf(b, "sockets = %d\ncores = %d # per socket\nthreads = %d # per core\nmemory = \"%dM\"\n",
-		max(n.Sockets, 1), max(n.Cores, 1), max(n.Threads, 1), n.MemoryMB)
+	fmt.Fprintf(b, "sockets = 1\ncores = %d # per socket\nthreads = 1 # per core\nmemory = \"%dM\"\n", n.cpus(), n.MemoryMB)
 	writeList(b, "gres", n.GRES)
-	writeList(b, "features", n.Features)
-	writeList(b, "addresses", n.Addresses)
-	writeString(b, "bind", n.Bind)
-	switch texts := formatPorts(n.Ports); len(texts) {
-	case 0:
-	case 1:
-		b.WriteString("port = " + texts[0] + "\n")
-	default:
-		writeString(b, "port", hostlist.Compress(texts))
-	}
-	writeString(b, "data_dir", n.DataDir)
-	for i, kind := range sortedKeys(n.Devices) {
-		if i == 0 {
-			b.WriteString("[node.devices]\n")
-		}
-		writeString(b, kind, n.Devices[kind])
-	}
 }
 
 // defaultCPUsPerGPU is the billing weight of a GPU while the GPU nodes are unknown. It suits a node
@@ -193,14 +165,6 @@ propagate_except = ["MEMLOCK"]
 			"# jobs only by priority and submit time.\n")
 		writeString(b, "order", order)
 	}
-}
-
-func formatPorts(ports []uint16) []string {
-	var texts []string
-	for _, p := range ports {
-		texts = append(texts, strconv.Itoa(int(p)))
-	}
-	return texts
 }
 
 // writeString writes a key with a string value, unless the value is empty.

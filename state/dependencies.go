@@ -73,8 +73,8 @@ func (m *Machine) updateDependencies(r *jobRow) (changed bool) {
 
 // dependencyCounts counts, by progress, the jobs or array tasks that a dependency refers to.
 type dependencyCounts struct {
-	pending, active, completed, failed uint32
-	start                              job.Time // latest start, or end for a job that never started; 0 if unknown
+	pending, active, failed uint32
+	start                   job.Time // latest start, or end for a job that never started; 0 if unknown
 }
 
 func (t *dependencyCounts) isFinished() bool { return t.pending+t.active == 0 }
@@ -175,7 +175,7 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 		t.add(o)
 		return t, true
 	case isArray:
-		return dependencyCounts{pending: array.Pending, active: array.Active, completed: array.Completed, failed: array.Failed}, true
+		return dependencyCounts{pending: array.Pending, active: array.Active, failed: array.Failed}, true
 	}
 	o := m.work.Job(d.On)
 	if o == nil {
@@ -205,9 +205,7 @@ func (t *dependencyCounts) add(o *job.Job) {
 		t.pending++
 	case !o.IsTerminal():
 		t.active++
-	case o.State == job.Completed:
-		t.completed++
-	default:
+	case o.State != job.Completed:
 		t.failed++
 	}
 }

@@ -16,7 +16,6 @@ const (
 
 // Move describes a running job that should leave degraded nodes.
 type Move struct {
-	Job          *job.Job
 	Nodes        []job.NodeID // all that it would leave
 	InPlace      bool         // otherwise it is requeued
 	NeedsWarning bool         // it has not been warned of all the nodes
@@ -27,7 +26,7 @@ func (s *Snapshot) MoveOf(j *job.Job) (Move, bool) {
 	if !s.acceptsDrainWarnings(j) {
 		return Move{}, false
 	}
-	move := Move{Job: j, InPlace: s.staysInPlace(j, lifecycle.For(job.CauseDrain))}
+	move := Move{InPlace: s.staysInPlace(j, lifecycle.For(job.CauseDrain))}
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		if cause, isDegraded := s.outOfServiceCause(j, share, s.now); cause != "" && share.IsWorking() && !share.IsReturning() {

@@ -149,7 +149,6 @@ func canonical(plan *sched.Plan, snap *state.Snapshot) ([]byte, error) {
 
 // ReplayResult is the outcome of replaying one record.
 type ReplayResult struct {
-	Now        job.Time
 	Pending    int // pending jobs in the recorded state
 	Starts     int
 	Same       bool   // the plan equals the recorded one
@@ -207,7 +206,7 @@ func replay(path string) (*ReplayResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &ReplayResult{Now: h.Now, Pending: len(v.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
+	out := &ReplayResult{Pending: len(v.Pending), Starts: len(plan.Starts), Same: bytes.Equal(recorded, again)}
 	if !out.Same {
 		out.Difference = firstDifference(string(recorded), string(again))
 	}

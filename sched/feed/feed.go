@@ -60,7 +60,6 @@ type pendingEntry struct {
 
 // classRef is a class with the number of pending jobs that use it.
 type classRef struct {
-	key   string
 	class *view.Class
 	refs  int
 }

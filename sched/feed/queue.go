@@ -288,7 +288,7 @@ func (f *Feed) lookupClass(request *job.Request) *classRef {
 	key := view.ClassKey(request)
 	ref := f.classes[key]
 	if ref == nil {
-		ref = &classRef{key: key, class: view.NewClass(request)}
+		ref = &classRef{class: view.NewClass(request)}
 		if last := len(f.freeNumbers) - 1; last >= 0 {
 			ref.class.Number = f.freeNumbers[last]
 			f.freeNumbers = f.freeNumbers[:last]

@@ -276,7 +276,7 @@ func (al *allocator) allocateShare(q *Query, a *placement.Assignment, rails rail
 		share.Tasks = uint32(max(1, a.CPUs/need.CPUsPerTask))
 	}
 
-	open := al.openCores(h, al.busyCores(a.Candidate), need)
+	open := al.openCores(h, al.busyCores(a.Candidate))
 	var hints coreHints
 	for k := range a.Devices {
 		kind := &h.Kinds[k]
@@ -339,8 +339,8 @@ func (al *allocator) chooseDevices(need *placement.Requirements, a *placement.As
 	return chosen
 }
 
-// openCores returns the free cores that a job may have. The result is valid until the next call.
-func (al *allocator) openCores(h *placement.Host, busy *bitset.Set, need *placement.Requirements) *bitset.Set {
+// openCores returns the cores of a host that are not busy. The result is valid until the next call.
+func (al *allocator) openCores(h *placement.Host, busy *bitset.Set) *bitset.Set {
 	al.open.Clear()
 	al.open.AddRange(0, h.Cores)
 	al.open.Subtract(busy)

@@ -160,7 +160,7 @@ func (al *allocator) allocateBeside(claim *socketClaim, q *Query, a *placement.A
 		}
 	}
 	if claimed.EnforceBinding {
-		cores.Union(coresOnSockets(al.openCores(h, laterCores, claimed), cores, sockets, ceilDiv(claim.share.CPUs, h.Threads)))
+		cores.Union(coresOnSockets(al.openCores(h, laterCores), cores, sockets, ceilDiv(claim.share.CPUs, h.Threads)))
 	}
 	return al.allocateShare(q, a, rails)
 }

@@ -193,7 +193,6 @@ type Prediction struct {
 	Job       job.ID // for an array task, the array's ID
 	Index     uint32 // array index, or job.NoTask
 	Partition string
-	Submit    job.Time
 	Start     job.Time
 }
 
@@ -210,7 +209,7 @@ func (l *Live) Predictions(r *Result) []Prediction {
 			continue
 		}
 		seen[s.Job] = true
-		out = append(out, Prediction{s.ArrayJob, s.Index, s.Partition, s.Submit, s.Start})
+		out = append(out, Prediction{s.ArrayJob, s.Index, s.Partition, s.Start})
 	}
 	slices.SortFunc(out, func(a, b Prediction) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Index, b.Index))

@@ -28,7 +28,7 @@ const maxCertificateHosts = 32
 // checkControllerToken returns an error unless the caller may create this controller token. The
 // caller must already be able to read the CA key, so it must be root or the user that runs the
 // controllers. Write requests from root are accepted only from controller hosts.
-func checkControllerToken(core service.Core, r *service.Request, uses uint32, lifetime time.Duration) error {
+func checkControllerToken(r *service.Request, uses uint32, lifetime time.Duration) error {
 	isDaemonUser := r.Caller.OnController && int(r.Caller.UID) == os.Geteuid()
 	switch {
 	case r.Caller.UID != 0 && !isDaemonUser:

@@ -41,7 +41,7 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request, re
 	case "create":
 		return createToken(ctx, core, r, req)
 	case "list":
-		return listTokens(core, r)
+		return listTokens(core)
 	case "revoke":
 		commandLine := new(service.CommandLine).Add("muster", "token", "revoke", strconv.FormatUint(req.ID, 10))
 		if err := commitTrust(ctx, core, r, &state.ChangeTrust{Delete: req.ID}, commandLine.String()); err != nil {
@@ -105,7 +105,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 		return nil, api.Invalid(fmt.Sprintf("token lifetime %s exceeds the maximum of %s", lifetime, maxTokenLifetime))
 	}
 	if req.Role == roleController {
-		if err := checkControllerToken(core, r, req.Uses, lifetime); err != nil {
+		if err := checkControllerToken(r, req.Uses, lifetime); err != nil {
 			return nil, err
 		}
 	}
@@ -142,7 +142,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	return &api.TokenReply{Token: text, Controllers: memberAddresses(core)}, nil
 }
 
-func listTokens(core service.Core, r *service.Request) (*api.TokenReply, error) {
+func listTokens(core service.Core) (*api.TokenReply, error) {
 	snap := core.Snapshot()
 	reply := &api.TokenReply{Zone: snap.Cluster().TimeZone}
 	for _, t := range currentTrust(core, snap).Tokens {

@@ -95,7 +95,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	if err != nil {
 		return nil, "", err
 	}
-	count := max(l.taskCount(j), gpuTasks)
+	count := max(l.taskCount(), gpuTasks)
 	if count > maxStepTasks {
 		return nil, "", api.Errorf(api.ErrInvalid, "a step may have at most %d tasks", maxStepTasks)
 	}

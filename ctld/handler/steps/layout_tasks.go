@@ -3,12 +3,10 @@ package steps
 import (
 	"strconv"
 	"strings"
-
-	"muster/job"
 )
 
 // taskCount returns the requested number of tasks, or derives it from the nodes if none was given.
-func (l *stepLayout) taskCount(j *job.Job) uint32 {
+func (l *stepLayout) taskCount() uint32 {
 	switch {
 	case l.req.Tasks > 0:
 		return l.req.Tasks

@@ -159,10 +159,8 @@ func median(values []float64) float64 {
 type Verdict struct {
 	IsSlow   bool // by any signal
 	IsNormal bool // by every signal that has been measured
-	// If IsSlow is set, these fields hold the latest window's measurement and the number of slow
-	// windows.
+	// Evidence is the latest window's measurement if IsSlow is set.
 	Evidence string
-	Windows  int
 }
 
 // Verdict returns the state of a node.
@@ -175,7 +173,7 @@ func (c *Comparison) Verdict(id job.NodeID, t Thresholds) Verdict {
 	normal := 0
 	for _, s := range n.streaks {
 		if s.slow >= t.Windows {
-			return Verdict{IsSlow: true, Evidence: s.evidence, Windows: s.slow}
+			return Verdict{IsSlow: true, Evidence: s.evidence}
 		}
 		if s.slow+s.normal > 0 {
 			measured++

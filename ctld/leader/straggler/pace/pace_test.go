@@ -92,7 +92,7 @@ func TestComparison_StepTimes(t *testing.T) {
 	if got := run(100, 200, 200, 200); !got.IsNormal {
 		t.Errorf("at equal speeds: got %+v", got)
 	}
-	want := Verdict{IsSlow: true, Evidence: "reported step time 300ms against a median of 200ms", Windows: 3}
+	want := Verdict{IsSlow: true, Evidence: "reported step time 300ms against a median of 200ms"}
 	if got := run(3, 200, 200, 300); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
