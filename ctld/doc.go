@@ -6,8 +6,8 @@
 // authorized (authz) and then either served locally by its handler (handler/...) or
 // forwarded to the leader. Handlers see the controller only as a service.Core.
 //
-// The leader also runs the loops in leader/...: the scheduler, the dispatcher, the
-// periodic tasks, the liveness monitor and the mailer. A follower instead relays its
+// The leader also runs the loops in leader/..., such as the scheduler, the dispatcher,
+// the periodic tasks and the liveness monitor. A follower instead relays its
 // nodes' traffic to the leader (nodeconn) and mirrors the leader's diagnoses of
 // pending jobs (diagnoses).
 //

@@ -59,7 +59,7 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
-	case r.Array.Pending != nil:
+	case r.IsArrayMeta():
 		return newSkip(r, WrongState, "consists of array tasks that never ran")
 	default:
 		m.requeueStarted(r, action, c.Begin)

@@ -67,7 +67,7 @@ func (m *Machine) startJobs(list ...*Start) Result {
 	poweredUpBy := m.powerUpDeadline(list)
 	for i, r := range rows {
 		var started *jobRow
-		if r.Array.Pending != nil {
+		if r.IsArrayMeta() {
 			started = m.splitOff(r, taskset.Of(int(list[i].Task)))
 		} else {
 			started = m.edit(r.ID)
@@ -203,7 +203,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		return "it was updated after the start was planned"
 	case r.Hold.IsHeld() || r.Times.Eligible == 0 || r.Times.Eligible > m.work.now:
 		return "it is held, or waits for its begin time or for other jobs"
-	case r.Array.Pending != nil && !r.Array.Pending.Has(int(c.Task)):
+	case r.IsArrayMeta() && !r.Array.Pending.Has(int(c.Task)):
 		return fmt.Sprintf("task %d is not pending in this record", c.Task)
 	case r.Array.Pending == nil && c.Task != r.Array.Task:
 		return fmt.Sprintf("record is array task %d, not %d", r.Array.Task, c.Task)

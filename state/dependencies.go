@@ -161,7 +161,7 @@ func (m *Machine) countDependency(r *jobRow, d *job.Dependency) (t dependencyCou
 	isArray := array.total() > 0
 	if d.Kind == job.DependAfterCorr && isArray && r.Array.JobID != 0 {
 		task = r.Array.Task
-		if r.Array.Pending != nil {
+		if r.IsArrayMeta() {
 			return dependencyCounts{pending: 1}, true // splitCorresponding decides task by task
 		}
 	}

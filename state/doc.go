@@ -13,5 +13,6 @@
 //
 // Files are named by role: cmd_*.go define the commands, table_*.go the stored and derived tables,
 // cache_*.go lazily computed data, lifecycle*.go the job transitions that several commands share,
-// and snapshot*.go the read API and the file format. DESIGN.md describes the design.
+// and snapshot*.go the read API and the file format. Interruptions of a job go through interrupt.go.
+// DESIGN.md describes the design.
 package state

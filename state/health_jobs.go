@@ -41,7 +41,7 @@ func (s *Snapshot) hasUsedContainers(j *job.Job) bool {
 
 // affectsShare reports whether a job still uses its share of node n, and holdsDevice is true for it.
 func affectsShare(n *partition.Node, f *health.Finding, share *job.Share) bool {
-	return !share.Released && !share.Leaving && !share.Failed && holdsDevice(n, f, share)
+	return share.IsInUse() && holdsDevice(n, f, share)
 }
 
 // holdsDevice reports whether a share of node n includes the device of a finding, or a shard of it. A finding

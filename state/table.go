@@ -172,7 +172,7 @@ func (r *jobRow) countTasks() uint32 {
 	switch {
 	case r.Array.JobID == 0:
 		return 0
-	case r.Array.Pending != nil:
+	case r.IsArrayMeta():
 		return uint32(r.Array.Pending.Len())
 	}
 	return 1

@@ -19,7 +19,7 @@ type BookingKind uint8
 const (
 	BookedStart     BookingKind = iota // the job starts now
 	BookedPlanned                      // a backfill reservation with a planned start
-	BookedOpenEnded                    // a backfill reservation at the horizon; see reserveAtHorizon
+	BookedOpenEnded                    // a backfill reservation at the horizon; see reserveAtHorizon in package sched
 	BookedCanceled                     // a reservation that was given up for another partition
 )
 

@@ -71,7 +71,7 @@ type queryMemo struct {
 	notBefore job.Time // no job of the class fits earlier with its full limit, on cores of its own
 	freedSeen int      // entries of Finder.freed that notBefore allows for
 	failedNow bool     // none fits now in any way
-	noHorizon bool     // AtHorizon has failed
+	noHorizon bool     // AllAtHorizon has failed
 	fitsAt    int      // profile version at which one would have fit now
 	shortages []job.PendingReason
 	onIdle    *Slot // result of OnIdleNodes

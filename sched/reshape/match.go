@@ -189,7 +189,7 @@ func (p *Planner) optionsFor(r request, s *fit.Substitution) []option {
 // isUsableSpare reports whether a job's spare, on node n, can run tasks.
 func isUsableSpare(j *job.Job, n *partition.Node, spare *job.Share) bool {
 	isLaunched := !spare.Dormant || j.Alloc.Recovery.StopsAllNodes()
-	return isLaunched && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && !spare.Leaving && !spare.Failed && !spare.Released
+	return isLaunched && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && spare.IsInUse()
 }
 
 // noteVacated keeps other recoveries off the failed nodes to which a job can return.
@@ -228,7 +228,7 @@ func (m *match) accepts(j *job.Job, o option) bool {
 
 func (p *Planner) node(index int) *partition.Node { return p.view.Nodes[index].Host.Node }
 
-// IsPromised reports whether a node is part of a pending job's planned start.
+// isPromised reports whether a node is part of a pending job's planned start.
 func (p *Planner) isPromised(id job.NodeID) bool {
 	if p.promised == nil {
 		p.promised = &bitset.Set{}

@@ -230,8 +230,8 @@ func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, day
 	}
 	for j := range snap.PendingJobs() {
 		sum := users.of(member{j.Account, j.Owner.User})
-		sum.Jobs.Pending += readmodel.CountTasks(j)
-		sum.Jobs.Requested += readmodel.CountTasks(j) * requestedTRES(snap, j, tres)
+		sum.Jobs.Pending += uint64(j.TaskCount())
+		sum.Jobs.Requested += uint64(j.TaskCount()) * requestedTRES(snap, j, tres)
 	}
 
 	registry := snap.Registry()

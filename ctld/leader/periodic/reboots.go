@@ -12,17 +12,13 @@ import (
 // rebootTimers watches the nodes whose reboot is requested or under way.
 type rebootTimers struct{ nodes task.NodeWatchlist }
 
-func hasReboot(n *partition.Node) bool {
-	return n.Flags&(partition.NodeRebootRequested|partition.NodeRebootIssued) != 0
-}
-
 // commands issues the requested reboots of idle nodes, and reports the nodes that did not
 // come back in time.
 func (r *rebootTimers) commands(snap *state.Snapshot, now job.Time) []state.Command {
 	timeout := time.Duration(snap.Cluster().Timers.RebootTimeout) * time.Second
 	_, outageEnd := snap.LastOutage() // a node could not register before then
 	cmd := &state.Reboot{}
-	for _, n := range r.nodes.Select(snap, hasReboot) {
+	for _, n := range r.nodes.Select(snap, (*partition.Node).IsRebooting) {
 		switch {
 		case n.Flags&partition.NodeRebootIssued != 0:
 			if now > max(n.Reboot.Issued, outageEnd).Add(timeout) {

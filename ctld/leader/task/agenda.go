@@ -1,9 +1,8 @@
 package task
 
 import (
-	"container/heap"
-
 	"muster/internal/bitset"
+	"muster/internal/minheap"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -14,7 +13,7 @@ import (
 type NodeAgenda struct {
 	previous *state.Snapshot
 	dueAt    map[job.NodeID]job.Time
-	queue    appointments // includes those that dueAt has superseded
+	queue    minheap.Heap[appointment] // includes those that dueAt has superseded
 }
 
 // TakeDue returns, by ascending ID, the nodes whose time has come and those whose record or use by jobs has changed
@@ -33,7 +32,7 @@ func (a *NodeAgenda) TakeDue(snap *state.Snapshot, now job.Time) []*partition.No
 	}
 	a.previous = snap
 	for len(a.queue) > 0 && a.queue[0].at <= now {
-		first := heap.Pop(&a.queue).(appointment)
+		first := a.queue.Pop()
 		if at, ok := a.dueAt[first.node]; ok && at == first.at {
 			delete(a.dueAt, first.node)
 			due.Add(int(first.node))
@@ -57,7 +56,7 @@ func (a *NodeAgenda) Schedule(id job.NodeID, at job.Time) {
 		a.dueAt = map[job.NodeID]job.Time{}
 	}
 	a.dueAt[id] = at
-	heap.Push(&a.queue, appointment{at, id})
+	a.queue.Push(appointment{at, id})
 }
 
 type appointment struct {
@@ -65,16 +64,5 @@ type appointment struct {
 	node job.NodeID
 }
 
-// appointments is a heap with the earliest on top.
-type appointments []appointment
-
-func (q appointments) Len() int           { return len(q) }
-func (q appointments) Less(i, k int) bool { return q[i].at < q[k].at }
-func (q appointments) Swap(i, k int)      { q[i], q[k] = q[k], q[i] }
-func (q *appointments) Push(x any)        { *q = append(*q, x.(appointment)) }
-
-func (q *appointments) Pop() any {
-	last := (*q)[len(*q)-1]
-	*q = (*q)[:len(*q)-1]
-	return last
-}
+// Before orders appointments by time.
+func (a appointment) Before(b appointment) bool { return a.at < b.at }

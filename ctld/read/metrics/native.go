@@ -126,7 +126,7 @@ func jobStateLabel(k *readmodel.JobGroupKey) string {
 	return "running"
 }
 
-func taskCount(j *job.Job) float64 { return float64(readmodel.CountTasks(j)) }
+func taskCount(j *job.Job) float64 { return float64(j.TaskCount()) }
 
 // partitionOf returns the partition in which a job runs or, until then, the first one it requests.
 func partitionOf(j *job.Job) string {

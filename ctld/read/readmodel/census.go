@@ -83,7 +83,7 @@ func CountJobs(core service.Core, snap *state.Snapshot) *JobCensus {
 }
 
 func (c *JobCensus) addPending(j *job.Job, reason job.Reason) {
-	tasks := CountTasks(j)
+	tasks := uint64(j.TaskCount())
 	request := j.Request.WithSpares()
 	group := c.groupOf(j, reason)
 	group.Jobs += tasks
@@ -133,12 +133,4 @@ func (c *JobCensus) ownerOf(j *job.Job) *OwnerJobs {
 		c.Owners[j.Owner.UID] = owner
 	}
 	return owner
-}
-
-// CountTasks returns the number of jobs in a record: one, or the tasks of an array that have not started.
-func CountTasks(j *job.Job) uint64 {
-	if j.IsArrayMeta() {
-		return uint64(j.Array.Pending.Len())
-	}
-	return 1
 }
