@@ -85,6 +85,5 @@ const nullDevice = "/dev/null"
 // ExpectsProgress reports whether the job is watched for hangs and is in a state in which it must make
 // progress.
 func (j *Job) ExpectsProgress() bool {
-	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Attempt.Cancel == nil
-	return isRunning && j.Request.Recovery.HangTimeout != 0 && !j.IsRecovering() && !j.Alloc.IsStagingIn()
+	return j.IsUndisturbed() && j.Request.Recovery.HangTimeout != 0 && !j.Alloc.IsStagingIn()
 }

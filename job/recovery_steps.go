@@ -33,8 +33,11 @@ func (a *Allocation) LeaseOn(id NodeID) uint32 {
 	return a.Lease
 }
 
+// IsInUse reports whether the job still runs on the share and is not about to release it.
+func (s *Share) IsInUse() bool { return !s.Failed && !s.Leaving && !s.Released }
+
 // IsWorking reports whether the share can run tasks.
-func (s *Share) IsWorking() bool { return !s.Released && !s.Leaving && !s.Spare && !s.Failed }
+func (s *Share) IsWorking() bool { return s.IsInUse() && !s.Spare }
 
 // AwaitsLease reports whether a working node has yet to confirm the attempt's lease.
 func (a *Allocation) AwaitsLease() bool {

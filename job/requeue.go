@@ -1,6 +1,6 @@
 package job
 
-// RequeueFlags are the flags that return an ended job to the queue once it is cleaned up.
+// RequeueFlags are the flags by which Slurm shows that an ended job will return to the queue; see Ending.Flags.
 const RequeueFlags = Requeued | RequeueHold | SpecialExit
 
 // AttemptSettings holds the updatable settings that an attempt ran with.

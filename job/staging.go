@@ -88,6 +88,9 @@ func (j *Job) HasOutcome() bool { return j.State.HasEnded() && !j.IsStagingOut()
 // UsesAllocation reports whether the job is active or staging out. It is then charged, and counts toward limits.
 func (j *Job) UsesAllocation() bool { return j.State.IsActive() || j.IsStagingOut() }
 
+// HoldsResources reports whether the job is active or completing. Unlike UsesAllocation, that includes its cleanup.
+func (j *Job) HoldsResources() bool { return j.State.IsActive() || j.Flags&Completing != 0 }
+
 // IsPreemptible reports whether preempting the job would make it release its resources sooner.
 func (j *Job) IsPreemptible() bool {
 	if j.IsStagingOut() {

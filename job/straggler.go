@@ -58,13 +58,9 @@ func (q *Request) validateStragglerAction() error {
 
 // IsWatchedForStragglers reports whether the job's nodes should be compared with each other now.
 func (j *Job) IsWatchedForStragglers() bool {
-	isRunning := j.State == Running && j.Flags&Configuring == 0 && j.Attempt.Cancel == nil && !j.IsRecovering()
-	return isRunning && j.Request.Recovery.OnStraggler != StragglerIgnore && len(j.Alloc.Workers()) >= MinComparedNodes
+	return j.IsUndisturbed() && j.Request.Recovery.OnStraggler != StragglerIgnore && len(j.Alloc.Workers()) >= MinComparedNodes
 }
 
 // IsStraggler reports whether a node has been found to be slow in this allocation and has not caught
 // up since.
 func (a *Allocation) IsStraggler(id NodeID) bool { return slices.Contains(a.Stragglers, id) }
-
-// IsInUse reports whether the job still runs on the share and is not about to release it.
-func (s *Share) IsInUse() bool { return !s.Failed && !s.Leaving && !s.Released }

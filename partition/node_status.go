@@ -61,6 +61,9 @@ func (n *Node) IsDrained() bool { return n.Flags&(NodeDrain|NodeFail) != 0 }
 // IsDisabled reports whether the node is down or drained, which State=RESUME undoes.
 func (n *Node) IsDisabled() bool { return n.State == NodeDown || n.IsDrained() }
 
+// IsResponsive reports whether commands may reach the node. n may be nil.
+func (n *Node) IsResponsive() bool { return n != nil && !n.IsOff() && n.Flags&NodeNotResponding == 0 }
+
 // Occupancy says how much of a node jobs hold.
 type Occupancy uint8
 

@@ -12,7 +12,7 @@ import (
 
 // holdsResources reports whether a job holds nodes or licenses.
 func holdsResources(j *job.Job) bool {
-	if j.Alloc == nil || !j.State.IsActive() && j.Flags&job.Completing == 0 {
+	if j.Alloc == nil || !j.HoldsResources() {
 		return false
 	}
 	return j.Alloc.HoldsNodes()

@@ -209,7 +209,7 @@ func (s *simulation) endAttempt(e endEvent) {
 	if j == nil || j.Alloc == nil || j.Attempt.Number != e.attempt {
 		return // purged or requeued in the meantime
 	}
-	if !j.State.IsActive() && j.Flags&job.Completing == 0 {
+	if !j.HoldsResources() {
 		return // already ended
 	}
 	_, isElastic := s.findElastic(j.ID)
@@ -426,7 +426,7 @@ func (s *simulation) onStart(c *state.Start, r *state.Result, index int) {
 func (s *simulation) onEnd(c *state.Terminate) {
 	snap := s.machine.Current()
 	for _, t := range c.Targets {
-		if j := snap.Job(t.Job); j != nil && (j.State.IsActive() || j.Flags&job.Completing != 0) {
+		if j := snap.Job(t.Job); j != nil && j.HoldsResources() {
 			s.ends.Push(endEvent{at: s.now + job.Time(c.Grace)*1000, job: j.ID, attempt: j.Attempt.Number})
 		}
 	}

@@ -124,7 +124,7 @@ func (a *Authorizer) MayFetchBlob(ctx context.Context, peer identity.Peer, h job
 			return false
 		}
 		for j := range snap.JobsOnNode(n.ID) {
-			if b := &j.Request.Batch; holdsResources(j) && (b.Script == h || b.Environment == h) {
+			if b := &j.Request.Batch; j.HoldsResources() && (b.Script == h || b.Environment == h) {
 				return true
 			}
 		}

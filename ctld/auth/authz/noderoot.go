@@ -119,7 +119,7 @@ func isOnNode(snap *state.Snapshot, j *job.Job, node string) bool {
 	}
 	for other := range snap.JobsOnNode(n.ID) {
 		if other.ID == j.ID {
-			return holdsResources(j)
+			return j.HoldsResources()
 		}
 	}
 	return false

@@ -11,7 +11,6 @@ import (
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/internal/nss"
-	"muster/job"
 	"muster/state"
 )
 
@@ -97,7 +96,7 @@ func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCreden
 		return c
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if j.Owner.UID != uid || !holdsResources(j) {
+		if j.Owner.UID != uid || !j.HoldsResources() {
 			continue
 		}
 		c.jobs++
@@ -105,11 +104,6 @@ func credentialsOnNode(snap *state.Snapshot, node string, uid uint32) *jobCreden
 		c.primaryGroups[j.Owner.GID] = j.Owner.Group
 	}
 	return c
-}
-
-// holdsResources reports whether j is active or still completing.
-func holdsResources(j *job.Job) bool {
-	return j.State.IsActive() || j.Flags&job.Completing != 0
 }
 
 // restrict rejects a caller whose user name is not in c. A primary group that is not in c, as after newgrp(1), must

@@ -106,7 +106,7 @@ func hasComponentOn(snap *state.Snapshot, id job.ID, node string) bool {
 		return false
 	}
 	for other := range snap.JobsOnNode(n.ID) {
-		if holdsResources(other) && (other.ID == id || j.Het.Leader != 0 && other.Het.Leader == j.Het.Leader) {
+		if other.HoldsResources() && (other.ID == id || j.Het.Leader != 0 && other.Het.Leader == j.Het.Leader) {
 			return true
 		}
 	}

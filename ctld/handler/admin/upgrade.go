@@ -11,7 +11,6 @@ import (
 	"muster/internal/hostlist"
 	"muster/internal/setof"
 	"muster/internal/version"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -25,7 +24,7 @@ func listVersions(ctx context.Context, core service.Core, r *service.Request, _ 
 	for n := range snap.Nodes() {
 		build := api.Build{Release: n.Version, Oldest: n.OldestVersion, Newest: n.NewestVersion}
 		_, isUp := core.Live(n.Name)
-		isUp = isUp && n.Flags&partition.NodeNotResponding == 0 && !n.IsOff()
+		isUp = isUp && n.IsResponsive()
 		reply.Daemons = append(reply.Daemons, api.DaemonBuild{
 			Kind: api.DaemonNode, Name: n.Name, Build: build, IsResponding: isUp,
 			HasOldShepherd: n.HasOldShepherd(), IsDraining: n.HasOldShepherd() && n.IsDisabled(),

@@ -331,7 +331,7 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 		all = append(all, &files[i])
 	}
 	first := files[0].Node
-	if !readmodel.IsResponsive(o.snap.NodeByName(first)) {
+	if !o.snap.NodeByName(first).IsResponsive() {
 		first = append(readmodel.FallbackNodes(o.snap, record, first), first)[0]
 	}
 	chunk, _ := nodecmd.ReadOutput(newRequest(all)).Send(ctx, o.core, first) // a failure leaves the files unknown
@@ -340,7 +340,7 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 	byNode := map[string][]*v1.JobOutputFile{}
 	for _, file := range all {
 		hasRoom := len(byNode) < maxStatNodes || byNode[file.Node] != nil
-		if file.Status == v1.FileUnknown && file.Node != first && hasRoom && readmodel.IsResponsive(o.snap.NodeByName(file.Node)) {
+		if file.Status == v1.FileUnknown && file.Node != first && hasRoom && o.snap.NodeByName(file.Node).IsResponsive() {
 			byNode[file.Node] = append(byNode[file.Node], file)
 		}
 	}

@@ -25,8 +25,7 @@ func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
-	holdsResources := j.State.IsActive() || j.Flags&job.Completing != 0
-	if !holdsResources || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) && !j.Alloc.Nodes[i].KeepsData {
+	if !j.HoldsResources() || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) && !j.Alloc.Nodes[i].KeepsData {
 		return -1
 	}
 	return i

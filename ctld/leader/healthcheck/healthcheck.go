@@ -47,16 +47,12 @@ func (r *Runner) Run(ctx context.Context) {
 	starting.Every(ctx, tickInterval, func(snap, _ *state.Snapshot) {
 		now := r.Env.Core.Now()
 		config := &snap.Cluster().Programs.HealthCheck
-		for _, n := range pending.Select(snap, func(n *partition.Node) bool { return n.HealthCheckPending && isReachable(n) }) {
+		for _, n := range pending.Select(snap, func(n *partition.Node) bool { return n.HealthCheckPending && n.IsResponsive() }) {
 			starting.Start(n.ID, func(ctx context.Context) state.Command { return r.runAtStart(ctx, config, n) })
 		}
 		r.runPeriodic(&agenda, snap, previous, now)
 		previous = now
 	})
-}
-
-func isReachable(n *partition.Node) bool {
-	return n.Flags&partition.NodeNotResponding == 0 && !n.IsOff()
 }
 
 // runPeriodic starts the periodic runs that fall into the time span (previous, now].
@@ -68,7 +64,7 @@ func (r *Runner) runPeriodic(agenda *task.NodeAgenda, snap *state.Snapshot, prev
 	}
 	for _, n := range agenda.TakeDue(snap, now) {
 		agenda.Schedule(n.ID, nextRun(config, n.ID, now))
-		if isDue(config, n.ID, previous, now) && isReachable(n) && !n.HealthCheckPending && matchesState(config.States, n, snap.NodeUse(n.ID)) {
+		if isDue(config, n.ID, previous, now) && n.IsResponsive() && !n.HealthCheckPending && matchesState(config.States, n, snap.NodeUse(n.ID)) {
 			r.Nodes.PostCommand(n.Name, nodecmd.RunHealthCheck().Message)
 		}
 	}

@@ -41,7 +41,7 @@ func (t *jobTotals) add(snap *state.Snapshot, j *job.Job) {
 	if j.Flags != 0 {
 		t.flags[j.Flags]++
 	}
-	if j.State == job.Pending || j.State.IsActive() || j.Flags&job.Completing != 0 {
+	if j.State == job.Pending || j.HoldsResources() {
 		t.unfinished += count
 	}
 	switch {

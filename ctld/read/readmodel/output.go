@@ -16,7 +16,6 @@ import (
 	"muster/internal/english"
 	"muster/job"
 	"muster/job/failure"
-	"muster/partition"
 	"muster/slurm/env"
 	"muster/slurm/format"
 	"muster/state"
@@ -45,7 +44,7 @@ func OutputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
 // which may share the file system.
 func ReadOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot, record *api.JobRecord, writer string, request *pb.OutputRequest) (*pb.OutputChunk, error) {
 	var cause error
-	if IsResponsive(snap.NodeByName(writer)) {
+	if snap.NodeByName(writer).IsResponsive() {
 		chunk, err := nodecmd.ReadOutput(request).Send(ctx, core, writer)
 		if err == nil {
 			return chunk, nil
@@ -67,11 +66,6 @@ func ReadOnAnyNode(ctx context.Context, core service.Core, snap *state.Snapshot,
 		failure.Hint = cause.Error()
 	}
 	return nil, failure
-}
-
-// IsResponsive reports whether commands may reach a node, which may be nil.
-func IsResponsive(n *partition.Node) bool {
-	return n != nil && !n.IsOff() && n.Flags&partition.NodeNotResponding == 0
 }
 
 // FallbackNodes returns a few other nodes of the job or, after these, of its partition.
