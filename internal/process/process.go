@@ -36,27 +36,3 @@ func Raise(sig unix.Signal) {
 	unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&defaultAction)), 0, sigsetBytes, 0, 0)
 	unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
 }
-
-// StopReason describes why a traced process stopped.
-type StopReason struct {
-	Signal      unix.Signal
-	IsEventStop bool // PTRACE_INTERRUPT or a job control stop; no signal to deliver
-}
-
-// WaitStopReason waits until a traced process stops, and returns the reason.
-func WaitStopReason(pid int) (StopReason, error) {
-	var ws unix.WaitStatus
-	for {
-		_, err := unix.Wait4(pid, &ws, 0, nil)
-		if err == nil {
-			break
-		}
-		if err != unix.EINTR {
-			return StopReason{}, fmt.Errorf("wait for process %d: %w", pid, err)
-		}
-	}
-	if !ws.Stopped() {
-		return StopReason{}, fmt.Errorf("process %d has exited", pid)
-	}
-	return StopReason{Signal: ws.StopSignal(), IsEventStop: ws>>16 == unix.PTRACE_EVENT_STOP}, nil
-}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 
-	"muster/internal/process"
 	"muster/noded/shepherd"
 
 	"golang.org/x/sys/unix"
@@ -44,11 +43,11 @@ func (s *Server) joinNamespace(e *shepherd.JoinRequest) {
 // are delivered to it.
 func waitForInterrupt(pid int) error {
 	for {
-		s, err := process.WaitStopReason(pid)
-		if err != nil || s.IsEventStop {
+		s, err := waitForStop(pid)
+		if err != nil || s.isEventStop {
 			return err
 		}
-		if err := unix.PtraceCont(pid, int(s.Signal)); err != nil {
+		if err := unix.PtraceCont(pid, int(s.signal)); err != nil {
 			return fmt.Errorf("continue process %d: %w", pid, err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -229,7 +228,7 @@ func openSources(ns *shepherd.MountNamespace) (openDirs, error) {
 
 // bind bind-mounts the i'th directory on target.
 func (d openDirs) bind(i int, target string) error {
-	return unix.Mount("/proc/self/fd/"+strconv.Itoa(d[i]), target, "", unix.MS_BIND, "")
+	return unix.Mount(descriptorPath(d[i]), target, "", unix.MS_BIND, "")
 }
 
 func (d openDirs) close() {

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 
-	"muster/internal/process"
-
 	"golang.org/x/sys/unix"
 )
 
@@ -69,17 +67,17 @@ func (t *tracee) callResult(number uint64, args ...uint64) (uint64, error) {
 		if err := unix.PtraceSingleStep(t.pid); err != nil {
 			return 0, fmt.Errorf("single-step process %d: %w", t.pid, err)
 		}
-		s, err := process.WaitStopReason(t.pid)
+		s, err := waitForStop(t.pid)
 		if err != nil {
 			return 0, err
 		}
-		if s.IsEventStop {
+		if s.isEventStop {
 			continue
 		}
-		if s.Signal == unix.SIGTRAP {
+		if s.signal == unix.SIGTRAP {
 			break
 		}
-		t.pendingSignals = append(t.pendingSignals, s.Signal) // arrived before the step
+		t.pendingSignals = append(t.pendingSignals, s.signal) // arrived before the step
 	}
 	if err := getRegisters(t.pid, &r); err != nil {
 		return 0, fmt.Errorf("get registers of process %d: %w", t.pid, err)
@@ -88,4 +86,28 @@ func (t *tracee) callResult(number uint64, args ...uint64) (uint64, error) {
 		return 0, unix.Errno(-code)
 	}
 	return syscallResult(&r), nil
+}
+
+// stopReason describes why a traced process stopped.
+type stopReason struct {
+	signal      unix.Signal
+	isEventStop bool // PTRACE_INTERRUPT or a job control stop; no signal to deliver
+}
+
+// waitForStop waits until a traced process stops, and returns the reason.
+func waitForStop(pid int) (stopReason, error) {
+	var ws unix.WaitStatus
+	for {
+		_, err := unix.Wait4(pid, &ws, 0, nil)
+		if err == nil {
+			break
+		}
+		if err != unix.EINTR {
+			return stopReason{}, fmt.Errorf("wait for process %d: %w", pid, err)
+		}
+	}
+	if !ws.Stopped() {
+		return stopReason{}, fmt.Errorf("process %d has exited", pid)
+	}
+	return stopReason{signal: ws.StopSignal(), isEventStop: ws>>16 == unix.PTRACE_EVENT_STOP}, nil
 }
