@@ -6,7 +6,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 
@@ -28,43 +27,8 @@ const gcPercent = 400
 func init() { runtime.LockOSThread() }
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == shepherd.TaskPrologCommand {
-		os.Exit(launcher.TaskPrologMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.SuperviseCommand {
-		os.Exit(shepherd.SuperviseMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.AsUserCommand {
-		os.Exit(shepherd.AsUserMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.LoginEnvCommand {
-		os.Exit(shepherd.LoginEnvMain(os.Args[2:]))
-	}
-	if len(os.Args) > 1 && os.Args[1] == filewatch.Command {
-		runHelper(filewatch.Serve)
-	}
-	if len(os.Args) > 1 && os.Args[1] == fileread.Command {
-		runHelper(fileread.Serve)
-	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.WriteFileCommand {
-		runHelper(shepherd.WriteFile)
-	}
-	if len(os.Args) > 1 && os.Args[1] == shepherd.AppendFileCommand {
-		runHelper(shepherd.AppendFile)
-	}
-	if len(os.Args) > 1 && os.Args[1] == pmi.HostCommand {
-		if err := pmi.Host(); err != nil {
-			fmt.Fprintln(os.Stderr, "muster-shepherd: PMI server failed:", err)
-			os.Exit(1)
-		}
-		return
-	}
-	if len(os.Args) > 1 && os.Args[1] == x11proxy.Command {
-		if err := x11proxy.Main(); err != nil {
-			fmt.Fprintln(os.Stderr, "muster-shepherd: X11 proxy failed:", err)
-			os.Exit(1)
-		}
-		return
+	if len(os.Args) > 1 {
+		runSubcommand(os.Args[1], os.Args[2:])
 	}
 	if err := process.ExecWithTimerSlack(process.DaemonTimerSlack); err != nil {
 		fmt.Fprintln(os.Stderr, "muster-shepherd: keeping the default timer slack:", err)
@@ -80,10 +44,36 @@ func main() {
 	}
 }
 
-// runHelper runs a subcommand as the user named in its arguments, and exits.
-func runHelper(serve func(io.Reader, io.Writer) error) {
-	if err := shepherd.RunHelper(os.Args[2:], serve); err != nil {
-		fmt.Fprintln(os.Stderr, err)
+// runSubcommand runs the named subcommand and exits. It returns if there is no such subcommand.
+func runSubcommand(name string, args []string) {
+	switch name {
+	case shepherd.TaskPrologCommand:
+		os.Exit(launcher.TaskPrologMain(args))
+	case shepherd.SuperviseCommand:
+		os.Exit(shepherd.SuperviseMain(args))
+	case shepherd.AsUserCommand:
+		os.Exit(shepherd.AsUserMain(args))
+	case shepherd.LoginEnvCommand:
+		os.Exit(shepherd.LoginEnvMain(args))
+	case filewatch.Command:
+		exit("", shepherd.RunHelper(args, filewatch.Serve))
+	case fileread.Command:
+		exit("", shepherd.RunHelper(args, fileread.Serve))
+	case shepherd.WriteFileCommand:
+		exit("", shepherd.RunHelper(args, shepherd.WriteFile))
+	case shepherd.AppendFileCommand:
+		exit("", shepherd.RunHelper(args, shepherd.AppendFile))
+	case pmi.HostCommand:
+		exit("muster-shepherd: PMI server failed: ", pmi.Host())
+	case x11proxy.Command:
+		exit("muster-shepherd: X11 proxy failed: ", x11proxy.Main())
+	}
+}
+
+// exit ends the process with the result of a subcommand. It prints an error after prefix.
+func exit(prefix string, err error) {
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "%s%v\n", prefix, err)
 		os.Exit(1)
 	}
 	os.Exit(0)
