@@ -370,8 +370,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.preparer = launch.NewPreparer(launch.Config{
 		Node: cfg.Name, BootID: cfg.BootID, DataDir: cfg.DataDir, Socket: cfg.Socket, Shepherd: cfg.Shepherd, MaxPIDs: cfg.MaxPIDs,
 		Spool: n.spool, Records: n.records, Tree: n.tree, Names: cfg.Names, Inventory: n.machine.Inventory, Controller: n.link.Client, Log: cfg.Log,
-		Panics: cfg.Panics,
-		IMEX:   n.machine.ManagedIMEX,
+		IMEX: n.machine.ManagedIMEX,
 	})
 	n.wireHooks()
 	n.examiner = &postmortem.Examiner{Program: filepath.Join(filepath.Dir(cfg.Shepherd), container.Program), Log: cfg.Log}

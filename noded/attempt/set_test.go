@@ -106,7 +106,7 @@ func (n *node) start(w *shepherd.Welcome) {
 		SavedSettings: settings.Node{Timers: settings.Timers{KillWait: 30}},
 		Send:          func(m *pb.FromNode) { n.reports = append(n.reports, m.Report) },
 		Preparer: launch.NewPreparer(launch.Config{
-			Socket: n.dir, Spool: spoolDir, Records: records, Tree: n.tree, Names: names, Log: log, Panics: guard,
+			Socket: n.dir, Spool: spoolDir, Records: records, Tree: n.tree, Names: names, Log: log,
 			Inventory: func() *inventory.Inventory { return new(inventory.Inventory) },
 		}),
 		Steps: steps.Config{LeaderNow: time.Now, Log: log, Panics: guard, Examiner: &postmortem.Examiner{Log: log},

@@ -16,7 +16,6 @@ import (
 	"muster/api/pb"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
-	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/journal"
@@ -49,7 +48,6 @@ type Config struct {
 	// Controller blocks until a controller is connected, and returns its client.
 	Controller func(context.Context) (pb.ControllerClient, error)
 	Log        *slog.Logger
-	Panics     *panics.Guard
 }
 
 // Preparer prepares attempts. It is safe for concurrent use.

@@ -16,7 +16,6 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/nss"
-	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/journal"
@@ -46,7 +45,6 @@ func newPreparer(t *testing.T) *Preparer {
 	}
 	return NewPreparer(Config{
 		Node: "n1.example.com", BootID: "boot", DataDir: dir, Socket: "/run/agent", Spool: spoolDir, Records: records, Names: names, Log: log,
-		Panics:     panics.NewGuard(log),
 		Inventory:  func() *inventory.Inventory { return inv },
 		Controller: func(context.Context) (pb.ControllerClient, error) { return nil, errors.New("no controller") },
 	})
