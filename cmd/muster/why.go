@@ -68,7 +68,7 @@ func explainJob(c *cli.Context, jobID string) error {
 	if _, err = io.WriteString(c.App.Writer, why.Format(&reply)); err != nil || !c.Bool("stacks") {
 		return err
 	}
-	lines, err := collectStacks(c, jobID)
+	lines, err := collectStacks(jobID)
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func awaitAnalysis(c *cli.Context, ask func() (isPartial bool, err error)) error
 
 // collectStacks returns the lines of the report on a running job's processes. The job controls parts of them, so
 // they are made printable.
-func collectStacks(c *cli.Context, jobID string) (lines []string, err error) {
+func collectStacks(jobID string) (lines []string, err error) {
 	refs, err := slurm.ParseJobRefs(jobID)
 	if err != nil {
 		return nil, err
@@ -124,7 +124,7 @@ func printExplanationJSON(c *cli.Context, jobID string) error {
 		Stacks []string `json:"stacks,omitempty"`
 	}{JobWhy: document}
 	if c.Bool("stacks") {
-		if output.Stacks, err = collectStacks(c, jobID); err != nil {
+		if output.Stacks, err = collectStacks(jobID); err != nil {
 			return err
 		}
 	}

@@ -8,10 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/api"
 	"muster/api/identity"
+	"muster/internal/clock"
 	"muster/internal/english"
 	"muster/job"
 )
@@ -49,14 +48,14 @@ func awaitLeader(ctx context.Context, m member) error {
 // awaitNode waits until the leader has registered a daemon of node m that started after the given
 // time and after the last boot.
 func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
-	var uptime unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &uptime); err != nil {
+	uptime, err := clock.SinceBoot()
+	if err != nil {
 		return err
 	}
-	boot := time.Now().Add(-time.Duration(uptime.Nano()))
+	boot := time.Now().Add(-uptime)
 	earliest := max(job.NewTime(after), job.NewTime(boot))
 	var node api.NodeRecord
-	err := keepTrying(ctx, maxPollBackoff, func() error {
+	err = keepTrying(ctx, maxPollBackoff, func() error {
 		var list api.NodeList
 		if err := invokeAgent(m.socket, api.MethodNodes, &api.NodeQuery{Names: []string{m.id.Name}}, &list); err != nil {
 			return err

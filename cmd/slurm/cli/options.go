@@ -17,7 +17,7 @@ import (
 // ParseOptions parses the command line against flags and returns the options and the remaining
 // arguments. If ok is false, the command must exit with status exit: a usage error (status
 // usageCode), an unsupported option or a completion list has been printed.
-func (in *Invocation) ParseOptions(flags []opt.Flag, code int) (given []opt.ParsedFlag, rest []string, ok bool, exit int) {
+func (in *Invocation) ParseOptions(flags []opt.Flag, usageCode int) (given []opt.ParsedFlag, rest []string, ok bool, exit int) {
 	if in.printCompletions(flags) {
 		return nil, nil, false, 0
 	}
@@ -27,7 +27,7 @@ func (in *Invocation) ParseOptions(flags []opt.Flag, code int) (given []opt.Pars
 		if in.Name != "sacct" && in.Name != "sstat" { // Slurm's sacct and sstat print no such hint
 			fmt.Fprintf(in.Stderr, "Try \"%s --help\" for more information\n", in.Name)
 		}
-		return nil, nil, false, code
+		return nil, nil, false, usageCode
 	}
 	for i := range given {
 		if f := given[i].Flag; f.Unsupported != "" {

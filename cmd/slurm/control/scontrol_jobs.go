@@ -48,7 +48,7 @@ func jobAction(name string) func(*cli.Invocation, *ScontrolOptions, []string) in
 			request.Jobs = append(request.Jobs, ids...)
 		}
 		var reply api.ChangeReply
-		if code := sendChange(in, o, api.MethodControlJob, request, &reply); code != 0 {
+		if code := sendChange(in, api.MethodControlJob, request, &reply); code != 0 {
 			return code
 		}
 		code := reportFailures(in, o, &reply)
@@ -117,7 +117,7 @@ func reportInvalidJobs(in *cli.Invocation, o *ScontrolOptions, names []string) i
 
 // sendChange sends an RPC that changes state and returns the exit code. It prints an error if the
 // RPC fails as a whole; failures of single targets are in reply.
-func sendChange[Request, Reply wire.Message](in *cli.Invocation, o *ScontrolOptions, m api.Method[Request, Reply], request Request, reply Reply) int {
+func sendChange[Request, Reply wire.Message](in *cli.Invocation, m api.Method[Request, Reply], request Request, reply Reply) int {
 	return sendChangeWithPrefix(in, "", m, request, reply)
 }
 

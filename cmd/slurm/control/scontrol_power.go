@@ -59,7 +59,7 @@ func exclusionField(name string) string {
 }
 
 // updateExclusions changes the nodes that are excluded from power saving.
-func updateExclusions(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
+func updateExclusions(in *cli.Invocation, pairs []api.Pair) int {
 	request := &api.UpdateRequest{Action: "exclude"}
 	for _, p := range pairs {
 		field := exclusionField(p.Name)
@@ -70,5 +70,5 @@ func updateExclusions(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) 
 		p.Name = field
 		request.Pairs = append(request.Pairs, p)
 	}
-	return sendChange(in, o, api.MethodUpdateNode, request, &api.ChangeReply{})
+	return sendChange(in, api.MethodUpdateNode, request, &api.ChangeReply{})
 }

@@ -57,7 +57,7 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		return fail("Missing node list. Specify ALL|<NodeList>")
 	}
 	var reply api.ChangeReply
-	if code := sendChange(in, o, updateMethod(slurm.UpdateNode), request, &reply); code != 0 {
+	if code := sendChange(in, updateMethod(slurm.UpdateNode), request, &reply); code != 0 {
 		return code
 	}
 	for _, f := range reply.Failures { // nodes that already have a reboot pending

@@ -10,7 +10,7 @@ import (
 
 // updateStep implements "scontrol update StepId=JOB[.STEP] TimeLimit=T". Without a step number it
 // changes the time limit of all running steps of the job.
-func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
+func updateStep(in *cli.Invocation, pairs []api.Pair) int {
 	var request api.StepLimitRequest
 	changes := false
 	for _, p := range pairs {
@@ -48,5 +48,5 @@ func updateStep(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) int {
 		fmt.Fprintln(in.Stderr, "No changes specified")
 		return 1
 	}
-	return sendChange(in, o, api.MethodStepLimit, &request, &api.ChangeReply{})
+	return sendChange(in, api.MethodStepLimit, &request, &api.ChangeReply{})
 }

@@ -120,9 +120,9 @@ func updateOther(in *cli.Invocation, o *ScontrolOptions, pairs []api.Pair) (code
 		case abbreviates(p.Name, "SlurmctldDebug", 2):
 			return scontrolSetDebug(in, o, []string{p.Value}), true
 		case abbreviates(p.Name, "StepId", 4):
-			return updateStep(in, o, pairs), true
+			return updateStep(in, pairs), true
 		case exclusionField(p.Name) != "":
-			return updateExclusions(in, o, pairs), true
+			return updateExclusions(in, pairs), true
 		}
 	}
 	return 0, false
@@ -164,7 +164,7 @@ func scontrolCreate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	case slurm.UpdateReservation, slurm.UpdatePartition:
 		return sendUpdate(in, o, "create", entity, pairs)
 	case slurm.UpdateNode:
-		return sendChangeWithPrefix(in, "", api.MethodUpdateNode, &api.UpdateRequest{Action: "create", Pairs: pairs}, &api.ChangeReply{})
+		return sendChange(in, api.MethodUpdateNode, &api.UpdateRequest{Action: "create", Pairs: pairs}, &api.ChangeReply{})
 	}
 	in.Errorf("Invalid creation entity: %s", args[0])
 	return 1
@@ -232,7 +232,7 @@ func sendUpdate(in *cli.Invocation, o *ScontrolOptions, action string, entity sl
 		}
 	}
 	var reply api.ChangeReply
-	if code := sendChange(in, o, updateMethod(entity), request, &reply); code != 0 {
+	if code := sendChange(in, updateMethod(entity), request, &reply); code != 0 {
 		return code
 	}
 	if slices.ContainsFunc(request.Pairs, setsCPUBind) {

@@ -627,22 +627,22 @@ func (s *stepRunner) waitForResources(request *api.StepRequest, busy error) erro
 	}
 }
 
-// reportStepError prints why the step could not be created and returns the exit code.
-func (c *StepCommand) reportStepError(id job.ID, err error) int {
+// reportStepError prints why the step could not be created.
+func (c *StepCommand) reportStepError(id job.ID, err error) {
 	var multiProg multiProgError
 	if errors.As(err, &multiProg) {
 		c.In.Errorf("%v", err)
-		return 1
+		return
 	}
 	var e *api.Error
 	if !errors.As(err, &e) {
 		c.In.Errorf("Unable to create step for job %d: %v", id, err)
-		return 1
+		return
 	}
 	isJobGone := e.Kind == api.ErrNotFound || e.Errno == api.CodeFinished || e.Errno == api.CodePending
 	if isJobGone && c.restarts.count > 0 {
 		c.In.Errorf("Unable to restart the step: job %d lost its allocation, for example because no replacement node was available; see muster incidents %d", id, id)
-		return 1
+		return
 	}
 	if isJobGone {
 		if e.Errno == api.CodeFinished {
@@ -651,13 +651,12 @@ func (c *StepCommand) reportStepError(id job.ID, err error) int {
 			c.In.Errorf("Unable to confirm allocation for job %d: %s", id, e.Text)
 		}
 		fmt.Fprintf(c.In.Stderr, "%s: Check SLURM_JOB_ID environment variable. Expired or invalid job %d\n", c.In.Name, id)
-		return 1
+		return
 	}
 	c.In.Errorf("Unable to create step for job %d: %s", id, e.Text)
 	if e.Hint != "" {
 		fmt.Fprintf(c.In.Stderr, "%s: %s\n", c.In.Name, e.Hint)
 	}
-	return 1
 }
 
 // fatalf prints a "fatal:" message in Slurm's style and returns exit code 1.
