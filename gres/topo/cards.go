@@ -16,7 +16,7 @@ type Card struct {
 	Product  string // PCI vendor and device ID; empty if unknown
 	Use      Use
 	IsListed bool // its driver has listed it in this boot
-	IsGone   bool // it has left the bus
+	IsGone   bool // it has left the bus; this makes the list differ from the earlier one, so that noded adopts it
 	// Devices is what the driver lists: the card, or each of its chips or partitions. It is empty if the driver has never
 	// answered, and lacks the files unless IsListed is set.
 	Devices []gpumon.Device

@@ -121,7 +121,7 @@ type Display struct {
 	Node     string
 }
 
-// Site holds the site's settings; see partition.Containers.
+// Site holds the site's settings; see settings.Containers.
 type Site struct {
 	MountHome          bool
 	RemapRoot          bool

@@ -13,8 +13,8 @@ import (
 	"muster/slurm"
 )
 
-// bindTasks computes the CPU and memory bindings of the step's tasks on this node. If the node
-// declares CPUs that differ from the machine's, tasks are not bound to CPUs, and a step that
+// bindTasks computes the CPU and memory bindings of the step's tasks on this node. If the step has
+// none of the machine's CPUs (see cpus), tasks are not bound to CPUs, and a step that
 // requested binding gets a warning.
 func (st *step) bindTasks() error {
 	s := st.start
@@ -65,8 +65,8 @@ type binding struct {
 	report string // verbose output and warnings for the task's stderr
 }
 
-// cpus returns the machine CPUs allocated to the step, or nil if the node's declared CPUs are not
-// the machine's.
+// cpus returns the machine CPUs allocated to the step, or nil if the node's CPUs are simulated or its
+// layout lacks one of the step's cores.
 func (st *step) cpus() []processors.CPU {
 	cpus, _ := st.runner.cfg.Inventory().Layout.Select(st.cores()) // bindTasks warns
 	return cpus
