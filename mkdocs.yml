@@ -57,8 +57,10 @@ nav:
           - Elastic training: docs/user/elastic.md
           - Services: docs/user/services.md
       - Follow jobs:
-          - Pending jobs and history: docs/user/pending-jobs.md
-          - Output and reruns: docs/user/logs.md
+          - Pending jobs: docs/user/pending-jobs.md
+          - Finished jobs: docs/user/history.md
+          - Output: docs/user/logs.md
+          - Reruns: docs/user/rerun.md
           - Failed jobs: docs/user/failed-jobs.md
           - SSH and port forwarding: docs/user/remote-access.md
           - Web interface: docs/user/web.md
@@ -76,17 +78,27 @@ nav:
           - Directories, file systems and booting: docs/admin/site.md
           - Migrating from Slurm: docs/admin/migrating.md
           - Security: docs/admin/security.md
+          - SSH access to nodes: docs/admin/ssh.md
+          - Issuing certificates: docs/admin/certificates.md
       - Operate:
-          - Operations: docs/admin/operations.md
+          - Configuration: docs/admin/configuration.md
+          - Nodes: docs/admin/nodes.md
+          - Join tokens: docs/admin/join-tokens.md
+          - Backup: docs/admin/backup.md
+          - Restore: docs/admin/restore.md
           - Upgrading: docs/admin/upgrading.md
-          - Managing and repairing controllers: docs/admin/controllers.md
+          - Managing controllers: docs/admin/controllers.md
+          - Repairing controllers: docs/admin/controller-repair.md
           - Replacing a compromised key: docs/admin/compromised-keys.md
           - Troubleshooting: docs/admin/troubleshooting.md
           - Monitoring: docs/admin/monitoring.md
+          - Logs: docs/admin/logs.md
           - Events and notifications: docs/admin/events.md
           - Reports: docs/admin/reports.md
       - Share the cluster:
           - Partitions: docs/admin/partitions.md
+          - Accounts and limits: docs/admin/accounts.md
+          - Reservations: docs/admin/reservations.md
           - Team quotas: docs/admin/quotas.md
           - Queue order and fair share: docs/admin/queue-order.md
           - Job submit policy: docs/admin/job-submit-policy.md
@@ -101,6 +113,8 @@ nav:
           - Containers: docs/admin/containers.md
           - REST API and web interface: docs/admin/web.md
           - Gateway: docs/admin/gateway.md
+          - Prologs and epilogs: docs/admin/prologs.md
+          - Hosts outside the cluster: docs/admin/remote-hosts.md
           - Dynamic nodes: docs/admin/dynamic-nodes.md
           - Power saving and cloud nodes: docs/admin/power.md
   - Reference:

@@ -25,7 +25,7 @@ func adoptCommand() *cli.Command {
 		Name:      "adopt",
 		Usage:     "move an SSH login into the user's job on this node, or deny it (like pam_slurm_adopt)",
 		UsageText: "muster adopt [--job JOB]",
-		Description: "When run by PAM as root (see docs/admin/installation.md), it moves the login process into the\n" +
+		Description: "When run by PAM as root (see docs/admin/ssh.md), it moves the login process into the\n" +
 			"user's newest job on this node, so that the login ends with the job. When run as the user through\n" +
 			"sshd's ForceCommand, it starts the login shell or command as a step of that job.",
 		Flags: []cli.Flag{

@@ -9,8 +9,7 @@ import (
 	"muster/conf"
 )
 
-// TestConfInit checks that the first command in docs/admin/installation.md creates the directory
-// and lists all controllers.
+// TestConfInit checks that muster conf init creates the directory and lists all controllers.
 func TestConfInit(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "etc", "cluster.toml")
 	app := &cli.App{Commands: []*cli.Command{confCommand()}, ExitErrHandler: func(*cli.Context, error) {}}

@@ -228,4 +228,4 @@ groups:
           severity: warning
         annotations:
           summary: 'The job history of controller {{ $labels.instance }} is incomplete.'
-          description: 'See "Repair a damaged ledger" in docs/admin/controllers.md.'
+          description: 'See "Repair a damaged ledger" in docs/admin/controller-repair.md.'

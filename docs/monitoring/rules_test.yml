@@ -396,7 +396,7 @@ tests:
           - exp_labels: {cluster: a, instance: c1, severity: warning}
             exp_annotations:
               summary: 'The job history of controller c1 is incomplete.'
-              description: 'See "Repair a damaged ledger" in docs/admin/controllers.md.'
+              description: 'See "Repair a damaged ledger" in docs/admin/controller-repair.md.'
 
   - name: A fault fires once, and resolves although a cut-off controller still reports it
     interval: 1m

@@ -151,7 +151,7 @@ func prologFlagRules() []rule {
 	return []rule{
 		{"Alloc X11", unneeded(reasonBuiltIn)},
 		{"DeferBatch", changed("the batch script starts when the prolog of its own node has finished; each step waits for the prologs of its nodes")},
-		{"Contain", noting(Carried, "every job has a cgroup on each of its nodes; if you use pam_slurm_adopt, replace it with muster adopt (docs/admin/installation.md)")},
+		{"Contain", noting(Carried, "every job has a cgroup on each of its nodes; if you use pam_slurm_adopt, replace it with muster adopt (docs/admin/ssh.md)")},
 		{"NoHold", unneeded("each step waits for the prologs of its nodes")},
 		{"Serial", changed("the prologs and epilogs of different jobs can run at the same time on a node; take a lock in them with flock(1)")},
 		{"RunInJob", changed("prologs and epilogs run outside the job's cgroup and see all devices")},

@@ -11,18 +11,39 @@ import (
 
 const repositoryRoot = "../../.."
 
-// The pages on which every code block is run or skipped with a reason.
+// The pages that run on hosts of their own.
 const (
-	readmePage       = "README.md"
-	quickStartPage   = "docs/admin/quick-start.md"
-	installationPage = "docs/admin/installation.md"
-	operationsPage   = "docs/admin/operations.md"
-	controllersPage  = "docs/admin/controllers.md"
-	keysPage         = "docs/admin/compromised-keys.md"
-	migrationPage    = "docs/admin/migrating.md"
+	readmePage     = "README.md"
+	quickStartPage = "docs/admin/quick-start.md"
+	migrationPage  = "docs/admin/migrating.md"
 )
 
-var completePages = []string{readmePage, quickStartPage, installationPage, operationsPage, controllersPage, keysPage, migrationPage}
+// installationPages set up the cluster for the other guides, in this order.
+var installationPages = []string{
+	"docs/admin/installation.md",
+	"docs/admin/join-tokens.md",
+	"docs/admin/ssh.md",
+	"docs/admin/remote-hosts.md",
+	"docs/admin/certificates.md",
+}
+
+// operationPages change that cluster. Each continues from the state that the previous one left.
+var operationPages = []string{
+	"docs/admin/configuration.md",
+	"docs/admin/nodes.md",
+	"docs/admin/accounts.md",
+	"docs/admin/reservations.md",
+	"docs/admin/prologs.md",
+	"docs/admin/backup.md",
+	"docs/admin/restore.md",
+	"docs/admin/upgrading.md",
+	"docs/admin/controllers.md",
+	"docs/admin/controller-repair.md",
+	"docs/admin/compromised-keys.md",
+}
+
+// completePages are the pages on which every code block is run or skipped with a reason.
+var completePages = slices.Concat([]string{readmePage, quickStartPage, migrationPage}, installationPages, operationPages)
 
 // crontabPattern matches a crontab line and captures the text after the schedule.
 var crontabPattern = regexp.MustCompile(`(?m)^(?:(?:[\d*][\d*/,-]* +){4}[\w*/,-]+|@[a-z]+) +([a-z/].*)$`)

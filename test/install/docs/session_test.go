@@ -67,7 +67,7 @@ func TestMigration(t *testing.T) {
 func TestGuides(t *testing.T) {
 	hosts.SkipIfUnavailable(t)
 	t.Parallel()
-	pages := []string{installationPage}
+	pages := slices.Clone(installationPages)
 	for _, page := range listPages(t, "docs/admin/*.md") {
 		if _, hasDirectives := loadPage(t, page); hasDirectives && !slices.Contains(completePages, page) {
 			pages = append(pages, page)
@@ -77,7 +77,7 @@ func TestGuides(t *testing.T) {
 		hosts.PackageDir: hosts.Packages(t),
 		"/root/upgrade":  hosts.BuildPackages(t, "deb", "RELEASE=2"),
 	}
-	runPages(t, mounts, append(pages, operationsPage, controllersPage, keysPage)...)
+	runPages(t, mounts, append(pages, operationPages...)...)
 }
 
 // session runs steps on one group of hosts.

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// SSHSetup returns a shell script with the steps of the installation guide, whose path is given, that
+// SSHSetup returns a shell script with the steps of docs/admin/ssh.md, whose path is given, that
 // restrict SSH access to a node through PAM. It lets other tests use exactly what the guide says.
 func SSHSetup(guide string) (string, error) {
 	source, err := os.ReadFile(guide)

@@ -49,7 +49,7 @@ func jobsRunOnOldKernel(t *testing.T, s *site.Site) {
 
 func logoutKeepsFilesOfJob(t *testing.T, s *site.Site) {
 	n1 := s.Nodes[0]
-	setup, err := docs.SSHSetup("../../../docs/admin/installation.md")
+	setup, err := docs.SSHSetup("../../../docs/admin/ssh.md")
 	must(t, err)
 	n1.MustRun(t, "root", "set -e\n"+setup)
 	if got := findings(t, s, "logins"); got != "" {

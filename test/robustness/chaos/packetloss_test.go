@@ -76,7 +76,7 @@ func (m *multiHostCluster) muster(args ...string) {
 	m.mustRun(exec.Command(filepath.Join(m.bin, "muster"), args...))
 }
 
-// start sets up the cluster as docs/admin/installation.md describes, issuing all certificates in
+// start sets up the cluster as docs/admin/certificates.md describes, issuing all certificates in
 // one place.
 func (m *multiHostCluster) start() {
 	m.t.Helper()

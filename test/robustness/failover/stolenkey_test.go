@@ -98,7 +98,7 @@ func TestStolenControllerKey(t *testing.T) {
 }
 
 // TestStolenCAKey moves all hosts to a new CA while their jobs keep running, following
-// docs/admin/operations.md.
+// docs/admin/compromised-keys.md.
 func TestStolenCAKey(t *testing.T) {
 	t.Parallel()
 	b := newTestBed(t)

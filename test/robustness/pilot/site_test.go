@@ -52,7 +52,7 @@ type siteBackend struct {
 func startSite(t *testing.T, fault string) (Backend, Layout) {
 	b := &siteBackend{dir: cluster.SharedDir(t)}
 	images.WriteRoot(t, filepath.Join(b.dir, "image"))
-	sshSetup, err := docs.SSHSetup("../../../docs/admin/installation.md")
+	sshSetup, err := docs.SSHSetup("../../../docs/admin/ssh.md")
 	must(t, err)
 	cfg := site.Config{
 		Controllers:   3,

@@ -31,7 +31,7 @@ func TestPackages_CgroupV2AndNFS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sshSetup, err := docs.SSHSetup("../../../docs/admin/installation.md")
+	sshSetup, err := docs.SSHSetup("../../../docs/admin/ssh.md")
 	if err != nil {
 		t.Fatal(err)
 	}

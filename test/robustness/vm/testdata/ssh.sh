@@ -1,4 +1,4 @@
-# With the setup of the installation guide, an SSH login cannot start a process outside its job.
+# With the setup of docs/admin/ssh.md, an SSH login cannot start a process outside its job.
 sh -e /ssh-setup.sh
 as_user sh -c "mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519 && cp .ssh/id_ed25519.pub .ssh/authorized_keys"
 login() { as_user ssh -o StrictHostKeyChecking=accept-new vm "$@"; }
