@@ -31,6 +31,12 @@ func wantGRES(t *testing.T, h *machines.Host, want string) {
 	}
 }
 
+// awaitEmptyQueue waits for the cleanup of earlier jobs, whose CPUs would steer the next job to another socket.
+func awaitEmptyQueue(t *testing.T, h *machines.Host) {
+	t.Helper()
+	poll.Until(t, "the queue is empty", func() bool { return h.Root("squeue -h") == "" })
+}
+
 // wantNoConditions checks that the node has never had a condition that concerns its GPUs.
 func wantNoConditions(t *testing.T, h *machines.Host) {
 	t.Helper()
@@ -105,9 +111,11 @@ func TestMachines(t *testing.T) {
 			wantGRES(t, h, c.gres)
 			wantOpens(t, h, "", gpuFiles)
 			for gpus, pattern := range c.opens {
+				awaitEmptyQueue(t, h)
 				wantOpens(t, h, "--gpus="+gpus, gpuFiles, strings.Fields(h.Root("echo "+pattern))...)
 			}
 			if c.check != nil {
+				awaitEmptyQueue(t, h)
 				c.check(t, h)
 			}
 			// As on most distributions, only a group may use the render nodes.

@@ -166,6 +166,9 @@ func (b *upgradeBed) finish() {
 	if o := <-b.step; o.Code != 0 || o.Stdout != "before\nbefore\nafter\nafter\n" {
 		b.t.Errorf("the step ended with %+v", o)
 	}
+	poll.Until(b.t, "the drains for the upgrade have ended", func() bool {
+		return !strings.Contains(b.c.MustRun(b.dir, "sinfo", "-h", "-R", "-o", "%E"), "Finishing upgrade")
+	})
 	for _, name := range []string{"c1", "c2", "c3"} {
 		b.makeLeader(name)
 		b.drainAndVerify()
