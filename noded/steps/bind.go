@@ -30,7 +30,7 @@ func (st *step) bindTasks() error {
 			Bind: requested, Tasks: len(sets), CPUsPerTask: int(s.CPUsPerTask), OneThread: s.OneThread, Dist: s.Dist,
 		})
 	} else if requested.Kind != "" && requested.Kind != "none" {
-		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " is configured with CPUs that differ from its hardware; tasks are not bound"}
+		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " lacks the step's CPUs, or only simulates them; tasks are not bound"}
 	}
 	st.bindings = make([]binding, len(sets))
 	for i, set := range sets {

@@ -101,7 +101,7 @@ func (s *spawner) spawn(cmd *command, h *handle) (inheritedKB uint64, err error)
 	}
 	inheritedKB, err = s.fork(cmd, h, false)
 	if err == nil && !s.fallback.Swap(true) {
-		s.log.Warn("falling back to the standard fork, so a stalled file server can block other launches; "+
+		s.log.Warn("launching without isolation, so a stalled file server can block other launches; "+
 			"isolated launches need Linux 5.9 and permission to call clone3 and pidfd_getfd (see kernel.yama.ptrace_scope)", "err", cause)
 	}
 	return inheritedKB, err

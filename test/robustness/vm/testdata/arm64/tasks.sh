@@ -13,7 +13,7 @@ cd /tmp/work
 install -m 4755 /usr/bin/id setuid-id
 
 as_user() { setpriv --reuid=nobody --regid=nogroup --clear-groups "$@"; }
-has_fallen_back() { grep -rq --include='*log' 'falling back to the standard fork' /tmp/cluster; }
+has_fallen_back() { grep -rq --include='*log' 'launching without isolation' /tmp/cluster; }
 run_jobs() {
 	as_user sbatch --wait -N2 --mem=200M -o out --wrap 'test $SLURM_TASK_PID = $$ && srun printenv SLURMD_NODENAME | sort'
 	test "$(paste -sd, out)" = n1,n2
