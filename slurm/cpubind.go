@@ -101,13 +101,13 @@ func parseBindList(word string, bases map[string]int) (kind, text string, list [
 		}
 	}
 	if base, ok := bases[kind]; ok {
-		list, _ = expandBindList(text, base)
+		list = expandBindList(text, base)
 	}
 	return kind, text, list
 }
 
-// expandBindList validates a list such as 0*4,0x3 and expands its repetitions.
-func expandBindList(text string, base int) ([]string, bool) {
+// expandBindList expands the repetitions in a list such as 0*4,0x3. It returns nil if the list is invalid.
+func expandBindList(text string, base int) []string {
 	var out []string
 	for _, item := range strings.Split(text, ",") {
 		value, times, repeated := strings.Cut(item, "*")
@@ -115,15 +115,15 @@ func expandBindList(text string, base int) ([]string, bool) {
 		if repeated {
 			var err error
 			if n, err = strconv.Atoi(times); err != nil || n < 1 {
-				return nil, false
+				return nil
 			}
 		}
 		if !isBindNumber(value, base) || n > maxBindList-len(out) {
-			return nil, false
+			return nil
 		}
 		out = append(out, slices.Repeat([]string{value}, n)...)
 	}
-	return out, true
+	return out
 }
 
 // isBindNumber reports whether value is a valid ID (base 10) or mask (base 16).

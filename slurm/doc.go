@@ -6,6 +6,9 @@
 // Parse functions accept what Slurm 26.05 accepts. Append and Format functions produce Slurm's
 // exact output, because programs parse it.
 //
-// The subpackages build on it: opt parses job options, env builds a job's environment, format and
-// dataparser produce text and JSON or YAML output, and sacctfile reads the output of sacct.
+// The subpackages build on it:
+//
+//   - Requests: field, opt, sbatch, message and submitfilter.
+//   - Output: env, format, dataparser and acctfilter.
+//   - Slurm's own files: slurmconf, migrate, dumpfile and sacctfile.
 package slurm

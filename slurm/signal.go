@@ -2,9 +2,11 @@ package slurm
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"muster/job"
 )
@@ -138,4 +140,17 @@ func FormatCheckpointSignal(s job.Signal) string {
 		return noSignal + "@" + strconv.Itoa(int(s.Before))
 	}
 	return FormatSignal(s)
+}
+
+// DescribeSignal returns the description of a signal as glibc's strsignal(3) words it.
+func DescribeSignal(n uint8) string {
+	const firstRealTime, lastRealTime = 34, 64 // the C library keeps 32 and 33 for itself
+	switch {
+	case n >= 1 && n <= 31:
+		text := syscall.Signal(n).String()
+		return strings.ToUpper(text[:1]) + text[1:]
+	case n >= firstRealTime && n <= lastRealTime:
+		return fmt.Sprintf("Real-time signal %d", n-firstRealTime)
+	}
+	return fmt.Sprintf("Unknown signal %d", n)
 }

@@ -285,7 +285,10 @@ func (s *stepRunner) handleExit(node string, nodeIndex uint32, x *api.TaskExit) 
 		s.cmd.In.Errorf("task %d launch failed: %s", x.Task, x.Failure)
 	case x.Signal != 0:
 		code = 128 + int(x.Signal)
-		line.text = signalText(x.Signal)
+		line.text = slurm.DescribeSignal(x.Signal)
+		if x.Signal == job.OOMSignal {
+			line.text = "Out Of Memory"
+		}
 	case code != 0:
 		line.text = fmt.Sprintf("Exited with exit code %d", code)
 	}

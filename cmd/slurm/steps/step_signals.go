@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/job"
 )
 
 // catchUserSignals returns the channel for watchSignals, with SIGUSR1 and SIGUSR2 already directed to it. A task can
@@ -154,16 +153,4 @@ func (s *stepRunner) exitAfterTimeout() {
 	time.AfterFunc(time.Second, func() { os.Exit(code) }) // writing to stderr may block as well
 	fmt.Fprintln(os.Stderr, s.cmd.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
 	os.Exit(code)
-}
-
-// signalText returns the description of a signal as strsignal(3) words it.
-func signalText(n uint8) string {
-	if n == job.OOMSignal {
-		return "Out Of Memory"
-	}
-	text := syscall.Signal(n).String()
-	if text == "" {
-		return fmt.Sprintf("Signal %d", n)
-	}
-	return string(text[0]&^0x20) + text[1:]
 }

@@ -295,7 +295,7 @@ func (v *Jobs) fillReason(r *api.JobRecord, j *job.Job) {
 	if j.State != job.Pending {
 		r.LastPendingReason = lastPendingReason(j)
 		if j.Reason == job.ReasonRaisedSignal && j.Attempt.Result.Signal != 0 {
-			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.Attempt.Result.Signal)) + "(" + signalText(j.Attempt.Result.Signal) + ")"
+			r.Detail = "RaisedSignal:" + strconv.Itoa(int(j.Attempt.Result.Signal)) + "(" + slurm.DescribeSignal(j.Attempt.Result.Signal) + ")"
 		}
 		return
 	}

@@ -1,8 +1,6 @@
 package readmodel
 
 import (
-	"fmt"
-
 	"muster/api"
 	"muster/job"
 	"muster/partition"
@@ -39,30 +37,6 @@ func (v *Jobs) lacksNodes(j *job.Job, missing int) bool {
 	}
 	p := v.snap.Partition(q.Partitions[0])
 	return p != nil && int(max(1, q.WithSpares().Size.MinNodes)) > len(p.Nodes)-missing
-}
-
-// firstRealTimeSignal is SIGRTMIN, the first real-time signal that the C library leaves to
-// programs.
-const firstRealTimeSignal = 34
-
-// signalText returns the description of a signal as strsignal(3) does.
-func signalText(n uint8) string {
-	texts := map[uint8]string{
-		1: "Hangup", 2: "Interrupt", 3: "Quit", 4: "Illegal instruction", 5: "Trace/breakpoint trap",
-		6: "Aborted", 7: "Bus error", 8: "Floating point exception", 9: "Killed", 10: "User defined signal 1",
-		11: "Segmentation fault", 12: "User defined signal 2", 13: "Broken pipe", 14: "Alarm clock",
-		15: "Terminated", 16: "Stack fault", 17: "Child exited", 18: "Continued", 19: "Stopped (signal)", 20: "Stopped",
-		21: "Stopped (tty input)", 22: "Stopped (tty output)", 23: "Urgent I/O condition", 24: "CPU time limit exceeded",
-		25: "File size limit exceeded", 26: "Virtual timer expired", 27: "Profiling timer expired", 28: "Window changed",
-		29: "I/O possible", 30: "Power failure", 31: "Bad system call",
-	}
-	if s, ok := texts[n]; ok {
-		return s
-	}
-	if n >= firstRealTimeSignal && n <= 64 {
-		return fmt.Sprintf("Real-time signal %d", n-firstRealTimeSignal)
-	}
-	return fmt.Sprintf("Unknown signal %d", n)
 }
 
 // maxNodeCPUs returns the largest CPU count among the nodes of p, and at least 1.
