@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -109,7 +110,12 @@ func (s *session) awaitSize(id string, nodes int) {
 func (s *session) finishElastic(id string) {
 	s.t.Helper()
 	s.script("done", "")
-	s.awaitRecord(id, "COMPLETED|0:0")
+	s.await("job "+id+" has left the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h", "-j", id) == "" })
+	// As in Slurm, the earlier sizes have records even without --duplicates.
+	records := s.MustRun(s.dir, "sacct", "-XnP", "-j", id, "-o", "State,ExitCode")
+	if !regexp.MustCompile(`^(RESIZING\|.*\n)*COMPLETED\|0:0\n$`).MatchString(records) {
+		s.t.Errorf("the job has not completed after its resizes:\n%s", records)
+	}
 	if events := s.MustRun(s.dir, "muster", "events", "--job", id); strings.Contains(events, "job.requeued") {
 		s.t.Errorf("the job was requeued:\n%s", events)
 	}
