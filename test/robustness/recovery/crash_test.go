@@ -38,9 +38,12 @@ func faultOf(check health.Check) []string {
 func TestCrashesAreRecovered(t *testing.T) {
 	t.Parallel()
 	var checks []health.Check
+	testedElsewhere := []health.Check{
+		health.CheckContainer,  // this job uses no container; see TestNode_ThatCannotStartContainers
+		health.CheckGPUMonitor, // simulated GPUs have no driver; see TestBrokenDriver_RequeuesJobsAndSparesRunningOnes
+	}
 	for _, r := range health.Responses() {
-		// A container fault cannot crash this job, which uses none. See TestNode_ThatCannotStartContainers.
-		if r.Lookback > 0 && r.Check != health.CheckContainer && !slices.Contains(checks, r.Check) {
+		if r.Lookback > 0 && !slices.Contains(testedElsewhere, r.Check) && !slices.Contains(checks, r.Check) {
 			checks = append(checks, r.Check)
 		}
 	}
