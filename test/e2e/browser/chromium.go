@@ -18,8 +18,8 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// waitTimeout bounds every operation of a Tab.
-const waitTimeout = time.Minute
+// waitTimeout bounds every operation of a Tab. On a busy host, VS Code needs about a minute to load.
+const waitTimeout = 3 * time.Minute
 
 // Viewports, in CSS pixels.
 const (
