@@ -26,7 +26,7 @@ func TestGenerate_RefusesAdditionsWithoutVersionMarks(t *testing.T) {
 	}
 	additions := []string{
 		"job.Request 999 (Project string)",
-		"job.StragglerAction StragglerMark (4)",
+		"job.StragglerAction StragglerMark (3)",
 		`conf/settings.Timers timers.project_ttl (key with default "0")`,
 		"conf/settings.Timers 999 (ProjectTTL uint32)",
 		"state.Kind KindMark (999)",
