@@ -2,11 +2,14 @@ package agent
 
 import (
 	"bufio"
+	"context"
+	"errors"
 	"net"
 	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
@@ -85,6 +88,22 @@ func TestAgent_SpreadsReads(t *testing.T) {
 	f.silent[2].Store(true)
 	if got := f.read(api.ReadLinearizable, 9); got[1] < 3 || got[2] != 1 {
 		t.Errorf("reads by controller = %v, want several for c2 and one for the silent c3", got)
+	}
+}
+
+// overdueContext is past its deadline, but is done only when the context within it is.
+type overdueContext struct{ context.Context }
+
+func (overdueContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
+func TestForwardOnce_DoesNotBlameTheControllerForTheCallersDeadline(t *testing.T) {
+	t.Parallel()
+	c := newFakeTrio(t).agent.upstream.controllers()[0]
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	end, _, err := forwardOnce(overdueContext{ctx}, c, &pb.CallRequest{}, api.MethodPing.Info(), responseTimeout, nil)
+	if !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("got %+v and error %v, want the context's error", end, err)
 	}
 }
 

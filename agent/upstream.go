@@ -411,6 +411,10 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 			return nil, relayed, fmt.Errorf("controller %s: %w", c.addr, err)
 		}
 	}
+	// gRPC can notice the deadline before ctx does, which must not count as a failure of the controller.
+	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+		<-ctx.Done()
+	}
 	switch {
 	case end != nil:
 		return end, relayed, nil
