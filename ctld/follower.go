@@ -159,10 +159,16 @@ func (c *Controller) isCaughtUp() bool {
 	return !t.IsZero() && c.clock.Now().Sub(t) < maxStaleness
 }
 
-// catchUp blocks until this follower's state includes every write
-// acknowledged before the call. Concurrent callers share one RPC, so linearizable
-// reads on followers cost the leader almost nothing.
+// catchUp blocks until this controller's state includes every write acknowledged before the call. A leader
+// confirms that it still leads. Concurrent callers share one RPC, so linearizable reads on followers cost
+// the leader almost nothing.
 func (c *Controller) catchUp(ctx context.Context) error {
+	if c.isLeader() {
+		if err := c.store.Verify(ctx); err != nil {
+			return unavailable(err)
+		}
+		return nil
+	}
 	index, err := c.readIndex.Do(ctx, c.fetchReadIndex)
 	if err != nil {
 		return unavailable(err)

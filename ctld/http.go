@@ -57,14 +57,9 @@ func (c *Controller) webConfig() web.Config {
 
 func (c *Controller) newAuthenticator() *httpauth.Authenticator {
 	return httpauth.New(httpauth.Config{
-		Cluster:   c,
-		Authority: c.id.AuthorityID(),
-		CatchUp: func(ctx context.Context) error {
-			if c.isLeader() {
-				return nil
-			}
-			return c.catchUp(ctx)
-		},
+		Cluster:             c,
+		Authority:           c.id.AuthorityID(),
+		CatchUp:             c.catchUp,
 		VerifyToken:         c.authorizer.VerifyToken,
 		LookUpCaller:        c.authorizer.LookUpCaller,
 		LookUpOwner:         c.authorizer.LookUpOwner,

@@ -45,7 +45,6 @@ func Nobody(host string) api.Caller {
 type Store interface {
 	Snapshot() *state.Snapshot
 	Members() []store.Member
-	LeaderTerm() uint64
 }
 
 // Authorizer authorizes forwarded RPCs. It is safe for concurrent use.
@@ -54,7 +53,7 @@ type Authorizer struct {
 	Identity *identity.Identity // verifies user tokens
 	Names    *nss.Resolver      // the controller's name service
 	Clock    clock.Clock
-	// CatchUp blocks until a follower's state includes every committed write.
+	// CatchUp blocks until the controller's state includes every committed write.
 	CatchUp func(context.Context) error
 	// TrustAllHosts accepts any caller, including root, from login hosts and
 	// compute nodes. It is meant for development clusters.
@@ -117,7 +116,10 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued j
 // MayFetchBlob reports whether a host other than a controller may read the script or environment with hash h: only a
 // node of a job that has it.
 func (a *Authorizer) MayFetchBlob(ctx context.Context, peer identity.Peer, h job.Hash) bool {
-	return peer.Role == identity.Compute && a.checkWithCatchUp(ctx, func() bool {
+	if peer.Role != identity.Compute {
+		return false
+	}
+	isAllowed, _ := a.checkWithCatchUp(ctx, func() bool { // a node retries any failure
 		snap := a.Store.Snapshot()
 		n := snap.NodeByName(peer.Name)
 		if n == nil {
@@ -130,19 +132,20 @@ func (a *Authorizer) MayFetchBlob(ctx context.Context, peer identity.Peer, h job
 		}
 		return false
 	})
+	return isAllowed
 }
 
-// checkWithCatchUp reports whether cond holds. A follower catches up with the
-// leader before it reports false, because a job may send an RPC before the
-// follower has applied the job's start.
-func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) bool {
+// checkWithCatchUp reports whether cond holds. It catches up before it reports false, because a job may send an RPC to a
+// controller that has not applied the job's start: a follower, or a leader that does not know of its successor yet.
+// If it cannot catch up, it returns an api.ErrUnavailable, so that the client tries another controller.
+func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) (bool, *api.Error) {
 	if cond() {
-		return true
+		return true, nil
 	}
-	if a.Store.LeaderTerm() != 0 {
-		return false
+	if err := a.CatchUp(ctx); err != nil {
+		return false, api.Errorf(api.ErrUnavailable, "%v", err)
 	}
-	return a.CatchUp(ctx) == nil && cond()
+	return cond(), nil
 }
 
 // denied returns Slurm's permission error with a formatted hint.

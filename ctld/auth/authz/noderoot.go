@@ -23,8 +23,9 @@ var selfServiceStates = [...]string{"DRAIN", "RESUME", "UNDRAIN"}
 // its own machine, so it may drain, resume and comment on that node, and comment on
 // the jobs there. It may do nothing else, because the node's key could be stolen.
 func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *service.Request) *api.Error {
-	if a.checkWithCatchUp(ctx, func() bool { return isNodeLocalUpdate(a.Store.Snapshot(), node, &r.Call) }) {
-		return nil
+	isLocal, err := a.checkWithCatchUp(ctx, func() bool { return isNodeLocalUpdate(a.Store.Snapshot(), node, &r.Call) })
+	if isLocal || err != nil {
+		return err
 	}
 	if r.Method == api.MethodStep.Name {
 		return denied("root cannot start steps from compute node %s, so srun does not work in root's batch jobs; "+

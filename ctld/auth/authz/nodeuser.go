@@ -35,10 +35,13 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	creds := new(jobCredentials)
 	// A public read, such as a ping, must not wait for a leader.
 	if r.Caller.UID != 0 && !m.Public {
-		a.checkWithCatchUp(ctx, func() bool {
+		_, err := a.checkWithCatchUp(ctx, func() bool {
 			creds = credentialsOnNode(a.Store.Snapshot(), node, r.Caller.UID)
 			return creds.jobs > 0
 		})
+		if err != nil && !m.WithoutQuorum {
+			return err
+		}
 	}
 	switch {
 	case creds.jobs > 0:

@@ -1,9 +1,14 @@
 package authz
 
 import (
+	"context"
+	"errors"
 	"testing"
 
 	"muster/api"
+	"muster/api/identity"
+	"muster/ctld/handler/service"
+	"muster/ctld/store"
 	"muster/internal/nss"
 	"muster/state"
 )
@@ -33,5 +38,29 @@ func TestJobCredentials_RestrictConfirmsThePrimaryGroup(t *testing.T) {
 func TestCredentialsOnNode_UnknownNode(t *testing.T) {
 	if creds := credentialsOnNode(state.New().Snapshot(), "n1", 1); creds.jobs != 0 {
 		t.Errorf("got %+v, want no jobs", creds)
+	}
+}
+
+// emptyStore is the Store of a controller that knows of no job.
+type emptyStore struct{}
+
+func (emptyStore) Snapshot() *state.Snapshot { return state.New().Snapshot() }
+func (emptyStore) Members() []store.Member   { return nil }
+
+func TestAuthorize_DeniesANodeOnlyOnCurrentState(t *testing.T) {
+	node := identity.Peer{Role: identity.Compute, Name: "n1"}
+	step := service.Method{MethodInfo: api.MethodStep.Info()}
+	for _, caller := range []api.Caller{{UID: 1000, User: "alice"}, {User: rootName}} {
+		for _, catchUpErr := range []error{nil, errors.New("no longer the leader")} {
+			want := api.ErrDenied
+			if catchUpErr != nil {
+				want = api.ErrUnavailable
+			}
+			a := &Authorizer{Store: emptyStore{}, CatchUp: func(context.Context) error { return catchUpErr }}
+			r := &service.Request{Call: api.Call{Method: step.Name}, Caller: caller}
+			if err := a.Authorize(t.Context(), node, 0, r, step); err == nil || err.Kind != want {
+				t.Errorf("%s, with the catch-up error %v: got %+v, want kind %v", caller.User, catchUpErr, err, want)
+			}
+		}
 	}
 }

@@ -71,8 +71,12 @@ func (a *Authorizer) confineToJobs(ctx context.Context, node string, r *service.
 		return nil
 	}
 	trusted := a.trustedNodes(snap)
-	if len(trusted) == 0 || slices.Contains(trusted, node) || a.checkWithCatchUp(ctx, func() bool { return staysInJobs(a.Store.Snapshot(), node, &r.Call) }) {
+	if len(trusted) == 0 || slices.Contains(trusted, node) {
 		return nil
+	}
+	isConfined, err := a.checkWithCatchUp(ctx, func() bool { return staysInJobs(a.Store.Snapshot(), node, &r.Call) })
+	if isConfined || err != nil {
+		return err
 	}
 	return denied("%s is a system account or has an AdminLevel, so compute node %s may not submit or change its jobs, or enter those on other nodes; run the command on %s",
 		r.Caller.User, node, trusted[0])

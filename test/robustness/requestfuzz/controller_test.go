@@ -167,7 +167,6 @@ func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []
 type leaderStore struct{ *controller }
 
 func (leaderStore) Members() []store.Member { return nil }
-func (leaderStore) LeaderTerm() uint64      { return 1 }
 
 // callCore is the service.Core of one call. Nothing else happens during a call, so a handler that
 // would wait for a state change is canceled, as if the client had given up.
