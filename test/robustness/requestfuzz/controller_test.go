@@ -348,12 +348,7 @@ func (l *memoryLedger) JobIDs(_ context.Context, sluids []uint64) ([]job.ID, err
 }
 
 func (l *memoryLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.Scan, f func(*job.Job) bool) error {
-	for _, j := range l.jobs {
-		if !f(j) {
-			break
-		}
-	}
-	return nil
+	return scan.Merge(slices.Clone(l.jobs), nil, f)
 }
 
 func (l *memoryLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(uint64, *job.Job) bool) error {

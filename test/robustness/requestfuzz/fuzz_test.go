@@ -20,11 +20,8 @@ var (
 	keepGoing = flag.Bool("keep-going", false, "continue after a finding, and list the distinct findings at the end")
 )
 
-// The short run takes the first shortSeeds seeds, or fewer on a host that is too slow for them.
-const (
-	shortSeeds    = 12
-	shortDuration = 4 * time.Second
-)
+// shortSeeds is the number of seeds of the short run. It has no time limit, so that every host has the same result.
+const shortSeeds = 12
 
 // shownLines is how many lines of a sequence are printed before a finding.
 const shownLines = 25
@@ -52,11 +49,7 @@ type outcome struct {
 }
 
 func TestFuzz(t *testing.T) {
-	limit := *duration
-	if limit == 0 {
-		limit = shortDuration
-	}
-	timed, cancel := context.WithTimeout(t.Context(), limit)
+	timed, cancel := context.WithTimeout(t.Context(), *duration)
 	defer cancel()
 
 	var found []*occurrences
@@ -65,7 +58,7 @@ func TestFuzz(t *testing.T) {
 	seed := *firstSeed
 	for ; *duration > 0 || seed < *firstSeed+shortSeeds; seed++ {
 		ctx := timed
-		if total.Steps == 0 || total.JobsEnded == 0 {
+		if *duration == 0 || total.Steps == 0 || total.JobsEnded == 0 {
 			ctx = t.Context() // however slow the host is, test something
 		}
 		if ctx.Err() != nil || t.Failed() && !*keepGoing {
