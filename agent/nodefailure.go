@@ -109,7 +109,8 @@ func (r *stepRun) awaitFailure(ctx context.Context, watch *api.FailureWatch) *ap
 	if apiErr != nil {
 		return reply
 	}
-	call := wire.Encode(nil, api.MethodWaitJob.NewCall(&api.WaitRequest{Job: r.grant.Job, Failures: watch}))
+	// The callers ask again, so a stale answer is better than none during an election.
+	call := wire.Encode(nil, api.MethodWaitJob.At(api.ReadLocal).NewCall(&api.WaitRequest{Job: r.grant.Job, Failures: watch}))
 	decode := func(chunk []byte) error { return wire.Decode(chunk, reply) }
 	if _, err := r.c.agent.upstream.forward(ctx, &pb.CallRequest{Call: call, Caller: caller}, api.MethodWaitJob.Info(), toLastUsed, decode); err != nil {
 		return new(api.WaitReply)

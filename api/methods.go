@@ -18,7 +18,7 @@ var (
 		Name: "job.control", LeaderOnly: true, AllowsTokens: true}
 	// MethodWaitJob blocks until a job ends. Notices may precede the last reply.
 	MethodWaitJob = Method[*WaitRequest, *WaitReply]{
-		Name: "job.wait", ReadOnly: true, Read: ReadLocal, LongPoll: true, AllowsTokens: true}
+		Name: "job.wait", ReadOnly: true, Read: ReadLinearizable, LongPoll: true, AllowsTokens: true}
 	// MethodJobs lists the jobs in memory.
 	MethodJobs = Method[*JobQuery, *JobList]{
 		Name: "job.list", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
@@ -73,7 +73,7 @@ var (
 		Name: "job.allocate", Interactive: true, LeaderOnly: true}
 	// MethodReady blocks while a job is pending.
 	MethodReady = Method[*ReadyRequest, *ReadyReply]{
-		Name: "job.ready", ReadOnly: true, Read: ReadLocal, LongPoll: true, Interactive: true}
+		Name: "job.ready", ReadOnly: true, Read: ReadLinearizable, LongPoll: true, Interactive: true}
 	// MethodComplete ends an allocation.
 	MethodComplete = Method[*CompleteRequest, *ChangeReply]{
 		Name: "job.complete", Interactive: true, LeaderOnly: true}

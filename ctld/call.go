@@ -235,7 +235,8 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
 		return err
 	}
-	if isBuffered && r.Index == 0 && !c.store.HasClockJump() { // then there is no other voter, and maybe no term
+	isRejected := m.LeaderOnly && err != nil
+	if (isBuffered || isRejected) && r.Index == 0 && !c.store.HasClockJump() { // then there is no other voter, and maybe no term
 		if verifyErr := c.verifyLeadership(ctx, term); verifyErr != nil {
 			buffered = nil
 			err = verifyErr

@@ -102,3 +102,32 @@ func TestRead_IgnoresIndexFromBeforeRestore(t *testing.T) {
 		}
 	}
 }
+
+// A leader that has been replaced does not know the newest jobs. Its answer would fail their srun or end a wait early.
+func TestLongPoll_JobIsNotUnknownWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	for _, request := range []*api.Call{
+		api.MethodStep.NewCall(&api.StepRequest{Job: 999}),
+		api.MethodDiagnoseStep.NewCall(&api.DiagnoseStepRequest{Job: 999}),
+		api.MethodWaitJob.NewCall(&api.WaitRequest{Job: 999}),
+		api.MethodReady.NewCall(&api.ReadyRequest{Job: 999}),
+	} {
+		t.Run(request.Method, func(t *testing.T) {
+			t.Parallel()
+			tc := newTestCluster(t, 3)
+			tc.start(tc.names...)
+			leader, followers := tc.waitLeader()
+			c := tc.client(identity.Login, "login", leader.cfg.Name)
+			request.RequestID, request.FirstTry = api.NewRequestID(), time.Now().UnixMilli()
+			if _, end := call(t, c, bobCaller, *request, nil); end.Err != nil && end.Err.Kind != api.ErrNotFound {
+				t.Fatalf("with a quorum: got %+v, want an unknown job", end.Err)
+			}
+			for _, f := range followers {
+				tc.stop(f.cfg.Name)
+			}
+			if _, end := call(t, c, bobCaller, *request, nil); end.Err == nil || end.Err.Kind != api.ErrUnavailable {
+				t.Errorf("without a quorum: got %+v, want ErrUnavailable", end.Err)
+			}
+		})
+	}
+}
