@@ -62,10 +62,21 @@ func (c *judge) checkService() {
 		if a.isRevived() {
 			c.reportAttempt(RevivedReplica, a, a.From, "it started although it was retired")
 		}
-		if n := c.runningAt(a.job.Account, a.From); n > 2*a.job.Replicas { // each may have a successor
+		if n := c.runningAt(a.job.Account, a.From) - countEvicted(replicas, a.From); n > 2*a.job.Replicas { // each may have a successor
 			c.reportAttempt(Unplanned, a, a.From, "with it, the service has %d replicas", n)
 		}
 	}
+}
+
+// countEvicted counts the replicas that are in the grace time of a preemption at t. They are replaced at once, even if
+// their own predecessors still run.
+func countEvicted(replicas []*attempt, t time.Time) (n int) {
+	for _, a := range replicas {
+		if a.state() == "PREEMPTED" && !t.Before(a.From) && t.Before(a.To) && a.To.Sub(t) <= evictionTime {
+			n++
+		}
+	}
+	return n
 }
 
 // isExpected reports whether the proof of the replicas accounts for the response to a request.

@@ -482,3 +482,28 @@ func TestParseProof(t *testing.T) {
 		}
 	}
 }
+
+func TestViolations_LimitReplicas(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		state      string // of the first successors
+		end        float64
+		isExceeded bool
+	}{
+		{"successors are in their grace time", "PREEMPTED", 813, false},
+		{"successors are preempted much later", "PREEMPTED", 860, true},
+		{"successors are not preempted", "CANCELLED", 813, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := goodRun()
+			r.ran("chat", 3, 800, c.end, c.state, "", "n1")
+			r.ran("chat", 4, 800, c.end, c.state, "", "n1")
+			r.ran("chat", 5, 810, 902, "CANCELLED", "", "n3")
+			r.settle()
+			got := slices.ContainsFunc(Violations(r), func(v Violation) bool { return v.Symptom == Unplanned })
+			if got != c.isExceeded {
+				t.Errorf("the fifth replica is unplanned: got %t, want %t", got, c.isExceeded)
+			}
+		})
+	}
+}
