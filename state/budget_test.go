@@ -124,6 +124,30 @@ func TestCost_CommandContinuesInLaterEntries(t *testing.T) {
 	}
 }
 
+func TestCost_IrregularArrayIsAdmitted(t *testing.T) {
+	h := newHarness(t)
+	a := h.submitTasks(taskset.Stride(0, 10_000, 3), nil)
+	if got := h.m.Snapshot().taskSetBytes; got <= smallTaskSetBytes {
+		t.Errorf("the array counts with %d bytes, want more than %d", got, smallTaskSetBytes)
+	}
+	wantEqual(t, "pending tasks", int(h.m.Snapshot().ArrayCounts(a).Pending), 3334)
+}
+
+// Nobody would continue a daemon's command, because it has no request ID.
+func TestCost_CommandOfADaemonDoesNotPause(t *testing.T) {
+	h := newHarness(t)
+	a := h.submitTasks(taskset.Range(0, 40), func(n *NewJob) {
+		heavyDependencies(n)
+		n.Deps = n.Deps[:2500] // small enough for the recorded logs
+	})
+	for i := range 39 {
+		h.must(&Update{Target: Target{Job: a, Tasks: taskset.Of(i)}, Hold: new(job.HeldByUser)})
+	}
+	res := h.apply(NewEnvelope(&Terminate{Targets: []Target{{Job: a}}, FinalState: job.Cancelled}, h.actor, RequestID{}))[0]
+	wantEqual(t, "code", res.Code, OK)
+	wantEqual(t, "canceled tasks", int(h.m.Snapshot().ArrayCounts(a).Failed), 40)
+}
+
 // A long chain of --kill-on-invalid-dep jobs is cancelled over several entries.
 func TestCost_CascadeIsDeferred(t *testing.T) {
 	h := newHarness(t)

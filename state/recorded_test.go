@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -120,10 +121,25 @@ func replay(logs []entrylog.Log) (digest [sha256.Size]byte, last *Snapshot, err 
 				sum.Write(wire.Encode(nil, &resultRow{result: res}))
 			}
 			fmt.Fprintf(sum, "%x %d\n", m.Snapshot().Hash(), m.Snapshot().LastCursor())
+			writeInUse(sum, m.Snapshot())
 		}
 		last = m.Snapshot()
 	}
 	return [sha256.Size]byte(sum.Sum(nil)), last, nil
+}
+
+// writeInUse writes the counts that limits are checked against. They are derived, so the hash shows a change in them
+// only if a log happens to reach a limit.
+func writeInUse(w io.Writer, s *Snapshot) {
+	btreeOf(s.inUse).Scan(func(row *inUseRow) bool {
+		if u := &row.use; !u.IsEmpty() {
+			fmt.Fprintln(w, u.Jobs, u.Submitted, u.Accruing, u.CPUs, u.MemoryMB, u.Nodes, u.Billing)
+			for _, other := range u.Others {
+				fmt.Fprintln(w, other.Name, other.Count)
+			}
+		}
+		return true
+	})
 }
 
 func TestRecordedLogsGiveTheirHash(t *testing.T) {

@@ -194,3 +194,14 @@ func TestElastic_GrowsOnlyToAllowedSizesOnDistinctNodes(t *testing.T) {
 	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 0 [n1 n2 n5 n3] []")
 	h.mustSkip(Invalid, &Update{Target: Target{Job: id}, KeepNodes: h.ids("n1", "n5")})
 }
+
+func TestElastic_GrowthKeepsTheSpare(t *testing.T) {
+	h := newRecoveryHarness(t)
+	id := h.startForIncidents(func(q *job.Request) {
+		q.Size = job.Size{MinNodes: 2, MaxNodes: 4}
+		q.Recovery = job.RecoveryOptions{Elastic: true, SpareNodes: 1, OnNodeFail: job.NodeFailContinue}
+	}, "n1", "n2", "n3")
+	h.applyResizeEvent(id, "quarter-hour")
+	h.applyResizeEvent(id, "grow:n4")
+	wantEqual(t, "job", h.describeRecovery(id), "RUNNING 0 [n1 n2 n4 +n3] []")
+}
