@@ -1,5 +1,3 @@
-//go:build full
-
 // Package hosts boots clean Debian hosts with systemd-nspawn, for tests of the packages and of the
 // documentation. It needs root.
 //

@@ -3,21 +3,16 @@ package machines
 import (
 	"bufio"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/test/framework/cluster"
-	"muster/test/framework/executable"
 )
 
 // Directories of a Host.
@@ -25,9 +20,6 @@ const (
 	Dir   = "/run/lab"       // the --dir of muster init and muster join
 	Tools = "/usr/local/bin" // for the programs of vendors
 )
-
-//go:embed testdata/nvidia.c
-var nvidiaSource string
 
 // bootScript sets up the namespaces, and keeps them until its input ends. Its argument is the host's name. The kernel lets a
 // container mount proc and sysfs only if they are visible in full somewhere, which /run/real provides.
@@ -90,11 +82,8 @@ func Boot(t testing.TB, name string, m *Machine) *Host {
 	}
 
 	h.Add(m)
-	h.Write("/run/nvidia.c", nvidiaSource)
-	h.Root(`cd /usr/local/lib
-		cc -c -fPIC -o /run/nvidia.o /run/nvidia.c
-		for lib in libnvidia-ml.so.1 libcuda.so.1; do cc -shared -Wl,-Bsymbolic,-soname,$lib -o $lib /run/nvidia.o; done
-		ldconfig -X`)
+	h.check(BuildLibraries(h.Path("/usr/local/lib")))
+	h.Root("ldconfig -X")
 	return h
 }
 
@@ -108,31 +97,16 @@ func (h *Host) check(err error) {
 // Path returns the path at which the test can reach a file of the host.
 func (h *Host) Path(name string) string { return fmt.Sprintf("/proc/%d/root%s", h.pid, name) }
 
-// prepare makes way for a new file, and returns its Path.
-func (h *Host) prepare(name string) string {
-	h.t.Helper()
-	h.check(errors.Join(os.MkdirAll(filepath.Dir(h.Path(name)), 0o755), os.RemoveAll(h.Path(name))))
-	return h.Path(name)
-}
-
 // Write creates or replaces an executable file.
 func (h *Host) Write(name, text string) {
 	h.t.Helper()
-	h.check(executable.Write(h.prepare(name), []byte(text)))
+	h.Add(&Machine{Files: map[string]string{name: text}})
 }
 
 // Add creates or replaces the files of m, as a driver does when it is loaded.
 func (h *Host) Add(m *Machine) {
 	h.t.Helper()
-	for name, text := range m.Files {
-		h.Write(name, text)
-	}
-	for name, target := range m.Links {
-		h.check(os.Symlink(target, h.prepare(name)))
-	}
-	for name, d := range m.Devices {
-		h.check(errors.Join(unix.Mknod(h.prepare(name), unix.S_IFCHR, int(unix.Mkdev(d.Major, d.Minor))), os.Chmod(h.Path(name), 0o666)))
-	}
+	h.check(m.Install(h.Path("")))
 }
 
 // Connect puts other hosts on a network with h, where they resolve each other's names and share its Home.

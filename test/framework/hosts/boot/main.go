@@ -6,7 +6,7 @@
 //	go run -tags full ./test/framework/hosts/boot c1 n1 n2
 //
 // With -site N instead of host names, it boots the site of test/framework/site, with N compute nodes
-// and a running cluster.
+// and a running cluster. With -lab N, it boots the lab of test/framework/lab, with N servers.
 //
 // It prints the path of a script that runs commands on the hosts. They have dist/ at /packages and
 // bin/ at /build, so after make build the installed programs can be replaced without a new package:
@@ -25,21 +25,23 @@ import (
 	"syscall"
 
 	"muster/test/framework/hosts"
+	"muster/test/framework/lab"
 	"muster/test/framework/site"
 )
 
 func main() {
 	siteNodes := flag.Int("site", 0, "boot a site with `N` compute nodes")
+	labServers := flag.Int("lab", 0, "boot a lab with `N` servers")
 	flag.Parse()
-	if err := run(flag.Args(), *siteNodes); err != nil {
+	if err := run(flag.Args(), *siteNodes, *labServers); err != nil {
 		fmt.Fprintln(os.Stderr, "boot:", err)
 		os.Exit(1)
 	}
 }
 
-func run(names []string, siteNodes int) error {
-	if (len(names) == 0) == (siteNodes == 0) {
-		return errors.New("usage: boot HOST... | boot -site N")
+func run(names []string, siteNodes, labServers int) error {
+	if min(len(names), 1)+min(siteNodes, 1)+min(labServers, 1) != 1 {
+		return errors.New("usage: boot HOST... | boot -site N | boot -lab N")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -59,6 +61,13 @@ func run(names []string, siteNodes int) error {
 			return err
 		}
 		return errors.Join(serve(ctx, s.Group(), site.Users()[0]), s.Close())
+	}
+	if labServers > 0 {
+		l, err := lab.Boot(lab.Config{Servers: labServers, Mounts: mounts})
+		if err != nil {
+			return err
+		}
+		return errors.Join(serve(ctx, l.Group, hosts.User), l.Close())
 	}
 	g, err := hosts.Boot(hosts.Config{Names: names, Mounts: mounts})
 	if err != nil {
