@@ -14,6 +14,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/fdpass"
+	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/wire"
@@ -71,7 +72,7 @@ func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Host: a.config.Host, PID: creds.pid, OnController: true}
+	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Host: a.config.Host, PID: creds.pid, Sender: a.senderOf(creds)}
 	c.user = a.users.connect(creds.uid)
 	if c.user == nil {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})
@@ -166,6 +167,11 @@ func (c *conn) refuse(err error) error {
 		c.writeEnd(&api.End{Err: apiErr})
 	}
 	return err
+}
+
+// logDenial records that the caller lacks the permission for an RPC that the agent serves itself.
+func (c *conn) logDenial(method string) {
+	c.agent.config.Log.Warn(logbuf.Refused, "uid", c.caller.UID, "host", c.caller.Host, "method", method)
 }
 
 // callHeader holds the fields of an api.Call that the agent needs. The rest, which may be large,

@@ -19,6 +19,7 @@ func (c *conn) adopt(ctx context.Context, payload []byte) error {
 		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrInvalid, "malformed login adoption request: %v", err)})
 	}
 	if c.caller.UID != 0 && (req.UID != c.caller.UID || req.PID != 0) {
+		c.logDenial(call.Method)
 		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrDenied, "only root can adopt a login into a job")})
 	}
 	if c.agent.config.Adopt == nil {

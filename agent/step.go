@@ -164,6 +164,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	}
 	switch {
 	case err == nil && r.grant.UID != c.caller.UID && (c.caller.UID != 0 || !r.grant.Attach):
+		c.logDenial(call.Method)
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	case err != nil:
 		return nil, api.Errorf(api.ErrInvalid, "invalid step start request: %v", err)

@@ -48,22 +48,28 @@ type Caller struct {
 	// GroupNames lists the user's groups according to the name service of the controller that handles the call. It
 	// is nil if the lookup has failed, or if nothing in the cluster depends on groups.
 	GroupNames []string `wire:"-"`
-	// Unprivileged is set by the controller when the identity comes from a compute node or a portal.
-	// Such a caller may act only on the user's own objects.
-	Unprivileged bool `wire:"9"`
-	// RootOf is set by the controller when root on a compute node reads as an anonymous user. It
+	// Sender is set by the daemon that makes or relays the call.
+	Sender Sender `wire:"8"`
+	// Authority is set by the controller, like all following fields.
+	Authority Authority `wire:"9"`
+	// RootOf is set when root on a compute node reads as an anonymous user. It
 	// names that node. The caller may see the node and its jobs despite private_data.
 	RootOf string `wire:"43"`
-	// OnController is set if the caller's process runs on a controller host. Every agent sets it, and
-	// the controller clears it unless the agent has a controller's certificate.
-	OnController bool `wire:"210"`
-	// Origin is set by the controller. It lists the credentials that vouch for the caller.
+	// Origin lists the credentials that vouch for the caller.
 	Origin job.Origin `wire:"90"`
-	// ByToken is set by the controller if the caller presented a token or a session cookie.
+	// ByToken is set if the caller presented a token or a session cookie.
 	ByToken bool `wire:"91"`
-	// IsGateway is set by a gateway in its own calls, and never by an agent. The controller clears it unless the
-	// host has a controller's or login host's certificate.
-	IsGateway bool `wire:"280"`
+}
+
+// HasRole reports whether the user's role as a coordinator, operator or administrator applies to the request.
+func (c *Caller) HasRole() bool { return c.Authority >= AuthorityRole }
+
+// Node returns the compute node that vouches for an authorized caller, or "" if another host or a token does.
+func (c *Caller) Node() string {
+	if c.Authority != AuthorityUser || c.ByToken {
+		return ""
+	}
+	return c.Host
 }
 
 // PortalHostPrefix precedes the name of a portal in Caller.Host.

@@ -40,12 +40,11 @@ type MethodInfo struct {
 	// The remaining fields say which hosts and credentials may make the RPC. The privileges of the user
 	// depend on the objects in the request, and are checked by the handler.
 
-	// ClusterWide marks RPCs that change or read the cluster as a whole. They are never accepted
-	// from a compute node.
+	// ClusterWide marks RPCs that change or read the cluster as a whole. See RequiredAuthority.
 	ClusterWide bool
-	// ControllersOnly marks RPCs that only a controller may send.
+	// ControllersOnly marks RPCs that only a controller may send, and no user of its host; see Sender.
 	ControllersOnly bool
-	// GatewaysOnly marks RPCs that only a gateway may send, and no user of its host; see Caller.IsGateway.
+	// GatewaysOnly marks RPCs that only a gateway may send.
 	GatewaysOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments, output and crontabs.
 	OwnerOnly bool

@@ -291,12 +291,11 @@ func (c *Caller) Code(coder *wire.Coder) {
 	coder.String(4, &c.Group)
 	coder.String(6, &c.Host)
 	wire.Int(coder, 7, &c.PID)
-	coder.Bool(9, &c.Unprivileged)
+	wire.Uint(coder, 8, &c.Sender)
+	wire.Uint(coder, 9, &c.Authority)
 	coder.String(43, &c.RootOf)
 	wire.Slice(coder, 90, (*[]job.Credential)(&c.Origin))
 	coder.Bool(91, &c.ByToken)
-	coder.Bool(210, &c.OnController)
-	coder.Bool(280, &c.IsGateway)
 }
 
 // Code implements wire.Message.

@@ -17,7 +17,7 @@ func TestAuthz_OnlyGatewaysGetRoutes(t *testing.T) {
 	leader, _ := tc.waitLeader()
 	token := userToken(t, tc.client(identity.Login, "login", leader.cfg.Name), alice)
 	root := api.Caller{User: "root", Group: "root"}
-	gateway := api.Caller{User: "root", Group: "root", IsGateway: true}
+	gateway := api.Caller{User: "root", Group: "root", Sender: api.SenderGateway}
 	for _, c := range []struct {
 		role      identity.Role
 		caller    api.Caller

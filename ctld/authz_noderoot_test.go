@@ -147,7 +147,7 @@ func TestAuthz_ControllerUserIsAdministratorOnControllers(t *testing.T) {
 		{identity.Compute, "muster", false},
 	} {
 		r := api.Call{Method: api.MethodUpdateNode.Name, RequestID: [16]byte{7, byte(i)}, FirstTry: int64(leader.store.Now())}
-		caller := api.Caller{UID: 999, User: tt.user, OnController: true}
+		caller := api.Caller{UID: 999, User: tt.user, Authority: api.AuthorityController}
 		if _, end := call(t, tc.client(tt.role, leader.cfg.Name, leader.cfg.Name), caller, r, update); (end.Err == nil) != tt.ok {
 			t.Errorf("%s on a %s host: got %+v, want allowed = %t", tt.user, tt.role, end.Err, tt.ok)
 		}

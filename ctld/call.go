@@ -15,6 +15,8 @@ import (
 	"muster/ctld/auth/authz"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
+	"muster/internal/english"
+	"muster/internal/logbuf"
 	"muster/internal/panics"
 	"muster/internal/version"
 	"muster/internal/wire"
@@ -23,6 +25,9 @@ import (
 
 // minCPUSlots is how many requests of one user may compute at once on a host with few CPUs.
 const minCPUSlots = 4
+
+// maxLoggedName bounds the bytes of a user name in the log, since a host can claim any.
+const maxLoggedName = 64
 
 // replyStream is the stream on which the response to a client RPC is sent.
 type replyStream interface {
@@ -60,6 +65,9 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 	}()
 	err := c.guard.Run("request", func() error {
 		if err := c.authorizer.Authorize(ctx, peer, job.Time(rpc.PeerIssuedAt(ctx)), &r, m); err != nil {
+			if err.IsDenial() {
+				c.logDenial(&r.Caller, m.Name)
+			}
 			// Count the RPC as nobody's, so that a host cannot create counters for invented users.
 			r.Caller = authz.Nobody("")
 			rpc.ThrottleDenial(ctx)
@@ -84,6 +92,12 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 		return sendError(stream, toAPIError(err)) // an internal error, which clients do not retry
 	}
 	return err
+}
+
+// logDenial records that a caller lacks a permission. The line holds nothing from the request's body, which could be
+// secret, and would keep the log from counting repetitions.
+func (c *Controller) logDenial(caller *api.Caller, method string) {
+	c.log.Warn(logbuf.Refused, "user", english.Truncate(caller.User, maxLoggedName), "uid", caller.UID, "host", caller.Host, "method", method)
 }
 
 // route serves an authorized RPC locally or forwards it to the leader, within its user's budget.
@@ -188,6 +202,9 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	if !m.Public {
 		c.authorizer.AddGroups(ctx, &r.Caller)
 	}
+	if !m.ReadOnly {
+		r.StrongerHost = c.authorizer.StrongerHost(&r.Caller)
+	}
 	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	r.Send = func(chunk []byte) error {
 		if err := charger.charge(chunk); err != nil {
@@ -249,6 +266,10 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 	if err != nil {
 		end.Err = toAPIError(err)
+	}
+	// The controller that was asked logs a failed join or sign-in, with the client's address.
+	if (end.Err.IsDenial() || r.IsPartlyDenied) && !m.ControllersOnly {
+		c.logDenial(&r.Caller, m.Name)
 	}
 	end.Index = r.Index
 	if end.Index == 0 {

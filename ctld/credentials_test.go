@@ -25,7 +25,7 @@ import (
 // newTestDirectory returns the name service of a test controller.
 func newTestDirectory() *nsstest.Directory {
 	d := new(nsstest.Directory)
-	for name, uid := range map[string]uint32{"alice": 1001, "bob": 1002, "carol": 1003} {
+	for name, uid := range map[string]uint32{"alice": 1001, "bob": 1002, "carol": 1003, "dave": 1004, "muster": 999, "root": 0} {
 		d.SetUser(uid, name)
 	}
 	return d

@@ -111,6 +111,13 @@ func (c *Controller) leaderAddress() string {
 	return ""
 }
 
+// asController returns the caller of an RPC that a controller makes in its own name, concerning the given user.
+func asController(user api.Caller) api.Caller {
+	user.Sender = api.SenderController
+	user.Authority = api.AuthorityController
+	return user
+}
+
 // callPeer makes an RPC that the named controller serves itself, and decodes the
 // response into reply.
 func callPeer[Request, Reply wire.Message](ctx context.Context, c *Controller, name string, m api.Method[Request, Reply], request Request, reply Reply) error {
@@ -120,7 +127,8 @@ func callPeer[Request, Reply wire.Message](ctx context.Context, c *Controller, n
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, m.NewCall(request)), Hops: maxHops})
+	caller := asController(api.Caller{})
+	stream, err := client.Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, m.NewCall(request)), Caller: wire.Encode(nil, &caller), Hops: maxHops})
 	if err != nil {
 		return err
 	}
@@ -131,7 +139,7 @@ func callPeer[Request, Reply wire.Message](ctx context.Context, c *Controller, n
 func (c *Controller) routeJoin(ctx context.Context, req *api.JoinRequest) (*api.JoinReply, *api.Error) {
 	r := &service.Request{
 		Call:   *api.MethodJoin.NewCall(req),
-		Caller: authz.Nobody(req.Name),
+		Caller: asController(authz.Nobody(req.Name)),
 	}
 	copy(r.RequestID[:], req.RequestID)
 	in := &pb.CallRequest{Call: wire.Encode(nil, &r.Call), Caller: wire.Encode(nil, &r.Caller)}

@@ -55,8 +55,10 @@ func (c *Controller) webConfig() web.Config {
 	}
 }
 
-func (c *Controller) newAuthenticator() *httpauth.Authenticator {
-	return httpauth.New(httpauth.Config{
+func (c *Controller) newAuthenticator() *httpauth.Authenticator { return httpauth.New(c.authConfig()) }
+
+func (c *Controller) authConfig() httpauth.Config {
+	return httpauth.Config{
 		Cluster:             c,
 		Authority:           c.id.AuthorityID(),
 		CatchUp:             c.catchUp,
@@ -64,24 +66,25 @@ func (c *Controller) newAuthenticator() *httpauth.Authenticator {
 		LookUpCaller:        c.authorizer.LookUpCaller,
 		LookUpOwner:         c.authorizer.LookUpOwner,
 		UserTransport:       c.callForHTTP,
-		ControllerTransport: c.callAuthorized,
+		ControllerTransport: c.callAsController,
 		Log:                 c.log,
-	})
-}
-
-// callForHTTP is the httprpc.Transport of HTTP clients, which may make the same RPCs as a token.
-func (c *Controller) callForHTTP(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
-	if err := authz.AuthorizeRemote(c.methods[call.Method]); err != nil {
-		return &api.End{Err: err}, nil
 	}
-	return c.callAuthorized(ctx, caller, call, onChunk)
 }
 
-// callAuthorized is a httprpc.Transport for RPCs that need no further authorization of the caller.
-func (c *Controller) callAuthorized(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+// callAsController is the httprpc.Transport of the controller's own RPCs. caller is the user whom they concern.
+func (c *Controller) callAsController(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
+	return c.callForHTTP(ctx, asController(caller), call, onChunk)
+}
+
+// callForHTTP is the httprpc.Transport of authenticated HTTP clients.
+func (c *Controller) callForHTTP(ctx context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
 	m, ok := c.methods[call.Method]
 	if !ok {
 		return nil, api.Errorf(api.ErrUnknownCall, "this controller does not support the RPC %q", call.Method)
+	}
+	if err := authz.Permit(&caller, m.MethodInfo); err != nil {
+		c.logDenial(&caller, m.Name)
+		return &api.End{Err: err}, nil
 	}
 	start := c.clock.Now()
 	defer c.metrics.TrackCall(m.MethodInfo)()

@@ -31,7 +31,7 @@ const loadHistoryFile = "load-history.json"
 // recordLoad samples the cluster's load until ctx is canceled. Followers fetch it from the leader, so that
 // the history survives a failover.
 func (c *Controller) recordLoad(ctx context.Context) {
-	client := &httprpc.Client{Caller: api.Caller{User: "root"}, Transport: c.callAuthorized}
+	client := &httprpc.Client{Caller: api.Caller{User: "root", Authority: api.AuthorityRole}, Transport: c.callForHTTP}
 	c.loadHistory.Record(ctx, loadhistory.Sources{
 		Measure: func(ctx context.Context) (*v1.ClusterLoad, error) {
 			return httprpc.View(ctx, client, v1.MethodLoad, &struct{}{})

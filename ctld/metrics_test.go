@@ -284,7 +284,7 @@ func TestExpiries_ReachMetricsAndDoctor(t *testing.T) {
 	defer disconnect()
 	_, err := tc.client(identity.Login, "login", "c1").Call(ctx, &pb.CallRequest{
 		Call:   wire.Encode(nil, api.MethodWatchRoutes.NewCall(&api.RouteRequest{Certificate: validity})),
-		Caller: wire.Encode(nil, &api.Caller{User: "root", Group: "root", Host: "login", IsGateway: true}),
+		Caller: wire.Encode(nil, &api.Caller{User: "root", Group: "root", Host: "login", Sender: api.SenderGateway}),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -61,7 +61,7 @@ func (s *server) flushPlans(follower string) chan struct{} {
 func (c *Controller) serveGRPC(ctx context.Context, listener *rpc.Listener) error {
 	stop, stopStreams := context.WithCancelCause(context.Background())
 	g := rpc.NewServer(grpc.InTapHandle(rejectUnaryFromHosts),
-		grpc.ChainUnaryInterceptor(c.guardUnary), grpc.ChainStreamInterceptor(c.guardStream))
+		grpc.ChainUnaryInterceptor(c.guardUnary), grpc.ChainStreamInterceptor(c.guardStream, rpc.LogDenials(c.log)))
 	pb.RegisterControllerServer(g, &server{c: c, nodes: nodeconn.NewServer(c.nodes, c.revocations, c.log, c.guard), stop: stop})
 	stopped := make(chan struct{})
 	go func() {

@@ -16,6 +16,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"muster/agent"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/health"
@@ -264,7 +267,7 @@ func (n *Node) openCgroups() {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		log.Warn("failed to read saved cgroup paths", "err", err)
 	}
-	name := "muster_" + n.cfg.Name + "_" + n.journal.ID[:8]
+	name := agent.CgroupPrefix + n.cfg.Name + "_" + n.journal.ID[:8]
 	n.tree, n.treeErr = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if n.treeErr != nil {
 		n.tree = nil
@@ -494,7 +497,7 @@ const stepFlushTimeout = time.Second
 
 // serveSteps serves step connections until ctx is canceled.
 func (n *Node) serveSteps(ctx context.Context) {
-	server := rpc.NewServer()
+	server := rpc.NewServer(grpc.ChainStreamInterceptor(rpc.LogDenials(n.cfg.Log)))
 	pb.RegisterNodeServer(server, n.attempts.Steps.Handler(ctx))
 	pb.RegisterEndpointsServer(server, n.endpoints.Handler())
 	// On shutdown, give in-flight output time to be sent.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"log/slog"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"muster/api/identity"
+	"muster/internal/logbuf"
 )
 
 // checkRevocation returns PermissionDenied if the caller's certificate was revoked after it
@@ -95,4 +97,15 @@ func (g *guardedStream) RecvMsg(m any) (err error) {
 		return err
 	}
 	return checkRevocation(g.Context())
+}
+
+// LogDenials returns an interceptor that logs each stream that ends with the code PermissionDenied.
+func LogDenials(log *slog.Logger) grpc.StreamServerInterceptor {
+	return func(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+		err := handler(srv, stream)
+		if peer, ok := PeerFromContext(stream.Context()); ok && status.Code(err) == codes.PermissionDenied {
+			log.Warn(logbuf.Refused, "host", peer.Name, "method", info.FullMethod)
+		}
+		return err
+	}
 }

@@ -6,9 +6,11 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"muster/api/identity"
 	"muster/internal/budget"
 	"muster/internal/httpserver"
+	"muster/internal/logbuf"
 	"muster/internal/nss"
 )
 
@@ -69,6 +72,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 // server handles the requests of clients.
 type server struct {
+	log     *slog.Logger
 	table   *table
 	auth    *authenticator
 	memory  *budget.Pool
@@ -84,6 +88,7 @@ func newServer(cfg Config, connect connector) *server {
 		return settings.CertFile, settings.KeyFile
 	}
 	return &server{
+		log:     cfg.Log,
 		table:   t,
 		auth:    newAuthenticator(cfg, t),
 		memory:  budget.NewPool(func() int64 { return requestBudget }),
@@ -100,6 +105,9 @@ func (s *server) serve(ctx context.Context, cfg Config) error {
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if refused := s.handle(w, r); refused != nil {
 		s.metrics.countRefusal(refused.status)
+		if slices.Contains([]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound}, refused.status) { // the last hides a service
+			s.log.Warn(logbuf.Refused, "host", httpserver.ClientAddress(r), "method", "HTTP", "err", fmt.Sprintf("%.200s", refused.message))
+		}
 		refused.write(w, r)
 	}
 }

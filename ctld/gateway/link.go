@@ -58,7 +58,7 @@ func (l *link) call(ctx context.Context, turn int, call *api.Call) (grpc.ServerS
 	if err != nil {
 		return nil, err
 	}
-	caller := &api.Caller{User: "root", Group: "root", Host: l.identity.Name, IsGateway: true}
+	caller := &api.Caller{User: "root", Group: "root", Host: l.identity.Name, Sender: api.SenderGateway}
 	return pb.NewControllerClient(conn).Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, caller), Build: pb.ThisBuild()})
 }
 

@@ -17,6 +17,11 @@ import (
 	"muster/internal/english"
 )
 
+// Refused is the message of the warning for a request that lacks a permission or a valid credential. Administrators
+// search for it. One caller, as the attributes "uid" and "host" name it, gets only a part of the message's rate limit, and so
+// cannot hide the refusals of others.
+const Refused = "request refused"
+
 const (
 	// At most maxRepeats identical lines are written per window; the rest are counted.
 	window     = 10 * time.Second
@@ -25,6 +30,7 @@ const (
 	// a client can often vary. Warnings and errors have less, because nothing healthy repeats them.
 	maxMessageBytes = 256 << 10
 	maxWarningBytes = 16 << 10
+	maxCallerBytes  = 1 << 10 // of one caller's refusals
 	// Longer lines lose their middle. An error may carry a stack trace.
 	maxLineBytes      = 4000
 	maxErrorLineBytes = 12 << 10
@@ -56,6 +62,8 @@ type Log struct {
 type message struct {
 	level slog.Level
 	text  string
+	// caller holds the formatted attributes that name the caller in a refusal, or is empty.
+	caller string
 }
 
 // usage is what the lines of a message have taken in one window.
@@ -65,6 +73,9 @@ type usage struct {
 }
 
 func (m message) limit() int {
+	if m.caller != "" {
+		return maxCallerBytes
+	}
 	if m.level >= slog.LevelWarn {
 		return maxWarningBytes
 	}
@@ -101,19 +112,30 @@ func (l *Log) add(at time.Time, m message, text string, write bool) error {
 		l.seen[text]++
 		return nil
 	}
-	used := l.messages[m]
-	if used.bytes >= m.limit() && m.level > slog.LevelDebug {
-		used.omitted++
-		l.messages[m] = used
+	if !l.charge(m, len(text)) {
 		if strings.Contains(text, " job=") {
 			l.buffer(at, text) // muster logs --daemons must tell the whole story of a job
 		}
 		return nil
 	}
-	used.bytes += len(text)
-	l.messages[m] = used
 	l.seen[text]++
 	return l.write(at, text)
+}
+
+// charge counts a line against the limits of its caller, if any, and of its message. It reports whether both had room.
+func (l *Log) charge(m message, size int) bool {
+	used := l.messages[m]
+	if used.bytes >= m.limit() && m.level > slog.LevelDebug {
+		used.omitted++
+		l.messages[m] = used
+		return false
+	}
+	if m.caller != "" && !l.charge(message{level: m.level, text: m.text}, size) {
+		return false
+	}
+	used.bytes += size
+	l.messages[m] = used
+	return true
 }
 
 // startWindow begins a new window and logs how many lines the previous one suppressed.
@@ -126,7 +148,7 @@ func (l *Log) startWindow(at time.Time) error {
 	}
 	for m, used := range l.messages {
 		if used.omitted > 0 {
-			summaries = append(summaries, fmt.Sprintf("level=%s msg=%q omitted=%d", m.level, m.text, used.omitted))
+			summaries = append(summaries, fmt.Sprintf("level=%s msg=%q%s omitted=%d", m.level, m.text, m.caller, used.omitted))
 		}
 	}
 	l.windowStart = at
@@ -216,7 +238,14 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	if err != nil {
 		return err
 	}
-	m := message{r.Level, english.Truncate(r.Message, maxLineBytes/2)}
+	m := message{level: r.Level, text: english.Truncate(r.Message, maxLineBytes/2)}
+	if r.Message == Refused {
+		for attr := range r.Attrs {
+			if attr.Key == "uid" || attr.Key == "host" {
+				m.caller += " " + attr.Key + "=" + english.Printable(attr.Value.String())
+			}
+		}
+	}
 	return h.log.add(at, m, text, r.Level >= h.level.Level())
 }
 

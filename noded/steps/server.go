@@ -11,6 +11,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	"muster/api/rpc"
+	"muster/internal/logbuf"
 	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/job"
@@ -41,6 +43,8 @@ func (s *server) handleStream(stream pb.Node_StepServer) error {
 	}
 	st, err := s.runner.admitStep(first)
 	if err != nil {
+		from, _ := rpc.PeerFromContext(stream.Context())
+		s.runner.cfg.Log.Warn(logbuf.Refused, "host", from.Name, "method", api.MethodRun.Name, "err", err)
 		return refuse(stream, err)
 	}
 	size := copies * int64(st.startBytes)

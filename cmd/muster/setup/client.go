@@ -81,7 +81,7 @@ func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClien
 	call := m.NewCall(request)
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = time.Now().UnixMilli()
-	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Name, Host: c.id.Name, OnController: true}
+	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Name, Host: c.id.Name}
 	message := &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, &caller)}
 	var failures []error
 	for _, address := range c.addresses {

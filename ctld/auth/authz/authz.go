@@ -1,17 +1,17 @@
-// Package authz decides how far a controller trusts the caller identity that a host
-// attaches to an RPC.
+// Package authz decides who the caller of an RPC is, and with which api.Authority.
 //
-// A host is trusted according to the role in its certificate, so that a stolen
+// The authority is the least of what the host's certificate, the sender and any token allow. Each RPC requires a
+// level, and the handlers apply the user's role only within it.
+//
+// The role in a host's certificate also limits for whom it may speak, so that a stolen
 // compute node key does not compromise the cluster:
 //   - A controller may speak for any user.
 //   - A login host may speak for any user, but may not write as root.
-//   - A compute node may speak only for users with a job on it or, with submit_on_nodes, for any ordinary user. They have
-//     no privileges there. Its root user may manage that node and comment on its jobs.
+//   - A compute node may speak only for users with a job on it or, with submit_on_nodes, for any ordinary user.
+//     Its root user may manage that node and comment on its jobs.
 //   - A host outside the cluster needs a user token.
 //
-// Further limits apply where a controller's or login host is also a node; see sharedhost.go.
-//
-// Whether the authenticated user may perform the operation is left to the handlers.
+// The resulting table is ctld/testdata/access.txt.
 package authz
 
 import (
@@ -38,7 +38,7 @@ const (
 
 // Nobody returns an unprivileged caller on the given host.
 func Nobody(host string) api.Caller {
-	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host, Unprivileged: true}
+	return api.Caller{UID: NobodyUID, GID: NobodyUID, User: "nobody", Host: host, Authority: api.AuthorityUser}
 }
 
 // Store is the part of *store.Store that an Authorizer reads.
@@ -64,53 +64,96 @@ type Authorizer struct {
 // for method m. It rewrites r.Caller to the identity that the controller trusts. It returns an
 // api.ErrDenied error if the request is not allowed, and api.ErrUnavailable if that cannot be decided.
 func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued job.Time, r *service.Request, m service.Method) *api.Error {
-	if peer.Role != identity.Controller {
-		r.Caller.RootOf = ""
-		r.Caller.OnController = false
-		r.Caller.Origin = nil
-		r.Caller.ByToken = false
+	claim := r.Caller
+	if isForwarded := peer.Role == identity.Controller && claim.Authority != 0; isForwarded {
+		if err := a.Store.Snapshot().Trust().CheckOrigin(claim.Origin); err != nil {
+			return denied("%v", err) // the follower has not seen the revocation yet
+		}
+		return Permit(&r.Caller, m.MethodInfo)
 	}
-	if peer.Role != identity.Controller && peer.Role != identity.Login {
-		r.Caller.IsGateway = false
-	}
-	if isForwarded := len(r.Caller.Origin) > 0; !isForwarded {
-		r.Caller.Origin = job.Origin{{Role: string(peer.Role), Name: peer.Name, Issued: issued}}
-	} else if err := a.Store.Snapshot().Trust().CheckOrigin(r.Caller.Origin); err != nil {
-		return denied("%v", err) // the follower has not seen the revocation yet
+	r.Caller = api.Caller{
+		UID: claim.UID, GID: claim.GID, User: claim.User, Group: claim.Group, PID: claim.PID, Sender: claim.Sender,
+		Host:      peer.Name,
+		Authority: hostAuthority(peer.Role, claim.Sender),
+		Origin:    job.Origin{{Role: string(peer.Role), Name: peer.Name, Issued: issued}},
 	}
 	switch {
 	case r.Token != "":
-		return a.authorizeToken(ctx, peer, r, m)
-	case m.GatewaysOnly && r.Caller.IsGateway:
-		return nil
-	case m.GatewaysOnly:
-		return denied("this RPC is reserved for musterd gateway on a controller or login host")
+		return a.authorizeToken(ctx, r, m)
 	case peer.Role == identity.Remote:
 		return denied("host %s is not part of the cluster; set SLURM_JWT to a token printed by `scontrol token` on a login host", peer.Name)
-	case peer.Role == identity.Controller:
-		return nil
-	case m.ControllersOnly:
-		return denied("this RPC is reserved for controllers and not available to %s", peer.String())
+	case claim.Sender == api.SenderController || claim.Sender == api.SenderGateway:
+		return Permit(&r.Caller, m.MethodInfo)
 	case a.TrustAllHosts:
+		r.Caller.Authority = max(r.Caller.Authority, api.AuthorityLogin)
+		return Permit(&r.Caller, m.MethodInfo)
+	}
+	if err := Permit(&r.Caller, m.MethodInfo); err != nil {
+		return err
+	}
+	return a.checkSpeaksFor(ctx, peer, r, m)
+}
+
+// hostAuthority returns the most authority that a sender on a host with the given role can have.
+func hostAuthority(role identity.Role, sender api.Sender) api.Authority {
+	switch {
+	case sender == api.SenderJob:
+		return api.AuthorityUser
+	case role == identity.Controller:
+		return api.AuthorityController
+	case role == identity.Login:
+		return api.AuthorityLogin
+	case role == identity.Remote: // it has only tokens
+		return api.AuthorityRole
+	}
+	return api.AuthorityUser
+}
+
+// Permit returns an api.ErrDenied error unless the sender, credential and authority of a caller suffice for m.
+func Permit(c *api.Caller, m api.MethodInfo) *api.Error {
+	switch {
+	case c.Sender == api.SenderController && c.Authority == api.AuthorityController && m.ControllersOnly:
 		return nil
+	case c.Sender == api.SenderController || m.ControllersOnly:
+		return denied("the RPCs between controllers are separate from those of users")
+	case c.Sender == api.SenderGateway && c.Authority >= api.AuthorityLogin && m.GatewaysOnly:
+		return nil
+	case c.Sender == api.SenderGateway || m.GatewaysOnly:
+		return denied("the RPCs of musterd gateway are separate from those of users, and need a controller or login host")
+	case c.ByToken && m.Interactive:
+		return denied("srun and salloc do not accept a token; unset SLURM_JWT on a cluster host, or submit a script with sbatch")
+	case c.Authority >= m.RequiredAuthority():
+		return nil
+	case c.ByToken && !m.AllowsTokens:
+		return denied("a token cannot be used to manage credentials or controllers, or to import or back up data; " +
+			"unset SLURM_JWT and run the command on a cluster host")
 	}
-	r.Caller.Host = peer.Name
-	if r.Caller.UID != 0 && r.Caller.User == rootName {
-		// Accounts are keyed by user name, and this name administers them.
-		return denied("%s claims that user %s has a UID other than 0", peer.String(), rootName)
-	}
+	return denied("a job, a compute node or a portal may not change accounts, configuration or controllers, or request tokens; " +
+		"run the command outside a job on a login or controller host")
+}
+
+// checkSpeaksFor checks that a cluster host may speak for the user whom it names. If not, a read continues as Nobody.
+func (a *Authorizer) checkSpeaksFor(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
 	isRootWrite := r.Caller.UID == 0 && m.LeaderOnly
 	switch {
+	case peer.Role == identity.Controller:
+		return nil
+	case r.Caller.UID != 0 && r.Caller.User == rootName:
+		// Accounts are keyed by user name, and this name administers them.
+		return denied("%s claims that user %s has a UID other than 0", peer.String(), rootName)
 	case peer.Role == identity.Compute && isRootWrite:
-		// Do not let the node put another user's name into the audit log.
-		r.Caller = api.Caller{User: rootName, Group: rootName, Host: peer.Name, Origin: r.Caller.Origin}
 		return a.authorizeNodeRoot(ctx, peer.Name, r)
 	case peer.Role == identity.Compute:
 		return a.authorizeNodeUser(ctx, peer.Name, r, m)
 	case isRootWrite:
 		return denied("the controllers do not trust root on %s; run the command on a controller host", peer.Name)
+	case r.Caller.UID == 0, authorityAtStake(a.Store.Snapshot(), &r.Caller) <= api.AuthorityLogin, a.StrongerHost(&r.Caller) == "":
+		return nil
+	case m.LeaderOnly || m.OwnerOnly: // the output of jobs is opened as the caller
+		return denied("login host %s may not act for the system account %s, because a controller's host runs jobs; run the command there", peer.Name, r.Caller.User)
 	}
-	return a.authorizeLoginUser(peer.Name, r, m)
+	r.Caller = Nobody(peer.Name)
+	return nil
 }
 
 // MayFetchBlob reports whether a host other than a controller may read the script or environment with hash h: only a
@@ -151,13 +194,6 @@ func (a *Authorizer) checkWithCatchUp(ctx context.Context, cond func() bool) (bo
 // denied returns Slurm's permission error with a formatted hint.
 func denied(format string, args ...any) *api.Error {
 	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(fmt.Sprintf(format, args...))
-}
-
-// deniedOnComputeNode returns the error for a cluster-wide operation that was
-// requested from a compute node.
-func deniedOnComputeNode(node string) *api.Error {
-	return denied("compute node %s may not change accounts, configuration or controllers, or request tokens; "+
-		"run the command on a login or controller host", node)
 }
 
 // AddGroups sets the groups of an authorized caller, if the cluster depends on groups and the lookup succeeds.

@@ -23,9 +23,15 @@ var selfServiceStates = [...]string{"DRAIN", "RESUME", "UNDRAIN"}
 // its own machine, so it may drain, resume and comment on that node, and comment on
 // the jobs there. It may do nothing else, because the node's key could be stolen.
 func (a *Authorizer) authorizeNodeRoot(ctx context.Context, node string, r *service.Request) *api.Error {
+	// Do not let the node put another user's name into the audit log.
+	r.Caller = api.Caller{User: rootName, Group: rootName, Host: node, Origin: r.Caller.Origin}
 	isLocal, err := a.checkWithCatchUp(ctx, func() bool { return isNodeLocalUpdate(a.Store.Snapshot(), node, &r.Call) })
-	if isLocal || err != nil {
+	if err != nil {
 		return err
+	}
+	if isLocal {
+		r.Caller.Authority = api.AuthorityRole // for this one update
+		return nil
 	}
 	if r.Method == api.MethodStep.Name {
 		return denied("root cannot start steps from compute node %s, so srun does not work in root's batch jobs; "+

@@ -19,15 +19,10 @@ import (
 // those jobs. Any other caller may only read public data; root may also list the node
 // and its jobs, as health checks do.
 func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *service.Request, m service.Method) *api.Error {
-	if m.ClusterWide {
-		// Root on the node could impersonate an administrator with a job there.
-		return deniedOnComputeNode(node)
-	}
 	advice := "use a login host, or ask an administrator to set [access] submit_on_nodes"
 	if c := a.Store.Snapshot().Cluster(); c != nil && c.Access.SubmitOnNodes && !m.Public {
 		err := a.checkOrdinary(ctx, &r.Caller)
 		if err == nil {
-			r.Caller.Unprivileged = true
 			return nil
 		}
 		advice = "submit_on_nodes does not apply: " + err.Error()
@@ -45,11 +40,6 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 	}
 	switch {
 	case creds.jobs > 0:
-		if err := a.confineToJobs(ctx, node, r, m); err != nil {
-			return err
-		}
-		// Drop privileges: root on the node could impersonate an operator.
-		r.Caller.Unprivileged = true
 		return creds.restrict(&r.Caller, node, func() (nss.Account, error) { return a.Names.Account(ctx, r.Caller.UID, nss.ShortWait) })
 	case m.LeaderOnly:
 		return denied("only users with a job on compute node %s may make changes from it; %s", node, advice)
@@ -66,7 +56,7 @@ func (a *Authorizer) authorizeNodeUser(ctx context.Context, node string, r *serv
 
 // checkOrdinary returns an error unless the caller is a person without privileges whom this host knows by the same name.
 func (a *Authorizer) checkOrdinary(ctx context.Context, caller *api.Caller) error {
-	if isPrivileged(a.Store.Snapshot(), caller) {
+	if authorityAtStake(a.Store.Snapshot(), caller) > api.AuthorityUser {
 		return fmt.Errorf("%s is a system account or has an AdminLevel; use a controller's host", caller.User)
 	}
 	account, err := a.Names.Account(ctx, caller.UID, nss.ShortWait)

@@ -1,118 +1,65 @@
 package authz
 
 import (
-	"context"
+	"iter"
 	"os"
-	"slices"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
 	"muster/internal/nss"
-	"muster/internal/wire"
-	"muster/job"
 	"muster/state"
 )
 
-// A job on a controller's or login host can do all that its user can do there, such as call that host's agent or read
-// its keys. A less trusted host must therefore not start programs for accounts that would gain by that.
-
-// controllerNodes returns the names of the nodes that are also controllers' hosts.
-func (a *Authorizer) controllerNodes(snap *state.Snapshot) (names []string) {
-	for _, m := range a.Store.Members() {
-		if snap.NodeByName(m.Name) != nil {
-			names = append(names, m.Name)
+// sharedHosts yields the nodes that are also controller or login hosts, each with the authority of a shell there.
+func (a *Authorizer) sharedHosts(snap *state.Snapshot) iter.Seq2[string, api.Authority] {
+	return func(yield func(string, api.Authority) bool) {
+		for _, m := range a.Store.Members() {
+			if snap.NodeByName(m.Name) != nil && !yield(m.Name, api.AuthorityController) {
+				return
+			}
+		}
+		for _, h := range snap.Trust().Hosts {
+			c := h.Certificate
+			isShared := c.Role == string(identity.Login) && snap.NodeByName(c.Name) != nil && !snap.Trust().IsRevoked(c.Role, c.Name, c.Issued)
+			if isShared && !yield(c.Name, api.AuthorityLogin) {
+				return
+			}
 		}
 	}
-	return names
 }
 
-// trustedNodes is like controllerNodes, and adds those that have joined as login hosts.
-func (a *Authorizer) trustedNodes(snap *state.Snapshot) []string {
-	names := a.controllerNodes(snap)
-	for _, h := range snap.Trust().Hosts {
-		if c := h.Certificate; c.Role == string(identity.Login) && snap.NodeByName(c.Name) != nil && !snap.Trust().IsRevoked(c.Role, c.Name, c.Issued) {
-			names = append(names, c.Name)
+// StrongerHost returns a node on which a shell would give a privileged user more authority than the authorized caller
+// has, or "". Such a caller must not choose the user's programs. A job's own calls have only api.AuthorityUser, but
+// a job can read its user's files, and leave its cgroup through cron or ssh.
+func (a *Authorizer) StrongerHost(caller *api.Caller) string {
+	snap := a.Store.Snapshot()
+	has, atStake := caller.Authority, authorityAtStake(snap, caller)
+	if has >= atStake || a.TrustAllHosts {
+		return ""
+	}
+	for name, authority := range a.sharedHosts(snap) {
+		if name == caller.Node() { // the caller's program runs there already
+			has = max(has, authority)
 		}
 	}
-	return names
+	for name, authority := range a.sharedHosts(snap) {
+		if has < min(authority, atStake) {
+			return name
+		}
+	}
+	return ""
 }
 
-// isSystemAccount reports whether the caller has a system UID, or the name or UID of the controllers' user.
-func isSystemAccount(snap *state.Snapshot, caller *api.Caller) bool {
+// authorityAtStake returns the authority with which the caller's account has the most control over the cluster.
+func authorityAtStake(snap *state.Snapshot, caller *api.Caller) api.Authority {
+	isOwnUID := int(caller.UID) == os.Geteuid()
 	c := snap.Cluster()
-	return caller.UID < nss.FirstRegularUID || c != nil && c.User != "" && (caller.User == c.User || int(caller.UID) == os.Geteuid())
-}
-
-// isPrivileged reports whether the caller can do more than an ordinary user on a controller's host.
-func isPrivileged(snap *state.Snapshot, caller *api.Caller) bool {
-	return isSystemAccount(snap, caller) || int(caller.UID) == os.Geteuid() || snap.AdminLevel(caller.UID, caller.User) >= accounting.Operator
-}
-
-// authorizeLoginUser authorizes a request from a login host, other than a write by root.
-func (a *Authorizer) authorizeLoginUser(host string, r *service.Request, m service.Method) *api.Error {
-	snap := a.Store.Snapshot()
-	if r.Caller.UID == 0 || !isSystemAccount(snap, &r.Caller) || len(a.controllerNodes(snap)) == 0 {
-		return nil
+	switch {
+	case c == nil, caller.UID < nss.FirstRegularUID, c.User != "" && (caller.User == c.User || isOwnUID):
+		return api.AuthorityController
+	case isOwnUID, snap.AdminLevel(caller.UID, caller.User) >= accounting.Operator:
+		return api.AuthorityLogin
 	}
-	if m.LeaderOnly || m.OwnerOnly {
-		return denied("login host %s may not act for the system account %s, because a controller's host runs jobs; run the command there", host, r.Caller.User)
-	}
-	r.Caller = Nobody(host) // the output of jobs is opened as the caller
-	return nil
-}
-
-// confineToJobs keeps a node from starting programs for a privileged user outside that user's jobs on it, if they could
-// run on a more trusted host.
-func (a *Authorizer) confineToJobs(ctx context.Context, node string, r *service.Request, m service.Method) *api.Error {
-	snap := a.Store.Snapshot()
-	if m.ReadOnly || !isPrivileged(snap, &r.Caller) {
-		return nil
-	}
-	trusted := a.trustedNodes(snap)
-	if len(trusted) == 0 || slices.Contains(trusted, node) {
-		return nil
-	}
-	isConfined, err := a.checkWithCatchUp(ctx, func() bool { return staysInJobs(a.Store.Snapshot(), node, &r.Call) })
-	if isConfined || err != nil {
-		return err
-	}
-	return denied("%s is a system account or has an AdminLevel, so compute node %s may not submit or change its jobs, or enter those on other nodes; run the command on %s",
-		r.Caller.User, node, trusted[0])
-}
-
-// staysInJobs reports whether a write has no say in what runs, except in a job on the node.
-func staysInJobs(snap *state.Snapshot, node string, call *api.Call) bool {
-	var (
-		step      api.StepRequest
-		pin       api.PinImageRequest
-		broadcast api.RecordBroadcastRequest
-	)
-	switch call.Method {
-	case api.MethodCancel.Name, api.MethodControlJob.Name, api.MethodComplete.Name,
-		api.MethodStepEnd.Name, api.MethodStepLimit.Name, api.MethodDiagnoseStep.Name:
-		return true
-	case api.MethodStep.Name:
-		return wire.DecodeUntrusted(call.Body, &step) == nil && hasComponentOn(snap, step.Job, node)
-	case api.MethodPinImage.Name:
-		return wire.DecodeUntrusted(call.Body, &pin) == nil && hasComponentOn(snap, pin.Job, node)
-	case api.MethodRecordBroadcast.Name:
-		return wire.DecodeUntrusted(call.Body, &broadcast) == nil && hasComponentOn(snap, broadcast.Job, node)
-	}
-	return false
-}
-
-// hasComponentOn reports whether a job, or another component of its heterogeneous job, is on a node.
-func hasComponentOn(snap *state.Snapshot, id job.ID, node string) bool {
-	j, n := snap.Job(id), snap.NodeByName(node)
-	if j == nil || n == nil {
-		return false
-	}
-	for other := range snap.JobsOnNode(n.ID) {
-		if other.HoldsResources() && (other.ID == id || j.Het.Leader != 0 && other.Het.Leader == j.Het.Leader) {
-			return true
-		}
-	}
-	return false
+	return api.AuthorityUser
 }

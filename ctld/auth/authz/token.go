@@ -7,25 +7,14 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/identity"
 	"muster/ctld/handler/service"
 	"muster/internal/nss"
 	"muster/job"
 )
 
 // authorizeToken authorizes a request that carries a user token. The caller becomes
-// the token's user, whatever the host claims. Followers forward the token, so the
-// leader validates it again.
-func (a *Authorizer) authorizeToken(ctx context.Context, peer identity.Peer, r *service.Request, m service.Method) *api.Error {
-	if m.Interactive && peer.Role != identity.Remote {
-		return denied("srun and salloc do not accept a token; unset SLURM_JWT")
-	}
-	if err := AuthorizeRemote(m); err != nil {
-		return err
-	}
-	if m.ClusterWide && peer.Role == identity.Compute {
-		return deniedOnComputeNode(peer.Name)
-	}
+// the token's user, whatever the host claims.
+func (a *Authorizer) authorizeToken(ctx context.Context, r *service.Request, m service.Method) *api.Error {
 	caller, err := a.VerifyToken(ctx, r.Token)
 	if unavailable, ok := errors.AsType[*api.Error](err); ok {
 		return unavailable
@@ -34,30 +23,10 @@ func (a *Authorizer) authorizeToken(ctx context.Context, peer identity.Peer, r *
 		return denied("SLURM_JWT: %v; unset it on a cluster host, where scontrol token prints a new one", err)
 	}
 	caller.Origin = caller.Origin.With(r.Caller.Origin...)
-	if r.Caller.ByToken { // the forwarding controller has combined the two
-		caller.Origin = r.Caller.Origin
-	}
-	caller.Host = peer.Name
-	caller.Unprivileged = peer.Role == identity.Compute
-	if peer.Role == identity.Controller {
-		// Keep the values that the forwarding controller derived.
-		caller.Host = r.Caller.Host
-		caller.Unprivileged = r.Caller.Unprivileged
-	}
+	caller.Host = r.Caller.Host
+	caller.Authority = min(caller.Authority, r.Caller.Authority)
 	r.Caller = caller
-	return nil
-}
-
-// AuthorizeRemote checks that m is available to a caller with a token or a browser session.
-func AuthorizeRemote(m service.Method) *api.Error {
-	switch {
-	case m.AllowsTokens:
-		return nil
-	case m.Interactive:
-		return denied("srun and salloc must run on a cluster host, without SLURM_JWT; from elsewhere, submit a script with sbatch")
-	}
-	return denied("a token cannot be used to manage credentials or controllers, or to import or back up data; " +
-		"unset SLURM_JWT and run the command on a cluster host")
+	return Permit(&r.Caller, m.MethodInfo)
 }
 
 // VerifyToken returns the user of a token from scontrol token, unless it is invalid, expired or revoked.
@@ -99,7 +68,10 @@ func (a *Authorizer) LookUpCaller(ctx context.Context, name string, origin job.O
 	case err != nil:
 		return api.Caller{}, api.Errorf(api.ErrUnavailable, "look up user %q: %v", name, err)
 	}
-	return api.Caller{UID: user.UID, GID: user.GID, User: user.Name, Group: a.Names.GroupLabel(ctx, user.GID), Origin: origin, ByToken: true}, nil
+	return api.Caller{
+		UID: user.UID, GID: user.GID, User: user.Name, Group: a.Names.GroupLabel(ctx, user.GID),
+		Authority: api.AuthorityRole, Origin: origin, ByToken: true,
+	}, nil
 }
 
 // recheckInterval bounds how long a stream outlives its token.

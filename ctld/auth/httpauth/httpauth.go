@@ -22,6 +22,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
 	"muster/internal/httpserver"
+	"muster/internal/logbuf"
 	"muster/job"
 	"muster/state"
 )
@@ -110,6 +111,7 @@ func (a *Authenticator) Require(next http.Handler, reject ErrorWriter) http.Hand
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		creds := a.credentialsOf(r)
 		if creds.cookie != "" && isForged(r) {
+			a.logRefusal(r, forgeryError())
 			reject(w, r, http.StatusForbidden, forgeryError())
 			return
 		}
@@ -151,7 +153,7 @@ func (a *Authenticator) cancelWhenInvalid(ctx context.Context, cancel context.Ca
 // were valid at the last contact, so that clients can still ask which controllers are up.
 func (a *Authenticator) authenticate(ctx context.Context, creds credentials) (api.Caller, error) {
 	if creds.token == "" && creds.cookie == "" {
-		return api.Caller{}, errors.New("send a token from `scontrol token` in X-SLURM-USER-TOKEN or as a bearer token, or sign in with `muster web`")
+		return api.Caller{}, errNoCredentials
 	}
 	staleErr := a.catchUp(ctx)
 	caller, err := a.verify(ctx, creds)
@@ -217,8 +219,18 @@ func (a *Authenticator) rejectCredentials(w http.ResponseWriter, r *http.Request
 		w.Header().Set("Retry-After", "1")
 		reject(w, r, http.StatusServiceUnavailable, &api.Error{Kind: api.ErrUnavailable, Text: err.Error()})
 	default:
+		a.logRefusal(r, err)
 		w.Header().Set("WWW-Authenticate", "Bearer")
 		reject(w, r, http.StatusUnauthorized, api.Reject(api.ErrDenied, api.CodeAuthentication).WithHint(err.Error()))
+	}
+}
+
+var errNoCredentials = errors.New("send a token from `scontrol token` in X-SLURM-USER-TOKEN or as a bearer token, or sign in with `muster web`")
+
+// logRefusal records a request whose credentials are not accepted. Every browser begins without any.
+func (a *Authenticator) logRefusal(r *http.Request, err error) {
+	if !errors.Is(err, errNoCredentials) {
+		a.cfg.Log.Warn(logbuf.Refused, "host", httpserver.ClientAddress(r), "method", "HTTP", "err", fmt.Sprintf("%.200v", err))
 	}
 }
 

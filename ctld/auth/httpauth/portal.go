@@ -47,6 +47,8 @@ func (a *Authenticator) verifyPortal(ctx context.Context, creds credentials) (ap
 		return api.Caller{}, err
 	}
 	caller.Host = api.PortalHostPrefix + token.Portal
-	caller.Unprivileged = !token.Privileged
+	if !token.Privileged {
+		caller.Authority = api.AuthorityUser
+	}
 	return caller, nil
 }

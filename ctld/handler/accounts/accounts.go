@@ -104,7 +104,7 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 			return err
 		}
 	}
-	if r.Caller.ByToken && tx.grantsRole() {
+	if r.Caller.Authority < api.AuthorityLogin && tx.grantsRole() {
 		return api.Reject(api.ErrDenied, api.CodeDenied).WithPrefix("sacctmgr: error: a token cannot grant a role; unset SLURM_JWT and run the command on a cluster host\n Error with request: ")
 	}
 	if !r.IsAdministrator(snap) && tx.changesAdminLevel() {

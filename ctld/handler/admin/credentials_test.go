@@ -41,7 +41,7 @@ func (fakeIssuer) IssueCertificate(_ []byte, subject job.Credential, _ ...string
 // send handles a call. All calls with the same nonzero requestID are tries of one request.
 func (c issuingCore) send(uid uint32, requestID byte, method string, request, reply wire.Message) error {
 	r := &service.Request{
-		Caller: api.Caller{UID: uid, User: fmt.Sprint("user", uid)},
+		Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: fmt.Sprint("user", uid)},
 		Call:   api.Call{Method: method, RequestID: [16]byte{requestID}, Body: wire.Encode(nil, request)},
 		NewID:  c.NewRequestID,
 		Send:   func(b []byte) error { return wire.Decode(b, reply) },

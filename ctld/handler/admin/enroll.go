@@ -29,7 +29,7 @@ const maxCertificateHosts = 32
 // caller must already be able to read the CA key, so it must be root or the user that runs the
 // controllers. Write requests from root are accepted only from controller hosts.
 func checkControllerToken(r *service.Request, uses uint32, lifetime time.Duration) error {
-	isDaemonUser := r.Caller.OnController && int(r.Caller.UID) == os.Geteuid()
+	isDaemonUser := r.Caller.Authority == api.AuthorityController && int(r.Caller.UID) == os.Geteuid()
 	switch {
 	case r.Caller.UID != 0 && !isDaemonUser:
 		return api.Denied("a controller token grants the CA key, so only root on a controller host may create it")

@@ -30,6 +30,10 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request, req 
 		}
 		return &api.CrontabResult{Jobs: result.Jobs}, nil
 	}
+	// Even without entries, because the next scrontab -e would install those of the text.
+	if err := r.CheckMayRun(); err != nil && req.Text != "" {
+		return nil, err
+	}
 	snap := core.Snapshot()
 	if err := checkCrontab(snap, req); err != nil {
 		return nil, err

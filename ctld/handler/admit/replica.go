@@ -32,7 +32,7 @@ func Template(ctx context.Context, core service.Core, r *service.Request, req *a
 	j.Request.Batch.SubmitHost = cmp.Or(r.Caller.Host, j.Request.Batch.SubmitHost)
 	blobs := []state.Blob{newBlob(req.Script), newBlob(req.Environment)}
 	setBlobs(&j.Request.Batch, blobs[0], blobs[1])
-	t := &state.Template{Owner: s.callerAsOwner(), Unprivileged: r.Caller.Unprivileged, Request: j.Request, Requeue: j.Requeue}
+	t := &state.Template{Owner: s.callerAsOwner(), Unprivileged: !r.Caller.HasRole(), Request: j.Request, Requeue: j.Requeue}
 	t.Owner.GroupNames = nil // they are looked up for each replica
 	n, _, err := s.admitReplica(ctx, t, req.Script, req.Environment)
 	if err != nil {
@@ -66,7 +66,11 @@ func checkReplicaOptions(req *api.SubmitRequest) error {
 // SubmitterOf returns the caller who submitted a template, without groups.
 func SubmitterOf(t *state.Template) api.Caller {
 	o := &t.Owner
-	return api.Caller{UID: o.UID, GID: o.GID, User: o.User, Group: o.Group, Origin: o.Origin, Host: t.Request.Batch.SubmitHost, Unprivileged: t.Unprivileged}
+	authority := api.AuthorityRole
+	if t.Unprivileged {
+		authority = api.AuthorityUser
+	}
+	return api.Caller{UID: o.UID, GID: o.GID, User: o.User, Group: o.Group, Origin: o.Origin, Host: t.Request.Batch.SubmitHost, Authority: authority}
 }
 
 // Replica admits one replica as if the caller of r submitted the template now. It returns the job with its script and

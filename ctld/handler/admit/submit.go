@@ -147,6 +147,9 @@ func newBlob(data []byte) state.Blob {
 
 // checkRequest validates the request as a whole, before its components are validated individually.
 func (s *submission) checkRequest(req *api.SubmitRequest) error {
+	if err := s.r.CheckMayRun(); err != nil {
+		return err
+	}
 	switch {
 	case len(req.Jobs) == 0:
 		return api.Invalid("The request contains no job")

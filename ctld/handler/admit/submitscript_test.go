@@ -338,7 +338,7 @@ func BenchmarkSubmitScript(b *testing.B) {
 
 func TestSubmitScript_SeesEachReplicaAsSubmitted(t *testing.T) {
 	c := newScriptCore(t, settings.JobSubmitScript{}, `j.name = j.name .. "+" return slurm.SUCCESS`, "return slurm.SUCCESS")
-	r := &service.Request{Caller: api.Caller{UID: 1000, User: "alice"}}
+	r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
 	req := handlertest.MinimalSubmit()
 	template, _, _, err := Template(t.Context(), c, r, req)
 	if err != nil {

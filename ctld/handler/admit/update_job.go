@@ -313,16 +313,25 @@ type jobUpdate struct {
 	granted []api.Pair // assignments of the job submit script that need no operator
 }
 
-// checkDelegated refuses the assignments that only the job's owner and administrators may make.
+// checkDelegated refuses the assignments that only the job's owner and administrators may make. They choose the
+// files that the job opens, and so can run programs as its owner.
 func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api.Failure {
-	if u.r.Caller.UID == u.old.Owner.UID || u.r.IsAdministrator(u.snap) {
+	var who string
+	switch isOwner := u.r.Caller.UID == u.old.Owner.UID; {
+	case isOwner && u.r.CheckMayRun() != nil:
+		who = "a command without a token on " + u.r.StrongerHost
+	case !isOwner && !u.r.IsAdministrator(u.snap):
+		who = "the owner and administrators"
+	case !isOwner && u.r.Caller.Authority < api.AuthorityLogin:
+		who = "the owner, and administrators without a token,"
+	default:
 		return nil
 	}
 	for _, p := range fields {
 		selectsJob := p.Name == "JobName" && p.Value == u.old.Request.Name
 		if f := field.ForUpdate(p.Name); f != nil && !selectsJob && !f.Rules.Has(field.Delegated) {
 			failure := t.Failure(api.Reject(api.ErrDenied, api.CodeDenied))
-			failure.Text += " (only the owner and administrators may change " + p.Name + ")"
+			failure.Text += " (only " + who + " may change " + p.Name + ")"
 			return failure
 		}
 	}

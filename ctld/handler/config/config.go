@@ -45,7 +45,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	if !r.IsAdministrator(snap) {
 		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
-	if req.Commit && r.Caller.ByToken { // the configuration names administrators, and programs that run as root
+	if req.Commit && r.Caller.Authority < api.AuthorityLogin { // the configuration names administrators, and programs that run as root
 		return nil, api.Denied("a token can preview a configuration but not apply it; unset SLURM_JWT and run the command on a cluster host")
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
@@ -133,7 +133,7 @@ func checkSubmitScript(ctx context.Context, core service.Core, r *service.Reques
 	if script.Source == "" || script == snap.Cluster().JobSubmit {
 		return nil
 	}
-	if r.Caller.ByToken { // a token must not run code on a controller, so the script is only compiled
+	if r.Caller.Authority < api.AuthorityLogin { // a token must not run code on a controller, so the script is only compiled
 		snap = nil
 	}
 	if err := core.SubmitFilter().Check(script, snap); err != nil {

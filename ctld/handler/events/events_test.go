@@ -68,7 +68,7 @@ func TestRedact_HidesAffectedJobsOfOthers(t *testing.T) {
 	core.MustApply(t, submitAs(bob))
 	condition := &health.Condition{Finding: health.Finding{Evidence: "pid=7, name=train.py"}, Users: []uint32{alice}}
 	e := &event.Event{Type: event.HealthType(health.Raised), Health: &health.Transition{Jobs: []job.ID{1, 2}, Condition: condition}}
-	got := newView(core.Snapshot(), &service.Request{Caller: api.Caller{UID: bob}}).redact(e)
+	got := newView(core.Snapshot(), &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: bob}}).redact(e)
 	if !slices.Equal(got.Health.Jobs, []job.ID{2}) || !slices.Equal(e.Health.Jobs, []job.ID{1, 2}) {
 		t.Errorf("bob sees jobs %v of the stored %v, want [2] of [1 2]", got.Health.Jobs, e.Health.Jobs)
 	}
@@ -128,7 +128,7 @@ func (s *scriptedSource) Changed(*state.Snapshot) <-chan struct{} {
 
 func TestRead_WaitsForVisibleEvent(t *testing.T) {
 	source := &scriptedSource{newCore(t, "'jobs'"), t, []state.Command{submitAs(bob), submitAs(alice)}}
-	page, err := Read(context.Background(), source, &service.Request{Caller: api.Caller{UID: alice}}, &api.EventQuery{After: 1, Wait: true})
+	page, err := Read(context.Background(), source, &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: alice}}, &api.EventQuery{After: 1, Wait: true})
 	if err != nil {
 		t.Fatal(err)
 	}

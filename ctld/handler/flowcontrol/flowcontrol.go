@@ -26,7 +26,7 @@ const (
 // so they share a limit. A login host has none: all users come through it, and it can pose as root,
 // who is not limited.
 func delegateOf(caller *api.Caller) string {
-	if caller.Unprivileged || strings.HasPrefix(caller.Host, api.PortalHostPrefix) {
+	if caller.Authority == api.AuthorityUser || strings.HasPrefix(caller.Host, api.PortalHostPrefix) {
 		return caller.Host
 	}
 	return ""

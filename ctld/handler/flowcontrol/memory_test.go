@@ -10,9 +10,9 @@ import (
 
 func TestMemory_DelegateCannotLockOutOthers(t *testing.T) {
 	for name, caller := range map[string]api.Caller{
-		"portal":            {Host: "portal/ood", Unprivileged: true},
+		"portal":            {Host: "portal/ood", Authority: api.AuthorityUser},
 		"privileged portal": {Host: "portal/ood"},
-		"compute node":      {Host: "n1", Unprivileged: true},
+		"compute node":      {Host: "n1", Authority: api.AuthorityUser},
 	} {
 		m := NewMemory(func() (int, int) { return 0, 0 })
 		for caller.UID = 1000; caller.UID < 1100; caller.UID++ {
@@ -29,7 +29,7 @@ func TestMemory_DelegateCannotLockOutOthers(t *testing.T) {
 func TestAwaitRead_QueuesOnlyTheSameBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(func() (int, int) { return 0, 0 })
-		onNode := &api.Caller{UID: 1, Host: "n1", Unprivileged: true}
+		onNode := &api.Caller{UID: 1, Host: "n1", Authority: api.AuthorityUser}
 		var done func()
 		admits := func(caller *api.Caller) bool {
 			_, err := m.AwaitRead(t.Context(), caller)
@@ -38,10 +38,10 @@ func TestAwaitRead_QueuesOnlyTheSameBudget(t *testing.T) {
 		for range maxReads {
 			done, _ = m.AwaitRead(t.Context(), onNode)
 		}
-		if admits(&api.Caller{UID: 1, Host: "n2", Unprivileged: true}) {
+		if admits(&api.Caller{UID: 1, Host: "n2", Authority: api.AuthorityUser}) {
 			t.Error("admitted a read over the limit")
 		}
-		if !admits(&api.Caller{UID: 1, Host: "login"}) || !admits(&api.Caller{UID: 2, Host: "n1", Unprivileged: true}) {
+		if !admits(&api.Caller{UID: 1, Host: "login"}) || !admits(&api.Caller{UID: 2, Host: "n1", Authority: api.AuthorityUser}) {
 			t.Error("a node keeps out the user's own reads, or another user's")
 		}
 		time.AfterFunc(time.Second, done)

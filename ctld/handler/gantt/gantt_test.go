@@ -176,7 +176,7 @@ func TestPlanHidesPrivateData(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	alice := &service.Request{Caller: api.Caller{UID: 1000, User: "alice"}}
+	alice := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
 	jobs := alice.Visibility(s.Snapshot(), "jobs")
 	plan := chart.Plan(s.Snapshot(), &Viewer{Jobs: jobs, HidesReservation: func(string) bool { return true }})
 	want := "1 running until 30 [{0 1}];  running until 30 [{1 2}]; 2 planned until 61 [{0 1}];  planned until 61 [{1 2}]"

@@ -96,7 +96,7 @@ func TestPast_ShowsFinishedJobsAndEvents(t *testing.T) {
 		t.Errorf("got the events %q in %+v, want %q and 2 failures of 3", events, plan.Past, want)
 	}
 
-	alice := &service.Request{Caller: api.Caller{UID: 1000, User: "alice"}}
+	alice := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
 	plan = s.pastPlan(ledger, lastHours(s, 10), &Viewer{Jobs: alice.Visibility(s.Snapshot(), "jobs"), HidesNodeHistory: true})
 	text, _ := json.Marshal(plan)
 	for _, secret := range []string{"user1001", "NODE_FAIL", "power"} {

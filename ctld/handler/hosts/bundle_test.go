@@ -19,18 +19,18 @@ func (bundleCore) SendCommand(_ context.Context, node string, _ *pb.NodeCommand)
 
 func TestRecordBundle_Authorization(t *testing.T) {
 	core := bundleCore{handlertest.New(t)}
-	rootOnNode := api.Caller{UID: 65534, Unprivileged: true, RootOf: "n1", Host: "n1"}
+	rootOnNode := api.Caller{UID: 65534, Authority: api.AuthorityUser, RootOf: "n1", Host: "n1"}
 	for _, test := range []struct {
 		name   string
 		caller api.Caller
 		node   string
 		want   string // "" if the request is refused
 	}{
-		{"administrator", api.Caller{Host: "c1"}, "n2", "n2"},
-		{"administrator without a node", api.Caller{Host: "c1"}, "", ""},
+		{"administrator", api.Caller{Authority: api.AuthorityLogin, Host: "c1"}, "n2", "n2"},
+		{"administrator without a node", api.Caller{Authority: api.AuthorityLogin, Host: "c1"}, "", ""},
 		{"root on the node", rootOnNode, "", "n1"},
 		{"root on another node", rootOnNode, "n2", ""},
-		{"user on the node", api.Caller{UID: 1001, User: "alice", Host: "n1"}, "", ""},
+		{"user on the node", api.Caller{Authority: api.AuthorityLogin, UID: 1001, User: "alice", Host: "n1"}, "", ""},
 	} {
 		reply, err := recordBundle(t.Context(), core, &service.Request{Caller: test.caller}, &api.BundleRequest{Node: test.node})
 		if (err != nil) != (test.want == "") || err == nil && string(reply.JSON) != test.want {

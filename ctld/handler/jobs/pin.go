@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -54,7 +55,7 @@ func lookupPin(core service.Core, r *service.Request, req *api.PinImageRequest) 
 	if j == nil {
 		return "", api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	}
-	if err := r.CheckOwner(j); err != nil {
+	if err := cmp.Or(r.CheckOwner(j), r.CheckMayRunIn(core.Snapshot(), j)); err != nil {
 		return "", err
 	}
 	if !j.State.IsActive() {

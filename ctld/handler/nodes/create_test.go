@@ -19,7 +19,7 @@ func TestCreateNode_DeniedFromComputeNode(t *testing.T) {
 	c := newCore(t)
 	c.SetAdminLevel(t, "bob", accounting.Administrator)
 	req := &api.UpdateRequest{Action: "create", Pairs: []api.Pair{{Name: "NodeName", Value: "n9"}, {Name: "CPUs", Value: "1"}}}
-	r := &service.Request{Caller: api.Caller{UID: 1001, User: "bob", Host: "n1", Unprivileged: true}, Call: api.Call{Method: api.MethodUpdateNode.Name, Body: wire.Encode(nil, req)}}
+	r := &service.Request{Caller: api.Caller{UID: 1001, User: "bob", Host: "n1", Authority: api.AuthorityUser}, Call: api.Call{Method: api.MethodUpdateNode.Name, Body: wire.Encode(nil, req)}}
 	var e *api.Error
 	if err := service.Unary(api.MethodUpdateNode, updateNode).Handle(context.Background(), c, r); !errors.As(err, &e) || e.Kind != api.ErrDenied {
 		t.Errorf("got %v, want ErrDenied", err)

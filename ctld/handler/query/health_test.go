@@ -49,7 +49,7 @@ func TestListHealth_RespectsPrivateData(t *testing.T) {
 			finding := health.Finding{Check: health.CheckLeftover, Severity: health.SeverityDegraded, Evidence: "pid 7, train.py"}
 			c.MustApply(t, &state.HealthReport{Node: "n1", Report: health.Report{Active: []health.Finding{finding}}})
 			var history, evidence bool
-			r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.HealthQuery{Limit: 10})}, Caller: api.Caller{UID: 1000, User: "user"}}
+			r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.HealthQuery{Limit: 10})}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "user"}}
 			r.Send = func(chunk []byte) error {
 				var list api.HealthList
 				err := wire.Decode(chunk, &list)

@@ -31,7 +31,7 @@ func TestPrivateData(t *testing.T) {
 	as := func(user string, uid uint32, method string, q, reply wire.Message) string {
 		for _, m := range Methods() {
 			if m.Name == method {
-				r := &service.Request{Call: api.Call{Method: method, Body: wire.Encode(nil, q)}, Caller: api.Caller{UID: uid, User: user}}
+				r := &service.Request{Call: api.Call{Method: method, Body: wire.Encode(nil, q)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: user}}
 				r.Send = func(b []byte) error { return wire.Decode(b, reply) }
 				if err := m.Handle(t.Context(), c, r); err != nil {
 					return err.Error()
@@ -89,8 +89,8 @@ func TestVisibility_NoCoordinatorRightsFromComputeNode(t *testing.T) {
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.Permissions.PrivateData = []string{"jobs"}
 	c.mustApply(t, &state.Configure{Cluster: cluster})
-	for _, plain := range []bool{false, true} {
-		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Unprivileged: plain}}
+	for plain, authority := range map[bool]api.Authority{false: api.AuthorityLogin, true: api.AuthorityUser} {
+		r := &service.Request{Caller: api.Caller{UID: 1002, User: "bob", Authority: authority}}
 		if vis := r.Visibility(c.Snapshot(), "jobs").CanSeeJob(&job.Job{Owner: &job.Owner{}, Account: "phys"}); vis == plain {
 			t.Errorf("from a compute node: %t, sees another's job: %t", plain, vis)
 		}
@@ -105,7 +105,7 @@ func (activeUsersCore) Counters() service.Counters {
 }
 
 func TestPrivateData_HidesOtherUsersInStats(t *testing.T) {
-	alice := api.Caller{UID: 1000, User: "alice"}
+	alice := api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}
 	for _, tt := range []struct {
 		category string
 		caller   api.Caller
@@ -114,7 +114,7 @@ func TestPrivateData_HidesOtherUsersInStats(t *testing.T) {
 		{"nodes", alice, []string{"alice", "bob"}},
 		{"users", alice, []string{"alice"}},
 		{"jobs", alice, []string{"alice"}},
-		{"users", api.Caller{User: "root"}, []string{"alice", "bob"}},
+		{"users", api.Caller{Authority: api.AuthorityLogin, User: "root"}, []string{"alice", "bob"}},
 	} {
 		c := newSharesCore(t)
 		cluster := *c.Snapshot().Cluster()

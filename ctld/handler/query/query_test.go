@@ -194,7 +194,7 @@ func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 func (c *fakeCore) call(t *testing.T, uid uint32, method api.AnyMethod, query, reply wire.Message) error {
 	t.Helper()
 	sent := 0
-	r := &service.Request{Call: api.Call{Method: method.Info().Name, Body: wire.Encode(nil, query)}, Caller: api.Caller{UID: uid}}
+	r := &service.Request{Call: api.Call{Method: method.Info().Name, Body: wire.Encode(nil, query)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid}}
 	r.Send = func(b []byte) error {
 		sent++
 		return wire.Decode(b, reply)

@@ -34,7 +34,7 @@ func newSharesCore(t *testing.T) *fakeCore {
 func (c *fakeCore) list(t *testing.T, user string, q api.AccountingListQuery) *api.AccountingList {
 	t.Helper()
 	var out api.AccountingList
-	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &q)}, Caller: api.Caller{UID: 1001, User: user}}
+	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &q)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1001, User: user}}
 	r.Send = func(b []byte) error { return wire.Decode(b, &out) }
 	if err := serve(t.Context(), c, api.MethodAccountingList, r); err != nil {
 		t.Fatal(err)

@@ -111,7 +111,7 @@ func TestTop(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newLoadedCore(t, strings.Fields(tt.private)...)
 			var reply api.TopReply
-			r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &tt.query)}, Caller: api.Caller{UID: 1002, User: "bob"}}
+			r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &tt.query)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1002, User: "bob"}}
 			r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
 			var got []string
 			if err := serve(t.Context(), c, api.MethodTop, r); err != nil {
@@ -189,7 +189,7 @@ func TestUsage_IncludesTheGPUsOfRunningJobs(t *testing.T) {
 		}
 		var reply api.UsageReply
 		q := &api.UsageQuery{From: start, To: c.now, RunningGPUs: true}
-		r := &service.Request{Call: api.Call{Body: wire.Encode(nil, q)}, Caller: api.Caller{UID: 1002, User: "bob"}}
+		r := &service.Request{Call: api.Call{Body: wire.Encode(nil, q)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1002, User: "bob"}}
 		r.Send = func(b []byte) error { return wire.Decode(b, &reply) }
 		if err := serve(t.Context(), c, api.MethodUsage, r); err != nil {
 			t.Fatal(err)

@@ -10,14 +10,13 @@ import (
 	"muster/state"
 )
 
-// AdminLevel returns the caller's administrative level. Requests from compute nodes are not
-// trusted with privileges and always get AdminNone. The controllers' own account is an administrator
-// on their hosts, where it runs the site's programs.
+// AdminLevel returns the caller's administrative level, within the request's authority.
+// The controllers' own account is an administrator on their hosts, where it runs the site's programs.
 func (r *Request) AdminLevel(snap *state.Snapshot) accounting.AdminLevel {
-	if r.Caller.Unprivileged {
+	if !r.Caller.HasRole() {
 		return accounting.AdminNone
 	}
-	if user := snap.Cluster().User; r.Caller.OnController && user != "" && r.Caller.User == user {
+	if user := snap.Cluster().User; r.Caller.Authority == api.AuthorityController && user != "" && r.Caller.User == user {
 		return accounting.Administrator
 	}
 	return snap.AdminLevel(r.Caller.UID, r.Caller.User)
@@ -70,6 +69,33 @@ func (r *Request) CheckOwner(j *job.Job) error {
 	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(hint)
 }
 
+// CheckMayRun returns an api.ErrDenied error unless the caller may choose what the jobs of its own user run or write.
+// Every way to do so must call it, or CheckMayRunIn.
+func (r *Request) CheckMayRun() error {
+	if r.StrongerHost == "" {
+		return nil
+	}
+	return api.Reject(api.ErrDenied, api.CodeDenied).WithHint(fmt.Sprintf(
+		"%s is a system account or has an AdminLevel, so a job on %s could gain rights that this host or token lacks; "+
+			"run the command there without a token, or use an ordinary account", english.Printable(r.Caller.User), r.StrongerHost))
+}
+
+// CheckMayRunIn is like CheckMayRun for one running job. A node may always act in its own jobs, and in the other
+// components of their heterogeneous jobs.
+func (r *Request) CheckMayRunIn(snap *state.Snapshot, j *job.Job) error {
+	if r.StrongerHost == "" {
+		return nil
+	}
+	if n := snap.NodeByName(r.Caller.Node()); n != nil {
+		for own := range snap.JobsOnNode(n.ID) {
+			if own.HoldsResources() && (own.ID == j.ID || j.Het.Leader != 0 && own.Het.Leader == j.Het.Leader) {
+				return nil
+			}
+		}
+	}
+	return r.CheckMayRun()
+}
+
 // IsAdministrator reports whether the caller is an administrator and so may change nodes and
 // partitions.
 func (r *Request) IsAdministrator(snap *state.Snapshot) bool {
@@ -78,7 +104,7 @@ func (r *Request) IsAdministrator(snap *state.Snapshot) bool {
 
 // IsCoordinator reports whether the caller is a coordinator of account and so may act on its jobs.
 func (r *Request) IsCoordinator(snap *state.Snapshot, account string) bool {
-	return !r.Caller.Unprivileged && snap.Registry().IsCoordinator(r.Caller.User, account)
+	return r.Caller.HasRole() && snap.Registry().IsCoordinator(r.Caller.User, account)
 }
 
 // CanModify reports whether the caller may act on all the given jobs, as their owner, as an

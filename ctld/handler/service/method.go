@@ -48,7 +48,12 @@ func Stream[T any, Req message[T], Reply wire.Message](m api.Method[Req, Reply],
 		if err := r.decode(req); err != nil {
 			return err
 		}
-		return handle(ctx, core, r, req, func(reply Reply) error { return r.Send(wire.Encode(nil, reply)) })
+		return handle(ctx, core, r, req, func(reply Reply) error {
+			if partial, ok := any(reply).(api.PartialReply); ok && partial.HasDenial() {
+				r.IsPartlyDenied = true
+			}
+			return r.Send(wire.Encode(nil, reply))
+		})
 	})
 	method.NewRequest = func() wire.Message { return Req(new(T)) }
 	return method

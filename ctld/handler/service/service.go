@@ -286,6 +286,11 @@ const (
 type Request struct {
 	api.Call
 	Caller api.Caller
+	// StrongerHost, if set in a write, names a node on which a job could gain authority that the caller lacks. See
+	// CheckMayRun.
+	StrongerHost string
+	// IsPartlyDenied is set once an api.PartialReply with a denial has been sent.
+	IsPartlyDenied bool
 	// Send streams one chunk of the response. It blocks while the client is not reading.
 	Send func(chunk []byte) error
 	// Memory is charged for the request, its decoded form and the chunks of the response. A handler must

@@ -34,7 +34,7 @@ func (r *Request) Visibility(snap *state.Snapshot, category string) Visibility {
 	}
 	v := Visibility{private: true, uid: r.Caller.UID, user: r.Caller.User}
 	registry := snap.Registry()
-	if r.Caller.Unprivileged || len(registry.CoordinatedAccounts(v.user)) == 0 {
+	if !r.Caller.HasRole() || len(registry.CoordinatedAccounts(v.user)) == 0 {
 		return v
 	}
 	v.accounts = map[string]bool{}

@@ -29,7 +29,7 @@ func responseToBob(t *testing.T, c *handlertest.Core, method string, request wir
 	var out strings.Builder
 	r := &service.Request{
 		Call:   api.Call{Method: method, Body: wire.Encode(nil, request)},
-		Caller: api.Caller{UID: 1001, User: "bob"},
+		Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1001, User: "bob"},
 		Send: func(chunk []byte) error {
 			fmt.Fprintf(&out, "%q ", chunk)
 			return nil

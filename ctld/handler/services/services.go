@@ -150,6 +150,9 @@ func (c *serviceChange) findAndAuthorize() (err error) {
 	changesContent := *req != api.ServiceRequest{
 		Name: req.Name, User: req.User, Delete: req.Delete, Replicas: req.Replicas, Target: req.Target, RevokeKey: req.RevokeKey,
 	}
+	if err := c.r.CheckMayRun(); err != nil && changesContent {
+		return err
+	}
 	switch {
 	case req.Delete && changesContent:
 		return api.Invalid("a request cannot both delete a service and change it")

@@ -98,7 +98,7 @@ func lookupJob(snap *state.Snapshot, r *service.Request, id job.ID) (*job.Job, e
 	if j == nil {
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
 	}
-	return j, cmp.Or(r.CheckOwner(j), checkRunning(j))
+	return j, cmp.Or(r.CheckOwner(j), checkRunning(j), r.CheckMayRunIn(snap, j))
 }
 
 func checkRunning(j *job.Job) error {
@@ -181,7 +181,7 @@ func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) 
 	case r.AccessTo(snap, j.Owner.UID) < service.EnvironmentAccess:
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
-	if err := checkRunning(j); err != nil {
+	if err := cmp.Or(checkRunning(j), r.CheckMayRunIn(snap, j)); err != nil {
 		return nil, err
 	}
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {

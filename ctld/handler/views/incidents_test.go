@@ -82,7 +82,7 @@ func TestIncidentViews(t *testing.T) {
 	for _, tt := range tests {
 		t.Run("private_data="+tt.privateData, func(t *testing.T) {
 			core := newIncidentCore(t, tt.privateData)
-			alice := &service.Request{Caller: api.Caller{UID: 1000, User: "alice"}}
+			alice := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
 			views := &incidentViews{}
 			page, err := views.list(t.Context(), core, alice, &v1.IncidentFilter{})
 			if err != nil {

@@ -70,7 +70,7 @@ func newJobPageCore(t testing.TB, privateData ...string) *jobPageCore {
 }
 
 func jobPageRequest(uid uint32) *service.Request {
-	return &service.Request{Caller: api.Caller{UID: uid, User: map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]}}
+	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: map[uint32]string{0: "root", 1000: "alice", 1001: "bob"}[uid]}}
 }
 
 func TestJobPage_HiddenJobLooksMissing(t *testing.T) {

@@ -64,7 +64,7 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 		key.caller = api.JobOwner{User: r.Caller.User, UID: r.Caller.UID}
 	}
 	lifetime := time.Duration(snap.JobCount()) * searchLifetimePerJob
-	if snap.JobCount() < shareSearchesFrom || r.Caller.Unprivileged {
+	if snap.JobCount() < shareSearchesFrom || !r.Caller.HasRole() {
 		lifetime = 0
 	}
 	selection, err := s.selections.get(key, core.Now(), lifetime, func() (*jobSelection, int, error) {

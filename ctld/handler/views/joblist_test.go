@@ -93,7 +93,7 @@ func (l *searchLedger) record(id job.ID, user, name string, end job.State) *job.
 }
 
 func searchRequest(user string) *service.Request {
-	return &service.Request{Caller: api.Caller{UID: searchUsers[user], User: user, GroupNames: handlertest.Groups(searchUsers[user])}}
+	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: searchUsers[user], User: user, GroupNames: handlertest.Groups(searchUsers[user])}}
 }
 
 func (c *searchCore) search(t testing.TB, user string, search v1.JobSearch) *v1.JobList {

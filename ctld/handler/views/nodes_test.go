@@ -75,7 +75,7 @@ nodes = "b1"`)
 }
 
 func nodeRequest(user string) *service.Request {
-	return &service.Request{Caller: api.Caller{User: user, UID: map[string]uint32{"alice": 1000, "bob": 1001}[user]}}
+	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, User: user, UID: map[string]uint32{"alice": 1000, "bob": 1001}[user]}}
 }
 
 func mustListNodes(t *testing.T, c *nodeCore, user string, q v1.NodeListQuery) *v1.NodeList {

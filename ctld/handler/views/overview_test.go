@@ -76,7 +76,7 @@ func newOverviewCore(t *testing.T, privateData ...string) overviewCore {
 
 func requestAs(user string) *service.Request {
 	uid := map[string]uint32{"root": 0, "alice": 1000, "bob": 1001}[user]
-	return &service.Request{Caller: api.Caller{UID: uid, User: user}}
+	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: user}}
 }
 
 func mustGetOverview(t testing.TB, h *overviewHandler, core service.Core, user string) *v1.Overview {

@@ -20,7 +20,7 @@ func TestRedactDetail(t *testing.T) {
 		c.MustApply(t, &state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: uid}, Request: job.Request{Partitions: []string{"debug"}}}}})
 	}
 	c.MustApply(t, &state.SetReservation{Create: true, Value: partition.Reservation{Name: "secret", Users: []string{"alice"}, Start: c.Now(), End: c.Now() + 60_000}})
-	bob := &service.Request{Caller: api.Caller{UID: 1001, User: "bob"}}
+	bob := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1001, User: "bob"}}
 	got := Redact(c.Snapshot(), bob, "job 1, job 1_7, job 2 and reservation secret are in the way")
 	if want := "another job, another job, job 2 and a reservation are in the way"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -106,7 +106,7 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 			return "", ctx.Err()
 		}
 	}
-	r := &service.Request{Caller: api.Caller{UID: e.UID, User: e.Owner, Unprivileged: true}}
+	r := &service.Request{Caller: api.Caller{UID: e.UID, User: e.Owner, Authority: api.AuthorityUser}}
 	snap := core.Snapshot()
 	v := NewJobs(core, snap, 0)
 	ref := api.JobRef{ID: e.Job}
@@ -125,7 +125,7 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 		return "", ErrNoJob()
 	}
 	if e.IsRedirected {
-		r.Caller = api.Caller{UID: math.MaxUint32, Unprivileged: true} // no user has this ID
+		r.Caller = api.Caller{UID: math.MaxUint32, Authority: api.AuthorityUser} // no user has this ID
 	}
 	reply := v.explainEnded(r, records, v.cluster.TimeZone, nil)
 	return why.Format(reply) + "Times are in " + cmp.Or(reply.Zone, "UTC") + ".\n", nil

@@ -223,7 +223,7 @@ func Groups(uid uint32) []string {
 // callerFor returns the identity of root (0), alice (1000), bob (1001) or carol (1002), whose groups are unknown.
 func callerFor(uid uint32) api.Caller {
 	user := map[uint32]string{0: "root", 1000: "alice", 1001: "bob", 1002: "carol"}[uid]
-	return api.Caller{UID: uid, GID: uid, User: user, Host: "login", GroupNames: Groups(uid)}
+	return api.Caller{UID: uid, GID: uid, User: user, Host: "login", Authority: api.AuthorityLogin, GroupNames: Groups(uid)}
 }
 
 // Call invokes an RPC as root (0), alice (1000) or bob (1001).

@@ -157,6 +157,7 @@ func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []
 			err = denial
 			return
 		}
+		r.Caller.GroupNames = u.caller().GroupNames // in place of the name service
 		err = method.Handle(ctx, callCore{c, cancel}, r)
 	})
 	c.checker.checkError(u, call.Method, err)

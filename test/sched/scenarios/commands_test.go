@@ -86,7 +86,7 @@ func (h *loginHost) run(user string, args ...string) (output string, code int, e
 		h.users = append(h.users, user)
 	}
 	uid := uint32(slices.Index(h.users, user))
-	caller := api.Caller{UID: uid, GID: uid, User: user, Host: "login"}
+	caller := api.Caller{Authority: api.AuthorityLogin, UID: uid, GID: uid, User: user, Host: "login"}
 
 	var server sync.WaitGroup
 	server.Go(func() {

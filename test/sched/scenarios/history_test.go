@@ -193,7 +193,7 @@ func (l *lives) client() *httprpc.Client {
 	transport := func(_ context.Context, caller api.Caller, call *api.Call, onChunk func([]byte) error) (*api.End, error) {
 		return &api.End{}, l.host.handle(&service.Request{Caller: caller, Call: *call, Send: onChunk})
 	}
-	return &httprpc.Client{Caller: api.Caller{User: "root"}, Transport: transport}
+	return &httprpc.Client{Caller: api.Caller{Authority: api.AuthorityLogin, User: "root"}, Transport: transport}
 }
 
 func line(values ...any) string {
