@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"muster/internal/keyring"
 	"muster/internal/nss"
 )
 
@@ -94,8 +95,7 @@ func (l *Launcher) Start(path, program string) (*Process, error) {
 
 // supervise runs an interpreter until it exits or its lifeline is closed, and then kills its children.
 func supervise(path, program string, files childFiles) {
-	runtime.LockOSThread() // Pdeathsig follows the thread
-	defer runtime.UnlockOSThread()
+	runtime.LockOSThread() // Pdeathsig and the keyring follow the thread, which ends with the goroutine
 	output, lifeline := files[2], files[3]
 	defer closeAll(files[:]...)
 	mark := newMark()
@@ -108,6 +108,9 @@ func supervise(path, program string, files childFiles) {
 	cmd.ExtraFiles = files[:2]
 	user, err := credential()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL, Credential: user}
+	if err == nil && user != nil {
+		err = keyring.NewSession()
+	}
 	if err == nil {
 		err = cmd.Start()
 	}

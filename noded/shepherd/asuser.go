@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/keyring"
 )
 
 // AsUserCommand is the muster-shepherd subcommand that runs a program as another user. noded uses
@@ -34,7 +36,8 @@ func formatIDs(uid, gid uint32, groups []uint32) []string {
 	return out
 }
 
-// switchUser switches to the identity that formatIDs has encoded, if this process is root.
+// switchUser switches to the identity that formatIDs has encoded, if this process is root. The caller must have
+// left the daemon's session keyring.
 func switchUser(args []string) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -49,10 +52,25 @@ func switchUser(args []string) error {
 			return err
 		}
 	}
+	if err := leaveTerminal(); err != nil {
+		return fmt.Errorf("leave the daemon's terminal: %w", err)
+	}
 	if err := errors.Join(syscall.Setgroups(ids[2:]), syscall.Setgid(ids[1]), syscall.Setuid(ids[0])); err != nil {
 		return fmt.Errorf("switch to uid %d: %w", ids[0], err)
 	}
+	keyring.LinkUser()
 	return nil
+}
+
+// leaveTerminal gives up the controlling terminal, which a daemon has if it was started by hand. Through /dev/tty, the
+// user could read what root types.
+func leaveTerminal() error {
+	fd, err := unix.Open("/dev/tty", unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil // there is none
+	}
+	defer unix.Close(fd)
+	return unix.IoctlSetInt(fd, unix.TIOCNOTTY, 0)
 }
 
 // AsUserMain implements AsUserCommand; args are the arguments that follow it. It returns only on
@@ -74,10 +92,16 @@ func execAs(args []string) error {
 	}
 	command := args[end+1:]
 	parent := os.Getppid()
+	runtime.LockOSThread() // the keyring and the death signal are per thread
+	if os.Geteuid() == 0 {
+		if err := keyring.NewSession(); err != nil {
+			return err
+		}
+	}
 	if err := switchUser(args[:end]); err != nil {
 		return err
 	}
-	runtime.LockOSThread() // the death signal is per thread, and changing the user cleared it
+	// Changing the user has cleared the death signal.
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		return fmt.Errorf("set parent death signal: %w", err)
 	}

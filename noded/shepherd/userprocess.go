@@ -3,11 +3,15 @@ package shepherd
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/keyring"
 )
 
 // WriteFileCommand is the muster-shepherd subcommand that runs WriteFile.
@@ -23,13 +27,33 @@ func HelperArgs(program, command string, uid, gid uint32, groups []uint32) []str
 }
 
 // RunHelper switches to the identity in args, which HelperArgs has built, and runs serve on the
-// standard streams. Unlike with AsUserCommand there is no exec, so the user cannot trace the process,
+// standard streams. Unlike with AsUserCommand no exec follows, so the user cannot trace the process,
 // which runs outside the job's cgroup.
 func RunHelper(args []string, serve func(io.Reader, io.Writer) error) error {
+	if os.Geteuid() == 0 && os.Getenv(ownKeyringVariable) == "" {
+		return restartWithOwnKeyring()
+	}
 	if err := switchUser(args); err != nil {
 		return err
 	}
 	return serve(os.Stdin, os.Stdout)
+}
+
+// ownKeyringVariable marks a helper that has left the daemon's session keyring.
+const ownKeyringVariable = "MUSTER_OWN_KEYRING"
+
+// restartWithOwnKeyring executes the program again, which is the only way to give all of its threads a new session
+// keyring. It returns only on failure.
+func restartWithOwnKeyring() error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	runtime.LockOSThread()
+	if err := keyring.NewSession(); err != nil {
+		return err
+	}
+	return fmt.Errorf("run %s: %w", self, unix.Exec(self, os.Args, append([]string{ownKeyringVariable + "=1"}, os.Environ()...)))
 }
 
 // WriteFile reads a path, a NUL byte and the content of a file, and writes the file. Only its owner

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/keyring"
 	"muster/noded/shepherd"
 )
 
@@ -224,7 +225,13 @@ func (p *childPlan) addBindings(s *shepherd.Spec) {
 	}
 }
 
+// addCredentials switches to the user, with a session keyring of the process's own; see package keyring.
 func (p *childPlan) addCredentials(s *shepherd.Spec) {
+	user, session := unix.KEY_SPEC_USER_KEYRING, unix.KEY_SPEC_SESSION_KEYRING
+	if keyring.IsAvailable() {
+		p.add(purpose{text: "create a session keyring"}, unix.SYS_KEYCTL, unix.KEYCTL_JOIN_SESSION_KEYRING)
+		p.add(purpose{text: "restrict the session keyring"}, unix.SYS_KEYCTL, unix.KEYCTL_SETPERM, uintptr(session), keyring.Permissions)
+	}
 	why := purpose{text: fmt.Sprintf("switch to uid %d", s.UID)}
 	p.add(why, unix.SYS_SETGROUPS, uintptr(len(s.Groups)), pin(p, unsafe.SliceData(s.Groups)))
 	p.add(why, unix.SYS_SETGID, uintptr(s.GID))
@@ -234,6 +241,7 @@ func (p *childPlan) addCredentials(s *shepherd.Spec) {
 		// allow a core dump of that, which before Linux 5.16 also kills the shepherd.
 		p.add(why, unix.SYS_PRCTL, unix.PR_SET_DUMPABLE, 0)
 	}
+	p.add(purpose{}, unix.SYS_KEYCTL, unix.KEYCTL_LINK, uintptr(user), uintptr(session)).ignore = anyErrno // as keyring.LinkUser does
 }
 
 // addBanner writes text to stderr, with the child's PID in place of shepherd.PIDPlaceholder.

@@ -5,6 +5,7 @@ import (
 	"os"
 	"unsafe"
 
+	"muster/internal/keyring"
 	"muster/noded/shepherd"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +21,9 @@ func (t *thread) impersonate(s *shepherd.Spec) error {
 			return fmt.Errorf("the node daemon runs unprivileged as uid %d and cannot start a job for uid %d", os.Geteuid(), s.UID)
 		}
 		return nil
+	}
+	if err := keyring.NewSession(); err != nil { // network file systems look for credentials there
+		return err
 	}
 	if err := setGroups(s.Groups); err != nil {
 		return fmt.Errorf("set the groups of uid %d: %w", s.UID, err)
