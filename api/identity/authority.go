@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"muster/internal/atomicfile"
+	"muster/internal/sharedpath"
 )
 
 // Certificate validity periods. muster join --renew replaces a daemon's certificate.
@@ -228,7 +229,8 @@ func newTemplate(subject pkix.Name, now time.Time, years int) (*x509.Certificate
 }
 
 func writePEM(path, kind string, der []byte, mode os.FileMode) error {
-	return atomicfile.WriteDurably(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), mode)
+	text := pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
+	return sharedpath.InParent(path, func(path string) error { return atomicfile.WriteDurably(path, text, mode) })
 }
 
 func readPEM(path, kind string) ([]byte, error) {

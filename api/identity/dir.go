@@ -7,15 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"muster/internal/sharedpath"
 )
 
 // CreateDir creates a certificate directory if it does not exist.
 func CreateDir(dir string) error {
 	// A controller that does not run as root must be able to traverse the parent directories.
-	if err := os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755); err != nil {
+	if err := sharedpath.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755); err != nil {
 		return err
 	}
-	return os.MkdirAll(dir, 0o700)
+	return sharedpath.MkdirAll(dir, 0o700)
 }
 
 // HasCertificate reports whether dir contains a daemon's certificate.

@@ -16,6 +16,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/ctld/store/restore"
 	"muster/internal/atomicfile"
+	"muster/internal/sharedpath"
 	"muster/internal/wire"
 )
 
@@ -66,7 +67,8 @@ func backup(c *cli.Context) error {
 		return nil
 	}
 	defer cmdline.CatchInterrupts(c)() // to remove the temporary file
-	if err := atomicfile.StreamVerified(path, 0o600, write, verify); err != nil {
+	save := func(path string) error { return atomicfile.StreamVerified(path, 0o600, write, verify) }
+	if err := sharedpath.InParent(path, save); err != nil {
 		return explainFullDisk(fmt.Errorf("%w; no backup was written, and %s is unchanged", err, path))
 	}
 	_, err := fmt.Fprintf(c.App.Writer, "backup of cluster %s as of index %d\n", head.Name, head.First)

@@ -15,6 +15,7 @@ import (
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
 	"muster/internal/english"
+	"muster/internal/sharedpath"
 )
 
 func doctorCommand() *cli.Command {
@@ -89,7 +90,7 @@ func writeBundle(c *cli.Context, socket string) error {
 	client := api.New(socket)
 	defer client.Close()
 	return saveBundle(c.App.Writer, client, c.String("node"), func() (*os.File, error) {
-		return os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		return sharedpath.OpenFile(file, os.O_TRUNC, 0o600)
 	})
 }
 

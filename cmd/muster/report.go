@@ -14,6 +14,7 @@ import (
 	"muster/api/report"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/atomicfile"
+	"muster/internal/sharedpath"
 	"muster/internal/table"
 )
 
@@ -94,7 +95,7 @@ func deliver(c *cli.Context, r *report.Report, m *reportMail) error {
 // replaceFile atomically replaces a report file with the output of write. On any error, including a
 // full disk, the old file is left intact.
 func replaceFile(path string, write func(io.Writer) error) error {
-	if err := atomicfile.Stream(path, 0o666, write); err != nil {
+	if err := sharedpath.InParent(path, func(path string) error { return atomicfile.Stream(path, 0o666, write) }); err != nil {
 		return fmt.Errorf("report: failed to write %s, leaving it unchanged: %s", path, strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 	return nil

@@ -11,6 +11,8 @@ import (
 	"runtime/pprof"
 	"syscall"
 	"time"
+
+	"muster/internal/sharedpath"
 )
 
 // profileDuration is how long the CPU, block and mutex profiles are collected.
@@ -64,7 +66,7 @@ func profileOnSignal(ctx context.Context, dir string, log *slog.Logger) {
 }
 
 func writeProfile(path string, write func(*os.File) error) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := sharedpath.OpenFile(path, os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,6 @@
 // Package sharedpath resolves paths in directories that other users can write to, so that those users cannot decide
-// where the process's user reads or writes. docs/reference/security.md states the rules, under "Staging".
+// where the process's user reads or writes. docs/reference/security.md states the rules, under "Staging" and
+// "Files that root's commands write".
 package sharedpath
 
 import (
@@ -102,7 +103,7 @@ func (p *Place) IsPlanted() bool {
 }
 
 // ErrPlanted is wrapped by all refusals.
-var ErrPlanted = errors.New("another user could divert the copy")
+var ErrPlanted = errors.New("another user could divert the data")
 
 // Refusal returns the error for a link or directory of another user.
 func (p *Place) Refusal() error {
@@ -116,6 +117,7 @@ func (p *Place) Refusal() error {
 type walker struct {
 	creates        bool // missing directories are created
 	followsPlanted bool
+	onlyRootLinks  bool
 	followed       []*Place // the links by which other users have chosen the result
 	links          int
 }
@@ -158,7 +160,7 @@ func (w *walker) step(dir *Place, name string, isLast bool) (*Place, error) {
 	if err != nil || entry.Target == "" {
 		return entry, err
 	}
-	if entry.IsPlanted() && !w.followsPlanted {
+	if entry.IsPlanted() && !w.followsPlanted || w.onlyRootLinks && entry.isUsers() {
 		return nil, entry.Refusal()
 	}
 	if entry.IsPlanted() || entry.IsForeign() && isLast { // further names are the user's choice

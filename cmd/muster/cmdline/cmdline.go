@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/internal/english"
+	"muster/internal/sharedpath"
 )
 
 // CommandArgs in the ArgsUsage of a command stands for another program's command line that follows the first
@@ -151,10 +152,10 @@ func WriteOutput(c *cli.Context, path string, text []byte) error {
 		_, err := c.App.Writer.Write(text)
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := sharedpath.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	f, err := sharedpath.OpenFile(path, os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}

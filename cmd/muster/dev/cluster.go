@@ -18,6 +18,7 @@ import (
 
 	"muster/internal/atomicfile"
 	"muster/internal/hostlist"
+	"muster/internal/sharedpath"
 
 	"golang.org/x/sys/unix"
 )
@@ -114,7 +115,10 @@ func Read(dir string) (*Cluster, error) {
 
 // lockDir takes an exclusive lock on dir, waiting for other commands to finish.
 func lockDir(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, "dev.lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if info, err := os.Stat(dir); err == nil && os.Geteuid() == 0 && sharedpath.OwnerOf(info) != 0 {
+		return nil, fmt.Errorf("%s belongs to UID %d, who could make root write files and run programs; act as that user, or choose another --dir", dir, sharedpath.OwnerOf(info))
+	}
+	f, err := sharedpath.OpenFile(filepath.Join(dir, "dev.lock"), 0, 0o600)
 	if err != nil {
 		return nil, err
 	}

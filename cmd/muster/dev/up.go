@@ -19,6 +19,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/conf"
+	"muster/internal/sharedpath"
 	"muster/job"
 	"muster/partition"
 )
@@ -57,7 +58,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
 		return nil, fmt.Errorf("%w; a development cluster needs the package muster-node", err)
 	}
-	if err := os.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
+	if err := sharedpath.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err
 	}
 	lock, err := lockDir(dir)

@@ -16,6 +16,7 @@ import (
 
 	"muster/cmd/muster/cmdline"
 	"muster/internal/atomicfile"
+	"muster/internal/sharedpath"
 )
 
 // exporter copies a Slurm cluster into an archive.
@@ -40,7 +41,7 @@ func export(ctx context.Context, slurm *slurmCommands, path string, out, progres
 		return err
 	}
 	e := &exporter{slurm: slurm, scratch: scratch, tables: map[string][]Row{}}
-	err = atomicfile.Stream(path, 0o600, func(w io.Writer) error {
+	write := func(w io.Writer) error {
 		meter := cmdline.NewMeter(progress, "exporting", 0)
 		defer meter.Clear()
 		e.archive = NewWriter(io.MultiWriter(w, meter))
@@ -50,7 +51,8 @@ func export(ctx context.Context, slurm *slurmCommands, path string, out, progres
 			}
 		}
 		return e.archive.Close(e.manifest)
-	})
+	}
+	err = sharedpath.InParent(path, func(path string) error { return atomicfile.Stream(path, 0o600, write) })
 	if err != nil {
 		return fmt.Errorf("%w; no archive was written, and %s is unchanged", err, path)
 	}

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/crypto/ssh"
+
+	"muster/internal/sharedpath"
 )
 
 // HostKey returns the key with which all of the user's jobs identify themselves to OpenSSH. The first call creates it.
@@ -47,7 +49,7 @@ func createHostKey(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := sharedpath.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
 	file, err := os.CreateTemp(filepath.Dir(path), ".key")

@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/sharedpath"
 )
 
 // maxDumpFileSize is the size in bytes of the largest file that "sacctmgr load" accepts. The file
@@ -66,7 +67,7 @@ func runDump(in *cli.Invocation, list []string) int {
 		file = "./" + cluster + ".cfg"
 		fmt.Fprintf(in.Stdout, " No filename given, using %s.\n", file)
 	}
-	if err := os.WriteFile(file, []byte(dumpFileHeader+records.Dump), 0o666); err != nil {
+	if err := sharedpath.WriteFile(file, []byte(dumpFileHeader+records.Dump), 0o666); err != nil {
 		in.Errorf("the dump is incomplete: %v", err)
 		return 1
 	}

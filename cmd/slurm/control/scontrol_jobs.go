@@ -3,11 +3,11 @@ package control
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
@@ -249,7 +249,7 @@ func scontrolWrite(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 		}
 		return 0
 	}
-	if err := os.WriteFile(file, reply.Data, 0o666); err != nil {
+	if err := sharedpath.WriteFile(file, reply.Data, 0o666); err != nil {
 		fmt.Fprintf(in.Stderr, "failed to open file `%s`: %s\n", file, strerror.Text(err))
 		return 1
 	}

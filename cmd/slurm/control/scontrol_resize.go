@@ -2,12 +2,12 @@ package control
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/steps"
+	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/slurm"
 )
@@ -71,7 +71,7 @@ func writeResizeScripts(in *cli.Invocation, id string) int {
 	}
 	name := fmt.Sprintf("slurm_job_%d_resize", r.ID)
 	for suffix, text := range map[string]string{".sh": sh.String(), ".csh": csh.String()} {
-		if err := os.WriteFile(name+suffix, []byte(text), 0o700); err != nil {
+		if err := sharedpath.WriteFile(name+suffix, []byte(text), 0o700); err != nil {
 			fmt.Fprintf(in.Stderr, "Could not create file %s: %s\n", name+suffix, strerror.Text(err))
 			return 1
 		}

@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/job"
 	"muster/slurm/env"
@@ -176,14 +177,14 @@ func (s *stepRunner) createLabeledFiles() error {
 
 // createFile opens a file for output and creates its directory if needed, as for a batch job.
 func (s *stepRunner) createFile(name string) (*os.File, error) {
-	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	flags := os.O_APPEND
 	if !s.start.Append {
 		flags |= os.O_TRUNC
 	}
-	f, err := os.OpenFile(name, flags, 0o666)
+	f, err := sharedpath.OpenFile(name, flags, 0o666)
 	if errors.Is(err, os.ErrNotExist) {
-		os.MkdirAll(filepath.Dir(name), 0o777) // a failure shows up in the next call
-		f, err = os.OpenFile(name, flags, 0o666)
+		sharedpath.MkdirAll(filepath.Dir(name), 0o777) // a failure shows up in the next call
+		f, err = sharedpath.OpenFile(name, flags, 0o666)
 	}
 	return f, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"muster/api/identity"
 	"muster/internal/atomicfile"
+	"muster/internal/sharedpath"
 )
 
 // createStaging checks that the data directory is unused, and creates the staging directory.
@@ -28,11 +29,11 @@ func (r *restorer) createStaging() error {
 	for dir := data; !exists(dir); dir = filepath.Dir(dir) {
 		r.created = append(r.created, dir)
 	}
-	if err := os.MkdirAll(filepath.Dir(data), 0o755); err != nil { // a non-root controller must be able to traverse it
+	if err := sharedpath.MkdirAll(filepath.Dir(data), 0o755); err != nil { // a non-root controller must be able to traverse it
 		return err
 	}
 	r.staging = filepath.Join(data, stagingDir)
-	return os.MkdirAll(r.staging, 0o700)
+	return sharedpath.MkdirAll(r.staging, 0o700)
 }
 
 func exists(path string) bool {
@@ -85,7 +86,7 @@ func (r *restorer) installCerts() error {
 	if hasCert && (existing.Role != identity.Controller || existing.Name != r.opts.Name) {
 		return fmt.Errorf("the certificate in %s belongs to %s, not to controller %q; move the directory away", dir, existing, r.opts.Name)
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
+	if err := errors.Join(sharedpath.MkdirAll(filepath.Dir(dir), 0o755), sharedpath.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
 	for _, name := range []string{caCertFile, caKeyFile} {
@@ -113,7 +114,7 @@ func (r *restorer) installConfig() error {
 	if hasContents(path, r.config) {
 		return nil
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := sharedpath.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
 	if !exists(path) {
