@@ -56,6 +56,7 @@ type stepRun struct {
 	start      []byte // encoded api.StepStart, without Resume
 	resumed    bool   // the client has reconnected to a running step
 	grant      *api.Grant
+	scope      stepScope
 	ctx        context.Context
 	cancel     context.CancelFunc // cancels ctx
 	clientGone atomic.Bool        // the client has disconnected
@@ -75,9 +76,10 @@ type stepRun struct {
 	end        api.StepEndRequest
 	flushTimer *time.Timer // flushes buffered events; nil if there are none
 
-	failures   nodeFailures
-	endChecks  coalesce.Group[bool] // see checkEnding
-	waitNotice sync.Once
+	failures    nodeFailures
+	endChecks   coalesce.Group[bool] // see checkEnding
+	waitNotice  sync.Once
+	scopeNotice sync.Once
 }
 
 // runStep handles step.run. It relays a step between the client and the nodes, and then reports
@@ -190,6 +192,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 			}
 		}
 	}
+	r.scope = newStepScope(&start, r.grant)
 	start.Resume = nil
 	r.start = wire.EncodeInstruction(nil, &start)
 	r.failures.noKill = start.NoKill
@@ -314,7 +317,11 @@ func (r *stepRun) relayStream(i int, resume bool) (responded bool, err error) {
 		if resume && !responded && e.Lost == "" {
 			r.forwardEvent(i, &api.StepEvent{Reconnected: true})
 		}
-		r.forwardEvent(i, &e)
+		admitted, isWhole := r.scope.admit(i, &e)
+		if !isWhole {
+			r.reportOutOfScope(i)
+		}
+		r.forwardEvent(i, admitted)
 		done = e.Done || e.Lost != ""
 	}
 	r.finished.Go(func() {
@@ -326,12 +333,22 @@ func (r *stepRun) relayStream(i int, resume bool) (responded bool, err error) {
 	return true, nil
 }
 
+// reportOutOfScope tells the administrator and the user, once per step, that an event of node i was not admitted.
+func (r *stepRun) reportOutOfScope(i int) {
+	r.scopeNotice.Do(func() {
+		name := r.grant.Nodes[i].Name
+		r.c.agent.config.Log.Warn("agent: ignoring messages that a step did not ask for", "peer", name, "job", r.grant.Job, "step", r.grant.Step)
+		r.forwardEvent(i, &api.StepEvent{Notice: "ignoring messages from node " + name + " that the step did not ask for"})
+	})
+}
+
 // forwardEvent writes an event from node i to the client. It blocks while the client is slow,
 // which applies backpressure to the node.
 func (r *stepRun) forwardEvent(i int, e *api.StepEvent) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	e.Node = uint32(i)
+	sanitizeTexts(e)
 	if duplicate := r.recordEvent(i, e); duplicate || r.clientGone.Load() {
 		return
 	}
