@@ -144,6 +144,10 @@ func NewCopyRequest(id job.ID, nodes []string) *StepRequest {
 	return &StepRequest{Job: id, Name: CopyProgram, TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
+// TaskEnvironmentVariable, if set, makes srun read its tasks' environment from file descriptor 3, as NUL-separated
+// entries. muster ssh passes a job's variables that way, so that they affect no program on the caller's host.
+const TaskEnvironmentVariable = "MUSTER_SRUN_TASK_ENVIRONMENT"
+
 // PortsByTasks is the value of StepRequest.Ports for --resv-ports without a count. It reserves one
 // port more than the largest number of tasks on a node.
 const PortsByTasks = -1
@@ -206,7 +210,7 @@ type Grant struct {
 	OnNodeFail job.NodeFailAction `wire:"120"`
 
 	// These are set only after a recovery in place.
-	Broadcasts []job.Broadcast `wire:"75"` // see job.Allocation
+	Broadcasts []job.Broadcast `wire:"75"` // see job.Allocation; those of other hosts have no Source
 	Survivor   string          `wire:"76"` // a working node that is not a replacement, or ""
 }
 
@@ -465,7 +469,8 @@ const (
 	EndTaskFailed            // a task failed and --kill-on-bad-exit is set
 )
 
-// StepEvent is a message from a node to srun. It carries exactly one kind of event.
+// StepEvent is a message from a node to srun. It carries exactly one kind of event. The agent passes on only the fields
+// that have a rule in its stepScope.
 type StepEvent struct {
 	Node          uint32       `wire:"1"` // index into Grant.Nodes
 	Output        *Output      `wire:"2"`

@@ -23,6 +23,7 @@ type Broadcast struct {
 	Preserve bool     `wire:"7"`
 	SendLibs bool     `wire:"8"`
 	Exclude  string   `wire:"9"`
+	Host     string   `wire:"10"` // on which sbcast ran; set by the controller
 }
 
 // Validate checks a broadcast that a user has reported.

@@ -136,6 +136,7 @@ func (b *Broadcast) Code(coder *wire.Coder) {
 	coder.Bool(7, &b.Preserve)
 	coder.Bool(8, &b.SendLibs)
 	coder.String(9, &b.Exclude)
+	coder.String(10, &b.Host)
 }
 
 // Code implements wire.Message.

@@ -66,7 +66,7 @@ func findTarget(c *cli.Context, idOrName string) (*tunnel.Target, error) {
 		return nil, err
 	}
 	defer client.Close()
-	t := &tunnel.Target{Node: c.String("node"), Container: c.String("container-name")}
+	t := &tunnel.Target{Socket: client.Socket(), Node: c.String("node"), Container: c.String("container-name")}
 	if t.Job, err = tunnel.FindJob(client, id); err != nil {
 		return nil, err
 	}

@@ -70,6 +70,7 @@ func TestX11(t *testing.T) {
 		{"none", `srun -N2 ` + show, "\n"},
 		{"last of the allocation", `salloc -N2 --x11=last srun ` + show, "n2\n"},
 		{"step in a job without --x11", `salloc -N2 srun -N1 -n1 -w n2 --x11=first ` + show, "n2\n"},
+		{"from outside the job", `salloc --x11 sh -c 'env -u SLURM_JOB_ID -u SLURM_JOBID srun --jobid=$SLURM_JOB_ID printenv XAUTHORITY' | grep -vc /x11/`, "1\n"},
 		{"no display", `env -u DISPLAY srun --x11 true 2>&1; echo $?`, "srun: error: No DISPLAY variable set, cannot setup x11 forwarding.\n255\n"},
 		{"no cookie", `XAUTHORITY=/dev/null salloc --x11 true 2>&1 | grep -c 'Could not retrieve magic cookie'`, "1\n"},
 		{"step without a display", `salloc -Q --x11 env -u DISPLAY srun echo ran 2>&1 | grep -c 'gets no display\|^ran'`, "2\n"},

@@ -29,7 +29,8 @@ const exitTimeout = 10 * time.Second
 // Target says where a connection ends.
 type Target struct {
 	Job       *api.JobRecord
-	Env       []string // the result of Environment
+	Env       []string // the result of Environment; only for processes in the job
+	Socket    string   // of the agent
 	Node      string   // "" for the job's first
 	Container string   // as in --container-name; "" for the host
 }
@@ -91,7 +92,17 @@ func (t *Target) start(key ed25519.PrivateKey, output *os.File) (*step, error) {
 	commands := filepath.Join(filepath.Dir(self), "muster-cmds") // during a migration, srun may be Slurm's
 	s := &step{srun: exec.Command(commands, append(args, remote.Program, remote.Command)...)}
 	s.srun.Dir = "/"
-	s.srun.Env = t.Env
+	s.srun.Env = append(slices.DeleteFunc(os.Environ(), isForeign), "MUSTER_SOCKET="+t.Socket, api.TaskEnvironmentVariable+"=1")
+	taskEnv, taskEnvWriter, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer taskEnv.Close()
+	go func() { // ends when srun has read it or is gone
+		io.WriteString(taskEnvWriter, strings.Join(t.Env, "\x00"))
+		taskEnvWriter.Close()
+	}()
+	s.srun.ExtraFiles = []*os.File{taskEnv}
 	s.srun.Stdout = output
 	s.srun.Stderr = os.Stderr
 	s.srun.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the end of its input ends it, not the terminal's signals

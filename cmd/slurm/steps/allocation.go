@@ -65,12 +65,13 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		c.printMessages()
 	}
 	a := &Allocation{ID: id, cluster: reply.Cluster, interactiveStepOptions: reply.InteractiveStepOptions}
-	for _, id := range reply.Jobs {
+	for i, id := range reply.Jobs {
 		r, err := c.lookupAllocation(id)
 		if err != nil {
 			in.Errorf("Unable to look up job %d: %v", id, err)
 			return nil, 1
 		}
+		r.Name = request.Jobs[i].Request.Name // it becomes part of file names on this host, and a node can rename a job
 		a.Components = append(a.Components, r)
 	}
 	a.Record = a.Components[0]

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"math"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -45,11 +44,11 @@ type application struct {
 	launched      map[uint32]bool          // see nodeLaunched
 	clients       pmiClients
 	aborted       bool
-	spawns        map[string]bool // names of the spawn requests seen
-	children      []*exec.Cmd     // srun processes of spawned programs
-	numRunning    int             // number of children still running
-	childExitCode int             // highest exit code of the children
-	childrenDone  sync.WaitGroup  // waits for the children
+	spawns        map[string]bool       // names of the spawn requests seen
+	children      map[*application]bool // spawned programs that are running
+	spawnSlots    chan struct{}         // see maxSpawned; shared with the children
+	childExitCode int                   // highest exit code of the children
+	childrenDone  sync.WaitGroup        // waits for the children
 
 	maxStatus int         // highest exit status of a task, ignoring signals
 	waitTimer sync.Once   // starts the --wait timer
@@ -81,7 +80,8 @@ func (app *application) isComplete(f *pendingFence) bool {
 // newApplication combines the steps, one per component, into an application.
 func newApplication(steps ...*stepRunner) *application {
 	app := &application{numSteps: len(steps), fences: map[string]*pendingFence{}, results: map[uint32]*resultQueue{},
-		unacked: map[string]int{}, launched: map[uint32]bool{}, spawns: map[string]bool{}}
+		unacked: map[string]int{}, launched: map[uint32]bool{}, spawns: map[string]bool{},
+		children: map[*application]bool{}, spawnSlots: make(chan struct{}, maxSpawned)}
 	for _, s := range steps {
 		s.app = app
 		app.nodes += uint32(len(s.grant.Nodes))
@@ -151,7 +151,7 @@ func (app *application) handleFence(node uint32, m *api.Fence) {
 	case m.Name == "", app.unacked[m.Name] > 0, app.spawns[m.Name]:
 	case strings.HasPrefix(m.Name, spawnPrefix):
 		app.spawns[m.Name] = true
-		go app.spawn(node, m)
+		app.spawn(node, m)
 	default:
 		f := app.fences[m.Name]
 		switch {

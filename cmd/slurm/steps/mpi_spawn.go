@@ -1,14 +1,19 @@
 package steps
 
 import (
+	"errors"
 	"fmt"
 	"os"
-	"os/exec"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
-	"syscall"
 
 	"muster/api"
+	"muster/internal/hostlist"
+	"muster/job"
+	"muster/slurm"
+	"muster/slurm/env"
 )
 
 // Message name prefix and keys of the spawn requests that noded/steps/pmi sends when an MPI process
@@ -21,109 +26,191 @@ const (
 	spawnInfo   = "info "
 )
 
-// presetVariable passes the initial PMI key-value pairs, one key=value per line, to the srun of a
-// spawned program.
-const presetVariable = "MUSTER_MPI_KNOWN"
-
-// maxSpawned limits the number of spawned programs that run at once. Each needs an srun on this
-// host, so the nodes could otherwise overload it.
+// maxSpawned limits the number of spawned programs that one srun runs at once, including those that they spawn. The nodes
+// could otherwise overload its host.
 const maxSpawned = 64
 
-// spawn starts a program in the same allocation with a separate srun, and sends the asking node the
-// error text, which is empty on success.
-func (app *application) spawn(node uint32, m *api.Fence) {
-	cmd, err := app.startChild(m.Pairs)
-	errText := ""
-	if err != nil {
-		errText = err.Error()
+// spawnRequest is a call of MPI_Comm_spawn. It comes from a node, so its values are only passed back to nodes. None names
+// an option, a variable or a file on srun's host.
+type spawnRequest struct {
+	tasks        uint32
+	args         []string // the program and its arguments
+	nodes        []string // empty for any of the job's
+	dir          string   // absolute, or relative to that of the calling step
+	initialPairs []string // see api.StepStart
+	isConfined   bool     // no replacement may stand in for nodes
+}
+
+func parseSpawnRequest(pairs []string) (*spawnRequest, error) {
+	r := new(spawnRequest)
+	for i := 0; i+1 < len(pairs); i += 2 {
+		var err error
+		switch key, value := pairs[i], pairs[i+1]; {
+		case key == spawnCount:
+			var tasks uint64
+			tasks, err = strconv.ParseUint(value, 10, 31)
+			r.tasks = uint32(tasks)
+		case key == spawnArg:
+			r.args = append(r.args, value)
+		case strings.HasPrefix(key, spawnPreset):
+			r.initialPairs = append(r.initialPairs, key[len(spawnPreset):], value)
+		case key == spawnInfo+"host":
+			r.nodes, err = hostlist.Expand(value)
+		case key == spawnInfo+"wdir", key == spawnInfo+"wd":
+			r.dir = value
+		}
+		if err != nil {
+			return nil, fmt.Errorf("invalid %s: %w", pairs[i], err)
+		}
 	}
-	app.mu.Lock()
-	defer app.mu.Unlock()
-	if err == nil {
-		app.children = append(app.children, cmd)
-		app.childrenDone.Go(func() { app.waitForChild(cmd) })
+	if r.tasks == 0 || len(r.args) == 0 {
+		return nil, errors.New("the request needs a program and a number of processes")
+	}
+	return r, nil
+}
+
+// confine keeps a request within what the asking node could do by itself. A node can create steps for the users of its
+// jobs, except for root.
+func (r *spawnRequest) confine(uid uint32, asking string) error {
+	if uid != 0 {
+		return nil
+	}
+	if slices.ContainsFunc(r.nodes, func(name string) bool { return name != asking }) {
+		return fmt.Errorf("root's processes on %s may spawn only on that node; run the program as another user", asking)
+	}
+	r.nodes = []string{asking}
+	r.isConfined = true
+	return nil
+}
+
+// spawn runs a program as another step of the job, and answers the asking node. If the program fails, it aborts the
+// application, which may be waiting for it. The caller must hold the lock.
+func (app *application) spawn(node uint32, m *api.Fence) {
+	answer := func(errText string) {
+		app.sendResult(m.Name, []string{"\x00" + m.Name, errText}, slices.Values([]uint32{node}))
+	}
+	select {
+	case app.spawnSlots <- struct{}{}:
+	default:
+		answer(fmt.Sprintf("too many spawned programs: %d are already running", maxSpawned))
+		return
+	}
+	parent := app.stepOf(node)
+	app.childrenDone.Go(func() {
+		defer func() { <-app.spawnSlots }()
+		child, err := parent.createSpawnedStep(node, m.Pairs)
+		app.mu.Lock()
+		if err != nil {
+			answer(err.Error())
+			app.mu.Unlock()
+			return
+		}
+		app.children[child.app] = true
 		if app.aborted {
 			app.terminateChildren()
 		}
-	}
-	app.sendResult(m.Name, []string{"\x00" + m.Name, errText}, slices.Values([]uint32{node}))
+		answer("")
+		app.mu.Unlock()
+
+		code := child.run()
+		child.cmd.Client.Close()
+		app.childEnded(child.app, child.app.finalExitCode(code))
+	})
 }
 
-// startChild starts the srun for a spawn request, unless maxSpawned are already running.
-func (app *application) startChild(pairs []string) (*exec.Cmd, error) {
-	app.mu.Lock()
-	first := app.steps[0]
-	full := app.numRunning >= maxSpawned
-	if !full {
-		app.numRunning++
+// createSpawnedStep creates the step that a node of the api.World has asked for, ready to run. It has no srun prolog or
+// epilog, which would get the node's arguments.
+func (s *stepRunner) createSpawnedStep(node uint32, pairs []string) (*stepRunner, error) {
+	if s.start.MPI != "pmi2" {
+		return nil, errors.New("the step was not started with --mpi=pmi2")
 	}
-	app.mu.Unlock()
-	if full {
-		return nil, fmt.Errorf("too many spawned programs: %d are already running", maxSpawned)
-	}
-	cmd, err := first.spawnCommand(pairs)
-	if err == nil {
-		err = cmd.Start()
-	}
+	request, err := parseSpawnRequest(pairs)
 	if err != nil {
-		app.mu.Lock()
-		defer app.mu.Unlock()
-		app.numRunning--
+		return nil, err
 	}
-	return cmd, err
+	if err := request.confine(s.grant.UID, s.grant.Nodes[node-s.start.NodeOffset].Name); err != nil {
+		return nil, err
+	}
+	c := s.spawnedCommand(request)
+	if err := c.connect(); err != nil {
+		return nil, err
+	}
+	child := &stepRunner{cmd: c, start: &api.StepStart{InitialPairs: request.initialPairs}, grant: &api.Grant{}, mayHaveSuccessor: true}
+	if err := child.prepareSpawned(s, request); err != nil {
+		c.Client.Close()
+		return nil, err
+	}
+	return child, nil
 }
 
-// spawnCommand returns the srun command for the spawn request in pairs.
-func (s *stepRunner) spawnCommand(pairs []string) (*exec.Cmd, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, fmt.Errorf("locate srun executable: %w", err)
+func (s *stepRunner) prepareSpawned(parent *stepRunner, r *spawnRequest) error {
+	if err := s.obtainGrant(parent.grant.Job, parent.environ); err != nil {
+		return err
 	}
-	options := []string{"srun", fmt.Sprintf("--jobid=%d", s.grant.Job), "--overlap", "--overcommit", "--mpi=pmi2", "--input=none", "--quiet", "--auto-resume=0"}
-	var args, preset []string
-	for i := 0; i+1 < len(pairs); i += 2 {
-		key := pairs[i]
-		value := pairs[i+1]
-		switch {
-		case key == spawnCount:
-			options = append(options, "--ntasks="+value)
-		case key == spawnArg:
-			args = append(args, value)
-		case strings.HasPrefix(key, spawnPreset):
-			preset = append(preset, key[len(spawnPreset):]+"="+value)
-		case key == spawnInfo+"host":
-			options = append(options, "--nodelist="+value)
-		case key == spawnInfo+"wdir", key == spawnInfo+"wd":
-			options = append(options, "--chdir="+value)
-		}
+	isSubstitute := func(n api.GrantNode) bool { return !slices.Contains(r.nodes, n.Name) }
+	if r.isConfined && slices.ContainsFunc(s.grant.Nodes, isSubstitute) {
+		return fmt.Errorf("node %s has left the job", r.nodes[0])
 	}
-	cmd := exec.Command(self)
-	cmd.Args = append(append(options, "--"), args...)
-	cmd.Env = append(slices.Clip(s.environ), presetVariable+"="+strings.Join(preset, "\n"))
-	cmd.Stdout = os.Stdout
-	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} // the spawned program ends with this srun
-	return cmd, nil
+	newApplication(s).spawnSlots = parent.app.spawnSlots
+	s.equipReplacements()
+	if err := s.prepare(s.refreshEnvironment(parent.environ)); err != nil {
+		return err
+	}
+	s.start.Dir = r.dir
+	if !filepath.IsAbs(r.dir) {
+		s.start.Dir = filepath.Join(parent.start.Dir, r.dir)
+	}
+	if !strings.Contains(r.args[0], "/") { // the node must do the work of resolveProgram
+		vars := slurm.SplitEnvironment(s.start.Env)
+		s.start.Env = env.Merge(vars, []string{"PATH=" + strings.TrimPrefix(getenv(vars, "PATH")+":"+s.start.Dir, ":")})
+	}
+	return nil
 }
 
-// waitForChild waits for a spawned program. If that fails, it aborts the application, which may be
-// waiting for it.
-func (app *application) waitForChild(cmd *exec.Cmd) {
-	err := cmd.Wait()
+// spawnedCommand returns the command for a program that the step spawns. Its tasks are set up like the step's own.
+func (s *stepRunner) spawnedCommand(r *spawnRequest) *StepCommand {
+	c := newHiddenCommand(s.cmd.In, nil, r.args...)
+	c.isSpawned = true
+	o, parent := c.opts, s.cmd.opts
+	o.HasTaskCount = true
+	o.Job.Size.Tasks = r.tasks
+	o.Job.Placement.Nodes = r.nodes
+
+	o.Job.Size.Overcommit = true
+	o.Job.Batch.Stdin = os.DevNull
+	o.Step.Overlap = true
+	o.Step.MPI = s.start.MPI
+	o.Step.AutoResume = job.No
+	o.Client.Quiet = true
+
+	if s.cmd.hasCPUsPerTask() {
+		o.Job.Size.CPUsPerTask = parent.Job.Size.CPUsPerTask
+	}
+	o.Job.Batch.Export = parent.Job.Batch.Export
+	o.Job.Container = parent.Job.Container.ForSteps()
+	o.Step.TaskProlog = parent.Step.TaskProlog
+	o.Step.TaskEpilog = parent.Step.TaskEpilog
+	o.Client.Propagate = parent.Client.Propagate
+	return c
+}
+
+// childEnded records the exit code of a spawned program.
+func (app *application) childEnded(child *application, code int) {
 	app.mu.Lock()
 	defer app.mu.Unlock()
-	app.numRunning--
-	if err == nil {
-		return
+	delete(app.children, child)
+	if code != 0 {
+		app.childExitCode = max(app.childExitCode, code)
+		app.terminate((*stepRunner).abort)
 	}
-	app.childExitCode = max(app.childExitCode, cmd.ProcessState.ExitCode(), 1)
-	app.terminate((*stepRunner).abort)
 }
 
-// terminateChildren sends SIGTERM to all spawned programs. The caller must hold the lock.
+// terminateChildren aborts all spawned programs. The caller must hold the lock.
 func (app *application) terminateChildren() {
-	for _, cmd := range app.children {
-		cmd.Process.Signal(syscall.SIGTERM) // harmless if it has already exited
+	for child := range app.children {
+		child.mu.Lock()
+		child.terminate((*stepRunner).abort)
+		child.mu.Unlock()
 	}
 }
 
@@ -132,6 +219,7 @@ func (app *application) terminateChildren() {
 func (app *application) finalExitCode(code int) int {
 	if code != 0 {
 		app.mu.Lock()
+		app.aborted = true
 		app.terminateChildren()
 		app.mu.Unlock()
 	}
@@ -139,22 +227,4 @@ func (app *application) finalExitCode(code int) int {
 	app.mu.Lock()
 	defer app.mu.Unlock()
 	return max(code, app.childExitCode)
-}
-
-// cutPresetPairs removes presetVariable from environ and returns its key-value pairs.
-func cutPresetPairs(environ []string) (pairs, rest []string) {
-	for _, entry := range environ {
-		text, ok := strings.CutPrefix(entry, presetVariable+"=")
-		if !ok {
-			rest = append(rest, entry)
-			continue
-		}
-		pairs = nil
-		for _, line := range strings.Split(text, "\n") {
-			if key, value, ok := strings.Cut(line, "="); ok {
-				pairs = append(pairs, key, value)
-			}
-		}
-	}
-	return pairs, rest
 }

@@ -269,7 +269,7 @@ func (c *StepCommand) stepNodes(id job.ID, step job.StepID) (names []string, err
 // runHidden runs c.args as a hidden step, which does not appear among the job's steps, and returns
 // the exit code.
 func (c *StepCommand) runHidden(request *api.StepRequest) int {
-	return c.runHiddenTo(request, os.Stdout)
+	return c.runHiddenTo(request, cli.SanitizeIfTerminal(os.Stdout))
 }
 
 // runHiddenTo is like runHidden, with the tasks' standard output going to stdout.
@@ -301,5 +301,6 @@ func (c *StepCommand) runHiddenTo(request *api.StepRequest, stdout io.Writer) in
 		return 1
 	}
 	s.stdout = stdout
+	s.stderr = cli.SanitizeIfTerminal(os.Stderr)
 	return s.run()
 }

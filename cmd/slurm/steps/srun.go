@@ -3,6 +3,7 @@ package steps
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,6 +19,7 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/env"
 	"muster/slurm/opt"
 	"muster/slurm/sbatch"
 )
@@ -91,10 +93,25 @@ func Srun(in *cli.Invocation) int {
 	return c.runStep(id, environ)
 }
 
-// jobEnvironment returns srun's environment, extended by the job's variables if srun was started
+// baseEnvironment returns the environment from which that of the tasks is made. It is srun's own, unless muster ssh has
+// passed another.
+func (c *StepCommand) baseEnvironment() ([]string, error) {
+	if c.In.Env(api.TaskEnvironmentVariable) == "" {
+		return c.In.Environ, nil
+	}
+	f := os.NewFile(3, "the tasks' environment")
+	defer f.Close()
+	data, err := io.ReadAll(f)
+	return slurm.SplitEnvironment(env.Merge(nil, slurm.SplitEnvironment(data))), err
+}
+
+// jobEnvironment returns baseEnvironment, extended by the job's variables if srun was started
 // outside the job.
 func (c *StepCommand) jobEnvironment(id job.ID) ([]string, error) {
-	environ := c.In.Environ
+	environ, err := c.baseEnvironment()
+	if err != nil {
+		return nil, err
+	}
 	if getenv(environ, "SLURM_JOB_NODELIST") != "" || c.connect() != nil {
 		return environ, nil
 	}
@@ -129,6 +146,7 @@ type StepCommand struct {
 	app          *application // nil until a step exists
 	restarts     restartState
 
+	isSpawned      bool     // args come from a node; see spawnRequest
 	terminalTaken  bool     // an earlier component has srun's terminal (--pty)
 	multiProgLines []string // lines of the --multi-prog file
 }

@@ -82,9 +82,9 @@ func (c *StepCommand) runHetGroups(leader job.ID, environ []string) int {
 		}
 	}
 	if len(steps) == 1 {
-		return steps[0].runWithHooks(environ, steps[0].run)
+		return c.app.finalExitCode(steps[0].runWithHooks(environ, steps[0].run))
 	}
-	return steps[0].runWithHooks(environ, func() int { return runConcurrently(steps) })
+	return c.app.finalExitCode(steps[0].runWithHooks(environ, func() int { return runConcurrently(steps) }))
 }
 
 // hetLayout describes the nodes of an application across all heterogeneous job components. As in

@@ -22,9 +22,9 @@ func (e multiProgError) Error() string { return e.err.Error() }
 
 // resolveProgram returns the path by which the tasks start a program. As in Slurm, a name that
 // starts with a dot, or that exists in the working directory but not in PATH, becomes an absolute
-// path. In a container, only the node can resolve the name.
+// path. Only the node resolves a name in a container, or one that a node has chosen.
 func (c *StepCommand) resolveProgram(name string) string {
-	if c.opts.Job.Container != nil {
+	if c.opts.Job.Container != nil || c.isSpawned {
 		return name
 	}
 	dir := c.In.Dir

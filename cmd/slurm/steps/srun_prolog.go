@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"muster/api"
 	"muster/internal/strerror"
 	"muster/slurm"
 	"muster/slurm/env"
@@ -36,6 +37,10 @@ func (s *stepRunner) runHook(path, context string, environ []string) int {
 	if err := syscall.Access(path, accessRead|accessExecute); err != nil {
 		fmt.Fprintf(in.Stderr, "%s: Access denied for %s: %s\n", in.Name, path, strerror.Text(err))
 		return 0
+	}
+	if in.Env(api.TaskEnvironmentVariable) != "" { // of environ, only the variables that srun has added are for this host
+		environ = slices.DeleteFunc(slices.Clone(environ), func(entry string) bool { return !strings.HasPrefix(entry, "SLURM_") })
+		environ = slurm.SplitEnvironment(env.Merge(in.Environ, append(environ, api.TaskEnvironmentVariable+"=")))
 	}
 	cmd := exec.Command(path, s.cmd.args...)
 	cmd.Dir = in.Dir

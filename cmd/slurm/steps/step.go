@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/rlimit"
 	"muster/internal/x11"
@@ -82,7 +81,6 @@ type streamKey struct {
 
 // prepare fills in the launch request and opens the tasks' input and output.
 func (s *stepRunner) prepare(environ []string) error {
-	s.start.InitialPairs, environ = cutPresetPairs(environ)
 	s.environ = environ
 	o := s.cmd.opts
 	in := s.cmd.In
@@ -249,7 +247,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 		s.infof("%s", e.Notice)
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
-			fmt.Fprintf(&cli.SanitizingWriter{To: s.cmd.In.Stderr}, "srun: %s\n", e.Notice)
+			fmt.Fprintf(s.cmd.In.Stderr, "srun: %s\n", e.Notice)
 		}
 	case e.Fence != nil:
 		s.app.handleFence(s.start.NodeOffset+e.Node, e.Fence)

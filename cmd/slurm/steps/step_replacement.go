@@ -47,6 +47,10 @@ func (s *stepRunner) repeatBroadcasts(n *api.GrantNode) {
 		if n.MissedBroadcasts&(1<<i) == 0 {
 			continue
 		}
+		if sent.Source == "" {
+			in.Errorf("Node %s does not get %q, which was sent from %s; run sbcast again", n.Name, sent.Dest, sent.Host)
+			continue
+		}
 		b := &sbcastCommand{cmd: newHiddenCommand(in, nil), force: true, preserve: sent.Preserve, sendLibs: sent.SendLibs, exclude: sent.Exclude}
 		source, dest := locateBroadcast(&sent, in.Env("SLURMD_NODENAME"))
 		b.createsDirs = true

@@ -19,12 +19,15 @@ func (c *StepCommand) checkDisplay() error {
 }
 
 // x11Nodes returns the indexes of the step's nodes that get a display. The job's --x11 selects
-// among the job's nodes, and that of a step in an existing job among the step's.
+// among the job's nodes, and that of a step in an existing job among the step's. The job's counts only
+// inside the job, because one that is entered with --jobid may have been submitted by a node.
 func (s *stepRunner) x11Nodes() []uint32 {
 	own := s.cmd.opts.Job.X11
+	named := s.cmd.opts.Step.JobID
+	isInside := !s.cmd.isSpawned && (named == "" || named == jobIDFromEnv(s.cmd.In))
 	var nodes []uint32
 	for i := range s.grant.Nodes {
-		selected := s.grant.Nodes[i].X11
+		selected := isInside && s.grant.Nodes[i].X11
 		if own != job.X11None && !s.cmd.allocated {
 			selected = own.Selects(i, len(s.grant.Nodes))
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"muster/api"
@@ -94,12 +95,12 @@ func Umask(in *cli.Invocation) uint32 {
 }
 
 // processUmask returns this process's umask. It can only be read by setting it, so it is briefly
-// 0.
-func processUmask() uint32 {
+// 0. That happens once, because srun may prepare several steps at a time.
+var processUmask = sync.OnceValue(func() uint32 {
 	old := syscall.Umask(0)
 	syscall.Umask(old)
 	return uint32(old)
-}
+})
 
 // SubmitLine returns the command line as recorded with the job: the arguments joined by spaces,
 // truncated to 4096 bytes.

@@ -17,6 +17,7 @@ func recordBroadcast(ctx context.Context, core service.Core, r *service.Request,
 	}
 	cmd := &state.RecordBroadcast{Job: req.Job, Sent: req.Sent, CaughtUp: req.CaughtUp}
 	if req.Sent != nil {
+		req.Sent.Host = r.Caller.Host
 		if err := req.Sent.Validate(); err != nil {
 			return nil, api.Invalid(err.Error())
 		}
@@ -28,12 +29,17 @@ func recordBroadcast(ctx context.Context, core service.Core, r *service.Request,
 	return &api.Empty{}, service.ResultError(result)
 }
 
-// describeMissingData adds to a grant what srun needs to bring the step's replacement nodes up to date.
-func describeMissingData(g *api.Grant, j *job.Job, l *stepLayout) {
+// describeMissingData adds to a grant what an srun on host needs to bring the step's replacement nodes up to date.
+func describeMissingData(g *api.Grant, j *job.Job, l *stepLayout, host string) {
 	if j.Alloc.Generation == 0 || g.Attach {
 		return
 	}
-	g.Broadcasts = j.Alloc.Broadcasts
+	for _, b := range j.Alloc.Broadcasts {
+		if b.Host != host { // or one host could make srun send it the files of another
+			b.Source = ""
+		}
+		g.Broadcasts = append(g.Broadcasts, b)
+	}
 	for i := range l.nodes {
 		g.Nodes[i].IsReplacement = len(l.nodes[i].share.Replaces) > 0
 		g.Nodes[i].MissedBroadcasts = l.nodes[i].share.MissedBroadcasts

@@ -68,7 +68,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		case err != nil:
 			return nil, err
 		case busy == "" && req.Hidden:
-			return sendGrant(core, snap, j, layout, job.StepID(1<<31|rand.Uint32N(1<<30)))
+			return sendGrant(core, r, snap, j, layout, job.StepID(1<<31|rand.Uint32N(1<<30)))
 		case busy == "":
 			result, err := proposeStep(ctx, core, r, j, layout)
 			switch {
@@ -77,7 +77,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 			case result.Duplicate:
 				return resendGrant(core, r, req, result)
 			case result.Code == state.OK:
-				return sendGrant(core, snap, j, layout, result.Step)
+				return sendGrant(core, r, snap, j, layout, result.Step)
 			case result.Code != state.StepMustWait:
 				return nil, service.ResultError(result)
 			}
@@ -125,7 +125,7 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 }
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
-func sendGrant(core service.Core, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
+func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt.Number, Step: id, UID: j.Owner.UID,
 		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
@@ -161,7 +161,7 @@ func sendGrant(core service.Core, snap *state.Snapshot, j *job.Job, l *stepLayou
 		g.Tasks += uint32(len(n.ranks))
 		g.Nodes = append(g.Nodes, out)
 	}
-	describeMissingData(g, j, l)
+	describeMissingData(g, j, l, r.Caller.Host)
 	reply := &api.StepReply{Grant: wire.EncodeInstruction(nil, g)}
 	var err error
 	if reply.Signature, reply.Certificate, err = core.Sign(reply.Grant); err != nil {
@@ -186,13 +186,13 @@ func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) 
 	}
 	if at := j.Alloc.ShareIndex(j.Alloc.BatchNode); id == job.BatchStep && at >= 0 {
 		script := stepNode{share: &j.Alloc.Nodes[at], ranks: []uint32{0}}
-		return sendGrant(core, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
+		return sendGrant(core, r, snap, j, &stepLayout{req: &api.StepRequest{Attach: true}, nodes: []stepNode{script}}, id)
 	}
 	at := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID == id && s.IsActive() })
 	if at < 0 {
 		return nil, api.Reject(api.ErrNotFound, api.CodeFinished)
 	}
-	return sendGrant(core, snap, j, layoutOfStep(j, &j.Attempt.Steps[at], &api.StepRequest{Attach: true, Dist: j.Attempt.Steps[at].Dist}), id)
+	return sendGrant(core, r, snap, j, layoutOfStep(j, &j.Attempt.Steps[at], &api.StepRequest{Attach: true, Dist: j.Attempt.Steps[at].Dist}), id)
 }
 
 // layoutOfStep reconstructs the layout of an existing step.
@@ -223,13 +223,13 @@ func resendGrant(core service.Core, r *service.Request, req *api.StepRequest, re
 		return nil, err
 	}
 	if isPending(j, id) {
-		return sendGrant(core, snap, j, &stepLayout{req: req}, id)
+		return sendGrant(core, r, snap, j, &stepLayout{req: req}, id)
 	}
 	step := j.FindStep(id)
 	if step == nil {
 		return nil, api.Reject(api.ErrNotFound, api.CodeFinished)
 	}
-	return sendGrant(core, snap, j, layoutOfStep(j, step, req), id)
+	return sendGrant(core, r, snap, j, layoutOfStep(j, step, req), id)
 }
 
 // endStep handles step.end, which records a step's exit status and usage.

@@ -172,9 +172,12 @@ srun --resv-ports printenv SLURM_STEP_RESV_PORTS; srun --resv-ports=4 true; echo
 	t.Run("spawn", func(t *testing.T) {
 		program := s.compile(t, "testdata/spawn.c", "gcc", "cc")
 		stdout, stderr, code := s.shell("srun -N2 -n1 " + program + " | sort")
-		const found = ", two words: cmd=get_result rc=0 msg=success value=tag#0$x\n"
+		const found = ", two words : cmd=get_result rc=0 msg=success value=tag#0$x\n"
 		if want := "0 of 2" + found + "1 of 2" + found + "starts others: cmd=spawn_result rc=0\n"; stdout != want {
 			t.Errorf("spawn: exit code %d, got\n%s%swant\n%s", code, stdout, stderr, want)
+		}
+		if stdout, stderr, code := s.shell("srun -n1 " + program + " " + filepath.Base(program)); code != 0 || strings.Count(stdout, found) != 2 {
+			t.Errorf("spawn of a program in the working directory: exit code %d:\n%s%s", code, stdout, stderr)
 		}
 		if stdout, stderr, code := s.shell("timeout 60 srun -n1 " + program + " /none"); code != 2 {
 			t.Errorf("spawn of a missing program: exit code %d, want 2:\n%s%s", code, stdout, stderr)

@@ -20,9 +20,9 @@ int main(int argc, char **argv)
 	ask("cmd=init pmi_version=1 pmi_subversion=1\n");
 	if (getenv("PMI_SPAWNED")) {
 		snprintf(text, sizeof text, "cmd=get kvsname=%s key=PORT\n", strstr(ask("cmd=get_my_kvsname\n"), "kvsname=") + 8);
-		printf("%s of %s, %s: %s\n", getenv("PMI_RANK"), getenv("PMI_SIZE"), argv[1], ask(text));
+		printf("%s of %s, %s %s %s\n", getenv("PMI_RANK"), getenv("PMI_SIZE"), argv[1], argv[2], ask(text));
 	} else {
-		snprintf(text, sizeof text, "mcmd=spawn\nnprocs=2\nexecname=%s\ntotspawns=1\nspawnssofar=1\nargcnt=1\narg1=two words\n"
+		snprintf(text, sizeof text, "mcmd=spawn\nnprocs=2\nexecname=%s\ntotspawns=1\nspawnssofar=1\nargcnt=2\narg1=two words\narg2=:\n"
 			"preput_num=1\npreput_key_0=PORT\npreput_val_0=tag#0$x\ninfo_num=0\nendcmd\n", argc > 1 ? argv[1] : argv[0]);
 		printf("starts others: %s\n", ask(text));
 	}
