@@ -126,7 +126,7 @@ func check(t *testing.T, err error) {
 
 // takeOver kills a node's daemon, and serves its port with its key.
 func takeOver(t *testing.T, c *cluster.Cluster, node string) *standIn {
-	c.Kill(node)
+	c.Kill("noded/" + node)
 	home := filepath.Join(c.Dir, "noded", node)
 	id, err := identity.Load(home + "/certs")
 	check(t, err)
