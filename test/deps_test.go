@@ -94,7 +94,7 @@ func thirdPartyRules() map[string]string {
 		"golang.org/x/sys":                        "agent noded/... internal/... health/hostcheck cmd/muster/... cmd/musterd ctld/handler/flowcontrol ctld/leader/schedule test/framework/machines test/robustness/vm/init test/robustness/requestfuzz/flood",
 		"golang.org/x/crypto":                     "cmd/muster cmd/muster/tunnel noded/steps/sshserver internal/duplex",
 		"golang.org/x/text":                       "internal/table",
-		"golang.org/x/term":                       "cmd/muster/tunnel",
+		"golang.org/x/term":                       "cmd/muster/setup cmd/muster/tunnel",
 		"github.com/pkg/sftp":                     "noded/steps/sshserver",
 		"github.com/creack/pty":                   "noded/steps/sshserver",
 		"golang.org/x/net":                        "test/robustness/requestfuzz/flood",

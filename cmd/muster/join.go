@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -16,11 +18,11 @@ func joinCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "join",
 		Usage:     "add this host to a cluster as a compute node, login host or controller",
-		UsageText: "muster join --controllers HOST[:PORT][,…] [--name NAME] [--features LIST] [--renew] TOKEN|-",
+		UsageText: "muster join --controllers HOST[:PORT][,…] [--name NAME] [--features LIST] [--renew] [< TOKEN_FILE]",
 		Description: "Run as root. It obtains a certificate, starts the services for the token's role, and waits until the host is\n" +
 			"registered. It keeps an existing certificate, so it is safe to run again, such as at every boot.\n\n" +
-			"TOKEN is printed by muster init and muster token create. Use - to read it from standard input, which hides it\n" +
-			"from other users of this host. The host's private key is generated locally and never leaves it.",
+			"It asks for a token, which muster init and muster token create print, or reads it from standard input if that is\n" +
+			"not a terminal. The host's private key is generated locally and never leaves it.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "controllers", Required: true, Usage: "comma-separated `HOST[:PORT]` addresses of one or more controllers; the default port is 6817"},
 			&cli.StringFlag{Name: "name", DefaultText: "the short host name", Usage: "`NAME` of this host in the cluster"},
@@ -32,18 +34,15 @@ func joinCommand() *cli.Command {
 			&cli.BoolFlag{Name: "renew", Usage: "replace this host's key and certificate, keeping a copy of the old files, and restart its services"},
 			&cli.StringFlag{Name: "certs", Usage: "write only the certificate, to `DIR`, and print the daemon's command; needs no root"},
 		}, hostFlags()...),
-		Action: cmdline.WithArgs(1, 1, "a token, or -", join),
+		Action: join,
 	}
 }
 
 func join(c *cli.Context) error {
-	text := c.Args().First()
-	if text == "-" {
-		if _, err := fmt.Fscanln(c.App.Reader, &text); err != nil {
-			return fmt.Errorf("no token on standard input: %w", err)
-		}
+	if c.Args().Present() {
+		return refuseJoinArguments(c.Args().Slice())
 	}
-	token, err := identity.ParseToken(text)
+	token, err := setup.ReadToken(c.App.Reader, c.App.ErrWriter)
 	if err != nil {
 		return err
 	}
@@ -65,4 +64,16 @@ func join(c *cli.Context) error {
 		Features:    c.StringSlice("features"),
 		Conf:        c.String("conf"),
 	})
+}
+
+// refuseJoinArguments returns the error for arguments of muster join. It does not repeat them, as they may be secret.
+func refuseJoinArguments(args []string) error {
+	for _, arg := range args {
+		if token, err := identity.ParseToken(arg); err == nil {
+			return fmt.Errorf("a token must not be an argument, which all users of this host can see, so this one is now exposed; "+
+				"on a controller, run muster token revoke %016x and create another one, and then run muster join without it, and paste it when asked",
+				binary.BigEndian.Uint64(token.ID[:]))
+		}
+	}
+	return errors.New("muster join takes no arguments; it asks for the token, or reads it from standard input")
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -40,7 +39,6 @@ func tokenCommand() *cli.Command {
 					&cli.UintFlag{Name: "uses", Value: 1, DefaultText: "1, or 0 with --dynamic", Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
 					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, DefaultText: "1h, or 90 days for a portal", Usage: "`TIME` until the token expires, at most 366 days"},
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
-					&cli.BoolFlag{Name: "command", Usage: "print the muster join command on standard output instead of the token; by default it goes to standard error"},
 				},
 				Action: cmdline.NoArgs(createToken),
 			},
@@ -74,22 +72,14 @@ func createToken(c *cli.Context) error {
 	if req.Role == api.PortalRole && !c.IsSet("lifetime") {
 		req.Lifetime = uint32(defaultPortalLifetime / time.Second)
 	}
-	if req.Role == api.PortalRole && c.Bool("command") {
-		return errors.New("muster token create: --command does not apply to a portal token")
-	}
 	reply, err := callTokens(req)
 	if err != nil {
-		return err
-	}
-	command := setup.JoinCommand(reply.Controllers, reply.Token)
-	if c.Bool("command") {
-		_, err = fmt.Fprintln(c.App.Writer, command)
 		return err
 	}
 	if _, err := fmt.Fprintln(c.App.Writer, reply.Token); err != nil || req.Role == api.PortalRole {
 		return err
 	}
-	_, err = fmt.Fprintf(c.App.ErrWriter, "Run as root on the new host:\n  %s\n", command)
+	_, err = fmt.Fprintf(c.App.ErrWriter, "Run as root on the new host, and paste the token when asked:\n  %s\n", setup.JoinCommand(reply.Controllers))
 	return err
 }
 

@@ -111,7 +111,7 @@ func TestInstall_ManualSetup(t *testing.T) {
 		t.Errorf("controller's UIDs are not all %s: %v\n%s", controller, err, status)
 	}
 	token := i.run("", "muster", "token", "create", "--names", "n1")
-	if out := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs", "-"); !strings.Contains(out, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
+	if out := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs"); !strings.Contains(out, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
 		!strings.Contains(out, ","+address) {
 		t.Errorf("muster join does not print the settings from cluster.toml:\n%s", out)
 	}
@@ -155,7 +155,7 @@ func (i *install) killShepherd() {
 func (i *install) checkRemoteHost(address string) {
 	i.t.Helper()
 	token := i.run("", "muster", "token", "create", "--role", "remote", "--names", "laptop")
-	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs", "-")
+	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs")
 	socket := filepath.Join(i.dir, "laptop.sock")
 	i.startDaemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
 	poll.Until(i.t, "the remote host's agent listens", func() bool {

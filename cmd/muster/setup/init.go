@@ -277,13 +277,13 @@ func invitations(file *conf.File, nodePort uint16) []invitation {
 func seconds(d time.Duration) uint32 { return uint32(d / time.Second) }
 
 func (h *Host) printInvitations(ctx context.Context, client *controllerClient, active *conf.File, nodePort uint16) error {
-	h.printf("\nTo add a host, install its package and run one of these commands on it as root.")
+	h.printf("\nTo add a host, install its package, run the command on it as root, and paste the token when asked.")
 	for _, i := range invitations(active, nodePort) {
 		reply, err := client.createToken(ctx, &i.request)
 		if err != nil {
 			return fmt.Errorf("create a %s token: %w", i.request.Role, err)
 		}
-		h.printf("\n%s\n  %s", i.heading, JoinCommand(reply.Controllers, reply.Token, i.flags...))
+		h.printf("\n%s\n  %s\n  %s%s", i.heading, JoinCommand(reply.Controllers, i.flags...), tokenLabel, reply.Token)
 	}
 	return nil
 }

@@ -350,7 +350,7 @@ func (h *Host) warnUnresolvable(ctx context.Context, addresses []string) {
 	}
 }
 
-// JoinCommand returns the command line with which a host presents a token.
-func JoinCommand(controllers []string, token string, flags ...string) string {
-	return "muster join " + quoteWords(slices.Concat([]string{"--controllers", strings.Join(controllers, ",")}, flags, []string{token}))
+// JoinCommand returns the command line with which a host joins. That command asks for the token.
+func JoinCommand(controllers []string, flags ...string) string {
+	return "muster join " + quoteWords(slices.Concat([]string{"--controllers", strings.Join(controllers, ",")}, flags))
 }

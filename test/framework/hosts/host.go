@@ -232,10 +232,17 @@ func (h *Host) Run(script string) (string, error) {
 
 // RunAs runs a script as Command does, for at most five minutes, and returns its combined stdout and
 // stderr. An error includes the script and its output.
-func (h *Host) RunAs(user, script string) (string, error) {
+func (h *Host) RunAs(user, script string) (string, error) { return h.RunWithInput(user, script, "") }
+
+// RunWithInput is like RunAs with a standard input. Secrets belong there, because the host's users can see the script.
+func (h *Host) RunWithInput(user, script, input string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
-	out, err := h.Command(ctx, user, script).CombinedOutput()
+	cmd := h.Command(ctx, user, script)
+	if input != "" {
+		cmd.Stdin = strings.NewReader(input)
+	}
+	out, err := cmd.CombinedOutput()
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return string(out), fmt.Errorf("%s@%s: %s: %w\n%s", user, h.Name, script, err, out)
 	}

@@ -40,21 +40,21 @@ func (h *Host) Init(options string) string {
 // Join is like Init for the command with which compute nodes join, as Init has printed it.
 func (h *Host) Join(initOutput string) string {
 	h.t.Helper()
-	found := regexp.MustCompile(`Compute nodes.*\n +muster join (.*)`).FindStringSubmatch(initOutput)
+	found := regexp.MustCompile(`Compute nodes.*\n +muster join (.*)\n +Token: (.*)`).FindStringSubmatch(initOutput)
 	if found == nil {
 		h.t.Fatalf("no join command for compute nodes in:\n%s", initOutput)
 	}
-	return h.finishSetup("muster join --dir " + Dir + " " + found[1])
+	return h.finishSetup("echo " + found[2] + " | muster join --dir " + Dir + " " + found[1])
 }
 
 // JoinAsLoginHost is like Join for the command with which login hosts join.
 func (h *Host) JoinAsLoginHost(initOutput string) {
 	h.t.Helper()
-	found := regexp.MustCompile(`Login .*\n +muster join (.*)`).FindStringSubmatch(initOutput)
+	found := regexp.MustCompile(`Login .*\n +muster join (.*)\n +Token: (.*)`).FindStringSubmatch(initOutput)
 	if found == nil {
 		h.t.Fatalf("no join command for login hosts in:\n%s", initOutput)
 	}
-	h.startNamed(h.Root("muster join --dir " + Dir + " " + found[1]))
+	h.startNamed(h.Root("echo " + found[2] + " | muster join --dir " + Dir + " " + found[1]))
 	poll.Until(h.t, "the agent of "+h.Name, func() bool { return h.Try("root", "sinfo").Code == 0 })
 }
 

@@ -211,7 +211,7 @@ func (s *Site) join(tokenOptions string, joining ...*Host) (string, error) {
 		return "", err
 	}
 	token := strings.TrimSpace(out)
-	return token, runOnAll(joining, "muster join "+joinOptions+" "+token)
+	return token, runOnAll(joining, "echo "+token+" | muster join "+joinOptions)
 }
 
 // runOnAll runs a script as root on several hosts at once.

@@ -39,6 +39,7 @@ type Step struct {
 	Path   string
 
 	// The remaining fields apply to Run.
+	Input  string           // the answer to the prompt for a token
 	Output []string         // expected lines; nil if the output is not compared
 	Varies []*regexp.Regexp // parts of the output that differ between runs
 	Fails  bool             // the exit status must not be 0
@@ -214,9 +215,13 @@ func (p *parser) addConsole(template Step, content string) error {
 			continue
 		}
 		command := &commands[len(commands)-1]
-		if strings.HasSuffix(command.Text, `\`) {
+		answer, isPrompt := strings.CutPrefix(line, "Token: ")
+		switch {
+		case strings.HasSuffix(command.Text, `\`):
 			command.Text += "\n" + line
-		} else {
+		case isPrompt && command.Output == nil:
+			command.Input = answer
+		default:
 			command.Output = append(command.Output, line)
 		}
 	}

@@ -142,7 +142,7 @@ func (s *session) runStep(step Step) error {
 
 func (s *session) runCommand(host *hosts.Host, step Step) error {
 	attempt := func() error {
-		output, err := host.RunAs(step.User, fmt.Sprintf(commandScript, s.abbreviations.Expand(step.Text)))
+		output, err := host.RunWithInput(step.User, fmt.Sprintf(commandScript, s.abbreviations.Expand(step.Text)), s.abbreviations.Expand(step.Input))
 		exit, failed := errors.AsType[*exec.ExitError](err)
 		switch {
 		case err != nil && (!failed || !exit.Exited()):

@@ -43,11 +43,11 @@ func expect(t *testing.T, h *hosts.Host, user, script, want string) {
 // joinCommand returns the command under a heading in the output of muster init.
 func joinCommand(t *testing.T, output, heading string) string {
 	t.Helper()
-	match := regexp.MustCompile(`(?m)^` + heading + `.*\n +(muster join .*)$`).FindStringSubmatch(output)
+	match := regexp.MustCompile(`(?m)^` + heading + `.*\n +(muster join .*)\n +Token: (.*)$`).FindStringSubmatch(output)
 	if match == nil {
 		t.Fatalf("muster init printed no join command for %q:\n%s", heading, output)
 	}
-	return match[1]
+	return "echo " + match[2] + " | " + match[1]
 }
 
 func TestDeb_Lifecycle(t *testing.T) {

@@ -178,11 +178,12 @@ func (h *host) run(program string, args ...string) string {
 // invitation returns the options of the join command that follows heading in text.
 func invitation(t *testing.T, text, heading string) setup.JoinOptions {
 	t.Helper()
-	match := regexp.MustCompile(`(?s)` + heading + `.*?muster join --controllers (\S+) [^\n]*?(muster1-\S+)`).FindStringSubmatch(text)
+	_, rest, _ := strings.Cut(text, heading)
+	match := regexp.MustCompile(`muster join --controllers (\S+)`).FindStringSubmatch(rest)
 	if match == nil {
 		t.Fatalf("no join command for %q in:\n%s", heading, text)
 	}
-	token, err := identity.ParseToken(match[2])
+	token, err := identity.ParseToken(regexp.MustCompile(`muster1-\S+`).FindString(rest))
 	if err != nil {
 		t.Fatal(err)
 	}

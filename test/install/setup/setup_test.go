@@ -54,7 +54,7 @@ func TestGrowAndFailOver(t *testing.T) {
 
 	// A revoked certificate is replaced without --renew, as when a cloud node boots from its old disk.
 	c1.run("muster", "certs", "revoke", "--role", "login", "login1")
-	loginJoin = invitation(t, c1.run("muster", "token", "create", "--role", "login", "--command"), "")
+	loginJoin = invitation(t, c1.run("muster", "token", "create", "--role", "login"), "")
 	wantContains(t, login.join(loginJoin), "reject the certificate", "now reach the cluster")
 
 	c1.run("scontrol", "update", "PartitionName=main", "MaxTime=7")
@@ -93,7 +93,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	}
 	_, err = c1.tryInit(setup.InitOptions{})
 	wantError(t, err, "is empty")
-	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller", "--command"), "")
+	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller"), "")
 	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
 
 	c1.run("muster", "controllers", "delete", "c3")
@@ -133,7 +133,7 @@ func TestSingleHost(t *testing.T) {
 	_, err = h.tryInit(setup.InitOptions{Port: 1})
 	wantError(t, err, "exists and differs")
 
-	renewal := invitation(t, h.run("muster", "token", "create", "--names", "solo", "--command"), "")
+	renewal := invitation(t, h.run("muster", "token", "create", "--names", "solo"), "")
 	renewal.Renew = true
 	h.join(renewal)
 	copies, _ := filepath.Glob(h.path("node-certs/replaced-*/key.pem"))
@@ -238,7 +238,7 @@ func TestJoin_AfterMistakenInit(t *testing.T) {
 	c2 := newHost(t, "c2")
 	c1.init(initOptions(t))
 	c2.init(initOptions(t))
-	join := asController(t, invitation(t, c1.run("muster", "token", "create", "--role", "controller", "--command"), ""))
+	join := asController(t, invitation(t, c1.run("muster", "token", "create", "--role", "controller"), ""))
 	paths := []string{c2.path("certs"), c2.path("cluster.toml"), c2.path("ctld")}
 	_, err := c2.tryJoin(join)
 	wantError(t, err, "move "+english.List(paths)+" away")

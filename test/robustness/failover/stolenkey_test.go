@@ -125,7 +125,10 @@ func TestStolenCAKey(t *testing.T) {
 	token := muster("token", "create", "--names", "n[1-4]", "--uses", "4")
 	for i := range 4 {
 		name := fmt.Sprintf("n%d", i+1)
-		muster("join", "--renew", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--certs", filepath.Join(b.c.Dir, "noded", name, "certs"), token)
+		out := b.c.Run(t.Context(), b.dir, token, "muster", "join", "--renew", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--certs", filepath.Join(b.c.Dir, "noded", name, "certs"))
+		if out.Code != 0 {
+			t.Fatalf("muster join as %s: %s", name, out.Stderr)
+		}
 		b.c.Start("noded/" + name)
 	}
 	if stolen.isAccepted(controllerAddress(t, b.c, "c2")) {

@@ -99,7 +99,7 @@ while ((SECONDS < 5)); do flood; done
 scancel -n flood`)},
 	{name: "api-flood", everywhere: true, apply: asUser(`
 export $(scontrol token)
-timeout 6 curl -sk -Z --parallel-max 32 -H "X-SLURM-USER-TOKEN: $SLURM_JWT" "$url/slurm/v0.0.44/jobs?n=[1-1000000]" >/dev/null || [ $? = 124 ]`)},
+timeout 6 curl -sk -Z --parallel-max 32 -H @<(echo "X-SLURM-USER-TOKEN: $SLURM_JWT") "$url/slurm/v0.0.44/jobs?n=[1-1000000]" >/dev/null || [ $? = 124 ]`)},
 	{name: "disk-filler", needsSite: true, apply: fillDisk},
 }
 

@@ -178,7 +178,7 @@ func (d *driver) usageFromSreport() (charges, error) {
 
 func (d *driver) usageFromREST() (charges, error) {
 	out, err := d.as(d.layout.Users[0], `export $(scontrol token)
-curl -fsSk -H "X-SLURM-USER-TOKEN: $SLURM_JWT" '%s/slurmdb/v0.0.44/jobs?show_duplicates=true&skip_steps=true'`, d.layout.URL)
+curl -fsSk -H @<(echo "X-SLURM-USER-TOKEN: $SLURM_JWT") '%s/slurmdb/v0.0.44/jobs?show_duplicates=true&skip_steps=true'`, d.layout.URL)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func (d *driver) callService() check.Request {
 	d.gateway.Lock()
 	defer d.gateway.Unlock()
 	r := check.Request{At: time.Now()}
-	out, err := d.as(d.serviceOwner(), `curl -sSk -m 30 -w '|%%{http_code}' -H 'Authorization: Bearer %s' -d '{}' %s/`, d.serviceToken, d.serviceURL)
+	out, err := d.as(d.serviceOwner(), `curl -sSk -m 30 -w '|%%{http_code}' -H @<(echo 'Authorization: Bearer %s') -d '{}' %s/`, d.serviceToken, d.serviceURL)
 	r.Took = time.Since(r.At)
 	if err != nil {
 		r.Text = strings.ReplaceAll(err.Error(), d.serviceToken, "TOKEN")

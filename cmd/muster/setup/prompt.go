@@ -1,0 +1,48 @@
+package setup
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+
+	"muster/api/identity"
+)
+
+// tokenLabel is the prompt for a token, and precedes the tokens that Init prints. If such a line is pasted into a shell by
+// mistake, the label keeps the token out of the arguments of the program that handles unknown commands.
+const tokenLabel = "Token: "
+
+// ReadToken reads a join token from the first line of in. If in is a terminal, it prompts on out and does not echo.
+func ReadToken(in io.Reader, out io.Writer) (*identity.Token, error) {
+	line, err := readSecretLine(in, out)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("read the token: %w", err)
+	}
+	line = strings.TrimSpace(line)
+	if line == "" {
+		return nil, errors.New("no token was given; paste it when asked in a terminal, or pass it on standard input")
+	}
+	return identity.ParseToken(strings.TrimPrefix(line, tokenLabel))
+}
+
+func readSecretLine(in io.Reader, out io.Writer) (string, error) {
+	file, ok := in.(*os.File)
+	if !ok || !term.IsTerminal(int(file.Fd())) {
+		return bufio.NewReader(in).ReadString('\n')
+	}
+	// In raw mode, Ctrl-C ends the input instead of the process, which would leave the echo off.
+	saved, err := term.MakeRaw(int(file.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer term.Restore(int(file.Fd()), saved)
+	return term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, out}, "").ReadPassword(tokenLabel)
+}
