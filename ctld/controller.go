@@ -36,6 +36,7 @@ import (
 	"muster/ctld/store/peers"
 	"muster/internal/clock"
 	"muster/internal/coalesce"
+	"muster/internal/diskspace"
 	"muster/internal/httpserver"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"
@@ -191,7 +192,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		snap := c.store.Snapshot()
 		return snap.AllocatedCount(), snap.NodeCount()
 	})
-	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.SpaceOf(c.cfg.Data) })
+	c.storage = flowcontrol.NewStorage(func() (diskspace.Space, error) { return diskspace.Of(c.cfg.Data) })
 	c.submitFilter = submitfilter.NewRunner(submitfilter.Config{Log: c.log, Launcher: c.cfg.Launcher, Yield: yieldToScript})
 	c.methods = map[string]service.Method{}
 	for _, m := range handler.Methods() {

@@ -21,6 +21,7 @@ import (
 	"muster/ctld/handler"
 	"muster/ctld/handler/flowcontrol"
 	"muster/event"
+	"muster/internal/diskspace"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
@@ -202,7 +203,7 @@ func TestHostile_LowDiskRefusesNewJobsOfUsers(t *testing.T) {
 	}
 	var free atomic.Int64
 	free.Store(1 << 40)
-	c.storage = flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.Space{Free: free.Load(), Total: 1 << 40}, nil })
+	c.storage = flowcontrol.NewStorage(func() (diskspace.Space, error) { return diskspace.Space{Free: free.Load(), Total: 1 << 40}, nil })
 	tc.run(c, listener)
 	tc.waitLeader()
 	client := tc.client(identity.Login, "login", "c1")

@@ -10,11 +10,11 @@ import (
 	"muster/api/pb"
 	"muster/ctld/auth/authz"
 	"muster/ctld/auth/httpauth"
-	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/query"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/web"
 	"muster/ctld/read/metrics"
+	"muster/internal/diskspace"
 	"muster/internal/panics"
 	"muster/internal/wire"
 )
@@ -131,7 +131,7 @@ func (c *Controller) exporter() *metrics.Exporter {
 		Live:        c.liveMetrics,
 		Expiries:    c.listExpiries,
 		DiskSpace: func() (free, total int64, err error) {
-			space, err := flowcontrol.SpaceOf(c.cfg.Data)
+			space, err := diskspace.Of(c.cfg.Data)
 			return space.Free, space.Total, err
 		},
 	}

@@ -187,3 +187,27 @@ func TestQuota_Scripts(t *testing.T) {
 	h.mustExceed("limits.max_user_scripts", submitWith(script(2, "a")))
 	h.checkRoundTrip()
 }
+
+func TestStoresMoreThan_DiscountsEndedJobs(t *testing.T) {
+	h := newHarness(t)
+	const size = 1 << 20
+	script := func(n *NewJob) {
+		n.Request.Batch.Script = job.Hash{1}
+		n.Request.Batch.ScriptSize = size
+	}
+	first := h.submit(script)
+	second := h.submit(script)
+	uid := h.job(first).Owner.UID
+	want := func(uid uint32, bytes int64) {
+		t.Helper()
+		if s := h.m.Snapshot(); s.StoresMoreThan(uid, bytes) || !s.StoresMoreThan(uid, bytes-1) {
+			t.Errorf("user %d does not store exactly %d bytes", uid, bytes)
+		}
+	}
+	want(uid+1, 0)
+	want(uid, size+2*smallItemBytes)
+	h.cancel(Target{Job: first})
+	want(uid, size+smallItemBytes+smallItemBytes/4)
+	h.cancel(Target{Job: second})
+	want(uid, (size+2*smallItemBytes)/4)
+}

@@ -151,6 +151,40 @@ func (s *Snapshot) checkQuota(uid uint32, growth quotaUsage) error {
 	return nil
 }
 
+// endedDivisor discounts what ended jobs hold until they are purged. Canceling jobs thus makes room at once, while a loop
+// of submitting and canceling still meets a bound.
+const endedDivisor = 4
+
+// StoresMoreThan reports whether a user's jobs and services hold more than the given number of bytes: all that the quotas
+// count, and smallItemBytes for each job record. It visits the user's jobs only if they might.
+func (s *Snapshot) StoresMoreThan(uid uint32, bytes int64) bool {
+	used := s.quotas.usage(uid)
+	total := used.records + used.blobs
+	if total+int64(s.JobCount())*smallItemBytes <= bytes {
+		return false
+	}
+	var ended int64
+	isLive := map[quotaItem]bool{}
+	var buf [4]quotaItem
+	for j := range s.JobsByUser(uid) {
+		r := s.jobs.Get(uint64(j.ID))
+		total += smallItemBytes
+		if r.IsTerminal() {
+			ended += smallItemBytes + int64(r.Attempt.StepBytes)
+		}
+		for _, item := range appendItems(buf[:0], r.owner, r.request) {
+			isLive[item] = isLive[item] || !r.IsTerminal()
+		}
+	}
+	// order does not matter: the costs are summed
+	for item, live := range isLive {
+		if !live {
+			ended += item.cost.records + item.cost.blobs
+		}
+	}
+	return total-ended+ended/endedDivisor > bytes
+}
+
 // measure returns the size of an owner or request and, if it is large, its hash.
 func (h *hasher) measure(table byte, m wire.Message) (Hash, int) {
 	h.buf = h.coder.Append(h.buf[:0], m)

@@ -14,6 +14,7 @@ import (
 
 	"muster/internal/atomicfile"
 	"muster/internal/boltfile"
+	"muster/internal/diskspace"
 )
 
 // ErrIncomplete is wrapped by the error from an operation that needs a damaged file, or records
@@ -181,13 +182,17 @@ func copyFile(path string, from io.Reader) error {
 // records are detected by their numbers.
 const monthsFile = "months"
 
-// saveMonths rewrites monthsFile.
+// saveMonths rewrites monthsFile. On a full disk it keeps the old list, so that the ledger still opens.
 func (l *Ledger) saveMonths() error {
 	var text []byte
 	for _, s := range l.currentSegments() {
 		text = append(text, s.month+"\n"...)
 	}
-	return os.WriteFile(filepath.Join(l.dir, monthsFile), text, 0o600)
+	err := atomicfile.Write(filepath.Join(l.dir, monthsFile), text, 0o600)
+	if diskspace.IsExhausted(err) {
+		return nil
+	}
+	return err
 }
 
 // reportDeleted reports the months in monthsFile that are not among those found.

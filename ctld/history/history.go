@@ -22,6 +22,8 @@ import (
 	"muster/api/pb"
 	"muster/ctld/handler/service"
 	"muster/internal/clock"
+	"muster/internal/diskspace"
+	"muster/internal/retry"
 	"muster/internal/setof"
 	"muster/internal/wire"
 	"muster/job"
@@ -105,14 +107,14 @@ func Open(cfg Config) (*Ledger, error) {
 // Close closes the ledger. Run and all queries must have returned.
 func (l *Ledger) Close() error { return l.file.Close() }
 
-// Run maintains the ledger until ctx is done. It returns an error if the disk fails.
+// Run maintains the ledger until ctx is done. It returns an error if the disk fails, but waits if it is full.
 func (l *Ledger) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var tasks sync.WaitGroup
 	for _, f := range []func(context.Context) error{l.writeLoop, l.rollupLoop, l.maintenanceLoop, l.scrubLoop, l.repairLoop, newCompletionWriter(l).run} {
 		tasks.Go(func() {
-			if err := f(ctx); err != nil {
+			if err := l.retryWhileFull(ctx, f); err != nil {
 				cancel(err)
 			}
 		})
@@ -122,6 +124,26 @@ func (l *Ledger) Run(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// retryWhileFull runs a loop again whenever it fails for lack of space. The records stay in the outbox meanwhile, where
+// queries find them.
+func (l *Ledger) retryWhileFull(ctx context.Context, loop func(context.Context) error) error {
+	backoff := retry.Backoff{Min: batchDelay, Max: 30 * time.Second}
+	for {
+		err := loop(ctx)
+		if err == nil {
+			return nil
+		}
+		space, spaceErr := diskspace.Of(l.cfg.Data) // bbolt drops the cause when it fails to grow a file
+		if !diskspace.IsExhausted(err) && (spaceErr != nil || !space.IsFull()) {
+			return err
+		}
+		l.cfg.Log.Error("disk is full; accounting records wait in the Raft log until space is freed", "dir", l.cfg.Data, "err", err)
+		if !l.sleep(ctx, backoff.Next()) {
+			return nil
+		}
+	}
 }
 
 // Last returns the number of the last record on disk.
@@ -164,7 +186,7 @@ func (l *Ledger) notifyWatchers() {
 	}
 }
 
-// writeLoop copies outbox records to disk until ctx is done. A disk error stops the controller,
+// writeLoop copies outbox records to disk until ctx is done. A failed disk stops the controller,
 // because it must not be part of a majority that declares records durable.
 func (l *Ledger) writeLoop(ctx context.Context) error {
 	for {

@@ -14,6 +14,10 @@ import (
 // controller that is away for longer fetches them from a peer's ledger (catchup.go).
 const maxOutboxBacklog = 20_000
 
+// maxPeerLag is by how many records a controller's ledger may trail the leader's before it counts as disconnected. One
+// with a full disk would otherwise keep all finished jobs in memory.
+const maxPeerLag = 5 * maxOutboxBacklog
+
 // trimInterval is the minimum time between commands that trim the outbox. Controllers write their
 // ledgers at different times, and a log entry costs more than keeping a few records in memory.
 const trimInterval = 2 * time.Second
@@ -56,6 +60,7 @@ func (p *peerProgress) trimmableThrough(voters int, localLast, backlog uint64) u
 	p.mu.Lock()
 	known := maps.Clone(p.last)
 	p.mu.Unlock()
+	maps.DeleteFunc(known, func(_ string, last uint64) bool { return last+maxPeerLag < localLast && backlog > maxPeerLag })
 	through := localLast
 	for _, n := range known {
 		through = min(through, n)

@@ -45,3 +45,15 @@ func TestRunProgram_BackgroundProcessIsNoFailure(t *testing.T) {
 		t.Errorf("the program received %q (%v)", got, err)
 	}
 }
+
+func TestTrimmableThrough_LeavesStalledMinorityBehind(t *testing.T) {
+	const last = 10 + maxPeerLag + 1
+	for _, c := range []struct{ c2, c3, want uint64 }{{last, 11, 11}, {last, 10, last}, {10, 10, 0}} {
+		p := newPeerProgress()
+		p.Report("c2", c.c2)
+		p.Report("c3", c.c3)
+		if got := p.trimmableThrough(3, last, last-10); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}

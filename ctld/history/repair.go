@@ -42,7 +42,7 @@ func (l *Ledger) scrubLoop(ctx context.Context) error {
 }
 
 // repairLoop replaces damaged files and fills gaps until ctx is done. The records after the last
-// intact segment are left to writeLoop. As there, a disk error stops the controller.
+// intact segment are left to writeLoop. As there, a failed disk stops the controller.
 func (l *Ledger) repairLoop(ctx context.Context) error {
 	restorer := &restorer{ledger: l}
 	fill := func(dst *ledger.Ledger, through uint64) error { return restorer.restore(ctx, dst, through) }

@@ -34,7 +34,7 @@ func clusterZone(snap *state.Snapshot) *time.Location {
 }
 
 // rollupLoop warms the page cache and then rolls up new records until ctx is done. As in
-// writeLoop, a disk error stops the controller.
+// writeLoop, a failed disk stops the controller.
 func (l *Ledger) rollupLoop(ctx context.Context) error {
 	if err := l.file.Warm(ctx); err != nil && !errors.Is(err, ledger.ErrIncomplete) {
 		return err

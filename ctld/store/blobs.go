@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/internal/atomicfile"
+	"muster/internal/diskspace"
 	"muster/job"
 	"muster/state"
 )
@@ -22,7 +23,8 @@ import (
 // twentieth of that.
 //
 // Writes are not synced immediately, because the Raft log holds the same data until the next
-// snapshot. flush syncs them before a snapshot lets Raft truncate the log.
+// snapshot. flush syncs them before a snapshot lets Raft truncate the log. For the same reason,
+// blobs can wait in memory while the disk is full.
 type blobStore struct {
 	dir string
 	// keepBytes bounds the unreferenced blobs that a sweep keeps.
@@ -36,7 +38,14 @@ type blobStore struct {
 	unreferenced map[job.Hash]*orphan // as of the last sweep
 	cache        blobCache
 	lastEntry    decodedEntry
+
+	unwritten      map[job.Hash][]byte // blobs for which the disk had no room
+	unwrittenBytes int
 }
+
+// maxUnwrittenBytes bounds the blobs that wait for room. Only a follower gets that many, because a leader with a full
+// disk refuses users' jobs.
+const maxUnwrittenBytes = 256 << 20
 
 // decodedEntry caches the Raft entry last read from a pack, because its jobs tend to start one
 // after another.
@@ -54,7 +63,7 @@ func hashBlob(data []byte) (h job.Hash) {
 
 func openBlobs(dir string) (*blobStore, error) {
 	b := &blobStore{dir: dir, keepBytes: keptBlobBytes, packs: map[uint64]*pack{}, index: map[job.Hash]location{},
-		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]*orphan{}}
+		recent: map[job.Hash]bool{}, unreferenced: map[job.Hash]*orphan{}, unwritten: map[job.Hash][]byte{}}
 	list, err := openPacks(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open blob store %s: %w", dir, err)
@@ -104,7 +113,35 @@ func (b *blobStore) putEntry(entry []byte, list []state.Blob) error {
 		for _, x := range toWrite {
 			delete(b.recent, x.Hash)
 		}
+		isInLog := entry != nil
+		if isInLog && diskspace.IsExhausted(err) && b.unwrittenBytes < maxUnwrittenBytes {
+			b.hold(toWrite)
+			return nil
+		}
 		return fmt.Errorf("write %d blobs, starting with %x: %w", len(toWrite), toWrite[0].Hash, err)
+	}
+	return nil
+}
+
+// hold keeps blobs in memory until writeHeld succeeds.
+func (b *blobStore) hold(list []state.Blob) {
+	for _, x := range list {
+		b.unwrittenBytes += len(x.Data) - len(b.unwritten[x.Hash])
+		b.unwritten[x.Hash] = bytes.Clone(x.Data)
+	}
+}
+
+// writeHeld writes the blobs for which the disk had no room.
+func (b *blobStore) writeHeld() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for h, data := range b.unwritten {
+		if err := b.append(nil, []state.Blob{{Hash: h, Data: data}}); err != nil {
+			return fmt.Errorf("write blob %x: %w", h, err)
+		}
+		b.recent[h] = true
+		b.unwrittenBytes -= len(data)
+		delete(b.unwritten, h)
 	}
 	return nil
 }
@@ -210,6 +247,9 @@ func (b *blobStore) drop(h job.Hash) {
 func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if data, ok := b.unwritten[h]; ok {
+		return data, nil
+	}
 	if data := b.cache.get(h); data != nil {
 		return data, nil
 	}
@@ -226,16 +266,19 @@ func (b *blobStore) get(h job.Hash) ([]byte, error) {
 	return data, nil
 }
 
-// has reports whether a blob is in the index.
+// has reports whether a blob is in the index or waits for room.
 func (b *blobStore) has(h job.Hash) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	_, ok := b.index[h]
-	return ok
+	return ok || b.unwritten[h] != nil
 }
 
-// flush makes all earlier writes durable, without blocking writers.
-func (b *blobStore) flush() error {
+// flush makes all earlier writes durable, and fails while blobs wait for room.
+func (b *blobStore) flush() error { return errors.Join(b.writeHeld(), b.syncPacks()) }
+
+// syncPacks syncs the modified packs, without blocking writers.
+func (b *blobStore) syncPacks() error {
 	b.mu.Lock()
 	var dirty []*pack
 	for _, p := range b.packs {
@@ -403,7 +446,7 @@ func (b *blobStore) compactPack(p *pack) error {
 			return err
 		}
 	}
-	if err := b.flush(); err != nil {
+	if err := b.syncPacks(); err != nil {
 		return err
 	}
 	b.mu.Lock()

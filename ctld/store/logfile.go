@@ -35,6 +35,8 @@ type logFile struct {
 	db       *boltdb.BoltStore
 	path     string
 	onDamage func(error)
+	// allocated is the offset up to which the file has blocks. Only reserve uses it.
+	allocated int64
 }
 
 // openLogFile opens or creates the store at path. It calls onDamage for damage found later.

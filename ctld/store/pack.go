@@ -197,7 +197,8 @@ func (p *pack) write(records []byte) error {
 		p.buf = nil
 	}
 	if _, err := p.file.WriteAt(records, p.size); err != nil {
-		return err
+		// After a shorter record, scan would take the rest of a user's script for further records.
+		return errors.Join(err, p.file.Truncate(p.size))
 	}
 	p.size += int64(len(records))
 	p.dirty = true

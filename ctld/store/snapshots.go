@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"muster/internal/diskspace"
 	"muster/internal/retry"
 	"muster/job"
 	"muster/state"
@@ -72,7 +73,7 @@ const (
 	// trailingBytes of log are retained after a Raft snapshot, so that a briefly disconnected
 	// follower can catch up from the log.
 	trailingBytes = 16 << 20
-	minTrailing   = 64
+	minTrailing   = 4
 	maxTrailing   = 10_240
 )
 
@@ -121,13 +122,22 @@ func (s *Store) Compact() error {
 // sweepInterval is the time between garbage collections of blobs.
 const sweepInterval = 10 * time.Minute
 
+// nextSweep returns the time until the next garbage collection, which is shorter if space is scarce.
+func (s *Store) nextSweep() time.Duration {
+	space, err := diskspace.Of(s.cfg.Dir)
+	if err == nil && space.Free < 8*space.MinFree() {
+		return time.Minute
+	}
+	return sweepInterval
+}
+
 // expiryInterval is the time between searches for expired environments. Erasing one rewrites its pack.
 const expiryInterval = time.Hour
 
 // blobMaintenanceLoop fetches missing blobs after a snapshot restore and periodically deletes
 // unreferenced ones.
 func (s *Store) blobMaintenanceLoop(ctx context.Context) {
-	tick := time.NewTicker(sweepInterval)
+	tick := time.NewTicker(s.nextSweep())
 	defer tick.Stop()
 	expiry := time.NewTicker(expiryInterval)
 	defer expiry.Stop()
@@ -140,6 +150,7 @@ func (s *Store) blobMaintenanceLoop(ctx context.Context) {
 		case now := <-expiry.C:
 			s.blobs.expireEnvironments(now, s.Snapshot().Cluster().Access.EnvironmentRetention())
 		case <-tick.C:
+			tick.Reset(s.nextSweep())
 			applied := func() uint64 { return s.Snapshot().Index() }
 			refs := func(h job.Hash) int { return s.Snapshot().BlobRefs(h) }
 			if n, err := s.blobs.sweep(applied, refs); err != nil {

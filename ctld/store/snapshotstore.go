@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -36,7 +38,7 @@ func openSnapshots(data string, log raftLogger, onDamage func(string, error), fa
 		s.reaper, err = raft.NewFileSnapshotStoreWithLogger(data, retainedSnapshots, log)
 	}
 	if err == nil {
-		err = atomicfile.SyncDir(data)
+		err = errors.Join(s.removePartial(""), atomicfile.SyncDir(data))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open snapshot store in %s: %w", data, err)
@@ -50,10 +52,24 @@ func (s *durableSnapshotStore) Create(version raft.SnapshotVersion, index, term 
 	configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.FileSnapshotStore.Create(version, index, term, configuration, configurationIndex, trans)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, s.removePartial(fmt.Sprintf("%d-%d-", term, index)))
 	}
 	if err := atomicfile.SyncDir(filepath.Join(s.dir, sink.ID()+".tmp")); err != nil {
 		return nil, errors.Join(fmt.Errorf("create snapshot %s: %w", sink.ID(), err), sink.Cancel())
 	}
 	return &verifyingSink{SnapshotSink: sink, snapshots: s}, nil
+}
+
+// removePartial removes the unfinished snapshots whose IDs start with prefix. Raft leaves them behind after a crash or a
+// failed write, so that each try on a full disk would keep the space that was freed for it.
+func (s *durableSnapshotStore) removePartial(prefix string) error {
+	entries, err := os.ReadDir(s.dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), prefix) && strings.HasSuffix(e.Name(), ".tmp") {
+			dir := filepath.Join(s.dir, e.Name())
+			os.Truncate(filepath.Join(dir, "state.bin"), 0) // Raft also leaves this file open, if it exists
+			err = errors.Join(err, os.RemoveAll(dir))
+		}
+	}
+	return err
 }

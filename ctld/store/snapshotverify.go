@@ -35,9 +35,14 @@ func (s *verifyingSink) Close() error {
 	return s.err
 }
 
+// Cancel implements raft.SnapshotSink.
+func (s *verifyingSink) Cancel() error {
+	return errors.Join(s.SnapshotSink.Cancel(), s.snapshots.removePartial(s.ID()))
+}
+
 func (s *verifyingSink) commit() error {
 	if err := s.SnapshotSink.Close(); err != nil {
-		return err
+		return errors.Join(err, s.snapshots.removePartial(s.ID()))
 	}
 	if err := s.snapshots.verify(s.ID()); err != nil {
 		dir := filepath.Join(s.snapshots.dir, s.ID())

@@ -24,6 +24,7 @@ import (
 	"muster/ctld/store/wal"
 	"muster/internal/clock"
 	"muster/internal/coalesce"
+	"muster/internal/diskspace"
 	"muster/internal/faults"
 	"muster/job"
 	"muster/state"
@@ -143,10 +144,17 @@ func Open(cfg Config) (*Store, error) {
 	if err := checkNotDiverged(cfg.Dir); err != nil {
 		return nil, err
 	}
+	space, err := diskspace.Of(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	// The log's file never shrinks, so on a small disk it must stay within its reserve.
+	cfg.Timing.SnapshotBytes = uint64(space.Portion(int64(cfg.Timing.SnapshotBytes), 32))
 	files, err := openBlobs(filepath.Join(cfg.Dir, blobsDir))
 	if err != nil {
 		return nil, err
 	}
+	files.keepBytes = space.Portion(keptBlobBytes, 16)
 	s := &Store{
 		cfg:           cfg,
 		blobs:         files,
@@ -170,6 +178,7 @@ func Open(cfg Config) (*Store, error) {
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
 	s.tasks.Go(func() { s.snapshotLoop(ctx) })
 	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
+	s.tasks.Go(func() { s.watchDisk(ctx) })
 	s.tasks.Go(func() { s.watchClocks(ctx) })
 	return s, nil
 }

@@ -195,7 +195,7 @@ groups:
           severity: critical
         annotations:
           summary: 'The disk of controller {{ $labels.instance }} is almost full.'
-          description: 'As the leader it refuses new jobs, and it stops when the disk is full. Free space now.'
+          description: 'As the leader it refuses new jobs, and on a full disk it runs on a limited reserve. Free space now.'
 
       - alert: MusterPanic
         expr: increase(muster_panics_total[15m]) > 0

@@ -485,4 +485,4 @@ tests:
           - exp_labels: {cluster: a, instance: c1, severity: critical}
             exp_annotations:
               summary: 'The disk of controller c1 is almost full.'
-              description: 'As the leader it refuses new jobs, and it stops when the disk is full. Free space now.'
+              description: 'As the leader it refuses new jobs, and on a full disk it runs on a limited reserve. Free space now.'

@@ -120,6 +120,12 @@ func CheckHeader(f *os.File) error {
 	return err
 }
 
+// Size returns the bytes of f that its pages cover, including free ones. bbolt adds new pages at that offset.
+func Size(f *os.File) (int64, error) {
+	m, err := currentMeta(f)
+	return int64(m.pages * m.pageSize), err
+}
+
 // Open opens a file for reading once no other process has it open for writing, or fails with
 // ErrLocked after timeout. It holds no lock when it returns.
 func Open(path string, timeout time.Duration) (*os.File, error) {

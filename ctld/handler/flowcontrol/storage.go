@@ -6,61 +6,96 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
 	"muster/api"
+	"muster/internal/diskspace"
 )
 
 const (
 	// excessPerHour is the rate, and also the burst, at which a user may add excess bytes. It allows for
 	// two of the largest arrays.
 	excessPerHour = 256 << 20
-	// maxReserve is the free space that users must leave, or a quarter of a smaller file system.
-	maxReserve = 1 << 30
-	// excessMargin multiplies the space that a change needs, because earlier ones may not be written yet.
-	excessMargin = 4
+	// budgetDivisor gives a user's budget, as a part of the free space beyond the minimum. The rest is for other users,
+	// and for the copies in the Raft log and the snapshots.
+	budgetDivisor = 4
+	// On a full disk, a user's changes may take 1/changeDivisor of the reserve, and with cancellations 1/cancelDivisor.
+	changeDivisor = 32
+	cancelDivisor = 8
+	// entryOverhead is about what a Raft entry takes apart from its command, in bytes.
+	entryOverhead = 128
 )
 
-// Storage keeps users from filling the controllers' disks, which would stop them all. Its rates start
-// afresh on another leader. It is safe for concurrent use.
+// Storage divides the leader's disk among the users. Its rates start afresh on another leader. It is safe for
+// concurrent use.
 type Storage struct {
-	space func() (Space, error)
+	space func() (diskspace.Space, error)
 
 	mu      sync.Mutex
 	buckets map[uint32]*rate.Limiter // by UID
+	logged  map[uint32]int64         // bytes by UID since the disk became full
 }
 
-// Space describes a file system, in bytes. Total is 0 if it has no fixed size.
-type Space struct{ Free, Total int64 }
-
-// SpaceOf returns the space of the file system that holds dir.
-func SpaceOf(dir string) (Space, error) {
-	var stat unix.Statfs_t
-	if err := unix.Statfs(dir, &stat); err != nil {
-		return Space{}, fmt.Errorf("read the free space of %s: %w", dir, err)
-	}
-	return Space{Free: int64(stat.Bavail) * int64(stat.Bsize), Total: int64(stat.Blocks) * int64(stat.Bsize)}, nil
+// Holdings tells what users have stored. *state.Snapshot implements it.
+type Holdings interface {
+	StoresMoreThan(uid uint32, bytes int64) bool
 }
 
 // NewStorage returns a Storage for the data directory that space describes.
-func NewStorage(space func() (Space, error)) *Storage {
-	return &Storage{space: space, buckets: map[uint32]*rate.Limiter{}}
+func NewStorage(space func() (diskspace.Space, error)) *Storage {
+	return &Storage{space: space, buckets: map[uint32]*rate.Limiter{}, logged: map[uint32]int64{}}
 }
 
-// Admit charges user uid for a change that adds records, which exceed ordinary ones by excess bytes. It
-// fails with api.ErrState, which commands do not retry, if the disk is low or the user is over the rate.
-func (s *Storage) Admit(uid uint32, excess int, now time.Time) error {
+// AdmitCommand charges user uid for a command of the given size while the disk is full, so that nobody can use up the
+// Raft log's reserve. It fails with api.ErrState, which commands do not retry.
+func (s *Storage) AdmitCommand(uid uint32, bytes int, isCancel bool) error {
 	space, err := s.space()
 	if err != nil {
 		return err
 	}
-	needed := min(maxReserve, space.Total/4) + excessMargin*int64(min(excess, excessPerHour))
-	if space.Total > 0 && space.Free < needed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !space.IsFull() {
+		clear(s.logged)
+		return nil
+	}
+	limit := space.Reserve() / changeDivisor
+	if isCancel {
+		limit = space.Reserve() / cancelDivisor
+	}
+	total := s.logged[uid] + int64(bytes) + entryOverhead
+	if total > limit {
 		return &api.Error{
 			Kind: api.ErrState,
-			Text: fmt.Sprintf("The controller is low on disk space: %d MiB are free, and the request needs %d MiB", space.Free>>20, needed>>20),
+			Text: fmt.Sprintf("The controller's disk is full, and the changes of user %d have used up their share of its reserve", uid),
+			Hint: "ask an administrator to free space",
+		}
+	}
+	s.logged[uid] = total
+	return nil
+}
+
+// Admit charges user uid for a change that adds records, which exceed ordinary ones by excess bytes, and blobBytes of
+// scripts and environments. It fails with api.ErrState if the disk is low, or the user is over the budget or the rate.
+func (s *Storage) Admit(held Holdings, uid uint32, excess, blobBytes int, now time.Time) error {
+	space, err := s.space()
+	if err != nil {
+		return err
+	}
+	budget := (space.Free - space.MinFree()) / budgetDivisor
+	switch {
+	case space.Total == 0:
+	case space.Free < space.MinFree():
+		return &api.Error{
+			Kind: api.ErrState,
+			Text: fmt.Sprintf("The controller is low on disk space: %d MiB are free, and it needs %d MiB", space.Free>>20, space.MinFree()>>20),
 			Hint: "ask an administrator to free space; whole jobs and arrays can still be canceled",
+		}
+	case held.StoresMoreThan(uid, budget-int64(min(excess, excessPerHour)+blobBytes)):
+		return &api.Error{
+			Kind: api.ErrState,
+			Text: fmt.Sprintf("The jobs of user %d would exceed their share of the controller's disk space, which is now %d MiB", uid, budget>>20),
+			Hint: "cancel jobs or wait for them to end, and keep data out of scripts, arguments and the environment",
 		}
 	}
 	if excess > 0 && !s.take(uid, excess, now) {

@@ -6,11 +6,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
-	"time"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/internal/english"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 )
@@ -93,7 +93,7 @@ func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blo
 	if e.RequestID == (state.RequestID{}) {
 		e.RequestID = r.newID() // without an ID, the command would escape the limits on users
 	}
-	if err := r.admitGrowth(core, &e); err != nil {
+	if err := r.admitGrowth(core, &e, blobs); err != nil {
 		return state.Result{}, err
 	}
 	var earlier state.Result
@@ -117,16 +117,28 @@ func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blo
 	}
 }
 
-// admitGrowth charges the caller for what the command in e adds to the ledgers.
-func (r *Request) admitGrowth(core State, e *state.Envelope) error {
+// admitGrowth charges the caller for what the command in e and its blobs add to the controllers' disks.
+func (r *Request) admitGrowth(core State, e *state.Envelope, blobs []state.Blob) error {
 	if !r.paysForStorage(core) {
 		return nil
 	}
-	growth, err := core.Snapshot().Growth(e)
-	if err != nil || growth == (state.Growth{}) {
+	snap := core.Snapshot()
+	growth, err := snap.Growth(e)
+	if err != nil {
 		return err
 	}
-	return r.AdmitExcess(core, growth.Excess)
+	blobBytes := 0
+	for _, blob := range blobs {
+		if snap.BlobRefs(blob.Hash) == 0 {
+			blobBytes += len(blob.Data)
+		}
+	}
+	if growth != (state.Growth{}) {
+		if err := r.Storage.Admit(snap, r.Caller.UID, growth.Excess, blobBytes, core.Now().Std()); err != nil {
+			return err
+		}
+	}
+	return r.Storage.AdmitCommand(r.Caller.UID, wire.Size(e)+blobBytes, e.Kind == state.KindTerminate)
 }
 
 // AdmitExcess charges the caller for new records that exceed ordinary ones by excess bytes, and fails if the disk is
@@ -135,7 +147,7 @@ func (r *Request) AdmitExcess(core State, excess int) error {
 	if !r.paysForStorage(core) {
 		return nil
 	}
-	return r.Storage.Admit(r.Caller.UID, excess, time.UnixMilli(int64(core.Now())))
+	return r.Storage.Admit(core.Snapshot(), r.Caller.UID, excess, 0, core.Now().Std())
 }
 
 func (r *Request) paysForStorage(core State) bool {

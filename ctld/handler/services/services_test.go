@@ -10,6 +10,7 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
+	"muster/internal/diskspace"
 	"muster/job"
 	"muster/state"
 	"muster/test/framework/handlertest"
@@ -91,7 +92,7 @@ func TestReplica_PassesAdmissionAgain(t *testing.T) {
 func TestReplica_IsRefusedWhenTheDiskIsLow(t *testing.T) {
 	c := newCore(t)
 	template := &c.Snapshot().Service(1).Current
-	full := flowcontrol.NewStorage(func() (flowcontrol.Space, error) { return flowcontrol.Space{Total: 1 << 30}, nil })
+	full := flowcontrol.NewStorage(func() (diskspace.Space, error) { return diskspace.Space{Total: 1 << 30}, nil })
 	_, _, err := admit.Replica(t.Context(), c, &service.Request{Caller: admit.SubmitterOf(template), Storage: full}, template)
 	wantError(t, err, "low on disk space")
 }
