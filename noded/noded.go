@@ -23,6 +23,7 @@ import (
 	"muster/api/rpc"
 	"muster/health"
 	"muster/health/hostcheck"
+	"muster/internal/atomicfile"
 	"muster/internal/clock"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
@@ -281,7 +282,7 @@ func (n *Node) openCgroups() {
 	if err := n.tree.DeviceRulesError(); err != nil {
 		log.Warn("cannot confine jobs to their devices", "err", err)
 	}
-	if err := os.WriteFile(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
+	if err := atomicfile.Write(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
 		log.Warn("failed to save cgroup paths", "err", err)
 	}
 }

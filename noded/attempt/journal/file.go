@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/atomicfile"
+	"muster/internal/diskspace"
 )
 
 // logFile is an append-only file of checksummed batches. A batch is synced before the next is
@@ -31,7 +32,8 @@ import (
 // number. The first batch is special: it holds the 16-character journal ID and the next sequence
 // number in 8 bytes.
 //
-// The file is compacted when it is opened and whenever it grows too large.
+// The file is compacted when it is opened and whenever it grows too large. Its blocks are allocated in advance, so
+// that jobs can still end on a full disk, where compaction waits.
 type logFile struct {
 	name string
 	id   string
@@ -41,7 +43,7 @@ type logFile struct {
 	file *os.File
 	lock *os.File
 	size int64 // length of the valid part of the file
-	// compactAt is the file size that triggers compaction.
+	// compactAt is the file size that triggers compaction. It is 0 if the file must not be appended to.
 	compactAt int64
 }
 
@@ -56,6 +58,7 @@ const (
 	batchHeaderSize = 12
 	firstBatchSize  = 24      // payload bytes of the first batch
 	minCompactSize  = 1 << 20 // minimum file size that triggers compaction
+	reserveSize     = 1 << 20 // allocated beyond the size that triggers compaction
 )
 
 // errCorrupt means that a journal is invalid somewhere before its last batch.
@@ -76,11 +79,30 @@ func openLog(name, id string) (*logFile, error) {
 	if err == nil || errors.Is(err, fs.ErrNotExist) {
 		err = j.compact()
 	}
+	if diskspace.IsExhausted(err) && j.size > 0 {
+		err = j.reuse(b[:j.size])
+	}
 	if err != nil {
 		unlockFile(lock)
 		return nil, fmt.Errorf("journal %s: %w", name, err)
 	}
 	return j, nil
+}
+
+// reuse continues the existing file after its valid part. It writes that part again, in case the previous process failed
+// to sync it.
+func (j *logFile) reuse(valid []byte) error {
+	f, err := os.OpenFile(j.name, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(valid)
+	if err := errors.Join(err, f.Sync()); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	j.file = f
+	j.compactAt = minCompactSize
+	return nil
 }
 
 // lockFile opens and exclusively locks a file.
@@ -118,12 +140,14 @@ func (j *logFile) load(b []byte) error {
 		var entries []byte
 		entries, n = j.parseBatch(b[off:])
 		if entries == nil {
+			j.size = int64(off)
 			return j.checkTail(b, off)
 		}
 		if !j.applyBatch(entries) {
 			return fmt.Errorf("%w at byte %d: %s", errCorrupt, off, corruptionHint)
 		}
 	}
+	j.size = int64(len(b))
 	return nil
 }
 
@@ -212,7 +236,9 @@ func (j *logFile) append(entries []entry) error {
 		return b
 	})
 	if j.size+int64(len(b)) > j.compactAt {
-		if err := j.compact(); err != nil {
+		err := j.compact()
+		canWait := diskspace.IsExhausted(err) && j.compactAt > 0
+		if err != nil && !canWait {
 			return err
 		}
 	}
@@ -263,7 +289,11 @@ func (j *logFile) compact() error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(b)
+	compactAt := max(minCompactSize, 2*int64(len(b)))
+	err = unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, compactAt+reserveSize)
+	if !diskspace.IsExhausted(err) { // not every file system can allocate in advance
+		_, err = f.Write(b)
+	}
 	if err == nil {
 		err = f.Sync()
 	}
@@ -271,10 +301,13 @@ func (j *logFile) compact() error {
 		err = os.Rename(j.name+".new", j.name)
 	}
 	if err == nil {
+		j.size = 0 // the old file is gone
+		j.compactAt = 0
 		err = atomicfile.SyncDir(filepath.Dir(j.name))
 	}
 	if err != nil {
 		f.Close()
+		os.Remove(f.Name()) // to free its blocks
 		return fmt.Errorf("compact journal: %w", err)
 	}
 	if j.file != nil {
@@ -282,7 +315,7 @@ func (j *logFile) compact() error {
 	}
 	j.file = f
 	j.size = int64(len(b))
-	j.compactAt = max(minCompactSize, 2*j.size)
+	j.compactAt = compactAt
 	return nil
 }
 

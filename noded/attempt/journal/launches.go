@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"muster/api/pb"
+	"muster/internal/diskspace"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/noded/attempt/lifecycle"
@@ -164,7 +165,8 @@ func OpenLaunches(dir, bootID string, log *slog.Logger) (*Launches, []Record, er
 	if err := l.load(file, bootID, log); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w; the node's jobs keep running, but removing the file would kill them", l.name, err)
 	}
-	if err := l.compact(); err != nil {
+	l.torn = true // on a full disk, the next write compacts the file
+	if err := l.compact(); err != nil && !diskspace.IsExhausted(err) {
 		return nil, nil, err
 	}
 	records := make([]Record, 0, len(l.live))

@@ -131,7 +131,7 @@ func (l *Link) start() error {
 	go cmd.Wait() // reap the shepherd whenever it exits
 	pid := strconv.Itoa(cmd.Process.Pid) + "\n"
 	if err := os.WriteFile(filepath.Join(l.cfg.DataDir, shepherd.PIDFile), []byte(pid), 0o600); err != nil {
-		return fmt.Errorf("write shepherd PID file: %w", err)
+		l.cfg.Log.Warn("failed to write the shepherd PID file", "err", err) // only tools read it
 	}
 	return nil
 }
