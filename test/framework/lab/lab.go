@@ -34,8 +34,8 @@ type Config struct {
 	GPUs    int // of each server; 0 means 2
 	// NoCluster leaves Init and Join to the caller.
 	NoCluster bool
-	// Mounts is as in hosts.Config. Boot needs the packages at hosts.PackageDir.
-	Mounts map[string]string
+	// Mounts and WritableMounts are as in hosts.Config. Boot needs the packages at hosts.PackageDir.
+	Mounts, WritableMounts map[string]string
 }
 
 // Lab is a set of running servers.
@@ -72,6 +72,7 @@ func (l *Lab) bootServers(cfg Config) (err error) {
 	}
 	group := hosts.Config{
 		Mounts:         map[string]string{hardwareDir: l.hardware},
+		WritableMounts: cfg.WritableMounts,
 		DebianPackages: []string{"libpam-systemd", "nftables", "python3", "keyutils"},
 		Setup:          imageSetup,
 		HostSetup:      map[string]string{},
@@ -113,7 +114,7 @@ func Join(server *hosts.Host, printed string) error {
 	if command == "" {
 		return fmt.Errorf("no join command in:\n%s", printed)
 	}
-	_, err := server.Run(command)
+	_, err := server.RunWithInput("root", command, regexp.MustCompile(`muster1-\S+`).FindString(printed))
 	return err
 }
 
