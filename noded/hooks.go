@@ -49,7 +49,7 @@ func (n *Node) wireHooks() {
 	n.channels = &imex.Provider{
 		Node: cfg.Name, Dir: inventory.IMEXDir(cfg.HostRoot), Major: func() uint32 { return n.machine.Fabric().IMEX.Major }, Log: cfg.Log,
 	}
-	n.endpoints = endpoint.NewProvider(n.loop.Context(), portfilter.TableOf(cfg.DataDir), cfg.Log)
+	n.endpoints = endpoint.NewProvider(n.loop.Context(), n.spool.Path, portfilter.TableOf(cfg.DataDir), cfg.Log)
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&scratch.PrivateDirs{

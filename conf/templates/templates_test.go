@@ -8,12 +8,14 @@ import (
 	"testing"
 )
 
-// run returns the output and status of a script that finds only the given program, which prints "started".
+// run returns the output and status of a script that finds only the given program and python3, which print their arguments.
 func run(t *testing.T, script, program string, env ...string) (string, int) {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\necho started\n"), 0o755); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{program, "python3"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho $*\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
 	}
 	cmd := exec.Command("bash", "-c", script)
 	cmd.Env = append(env, "PATH="+dir)
@@ -29,13 +31,14 @@ func TestBuiltin_SaysHowToGetMissingProgram(t *testing.T) {
 	}
 }
 
-func TestBuiltin_WithoutPasswordNeedsPrivatePort(t *testing.T) {
+func TestBuiltin_WithoutPasswordListensOnSocket(t *testing.T) {
 	for program, script := range map[string]string{"code-server": editor, "tensorboard": tensorboard} {
-		for value, wantsStart := range map[string]bool{"1": true, "0": false, "": false} {
-			out, status := run(t, script, program, "MUSTER_PORT_PRIVATE="+value)
-			if strings.Contains(out, "started") != wantsStart || (status == 0) != wantsStart {
-				t.Errorf("%s with %q: got status %d and %q", program, value, status, out)
-			}
+		out, status := run(t, script, program, "MUSTER_PORT=24000", "MUSTER_HTTP_SOCKET=/private/socket")
+		if status != 0 || !strings.Contains(out, "/private/socket") || strings.Contains(out, "24000") {
+			t.Errorf("%s: got status %d and %q", program, status, out)
+		}
+		if out, status := run(t, script, program, "MUSTER_PORT=24000"); status == 0 {
+			t.Errorf("%s without a socket: got %q", program, out)
 		}
 	}
 }

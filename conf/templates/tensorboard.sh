@@ -8,10 +8,17 @@ if ! command -v tensorboard >/dev/null; then
 	echo "tensorboard: command not found; install it with 'pip install tensorboard', and put it on your PATH" >&2
 	exit 127
 fi
-# TensorBoard runs without a password, so the node must keep its other users away.
-if [ "$MUSTER_PORT_PRIVATE" != 1 ]; then
-	echo "error: other users of this node could connect to TensorBoard; ask an administrator to run muster doctor" >&2
-	exit 1
-fi
-# The fast loader would serve the logs to all users of the node, on a second port.
-exec tensorboard --logdir="${1:-.}" --host=127.0.0.1 --port="$MUSTER_PORT" --load_fast=false "${@:2}"
+# TensorBoard runs without a password, so it listens where no other user can connect. Its command fails to format the
+# address of a Unix socket, so this runs it through its own interpreter, with a placeholder.
+read -r line <"$(command -v tensorboard)"
+[[ $line == '#!'*python* ]] || line='#!python3'
+read -ra python <<<"${line:2}"
+launcher='
+import sys
+sys.path = [p for p in sys.path if p]  # like the command, import nothing from the working directory
+from tensorboard import main, program
+program.WerkzeugServer.get_url = lambda server: "http://unix-socket:0/"
+main.run_main()'
+# The fast loader would serve the logs to all users of the node, on a port.
+exec "${python[@]}" -c "$launcher" --logdir="${1:-.}" --host="unix://${MUSTER_HTTP_SOCKET:?the job needs --expose}" --port=0 \
+	--load_fast=false "${@:2}"

@@ -51,12 +51,6 @@ type DataOwner interface {
 	OwnsData()
 }
 
-// EnvSource is implemented by an attempt's Hook that has variables whose values depend on its Setup.
-type EnvSource interface {
-	// Env returns NAME=value entries for the job's processes. It must be quick, and safe for concurrent use.
-	Env() []string
-}
-
 // Attempt is one run of a job on this node, with its hooks. Its fields do not change after Bind.
 type Attempt struct {
 	Launch   *pb.Launch
@@ -116,13 +110,7 @@ func KeyOf(a *pb.Attempt) shepherd.Key { return shepherd.Key{Job: a.GetJob(), At
 func (a *Attempt) Key() shepherd.Key { return KeyOf(a.Launch.GetAttempt()) }
 
 // JobEnv returns the entries that the hooks add to the environment of the job's processes.
-func (a *Attempt) JobEnv() []string {
-	env := slices.Concat(a.Env, a.ProcessEnv)
-	for _, source := range implementing[EnvSource](a.hooks) {
-		env = append(env, source.Env()...)
-	}
-	return env
-}
+func (a *Attempt) JobEnv() []string { return slices.Concat(a.Env, a.ProcessEnv) }
 
 // Setup sets up the hooks in order and stops at the first error. Teardown must follow in any case.
 func (a *Attempt) Setup(ctx context.Context) error { return a.hooks.Setup(ctx) }

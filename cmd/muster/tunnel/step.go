@@ -57,7 +57,7 @@ func Environment(client *api.Client, r *api.JobRecord) ([]string, error) {
 
 // foreignPrefixes match the variables that describe another job or login session, or would act as options of srun.
 var foreignPrefixes = []string{
-	"SLURM_", "SLURMD_", "SRUN_", "PYXIS_", "PMI_", "PMIX_", "MUSTER_JOB_CONTAINER=", "MUSTER_PORT=", "MUSTER_SECRET=",
+	"SLURM_", "SLURMD_", "SRUN_", "PYXIS_", "PMI_", "PMIX_", "MUSTER_JOB_CONTAINER=", "MUSTER_PORT=", "MUSTER_HTTP_SOCKET=", "MUSTER_SECRET=",
 	"SSH_", "VSCODE_", "TMUX", "STY=", "DISPLAY=", "XDG_RUNTIME_DIR=", "XDG_SESSION_", "DBUS_SESSION_BUS_ADDRESS=",
 }
 

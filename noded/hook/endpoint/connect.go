@@ -85,7 +85,7 @@ func (p *Provider) admit(first *pb.ConnectRequest) (*server, *budget.Lease, erro
 }
 
 // copyToJob stops at the first error. A job that has stopped reading may still have a response to send.
-func copyToJob(conn *net.TCPConn, stream pb.Endpoints_ConnectServer) {
+func copyToJob(conn net.Conn, stream pb.Endpoints_ConnectServer) {
 	for {
 		request, err := stream.Recv()
 		if err != nil {
@@ -98,7 +98,7 @@ func copyToJob(conn *net.TCPConn, stream pb.Endpoints_ConnectServer) {
 	}
 }
 
-func copyFromJob(stream pb.Endpoints_ConnectServer, conn *net.TCPConn) error {
+func copyFromJob(stream pb.Endpoints_ConnectServer, conn net.Conn) error {
 	buffer := make([]byte, rpc.MaxEndpointChunk)
 	for {
 		n, err := conn.Read(buffer)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAdmit_JobsOfOneUserLeaveConnectionsForOthers(t *testing.T) {
-	p := NewProvider(t.Context(), nil, nil)
+	p := NewProvider(t.Context(), "", nil, nil)
 	// fill starts a job, and returns how many connections it gets.
 	fill := func(id, uid uint32) (n int) {
 		attempt := &pb.Attempt{Job: id}

@@ -1,6 +1,6 @@
 // Package endpoint is the hook for jobs that serve HTTP through the gateway. It gives an attempt a port and a secret, probes
 // its readiness, and carries the gateways' connections to it. Those reach the port only while the job itself listens there.
-// A packet filter closes the port to other users and hosts.
+// A packet filter closes the port to other users and hosts. A job may listen on a private Unix socket instead.
 package endpoint
 
 import (
@@ -11,11 +11,14 @@ import (
 	"log/slog"
 	mathrand "math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 
 	"muster/api/pb"
 	"muster/internal/budget"
+	"muster/internal/owneddir"
 	"muster/internal/portowner"
 	"muster/job"
 	"muster/noded/hook"
@@ -25,6 +28,7 @@ import (
 // Provider provides endpoints.
 type Provider struct {
 	ctx     context.Context
+	spool   string // holds the directories of the sockets
 	log     *slog.Logger
 	changed chan struct{} // wakes Run
 
@@ -39,9 +43,9 @@ type Provider struct {
 }
 
 // NewProvider returns a provider whose probes end with ctx.
-func NewProvider(ctx context.Context, filter Filter, log *slog.Logger) *Provider {
+func NewProvider(ctx context.Context, spoolDir string, filter Filter, log *slog.Logger) *Provider {
 	return &Provider{
-		ctx: ctx, log: log, changed: make(chan struct{}, 1), filter: filter,
+		ctx: ctx, spool: spoolDir, log: log, changed: make(chan struct{}, 1), filter: filter,
 		servers: map[shepherd.Key]*server{}, memory: budget.NewPool(func() int64 { return connectionBudget }),
 	}
 }
@@ -57,8 +61,9 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 		e.Port = p.choosePort()
 		e.Secret = rand.Text()
 	}
-	a.ProcessEnv = append(a.ProcessEnv, fmt.Sprintf("%s=%d", job.PortVariable, e.Port), job.SecretVariable+"="+e.Secret)
-	return &server{provider: p, attempt: a}
+	socket := filepath.Join(p.spool, fmt.Sprintf("http%d.%d", a.Key().Job, a.Key().Attempt), "socket")
+	a.ProcessEnv = append(a.ProcessEnv, fmt.Sprintf("%s=%d", job.PortVariable, e.Port), job.SecretVariable+"="+e.Secret, socketVariable+"="+socket)
+	return &server{provider: p, attempt: a, socket: socket}
 }
 
 // choosePort returns a random port that no attempt has and nothing listens on, or 0 if it finds none.
@@ -82,7 +87,8 @@ type server struct {
 	provider  *Provider
 	attempt   *hook.Attempt
 	runner    hook.Runner
-	dialer    *portowner.Dialer
+	socket    string
+	dialer    *dialer
 	probe     readiness
 	hasWarned bool
 }
@@ -96,7 +102,10 @@ func (s *server) Attach(r hook.Runner) error {
 		return fmt.Errorf("no port from %d to %d is free for $%s", job.FirstPort, job.LastPort, job.PortVariable)
 	}
 	s.runner = r
-	s.dialer = &portowner.Dialer{Port: uint16(port), Processes: r.Processes}
+	s.dialer = &dialer{socket: s.socket, uid: s.attempt.Launch.Uid, port: &portowner.Dialer{Port: uint16(port), Processes: r.Processes}}
+	if own := os.Geteuid(); own != 0 { // then all jobs run as the daemon's user
+		s.dialer.uid = uint32(own)
+	}
 	s.probe.isUnknown = r.Status().Adopted
 	p := s.provider
 	p.mu.Lock()
@@ -123,11 +132,17 @@ func (s *server) Observe(e hook.Event) {
 func (s *server) Setup(context.Context) error {
 	s.provider.syncFilter()
 	s.provider.notifyChange()
+	dir := filepath.Dir(s.socket)
+	l := s.attempt.Launch
+	// An attempt that was never launched may have left the directory.
+	if err := errors.Join(owneddir.Ensure(s.provider.spool), owneddir.Remove(dir), owneddir.CreateFor(dir, l.Uid, l.Gid)); err != nil {
+		return fmt.Errorf("create the directory of $%s: %w", socketVariable, err)
+	}
 	return nil
 }
 
 // Teardown implements hook.Hook.
-func (s *server) Teardown(context.Context) error { return nil }
+func (s *server) Teardown(context.Context) error { return owneddir.Remove(filepath.Dir(s.socket)) }
 
 // runProbe probes the attempt, reports a change, and schedules the next probe.
 func (s *server) runProbe() {

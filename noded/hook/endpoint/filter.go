@@ -101,16 +101,6 @@ func (p *Provider) Diagnose() []api.HostProblem {
 	return nil
 }
 
-// Env implements hook.EnvSource. It lets a server without a password refuse to start on an open port.
-func (s *server) Env() []string {
-	s.provider.mu.Lock()
-	defer s.provider.mu.Unlock()
-	if s.provider.filterErr != nil {
-		return []string{"MUSTER_PORT_PRIVATE=0"}
-	}
-	return []string{"MUSTER_PORT_PRIVATE=1"}
-}
-
 // warnIfOpen tells the user, once, that the filter does not protect the job.
 func (s *server) warnIfOpen() {
 	s.provider.mu.Lock()
@@ -120,5 +110,5 @@ func (s *server) warnIfOpen() {
 		return
 	}
 	s.hasWarned = true
-	s.runner.WriteOutput(fmt.Sprintf("muster: warning: other users can connect to $MUSTER_PORT on this node, so the server must require $MUSTER_SECRET (%v)\n", err))
+	s.runner.WriteOutput(fmt.Sprintf("muster: warning: other users can connect to $MUSTER_PORT on this node, so the server must require $MUSTER_SECRET or listen on $MUSTER_HTTP_SOCKET (%v)\n", err))
 }

@@ -3,7 +3,6 @@ package endpoint
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,7 +25,7 @@ func (f *fakeFilter) IsSet() bool   { return f.owners != nil }
 func (f *fakeFilter) Remove() error { return f.Set(nil) }
 
 func setUp(t *testing.T, filter Filter) (*Provider, *hooktest.Runner) {
-	p := NewProvider(t.Context(), filter, slog.New(slog.DiscardHandler))
+	p := NewProvider(t.Context(), t.TempDir(), filter, slog.New(slog.DiscardHandler))
 	r := hooktest.Attach(t, p, &pb.Launch{Uid: 1000, Endpoint: &pb.Endpoint{Port: 24000}})
 	if err := r.Hooks.Setup(t.Context()); err != nil {
 		t.Fatal(err)
@@ -65,20 +64,12 @@ func TestFilter_FailureReachesUserAndDoctor(t *testing.T) {
 	filter := &fakeFilter{err: errors.New("no nftables")}
 	p, r := setUp(t, filter)
 	r.Hooks.Observe(hook.Started)
-	r.Want("muster: warning: other users can connect to $MUSTER_PORT on this node, so the server must require $MUSTER_SECRET (no nftables)\n")
+	r.Want("muster: warning: other users can connect to $MUSTER_PORT on this node, so the server must require $MUSTER_SECRET or listen on $MUSTER_HTTP_SOCKET (no nftables)\n")
 	if problems := p.Diagnose(); len(problems) != 1 {
 		t.Errorf("got the problems %+v, want one", problems)
 	}
 	filter.err = nil
 	if problems := p.Diagnose(); len(problems) != 0 || filter.owners[24000] != 1000 {
 		t.Errorf("after a repair, got the problems %+v and the ports %v", problems, filter.owners)
-	}
-}
-
-func TestFilter_JobLearnsWhetherItsPortIsPrivate(t *testing.T) {
-	for want, err := range map[string]error{"MUSTER_PORT_PRIVATE=1": nil, "MUSTER_PORT_PRIVATE=0": errors.New("no nftables")} {
-		if _, r := setUp(t, &fakeFilter{err: err}); !slices.Contains(r.Hooks.JobEnv(), want) {
-			t.Errorf("got %q, want %s", r.Hooks.JobEnv(), want)
-		}
 	}
 }

@@ -26,10 +26,10 @@ const (
 )
 
 // probe returns why a job is not ready, or nil. It reads only the status line, which is all that noded needs to trust.
-func probe(ctx context.Context, dialer *portowner.Dialer, e *pb.Endpoint) error {
+func probe(ctx context.Context, d *dialer, e *pb.Endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := dialer.Dial(ctx)
+	conn, err := d.Dial(ctx)
 	if err != nil {
 		return err
 	}

@@ -20,9 +20,9 @@ func TestProbe_NeedsStatusBelow400(t *testing.T) {
 		}
 	}))
 	defer job.Close()
-	dialer := &portowner.Dialer{Port: uint16(job.Listener.Addr().(*net.TCPAddr).Port), Processes: func() ([]int, error) { return []int{os.Getpid()}, nil }}
+	port := &portowner.Dialer{Port: uint16(job.Listener.Addr().(*net.TCPAddr).Port), Processes: func() ([]int, error) { return []int{os.Getpid()}, nil }}
 	for path, want := range map[string]string{"": "<nil>", "/health": "<nil>", "/other": "GET /other returned status 503"} {
-		if got := fmt.Sprint(probe(t.Context(), dialer, &pb.Endpoint{ReadyPath: path, Secret: "s"})); got != want {
+		if got := fmt.Sprint(probe(t.Context(), &dialer{port: port}, &pb.Endpoint{ReadyPath: path, Secret: "s"})); got != want {
 			t.Errorf("%q: got %s, want %s", path, got, want)
 		}
 	}

@@ -108,11 +108,10 @@ func TestJupyterLab_RunsCellAfterOneForm(t *testing.T) {
 	p.click(`[data-command="notebook:run-cell-and-select-next"]`, "")
 	p.must(p.WaitFor(element(".jp-OutputArea-output", "42")))
 	p.capture("jupyter-cell")
-	s.wantNothingForOthers()
+	s.wantPorts("refused")
 }
 
 func TestEditor_SavesFileAfterOneForm(t *testing.T) {
-	requirePrivatePorts(t)
 	s, bin := newServingSite(t)
 	s.asOwner("/bin/sh", "-c", "echo draft >notes.txt")
 	p := s.openFromOverview("editor", bin)
@@ -125,7 +124,7 @@ func TestEditor_SavesFileAfterOneForm(t *testing.T) {
 		return string(text) == "draft 42\n"
 	})
 	p.capture("editor-saved")
-	s.wantNothingForOthers()
+	s.wantPorts("")
 }
 
 func TestSubmitForm_RefusesTemplateThatBrowsersCannotReach(t *testing.T) {

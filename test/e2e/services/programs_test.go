@@ -33,12 +33,6 @@ func newServingSite(t *testing.T) (s *site, bin string) {
 
 func (s *site) example(name string) string { return s.install("../../../examples/serving/" + name) }
 
-func requirePrivatePorts(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("needs root to close the port of a server without a password")
-	}
-}
-
 // open starts a template, waits until path answers, and returns the job's URL.
 func (s *site) open(path string, args ...string) string {
 	s.t.Helper()
@@ -84,28 +78,27 @@ func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
 
 // Verifies: sbatch option expose
 func TestTensorBoard_ServesThroughGateway(t *testing.T) {
-	requirePrivatePorts(t)
 	s, _ := newServingSite(t)
 	url := s.open("/data/environment", "tensorboard", s.dir)
 	if page, err := call(http.MethodGet, url+"/", s.token); err != nil || !strings.Contains(page, "TensorBoard") {
 		t.Errorf("got %.200q, %v", page, err)
 	}
-	s.wantNothingForOthers()
+	s.wantPorts("")
 }
 
 func TestEditor_ServesFilesOnlyToItsOwner(t *testing.T) {
-	requirePrivatePorts(t)
 	s, _ := newServingSite(t)
 	s.asOwner("/bin/sh", "-c", "umask 77; echo private >notes")
 	url := s.open("/healthz", "editor")
 	if text, err := call(http.MethodGet, url+"/vscode-remote-resource?path="+s.dir+"/notes", s.token); text != "private\n" {
 		t.Errorf("got %.200q, %v", text, err)
 	}
-	s.wantNothingForOthers()
+	s.wantPorts("")
 }
 
-// wantNothingForOthers lets another user try all TCP ports on which the jobs listen.
-func (s *site) wantNothingForOthers() {
+// wantPorts lets another user try all TCP ports on which the jobs listen, and checks the output of snoop.py. A server without
+// a password must have none, because a reload of the firewall would open it.
+func (s *site) wantPorts(want string) {
 	s.t.Run("another user", func(t *testing.T) {
 		other := cluster.SecondUser(t)
 		var ports []string
@@ -115,8 +108,8 @@ func (s *site) wantNothingForOthers() {
 			}
 		}
 		got := s.RunAs(t, other, s.dir, "/usr/bin/env", append([]string{"python", s.install("testdata/snoop.py")}, ports...)...)
-		if got != "refused" {
-			t.Errorf("the ports %v gave %q, want one refusal", ports, got)
+		if got != want {
+			t.Errorf("the ports %v gave %q, want %q", ports, got, want)
 		}
 	})
 }
