@@ -25,7 +25,7 @@ type WebLinkReply struct {
 // WebSessionRequest starts a session for the caller, or ends sessions if End is set. See
 // state.WebSessionChange for the fields.
 type WebSessionRequest struct {
-	Cookie [32]byte `wire:"1"`
+	Secret [32]byte `wire:"1"`
 	Ticket [32]byte `wire:"2"`
 	Redeem [32]byte `wire:"3"`
 	End    [32]byte `wire:"4"`

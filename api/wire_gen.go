@@ -2682,7 +2682,7 @@ func (w *WebSessionReply) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (w *WebSessionRequest) Code(coder *wire.Coder) {
-	coder.Fixed(1, w.Cookie[:])
+	coder.Fixed(1, w.Secret[:])
 	coder.Fixed(2, w.Ticket[:])
 	coder.Fixed(3, w.Redeem[:])
 	coder.Fixed(4, w.End[:])

@@ -190,7 +190,7 @@ func (s *accessSite) httpCredentials(user api.Caller) map[string]http.Header {
 	return map[string]http.Header{
 		"http":            withToken(""),
 		"http+token":      withToken(s.userToken(user)),
-		"http+session":    {"Cookie": {"__Host-" + s.signIn(s.admin, user, user.User).String()}, "X-Muster-Request": {"1"}},
+		"http+session":    {"X-Muster-Session": {s.signIn(s.admin, user, user.User).Secret}},
 		"http+portal":     withToken(s.createToken(s.admin, portal)),
 		"http+privileged": withToken(s.createToken(s.admin, privileged)),
 	}
@@ -294,7 +294,7 @@ func describedRoutes(t *testing.T, h http.Handler) (routes [][2]string) {
 }
 
 // openRoutes need no credential.
-var openRoutes = []string{"GET /api/v1/openapi.json", "GET /api/v1/session/options", "POST /api/v1/session"}
+var openRoutes = []string{"GET /api/v1/openapi.json", "GET /api/v1/session/options", "POST /api/v1/session", "POST /api/v1/session/sso"}
 
 // A route has no rights of its own: it needs a credential, and makes RPCs only as the caller that the table was checked with.
 func TestAccess_EveryRouteActsAsItsCaller(t *testing.T) {

@@ -2,6 +2,7 @@ package ctld
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
 	"muster/internal/version"
 	"muster/internal/wire"
@@ -100,15 +102,16 @@ func (s *credentialSite) accepts(id *identity.Identity) bool {
 	return err == nil
 }
 
-// signIn returns the session cookie that user gets from muster web on a host.
-func (s *credentialSite) signIn(client pb.ControllerClient, user api.Caller, ticket string) *http.Cookie {
+// signIn returns the session that user gets from muster web on a host.
+func (s *credentialSite) signIn(client pb.ControllerClient, user api.Caller, ticket string) (session v1.NewSession) {
 	s.t.Helper()
 	s.must(client, user, api.Call{Method: api.MethodWebLink.Name}, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, new(api.WebLinkReply))
 	mux := http.NewServeMux()
 	s.c.newAuthenticator().RegisterSessions(mux, func(_ http.ResponseWriter, _ *http.Request, _ int, err *api.Error) { s.t.Fatalf("sign in: %+v", err) })
 	w := httptest.NewRecorder()
 	mux.ServeHTTP(w, httptest.NewRequest("POST", "/api/v1/session", strings.NewReader(`{"ticket":"`+ticket+`"}`)))
-	return w.Result().Cookies()[0]
+	s.check(json.Unmarshal(w.Body.Bytes(), &session))
+	return session
 }
 
 func (s *credentialSite) acceptsHTTP(header, value string) bool {
@@ -127,7 +130,7 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 	key := s.issue(role, name)
 	host := s.client(role, name, "c1")
 	token := userToken(s.t.(*testing.T), host, administrator)
-	cookie := s.signIn(host, alice, name).Value
+	session := s.signIn(host, alice, name).Secret
 	portal := s.createToken(host, api.TokenRequest{Role: api.PortalRole, Portal: "x", Users: []string{"carol"}, Privileged: true})
 	joinToken := s.createToken(host, api.TokenRequest{Role: "login", Names: name + "-late"})
 	child, err := s.join(s.createToken(host, api.TokenRequest{Role: "login", Uses: 1}), name+"-child")
@@ -143,7 +146,7 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 			"key": s.accepts(key), "child": s.accepts(child), "grandchild": s.accepts(grandchild),
 			"user token": s.acceptsHTTP("X-SLURM-USER-TOKEN", token), "child's token": s.acceptsHTTP("X-SLURM-USER-TOKEN", childToken),
 			"portal token": s.acceptsHTTP("X-SLURM-USER-TOKEN", portal),
-			"session":      s.acceptsHTTP("Cookie", "muster_session_"+s.c.id.AuthorityID()[:8]+"="+cookie),
+			"session":      s.acceptsHTTP(v1.SessionHeader, session),
 		}
 		_, err := s.join(joinToken, name+"-late") // last, because a change deletes the credentials of an earlier CA
 		kinds["join token"] = err == nil
@@ -295,7 +298,7 @@ func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
 	if o := s.c.Snapshot().Job(submitted.Jobs[0]).Owner; o.GID != alice.GID {
 		t.Errorf("got the owner %+v, want the group that the controller knows", o)
 	}
-	if age := s.signIn(login, alice, "ticket").MaxAge; age != 3600 {
+	if age := s.signIn(login, alice, "ticket").Lifetime; age != 3600 {
 		t.Errorf("the session lasts %d s, want max_token_lifespan", age)
 	}
 	var audit api.AuditList

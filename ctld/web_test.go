@@ -140,7 +140,7 @@ func TestWeb_RequiresTLS(t *testing.T) {
 		{"10.0.0.1:1", "http://c1/api/v1/session", 0, http.StatusForbidden},
 		{"10.0.0.1:1", "http://c1/slurm/v0.0.45/ping", 0, http.StatusForbidden},
 		{"10.0.0.1:1", "http://c1/jobs", 0, http.StatusTemporaryRedirect},
-		{"10.0.0.1:1", "http://c1/auth/login", 0, http.StatusTemporaryRedirect},
+		{"10.0.0.1:1", "http://c1/auth/callback", 0, http.StatusTemporaryRedirect},
 		{"10.0.0.1:1", "http://c1/metrics", 0, http.StatusOK},
 		{"10.0.0.1:1", "https://c1/api/v1/session", 0, http.StatusOK},
 		{"10.0.0.1:1", "https://c1/jobs", 0, http.StatusOK},

@@ -287,10 +287,10 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust
 	case c.Session != nil:
 		if start := c.Session.Start; start != nil {
 			kind := "browser session"
-			if start.Cookie == (SecretHash{}) {
+			if start.Secret == (SecretHash{}) {
 				kind = "sign-in link"
 			}
-			if s := updated.findSession(0, func(s *WebSession) bool { return s.Cookie == start.Cookie && s.Ticket == start.Ticket }); s != nil {
+			if s := updated.findSession(0, func(s *WebSession) bool { return s.Secret == start.Secret && s.Ticket == start.Ticket }); s != nil {
 				out.Add(UserCredentialPart(kind, &s.Owner, s.Expires))
 			}
 		}

@@ -11,8 +11,8 @@ type SecretHash = [32]byte
 
 // WebSession is a browser's session, or a sign-in link that has not been used yet.
 type WebSession struct {
-	// Cookie is the hash of the browser's cookie. It is zero for a sign-in link.
-	Cookie SecretHash `wire:"1"`
+	// Secret is the hash of the secret that the browser presents. It is zero for a sign-in link.
+	Secret SecretHash `wire:"1"`
 	// Ticket is the hash of a secret that can be exchanged once for a new session: the secret of a link,
 	// or the secret with which a page moves to another controller. It is zero after the exchange.
 	Ticket SecretHash `wire:"2"`
@@ -37,9 +37,9 @@ type WebSessionChange struct {
 	End    SecretHash `wire:"3"` // WebSession.SignIn
 }
 
-// SessionByCookie returns the unexpired session with the given cookie, or nil.
-func (t *Trust) SessionByCookie(hash SecretHash, now job.Time) *WebSession {
-	return t.findSession(now, func(s *WebSession) bool { return hash != SecretHash{} && s.Cookie == hash })
+// SessionBySecret returns the unexpired session with the given secret, or nil.
+func (t *Trust) SessionBySecret(hash SecretHash, now job.Time) *WebSession {
+	return t.findSession(now, func(s *WebSession) bool { return hash != SecretHash{} && s.Secret == hash })
 }
 
 // SessionByTicket returns the unexpired session or link with the given unused ticket, or nil.
@@ -63,10 +63,10 @@ func (c *WebSessionChange) applyTo(next *Trust, now job.Time) Result {
 		return Result{}
 	}
 	session := *c.Start
-	if next.SessionByCookie(session.Cookie, now) != nil || next.SessionByTicket(session.Ticket, now) != nil {
+	if next.SessionBySecret(session.Secret, now) != nil || next.SessionByTicket(session.Ticket, now) != nil {
 		return Result{Code: Exists, Text: "a session with this secret already exists"}
 	}
-	session.SignIn = session.Cookie
+	session.SignIn = session.Secret
 	if c.Redeem != (SecretHash{}) {
 		source := next.SessionByTicket(c.Redeem, now)
 		if source == nil {
@@ -74,7 +74,7 @@ func (c *WebSessionChange) applyTo(next *Trust, now job.Time) Result {
 		}
 		source.Ticket = SecretHash{}
 		session.Owner = source.Owner
-		if isLink := source.Cookie == (SecretHash{}); isLink {
+		if isLink := source.Secret == (SecretHash{}); isLink {
 			source.Expires = now
 		} else {
 			session.SignIn = source.SignIn

@@ -12,7 +12,7 @@ func TestWebSessionChange(t *testing.T) {
 		return WebSessionChange{Start: &WebSession{Ticket: secret(ticket), Owner: job.Owner{User: "alice"}, Expires: 10}}
 	}
 	redeem := func(ticket, cookie byte, expires job.Time) WebSessionChange {
-		return WebSessionChange{Redeem: secret(ticket), Start: &WebSession{Cookie: secret(cookie), Ticket: secret(cookie + 100), Expires: expires}}
+		return WebSessionChange{Redeem: secret(ticket), Start: &WebSession{Secret: secret(cookie), Ticket: secret(cookie + 100), Expires: expires}}
 	}
 	trust := new(Trust)
 	for _, c := range []struct {
@@ -34,7 +34,7 @@ func TestWebSessionChange(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
 		}
 	}
-	if s := trust.SessionByCookie(secret(11), 99); s == nil || s.Owner.User != "alice" || s.Expires != 100 {
+	if s := trust.SessionBySecret(secret(11), 99); s == nil || s.Owner.User != "alice" || s.Expires != 100 {
 		t.Errorf("got the session %+v, want alice's with the original expiry", s)
 	}
 	(&WebSessionChange{End: secret(10)}).applyTo(trust, 30)
@@ -46,11 +46,11 @@ func TestWebSessionChange(t *testing.T) {
 func TestWebSessionChange_EvictsOwnOldest(t *testing.T) {
 	h := newHarness(t)
 	for i := range maxWebSessionsPerUser + 2 {
-		change := WebSessionChange{Start: &WebSession{Cookie: SecretHash{1, byte(i)}, Owner: job.Owner{UID: uint32(min(i, 1))}, Expires: h.now + eightHours}}
+		change := WebSessionChange{Start: &WebSession{Secret: SecretHash{1, byte(i)}, Owner: job.Owner{UID: uint32(min(i, 1))}, Expires: h.now + eightHours}}
 		h.must(&ChangeTrust{Session: &change})
 	}
 	for i, want := range []bool{true, false, true} {
-		if got := h.m.Snapshot().Trust().SessionByCookie(SecretHash{1, byte(i)}, 0) != nil; got != want {
+		if got := h.m.Snapshot().Trust().SessionBySecret(SecretHash{1, byte(i)}, 0) != nil; got != want {
 			t.Errorf("session %d exists: got %t, want %t", i, got, want)
 		}
 	}
@@ -61,8 +61,8 @@ func TestWebSessionChange_FullTableAdmitsNewUser(t *testing.T) {
 	for i := range maxWebSessions {
 		trust.Sessions = append(trust.Sessions, WebSession{Owner: job.Owner{UID: uint32(1 + i/maxWebSessionsPerUser)}, Expires: 1})
 	}
-	(&WebSessionChange{Start: &WebSession{Cookie: SecretHash{1}, Expires: 1}}).applyTo(trust, 0)
-	if trust.SessionByCookie(SecretHash{1}, 0) == nil || len(trust.Sessions) != maxWebSessions {
+	(&WebSessionChange{Start: &WebSession{Secret: SecretHash{1}, Expires: 1}}).applyTo(trust, 0)
+	if trust.SessionBySecret(SecretHash{1}, 0) == nil || len(trust.Sessions) != maxWebSessions {
 		t.Errorf("got %d sessions, want the new one to replace another", len(trust.Sessions))
 	}
 }
@@ -77,7 +77,7 @@ func TestConfigure_EndsSessionsOfChangedProvider(t *testing.T) {
 	}
 	configure("email")
 	for i, origin := range []job.Credential{{Role: job.RoleProvider, Name: "https://id.example.org"}, {Role: "login", Name: "l1"}} {
-		session := &WebSession{Cookie: SecretHash{1, byte(i)}, Owner: job.Owner{Origin: job.Origin{origin}}, Expires: h.now + 1e6}
+		session := &WebSession{Secret: SecretHash{1, byte(i)}, Owner: job.Owner{Origin: job.Origin{origin}}, Expires: h.now + 1e6}
 		h.must(&ChangeTrust{Session: &WebSessionChange{Start: session}})
 	}
 	for i, claim := range []string{"email", "sub"} {
@@ -92,7 +92,7 @@ func TestWebSession_FromLinkToSignOut(t *testing.T) {
 	h := newHarness(t)
 	owner := job.Owner{UID: 7, User: "user", Origin: job.Origin{{Role: "login", Name: "l1", Issued: 1}}}
 	start := func(redeem, cookie, ticket byte) *ChangeTrust {
-		s := &WebSession{Cookie: SecretHash{cookie}, Ticket: SecretHash{ticket}, Expires: h.now + 60_000}
+		s := &WebSession{Secret: SecretHash{cookie}, Ticket: SecretHash{ticket}, Expires: h.now + 60_000}
 		if redeem == 0 {
 			s.Owner = owner
 		}
@@ -106,8 +106,8 @@ func TestWebSession_FromLinkToSignOut(t *testing.T) {
 	h.must(start(2, 11, 3))
 	h.mustFail(Invalid, start(2, 12, 4))
 	wantEqual(t, "sessions", h.m.Snapshot().Trust().Sessions, []WebSession{
-		{Cookie: SecretHash{10}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
-		{Cookie: SecretHash{11}, Ticket: SecretHash{3}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
+		{Secret: SecretHash{10}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
+		{Secret: SecretHash{11}, Ticket: SecretHash{3}, SignIn: SecretHash{10}, Owner: owner, Expires: expires},
 	})
 	h.must(start(0, 20, 5))
 	h.must(&ChangeTrust{Session: &WebSessionChange{End: SecretHash{10}}})

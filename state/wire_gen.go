@@ -928,7 +928,7 @@ func (w *WarnOfDrains) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (w *WebSession) Code(coder *wire.Coder) {
-	coder.Fixed(1, w.Cookie[:])
+	coder.Fixed(1, w.Secret[:])
 	coder.Fixed(2, w.Ticket[:])
 	coder.Fixed(3, w.SignIn[:])
 	wire.Struct(coder, 4, &w.Owner)

@@ -12,6 +12,19 @@ type Gateway struct {
 // HasOrigins reports whether each service has its own host name, which browsers need.
 func (g *Gateway) HasOrigins() bool { return strings.Contains(g.URL, "://*.") }
 
+// NeedsHostKey reports whether services have names below localhost. Browsers send the cookies of such a name, even secure
+// ones, to any local port. They therefore use a service at KeyedAddress, whose name other servers do not know.
+func (g *Gateway) NeedsHostKey() bool {
+	_, domain, _ := strings.Cut(g.URL, "://*")
+	domain, _, _ = strings.Cut(domain, ":")
+	return strings.HasSuffix(strings.TrimSuffix(domain, "."), ".localhost")
+}
+
+// KeyedAddress is like Address for the browser with the given host key, which may be "".
+func (g *Gateway) KeyedAddress(label, hostKey string) string {
+	return g.Address(strings.TrimSuffix(label+"."+hostKey, "."))
+}
+
 // Address returns the URL, without a trailing slash, for a job.HostLabel. It returns "" if the cluster has no gateway.
 func (g *Gateway) Address(label string) string {
 	switch {

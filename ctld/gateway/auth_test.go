@@ -148,6 +148,9 @@ func TestBrowser_SignIn(t *testing.T) {
 	if got := finish.Header.Get("Location"); got != chatOrigin+"//evil.example/lab?x=1" {
 		t.Fatalf("got %s to %s", finish.Status, got)
 	}
+	if finish.Header.Get("Strict-Transport-Security") == "" {
+		t.Error("the browser may accept a false certificate on another port")
+	}
 	session := finish.Cookies()[1]
 	if !session.HttpOnly || !session.Secure || session.Domain != "" || session.SameSite != http.SameSiteLaxMode {
 		t.Errorf("got cookie %v", session)

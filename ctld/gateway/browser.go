@@ -7,8 +7,10 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -24,8 +26,11 @@ import (
 //  3. finishSignIn puts the verifier and the code into the session cookie.
 //
 // A code is therefore useless in any other browser, whether it was stolen or planted. Any gateway can check the cookie.
+//
+// Browsers send cookies to all ports of a host. With HTTPS, a server on another port lacks the certificate. Below localhost
+// it needs none, so there the web interface first moves the browser to a host name that derives from its session's secret.
 const (
-	cookiePrefix  = "muster_" // also of the web interface's cookies
+	cookiePrefix  = "muster_"
 	sessionCookie = cookiePrefix + "gateway"
 	flowCookie    = cookiePrefix + "gateway_flow"
 
@@ -48,7 +53,11 @@ func (a *authenticator) startSignIn(w http.ResponseWriter, r *http.Request, to *
 		next = "/"
 	}
 	writeCookie(w, to, flowCookie, verifier+"."+base64.RawURLEncoding.EncodeToString([]byte(next)), flowLifetime)
-	redirect(w, web+"/gateway/"+to.label+"/"+challengeOf(verifier))
+	location := web + "/gateway/" + to.label + "/" + challengeOf(verifier)
+	if to.needsHostKey {
+		location += "?" + url.Values{"host_key": {to.hostKey}, "next": {next}}.Encode()
+	}
+	redirect(w, location)
 	return nil
 }
 
@@ -68,7 +77,11 @@ func (a *authenticator) finishSignIn(w http.ResponseWriter, r *http.Request, to 
 		return nil
 	}
 	writeCookie(w, to, flowCookie, "", -time.Second)
-	writeCookie(w, to, sessionCookie, cookie, time.UnixMilli(int64(c.grant.Expires)).Sub(now))
+	lifetime := time.UnixMilli(int64(c.grant.Expires)).Sub(now)
+	writeCookie(w, to, sessionCookie, cookie, lifetime)
+	if to.isHTTPS { // so that the user cannot accept the false certificate of another port
+		w.Header().Set("Strict-Transport-Security", fmt.Sprintf("max-age=%d", lifetime/time.Second))
+	}
 	redirect(w, to.origin+next)
 	return nil
 }
@@ -146,10 +159,10 @@ func cookieName(to *target, name string) string {
 	return name
 }
 
-// readCookie returns the value of a cookie, or "". Services that share a host have no cookies.
+// readCookie returns the value of a cookie, or "".
 func readCookie(r *http.Request, to *target, name string) string {
 	cookie, err := r.Cookie(cookieName(to, name))
-	if err != nil || !to.hasOrigin() {
+	if err != nil || !to.hasCookies() {
 		return ""
 	}
 	return cookie.Value
@@ -157,6 +170,9 @@ func readCookie(r *http.Request, to *target, name string) string {
 
 // writeCookie sets a cookie for the target's host only, or deletes it if lifetime is negative.
 func writeCookie(w http.ResponseWriter, to *target, name, value string, lifetime time.Duration) {
+	if !to.hasCookies() {
+		return
+	}
 	http.SetCookie(w, &http.Cookie{
 		Name: cookieName(to, name), Value: value, Path: "/", MaxAge: int(lifetime / time.Second),
 		HttpOnly: true, Secure: to.isHTTPS, SameSite: http.SameSiteLaxMode,

@@ -47,6 +47,10 @@ func isReservedCookie(pair string) bool {
 func confineResponse(h http.Header, to *target, c *caller) {
 	h.Del("Clear-Site-Data") // clears the cookies of the whole site
 	h.Del("Alt-Svc")
+	h.Del("Strict-Transport-Security") // see finishSignIn
+	if to.hostKey != "" && h.Get("Referrer-Policy") != "no-referrer" {
+		h.Set("Referrer-Policy", "same-origin") // a link must not reveal the key
+	}
 	if location := h.Get("Location"); location != "" {
 		h.Del("Location")
 		if confined, ok := confineLocation(location, to); ok {
@@ -56,7 +60,7 @@ func confineResponse(h http.Header, to *target, c *caller) {
 	cookies := h.Values("Set-Cookie")
 	h.Del("Set-Cookie")
 	if !to.hasOrigin() {
-		for _, name := range []string{"Service-Worker-Allowed", "Strict-Transport-Security", "Nel"} { // apply to the whole host
+		for _, name := range []string{"Service-Worker-Allowed", "Nel"} { // apply to the whole host
 			h.Del(name)
 		}
 		h.Add("Content-Security-Policy", "sandbox")

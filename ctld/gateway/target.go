@@ -14,16 +14,24 @@ import (
 // labelPattern matches every job.HostLabel.
 var labelPattern = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,60}-[0-9]{1,10}$`)
 
+var hostKeyPattern = regexp.MustCompile(`^[0-9a-f]{32}$`)
+
 // target is the service that a request addresses, which need not exist.
 type target struct {
 	label   string
-	address string // see settings.Gateway.Address
+	address string // see settings.Gateway.KeyedAddress
 	origin  string // as browsers name it; "" if services share a host
 	isHTTPS bool   // whether clients use TLS, to the gateway or to a proxy
 	path    string // within the service
+
+	needsHostKey bool   // see settings.Gateway.NeedsHostKey
+	hostKey      string // from the host name, or ""
 }
 
 func (t *target) hasOrigin() bool { return t.origin != "" }
+
+// hasCookies reports whether the host's cookies are closed to other services and to other users' servers.
+func (t *target) hasCookies() bool { return t.hasOrigin() && (!t.needsHostKey || t.hostKey != "") }
 
 // prefix returns the part of a request's path that names the service.
 func (t *target) prefix() string {
@@ -33,19 +41,23 @@ func (t *target) prefix() string {
 	return "/" + t.label
 }
 
-// parseTarget is the inverse of settings.Gateway.Address.
+// parseTarget is the inverse of settings.Gateway.KeyedAddress.
 func parseTarget(gatewayURL string, r *http.Request) (*target, *refusal) {
 	gateway := settings.Gateway{URL: gatewayURL}
 	if gateway.URL == "" {
 		return nil, refuse(http.StatusServiceUnavailable, "gateway.url is not set in cluster.toml")
 	}
-	to := &target{isHTTPS: strings.HasPrefix(gateway.URL, "https:"), path: r.URL.Path}
+	to := &target{isHTTPS: strings.HasPrefix(gateway.URL, "https:"), path: r.URL.Path, needsHostKey: gateway.NeedsHostKey()}
 	if gateway.HasOrigins() {
 		_, domain, _ := strings.Cut(gateway.URL, "*.")
 		label, rest, _ := strings.Cut(hostname(r.Host), ".")
+		if key, parent, _ := strings.Cut(rest, "."); to.needsHostKey && hostKeyPattern.MatchString(key) {
+			to.hostKey = key
+			rest = parent
+		}
 		if rest == hostname(domain) {
 			to.label = label
-			to.origin = gateway.Address(label)
+			to.origin = gateway.KeyedAddress(label, to.hostKey)
 		}
 	} else {
 		to.label, _, _ = strings.Cut(strings.TrimPrefix(r.URL.EscapedPath(), "/"), "/")
@@ -54,7 +66,7 @@ func parseTarget(gatewayURL string, r *http.Request) (*target, *refusal) {
 	if !labelPattern.MatchString(to.label) {
 		return nil, refuse(http.StatusNotFound, "this is not the address of a service; it has the form %s", gateway.Address("NAME-UID"))
 	}
-	to.address = gateway.Address(to.label)
+	to.address = gateway.KeyedAddress(to.label, to.hostKey)
 	return to, nil
 }
 

@@ -1,8 +1,11 @@
 // Package httpauth authenticates the HTTP requests of the REST API and the web UI, and limits their rate.
 //
-// A request carries a user token, a portal token, an ID token of an OpenID Connect provider, or the cookie
+// A request carries a user token, a portal token, an ID token of an OpenID Connect provider, or the secret
 // of a browser session. Sessions and portal tokens are replicated as hashes, so every controller accepts
 // them and sees their revocation.
+//
+// The package neither sets nor reads cookies, which browsers share with servers on all ports of a host. A page keeps its
+// secrets in the storage of its origin and sends them explicitly, so other origins cannot forge requests either.
 package httpauth
 
 import (
@@ -18,6 +21,7 @@ import (
 	"time"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/conf/settings"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
@@ -88,7 +92,7 @@ const (
 type credentials struct {
 	token    string
 	userName string // the user that the client expects, or for whom a portal acts
-	cookie   string // set only if there is no token
+	session  string // its secret; set only if there is no token
 	address  netip.Addr
 }
 
@@ -100,7 +104,7 @@ func (a *Authenticator) credentialsOf(r *http.Request) credentials {
 	}
 	c.token = cmp.Or(r.Header.Get("X-SLURM-USER-TOKEN"), strings.TrimSpace(bearer))
 	if c.token == "" {
-		c.cookie = a.readCookie(r, sessionCookie)
+		c.session = r.Header.Get(v1.SessionHeader)
 	}
 	return c
 }
@@ -110,11 +114,6 @@ func (a *Authenticator) credentialsOf(r *http.Request) credentials {
 func (a *Authenticator) Require(next http.Handler, reject ErrorWriter) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		creds := a.credentialsOf(r)
-		if creds.cookie != "" && isForged(r) {
-			a.logRefusal(r, forgeryError())
-			reject(w, r, http.StatusForbidden, forgeryError())
-			return
-		}
 		caller, err := a.authenticate(r.Context(), creds)
 		if err != nil {
 			a.rejectCredentials(w, r, reject, err)
@@ -152,12 +151,12 @@ func (a *Authenticator) cancelWhenInvalid(ctx context.Context, cancel context.Ca
 // authenticate verifies creds against the latest state. Without a leader, it accepts credentials that
 // were valid at the last contact, so that clients can still ask which controllers are up.
 func (a *Authenticator) authenticate(ctx context.Context, creds credentials) (api.Caller, error) {
-	if creds.token == "" && creds.cookie == "" {
+	if creds.token == "" && creds.session == "" {
 		return api.Caller{}, errNoCredentials
 	}
 	staleErr := a.catchUp(ctx)
 	caller, err := a.verify(ctx, creds)
-	isReplicated := creds.cookie != "" || api.IsPortalToken(creds.token)
+	isReplicated := creds.session != "" || api.IsPortalToken(creds.token)
 	if err != nil && staleErr != nil && isReplicated {
 		return api.Caller{}, staleErr
 	}
@@ -181,7 +180,7 @@ func (a *Authenticator) verify(ctx context.Context, creds credentials) (api.Call
 	case api.IsPortalToken(creds.token):
 		return a.verifyPortal(ctx, creds)
 	case creds.token == "":
-		caller, err = a.verifySession(ctx, a.session(creds.cookie))
+		caller, err = a.verifySession(ctx, a.session(creds.session))
 	case isIssuedBy(creds.token, a.settings().OIDC.Issuer):
 		caller, _, err = a.verifyIDToken(ctx, creds.token)
 	default:
@@ -237,25 +236,4 @@ func (a *Authenticator) logRefusal(r *http.Request, err error) {
 func rejectExcess(w http.ResponseWriter, r *http.Request, reject ErrorWriter, hint string) {
 	w.Header().Set("Retry-After", "1")
 	reject(w, r, http.StatusTooManyRequests, &api.Error{Kind: api.ErrBusy, Text: "Too many requests", Hint: hint})
-}
-
-// isForged reports whether r may have been caused by another site. A write without the headers
-// by which browsers name its origin needs X-Muster-Request, which other sites cannot send.
-func isForged(r *http.Request) bool {
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
-		// Slurm's API requeues a job on GET. A link in a mail program, or a reload, sends the cookie
-		// without naming another site.
-		if strings.HasPrefix(r.URL.Path, "/slurm/") && strings.Contains(r.URL.Path, "/requeue") {
-			return true
-		}
-		site := r.Header.Get("Sec-Fetch-Site") // SameSite admits sibling hosts
-		return site == "same-site" || site == "cross-site"
-	}
-	var protection http.CrossOriginProtection
-	hasEvidence := cmp.Or(r.Header.Get("X-Muster-Request"), r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")) != ""
-	return !hasEvidence || protection.Check(r) != nil
-}
-
-func forgeryError() *api.Error {
-	return &api.Error{Kind: api.ErrDenied, Text: "Cross-origin request refused", Hint: "a request with a session cookie must come from the web interface; programs should send a token"}
 }

@@ -22,25 +22,6 @@ import (
 	"muster/job"
 )
 
-func TestIsForged_Get(t *testing.T) {
-	for _, test := range []struct {
-		path, site string
-		want       bool
-	}{
-		{"/api/v1/jobs", "same-origin", false},
-		{"/api/v1/jobs", "same-site", true},
-		{"/slurm/v0.0.45/jobs", "none", false},
-		{"/slurm/v0.0.45/job/1/requeue", "none", true},
-		{"/slurm/v0.0.45/job/1/%72equeue/", "same-origin", true},
-	} {
-		r := httptest.NewRequest(http.MethodGet, test.path, nil)
-		r.Header.Set("Sec-Fetch-Site", test.site)
-		if got := isForged(r); got != test.want {
-			t.Errorf("isForged(GET %s from %s) = %t, want %t", test.path, test.site, got, test.want)
-		}
-	}
-}
-
 func TestLookUpExternal_RefusesSystemAccounts(t *testing.T) {
 	uids := map[string]uint32{"root": 0, "toor": 0, "muster": 990, "daemon": 1, "nobody": 65_534, "alice": 1000}
 	a := New(Config{LookUpCaller: func(_ context.Context, name string, _ job.Origin) (api.Caller, error) {
@@ -99,11 +80,5 @@ func TestProviderCache_PacesFetchesAndForgetsKeys(t *testing.T) {
 	elapsed.Add(int64(discoveryLifetime))
 	if err := verify("key"); !isUnavailable(err) || strings.Contains(err.Error(), "127.0.0.1") {
 		t.Errorf("got %v, want an unavailable provider without details", err)
-	}
-}
-
-func TestLocalPath_IsBounded(t *testing.T) {
-	if got := localPath("/" + strings.Repeat("x", maxNextBytes)); got != "/" {
-		t.Errorf("got a path of %d bytes, want /", len(got))
 	}
 }

@@ -2,7 +2,6 @@ package httpauth
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -17,23 +16,19 @@ import (
 	"golang.org/x/oauth2"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/internal/httpserver"
 	"muster/job"
-	"muster/state"
 )
 
-const (
-	callbackPath = "/auth/callback"
-	// maxNextBytes keeps the cookie of a sign-in within what browsers store.
-	maxNextBytes = 1024
-	// flowLifetime is how long a user may take to sign in at the provider.
-	flowLifetime = 10 * time.Minute
-)
+const callbackPath = "/auth/callback"
 
-// RegisterOIDC adds the pages of single sign-on to mux.
+// RegisterOIDC adds the address to which the provider sends a browser back. The sign-in page continues from there, because
+// only it has the verifier.
 func (a *Authenticator) RegisterOIDC(mux *http.ServeMux) {
-	mux.HandleFunc("GET /auth/login", a.startOIDC)
-	mux.HandleFunc("GET "+callbackPath, a.finishOIDC)
+	mux.HandleFunc("GET "+callbackPath, func(w http.ResponseWriter, r *http.Request) {
+		http.Redirect(w, r, "/login#"+url.Values{"callback": {r.URL.RawQuery}}.Encode(), http.StatusSeeOther)
+	})
 }
 
 // isIssuedBy reports whether token is a JSON Web Token that claims to come from issuer.
@@ -87,14 +82,6 @@ func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (caller 
 	return caller, token.Nonce, err
 }
 
-// flow is a sign-in in progress. The browser keeps it in a cookie, so any controller can finish it.
-type flow struct {
-	State    string
-	Nonce    string
-	Verifier string // for PKCE
-	Next     string // path of the requested page
-}
-
 // oauthConfig returns the client's configuration. It reads the secret each time, so that it can be rotated.
 func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 	settings := a.settings()
@@ -129,48 +116,33 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 	return config, nil
 }
 
-// startOIDC sends the browser to the provider.
-func (a *Authenticator) startOIDC(w http.ResponseWriter, r *http.Request) {
-	f := flow{State: rand.Text(), Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier(), Next: localPath(r.URL.Query().Get("next"))}
+// startOIDC begins a sign-in at the provider. Its state and nonce derive from the PKCE verifier, which the page keeps, so
+// any controller can finish it.
+func (a *Authenticator) startOIDC(w http.ResponseWriter, r *http.Request, reject ErrorWriter) {
 	config, err := a.oauthConfig(r)
 	if err != nil {
-		a.failOIDC(w, r, f.Next, err)
+		a.rejectCredentials(w, r, reject, a.concealOIDCError(r, err))
 		return
 	}
-	encoded, _ := json.Marshal(f) // strings always encode
-	a.writeCookie(w, r, flowCookie, base64.RawURLEncoding.EncodeToString(encoded), flowLifetime)
-	http.Redirect(w, r, config.AuthCodeURL(f.State, oidc.Nonce(f.Nonce), oauth2.S256ChallengeOption(f.Verifier)), http.StatusFound)
+	verifier := oauth2.GenerateVerifier()
+	address := config.AuthCodeURL(derive("state", verifier), oidc.Nonce(derive("nonce", verifier)), oauth2.S256ChallengeOption(verifier))
+	writeJSON(w, v1.SingleSignOn{URL: address, Verifier: verifier})
 }
 
-// finishOIDC starts a session for a browser that returns from the provider.
-func (a *Authenticator) finishOIDC(w http.ResponseWriter, r *http.Request) {
-	var f flow
-	if err := decodeJSON(a.readCookie(r, flowCookie), &f); err != nil || f.State == "" || f.State != r.URL.Query().Get("state") {
-		a.failOIDC(w, r, "/", errors.New("the sign-in has expired or was started in another browser"))
-		return
+// exchangeCode returns the user to whom the provider issued the authorization code in req.
+func (a *Authenticator) exchangeCode(r *http.Request, req *v1.SignInRequest) (api.Caller, error) {
+	callback, err := url.ParseQuery(req.Callback)
+	if err != nil || callback.Get("state") != derive("state", req.Verifier) {
+		return api.Caller{}, errors.New("the sign-in was started in another browser")
 	}
-	a.writeCookie(w, r, flowCookie, "", -time.Second)
-	caller, err := a.exchangeCode(r, &f)
-	if err == nil {
-		err = a.startSession(w, r, caller, state.SecretHash{})
-	}
-	if err != nil {
-		a.failOIDC(w, r, localPath(f.Next), err)
-		return
-	}
-	http.Redirect(w, r, localPath(f.Next), http.StatusSeeOther)
-}
-
-// exchangeCode returns the user to whom the provider issued the authorization code in r.
-func (a *Authenticator) exchangeCode(r *http.Request, f *flow) (api.Caller, error) {
-	if reason := r.URL.Query().Get("error"); reason != "" {
+	if reason := callback.Get("error"); reason != "" {
 		return api.Caller{}, fmt.Errorf("the provider refused: %.100q", reason)
 	}
 	config, err := a.oauthConfig(r)
 	if err != nil {
 		return api.Caller{}, err
 	}
-	tokens, err := config.Exchange(withProviderClient(r.Context()), r.URL.Query().Get("code"), oauth2.VerifierOption(f.Verifier))
+	tokens, err := config.Exchange(withProviderClient(r.Context()), callback.Get("code"), oauth2.VerifierOption(req.Verifier))
 	if err != nil {
 		return api.Caller{}, fmt.Errorf("exchange the authorization code: %w", err)
 	}
@@ -179,33 +151,22 @@ func (a *Authenticator) exchangeCode(r *http.Request, f *flow) (api.Caller, erro
 	if err != nil {
 		return api.Caller{}, err
 	}
-	if nonce == "" || nonce != f.Nonce {
+	if nonce != derive("nonce", req.Verifier) {
 		return api.Caller{}, errors.New("the ID token belongs to another sign-in")
 	}
 	return caller, nil
 }
 
-// failOIDC sends the browser to the sign-in page. The cause is only logged, because the page must not
-// show text from a URL.
-func (a *Authenticator) failOIDC(w http.ResponseWriter, r *http.Request, next string, err error) {
-	if !a.failures.allow(httpserver.ClientAddress(r).String(), time.Now()) {
-		w.Header().Set("Retry-After", "1")
-		http.Error(w, "too many sign-ins from this address have failed", http.StatusTooManyRequests)
-		return
+// concealOIDCError logs why single sign-on has failed, and returns an error for the anonymous client. err may be nil.
+func (a *Authenticator) concealOIDCError(r *http.Request, err error) error {
+	if err == nil {
+		return nil
 	}
-	a.cfg.Log.Warn("single sign-on failed", "address", httpserver.ClientAddress(r), "err", err)
-	problem := "sso-refused"
+	if address := httpserver.ClientAddress(r); a.failures.allow(address.String(), time.Now()) {
+		a.cfg.Log.Warn("single sign-on failed", "address", address, "err", err)
+	}
 	if isUnavailable(err) {
-		problem = "sso-unavailable"
+		return api.Errorf(api.ErrUnavailable, "single sign-on is unavailable; retry")
 	}
-	http.Redirect(w, r, "/login#"+url.Values{"problem": {problem}, "next": {next}}.Encode(), http.StatusSeeOther)
-}
-
-// localPath returns path if it is short and a browser resolves it on this site, and "/" otherwise.
-func localPath(path string) string {
-	_, err := url.Parse(path) // rejects control characters, which browsers ignore
-	if err != nil || len(path) > maxNextBytes || !strings.HasPrefix(path, "/") || strings.HasPrefix(path, "//") || strings.Contains(path, `\`) {
-		return "/"
-	}
-	return path
+	return errors.New("single sign-on failed; the controller's log has the reason")
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"muster/api"
 	v1 "muster/api/v1"
@@ -19,13 +18,8 @@ import (
 	"muster/state"
 )
 
-// Kinds of cookies.
-const (
-	sessionCookie = "session"
-	flowCookie    = "oidc" // a sign-in at the OpenID Connect provider that is in progress
-)
-
-const maxSignInBytes = 4 << 10
+// maxSignInBytes leaves room for the long authorization codes of some providers.
+const maxSignInBytes = 16 << 10
 
 // RegisterSessions adds the operations that start and end browser sessions to mux. Package ctld/http/rest
 // describes them.
@@ -35,6 +29,7 @@ func (a *Authenticator) RegisterSessions(mux *http.ServeMux, reject ErrorWriter)
 	}
 	mux.HandleFunc("GET /api/v1/session/options", a.serveOptions)
 	mux.Handle("POST /api/v1/session", withErrors(a.signIn))
+	mux.Handle("POST /api/v1/session/sso", withErrors(a.startOIDC))
 	mux.Handle("DELETE /api/v1/session", a.Require(withErrors(a.signOut), reject))
 	mux.Handle("GET /api/v1/session/handover", a.Require(http.HandlerFunc(a.serveHandover), reject))
 }
@@ -45,41 +40,43 @@ func (a *Authenticator) serveOptions(w http.ResponseWriter, _ *http.Request) {
 }
 
 func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject ErrorWriter) {
-	var protection http.CrossOriginProtection
-	if protection.Check(r) != nil {
-		reject(w, r, http.StatusForbidden, forgeryError())
-		return
-	}
 	var req v1.SignInRequest
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSignInBytes)).Decode(&req); err != nil {
 		reject(w, r, http.StatusBadRequest, api.Errorf(api.ErrInvalid, "malformed request: %v", err))
 		return
 	}
-	ticket := hashSecret(req.Ticket)
-	source, err := a.findTicket(r.Context(), ticket)
+	caller, redeem, err := a.verifySignIn(r, &req)
 	if err != nil {
 		a.rejectCredentials(w, r, reject, err)
 		return
 	}
 	// Otherwise an attacker's link would make the victim submit jobs into the attacker's account.
-	current := a.session(a.readCookie(r, sessionCookie))
-	if current != nil && current.Owner.UID != source.Owner.UID {
+	current := a.session(r.Header.Get(v1.SessionHeader))
+	if current != nil && current.Owner.UID != caller.UID {
 		reject(w, r, http.StatusConflict, &api.Error{
 			Kind: api.ErrState,
-			Text: fmt.Sprintf("this link is for %s, but you are signed in as %s", source.Owner.User, current.Owner.User),
+			Text: fmt.Sprintf("this link is for %s, but you are signed in as %s", caller.User, current.Owner.User),
 			Hint: "sign out first, then open the link again",
 		})
 		return
 	}
-	caller, err := a.verifySession(r.Context(), source)
-	if err == nil {
-		err = a.startSession(w, r, caller, ticket)
-	}
-	if err != nil {
+	if err := a.startSession(w, r, caller, redeem); err != nil {
 		a.rejectCredentials(w, r, reject, err)
-		return
 	}
-	w.WriteHeader(http.StatusNoContent)
+}
+
+// verifySignIn returns the user who signs in, and the ticket to redeem, if any.
+func (a *Authenticator) verifySignIn(r *http.Request, req *v1.SignInRequest) (caller api.Caller, redeem state.SecretHash, err error) {
+	if req.Verifier != "" {
+		caller, err = a.exchangeCode(r, req)
+		return caller, redeem, a.concealOIDCError(r, err)
+	}
+	redeem = hashSecret(req.Ticket)
+	source, err := a.findTicket(r.Context(), redeem)
+	if err == nil {
+		caller, err = a.verifySession(r.Context(), source)
+	}
+	return caller, redeem, err
 }
 
 // findTicket returns the session or link that a ticket belongs to. The state machine decides which of
@@ -96,31 +93,30 @@ func (a *Authenticator) findTicket(ctx context.Context, ticket state.SecretHash)
 	return nil, errors.New("the sign-in link has expired or was already used; run `muster web` again")
 }
 
-// startSession commits a new session and sets its cookie. redeem is the ticket that it consumes, if any.
+// startSession commits a new session and responds with its secret. redeem is the ticket that it consumes, if any.
 func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, caller api.Caller, redeem state.SecretHash) error {
 	secret := rand.Text()
-	req := &api.WebSessionRequest{Cookie: hashSecret(secret), Ticket: hashSecret(handoverTicket(secret)), Redeem: redeem}
+	req := &api.WebSessionRequest{Secret: hashSecret(secret), Ticket: hashSecret(handoverTicket(secret)), Redeem: redeem}
 	caller.Host = httpserver.ClientAddress(r).String()
 	reply, err := a.commit(r.Context(), caller, req)
 	if err != nil {
 		return err
 	}
-	a.writeCookie(w, r, sessionCookie, secret, time.Duration(reply.Lifetime)*time.Second)
+	writeJSON(w, v1.NewSession{Secret: secret, Lifetime: reply.Lifetime})
 	a.cfg.Log.Info("browser signed in", "user", caller.User, "address", httpserver.ClientAddress(r))
 	return nil
 }
 
 func (a *Authenticator) signOut(w http.ResponseWriter, r *http.Request, reject ErrorWriter) {
-	session := a.session(a.credentialsOf(r).cookie)
+	session := a.session(a.credentialsOf(r).session)
 	if session == nil {
-		reject(w, r, http.StatusBadRequest, &api.Error{Kind: api.ErrInvalid, Text: "the request has no session cookie", Hint: "a token is valid until it expires or is revoked"})
+		reject(w, r, http.StatusBadRequest, &api.Error{Kind: api.ErrInvalid, Text: "the request has no session", Hint: "a token is valid until it expires or is revoked"})
 		return
 	}
 	if _, err := a.commit(r.Context(), httprpc.FromContext(r.Context()).Caller, &api.WebSessionRequest{End: session.SignIn}); err != nil {
 		reject(w, r, httprpc.HTTPStatus(err), &api.Error{Text: "failed to sign out: " + err.Error()})
 		return
 	}
-	a.writeCookie(w, r, sessionCookie, "", -time.Second)
 	w.WriteHeader(http.StatusNoContent)
 }
 
@@ -133,9 +129,9 @@ func (a *Authenticator) commit(ctx context.Context, caller api.Caller, req *api.
 
 func (a *Authenticator) serveHandover(w http.ResponseWriter, r *http.Request) {
 	handover := v1.SessionHandover{URLs: a.ControllerURLs()}
-	cookie := a.credentialsOf(r).cookie
-	session := a.session(cookie)
-	if ticket := handoverTicket(cookie); session != nil && session.Ticket == hashSecret(ticket) && len(handover.URLs) > 1 {
+	secret := a.credentialsOf(r).session
+	session := a.session(secret)
+	if ticket := handoverTicket(secret); session != nil && session.Ticket == hashSecret(ticket) && len(handover.URLs) > 1 {
 		handover.Ticket = ticket
 	}
 	writeJSON(w, handover)
@@ -157,18 +153,20 @@ func (a *Authenticator) ControllerURLs() []string {
 	return urls
 }
 
-// handoverTicket derives a session's ticket from its cookie, so that neither needs to be stored. The
-// ticket does not reveal the cookie.
-func handoverTicket(cookie string) string {
-	sum := hashSecret("handover " + cookie)
+// handoverTicket derives a session's ticket from its secret, so that neither needs to be stored.
+func handoverTicket(secret string) string { return derive("handover", secret) }
+
+// derive returns 32 hexadecimal digits that depend on a purpose and a secret, and do not reveal the secret.
+func derive(purpose, secret string) string {
+	sum := hashSecret(purpose + " " + secret)
 	return hex.EncodeToString(sum[:16])
 }
 
 func hashSecret(secret string) state.SecretHash { return sha256.Sum256([]byte(secret)) }
 
-// session returns the session with the given cookie, or nil.
-func (a *Authenticator) session(cookie string) *state.WebSession {
-	return a.trust().SessionByCookie(hashSecret(cookie), a.cfg.Cluster.Now())
+// session returns the session with the given secret, or nil.
+func (a *Authenticator) session(secret string) *state.WebSession {
+	return a.trust().SessionBySecret(hashSecret(secret), a.cfg.Cluster.Now())
 }
 
 // verifySession returns the user of a session or link, which is nil if it has ended.
@@ -182,37 +180,6 @@ func (a *Authenticator) verifySession(ctx context.Context, session *state.WebSes
 // isHTTPS reports whether the browser uses TLS, to this controller or to a proxy.
 func (a *Authenticator) isHTTPS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || a.settings().PublicURL == "https://"+r.Host
-}
-
-// cookieName identifies the cluster, because browsers share cookies between the ports of a host. The
-// __Host- prefix keeps other hosts of the domain from setting the cookie.
-func (a *Authenticator) cookieName(r *http.Request, kind string) string {
-	name := "muster_" + kind + "_" + a.cfg.Authority[:8]
-	if a.isHTTPS(r) {
-		return "__Host-" + name
-	}
-	return name
-}
-
-// readCookie returns the value of a cookie, or "".
-func (a *Authenticator) readCookie(r *http.Request, kind string) string {
-	cookie, err := r.Cookie(a.cookieName(r, kind))
-	if err != nil {
-		return ""
-	}
-	return cookie.Value
-}
-
-// writeCookie sets a cookie, or deletes it if lifetime is negative.
-func (a *Authenticator) writeCookie(w http.ResponseWriter, r *http.Request, kind, value string, lifetime time.Duration) {
-	sameSite := http.SameSiteStrictMode
-	if kind == flowCookie {
-		sameSite = http.SameSiteLaxMode // the browser returns from the provider's site
-	}
-	http.SetCookie(w, &http.Cookie{
-		Name: a.cookieName(r, kind), Value: value, Path: "/", MaxAge: int(lifetime / time.Second),
-		HttpOnly: true, Secure: a.isHTTPS(r), SameSite: sameSite,
-	})
 }
 
 func writeJSON(w http.ResponseWriter, document any) {

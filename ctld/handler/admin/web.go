@@ -49,7 +49,7 @@ func (i *credentialIssuer) changeWebSession(ctx context.Context, core service.Co
 		}
 		lifetime = credentialLifespan(snap, r, lifetime)
 	}
-	session := &state.WebSession{Cookie: req.Cookie, Ticket: req.Ticket, Expires: core.Now().Add(lifetime)}
+	session := &state.WebSession{Secret: req.Secret, Ticket: req.Ticket, Expires: core.Now().Add(lifetime)}
 	session.Owner = job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.Caller.Origin}
 	if err := i.startSession(ctx, core, r, &state.WebSessionChange{Start: session, Redeem: req.Redeem}, "sign in"); err != nil {
 		return nil, err

@@ -29,11 +29,20 @@ func describeSignIn(spec huma.API) {
 			Security: anonymous, Responses: ok(reflect.TypeFor[v1.SignInOptions]()),
 		},
 		{
-			OperationID: "signIn", Method: http.MethodPost, Path: "/session", Summary: "Exchange a ticket for a session cookie",
+			OperationID: "signIn", Method: http.MethodPost, Path: "/session", Summary: "Start a browser session",
 			Security: anonymous, RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[v1.SignInRequest]())},
-			Responses: noContent,
+			Responses: ok(reflect.TypeFor[v1.NewSession]()),
 		},
-		{OperationID: "signOut", Method: http.MethodDelete, Path: "/session", Summary: "End the cookie's session", Responses: noContent},
+		{
+			OperationID: "startSingleSignOn", Method: http.MethodPost, Path: "/session/sso", Summary: "Begin a sign-in at the identity provider",
+			Security: anonymous, Responses: ok(reflect.TypeFor[v1.SingleSignOn]()),
+		},
+		{
+			OperationID: "signInToGateway", Method: http.MethodPost, Path: "/session/gateway", Summary: "Extend the browser session to a service",
+			RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[v1.GatewaySignInRequest]())},
+			Responses:   ok(reflect.TypeFor[v1.GatewaySignIn]()),
+		},
+		{OperationID: "signOut", Method: http.MethodDelete, Path: "/session", Summary: "End the browser session", Responses: noContent},
 		{
 			OperationID: "getSessionHandover", Method: http.MethodGet, Path: "/session/handover", Summary: "Prepare to move to another controller",
 			Responses: ok(reflect.TypeFor[v1.SessionHandover]()),

@@ -64,7 +64,9 @@ func NewHandler(cfg Config) http.Handler {
 		mux.Handle(pattern, public)
 	}
 
-	mux.Handle(rest.Prefix+"/", protectAPI(newV1Handler(cfg), cfg, rest.WriteError))
+	v1 := protectAPI(newV1Handler(cfg), cfg, rest.WriteError)
+	mux.Handle(rest.Prefix+"/", v1)
+	mux.Handle("POST /download"+rest.Prefix+"/", http.StripPrefix("/download", httpauth.Download(v1)))
 
 	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
 	slurm := protectAPI(requireUser(slurmrest.NewHandler(clusterName), cfg, slurmrest.WriteError), cfg, slurmrest.WriteError)
@@ -78,7 +80,6 @@ func NewHandler(cfg Config) http.Handler {
 		pages.Handle("GET "+path, description)
 	}
 	cfg.Auth.RegisterOIDC(pages)
-	cfg.Auth.RegisterGateway(pages, cfg.Identity, rest.WriteError)
 	mux.Handle("/", throttle(protectPages(compress(pages), cfg)))
 
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -101,6 +102,7 @@ func newV1Handler(cfg Config) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/", requireUser(v1, cfg, rest.WriteError))
 	cfg.Auth.RegisterSessions(mux, rest.WriteError)
+	cfg.Auth.RegisterGateway(mux, cfg.Identity, rest.WriteError)
 	mux.Handle("GET "+rest.Prefix+"/openapi.json", throttle(compress(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := description()
 		if err != nil {

@@ -139,7 +139,7 @@ func TestPrivateJob(t *testing.T) {
 	}
 	for _, call := range []string{"POST /cancel", "POST /requeue", "GET /output", "GET /output/files", "GET /script", "GET /why", "GET /telemetry"} {
 		method, action, _ := strings.Cut(call, " ")
-		status := evaluate[int](p, fmt.Sprintf(`fetch("/api/v1/jobs/%s%s", {method: %q, headers: {"X-Muster-Request": "1"}}).then((r) => r.status)`, id, action, method))
+		status := evaluate[int](p, fmt.Sprintf(`fetch("/api/v1/jobs/%s%s", {method: %q, headers: %s}).then((r) => r.status)`, id, action, method, sessionHeaders))
 		if status != 403 && status != 404 {
 			t.Errorf("%s of another user's job: got status %d, want 403 or 404", call, status)
 		}

@@ -12,9 +12,11 @@ import (
 	"strings"
 	"testing"
 
+	cdpbrowser "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
 
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // siteConfig takes the administrator's name and further keys of [policy].
@@ -155,4 +157,24 @@ func (p *page) fill(name, text string) {
 	p.check(p.WaitFor(field))
 	evaluate[bool](p, field+".select(), "+field+".focus(), true")
 	p.check(p.Do(chromedp.KeyEvent(strings.ReplaceAll(text, "\n", "\r"))))
+}
+
+// sessionHeaders is an expression for the headers that authenticate a page's request.
+const sessionHeaders = `{"X-Muster-Session": localStorage["muster.session"]}`
+
+// download clicks a control, and returns the content of the file that the browser saves.
+func (p *page) download(text string) string {
+	p.t.Helper()
+	dir := p.t.TempDir()
+	_, err := chromedp.Call(p.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+	p.check(err)
+	p.click(text)
+	var files []string
+	poll.UntilWithin(p.t, waitTimeout, "the download", func() bool {
+		files, _ = filepath.Glob(dir + "/*")
+		return len(files) == 1 && len(filepath.Ext(files[0])) == len(".csv") // and not a temporary name
+	})
+	content, err := os.ReadFile(files[0])
+	p.check(err)
+	return string(content)
 }

@@ -141,7 +141,7 @@ func TestOutput(t *testing.T) {
 		p.click("Full height")
 		p.check(p.WaitFor(`document.querySelectorAll(".xterm-rows > div").length > 40`))
 		p.saveAs("output-search")
-		got := evaluate[int](p, `fetch(`+control("Download")+`.href).then((r) => r.blob()).then((b) => b.size)`)
+		got := len(p.download("Download"))
 		if info, err := os.Stat(filepath.Join(s.dir, "slurm-"+id+".out")); err != nil || info.Size() != int64(got) {
 			t.Errorf("downloaded %d bytes of %v (%v)", got, info, err)
 		}

@@ -87,7 +87,7 @@ func TestUsage_LastMonthByTeam(t *testing.T) {
 	p.setValue(`[aria-label="Report"]`, "chargeback")
 	p.click("Teams only")
 	p.waitForRow("Cost", 1, `^research \(all\) 360.00 360.00$`)
-	csv := evaluate[string](p, `fetch(`+control("Download CSV")+`.href).then((response) => response.text())`)
+	csv := p.download("Download CSV")
 	if want := s.RunAs(t, s.admin, s.dir, "muster", "report", "chargeback", "--period=last-month", "--format=csv"); strings.TrimSpace(csv) != want {
 		t.Errorf("the download has\n%s\nbut the command prints\n%s", csv, want)
 	}
@@ -226,7 +226,7 @@ func TestOverview_HistorySurvivesRollingRestart(t *testing.T) {
 	p := s.signIn(t, s.admin, "--url", s.URL(), id)
 	p.waitForStatus("Running")
 	samples := func() []v1.LoadSample {
-		return evaluate[v1.Overview](p, `fetch("/api/v1/overview?minutes=60").then((r) => r.status === `+fmt.Sprint(http.StatusOK)+` ? r.json() : {history: {}})`).History.Samples
+		return evaluate[v1.Overview](p, `fetch("/api/v1/overview?minutes=60", {headers: `+sessionHeaders+`}).then((r) => r.status === `+fmt.Sprint(http.StatusOK)+` ? r.json() : {history: {}})`).History.Samples
 	}
 	var before []v1.LoadSample
 	poll.UntilWithin(t, time.Minute, "the chart has three samples", func() bool {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "muster/api/v1"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
@@ -55,12 +57,13 @@ var pushed = make(chan struct{}, 1)
 // site is a cluster with one exposed job.
 type site struct {
 	*cluster.Cluster
-	t      testing.TB
-	client *http.Client
-	owner  string
-	job    string
-	url    string
-	token  string
+	t       testing.TB
+	client  *http.Client
+	owner   string
+	job     string
+	url     string
+	token   string
+	session v1.NewSession
 }
 
 func newSite(t testing.TB, controllers string) *site {
@@ -102,7 +105,7 @@ func (s *site) open(method, url, token, body string) *http.Response {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	r.Header.Set("Accept", "text/html")
-	r.Header.Set("X-Muster-Request", "1")
+	r.Header.Set(v1.SessionHeader, s.session.Secret)
 	response, err := s.client.Do(r)
 	if err != nil {
 		s.t.Fatal(err)
@@ -136,22 +139,41 @@ func (s *site) expectStatus(who, token string, want int) {
 	}
 }
 
-// signIn does what a browser and the pages of the web interface do, and returns the address of the web interface.
-func (s *site) signIn() string {
+// signIn does what a browser and the pages of the web interface do, and returns the addresses of the web interface and of the job.
+func (s *site) signIn() (web, keyed string) {
 	s.client.Jar, _ = cookiejar.New(nil)
 	link, err := url.Parse(regexp.MustCompile(`http://\S+`).FindString(s.RunAs(s.t, s.owner, "/", "muster", "web")))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	fragment, _ := url.ParseQuery(link.Fragment)
-	web := "http://" + link.Host
-	s.do("POST", web+"/api/v1/session", "", fmt.Sprintf(`{"ticket":%q}`, fragment.Get("ticket")))
-	page, _ := s.do("GET", s.url+"/lab?x=1", "", "")
-	response, body := s.do("GET", web+"/auth"+page.Request.URL.Path, "", "")
-	if page.StatusCode != http.StatusOK || response.StatusCode != http.StatusOK || response.Request.URL.String() != s.url+"/lab?x=1" {
-		s.t.Fatalf("the sign-in led to %s (%s) and %s (%s): %s", page.Request.URL, page.Status, response.Request.URL, response.Status, body)
+	web = "http://" + link.Host
+	post := func(path string, request, reply any) {
+		encoded, _ := json.Marshal(request)
+		if response, body := s.do("POST", web+path, "", string(encoded)); response.StatusCode != http.StatusOK || json.Unmarshal([]byte(body), reply) != nil {
+			s.t.Fatalf("%s: got %s, %s", path, response.Status, body)
+		}
 	}
-	return web
+	post("/api/v1/session", v1.SignInRequest{Ticket: fragment.Get("ticket")}, &s.session)
+	// An attacker's link has a host key that the attacker knows.
+	known := strings.Replace(s.url, ".", "."+strings.Repeat("0", 32)+".", 1)
+	page, _ := s.do("GET", known+"/lab?x=1", "", "")
+	for range 2 {
+		label, challenge, _ := strings.Cut(strings.TrimPrefix(page.Request.URL.Path, "/gateway/"), "/")
+		query := page.Request.URL.Query()
+		var next v1.GatewaySignIn
+		post("/api/v1/session/gateway", v1.GatewaySignInRequest{Label: label, Challenge: challenge, HostKey: query.Get("host_key"), Next: query.Get("next")}, &next)
+		page, _ = s.do("GET", next.URL, "", "")
+	}
+	if page.StatusCode != http.StatusOK || page.Request.URL.RequestURI() != "/lab?x=1" {
+		s.t.Fatalf("the sign-in led to %s (%s)", page.Request.URL, page.Status)
+	}
+	for _, address := range []string{s.url, known} {
+		if response, _ := s.do("POST", address, "", ""); response.StatusCode != http.StatusUnauthorized {
+			s.t.Errorf("the cookies of %s, which other ports receive, got %s", address, response.Status)
+		}
+	}
+	return web, "http://" + page.Request.URL.Host
 }
 
 func TestExposedJob(t *testing.T) {
@@ -164,13 +186,13 @@ func TestExposedJob(t *testing.T) {
 		s.expectStatus("another user", otherToken, http.StatusNotFound)
 	}
 
-	web := s.signIn()
+	web, keyed := s.signIn()
 	s.do("DELETE", web+"/api/v1/session", "", "")
 	poll.Until(t, "signing out ends the gateway's cookie", func() bool {
-		response, _ := s.do("POST", s.url, "", "")
+		response, _ := s.do("POST", keyed, "", "")
 		return response.StatusCode == http.StatusUnauthorized
 	})
-	s.signIn()
+	_, s.url = s.signIn()
 
 	stream := s.open("GET", s.url+"/stream", s.token, "")
 	defer stream.Body.Close()

@@ -45,12 +45,31 @@ func (c *client) newTicket() v1.SignInRequest {
 // signIn redeems a ticket and returns the headers of the web UI's requests.
 func (s *site) signIn(t *testing.T, ticket v1.SignInRequest) headers {
 	t.Helper()
-	response, _ := s.send(t, http.StatusNoContent, "POST", "/api/v1/session", nil, ticket)
-	cookie := response.Cookies()[0]
-	if !cookie.HttpOnly || cookie.SameSite != http.SameSiteStrictMode || cookie.MaxAge != 12*3600 {
-		t.Errorf("got the cookie %s, want HttpOnly, SameSite=Strict and 12 hours", cookie)
+	response, body := s.send(t, http.StatusOK, "POST", "/api/v1/session", nil, ticket)
+	var session v1.NewSession
+	if err := json.Unmarshal([]byte(body), &session); err != nil || session.Lifetime != 12*3600 {
+		t.Errorf("got %s, want a session of 12 hours", body)
 	}
-	return headers{"Cookie": cookie.Name + "=" + cookie.Value, "X-Muster-Request": "1"}
+	if cookies := response.Cookies(); len(cookies) > 0 {
+		t.Errorf("got the cookies %v, which servers on other ports would receive", cookies)
+	}
+	return headers{v1.SessionHeader: session.Secret}
+}
+
+func TestDownload_TakesSessionOnlyFromForm(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	form := url.Values{"session": {s.signIn(t, s.admin.newTicket())[v1.SessionHeader]}}
+	const path = "/download/api/v1/reports/usage?format=csv"
+	s.send(t, 401, "POST", path+"&"+form.Encode(), nil, nil)
+	response, err := http.PostForm(s.url+path, form)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if !strings.HasPrefix(response.Header.Get("Content-Disposition"), "attachment") {
+		t.Errorf("got %s with %v, want a file", response.Status, response.Header)
+	}
 }
 
 func TestUserToken(t *testing.T) {
@@ -86,7 +105,7 @@ func TestCredentials_EndWithTheirLoginHost(t *testing.T) {
 	s := newSite(t, "")
 	portal := s.admin.run("muster", "token", "create", "--role", "portal", "--name", "x", "--user", s.admin.user)
 	credentials := map[string]headers{
-		"cookie":       s.signIn(t, s.admin.newTicket()),
+		"session":      s.signIn(t, s.admin.newTicket()),
 		"user token":   {"X-SLURM-USER-TOKEN": s.admin.token},
 		"portal token": {"X-SLURM-USER-TOKEN": portal},
 	}
@@ -153,7 +172,9 @@ func TestSession_SurvivesFailover(t *testing.T) {
 	s := newSite(t, "", "--controllers", "3")
 	s.send(t, 200, "GET", "/api/v1/session/options", nil, nil)
 	link := s.admin.newTicket()
-	s.send(t, 403, "POST", "/api/v1/session", headers{"Origin": "https://evil.example"}, link)
+	if preflight, _ := s.send(t, 401, "OPTIONS", "/api/v1/session", headers{"Origin": "http://127.0.0.1:1"}, nil); preflight.Header.Get("Access-Control-Allow-Origin") != "" {
+		t.Error("pages of another origin may use the API")
+	}
 	first := s.signIn(t, link)
 	var handover v1.SessionHandover
 	_, body := s.send(t, 200, "GET", "/api/v1/session/handover", first, nil)
@@ -174,10 +195,6 @@ func TestSession_SurvivesFailover(t *testing.T) {
 		s.send(t, 200, "GET", "/api/v1/session", second, nil)
 	}
 
-	for _, forged := range []headers{{}, {"Origin": "http://127.0.0.1:1"}, {"Sec-Fetch-Site": "same-site", "X-Muster-Request": "1"}} {
-		forged["Cookie"] = second["Cookie"]
-		s.send(t, 403, "DELETE", "/api/v1/session", forged, nil)
-	}
 	s.send(t, 204, "DELETE", "/api/v1/session", second, nil)
 	for _, s.url = range survivors {
 		s.send(t, 401, "GET", "/api/v1/session", first, nil)
@@ -191,7 +208,7 @@ func TestSession_NotReplacedByAnotherUsersLink(t *testing.T) {
 	link := s.stranger(t).newTicket()
 	session := s.signIn(t, s.admin.newTicket())
 	s.send(t, 409, "POST", "/api/v1/session", session, link)
-	s.send(t, 204, "POST", "/api/v1/session", session, s.admin.newTicket())
+	s.send(t, 200, "POST", "/api/v1/session", session, s.admin.newTicket())
 	s.signIn(t, link) // the refused link is still valid
 }
 
@@ -210,7 +227,7 @@ func TestHTTPS(t *testing.T) {
 	}
 	defer response.Body.Close()
 	cookies := response.Cookies()
-	if response.ProtoMajor != 2 || len(cookies) != 1 || !cookies[0].Secure || !strings.HasPrefix(cookies[0].Name, "__Host-") {
-		t.Errorf("got %s %s with the cookies %v, want HTTP/2 and a secure cookie", response.Proto, response.Status, cookies)
+	if response.ProtoMajor != 2 || response.StatusCode != http.StatusOK || len(cookies) > 0 {
+		t.Errorf("got %s %s with the cookies %v, want HTTP/2 and no cookie", response.Proto, response.Status, cookies)
 	}
 }

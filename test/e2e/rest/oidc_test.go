@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -21,6 +20,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 	"golang.org/x/oauth2"
 
+	v1 "muster/api/v1"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
@@ -61,6 +61,10 @@ func (p *provider) idToken(changes claims) string {
 func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if p.isDown.Load() {
 		http.Error(w, "down", http.StatusBadGateway)
+		return
+	}
+	if query := r.URL.Query(); query.Has("redirect_uri") {
+		http.Redirect(w, r, query.Get("redirect_uri")+"?"+url.Values{"state": {query.Get("state")}, "code": {r.URL.RawQuery}}.Encode(), http.StatusFound)
 		return
 	}
 	if r.Method != http.MethodPost {
@@ -116,46 +120,38 @@ func TestOIDC_BearerToken(t *testing.T) {
 	}
 	s.admin.run("muster", "certs", "revoke", "--role", "user", p.user)
 	user.expect(401, "GET", "/api/v1/session", nil)
+	user.token = p.idToken(claims{"iat": time.Now().Unix() + 60})
+	user.expect(200, "GET", "/api/v1/session", nil)
+	if os.Getuid() == 0 { // nobody can disable themselves
+		s.MustRun(s.dir, "muster", "certs", "revoke", "--role", "user", "--disable", p.user)
+		user.expect(401, "GET", "/api/v1/session", nil)
+	}
 }
 
 func TestOIDC_BrowserSignIn(t *testing.T) {
 	t.Parallel()
 	s := newOIDCSite(t, newProvider(t))
-	for _, c := range []struct {
-		name, next string
-		tamper     string // parameter of the authorization request
-		want       string // final location
-	}{
-		{"valid", "/jobs?user=x", "", "/jobs?user=x"},
-		{"other site", "//evil.example", "", "/"},
-		{"state", "/jobs", "state", "/login#next=%2F&problem=sso-refused"},
-		{"nonce", "/jobs", "nonce", "/login#next=%2Fjobs&problem=sso-refused"},
-		{"PKCE", "/jobs", "code_challenge", "/login#next=%2Fjobs&problem=sso-refused"},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			jar, _ := cookiejar.New(nil)
-			browser := &http.Client{Jar: jar, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-			visit := func(address string) *http.Response {
-				response, err := browser.Get(address)
-				if err != nil {
-					t.Fatal(err)
-				}
-				response.Body.Close()
-				return response
+	for tampered, want := range map[string]int{"nothing": 200, "state": 401, "nonce": 401, "code_challenge": 401} {
+		t.Run(tampered, func(t *testing.T) {
+			var flow v1.SingleSignOn
+			response, body := s.send(t, 200, "POST", "/api/v1/session/sso", nil, nil)
+			if err := json.Unmarshal([]byte(body), &flow); err != nil || len(response.Cookies()) > 0 {
+				t.Fatalf("got %s with the cookies %v, want no cookie", body, response.Cookies())
 			}
-			authorization, err := visit(s.url + "/auth/login?next=" + url.QueryEscape(c.next)).Location()
+			authorization, err := url.Parse(flow.URL)
 			if err != nil {
 				t.Fatal(err)
 			}
 			request := authorization.Query()
-			request.Set(c.tamper, "forged")
-			callback := url.Values{"state": {request.Get("state")}, "code": {request.Encode()}}
-			if got := visit(request.Get("redirect_uri") + "?" + callback.Encode()).Header.Get("Location"); got != c.want {
-				t.Errorf("got a redirect to %q, want %q", got, c.want)
+			request.Set(tampered, "forged")
+			callback := url.Values{"state": {request.Get("state")}, "code": {request.Encode()}}.Encode()
+			s.send(t, 401, "POST", "/api/v1/session", nil, v1.SignInRequest{Verifier: oauth2.GenerateVerifier(), Callback: callback})
+			signIn := v1.SignInRequest{Verifier: flow.Verifier, Callback: callback}
+			if want != 200 {
+				s.send(t, want, "POST", "/api/v1/session", nil, signIn)
+				return
 			}
-			if status := visit(s.url + "/api/v1/session").StatusCode; (status == http.StatusOK) != (c.tamper == "") {
-				t.Errorf("got status %d for the session", status)
-			}
+			s.send(t, 200, "GET", "/api/v1/session", s.signIn(t, signIn), nil)
 		})
 	}
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // libraries are the npm packages that the bundle contains.
-var libraries = []string{"@xterm/addon-fit", "@xterm/xterm", "lucide-preact", "preact", "preact-iso", "uplot"}
+var libraries = []string{"@xterm/addon-fit", "@xterm/xterm", "eventsource", "eventsource-parser", "lucide-preact", "preact", "preact-iso", "uplot"}
 
 func main() {
 	if err := build(".", "dist"); err != nil {

@@ -1,5 +1,6 @@
 // The client of /api/v1. Every view reads with useResource and writes with send.
 import { useEffect, useRef, useState } from "preact/hooks";
+import { fetchSignedIn } from "./credential";
 import { onRefresh, refresh } from "./live";
 import type { components } from "./schema";
 
@@ -35,15 +36,14 @@ export const signedOutEvent = "muster:signed-out";
 
 /** Makes one request to a path below /api/v1. It throws an ApiError on failure. */
 export async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
-  // Other sites cannot send a custom header, so the server accepts it as proof against CSRF.
-  const headers: Record<string, string> = { "X-Muster-Request": "1" };
+  const headers: Record<string, string> = {};
   if (body !== undefined) {
     headers["Content-Type"] = "application/json";
   }
   let response: Response;
   let text: string;
   try {
-    response = await fetch("/api/v1" + path, { method, headers, body: JSON.stringify(body), signal });
+    response = await fetchSignedIn("/api/v1" + path, { method, headers, body: JSON.stringify(body), signal });
     text = await response.text();
   } catch {
     throw new ApiError(0, "The controller did not respond.", "Check your network connection.");

@@ -28,7 +28,7 @@ async function findReplacement(urls: string[]): Promise<string | undefined> {
 
 /** Opens the same view on another controller, still signed in, while the connection stays down. */
 export function useFailover(connection: Connection): void {
-  // The ticket must be at hand before the failure, because cookies do not follow to another host name.
+  // The ticket must be at hand before the failure, because the session's secret does not follow to another origin.
   const handover = useResource<Schemas["SessionHandover"]>("/session/handover", { live: false });
   const { data } = handover;
   useEffect(() => {

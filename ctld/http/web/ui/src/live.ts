@@ -1,6 +1,7 @@
 // The live connection: one stream of server-sent events that says when to fetch again. The server
 // paces the events, so that many browsers cannot slow down the scheduler.
 import { useEffect, useState } from "preact/hooks";
+import { openEvents, type EventStream } from "./credential";
 
 export type Connection = "connecting" | "live" | "reconnecting";
 
@@ -25,7 +26,7 @@ const maxRetryMs = 8_000;
 export function useLiveConnection(): Connection {
   const [connection, setConnection] = useState<Connection>("connecting");
   useEffect(() => {
-    let source: EventSource | undefined;
+    let source: EventStream | undefined;
     let timer: number | undefined;
     let retryMs = firstRetryMs;
     let missedChanges = false;
@@ -58,7 +59,7 @@ export function useLiveConnection(): Connection {
         missedChanges = true;
         return;
       }
-      source = new EventSource("/api/v1/changes");
+      source = openEvents("/changes");
       timer = setTimeout(retry, silenceMs);
       source.onerror = retry;
       source.addEventListener("ping", markAlive);

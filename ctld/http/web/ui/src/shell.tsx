@@ -6,6 +6,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { request, signedOutEvent } from "./api";
 import { Toasts } from "./components/actions";
 import { Badge } from "./components/status";
+import { setSecret } from "./credential";
 import { useFailover } from "./failover";
 import { useLiveConnection } from "./live";
 import { useSession } from "./session";
@@ -31,6 +32,7 @@ const connectionBadges = {
 
 async function signOut() {
   await request("DELETE", "/session");
+  setSecret("");
   dispatchEvent(new Event(signedOutEvent));
 }
 

@@ -8,6 +8,7 @@ import { ApiError, request, useResource, withParams, type Schemas } from "../../
 import { Card, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Badge } from "../../components/status";
+import { download } from "../../credential";
 import { formatCount, formatMegabytes, formatPercent, humanize } from "../../format";
 import { useQuery } from "../../query";
 import { Pager, scrollback, type PagerState } from "./pager";
@@ -124,9 +125,9 @@ function Viewer({ path, name, hasEnded, chooser }: { path: string; name: string;
         <Placeholder file={file} error={error} hasEnded={hasEnded} onRetry={() => pager?.showEnd()} />
       ) : (
         <Search path={path} name={name} onChoose={(offset) => pager!.showAround(offset)}>
-          <a class="button" href={"/api/v1" + withParams(path + "/output/download", { file: name })} download>
+          <button type="button" onClick={() => download(withParams(path + "/output/download", { file: name }))}>
             <Download size={15} /> Download
-          </a>
+          </button>
           <button type="button" onClick={() => setExpanded(!isExpanded)}>
             <Icon size={15} /> {isExpanded ? "Restore" : "Full height"}
           </button>

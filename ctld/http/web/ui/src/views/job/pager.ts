@@ -1,5 +1,6 @@
 // Shows a bounded part of an output file on a screen, moves through the file, and follows its end.
 import { request, withParams, type ApiError, type Schemas } from "../../api";
+import { openEvents, type EventStream } from "../../credential";
 import type { Screen } from "./xterm";
 
 type Chunk = Schemas["JobOutput"];
@@ -88,7 +89,7 @@ export interface PagerState {
 export class Pager {
   state: PagerState = { start: 0, end: 0, isFollowing: false, isLoading: true };
   private abort = new AbortController();
-  private source?: EventSource;
+  private source?: EventStream;
   private timer?: number;
   /** What has been added to the screen by following. */
   private added = { rows: 0, bytes: 0 };
@@ -222,7 +223,7 @@ export class Pager {
       return; // browsers allow few connections to one host
     }
     const { next_offset: offset, check } = this.state.file!;
-    const source = (this.source = new EventSource("/api/v1" + withParams(this.path + "/output/follow", { file: this.name, raw: true, offset, check, limit: chunkBytes / 4 })));
+    const source = (this.source = openEvents(withParams(this.path + "/output/follow", { file: this.name, raw: true, offset, check, limit: chunkBytes / 4 })));
     const expectEvent = () => {
       clearTimeout(this.timer);
       this.timer = setTimeout(this.resume, silenceMs);

@@ -3,8 +3,9 @@ import { Check, Copy, KeyRound } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { ApiError, request, signedOutEvent, useResource, withParams, type Schemas } from "../../api";
+import { ApiError, request, signedOutEvent, useResource, type Schemas } from "../../api";
 import { Load, Loading, Notice } from "../../components/states";
+import { setSecret } from "../../credential";
 import { SessionContext } from "../../session";
 import "./signin.css";
 
@@ -29,18 +30,45 @@ async function hasSession(): Promise<boolean> {
   );
 }
 
+async function startSession(body: Schemas["SignInRequest"]): Promise<void> {
+  setSecret((await request<Schemas["NewSession"]>("POST", "/session", body)).secret);
+}
+
+/** Holds the verifier and the requested page while the browser is at the identity provider. */
+const flowKey = "muster.sso";
+
+async function startSingleSignOn(next: string): Promise<void> {
+  const { url, verifier } = await request<Schemas["SingleSignOn"]>("POST", "/session/sso");
+  localStorage.setItem(flowKey, JSON.stringify({ verifier, next }));
+  location.assign(url);
+}
+
+/** Like signIn, for a browser that returns from the identity provider. It adds the requested page to params. */
+async function finishSingleSignOn(params: URLSearchParams): Promise<Problem | undefined> {
+  const { verifier, next = "/" } = JSON.parse(localStorage.getItem(flowKey) ?? "{}");
+  localStorage.removeItem(flowKey);
+  params.set("next", next);
+  if (!verifier) {
+    return "sso-refused";
+  }
+  return startSession({ verifier, callback: params.get("callback")! }).then(
+    () => undefined,
+    (error: ApiError) => (error.status === 401 ? "sso-refused" : "sso-unavailable"),
+  );
+}
+
 /** Exchanges the fragment's ticket for a session, and returns the problem to show, if any. */
 async function signIn(params: URLSearchParams): Promise<Problem | undefined> {
   const ticket = params.get("ticket");
   const isHandover = params.has("handover");
   if (!ticket) {
-    return Object.keys(problems).find((name) => name === params.get("problem")) as Problem | undefined;
+    return params.has("callback") ? finishSingleSignOn(params) : undefined;
   }
   if (isHandover && (await hasSession())) {
     return undefined;
   }
   try {
-    await request("POST", "/session", { ticket });
+    await startSession({ ticket });
     return undefined;
   } catch (error) {
     if ((error as ApiError).status !== 401) {
@@ -64,13 +92,19 @@ export function RequireSession({ children }: { children: ComponentChildren }) {
   );
 }
 
-/** Strict, because a browser would resolve dots and backslashes to another page. */
 const gatewayPath = /^\/gateway\/[\w-]+\/[\w-]+$/;
 
-/** Returns a signed-in browser to the service that sent it here. Only a request of this page carries the session's cookie. */
+/** Returns a signed-in browser to the service that sent it here. */
 function ReturnToGateway({ path }: { path: string }) {
-  useEffect(() => location.replace("/auth" + path), [path]);
-  return <Loading />;
+  const [error, setError] = useState<ApiError>();
+  const attempt = () => {
+    const [, , label, challenge] = path.split("/");
+    const query = new URLSearchParams(location.search);
+    const body = { label, challenge, host_key: query.get("host_key") ?? "", next: query.get("next") ?? "" };
+    request<Schemas["GatewaySignIn"]>("POST", "/session/gateway", body).then(({ url }) => location.replace(url), setError);
+  };
+  useEffect(attempt, [path]);
+  return <Load resource={{ error, stale: false, reload: attempt }}>{() => null}</Load>;
 }
 
 /** Handles /login, and then moves on to the requested page. */
@@ -129,7 +163,7 @@ function SessionGate({ problem, onProblem, children }: GateProps) {
     return <SessionContext.Provider value={session.data}>{children}</SessionContext.Provider>;
   }
   if (session.error?.status === 401) {
-    return <SignInPage problem={problem} />;
+    return <SignInPage problem={problem} onProblem={onProblem} />;
   }
   if (!session.error) {
     return <Loading />;
@@ -158,7 +192,7 @@ function Frame({ title, children }: { title: string; children: ComponentChildren
   );
 }
 
-function SignInPage({ problem }: { problem?: Problem }) {
+function SignInPage({ problem, onProblem }: Omit<GateProps, "children">) {
   const options = useResource<Schemas["SignInOptions"]>("/session/options", { live: false }).data;
   const { url, path } = useLocation();
   // The page comes from the URL, so only harmless characters may reach the user's shell.
@@ -175,10 +209,10 @@ function SignInPage({ problem }: { problem?: Problem }) {
       )}
       {options?.sso && (
         <>
-          <a class="button primary" href={withParams("/auth/login", { next: url })}>
+          <button class="primary" onClick={() => startSingleSignOn(url).catch(() => onProblem("sso-unavailable"))}>
             <KeyRound size={16} />
             Continue with single sign-on
-          </a>
+          </button>
           <div class="signin-divider small muted">or</div>
         </>
       )}

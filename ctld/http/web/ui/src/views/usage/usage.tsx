@@ -4,6 +4,7 @@ import { useResource, withParams, type Schemas } from "../../api";
 import { Card, Page, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Table, type Column } from "../../components/table";
+import { download } from "../../credential";
 import { humanize, missing } from "../../format";
 import { useQuery } from "../../query";
 
@@ -32,9 +33,9 @@ export function UsageView() {
     <>
       <button onClick={resource.reload}>Refresh</button>
       {resource.data && (
-        <a class="button" download href={withParams(`/api/v1/reports/${name}`, { period, format: "csv" })}>
+        <button onClick={() => download(withParams(`/reports/${name}`, { period, format: "csv" }))}>
           <Download size={15} /> Download CSV
-        </a>
+        </button>
       )}
     </>
   );
