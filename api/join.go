@@ -74,9 +74,10 @@ type TokenReply struct {
 
 // RevocationRecord describes the revocation of a host's certificates or a user's tokens.
 type RevocationRecord struct {
-	Role    string   `wire:"1"`
-	Name    string   `wire:"2"`
-	Through job.Time `wire:"3"` // everything issued at or before this time is revoked
+	Role       string   `wire:"1"`
+	Name       string   `wire:"2"`
+	Through    job.Time `wire:"3"` // everything issued at or before this time is revoked
+	IsDisabled bool     `wire:"4"` // see RevokeRequest.Disable
 }
 
 // TokenRecord describes a join token without its secret.
@@ -112,6 +113,9 @@ type RevokeRequest struct {
 	// empty, they are revoked, but a request that would revoke nodes, or the hosts that a controller
 	// or a user admitted, is refused.
 	JoinedHosts string `wire:"4"`
+	// Disable also stops all that runs as a user, and refuses the user until a request with Enable, which revokes nothing.
+	Disable bool `wire:"5"`
+	Enable  bool `wire:"6"`
 }
 
 // Values of RevokeRequest.JoinedHosts.
@@ -132,6 +136,11 @@ type RevokeReply struct {
 	// Services lists, as USER/NAME, those of a revoked user and those that got a script, a key or a sharing list through
 	// a revoked credential.
 	Services []string `wire:"6"`
+
+	// These list what RevokeRequest.Disable has stopped. Jobs and Services omit it.
+	Canceled        []SubmittedJob `wire:"7"`
+	MoreCanceled    uint32         `wire:"8"`
+	DeletedServices []string       `wire:"9"`
 }
 
 // SubmittedJob describes a job, a whole array or a crontab entry.

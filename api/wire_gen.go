@@ -1750,6 +1750,7 @@ func (r *RevocationRecord) Code(coder *wire.Coder) {
 	coder.String(1, &r.Role)
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
+	coder.Bool(4, &r.IsDisabled)
 }
 
 // Code implements wire.Message.
@@ -1765,6 +1766,9 @@ func (r *RevokeReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 4, &r.MoreJobs)
 	coder.Bool(5, &r.Unknown)
 	wire.Texts(coder, 6, &r.Services)
+	wire.Slice(coder, 7, &r.Canceled)
+	wire.Uint(coder, 8, &r.MoreCanceled)
+	wire.Texts(coder, 9, &r.DeletedServices)
 }
 
 // Code implements wire.Message.
@@ -1773,6 +1777,8 @@ func (r *RevokeRequest) Code(coder *wire.Coder) {
 	coder.String(2, &r.Name)
 	coder.Bool(3, &r.Hold)
 	coder.String(4, &r.JoinedHosts)
+	coder.Bool(5, &r.Disable)
+	coder.Bool(6, &r.Enable)
 }
 
 // Code implements wire.Message.

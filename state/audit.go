@@ -295,12 +295,21 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust
 			}
 		}
 		return
+	case c.Enable != "":
+		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
+		p.SetObjects(c.Enable, 1)
+		p.AddChange("Disabled", strconv.FormatBool(a.trust.IsDisabled(c.Enable)), "false")
+		out.Add(p)
+		return
 	case c.Revoke != nil:
 		role, name := c.Revoke.Role, c.Revoke.Name
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(name, 1)
 		p.AddChange("Role", "", role)
 		p.AddChange("RevokedThrough", auditfields.FormatTime(max(a.trust.RevokedThrough(role, name), 0)), auditfields.FormatTime(updated.RevokedThrough(role, name)))
+		if c.Revoke.IsDisabled {
+			p.AddChange("Disabled", strconv.FormatBool(a.trust.IsDisabled(name)), "true")
+		}
 		var joined []string
 		for _, host := range updated.Descendants(role, name) {
 			if !c.KeepDescendants && !a.trust.IsRevoked(host.Role, host.Name, host.Issued) {

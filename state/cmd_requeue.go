@@ -48,6 +48,8 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	switch {
 	case c.OnlyActive && !r.State.IsActive():
 	case c.OnlyCron && r.Request.Cron.Spec == "":
+	case m.work.trust.IsDisabled(r.Owner.User):
+		return newSkip(r, NotRequeueable, "belongs to a disabled user")
 	case r.Request.Interactive:
 		return newSkip(r, NotBatchJob, "has no batch script")
 	case r.Request.IsReplica():

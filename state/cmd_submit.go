@@ -42,6 +42,9 @@ func (c *Submit) apply(m *Machine) Result {
 		return Result{Code: Invalid, Text: "submission contains no jobs"}
 	}
 	for i := range c.Jobs {
+		if user := c.Jobs[i].Owner.User; m.work.trust.IsDisabled(user) { // root and the leader submit for others
+			return Result{Code: UserDisabled, Text: disabledText(user)}
+		}
 		if t := c.Jobs[i].Tasks; t != nil && (t.Empty() || len(c.Jobs) > 1) {
 			return Result{Code: Invalid, Text: "an array needs at least one index and cannot be part of a heterogeneous job"}
 		}

@@ -8,14 +8,15 @@ import (
 	"muster/partition"
 )
 
-// ChangeTrust creates, deletes or uses a join token, revokes certificates, or changes browser
-// sessions. Exactly one of the first five fields is set.
+// ChangeTrust creates, deletes or uses a join token, revokes certificates, enables a user, or changes browser
+// sessions. Exactly one of the first six fields is set.
 type ChangeTrust struct {
 	Create  *JoinToken        `wire:"1"`
 	Delete  uint64            `wire:"2"` // token ID
 	Use     *TokenUse         `wire:"3"`
 	Revoke  *Revocation       `wire:"4"`
 	Session *WebSessionChange `wire:"170"`
+	Enable  string            `wire:"5"` // the user whose Revocation.IsDisabled is cleared
 
 	Authority string `wire:"90"` // the current CA; see Trust.Under
 	// KeepDescendants limits Revoke to the named host, without the hosts that joined through it.
@@ -77,6 +78,13 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		if result := c.Session.applyTo(next, m.work.now); result.Code != OK {
 			return result
 		}
+	case c.Enable != "":
+		if !next.IsDisabled(c.Enable) {
+			return Result{Code: Invalid, Text: fmt.Sprintf("user %s is not disabled; see muster certs revoked", c.Enable)}
+		}
+		at, _ := next.findRevocation(job.RoleUser, c.Enable)
+		next.Revocations = slices.Clone(next.Revocations)
+		next.Revocations[at].IsDisabled = false
 	case c.Revoke != nil:
 		list := []Revocation{*c.Revoke}
 		if !c.KeepDescendants {
@@ -176,6 +184,7 @@ func (t *Trust) revoke(list ...Revocation) {
 		}
 		if at, found := t.findRevocation(r.Role, r.Name); found {
 			t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
+			t.Revocations[at].IsDisabled = t.Revocations[at].IsDisabled || r.IsDisabled
 		} else {
 			t.Revocations = slices.Insert(t.Revocations, at, r)
 		}

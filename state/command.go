@@ -259,4 +259,5 @@ const (
 	NoRebootPending    // there is no reboot to cancel
 	FeatureUnavailable // an active feature is not among the node's available features
 	NoPowerSaving      // requires power saving to be configured
+	UserDisabled       // see Revocation.IsDisabled
 )

@@ -177,6 +177,9 @@ func (m *Machine) execute(e *Envelope, c Command) Result {
 	if err := checkCommandSize(e); err != nil {
 		return Result{Code: Invalid, Text: err.Error()}
 	}
+	if m.work.trust.IsDisabled(e.Actor.User) {
+		return Result{Code: UserDisabled, Text: disabledText(e.Actor.User)}
+	}
 	if r, ok := c.(*AttemptReport); ok && e.AuditText == "" && m.tryBatchReport(r) {
 		return Result{Jobs: []job.ID{r.Job}}
 	}

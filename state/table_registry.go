@@ -138,8 +138,11 @@ func toChange(r wire.Message) accounting.Change {
 
 // AdminLevel returns a user's administrative privileges. Root and the users listed in
 // policy.administrators of cluster.toml are administrators; other users have the AdminLevel set
-// with sacctmgr(1).
+// with sacctmgr(1). A disabled user has none.
 func (s *Snapshot) AdminLevel(uid uint32, name string) accounting.AdminLevel {
+	if s.trust.IsDisabled(name) {
+		return accounting.AdminNone
+	}
 	if uid == 0 || name != "" && slices.Contains(s.Cluster().Policy.Permissions.Administrators, name) {
 		return accounting.Administrator
 	}

@@ -3,6 +3,7 @@ package state
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -39,11 +40,24 @@ func (t *Trust) Under(authority string) *Trust {
 // CheckOrigin returns an error if any credential in origin is revoked.
 func (t *Trust) CheckOrigin(origin job.Origin) error {
 	for _, c := range origin {
+		if c.Role == job.RoleUser && t.IsDisabled(c.Name) {
+			return errors.New(disabledText(c.Name))
+		}
 		if t.IsRevoked(c.Role, c.Name, c.Issued) {
 			return fmt.Errorf("the credential came from %s, which has been revoked", c)
 		}
 	}
 	return nil
+}
+
+// IsDisabled reports whether a user is disabled. That goes by name, because the UID of a deleted account is often reused.
+func (t *Trust) IsDisabled(user string) bool {
+	at, found := t.findRevocation(job.RoleUser, user)
+	return found && t.Revocations[at].IsDisabled
+}
+
+func disabledText(user string) string {
+	return fmt.Sprintf("user %s is disabled in this cluster; an administrator can undo that with muster certs enable", user)
 }
 
 // JoinedHost records the latest certificate that a host obtained with a join token.
@@ -126,6 +140,8 @@ type Revocation struct {
 	Through job.Time `wire:"3"` // -1 if the daemon has only renewed its certificate
 	// Renewed is like Through for certificates that a renewal has replaced, or 0. What came from those stays valid.
 	Renewed job.Time `wire:"4"`
+	// IsDisabled also invalidates a user's later credentials, and refuses the user's commands and new jobs.
+	IsDisabled bool `wire:"5"`
 }
 
 // RefusedThrough returns the issue time up to which the daemon's certificates cannot be used to connect.

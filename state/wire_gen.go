@@ -144,6 +144,7 @@ func (c *ChangeTrust) Code(coder *wire.Coder) {
 	coder.Uint64(2, &c.Delete)
 	wire.Pointer(coder, 3, &c.Use)
 	wire.Pointer(coder, 4, &c.Revoke)
+	coder.String(5, &c.Enable)
 	coder.String(90, &c.Authority)
 	coder.Bool(91, &c.KeepDescendants)
 	wire.Pointer(coder, 170, &c.Session)
@@ -577,6 +578,7 @@ func (r *Revocation) Code(coder *wire.Coder) {
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
 	wire.Int(coder, 4, &r.Renewed)
+	coder.Bool(5, &r.IsDisabled)
 }
 
 // Code implements wire.Message.

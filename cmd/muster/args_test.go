@@ -75,7 +75,7 @@ func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
 // notQueries lists the commands that need no --json, because they change something or print a file for
 // another program.
 var notQueries = []string{
-	"adopt", "backup", "cache warm", "certs init", "certs issue", "certs revoke", "completion",
+	"adopt", "backup", "cache warm", "certs enable", "certs init", "certs issue", "certs revoke", "completion",
 	"conf apply", "conf init", "conf undo",
 	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",

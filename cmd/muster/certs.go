@@ -49,25 +49,34 @@ func certsCommand() *cli.Command {
 			{
 				Name:      "revoke",
 				Usage:     "revoke all existing certificates of a host, or all tokens of a user, and what came from them",
-				UsageText: "muster certs revoke --role compute|login|remote|controller|user [--hold] [--joined-hosts revoke|keep] NAME",
+				UsageText: "muster certs revoke --role compute|login|remote|controller|user [--hold] [--disable] [--joined-hosts revoke|keep] NAME",
 				Description: "The user tokens, browser sessions, portal tokens and join tokens that were created on the host, or by the user, end too.\n" +
-					"The jobs and crontab entries that were submitted through them are listed. New certificates and tokens can still be issued.",
+					"The jobs and crontab entries that were submitted through them are listed, as are all of the user's.\n" +
+					"New certificates and tokens can still be issued. When a user leaves, run muster certs revoke --role user --disable NAME.",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Value: "compute", Usage: "`ROLE` of NAME: compute, login, remote, controller (after muster controllers delete), or user"},
 					&cli.BoolFlag{Name: "hold", Usage: "hold the listed jobs and crontab entries until an operator runs scontrol release; running jobs continue"},
+					&cli.BoolFlag{Name: "disable", Usage: "cancel the user's jobs and crontab entries, delete the user's services, and refuse the user until muster certs enable"},
 					&cli.StringFlag{
 						Name: "joined-hosts", Usage: "`ACTION` for the hosts that joined with tokens created on or by NAME: revoke or keep",
 						DefaultText: "revoke; required if they include nodes, or if NAME is a controller or a user",
 					},
 				},
-				Action: cmdline.WithArgs(1, 1, "the name of a host", revokeCert),
+				Action: cmdline.WithArgs(1, 1, "the name of a host or user", revokeCert),
+			},
+			{
+				Name:        "enable",
+				Usage:       "let a user whom muster certs revoke --disable has stopped use the cluster again",
+				UsageText:   "muster certs enable USER",
+				Description: "The user's earlier tokens, jobs and services do not return.",
+				Action:      cmdline.WithArgs(1, 1, "the name of a user", enableUser),
 			},
 			{
 				Name:        "revoked",
 				Usage:       "list the hosts and users whose certificates or tokens were revoked",
 				UsageText:   "muster certs revoked [--json]",
 				Flags:       []cli.Flag{cmdline.JSONFlag()},
-				Description: "Certificates and tokens issued after the listed time are valid. muster audit shows which hosts have joined.",
+				Description: "Certificates and tokens issued after the listed time are valid, unless the user is disabled.\nmuster audit shows which hosts have joined.",
 				Action:      cmdline.NoArgs(listRevoked),
 			},
 		},
@@ -129,7 +138,7 @@ func checkIssueTarget(dir string, authority *identity.Authority) error {
 }
 
 func revokeCert(c *cli.Context) error {
-	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), JoinedHosts: c.String("joined-hosts")}
+	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Hold: c.Bool("hold"), Disable: c.Bool("disable"), JoinedHosts: c.String("joined-hosts")}
 	var reply api.RevokeReply
 	if err := invoke(api.MethodRevoke, req, &reply); err != nil {
 		return err
@@ -140,6 +149,15 @@ func revokeCert(c *cli.Context) error {
 		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know %s %s; check the name and --role\n", req.Role, printable(req.Name))
 	}
 	return p.err
+}
+
+func enableUser(c *cli.Context) error {
+	req := &api.RevokeRequest{Role: job.RoleUser, Name: c.Args().First(), Enable: true}
+	if err := invoke(api.MethodRevoke, req, new(api.RevokeReply)); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "Enabled user %s.\n", printable(req.Name))
+	return err
 }
 
 // printRevocation prints what came from a revoked host or user.
@@ -155,6 +173,11 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 	for _, t := range reply.Tokens {
 		p.printf("Dropped %s token %016x of %s.", t.Role, t.ID, printable(t.By))
 	}
+	if req.Disable {
+		printStopped(p, printable(req.Name), reply)
+	} else if req.Role == job.RoleUser {
+		p.printf("The user can still submit jobs and get new tokens. To stop everything, repeat the command with --disable.")
+	}
 	for _, name := range reply.Services {
 		p.printf("Service %s keeps running, without the keys and sharing that came from %s. Review it with muster service show --user.",
 			printable(name), printable(req.Name))
@@ -167,14 +190,32 @@ func printRevocation(p *linePrinter, req *api.RevokeRequest, reply *api.RevokeRe
 	} else {
 		p.printf("These jobs were submitted through %s and can still run. To hold them, repeat the command with --hold.", req.Name)
 	}
+	printSubmittedJobs(p, reply.Jobs, reply.MoreJobs)
+}
+
+// printStopped prints what disabling a user has stopped.
+func printStopped(p *linePrinter, user string, reply *api.RevokeReply) {
+	p.printf("Disabled user %s. To undo that, run muster certs enable %[1]s.", user)
+	for _, name := range reply.DeletedServices {
+		p.printf("Deleted service %s.", printable(name))
+	}
+	if len(reply.Canceled) == 0 {
+		p.printf("The user has no jobs or crontab entries.")
+		return
+	}
+	p.printf("Canceled these jobs and crontab entries. Repeat the command to check that they have ended.")
+	printSubmittedJobs(p, reply.Canceled, reply.MoreCanceled)
+}
+
+func printSubmittedJobs(p *linePrinter, jobs []api.SubmittedJob, more uint32) {
 	t := table.NewWriter(p.out, 1)
 	t.Row("JOBID", "USER", "STATE", "CRONTAB", "NAME")
-	for _, j := range reply.Jobs {
+	for _, j := range jobs {
 		t.Row(fmt.Sprint(j.ID), printable(j.User), fmt.Sprint(j.State), printable(cmp.Or(j.Cron, "-")), printable(j.Name))
 	}
 	p.err = cmp.Or(p.err, t.Flush())
-	if reply.MoreJobs > 0 {
-		p.printf("and %d more", reply.MoreJobs)
+	if more > 0 {
+		p.printf("and %d more", more)
 	}
 }
 
@@ -186,20 +227,25 @@ func listRevoked(c *cli.Context) error {
 	zone := timezone.LoadOrUTC(reply.Zone)
 	if c.Bool("json") {
 		type revocation struct {
-			Role    string    `json:"role"`
-			Name    string    `json:"name"`
-			Revoked time.Time `json:"revoked"`
+			Role     string    `json:"role"`
+			Name     string    `json:"name"`
+			Revoked  time.Time `json:"revoked"`
+			Disabled bool      `json:"disabled"`
 		}
 		list := []revocation{}
 		for _, r := range reply.Revocations {
-			list = append(list, revocation{r.Role, r.Name, r.Through.Std().In(zone)})
+			list = append(list, revocation{r.Role, r.Name, r.Through.Std().In(zone), r.IsDisabled})
 		}
 		return cmdline.PrintJSON(c, list)
 	}
 	t := table.NewWriter(c.App.Writer, 2)
 	t.Row("ROLE", "NAME", "REVOKED")
 	for _, r := range reply.Revocations {
-		t.Row(r.Role, printable(r.Name), r.Through.Std().Local().Format("2006-01-02T15:04:05"))
+		revoked := r.Through.Std().Local().Format("2006-01-02T15:04:05")
+		if r.IsDisabled {
+			revoked += " (disabled)"
+		}
+		t.Row(r.Role, printable(r.Name), revoked)
 	}
 	return t.Flush()
 }

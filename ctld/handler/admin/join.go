@@ -152,7 +152,7 @@ func listTokens(core service.Core) (*api.TokenReply, error) {
 	}
 	for _, revocation := range snap.Trust().Revocations {
 		if revocation.Through >= 0 {
-			reply.Revocations = append(reply.Revocations, api.RevocationRecord{Role: revocation.Role, Name: revocation.Name, Through: revocation.Through})
+			reply.Revocations = append(reply.Revocations, api.RevocationRecord{Role: revocation.Role, Name: revocation.Name, Through: revocation.Through, IsDisabled: revocation.IsDisabled})
 		}
 	}
 	return reply, nil

@@ -29,14 +29,21 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	if !r.IsAdministrator(core.Snapshot()) {
 		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
 	}
+	if err := checkDisabling(core.Snapshot(), r, req); err != nil {
+		return nil, err
+	}
+	if req.Enable {
+		commandLine := new(service.CommandLine).Add("muster", "certs", "enable", req.Name).String()
+		return new(api.RevokeReply), commitTrust(ctx, core, r, &state.ChangeTrust{Enable: req.Name}, commandLine)
+	}
 	before := currentTrust(core, core.Snapshot())
 	if err := checkRevocation(core, before, req); err != nil {
 		return nil, err
 	}
-	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).
+	commandLine := new(service.CommandLine).Add("muster", "certs", "revoke", "--role", req.Role).Flag("--hold", req.Hold).Flag("--disable", req.Disable).
 		Flag("--joined-hosts="+req.JoinedHosts, req.JoinedHosts != "").Add(req.Name).String()
 	change := &state.ChangeTrust{
-		Revoke:          &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock())},
+		Revoke:          &state.Revocation{Role: req.Role, Name: req.Name, Through: max(core.Now(), core.Authority().WallClock()), IsDisabled: req.Disable},
 		KeepDescendants: req.JoinedHosts == api.KeepJoinedHosts,
 	}
 	if err := commitTrust(ctx, core, r, change, commandLine); err != nil {
@@ -56,8 +63,21 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 		reply.Hosts = snap.Trust().Descendants(req.Role, req.Name)
 	}
 	isAffected := comesFromAny(job.Origin(reply.Hosts).With(job.Credential{Role: req.Role, Name: req.Name}))
-	reply.Services = affectedServices(snap, isAffected)
-	jobs := submittedThrough(snap, isAffected)
+	isStopped := func(user string) bool { return req.Disable && user == req.Name }
+	if req.Disable {
+		if err := stopUser(ctx, core, r, snap, req.Name, commandLine, reply); err != nil {
+			return nil, err
+		}
+	}
+	for v := range snap.Services() {
+		if !isStopped(v.User) && isAffected(serviceOrigin(v)) {
+			reply.Services = append(reply.Services, v.User+"/"+v.Name)
+		}
+	}
+	jobs := unfinishedJobs(snap, func(o *job.Owner) bool {
+		isOwn := req.Role == job.RoleUser && o.User == req.Name
+		return !isStopped(o.User) && (isOwn || isAffected(o.Origin))
+	})
 	if req.Hold {
 		if err := holdJobs(ctx, core, r, jobs, commandLine); err != nil {
 			return nil, err
@@ -65,7 +85,8 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	}
 	reply.Jobs = jobs[:min(len(jobs), maxListedJobs)]
 	reply.MoreJobs = uint32(len(jobs) - len(reply.Jobs))
-	reply.Unknown = len(jobs)+len(reply.Services)+len(reply.Tokens)+len(reply.Hosts) == 0 && !isKnown(ctx, snap, req)
+	found := len(jobs) + len(reply.Services) + len(reply.Tokens) + len(reply.Hosts) + len(reply.Canceled) + len(reply.DeletedServices)
+	reply.Unknown = found == 0 && !isKnown(ctx, snap, req)
 	return reply, nil
 }
 
@@ -130,25 +151,20 @@ func comesFromAny(sources []job.Credential) func(job.Origin) bool {
 	return func(origin job.Origin) bool { return slices.ContainsFunc(origin, matches) }
 }
 
-// affectedServices returns api.RevokeReply.Services.
-func affectedServices(snap *state.Snapshot, isAffected func(job.Origin) bool) (names []string) {
-	for v := range snap.Services() {
-		origin := v.Sharing.Origin.With(job.Credential{Role: job.RoleUser, Name: v.User})
-		for _, t := range v.Templates() {
-			origin = append(origin, t.Owner.Origin...)
-		}
-		for _, key := range v.Keys {
-			origin = append(origin, key.Origin...)
-		}
-		if isAffected(origin) {
-			names = append(names, v.User+"/"+v.Name)
-		}
+// serviceOrigin returns the owner of a service, and the credentials through which it got its scripts, keys and sharing list.
+func serviceOrigin(v *state.Service) job.Origin {
+	origin := v.Sharing.Origin.With(job.Credential{Role: job.RoleUser, Name: v.User})
+	for _, t := range v.Templates() {
+		origin = append(origin, t.Owner.Origin...)
 	}
-	return names
+	for _, key := range v.Keys {
+		origin = append(origin, key.Origin...)
+	}
+	return origin
 }
 
-// submittedThrough returns the affected jobs that have not ended. An array is listed once.
-func submittedThrough(snap *state.Snapshot, isAffected func(job.Origin) bool) []api.SubmittedJob {
+// unfinishedJobs returns the crontab entries, and the jobs that have not ended, whose owner matches. An array is listed once.
+func unfinishedJobs(snap *state.Snapshot, matches func(*job.Owner) bool) []api.SubmittedJob {
 	var list []api.SubmittedJob
 	isListed := map[job.ID]bool{}
 	for j := range snap.Jobs() {
@@ -157,7 +173,7 @@ func submittedThrough(snap *state.Snapshot, isAffected func(job.Origin) bool) []
 			id = j.Array.JobID
 		}
 		isOver := j.IsTerminal() && j.Request.Cron.Spec == ""
-		if isOver || isListed[id] || !isAffected(j.Owner.Origin) {
+		if isOver || isListed[id] || !matches(j.Owner) {
 			continue
 		}
 		isListed[id] = true
@@ -174,18 +190,10 @@ func submittedThrough(snap *state.Snapshot, isAffected func(job.Origin) bool) []
 func holdJobs(ctx context.Context, core service.Core, r *service.Request, jobs []api.SubmittedJob, commandLine string) error {
 	var missed error
 	for chunk := range slices.Chunk(jobs, service.MaxTargets) {
-		targets := make([]state.Target, len(chunk))
-		for i, j := range chunk {
-			targets[i] = state.Target{Job: j.ID, ComponentOnly: true}
-		}
-		e := r.NewAuditedEnvelope(core, &state.Update{Target: targets[0], MoreTargets: targets[1:], Hold: new(job.HeldByAdmin)}, commandLine)
-		e.RequestID = state.RequestID{} // a retry may find other jobs, and holding one twice does no harm
-		result, err := r.Propose(ctx, core, e)
+		targets := targetsOf(chunk)
+		result, err := commitAgain(ctx, core, r, &state.Update{Target: targets[0], MoreTargets: targets[1:], Hold: new(job.HeldByAdmin)}, commandLine)
 		if err != nil {
 			return err
-		}
-		if hasEnded := result.Code == state.AlreadyDone || result.Code == state.NoSuchJob; result.Code != state.OK && !hasEnded {
-			return service.ResultError(result)
 		}
 		for _, skip := range result.Skipped {
 			if j := core.Snapshot().Job(skip.Job); j != nil && j.Request.Cron.Spec != "" {
@@ -194,4 +202,24 @@ func holdJobs(ctx context.Context, core service.Core, r *service.Request, jobs [
 		}
 	}
 	return missed
+}
+
+func targetsOf(jobs []api.SubmittedJob) []state.Target {
+	targets := make([]state.Target, len(jobs))
+	for i, j := range jobs {
+		targets[i] = state.Target{Job: j.ID, ComponentOnly: true}
+	}
+	return targets
+}
+
+// commitAgain commits and audits a command even if the request is a retry, which may have found other objects.
+// It is no error if the command's jobs have ended.
+func commitAgain(ctx context.Context, core service.Core, r *service.Request, c state.Command, commandLine string) (state.Result, error) {
+	e := r.NewAuditedEnvelope(core, c, commandLine)
+	e.RequestID = state.RequestID{}
+	result, err := r.Propose(ctx, core, e)
+	if err != nil || result.Code == state.AlreadyDone || result.Code == state.NoSuchJob {
+		return result, err
+	}
+	return result, service.ResultError(result)
 }

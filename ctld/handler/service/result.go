@@ -39,7 +39,7 @@ func ResultError(res state.Result) error {
 		return nil
 	case state.NoSuchJob, state.NoSuchNode, state.NoSuchPartition, state.NoSuchReservation:
 		kind = api.ErrNotFound
-	case state.Denied:
+	case state.Denied, state.UserDisabled:
 		kind = api.ErrDenied
 	case state.TooOld:
 		kind = api.ErrTooOld
