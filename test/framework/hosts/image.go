@@ -92,7 +92,7 @@ func buildImage(image, release, packages string) error {
 	return os.Rename(partial, image)
 }
 
-// aptSources returns this machine's sources for the main component of release, as lines of
+// aptSources returns this machine's sources for the main component of release, and Ubuntu's universe, as lines of
 // sources.list(5).
 func aptSources(release string) ([]string, error) {
 	out, err := exec.Command("apt-get", "indextargets", "--no-release-info", "--format", "deb $(REPO_URI) $(RELEASE) $(COMPONENT)").Output()
@@ -101,7 +101,8 @@ func aptSources(release string) ([]string, error) {
 	}
 	var sources []string
 	for line := range strings.SplitSeq(string(out), "\n") {
-		if strings.HasSuffix(line, " "+release+" main") && !slices.Contains(sources, line) {
+		isFree := strings.HasSuffix(line, " "+release+" main") || strings.HasSuffix(line, " "+release+" universe")
+		if isFree && !slices.Contains(sources, line) {
 			sources = append(sources, line)
 		}
 	}

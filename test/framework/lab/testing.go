@@ -3,29 +3,27 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
-	"sync"
+	"syscall"
 	"testing"
 
 	"muster/test/framework/hosts"
 )
 
-// packages are shared by the tests of a process, because building them takes longer than booting a lab.
-var packages struct {
-	dir   string
-	build sync.Once
-}
+// packagesVariable names the directory of the packages that the tests of a process share, because building them takes
+// longer than booting a lab.
+const packagesVariable = "MUSTER_LAB_PACKAGES"
 
 // Main runs the tests of a package that calls Start. Call it from TestMain.
 func Main(m *testing.M) {
 	dir, err := os.MkdirTemp("", "muster-packages-")
-	if err := errors.Join(err, os.Chmod(dir, 0o755)); err != nil { // apt reads packages as an unprivileged user
+	if err := errors.Join(err, os.Setenv(packagesVariable, dir), os.Chmod(dir, 0o755)); err != nil { // apt reads packages as an unprivileged user
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	defer os.RemoveAll(dir)
-	packages.dir = dir
 	m.Run()
 }
 
@@ -55,10 +53,17 @@ func packageDir(t testing.TB) string {
 	if dir := os.Getenv("MUSTER_DIST"); dir != "" {
 		return dir
 	}
-	if packages.dir == "" {
-		t.Fatal("TestMain must call lab.Main")
+	dir, err := os.Open(os.Getenv(packagesVariable))
+	if err != nil {
+		t.Fatalf("TestMain must call lab.Main: %v", err)
 	}
-	// The servers have this machine's C library, so the programs need not be linked again.
-	packages.build.Do(func() { hosts.BuildPackages(t, "deb", "DIST="+packages.dir, "SYSROOT=") })
-	return packages.dir
+	defer dir.Close()
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := dir.ReadDir(1); errors.Is(err, io.EOF) {
+		// The servers have this machine's C library, so the programs need not be linked again.
+		hosts.BuildPackages(t, "deb", "DIST="+dir.Name(), "SYSROOT=")
+	}
+	return dir.Name()
 }
