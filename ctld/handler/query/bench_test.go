@@ -94,7 +94,7 @@ func newBenchCore(b *testing.B) *fakeCore {
 
 // queryChunks runs a job query and returns the encoded chunks.
 func (c *fakeCore) queryChunks(b *testing.B, q *api.JobQuery) (chunks [][]byte) {
-	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, q)}}
+	r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}, Call: api.Call{Body: wire.Encode(nil, q)}}
 	r.Send = func(chunk []byte) error {
 		chunks = append(chunks, append([]byte(nil), chunk...))
 		return nil
@@ -128,7 +128,7 @@ func BenchmarkAssociations(b *testing.B) {
 	for name, kind := range map[string]api.ListKinds{"assoc": api.ListAssociations, "share": api.ListShares, "dump": api.ListDump} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.AccountingListQuery{Kinds: kind})}, Send: func([]byte) error { return nil }}
+				r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}, Call: api.Call{Body: wire.Encode(nil, &api.AccountingListQuery{Kinds: kind})}, Send: func([]byte) error { return nil }}
 				if err := serve(b.Context(), c, api.MethodAccountingList, r); err != nil {
 					b.Fatal(err)
 				}

@@ -31,7 +31,7 @@ func TestJobStream_ChunksByBytes(t *testing.T) {
 	c.submit(t, nil)
 
 	var list api.JobList
-	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll, AnyState: true}})}}
+	r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}, Call: api.Call{Body: wire.Encode(nil, &api.AcctQuery{Filter: api.JobQuery{Fields: api.JobAll, AnyState: true}})}}
 	r.Send = func(b []byte) error {
 		if len(b) > chunkBytes+2*len(text) {
 			t.Errorf("chunk of %d bytes, want about %d", len(b), chunkBytes)

@@ -316,7 +316,7 @@ func TestChunks(t *testing.T) {
 		c.submit(t, nil)
 	}
 	chunks := 0
-	r := &service.Request{Call: api.Call{Body: wire.Encode(nil, &api.JobQuery{AnyState: true})}}
+	r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}, Call: api.Call{Body: wire.Encode(nil, &api.JobQuery{AnyState: true})}}
 	var list api.JobList
 	r.Send = func(b []byte) error {
 		chunks++

@@ -163,7 +163,7 @@ func BenchmarkTop(b *testing.B) {
 		gpus := api.GPULoad{Measured: 8, Busy: 8, UtilizationSum: 700, MemoryUsedMB: 500_000, MemoryTotalMB: 655_360, Watts: 5000, MaxCelsius: 70}
 		c.live[n.Name] = api.NodeLive{UsageAt: c.now, Usage: &api.NodeLoad{GPUs: gpus, Jobs: []api.JobLoad{{Job: id, GPUs: gpus}}}}
 	}
-	r := &service.Request{Send: func([]byte) error { return nil }}
+	r := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin}, Send: func([]byte) error { return nil }}
 	for b.Loop() {
 		if err := serve(b.Context(), c, api.MethodTop, r); err != nil {
 			b.Fatal(err)
