@@ -18,8 +18,7 @@ import (
 )
 
 // Refused is the message of the warning for a request that lacks a permission or a valid credential. Administrators
-// search for it. One caller, as the attributes "uid" and "host" name it, gets only a part of the message's rate limit, and so
-// cannot hide the refusals of others.
+// search for it. It needs the attribute "host" and, if the user is known, "uid"; see scopesOf.
 const Refused = "request refused"
 
 const (
@@ -62,8 +61,8 @@ type Log struct {
 type message struct {
 	level slog.Level
 	text  string
-	// caller holds the formatted attributes that name the caller in a refusal, or is empty.
-	caller string
+	// caller and group narrow a refusal's rate limit, as formatted attributes. A line counts against both.
+	caller, group string
 }
 
 // usage is what the lines of a message have taken in one window.
@@ -124,18 +123,36 @@ func (l *Log) add(at time.Time, m message, text string, write bool) error {
 
 // charge counts a line against the limits of its caller, if any, and of its message. It reports whether both had room.
 func (l *Log) charge(m message, size int) bool {
-	used := l.messages[m]
-	if used.bytes >= m.limit() && m.level > slog.LevelDebug {
-		used.omitted++
-		l.messages[m] = used
-		return false
+	scopes := []message{{level: m.level, text: m.text, caller: m.caller}, {level: m.level, text: m.text, group: m.group}}
+	if m.caller == "" {
+		scopes = scopes[1:]
 	}
-	if m.caller != "" && !l.charge(message{level: m.level, text: m.text}, size) {
-		return false
+	for _, scope := range scopes {
+		if used := l.messages[scope]; used.bytes >= scope.limit() && m.level > slog.LevelDebug {
+			used.omitted++
+			l.messages[scope] = used
+			return false
+		}
 	}
-	used.bytes += size
-	l.messages[m] = used
+	for _, scope := range scopes {
+		used := l.messages[scope]
+		used.bytes += size
+		l.messages[scope] = used
+	}
 	return true
+}
+
+// scopesOf returns the rate limits of a refusal, so that no caller can hide those of others. A user shares one with the
+// others of the same host, which can invent users. Clients without a user share one, because they can vary their address.
+func scopesOf(r slog.Record) (caller, group string) {
+	attrs := map[string]string{}
+	for attr := range r.Attrs {
+		attrs[attr.Key] = " " + attr.Key + "=" + english.Printable(attr.Value.String())
+	}
+	if attrs["uid"] == "" {
+		return attrs["host"], ""
+	}
+	return attrs["uid"], attrs["host"]
 }
 
 // startWindow begins a new window and logs how many lines the previous one suppressed.
@@ -148,7 +165,7 @@ func (l *Log) startWindow(at time.Time) error {
 	}
 	for m, used := range l.messages {
 		if used.omitted > 0 {
-			summaries = append(summaries, fmt.Sprintf("level=%s msg=%q%s omitted=%d", m.level, m.text, m.caller, used.omitted))
+			summaries = append(summaries, fmt.Sprintf("level=%s msg=%q%s omitted=%d", m.level, m.text, m.caller+m.group, used.omitted))
 		}
 	}
 	l.windowStart = at
@@ -240,11 +257,7 @@ func (h *handler) Handle(ctx context.Context, r slog.Record) error {
 	}
 	m := message{level: r.Level, text: english.Truncate(r.Message, maxLineBytes/2)}
 	if r.Message == Refused {
-		for attr := range r.Attrs {
-			if attr.Key == "uid" || attr.Key == "host" {
-				m.caller += " " + attr.Key + "=" + english.Printable(attr.Value.String())
-			}
-		}
+		m.caller, m.group = scopesOf(r)
 	}
 	return h.log.add(at, m, text, r.Level >= h.level.Level())
 }

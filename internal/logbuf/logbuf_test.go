@@ -159,15 +159,15 @@ func TestRefusals_OfOneCallerDoNotHideThoseOfAnother(t *testing.T) {
 	log := New(&out).Logger(slog.LevelInfo)
 	for i := range 1000 {
 		log.Warn(Refused, "uid", 1, "host", "login", "method", i)
+		log.Warn(Refused, "uid", 1, "host", i)
+		log.Warn(Refused, "uid", 100+i, "host", "n1")
+		log.Warn(Refused, "host", i)
 	}
 	log.Warn(Refused, "uid", 2, "host", "login", "method", "backup")
 	if !strings.Contains(out.String(), "uid=2 host=login method=backup") {
 		t.Errorf("the second caller is missing from:\n%s", &out)
 	}
-	for i := range 10_000 {
-		log.Warn(Refused, "uid", i, "host", "n1")
-	}
-	if out.Len() > 4*maxWarningBytes {
+	if out.Len() > 5*maxWarningBytes {
 		t.Errorf("invented callers have logged %d bytes", out.Len())
 	}
 }
