@@ -17,6 +17,7 @@ type Layout struct {
 	Config      string // cluster.toml, on controllers
 	Environment string // flags of the daemons, for the systemd units; "" if none is written
 	Settings    string // settings from which the flags are derived
+	PublicCA    string // a copy of the CA certificate that users can read; "" if none is written
 	// Certs and Socket belong to the controller or login agent, or to the node daemon if the host has
 	// no other role. Otherwise the node daemon uses NodeCerts and NodeSocket.
 	Certs      string
@@ -34,6 +35,7 @@ func SystemLayout() Layout {
 		Config:      api.DefaultConf,
 		Environment: "/etc/muster/environment",
 		Settings:    "/etc/muster/host.json",
+		PublicCA:    "/etc/muster/ca.pem",
 		Certs:       "/etc/muster/certs",
 		Socket:      api.DefaultSocket,
 		NodeCerts:   "/etc/muster/node-certs",

@@ -139,6 +139,11 @@ func (h *Host) startServices(ctx context.Context, s settings, newCertificate ide
 	if err != nil {
 		return nodeStart, err
 	}
+	if h.Layout.PublicCA != "" && len(members) > 0 {
+		if err := writePublic(h.Layout.PublicCA, members[len(members)-1].id.AuthorityPEM()); err != nil {
+			return nodeStart, err
+		}
+	}
 	for _, m := range members {
 		for _, d := range h.daemons(m, s) {
 			changed, err := h.writeFlags(d)

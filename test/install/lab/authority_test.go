@@ -91,7 +91,7 @@ func TestRefusals_AreLoggedWithARateLimit(t *testing.T) {
 	id := first.MustRun(t, "alice", "sbatch --parsable --hold --wrap true")
 	const floodSize = 100
 	wantFailure(t, first, "bob", fmt.Sprintf("for i in {1..%d}; do scontrol setdebug debug; done", floodSize))
-	second.RunAs("carol", "scancel "+id+"; scontrol token; curl -k -H 'Authorization: Bearer wrong' https://gpu1:6820/api/v1/jobs")
+	second.RunAs("carol", "scancel "+id+"; scontrol token; curl --cacert /etc/muster/ca.pem -H 'Authorization: Bearer wrong' https://gpu1:6820/api/v1/jobs")
 
 	const refusals = "journalctl -u muster-ctld -o cat | grep 'request refused' | sed 's/ uid=[0-9]*//'"
 	first.Await(t, "root", refusals+" | grep 'host="+second.Address+" method=HTTP'")
