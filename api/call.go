@@ -57,7 +57,7 @@ type Caller struct {
 	RootOf string `wire:"43"`
 	// Origin lists the credentials that vouch for the caller.
 	Origin job.Origin `wire:"90"`
-	// ByToken is set if the caller presented a token or a session cookie.
+	// ByToken is set if the caller presented a token or a browser session.
 	ByToken bool `wire:"91"`
 }
 

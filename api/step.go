@@ -199,6 +199,9 @@ type Grant struct {
 	MPI      string     `wire:"15"` // default for --mpi; "" for none
 	Ports    job.Ports  `wire:"16"` // reserved for the step
 	JobInfo  GrantJob   `wire:"80"`
+	// Holder is the host that requested the grant, and the only one that may use it. Each node of the step gets a copy,
+	// with which it could otherwise run anything as the user on the others.
+	Holder job.Credential `wire:"17"`
 
 	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
 	KillOnBadExit bool   `wire:"85"`

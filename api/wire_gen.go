@@ -743,6 +743,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(14, &g.Epilog)
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
+	wire.Struct(coder, 17, &g.Holder)
 	wire.Slice(coder, 75, &g.Broadcasts)
 	coder.String(76, &g.Survivor)
 	wire.Struct(coder, 80, &g.JobInfo)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"muster/api"
+	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/logbuf"
@@ -41,9 +42,9 @@ func (s *server) handleStream(stream pb.Node_StepServer) error {
 	if err != nil {
 		return err
 	}
-	st, err := s.runner.admitStep(first)
+	from, _ := rpc.PeerFromContext(stream.Context()) // the listener admits no host without an identity
+	st, err := s.runner.admitStep(first, from)
 	if err != nil {
-		from, _ := rpc.PeerFromContext(stream.Context())
 		s.runner.cfg.Log.Warn(logbuf.Refused, "host", from.Name, "method", api.MethodRun.Name, "err", err)
 		return refuse(stream, err)
 	}
@@ -85,7 +86,7 @@ func refuse(stream pb.Node_StepServer, err error) error {
 
 // admitStep validates the first message of a stream and returns the step it describes. Only the
 // grant, which a controller has signed, is trusted.
-func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
+func (r *Runner) admitStep(m *pb.StepStreamRequest, from identity.Peer) (*step, error) {
 	st := &step{runner: r, nodeIndex: m.Node, start: new(api.StepStart), grant: new(api.Grant), done: make(chan struct{}), notices: make(chan string, 8)}
 	size, err := wire.DecodeRequest(m.Start, st.start)
 	if err != nil {
@@ -106,6 +107,8 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest) (*step, error) {
 		return nil, fmt.Errorf("decode step grant: %w", err)
 	}
 	switch {
+	case g.Holder.Role != string(from.Role) || g.Holder.Name != from.Name:
+		return nil, fmt.Errorf("the grant of step %d.%d is for use by %s", g.Job, g.Step, g.Holder)
 	case int(m.Node) >= len(g.Nodes) || g.Nodes[m.Node].Name != r.cfg.Node:
 		return nil, fmt.Errorf("part %d of step %d.%d is not for node %s", m.Node, g.Job, g.Step, r.cfg.Node)
 	case job.NewTime(r.cfg.LeaderNow()) > g.Expires && st.start.Resume == nil:

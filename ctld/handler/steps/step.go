@@ -128,6 +128,9 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt.Number, Step: id, UID: j.Owner.UID,
 		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
+	if origin := r.Caller.Origin; len(origin) == 1 { // only a host; tokens get no grants
+		g.Holder = origin[0]
+	}
 	if programs := snap.Cluster().Programs; !g.Hidden && !g.Attach {
 		g.Prolog = programs.SrunProlog
 		g.Epilog = programs.SrunEpilog

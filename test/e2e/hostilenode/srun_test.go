@@ -86,6 +86,8 @@ func TestAttacks_CoverEveryKindOfMessage(t *testing.T) {
 type standIn struct {
 	pb.UnimplementedNodeServer
 	next atomic.Pointer[[]*api.StepEvent] // for the next step; the tasks of others just succeed
+	id   *identity.Identity
+	seen atomic.Pointer[api.StepStart] // of the latest step
 }
 
 func (s *standIn) Step(stream pb.Node_StepServer) error {
@@ -101,6 +103,7 @@ func (s *standIn) Step(stream pb.Node_StepServer) error {
 	if err := wire.Decode(start.Grant, &grant); err != nil {
 		return err
 	}
+	s.seen.Store(&start)
 	var events []*api.StepEvent
 	for _, task := range grant.Nodes[first.Node].Tasks {
 		events = append(events, &api.StepEvent{Exit: &api.TaskExit{Task: task}})
@@ -134,7 +137,7 @@ func takeOver(t *testing.T, c *cluster.Cluster, node string) *standIn {
 	check(t, err)
 	listener, err := rpc.ListenNode("127.0.0.1:"+string(port), id, slog.New(slog.DiscardHandler))
 	check(t, err)
-	s := new(standIn)
+	s := &standIn{id: id}
 	server := rpc.NewServer()
 	pb.RegisterNodeServer(server, s)
 	go server.Serve(listener.GRPC())
