@@ -231,3 +231,16 @@ func TestHTTPS(t *testing.T) {
 		t.Errorf("got %s %s with the cookies %v, want HTTP/2 and no cookie", response.Proto, response.Status, cookies)
 	}
 }
+
+func TestSession_ExtendsToAService(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	const path = "/api/v1/session/gateway"
+	request := v1.GatewaySignInRequest{Label: "web-1000", Challenge: strings.Repeat("a", 64)}
+	s.send(t, 401, "POST", path, nil, request)
+	s.admin.expect(400, "POST", path, request) // a token is no session
+	_, body := s.send(t, 200, "POST", path, s.signIn(t, s.admin.newTicket()), request)
+	if !strings.Contains(body, `"http://web-1000.`) || strings.Contains(body, "code=") {
+		t.Errorf("got %s, want the session's own name of the service, and no grant before the browser is there", body)
+	}
+}
