@@ -2,7 +2,6 @@ package job
 
 import (
 	"cmp"
-	"slices"
 
 	"muster/internal/hostlist"
 )
@@ -28,7 +27,7 @@ type Period struct {
 	Elapsed   int64 `wire:"11"`
 	Suspended int64 `wire:"12"`
 
-	// Nodes is the hostlist of the NodeCount workers. Allocated also includes Spares.
+	// Nodes is the hostlist of the NodeCount workers. Allocated also includes Spares, and the places of failed nodes.
 	Nodes     string `wire:"13"`
 	NodeCount uint32 `wire:"14"`
 	Spares    string `wire:"15"`
@@ -98,7 +97,7 @@ func (j *Job) Period(now Time) *Period {
 	}
 	if j.State != Pending && j.Alloc != nil {
 		p.Nodes = j.NodeList()
-		p.NodeCount = uint32(len(j.ListedShares()))
+		p.NodeCount = uint32(len(j.Listed().Nodes))
 		p.Spares = hostlist.Compress(j.Alloc.SpareNames())
 		p.Allocated = j.Alloc.Resources()
 		p.Used = j.Attempt.consumption(p)
@@ -142,17 +141,37 @@ func (p *Period) setTimes(j *Job, until Time) {
 	}
 	if j.State != Pending && t.Start != 0 {
 		p.Start = cmp.Or(t.Resized, t.Start)
-		suspended := t.TotalSuspended() - t.SuspendedBefore
-		if j.State == Suspended {
-			suspended += until - t.Suspend
-		}
-		held := max(0, until.Unix()-p.Start.Unix())
-		p.Suspended = min(max(0, suspended.Unix()), held)
-		p.Elapsed = held - p.Suspended
+		p.Elapsed = runSeconds(p.Start, t.ranUntil(j.State, until), t.TotalSuspended()-t.SuspendedBefore)
+		p.Suspended = max(0, until.Unix()-p.Start.Unix()-p.Elapsed)
 	}
 	if p.Eligible != 0 {
 		p.Waited = max(0, cmp.Or(p.Start, until).Unix()-p.Eligible.Unix())
 	}
+}
+
+// RunSeconds returns for how long a job in the given state has run on its allocation, up to its end or now, without
+// suspensions. It spans resizes and restarts in place, at which Period.Elapsed starts again.
+func (t *Times) RunSeconds(state State, now Time) int64 {
+	if t.Start == 0 || state == Pending {
+		return 0
+	}
+	return runSeconds(t.Start, t.ranUntil(state, now), t.TotalSuspended())
+}
+
+// ranUntil returns the latest time at which a job that has started was running.
+func (t *Times) ranUntil(state State, now Time) Time {
+	switch {
+	case state == Suspended:
+		return t.Suspend
+	case state.HasEnded():
+		return cmp.Or(t.End, now)
+	}
+	return now
+}
+
+// runSeconds truncates each term, as Slurm does, so that the result matches the times that are shown beside it.
+func runSeconds(start, end, suspended Time) int64 {
+	return max(0, end.Unix()-start.Unix()-max(0, suspended.Unix()))
 }
 
 // PeriodSubmit returns Period.Submit.
@@ -170,33 +189,3 @@ func (p *Period) Held() (from, to int64) {
 
 // HasFailed reports whether the period has ended in a failure, even if the job continues.
 func (p *Period) HasFailed() bool { return p.Status < StatusRequeued && State(p.Status).IsFailure() }
-
-// ListedShares returns the shares in a job's NodeList: its workers, without the nodes that it has released by shrinking
-// and, while it runs, without the nodes that have failed. The job must have an allocation.
-func (j *Job) ListedShares() []Share {
-	isUnlisted := func(s Share) bool {
-		return s.Leaving || (s.Failed || s.IsReturning() && s.Released) && j.State.IsActive()
-	}
-	workers := j.Alloc.Workers()
-	if !slices.ContainsFunc(workers, isUnlisted) {
-		return workers
-	}
-	return slices.DeleteFunc(slices.Clone(workers), isUnlisted)
-}
-
-// NodeList returns ListedShares as a hostlist. It is sorted, as in Slurm, unless the job recovers in place: a replacement
-// takes the rank of the failed node, and scripts derive ranks from the list.
-func (j *Job) NodeList() string {
-	shares := j.ListedShares()
-	if len(shares) == 1 {
-		return shares[0].Name
-	}
-	names := make([]string, len(shares))
-	for i := range shares {
-		names[i] = shares[i].Name
-	}
-	if !j.NodeFailAction().IsInPlace() {
-		hostlist.Sort(names)
-	}
-	return hostlist.Compress(names)
-}

@@ -17,7 +17,7 @@ type Resources struct {
 func (a *Allocation) Resources() Resources {
 	r := Resources{CPUs: a.CPUs, MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules}
 	for i := range a.Nodes {
-		if a.Nodes[i].Leaving {
+		if !a.Nodes[i].IsCharged() {
 			continue
 		}
 		r.Nodes++

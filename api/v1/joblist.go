@@ -20,7 +20,7 @@ type JobSummary struct {
 	Restarts         uint32 `json:"restarts" doc:"The number of requeues and restarts in place."`
 
 	Nodes     string `json:"nodes,omitempty" doc:"The hostlist of the current or last allocation."`
-	NodeCount uint32 `json:"node_count" doc:"Allocated, or requested if the job has not started. The same holds for CPUs, GPUs and memory."`
+	NodeCount uint32 `json:"node_count" doc:"Of the nodes in the hostlist, or requested if the job has not started. The same holds for CPUs, GPUs and memory."`
 	CPUs      uint32 `json:"cpus"`
 	GPUs      uint64 `json:"gpus"`
 	MemoryMB  uint64 `json:"memory_mb"`

@@ -9,7 +9,6 @@ import (
 
 	"muster/api"
 	"muster/internal/english"
-	"muster/internal/hostlist"
 	"muster/job"
 	"muster/job/failure"
 )
@@ -313,12 +312,8 @@ func (e *ending) addRecord() {
 		e.note("It ended as %s at %s, without having started.", j.State, e.format.date(j.Times.End))
 		return
 	}
-	var nodes []string
-	for _, share := range j.Alloc.Workers() {
-		nodes = append(nodes, share.Name)
-	}
 	elapsed := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)
-	e.note("It ended as %s at %s, after %s on %s.", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(hostlist.Compress(nodes), 200))
+	e.note("It ended as %s at %s, after %s on %s.", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(j.NodeList(), 200))
 	if j.Attempt.Number > 0 {
 		e.note("This was attempt %d. sacct -D -j %s lists the others.", j.Attempt.Number+1, e.reader.JobID)
 	}

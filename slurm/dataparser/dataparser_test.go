@@ -25,6 +25,7 @@ func testJobs() *api.JobList {
 			Count: api.JobCount{Nodes: 1, CPUs: 2, Tasks: 2}, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100},
 			Request: &job.Request{Comment: "x", Batch: job.Batch{WorkDir: "/home/bob"}}, End: &job.Result{},
 			Requested: job.Resources{CPUs: 2, Nodes: 1, MemoryMB: 200, Billing: 2, GRES: []gres.Item{{Name: "gpu", Count: 1}}},
+			Used:      job.Resources{Billing: 2},
 			Alloc:     &job.Allocation{CPUs: 2, Nodes: []job.Share{{Node: 1, Name: "n1", CPUs: 2, MemoryMB: 200}}},
 		},
 		{ID: 14, Array: api.JobArray{JobID: 14, Pending: "1-3"}, State: job.Pending, Reason: job.ReasonPriority},

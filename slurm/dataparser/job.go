@@ -147,7 +147,7 @@ func writeJob(w *Writer, x *format.Context, r *api.JobRecord) {
 			w.Float("number", 0)
 			return
 		}
-		w.Float("number", int64(r.Requested.Billing))
+		w.Float("number", int64(r.Used.Billing))
 	})
 	w.SetNumber("cpus_per_task", int64(max(s.CPUsPerTask, 1)))
 	w.Number("cpu_frequency_minimum", false, false, 0)

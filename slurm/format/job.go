@@ -123,25 +123,6 @@ func showsReason(r *api.JobRecord) bool {
 	return r.Flags&job.StageOut != 0
 }
 
-// RunSeconds returns a job's run time up to its end or now, excluding time spent suspended.
-func RunSeconds(r *api.JobRecord, now job.Time) int64 {
-	t := &r.Times
-	if t.Start == 0 || r.State == job.Pending {
-		return 0
-	}
-	if r.State == job.Suspended {
-		return int64(t.PreSuspend) / 1000
-	}
-	end := t.End
-	if r.State == job.Running || end == 0 {
-		end = now
-	}
-	if t.Suspend != 0 {
-		return end.Unix() - t.Suspend.Unix() + int64(t.PreSuspend)/1000
-	}
-	return end.Unix() - t.Start.Unix()
-}
-
 // StartTime returns a job's start time, or its expected start time if it is pending.
 func StartTime(r *api.JobRecord) job.Time {
 	if r.State == job.Pending {

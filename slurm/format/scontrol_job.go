@@ -74,7 +74,7 @@ func writeJobTimes(w *recordWriter, x *Context, r *api.JobRecord, q *job.Request
 	if q.Timing.MinLimit != 0 {
 		timeMin = string(slurm.AppendLimit(nil, q.Timing.MinLimit))
 	}
-	w.newLine("RunTime", string(slurm.AppendDuration(nil, RunSeconds(r, x.Now)))).add("TimeLimit", string(slurm.AppendLimit(nil, t.Limit))).add("TimeMin", timeMin)
+	w.newLine("RunTime", string(slurm.AppendDuration(nil, r.Times.RunSeconds(r.State, x.Now)))).add("TimeLimit", string(slurm.AppendLimit(nil, t.Limit))).add("TimeMin", timeMin)
 	eligible := t.Eligible
 	if r.Held.IsHeld() && r.State.IsActive() {
 		eligible = 0 // a held job would not be eligible if it were requeued

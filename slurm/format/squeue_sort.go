@@ -140,7 +140,7 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 		return compareBy(func(r *api.JobRecord) uint64 { return r.Memory.MB })
 	case 'M':
 		return func(x *Context, a, b *api.JobRecord) int {
-			return cmp.Compare(RunSeconds(a, x.Now), RunSeconds(b, x.Now))
+			return cmp.Compare(a.Times.RunSeconds(a.State, x.Now), b.Times.RunSeconds(b.State, x.Now))
 		}
 	case 'P':
 		return compareBy(func(r *api.JobRecord) string { return r.Partition })
@@ -181,7 +181,7 @@ func compareByText(letter byte) func(x *Context, a, b *api.JobRecord) int {
 }
 
 func timeLeft(r *api.JobRecord, now job.Time) int64 {
-	return int64(r.Times.Limit)*60 - RunSeconds(r, now)
+	return int64(r.Times.Limit)*60 - r.Times.RunSeconds(r.State, now)
 }
 
 // compareID orders jobs by ID, heterogeneous components by offset and array tasks by index.

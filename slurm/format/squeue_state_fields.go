@@ -37,7 +37,7 @@ func jobTimeFields() []jobField {
 			if l := r.Times.Limit; l == job.Unlimited {
 				return slurm.AppendShortLimit(dst, l)
 			}
-			return slurm.AppendShortDuration(dst, int64(r.Times.Limit)*60-RunSeconds(r, x.Now))
+			return slurm.AppendShortDuration(dst, int64(r.Times.Limit)*60-r.Times.RunSeconds(r.State, x.Now))
 		}},
 		{Name: "TimeLimit", Letter: 'l', Header: "TIME_LIMIT", Overflow: true, Text: func(dst []byte, _ *Context, r *api.JobRecord) []byte {
 			if r.Times.Limit == 0 { // the limit was reduced to zero while the job ran
@@ -46,7 +46,7 @@ func jobTimeFields() []jobField {
 			return slurm.AppendShortLimit(dst, r.Times.Limit)
 		}},
 		{Name: "TimeUsed", Letter: 'M', Header: "TIME", Overflow: true, Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
-			return slurm.AppendShortDuration(dst, RunSeconds(r, x.Now))
+			return slurm.AppendShortDuration(dst, r.Times.RunSeconds(r.State, x.Now))
 		}},
 		{Name: "LastSchedEval", Header: "LAST_SCHED_EVAL", Text: func(dst []byte, x *Context, r *api.JobRecord) []byte {
 			return x.Times.Append(dst, LastSchedEval(r, x.Now), "N/A")

@@ -301,27 +301,21 @@ var recordedFields = strings.Fields(`alloc_node comment container cpus_per_tres 
 	tres_per_job tres_per_node tres_per_socket tres_per_task wckey work_dir`)
 
 func allocationField(j *job.Job, name string) any {
-	alloc := j.Alloc
-	if alloc == nil || j.State == job.Pending {
-		alloc = &job.Allocation{Partition: strings.Join(j.Request.Partitions, ",")}
-	}
-	var names []string
-	for i := range alloc.Nodes {
-		share := &alloc.Nodes[i]
-		if name == "batch_host" && share.Node == alloc.BatchNode {
-			return share.Name
-		}
-		names = append(names, share.Name)
+	alloc, nodes := &job.Allocation{Partition: strings.Join(j.Request.Partitions, ",")}, ""
+	if j.Alloc != nil && j.State != job.Pending {
+		alloc, nodes = j.Listed(), j.NodeList()
 	}
 	switch name {
+	case "batch_host":
+		return orNil(alloc.NodeName(alloc.BatchNode))
 	case "partition":
 		return alloc.Partition
 	case "nodes":
-		return orNil(hostlist.Compress(names))
+		return orNil(nodes)
 	case "total_cpus":
 		return float64(alloc.CPUs)
 	case "total_nodes":
-		return float64(len(names))
+		return float64(len(alloc.Nodes))
 	}
 	return nil
 }

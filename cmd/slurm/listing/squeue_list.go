@@ -168,7 +168,7 @@ func (o *squeueOptions) selectRows(list *api.JobList, x *format.Context) []*api.
 	jobs := make([]*api.JobRecord, 0, len(list.Jobs))
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
-		run := format.RunSeconds(r, x.Now)
+		run := r.Times.RunSeconds(r.State, x.Now)
 		tooShort := o.runningOver > 0 && run <= o.runningOver
 		notUnder := o.runningUnder > 0 && (run >= o.runningUnder || r.State != job.Running)
 		if tooShort || notUnder {

@@ -126,7 +126,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 			row := newJobRow(j)
 			if (filter.needsIdle() || row.array != 0) && j.State.IsActive() && filter.usage.CanSeeJob(j) {
 				row.idleGPUs = loads.IdleGPUs(j)
-				row.heldGPUs = uint32(j.Alloc.GPUs())
+				row.heldGPUs = uint32(j.Listed().GPUs())
 			}
 			if filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
 				add(&row)

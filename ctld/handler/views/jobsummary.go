@@ -40,7 +40,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	hasStarted := j.State != job.Pending && j.Alloc != nil
 	resources := record.Requested
 	if hasStarted {
-		resources = j.Period(s.now).Allocated
+		resources = j.Listed().Resources()
 	}
 	summary := v1.JobSummary{
 		JobID:      uint32(j.ID),
@@ -55,6 +55,7 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		Nodes:      record.Nodes,
 		NodeCount:  record.Count.Nodes,
 		CPUs:       record.Count.CPUs,
+		GPUs:       readmodel.GPUsOf(&resources),
 		MemoryMB:   resources.MemoryMB,
 		SubmitTime: int64(record.Times.Submit),
 		CanModify:  s.request.CanModify(s.snap, []*job.Job{j}),
@@ -86,12 +87,10 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		summary.EndTime = int64(j.Times.End)
 	}
 	if !hasStarted {
-		summary.GPUs = readmodel.GPUsOf(&resources)
 		return summary
 	}
-	summary.GPUs = j.Alloc.GPUs()
 	summary.StartTime = int64(j.Times.Start)
-	summary.ElapsedMS = int64(elapsedTime(j, s.now))
+	summary.ElapsedMS = record.Times.RunSeconds(record.State, s.now) * time.Second.Milliseconds()
 	summary.GPUUtilizationPercent = s.gpuUtilization(j)
 	if s.usage.CanSeeJob(j) {
 		summary.IdleGPUs = s.loads.IdleGPUs(j)
@@ -112,18 +111,6 @@ func setSummaryID(summary *v1.JobSummary, j *job.Job, record *api.JobRecord) {
 	summary.ID = j.Array.JobID.String()
 	summary.PendingTasks = format.PendingTasks(record, false)
 	summary.PendingTaskCount = j.Array.Pending.Len()
-}
-
-// elapsedTime returns the run time of a job that has started, without suspensions.
-func elapsedTime(j *job.Job, now job.Time) job.Time {
-	if j.State == job.Suspended {
-		return j.Times.PreSuspend
-	}
-	end := now
-	if j.State.HasEnded() {
-		end = j.Times.End
-	}
-	return max(0, end-j.Times.Start-j.Times.TotalSuspended())
 }
 
 // gpuUtilization returns the mean utilization of a started job's GPUs in percent, or nil if it is unknown

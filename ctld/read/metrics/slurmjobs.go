@@ -48,7 +48,7 @@ func (t *jobTotals) add(snap *state.Snapshot, j *job.Job) {
 	case j.State == job.Pending:
 		t.addPending(j)
 	case j.State.IsActive():
-		t.addAllocation(j.Alloc)
+		t.addAllocation(j.Alloc.Charged())
 		if len(readmodel.BootingNodes(snap, j)) > 0 {
 			t.poweringUp++
 		}

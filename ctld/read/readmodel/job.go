@@ -2,7 +2,6 @@ package readmodel
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -115,11 +114,15 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 			r.Deps = slurm.FormatDependency(open, j.AnyDep, v.IsArray)
 		}
 	}
-	if v.wants(api.JobAllocated) && j.State != job.Pending {
-		r.Alloc = visibleAllocation(withoutLeavingNodes(j.Alloc), v.accessTo(j))
+	if v.wants(api.JobAllocated) && j.State != job.Pending && j.Alloc != nil {
+		shown := j.Listed()
+		if v.wants(api.JobPeriod) { // accounting also covers the spares, and the script of a failed node
+			shown = j.Alloc.Charged()
+		}
+		r.Alloc = visibleAllocation(shown, v.accessTo(j))
 	}
 	if v.wants(api.JobShaped) && j.State != job.Pending && j.Alloc != nil {
-		r.Shape = shapeOf(withoutLeavingNodes(j.Alloc))
+		r.Shape = shapeOf(j.Alloc.Charged())
 	}
 	if v.wants(api.JobSteps) {
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
@@ -209,25 +212,13 @@ func (v *Jobs) fillPlacement(r *api.JobRecord, j *job.Job) {
 		return
 	}
 	r.Partition = j.Alloc.Partition
-	a := withoutLeavingNodes(j.Alloc)
+	a := j.Alloc.Charged()
 	r.Nodes = j.NodeList()
 	for i := range a.Nodes {
 		if s := &a.Nodes[i]; s.Node == j.Alloc.BatchNode || i == 0 {
 			r.BatchHost = s.Name
 		}
 	}
-}
-
-// withoutLeavingNodes returns an allocation without the nodes that the job has given up by
-// shrinking.
-func withoutLeavingNodes(a *job.Allocation) *job.Allocation {
-	left := func(s job.Share) bool { return s.Leaving }
-	if a == nil || !slices.ContainsFunc(a.Nodes, left) {
-		return a
-	}
-	out := *a
-	out.Nodes = slices.DeleteFunc(slices.Clone(a.Nodes), left)
-	return &out
 }
 
 func shapeOf(a *job.Allocation) *api.JobShape {

@@ -58,17 +58,10 @@ func (v *Jobs) maxNodeCPUs(p *partition.Partition) uint32 {
 func (v *Jobs) counts(j *job.Job, p *partition.Partition) api.JobCount {
 	s := &j.Request.Size
 	var c api.JobCount
-	if a := j.Alloc; a != nil && j.State != job.Pending {
-		c.Nodes = uint32(len(a.Nodes))
-		c.CPUs = a.CPUs
-		if j.NodeFailAction().IsInPlace() {
-			shares := j.ListedShares()
-			c.Nodes = uint32(len(shares))
-			c.CPUs = 0
-			for i := range shares {
-				c.CPUs += shares[i].CPUs
-			}
-		}
+	if j.Alloc != nil && j.State != job.Pending {
+		listed := j.Listed()
+		c.Nodes = uint32(len(listed.Nodes))
+		c.CPUs = listed.CPUs
 		c.MaxNodes = c.Nodes
 		c.Tasks = s.TasksOn(c.Nodes)
 		return c

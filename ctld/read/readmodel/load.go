@@ -96,7 +96,7 @@ func (v *Loads) Node(n *partition.Node) api.TopNode {
 
 // Job returns the current use of an active job.
 func (v *Loads) Job(j *job.Job) api.TopJob {
-	alloc := withoutLeavingNodes(j.Alloc)
+	alloc := j.Listed()
 	id := api.JobRecord{
 		ID:    j.ID,
 		Array: api.JobArray{JobID: j.Array.JobID, Task: j.Array.Task},

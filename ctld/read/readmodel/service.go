@@ -110,7 +110,7 @@ func (v *Jobs) replica(j *job.Job) api.ReplicaRecord {
 	}
 	resources := r.Requested
 	if j.State != job.Pending && j.Alloc != nil {
-		resources = j.Period(v.core.Now()).Allocated
+		resources = j.Listed().Resources()
 	}
 	replica.CPUs = r.Count.CPUs
 	replica.GPUs = GPUsOf(&resources)

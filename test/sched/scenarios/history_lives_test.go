@@ -160,7 +160,9 @@ func (l *lives) complete(s *stretch) {
 func (l *lives) suspend(s *stretch) {
 	l.do("scontrol suspend %d", s.id)
 	s.suspended += l.pass()
+	l.checkLive(s, 0)
 	l.do("scontrol resume %d", s.id)
+	l.checkLive(s, 0)
 }
 
 func (l *lives) failNode(s *stretch) (repair func()) {
@@ -198,6 +200,7 @@ func (l *lives) plainJob() {
 			l.do("scontrol update job %d NumNodes=%d", s.id, s.workers-1)
 			l.record(s, "RESIZING")
 			s.workers--
+			l.checkLive(s, 0) // the node has not cleaned up yet
 		}
 	})
 	switch l.pass(); l.random.IntN(3) {
@@ -216,8 +219,10 @@ func (l *lives) recoveringJob() {
 	s := l.submit(2, "--spare-nodes=1 --on-node-fail=restart-job --restart-on-failure")
 	s.spares = 1
 	s.requested = 3
+	l.checkLive(s, 0)
 	l.events(func() { l.suspend(s) }, func() {
 		l.exit(s, 3)
+		l.checkLive(s, 0)
 		l.restarted(s, "REQUEUED")
 	}, func() {
 		defer l.failNode(s)()
@@ -227,14 +232,31 @@ func (l *lives) recoveringJob() {
 	l.complete(s)
 }
 
+// waitingJob loses a node for which there is no spare. It pays for the node's place while it waits.
+func (l *lives) waitingJob() {
+	s := l.submit(4, "--spare-wait=10m --on-node-fail="+[]string{"continue", "restart-step", "restart-job"}[l.random.IntN(3)])
+	l.pass()
+	node := l.job(s).Alloc.Nodes[1+l.random.IntN(3)].Name
+	l.do("scontrol update node=%s state=down reason=test", node)
+	l.checkLive(s, 1)
+	l.must(l.cluster.advance(job.Time(l.now()+20) * 1000))
+	l.checkLive(s, 1)
+	l.do("scancel %d", s.id)
+	l.finish(s, "CANCELLED")
+	l.do("scontrol update node=%s state=resume", node)
+}
+
 func (l *lives) elasticJob() {
 	s := l.submit(1, "--elastic -N1-4 --checkpoint-signal=none@60")
 	s.workers = 4
 	resize := func(workers int64) {
+		l.checkLive(s, 0)
 		l.exit(s, job.ExitSaved)
+		l.checkLive(s, 0)
 		l.must(l.cluster.settle())
 		l.restarted(s, "RESIZING")
 		s.workers = workers
+		l.checkLive(s, 0)
 	}
 	l.events(func() { l.suspend(s) }, func() {
 		urgent := l.submit(1+l.random.Int64N(3), "-p high")

@@ -70,7 +70,7 @@ func TestHistory_AgreesWithATally(t *testing.T) {
 			completions := filepath.Join(t.TempDir(), "completions")
 			config := fmt.Sprintf(historyConfig, completions)
 			l := newLives(t, config, seed)
-			kinds := []func(){l.plainJob, l.plainJob, l.plainJob, l.recoveringJob, l.elasticJob, l.array, l.heterogeneousJob, l.stagingJob, l.cronEntry}
+			kinds := []func(){l.plainJob, l.plainJob, l.plainJob, l.recoveringJob, l.waitingJob, l.elasticJob, l.array, l.heterogeneousJob, l.stagingJob, l.cronEntry}
 			for _, i := range l.random.Perm(len(kinds)) {
 				kinds[i]()
 			}
