@@ -93,14 +93,6 @@ type PendingResize struct {
 // IsGrowth reports whether the job has been asked to restart on more nodes. p may be nil.
 func (p *PendingResize) IsGrowth() bool { return p != nil && p.Cause == ResizeGrowth }
 
-// IsReturning reports whether an elastic job has been told to give up the share.
-func (s *Share) IsReturning() bool { return s.ReturnBy != 0 }
-
-// isStaying reports whether a share has a rank that the job will keep, if need be on another node.
-func (s *Share) isStaying() bool {
-	return !s.Spare && !s.Leaving && !s.IsReturning() && (!s.Released || s.Failed)
-}
-
 // Size returns the number of nodes that run the job's tasks once its shrinks and recoveries are complete.
 func (a *Allocation) Size() (n uint32) {
 	for i := range a.Nodes {
@@ -114,7 +106,7 @@ func (a *Allocation) Size() (n uint32) {
 // ReturnDeadline returns when the first of the nodes that a job still has to give up is taken, or 0 if there is none.
 func (a *Allocation) ReturnDeadline() (first Time) {
 	for i := range a.Nodes {
-		if s := &a.Nodes[i]; s.IsReturning() && !s.Leaving && !s.Released && !s.Stopping && (first == 0 || s.ReturnBy < first) {
+		if s := &a.Nodes[i]; s.IsReturning() && s.HoldsResources() && !s.MustStop() && (first == 0 || s.ReturnBy < first) {
 			first = s.ReturnBy
 		}
 	}

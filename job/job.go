@@ -378,59 +378,6 @@ type License struct {
 	Count uint32 `wire:"2"`
 }
 
-// Share is the part of an allocation that lies on one node.
-type Share struct {
-	Node      NodeID      `wire:"1"`
-	Name      string      `wire:"2"`
-	CPUs      uint32      `wire:"3"`
-	Cores     *bitset.Set `wire:"4"` // node-wide core indices
-	MemoryMB  uint64      `wire:"5"`
-	Tasks     uint32      `wire:"6"`
-	GRES      []GRESShare `wire:"7"`
-	WholeNode bool        `wire:"8"`  // the node is allocated exclusively
-	Shared    bool        `wire:"11"` // jobs of the same partition may share the cores (OverSubscribe)
-	Released  bool        `wire:"9"`  // the node has reported that the attempt is cleaned up
-	// PreemptSuspended is set while the job is suspended for a preemptor, which may use its cores.
-	// The job keeps its memory and GRES.
-	PreemptSuspended bool `wire:"13"`
-	// Leaving is set if the job continues without this node and the node has not yet reported that
-	// it has cleaned up.
-	Leaving bool `wire:"10"`
-	Staging bool `wire:"12"`  // the node is still staging in the job's data
-	Unsaved bool `wire:"160"` // the node has failed to stage out
-	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
-	// shares.
-	Spare bool `wire:"14"`
-	// Dormant is set for a spare on which only the next attempt is launched; see Allocation.LaunchesSpareOn.
-	Dormant bool `wire:"70"`
-	// Failed is set if the node has failed and the share keeps its position for the replacement.
-	Failed bool `wire:"15"`
-	// Stopping is set from when a recovery stops the attempt on this node until the node has cleaned
-	// up or its lease has expired.
-	Stopping bool `wire:"16"`
-	// LeasePending is set until the node has confirmed a lease that began while the attempt was running.
-	LeasePending bool `wire:"120"`
-	// KeepsData is set if the node has stopped the attempt but still has its scratch directory.
-	KeepsData bool `wire:"75"`
-	// DataRestarts is the number of earlier attempts that have used the same scratch directory on this node.
-	DataRestarts uint32 `wire:"76"`
-	// MissedBroadcasts has bit i set if the node lacks Allocation.Broadcasts[i].
-	MissedBroadcasts uint64 `wire:"77"`
-	// Replaces names the failed nodes that held this position earlier in the attempt.
-	Replaces []string `wire:"121"`
-	// Segment is the index of the share's segment. It is 0 unless --segment is at least 2.
-	Segment uint32 `wire:"230"`
-	// Channel is the job's IMEX channel on this node, or 0 if it has none.
-	Channel uint32 `wire:"231"`
-	Tenure  Tenure `wire:"290"`
-	// ReturnBy is when the node is taken from an elastic job that has been told to give it up, or 0. ReturnFor is the
-	// job that needs it, or 0.
-	ReturnBy  Time `wire:"291"`
-	ReturnFor ID   `wire:"292"`
-	// JoinedIn is positive for a node that an elastic job has grown into, and higher each time that it does.
-	JoinedIn uint32 `wire:"293"`
-}
-
 // GRESShare is the amount of one GRES that a job holds on one node.
 type GRESShare struct {
 	Name  string      `wire:"1"`

@@ -168,13 +168,6 @@ func (r *Recovery) IsChecking() bool { return r != nil && r.Phase == RecoveryChe
 // IsRecovering reports whether a recovery in place is in progress.
 func (j *Job) IsRecovering() bool { return j.Alloc != nil && j.Alloc.Recovery != nil }
 
-// IsParked reports whether the share at index i is held for the job's next attempt, while nothing of
-// the current one is on its node.
-func (a *Allocation) IsParked(i int) bool {
-	s := &a.Nodes[i]
-	return (s.Dormant || a.Recovery.StopsAllNodes()) && !s.Stopping && !s.Leaving && !s.Released
-}
-
 // Workers returns the shares that have a rank, which are all but the spares.
 func (a *Allocation) Workers() []Share {
 	end := len(a.Nodes)
@@ -191,7 +184,7 @@ func (a *Allocation) Spares() []Share { return a.Nodes[len(a.Workers()):] }
 func (a *Allocation) Vacancies() []int {
 	var indexes []int
 	for i := range a.Nodes {
-		if a.Nodes[i].Failed && a.Nodes[i].isStaying() {
+		if a.Nodes[i].HasFailed() && a.Nodes[i].isStaying() {
 			indexes = append(indexes, i)
 		}
 	}
@@ -203,7 +196,7 @@ func (a *Allocation) Vacancies() []int {
 func (a *Allocation) AcceptsNode(id NodeID) bool {
 	at := a.ShareIndex(id)
 	if a.Recovery.StopsAllNodes() {
-		return at < 0 || a.Nodes[at].Failed && a.Nodes[at].Released
+		return at < 0 || a.Nodes[at].HasFailed() && !a.Nodes[at].HoldsResources()
 	}
 	return at < 0 && a.NodeName(id) == ""
 }
@@ -212,7 +205,7 @@ func (a *Allocation) AcceptsNode(id NodeID) bool {
 func (j *Job) MayShrinkTo(next *Allocation) bool {
 	var nodes, tasks uint32
 	for _, s := range next.Workers() {
-		if !s.Released && !s.Leaving && !s.IsReturning() {
+		if s.IsRetained() && !s.IsReturning() {
 			nodes++
 			tasks += s.Tasks
 		}

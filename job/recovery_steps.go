@@ -27,21 +27,15 @@ func (a *Allocation) LeaseOn(id NodeID) uint32 {
 	if !a.AutoResume {
 		return a.Lease
 	}
-	if at := a.ShareIndex(id); at >= 0 && a.Nodes[at].LeasePending {
+	if at := a.ShareIndex(id); at >= 0 && a.Nodes[at].AwaitsLease() {
 		return 0
 	}
 	return a.Lease
 }
 
-// IsInUse reports whether the job still runs on the share and is not about to release it.
-func (s *Share) IsInUse() bool { return !s.Failed && !s.Leaving && !s.Released }
-
-// IsWorking reports whether the share can run tasks.
-func (s *Share) IsWorking() bool { return s.IsInUse() && !s.Spare }
-
 // AwaitsLease reports whether a working node has yet to confirm the attempt's lease.
 func (a *Allocation) AwaitsLease() bool {
-	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.LeasePending && s.IsWorking() })
+	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.AwaitsLease() && s.IsWorking() })
 }
 
 // NodeListVersion returns a number that grows within an attempt whenever a node fails, leaves or is to be given up, and
@@ -49,7 +43,7 @@ func (a *Allocation) AwaitsLease() bool {
 func (a *Allocation) NodeListVersion() uint32 {
 	version := a.Generation + uint32(len(a.Departed))
 	for i := range a.Nodes {
-		if s := &a.Nodes[i]; (s.Failed || s.IsReturning()) && !s.Leaving {
+		if s := &a.Nodes[i]; (s.HasFailed() || s.IsReturning()) && !s.IsLeaving() {
 			version++
 		}
 	}
@@ -58,5 +52,5 @@ func (a *Allocation) NodeListVersion() uint32 {
 
 // IsStagingIn reports whether a working node is still copying the job's input.
 func (a *Allocation) IsStagingIn() bool {
-	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.Staging && s.IsWorking() })
+	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.AwaitsInput() && s.IsWorking() })
 }

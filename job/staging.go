@@ -133,7 +133,7 @@ func (j *Job) StagingNodes() (names []string) {
 		return nil
 	}
 	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; !s.Released && (j.IsStagingOut() || s.Staging && !s.Dormant) {
+		if s := &j.Alloc.Nodes[i]; s.HoldsResources() && (j.IsStagingOut() || s.AwaitsInput() && !s.IsDormant()) {
 			names = append(names, s.Name)
 		}
 	}

@@ -89,7 +89,7 @@ func (a *Allocation) HoldsNodes() bool {
 		return false
 	}
 	for i := range a.Nodes {
-		if !a.Nodes[i].Released {
+		if a.Nodes[i].HoldsResources() {
 			return true
 		}
 	}
@@ -99,7 +99,7 @@ func (a *Allocation) HoldsNodes() bool {
 // FirstHeldNode returns the first node that the allocation has not released, or else its first node.
 func (a *Allocation) FirstHeldNode() NodeID {
 	for i := range a.Nodes {
-		if !a.Nodes[i].Released {
+		if a.Nodes[i].HoldsResources() {
 			return a.Nodes[i].Node
 		}
 	}
@@ -111,7 +111,7 @@ func (a *Allocation) UnreleasedCount() int {
 	n := 0
 	if a != nil {
 		for i := range a.Nodes {
-			if !a.Nodes[i].Released {
+			if a.Nodes[i].HoldsResources() {
 				n++
 			}
 		}

@@ -56,10 +56,10 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 // returns false if the job holds no share on n.
 func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 	s := m.batchFor(j).shareOn(n.ID)
-	if s == nil || s.Released {
+	if s == nil || !s.HoldsResources() {
 		return false
 	}
-	s.LeasePending = false
+	s.ConfirmLease()
 	return true
 }
 
@@ -72,13 +72,16 @@ func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) 
 	}
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
-	isHealthy := s != nil && s.Stopping && !s.Failed && !s.Leaving && !s.IsReturning()
+	isHealthy := s != nil && s.IsInUse() && s.MustStop() && !s.IsReturning()
 	overflows := b.alloc.Joules+c.Joules < c.Joules
-	if !isHealthy || overflows || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Stopping && !o.Spare }) {
+	if !isHealthy || overflows || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.HasRank() && o.MustStop() }) {
 		return false
 	}
-	markStopped(s)
-	s.KeepsData = c.Parked
+	if c.Parked {
+		s.Park()
+	} else {
+		s.FinishStop()
+	}
 	c.addUsageTo(b.alloc)
 	return true
 }
@@ -96,7 +99,7 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 	}
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
-	isHeld := s != nil && !s.Released && !s.Leaving
+	isHeld := s != nil && s.IsRetained()
 	overflows := b.alloc.Joules+c.Joules < c.Joules
 	if !isHeld || b.unreleased == 1 || overflows {
 		return false
@@ -108,7 +111,7 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 		m.noteStageOut(j, b.alloc, b.alloc.ShareIndex(n.ID), c)
 	}
 	if c.Released || c.Failed {
-		s.Released = true
+		s.Release()
 		b.unreleased--
 		c.addUsageTo(b.alloc)
 	}
@@ -125,10 +128,10 @@ func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport
 	}
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
-	if s == nil || s.Released || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.Staging && (o.IsWorking() || !s.IsWorking()) }) {
+	if s == nil || !s.HoldsResources() || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.AwaitsInput() && (o.IsWorking() || !s.IsWorking()) }) {
 		return false
 	}
-	s.Staging = false
+	s.FinishStageIn()
 	return true
 }
 
@@ -141,12 +144,12 @@ func (m *Machine) tryBatchLoss(j *job.Job, n *partition.Node, cleanedUp bool) bo
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
 	switch {
-	case !cleanedUp, s.Released: // already released if the command names the node twice
+	case !cleanedUp, !s.HoldsResources(): // already released if the command names the node twice
 		return true
-	case s.Leaving, b.unreleased == 1:
+	case s.IsLeaving(), b.unreleased == 1:
 		return false
 	}
-	s.Released = true
+	s.Release()
 	b.unreleased--
 	return true
 }

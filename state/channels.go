@@ -28,7 +28,7 @@ func (m *Machine) assignFirstChannels(r *jobRow, list []*Start, i int) string {
 	alloc := &list[i].Alloc
 	for k := range alloc.Nodes {
 		alloc.Nodes[k].Channel = 0
-		alloc.Nodes[k].Released = false
+		alloc.Nodes[k].Acquire()
 	}
 	return m.assignChannels(&r.Job, alloc, list[:i]...)
 }
@@ -46,7 +46,7 @@ func (m *Machine) assignChannels(j *job.Job, alloc *job.Allocation, starting ...
 	for i := range alloc.Nodes {
 		s := &alloc.Nodes[i]
 		n := m.work.Node(s.Node)
-		if n == nil || s.Channel != 0 || s.Released || s.Leaving {
+		if n == nil || s.Channel != 0 || !s.IsRetained() {
 			continue
 		}
 		pool := m.work.cluster.Policy.GRES.ChannelsFor(n, s)
@@ -73,7 +73,7 @@ func isRunningOn(j *job.Job, node job.NodeID) bool {
 		return false
 	}
 	at := j.Alloc.ShareIndex(node)
-	return at >= 0 && !j.Alloc.Nodes[at].Released
+	return at >= 0 && j.Alloc.Nodes[at].HoldsResources()
 }
 
 // channelAssigner holds the state of one call of assignChannels.
@@ -113,7 +113,7 @@ func newChannelAssigner(snap *Snapshot, j *job.Job, alloc *job.Allocation) *chan
 	}
 	for i := range alloc.Nodes {
 		s := &alloc.Nodes[i]
-		if n := snap.Node(s.Node); n != nil && s.Channel != 0 && !s.Released {
+		if n := snap.Node(s.Node); n != nil && s.Channel != 0 && s.HoldsResources() {
 			a.record(a.key(s, n.Domain.Fabric()), s.Channel)
 		}
 	}
@@ -193,7 +193,7 @@ func (a *channelAssigner) heldIn(fabric string) *bitset.Set {
 	a.held[fabric] = held
 	for _, id := range a.snap.loadNetwork().fabrics[fabric] {
 		for j := range a.snap.JobsOnNode(id) {
-			if at := j.Alloc.ShareIndex(id); at >= 0 && j.ID != a.job.ID && !j.Alloc.Nodes[at].Released {
+			if at := j.Alloc.ShareIndex(id); at >= 0 && j.ID != a.job.ID && j.Alloc.Nodes[at].HoldsResources() {
 				held.Add(int(j.Alloc.Nodes[at].Channel))
 			}
 		}

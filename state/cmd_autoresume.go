@@ -35,7 +35,7 @@ func (c *EnableAutoResume) apply(m *Machine) Result {
 	if alloc.Lease == 0 {
 		alloc.Lease = m.work.cluster.Timers.Lease
 		for i := range alloc.Nodes {
-			alloc.Nodes[i].LeasePending = true
+			alloc.Nodes[i].RequestLease()
 		}
 	}
 	m.put(r)

@@ -87,7 +87,7 @@ func (c *ReportHang) apply(m *Machine) Result {
 func (s *Snapshot) explainHang(j *job.Job) (*partition.Node, job.Interruption) {
 	for _, share := range j.Alloc.Workers() {
 		n := s.Node(share.Node)
-		if n != nil && n.UnresponsiveSince != 0 && !share.Released && !share.Leaving {
+		if n != nil && n.UnresponsiveSince != 0 && share.IsRetained() {
 			return n, s.silenceInterruption(n)
 		}
 	}

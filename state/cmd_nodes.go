@@ -179,10 +179,10 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 			m.continueWithout(r, func(s *job.Share) bool { return s.Node == n.ID })
 			m.dropShare(r, at, cleanedUp)
 			return
-		case share.Leaving || share.Spare:
+		case !share.HasRank():
 			m.dropShare(r, at, cleanedUp)
 			return
-		case share.Failed: // its recovery is under way
+		case share.HasFailed(): // its recovery is under way
 		case m.interrupt(r, lossOf(n.ID, why)) == job.ActionContinue:
 			m.dropShare(r, at, cleanedUp)
 			return
@@ -190,7 +190,7 @@ func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, 
 	}
 	switch {
 	case cleanedUp && r.State.IsActive():
-		markStopped(&r.editAlloc().Nodes[at])
+		r.editAlloc().Nodes[at].FinishStop()
 	case cleanedUp:
 		m.loseResults(r, at, why)
 		r.Alloc = releaseShare(r.Alloc, at)
@@ -204,7 +204,7 @@ func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
 	node := r.Alloc.Nodes[at].Node
 	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
 	r.markFailedNode(node)
-	if !r.Alloc.Nodes[at].Leaving {
+	if !r.Alloc.Nodes[at].IsLeaving() {
 		m.removeNodes(r, func(id job.NodeID) bool { return id == node })
 	}
 	at = r.Alloc.ShareIndex(node)

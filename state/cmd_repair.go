@@ -85,7 +85,7 @@ func (s *Snapshot) isIdleForRepair(n *partition.Node, r *health.Repair) bool {
 	target := &health.Finding{GRES: r.GRES, Indexes: r.Indexes}
 	for j := range s.JobsOnNode(n.ID) {
 		share := &j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)]
-		if r.Device == "" || !share.Released && holdsDevice(n, target, share) {
+		if r.Device == "" || share.HoldsResources() && holdsDevice(n, target, share) {
 			return false
 		}
 	}

@@ -99,14 +99,14 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("report is from an earlier boot of node %s", c.Node)}
 	}
 	at := r.Alloc.ShareIndex(n.ID)
-	if at < 0 || r.Alloc.Nodes[at].Released {
+	if at < 0 || !r.Alloc.Nodes[at].HoldsResources() {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
 	}
 	if c.Listener != nil {
 		return m.applyListener(r, *c.Listener, at)
 	}
 	if c.LeaseHeld {
-		r.editAlloc().Nodes[at].LeasePending = false
+		r.editAlloc().Nodes[at].ConfirmLease()
 		m.put(r)
 		return Result{Jobs: []job.ID{c.Job}}
 	}
@@ -137,7 +137,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		return Result{Jobs: []job.ID{c.Job}}
 	}
 	batch := r.Alloc.IsBatchShare(at)
-	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].Leaving
+	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].IsLeaving()
 	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
 		m.loseShare(r, n, c.interruption(), c.Released)
 		return Result{Jobs: []job.ID{c.Job}}

@@ -57,7 +57,7 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 		return share, fmt.Sprintf("node %d is not known", s.Node)
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
-	share.Staging = r.Request.Staging.HasInput()
+	share.BeginStageIn(&r.Request.Staging)
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
 	}
@@ -79,7 +79,7 @@ func updateTotals(a *job.Allocation) {
 	a.MemoryMB = 0
 	var kept []job.Share
 	for _, s := range a.Nodes {
-		if !s.Leaving && (!s.Released || s.Failed || s.IsReturning()) {
+		if s.IsRetained() || s.IsPlaceholder() {
 			kept = append(kept, s)
 			a.CPUs += s.CPUs
 			a.MemoryMB += s.MemoryMB

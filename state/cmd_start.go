@@ -92,8 +92,8 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	alloc := &c.Alloc
 	spares := int(r.Request.TotalSpares())
 	for i := range alloc.Nodes {
-		alloc.Nodes[i].Released = false
-		alloc.Nodes[i].Spare = i > 0 && len(alloc.Nodes)-i <= spares
+		alloc.Nodes[i].Acquire()
+		alloc.Nodes[i].AssignRole(i > 0 && len(alloc.Nodes)-i <= spares)
 	}
 	alloc.AssignTenures(r.Request)
 	alloc.Requeueable = r.Request.IsRequeueable()
@@ -314,7 +314,7 @@ func (m *Machine) checkShare(s *job.Share, q *job.Request, part string, maxShare
 	if n == nil {
 		return "not known"
 	}
-	if s.Dormant { // it runs no tasks before it is checked again
+	if s.IsDormant() { // it runs no tasks before it is checked again
 		n = n.WithLastingConditions()
 	}
 	if !n.AvailableFor(q) || n.IsPoweringDown() {

@@ -63,10 +63,10 @@ func (c *StepCreate) apply(m *Machine) Result {
 	capacities := r.FreeStepCapacity(setof.List(c.Step.Nodes))
 	for i, n := range c.Step.Nodes {
 		capacity := capacities[n]
-		if capacity != nil && capacity.Share.Failed {
+		if capacity != nil && capacity.Share.HasFailed() {
 			return Result{Code: StepMustWait, Text: "node " + capacity.Share.Name + " has failed and is being replaced"}
 		}
-		if capacity == nil || capacity.Share.Released || capacity.Share.Leaving || capacity.Share.Spare {
+		if capacity == nil || !capacity.Share.IsWorking() {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node %d is not allocated to the job", n)}
 		}
 		if reason := checkStepPart(capacity, &c.Step.Parts[i], c.Step.Overlap); reason != "" {

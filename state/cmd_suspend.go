@@ -144,7 +144,7 @@ func (m *Machine) checkResume(r *jobRow) string {
 		s := r.Alloc.Nodes[i]
 		n := m.work.Node(s.Node)
 		u := m.work.NodeUse(s.Node)
-		if s.Released || n == nil || u == nil {
+		if !s.HoldsResources() || n == nil || u == nil {
 			continue
 		}
 		size := n.Size()

@@ -143,7 +143,7 @@ func (r *jobRow) releaseUnlaunched() {
 	released := *r.Alloc
 	released.Nodes = slices.Clone(released.Nodes)
 	for at := range released.Nodes {
-		released.Nodes[at].Released = true
+		released.Nodes[at].Release()
 	}
 	r.Alloc = &released
 }

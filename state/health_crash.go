@@ -132,7 +132,7 @@ const cancelTail = 2 * time.Second
 func (s *Snapshot) explainShare(q inquiry, share *job.Share) explanation {
 	var best explanation
 	n := s.Node(share.Node)
-	if n == nil || share.Spare || s.cluster.Health.DryRun {
+	if n == nil || share.IsSpare() || s.cluster.Health.DryRun {
 		return best
 	}
 	for c, cleared := range n.Health.Recent() {
@@ -257,7 +257,7 @@ func (m *Machine) restartAfterFailure(r *jobRow) bool {
 		return true
 	}
 	for _, e := range unfit {
-		if e.blame < health.BlameLasting && r.Alloc.Nodes[r.Alloc.ShareIndex(e.node.ID)].KeepsData {
+		if e.blame < health.BlameLasting && r.Alloc.Nodes[r.Alloc.ShareIndex(e.node.ID)].HasParkedData() {
 			m.interrupt(r, lifecycle.Event{Why: e.interruption()})
 			r.Alloc.Recovery.Suspects = append(slices.Clip(r.Alloc.Recovery.Suspects), e.node.ID)
 		} else {

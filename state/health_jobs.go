@@ -122,7 +122,7 @@ func (m *Machine) failJobs(n *partition.Node, effect *jobEffect) {
 			continue
 		}
 		at := j.Alloc.ShareIndex(n.ID)
-		if at < 0 || j.Alloc.Nodes[at].Leaving {
+		if at < 0 || j.Alloc.Nodes[at].IsLeaving() {
 			continue
 		}
 		if awaitsPower(j) {

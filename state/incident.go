@@ -167,7 +167,7 @@ func isFurtherFailure(j *job.Job, n *partition.Node) bool {
 		return false
 	}
 	share := &j.Alloc.Nodes[at]
-	return !share.Released && !share.Leaving && !share.Spare
+	return share.HasRank() && share.HoldsResources()
 }
 
 // recordFurtherFailure opens an incident if isFurtherFailure holds, and then stores the job.
@@ -215,7 +215,7 @@ func (m *Machine) markIncidentsFenced(r *jobRow) {
 func (m *Machine) markIncidentsRecovered(r *jobRow, next *job.Allocation) {
 	recovered := r.Job
 	recovered.Alloc = new(*next)
-	recovered.Alloc.Nodes = slices.DeleteFunc(slices.Clone(next.Nodes), func(s job.Share) bool { return s.Failed })
+	recovered.Alloc.Nodes = slices.DeleteFunc(slices.Clone(next.Nodes), func(s job.Share) bool { return s.HasFailed() })
 	outcome := job.OutcomeContinued
 	verb := "continues"
 	switch {
@@ -231,13 +231,13 @@ func (m *Machine) markIncidentsRecovered(r *jobRow, next *job.Allocation) {
 		i.ResumedAt = m.work.now
 		at := shareIndexByName(r.Alloc, i.Node)
 		switch {
-		case at < 0 || !r.Alloc.Nodes[at].Failed:
-		case next.Nodes[at].Failed:
+		case at < 0 || !r.Alloc.Nodes[at].HasFailed():
+		case next.Nodes[at].HasFailed():
 			i.Outcome = job.OutcomeShrunk
 		case next.Nodes[at].Name != i.Node:
 			i.Replacement = next.Nodes[at].Name
 			before := r.Alloc.ShareIndex(next.Nodes[at].Node)
-			i.FromSpare = before >= 0 && r.Alloc.Nodes[before].Spare
+			i.FromSpare = before >= 0 && r.Alloc.Nodes[before].IsSpare()
 		}
 	})
 	m.announceRecovery(r, &recovered, verb, resumed)

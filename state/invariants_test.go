@@ -91,6 +91,7 @@ func checkInvariants(t tester, r *Snapshot) {
 		}
 		checkConfiguring(t, r, j)
 		checkRecovery(t, j)
+		checkShares(t, j)
 		for i := range j.Alloc.Nodes {
 			s := &j.Alloc.Nodes[i]
 			if s.Released {

@@ -56,11 +56,11 @@ func (r *jobRow) setCancelled(c *job.Cancel) {
 func releaseShare(a *job.Allocation, at int) *job.Allocation {
 	next := *a
 	next.Nodes = slices.Clone(a.Nodes)
-	if next.Nodes[at].Leaving {
+	if next.Nodes[at].IsLeaving() {
 		next.Nodes = slices.Delete(next.Nodes, at, at+1)
 		return &next
 	}
-	next.Nodes[at].Released = true
+	next.Nodes[at].Release()
 	return &next
 }
 

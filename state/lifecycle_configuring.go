@@ -18,7 +18,7 @@ func (m *Machine) finishConfiguring(r *jobRow) {
 			}
 		}
 	}
-	if r.Attempt.Phase == job.PhaseStagingIn && !anyShare(r.Alloc, func(s *job.Share) bool { return s.Staging }) {
+	if r.Attempt.Phase == job.PhaseStagingIn && !anyShare(r.Alloc, (*job.Share).AwaitsInput) {
 		r.Enter(job.PhaseRunning)
 	}
 }
@@ -35,7 +35,7 @@ func (m *Machine) stopWaitingForBoot(id job.NodeID) {
 // anyShare reports whether match is true for any share that is neither released nor leaving.
 func anyShare(a *job.Allocation, match func(*job.Share) bool) bool {
 	for i := range a.Nodes {
-		if s := &a.Nodes[i]; !s.Released && !s.Leaving && match(s) {
+		if s := &a.Nodes[i]; s.IsRetained() && match(s) {
 			return true
 		}
 	}
@@ -81,6 +81,6 @@ func (m *Machine) launch(r *jobRow) {
 	}
 	r.Enter(job.PhaseStagingIn)
 	for i := range r.Alloc.Nodes {
-		r.Alloc.Nodes[i].Staging = true
+		r.Alloc.Nodes[i].BeginStageIn(&r.Request.Staging)
 	}
 }

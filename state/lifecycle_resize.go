@@ -35,18 +35,18 @@ func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 	staying := 0
 	for i := range next.Nodes {
 		s := &next.Nodes[i]
-		if s.Released {
+		if !s.HoldsResources() {
 			continue // lost earlier
 		}
-		if !s.Leaving && leaves(s.Node) {
-			s.Leaving = true
+		if !s.IsLeaving() && leaves(s.Node) {
+			s.Leave()
 			next.AddDeparted(s)
 		}
-		if !s.Leaving {
+		if !s.IsLeaving() {
 			staying++
 		}
 	}
-	if staying == 0 && !r.IsRecovering() || next.Nodes[max(0, old.ShareIndex(old.BatchNode))].Leaving {
+	if staying == 0 && !r.IsRecovering() || next.Nodes[max(0, old.ShareIndex(old.BatchNode))].IsLeaving() {
 		return false
 	}
 	next.AssignTenures(r.Request)
@@ -55,7 +55,7 @@ func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 		m.chargeResize(r, &next, true)
 	}
 	if r.IsBooting() { // nothing runs on the nodes yet
-		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Leaving })
+		next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.IsLeaving() })
 	}
 	r.Alloc = &next
 	m.finishConfiguring(r)

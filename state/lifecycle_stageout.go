@@ -90,7 +90,7 @@ func (m *Machine) markUnsaved(j *job.Job, a *job.Allocation, at int, u job.Unsav
 	share := &a.Nodes[at]
 	share.Unsaved = true
 	u.Node = share.Name
-	u.IsSuperseded = share.Failed
+	u.IsSuperseded = share.HasFailed()
 	if n := m.work.Node(share.Node); n != nil && u.Dir == "" {
 		u.Dir = job.ScratchDir(cmp.Or(n.Scratch, "DATA_DIR/scratch"), n.Name, j.ID, j.Attempt.Number-share.DataRestarts)
 	}
@@ -102,7 +102,7 @@ func (m *Machine) markUnsaved(j *job.Job, a *job.Allocation, at int, u job.Unsav
 // loseResults records that the node of the share at the given index was lost before it had staged out. That is no fault
 // of a job that has completed, so it may run again. The caller stores the row.
 func (m *Machine) loseResults(r *jobRow, at int, why job.Interruption) {
-	if share := &r.Alloc.Nodes[at]; !r.IsStagingOut() || share.Released || share.Spare || share.Leaving {
+	if share := &r.Alloc.Nodes[at]; !r.IsStagingOut() || !share.HoldsResources() || !share.HasRank() {
 		return
 	}
 	m.noteStageOut(&r.Job, r.editAlloc(), at, &AttemptReport{Unsaved: &job.UnsavedResults{Cause: "the node was lost"}})

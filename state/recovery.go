@@ -48,12 +48,11 @@ func (m *Machine) recoverInPlace(r *jobRow, lost job.NodeID, backoff time.Durati
 	if lost != 0 {
 		at := r.Alloc.ShareIndex(lost)
 		// A node that keeps data has yet to stage it out, which must not overtake the results of the next attempt.
-		isEmpty := r.Alloc.IsParked(at) && !r.Alloc.Nodes[at].KeepsData
+		isEmpty := r.Alloc.IsParkedWithoutData(at)
 		share := &r.editAlloc().Nodes[at]
-		share.Failed = true
-		share.Stopping = !share.Released
+		share.Fail()
 		if isEmpty {
-			markStopped(share)
+			share.FinishStop()
 		}
 	}
 	ending := &r.Attempt.Ending
@@ -80,7 +79,7 @@ func (m *Machine) beginRecovery(r *jobRow, phase job.RecoveryPhase) {
 	}
 	if recovery.StopsAllNodes() && !wasStopping {
 		for i := range alloc.Nodes {
-			alloc.Nodes[i].Stopping = !alloc.Nodes[i].Released && !alloc.Nodes[i].Dormant
+			alloc.Nodes[i].Stop()
 		}
 	}
 	recovery.Fenced = false
@@ -92,32 +91,13 @@ func (m *Machine) stopDeadline(a *job.Allocation) job.Time {
 	return m.work.now.Add(stopTimeout + time.Duration(a.Lease)*time.Second)
 }
 
-// markStopped records that no process of the attempt remains on a share. A healthy node stays
-// allocated, unless the job gives it up.
-func markStopped(s *job.Share) {
-	s.Stopping = false
-	s.Released = s.Failed || s.IsReturning()
-	s.KeepsData = false
-}
-
-// isFenced reports whether the attempt has ended on every node on which the recovery stops it.
-func isFenced(a *job.Allocation) bool {
-	return !slices.ContainsFunc(a.Nodes, func(s job.Share) bool {
-		if s.Spare && a.Recovery.IsChecking() { // it explains no failure; a restart still waits for it
-			return false
-		}
-		// The release of a leaving node could not be matched to its attempt after a restart.
-		return s.Stopping || s.Leaving && a.Recovery.StopsAllNodes()
-	})
-}
-
 // putActive stores the row of an active job, and advances its recovery if the last node that had to
 // stop has done so.
 func (m *Machine) putActive(r *jobRow) {
 	m.markShrinksFenced(r)
 	recovery := r.Alloc.Recovery
 	switch {
-	case recovery == nil || recovery.Fenced || !isFenced(r.Alloc):
+	case recovery == nil || recovery.Fenced || !r.Alloc.HasStoppedForRecovery():
 		m.put(r)
 	case recovery.IsChecking():
 		m.concludeNodeCheck(r)
@@ -142,19 +122,19 @@ func (m *Machine) putActive(r *jobRow) {
 // whether it did. at is the index of the node's share.
 func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.Node, at int) bool {
 	share := &r.Alloc.Nodes[at]
-	if !r.State.IsActive() || share.Leaving || c.Confirms != 0 || c.Staged {
+	if !r.State.IsActive() || share.IsLeaving() || c.Confirms != 0 || c.Staged {
 		return false
 	}
 	scriptExited := c.Ended && r.Alloc.IsBatchShare(at)
 	hasVanished := c.Released && !scriptExited && !c.Failed && !c.TimedOut
 	switch {
-	case r.Alloc.IsParked(at) && share.KeepsData && c.Released:
-		r.editAlloc().Nodes[at].KeepsData = false
+	case r.Alloc.IsParked(at) && share.HasParkedData() && c.Released:
+		r.editAlloc().Nodes[at].DropData()
 		m.put(r)
 	case r.Alloc.IsParked(at): // a repeated report
-	case share.Stopping:
+	case share.MustStop():
 		m.applyStopReport(r, c, n, at)
-	case share.Spare && (c.NodeFault || c.Failed || c.Released):
+	case share.IsSpare() && (c.NodeFault || c.Failed || c.Released):
 		alloc := r.editAlloc()
 		alloc.ForgetFailedSpares(m.work.now)
 		alloc.FailedSpares++
@@ -264,7 +244,7 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 		alloc.Recovery.MissingResults = c.MissingResults
 	}
 	if isCleanedUp {
-		markStopped(&alloc.Nodes[at])
+		alloc.Nodes[at].FinishStop()
 	}
 	if alloc.Recovery.IsChecking() && c.Ended {
 		if silent := m.work.findSilentNode(&r.Job); silent != nil {
@@ -296,10 +276,10 @@ func (r *jobRow) abandonRecovery() {
 	}
 	alloc := r.editAlloc()
 	for i := range alloc.Nodes {
-		if alloc.IsParked(i) && !alloc.Nodes[i].KeepsData {
-			alloc.Nodes[i].Released = true
+		if alloc.IsParkedWithoutData(i) {
+			alloc.Nodes[i].Release()
 		}
-		alloc.Nodes[i].Stopping = false
+		alloc.Nodes[i].AbandonStop()
 	}
 	alloc.Recovery = nil
 }

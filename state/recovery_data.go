@@ -9,18 +9,18 @@ import (
 // applyParked applies a node's report that it has stopped an attempt and keeps its data. If the job no longer wants to
 // restart there, the node is told so and then reports its release. It stores r.
 func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
-	if r.Alloc.Nodes[at].KeepsData || r.Alloc.IsParked(at) { // a repeated report
+	if r.Alloc.Nodes[at].HasParkedData() || r.Alloc.IsParked(at) { // a repeated report
 		return
 	}
 	alloc := r.editAlloc()
 	c.addUsageTo(alloc)
 	share := &alloc.Nodes[at]
-	share.KeepsData = true
 	if !r.State.IsActive() || !share.IsInUse() || share.IsReturning() {
+		share.KeepUnwantedData()
 		m.put(r)
 		return
 	}
-	share.Stopping = false
+	share.Park()
 	m.putActive(r)
 }
 
@@ -28,25 +28,17 @@ func (m *Machine) applyParked(r *jobRow, c *AttemptReport, at int) {
 // stores r.
 func (m *Machine) failSuspects(r *jobRow, nodes []job.NodeID) {
 	for _, node := range r.Alloc.Recovery.Suspects {
-		if at := r.Alloc.ShareIndex(node); at >= 0 && slices.Contains(nodes, node) && r.State.IsActive() && !r.Alloc.Nodes[at].Failed {
+		if at := r.Alloc.ShareIndex(node); at >= 0 && slices.Contains(nodes, node) && r.State.IsActive() && !r.Alloc.Nodes[at].HasFailed() {
 			m.interrupt(r, lossOf(node, job.Interruption{Cause: job.CauseHealthCheck, Node: r.Alloc.Nodes[at].Name}))
 		}
 	}
 	m.store(r)
 }
 
-// handOverData prepares next for a restart of j's script, which repeats its broadcasts. A node that has kept its scratch
-// directory uses it again, and any other stages in.
-func handOverData(j *job.Job, next *job.Allocation) {
+// prepareRestart prepares next for a restart of j's script, which repeats its broadcasts.
+func prepareRestart(j *job.Job, next *job.Allocation) {
 	for i := range next.Nodes {
-		s := &next.Nodes[i]
-		s.DataRestarts++
-		if !s.KeepsData {
-			s.DataRestarts = 0
-		}
-		s.Staging = !s.KeepsData && j.Request.Staging.HasInput()
-		s.KeepsData = false
-		s.MissedBroadcasts = 0
+		next.Nodes[i].Restart(&j.Request.Staging)
 	}
 	if len(next.Broadcasts) > job.MaxBroadcasts/2 { // make room, in case each attempt uses other names
 		next.Broadcasts = slices.DeleteFunc(slices.Clone(next.Broadcasts), func(b job.Broadcast) bool { return b.Attempt != j.Attempt.Number })
@@ -57,7 +49,7 @@ func handOverData(j *job.Job, next *job.Allocation) {
 // The caller stores the row.
 func (m *Machine) applyStaged(r *jobRow, at int) {
 	wasStaging := r.Alloc.IsStagingIn()
-	r.editAlloc().Nodes[at].Staging = false
+	r.editAlloc().Nodes[at].FinishStageIn()
 	if wasStaging && !r.Alloc.IsStagingIn() {
 		hasResumed := func(i job.Incident) bool { return i.ResumedAt != 0 && i.Outcome != job.OutcomeShrunk }
 		m.updateIncidents(r, hasResumed, func(i *job.Incident) {

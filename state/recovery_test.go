@@ -391,7 +391,7 @@ func TestRecovery_ForceKeepsLeasedNode(t *testing.T) {
 func checkRecovery(t tester, j *job.Job) {
 	t.Helper()
 	a := j.Alloc
-	if a.Recovery != nil && (!j.State.IsActive() || j.Attempt.Cancel != nil || a.Recovery.Fenced != isFenced(a)) {
+	if a.Recovery != nil && (!j.State.IsActive() || j.Attempt.Cancel != nil || a.Recovery.Fenced != a.HasStoppedForRecovery()) {
 		t.Fatalf("job %d is %s with recovery %+v and shares %+v", j.ID, j.State, a.Recovery, a.Nodes)
 	}
 	if a.Recovery != nil && !a.Recovery.IsChecking() && lifecycle.RuleFor(j.Attempt.Ending.Cause).IsIncident && !j.HasOpenIncident() {

@@ -57,7 +57,7 @@ func (m *Machine) repairAllocation(r *jobRow, c *job.Reshape) (next *job.Allocat
 	used := map[job.NodeID]bool{}
 	for i, failed := range c.Leave {
 		at := r.Alloc.ShareIndex(failed)
-		if at < 0 || !next.Nodes[at].Failed || next.Nodes[at].Leaving || next.Nodes[at].IsReturning() {
+		if at < 0 || !next.Nodes[at].NeedsReplacement() {
 			return nil, fmt.Sprintf("node %d has not failed, or is replaced twice", failed)
 		}
 		share, reason := m.checkReplacement(r, &c.Join[i])
@@ -82,7 +82,7 @@ func (m *Machine) repairAllocation(r *jobRow, c *job.Reshape) (next *job.Allocat
 			next.BatchNode = share.Node
 		}
 	}
-	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.Spare && used[s.Node] })
+	next.Nodes = slices.DeleteFunc(next.Nodes, func(s job.Share) bool { return s.IsSpare() && used[s.Node] })
 	return next, m.assignChannels(&r.Job, next)
 }
 
@@ -93,10 +93,10 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 	if n == nil {
 		return share, fmt.Sprintf("node %d is not known", s.Node)
 	}
-	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].Spare {
+	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].IsSpare() {
 		share = r.Alloc.Nodes[at]
-		share.Spare = false
-		if share.Leaving || !n.IsFitFor(&share) || n.RefusesContainersOf(r.EffectiveRequest()) || share.Dormant && !r.Alloc.Recovery.StopsAllNodes() {
+		share.Promote()
+		if !r.Alloc.MayPromote(&r.Alloc.Nodes[at]) || !n.IsFitFor(&share) || n.RefusesContainersOf(r.EffectiveRequest()) {
 			return share, "spare node " + n.Name + " is out of service"
 		}
 		return share, ""
@@ -115,7 +115,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	isResize := ending.Cause == job.CauseResize
 	ranks := rankCount(r.Alloc)
 	m.markIncidentsRecovered(r, next)
-	isDropped := func(s job.Share) bool { return (s.Failed || s.IsReturning() && s.Released) && !s.Leaving }
+	isDropped := func(s job.Share) bool { return s.IsPlaceholder() }
 	for _, s := range next.Nodes {
 		if isDropped(s) {
 			next.AddDeparted(&s)
@@ -125,7 +125,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	}
 	next.Nodes = slices.DeleteFunc(next.Nodes, isDropped)
 	if next.ShareIndex(next.BatchNode) < 0 {
-		first := slices.IndexFunc(next.Nodes, func(s job.Share) bool { return !s.Released && !s.Leaving })
+		first := slices.IndexFunc(next.Nodes, func(s job.Share) bool { return s.IsRetained() })
 		next.BatchNode = next.Nodes[first].Node
 	}
 	if restarts {
@@ -145,15 +145,10 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 			comment = "restarted to grow, but the nodes were no longer idle"
 		}
 		m.recordStoppedAttempt(r, comment)
-		handOverData(&r.Job, next)
+		prepareRestart(&r.Job, next)
 		next.Departed = nil
 		next.DroppedNodes = 0
 		next.DroppedTasks = 0
-		for i := range next.Nodes {
-			next.Nodes[i].Replaces = nil
-			next.Nodes[i].Dormant = false
-			next.Nodes[i].LeasePending = false // the next launch carries the lease
-		}
 		if !isResize { // the record of the last size covers all
 			next.GPUUsage = nil
 		}
@@ -181,7 +176,7 @@ func (m *Machine) recordStoppedAttempt(r *jobRow, comment string) {
 	stopped.Attempt.Result.SystemComment = cmp.Or(comment, stopped.Attempt.Result.SystemComment)
 	stopped.Times.End = r.ConfirmedUntil(m.work.now)
 	for i := range stopped.editAlloc().Nodes {
-		stopped.Alloc.Nodes[i].KeepsData = false // the data belongs to the next attempt
+		stopped.Alloc.Nodes[i].DropData() // the data belongs to the next attempt
 	}
 	stopped.abandonRecovery()
 	closeSteps(stopped, stopped.Times.End)

@@ -44,12 +44,12 @@ func (m *Machine) beginShrink(r *jobRow, c *job.Reshape) bool {
 		share.ReturnFor = c.For
 		switch {
 		case !alloc.IsParked(at):
-		case share.KeepsData: // the node has yet to drop it
-			share.Stopping = true
+		case share.HasParkedData(): // the node has yet to drop it
+			share.Stop()
 			alloc.Recovery.Fenced = false
 			alloc.Recovery.Deadline = m.stopDeadline(alloc)
 		default:
-			markStopped(share)
+			share.FinishStop()
 		}
 	}
 	alloc.AssignTenures(r.Request)
@@ -100,7 +100,7 @@ func (m *Machine) continueWithout(r *jobRow, isDue func(*job.Share) bool) {
 // still to be given up.
 func rankCount(a *job.Allocation) (n uint32) {
 	for _, s := range a.Workers() {
-		if !s.Leaving {
+		if s.HasRank() {
 			n++
 		}
 	}

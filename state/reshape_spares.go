@@ -18,10 +18,9 @@ func (m *Machine) addSpare(r *jobRow, s *job.Share) Result {
 	if reason != "" {
 		return Result{Code: NoLongerFits, Text: reason}
 	}
-	share.Spare = true
 	share.Segment = s.Segment
 	share.Tasks = r.Alloc.Nodes[0].Tasks
-	share.Dormant = !r.Alloc.LaunchesSpareOn(share.Node)
+	share.StandBy(!r.Alloc.LaunchesSpareOn(share.Node))
 	next := *r.Alloc
 	next.Nodes = append(slices.Clip(next.Nodes), share)
 	if reason := m.assignChannels(&r.Job, &next); reason != "" {
@@ -45,10 +44,7 @@ func (m *Machine) keepAsSpares(r *jobRow, next *job.Allocation) {
 		if !isNeeded || p == nil || n == nil || n.IsOff() || n.SparePool != "" || next.IsStraggler(n.ID) {
 			continue
 		}
-		share.Failed = false
-		share.Released = false
-		share.Spare = true
-		share.Dormant = true
+		share.StandBy(true)
 		share.Channel = 0 // another job may have taken it
 		start := &Start{Alloc: job.Allocation{Reservation: next.Reservation, Nodes: []job.Share{share}}}
 		if r.Attempt.Ending.Cause.IsNodeFailure() && m.checkReservations(r.Request, start) == "" && m.checkPartitionShare(r, p, &share) == "" {
@@ -70,7 +66,7 @@ func (s *Snapshot) UnusableSpares(j *job.Job, now job.Time) []job.NodeID {
 	var nodes []job.NodeID
 	for _, share := range j.Alloc.Spares() {
 		n := s.Node(share.Node)
-		if n == nil || share.Leaving || share.Released {
+		if n == nil || !share.IsRetained() {
 			continue
 		}
 		// This includes conditions for which a worker need not leave.

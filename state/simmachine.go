@@ -120,7 +120,7 @@ func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 	a := j.Alloc
 	c := AttemptReport{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
 	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.ShareIndex(a.BatchNode) >= 0
-	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return s.Released || s.Leaving }) {
+	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return !s.IsRetained() }) {
 		s.reportEach(a, c)
 		return
 	}
@@ -134,7 +134,7 @@ func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 	r.Alloc = &next
 	next.Nodes = slices.Clone(a.Nodes)
 	for i := range next.Nodes {
-		next.Nodes[i].Released = true
+		next.Nodes[i].Release()
 	}
 	m.finish(r)
 	m.processWakeups()
@@ -143,7 +143,7 @@ func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 // reportEach applies the report c once for each unreleased node of a.
 func (s *SimMachine) reportEach(a *job.Allocation, c AttemptReport) {
 	for i := range a.Nodes {
-		if n := &a.Nodes[i]; !n.Released {
+		if n := &a.Nodes[i]; n.HoldsResources() {
 			c.Node = n.Name
 			c.Ended = n.Node == a.BatchNode
 			s.m.execute(&s.envelope, &c)

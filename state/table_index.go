@@ -155,7 +155,7 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 	at := len(dst)
 	if j.Alloc != nil {
 		for i := range j.Alloc.Nodes {
-			if s := &j.Alloc.Nodes[i]; !s.Released {
+			if s := &j.Alloc.Nodes[i]; s.HoldsResources() {
 				add(byNode, uint64(s.Node), id)
 			}
 		}

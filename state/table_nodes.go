@@ -116,7 +116,7 @@ func sharesOnlyIn(a, b *job.Allocation) func(yield func(*job.Share) bool) {
 		}
 		for i := range a.Nodes {
 			s := &a.Nodes[i]
-			if s.Released || holdsShareAt(b, i, s) {
+			if !s.HoldsResources() || holdsShareAt(b, i, s) {
 				continue
 			}
 			if !yield(s) {
@@ -132,7 +132,7 @@ func holdsShareAt(a *job.Allocation, i int, s *job.Share) bool {
 		return false
 	}
 	other := &a.Nodes[i]
-	return other.Node == s.Node && !other.Released && other.PreemptSuspended == s.PreemptSuspended && other.Channel == s.Channel
+	return other.Node == s.Node && other.HoldsResources() && other.PreemptSuspended == s.PreemptSuspended && other.Channel == s.Channel
 }
 
 // addShare adds the share of a job in partition part to the NodeUse of its node.

@@ -39,3 +39,30 @@ func TestNodeStateChangesOnlyByTransitions(t *testing.T) {
 		t.Error("not even the assignments in the transitions were found")
 	}
 }
+
+// Outside package job, a share's role and progress are read by questions and changed by transitions.
+func TestShareFlagsStayInPackageJob(t *testing.T) {
+	const guarded = "Released Leaving Spare Dormant Failed Stopping Staging KeepsData LeasePending"
+	seen := 0
+	for _, p := range load(t, typesMode, "./...") {
+		for name, object := range p.TypesInfo.Uses { // includes the keys of literals
+			if object.Pkg() == nil || object.Pkg().Path() != module+"job" || !within(guarded, name.Name) {
+				continue
+			}
+			share := object.Pkg().Scope().Lookup("Share")
+			if share == nil {
+				continue
+			}
+			if field, _, _ := types.LookupFieldOrMethod(share.Type(), false, object.Pkg(), name.Name); field != object {
+				continue
+			}
+			seen++
+			if p.PkgPath != module+"job" {
+				t.Errorf("%s: Share.%s is used; call a question or a transition of job/share.go", p.Fset.Position(name.Pos()), name.Name)
+			}
+		}
+	}
+	if seen == 0 {
+		t.Error("not even the uses in package job were found")
+	}
+}

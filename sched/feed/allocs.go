@@ -27,7 +27,7 @@ func (f *Feed) replaceNode(snap *state.Snapshot, at int, n *partition.Node) {
 	f.simple[at] = false
 	for _, h := range old.Allocs {
 		for i := range h.Record.Alloc.Nodes {
-			if s := &h.Record.Alloc.Nodes[i]; s.Node == n.ID && !s.Released {
+			if s := &h.Record.Alloc.Nodes[i]; s.Node == n.ID && s.HoldsResources() {
 				insertAlloc(d, newAlloc(d.Host, h.Record, s, h.Subject))
 			}
 		}
@@ -58,7 +58,7 @@ func (f *Feed) addJob(j *job.Job) {
 	subject := uint32(f.internSubject(j).Number)
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
-		if at, ok := f.nodeIndex[s.Node]; ok && !s.Released {
+		if at, ok := f.nodeIndex[s.Node]; ok && s.HoldsResources() {
 			d := f.modifyNode(at)
 			insertAlloc(d, newAlloc(d.Host, j, s, subject))
 			d.BusyCores.Union(s.Cores)

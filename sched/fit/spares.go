@@ -26,8 +26,8 @@ func (f *Finder) AssignRoles(q *Query, s *Slot, alloc job.Allocation, r *job.Req
 		isSpare := f.chooseSpares(q, s.Nodes[first:end], alloc.Nodes[first:end], int(r.Recovery.SpareNodes))
 		for i, share := range alloc.Nodes[first:end] {
 			share.Segment = uint32(first / size)
-			share.Spare = isSpare.Has(i)
-			if share.Spare {
+			share.AssignRole(isSpare.Has(i))
+			if share.IsSpare() {
 				spares = append(spares, share)
 			} else {
 				workers = append(workers, share)

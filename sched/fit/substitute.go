@@ -146,10 +146,10 @@ func (s *Substitution) locate(failed int, share *job.Share) (anchor int, domain 
 		peer := &workers[i]
 		node, ok := f.NodeIndex(peer.Node)
 		switch {
-		case !ok || node == failed || peer.Leaving || hasSegments && peer.Segment != share.Segment:
+		case !ok || node == failed || !peer.HasRank() || hasSegments && peer.Segment != share.Segment:
 		case f.host(node).Node.Domain == domain:
 			return failed, domain
-		case anchor < 0 && !peer.Failed && hasSegments:
+		case anchor < 0 && !peer.HasFailed() && hasSegments:
 			anchor = node
 		}
 	}

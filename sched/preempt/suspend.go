@@ -255,14 +255,14 @@ func (pr *Preemptor) hasCoresInUse(j *job.Job, claims map[job.NodeID][]*job.Allo
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		node, known := pr.finder.NodeIndex(share.Node)
-		if !known || share.Released {
+		if !known || !share.HoldsResources() {
 			continue
 		}
 		n := &pr.view.Nodes[node]
 		own := n.Host.BlockedCores(share)
 		conflicts := func(other *job.Allocation) bool {
 			k := other.ShareIndex(share.Node)
-			if k < 0 || other.Nodes[k].Released {
+			if k < 0 || !other.Nodes[k].HoldsResources() {
 				return false
 			}
 			oversubscribed := share.Shared && other.Nodes[k].Shared && pr.sameTier(other.Partition, j.Alloc.Partition)

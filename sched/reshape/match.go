@@ -143,7 +143,7 @@ func (p *Planner) optionsFor(r request, s *fit.Substitution) []option {
 	}
 	var current, former bitset.Set // node IDs
 	for i := range j.Alloc.Nodes {
-		if share := &j.Alloc.Nodes[i]; share.Failed {
+		if share := &j.Alloc.Nodes[i]; share.HasFailed() {
 			former.Add(int(share.Node))
 		} else {
 			current.Add(int(share.Node))
@@ -188,8 +188,7 @@ func (p *Planner) optionsFor(r request, s *fit.Substitution) []option {
 
 // isUsableSpare reports whether a job's spare, on node n, can run tasks.
 func isUsableSpare(j *job.Job, n *partition.Node, spare *job.Share) bool {
-	isLaunched := !spare.Dormant || j.Alloc.Recovery.StopsAllNodes()
-	return isLaunched && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && spare.IsInUse()
+	return j.Alloc.MayPromote(spare) && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && spare.IsInUse()
 }
 
 // noteVacated keeps other recoveries off the failed nodes to which a job can return.

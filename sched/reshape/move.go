@@ -111,8 +111,7 @@ func withFailedNodes(j *job.Job, nodes []job.NodeID, recovery job.Recovery) *job
 	alloc.Nodes = slices.Clone(alloc.Nodes)
 	for i := range alloc.Nodes {
 		share := &alloc.Nodes[i]
-		share.Failed = slices.Contains(nodes, share.Node)
-		share.Released = share.Released || share.Failed
+		share.AssumeFenced(slices.Contains(nodes, share.Node))
 	}
 	trial := *j
 	trial.Alloc = &alloc

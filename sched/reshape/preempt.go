@@ -71,8 +71,12 @@ func (r request) isMetBy(matches []match) bool {
 	next.Nodes = slices.Clone(next.Nodes)
 	isComplete := true
 	for i, at := range j.Alloc.Vacancies() {
-		next.Nodes[at].Released = !matches[i].found
-		isComplete = isComplete && matches[i].found
+		if matches[i].found {
+			next.Nodes[at].Acquire()
+		} else {
+			next.Nodes[at].Release()
+			isComplete = false
+		}
 	}
 	return isComplete || rightsOf[r.purpose].settlesForLess && j.MayShrinkTo(&next)
 }

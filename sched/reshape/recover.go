@@ -139,7 +139,7 @@ func AfterLoss(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) *view.
 	}
 	var failed []job.NodeID
 	for _, share := range j.Alloc.Workers() {
-		if share.Failed || slices.Contains(lost, share.Node) {
+		if share.HasFailed() || slices.Contains(lost, share.Node) {
 			failed = append(failed, share.Node)
 		}
 	}

@@ -181,7 +181,7 @@ func (r *refiller) candidate(p *view.Partition, node int) (c poolCandidate, ok b
 
 // isLeaving reports whether a job is already terminating on a node.
 func isLeaving(a *view.NodeAlloc) bool {
-	return !a.Record.IsPreemptible() || a.Share.Leaving || a.Share.Failed
+	return !a.Record.IsPreemptible() || a.Share.IsLeaving() || a.Share.HasFailed()
 }
 
 // leavesByName maps each node of a partition's topology to 1 + the index of its leaf, and returns the

@@ -128,7 +128,7 @@ func (p *Planner) leastCovered(j *job.Job) []*job.Share {
 			if workers[at]++; workers[at] == 1 {
 				list = append(list, s)
 			}
-		case s.Spare && !s.Leaving:
+		case s.IsStandby():
 			spares[at]++
 			inSegment[s.Segment]++
 		}

@@ -81,7 +81,7 @@ func (p *Planner) blockedReplacements(j *job.Job, matches []match) []int {
 		return nil
 	}
 	mayReturn := j.CanReuseNodes()
-	nodes := p.blockedShares(j, func(s *job.Share) bool { return !s.Leaving && (s.Spare || s.Failed && mayReturn) })
+	nodes := p.blockedShares(j, func(s *job.Share) bool { return s.IsStandby() || mayReturn && s.HasRank() && s.HasFailed() })
 	if v := unmatched[0].vacancy; v != nil && len(nodes) < len(unmatched) {
 		for _, node := range v.UnavailableNodes() {
 			n := p.node(node)
@@ -104,7 +104,7 @@ func (p *Planner) blockedReplacements(j *job.Job, matches []match) []int {
 // holdBlockedNodes keeps pending jobs off the failed nodes to which a job may return. A condition of one
 // GPU leaves the rest of its node in service.
 func (p *Planner) holdBlockedNodes(j *job.Job) {
-	for _, node := range p.blockedShares(j, func(s *job.Share) bool { return s.Failed && j.CanReuseNodes() }) {
+	for _, node := range p.blockedShares(j, func(s *job.Share) bool { return s.HasFailed() && j.CanReuseNodes() }) {
 		p.finder.HoldNode(node, view.AllocEnd(j.Times.LimitEnd, p.now))
 		p.cycle.Held[p.node(node).ID] = j.ID
 	}

@@ -108,7 +108,7 @@ func (s *simulation) advanceResizes() bool {
 		for k := range j.Alloc.Nodes {
 			share := &j.Alloc.Nodes[k]
 			hasSaved := share.Node == j.Alloc.BatchNode && savedTime(j) <= s.now
-			if share.Released || !hasSaved && !share.Stopping && !share.Leaving {
+			if !share.HoldsResources() || !hasSaved && !share.MustStop() {
 				continue
 			}
 			report := &state.AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, Ended: hasSaved, Released: true, At: s.now}

@@ -115,7 +115,7 @@ func (s *submission) subtractRunning(hosts []placement.Candidate) []*job.Job {
 		h.Free.Devices = slices.Clone(h.Free.Devices)
 		for j := range s.snap.JobsOnNode(h.Host.Node.ID) {
 			for k := range j.Alloc.Nodes {
-				if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
+				if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && share.HoldsResources() {
 					addResources(&h.Free, h.Host.ResourcesOf(share), -1)
 				}
 			}
@@ -136,7 +136,7 @@ func (s *submission) release(hosts []placement.Candidate, j *job.Job) {
 	for i := range hosts {
 		h := &hosts[i]
 		for k := range j.Alloc.Nodes {
-			if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && !share.Released {
+			if share := &j.Alloc.Nodes[k]; share.Node == h.Host.Node.ID && share.HoldsResources() {
 				addResources(&h.Free, h.Host.ResourcesOf(share), 1)
 			}
 		}

@@ -14,7 +14,7 @@ import (
 func (u *jobUpdate) shrink(c slurm.NodeCount) error {
 	var have []job.NodeID
 	for _, s := range u.old.Alloc.Workers() {
-		if !s.Leaving {
+		if s.HasRank() {
 			have = append(have, s.Node)
 		}
 	}
@@ -46,7 +46,7 @@ func setNodes(u *jobUpdate, p api.Pair) error {
 	}
 	var keep []job.NodeID
 	for _, s := range u.old.Alloc.Workers() {
-		if !s.Leaving && slices.Contains(names, s.Name) {
+		if s.HasRank() && slices.Contains(names, s.Name) {
 			keep = append(keep, s.Node)
 		}
 	}

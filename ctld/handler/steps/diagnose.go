@@ -166,7 +166,7 @@ func (d *diagnosis) evaluate(snap *state.Snapshot, now job.Time) finding {
 		share := d.shares[id]
 		silence, isChecked := d.silences[id]
 		isReplaced := share == nil && j.Alloc.Generation > d.req.Generation
-		if isReplaced || share != nil && share.Failed {
+		if isReplaced || share != nil && share.HasFailed() {
 			found.failed = append(found.failed, j.Alloc.NodeName(id))
 		}
 		if share == nil || !share.IsWorking() {

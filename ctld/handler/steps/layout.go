@@ -184,7 +184,7 @@ func (l *stepLayout) shortlist(snap *state.Snapshot, j *job.Job) map[job.NodeID]
 	busy := nodesWithSteps(j)
 	first := l.firstShare(snap, j)
 	for i := range shares {
-		if s := &shares[(first+i)%len(shares)]; !s.Spare && (l.req.Relative >= 0 || !busy.Has(int(s.Node))) {
+		if s := &shares[(first+i)%len(shares)]; !s.IsSpare() && (l.req.Relative >= 0 || !busy.Has(int(s.Node))) {
 			few[s.Node] = true
 		}
 		if len(few) == want {
@@ -223,8 +223,8 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job, only map[job.N
 	for i := range j.Alloc.Nodes {
 		s := &j.Alloc.Nodes[i]
 		beforeRelative := req.Relative > 0 && i < int(req.Relative)
-		isGone := s.Released && !s.Failed || s.Leaving // a failed share will get a new node
-		if unusedByNode[s.Node] == nil || isGone || s.Spare || excluded[s.Name] || beforeRelative {
+		takesTasks := s.IsWorking() || s.HasRank() && s.HasFailed() // a failed share will get a new node
+		if unusedByNode[s.Node] == nil || !takesTasks || excluded[s.Name] || beforeRelative {
 			continue
 		}
 		n := snap.Node(s.Node)
@@ -351,7 +351,7 @@ func (l *stepLayout) minPackedNodes(all []stepNode) int {
 func (l *stepLayout) drawbacks(n *stepNode, cpus uint32) (bits uint) {
 	isRelative := l.req.Relative >= 0
 	for _, isMet := range []bool{
-		!n.share.Failed || isRelative,
+		!n.share.HasFailed() || isRelative,
 		!n.isTooSmall || l.req.Overcommit,
 		n.equipped,
 		!n.busy || isRelative,

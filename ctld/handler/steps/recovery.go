@@ -73,7 +73,7 @@ func adaptToRecoveries(a *job.Allocation, original *api.StepRequest) *api.StepRe
 	current := map[string]string{}
 	var nodes, tasks uint32
 	for _, share := range a.Workers() {
-		if share.Leaving {
+		if !share.HasRank() {
 			continue
 		}
 		nodes++
@@ -153,7 +153,7 @@ func nodeVariables(a *job.Allocation) []string {
 	var names []string
 	var cpus []uint32
 	for _, share := range a.Workers() {
-		if !share.Leaving {
+		if share.HasRank() {
 			names = append(names, share.Name)
 			cpus = append(cpus, share.CPUs)
 		}
@@ -169,11 +169,11 @@ func nodeVariables(a *job.Allocation) []string {
 func (l *stepLayout) unreadyReason(snap *state.Snapshot) string {
 	for i := range l.nodes {
 		switch share := l.nodes[i].share; {
-		case share.Failed:
+		case share.HasFailed():
 			return "node " + share.Name + " has failed and is being replaced"
 		case snap.Node(share.Node).IsAbsent():
 			return "the daemon of node " + share.Name + " is stopped or starting"
-		case share.Staging:
+		case share.AwaitsInput():
 			return "node " + share.Name + " is staging in the job's input"
 		}
 	}

@@ -112,7 +112,7 @@ func workingShares(j *job.Job) []*job.Share {
 	}
 	var shares []*job.Share
 	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; !s.Spare && !s.Leaving {
+		if s := &j.Alloc.Nodes[i]; s.HasRank() {
 			shares = append(shares, s)
 		}
 	}

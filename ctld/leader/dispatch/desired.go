@@ -72,10 +72,10 @@ func desiredOn(snap *state.Snapshot, j *job.Job, i int, sent *desired, now job.T
 	if _, outageEnd := snap.LastOutage(); j.IsUnconfirmed() && j.Alloc.IsBatchShare(i) && d.confirmAt < outageEnd {
 		d.confirmAt = max(now, outageEnd)
 	}
-	if j.Alloc.Nodes[i].LeasePending {
+	if j.Alloc.Nodes[i].AwaitsLease() {
 		d.lease = j.Alloc.Lease
 	}
-	if j.Alloc.Nodes[i].Spare {
+	if j.Alloc.Nodes[i].IsSpare() {
 		d.prefetchImages = len(j.ImagePins)
 	}
 	if w := j.Attempt.Drains; w != nil {

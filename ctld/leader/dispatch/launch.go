@@ -75,7 +75,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	}
 	// A recovery does not wait for the checks of all nodes: a rejection starts another recovery. A spare
 	// is not checked again until it runs tasks, or a transient condition would cost the job its spare.
-	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0 && !share.Spare
+	isUnchecked := j.IsSingleNodeBatch() || j.Alloc.Generation > 0 && !share.IsSpare()
 	if isUnchecked && snap.NeedsPreflight(j, n.ID) {
 		l.Preflight = newPreflight(snap, n)
 	}
@@ -94,7 +94,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 			l.Scratch.Private = nil // as for the node's other jobs
 		}
 		if stage.HasFiles() {
-			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, Spare: share.Spare,
+			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, Spare: share.IsSpare(),
 				OverrunS: c.StageOutOverrun, KeepS: c.KeepUnsaved, EnvironmentHash: hashBytes(j.Request.Batch.Environment)}
 			for _, d := range stage.Datasets {
 				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})

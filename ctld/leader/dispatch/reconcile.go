@@ -25,7 +25,7 @@ func heldShare(j *job.Job, i int) int {
 	if i < 0 {
 		return -1
 	}
-	if !j.HoldsResources() || j.Alloc.Nodes[i].Released || j.Alloc.IsParked(i) && !j.Alloc.Nodes[i].KeepsData {
+	if !j.HoldsResources() || !j.Alloc.Nodes[i].HoldsResources() || j.Alloc.IsParkedWithoutData(i) {
 		return -1
 	}
 	return i
@@ -37,7 +37,7 @@ func shouldRun(j *job.Job) bool { return j.State.IsActive() && j.Attempt.Cancel 
 // shouldRunOn is like shouldRun for the node at index i of the allocation.
 func shouldRunOn(j *job.Job, i int) bool {
 	share := &j.Alloc.Nodes[i]
-	return shouldRun(j) && !share.Leaving && !share.Stopping && !share.KeepsData
+	return shouldRun(j) && !share.MustStop() && !share.HasParkedData()
 }
 
 // shouldKeepData reports whether j may run its script again with the node at index i of the allocation.

@@ -142,7 +142,7 @@ func signalTargets(sig service.Signal, j *job.Job) []string {
 	var names []string
 	for i := range j.Alloc.Nodes {
 		n := &j.Alloc.Nodes[i]
-		isRunning := !n.Released && !n.Failed && !j.Alloc.IsParked(i)
+		isRunning := n.HoldsResources() && !n.HasFailed() && !j.Alloc.IsParked(i)
 		if isRunning && (only == nil || only[n.Node]) {
 			names = append(names, n.Name)
 		}

@@ -64,7 +64,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 // holdsNode reports whether j has not yet released node n.
 func holdsNode(j *job.Job, n job.NodeID) bool {
 	i := j.Alloc.ShareIndex(n)
-	return i >= 0 && !j.Alloc.Nodes[i].Released
+	return i >= 0 && j.Alloc.Nodes[i].HoldsResources()
 }
 
 // shouldRevoke reports whether an expired lease should be revoked now. During a mass outage it

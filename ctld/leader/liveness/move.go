@@ -60,7 +60,7 @@ func lostNodes(snap *state.Snapshot, j *job.Job, silences map[job.NodeID]time.Du
 	isInterrupted := j.IsRecovering()
 	for i, share := range j.Alloc.Nodes {
 		n := snap.Node(share.Node)
-		if share.Released || n == nil || n.Flags&partition.NodeNotResponding == 0 {
+		if !share.HoldsResources() || n == nil || n.Flags&partition.NodeNotResponding == 0 {
 			continue
 		}
 		lease := n.EffectiveLease(j.Alloc.LeaseOn(n.ID))

@@ -101,7 +101,7 @@ func (r *Runner) checkNodes(ctx context.Context, snap *state.Snapshot, j *job.Jo
 			continue
 		}
 		for i := range component.Alloc.Nodes {
-			if share := &component.Alloc.Nodes[i]; !share.Released && snap.NeedsPreflight(component, share.Node) {
+			if share := &component.Alloc.Nodes[i]; share.HoldsResources() && snap.NeedsPreflight(component, share.Node) {
 				checks.Go(func() { r.Env.Guard.Do("preflight check", func() { checkNode(component, i) }, "job", j.ID) })
 			}
 		}

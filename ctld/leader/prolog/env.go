@@ -122,7 +122,7 @@ func commonEnv(snap *state.Snapshot, j *job.Job) environment {
 func (e *environment) addAllocation(j *job.Job) {
 	var cpus []uint32
 	for i := range j.Alloc.Workers() {
-		if s := &j.Alloc.Nodes[i]; !s.Leaving {
+		if s := &j.Alloc.Nodes[i]; s.HasRank() {
 			cpus = append(cpus, s.CPUs)
 		}
 	}
@@ -180,7 +180,7 @@ func (e *environment) addProgress(j *job.Job) {
 func nodeNames(j *job.Job) []string {
 	var names []string
 	for i := range j.Alloc.Workers() {
-		if s := &j.Alloc.Nodes[i]; !s.Leaving {
+		if s := &j.Alloc.Nodes[i]; s.HasRank() {
 			names = append(names, s.Name)
 		}
 	}

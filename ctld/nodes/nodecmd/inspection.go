@@ -33,7 +33,7 @@ func (c Command[R]) AskAll(ctx context.Context, sender Sender, nodes []string, t
 func WorkerNames(j *job.Job) []string {
 	var names []string
 	for _, share := range j.Alloc.Workers() {
-		if !share.Released && !share.Leaving && !share.Dormant {
+		if share.IsRetained() {
 			names = append(names, share.Name)
 		}
 	}

@@ -44,7 +44,7 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 	}
 	var shares []*job.Share
 	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; staging[s.Name] || !isStaging && s.IsInUse() && !s.Spare && !s.Dormant {
+		if s := &j.Alloc.Nodes[i]; staging[s.Name] || !isStaging && s.IsWorking() {
 			shares = append(shares, s)
 		}
 	}
@@ -87,7 +87,7 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 	}
 	var nodes []string
 	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; !s.Released && !s.Spare {
+		if s := &j.Alloc.Nodes[i]; s.HoldsResources() && !s.IsSpare() {
 			nodes = append(nodes, s.Name)
 		}
 	}

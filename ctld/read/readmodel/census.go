@@ -105,7 +105,7 @@ func (c *JobCensus) addActive(j *job.Job) {
 	owner.Running++
 	owner.RunningIDs = slices.Insert(owner.RunningIDs[:min(len(owner.RunningIDs), MaxOwnerJobs-1)], 0, j.ID)
 	for _, s := range j.Alloc.Spares() {
-		if !s.Leaving && !s.Released {
+		if s.IsRetained() {
 			c.Spares++
 		}
 	}

@@ -141,7 +141,7 @@ func (v *Loads) GPUUsage(j *job.Job) (usage *job.GPUUsage, isComplete bool) {
 	isComplete = true
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
-		isInRecord := share.Released || share.KeepsData
+		isInRecord := !share.HoldsResources() || share.HasParkedData()
 		if isInRecord || share.GPUs() == 0 {
 			continue
 		}

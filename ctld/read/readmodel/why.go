@@ -250,7 +250,7 @@ func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
 	var silent, absent []string
 	for _, share := range j.Alloc.Nodes {
 		switch n := snap.Node(share.Node); {
-		case share.Released || n == nil:
+		case !share.HoldsResources() || n == nil:
 		case n.IsAbsent():
 			absent = append(absent, n.Name)
 		case n.UnresponsiveSince != 0:
