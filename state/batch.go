@@ -33,23 +33,25 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	if j == nil || j.Attempt.Number != c.Attempt || c.FrozenSince != 0 {
 		return false
 	}
-	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares || c.Listener != nil {
+	if j.Alloc == nil || len(j.Alloc.Nodes) <= maxUnbatchedShares {
 		return false
 	}
 	n := m.work.NodeByName(c.Node)
 	if n == nil || c.BootID != "" && c.BootID != n.BootID {
 		return false
 	}
-	if c.LeaseHeld {
+	switch event := c.event(); {
+	case event == reportListener:
+		return false
+	case event == reportLeaseHeld:
 		return m.tryBatchLease(j, n)
-	}
-	if c.Staged {
+	case c.Staged: // whatever the event; nodes report it alone
 		return m.tryBatchStaged(j, n, c)
+	case j.IsRecovering():
+		return (event == reportReleased || event == reportParked) && m.tryBatchStop(j, n, c)
+	default:
+		return event != reportParked && m.tryBatchRelease(j, n, c)
 	}
-	if j.IsRecovering() {
-		return m.tryBatchStop(j, n, c)
-	}
-	return m.tryBatchRelease(j, n, c)
 }
 
 // tryBatchLease records in the job's batched allocation that node n has confirmed its lease. It
@@ -66,8 +68,8 @@ func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 // tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that
 // other workers of the job are still stopping.
 func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
-	isPlainRelease := (c.Released || c.Parked) && !c.Ended && !c.Failed && !c.NodeFault && c.DrainReason == ""
-	if !isPlainRelease || c.Unsaved != nil || c.Confirms != 0 || c.Joules > 0 && m.roundsUsage(j) {
+	saysMore := c.Ended || c.DrainReason != "" || c.Unsaved != nil
+	if saysMore || c.Joules > 0 && m.roundsUsage(j) {
 		return false
 	}
 	b := m.batchFor(j)
@@ -94,7 +96,7 @@ func isCompleting(j *job.Job) bool { return !j.State.IsActive() && j.Flags&job.C
 func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptReport) bool {
 	scriptExited := c.Ended && (j.Alloc.BatchNode == n.ID || j.Alloc.BatchNode == 0)
 	roundsEnergy := c.Joules > 0 && m.roundsUsage(j)
-	if !isCompleting(j) || scriptExited || roundsEnergy || c.Parked {
+	if !isCompleting(j) || scriptExited || roundsEnergy {
 		return false
 	}
 	b := m.batchFor(j)
@@ -110,7 +112,7 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 	if c.Released && len(j.Request.Staging.Out) > 0 {
 		m.noteStageOut(j, b.alloc, b.alloc.ShareIndex(n.ID), c)
 	}
-	if c.Released || c.Failed {
+	if c.isCleanedUp() {
 		s.Release()
 		b.unreleased--
 		c.addUsageTo(b.alloc)
@@ -121,14 +123,15 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 // tryBatchStaged batches a stage-in report, provided that other nodes of the job are still
 // staging.
 func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport) bool {
-	reportsEnd := c.Ended || c.Failed || c.TimedOut || c.Released
+	reportsEnd := c.Ended || c.TimedOut || c.isCleanedUp()
 	isRunning := j.State.IsActive() && !j.IsBooting()
 	if !isRunning || reportsEnd || c.DrainReason != "" {
 		return false
 	}
 	b := m.batchFor(j)
 	s := b.shareOn(n.ID)
-	if s == nil || !s.HoldsResources() || !anyShare(b.alloc, func(o *job.Share) bool { return o != s && o.AwaitsInput() && (o.IsWorking() || !s.IsWorking()) }) {
+	isStillAwaited := func(o *job.Share) bool { return o != s && o.AwaitsInput() && (o.IsWorking() || !s.IsWorking()) }
+	if s == nil || !s.HoldsResources() || !anyShare(b.alloc, isStillAwaited) {
 		return false
 	}
 	s.FinishStageIn()

@@ -47,7 +47,7 @@ type AttemptReport struct {
 	// Profile is the attempt's usage over time on the node. It is sent with Released.
 	Profile *job.Profile `wire:"180"`
 	// NodeFault is set if the node, not the job, caused the attempt to end, with the cause in
-	// Detail. It takes precedence over Ended and Failed.
+	// Detail.
 	NodeFault bool `wire:"20"`
 	// OverLimit is set if the node is terminating the attempt for exceeding the limit that Detail names.
 	OverLimit bool `wire:"150"`
@@ -83,6 +83,54 @@ type AttemptReport struct {
 // Kind implements Command.
 func (*AttemptReport) Kind() Kind { return KindAttemptReport }
 
+// reportEvent is the main thing that an AttemptReport says. The constants are in order of precedence. From reportNodeFault
+// on, a report may also say that the node has cleaned up; see isCleanedUp.
+type reportEvent uint8
+
+const (
+	reportListener reportEvent = iota
+	reportLeaseHeld
+	reportThawed
+	reportParked
+	reportStillRunning
+	reportNodeFault
+	reportLaunchFailed
+	reportEnded
+	reportReleased
+	reportTimedOut
+	reportOther // only Staged, OverLimit or DrainReason, which also count beside other events
+)
+
+// event classifies the report.
+func (c *AttemptReport) event() reportEvent {
+	switch {
+	case c.Listener != nil:
+		return reportListener
+	case c.LeaseHeld:
+		return reportLeaseHeld
+	case c.FrozenSince != 0 && !c.Ended:
+		return reportThawed
+	case c.Parked:
+		return reportParked
+	case c.Confirms != 0:
+		return reportStillRunning
+	case c.NodeFault:
+		return reportNodeFault
+	case c.Failed:
+		return reportLaunchFailed
+	case c.Ended:
+		return reportEnded
+	case c.Released:
+		return reportReleased
+	case c.TimedOut:
+		return reportTimedOut
+	}
+	return reportOther
+}
+
+// isCleanedUp reports whether nothing of the attempt remains on the node.
+func (c *AttemptReport) isCleanedUp() bool { return c.Released || c.Failed }
+
 // apply processes the report. A report about an earlier attempt or an earlier boot of the node
 // changes nothing.
 func (c *AttemptReport) apply(m *Machine) Result {
@@ -102,20 +150,31 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if at < 0 || !r.Alloc.Nodes[at].HoldsResources() {
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d holds no resources on node %s", c.Job, c.Node)}
 	}
-	if c.Listener != nil {
+	switch c.event() {
+	case reportListener:
 		return m.applyListener(r, *c.Listener, at)
-	}
-	if c.LeaseHeld {
+	case reportLeaseHeld:
 		r.editAlloc().Nodes[at].ConfirmLease()
 		m.put(r)
-		return Result{Jobs: []job.ID{c.Job}}
+	case reportThawed:
+		m.recordFreeze(r, c, at)
+		m.put(r)
+	case reportParked:
+		r = m.noteCircumstances(r, c, n, at)
+		m.applyParked(r, c, at)
+	default:
+		r = m.noteCircumstances(r, c, n, at)
+		m.applyProgress(r, c, n, at)
 	}
+	return Result{Jobs: []job.ID{c.Job}}
+}
+
+// noteCircumstances records what a report says besides its event, and returns the row to continue with. at is the index of
+// the share on node n.
+func (m *Machine) noteCircumstances(r *jobRow, c *AttemptReport, n *partition.Node, at int) *jobRow {
 	if c.FrozenSince != 0 {
 		m.recordFreeze(r, c, at)
 		m.put(r)
-		if !c.Ended {
-			return Result{Jobs: []job.ID{c.Job}}
-		}
 		r = m.edit(c.Job)
 	}
 	if c.DrainReason != "" {
@@ -124,26 +183,28 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	if c.Ended && r.Alloc.IsBatchShare(at) {
 		r.noteScriptEnd(c)
 	}
-	if c.Parked {
-		m.applyParked(r, c, at)
-		return Result{Jobs: []job.ID{c.Job}}
-	}
+	return r
+}
+
+// applyProgress applies a report that may end the attempt, advance its recovery or release the share at the given index. It
+// stores r.
+func (m *Machine) applyProgress(r *jobRow, c *AttemptReport, n *partition.Node, at int) {
 	if c.Released && len(r.Request.Staging.Out) > 0 {
 		m.noteStageOut(&r.Job, r.editAlloc(), at, c)
 	}
 	c = m.forgiveInconclusive(r, c)
 	isRejection := isCleanRejection(&r.Job, c, at)
 	if !isRejection && (m.applyCheckpointExit(r, c, n, at) || m.applyRecoveryReport(r, c, n, at)) {
-		return Result{Jobs: []job.ID{c.Job}}
+		return
 	}
 	batch := r.Alloc.IsBatchShare(at)
 	isRunning := r.State.IsActive() && !r.Alloc.Nodes[at].IsLeaving()
 	if isRunning && c.NodeFault && !c.Failed && !batch && r.Request.NoKill {
 		m.loseShare(r, n, c.interruption(), c.Released)
-		return Result{Jobs: []job.ID{c.Job}}
+		return
 	}
 	switch {
-	case c.Confirms != 0:
+	case c.event() == reportStillRunning:
 		m.confirmAttempt(r, c.Confirms, c.At)
 	case isRejection:
 		m.applyRejection(r, c)
@@ -160,7 +221,7 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		m.requeueOnExit(r)
 	}
 	switch {
-	case c.Released || c.Failed:
+	case c.isCleanedUp():
 		r.Alloc = releaseShare(r.Alloc, at)
 		c.addUsageTo(r.Alloc)
 	case c.Staged:
@@ -168,7 +229,6 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	}
 	m.finishConfiguring(r)
 	m.store(r)
-	return Result{Jobs: []job.ID{c.Job}}
 }
 
 // drainAfterFailure drains a node whose prolog or epilog failed (slurm.conf(5), Prolog and
@@ -187,19 +247,19 @@ func (m *Machine) drainAfterFailure(old *partition.Node, reason string) {
 // report comes from the node that runs the batch script.
 func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	at := m.reportedEnd(r, c)
-	switch {
-	case c.NodeFault:
+	switch event := c.event(); {
+	case event == reportNodeFault:
 		m.endNodeFault(r, c, at)
-	case c.Failed:
+	case event == reportLaunchFailed:
 		if r.Attempt.Cancel == nil && (r.Alloc.Generation > 0 || r.Attempt.StepSeq > 0) { // otherwise there was nothing to interrupt
 			m.openIncident(r, c.interruption())
 		}
 		m.endLaunchFailed(r, c, at)
-	case c.Ended && batch:
+	case event == reportEnded && batch:
 		m.endExited(r, c, at)
 	case c.OverLimit:
 		m.terminate(r, &job.Cancel{Cause: job.CauseOverLimit}, lifecycle.Event{At: at, Comment: c.Detail})
-	case c.TimedOut && !c.Ended && !c.Released:
+	case event == reportTimedOut:
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):
 		// Everything is cleaned up but no exit status was seen, so this cannot count as success.

@@ -134,16 +134,16 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	case r.Alloc.IsParked(at): // a repeated report
 	case share.MustStop():
 		m.applyStopReport(r, c, n, at)
-	case share.IsSpare() && (c.NodeFault || c.Failed || c.Released):
+	case share.IsSpare() && (c.NodeFault || c.isCleanedUp()):
 		alloc := r.editAlloc()
 		alloc.ForgetFailedSpares(m.work.now)
 		alloc.FailedSpares++
 		alloc.SpareFailedAt = m.work.now
-		m.loseShare(r, n, c.interruption(), c.Released || c.Failed)
+		m.loseShare(r, n, c.interruption(), c.isCleanedUp())
 	case !r.NodeFailAction().IsInPlace() || r.Attempt.Cancel != nil || r.Flags&job.Configuring != 0:
 		return false
 	case c.NodeFault || hasVanished:
-		m.loseShare(r, n, c.interruptionOf(&r.Job, at), c.Released || c.Failed)
+		m.loseShare(r, n, c.interruptionOf(&r.Job, at), c.isCleanedUp())
 	case c.Ended && r.RunsScriptOn(at) && needsNodeCheck(r, c) && m.beginNodeCheck(r, c):
 		m.applyStopReport(r, c, n, at)
 	default:
@@ -227,7 +227,7 @@ func (m *Machine) tryRestart(r *jobRow, why job.Interruption) bool {
 // r.
 func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node, at int) {
 	alloc := r.editAlloc()
-	isCleanedUp := c.Released || c.Failed
+	isCleanedUp := c.isCleanedUp()
 	if isCleanedUp {
 		c.addUsageTo(alloc)
 	}
