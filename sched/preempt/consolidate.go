@@ -31,7 +31,8 @@ func (s *evictionSearch) withMoves() *evictionSearch {
 		set := newVictimSet(victimRule{key: base.rule.key, mayMove: mayMove})
 		for _, v := range s.preemptor.allVictims() {
 			isMovableTwin := v.twin != nil && mayMove(v.twin)
-			if !v.gone && !v.suspends && !isMovableTwin && (mayMove(v) || s.preemptor.isListed(base.rule.key, v)) {
+			isCandidate := !v.gone && !v.suspends && !isMovableTwin
+			if isCandidate && (mayMove(v) || s.preemptor.isListed(base.rule.key, v)) {
 				s.preemptor.addTo(set, v)
 			}
 		}
@@ -81,7 +82,8 @@ func (s *evictionSearch) withRestarts(e *eviction, start job.Time, queries []*fi
 		if stuck == nil {
 			return e
 		}
-		if s.preemptor.spent.resorts += len(retry.sets[0].list); tries > 0 && s.preemptor.spent.resorts >= maxResortWork {
+		s.preemptor.spent.resorts += len(retry.sets[0].list)
+		if tries > 0 && s.preemptor.spent.resorts >= maxResortWork {
 			break
 		}
 		for i, set := range retry.sets {

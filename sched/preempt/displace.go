@@ -34,6 +34,9 @@ func (pr *Preemptor) Displace(j *cycle.Candidate) []fit.Slot {
 
 // displace returns an eviction that starts the job sooner, or nil. Its victims are the jobs
 // that hold the quota which a job needs, and any others that are then still in its way.
+//
+// Example: an account is limited to 8 GPUs, which two of its low-QOS jobs hold, 4 each. Its high-QOS job needs 4, and
+// displaces one of them although other GPUs are idle.
 func (r *request) displace() *eviction {
 	c, j := r.cycle, r.job
 	pr := r.preemptor
@@ -48,7 +51,7 @@ func (r *request) displace() *eviction {
 		return nil
 	}
 	victims, s, ok := r.findDisplacedInRange(c.Guarantees.OnOwnedNodes(j), set)
-	if !ok || s.Start >= r.before || len(victims) > 0 && r.limitsAllowBy(&s) || c.View.MissesDeadline(j.Pending.Job, q.Target.Partition, s.Start) {
+	if !ok || !r.isWorthDisplacing(victims, &s) {
 		pr.undisplaceable[key] = true
 		return nil
 	}
@@ -57,6 +60,12 @@ func (r *request) displace() *eviction {
 		return nil
 	}
 	return &eviction{slots: []fit.Slot{s}, victims: victims, isLater: true}
+}
+
+// isWorthDisplacing reports whether a slot is sooner than the job would start without the victims, and meets its deadline.
+func (r *request) isWorthDisplacing(victims []*victim, s *fit.Slot) bool {
+	gainsNothing := s.Start >= r.before || len(victims) > 0 && r.limitsAllowBy(s)
+	return !gainsNothing && !r.cycle.View.MissesDeadline(r.job.Pending.Job, r.job.Queries[0].Target.Partition, s.Start)
 }
 
 // limitsAllowBy reports whether the limits that hold a job now will allow it by the start of a slot
@@ -125,18 +134,25 @@ func (r *request) findDisplaced(q *fit.Query, set *victimSet) ([]*victim, fit.Sl
 	if takesBack && c.Limits.CheckOrder(r.job, []limits.Run{c.RunOf(r.job.Pending.Job, q, &s)}).IsSet() {
 		return nil, fit.Slot{}, false
 	}
-	// Victims that had to go for their nodes may free enough quota by themselves.
-	for i := len(holders) - 1; i >= 0 && len(victims) > len(holders); i-- {
+	return r.withoutNeedlessHolders(q, &s, victims, len(holders)), s, true
+}
+
+// withoutNeedlessHolders spares those of victims[:holders], which were chosen for their quota, that the job can do without.
+// The other victims have to go for their nodes, and may free enough quota by themselves.
+func (r *request) withoutNeedlessHolders(q *fit.Query, s *fit.Slot, victims []*victim, holders int) []*victim {
+	if len(victims) == holders {
+		return victims
+	}
+	for i := holders - 1; i >= 0; i-- {
 		fewer := slices.Delete(slices.Clone(victims), i, i+1)
-		undo := pr.release(fewer)
-		isFree := c.Finder.IsFree(q, &s)
+		undo := r.preemptor.release(fewer)
+		isFree := r.cycle.Finder.IsFree(q, s)
 		undo()
-		if isFree && r.quotaAllows(&s, fewer) {
+		if isFree && r.quotaAllows(s, fewer) {
 			victims = fewer
-			holders = holders[:len(holders)-1]
 		}
 	}
-	return victims, s, true
+	return victims
 }
 
 // placeAt places a job at a future time, on its promised nodes if they are free.
@@ -210,6 +226,9 @@ func (r *request) quotaAllows(s *fit.Slot, victims []*victim) bool {
 }
 
 // hasClaimWithout reports whether a job may start in a slot, with its claim, once the victims are gone.
+//
+// Example: an account uses all 8 GPUs of its guarantee, and the slot has 4. The job has a full claim if the victims hold 4
+// of those 8, but not if they hold only 2.
 func (r *request) hasClaimWithout(s *fit.Slot, victims []*victim) bool {
 	c, j := r.cycle, r.job
 	var charges []*quota.Job
@@ -218,12 +237,18 @@ func (r *request) hasClaimWithout(s *fit.Slot, victims []*victim) bool {
 			charges = append(charges, v.charge)
 		}
 	}
-	defer c.Guarantees.Unbook(charges)()
-	return c.Guarantees.HasStrength(j.Claim.Strength)(c.Guarantees.ChargeOf(j, j.Queries, []fit.Slot{*s}))
+	rebook := c.Guarantees.Unbook(charges)
+	defer rebook()
+
+	ownCharge := c.Guarantees.ChargeOf(j, j.Queries, []fit.Slot{*s})
+	isStrongEnough := c.Guarantees.HasStrength(j.Claim.Strength)
+	return isStrongEnough(ownCharge)
 }
 
 // smallestPrefixSet returns a sufficient subset of list from which no victim can be left out, and
 // which reaches no further into the list than necessary. More victims must never suffice less.
+//
+// Example: to free 5 GPUs from victims with 1, 2, 4 and 8, it chooses those with 4 and 1.
 func smallestPrefixSet(list []*victim, suffices func([]*victim) bool) (chosen []*victim, ok bool) {
 	if !suffices(list) {
 		return nil, false

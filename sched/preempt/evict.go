@@ -29,7 +29,8 @@ func (pr *Preemptor) evict(j *cycle.Candidate, e *eviction) {
 		default:
 			pr.addPreemption(v, j)
 		}
-		if !v.signalled && !v.suspends && pr.ledger != nil && s.Start > pr.cycle.ReclaimDeadline() {
+		isOnlyEarmarked := !v.signalled && !v.suspends
+		if isOnlyEarmarked && pr.ledger != nil && s.Start > pr.cycle.ReclaimDeadline() {
 			pr.shorten(v, j.ID())
 		} else {
 			gone = append(gone, v)

@@ -82,7 +82,9 @@ func (s *evictionSearch) find() *eviction {
 	var e *eviction
 	slots := c.Guarantees.Steer(s.job, s.job.Queries, c.Guarantees.HasStrength(strength), func(queries []*fit.Query) []fit.Slot {
 		e = s.soonest(queries)
-		if q := queries[0]; e == nil && s.claim.Exists() && len(queries) == 1 && q.MinLimit != 0 && q.MinLimit < q.Limit {
+		q := queries[0]
+		acceptsLessTime := len(queries) == 1 && q.MinLimit != 0 && q.MinLimit < q.Limit
+		if e == nil && s.claim.Exists() && acceptsLessTime {
 			e = s.soonest([]*fit.Query{q.WithMinLimit()})
 		}
 		if e == nil || s.gainsTooLittle(e) {
@@ -232,7 +234,8 @@ func (s *evictionSearch) at(start job.Time, queries []*fit.Query) *eviction {
 	if s.borrowers != nil {
 		e = s.withRestarts(e, start, queries)
 	}
-	if e == nil || e.start() < s.claim.From || e.start() >= s.before || s.cycle.View.MissesDeadline(j.Pending.Job, queries[0].Target.Partition, e.start()) {
+	isInWindow := e != nil && s.claim.From <= e.start() && e.start() < s.before
+	if !isInWindow || s.cycle.View.MissesDeadline(j.Pending.Job, queries[0].Target.Partition, e.start()) {
 		return nil
 	}
 	if s.preemptor.limitsAllowSlots(j, queries, e.slots) {

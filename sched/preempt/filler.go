@@ -25,7 +25,9 @@ type Filler struct {
 func (pr *Preemptor) AsFiller(j *cycle.Candidate) *Filler {
 	v := pr.asVictim(j.Pending.Job, j.Queries[0].Target.Partition)
 	qos := pr.view.QOS(j.Pending.Job.QOS)
-	if !v.noRequeue && (v.wantsRequeue || v.twin != nil) || qos != nil && qos.Flags.Has(accounting.NoReserve) {
+	wouldRequeue := !v.noRequeue && (v.wantsRequeue || v.twin != nil)
+	isScavenger := qos != nil && qos.Flags.Has(accounting.NoReserve)
+	if wouldRequeue || isScavenger {
 		return &Filler{cycle: pr.cycle, preemptor: pr, job: j, victim: v}
 	}
 	return nil

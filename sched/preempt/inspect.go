@@ -46,7 +46,8 @@ func (pr *Preemptor) SaveBudget(j *cycle.Candidate) (restore func()) {
 func (pr *Preemptor) TargetsOf(id job.ID) []Target {
 	var victims []Target
 	for _, v := range pr.chosen[id] {
-		if v.suspended || v.suspends && !v.signalled && v.endsBy(v.end) {
+		endsBeforeSuspension := v.suspends && !v.signalled && v.endsBy(v.end)
+		if v.suspended || endsBeforeSuspension {
 			continue
 		}
 		described := Target{Job: v.job.ID, Moved: v.cause == job.PreemptedToMove, Shrinks: v.isPart()}
@@ -67,12 +68,47 @@ func (pr *Preemptor) TargetsOf(id job.ID) []Target {
 }
 
 // Obstacles returns why the claim of a job does not remove the jobs that are in its way on some nodes by a time.
+//
+// Example: three jobs are in the way. One has --no-requeue, and gets ObstacleNoRequeue. One is within its guarantee and
+// fits on no other node, and gets ObstacleCovered and ObstacleNoRoomElsewhere. The third borrows and can be gone in time,
+// so it is not listed.
 func (pr *Preemptor) Obstacles(j *cycle.Candidate, inTheWay []*view.NodeAlloc, nodes *bitset.Set, due job.Time) map[job.ID][]job.Obstacle {
-	found := map[job.ID][]job.Obstacle{}
+	victims, found := pr.splitReclaimable(inTheWay)
+	rule := &pr.victimsOf(j.Pending.Job, j.Claim.Claim, j.Queries[0], false).rule
+	covered, undo := pr.take(rule, max(pr.now, j.Claim.From), victims) // their guarantees cannot spare them
+	undo()
+
+	size := pr.sizeIn(j.Queries, pr.cycle.IdleSlots(j.Queries, pr.now))
+	var restarts cycle.UndoLog // two moved jobs must not count on the same place
+	defer restarts.Undo()
+	for _, v := range victims {
+		mustMove := slices.Contains(covered, v)
+		againstMove := job.NoObstacle
+		if mustMove {
+			againstMove = pr.moveObstacle(j, size, v)
+			if againstMove == job.NoObstacle {
+				againstMove = pr.reserveRestart(v, nodes, due, &restarts)
+			}
+		}
+		switch {
+		case againstMove != job.NoObstacle:
+			found[v.job.ID] = []job.Obstacle{pr.coverObstacle(rule, v), againstMove}
+		case mustMove && !pr.hasLastResort(j): // its claim is too weak to move jobs
+			found[v.job.ID] = []job.Obstacle{pr.coverObstacle(rule, v)}
+		case v.earliestEnd(pr.now) > due:
+			found[v.job.ID] = []job.Obstacle{job.ObstacleLongerTerms}
+		}
+	}
+	return found
+}
+
+// splitReclaimable divides running jobs into those that a claim could remove, and the others with their fixed obstacles.
+func (pr *Preemptor) splitReclaimable(inTheWay []*view.NodeAlloc) ([]*victim, map[job.ID][]job.Obstacle) {
+	fixed := map[job.ID][]job.Obstacle{}
 	isReclaimable := map[job.ID]bool{}
 	for _, a := range inTheWay {
 		if o := pr.fixedObstacle(a); o != job.NoObstacle {
-			found[a.Leader()] = []job.Obstacle{o}
+			fixed[a.Leader()] = []job.Obstacle{o}
 		} else {
 			isReclaimable[a.Leader()] = true
 		}
@@ -83,35 +119,15 @@ func (pr *Preemptor) Obstacles(j *cycle.Candidate, inTheWay []*view.NodeAlloc, n
 			victims = append(victims, v)
 		}
 	}
+	return victims, fixed
+}
 
-	rule := &pr.victimsOf(j.Pending.Job, j.Claim.Claim, j.Queries[0], false).rule
-	refused, undo := pr.take(rule, max(pr.now, j.Claim.From), victims)
-	undo()
-	size := pr.sizeIn(j.Queries, pr.cycle.IdleSlots(j.Queries, pr.now))
-	var restarts cycle.UndoLog
-	defer restarts.Undo()
-	for _, v := range victims {
-		cover := job.ObstacleCovered
-		if pr.mayReclaim(rule.key, v) {
-			cover = job.ObstacleCoveredTogether
-		}
-		isRefused := slices.Contains(refused, v)
-		var stays job.Obstacle
-		if isRefused {
-			if stays = pr.moveObstacle(j, size, v); stays == job.NoObstacle {
-				stays = pr.reserveRestart(v, nodes, due, &restarts)
-			}
-		}
-		switch {
-		case stays != job.NoObstacle:
-			found[v.job.ID] = []job.Obstacle{cover, stays}
-		case isRefused && !pr.hasLastResort(j): // its claim is too weak to move jobs
-			found[v.job.ID] = []job.Obstacle{cover}
-		case v.earliestEnd(pr.now) > due:
-			found[v.job.ID] = []job.Obstacle{job.ObstacleLongerTerms}
-		}
+// coverObstacle says whether a guarantee covers a victim in any case, or only once the other victims are gone.
+func (pr *Preemptor) coverObstacle(rule *victimRule, v *victim) job.Obstacle {
+	if pr.mayReclaim(rule.key, v) {
+		return job.ObstacleCoveredTogether
 	}
-	return found
+	return job.ObstacleCovered
 }
 
 // fixedObstacle returns why no claim can make a running job end sooner.

@@ -31,6 +31,9 @@ func (r *request) isLate() bool {
 }
 
 // moveCovered also requeues smaller covered jobs that can restart elsewhere at once; see consolidate.go.
+//
+// Example: two nodes of 8 GPUs each run a covered job of 1, and an owner needs a whole node. One small job is requeued,
+// and restarts beside the other.
 func (r *request) moveCovered() *eviction {
 	if !r.isLate() {
 		return nil
@@ -46,6 +49,9 @@ func (r *request) mayOvertake() bool {
 // overtakeBlockedOwners searches again without the reservations of other accounts' jobs that cannot start in
 // time although they have a claim. Otherwise one pending job that wants a GPU of every node would void all
 // guarantees. The overtaken jobs are planned anew in the next cycle, in which this one is due and goes first.
+//
+// Example: a job of account B needs all nodes, and is planned for tomorrow, when a job that cannot be preempted ends. A
+// two-day job of account A, within its guarantee, starts now although that delays it.
 func (r *request) overtakeBlockedOwners() *eviction {
 	c := r.cycle
 	if !r.mayOvertake() {
@@ -54,7 +60,8 @@ func (r *request) overtakeBlockedOwners() *eviction {
 	deadline := c.ReclaimDeadline()
 	blocked := slices.DeleteFunc(slices.Clone(c.Timetable.All), func(b *cycle.Booking) bool {
 		isStarving := c.Now-b.Job.Summary.QueuedSince >= starvingWait && (len(b.Job.Job.Delays) >= starvingDelays || b.Kind == cycle.BookedOpenEnded)
-		return !b.IsDistant(deadline) || !b.Entry.Guaranteed || b.Job.Job.Account == r.job.Account() || isStarving
+		isBlockedOwner := b.IsDistant(deadline) && b.Entry.Guaranteed
+		return !isBlockedOwner || b.Job.Job.Account == r.job.Account() || isStarving
 	})
 	return r.overtake(blocked)
 }
@@ -63,6 +70,9 @@ func (r *request) overtakeBlockedOwners() *eviction {
 // other jobs of their account have used since. They will start as borrowers, and could be reclaimed only after their
 // minimum run time. Those that lose a node also lose their place among the owners. That may waste their victims,
 // so it is the last resort of an owner.
+//
+// Example: a job of account B has preempted for a node. During the grace time, other jobs of B start and fill its
+// guarantee. A job of account A, within its guarantee, gets the node instead.
 func (r *request) overtakeFormerOwners() *eviction {
 	if !r.mayOvertake() {
 		return nil
@@ -126,12 +136,14 @@ func (r *request) overtake(reservations []*cycle.Booking) (e *eviction) {
 
 // hasLastResort reports whether a job may try to move jobs or to rebalance. j.Claim must be set.
 func (pr *Preemptor) hasLastResort(j *cycle.Candidate) bool {
-	if (j.Claim.Strength < quota.FullClaim || j.Claim.Displaces) && !pr.mayRebalance(j) {
+	fitsGuarantee := j.Claim.Strength >= quota.FullClaim && !j.Claim.Displaces
+	if !fitsGuarantee && !pr.mayRebalance(j) {
 		return false
 	}
 	t := pr.accounts[j.Account()]
 	hasBudget := len(t.failedResorts) < maxFailedResorts && pr.spent.resorts < maxResortWork
-	return hasBudget && !slices.Contains(t.failedResorts, j.Classes[0]) || !t.hasFailedUrgently && pr.isUrgent(j)
+	mayTryClass := hasBudget && !slices.Contains(t.failedResorts, j.Classes[0])
+	return mayTryClass || !t.hasFailedUrgently && pr.isUrgent(j)
 }
 
 func (pr *Preemptor) noteFailedResorts(j *cycle.Candidate) {
@@ -171,6 +183,9 @@ func (r *request) fitsBriefly() bool {
 }
 
 // rebalance lets a borrower take from the accounts that have borrowed more.
+//
+// Example: accounts A and B have equal guarantees and use them fully, and B has borrowed all 16 other GPUs. A job of A
+// that needs 4 takes them from borrowers of B that have had their minimum run time for rebalancing.
 func (r *request) rebalance() *eviction {
 	c, j := r.cycle, r.job
 	if !r.preemptor.mayRebalance(j) || r.fitsBriefly() {

@@ -76,6 +76,9 @@ func (r *request) search(cl cycle.Claim) *evictionSearch {
 }
 
 // reclaim takes back what other accounts have borrowed from the job's guarantee.
+//
+// Example: accounts A and B are guaranteed 8 of 16 GPUs each, and B runs four jobs of 4. A job of A that needs 8 preempts
+// two of them.
 func (r *request) reclaim() *eviction {
 	if !r.reclaims() {
 		return nil
@@ -88,10 +91,15 @@ func (r *request) reclaim() *eviction {
 }
 
 // byPolicy preempts by QOS or partition tier, as Slurm does, and takes back the nodes into which elastic jobs have grown.
+//
+// Example: a job in a partition of tier 2 needs a node that a job of tier 1 holds, and preempts it. It needs no guarantee.
 func (r *request) byPolicy() *eviction { return r.search(cycle.Claim{}).find() }
 
 // inOwnAccount takes the nodes of less urgent jobs of the job's account. If those are enough, no more of them need to go
 // to make room in the guarantee.
+//
+// Example: low-QOS jobs use all of account A's guarantee. A high-QOS job of A preempts one of them and runs on its node.
+// No other account is affected.
 func (r *request) inOwnAccount() *eviction {
 	if !r.mayDisplace || r.best != nil {
 		return nil
@@ -103,6 +111,9 @@ func (r *request) inOwnAccount() *eviction {
 }
 
 // displaceLessUrgent makes room in the guarantee at the cost of the account's less urgent jobs, and then reclaims.
+//
+// Example: eight low-QOS jobs on eight nodes use account A's 8 GPUs, and a high-QOS job of A needs a whole node of 8. They
+// all go to free the guarantee, and so do the borrowers on one node.
 func (r *request) displaceLessUrgent() *eviction {
 	if !r.mayDisplace || r.best != nil {
 		return nil
@@ -113,10 +124,15 @@ func (r *request) displaceLessUrgent() *eviction {
 // unrounded returns an eviction without victims for an owner that is planned late only
 // because the grid has rounded that up to a minute, or nil. The job would otherwise be promised the later start, and
 // not reclaim in time if the victims of another job are spared.
+//
+// Example: the nodes are free at 12:05:10 and the reclaim deadline is 12:05:30. The job is planned for that deadline
+// instead of 12:06:00.
 func (r *request) unrounded() *eviction {
 	j := r.job
 	late := r.before - r.cycle.ReclaimDeadline()
-	if !r.reclaims() || r.best != nil || r.isFirstRound() || j.Claim.From > r.cycle.Now || late <= 0 || late >= view.Minute {
+	isLateByRounding := 0 < late && late < view.Minute
+	reclaimsNow := r.reclaims() && j.Claim.From <= r.cycle.Now
+	if !isLateByRounding || !reclaimsNow || r.best != nil || r.isFirstRound() {
 		return nil
 	}
 	slots := r.freeSlotsInTime()
@@ -148,7 +164,8 @@ func (r *request) freeSlotsInTime() []fit.Slot {
 // reservations can reclaim from them when their own time comes.
 func (r *request) spareVictims(e *eviction) *eviction {
 	c, j := r.cycle, r.job
-	if j.Claim.Strength < quota.FullClaim || j.Claim.From > c.Now || len(e.victims) == 0 || len(e.slots) > 1 {
+	hasFullClaimNow := j.Claim.Strength >= quota.FullClaim && j.Claim.From <= c.Now
+	if !hasFullClaimNow || len(e.victims) == 0 || len(e.slots) > 1 {
 		return e
 	}
 	deadline := c.ReclaimDeadline()
@@ -170,7 +187,9 @@ func (r *request) spareVictims(e *eviction) *eviction {
 	}
 	needed := (&setSearch{fits: fits, trials: maxPruned}).prune(e.victims)
 	s, ok := fits(needed)
-	if !ok || len(needed) == len(e.victims) || !c.Guarantees.HasStrength(quota.FullClaim)(c.Guarantees.ChargeOf(j, j.Queries, []fit.Slot{s})) {
+	sparesAny := ok && len(needed) != len(e.victims)
+	isFullClaim := c.Guarantees.HasStrength(quota.FullClaim)
+	if !sparesAny || !isFullClaim(c.Guarantees.ChargeOf(j, j.Queries, []fit.Slot{s})) {
 		return e
 	}
 	c.Alarm.Set(c.Now + view.Second)

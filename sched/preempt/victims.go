@@ -176,7 +176,8 @@ func (pr *Preemptor) allVictims() []*victim {
 			v.suspends = false
 			v.noRequeue = true
 		}
-		if v.borrowsPool || pr.view.Preempts() && (v.exemptUntil != view.Never || v.lenders != nil) {
+		isEverPreemptible := v.exemptUntil != view.Never || v.lenders != nil
+		if v.borrowsPool || pr.view.Preempts() && isEverPreemptible {
 			pr.complete(v)
 			pr.running = append(pr.running, v)
 		}

@@ -134,7 +134,8 @@ func (pr *Preemptor) listVictims(key *Rank) *victimSet {
 		return set
 	}
 	for _, v := range pr.allVictims() {
-		if v.gone || key.onlySuspended && !v.suspended || key.reboots && v.suspends {
+		isWrongMode := key.onlySuspended && !v.suspended || key.reboots && v.suspends
+		if v.gone || isWrongMode {
 			continue
 		}
 		if (slices.Contains(v.lenders, key.lender) || pr.isListed(key, v)) && pr.addTo(set, v) {
@@ -170,7 +171,8 @@ func (pr *Preemptor) isListed(key *Rank, v *victim) bool {
 		byPolicy = v.twin
 	}
 	policyAllows := pr.mayPreempt(key, byPolicy) && pr.ledgerSpares(key, byPolicy)
-	if byPolicy.twin != nil && (!policyAllows || byPolicy.suspends) && pr.mayReclaim(key, byPolicy.twin) {
+	policyEndsIt := policyAllows && !byPolicy.suspends
+	if byPolicy.twin != nil && !policyEndsIt && pr.mayReclaim(key, byPolicy.twin) {
 		return v.byGuarantee
 	}
 	return policyAllows && !v.byGuarantee

@@ -26,6 +26,9 @@ const (
 
 // yieldToReservations takes back the nodes into which elastic jobs have grown when advance reservations need them. A job that
 // has lost others since, and cannot do without them, is requeued.
+//
+// Example: a job with a grace time of 5 minutes has grown into n4, which is reserved from 12:00. It is told to give n4 up
+// shortly before 11:55.
 func (p *Planner) yieldToReservations() {
 	if !p.view.HasGrownJobs && p.view.JobsNeeding(view.Resize) == nil {
 		return
@@ -65,7 +68,8 @@ func (p *Planner) dueToLeave(r *partition.Reservation, id job.NodeID) (jobs []*j
 	start = max(start, p.now)
 	for _, a := range p.view.Nodes[node].Allocs {
 		wasGrown := a.Share.Tenure == job.Grown || a.Share.JoinedIn > 0 && !r.HasFlag(partition.FlagIgnoreJobs)
-		if !wasGrown || !a.IsPreemptible() || view.OrNever(a.Until) <= start || !p.finder.IsReservedAgainst(a.Record, node, start) {
+		endsInTime := view.OrNever(a.Until) <= start
+		if !wasGrown || !a.IsPreemptible() || endsInTime || !p.finder.IsReservedAgainst(a.Record, node, start) {
 			continue
 		}
 		_, grace := p.view.ReclaimTerms(a.Record)
@@ -90,6 +94,9 @@ func (p *Planner) EnforceShrinks() {
 }
 
 // AfterQueue offers the idle nodes to elastic jobs, first to those that are already saving for them.
+//
+// Example: a job with --nodes=2-8 runs on 2 nodes, and 3 are idle. One cycle offers them, and the job is warned. The cycle
+// after it has saved and stopped gives it those that are still idle.
 func (p *Planner) AfterQueue() {
 	c := p.cycle
 	var growing, due []*job.Job
@@ -123,7 +130,9 @@ func (p *Planner) AfterQueue() {
 	for _, j := range slices.Concat(growing, due) {
 		isBlocked := p.Waits[j.ID] != nil
 		shares := p.takeIdleNodes(j, freeUntil)
-		if j.AwaitsGrowth() && !isBlocked || j.Alloc.Resize == nil && shares != nil {
+		completesGrowth := j.AwaitsGrowth() && !isBlocked
+		beginsGrowth := j.Alloc.Resize == nil && shares != nil
+		if completesGrowth || beginsGrowth {
 			p.cycle.AddReshape(j.NewReshape(job.Grow, nil, shares...))
 		}
 	}
@@ -235,6 +244,9 @@ func (p *Planner) largestSize(j *job.Job) (int, job.PendingReason) {
 //
 // It assumes that work is proportional to nodes, that the job runs for half of what remains of its time limit, and that a
 // restart costs the time that the job asks for to save. A job that has been warned has already paid for the first one.
+//
+// Example: with 60 minutes left and 5 to save, 4 nodes do 4*30 = 120 node-minutes. 5 nodes do 5*25 = 125, so the job
+// grows. With 40 minutes left it is 80 against 75, and it does not.
 func (p *Planner) isWorthGrowing(j *job.Job, size int, until job.Time) bool {
 	horizon := min(view.OrNever(j.Times.LimitEnd)-p.now, 2*maxGrowthHorizon) / 2
 	var restart, cost job.Time

@@ -13,26 +13,38 @@ import (
 // cycle then sets that place aside until the job has saved; see job.Job.MoveDeadline.
 
 // serveMoves finds places for the jobs that should leave degraded nodes.
+//
+// Example: a job runs on n[1-2], and n2 degrades. While no other node is available, the job runs on. The cycle that finds
+// n3 free holds it and lists the job in Moves. Later cycles only hold n3, until the job has saved.
 func (p *Planner) serveMoves() {
-	for _, m := range p.view.Needs {
-		j := m.Job
-		if m.Purpose != view.Move || p.preemptor.IsVictim(j.ID) || !m.NeedsWarning && !j.IsMoving(p.now) {
+	for _, need := range p.view.Needs {
+		if need.Purpose != view.Move || p.preemptor.IsVictim(need.Job.ID) {
 			continue
 		}
-		var isReady bool
-		if m.InPlace {
-			isReady = p.holdInPlace(j, m.Leave)
-		} else {
-			isReady = p.holdForRequeue(j)
+		isSaving := need.Job.IsMoving(p.now)
+		if need.NeedsWarning || isSaving {
+			p.serveMove(need)
 		}
-		switch {
-		case isReady && m.NeedsWarning:
-			p.Moves = append(p.Moves, j.ID)
-		case !isReady && p.Waits[j.ID] == nil:
-			p.note(j, job.ReasonResources.With("no suitable node is free, or jobs of a higher priority are waiting for it"))
-		}
-		p.cycle.Alarm.Set(j.MoveDeadline)
 	}
+}
+
+// serveMove sets a job's next place aside. If that is ready, the job is warned unless it has been already.
+func (p *Planner) serveMove(need view.Need) {
+	j := need.Job
+	var isPlaceReady bool
+	if need.InPlace {
+		isPlaceReady = p.holdInPlace(j, need.Leave)
+	} else {
+		isPlaceReady = p.holdForRequeue(j)
+	}
+	isWaitExplained := p.Waits[j.ID] != nil
+	switch {
+	case isPlaceReady && need.NeedsWarning:
+		p.Moves = append(p.Moves, j.ID)
+	case !isPlaceReady && !isWaitExplained:
+		p.note(j, job.ReasonResources.With("no suitable node is free, or jobs of a higher priority are waiting for it"))
+	}
+	p.cycle.Alarm.Set(j.MoveDeadline)
 }
 
 // promisedAhead returns the nodes on which a move would delay a job of a higher tier or priority. A job that is

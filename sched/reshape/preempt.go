@@ -9,34 +9,15 @@ import (
 
 // makeRoom improves the matches of a job by preemption, and reports whether it did. It clears nodes
 // outside the spare pool only with anyNode, and only for vacancies that have no other prospect.
+//
+// Example: a job of a fixed size lacks two nodes. If both can be cleared, their jobs are preempted. If only one can,
+// nothing is preempted, because the job could not continue anyway.
 func (p *Planner) makeRoom(r request, matches []match, anyNode bool) bool {
 	j := r.job
-	needsRoom := func(m match) bool { return m.vacancy != nil && (!m.found || m.source > freeNode) }
-	first := slices.IndexFunc(matches, needsRoom)
-	if first < 0 || p.preemptor.IsVictim(j.ID) {
+	if !slices.ContainsFunc(matches, needsRoom) || p.preemptor.IsVictim(j.ID) {
 		return false
 	}
-	var allowed bitset.Set
-	for _, o := range p.optionsFor(r, matches[first].vacancy.Substitution) {
-		if o.source != ownSpare && o.source != offNode {
-			allowed.Add(o.node)
-		}
-	}
-	for _, m := range matches {
-		if m.found {
-			allowed.Remove(m.node)
-		}
-	}
-	queries := make([]*fit.Query, len(matches))
-	for i, m := range matches {
-		if needsRoom(m) {
-			hasProspect := m.found && (m.source != offNode || !isOverdue(j, p.now))
-			queries[i] = m.vacancy.Query(func(node int) bool {
-				return allowed.Has(node) && (anyNode && !hasProspect || p.node(node).SparePool != "")
-			})
-		}
-	}
-
+	queries := p.roomQueries(r, matches, anyNode)
 	search := p.preemptor.NewRoomSearch(j, j.Alloc.Recovery.Deadline)
 	rooms := search.FindEach(queries)
 	improved := slices.Clone(matches)
@@ -62,6 +43,37 @@ func (p *Planner) makeRoom(r request, matches []match, anyNode bool) bool {
 	}
 	p.preemptor.CloseAllSurplus()
 	return true
+}
+
+// needsRoom reports whether a vacancy has neither a spare nor a free node.
+func needsRoom(m match) bool { return m.vacancy != nil && (!m.found || m.source > freeNode) }
+
+// roomQueries returns, for each match, a query for the nodes that may be cleared for it, or nil if it needs no room. At
+// least one must need room.
+func (p *Planner) roomQueries(r request, matches []match, anyNode bool) []*fit.Query {
+	first := slices.IndexFunc(matches, needsRoom)
+	var allowed bitset.Set
+	for _, o := range p.optionsFor(r, matches[first].vacancy.Substitution) {
+		if o.source != ownSpare && o.source != offNode {
+			allowed.Add(o.node)
+		}
+	}
+	for _, m := range matches {
+		if m.found {
+			allowed.Remove(m.node)
+		}
+	}
+	queries := make([]*fit.Query, len(matches))
+	for i, m := range matches {
+		if needsRoom(m) {
+			hasProspect := m.found && (m.source != offNode || !isOverdue(r.job, p.now))
+			mayLeavePool := anyNode && !hasProspect
+			queries[i] = m.vacancy.Query(func(node int) bool {
+				return allowed.Has(node) && (mayLeavePool || p.node(node).SparePool != "")
+			})
+		}
+	}
+	return queries
 }
 
 // isMetBy reports whether the job can continue with the matches that have been found.

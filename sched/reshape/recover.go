@@ -10,6 +10,8 @@ import (
 // serveRecoveries finds replacements for the failed nodes of recovering jobs. Jobs are served in order, except that
 // those which have preempted come first, and that a job which cannot replace all its nodes does not block a
 // job which can.
+//
+// Example: job 1 has lost two nodes and job 2 one, and a single node is idle. Job 2 gets it, and job 1 waits.
 func (p *Planner) serveRecoveries() {
 	jobs := p.view.JobsNeeding(view.Recovery)
 	slices.SortStableFunc(jobs, func(a, b *job.Job) int {
@@ -53,10 +55,11 @@ func (p *Planner) serve(j *job.Job) bool {
 	mayPreempt := (r.Fenced || r.HasPreempted) && !canEscalate
 	hasMadeRoom := p.makeRoom(recoveryOf(j), matches, mayPreempt)
 	isShort := slices.ContainsFunc(matches, isUnmatched)
+	mustKeepNodes := hasMadeRoom || r.HasPreempted || isOverdue(j, p.now)
 	switch {
 	case isShort && canEscalate && isReady(j, p.now):
 		p.Recoveries = append(p.Recoveries, j.NewReshape(job.RestartScript, nil))
-	case isShort && !hasMadeRoom && !r.HasPreempted && !isOverdue(j, p.now):
+	case isShort && !mustKeepNodes:
 		return false
 	default:
 		p.conclude(j, matches)
@@ -67,6 +70,8 @@ func (p *Planner) serve(j *job.Job) bool {
 func recoveryOf(j *job.Job) request { return request{job: j, purpose: view.Recovery} }
 
 func isUnmatched(m match) bool { return !m.found }
+
+func lacksPoweredNode(m match) bool { return !m.found || m.source == offNode }
 
 // canEscalate reports whether a job that waits to restart a step would find enough nodes if it restarted its
 // script, which lets it use nodes that have left its attempt.
@@ -84,7 +89,7 @@ func (p *Planner) canEscalate(j *job.Job) bool {
 // conclude takes the matched nodes, and completes the job's recovery if it is due. The waits for preempted
 // jobs and for transient conditions extend the deadline.
 func (p *Planner) conclude(j *job.Job, matches []match) {
-	if !slices.ContainsFunc(matches, func(m match) bool { return !m.found || m.source == offNode }) {
+	if !slices.ContainsFunc(matches, lacksPoweredNode) {
 		p.Served = append(p.Served, j.ID)
 	}
 	ready, awaitsVictims := p.take(j, matches)
@@ -92,7 +97,8 @@ func (p *Planner) conclude(j *job.Job, matches []match) {
 	if p.awaitsHealth(recoveryOf(j), matches) || awaitsVictims {
 		return
 	}
-	if isOverdue(j, p.now) || len(ready.Join) == len(matches) && isReady(j, p.now) {
+	hasAllNodes := len(ready.Join) == len(matches)
+	if isOverdue(j, p.now) || hasAllNodes && isReady(j, p.now) {
 		p.Recoveries = append(p.Recoveries, ready)
 	}
 }
@@ -154,7 +160,7 @@ func AfterLoss(v *view.View, j *job.Job, lost []job.NodeID, now job.Time) *view.
 func nodesToGiveUp(j *job.Job, matches []match) []job.NodeID {
 	var nodes []job.NodeID
 	for _, m := range matches {
-		if !m.found || m.source == offNode {
+		if lacksPoweredNode(m) {
 			nodes = append(nodes, m.failed.Node)
 		}
 	}

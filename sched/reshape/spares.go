@@ -13,6 +13,9 @@ import (
 
 // AssignTurns gives the jobs that lack spares their places among the entries of the queue. A new spare comes after every job
 // that its own job does not clearly outrank.
+//
+// Example: in one partition and QOS, pending jobs have the priorities 30, 20 and 10. A job that started with priority 20
+// gets its turn after the first two.
 func (p *Planner) AssignTurns(entries []queue.Entry) {
 	p.turns = map[int][]*job.Job{}
 	for _, j := range p.view.JobsNeeding(view.Spare) {
@@ -27,7 +30,9 @@ func (p *Planner) AssignTurns(entries []queue.Entry) {
 
 func (p *Planner) spareOutranks(j *job.Job, tier int, e *queue.Entry) bool {
 	pending := &p.view.Pending[e.Index]
-	if promise := p.cycle.Promises.ByJob[pending.Summary.ID]; e.Guaranteed || pending.IsExpedited() || promise != nil && promise.Old.HasPreempted {
+	promise := p.cycle.Promises.ByJob[pending.Summary.ID]
+	hasPreempted := promise != nil && promise.Old.HasPreempted
+	if e.Guaranteed || pending.IsExpedited() || hasPreempted {
 		return false
 	}
 	if other := p.view.Tier(int(e.Partition)); other != tier {

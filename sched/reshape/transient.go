@@ -29,15 +29,24 @@ func (p *Planner) awaitsHealth(r request, matches []match) bool {
 
 // giveUpSuspects returns the job.Recovery.Suspects that a job should leave: those that will not be fit in time or, if
 // it can set replacements aside for them, all that are still unfit.
+//
+// Example: a transient condition on n2 has crashed a job. If n3 is idle, the job leaves n2 for it. If no node is
+// available, the job keeps n2 and its data there, until the condition clears or the wait is over.
 func (p *Planner) giveUpSuspects(j *job.Job) []job.NodeID {
 	r := j.Alloc.Recovery
+	mayWait := p.now < r.Deadline+transientWait
 	var blocked, lost []job.NodeID
 	for _, id := range r.Suspects {
 		at := j.Alloc.ShareIndex(id)
 		node, ok := p.finder.NodeIndex(id)
+		if !ok || at < 0 {
+			continue
+		}
+		n, share := p.node(node), &j.Alloc.Nodes[at]
 		switch {
-		case !ok || at < 0 || !j.Alloc.Nodes[at].IsWorking() || p.node(node).IsFitFor(&j.Alloc.Nodes[at]):
-		case p.node(node).IsBrieflyUnfitFor(&j.Alloc.Nodes[at]) && p.now < r.Deadline+transientWait:
+		case !share.IsWorking(): // already given up
+		case n.IsFitFor(share): // the condition has cleared
+		case n.IsBrieflyUnfitFor(share) && mayWait:
 			blocked = append(blocked, id)
 		default:
 			lost = append(lost, id)
