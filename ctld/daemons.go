@@ -11,12 +11,12 @@ import (
 	"slices"
 	"strconv"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
-	"muster/health/hostcheck"
 	"muster/job"
 )
 

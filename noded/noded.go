@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/agent"
+	"muster/agent/hostcheck"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/health"
-	"muster/health/hostcheck"
 	"muster/internal/atomicfile"
 	"muster/internal/clock"
 	"muster/internal/logbuf"

@@ -5,11 +5,11 @@ import (
 	"strconv"
 
 	"muster/accounting"
-	"muster/accounting/auditfields"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/state/auditfields"
 )
 
 // auditor captures the objects that a command is about to change, so that they can be compared

@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"muster/accounting"
-	"muster/accounting/auditfields"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
+	"muster/state/auditfields"
 )
 
 // doAudited applies a command with the given audit text.

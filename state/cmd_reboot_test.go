@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"muster/accounting/auditfields"
 	"muster/job"
 	"muster/partition"
+	"muster/state/auditfields"
 )
 
 // condition returns a node's state and reason as scontrol shows them, ignoring its jobs.

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"muster/accounting/auditfields"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/state/auditfields"
 )
 
 // Limits on services. docs/user/services.md lists them.

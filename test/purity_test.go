@@ -16,7 +16,7 @@ import (
 // that they import from this module.
 func purePackages() []string {
 	return []string{
-		"./state", "./job", "./gres", "./partition", "./partition/placement", "./conf/settings", "./accounting", "./accounting/auditfields",
+		"./state", "./job", "./gres", "./partition", "./partition/placement", "./conf/settings", "./accounting", "./state/auditfields",
 		"./sched", "./sched/demand", "./sched/limits", "./sched/predict", "./sched/priority", "./sched/feed",
 	}
 }

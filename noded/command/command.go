@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/api/pb"
-	"muster/health/hostcheck"
 	"muster/internal/logbuf"
 	"muster/internal/panics"
 	"muster/internal/version"

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api"
-	"muster/health/hostcheck"
 	"muster/internal/english"
 	"muster/internal/wire"
 )

@@ -6,10 +6,10 @@ import (
 	"os"
 	"strings"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/api/identity"
 	"muster/cmd/muster/setup"
-	"muster/health/hostcheck"
 	"muster/internal/version"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/agent/hostcheck"
 	"muster/api"
-	"muster/health/hostcheck"
 	"muster/internal/nss"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"muster/accounting"
-	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/ctld/handler/service"
+	"muster/state/auditfields"
 )
 
 // parseMemberOp returns the membership operation that verb names, or 0.

@@ -12,7 +12,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/conf/settings"
 	"muster/gres"
@@ -20,6 +19,7 @@ import (
 	"muster/partition"
 	"muster/slurm/field"
 	"muster/slurm/opt"
+	"muster/state/auditfields"
 	"muster/test/framework/handlertest"
 )
 

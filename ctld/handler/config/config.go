@@ -12,11 +12,11 @@ import (
 	"sync"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/ctld/handler/service"
-	"muster/health/hostcheck"
 	"muster/job"
 	"muster/slurm/opt"
 	"muster/state"

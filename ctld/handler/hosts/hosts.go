@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
-	"muster/health/hostcheck"
 	"muster/internal/english"
 	"muster/partition"
 	"muster/state"

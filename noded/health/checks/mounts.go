@@ -15,8 +15,8 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"muster/agent/hostcheck"
 	"muster/health"
-	"muster/health/hostcheck"
 )
 
 // systemMounts lists the mount points whose free space is checked without configuration.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"muster/health/hostcheck"
+	"muster/agent/hostcheck"
 	"muster/internal/faults"
 	"muster/internal/nss"
 	"muster/internal/owneddir"

@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/conf/settings"
 	"muster/health"
-	"muster/health/hostcheck"
 	"muster/internal/capture"
 	"muster/internal/owneddir"
 	"muster/internal/refresh"

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api"
-	"muster/health/hostcheck"
 	"muster/noded/attempt/lifecycle"
 )
 
