@@ -2,10 +2,9 @@ package agent
 
 import (
 	"slices"
-	"strings"
-	"unicode"
 
 	"muster/api"
+	"muster/internal/english"
 	"muster/internal/setof"
 )
 
@@ -70,21 +69,12 @@ func (s *stepScope) hasTask(node int, rank uint32) bool {
 
 // sanitizeTexts replaces the control characters in the texts that commands print as their own messages.
 func sanitizeTexts(e *api.StepEvent) {
-	e.Lost = printable(e.Lost)
-	e.Notice = printable(e.Notice)
+	e.Lost = english.PrintableLines(e.Lost)
+	e.Notice = english.PrintableLines(e.Notice)
 	if e.Exit != nil {
-		e.Exit.Failure = printable(e.Exit.Failure)
+		e.Exit.Failure = english.PrintableLines(e.Exit.Failure)
 	}
 	if e.Fence != nil {
-		e.Fence.Abort = printable(e.Fence.Abort)
+		e.Fence.Abort = english.PrintableLines(e.Fence.Abort)
 	}
-}
-
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) && r != '\n' && r != '\t' {
-			return '?'
-		}
-		return r
-	}, text)
 }

@@ -3,8 +3,8 @@ package health
 import (
 	"cmp"
 	"slices"
-	"strings"
-	"unicode"
+
+	"muster/internal/english"
 )
 
 // Bounds that Sanitize enforces in addition to MaxFindings and MaxText.
@@ -60,11 +60,5 @@ func (f *Finding) Sanitize() {
 
 // sanitizeText returns at most limit bytes of s as one line of valid UTF-8.
 func sanitizeText(s string, limit int) string {
-	valid := strings.ToValidUTF8(s[:min(len(s), limit)], "")
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, valid)
+	return english.Printable(english.Clip(s, limit))
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -122,7 +123,7 @@ type TestResult struct {
 func (t *Test) Evaluate(j *job.Job) TestResult {
 	result := TestResult{Test: t.Name, At: j.Times.End, Job: j.ID, Nodes: j.Request.Placement.Nodes}
 	lastLine := j.Attempt.Result.SystemComment
-	lastLine = strings.ToValidUTF8(lastLine[:min(len(lastLine), MaxText/2)], "")
+	lastLine = english.Clip(lastLine, MaxText/2)
 	suspect := j.Request.HealthTest.Suspect
 	partnerFailed := suspect != "" && j.Attempt.Result.FailedNode != "" && j.Attempt.Result.FailedNode != suspect
 

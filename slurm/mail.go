@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -95,12 +96,7 @@ func MailSubject(e *job.MailEvent) string {
 	if e.Recovery != "" {
 		event += ", " + e.Recovery
 	}
-	name := strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f {
-			return '?'
-		}
-		return r
-	}, e.Name)
+	name := english.Printable(e.Name)
 	switch {
 	case e.Summary:
 		return fmt.Sprintf("Slurm Array Summary Job_id=%d_* (%d) Name=%s %s%s", e.Array, e.Job, name, event, mailSummary(e))

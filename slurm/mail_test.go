@@ -65,7 +65,7 @@ func TestMailSubject(t *testing.T) {
 			e.HasSeconds = true
 			e.Seconds = 480
 		}),
-		"Slurm Job_id=7 Name=a?b?c Invalid dependency": with(func(e *job.MailEvent) {
+		"Slurm Job_id=7 Name=a b c Invalid dependency": with(func(e *job.MailEvent) {
 			e.Event = job.MailInvalidDepend
 			e.Name = "a\nb\x7fc"
 		}),

@@ -74,10 +74,16 @@ func Truncate(s string, maxBytes int) string {
 // Clip returns the valid UTF-8 in the first maxBytes of s. Unlike Truncate, it leaves no mark.
 func Clip(s string, maxBytes int) string { return strings.ToValidUTF8(s[:min(len(s), maxBytes)], "") }
 
-// Printable replaces the characters that could control a terminal or break a line with spaces.
-func Printable(s string) string {
+// Printable replaces the characters that could control a terminal, reorder text or break a line with spaces, and
+// invalid UTF-8 with U+FFFD. Use it for untrusted text in a message, and package termfilter for a program's output.
+func Printable(s string) string { return printableExcept(s, "") }
+
+// PrintableLines is like Printable, but keeps newlines and tabs.
+func PrintableLines(s string) string { return printableExcept(s, "\n\t") }
+
+func printableExcept(s, kept string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
+		if unicode.IsPrint(r) || strings.ContainsRune(kept, r) {
 			return r
 		}
 		return ' '

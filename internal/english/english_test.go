@@ -24,3 +24,13 @@ func TestFormats(t *testing.T) {
 		}
 	}
 }
+
+func TestPrintable_ReplacesWhatControlsATerminal(t *testing.T) {
+	const text = "é世\x1b[2J\u009b\u202e\r\xff\n\tb"
+	if got, want := Printable(text), "é世 [2J   \ufffd  b"; got != want {
+		t.Errorf("Printable = %q, want %q", got, want)
+	}
+	if got, want := PrintableLines(text), "é世 [2J   \ufffd\n\tb"; got != want {
+		t.Errorf("PrintableLines = %q, want %q", got, want)
+	}
+}

@@ -191,8 +191,8 @@ func (v *Top) jobTable() *section {
 		}
 		row := []string{
 			j.DisplayID,
-			sanitize(j.User),
-			fmt.Sprintf("%.*s", maxNameLength, sanitize(j.Name)),
+			english.Printable(j.User),
+			fmt.Sprintf("%.*s", maxNameLength, english.Printable(j.Name)),
 			nodes,
 			formatCPUs(j.CPUsUsed, j.AllocatedCPUs),
 			formatMemory(j.MemoryUsedMB, &j.MemoryMB),
@@ -217,7 +217,7 @@ func (v *Top) gpuTable() *section {
 		}
 		t.rows = append(t.rows, []string{
 			g.Node,
-			sanitize(g.Name),
+			english.Printable(g.Name),
 			cmp.Or(strings.Join(jobs, ","), "-"),
 			formatNumber(g.Utilization, "%"),
 			formatMemory(g.MemoryUsedMB, g.MemoryTotalMB),
@@ -234,7 +234,7 @@ func gpuStatus(g *v1.TelemetryGPU) string {
 	unused := time.Duration(g.UnusedSeconds) * time.Second
 	switch {
 	case g.Error != "":
-		return sanitize(g.Error)
+		return english.Printable(g.Error)
 	case g.Utilization == nil:
 		return notMeasured
 	case *g.Utilization > 0:
@@ -245,16 +245,6 @@ func gpuStatus(g *v1.TelemetryGPU) string {
 		return "unused for " + unused.String()
 	}
 	return "unused"
-}
-
-// sanitize replaces the characters with which a job name could control the terminal or break a table.
-func sanitize(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !strconv.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, s)
 }
 
 func formatNumber(value *uint64, unit string) string {

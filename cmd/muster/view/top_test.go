@@ -63,7 +63,7 @@ n1 0 -/0 -/4000M 0/2 - - - - - -`},
 		{"jobs", v1.TelemetryTables{Jobs: true}, false, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
-7_1 ann a?[2J?b 1/2 3.5/8 2M/100M 4 2 0 91% 120G/160G 70C 1200W`},
+7_1 ann a [2J b 1/2 3.5/8 2M/100M 4 2 0 91% 120G/160G 70C 1200W`},
 		{"GPUs", v1.TelemetryTables{GPUs: true}, false, `
 NODE GPU JOBS UTIL GPU_MEM TEMP POWER STATUS
 n3 gpu0 9 0% - - - idle for 1m30s

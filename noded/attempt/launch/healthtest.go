@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode"
 
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
 	"muster/gres"
 	"muster/health"
+	"muster/internal/english"
 	"muster/internal/owneddir"
 	"muster/internal/wire"
 	"muster/job"
@@ -92,12 +92,7 @@ func readTail(name string, uid uint32, limit int64) ([]byte, error) {
 func lastLine(text string) string {
 	text = strings.TrimSpace(text)
 	line := text[strings.LastIndexAny(text, "\r\n")+1:]
-	return strings.TrimSpace(strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, line))
+	return strings.TrimSpace(english.Printable(line))
 }
 
 // TestGroups returns the groups that a job gets besides its user's; see health.BuiltinUser.

@@ -395,7 +395,7 @@ func TestSweep_RemovesGarbageSafely(t *testing.T) {
 func TestList_SanitizesLabels(t *testing.T) {
 	f := newFixture(t, memoryDir(t), 10)
 	f.add(f.store, Image, "a\x1b[2J\n"+strings.Repeat("b", 5000)).Release()
-	f.wantLabels("a[2J" + strings.Repeat("b", maxLabelBytes-6))
+	f.wantLabels("a [2J " + strings.Repeat("b", maxLabelBytes-6))
 }
 
 func TestUserDir_RejectsUnsafeRoot(t *testing.T) {

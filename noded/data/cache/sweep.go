@@ -13,11 +13,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"golang.org/x/sys/unix"
 
 	"muster/internal/dirtree"
+	"muster/internal/english"
 )
 
 // measureBackoff limits the time spent on measuring a directory that is still changing: the next
@@ -314,12 +314,7 @@ func readLabel(dir *os.File) string {
 	if err != nil {
 		return ""
 	}
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return -1
-	}, string(buf[:n]))
+	return english.Printable(string(buf[:n]))
 }
 
 // claim reports whether the directory at path is neither locked nor pinned. If so, it stays unused until

@@ -3,10 +3,10 @@ package jobusage
 import (
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"muster/api"
+	"muster/internal/english"
 	"muster/job"
 	"muster/noded/shepherd"
 	"muster/noded/telemetry"
@@ -137,7 +137,7 @@ func (r *Recorder) Readings(s *telemetry.Snapshot, jobs []Job) []api.GPUReading 
 // shorten bounds a text from the monitor to what fits in a table.
 func shorten(text string) string {
 	const maxBytes = 120
-	return strings.ToValidUTF8(text[:min(len(text), maxBytes)], "")
+	return english.Clip(text, maxBytes)
 }
 
 // divide converts a reading, which may be nil, to the given unit.
