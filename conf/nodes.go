@@ -3,8 +3,8 @@ package conf
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"muster/gres"
@@ -229,30 +229,18 @@ func (b *builder) checkShards(path string, inv *gres.Inventory) {
 	}
 }
 
-// parseGRESCount parses a count with an optional K, M, G or T suffix for powers of 1024
-// (slurm.conf(5), Gres). ok is false if text is not numeric, meaning that it is a type name. n is
-// 0 if text is numeric but not a valid count.
-func parseGRESCount(text string) (n uint64, ok bool) {
-	shift := 0
-	if last := len(text) - 1; last > 0 {
-		if unit := strings.IndexByte("KMGT", text[last]); unit >= 0 {
-			text = text[:last]
-			shift = 10 * (unit + 1)
-		}
-	}
-	const bits = 44 // keeps the sum over a million nodes within 64 bits
-	n, err := strconv.ParseUint(text, 10, bits-shift)
-	if err != nil {
-		return 0, strings.Trim(text, "+-.0123456789") == ""
-	}
-	return n << shift, true
-}
+// maxGRESCount keeps the sum of a GRES over a million nodes within 64 bits.
+const maxGRESCount = 1<<44 - 1
+
+// badCountRE matches what is a mistaken count, such as -1 or 1.5G, rather than a type.
+var badCountRE = regexp.MustCompile(`^([-+.0-9]+[KMGTP]?)?$`)
 
 // parseGRESItem parses name, name:count, name:type or name:type:count.
 func parseGRESItem(text string) (gres.Item, error) {
 	fields := strings.Split(text, ":")
 	item := gres.Item{Name: fields[0], Count: 1}
-	if n, ok := parseGRESCount(fields[len(fields)-1]); ok && len(fields) > 1 {
+	last := fields[len(fields)-1]
+	if n, ok := gres.ParseCountOf(item.Name, last); len(fields) > 1 && (ok || badCountRE.MatchString(last)) {
 		item.Count = n
 		fields = fields[:len(fields)-1]
 	}
@@ -260,7 +248,7 @@ func parseGRESItem(text string) (gres.Item, error) {
 		item.Type = fields[1]
 	}
 	malformed := len(fields) > 2 || item.Name == "" || strings.ContainsAny(text, " ,()=")
-	if malformed || item.Count == 0 {
+	if malformed || item.Count == 0 || item.Count > maxGRESCount {
 		return item, fmt.Errorf("%s: want name:count or name:type:count, such as gpu:a100:8", describe(text))
 	}
 	if _, ok := gres.ParsePageSize(item.Type); item.Name == gres.HugePages && item.Type != "" && !ok {

@@ -12,6 +12,8 @@ func TestParseSpec(t *testing.T) {
 		"": "", "none": "", "gpu": "gpu:1", "gpu:2": "gpu:2", "gpu:a100:2": "gpu:a100:2", "gpu:a100": "gpu:a100:1",
 		"gpu:a100:2,nvme:10": "gpu:a100:2,nvme:10", "gpu:1,gpu:2": "gpu:2", "disk:2k": "disk:2048", "disk:1M": "disk:1048576",
 		"gpu:1g.10gb:3": "gpu:1g.10gb:3", "gres/gpu:1": "gpu:1", "gpu:0": "gpu:0",
+		"disk:2KiB": "disk:2048", "disk:2mb": "disk:2000000", "disk:1P": "disk:1125899906842624",
+		"gpu:80gb:2": "gpu:80gb:2", "gpu:2080ti": "gpu:2080ti:1", "npu:910b": "npu:910b:1", "hugepages:1GB": "hugepages:1GB:1",
 	}
 	for text, want := range cases {
 		s, err := ParseSpec(text)
@@ -19,7 +21,7 @@ func TestParseSpec(t *testing.T) {
 			t.Errorf("%q is %q, %v; want %q", text, s, err, want)
 		}
 	}
-	for _, bad := range []string{":", ",", "gpu,", "gpu:", "gpu:a:b", "gpu:a:1:2", "gpu:-1", "gpu:a100:-1", "gpu:1x:2y", "gpu a"} {
+	for _, bad := range []string{":", ",", "gpu,", "gpu:", "gpu:a:b", "gpu:a:1:2", "gpu:-1", "gpu:a100:-1", "gpu:1x:2y", "disk:a:8192p", "disk:a:1ki", "gpu a"} {
 		if s, err := ParseSpec(bad); err == nil {
 			t.Errorf("ParseSpec(%q) = %q, want an error", bad, s)
 		}

@@ -23,8 +23,8 @@ func (e *SpecError) Error() string {
 }
 
 // ParseSpec parses a --gres value (sbatch(1)): comma-separated items of the form name, name:count,
-// name:type or name:type:count. A count defaults to 1 and may end in k, m, g or t (powers of
-// 1024). "" and "none" yield an empty list. If a name and type repeat, the last item wins. Errors
+// name:type or name:type:count. A count defaults to 1 and may have a suffix (see
+// ParseCount). "" and "none" yield an empty list. If a name and type repeat, the last item wins. Errors
 // are of type *SpecError.
 func ParseSpec(text string) (Spec, error) { return parseSpec(text, "") }
 
@@ -93,7 +93,7 @@ func parseItem(text, name string) (Item, string) {
 	}
 	for i, f := range fields {
 		last := i == len(fields)-1
-		if n, ok := parseCount(f); ok && last {
+		if n, ok := ParseCountOf(it.Name, f); ok && last {
 			it.Count = n
 			continue
 		}
@@ -108,23 +108,45 @@ func parseItem(text, name string) (Item, string) {
 	return it, ""
 }
 
-// parseCount parses a count with an optional k, m, g or t suffix (powers of 1024).
-func parseCount(s string) (uint64, bool) {
-	shift := 0
-	if n := len(s); n > 1 {
-		if i := strings.IndexByte("kmgt", s[n-1]|0x20); i >= 0 {
-			shift = 10 * (i + 1)
-			s = s[:n-1]
+// ParseCount parses a GRES count such as 8 or 400G. As in Slurm, the suffixes K, M, G, T and P, or KiB to PiB, are
+// powers of 1024, KB to PB are powers of 1000, and case does not matter. It returns false for any other text, and
+// for a count above math.MaxInt64.
+func ParseCount(text string) (uint64, bool) {
+	suffix := strings.TrimLeft(text, "0123456789")
+	n, err := strconv.ParseUint(strings.TrimSuffix(text, suffix), 10, 63)
+	unit := countUnit(strings.ToLower(suffix))
+	if err != nil || unit == 0 || n > math.MaxInt64/unit {
+		return 0, false
+	}
+	return n * unit, true
+}
+
+// countUnit returns the multiplier of a suffix in lower case, or 0 if it is unknown.
+func countUnit(suffix string) uint64 {
+	if suffix == "" {
+		return 1
+	}
+	binary, decimal := uint64(1), uint64(1)
+	for _, prefix := range []string{"k", "m", "g", "t", "p"} {
+		binary *= 1024
+		decimal *= 1000
+		switch suffix {
+		case prefix, prefix + "ib":
+			return binary
+		case prefix + "b":
+			return decimal
 		}
 	}
-	if s == "" || s[0] < '0' || s[0] > '9' {
+	return 0
+}
+
+// ParseCountOf is ParseCount for the last field of an item of the named GRES, which may also be a type: hugepages:1GB
+// is one page of that size.
+func ParseCountOf(name, field string) (uint64, bool) {
+	if name == HugePages && strings.HasSuffix(strings.ToUpper(field), "B") {
 		return 0, false
 	}
-	n, err := strconv.ParseUint(s, 10, 63)
-	if err != nil || n > math.MaxInt64>>shift {
-		return 0, false
-	}
-	return n << shift, true
+	return ParseCount(field)
 }
 
 // isValidName reports whether s is a valid GRES name or type.

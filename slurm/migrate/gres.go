@@ -13,10 +13,7 @@ import (
 	"muster/slurm/slurmconf"
 )
 
-var (
-	socketBindingRE = regexp.MustCompile(`\([^)]*\)`)
-	gresCountRE     = regexp.MustCompile(`(?i)^(\d+)(?:([kmgtp])(i?b)?)?$`)
-)
+var socketBindingRE = regexp.MustCompile(`\([^)]*\)`)
 
 // gresItem is one entry of a node's Gres.
 type gresItem struct {
@@ -49,7 +46,7 @@ func parseGRESItem(text string) gresItem {
 	fields := strings.Split(text, ":")
 	item := gresItem{name: fields[0], count: 1}
 	for i, field := range fields[1:] {
-		count, isCount := parseGRESCount(field)
+		count, isCount := gres.ParseCount(field)
 		switch {
 		case isCount && i == len(fields)-2:
 			item.count = count
@@ -60,25 +57,6 @@ func parseGRESItem(text string) gresItem {
 		}
 	}
 	return item
-}
-
-// parseGRESCount parses a count such as 8 or 400G. K and KiB stand for 1024, and KB for 1000.
-func parseGRESCount(text string) (uint64, bool) {
-	match := gresCountRE.FindStringSubmatch(strings.ToLower(text))
-	if match == nil {
-		return 0, false
-	}
-	count, err := strconv.ParseUint(match[1], 10, 63)
-	base := uint64(1024)
-	if match[3] == "b" {
-		base = 1000
-	}
-	if match[2] != "" {
-		for range strings.Index("kmgtp", match[2]) + 1 {
-			count = min(count, 1<<53) * base
-		}
-	}
-	return count, err == nil
 }
 
 // nodeGRES returns the resources of a Gres parameter that can be scheduled.
