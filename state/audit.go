@@ -125,7 +125,7 @@ func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
 // recordAudit appends an audit record to the outbox. It ignores nil.
 func (m *Machine) recordAudit(a *accounting.Audit) {
 	if a != nil {
-		m.appendOutbox(&outboxRow{audit: a, hash: m.hasher.hashRecord(tableAudits, m.work.counters.Outbox, a)})
+		m.appendOutbox(&outboxRow{audit: a})
 	}
 }
 

@@ -8,23 +8,6 @@ import (
 	"muster/job"
 )
 
-// The work of applying an entry is metered, so that every replica interrupts it at the same point.
-// A unit is the cost of visiting one index key, dependency or run of a task set.
-const (
-	recordWork = 64 // storing one job record, without its lists
-	lookupWork = 2  // reading one job record
-	// bytesPerWork converts the size of data that is copied, encoded or hashed into units.
-	bytesPerWork = 16
-	// recordBytes is the size of a job's owner and request that recordWork covers. Jobs share both
-	// in memory, but each accounting record repeats them.
-	recordBytes = recordWork * bytesPerWork
-	// senderBudget is the work that the commands of one user, or those of the daemons, may do in
-	// one entry. The record being processed when it runs out is still completed.
-	senderBudget = 10_000 * recordWork
-	// dueBudget is the work that every entry may spend on jobs whose begin time has come.
-	dueBudget = 1_000 * recordWork
-)
-
 // Limits on arrays and dependencies; see docs/reference/limits.md.
 const (
 	// maxArrayGroups bounds the meta records of one array, which are searched linearly.
@@ -53,30 +36,6 @@ type budgetKey struct {
 	uid    uint32
 }
 
-// charge records work against the current budget.
-func (t *tables) charge(units int) { t.budget -= units }
-
-// isOverBudget reports whether work that can wait must be left to a later entry. A simulation has
-// no budget.
-func (t *tables) isOverBudget() bool { return t.budget <= 0 && t.changes == nil }
-
-// storeWork returns the work of storing and hashing a job record.
-func storeWork(j *job.Job) int {
-	units := recordWork + 16*len(j.Deps) + 4*len(j.Attempt.Steps) + j.Array.Pending.Bytes()/bytesPerWork
-	if j.Alloc != nil {
-		units += 4 * len(j.Alloc.Nodes)
-	}
-	return units
-}
-
-// largeSetBytes returns how much a task set counts toward maxTaskSetBytes.
-func largeSetBytes(s *taskset.Set) int {
-	if s.Bytes() <= smallTaskSetBytes {
-		return 0
-	}
-	return s.Bytes()
-}
-
 // checkRoom returns why the job table cannot grow by the given number of records and bytes of
 // large task sets, or "" if it can. The limits are multiplied by scale.
 func (s *Snapshot) checkRoom(records, setBytes, scale int) string {
@@ -92,17 +51,17 @@ func (s *Snapshot) checkRoom(records, setBytes, scale int) string {
 
 // checkSplit returns why the given tasks, all of which are in meta record r, cannot be split off,
 // or "" if they can. The limits are multiplied by scale.
-func (t *tables) checkSplit(r *jobRow, tasks *taskset.Set, scale int) string {
+func (m *Machine) checkSplit(r *jobRow, tasks *taskset.Set, scale int) string {
 	all := r.Array.Pending
 	if tasks.Len() == all.Len() {
 		return ""
 	}
-	if tasks.Len() > 1 && int(t.work.ArrayCounts(r.Array.JobID).Groups) >= scale*maxArrayGroups {
+	if tasks.Len() > 1 && int(m.work.ArrayCounts(r.Array.JobID).Groups) >= scale*maxArrayGroups {
 		return fmt.Sprintf("a job array can be divided into at most %d groups of tasks", maxArrayGroups)
 	}
-	t.charge((all.Bytes() + tasks.Bytes()) / bytesPerWork)
+	m.charge((all.Bytes() + tasks.Bytes()) / bytesPerWork)
 	growth := largeSetBytes(tasks) + largeSetBytes(all.Without(tasks)) - largeSetBytes(all)
-	return t.work.checkRoom(1, growth, scale)
+	return m.work.checkRoom(1, growth, scale)
 }
 
 // ExcessBytes returns by how much the options and dependencies of a job exceed OrdinaryJobBytes.

@@ -2,25 +2,9 @@ package state
 
 import (
 	"muster/internal/bitset"
-	"muster/internal/paged"
 	"muster/job"
 	"muster/partition"
 )
-
-// countChannel adds delta to the number of shares that hold a channel.
-func (t *tables) countChannel(channel uint32, delta int) {
-	if channel == 0 {
-		return
-	}
-	count := new(delta)
-	if old := t.work.channels.Get(uint64(channel)); old != nil {
-		*count += *old
-	}
-	if *count == 0 {
-		count = nil
-	}
-	paged.Set(&t.work.channels, t.epoch, uint64(channel), count)
-}
 
 // assignFirstChannels gives channels to the allocation of list[i], which starts job r after the earlier
 // components of its heterogeneous job.

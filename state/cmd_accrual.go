@@ -89,30 +89,3 @@ func (m *Machine) recheckAccrual(r *jobRow) {
 	r.capAccrual(m.accrualHeadroom(r))
 	m.updateInUse(&without, old)
 }
-
-// accruingCount returns how many of the jobs or tasks in a pending row accrue age priority.
-func accruingCount(r *jobRow) uint64 {
-	switch {
-	case r.Times.Accrue == 0:
-		return 0
-	case r.Array.Accruing > 0:
-		return uint64(min(r.Array.Accruing, max(1, r.tasks)))
-	}
-	return uint64(max(1, r.tasks))
-}
-
-// splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
-// split off, and left, which holds the remainder. Accruing tasks are split off first.
-func splitAccrual(part, left *jobRow, n uint32) {
-	all := left.Array.Accruing
-	if all == 0 {
-		return
-	}
-	part.Array.Accruing, left.Array.Accruing = 0, all-min(all, n)
-	if all < n {
-		part.Array.Accruing = all
-	}
-	if left.Array.Accruing == 0 {
-		left.Times.Accrue = 0
-	}
-}

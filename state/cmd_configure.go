@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/hostlist"
-	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/job/lifecycle"
@@ -50,7 +48,12 @@ func (c *Configure) apply(m *Machine) Result {
 	}
 	if c.ControllersOnly {
 		m.setCluster(&c.Cluster)
-		m.recordConfiguration(c)
+		previous := m.work.Configuration()
+		m.appendConfiguration(Configuration{
+			Serial: previous.Serial + 1, At: m.work.now, By: m.actor,
+			Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
+			Tariffs: withTariff(previous.Tariffs, &c.Cluster.Pricing, m.work.now),
+		})
 		return Result{}
 	}
 	for _, set := range c.Cluster.NodeSets {
@@ -86,7 +89,12 @@ func (c *Configure) apply(m *Machine) Result {
 	m.configurePower()
 	m.forgetRemovedTests()
 	m.reevaluateHealth()
-	m.recordConfiguration(c)
+	previous := m.work.Configuration()
+	m.appendConfiguration(Configuration{
+		Serial: previous.Serial + 1, At: m.work.now, By: m.actor,
+		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
+		Tariffs: withTariff(previous.Tariffs, &c.Cluster.Pricing, m.work.now),
+	})
 	return Result{}
 }
 
@@ -114,14 +122,6 @@ func (m *Machine) configureTrust(c *Configure, removed []*partition.Node) {
 		trust.deleteSessions(func(s WebSession) bool { return s.Owner.Origin.Includes(job.RoleProvider, old.Issuer) })
 	}
 	m.setTrust(&trust)
-}
-
-// setCluster replaces the configuration record and updates the state hash.
-func (m *Machine) setCluster(c *settings.Cluster) {
-	m.work.hash.sub(m.work.clusterHash)
-	m.work.cluster = c
-	m.work.clusterHash = m.hasher.hashRecord(tableCluster, 0, c)
-	m.work.hash.add(m.work.clusterHash)
 }
 
 // validateCluster returns why a configuration is invalid, or "" if it is valid.
@@ -244,30 +244,10 @@ func (m *Machine) removeNode(id job.NodeID) {
 	for _, on := range m.jobsOn(id) {
 		m.loseShare(m.edit(on), m.work.Node(id), removalInterruption(m.work.Node(id)), true)
 	}
-	row := m.work.nodes.Get(uint64(id)) // the end of a health test changes it
-	m.forgetHealth(&row.Node)
-	m.recordNodeRemoval(&row.Node)
-	m.work.hash.sub(row.hash)
-	m.work.cpus -= uint64(row.Size().CPUs)
-	paged.Set(&m.work.nodes, m.epoch, uint64(id), nil)
-}
-
-// setNodeOrder replaces the list of nodes and rebuilds the data derived from it.
-func (m *Machine) setNodeOrder(order []job.NodeID) {
-	m.work.order = order
-	m.invalidateAbsoluteLimits()
-	m.invalidateNodeCache()
-	m.indexNodeNames()
-}
-
-// indexNodeNames rebuilds the sorted name index that NodeByName searches.
-func (m *Machine) indexNodeNames() {
-	names := make([]nodeName, 0, len(m.work.order))
-	for _, id := range m.work.order {
-		names = append(names, nodeName{m.work.Node(id).Name, id})
-	}
-	slices.SortFunc(names, func(a, b nodeName) int { return strings.Compare(a.name, b.name) })
-	m.work.names = names
+	n := m.work.Node(id) // the end of a health test changes it
+	m.forgetHealth(n)
+	m.recordNodeRemoval(n)
+	m.deleteNode(id)
 }
 
 // reconfigureNode returns the existing node old updated with its definition in the new
@@ -319,39 +299,27 @@ func sameGRES(a, b *gres.Inventory) bool {
 
 // configurePartitions replaces all partitions with those of the configuration c.
 func (m *Machine) configurePartitions(c *settings.Cluster) {
-	for _, p := range m.work.partitions {
-		m.work.hash.sub(p.hash)
+	list := slices.Clone(c.Partitions)
+	for i := range list {
+		selector, _ := c.NodeSelector(list[i].NodeList) // see validateCluster
+		list[i].Nodes = m.selectNodes(&selector)
 	}
-	list := make([]*partitionRow, 0, len(c.Partitions))
-	for i := range c.Partitions {
-		p := c.Partitions[i]
-		selector, _ := c.NodeSelector(p.NodeList) // see validateCluster
-		p.Nodes = m.selectNodes(&selector)
-		list = append(list, m.newPartitionRow(p))
-	}
-	m.setPartitions(list)
+	m.replacePartitions(list)
 }
 
 // pruneReservations removes deleted nodes from the named reservations, and deletes a reservation
 // that has no nodes left.
 func (m *Machine) pruneReservations(names []string) {
-	list := slices.Clone(m.work.reservations)
 	for _, name := range names {
-		at := slices.IndexFunc(list, func(v *reservationRow) bool { return v.Name == name })
-		m.work.hash.sub(list[at].hash)
-		v := list[at].Reservation
+		v := *m.work.Reservation(name)
 		m.dropDeletedNodes(&v)
 		if len(v.Nodes) == 0 {
-			list = slices.Delete(list, at, at+1)
+			m.deleteReservation(name)
 			continue
 		}
 		v.Since = m.work.now
-		row := &reservationRow{Reservation: v, members: nodeSet(v.Nodes)}
-		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
-		m.work.hash.add(row.hash)
-		list[at] = row
+		m.putReservation(v)
 	}
-	m.work.reservations = list
 }
 
 // dropDeletedNodes removes nodes that no longer exist, along with their cores, from a reservation.
@@ -411,4 +379,20 @@ func (c *SetNodeConfigStatus) apply(m *Machine) Result {
 	mark(c.Stale, true)
 	mark(c.Current, false)
 	return Result{}
+}
+
+// withTariff appends the prices to list if they have changed.
+func withTariff(list []partition.Tariff, pricing *settings.Pricing, now job.Time) []partition.Tariff {
+	var last partition.Tariff
+	if len(list) > 0 {
+		last = list[len(list)-1]
+	}
+	next := partition.Tariff{Since: now, Prices: pricing.Prices, Currency: pricing.Currency}
+	if len(next.Prices) == 0 { // jobs are free in any currency
+		next.Currency = last.Currency
+	}
+	if slices.Equal(last.Prices, next.Prices) && last.Currency == next.Currency {
+		return list
+	}
+	return append(slices.Clip(list), next)
 }

@@ -292,9 +292,7 @@ func (m *Machine) updateMembership(ids []job.NodeID) {
 	if len(ids) == 0 {
 		return
 	}
-	list := slices.Clone(m.work.partitions)
-	changed := false
-	for i, row := range list {
+	for _, row := range m.work.partitions {
 		selector, _ := m.work.cluster.NodeSelector(row.NodeList) // validated when it was stored
 		listed := nodeSet(m.nodeIDs(selector.Names))
 		isOutdated := func(id job.NodeID) bool {
@@ -307,12 +305,7 @@ func (m *Machine) updateMembership(ids []job.NodeID) {
 		}
 		p := row.Partition
 		p.Nodes = m.selectNodes(&selector)
-		m.work.hash.sub(row.hash)
-		list[i] = m.newPartitionRow(p)
-		changed = true
-	}
-	if changed {
-		m.setPartitions(list)
+		m.putPartition(p)
 	}
 }
 
@@ -331,9 +324,6 @@ func (m *Machine) selectNodes(selector *settings.NodeSelector) []job.NodeID {
 	}
 	return ids
 }
-
-// NodeCount returns the number of nodes, declared and dynamic.
-func (s *Snapshot) NodeCount() int { return len(s.order) }
 
 // ExpectsDynamicNodes reports whether p has no nodes, but dynamic nodes may join it.
 func (s *Snapshot) ExpectsDynamicNodes(p *partition.Partition) bool {

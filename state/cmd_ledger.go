@@ -8,7 +8,6 @@ import (
 	"muster/accounting"
 	"muster/internal/english"
 	"muster/internal/hostlist"
-	"muster/internal/paged"
 	"muster/job"
 )
 
@@ -25,12 +24,7 @@ func (*AckOutbox) Kind() Kind { return KindAckOutbox }
 func (c *AckOutbox) apply(m *Machine) Result {
 	first, next := m.work.OutboxRange()
 	for n := first; n < next && n <= c.Through; n++ {
-		row := m.work.outbox.Get(n)
-		m.work.hash.sub(row.hash)
-		if row.job != nil {
-			m.dropRefs(row.job)
-		}
-		paged.Set(&m.work.outbox, m.epoch, n, nil)
+		m.deleteOutbox(n)
 	}
 	// After a skipped command the ledgers may hold more records than the log now produces. Reusing
 	// their numbers would make the ledgers ignore new records.
@@ -51,7 +45,7 @@ func (c *AmendHistory) apply(m *Machine) Result {
 	}
 	correction := c.Correction
 	correction.At = m.work.now
-	m.appendOutbox(&outboxRow{correction: &correction, hash: m.hasher.hashRecord(tableCorrections, m.work.counters.Outbox, &correction)})
+	m.appendOutbox(&outboxRow{correction: &correction})
 	return Result{}
 }
 

@@ -1,9 +1,6 @@
 package state
 
-import (
-	"muster/internal/paged"
-	"muster/job"
-)
+import "muster/job"
 
 // QueueLimitMail queues mail for jobs that are approaching their time limit. As in Slurm, the
 // events are cleared from the job's request so that each is sent only once.
@@ -52,10 +49,7 @@ func (*AckMail) Kind() Kind { return KindAckMail }
 
 func (c *AckMail) apply(m *Machine) Result {
 	for _, n := range c.Numbers {
-		if row := m.work.mails.Get(n); row != nil {
-			m.work.hash.sub(row.hash)
-			paged.Set(&m.work.mails, m.epoch, n, nil)
-		}
+		m.deleteMail(n)
 	}
 	return Result{}
 }

@@ -33,29 +33,20 @@ func (c *SetPartition) apply(m *Machine) Result {
 	}
 	selector, _ := m.work.cluster.NodeSelector(p.NodeList)
 	p.Nodes = m.selectNodes(&selector)
-	list := slices.Clone(m.work.partitions)
-	at := slices.IndexFunc(list, func(o *partitionRow) bool { return o.Name == p.Name })
 	switch {
-	case c.Create && at >= 0:
+	case c.Create && old != nil:
 		return Result{Code: Exists, Text: fmt.Sprintf("partition %s already exists", p.Name)}
-	case c.Delete && at < 0:
+	case c.Delete && old == nil:
 		return Result{Code: NoSuchPartition, Text: fmt.Sprintf("partition %s does not exist", p.Name)}
 	case c.Delete && m.isPartitionInUse(p.Name):
 		return Result{Code: PartitionInUse, Text: fmt.Sprintf("partition %s has jobs", p.Name)}
 	}
-	if at >= 0 {
-		m.work.hash.sub(list[at].hash)
+	if c.Delete {
+		m.deletePartition(p.Name)
+		return Result{}
 	}
-	switch {
-	case c.Delete:
-		list = slices.Delete(list, at, at+1)
-	case at < 0:
-		list = append(list, m.newPartitionRow(p))
-	default:
-		list[at] = m.newPartitionRow(p)
-	}
-	m.setPartitions(list)
-	if p.Default && !c.Delete {
+	m.putPartition(p)
+	if p.Default {
 		m.setDefaultPartition(p.Name)
 	}
 	return Result{}
@@ -71,22 +62,13 @@ func (m *Machine) nodeIDs(names []string) []job.NodeID {
 	return ids
 }
 
-// newPartitionRow returns a row for p and adds it to the state hash.
-func (m *Machine) newPartitionRow(p partition.Partition) *partitionRow {
-	row := &partitionRow{Partition: p, members: nodeSet(p.Nodes)}
-	row.hash = m.hasher.hashRecord(tablePartitions, 0, &row.Partition)
-	m.work.hash.add(row.hash)
-	return row
-}
-
 // setDefaultPartition clears the Default flag of every partition except the named one.
 func (m *Machine) setDefaultPartition(name string) {
-	for i, o := range m.work.partitions {
+	for _, o := range m.work.partitions {
 		if o.Default && o.Name != name {
-			m.work.hash.sub(o.hash)
 			other := o.Partition
 			other.Default = false
-			m.work.partitions[i] = m.newPartitionRow(other)
+			m.putPartition(other)
 		}
 	}
 }

@@ -145,27 +145,27 @@ func (m *Machine) requestPower(n *partition.Node, c *UpdateNodes) Result {
 // trackPowerDownRequests updates the nodes that a job gets or leaves when its allocation changes from
 // before to after. A partition with DownOnIdle requests that its nodes power down, and a node with such
 // a request gets no further job once it is idle.
-func (t *tables) trackPowerDownRequests(before, after *job.Allocation) {
-	if before == after || !t.work.cluster.Power.IsEnabled() || t.changes != nil {
+func (m *Machine) trackPowerDownRequests(before, after *job.Allocation) {
+	if before == after {
 		return
 	}
 	for s := range sharesOnlyIn(after, before) {
-		p := t.work.Partition(after.Partition)
-		old := t.work.Node(s.Node)
+		p := m.work.Partition(after.Partition)
+		old := m.work.Node(s.Node)
 		if p != nil && p.Power.DownOnIdle && old != nil && old.Flags&partition.NodePowerDown == 0 {
 			n := *old
 			n.PowerDownAfterJobs()
-			t.putNode(n)
+			m.putNode(n)
 		}
 	}
 	for s := range sharesOnlyIn(before, after) {
-		old := t.work.Node(s.Node)
-		if old == nil || old.Flags&partition.NodePowerDown == 0 || old.Power.DownDue || t.work.NodeUse(s.Node) != nil {
+		old := m.work.Node(s.Node)
+		if old == nil || old.Flags&partition.NodePowerDown == 0 || old.Power.DownDue || m.work.NodeUse(s.Node) != nil {
 			continue
 		}
 		n := *old
 		n.Power.DownDue = true
-		t.putNode(n)
+		m.putNode(n)
 	}
 }
 

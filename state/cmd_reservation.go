@@ -23,8 +23,8 @@ type SetReservation struct {
 func (*SetReservation) Kind() Kind { return KindSetReservation }
 
 func (c *SetReservation) apply(m *Machine) Result {
-	list := slices.Clone(m.work.reservations)
-	at, found := slices.BinarySearchFunc(list, c.Value.Name, func(v *reservationRow, n string) int { return strings.Compare(v.Name, n) })
+	old := m.work.Reservation(c.Value.Name)
+	found := old != nil
 	switch {
 	case c.Value.Name == "":
 		return Result{Code: Invalid, Text: "reservation name is required"}
@@ -35,22 +35,19 @@ func (c *SetReservation) apply(m *Machine) Result {
 	}
 	since := m.work.now
 	if found {
-		if old := &list[at].Reservation; !c.Delete && continuesInterval(old, &c.Value, m.work.now) {
+		if !c.Delete && continuesInterval(old, &c.Value, m.work.now) {
 			since = old.Since
 		} else {
 			m.recordReservationEvent(old)
 		}
-		m.work.hash.sub(list[at].hash)
-		list = slices.Delete(list, at, at+1)
 	}
-	if !c.Delete {
-		row := &reservationRow{Reservation: c.Value, members: nodeSet(c.Value.Nodes)}
-		row.Since = since
-		row.hash = m.hasher.hashRecord(tableReservations, 0, &row.Reservation)
-		m.work.hash.add(row.hash)
-		list = slices.Insert(list, at, row)
+	if c.Delete {
+		m.deleteReservation(c.Value.Name)
+	} else {
+		v := c.Value
+		v.Since = since
+		m.putReservation(v)
 	}
-	m.work.reservations = list
 	switch {
 	case c.Delete && c.HoldJobs:
 		m.detachAndHoldJobs(&c.Value)

@@ -111,7 +111,7 @@ func (m *Machine) addStep(r *jobRow, s *job.Step) Result {
 	for at > 0 && r.Attempt.Steps[at-1].ID > s.ID {
 		at--
 	}
-	m.hasher.replaceSteps(r, at, at, *s)
+	m.replaceSteps(r, at, at, *s)
 	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	m.put(r)
 	return Result{Jobs: []job.ID{r.ID}, Step: s.ID}
@@ -125,7 +125,7 @@ func (m *Machine) takePendingStep(r *jobRow, id job.StepID) bool {
 		return false
 	}
 	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
-	m.hasher.replaceSteps(r, at, at+1)
+	m.replaceSteps(r, at, at+1)
 	return true
 }
 
@@ -275,10 +275,10 @@ func (c *StepEnd) apply(m *Machine) Result {
 	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
 	if r.State.IsActive() {
-		m.hasher.replaceSteps(r, at, at+1)
-		r.endedSteps = m.hasher.appendStep(r.endedSteps, s)
+		m.replaceSteps(r, at, at+1)
+		m.appendEndedStep(r, s)
 	} else {
-		m.hasher.replaceSteps(r, at, at+1, step)
+		m.replaceSteps(r, at, at+1, step)
 	}
 	r.noteStepEnd(s, r.Alloc, c.Failure)
 	m.shareStepEnd(&r.Job, s, c.Failure)
@@ -292,20 +292,6 @@ func (c *StepEnd) apply(m *Machine) Result {
 func hasOutlivedNodes(s *job.Step, succeededNodes uint32) bool {
 	remaining := len(s.Nodes) - len(s.FailedNodes)
 	return len(s.FailedNodes) > 0 && remaining > 0 && int(succeededNodes) >= remaining
-}
-
-// setStepEnd sets the end time of a step and the total time it was suspended.
-func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
-	if s.Start == 0 { // it was still pending
-		s.Start = at
-		s.End = at
-		return
-	}
-	s.End = max(at, s.Start)
-	s.Suspended += r.Times.TotalSuspended()
-	if r.State == job.Suspended {
-		s.Suspended += max(0, s.End-r.Times.Suspend)
-	}
 }
 
 // StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it

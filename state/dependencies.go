@@ -7,26 +7,6 @@ import (
 	"muster/job"
 )
 
-// nextDueTime returns when a pending job must be reevaluated because its begin time, a
-// dependency delay or its avoidance of nodes expires, or 0 if never.
-func nextDueTime(j *job.Job) job.Time {
-	var t job.Time
-	if j.Reason == job.ReasonBeginTime {
-		t = j.Begin()
-	}
-	if j.AvoidedNodes() != nil && (t == 0 || j.Rejections.AvoidUntil < t) {
-		t = j.Rejections.AvoidUntil
-	}
-	for i := range j.Deps {
-		d := &j.Deps[i]
-		isDelayed := d.State == job.DependUnfulfilled && d.Due != 0
-		if isDelayed && (t == 0 || d.Due < t) {
-			t = d.Due
-		}
-	}
-	return t
-}
-
 // dependencyOutcome returns the combined state of all dependencies of a job.
 func dependencyOutcome(j *job.Job) job.DependState {
 	if len(j.Deps) == 0 {

@@ -11,8 +11,5 @@
 // The package must be deterministic. It uses no clock, randomness, floating point, goroutines,
 // files or network, and its results never depend on map iteration order.
 //
-// Files are named by role: cmd_*.go define the commands, table_*.go the stored and derived tables,
-// cache_*.go lazily computed data, lifecycle*.go the job transitions that several commands share,
-// and snapshot*.go the read API and the file format. Interruptions of a job go through interrupt.go.
-// DESIGN.md describes the design.
+// DESIGN.md describes the design, and which files hold the rules and which the storage.
 package state

@@ -60,7 +60,7 @@ func (h *hasher) hashParts(r *jobRow) Hash {
 }
 
 // replaceSteps replaces Steps[from:to] of a row that is being edited.
-func (h *hasher) replaceSteps(r *jobRow, from, to int, added ...job.Step) {
+func (t *tables) replaceSteps(r *jobRow, from, to int, added ...job.Step) {
 	old := r.Attempt.Steps
 	r.Attempt.Steps = slices.Concat(old[:from], added, old[to:])
 	if !r.parts.covers(old) {
@@ -69,10 +69,10 @@ func (h *hasher) replaceSteps(r *jobRow, from, to int, added ...job.Step) {
 	p := *r.parts
 	p.steps = r.Attempt.Steps
 	for i := from; i < to; i++ {
-		p.stepsHash.sub(h.hashRecord(tableSteps, 0, &old[i]))
+		p.stepsHash.sub(t.hasher.hashRecord(tableSteps, 0, &old[i]))
 	}
 	for i := range added {
-		p.stepsHash.add(h.hashRecord(tableSteps, 0, &p.steps[from+i]))
+		p.stepsHash.add(t.hasher.hashRecord(tableSteps, 0, &p.steps[from+i]))
 	}
 	r.parts = &p
 }

@@ -295,7 +295,7 @@ func (m *Machine) recordTransition(t health.Transition) {
 		t.Condition = &c
 	}
 	m.emitHealthEvent(&t)
-	m.appendOutbox(&outboxRow{transition: &t, hash: m.hasher.hashRecord(tableTransitions, m.work.counters.Outbox, &t)})
+	m.appendOutbox(&outboxRow{transition: &t})
 }
 
 // forgetHealth records the end of the conditions of a node that is being removed.

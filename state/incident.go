@@ -73,7 +73,7 @@ func (m *Machine) updateIncidents(r *jobRow, match func(job.Incident) bool, upda
 func (m *Machine) recordIncident(i *job.Incident) {
 	i.Revision++
 	record := *i
-	m.appendOutbox(&outboxRow{incident: &record, hash: m.hasher.hashRecord(tableIncidents, m.work.counters.Outbox, &record)})
+	m.appendOutbox(&outboxRow{incident: &record})
 }
 
 func isOpen(i job.Incident) bool { return i.IsOpen() }

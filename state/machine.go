@@ -3,72 +3,36 @@ package state
 import (
 	"fmt"
 	"hash/crc32"
+	"io"
 	"sync/atomic"
 
-	"muster/accounting"
-	"muster/conf/settings"
 	"muster/internal/wire"
 	"muster/job"
 )
-
-// dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
-// retry is rejected, so that no request is ever applied twice.
-const dedupWindow = job.Time(15 * 60 * 1000)
 
 // Machine is the replicated state machine: it applies log entries and publishes a Snapshot after
 // each. Only one goroutine may use it, except that Snapshot may be called from any goroutine.
 type Machine struct {
 	tables
-	published  atomic.Pointer[Snapshot]
-	actor      Actor                // sender of the current command
-	sender     budgetKey            // owner of the current budget
-	budgets    map[budgetKey]int    // work left for each sender in the current entry
-	resume     progress             // where the current command stopped in an earlier entry
-	checksum   uint32               // CRC-32C of the current command
-	audit      *auditor             // nil unless the current command is audited
-	unstarted  map[keyRange]bool    // key ranges of the deferred wakeups that have not started
-	resultKeys map[RequestID]uint64 // key of each request in the results table
-	decoder    wire.Coder           // decodes commands
-	sizer      wire.Sizer           // measures steps
-	batched    []batchedAlloc       // see tryBatchReport; empty between entries
+	published atomic.Pointer[Snapshot]
+	actor     Actor             // sender of the current command
+	sender    budgetKey         // owner of the current budget
+	budgets   map[budgetKey]int // work left for each sender in the current entry
+	resume    progress          // where the current command stopped in an earlier entry
+	checksum  uint32            // CRC-32C of the current command
+	audit     *auditor          // nil unless the current command is audited
+	decoder   wire.Coder        // decodes commands
+	sizer     wire.Sizer        // measures steps
+	batched   []batchedAlloc    // see tryBatchReport; empty between entries
 }
 
 // New returns a machine with empty state.
 func New() *Machine {
-	m := &Machine{}
-	m.reset()
+	m := &Machine{budgets: map[budgetKey]int{}}
+	m.decoder.Intern = new(stringCache).intern
+	m.init()
 	m.publish()
 	return m
-}
-
-// reset initializes the working state as that of an empty cluster.
-func (m *Machine) reset() {
-	m.work = Snapshot{
-		cluster:  &settings.Cluster{},
-		registry: &accounting.Registry{},
-		inUse:    newInUseTree(),
-		trust:    &Trust{},
-		usage:    newTree((*usageRow).less, 0),
-		blobs:    newBlobCounts(0),
-		scanned:  new(atomic.Uint64),
-		quotas:   newQuotaTable(),
-		indices:  newIndices(),
-		counters: counters{Job: 1, Node: 1, SLUID: 1, Outbox: 1, Result: 1, Priority: firstPriority, Version: 1},
-	}
-	m.epoch++
-	m.decoder.Intern = new(stringCache).intern
-	m.dirty = dirtySet{}
-	m.wakeups = nil
-	m.transitionErr = nil
-	m.requests = map[Hash]*refCounted[requestRow]{}
-	m.owners = map[Hash]*refCounted[ownerRow]{}
-	m.invalidateFairShares()
-	m.invalidateAbsoluteLimits()
-	m.invalidateNodeCache()
-	m.invalidateAccountUsage()
-	m.resultKeys = map[RequestID]uint64{}
-	m.budgets = map[budgetKey]int{}
-	m.unstarted = map[keyRange]bool{}
 }
 
 // Snapshot returns the most recently published snapshot. It is safe for concurrent use.
@@ -82,6 +46,19 @@ func (m *Machine) publish() {
 	r.usage = copyTree(m.work.usage)
 	m.epoch++
 	m.published.Store(&r)
+}
+
+// Restore replaces the machine's state with the contents of a snapshot file. It verifies all
+// checksums and the state hash first; on error the machine is unchanged.
+func (m *Machine) Restore(r io.Reader) error { return m.RestoreParallel(r, runSequentially) }
+
+// RestoreParallel is like Restore but uses parallel to run independent work concurrently.
+func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
+	if err := m.restore(r, parallel); err != nil {
+		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	m.publish()
+	return nil
 }
 
 // Apply applies the log entry at the given Raft index, publishes the resulting snapshot, and
@@ -196,4 +173,20 @@ func (m *Machine) execute(e *Envelope, c Command) Result {
 		return Result{Code: Invalid, Text: "internal error: " + m.transitionErr.Error()}
 	}
 	return res
+}
+
+// put stores a job row like putJob, and then applies the power rules to the nodes that the job gets or leaves.
+func (m *Machine) put(r *jobRow) bool {
+	if !m.work.cluster.Power.IsEnabled() || m.changes != nil {
+		return m.putJob(r)
+	}
+	var before *job.Allocation
+	if old := m.work.Job(r.ID); old != nil {
+		before = old.Alloc
+	}
+	if !m.putJob(r) {
+		return false
+	}
+	m.trackPowerDownRequests(before, r.Alloc)
+	return true
 }

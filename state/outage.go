@@ -28,12 +28,6 @@ const (
 	lateEndWindow = 5 * 60_000
 )
 
-// LastOutage returns the times of the last entry before and the first entry after the most recent
-// outage of the controllers or step of state time. Both are 0 if there was none.
-func (s *Snapshot) LastOutage() (start, end job.Time) {
-	return s.counters.OutageStart, s.counters.OutageEnd
-}
-
 // recordLeaderless records the period without a leader, if any, that ends with entry e. It must be
 // called before state time advances to the entry.
 func (m *Machine) recordLeaderless(e *Entry) {

@@ -102,7 +102,7 @@ func (m *Machine) checkUpdatedRequest(r *jobRow, c *Update) error {
 	if setsLimit {
 		q.Timing.Limit = *c.Limit
 	}
-	q.hash, q.size = m.hasher.measure(tableRequests, &q.Request)
+	m.measureRequest(&q)
 	if q.size > r.request.size {
 		if err := checkSize("job's options", q.size, MaxRequestBytes); err != nil {
 			return err

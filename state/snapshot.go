@@ -531,3 +531,12 @@ func (s *Snapshot) SameLayout(old *Snapshot) bool {
 	}
 	return true
 }
+
+// NodeCount returns the number of nodes, declared and dynamic.
+func (s *Snapshot) NodeCount() int { return len(s.order) }
+
+// LastOutage returns the times of the last entry before and the first entry after the most recent
+// outage of the controllers or step of state time. Both are 0 if there was none.
+func (s *Snapshot) LastOutage() (start, end job.Time) {
+	return s.counters.OutageStart, s.counters.OutageEnd
+}

@@ -2,14 +2,11 @@ package state
 
 import (
 	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 
-	"muster/accounting"
-	"muster/conf/settings"
 	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
@@ -21,10 +18,10 @@ var ErrCorruptSnapshot = errors.New("state: snapshot is corrupt")
 // maxPreallocKeys bounds the number of index keys that are preallocated based on the header.
 const maxPreallocKeys = 1 << 22
 
-// restorer builds a machine from a snapshot file, loading its sections in order. Job sections are
+// restorer builds the tables from a snapshot file, loading its sections in order. Job sections are
 // pipelined: one batch is decoded while the previous batch is loaded.
 type restorer struct {
-	m        *Machine
+	t        *tables
 	parallel ParallelFunc
 	head     snapshotHeader
 	hash     Hash
@@ -33,30 +30,25 @@ type restorer struct {
 	decoders decoderPool
 }
 
-// Restore replaces the machine's state with the contents of a snapshot file. It verifies all
-// checksums and the state hash first; on error the machine is unchanged.
-func (m *Machine) Restore(r io.Reader) error { return m.RestoreParallel(r, runSequentially) }
-
-// RestoreParallel is like Restore but uses parallel to run independent work concurrently.
-func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
-	s := &restorer{m: &Machine{}, parallel: parallel}
-	s.m.reset()
+// restore replaces the tables with the contents of a snapshot file. On error they are unchanged.
+func (t *tables) restore(r io.Reader, parallel ParallelFunc) error {
+	s := &restorer{t: &tables{}, parallel: parallel}
+	s.t.init()
 	s.decoders.init()
 	if err := s.read(bufio.NewReaderSize(r, sectionSize)); err != nil {
-		return fmt.Errorf("restore snapshot: %w", err)
+		return err
 	}
 	s.finish()
-	n := s.m
-	m.work = n.work
-	m.requests = n.requests
-	m.owners = n.owners
-	m.resultKeys = n.resultKeys
-	m.unstarted = n.unstarted
-	m.epoch = max(m.epoch, n.epoch) + 1
-	m.dirty = dirtySet{}
-	m.wakeups = nil
-	m.transitionErr = nil
-	m.publish()
+	n := s.t
+	t.work = n.work
+	t.requests = n.requests
+	t.owners = n.owners
+	t.resultKeys = n.resultKeys
+	t.unstarted = n.unstarted
+	t.epoch = max(t.epoch, n.epoch) + 1
+	t.dirty = dirtySet{}
+	t.wakeups = nil
+	t.transitionErr = nil
 	return nil
 }
 
@@ -110,145 +102,24 @@ func (s *restorer) handleSection(next *section) error {
 	})
 }
 
-// loadRecord decodes a record that is not job-related and stores it in its table.
+// loadRecord decodes a record that is outside the job sections, and stores it.
 func (s *restorer) loadRecord(table byte, b []byte) error {
-	w := &s.m.work
 	switch table {
 	case tableHeader:
 		return s.loadHeader(b)
-	case tableCluster:
-		w.cluster = &settings.Cluster{}
-		if err := wire.DecodeStrict(b, w.cluster); err != nil {
-			return err
-		}
-		// An empty cluster, before the first Configure, is not part of the hash.
-		if len(b) > 0 {
-			w.clusterHash = s.addToHash(table, 0, b)
-		}
-		return nil
-	case tableNodes:
-		row := &nodeRow{}
-		if err := wire.DecodeStrict(b, &row.Node); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, uint64(row.ID), b)
-		w.cpus += uint64(row.Size().CPUs)
-		paged.Set(&w.nodes, s.m.epoch, uint64(row.ID), row)
-		return nil
-	case tablePartitions:
-		row := &partitionRow{}
-		if err := wire.DecodeStrict(b, &row.Partition); err != nil {
-			return err
-		}
-		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
-		w.partitions = append(w.partitions, row)
-		return nil
-	case tableReservations:
-		row := &reservationRow{}
-		if err := wire.DecodeStrict(b, &row.Reservation); err != nil {
-			return err
-		}
-		row.members, row.hash = nodeSet(row.Nodes), s.addToHash(table, 0, b)
-		w.reservations = append(w.reservations, row)
-		return nil
-	case tablePromises:
-		row := &promiseRow{}
-		if err := wire.DecodeStrict(b, &row.PromisedStart); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, uint64(row.Job), b)
-		w.promises = append(w.promises, row)
-		return nil
-	case tableCrontabs:
-		row := &crontabRow{}
-		if err := wire.DecodeStrict(b, &row.Crontab); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, uint64(row.UID), b)
-		w.crontabs = append(w.crontabs, row)
-		return nil
-	case tableServices:
-		row := &serviceRow{}
-		if err := wire.DecodeStrict(b, &row.Service); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, uint64(row.ID), b)
-		paged.Set(&w.services, s.m.epoch, uint64(row.ID), row)
-		return nil
-	case tableConfigurations:
-		row := &configurationRow{}
-		if err := wire.DecodeStrict(b, &row.Configuration); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, row.Serial, b)
-		w.configs = append(w.configs, row)
-		return nil
 	case tableLargeOwners:
 		_, err := s.decoders.all[0].decodeOwner(b)
 		return err
 	case tableLargeRequests:
 		_, err := s.decoders.all[0].decodeRequest(b)
 		return err
-	case tableRegistry:
-		return s.readRegistry(b)
-	case tableTrust:
-		w.trust = &Trust{}
-		s.addToHash(table, 0, b)
-		return wire.DecodeStrict(b, w.trust)
-	case tableBreaker:
-		s.addToHash(table, 0, b)
-		return wire.DecodeStrict(b, &w.breakers)
-	case tableUsage:
-		row := &usageRow{}
-		if err := wire.DecodeStrict(b, &row.Usage); err != nil {
-			return err
-		}
-		row.hash = s.addToHash(table, 0, b)
-		btreeOf(w.usage).Set(row)
-		return nil
 	case tableEnd:
 		return s.loadEnd(b)
 	}
-	return s.loadNumbered(table, b)
-}
-
-// loadNumbered loads a record of a table whose records are prefixed with their key.
-func (s *restorer) loadNumbered(table byte, b []byte) error {
-	n, size := binary.Uvarint(b)
-	b = b[max(size, 0):]
-	switch table {
-	case tableMails:
-		mail := &mailRow{}
-		if err := wire.DecodeStrict(b, &mail.event); err != nil {
-			return err
+	for _, stored := range storedTables {
+		if stored.number == table && stored.load != nil {
+			return stored.load(s, b)
 		}
-		mail.hash = s.addToHash(table, n, b)
-		paged.Set(&s.m.work.mails, s.m.epoch, n, mail)
-		return nil
-	case tableEventLog:
-		return s.m.loadEvent(n, b)
-	case tableAlerts:
-		return s.m.loadAlert(n, b)
-	case tableWakeups:
-		w := &deferredWakeup{}
-		if err := wire.DecodeStrict(b, w); err != nil {
-			return err
-		}
-		w.hash = s.addToHash(table, n, b)
-		paged.Set(&s.m.work.deferred, s.m.epoch, n, w)
-		if w.isUnstarted() {
-			s.m.unstarted[w.keys] = true
-		}
-		return nil
-	case tableResults:
-		a := &resultRow{}
-		if err := wire.DecodeStrict(b, a); err != nil {
-			return err
-		}
-		a.hash = s.addToHash(table, n, b)
-		paged.Set(&s.m.work.results, s.m.epoch, n, a)
-		s.m.resultKeys[a.id] = n
-		return nil
 	}
 	return errUnknownTable(table)
 }
@@ -271,7 +142,7 @@ func (s *restorer) loadHeader(b []byte) error {
 	if err := wire.DecodeStrict(b, new(snapshotHeader)); err != nil {
 		return err
 	}
-	w := &s.m.work
+	w := &s.t.work
 	w.index = s.head.index
 	w.now = s.head.now
 	w.hash = s.head.hash
@@ -289,11 +160,11 @@ func (s *restorer) loadEnd(b []byte) error {
 	switch {
 	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
 		return fmt.Errorf("%w: state hash of the records does not match the header", ErrCorruptSnapshot)
-	case uint64(s.m.work.jobs.Len()) != s.head.jobs:
-		return fmt.Errorf("%w: found %d jobs, header says %d", ErrCorruptSnapshot, s.m.work.jobs.Len(), s.head.jobs)
+	case uint64(s.t.work.jobs.Len()) != s.head.jobs:
+		return fmt.Errorf("%w: found %d jobs, header says %d", ErrCorruptSnapshot, s.t.work.jobs.Len(), s.head.jobs)
 	}
-	for _, id := range s.m.work.order {
-		if s.m.work.Node(id) == nil {
+	for _, id := range s.t.work.order {
+		if s.t.work.Node(id) == nil {
 			return fmt.Errorf("%w: node %d is missing", ErrCorruptSnapshot, id)
 		}
 	}
@@ -338,28 +209,28 @@ func (s *restorer) loadJobs(next *section) {
 
 // addJob adds a job to the job table. The indices are built later, by finish.
 func (s *restorer) addJob(r *jobRow) {
-	m := s.m
-	paged.Set(&m.work.jobs, m.epoch, uint64(r.ID), r)
-	m.work.quotas.addRow(r, 1)
-	m.updateAllocated(nil, &r.Job)
+	t := s.t
+	paged.Set(&t.work.jobs, t.epoch, uint64(r.ID), r)
+	t.work.quotas.addRow(r, 1)
+	t.updateAllocated(nil, &r.Job)
 	if r.Array.JobID == 0 {
 		return
 	}
-	u := m.work.arrays.Get(uint64(r.Array.JobID))
+	u := t.work.arrays.Get(uint64(r.Array.JobID))
 	if u == nil {
 		u = &ArrayCounts{ID: r.Array.JobID}
-		paged.Set(&m.work.arrays, m.epoch, uint64(u.ID), u)
+		paged.Set(&t.work.arrays, t.epoch, uint64(u.ID), u)
 	}
-	m.addToArray(u, r)
+	t.addToArray(u, r)
 }
 
 func (s *restorer) addOutbox(n uint64, row *outboxRow) {
-	paged.Set(&s.m.work.outbox, s.m.epoch, n, row)
+	paged.Set(&s.t.work.outbox, s.t.epoch, n, row)
 	if row.job != nil {
-		s.m.work.quotas.addRow(row.job, 1)
+		s.t.work.quotas.addRow(row.job, 1)
 	}
 	if r := row.job; r != nil && !r.Imported && r.Flags&job.Resizing == 0 {
-		if j := s.m.work.jobs.Get(uint64(r.ID)); j != nil {
+		if j := s.t.work.jobs.Get(uint64(r.ID)); j != nil {
 			j.lastOutbox = max(j.lastOutbox, n)
 		}
 	}
@@ -367,7 +238,7 @@ func (s *restorer) addOutbox(n uint64, row *outboxRow) {
 
 // finish builds the indices and all other data derived from the tables.
 func (s *restorer) finish() {
-	for _, u := range paged.All(&s.m.work.arrays) {
+	for _, u := range paged.All(&s.t.work.arrays) {
 		if u.isFinished() {
 			s.entries[byFinish] = append(s.entries[byFinish], u.finishKey())
 		}
@@ -377,7 +248,7 @@ func (s *restorer) finish() {
 		tasks = append(tasks, func() {
 			slices.SortFunc(list, indexKey.compare)
 			for _, e := range list {
-				btreeOf(s.m.work.indices[k]).Load(e)
+				btreeOf(s.t.work.indices[k]).Load(e)
 			}
 		})
 	}
@@ -386,44 +257,23 @@ func (s *restorer) finish() {
 
 // buildDerived builds all derived data other than the indices.
 func (s *restorer) buildDerived() {
-	s.m.owners = s.decoders.owners.rows
-	s.m.requests = s.decoders.requests.rows
-	s.m.work.blobs = newBlobCounts(2 * len(s.m.requests))
-	for _, q := range s.m.requests { // order does not matter: the loop only increments counters
-		s.m.work.blobs.add(&q.row.Request, 1)
+	s.t.owners = s.decoders.owners.rows
+	s.t.requests = s.decoders.requests.rows
+	s.t.work.blobs = newBlobCounts(2 * len(s.t.requests))
+	for _, q := range s.t.requests { // order does not matter: the loop only increments counters
+		s.t.work.blobs.add(&q.row.Request, 1)
 	}
-	for v := range s.m.work.Services() {
-		s.m.countTemplates(v, 1)
+	for v := range s.t.work.Services() {
+		s.t.countTemplates(v, 1)
 	}
-	s.decoders.totals().flush(&s.m.tables)
-	s.m.invalidateFairShares()
-	s.m.indexNodeNames()
+	s.decoders.totals().flush(s.t)
+	s.t.invalidateFairShares()
+	s.t.indexNodeNames()
 }
 
 // addToHash adds an encoded record to the running state hash and returns the record's hash.
 func (s *restorer) addToHash(table byte, k uint64, b []byte) Hash {
-	sum := s.m.hasher.hashEncoded(table, k, b)
+	sum := s.t.hasher.hashEncoded(table, k, b)
 	s.hash.add(sum)
 	return sum
-}
-
-// readRegistry restores a record written by writeRegistry.
-func (s *restorer) readRegistry(b []byte) error {
-	all := &UpdateRegistry{}
-	if err := wire.DecodeStrict(b, all); err != nil {
-		return err
-	}
-	empty := &accounting.Registry{}
-	next, err := empty.With(all.Changes)
-	if err != nil {
-		return err
-	}
-	next.Serial = all.BaseSerial
-	m := s.m
-	m.work.registry = next
-	s.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
-	for _, r := range registryRecords(next) {
-		s.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
-	}
-	return nil
 }

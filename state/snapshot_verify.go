@@ -11,9 +11,9 @@ import (
 // with the same limits and checks, but discards the jobs as it goes, so that it needs far less
 // memory than the state.
 func VerifySnapshot(r io.Reader) error {
-	s := &restorer{m: &Machine{}}
+	s := &restorer{t: &tables{}}
 	s.parallel = s.runAndDiscard
-	s.m.reset()
+	s.t.init()
 	s.decoders.init()
 	if err := s.read(bufio.NewReaderSize(r, sectionSize)); err != nil {
 		return fmt.Errorf("verify snapshot: %w", err)
@@ -36,8 +36,8 @@ func (s *restorer) runAndDiscard(tasks ...func()) {
 		s.entries[k] = s.entries[k][:0]
 	}
 	var empty Snapshot
-	s.head.jobs -= uint64(s.m.work.jobs.Len()) // the number that is still expected
-	s.m.work.jobs = empty.jobs
-	s.m.work.arrays = empty.arrays
-	s.m.work.outbox = empty.outbox
+	s.head.jobs -= uint64(s.t.work.jobs.Len()) // the number that is still expected
+	s.t.work.jobs = empty.jobs
+	s.t.work.arrays = empty.arrays
+	s.t.work.outbox = empty.outbox
 }

@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"io"
 
-	"muster/accounting"
 	"muster/internal/paged"
 	"muster/internal/wire"
 	"muster/job"
@@ -71,59 +70,8 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 	}
 	sw.put(tableHeader, &snapshotHeader{format: snapshotFormat, index: s.index, now: s.now, hash: s.hash,
 		counts: s.counters, order: s.order, jobs: uint64(s.jobs.Len())})
-	sw.put(tableCluster, s.cluster)
-	for _, v := range s.configs {
-		sw.put(tableConfigurations, &v.Configuration)
-	}
-	for _, n := range paged.All(&s.nodes) {
-		sw.put(tableNodes, &n.Node)
-	}
-	for _, p := range s.partitions {
-		sw.put(tablePartitions, &p.Partition)
-	}
-	for _, v := range s.reservations {
-		sw.put(tableReservations, &v.Reservation)
-	}
-	if s.registry.Serial > 0 {
-		sw.writeRegistry(s.registry)
-	}
-	if !s.trust.isEmpty() {
-		sw.put(tableTrust, s.trust)
-	}
-	if len(s.breakers.List) > 0 {
-		sw.put(tableBreaker, &s.breakers)
-	}
-	for u := range s.Usages() {
-		sw.put(tableUsage, u)
-	}
-	sw.putLargeRows(s)
-	sw.flush()
-	for _, row := range paged.All(&s.jobs) {
-		sw.putJob(tableJobs, 0, row)
-	}
-	sw.putOutbox(s)
-	sw.flush()
-	for n, a := range paged.All(&s.results) {
-		sw.putNumbered(tableResults, n, a)
-	}
-	for _, row := range s.crontabs {
-		sw.put(tableCrontabs, &row.Crontab)
-	}
-	for v := range s.Services() {
-		sw.put(tableServices, v)
-	}
-	for n, row := range paged.All(&s.mails) {
-		sw.putNumbered(tableMails, n, &row.event)
-	}
-	for i := range s.events {
-		ringWrite(&s.events[i], sw, tableEventLog)
-	}
-	ringWrite(&s.alerts, sw, tableAlerts)
-	for n, w := range paged.All(&s.deferred) {
-		sw.putNumbered(tableWakeups, n, w)
-	}
-	for _, p := range s.promises {
-		sw.put(tablePromises, &p.PromisedStart)
+	for _, table := range storedTables {
+		table.write(sw, s)
 	}
 	sw.record = append(sw.record[:0], s.hash[:]...)
 	sw.endRecord(tableEnd)
@@ -132,6 +80,17 @@ func (s *Snapshot) WriteSnapshot(w io.Writer) error {
 		return fmt.Errorf("write snapshot: %w", sw.err)
 	}
 	return nil
+}
+
+// writeJobs writes the jobs and the outbox, in sections of their own.
+func writeJobs(sw *snapshotWriter, s *Snapshot) {
+	sw.putLargeRows(s)
+	sw.flush()
+	for _, row := range paged.All(&s.jobs) {
+		sw.putJob(tableJobs, 0, row)
+	}
+	sw.putOutbox(s)
+	sw.flush()
 }
 
 // putLargeRows writes each large owner and request that a job or an outbox record uses.
@@ -171,20 +130,12 @@ func (s *snapshotWriter) listInterned(table, hashTable byte, sum Hash, size int,
 
 func (s *snapshotWriter) putOutbox(r *Snapshot) {
 	for n, row := range paged.All(&r.outbox) {
-		switch {
-		case row.event != nil:
-			s.putNumbered(tableEvents, n, row.event)
-		case row.audit != nil:
-			s.putNumbered(tableAudits, n, row.audit)
-		case row.correction != nil:
-			s.putNumbered(tableCorrections, n, row.correction)
-		case row.transition != nil:
-			s.putNumbered(tableTransitions, n, row.transition)
-		case row.incident != nil:
-			s.putNumbered(tableIncidents, n, row.incident)
-		default:
+		if row.job != nil {
 			s.putJob(tableOutbox, n, row.job)
+			continue
 		}
+		table, record := row.record()
+		s.putNumbered(table, n, record)
 	}
 }
 
@@ -270,13 +221,4 @@ func writeBlock(w io.Writer, data []byte, continues bool) error {
 	}
 	_, err := w.Write(data)
 	return err
-}
-
-// writeRegistry writes the registry's serial number and records to the snapshot file.
-func (s *snapshotWriter) writeRegistry(registry *accounting.Registry) {
-	all := serialRecord(registry)
-	for _, r := range registryRecords(registry) {
-		all.Changes = append(all.Changes, toChange(r))
-	}
-	s.put(tableRegistry, all)
 }

@@ -1,6 +1,10 @@
 package state
 
 import (
+	"sync/atomic"
+
+	"muster/accounting"
+	"muster/conf/settings"
 	"muster/internal/paged"
 	"muster/internal/taskset"
 	"muster/job"
@@ -26,10 +30,37 @@ type tables struct {
 	transitionErr          error                            // first illegal job transition of the current command
 	requests               map[Hash]*refCounted[requestRow] // interned requests by hash
 	owners                 map[Hash]*refCounted[ownerRow]   // interned owners by hash
+	unstarted              map[keyRange]bool                // key ranges of the deferred wakeups that have not started
+	resultKeys             map[RequestID]uint64             // key of each request in the results table
 	lastScope              scopeRows                        // see mutableInUseRows
 	freeUses               []*NodeUse                       // recycled from nodes that became idle; in no snapshot
 	oldEntries, newEntries []indexEntry                     // scratch buffers
 	rowPool                rowPool
+}
+
+// init initializes new tables as those of an empty cluster.
+func (t *tables) init() {
+	t.work = Snapshot{
+		cluster:  &settings.Cluster{},
+		registry: &accounting.Registry{},
+		inUse:    newInUseTree(),
+		trust:    &Trust{},
+		usage:    newTree((*usageRow).less, 0),
+		blobs:    newBlobCounts(0),
+		scanned:  new(atomic.Uint64),
+		quotas:   newQuotaTable(),
+		indices:  newIndices(),
+		counters: counters{Job: 1, Node: 1, SLUID: 1, Outbox: 1, Result: 1, Priority: firstPriority, Version: 1},
+	}
+	t.epoch++
+	t.requests = map[Hash]*refCounted[requestRow]{}
+	t.owners = map[Hash]*refCounted[ownerRow]{}
+	t.invalidateFairShares()
+	t.invalidateAbsoluteLimits()
+	t.invalidateNodeCache()
+	t.invalidateAccountUsage()
+	t.resultKeys = map[RequestID]uint64{}
+	t.unstarted = map[keyRange]bool{}
 }
 
 // dirtySet lists the records that have changed but are not yet included in the state hash.
@@ -51,10 +82,10 @@ func (t *tables) edit(id job.ID) *jobRow {
 	return r
 }
 
-// put stores a job row and updates all derived data. It is the only way to write to the job table,
-// and the row must not be modified afterwards. If the state transition is illegal, put stores
+// putJob stores a job row and updates all derived data. It is the only way to write to the job table,
+// and the row must not be modified afterwards. If the state transition is illegal, it stores
 // nothing, records the error in transitionErr and returns false.
-func (t *tables) put(r *jobRow) bool {
+func (t *tables) putJob(r *jobRow) bool {
 	old := t.work.jobs.Get(uint64(r.ID))
 	var before *job.Job
 	if old != nil {
@@ -108,11 +139,6 @@ func (t *tables) put(r *jobRow) bool {
 	}
 	t.queueTransitionMail(before, r)
 	t.emitJobEvent(before, r)
-	if before != nil {
-		t.trackPowerDownRequests(before.Alloc, r.Alloc)
-	} else {
-		t.trackPowerDownRequests(nil, r.Alloc)
-	}
 	return true
 }
 
@@ -188,7 +214,7 @@ func (t *tables) splitOff(meta *jobRow, tasks *taskset.Set) *jobRow {
 		left := t.edit(meta.ID)
 		left.Array.Pending = left.Array.Pending.Without(tasks)
 		splitAccrual(part, left, n)
-		t.put(left)
+		t.putJob(left)
 		part.ID = t.nextJobID()
 		part.SLUID = t.nextSLUID()
 		part.holdAtSplit = part.Hold

@@ -16,21 +16,6 @@ import (
 // unreachable cannot exhaust the controllers' memory.
 const maxAlertBytes = 16 << 20
 
-// AckAlerts records that a receiver has received the alerts numbered up to and including Through.
-type AckAlerts struct {
-	Receiver event.Receiver `wire:"1"`
-	Through  uint64         `wire:"2"`
-}
-
-// Kind implements Command.
-func (*AckAlerts) Kind() Kind { return KindAckAlerts }
-
-func (c *AckAlerts) apply(m *Machine) Result {
-	cursor := m.work.counters.alertCursor(c.Receiver)
-	*cursor = max(*cursor, min(c.Through, m.work.alerts.last))
-	return Result{}
-}
-
 // alertCursor returns the number of the last alert that a receiver no longer needs.
 func (c *counters) alertCursor(r event.Receiver) *uint64 {
 	if r == event.Webhook {

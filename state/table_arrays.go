@@ -2,6 +2,7 @@ package state
 
 import (
 	"muster/internal/paged"
+	"muster/internal/taskset"
 	"muster/job"
 )
 
@@ -85,4 +86,28 @@ func (u *ArrayCounts) counterFor(j *job.Job) *uint32 {
 		return &u.Completed
 	}
 	return &u.Failed
+}
+
+// largeSetBytes returns how much a task set counts toward maxTaskSetBytes.
+func largeSetBytes(s *taskset.Set) int {
+	if s.Bytes() <= smallTaskSetBytes {
+		return 0
+	}
+	return s.Bytes()
+}
+
+// splitAccrual divides the accruing tasks of an array between part, which holds n tasks being
+// split off, and left, which holds the remainder. Accruing tasks are split off first.
+func splitAccrual(part, left *jobRow, n uint32) {
+	all := left.Array.Accruing
+	if all == 0 {
+		return
+	}
+	part.Array.Accruing, left.Array.Accruing = 0, all-min(all, n)
+	if all < n {
+		part.Array.Accruing = all
+	}
+	if left.Array.Accruing == 0 {
+		left.Times.Accrue = 0
+	}
 }

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
@@ -48,36 +46,19 @@ func (s *Snapshot) Configuration() Configuration {
 	return Configuration{}
 }
 
-// recordConfiguration appends the new configuration to the history and drops the oldest beyond
-// MaxConfigurations.
-func (m *Machine) recordConfiguration(c *Configure) {
-	row := &configurationRow{Configuration: Configuration{
-		Serial: m.work.Configuration().Serial + 1, At: m.work.now, By: m.actor,
-		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
-		Tariffs: withTariff(m.work.Configuration().Tariffs, &c.Cluster.Pricing, m.work.now),
-	}}
-	row.hash = m.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
-	m.work.hash.add(row.hash)
-	list := append(slices.Clone(m.work.configs), row)
-	for len(list) > MaxConfigurations {
-		m.work.hash.sub(list[0].hash)
-		list = list[1:]
-	}
-	m.work.configs = list
+// appendConfiguration appends c to the history and drops the oldest beyond MaxConfigurations.
+func (t *tables) appendConfiguration(c Configuration) {
+	row := &configurationRow{Configuration: c}
+	row.hash = t.hasher.hashRecord(tableConfigurations, row.Serial, &row.Configuration)
+	end := len(t.work.configs)
+	list := replaceRows(t, t.work.configs, end, end, row)
+	t.work.configs = replaceRows(t, list, 0, max(len(list)-MaxConfigurations, 0))
 }
 
-// withTariff appends the prices to list if they have changed.
-func withTariff(list []partition.Tariff, pricing *settings.Pricing, now job.Time) []partition.Tariff {
-	var last partition.Tariff
-	if len(list) > 0 {
-		last = list[len(list)-1]
-	}
-	next := partition.Tariff{Since: now, Prices: pricing.Prices, Currency: pricing.Currency}
-	if len(next.Prices) == 0 { // jobs are free in any currency
-		next.Currency = last.Currency
-	}
-	if slices.Equal(last.Prices, next.Prices) && last.Currency == next.Currency {
-		return list
-	}
-	return append(slices.Clip(list), next)
+// setCluster replaces the configuration record and updates the state hash.
+func (t *tables) setCluster(c *settings.Cluster) {
+	t.work.hash.sub(t.work.clusterHash)
+	t.work.cluster = c
+	t.work.clusterHash = t.hasher.hashRecord(tableCluster, 0, c)
+	t.work.hash.add(t.work.clusterHash)
 }

@@ -29,19 +29,12 @@ func (s *Snapshot) findCrontab(uid uint32) (at int, found bool) {
 	return slices.BinarySearchFunc(s.crontabs, uid, func(t *crontabRow, uid uint32) int { return cmp.Compare(t.UID, uid) })
 }
 
-// putCrontab replaces the user's crontab, or removes it if its text is empty.
-func (m *Machine) putCrontab(t Crontab) {
-	list := slices.Clone(m.work.crontabs)
-	at, found := m.work.findCrontab(t.UID)
-	if found {
-		m.work.hash.sub(list[at].hash)
-		list = slices.Delete(list, at, at+1)
+// putCrontab replaces the user's crontab, or deletes it if its text is empty.
+func (t *tables) putCrontab(c Crontab) {
+	var rows []*crontabRow
+	if c.Text != "" {
+		rows = append(rows, &crontabRow{Crontab: c, hash: t.hasher.hashRecord(tableCrontabs, uint64(c.UID), &c)})
 	}
-	if t.Text != "" {
-		row := &crontabRow{Crontab: t}
-		row.hash = m.hasher.hashRecord(tableCrontabs, uint64(t.UID), &row.Crontab)
-		m.work.hash.add(row.hash)
-		list = slices.Insert(list, at, row)
-	}
-	m.work.crontabs = list
+	from, to := rowRange(t.work.findCrontab(c.UID))
+	t.work.crontabs = replaceRows(t, t.work.crontabs, from, to, rows...)
 }

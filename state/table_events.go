@@ -209,6 +209,5 @@ func (s *Snapshot) ReservationEvent(v *partition.Reservation, to job.Time) *acco
 
 // recordEvent appends an accounting event to the outbox.
 func (t *tables) recordEvent(e *accounting.Event) {
-	n := t.work.counters.Outbox
-	t.appendOutbox(&outboxRow{event: e, hash: t.hasher.hashRecord(tableEvents, n, e)})
+	t.appendOutbox(&outboxRow{event: e})
 }

@@ -215,27 +215,6 @@ func (s *Snapshot) QOSFor(partition string) string {
 	return ""
 }
 
-// setPartitions replaces the partition list. Jobs count against the QOS of their partition, so the
-// in-use counts are rebuilt if any partition's QOS has changed.
-func (t *tables) setPartitions(list []*partitionRow) {
-	before := t.work.partitions
-	t.work.partitions = list
-	t.invalidateAbsoluteLimits()
-	t.invalidateNodeCache()
-	qos := func(rows []*partitionRow) map[string]string {
-		out := map[string]string{}
-		for _, p := range rows {
-			if p.QOS != "" {
-				out[p.Name] = p.QOS
-			}
-		}
-		return out
-	}
-	if !maps.Equal(qos(before), qos(list)) {
-		t.rebuildInUse()
-	}
-}
-
 // rebuildInUse recomputes all in-use counts from the job table.
 func (t *tables) rebuildInUse() {
 	t.work.inUse = newInUseTree()
@@ -286,4 +265,15 @@ func (c limitScope) compare(o limitScope) int {
 		strings.Compare(c.partitions, o.partitions),
 		strings.Compare(c.qos, o.qos),
 	)
+}
+
+// accruingCount returns how many of the jobs or tasks in a pending row accrue age priority.
+func accruingCount(r *jobRow) uint64 {
+	switch {
+	case r.Times.Accrue == 0:
+		return 0
+	case r.Array.Accruing > 0:
+		return uint64(min(r.Array.Accruing, max(1, r.tasks)))
+	}
+	return uint64(max(1, r.tasks))
 }

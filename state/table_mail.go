@@ -187,3 +187,11 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
 	t.work.hash.add(row.hash)
 	paged.Set(&t.work.mails, t.epoch, n, row)
 }
+
+// deleteMail removes mail n from the queue, if it is there.
+func (t *tables) deleteMail(n uint64) {
+	if row := t.work.mails.Get(n); row != nil {
+		t.work.hash.sub(row.hash)
+		paged.Set(&t.work.mails, t.epoch, n, nil)
+	}
+}

@@ -37,6 +37,32 @@ func (t *tables) putNode(n partition.Node) {
 	t.changes.addNode(n.ID)
 }
 
+// deleteNode deletes the record of an existing node. The caller must then call setNodeOrder.
+func (t *tables) deleteNode(id job.NodeID) {
+	row := t.work.nodes.Get(uint64(id))
+	t.work.hash.sub(row.hash)
+	t.work.cpus -= uint64(row.Size().CPUs)
+	paged.Set(&t.work.nodes, t.epoch, uint64(id), nil)
+}
+
+// setNodeOrder replaces the list of nodes and rebuilds the data derived from it.
+func (t *tables) setNodeOrder(order []job.NodeID) {
+	t.work.order = order
+	t.invalidateAbsoluteLimits()
+	t.invalidateNodeCache()
+	t.indexNodeNames()
+}
+
+// indexNodeNames rebuilds the sorted name index that NodeByName searches.
+func (t *tables) indexNodeNames() {
+	names := make([]nodeName, 0, len(t.work.order))
+	for _, id := range t.work.order {
+		names = append(names, nodeName{t.work.Node(id).Name, id})
+	}
+	slices.SortFunc(names, func(a, b nodeName) int { return strings.Compare(a.name, b.name) })
+	t.work.names = names
+}
+
 // NodeUse is the total of the unreleased shares that running, suspended and completing jobs hold
 // on one node. It is derived from the job table and immutable once published.
 type NodeUse struct {
@@ -244,4 +270,19 @@ func (t *tables) countLicenses(list []job.License, add bool) {
 		}
 		t.work.licenses = next
 	}
+}
+
+// countChannel adds delta to the number of shares that hold a channel.
+func (t *tables) countChannel(channel uint32, delta int) {
+	if channel == 0 {
+		return
+	}
+	count := new(delta)
+	if old := t.work.channels.Get(uint64(channel)); old != nil {
+		*count += *old
+	}
+	if *count == 0 {
+		count = nil
+	}
+	paged.Set(&t.work.channels, t.epoch, uint64(channel), count)
 }

@@ -1,14 +1,43 @@
 package state
 
-import "muster/internal/paged"
+import (
+	"muster/internal/paged"
+	"muster/internal/wire"
+)
 
-// appendOutbox appends a row to the outbox. Its hash must have been computed for the next outbox
-// number.
+// record returns the content of a row that holds no job, and the table under which it is hashed and stored.
+func (r *outboxRow) record() (table byte, m wire.Message) {
+	switch {
+	case r.event != nil:
+		return tableEvents, r.event
+	case r.audit != nil:
+		return tableAudits, r.audit
+	case r.correction != nil:
+		return tableCorrections, r.correction
+	case r.transition != nil:
+		return tableTransitions, r.transition
+	}
+	return tableIncidents, r.incident
+}
+
+// appendOutbox appends a row that holds no job to the outbox.
 func (t *tables) appendOutbox(row *outboxRow) {
 	n := t.work.counters.Outbox
 	t.work.counters.Outbox++
+	table, record := row.record()
+	row.hash = t.hasher.hashRecord(table, n, record)
 	t.work.hash.add(row.hash)
 	paged.Set(&t.work.outbox, t.epoch, n, row)
+}
+
+// deleteOutbox deletes outbox record n, which must exist.
+func (t *tables) deleteOutbox(n uint64) {
+	row := t.work.outbox.Get(n)
+	t.work.hash.sub(row.hash)
+	if row.job != nil {
+		t.dropRefs(row.job)
+	}
+	paged.Set(&t.work.outbox, t.epoch, n, nil)
 }
 
 // recordAttempt appends the record of an ended attempt to the outbox.

@@ -203,3 +203,8 @@ func (h *hasher) measureJob(owner *job.Owner, request *job.Request) (ownerRow, r
 	q.hash, q.size = h.measure(tableRequests, request)
 	return o, q
 }
+
+// measureRequest makes a new row good for size checks.
+func (t *tables) measureRequest(q *requestRow) {
+	q.hash, q.size = t.hasher.measure(tableRequests, &q.Request)
+}

@@ -56,8 +56,8 @@ func (s *Snapshot) Rules() *accounting.Rules {
 
 // setRegistry replaces the registry and updates the state hash. Unchanged records are the same
 // pointers in both registries and are not hashed again.
-func (m *Machine) setRegistry(next *accounting.Registry) {
-	old := registryRecords(m.work.registry)
+func (t *tables) setRegistry(next *accounting.Registry) {
+	old := registryRecords(t.work.registry)
 	added := map[wire.Message]bool{}
 	for _, r := range registryRecords(next) {
 		added[r] = true
@@ -67,20 +67,20 @@ func (m *Machine) setRegistry(next *accounting.Registry) {
 			delete(added, r)
 			continue
 		}
-		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
+		t.work.hash.sub(t.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
 	}
 	for _, r := range registryRecords(next) {
 		if added[r] {
-			m.work.hash.add(m.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
+			t.work.hash.add(t.hasher.hashRecord(tableRegistry, 0, &registryRecord{r}))
 		}
 	}
-	if m.work.registry.Serial > 0 {
-		m.work.hash.sub(m.hasher.hashRecord(tableRegistry, 1, serialRecord(m.work.registry)))
+	if t.work.registry.Serial > 0 {
+		t.work.hash.sub(t.hasher.hashRecord(tableRegistry, 1, serialRecord(t.work.registry)))
 	}
-	m.work.hash.add(m.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
-	m.work.registry = next
-	m.invalidateAbsoluteLimits()
-	m.invalidateAccountUsage()
+	t.work.hash.add(t.hasher.hashRecord(tableRegistry, 1, serialRecord(next)))
+	t.work.registry = next
+	t.invalidateAbsoluteLimits()
+	t.invalidateAccountUsage()
 }
 
 // serialRecord returns the record under which the registry's serial number is hashed and stored.

@@ -7,6 +7,10 @@ import (
 	"muster/job"
 )
 
+// dedupWindow is how long the result of a request is kept, in milliseconds of state time. An older
+// retry is rejected, so that no request is ever applied twice.
+const dedupWindow = job.Time(15 * 60 * 1000)
+
 // resultRow is the stored result of a client request, kept for deduplication.
 type resultRow struct {
 	id     RequestID
@@ -35,20 +39,20 @@ const (
 
 // storeResult records the result of a client request so that retries can be deduplicated. It
 // supersedes an earlier Incomplete result, which stays in the table until it expires.
-func (m *Machine) storeResult(id RequestID, digest uint64, res Result) {
+func (t *tables) storeResult(id RequestID, digest uint64, res Result) {
 	if len(res.Jobs) > maxStoredJobs {
 		res.Jobs = slices.Clone(res.Jobs[:maxStoredJobs])
 	}
 	if len(res.Skipped) > maxStoredSkips {
 		res.Skipped = slices.Clone(res.Skipped[:maxStoredSkips])
 	}
-	n := m.work.counters.Result
-	m.work.counters.Result++
-	a := &resultRow{id: id, digest: digest, at: m.work.now, result: res}
-	a.hash = m.hasher.hashRecord(tableResults, n, a)
-	m.work.hash.add(a.hash)
-	paged.Set(&m.work.results, m.epoch, n, a)
-	m.resultKeys[id] = n
+	n := t.work.counters.Result
+	t.work.counters.Result++
+	a := &resultRow{id: id, digest: digest, at: t.work.now, result: res}
+	a.hash = t.hasher.hashRecord(tableResults, n, a)
+	t.work.hash.add(a.hash)
+	paged.Set(&t.work.results, t.epoch, n, a)
+	t.resultKeys[id] = n
 }
 
 // LookupResult returns the stored result of a request that was applied at or after since, or a
@@ -71,24 +75,24 @@ func (s *Snapshot) LookupResult(id RequestID, digest uint64, since job.Time) (Re
 // expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
 // stops at the first one that is still valid. The last outage does not count, because a step of
 // state time need not show in the age that a client gives for its retry.
-func (m *Machine) expireResults() {
-	cutoff := m.work.now - dedupWindow
-	if start, end := m.work.LastOutage(); cutoff < end {
+func (t *tables) expireResults() {
+	cutoff := t.work.now - dedupWindow
+	if start, end := t.work.LastOutage(); cutoff < end {
 		cutoff -= end - start
 	}
 	for {
-		n, ok := paged.First(&m.work.results)
+		n, ok := paged.First(&t.work.results)
 		if !ok {
 			return
 		}
-		a := m.work.results.Get(n)
+		a := t.work.results.Get(n)
 		if a.at >= cutoff {
 			return
 		}
-		m.work.hash.sub(a.hash)
-		if m.resultKeys[a.id] == n {
-			delete(m.resultKeys, a.id)
+		t.work.hash.sub(a.hash)
+		if t.resultKeys[a.id] == n {
+			delete(t.resultKeys, a.id)
 		}
-		paged.Set(&m.work.results, m.epoch, n, nil)
+		paged.Set(&t.work.results, t.epoch, n, nil)
 	}
 }

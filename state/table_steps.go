@@ -211,3 +211,22 @@ func deriveExitCode(r *jobRow) {
 		}
 	}
 }
+
+// setStepEnd sets the end time of a step and the total time it was suspended.
+func setStepEnd(r *jobRow, s *job.Step, at job.Time) {
+	if s.Start == 0 { // it was still pending
+		s.Start = at
+		s.End = at
+		return
+	}
+	s.End = max(at, s.Start)
+	s.Suspended += r.Times.TotalSuspended()
+	if r.State == job.Suspended {
+		s.Suspended += max(0, s.End-r.Times.Suspend)
+	}
+}
+
+// appendEndedStep adds s to the ended steps of a row that is being edited.
+func (t *tables) appendEndedStep(r *jobRow, s *job.Step) {
+	r.endedSteps = t.hasher.appendStep(r.endedSteps, s)
+}

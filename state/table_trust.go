@@ -213,12 +213,12 @@ func (t *JoinToken) RejectReason(hash []byte, now job.Time) string {
 }
 
 // setTrust replaces the trust record and updates the state hash.
-func (m *Machine) setTrust(next *Trust) {
-	if !m.work.trust.isEmpty() {
-		m.work.hash.sub(m.hasher.hashRecord(tableTrust, 0, m.work.trust))
+func (t *tables) setTrust(next *Trust) {
+	if !t.work.trust.isEmpty() {
+		t.work.hash.sub(t.hasher.hashRecord(tableTrust, 0, t.work.trust))
 	}
 	if !next.isEmpty() {
-		m.work.hash.add(m.hasher.hashRecord(tableTrust, 0, next))
+		t.work.hash.add(t.hasher.hashRecord(tableTrust, 0, next))
 	}
-	m.work.trust = next
+	t.work.trust = next
 }
