@@ -46,7 +46,7 @@ func runProbe(dir string) error {
 	}
 	syscall.Wait4(-1, nil, syscall.WNOHANG, nil) // the monitor, which the host's init might not reap
 	if reason := bytes.TrimSpace(output); taskErr != nil && len(reason) > 0 {
-		return errors.New(string(bytes.TrimPrefix(reason, []byte(container.Program+": error: "))))
+		return errors.New(string(reason))
 	}
 	if taskErr != nil {
 		return taskErr

@@ -47,7 +47,11 @@ func Enter(dir string, spec *container.Spec, prologs []shepherd.Prolog, args []s
 	if code, ok := errors.AsType[prologExit](err); ok {
 		return int(code)
 	}
-	if !errors.Is(err, errReported) {
+	switch {
+	case errors.Is(err, errReported):
+	case spec.Probe != nil: // noded adds the context
+		fmt.Fprintln(os.Stderr, err)
+	default:
 		PrintError(err)
 	}
 	return 1
