@@ -85,6 +85,10 @@ type RecoveryOptions struct {
 	// CheckpointSignal is --checkpoint-signal, or the zero value without that option. Its Number is 0
 	// if the job is warned only through its checkpoint file.
 	CheckpointSignal Signal `wire:"27"`
+
+	// IsActionImplied and IsSignalImplied mean that OnNodeFail and CheckpointSignal follow from other options.
+	IsActionImplied bool `wire:"28"`
+	IsSignalImplied bool `wire:"29"`
 }
 
 // NodeFailAction returns the action that applies to the job's current attempt.

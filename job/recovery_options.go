@@ -25,14 +25,29 @@ func (q *Request) SetImpliedAction() {
 	if o.OnNodeFail != NodeFailDefault || !staysInPlace {
 		return
 	}
+	o.IsActionImplied = true
 	o.OnNodeFail = NodeFailRestartJob
 	if q.Interactive {
 		o.OnNodeFail = NodeFailRestartStep
 	}
 }
 
-// ImpliesRequeue reports whether the action makes a job requeueable whatever the cluster's default.
-func (a NodeFailAction) ImpliesRequeue() bool { return a == NodeFailRequeue || a.IsInPlace() }
+// ClearImplied removes the values that follow from other options, so that they can be derived again.
+func (o *RecoveryOptions) ClearImplied() {
+	if o.IsActionImplied {
+		o.OnNodeFail = NodeFailDefault
+	}
+	if o.IsSignalImplied {
+		o.CheckpointSignal = Signal{}
+	}
+	o.IsActionImplied, o.IsSignalImplied = false, false
+}
+
+// ImpliesRequeue reports whether the options make a job requeueable whatever the cluster's default.
+func (q *Request) ImpliesRequeue() bool {
+	action := q.Recovery.OnNodeFail
+	return action == NodeFailRequeue || action.IsInPlace() || q.WantsCheckpointWarnings()
+}
 
 // ValidateRecovery returns an error if --on-node-fail, --spare-nodes, --spare-wait, --max-restarts,
 // --restart-on-failure, --node-change-signal, --elastic or --on-straggler is out of range or contradicts another option.

@@ -76,6 +76,9 @@ type Request struct {
 
 	Container *Container `wire:"150"` // nil unless a container option was given
 
+	// IsRequeueExplicit means that Requeue was chosen, and does not follow from other options or the cluster's default.
+	IsRequeueExplicit bool `wire:"171"`
+
 	Invocation *Invocation `wire:"170"` // nil except in the first component of a job of sbatch or the REST API
 }
 

@@ -19,6 +19,7 @@ func (q *Request) MayChangeWhileRunning(next *Request, byOperator bool) bool {
 	allowed.Extra = next.Extra
 	allowed.Mail = next.Mail
 	allowed.Requeue = next.Requeue // see Allocation.Requeueable
+	allowed.IsRequeueExplicit = next.IsRequeueExplicit
 
 	// These take effect when the job is pending again.
 	allowed.Nice = next.Nice

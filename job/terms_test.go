@@ -10,7 +10,7 @@ import (
 // The fields of Request by who may change them while the job runs. A struct stands for those of its
 // fields that are not listed themselves.
 const (
-	ownerFields    = "Name Comment Extra Mail Requeue Nice Placement.Switches Placement.SwitchWait"
+	ownerFields    = "Name Comment Extra Mail Requeue IsRequeueExplicit Nice Placement.Switches Placement.SwitchWait"
 	operatorFields = "AdminComment SitePriority Licenses"
 	fixedFields    = `Account Partitions QOS WCKey Reservation Cluster SubmitLine Size Memory GRES Placement Timing Batch
 		Signal Cron Expedite KillOnInvalidDep OOMKillStep NoKill Interactive X11 Reboot QOSByAdmin Options Staging

@@ -746,6 +746,8 @@ func (r *RecoveryOptions) Code(coder *wire.Coder) {
 	coder.String(18, &r.ProgressFile)
 	wire.Uint(coder, 23, &r.OnStraggler)
 	wire.Struct(coder, 27, &r.CheckpointSignal)
+	coder.Bool(28, &r.IsActionImplied)
+	coder.Bool(29, &r.IsSignalImplied)
 	coder.Bool(80, &r.RestartOnFailure)
 	coder.Bool(290, &r.Elastic)
 }
@@ -798,6 +800,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Struct(coder, 110, &r.Recovery)
 	wire.Pointer(coder, 150, &r.Container)
 	wire.Pointer(coder, 170, &r.Invocation)
+	coder.Bool(171, &r.IsRequeueExplicit)
 	wire.Uint(coder, 180, &r.Profile)
 	wire.Pointer(coder, 270, &r.Endpoint)
 }

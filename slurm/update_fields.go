@@ -39,6 +39,7 @@ var updateFields = [...][]updateField{
 		{"NodeList", 8, "ReqNodeList", false},
 		{"Gres", 2, "TresPerNode", false},
 		{"EligibleTime", 2, "StartTime", true},
+		{"NumSpares", 9, "SpareNodes", false},
 		{"UserId", 3, "", false},
 	},
 	UpdateNode: {

@@ -76,7 +76,7 @@ func Shape(r *job.Request) job.Request {
 	// How the job is launched, and what happens when it ends.
 	s.Batch, s.Mail, s.Cron = job.Batch{}, job.Mail{}, job.Cron{}
 	s.Invocation, s.Options, s.Endpoint, s.Container = nil, nil, nil, nil
-	s.Interactive, s.Requeue, s.Expedite, s.NoKill = false, false, false, false
+	s.Interactive, s.Requeue, s.IsRequeueExplicit, s.Expedite, s.NoKill = false, false, false, false, false
 	s.KillOnInvalidDep, s.OOMKillStep, s.X11, s.Profile = 0, 0, 0, 0
 	s.GRES.Bind, s.GRES.Freq = "", ""
 

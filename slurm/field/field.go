@@ -5,11 +5,15 @@
 // that interface, whose package has an entry of its own.
 package field
 
-import "muster/job"
+import (
+	"strconv"
+
+	"muster/job"
+)
 
 // Field is one value in job.Request, or another property of a job that scontrol update sets.
 type Field struct {
-	// Value is a Text, Flag, Count, Megabytes or Custom. It is nil if the request does not hold the value.
+	// Value is a Text, Flag, Count, Megabytes, Number, Signal, Formatted or Custom. It is nil if the request does not hold the value.
 	Value interface{ in(*job.Request) any }
 	Limit Limit  // of a Text
 	Noun  string // names a Line or Path in errors
@@ -45,8 +49,95 @@ func (at Count) in(q *job.Request) any     { return *at(q) }
 func (at Megabytes) in(q *job.Request) any { return *at(q) }
 func (at Custom) in(q *job.Request) any    { return at(q) }
 
+// Number is a count or a duration from 0 to Max. It has either At or Optional.
+type Number struct {
+	At         func(*job.Request) *uint32  // 0 means unset
+	Optional   func(*job.Request) **uint32 // nil means unset
+	Max        uint32
+	IsDuration bool // in seconds
+}
+
+// Get returns the number in q, and whether it is set.
+func (n Number) Get(q *job.Request) (uint32, bool) {
+	if n.At != nil {
+		return *n.At(q), *n.At(q) != 0
+	}
+	if value := *n.Optional(q); value != nil {
+		return *value, true
+	}
+	return 0, false
+}
+
+// Set stores a number in q. nil unsets it.
+func (n Number) Set(q *job.Request, value *uint32) {
+	switch {
+	case n.At == nil:
+		*n.Optional(q) = value
+	case value == nil:
+		*n.At(q) = 0
+	default:
+		*n.At(q) = *value
+	}
+}
+
+// Format returns value in the syntax of the option, in which a duration without a unit would mean minutes.
+func (n Number) Format(value int64) string {
+	if n.IsDuration {
+		return strconv.FormatInt(value, 10) + "s"
+	}
+	return strconv.FormatInt(value, 10)
+}
+
+func (n Number) in(q *job.Request) any {
+	if value, isSet := n.Get(q); isSet {
+		return n.Format(int64(value))
+	}
+	return ""
+}
+
+// Signal is [B:]SIGNAL or, if it is a warning, {[B:]SIGNAL|none}[@SECONDS].
+type Signal struct {
+	At        func(*job.Request) *job.Signal
+	IsWarning bool
+}
+
+// in gives the signal by number, because the names are in package slurm, which imports this one.
+func (s Signal) in(q *job.Request) any {
+	signal := *s.At(q)
+	if signal == (job.Signal{}) {
+		return ""
+	}
+	text := strconv.Itoa(int(signal.Number))
+	if signal.Shell {
+		text = "B:" + text
+	}
+	if s.IsWarning {
+		text += "@" + strconv.Itoa(int(signal.Before))
+	}
+	return text
+}
+
+// Formatted is a choice, a list or another value that has the same text in all interfaces. "" means unset.
+type Formatted struct {
+	Format func(*job.Request) string
+	// Parse must replace lists and pointers instead of changing them, since requests share those. Its error says
+	// what a valid text looks like.
+	Parse func(q *job.Request, text string) error
+}
+
+func (f Formatted) in(q *job.Request) any { return f.Format(q) }
+
 // In returns the field's value in q. f.Value must not be nil.
 func (f *Field) In(q *job.Request) any { return f.Value.in(q) }
+
+// IsSet reports whether the field has a value in q. f.Value must be neither nil nor Custom.
+func (f *Field) IsSet(q *job.Request) bool {
+	switch f.In(q) {
+	case "", false, uint16(0), uint64(0):
+		return false
+	}
+	return true
+}
 
 // The largest values.
 const (
@@ -89,6 +180,8 @@ type Option struct {
 	Arg, Help    string   // for --help
 	Env          []string // sbatch's input variables; a later one takes precedence
 	PerComponent bool     // not inherited by later components of a heterogeneous job
+	Bare         string   // the value of the option without an argument; "" if it needs one
+	BatchOnly    bool     // salloc and srun lack it
 	Extension    bool     // Slurm lacks it
 	Note         string   // how it differs from Slurm's
 }

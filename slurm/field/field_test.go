@@ -45,6 +45,14 @@ func TestRunning_AgreesWithTheStateMachine(t *testing.T) {
 			*at(&next) = 1
 		case Megabytes:
 			*at(&next) = 1
+		case Number:
+			at.Set(&next, new(uint32(1)))
+		case Signal:
+			at.At(&next).Number = 1
+		case Formatted:
+			if !slices.ContainsFunc([]string{"fail", "ignore", "notify", "/a"}, func(text string) bool { return at.Parse(&next, text) == nil }) {
+				t.Errorf("%s needs a sample value", f.Update)
+			}
 		default:
 			continue
 		}
@@ -52,5 +60,24 @@ func TestRunning_AgreesWithTheStateMachine(t *testing.T) {
 		if got := new(job.Request).MayChangeWhileRunning(&next, true); got != want {
 			t.Errorf("%s: MayChangeWhileRunning = %t, but the declaration says %t", f.Update, got, want)
 		}
+	}
+}
+
+func TestFieldsThatTakePaths_AreNotDelegated(t *testing.T) {
+	for _, f := range All {
+		takesPath := f.Limit == Path
+		if kind, ok := f.Value.(Formatted); ok {
+			takesPath = kind.Parse(new(job.Request), "/a") == nil || kind.Parse(new(job.Request), "file:/a") == nil
+		}
+		if takesPath && f.Rules.Has(Delegated) {
+			t.Errorf("%s would let a coordinator choose the files of another user's job", f.Update)
+		}
+	}
+}
+
+func TestExpose_LeavesReplicaInItsService(t *testing.T) {
+	q := job.Request{Endpoint: &job.Endpoint{Service: 1}}
+	if err := parseExpose(&q, "no"); err == nil || !q.IsReplica() {
+		t.Errorf("got error %v and endpoint %+v", err, q.Endpoint)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 )
 
 // AppendJob appends one job in the format of scontrol show job (scontrol(1)). details adds the
@@ -255,6 +256,11 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 	if o := &q.Recovery; o.HangTimeout != 0 {
 		w.newLine("HangTimeout", string(slurm.AppendDuration(nil, int64(o.HangTimeout)))).
 			add("StartupTimeout", string(slurm.AppendDuration(nil, int64(o.StartupSeconds())))).add("Progress", o.ProgressString())
+	}
+	for _, name := range []string{"NodeChangeSignal", "StageIn", "StageInCached", "StageOut"} {
+		if text := slurm.FormatField(q, field.ForUpdate(name)); text != "" {
+			w.newLine(name, text)
+		}
 	}
 	w.newLine("Command", orNull(q.Batch.Command))
 	w.newLine("SubmitLine", orNull(q.SubmitLine))

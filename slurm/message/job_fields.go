@@ -3,6 +3,7 @@ package message
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"muster/api"
@@ -27,8 +28,10 @@ func listJobFields() (values, switches []jobField) {
 		if f.REST == "" {
 			continue
 		}
-		switch f.Value.(type) {
-		case jobfield.Text:
+		switch kind := f.Value.(type) {
+		case jobfield.Number:
+			values = append(values, jobField{f.REST, declaredNumber(kind), f.Option.Name, f.Update})
+		case jobfield.Text, jobfield.Signal, jobfield.Formatted:
 			values = append(values, jobField{f.REST, text, f.Option.Name, f.Update})
 		case jobfield.Count:
 			values = append(values, jobField{f.REST, count16, f.Option.Name, f.Update})
@@ -40,6 +43,24 @@ func listJobFields() (values, switches []jobField) {
 	}
 	slices.SortFunc(values, func(a, b jobField) int { return strings.Compare(a.key, b.key) })
 	return values, switches
+}
+
+// declaredNumber converts a count or a number of seconds. Other strings, such as "5m", are left to the option's parser.
+func declaredNumber(kind jobfield.Number) converter {
+	return func(value any) (string, error) {
+		digits, err := natural(value)
+		if _, isString := value.(string); isString && err != nil {
+			return text(value)
+		}
+		switch n, parseErr := strconv.ParseInt(digits, 10, 64); {
+		case parseErr != nil:
+			return digits, err
+		case n == 0 && kind.Optional == nil:
+			return "", nil
+		default:
+			return kind.Format(n), nil
+		}
+	}
 }
 
 var irregularJobFields = []jobField{

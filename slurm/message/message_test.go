@@ -38,12 +38,16 @@ func submit(t *testing.T, fields string) (*api.SubmitRequest, []Warning, error) 
 
 func TestSubmitEqualsSbatch(t *testing.T) {
 	for fields, options := range map[string]string{
-		`"time_limit": 30, "time_minimum": "10"`:                                   "-t30 --time-min=10",
-		`"time_limit": {"set": false, "infinite": true, "number": 0}`:              "-tUNLIMITED",
-		`"time_limit": {"set": false, "number": 0}, "tasks": 0, "qos": ""`:         "",
-		`"tasks": 4294967294, "cpus_per_task": 65534, "x11": [], "user_id": 1000`:  "",
-		`"memory_per_node": {"number": 2048}, "cpus_per_task": 2.0`:                "--mem=2048 -c2",
-		`"minimum_nodes": 2, "maximum_nodes": 4`:                                   "-N2-4",
+		`"time_limit": 30, "time_minimum": "10"`:                                  "-t30 --time-min=10",
+		`"time_limit": {"set": false, "infinite": true, "number": 0}`:             "-tUNLIMITED",
+		`"time_limit": {"set": false, "number": 0}, "tasks": 0, "qos": ""`:        "",
+		`"tasks": 4294967294, "cpus_per_task": 65534, "x11": [], "user_id": 1000`: "",
+		`"memory_per_node": {"number": 2048}, "cpus_per_task": 2.0`:               "--mem=2048 -c2",
+		`"minimum_nodes": 2, "maximum_nodes": 4`:                                  "-N2-4",
+		`"nodes": 2, "spare_nodes": 1, "spare_wait": 0, "max_restarts": 0`:        "-N2 --spare-nodes=1 --spare-wait=0 --max-restarts=0",
+		`"hang_timeout": 90, "startup_timeout": "5m", "progress": "notify"`:       "--hang-timeout=90s --startup-timeout=5 --progress=notify",
+		`"hang_timeout": 0, "elastic": false, "on_node_fail": ""`:                 "",
+		`"restart_on_failure": true, "stage_in": "a,b", "expose": "yes"`:          "--restart-on-failure --stage-in=a,b --expose",
 		`"nodes": [2, 4]`:                                                          "-N2-4",
 		`"nodes": 3, "minimum_cpus": 2`:                                            "-N3",
 		`"minimum_cpus": 7, "cpus_per_task": 2`:                                    "-n4 -c2",

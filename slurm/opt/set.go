@@ -1,6 +1,7 @@
 package opt
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -31,6 +32,27 @@ func setField(o *Options, f *field.Field, v string) error {
 			return invalidValue(f.Option.Name)
 		}
 		*at(&o.Job) = mb
+	case field.Number, field.Signal, field.Formatted:
+		return setParsedField(&o.Job, f, cmp.Or(v, f.Option.Bare))
+	}
+	return nil
+}
+
+// setParsedField refuses an empty value and a timeout of 0. They remove an option in an update, but are more likely
+// a mistake here, such as an unset shell variable.
+func setParsedField(req *job.Request, f *field.Field, v string) error {
+	if len(v) > maxValueLength {
+		return errValueTooLong()
+	}
+	if err := slurm.SetField(req, f, v); err != nil {
+		return &Error{Text: err.Error(), Code: 1}
+	}
+	number, _ := f.Value.(field.Number)
+	switch {
+	case v == "":
+		return &Error{Text: fmt.Sprintf(`invalid --%s "": give a value, or omit the option`, f.Option.Name), Code: 1}
+	case number.IsDuration && !f.IsSet(req):
+		return &Error{Text: fmt.Sprintf("invalid --%s %q: use at least 1s, or omit the option", f.Option.Name, v), Code: 1}
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"muster/job"
-	"muster/slurm"
 )
 
 func setAutoResume(o *Options, v string) error {
@@ -16,16 +15,6 @@ func setAutoResume(o *Options, v string) error {
 	default:
 		return &Error{Code: 1, Text: fmt.Sprintf("invalid --auto-resume %q: use 1 or 0", v)}
 	}
-	return nil
-}
-
-func setNodeChangeSignal(o *Options, v string) error {
-	name, isShell := slurm.CutPrefixFold(v, "B:")
-	number, ok := slurm.ParseSignalName(name)
-	if !ok {
-		return &Error{Code: 1, Text: fmt.Sprintf("invalid --node-change-signal %q: use [B:]SIGNAL, such as USR1 or B:USR1", v)}
-	}
-	o.Job.Recovery.NodeChangeSignal = job.Signal{Number: number, Shell: isShell}
 	return nil
 }
 

@@ -154,26 +154,12 @@ func setRequeue(o *Options, v string) error {
 	return nil
 }
 
-func setExpose(o *Options, readyPath string) error {
-	o.Job.Endpoint = &job.Endpoint{ReadyPath: readyPath}
-	return job.CheckReadyPath(readyPath)
-}
-
 func setSignal(o *Options, v string) error {
 	s, err := slurm.ParseSignal(v)
 	if err != nil {
 		return invalidValue("signal")
 	}
 	o.Job.Signal = s
-	return nil
-}
-
-func setCheckpointSignal(o *Options, v string) error {
-	s, err := slurm.ParseCheckpointSignal(v)
-	if err != nil {
-		return &Error{Text: "--checkpoint-signal: " + err.Error(), Code: 1}
-	}
-	o.Job.Recovery.CheckpointSignal = s
 	return nil
 }
 

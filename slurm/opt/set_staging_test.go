@@ -16,7 +16,7 @@ func TestSetStageInCached(t *testing.T) {
 		"/images@2x@":         {{Source: "/images@2x"}},
 	} {
 		var o Options
-		if err := setStageInCached(&o, value); err != nil || !slices.Equal(o.Job.Staging.Datasets, want) {
+		if err := Set(&o.Job, "stage-in-cached", value); err != nil || !slices.Equal(o.Job.Staging.Datasets, want) {
 			t.Errorf("%s: got %+v (%v), want %+v", value, o.Job.Staging.Datasets, err, want)
 		}
 	}

@@ -96,6 +96,12 @@ func declared(f *field.Field) Option {
 	if _, isFlag := f.Value.(field.Flag); isFlag {
 		o.Arg = NoArg
 	}
+	if d.Bare != "" {
+		o.Arg = OptionalArg
+	}
+	if d.BatchOnly {
+		o.For = Sbatch
+	}
 	return o
 }
 

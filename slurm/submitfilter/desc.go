@@ -60,6 +60,7 @@ func (r *Runner) Submit(ctx context.Context, script settings.JobSubmitScript, sn
 		}
 		isResized = isResized || f.sizes
 	}
+	opt.ResolveStaging(&changed.Request)
 	if isResized {
 		if err := opt.DeriveCounts(&changed.Request); err != nil {
 			return nil, api.Reject(api.ErrDenied, api.CodeGRES).WithHint("after the changes of the job submit script: " + err.Error())
@@ -261,7 +262,7 @@ func (f *field) convert(n float64) any {
 		return n
 	case f.bits < 64:
 		return float64(uint64(int64(n)) & (1<<f.bits - 1))
-	case f.rival != "" && (n < 0 || n >= noVal64):
+	case f.rival != "" && (n < 0 || n >= noVal64), f.isOwn && n == noVal:
 		return nil
 	}
 	return n

@@ -25,6 +25,7 @@ type field struct {
 	unset      any    // the value in an update that does not name the field
 	isReadOnly bool   // in Slurm too
 	rival      string // the field that a write to this one clears
+	isOwn      bool   // one of Muster's own options
 	sizes      bool   // other counts may follow from it
 
 	get     func(*Submission) any
@@ -121,7 +122,8 @@ var fields = slices.Concat(declaredFields(), []*field{
 })
 
 func declaredFields() (list []*field) {
-	for _, d := range jobfield.All {
+	for i := range jobfield.All {
+		d := &jobfield.All[i]
 		var f *field
 		switch at := d.Value.(type) {
 		case jobfield.Text:
@@ -132,13 +134,61 @@ func declaredFields() (list []*field) {
 			f = count(d.Lua, d.Update, inRequest(at)).withParse(parseSize(noVal))
 		case jobfield.Flag:
 			f = flag(d.Lua, d.Update, inRequest(at))
+		case jobfield.Number:
+			f = declaredNumber(d, at)
+		case jobfield.Signal, jobfield.Formatted:
+			f = declaredString(d)
 		}
 		if d.Lua != "" {
+			f.isOwn = d.Option.Extension
 			f.isReadOnly = d.LuaFixed
 			list = append(list, f)
 		}
 	}
 	return list
+}
+
+// declaredNumber returns a field for a count or a number of seconds. If unset it is nil, which it always is under Slurm.
+func declaredNumber(d *jobfield.Field, kind jobfield.Number) *field {
+	f := &field{name: d.Lua, update: d.Update, bits: 64}
+	f.format = func(n float64) string { return kind.Format(int64(n)) }
+	f.get = func(s *Submission) any {
+		if n, isSet := kind.Get(&s.Request); isSet {
+			return float64(n)
+		}
+		return nil
+	}
+	f.set = func(s *Submission, value any) error {
+		if n, isSet := value.(float64); isSet {
+			return slurm.SetField(&s.Request, d, f.format(n))
+		}
+		return slurm.SetField(&s.Request, d, "")
+	}
+	if kind.Optional != nil {
+		return f.withParse(parseDeclared(d, f.get, noVal))
+	}
+	return f.withParse(parseDeclared(d, f.get, 0.0))
+}
+
+// declaredString returns a field that has the syntax of its option.
+func declaredString(d *jobfield.Field) *field {
+	get := func(s *Submission) any { return orNil(slurm.FormatField(&s.Request, d)) }
+	return &field{name: d.Lua, update: d.Update, get: get, parse: parseDeclared(d, get, ""),
+		set: func(s *Submission, value any) error { return slurm.SetField(&s.Request, d, asText(value)) }}
+}
+
+// parseDeclared returns a parser that shows an assignment as get would show it in a submission, so that no other
+// spelling gets past a script. An assignment that unsets the field reads as removed.
+func parseDeclared(d *jobfield.Field, get func(*Submission) any, removed any) func(api.Pair, *job.Job) any {
+	return func(p api.Pair, j *job.Job) any {
+		var s Submission
+		if slurm.SetField(&s.Request, d, p.Value) != nil {
+			return nil // the update rejects it later
+		}
+		s.Request.Batch.WorkDir = j.Request.Batch.WorkDir
+		opt.ResolveStaging(&s.Request)
+		return cmp.Or(get(&s), removed)
+	}
 }
 
 func inRequest[T any](at func(*job.Request) *T) func(*Submission) *T {

@@ -289,13 +289,13 @@ func jobField(j *job.Job, name string) any {
 	case "partition", "nodes", "batch_host", "total_cpus", "total_nodes":
 		return allocationField(j, name)
 	}
-	if f := lookupField(ownName(name)); f != nil && slices.Contains(recordedFields, f.name) {
+	if f := lookupField(ownName(name)); f != nil && (f.isOwn || slices.Contains(recordedFields, f.name)) {
 		return f.get(&Submission{SubmitJob: api.SubmitJob{Request: *q}})
 	}
 	return nil
 }
 
-// recordedFields lists the fields of job_rec that read like those of job_desc.
+// recordedFields lists Slurm's fields of job_rec that read like those of job_desc.
 var recordedFields = strings.Fields(`alloc_node comment container cpus_per_tres extra features licenses max_cpus mem_per_tres
 	min_mem_per_cpu min_mem_per_node name segment_size spank_job_env_size std_err std_in std_out time_limit tres_bind tres_freq
 	tres_per_job tres_per_node tres_per_socket tres_per_task wckey work_dir`)

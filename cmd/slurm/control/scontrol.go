@@ -179,7 +179,7 @@ func Subcommands() []Subcommand {
 			args: "JOBS", help: "move jobs ahead of their owner's other pending jobs",
 			Note: "available to users if priority.user_top is set, and then lowers the other jobs instead of making a nice value negative; rejected for a job whose priority was set manually, and if the priorities are too low to order the jobs"},
 		{Name: "update", minAbbrev: 1, minArgs: 1, maxArgs: anyArgs, run: scontrolUpdate,
-			args: "SPECIFICATION", help: "change a job, step, node, partition or reservation, as in JobId=12 TimeLimit=30"},
+			args: "SPECIFICATION", help: "change a job, step, node, partition or reservation, as in JobId=12 TimeLimit=30; a pending job also takes Muster's options, as in SpareNodes=1"},
 		{Name: "version", minAbbrev: 4, run: func(in *cli.Invocation, _ *ScontrolOptions, _ []string) int { return cli.PrintVersion(in) },
 			help: "print the version"},
 		{Name: "wait_job", minAbbrev: 2, minArgs: 1, maxArgs: 1, run: scontrolWaitJob,

@@ -23,7 +23,7 @@ import (
 	"muster/test/framework/handlertest"
 )
 
-// fixedOptions are options that no update can set. Their checks read fields that one can.
+// fixedOptions are options that a job starts with. Their checks read fields that an update can set.
 var fixedOptions = []string{
 	"", "", "--checkpoint-signal=none@300", "--elastic --nodes=1-2", "--elastic --segment=2 --nodes=2-4",
 	"--hang-timeout=3", "--on-node-fail=requeue", "--max-restarts=0", "--spare-nodes=1 --nodes=1", "--array=0-2",
@@ -57,6 +57,20 @@ var settable = map[string]struct{ option, values string }{
 	"TimeMin":         {"time-min", "2 70"},
 	"TresPerNode":     {"gres", "gpu:2 gpu:5 fpga:1"},
 	"WCKey":           {"wckey", "key *key"},
+
+	"CheckpointSignal": {"checkpoint-signal", "B:USR1@200 KILL"},
+	"Elastic":          {"elastic", "yes"},
+	"HangTimeout":      {"hang-timeout", "30s 10"},
+	"MaxRestarts":      {"max-restarts", "0 1000000"},
+	"NodeChangeSignal": {"node-change-signal", "USR2"},
+	"OnNodeFail":       {"on-node-fail", "requeue restart-job continue fail"},
+	"OnStraggler":      {"on-straggler", "report ignore"},
+	"Progress":         {"progress", "notify file:beat"},
+	"RestartOnFailure": {"restart-on-failure", "yes"},
+	"SpareNodes":       {"spare-nodes", "0 1 9"},
+	"SpareWait":        {"spare-wait", "0 5m"},
+	"StageIn":          {"stage-in", "/a /a/x,/b/x"},
+	"StartupTimeout":   {"startup-timeout", "1 20"},
 }
 
 // submitOptions submits a job as alice. It omits what sbatch itself checks and derives, which scontrol update
@@ -106,6 +120,9 @@ var refusedOnlyInUpdates = []string{
 //   - Only operators may set some fields, or a time limit beyond the partition's, and they may exceed limits.
 //   - A new deadline or begin time is not compared with the time limit.
 //   - The limits are not applied to the sum of the components of a heterogeneous job.
+//
+// Verifies: scontrol jobfield CheckpointSignal Elastic HangTimeout MaxRestarts NodeChangeSignal OnNodeFail OnStraggler
+// Verifies: scontrol jobfield Progress RestartOnFailure SpareNodes SpareWait StageIn StartupTimeout
 func TestUpdates_ReachTheSameJobAsSubmission(t *testing.T) {
 	c := newAccountingCore(t)
 	if _, err := c.Sacctmgr(t, 0, "modify user alice set qos+=short"); err != nil {
@@ -184,7 +201,7 @@ func TestUpdate_UnrelatedFieldsIgnoreNewConfiguration(t *testing.T) {
 		})
 		if isRunning {
 			startJobs(t, c)
-			mustSucceed(t, updateAsOwner(t, c, id.String(), "TimeLimit=2")) // less than its --hang-timeout
+			updateAsRoot(t, c, id, "TimeLimit=2") // less than its --hang-timeout
 		}
 		cluster.Options = nil
 		cluster.Policy.Requeueing.ExpeditedRequeue = false

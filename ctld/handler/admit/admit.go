@@ -43,7 +43,8 @@ func (s *submission) admit(req *job.Request) error {
 	isNew := s.old == nil
 	s.hasNewAssociation = isNew || s.account != s.old.Account || s.qos != s.old.QOS ||
 		req.QOSByAdmin != s.old.Request.QOSByAdmin || !slices.Equal(req.Partitions, s.old.Request.Partitions)
-	s.hasNewShape = isNew || !reflect.DeepEqual(view.Shape(req), view.Shape(s.old.Request))
+	s.hasNewShape = isNew || req.Recovery.Elastic != s.old.Request.Recovery.Elastic ||
+		!reflect.DeepEqual(view.Shape(req), view.Shape(s.old.Request))
 	hasNewTerms := s.hasNewShape || s.hasNewAssociation
 
 	for _, step := range []struct {
@@ -63,12 +64,12 @@ func (s *submission) admit(req *job.Request) error {
 		{hasNewTerms, s.checkPartitions},
 		{hasNewTerms, s.defaultTimeLimit},
 		{true, s.unlessFailedBefore(s.checkTimeMin)},
-		{s.hasNewShape, s.completeElastic},
-		{true, s.unlessFailedBefore(s.checkCheckpointSignal)},
+		{s.hasNewShape || s.hasNewOptions, s.completeElastic},
+		{true, s.unlessFailedBefore(s.checkCheckpointSignal, checkBatchOnly)},
 		{isNew, s.completeNewJob},
 		{hasNewTerms, s.defaultGPUShare},
 		{hasNewTerms, s.checkLimits},
-		{!isNew && hasNewTerms, s.checkUpdatedComponent},
+		{!isNew && hasNewTerms || s.hasNewOptions, s.checkUpdatedComponent},
 	} {
 		if !step.applies {
 			continue
@@ -80,12 +81,12 @@ func (s *submission) admit(req *job.Request) error {
 	return nil
 }
 
-// unlessFailedBefore returns a step that runs checks. An update that leaves the job's shape alone need not pass those
-// that the job fails already.
+// unlessFailedBefore returns a step that runs checks. An update that leaves the job's shape and Muster's own options
+// alone need not pass those that the job fails already.
 func (s *submission) unlessFailedBefore(checks ...func(*job.Request) error) func(*job.Request) error {
 	return func(req *job.Request) error {
 		for _, check := range checks {
-			if err := check(req); err != nil && (s.hasNewShape || check(new(*s.old.Request)) == nil) {
+			if err := check(req); err != nil && (s.hasNewShape || s.hasNewOptions || check(new(*s.old.Request)) == nil) {
 				return err
 			}
 		}

@@ -21,11 +21,12 @@ func (s *submission) completeElastic(req *job.Request) error {
 	if !req.Recovery.Elastic {
 		return nil
 	}
-	wasShrunk := s.old != nil && s.old.Request.Size.MaxNodes == s.old.Request.Size.MinNodes // while it ran
+	wasShrunk := s.old != nil && s.old.Request.Recovery.Elastic && s.old.Request.Size.MaxNodes == s.old.Request.Size.MinNodes // while it ran
 	if req.Size.MaxNodes == req.Size.MinNodes && !wasShrunk {
 		return api.Invalid(job.ErrElasticRange.Error())
 	}
 	if !req.WantsCheckpointWarnings() {
+		req.Recovery.IsSignalImplied = true
 		req.Recovery.CheckpointSignal.Before = defaultTimeToSave
 		if s.shortestTimeLimit(req) == 1 {
 			req.Recovery.CheckpointSignal.Before /= 2
@@ -67,7 +68,7 @@ func (s *submission) checkCheckpointSignal(req *job.Request) error {
 	if problem != "" {
 		return api.Invalid("--checkpoint-signal " + problem)
 	}
-	if s.old == nil && !s.cluster.Recovery.ResumeAfterTimeLimit {
+	if (s.old == nil || !s.old.Request.WantsCheckpointWarnings()) && !s.cluster.Recovery.ResumeAfterTimeLimit {
 		s.messages = append(s.messages, "warning: this cluster does not resume jobs after their time limit ([recovery] resume_after_time_limit)")
 	}
 	return nil

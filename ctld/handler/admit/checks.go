@@ -87,11 +87,27 @@ func (s *submission) checkLaunch(req *job.Request) error {
 }
 
 func (s *submission) checkHangDetection(req *job.Request) error {
+	if req.Timing.ByPolicy { // only --time counts, as in a submission, which gets this default later
+		req = withLifetime(req, job.Unlimited, req.Requeue)
+	}
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}
 	if strings.HasPrefix(path.Clean(req.Recovery.ProgressFile), "/dev/shm/") && slices.Contains(s.cluster.Scratch.Private, "/dev/shm") {
 		return api.Invalid("--progress cannot watch a file in /dev/shm, which is private to each job: choose another directory")
+	}
+	return nil
+}
+
+// checkBatchOnly rejects an option of sbatch that an update or the job submit script has given to an interactive job.
+func checkBatchOnly(req *job.Request) error {
+	if !req.Interactive {
+		return nil
+	}
+	for i := range field.All {
+		if f := &field.All[i]; f.Option.BatchOnly && f.IsSet(req) {
+			return api.Invalid("--" + f.Option.Name + " requires a batch script: submit the job with sbatch")
+		}
 	}
 	return nil
 }

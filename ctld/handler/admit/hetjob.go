@@ -18,6 +18,9 @@ func checkComponents(jobs []api.SubmitJob) error {
 	named := map[string]int{}
 	for i := range jobs {
 		req := &jobs[i].Request
+		if len(jobs) > 1 && req.Endpoint != nil {
+			return api.Invalid("--expose does not work in a heterogeneous job; use muster port-forward")
+		}
 		if len(jobs) > 1 && req.Recovery.Elastic {
 			return api.Invalid("--elastic is not supported for heterogeneous jobs")
 		}

@@ -9,6 +9,14 @@ import (
 	"muster/partition"
 )
 
+// deriveRecovery fills in the action and Requeue, unless they were chosen.
+func (s *submission) deriveRecovery(req *job.Request) {
+	req.SetImpliedAction()
+	if !req.IsRequeueExplicit && (s.old == nil || req.ImpliesRequeue() != s.old.Request.ImpliesRequeue()) {
+		req.Requeue = s.cluster.Policy.Requeueing.Requeue || req.ImpliesRequeue()
+	}
+}
+
 // checkRecovery validates the job's response to a node failure.
 func checkRecovery(req *job.Request) error {
 	if err := req.ValidateRecovery(); err != nil {

@@ -123,6 +123,9 @@ func (s *submission) admitReplica(ctx context.Context, t *state.Template, script
 	if jobs[0].Tasks != nil {
 		return nil, nil, api.Invalid("the job submit script has made the replica a job array")
 	}
+	if q := &jobs[0].Request; q.Recovery.Elastic || q.Endpoint != nil {
+		return nil, nil, api.Invalid("the job submit script has set elastic or expose, which do not apply to a replica")
+	}
 	return &jobs[0], blobs, checkSizes(s.snap, jobs)
 }
 

@@ -46,6 +46,7 @@ type submission struct {
 	tasks             uint64                   // the number of jobs or array tasks with this request
 	completeNewJob    func(*job.Request) error // resolves what a submission has besides the request
 	hasNewShape       bool                     // see view.Shape
+	hasNewOptions     bool                     // an update assigns one of Muster's own options
 	hasNewAssociation bool                     // the account, QOS or partitions have changed
 
 	cannotStart string // the first cause given to warnCannotStart
@@ -194,9 +195,6 @@ func (s *submission) checkJobs(req *api.SubmitRequest) error {
 		if err := s.checkCluster(req.Jobs[i].Request.Cluster); err != nil {
 			return err
 		}
-		if req.Jobs[i].Request.Endpoint != nil && len(req.Jobs) > 1 {
-			return api.Invalid("--expose does not work in a heterogeneous job; use muster port-forward")
-		}
 		canBeArray := len(req.Jobs) == 1 && s.r.Method != api.MethodAllocate.Name
 		if req.Jobs[i].Array != "" && !canBeArray {
 			return api.Reject(api.ErrInvalid, api.CodeArray)
@@ -253,6 +251,8 @@ func (s *submission) admitNew(ctx context.Context, j *api.SubmitJob, out *state.
 	req.Timing.ZeroLimit = false
 	req.Size.ByAdmin = false
 	req.QOSByAdmin = false
+	req.Recovery.IsActionImplied = false
+	req.Recovery.IsSignalImplied = false
 	req.HealthTest = nil
 	req.GRES.MaxShare = job.GPUDefaults{}
 	if e := req.Endpoint; e != nil {
@@ -287,15 +287,9 @@ func (s *submission) callerAsOwner() job.Owner {
 func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req := &j.Request
 	req.Interactive = s.r.Method == api.MethodAllocate.Name
-	req.SetImpliedAction()
-	switch j.Requeue {
-	case job.Yes:
-		req.Requeue = true
-	case job.No:
-		req.Requeue = false
-	default:
-		req.Requeue = s.cluster.Policy.Requeueing.Requeue || req.Recovery.OnNodeFail.ImpliesRequeue() || req.WantsCheckpointWarnings()
-	}
+	req.Requeue = j.Requeue == job.Yes
+	req.IsRequeueExplicit = j.Requeue != job.Default
+	s.deriveRecovery(req)
 	if j.Hold {
 		out.Hold = job.HeldByUser
 	}

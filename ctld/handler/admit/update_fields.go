@@ -28,7 +28,7 @@ var customSetters = map[string]func(*jobUpdate, api.Pair) error{
 	"MinMemoryNode": memorySetter(job.MemoryPerNode), "MinMemoryCPU": memorySetter(job.MemoryPerCPU),
 	"ReqNodeList": setNodes, "ExcNodeList": nodeListSetter(func(req *job.Request) *[]string { return &req.Placement.Exclude }),
 	"OverSubscribe": setSharing, "Reboot": setReboot, "Switches": setSwitches, "wait-for-switch": setSwitchWait,
-	"TresPerTask": setTRESPerTask, "TresBind": setTRESBind, "TresFreq": setTRESFreq,
+	"TresPerTask": setTRESPerTask, "TresBind": setTRESBind, "TresFreq": setTRESFreq, "Requeue": setRequeue,
 	"TresPerNode":   gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerNode }),
 	"TresPerJob":    gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerJob }),
 	"TresPerSocket": gresSetter(func(req *job.Request) *gres.Spec { return &req.GRES.PerSocket }),
@@ -37,11 +37,12 @@ var customSetters = map[string]func(*jobUpdate, api.Pair) error{
 
 // setDeclared stores a value as the kind of its field prescribes.
 func setDeclared(u *jobUpdate, p api.Pair) (err error) {
-	switch at := field.ForUpdate(p.Name).Value.(type) {
+	if len(p.Value) > maxRecordBytes/8 {
+		return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
+	}
+	f := field.ForUpdate(p.Name)
+	switch at := f.Value.(type) {
 	case field.Text:
-		if len(p.Value) > maxRecordBytes/8 {
-			return service.InvalidValueError(api.Pair{Name: p.Name, Value: "too long"})
-		}
 		*at(&u.request) = p.Value
 	case field.Count:
 		*at(&u.request), err = parseNumber[uint16](p, 1, field.MaxCount)
@@ -49,6 +50,10 @@ func setDeclared(u *jobUpdate, p api.Pair) (err error) {
 		*at(&u.request), err = parseMegabytes(p)
 	case field.Flag:
 		*at(&u.request), err = parseFlag(p)
+	case field.Number, field.Signal, field.Formatted:
+		if err := slurm.SetField(&u.request, f, p.Value); err != nil {
+			return api.Invalid(err.Error())
+		}
 	default:
 		return rejectUnsupported(u, p)
 	}
@@ -178,6 +183,11 @@ func setTRESFreq(u *jobUpdate, p api.Pair) error {
 	}
 	u.request.GRES.Freq = p.Value
 	return nil
+}
+
+func setRequeue(u *jobUpdate, p api.Pair) error {
+	u.request.IsRequeueExplicit = true
+	return setDeclared(u, p)
 }
 
 func setMailUser(u *jobUpdate, p api.Pair) error {

@@ -16,6 +16,7 @@ import (
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/field"
+	"muster/slurm/opt"
 	"muster/state"
 )
 
@@ -363,6 +364,10 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		case f.Rules.Has(field.Operator) && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
+		if f.Option.Extension {
+			u.hasNewOptions = true
+			u.request.Recovery.ClearImplied()
+		}
 		set, isCustom := customSetters[p.Name]
 		if !isCustom {
 			set = setDeclared
@@ -385,11 +390,18 @@ func (u *jobUpdate) measure() {
 	u.excess += state.ExcessBytes(&u.request, deps)
 }
 
-// finish admits the updated request and stores the changes in the command. A job that has started keeps its terms
-// (job.Request.MayChangeWhileRunning), so only its new values are checked.
+// finish admits the updated request and stores the changes in the command.
 func (u *jobUpdate) finish() error {
 	req, before := &u.request, u.old.Request
-	validate := u.checkValues
+	if u.hasNewOptions {
+		u.deriveRecovery(req)
+		// The job submit script saw the paths in the directory that the job had before.
+		resolved := job.Request{Staging: req.Staging, Batch: before.Batch}
+		opt.ResolveStaging(&resolved)
+		req.Staging = resolved.Staging
+		u.measure()
+	}
+	validate := u.checkStarted
 	if u.old.State == job.Pending {
 		validate = u.admit
 	}
@@ -399,7 +411,7 @@ func (u *jobUpdate) finish() error {
 	if err := validate(req); err != nil {
 		return err
 	}
-	u.cmd.OnlyPending = u.hasNewShape || u.hasNewAssociation // the rules for a running job are stricter
+	u.cmd.OnlyPending = u.hasNewShape || u.hasNewAssociation || u.hasNewOptions // the rules for a running job are stricter
 	if u.account != u.old.Account || u.qos != u.old.QOS {
 		u.cmd.Account, u.cmd.QOS = &u.account, &u.qos
 	}
@@ -411,4 +423,44 @@ func (u *jobUpdate) finish() error {
 		u.cmd.Revision = new(u.old.Revision)
 	}
 	return nil
+}
+
+// checkStarted validates the update of a job that has started. It keeps its terms (job.Request.MayChangeWhileRunning),
+// so only its new values are checked, and whether they conflict with its other options. Operators may cause a conflict.
+func (u *jobUpdate) checkStarted(req *job.Request) error {
+	if err := u.checkValues(req); err != nil {
+		return err
+	}
+	before, limit := u.old.Request, u.old.Times.Limit
+	// A check reports only its first conflict. So that an old one cannot hide a new one, the time limit and
+	// the rest are each tried while the other has a value that conflicts with nothing.
+	conflicts := u.newConflicts(withLifetime(before, job.Unlimited, before.Requeue), withLifetime(req, job.Unlimited, req.Requeue))
+	if next := u.cmd.Limit; next != nil && *next != 0 { // 0 ends the job
+		conflicts = append(conflicts, u.newConflicts(withLifetime(req, limit, true), withLifetime(req, *next, true))...)
+	}
+	for _, err := range conflicts {
+		if !u.callerIsOperator() {
+			return err
+		}
+		u.messages = append(u.messages, "warning: updated with operator rights, although "+err.Error())
+	}
+	return nil
+}
+
+// withLifetime returns a copy of req with a fixed time limit and the given value of Requeue.
+func withLifetime(req *job.Request, limit job.Minutes, requeue bool) *job.Request {
+	q := *req
+	q.Timing = job.Timing{Limit: limit}
+	q.Requeue = requeue
+	return &q
+}
+
+// newConflicts returns the errors of the checks between options that before passes and after fails.
+func (u *jobUpdate) newConflicts(before, after *job.Request) (conflicts []error) {
+	for _, check := range []func(*job.Request) error{u.checkHangDetection, checkRecovery, u.checkCheckpointSignal} {
+		if err := check(after); err != nil && check(before) == nil {
+			conflicts = append(conflicts, err)
+		}
+	}
+	return conflicts
 }
