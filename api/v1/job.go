@@ -56,6 +56,8 @@ type JobDetails struct {
 
 	Elastic          string `json:"elastic,omitempty" doc:"The range of nodes within which the job shrinks and grows, such as 2-8."`
 	RestartOnFailure bool   `json:"restart_on_failure,omitempty" doc:"The script runs again if it fails on healthy nodes."`
+
+	Options map[string]string `json:"options,omitempty" doc:"Those of Muster's own options that the job has, such as hang_timeout, in the syntax of sbatch. An option without an argument is true."`
 }
 
 // JobArray describes the tasks of an array.

@@ -15,6 +15,7 @@ import (
 	"muster/gres"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/field"
 	"muster/slurm/format"
 	"muster/state"
 )
@@ -161,6 +162,12 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
 		Stdout: readmodel.OutputPath(record, format.StdoutPath, expand), Stderr: readmodel.OutputPath(record, format.StderrPath, expand),
 		QOS: record.QOS, GRES: gres.Spec(record.Requested.GRES).String(), Constraint: q.Placement.Constraint,
 		Dependency: record.Deps, Reservation: record.Reservation, Licenses: q.Licenses, Comment: q.Comment,
+		Options: map[string]string{},
+	}
+	for i := range field.All {
+		if f := &field.All[i]; f.Option.Extension && f.IsSet(q) {
+			details.Options[f.REST] = slurm.FormatField(q, f)
+		}
 	}
 	if q.Container != nil {
 		details.Image = q.Container.Image

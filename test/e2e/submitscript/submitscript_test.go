@@ -90,24 +90,7 @@ function slurm_job_modify() slurm.log_user("no updates"); return slurm.ERROR end
 	})
 	t.Run("REST shows the messages", func(t *testing.T) {
 		token := c.Token(t, cluster.OrdinaryUser(t))
-		post := func(path, body string) string {
-			request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, c.URL()+path, strings.NewReader(body))
-			if err != nil {
-				t.Fatal(err)
-			}
-			request.Header.Set("Authorization", "Bearer "+token)
-			request.Header.Set("Content-Type", "application/json")
-			response, err := http.DefaultClient.Do(request)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer response.Body.Close()
-			text, err := io.ReadAll(response.Body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return string(text)
-		}
+		post := func(path, body string) string { return callREST(t, c, token, http.MethodPost, path, body) }
 		got := post("/slurm/v0.0.44/job/submit", `{"job": {"script": "#!/bin/sh\ntrue", "hold": true, "environment": ["A=1"], "current_working_directory": "/"}}`)
 		if !strings.Contains(got, "two CPUs") {
 			t.Fatalf("submission: got %s", got)
@@ -119,6 +102,67 @@ function slurm_job_modify() slurm.log_user("no updates"); return slurm.ERROR end
 			}
 		}
 	})
+}
+
+// callREST returns the body of the response, whatever its status.
+func callREST(t *testing.T, c *cluster.Cluster, token, method, path, body string) string {
+	t.Helper()
+	request, err := http.NewRequestWithContext(t.Context(), method, c.URL()+path, strings.NewReader(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set("Authorization", "Bearer "+token)
+	request.Header.Set("Content-Type", "application/json")
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// Verifies: scontrol jobfield NumSpares
+func TestScriptLimitsSpareNodes(t *testing.T) {
+	t.Parallel()
+	if _, err := luaproc.Find(""); err != nil {
+		t.Skip(err)
+	}
+	config := filepath.Join(t.TempDir(), "cluster.toml")
+	if err := os.WriteFile(config, []byte(`[[node]]
+names = "n[1-3]"
+cpus = 1
+memory = 1000
+[submit]
+program = """
+function slurm_job_modify(j)
+	if (j.spare_nodes or 0) > 1 then slurm.log_user("one spare at most"); return slurm.ERROR end
+	return slurm.SUCCESS
+end
+function slurm_job_submit(j) j.hang_timeout = j.hang_timeout or 600; return slurm_job_modify(j) end"""
+`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	c := cluster.Up(t, "--controllers", "1", "--conf", config)
+	token := c.Token(t, cluster.OrdinaryUser(t))
+	want := func(text, got string) {
+		t.Helper()
+		if !strings.Contains(got, text) {
+			t.Errorf("got %s, want %s", got, text)
+		}
+	}
+	const refusal = "one spare at most"
+	want(refusal, c.Run(t.Context(), "/", "", "sbatch", "-N1", "--spare-nodes=2", "--wrap=true").Stderr)
+	callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/submit",
+		`{"job": {"script": "#!/bin/sh\ntrue", "hold": true, "nodes": 1, "spare_nodes": 1, "environment": ["A=1"], "current_working_directory": "/"}}`)
+	want(refusal, c.Run(t.Context(), "/", "", "scontrol", "update", "JobId=1", "NumSpares=2").Stderr)
+	want(refusal, callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/1", `{"spare_nodes": 2}`))
+	callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/1", `{"spare_wait": 90}`)
+	want(`"options":{"hang_timeout":"600s","on_node_fail":"restart-job","spare_nodes":"1","spare_wait":"90s"}`,
+		callREST(t, c, token, http.MethodGet, "/api/v1/jobs/1", ""))
 }
 
 // Verifies: srun option gpus-per-node
