@@ -16,8 +16,7 @@ import (
 // have an allocation, and the result must not be modified.
 func (j *Job) Listed() *Allocation {
 	a := j.Alloc.without(func(s *Share) bool {
-		isVacant := s.Failed || s.IsReturning() && s.Released
-		return s.Spare || s.Leaving || isVacant && j.State.IsActive()
+		return !s.HasRank() || s.IsPlaceholder() && j.State.IsActive()
 	})
 	if a == j.Alloc { // an imported job has only the totals
 		return a
@@ -34,9 +33,6 @@ func (j *Job) Listed() *Allocation {
 func (a *Allocation) Charged() *Allocation {
 	return a.without(func(s *Share) bool { return !s.IsCharged() })
 }
-
-// IsCharged reports whether the share counts in limits and bills.
-func (s *Share) IsCharged() bool { return !s.Leaving }
 
 // without returns a copy of a that lacks the matching shares but still knows their names, or a itself if none matches.
 func (a *Allocation) without(matches func(*Share) bool) *Allocation {

@@ -80,6 +80,9 @@ type Share struct {
 // HoldsResources reports whether the share's cores, memory and GRES are still allocated on its node.
 func (s *Share) HoldsResources() bool { return !s.Released }
 
+// IsCharged reports whether the share counts in the accounting record of the job, even after its release.
+func (s *Share) IsCharged() bool { return !s.Leaving }
+
 // IsRetained reports whether the share holds resources and is not leaving the job. Its node may have failed.
 func (s *Share) IsRetained() bool { return !s.Released && !s.Leaving }
 

@@ -133,7 +133,7 @@ func (q *Request) validateUniformShape() error {
 func (a *Allocation) SpareNames() []string {
 	var names []string
 	for _, share := range a.Spares() {
-		if share.IsCharged() {
+		if share.IsStandby() {
 			names = append(names, share.Name)
 		}
 	}

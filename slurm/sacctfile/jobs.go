@@ -303,8 +303,9 @@ func (b *jobBuilder) parseAllocation() error {
 	for i, name := range names {
 		n := uint64(len(names))
 		s := &a.Nodes[i]
-		*s = job.Share{Node: firstForeignNode + job.NodeID(i), Name: name, Released: true,
+		*s = job.Share{Node: firstForeignNode + job.NodeID(i), Name: name,
 			CPUs: uint32(evenShare(uint64(allocated.CPUs), n, i)), MemoryMB: evenShare(allocated.MemoryMB, n, i)}
+		s.Release()
 		b.nodes[name] = s.Node
 		for _, d := range allocated.GRES {
 			if count := evenShare(d.Count, n, i); count > 0 {

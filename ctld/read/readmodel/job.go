@@ -438,7 +438,7 @@ func BootingNodes(snap *state.Snapshot, j *job.Job) []job.NodeID {
 	var booting []job.NodeID
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
-		if n := snap.Node(share.Node); n != nil && !share.Released && (n.IsOff() || state.AwaitsDevices(n, share)) {
+		if n := snap.Node(share.Node); n != nil && share.HoldsResources() && (n.IsOff() || state.AwaitsDevices(n, share)) {
 			booting = append(booting, n.ID)
 		}
 	}
