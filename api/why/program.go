@@ -109,6 +109,11 @@ func isSameError(script *job.Finding, first *job.Failure) bool {
 		return true
 	}
 	step := &first.Finding
+	// A failed launch is not recognized in output, so the script's copy of its lines may look like any other error.
+	isRelayed := func(line string) bool { return script.Line != "" && strings.Contains(line, script.Line) }
+	if step.Signature == failure.LaunchFailed && (isRelayed(step.Line) || slices.ContainsFunc(step.Excerpt, isRelayed)) {
+		return true
+	}
 	isFromMPI := script.Worker != nil && script.Worker.Launcher == failure.MPIRun
 	return script.Line != "" && script.Kind() == step.Kind() || isFromMPI && script.Signature != "" && script.Signature == step.Signature
 }

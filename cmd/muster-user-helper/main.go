@@ -156,6 +156,7 @@ func enter(dir string, args []string) int {
 	if spec.Options.Bundle == "" {
 		return sandbox.Enter(dir, spec, prologs, args)
 	}
+	shepherd.HideWrapperErrorFile()
 	env, status := launcher.RunTaskPrologs(prologs, os.Environ())
 	if status != 0 {
 		return status

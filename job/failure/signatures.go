@@ -78,10 +78,9 @@ func crash(signal uint8, name, title, phrase, shellWords, advice string) Signatu
 
 // builtin lists the specific signatures before the general ones, because the first that matches a line applies.
 var builtin = []Signature{
-	{ // The programs that prepare a task run in its place, and have only its standard error.
+	{
 		Name: LaunchFailed, Title: "Task could not start", Phrase: "could not be started",
-		Advice:  "Correct what the message names, or ask an administrator.",
-		pattern: `^muster-user-helper: error|^slurmstepd: error: (.*[Pp]rolog failed status=|run_command: |--wait-for-children: )`, trailer: 4,
+		Advice: "Correct what the message names, or ask an administrator.",
 	},
 	{
 		Name: TeardownFailed, Title: "Container not saved or stopped", Phrase: "succeeded, but its container could not be saved or stopped",

@@ -38,6 +38,7 @@ func (a *runner) examineScript(e *shepherd.Exit, timedOut bool) []byte {
 	p.AddFile(stderr, e.OutputFrom.Stderr, postmortem.MaxTailBytes, true)
 	user := postmortem.User{UID: l.Uid, GID: l.Gid, Groups: l.Groups}
 	finding := cfg.Steps.Examiner.Examine(a.set.ctx, job.ID(a.key.Job), user, []postmortem.Process{p})[0]
+	finding = postmortem.WithWrapperError(finding, e.WrapperError)
 	at := cfg.Steps.LeaderNow().Add(-time.Since(p.EndedAt))
 	return wire.Encode(nil, &job.Failure{At: job.Time(at.UnixMilli()), ExitCode: p.Code, Signal: p.Signal, IsStopped: p.IsStopped, Finding: finding})
 }

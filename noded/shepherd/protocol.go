@@ -93,6 +93,8 @@ type Spec struct {
 	StepArgs bool `wire:"32"`
 	// OptionalDir suppresses the message about a working directory that cannot be entered.
 	OptionalDir bool `wire:"156"`
+	// IsWrapped means that Path is a wrapper; see WrapperErrorFile.
+	IsWrapped bool `wire:"33"`
 }
 
 // StepData is the part of a Spec that is large and the same for all processes of a step. It is
@@ -132,6 +134,8 @@ type Exit struct {
 	WrittenKB uint64 `wire:"10"`
 
 	OutputFrom Offsets `wire:"185"`
+	// WrapperError, if set, says why a wrapper has failed to start the program.
+	WrapperError string `wire:"11"`
 }
 
 // Time returns when the process exited.

@@ -26,7 +26,7 @@ const (
 // descendant or, if failFast is set, as soon as the task fails. program is the path of
 // muster-shepherd.
 func (s *Spec) Supervise(program string, failFast bool) {
-	if s.Path != program { // TaskPrologCommand searches PATH and reports exec errors as usual
+	if s.Path != program && !s.IsWrapped { // TaskPrologCommand searches PATH and reports exec errors as usual
 		s.Args = TaskPrologArgs(program, nil, s.Args)
 	}
 	mode := waitAlways
@@ -36,6 +36,7 @@ func (s *Spec) Supervise(program string, failFast bool) {
 	s.Path = program
 	s.Args = append([]string{program, SuperviseCommand, mode}, s.Args...)
 	s.SearchPath = false
+	s.IsWrapped = true
 }
 
 // SuperviseMain implements SuperviseCommand. It runs as the user and exits with the task's exit
@@ -53,7 +54,7 @@ func SuperviseMain(args []string) (code int) {
 		task, err = syscall.ForkExec(args[1], args[1:], &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}})
 	}
 	if err != nil {
-		fmt.Fprintf(os.Stderr, "slurmstepd: error: --wait-for-children: %s\n", strerror.Text(err))
+		PrintWrapperError("slurmstepd: error: --wait-for-children: %s", strerror.Text(err))
 		return 1
 	}
 	os.Stdin.Close()

@@ -36,6 +36,7 @@ func (e *Exit) Code(coder *wire.Coder) {
 	coder.Int64(8, &e.EndMS)
 	coder.Uint64(9, &e.ReadKB)
 	coder.Uint64(10, &e.WrittenKB)
+	coder.String(11, &e.WrapperError)
 	wire.Struct(coder, 185, &e.OutputFrom)
 }
 
@@ -207,6 +208,7 @@ func (s *Spec) Code(coder *wire.Coder) {
 	coder.Bool(30, &s.RelayInput)
 	wire.Texts(coder, 31, &s.Unset)
 	coder.Bool(32, &s.StepArgs)
+	coder.Bool(33, &s.IsWrapped)
 	coder.Bool(156, &s.OptionalDir)
 }
 

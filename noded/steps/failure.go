@@ -26,9 +26,10 @@ type taskEnd struct {
 	isStopped bool
 	isKilled  bool // it was stopped with SIGKILL alone, even if it exited before the signal arrived
 
-	exit       *api.TaskExit
-	outputFrom shepherd.Offsets
-	finding    job.Finding // set if an error of Muster's own has made it fail
+	exit         *api.TaskExit
+	outputFrom   shepherd.Offsets
+	wrapperError string
+	finding      job.Finding // set if an error of Muster's own has made it fail
 }
 
 // noteEnd records when and why a task has ended. It runs on the event loop.
@@ -169,7 +170,7 @@ func (st *step) findFirstFailure(ctx context.Context, ended []*task) *job.Failur
 	findings := st.runner.cfg.Examiner.Examine(ctx, st.grant.Job, postmortem.User{UID: l.Uid, GID: l.Gid, Groups: l.Groups}, processes)
 	var first *job.Failure
 	for i, t := range failed {
-		first = job.FirstFailure(first, t.newFailure(findings[i]))
+		first = job.FirstFailure(first, t.newFailure(postmortem.WithWrapperError(findings[i], t.end.wrapperError)))
 	}
 	return first
 }

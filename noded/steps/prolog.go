@@ -32,6 +32,7 @@ func AddTaskPrologs(s *shepherd.Spec, program, site, user string) {
 	s.Args = shepherd.TaskPrologArgs(program, list, append([]string{s.Path}, s.Args[1:]...))
 	s.Path = program
 	s.SearchPath = false
+	s.IsWrapped = true
 }
 
 // EpilogSpec returns the launch specification of an epilog for the process s, with the same user,

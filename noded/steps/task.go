@@ -231,6 +231,7 @@ func (t *task) handleExit(ctx context.Context, e *shepherd.Exit) {
 	exit.Usage.MaxRSSKB = t.memoryPeak.ObserveExit(t.memory(nil), e.MaxRSSKB, len(t.step.tasks))
 	t.end.exit = exit
 	t.end.outputFrom = e.OutputFrom
+	t.end.wrapperError = e.WrapperError
 	t.step.reportExit(ctx, exit)
 }
 

@@ -68,7 +68,7 @@ func PrintError(err error) {
 	if node := os.Getenv("SLURMD_NODENAME"); node != "" {
 		where = " on " + node
 	}
-	fmt.Fprintf(os.Stderr, "%s: error%s: %v\n", container.Program, where, err)
+	shepherd.PrintWrapperError("%s: error%s: %v", container.Program, where, err)
 }
 
 func enter(conn *net.UnixConn, spec *container.Spec, prologs []shepherd.Prolog, args []string) error {
@@ -156,6 +156,7 @@ func Exec(fd int) int {
 		PrintError(err)
 		return 1
 	}
+	shepherd.HideWrapperErrorFile()
 	return launcher.Exec(t.Args, t.Env)
 }
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"muster/job/failure"
 	"muster/noded/container"
 	"muster/noded/telemetry/progress/filewatch"
 )
@@ -31,18 +30,9 @@ func enterMissing(t *testing.T, spec *container.Spec) []byte {
 	return output
 }
 
-// The helper runs in the task's place, so its errors reach noded only as part of the task's output.
-func TestEnter_ErrorIsALaunchFailureAndNoProgress(t *testing.T) {
+func TestEnter_ErrorIsNoProgress(t *testing.T) {
 	t.Setenv("SLURMD_NODENAME", "n1")
 	output := enterMissing(t, &container.Spec{})
-	analyzer, err := failure.NewAnalyzer(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	finding := analyzer.Analyze(&failure.Process{Exit: failure.Exit{Code: 1}, Streams: []failure.Stream{{Tail: output}}})
-	if finding.Signature != failure.LaunchFailed {
-		t.Errorf("%q has the signature %q", output, finding.Signature)
-	}
 	if filewatch.ClassifyOutput(output) != filewatch.Idle {
 		t.Errorf("%q counts as activity", output)
 	}

@@ -154,3 +154,12 @@ func (e *Examiner) runHelper(ctx context.Context, user User, processes []Process
 	}
 	return findings, nil
 }
+
+// WithWrapperError returns the finding for a process whose wrapper may have failed to start it; see shepherd.Exit. The
+// output that was examined, such as that of a prolog, then only adds context.
+func WithWrapperError(examined job.Finding, wrapperError string) job.Finding {
+	if wrapperError == "" {
+		return examined
+	}
+	return job.Finding{Signature: failure.LaunchFailed, Line: wrapperError, Excerpt: examined.Excerpt}.Bounded()
+}

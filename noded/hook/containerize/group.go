@@ -109,6 +109,7 @@ func (h *groupHook) Wrap(s *shepherd.Spec) {
 	s.Args = slices.Concat([]string{h.program(), container.EnterCommand, h.dir, s.Path}, s.Args[1:])
 	s.Path = h.program()
 	s.SearchPath = false
+	s.IsWrapped = true
 	s.OptionalDir = true // it may exist only inside the container
 }
 

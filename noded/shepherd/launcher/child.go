@@ -22,7 +22,8 @@ type child struct {
 	from     shepherd.Offsets
 	// inheritedKB is the peak RSS that the process inherited from the shepherd (see
 	// spawner.spawn).
-	inheritedKB uint64
+	inheritedKB  uint64
+	wrapperError *shepherd.WrapperErrorFile
 }
 
 // start starts the process described by s. All user-supplied paths are opened with the user's
@@ -180,12 +181,21 @@ func (t *thread) fork(s *shepherd.Spec, h *handle, files *streams, controlFD int
 	if controlFD >= 0 {
 		cmd.files = append(cmd.files, uintptr(controlFD)) // becomes ControlFD
 	}
+	var wrapperError *shepherd.WrapperErrorFile
+	if s.IsWrapped {
+		var err error
+		if wrapperError, err = shepherd.NewWrapperErrorFile(); err != nil {
+			return nil, t.forkFailure(s, files, head, err)
+		}
+		cmd.files = append(cmd.files, uintptr(wrapperError.FD))
+	}
 	inheritedKB, err := t.pool.spawner.spawn(cmd, h)
 	if err != nil {
+		wrapperError.Take()
 		return nil, t.forkFailure(s, files, head, err)
 	}
 	t.isParent = true
-	return &child{pid: int(h.pid.Load()), pidfd: int(h.pidfd.Load()), inheritedKB: inheritedKB}, nil
+	return &child{pid: int(h.pid.Load()), pidfd: int(h.pidfd.Load()), inheritedKB: inheritedKB, wrapperError: wrapperError}, nil
 }
 
 // forkFailure classifies a spawn error as either a node fault or a script that cannot be executed,

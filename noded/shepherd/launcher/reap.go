@@ -26,9 +26,10 @@ type reaper struct {
 }
 
 type watchedProc struct {
-	key         shepherd.Key
-	pid         int
-	inheritedKB uint64 // see child.inheritedKB
+	key          shepherd.Key
+	pid          int
+	inheritedKB  uint64 // see child.inheritedKB
+	wrapperError *shepherd.WrapperErrorFile
 }
 
 // newReaper returns a reaper that calls onExit with each exit record.
@@ -133,13 +134,13 @@ func (r *reaper) wait(w watchedProc) {
 		if err != nil {
 			// Nothing else reaps our children, so the status is lost. An unknown status must never
 			// count as success.
-			r.onExit(shepherd.Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), EndMS: clock.MonotonicMS()})
+			r.onExit(shepherd.Exit{Key: k, PID: pid, Signal: uint32(unix.SIGKILL), EndMS: clock.MonotonicMS(), WrapperError: w.wrapperError.Take()})
 			return
 		}
 		break
 	}
 	e := shepherd.Exit{
-		Key: k, PID: pid, EndMS: clock.MonotonicMS(),
+		Key: k, PID: pid, EndMS: clock.MonotonicMS(), WrapperError: w.wrapperError.Take(),
 		UserUS:   uint64(ru.Utime.Nano() / 1000),
 		SystemUS: uint64(ru.Stime.Nano() / 1000),
 		MaxRSSKB: w.ownPeakKB(uint64(ru.Maxrss)), ReadKB: read >> 10, WrittenKB: written >> 10,

@@ -287,7 +287,7 @@ func (s *Server) recordStart(k shepherd.Key, p *proc, c *child) {
 	p.early = nil
 	s.mu.Unlock()
 	s.leases.setSession(k, c.pid)
-	w := watchedProc{k, c.pid, c.inheritedKB}
+	w := watchedProc{k, c.pid, c.inheritedKB, c.wrapperError}
 	if c.pidfd < 0 { // before Linux 5.2, each process takes a thread
 		go s.reaper.wait(w)
 	} else if err := s.reaper.watch(w, c.pidfd); err != nil {

@@ -37,6 +37,7 @@ func TaskPrologMain(args []string) (code int) {
 	if status != 0 {
 		return status
 	}
+	shepherd.HideWrapperErrorFile()
 	return Exec(command, env)
 }
 
@@ -46,7 +47,7 @@ func RunTaskPrologs(prologs []shepherd.Prolog, env []string) (updated []string, 
 	env = setEnv(env, shepherd.PIDVariable, strconv.Itoa(os.Getpid())) // the inherited value may be a supervisor's PID
 	for _, p := range prologs {
 		if status := runProlog(p.Path, &env); status != 0 {
-			fmt.Fprintf(os.Stderr, "slurmstepd: error: %s failed status=%d\n", p.Name, status)
+			shepherd.PrintWrapperError("slurmstepd: error: %s failed status=%d", p.Name, status)
 			return nil, status
 		}
 	}
@@ -93,10 +94,10 @@ func runProlog(path string, env *[]string) (exitCode int) {
 	case errors.As(err, &exitErr) && exitErr.Exited():
 		exitCode = exitErr.ExitCode()
 	case errors.As(err, &exitErr):
-		fmt.Fprintf(os.Stderr, "slurmstepd: error: %s: %v\n", path, err)
+		shepherd.PrintWrapperError("slurmstepd: error: %s: %v", path, err)
 		return 1
 	default:
-		fmt.Fprintf(os.Stderr, "slurmstepd: error: run_command: task_prolog can not be executed (%s) %s\n", path, strerror.Text(err))
+		shepherd.PrintWrapperError("slurmstepd: error: run_command: task_prolog can not be executed (%s) %s", path, strerror.Text(err))
 		return 1
 	}
 	*env = applyPrologOutput(output.Bytes, *env, os.Stdout)

@@ -1,6 +1,7 @@
 package failures
 
 import (
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -41,6 +42,9 @@ func TestOwnErrorIsQuoted(t *testing.T) {
 else raise "RuntimeError: barrier"; fi'`},
 		{name: "any error of srun", script: "srun --auto-resume=x true", cause: "step_refused"},
 		{name: "task prolog", script: "srun --task-prolog=/bin/false true", cause: "launch_failed"},
+		{name: "missing task prolog", script: "srun --label --task-prolog=/none true", cause: "launch_failed", text: "/none"},
+		{name: "task prolog without output", script: "srun -o /dev/null --mpi=pmi2 --wait-for-children --task-prolog=/bin/false true", cause: "launch_failed", text: "status=1"},
+		{name: "a wrapper leaves no descriptor", script: "srun --mpi=none --wait-for-children --task-prolog=/bin/true sh -c 'test -e /proc/$$/fd/3 || nosuchcommand'", cause: "missing_command"},
 		{name: "a fixed name that no other job uses", options: "-o alone.log", script: "nosuchcommand", cause: "missing_command", culprit: "failed: its script"},
 	})
 	t.Run("hidden by the script", func(t *testing.T) {
@@ -99,5 +103,17 @@ else raise "RuntimeError: barrier"; fi'`},
 		if got := inTokyo("muster", "why", array+"_1"); end == "" || !strings.Contains(got, "FAILED at "+end) {
 			t.Errorf("sacct says %q, but muster why says\n%s", end, got)
 		}
+	})
+}
+
+func TestContainerErrorIsALaunchFailure(t *testing.T) {
+	t.Parallel()
+	if exec.Command("unshare", "--map-root-user", "--mount", "true").Run() != nil {
+		t.Skip("needs user namespaces")
+	}
+	newSite(t, cluster.SharedDir(t), "").check(t, 8, []kind{
+		{name: "missing image without output", script: "srun -o /dev/null --wait-for-children --container-image=/none.sqsh true", cause: "launch_failed", text: "/none.sqsh"},
+		{name: "missing image", script: "srun --container-image=/none.sqsh true", cause: "launch_failed", text: "/none.sqsh"},
+		{name: "missing image of the script", options: "--container-image=/none.sqsh", script: "true", cause: "launch_failed", text: "/none.sqsh"},
 	})
 }
