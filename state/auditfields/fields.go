@@ -234,7 +234,7 @@ func fixedPriority(j *job.Job) string {
 // requestFields returns what an update can change in r, except for the account and QOS, which are audited as resolved.
 func requestFields(r *job.Request) (fields []Field) {
 	for i := range field.All {
-		if f := &field.All[i]; f.Value != nil && !f.Option.Extension && f.Update != "" && f.Update != "Account" && f.Update != "QOS" {
+		if f := &field.All[i]; f.Value != nil && f.Update != "" && f.Update != "Account" && f.Update != "QOS" {
 			fields = append(fields, Field{f.Update, formatValue(f.In(r))})
 		}
 	}

@@ -1,9 +1,11 @@
 package admit
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
+	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
@@ -61,6 +63,22 @@ func TestUpdate_DerivesImpliedValuesAgain(t *testing.T) {
 		submitted := mustSubmitLine(t, c, "--nodes=1 "+tc.after)
 		if diff := diffJobs(c.Snapshot().Job(submitted), c.Snapshot().Job(updated)); diff != "" {
 			t.Errorf("%+v: -submitted +updated:\n%s", tc, diff)
+		}
+	}
+}
+
+func TestUpdate_AuditsOwnOptions(t *testing.T) {
+	c := newCore(t)
+	id := mustSubmitLine(t, c, "--nodes=1")
+	for _, tc := range [][3]string{
+		{"SpareNodes", "1", "1"}, {"SpareWait", "0", "0s"}, {"HangTimeout", "2", "120s"}, {"CheckpointSignal", "B:USR1@90", "B:10@90"},
+		{"StageIn", "data", c.Snapshot().Job(id).Request.Batch.WorkDir + "/data"},
+	} {
+		before := c.Snapshot().Job(id)
+		mustSucceed(t, updateAsOwner(t, c, id.String(), tc[0]+"="+tc[1]))
+		want := auditfields.Field{Name: tc[0], Value: tc[2]}
+		if old, after := auditfields.JobChange(before, c.Snapshot().Job(id)); slices.Contains(old, want) || !slices.Contains(after, want) {
+			t.Errorf("%v is not a change from %v to %v", want, old, after)
 		}
 	}
 }
