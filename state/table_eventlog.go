@@ -8,7 +8,6 @@ import (
 
 	"muster/event"
 	"muster/health"
-	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -166,7 +165,7 @@ func describeJob(j *job.Job, eventType event.Type) *event.Job {
 		out.Partition = strings.Join(j.Request.Partitions, ",")
 	} else {
 		out.Partition = j.Alloc.Partition
-		out.Nodes = allocatedNodeList(j.Alloc)
+		out.Nodes = j.NodeList()
 	}
 	if eventType == event.JobEnded {
 		out.ExitCode = j.Attempt.Result.ExitCode
@@ -175,17 +174,6 @@ func describeJob(j *job.Job, eventType event.Type) *event.Job {
 		out.Requeuing = j.Flags&job.RequeueFlags != 0
 	}
 	return out
-}
-
-func allocatedNodeList(a *job.Allocation) string {
-	if len(a.Nodes) == 1 {
-		return a.Nodes[0].Name
-	}
-	names := make([]string, len(a.Nodes))
-	for i := range a.Nodes {
-		names[i] = a.Nodes[i].Name
-	}
-	return hostlist.Compress(names)
 }
 
 // nodeEventRules lists the properties of a node whose changes are events, with the type of event

@@ -139,10 +139,10 @@ func (t *tables) queueJobMail(r *jobRow, eventType uint32) {
 		e.HasSeconds = true
 		e.Seconds = toSeconds(times.Start - times.Submit)
 	case eventType&job.MailTimeLimitMask != 0:
-		e.HasSeconds, e.Seconds = true, toSeconds(t.work.now-times.Start-times.TotalSuspended())
+		e.HasSeconds, e.Seconds = true, uint32(times.RunSeconds(r.State, t.work.now))
 	case eventType == job.MailInvalidDepend:
 	case times.Start != 0 && times.End != 0:
-		e.HasSeconds, e.Seconds = true, toSeconds(times.End-times.Start-times.TotalSuspended())
+		e.HasSeconds, e.Seconds = true, uint32(times.RunSeconds(r.State, times.End))
 	}
 	e.MinStatus = r.Attempt.Result.ExitCode*256 + uint32(r.Attempt.Result.Signal)
 	if r.State.EndedByController() {

@@ -111,10 +111,9 @@ func workingShares(j *job.Job) []*job.Share {
 		return nil
 	}
 	var shares []*job.Share
-	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; s.HasRank() {
-			shares = append(shares, s)
-		}
+	listed := j.Listed()
+	for i := range listed.Nodes {
+		shares = append(shares, &listed.Nodes[i])
 	}
 	return shares
 }
