@@ -45,8 +45,8 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 		return false
 	case event == reportLeaseHeld:
 		return m.tryBatchLease(j, n)
-	case c.Staged: // whatever the event; nodes report it alone
-		return m.tryBatchStaged(j, n, c)
+	case c.Staged:
+		return event == reportOther && !c.OverLimit && m.tryBatchStaged(j, n, c)
 	case j.IsRecovering():
 		return (event == reportReleased || event == reportParked) && m.tryBatchStop(j, n, c)
 	default:

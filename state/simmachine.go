@@ -120,7 +120,7 @@ func (s *SimMachine) endAttempt(e AttemptEnd, now job.Time) {
 	a := j.Alloc
 	c := AttemptReport{Job: e.Job, Attempt: e.Attempt, Released: true, TimedOut: e.TimedOut, At: now}
 	isOrdinary := j.State == job.Running && j.Het.Leader == 0 && a.ShareIndex(a.BatchNode) >= 0
-	if !isOrdinary || anyShare(a, func(s *job.Share) bool { return !s.IsRetained() }) {
+	if !isOrdinary || slices.ContainsFunc(a.Nodes, func(s job.Share) bool { return !s.IsRetained() }) {
 		s.reportEach(a, c)
 		return
 	}
