@@ -123,9 +123,8 @@ func (m *Machine) tryBatchRelease(j *job.Job, n *partition.Node, c *AttemptRepor
 // tryBatchStaged batches a stage-in report, provided that other nodes of the job are still
 // staging.
 func (m *Machine) tryBatchStaged(j *job.Job, n *partition.Node, c *AttemptReport) bool {
-	reportsEnd := c.Ended || c.TimedOut || c.isCleanedUp()
 	isRunning := j.State.IsActive() && !j.IsBooting()
-	if !isRunning || reportsEnd || c.DrainReason != "" {
+	if !isRunning || c.DrainReason != "" {
 		return false
 	}
 	b := m.batchFor(j)

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"muster/accounting/auditfields"
 	"muster/api"
 	"muster/conf/settings"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/field"
+	"muster/state/auditfields"
 	"muster/test/framework/handlertest"
 )
 
