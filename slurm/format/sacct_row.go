@@ -134,7 +134,10 @@ func (a *AcctRow) nodeCount() uint32 {
 	if a.Step != nil {
 		return uint32(len(a.Step.Nodes))
 	}
-	return cmp.Or(a.Job.Period.NodeCount, a.Job.Period.Terms.Requested.Nodes)
+	if a.Job.Period.Allocated.Nodes == 0 {
+		return cmp.Or(a.Job.Period.NodeCount, a.Job.Period.Terms.Requested.Nodes)
+	}
+	return a.Job.Period.NodeCount // 0 while all its nodes have failed
 }
 
 // state returns the row's State field, which names the canceling user if there is one.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+	"testing"
 
 	"muster/api"
 	v1 "muster/api/v1"
@@ -83,3 +84,11 @@ func (l *lives) slurmDocument(s *stretch) slurmJob {
 
 // lastLine returns the latest record that sacct has printed.
 func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }
+
+func TestHistory_JobWithoutWorkingNodesCountsNone(t *testing.T) {
+	l := newLives(t, fmt.Sprintf(historyConfig, t.TempDir()+"/completions"), 0)
+	s := l.submit(4, "--spare-wait=10m --on-node-fail=restart-job")
+	l.do("scontrol update node=n[1-4] state=down reason=test")
+	got := line(l.output("squeue -h -j %d -o %%T|%%D", s.id), l.output("sacct -XnP -j %d -o NNodes", s.id))
+	l.checkLines("the node counts", []string{got}, []string{"RUNNING|0|0"})
+}
