@@ -229,6 +229,7 @@ func (c *call) set(name string, text, number any) error {
 	switch s, isText := text.(string); {
 	case len(s) > maxFieldBytes && f.name != "script":
 		return fmt.Errorf("job_desc.%s: the value is longer than %d bytes", name, maxFieldBytes)
+	case f.isOwn && (f.bits == 0 && n == noVal || f.bits == 64 && text == ""): // either unsets an option of either type
 	case f.bits == 0 && isText:
 		if f.name != "script" { // the C string ends here
 			s, _, _ = strings.Cut(s, "\x00")

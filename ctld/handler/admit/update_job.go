@@ -364,7 +364,8 @@ func (u *jobUpdate) apply(fields []api.Pair) error {
 		case f.Rules.Has(field.Operator) && !isOperator:
 			return api.Reject(api.ErrDenied, api.CodeDenied)
 		}
-		if f.Option.Extension {
+		changesImplied := p.Name == "TimeLimit" && u.old.State == job.Pending && u.request.Recovery.IsSignalImplied
+		if f.Option.Extension || changesImplied {
 			u.hasNewOptions = true
 			u.request.Recovery.ClearImplied()
 		}

@@ -61,7 +61,7 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 	}
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	found := &foundJob{request: r, snap: snap, reader: readmodel.NewJobs(core, snap, api.JobAll|api.JobPeriod)}
+	found := &foundJob{request: r, snap: snap, reader: readmodel.NewJobs(core, snap, api.JobAll|api.JobPeriod).For(r)}
 	records, err := found.reader.Attempts(ctx, ref, r.Visibility(snap, "jobs"))
 	if err != nil {
 		return nil, err

@@ -142,7 +142,11 @@ function slurm_job_modify(j)
 	if (j.spare_nodes or 0) > 1 then slurm.log_user("one spare at most"); return slurm.ERROR end
 	return slurm.SUCCESS
 end
-function slurm_job_submit(j) j.hang_timeout = j.hang_timeout or 600; return slurm_job_modify(j) end"""
+function slurm_job_submit(j)
+	j.hang_timeout = j.hang_timeout or 600
+	j.stage_out, j.startup_timeout = slurm.NO_VAL, ""
+	return slurm_job_modify(j)
+end"""
 `), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -160,8 +164,8 @@ function slurm_job_submit(j) j.hang_timeout = j.hang_timeout or 600; return slur
 		`{"job": {"script": "#!/bin/sh\ntrue", "hold": true, "nodes": 1, "spare_nodes": 1, "environment": ["A=1"], "current_working_directory": "/"}}`)
 	want(refusal, c.Run(t.Context(), "/", "", "scontrol", "update", "JobId=1", "NumSpares=2").Stderr)
 	want(refusal, callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/1", `{"spare_nodes": 2}`))
-	callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/1", `{"spare_wait": 90}`)
-	want(`"options":{"hang_timeout":"600s","on_node_fail":"restart-job","spare_nodes":"1","spare_wait":"90s"}`,
+	callREST(t, c, token, http.MethodPost, "/slurm/v0.0.44/job/1", `{"spare_wait": 90, "stage_in": "/data"}`)
+	want(`"options":{"hang_timeout":"600s","on_node_fail":"restart-job","spare_nodes":"1","spare_wait":"90s","stage_in":"/data"}`,
 		callREST(t, c, token, http.MethodGet, "/api/v1/jobs/1", ""))
 }
 
