@@ -144,7 +144,7 @@ func NewCopyRequest(id job.ID, nodes []string) *StepRequest {
 	return &StepRequest{Job: id, Name: CopyProgram, TasksPerNode: 1, Nodes: nodes, Relative: -1, Overlap: true, Hidden: true}
 }
 
-// TaskEnvironmentVariable, if set, makes srun read its tasks' environment from file descriptor 3, as NUL-separated
+// TaskEnvironmentVariable makes srun read its tasks' environment from file descriptor 3, as NUL-separated
 // entries. muster ssh passes a job's variables that way, so that they affect no program on the caller's host.
 const TaskEnvironmentVariable = "MUSTER_SRUN_TASK_ENVIRONMENT"
 

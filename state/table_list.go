@@ -8,7 +8,7 @@ type listRow interface{ rowHash() Hash }
 func (r *configurationRow) rowHash() Hash { return r.hash }
 func (r *crontabRow) rowHash() Hash       { return r.hash }
 func (r *partitionRow) rowHash() Hash     { return r.hash }
-func (r *reservationRow) rowHash() Hash   { return r.hash }
+func (v *reservationRow) rowHash() Hash   { return v.hash }
 
 // replaceRows returns a copy of list with the added rows in place of list[from:to], and updates the state hash.
 func replaceRows[R listRow](t *tables, list []R, from, to int, added ...R) []R {
