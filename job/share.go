@@ -73,7 +73,8 @@ type Share struct {
 	// job that needs it, or 0.
 	ReturnBy  Time `wire:"291"`
 	ReturnFor ID   `wire:"292"`
-	// JoinedIn is positive for a node that an elastic job has grown into, and higher each time that it does.
+	// JoinedIn orders the nodes that an elastic job gained by growing: a later growth has a higher
+	// value. It is 0 for the other nodes.
 	JoinedIn uint32 `wire:"293"`
 }
 
@@ -202,7 +203,8 @@ func (s *Share) Fail() {
 	s.Stopping = !s.Released
 }
 
-// AssumeFenced is for planning: it makes the share a fenced worker or, with false, one that has not failed.
+// AssumeFenced lets a planner ask what would follow if the node had failed. With true it marks the
+// share as failed and released. With false it clears the failure, but does not undo a release.
 func (s *Share) AssumeFenced(isFenced bool) {
 	s.Failed = isFenced
 	s.Released = s.Released || isFenced

@@ -7,7 +7,7 @@ import "muster/job"
 const (
 	recordWork = 64 // storing one job record, without its lists
 	lookupWork = 2  // reading one job record
-	// bytesPerWork converts the size of data that is copied, encoded or hashed into units.
+	// bytesPerWork is the number of bytes copied, encoded or hashed that cost one unit of work.
 	bytesPerWork = 16
 	// recordBytes is the size of a job's owner and request that recordWork covers. Jobs share both
 	// in memory, but each accounting record repeats them.
