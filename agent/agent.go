@@ -24,7 +24,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/rpc"
-	"muster/internal/fdpass"
+	"muster/internal/network"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/internal/panics"
@@ -38,6 +38,7 @@ type Config struct {
 	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
 	Names       *nss.Resolver
+	Network     *network.Network // nil means network.System
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string
 	Log             *slog.Logger
@@ -59,7 +60,7 @@ const maxSocketPath = 107
 // Agent serves the host's client socket.
 type Agent struct {
 	config   Config
-	listener *net.UnixListener
+	listener Listener
 	upstream *upstream
 	users    *userTable
 	nodes    *nodePool
@@ -74,21 +75,27 @@ func Listen(c Config) (*Agent, error) {
 	if len(c.Controllers) == 0 {
 		return nil, errors.New("agent: no controller addresses configured")
 	}
-	if c.Panics == nil {
-		c.Panics = panics.NewGuard(c.Log)
-	}
-	listener, err := listen(c.Socket)
+	socket, err := listen(c.Socket)
 	if err != nil {
 		return nil, fmt.Errorf("agent socket: %w", err)
 	}
-	up, err := newUpstream(c.Identity, KnownControllers(c.Controllers, c.ControllersFile), c.Log)
+	return New(c, unixListener{socket})
+}
+
+// New is like Listen for the clients of another listener, which the agent then owns. It ignores c.Socket.
+func New(c Config, listener Listener) (*Agent, error) {
+	if c.Panics == nil {
+		c.Panics = panics.NewGuard(c.Log)
+	}
+	transport := rpc.Transport{Identity: c.Identity, Network: cmp.Or(c.Network, network.System())}
+	up, err := newUpstream(transport, KnownControllers(c.Controllers, c.ControllersFile), c.Log)
 	if err != nil {
 		listener.Close()
 		return nil, err
 	}
 	a := &Agent{config: c, listener: listener, upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
 	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) {
-		return rpc.DialNode(c.Identity, at.node, at.addr, grpc.WithReadBufferSize(0)) // TLS buffers already
+		return transport.DialNode(at.node, at.addr, grpc.WithReadBufferSize(0)) // TLS buffers already
 	})
 	return a, nil
 }
@@ -119,7 +126,7 @@ func (a *Agent) trackStepClient(pid int32) (end func()) {
 func (a *Agent) Serve(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { fdpass.CloseUntrusted(a.listener) })
+	stop := context.AfterFunc(ctx, func() { a.listener.Close() })
 	defer stop()
 	var wg sync.WaitGroup
 	if a.config.Identity.Role != identity.Compute {
@@ -128,7 +135,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 	slots := make(chan struct{}, maxConnections)
 	var acceptErr error
 	for {
-		conn, err := a.listener.AcceptUnix()
+		conn, err := a.listener.Accept()
 		if err != nil {
 			if ctx.Err() == nil && !errors.Is(err, net.ErrClosed) && backOffAccept(ctx, a.config.Log, err) {
 				continue
@@ -141,7 +148,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			a.serveConn(ctx, fdpass.Untrusted{UnixConn: conn})
+			a.serveConn(ctx, conn)
 		})
 	}
 	cancel()

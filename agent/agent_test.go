@@ -98,7 +98,7 @@ func (s *testCluster) startServer(addr string, impl pb.ControllerServer, answer 
 	if addr == "" {
 		addr = "127.0.0.1:0"
 	}
-	port, err := rpc.Listen(addr, s.identity(identity.Controller, s.controllerName), slog.New(slog.DiscardHandler))
+	port, err := rpc.NewTransport(s.identity(identity.Controller, s.controllerName)).Listen(addr, slog.New(slog.DiscardHandler))
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -13,7 +13,6 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/internal/fdpass"
 	"muster/internal/logbuf"
 	"muster/internal/nss"
 	"muster/internal/panics"
@@ -36,7 +35,7 @@ const flushThreshold = 32 << 10
 // conn is one client connection. It carries one request at a time.
 type conn struct {
 	agent        *Agent
-	sock         fdpass.Untrusted
+	sock         ClientConn
 	in           *bufio.Reader
 	out          []byte // buffered response bytes
 	user         *user
@@ -57,7 +56,7 @@ type conn struct {
 const shutdownFlushDelay = 300 * time.Millisecond
 
 // serveConn serves the requests of one connection.
-func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
+func (a *Agent) serveConn(ctx context.Context, sock ClientConn) {
 	defer sock.Close()
 	c := &conn{agent: a, sock: sock, in: bufio.NewReaderSize(sock, readBufferSize), agentCtx: ctx}
 	stop := context.AfterFunc(ctx, func() {
@@ -67,13 +66,13 @@ func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 		sock.Close()
 	})
 	defer stop()
-	creds, err := readPeerCreds(sock.UnixConn)
+	creds, err := sock.Credentials()
 	if err != nil {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: creds.uid, GID: creds.gid, Host: a.config.Host, PID: creds.pid, Sender: a.senderOf(creds)}
-	c.user = a.users.connect(creds.uid)
+	c.caller = api.Caller{UID: creds.UID, GID: creds.GID, Host: a.config.Host, PID: creds.PID, Sender: a.senderOf(creds)}
+	c.user = a.users.connect(creds.UID)
 	if c.user == nil {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})
 		return
@@ -81,13 +80,13 @@ func (a *Agent) serveConn(ctx context.Context, sock fdpass.Untrusted) {
 	defer func() { a.users.disconnect(c.user, c.isStep) }()
 	defer c.guard(c.releaseResources)
 	for {
-		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.uid)
+		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.UID)
 		if _, panicked := errors.AsType[*panics.Error](err); panicked && !c.ranStep {
 			c.writeEnd(&api.End{Err: api.Errorf(api.ErrInternal, "%v", err)})
 		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-				a.config.Log.Debug("agent: connection closed with error", "uid", creds.uid, "pid", creds.pid, "err", err)
+				a.config.Log.Debug("agent: connection closed with error", "uid", creds.UID, "pid", creds.PID, "err", err)
 			}
 			return
 		}

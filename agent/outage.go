@@ -51,7 +51,7 @@ func (u *upstream) followOutage(ctx context.Context, notify func(*api.PingReply)
 
 func (u *upstream) pingAsNobody() (*api.PingReply, error) {
 	call := api.MethodPing.NewCall(nil)
-	caller := &api.Caller{UID: nobodyUID, GID: nobodyUID, User: "nobody", Host: u.id.Name}
+	caller := &api.Caller{UID: nobodyUID, GID: nobodyUID, User: "nobody", Host: u.transport.Identity.Name}
 	status, apiErr := u.ping(context.Background(), &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, caller)})
 	if apiErr != nil {
 		return nil, apiErr

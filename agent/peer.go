@@ -1,39 +1,60 @@
 package agent
 
 import (
+	"cmp"
 	"net"
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/fdpass"
 )
 
-// peerCreds holds the kernel's credentials for the peer process, as of the time it connected.
-type peerCreds struct {
-	uid, gid uint32
-	pid      int32
+// Listener accepts the connections of the commands on a host.
+type Listener interface {
+	Accept() (ClientConn, error)
+	Close() error
 }
 
-// readPeerCreds reads SO_PEERCRED (unix(7)).
-func readPeerCreds(conn *net.UnixConn) (peerCreds, error) {
-	raw, err := conn.SyscallConn()
+// ClientConn is the connection of one command.
+type ClientConn interface {
+	net.Conn
+	// Credentials identifies the command, as of the time it connected.
+	Credentials() (Credentials, error)
+}
+
+// Credentials identify a local process.
+type Credentials struct {
+	UID, GID uint32
+	PID      int32
+}
+
+// unixListener is a Listener whose clients the kernel identifies.
+type unixListener struct{ socket *net.UnixListener }
+
+func (l unixListener) Accept() (ClientConn, error) {
+	conn, err := l.socket.AcceptUnix()
 	if err != nil {
-		return peerCreds{}, err
+		return nil, err
 	}
-	var creds peerCreds
+	return unixConn{fdpass.Untrusted{UnixConn: conn}}, nil
+}
+
+func (l unixListener) Close() error { return fdpass.CloseUntrusted(l.socket) }
+
+type unixConn struct{ fdpass.Untrusted }
+
+// Credentials reads SO_PEERCRED (unix(7)).
+func (c unixConn) Credentials() (Credentials, error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return Credentials{}, err
+	}
+	var cred *unix.Ucred
 	var sockErr error
-	err = raw.Control(func(fd uintptr) {
-		var cred *unix.Ucred
-		cred, sockErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		if sockErr != nil {
-			sockErr = os.NewSyscallError("SO_PEERCRED", sockErr)
-			return
-		}
-		creds.uid = cred.Uid
-		creds.gid = cred.Gid
-		creds.pid = cred.Pid
-	})
-	if err == nil {
-		err = sockErr
+	err = raw.Control(func(fd uintptr) { cred, sockErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	if err := cmp.Or(err, os.NewSyscallError("SO_PEERCRED", sockErr)); err != nil {
+		return Credentials{}, err
 	}
-	return creds, err
+	return Credentials{UID: cred.Uid, GID: cred.Gid, PID: cred.Pid}, nil
 }

@@ -18,27 +18,27 @@ const CgroupPrefix = "muster_"
 
 // senderOf classifies a client. The jobs of a controller or login host can reach that host's agent as well as their
 // node's, and must gain nothing by it.
-func (a *Agent) senderOf(peer peerCreds) api.Sender {
+func (a *Agent) senderOf(peer Credentials) api.Sender {
 	role := a.config.Identity.Role
-	canReadKey := peer.uid == 0 || int(peer.uid) == os.Geteuid()
+	canReadKey := peer.UID == 0 || int(peer.UID) == os.Geteuid()
 	if canReadKey || role != identity.Controller && role != identity.Login {
 		return api.SenderCommand
 	}
 	if err := checkOutsideJobs(peer); err != nil {
-		a.config.Log.Debug("agent: treating the caller as a job", "uid", peer.uid, "pid", peer.pid, "err", err)
+		a.config.Log.Debug("agent: treating the caller as a job", "uid", peer.UID, "pid", peer.PID, "err", err)
 		return api.SenderJob
 	}
 	return api.SenderCommand
 }
 
 // checkOutsideJobs returns an error unless the process that has connected still runs, and is in no job.
-func checkOutsideJobs(peer peerCreds) error {
-	process, err := os.OpenRoot(fmt.Sprint("/proc/", peer.pid)) // it stays with one process
+func checkOutsideJobs(peer Credentials) error {
+	process, err := os.OpenRoot(fmt.Sprint("/proc/", peer.PID)) // it stays with one process
 	if err != nil {
 		return err
 	}
 	defer process.Close()
-	return checkProcess(process.FS(), peer.uid)
+	return checkProcess(process.FS(), peer.UID)
 }
 
 // The position of a process's flags after its name in proc_pid_stat(5), and PF_EXITING.

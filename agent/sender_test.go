@@ -46,7 +46,7 @@ func TestCheckOutsideJobs_RejectsAProcessThatHasExited(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	peer := peerCreds{uid: uint32(os.Geteuid()), pid: int32(cmd.Process.Pid)}
+	peer := Credentials{UID: uint32(os.Geteuid()), PID: int32(cmd.Process.Pid)}
 	for unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR {
 	}
 	if checkOutsideJobs(peer) == nil {

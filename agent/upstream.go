@@ -60,8 +60,8 @@ const controllerIdleTimeout = 5 * time.Minute
 // upstream holds a connection to each controller and chooses one for each request. On compute
 // nodes, which make few requests, connections are established on demand.
 type upstream struct {
-	id  *identity.Identity
-	log *slog.Logger
+	transport rpc.Transport
+	log       *slog.Logger
 
 	sharedPing coalesce.Group[*api.PingReply] // shared by all requests that wait during an outage
 
@@ -101,11 +101,11 @@ func (c *controller) call(ctx context.Context, r *pb.CallRequest, method api.Met
 	return c.client.Call(ctx, r)
 }
 
-func newUpstream(id *identity.Identity, addrs []string, log *slog.Logger) (*upstream, error) {
-	u := &upstream{id: id, log: log}
+func newUpstream(transport rpc.Transport, addrs []string, log *slog.Logger) (*upstream, error) {
+	u := &upstream{transport: transport, log: log}
 	// Spread agents over the controllers by a stable hash of their name.
 	h := fnv.New32a()
-	h.Write([]byte(id.Name))
+	h.Write([]byte(transport.Identity.Name))
 	u.next = int(h.Sum32() % 1021)
 	u.turn = u.next
 	return u, u.setAddrs(addrs)
@@ -141,17 +141,17 @@ func (u *upstream) setAddrs(addrs []string) error {
 
 func (u *upstream) connect(addr string) (*controller, error) {
 	var opts []grpc.DialOption
-	if u.id.Role == identity.Compute {
+	if u.transport.Identity.Role == identity.Compute {
 		opts = append(opts, grpc.WithIdleTimeout(controllerIdleTimeout))
 	}
 	c := &controller{addr: addr}
-	conn, err := rpc.DialObserved(u.id, addr, func(name string) { c.name.Store(name) }, opts...)
+	conn, err := u.transport.DialObserved(addr, func(name string) { c.name.Store(name) }, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("controller %s: %w", addr, err)
 	}
 	c.conn = conn
 	c.client = pb.NewControllerClient(conn)
-	if u.id.Role != identity.Compute { // on a compute node an open stream would defeat the idle timeout
+	if u.transport.Identity.Role != identity.Compute { // on a compute node an open stream would defeat the idle timeout
 		conn.Connect()
 		c.mux = &muxDialer{client: c.client}
 	}

@@ -77,6 +77,7 @@ var ErrInterrupted = errors.New("response interrupted")
 // for concurrent use.
 type Client struct {
 	path    string
+	dialer  func(path string, timeout time.Duration) (Conn, error)
 	token   string
 	timeout time.Duration // 0 selects the method's default
 	inJob   bool          // the process belongs to a job on this node
@@ -119,7 +120,12 @@ func Connect() (*Client, error) {
 }
 
 // New returns a Client for the agent socket at path. It connects on first use.
-func New(path string) *Client { return &Client{path: path} }
+func New(path string) *Client { return NewWithDialer(path, dialSocket) }
+
+// NewWithDialer is like New for an agent that dial connects to within a timeout.
+func NewWithDialer(path string, dial func(path string, timeout time.Duration) (Conn, error)) *Client {
+	return &Client{path: path, dialer: dial}
+}
 
 // SetTimeout sets the total timeout of each call, retries included.
 func (c *Client) SetTimeout(d time.Duration) { c.timeout = d }
@@ -351,11 +357,13 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 }
 
 func (c *Client) dial(deadline time.Time) error {
-	conn, err := dialSocket(c.path, max(time.Until(deadline), time.Second))
+	timeout := max(time.Until(deadline), time.Second)
+	conn, err := c.dialer(c.path, timeout)
 	if err != nil {
 		return err
 	}
-	c.conn, c.in = conn, bufio.NewReader(conn)
+	c.conn = &socket{conn: conn, writeTimeout: timeout}
+	c.in = bufio.NewReader(c.conn)
 	return nil
 }
 

@@ -53,7 +53,7 @@ type RouteReplica struct {
 	Job     job.ID `wire:"1"`
 	Attempt uint32 `wire:"2"`
 	Node    string `wire:"3"`
-	Address string `wire:"4"` // of the node's daemon, as for rpc.DialNode
+	Address string `wire:"4"` // of the node's daemon, as for rpc.Transport.DialNode
 	Secret  string `wire:"5"`
 	Port    uint16 `wire:"6"`
 }

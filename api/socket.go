@@ -1,22 +1,29 @@
 package api
 
 import (
+	"io"
 	"os"
 	"syscall"
 	"time"
 )
 
-// socket is a connected unix socket that waits in the Go runtime's poller. Blocking system calls
-// are avoided because the runtime checks every 20 µs whether one has returned, which took a tenth
-// of a command's CPU time. Package net is avoided because it would slow down startup.
+// Conn is a connection to an agent. It is the part of net.Conn that a Client needs; package net would slow down startup.
+type Conn interface {
+	io.ReadWriteCloser
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+}
+
+// socket is a Conn with timeouts.
 type socket struct {
-	file                      *os.File
+	conn                      Conn
 	readTimeout, writeTimeout time.Duration // per operation; 0 means no timeout
 }
 
-// dialSocket connects to the unix socket at path. timeout applies to connecting and to each later
-// write.
-func dialSocket(path string, timeout time.Duration) (*socket, error) {
+// dialSocket connects to the unix socket at path within timeout. The connection waits in the Go runtime's poller.
+// Blocking system calls are avoided because the runtime checks every 20 µs whether one has returned, which took a tenth
+// of a command's CPU time.
+func dialSocket(path string, timeout time.Duration) (Conn, error) {
 	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, os.NewSyscallError("socket", err)
@@ -25,7 +32,7 @@ func dialSocket(path string, timeout time.Duration) (*socket, error) {
 		syscall.Close(fd)
 		return nil, err
 	}
-	return &socket{file: os.NewFile(uintptr(fd), path), writeTimeout: timeout}, nil
+	return os.NewFile(uintptr(fd), path), nil
 }
 
 // connect connects fd to path within timeout and makes it non-blocking for the poller.
@@ -47,22 +54,22 @@ func connect(fd int, path string, timeout time.Duration) error {
 
 // Read implements io.Reader. It returns os.ErrDeadlineExceeded on timeout.
 func (s *socket) Read(b []byte) (int, error) {
-	if err := s.file.SetReadDeadline(deadlineAfter(s.readTimeout)); err != nil {
+	if err := s.conn.SetReadDeadline(deadlineAfter(s.readTimeout)); err != nil {
 		return 0, err
 	}
-	return s.file.Read(b)
+	return s.conn.Read(b)
 }
 
 // Write implements io.Writer. It returns os.ErrDeadlineExceeded on timeout.
 func (s *socket) Write(b []byte) (int, error) {
-	if err := s.file.SetWriteDeadline(deadlineAfter(s.writeTimeout)); err != nil {
+	if err := s.conn.SetWriteDeadline(deadlineAfter(s.writeTimeout)); err != nil {
 		return 0, err
 	}
-	return s.file.Write(b)
+	return s.conn.Write(b)
 }
 
 // Close closes the socket.
-func (s *socket) Close() error { return s.file.Close() }
+func (s *socket) Close() error { return s.conn.Close() }
 
 // deadlineAfter returns the time d from now, or the zero time (no deadline) if d is 0.
 func deadlineAfter(d time.Duration) time.Time {

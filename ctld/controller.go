@@ -40,6 +40,7 @@ import (
 	"muster/internal/httpserver"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"
+	"muster/internal/network"
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/job"
@@ -77,6 +78,8 @@ type Config struct {
 
 	// NameService resolves the users of tokens and sessions, and the groups for access rules. nil means nss.System.
 	NameService nss.Source
+	// Network carries the traffic with other daemons. nil means network.System.
+	Network *network.Network
 
 	Clock     clock.Clock // nil means the system clock
 	Timing    store.Timing
@@ -159,7 +162,8 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 		cfg.Listen = net.JoinHostPort(self.Bind, strconv.Itoa(int(self.Port)))
 	}
 	log := cfg.Log.With("controller", cfg.Name)
-	listener, err := rpc.Listen(cfg.Listen, id, log)
+	transport := rpc.Transport{Identity: id, Network: cmp.Or(cfg.Network, network.System())}
+	listener, err := transport.Listen(cfg.Listen, log)
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
@@ -168,14 +172,14 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 		c.clock = clock.System{}
 	}
 	c.names = nss.NewResolver(cmp.Or[nss.Source](cfg.NameService, nss.System{}), c.clock.Now)
-	if err := c.openComponents(listener); err != nil {
+	if err := c.openComponents(transport, listener); err != nil {
 		return nil, nil, errors.Join(err, listener.Close())
 	}
 	return c, listener, nil
 }
 
 // openComponents creates the controller's components and opens the ledger and store.
-func (c *Controller) openComponents(listener *rpc.Listener) error {
+func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Listener) error {
 	c.startedAt = job.NewTime(c.clock.Now())
 	c.nodes = nodeconn.NewRegistry()
 	c.revocations = revocation.NewList()
@@ -207,7 +211,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 	if bootstrapAlone {
 		initial = slices.DeleteFunc(initial, func(m store.Member) bool { return m.Name != c.cfg.Name })
 	}
-	c.peers = peers.NewPool(c.id, c.cfg.Name, routes)
+	c.peers = peers.NewPool(transport, c.cfg.Name, routes)
 	if err := c.peers.SetMembers(initial); err != nil {
 		return err
 	}
@@ -240,7 +244,7 @@ func (c *Controller) openComponents(listener *rpc.Listener) error {
 		Dir:       c.cfg.Data,
 		Members:   initial,
 		Join:      c.cfg.Join && !bootstrapAlone,
-		Stream:    peers.RaftLayer{Listener: listener.Raft(), Identity: c.id, Routes: routes},
+		Stream:    peers.RaftLayer{Listener: listener.Raft(), Transport: transport, Routes: routes},
 		Timing:    c.cfg.Timing,
 		Log:       c.log,
 		Lead:      c.runLeader,

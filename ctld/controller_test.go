@@ -182,7 +182,7 @@ func (tc *testCluster) waitLeader() (leader *runningController, followers []*run
 
 func (tc *testCluster) client(role identity.Role, host, controller string) pb.ControllerClient {
 	tc.t.Helper()
-	conn, err := rpc.Dial(tc.issue(role, host), tc.addrs[controller])
+	conn, err := rpc.NewTransport(tc.issue(role, host)).Dial(tc.addrs[controller])
 	if err != nil {
 		tc.t.Fatal(err)
 	}

@@ -91,7 +91,7 @@ func (s *credentialSite) join(text, name string) (*identity.Identity, error) {
 
 // accepts reports whether the controller serves a host with the given key.
 func (s *credentialSite) accepts(id *identity.Identity) bool {
-	conn, err := rpc.Dial(id, s.addrs["c1"])
+	conn, err := rpc.NewTransport(id).Dial(s.addrs["c1"])
 	s.check(err)
 	defer conn.Close()
 	ping := wire.Encode(nil, &api.Call{Method: api.MethodPing.Name, Version: version.Newest})
@@ -135,7 +135,7 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 	joinToken := s.createToken(host, api.TokenRequest{Role: "login", Names: name + "-late"})
 	child, err := s.join(s.createToken(host, api.TokenRequest{Role: "login", Uses: 1}), name+"-child")
 	s.check(err)
-	conn, err := rpc.Dial(child, s.addrs["c1"])
+	conn, err := rpc.NewTransport(child).Dial(s.addrs["c1"])
 	s.check(err)
 	defer conn.Close()
 	grandchild, err := s.join(s.createToken(pb.NewControllerClient(conn), api.TokenRequest{Role: "login", Uses: 1}), name+"-grandchild")

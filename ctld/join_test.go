@@ -95,7 +95,7 @@ func TestJoin_ValidatesToken(t *testing.T) {
 	if want := (identity.Peer{Cluster: "test", Role: identity.Compute, Name: "n1"}); id.Peer != want {
 		t.Errorf("got a certificate for %s, want %s", id, want)
 	}
-	conn, err := rpc.Dial(id, tc.addrs[leader.cfg.Name])
+	conn, err := rpc.NewTransport(id).Dial(tc.addrs[leader.cfg.Name])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -280,7 +280,7 @@ func TestRevoke_NodeCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := rpc.Dial(id, tc.addrs[leader.cfg.Name])
+	conn, err := rpc.NewTransport(id).Dial(tc.addrs[leader.cfg.Name])
 	if err != nil {
 		t.Fatal(err)
 	}

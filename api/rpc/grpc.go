@@ -37,7 +37,8 @@ const (
 	keepaliveTimeout  = 10 * time.Second
 )
 
-// connectTimeout limits connecting to a controller, including the TLS handshake.
+// connectTimeout limits one try to connect, including the TLS handshake. The lookup of a name may outlast it; the next try
+// then has the answer.
 const connectTimeout = 3 * time.Second
 
 // Server flow control windows: the unread bytes allowed per stream and per connection. By default,
@@ -83,15 +84,15 @@ func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 // Dial returns a connection to the controller at addr. As everywhere in this package, addr is a
 // host:port pair or a comma-separated list of them in order of preference. Dial does not block; it
 // connects in the background and reconnects whenever the connection is lost.
-func Dial(id *identity.Identity, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+func (t Transport) Dial(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	opts = append([]grpc.DialOption{grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxControllerMessage))}, opts...)
-	return dial(id, addr, id.ClientConfig([]string{protoGRPC}, identity.Controller), opts...)
+	return t.dial(addr, t.Identity.ClientConfig([]string{protoGRPC}, identity.Controller), opts...)
 }
 
 // DialObserved is like Dial, and calls onHandshake with the name in the controller's certificate
 // each time a connection is authenticated.
-func DialObserved(id *identity.Identity, addr string, onHandshake func(name string), opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	config := id.ClientConfig([]string{protoGRPC}, identity.Controller)
+func (t Transport) DialObserved(addr string, onHandshake func(name string), opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	config := t.Identity.ClientConfig([]string{protoGRPC}, identity.Controller)
 	verify := config.VerifyConnection
 	config.VerifyConnection = func(s tls.ConnectionState) error {
 		if err := verify(s); err != nil {
@@ -104,10 +105,11 @@ func DialObserved(id *identity.Identity, addr string, onHandshake func(name stri
 		onHandshake(remote.Name)
 		return nil
 	}
-	return dial(id, addr, config, opts...)
+	return t.dial(addr, config, opts...)
 }
 
-func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+func (t Transport) dial(addr string, config *tls.Config, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	t.Network.Prefetch(addr)
 	first, _, _ := strings.Cut(addr, ",")
 	rejections := new(rejectionBackoff)
 	return grpc.NewClient("passthrough:///"+url.PathEscape(first), append([]grpc.DialOption{
@@ -115,9 +117,9 @@ func dial(id *identity.Identity, addr string, config *tls.Config, opts ...grpc.D
 			if err := rejections.check(); err != nil {
 				return nil, err
 			}
-			return connect(ctx, addr)
+			return t.Network.Dial(ctx, addr)
 		}),
-		grpc.WithTransportCredentials(revocableCredentials{confirmedCredentials{credentials.NewTLS(config), rejections}, id}),
+		grpc.WithTransportCredentials(revocableCredentials{confirmedCredentials{credentials.NewTLS(config), rejections}, t.Identity}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageSize), grpc.MaxCallSendMsgSize(maxMessageSize)),
 		grpc.WithStaticStreamWindowSize(clientStreamWindow),
 		grpc.WithStaticConnWindowSize(clientConnWindow),

@@ -20,7 +20,7 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 	a := newTestAuthority(t)
 	node := issue(t, a, identity.Compute, "n1")
 	login := issue(t, a, identity.Login, "login")
-	l, err := ListenNode("127.0.0.1:0", node, slog.New(slog.DiscardHandler))
+	l, err := NewTransport(node).ListenNode("127.0.0.1:0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 		return err
 	}
 	dial := func(id *identity.Identity) *grpc.ClientConn {
-		conn, err := DialNode(id, "n1", l.Addr().String())
+		conn, err := NewTransport(id).DialNode("n1", l.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -68,7 +68,7 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 	if err := invoke(dial(again)); err != nil {
 		t.Errorf("with a new certificate: %v", err)
 	}
-	other, err := DialNode(again, "n2", l.Addr().String())
+	other, err := NewTransport(again).DialNode("n2", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func (denyingServer) Call(_ *pb.CallRequest, stream grpc.ServerStreamingServer[p
 func TestThrottleDenial_LimitsRate(t *testing.T) {
 	a := newTestAuthority(t)
 	l := serveWith(t, a, denyingServer{})
-	conn, err := Dial(issue(t, a, identity.Compute, "n1"), l.Addr().String())
+	conn, err := NewTransport(issue(t, a, identity.Compute, "n1")).Dial(l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func TestRevocation_DisconnectsController(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	raft, err := DialRaft(stolen, l.Addr().String(), 10*time.Second)
+	raft, err := NewTransport(stolen).DialRaft(l.Addr().String(), 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestRevocation_DisconnectsController(t *testing.T) {
 	if n, err := served.Read(make([]byte, 6)); n != 0 || !errors.Is(err, identity.ErrRefused) {
 		t.Errorf("read from revoked controller: got %d bytes, %v; want 0, ErrRefused", n, err)
 	}
-	conn, err := Dial(login, l.Addr().String())
+	conn, err := NewTransport(login).Dial(l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

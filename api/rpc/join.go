@@ -9,10 +9,11 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/internal/network"
 	"muster/internal/wire"
 )
 
-// joinTimeout limits a join attempt with one controller.
+// joinTimeout limits connecting to one controller, and then the exchange with it.
 const joinTimeout = 20 * time.Second
 
 // Join requests a certificate from the controller at addr, authenticating with token. It fills in
@@ -22,21 +23,24 @@ const joinTimeout = 20 * time.Second
 // The error is an *api.Error if the controller rejects the request. It wraps identity.ErrRefused
 // if the server is not a controller of the token's cluster.
 func Join(ctx context.Context, token *identity.Token, addr string, req api.JoinRequest) (*api.JoinReply, []byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
-	defer cancel()
 	req.ID = binary.BigEndian.Uint64(token.ID[:])
 	req.Secret = token.Secret[:]
 	frame, err := api.AppendMessage(nil, api.JoinFrame, &req)
 	if err != nil {
 		return nil, nil, err
 	}
-	var authority []byte
-	d := tls.Dialer{Config: token.JoinClientConfig(protoJoin, &authority)}
-	conn, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := network.System().DialTimeout(ctx, addr, joinTimeout)
 	if err != nil {
 		return nil, nil, err
 	}
+	var authority []byte
+	conn := tls.Client(raw, token.JoinClientConfig(protoJoin, &authority))
 	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		return nil, nil, err
+	}
 	deadline, _ := ctx.Deadline()
 	if err := conn.SetDeadline(deadline); err != nil {
 		return nil, nil, err

@@ -2,7 +2,7 @@
 // protocol on a single mutually authenticated TLS port.
 //
 // A Listener completes the TLS handshake and routes each connection by its ALPN protocol.
-// NewServer serves the gRPC connections. Dial, DialNode, DialRaft and Join are the client sides.
+// NewServer serves the gRPC connections. A Transport opens both sides for one host.
 // The package also protects a server from its peers: it limits concurrent handshakes, applies
 // per-host quotas, and drops connections whose certificate has been revoked.
 package rpc
@@ -64,11 +64,12 @@ type Listener struct {
 }
 
 // Listen opens a controller's port at addr (host:port).
-func Listen(addr string, id *identity.Identity, log *slog.Logger) (*Listener, error) {
+func (t Transport) Listen(addr string, log *slog.Logger) (*Listener, error) {
+	id := t.Identity
 	if id.Role != identity.Controller {
 		return nil, fmt.Errorf("listen on %s: certificate belongs to %s, want a controller certificate", addr, id)
 	}
-	inner, err := net.Listen("tcp", addr)
+	inner, err := t.Network.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -198,19 +199,19 @@ func (l *Listener) trackConnection(c *inboundConn, peer identity.Peer) (ok bool)
 }
 
 // DialRaft opens a Raft connection to the controller at addr.
-func DialRaft(id *identity.Identity, addr string, timeout time.Duration) (net.Conn, error) {
+func (t Transport) DialRaft(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	raw, err := connect(ctx, addr)
+	raw, err := t.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	conn := tls.Client(raw, id.ClientConfig([]string{protoRaft}, identity.Controller))
+	conn := tls.Client(raw, t.Identity.ClientConfig([]string{protoRaft}, identity.Controller))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		raw.Close()
 		return nil, err
 	}
-	return newRevocableConn(conn, id, conn.ConnectionState())
+	return newRevocableConn(conn, t.Identity, conn.ConnectionState())
 }
 
 // protoListener is the net.Listener for one of the protocols that share the port.

@@ -24,7 +24,7 @@ func TestListener_IdleConnectionsDoNotBlockOthers(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	conn, err := DialRaft(issue(t, a, identity.Controller, "c2"), l.Addr().String(), handshakeTimeout/2)
+	conn, err := NewTransport(issue(t, a, identity.Controller, "c2")).DialRaft(l.Addr().String(), handshakeTimeout/2)
 	if err != nil {
 		t.Fatalf("another controller: %v", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 
 	"google.golang.org/grpc"
 
@@ -14,11 +13,12 @@ import (
 // ListenNode opens a compute node's port at addr (host:port; port 0 picks a free one). The agent
 // of any cluster host may connect. What it may do depends on the step grant that it presents, not
 // on its identity.
-func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener, error) {
+func (t Transport) ListenNode(addr string, log *slog.Logger) (*Listener, error) {
+	id := t.Identity
 	if id.Role != identity.Compute {
 		return nil, fmt.Errorf("listen on %s: certificate belongs to %s, want a compute node certificate", addr, id)
 	}
-	inner, err := net.Listen("tcp", addr)
+	inner, err := t.Network.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -33,6 +33,6 @@ func ListenNode(addr string, id *identity.Identity, log *slog.Logger) (*Listener
 }
 
 // DialNode returns a connection to the named compute node at addr.
-func DialNode(id *identity.Identity, name, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return dial(id, addr, id.NodeClientConfig([]string{protoGRPC}, name), opts...)
+func (t Transport) DialNode(name, addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	return t.dial(addr, t.Identity.NodeClientConfig([]string{protoGRPC}, name), opts...)
 }

@@ -68,7 +68,7 @@ func serve(t *testing.T, a *identity.Authority) *Listener {
 // serveWith starts a controller port with the given gRPC service.
 func serveWith(t *testing.T, a *identity.Authority, service pb.ControllerServer) *Listener {
 	t.Helper()
-	l, err := Listen("127.0.0.1:0", issue(t, a, identity.Controller, "c1"), slog.New(slog.DiscardHandler))
+	l, err := NewTransport(issue(t, a, identity.Controller, "c1")).Listen("127.0.0.1:0", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func serveWith(t *testing.T, a *identity.Authority, service pb.ControllerServer)
 
 // call makes one RPC and returns all response chunks.
 func call(id *identity.Identity, addr string, body []byte) ([]string, error) {
-	conn, err := Dial(id, addr)
+	conn, err := NewTransport(id).Dial(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func TestListener_RaftRequiresController(t *testing.T) {
 	a := newTestAuthority(t)
 	l := serve(t, a)
 	addr := l.Addr().String()
-	conn, err := DialRaft(issue(t, a, identity.Controller, "c2"), addr, 10*time.Second)
+	conn, err := NewTransport(issue(t, a, identity.Controller, "c2")).DialRaft(addr, 10*time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestListener_RaftRequiresController(t *testing.T) {
 		t.Errorf("raft got %q, %v", b, err)
 	}
 	for _, role := range []identity.Role{identity.Compute, identity.Login} {
-		conn, err := DialRaft(issue(t, a, role, "n1"), addr, 10*time.Second)
+		conn, err := NewTransport(issue(t, a, role, "n1")).DialRaft(addr, 10*time.Second)
 		if err != nil {
 			continue
 		}
@@ -193,7 +193,7 @@ func TestListener_RejectsUnauthenticatedClients(t *testing.T) {
 
 func TestListen_RequiresControllerCertificate(t *testing.T) {
 	a := newTestAuthority(t)
-	l, err := Listen("127.0.0.1:0", issue(t, a, identity.Compute, "n1"), slog.New(slog.DiscardHandler))
+	l, err := NewTransport(issue(t, a, identity.Compute, "n1")).Listen("127.0.0.1:0", slog.New(slog.DiscardHandler))
 	if err == nil {
 		l.Close()
 		t.Fatal("Listen succeeded with a compute node certificate")
@@ -206,7 +206,7 @@ func TestListen_RequiresControllerCertificate(t *testing.T) {
 func TestListener_DoesNotWarnAboutPortProbes(t *testing.T) {
 	var logged strings.Builder
 	id := issue(t, newTestAuthority(t), identity.Controller, "c1")
-	l, err := Listen("127.0.0.1:0", id, slog.New(slog.NewTextHandler(&logged, nil)))
+	l, err := NewTransport(id).Listen("127.0.0.1:0", slog.New(slog.NewTextHandler(&logged, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,6 +24,7 @@ import (
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/loopback"
+	"muster/internal/network"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
 	"muster/internal/panics"
@@ -203,7 +204,8 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 		return fmt.Errorf("the certificate in %s belongs to %s, want one for %s %q", opts.certs, id, want, opts.node.Name)
 	}
 	opts.node.Panics = panics.NewGuard(opts.node.Log)
-	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
+	transport := rpc.NewTransport(id)
+	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Network: transport.Network, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
 	cfg.Names = nss.NewResolver(nss.System{}, time.Now)
 	defer cfg.Names.Close()
 	opts.node.Names = cfg.Names // a user whose job has started can then run srun during an outage of the directory
@@ -223,22 +225,22 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 		return a.Serve(ctx)
 	}
 	runtime.GOMAXPROCS(min(runtime.GOMAXPROCS(0), maxNodeProcs))
-	return runAgentAndNode(ctx, a, opts, id)
+	return runAgentAndNode(ctx, a, opts, transport)
 }
 
 // runAgentAndNode runs the agent and noded. When either one stops, the other is stopped too.
-func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id *identity.Identity) error {
+func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, transport rpc.Transport) error {
 	cfg := opts.node
 	if err := owneddir.EnsureAll(cfg.DataDir); err != nil { // serveSteps keeps a file there
 		return fmt.Errorf("data directory: %w", err)
 	}
-	port, err := serveSteps(&cfg, opts.steps, id)
+	port, err := serveSteps(ctx, &cfg, opts.steps, transport)
 	if err != nil {
 		return err
 	}
 	defer port.Close()
 	cfg.Dial = func(addr string) (pb.ControllerClient, io.Closer, error) {
-		conn, err := rpc.Dial(id, addr)
+		conn, err := transport.Dial(addr)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -271,20 +273,20 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, id
 
 // serveSteps opens the step listener and records its addresses in cfg. If addr names no host, it
 // advertises the local address used to reach the controllers.
-func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Listener, error) {
-	port, err := listenSteps(cfg, addr, id)
+func serveSteps(ctx context.Context, cfg *noded.Config, addr string, transport rpc.Transport) (*rpc.Listener, error) {
+	port, err := listenSteps(cfg, addr, transport)
 	if err != nil {
 		return nil, fmt.Errorf("listen for steps: %w", err)
 	}
 	cfg.Steps = port.GRPC()
 	cfg.Verify = func(message, signature, certificate []byte) error {
-		return id.Verify(message, signature, certificate, identity.Controller)
+		return transport.Identity.Verify(message, signature, certificate, identity.Controller)
 	}
 	cfg.Port = uint32(port.Addr().(*net.TCPAddr).Port)
 	host, _, err := net.SplitHostPort(addr)
 	hosts := []string{host}
 	if err != nil || host == "" || net.ParseIP(host).IsUnspecified() {
-		hosts, err = ownAddresses(cfg.Controllers)
+		hosts, err = ownAddresses(ctx, transport.Network, cfg.Controllers)
 		if err != nil {
 			err = fmt.Errorf("find the local address that reaches the controllers: %w; set it with --steps HOST:PORT", err)
 			return nil, errors.Join(err, port.Close())
@@ -297,16 +299,16 @@ func serveSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Lis
 
 // listenSteps listens on addr. With port 0 it first tries the port of the previous run, so that
 // the clients of running steps can reconnect.
-func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Listener, error) {
+func listenSteps(cfg *noded.Config, addr string, transport rpc.Transport) (*rpc.Listener, error) {
 	file := filepath.Join(cfg.DataDir, "steps.port")
 	host, port, err := net.SplitHostPort(addr)
 	if before, rerr := os.ReadFile(file); err == nil && port == "0" && rerr == nil {
-		if l, err := rpc.ListenNode(net.JoinHostPort(host, strings.TrimSpace(string(before))), id, cfg.Log); err == nil {
+		if l, err := transport.ListenNode(net.JoinHostPort(host, strings.TrimSpace(string(before))), cfg.Log); err == nil {
 			return l, nil
 		}
 		cfg.Log.Warn("previous step port is in use; running steps lose their connection", "port", string(before))
 	}
-	l, err := rpc.ListenNode(addr, id, cfg.Log)
+	l, err := transport.ListenNode(addr, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
@@ -318,12 +320,17 @@ func listenSteps(cfg *noded.Config, addr string, id *identity.Identity) (*rpc.Li
 
 // ownAddresses returns the addresses at which other hosts reach this one. That is normally the one with which it reaches a
 // controller. It is a loopback address only on a host that has no network.
-func ownAddresses(controllers []string) ([]string, error) {
+func ownAddresses(ctx context.Context, hosts *network.Network, controllers []string) ([]string, error) {
 	var errs error
 	var self string // a controller on this host
 	for _, c := range controllers {
 		first, _, _ := strings.Cut(c, ",")
-		switch ip, err := sourceAddress(first); {
+		targets, err := hosts.Resolve(ctx, first)
+		if err != nil {
+			errs = errors.Join(errs, err)
+			continue
+		}
+		switch ip, err := sourceAddress(targets...); {
 		case err != nil:
 			errs = errors.Join(errs, err)
 		case ip.IsLoopback(): // Debian and Ubuntu resolve a host's own name to 127.0.1.1
@@ -345,14 +352,17 @@ func ownAddresses(controllers []string) ([]string, error) {
 	}
 }
 
-// sourceAddress returns the local IP address of connections to HOST:PORT. It sends no packets.
-func sourceAddress(target string) (net.IP, error) {
-	conn, err := net.Dial("udp", target)
-	if err != nil {
-		return nil, err
+// sourceAddress returns the local IP address of connections to the first IP:PORT that has a route. It sends no packets.
+func sourceAddress(targets ...string) (net.IP, error) {
+	var errs error
+	for _, target := range targets {
+		conn, err := net.Dial("udp", target)
+		if err == nil {
+			return conn.LocalAddr().(*net.UDPAddr).IP, conn.Close()
+		}
+		errs = errors.Join(errs, err)
 	}
-	defer conn.Close()
-	return conn.LocalAddr().(*net.UDPAddr).IP, nil
+	return nil, errs
 }
 
 // primaryAddress returns the address of the default route, or else the host's first routable one, or nil.

@@ -17,6 +17,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/api/rpc"
 	"muster/internal/budget"
 	"muster/internal/httpserver"
 	"muster/internal/logbuf"
@@ -48,9 +49,10 @@ type Config struct {
 
 // Run serves until ctx is canceled or a listener fails. It closes the listeners.
 func Run(ctx context.Context, cfg Config) error {
-	nodes := &nodeDialer{identity: cfg.Identity, conns: map[nodeAddress]*nodeConn{}}
+	transport := rpc.NewTransport(cfg.Identity)
+	nodes := &nodeDialer{transport: transport, conns: map[nodeAddress]*nodeConn{}}
 	s := newServer(cfg, nodes.connect)
-	link := newLink(cfg, s.table, s.https)
+	link := newLink(cfg, transport, s.table, s.https)
 	defer link.close()
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)

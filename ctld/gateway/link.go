@@ -32,7 +32,7 @@ const (
 
 // link keeps a table up to date from any controller, and reports its load to the leader.
 type link struct {
-	identity   *identity.Identity
+	transport  rpc.Transport
 	configured []string
 	table      *table
 	https      *httpserver.Certificates
@@ -42,8 +42,8 @@ type link struct {
 	conns map[string]*grpc.ClientConn // by address
 }
 
-func newLink(cfg Config, t *table, https *httpserver.Certificates) *link {
-	return &link{identity: cfg.Identity, configured: cfg.Controllers, table: t, https: https, log: cfg.Log, conns: map[string]*grpc.ClientConn{}}
+func newLink(cfg Config, transport rpc.Transport, t *table, https *httpserver.Certificates) *link {
+	return &link{transport: transport, configured: cfg.Controllers, table: t, https: https, log: cfg.Log, conns: map[string]*grpc.ClientConn{}}
 }
 
 func (l *link) close() {
@@ -58,7 +58,7 @@ func (l *link) call(ctx context.Context, turn int, call *api.Call) (grpc.ServerS
 	if err != nil {
 		return nil, err
 	}
-	caller := &api.Caller{User: "root", Group: "root", Host: l.identity.Name, Sender: api.SenderGateway}
+	caller := &api.Caller{User: "root", Group: "root", Host: l.transport.Identity.Name, Sender: api.SenderGateway}
 	return pb.NewControllerClient(conn).Call(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, caller), Build: pb.ThisBuild()})
 }
 
@@ -77,15 +77,18 @@ func (l *link) connection(turn int) (*grpc.ClientConn, error) {
 			delete(l.conns, address)
 		}
 	}
-	address := addresses[turn%len(addresses)]
-	if l.conns[address] == nil {
-		conn, err := rpc.Dial(l.identity, address)
+	// Each connects when it is first used, but resolves its name at once, while the name servers may still be up.
+	for _, address := range addresses {
+		if l.conns[address] != nil {
+			continue
+		}
+		conn, err := l.transport.Dial(address)
 		if err != nil {
 			return nil, err
 		}
 		l.conns[address] = conn
 	}
-	return l.conns[address], nil
+	return l.conns[addresses[turn%len(addresses)]], nil
 }
 
 // followRoutes updates the table until ctx is canceled. While no controller answers, the table stays as it is.
@@ -146,7 +149,7 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 		}
 		l.table.apply(update, isFirst)
 		if isFirst { // until now, the revocations that the host had stored applied
-			l.identity.SetRevocationCheck(func(peer identity.Peer, issuedMS int64) bool {
+			l.transport.Identity.SetRevocationCheck(func(peer identity.Peer, issuedMS int64) bool {
 				return l.table.isRevoked(job.Credential{Role: string(peer.Role), Name: peer.Name, Issued: job.Time(issuedMS)})
 			})
 		}
@@ -161,7 +164,7 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 
 // reportLoad sends reports until ctx is canceled. A gateway that serves no service sends none, once the leader knows that.
 func (l *link) reportLoad(ctx context.Context) {
-	name := l.identity.Name + "/" + rand.Text()[:8]
+	name := l.transport.Identity.Name + "/" + rand.Text()[:8]
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
 	turn := 0

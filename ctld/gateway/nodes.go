@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/api"
-	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 )
@@ -24,7 +23,7 @@ type connector func(api.RouteReplica) (dial dialer, release func())
 
 // nodeDialer shares one connection among the replicas on a node. It is safe for concurrent use.
 type nodeDialer struct {
-	identity *identity.Identity
+	transport rpc.Transport
 
 	mu    sync.Mutex
 	conns map[nodeAddress]*nodeConn
@@ -44,7 +43,7 @@ func (d *nodeDialer) connect(r api.RouteReplica) (dialer, func()) {
 	at := nodeAddress{r.Node, r.Address}
 	node := d.conns[at]
 	if node == nil {
-		conn, err := rpc.DialNode(d.identity, r.Node, r.Address, grpc.WithStaticStreamWindowSize(streamWindow),
+		conn, err := d.transport.DialNode(r.Node, r.Address, grpc.WithStaticStreamWindowSize(streamWindow),
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(2*rpc.MaxEndpointChunk)))
 		if err != nil {
 			return func(context.Context) (net.Conn, error) { return nil, err }, func() {}

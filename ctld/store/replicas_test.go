@@ -46,7 +46,7 @@ type tlsStreamLayer struct {
 
 // Dial implements raft.StreamLayer.
 func (r tlsStreamLayer) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return rpc.DialRaft(r.id, string(addr), timeout)
+	return rpc.NewTransport(r.id).DialRaft(string(addr), timeout)
 }
 
 func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -69,7 +69,7 @@ func newTestCluster(t testing.TB, n int, timing Timing) *testCluster {
 		if r.ids[name], err = identity.Load(certs); err != nil {
 			t.Fatal(err)
 		}
-		if r.ports[name], err = rpc.Listen("127.0.0.1:0", r.ids[name], discardLogger()); err != nil {
+		if r.ports[name], err = rpc.NewTransport(r.ids[name]).Listen("127.0.0.1:0", discardLogger()); err != nil {
 			t.Fatal(err)
 		}
 		r.voters = append(r.voters, Member{Name: name, Address: r.ports[name].Addr().String(), Votes: true})
@@ -92,7 +92,7 @@ func (r *testCluster) start(name string) *Store {
 	r.t.Helper()
 	if r.ports[name] == nil {
 		var err error
-		if r.ports[name], err = rpc.Listen(r.address(name), r.ids[name], discardLogger()); err != nil {
+		if r.ports[name], err = rpc.NewTransport(r.ids[name]).Listen(r.address(name), discardLogger()); err != nil {
 			r.t.Fatal(err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/internal/english"
+	"muster/internal/network"
 )
 
 // Limits for the port checks.
@@ -90,9 +91,8 @@ func checkEndpoints(ctx context.Context, r *Report, endpoints []endpoint, servic
 func (e *endpoint) dial(ctx context.Context) error {
 	var err error
 	for _, host := range e.hosts {
-		dialer := net.Dialer{Timeout: dialTimeout}
 		var conn net.Conn
-		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, e.port))
+		conn, err = network.System().DialTimeout(ctx, net.JoinHostPort(host, e.port), dialTimeout)
 		if err == nil {
 			return conn.Close()
 		}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
@@ -65,7 +64,7 @@ func classify(err error) error {
 // controllerClient calls the controllers with this host's certificate. It needs no agent, so it
 // works before this host's services run.
 type controllerClient struct {
-	id        *identity.Identity
+	transport rpc.Transport
 	addresses []string
 }
 
@@ -81,7 +80,7 @@ func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClien
 	call := m.NewCall(request)
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = time.Now().UnixMilli()
-	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Name, Host: c.id.Name}
+	caller := api.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), User: me.Name, Host: c.transport.Identity.Name}
 	message := &pb.CallRequest{Call: wire.Encode(nil, call), Caller: wire.Encode(nil, &caller)}
 	var failures []error
 	for _, address := range c.addresses {
@@ -96,9 +95,10 @@ func invoke[Request, Reply wire.Message](ctx context.Context, c *controllerClien
 }
 
 func (c *controllerClient) send(ctx context.Context, address string, message *pb.CallRequest, reply wire.Message) error {
+	c.awaitNames(ctx, address)
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	conn, err := rpc.Dial(c.id, address)
+	conn, err := c.transport.Dial(address)
 	if err != nil {
 		return err
 	}
@@ -110,12 +110,22 @@ func (c *controllerClient) send(ctx context.Context, address string, message *pb
 	return rpc.ReceiveReply(stream, reply)
 }
 
+// awaitNames waits for the name servers, so that slow ones do not use up a time limit. A failure is reported by the
+// call that follows.
+func (c *controllerClient) awaitNames(ctx context.Context, addresses ...string) {
+	for _, address := range addresses {
+		first, _, _ := strings.Cut(address, ",")
+		_, _ = c.transport.Network.Resolve(ctx, first)
+	}
+}
+
 // probeTimeout bounds isRejected.
 const probeTimeout = 5 * time.Second
 
 // isRejected reports whether the controllers reject the certificate, because it is revoked or has
 // expired. It returns false if no controller can be reached.
 func (c *controllerClient) isRejected(ctx context.Context) bool {
+	c.awaitNames(ctx, c.addresses...)
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	rejected := false

@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/api/rpc"
 	"muster/conf"
 	"muster/internal/english"
 )
@@ -54,7 +55,7 @@ func (h *Host) checkLocalConfig(name string) error {
 // joinController adds a host with a controller's certificate to the Raft group. The controller
 // starts as a non-voter, and the leader promotes it only after it has caught up.
 func (h *Host) joinController(ctx context.Context, m member, s settings, o *JoinOptions, newCertificate identity.Role) error {
-	client := &controllerClient{id: m.id, addresses: s.Controllers}
+	client := &controllerClient{transport: rpc.NewTransport(m.id), addresses: s.Controllers}
 	endpoints, err := h.enroll(ctx, client, o)
 	if err != nil {
 		return fmt.Errorf("add controller %s: %w", o.Name, err)

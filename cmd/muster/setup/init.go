@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/api/rpc"
 	"muster/conf"
 	"muster/internal/atomicfile"
 	"muster/internal/hostlist"
@@ -69,7 +70,7 @@ func (h *Host) Init(ctx context.Context, o InitOptions) error {
 		return nil
 	}
 
-	client := &controllerClient{id: m.id, addresses: distinct(slices.Concat([]string{localAddress(self)}, s.Controllers))}
+	client := &controllerClient{transport: rpc.NewTransport(m.id), addresses: distinct(slices.Concat([]string{localAddress(self)}, s.Controllers))}
 	active, err := client.activeConfig(ctx)
 	if err == nil {
 		err = awaitLeader(ctx, m)
@@ -216,7 +217,7 @@ func (h *Host) createOwnNodeToken(ctx context.Context, controllers []string) (*i
 	if err != nil {
 		return nil, err
 	}
-	client := &controllerClient{id: id, addresses: controllers}
+	client := &controllerClient{transport: rpc.NewTransport(id), addresses: controllers}
 	active, err := client.activeConfig(ctx)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"muster/api/identity"
 	"muster/api/rpc"
 	"muster/conf"
+	"muster/internal/network"
 )
 
 // JoinOptions holds the arguments of muster join.
@@ -148,7 +149,7 @@ func (h *Host) needsCertificate(ctx context.Context, dir string, o *JoinOptions)
 	if err != nil || id.Role == identity.Controller {
 		return false
 	}
-	client := &controllerClient{id: id, addresses: o.Controllers}
+	client := &controllerClient{transport: rpc.NewTransport(id), addresses: o.Controllers}
 	if !client.isRejected(ctx) {
 		return false
 	}
@@ -343,8 +344,9 @@ func tokenCommand(role identity.Role) string {
 // joined through an IP address, but its daemon uses the addresses that the cluster announces.
 func (h *Host) warnUnresolvable(ctx context.Context, addresses []string) {
 	for _, address := range addresses {
-		name, _, _ := net.SplitHostPort(address)
-		if _, err := net.DefaultResolver.LookupHost(ctx, name); err != nil {
+		first, _, _ := strings.Cut(address, ",")
+		if _, err := network.System().Resolve(ctx, first); err != nil {
+			name, _, _ := net.SplitHostPort(first)
 			h.printf("Warning: this host cannot resolve the controller address %s; add it to DNS or /etc/hosts.", name)
 		}
 	}

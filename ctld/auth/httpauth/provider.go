@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	// providerTimeout bounds each request to the provider.
-	providerTimeout = 5 * time.Second
+	// providerTimeout bounds each request to the provider, with the 5 s that each dead name server adds.
+	providerTimeout = 15 * time.Second
 	// minFetchInterval separates the fetches of one document, which any client can trigger.
 	minFetchInterval = 5 * time.Second
 	// discoveryLifetime bounds how long a key is trusted after the provider has withdrawn it.

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
-	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
@@ -31,7 +30,7 @@ import (
 const maxBlobBytes = 128 << 20
 
 // Routes maps a controller's first address, which identifies it in Raft, to all of
-// its addresses in the comma-separated form that rpc.Dial accepts.
+// its addresses in the comma-separated form that rpc.Transport.Dial accepts.
 type Routes map[string]string
 
 // NewRoutes returns the routes to the controllers listed in cluster.toml.
@@ -50,9 +49,9 @@ func (r Routes) target(address string) string { return cmp.Or(r[address], addres
 
 // Pool holds the connections to the other controllers. It is safe for concurrent use.
 type Pool struct {
-	id     *identity.Identity
-	self   string
-	routes Routes
+	transport rpc.Transport
+	self      string
+	routes    Routes
 
 	mu    sync.Mutex
 	peers []*peer // excludes this controller
@@ -74,8 +73,8 @@ type Status struct {
 }
 
 // NewPool returns an empty pool for the controller named self.
-func NewPool(id *identity.Identity, self string, routes Routes) *Pool {
-	return &Pool{id: id, self: self, routes: routes}
+func NewPool(transport rpc.Transport, self string, routes Routes) *Pool {
+	return &Pool{transport: transport, self: self, routes: routes}
 }
 
 // SetMembers connects to the given members and disconnects from all others.
@@ -93,7 +92,7 @@ func (p *Pool) SetMembers(members []store.Member) error {
 			next = append(next, old)
 			continue
 		}
-		conn, err := rpc.Dial(p.id, p.routes.target(m.Address))
+		conn, err := p.transport.Dial(p.routes.target(m.Address))
 		if err != nil {
 			errs = append(errs, fmt.Errorf("controller %s: %w", m.Name, err))
 			continue

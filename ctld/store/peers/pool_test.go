@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"muster/api/identity"
+	"muster/api/rpc"
 	"muster/ctld/store"
 )
 
@@ -27,7 +28,7 @@ func newIdentity(t *testing.T, name string) *identity.Identity {
 }
 
 func TestPool_ReusesUnchangedConnections(t *testing.T) {
-	p := NewPool(newIdentity(t, "c1"), "c1", nil)
+	p := NewPool(rpc.NewTransport(newIdentity(t, "c1")), "c1", nil)
 	defer p.Close()
 	setMembers := func(members ...store.Member) {
 		t.Helper()

@@ -6,20 +6,19 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"muster/api/identity"
 	"muster/api/rpc"
 )
 
 // RaftLayer carries Raft traffic over the controllers' shared TLS port.
 type RaftLayer struct {
 	net.Listener
-	Identity *identity.Identity
-	Routes   Routes
+	Transport rpc.Transport
+	Routes    Routes
 }
 
 var _ raft.StreamLayer = RaftLayer{}
 
 // Dial implements raft.StreamLayer.
 func (l RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return rpc.DialRaft(l.Identity, l.Routes.target(string(address)), timeout)
+	return l.Transport.DialRaft(l.Routes.target(string(address)), timeout)
 }

@@ -15,6 +15,7 @@ import (
 
 	"muster/conf"
 	"muster/ctld/store"
+	"muster/internal/network"
 	"muster/job"
 	"muster/state"
 )
@@ -102,9 +103,7 @@ func reachableControllers(ctx context.Context, file *conf.File, self string) []s
 	for i, d := range file.Controllers {
 		wg.Go(func() {
 			for _, a := range addresses(d) {
-				ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", a)
-				cancel()
+				conn, err := network.System().DialTimeout(ctx, a, dialTimeout)
 				if err == nil {
 					conn.Close()
 					reachable[i] = true

@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/authn"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"muster/internal/network"
 	"muster/internal/retry"
 )
 
@@ -43,6 +44,7 @@ type mirror struct {
 
 func newEndpoints(ctx context.Context, ref reference, opts Options) (*endpoints, error) {
 	e := &endpoints{registry: newClient(ctx, ref, opts), patience: opts.retries.Patience / 2, warn: opts.warn}
+	hosts := network.System()
 	for _, entry := range opts.Mirrors {
 		registry, location, _ := strings.Cut(entry, "=")
 		if canonicalRegistry(registry) != ref.repository.RegistryStr() {
@@ -56,7 +58,9 @@ func newEndpoints(ctx context.Context, ref reference, opts Options) (*endpoints,
 		c := newClient(ctx, mirrored, opts)
 		// Even a lookup under the mirror's name could find the registry's login, because entries may omit the port.
 		c.credentials = func() (authn.Authenticator, error) { return authn.Anonymous, nil }
-		c.transport.DialContext = (&net.Dialer{Timeout: mirrorDialTimeout}).DialContext
+		c.transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
+			return hosts.DialTimeout(ctx, address, mirrorDialTimeout)
+		}
 		c.guard.next = mirrorTransport{next: c.transport, registry: registry}
 		e.mirrors = append(e.mirrors, &mirror{client: c, firstThrottled: sync.OnceValue(time.Now)})
 	}

@@ -109,7 +109,7 @@ func (c *cluster) dial() error {
 	if err != nil {
 		return err
 	}
-	c.conn, err = rpc.Dial(id, "127.0.0.1:"+strconv.Itoa(int(file.Controllers[0].Port)))
+	c.conn, err = rpc.NewTransport(id).Dial("127.0.0.1:" + strconv.Itoa(int(file.Controllers[0].Port)))
 	return err
 }
 

@@ -22,7 +22,7 @@ func TestGrant_IsUselessToTheStepsNodes(t *testing.T) {
 	start := thief.seen.Load()
 	var grant api.Grant
 	check(t, wire.Decode(start.Grant, &grant))
-	conn, err := rpc.DialNode(thief.id, grant.Nodes[0].Name, grant.Nodes[0].Address)
+	conn, err := rpc.NewTransport(thief.id).DialNode(grant.Nodes[0].Name, grant.Nodes[0].Address)
 	check(t, err)
 	defer conn.Close()
 	for name, resume := range map[string]*api.StepResume{"launch": nil, "resume": {NoLaunch: true}} {

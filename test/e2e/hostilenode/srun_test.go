@@ -135,7 +135,7 @@ func takeOver(t *testing.T, c *cluster.Cluster, node string) *standIn {
 	check(t, err)
 	port, err := os.ReadFile(home + "/data/steps.port")
 	check(t, err)
-	listener, err := rpc.ListenNode("127.0.0.1:"+string(port), id, slog.New(slog.DiscardHandler))
+	listener, err := rpc.NewTransport(id).ListenNode("127.0.0.1:"+string(port), slog.New(slog.DiscardHandler))
 	check(t, err)
 	s := &standIn{id: id}
 	server := rpc.NewServer()

@@ -173,7 +173,7 @@ type peer struct {
 func (s *site) peer(certs, name string) *peer {
 	id, err := identity.Load(certs)
 	s.check(err)
-	conn, err := rpc.Dial(id, s.controller())
+	conn, err := rpc.NewTransport(id).Dial(s.controller())
 	s.check(err)
 	s.t.Cleanup(func() { conn.Close() })
 	account, err := nss.System{}.UserByName(s.t.Context(), name)

@@ -43,7 +43,7 @@ func newDirectClient(t *testing.T, c *cluster.Cluster, ports map[string]string) 
 	d := &directClient{controllers: map[string]pb.ControllerClient{},
 		caller: api.Caller{UID: uint32(uid), GID: uint32(gid), User: me.Username, Host: "login"}}
 	for name, port := range ports {
-		conn, err := rpc.Dial(id, "127.0.0.1:"+port)
+		conn, err := rpc.NewTransport(id).Dial("127.0.0.1:" + port)
 		must(t, err)
 		t.Cleanup(func() { conn.Close() })
 		d.controllers[name] = pb.NewControllerClient(conn)

@@ -41,7 +41,7 @@ func stealCerts(t *testing.T, certs string) attacker {
 // isAccepted reports whether the controller at address serves an RPC from the attacker.
 func (a attacker) isAccepted(address string) bool {
 	a.t.Helper()
-	conn, err := rpc.Dial(a.id, address)
+	conn, err := rpc.NewTransport(a.id).Dial(address)
 	if err != nil {
 		a.t.Fatal(err)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf/settings"
@@ -23,14 +22,14 @@ import (
 
 // node is a simulated compute node. It reaches the controllers through the real daemon's link.
 type node struct {
-	swarm    *Swarm
-	name     string
-	hardware *pb.Inventory
-	id       *identity.Identity
-	started  time.Time
-	port     uint32 // for steps
-	loop     *loop.Loop
-	link     *link.Link
+	swarm     *Swarm
+	name      string
+	hardware  *pb.Inventory
+	transport rpc.Transport
+	started   time.Time
+	port      uint32 // for steps
+	loop      *loop.Loop
+	link      *link.Link
 
 	// The remaining fields are owned by the loop.
 	running    map[uint32]*runningAttempt // by job ID
@@ -58,7 +57,7 @@ func (n *node) connect() {
 	n.link = link.New(link.Config{
 		Controllers: n.swarm.controllers, Loop: n.loop, Log: slog.New(slog.DiscardHandler), Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
 		Dial: func(addr string) (pb.ControllerClient, io.Closer, error) {
-			conn, err := rpc.Dial(n.id, addr)
+			conn, err := n.transport.Dial(addr)
 			return pb.NewControllerClient(conn), conn, err
 		},
 	})
@@ -71,7 +70,7 @@ func (n *node) hello() (*pb.Hello, []*pb.Report) {
 		n.swarm.brokenStreams.Add(1)
 	}
 	return &pb.Hello{
-		Name: n.name, BootId: n.name, JournalId: n.name, BootTimeMs: n.started.UnixMilli(), StartedMs: n.started.UnixMilli(),
+		Name: n.name, BootId: n.name + n.swarm.boot, JournalId: n.name, BootTimeMs: n.started.UnixMilli(), StartedMs: n.started.UnixMilli(),
 		Addresses: []string{"127.0.0.1"}, Port: n.port, HostName: n.name, Os: "Linux", Arch: "x86_64", Build: pb.ThisBuild(),
 		ConfigSerial: n.config, Inventory: n.hardware, Running: n.attempts(), Health: wire.Encode(nil, &n.health), RunsPreflight: n.swarm.runsSteps,
 	}, slices.Collect(maps.Values(n.reports))

@@ -19,6 +19,7 @@ import (
 	"muster/api/rpc"
 	"muster/conf"
 	"muster/health"
+	"muster/internal/network"
 	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/noded/loop"
@@ -49,6 +50,8 @@ type Swarm struct {
 	runsSteps bool
 
 	controllers []string // host:port
+	network     *network.Network
+	boot        string
 	nodes       map[string]*node
 	onLaunch    func(Launch)
 
@@ -71,11 +74,27 @@ func New(dir string, nodes []partition.Node, onLaunch func(Launch)) (*Swarm, err
 	if err != nil {
 		return nil, err
 	}
-	s := &Swarm{nodes: map[string]*node{}, onLaunch: onLaunch}
+	cfg := Config{Authority: ca, Network: network.System(), Nodes: nodes, OnLaunch: onLaunch}
 	for _, c := range file.Controllers {
-		s.controllers = append(s.controllers, "127.0.0.1:"+strconv.Itoa(int(c.Port)))
+		cfg.Controllers = append(cfg.Controllers, "127.0.0.1:"+strconv.Itoa(int(c.Port)))
 	}
-	if err := s.createNodes(ca, nodes); err != nil {
+	return NewWithConfig(cfg)
+}
+
+// Config describes a Swarm.
+type Config struct {
+	Authority   *identity.Authority // issues the nodes' certificates
+	Controllers []string            // host:port
+	Network     *network.Network
+	Nodes       []partition.Node
+	Boot        string       // part of the nodes' boot IDs; a swarm with another one is a reboot
+	OnLaunch    func(Launch) // as for New
+}
+
+// NewWithConfig is like New for any cluster.
+func NewWithConfig(cfg Config) (*Swarm, error) {
+	s := &Swarm{controllers: cfg.Controllers, network: cfg.Network, boot: cfg.Boot, nodes: map[string]*node{}, onLaunch: cfg.OnLaunch}
+	if err := s.createNodes(cfg.Authority, cfg.Nodes); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -106,7 +125,7 @@ func (s *Swarm) ServeSteps(ctx context.Context) error {
 	pb.RegisterNodeServer(server, &stepServer{swarm: s})
 	context.AfterFunc(ctx, server.Stop)
 	for _, n := range s.nodes {
-		listener, err := rpc.ListenNode("127.0.0.1:0", n.id, slog.New(slog.DiscardHandler))
+		listener, err := n.transport.ListenNode("127.0.0.1:0", slog.New(slog.DiscardHandler))
 		if err != nil {
 			return err
 		}
@@ -180,17 +199,17 @@ func (s *Swarm) createNodes(ca *identity.Authority, specs []partition.Node) erro
 			return err
 		}
 		s.nodes[name] = &node{
-			swarm:    s,
-			name:     name,
-			hardware: inventory(&specs[i]),
-			id:       id,
-			started:  time.Now(),
-			port:     1, // steps are granted, but nothing listens there
-			loop:     loop.New(guard),
-			running:  map[uint32]*runningAttempt{},
-			steps:    map[*step]bool{},
-			reports:  map[uint64]*pb.Report{},
-			health:   health.Report{Stream: name, Seq: 1},
+			swarm:     s,
+			name:      name,
+			hardware:  inventory(&specs[i]),
+			transport: rpc.Transport{Identity: id, Network: s.network},
+			started:   time.Now(),
+			port:      1, // steps are granted, but nothing listens there
+			loop:      loop.New(guard),
+			running:   map[uint32]*runningAttempt{},
+			steps:     map[*step]bool{},
+			reports:   map[uint64]*pb.Report{},
+			health:    health.Report{Stream: name, Seq: 1},
 		}
 		s.nodes[name].connect()
 	}

@@ -1,4 +1,4 @@
-package rpc
+package network
 
 import (
 	"context"
@@ -35,20 +35,20 @@ func tcpPort(t *testing.T) *net.TCPListener {
 	return l
 }
 
-func TestConnect_UsesFirstReachableAddress(t *testing.T) {
+func TestDial_UsesFirstReachableAddress(t *testing.T) {
 	const refusing = "127.0.0.1:1"
 	best := tcpPort(t).Addr().String()
 	worse := tcpPort(t).Addr().String()
 	for _, list := range [][]string{{best, worse}, {refusing, unresponsiveAddress(t), best, worse}} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-		conn, err := connect(ctx, strings.Join(list, ","))
+		conn, err := System().Dial(ctx, strings.Join(list, ","))
 		cancel()
 		if err != nil || conn.RemoteAddr().String() != best {
 			t.Fatalf("%v: want %s: %v", list, best, err)
 		}
 		conn.Close()
 	}
-	if _, err := connect(t.Context(), refusing+",127.0.0.2:1"); err == nil || strings.Count(err.Error(), "refused") != 2 {
+	if _, err := System().Dial(t.Context(), refusing+",127.0.0.2:1"); err == nil || strings.Count(err.Error(), "refused") != 2 {
 		t.Errorf("all addresses refuse: got %v, want both errors", err)
 	}
 }
