@@ -82,6 +82,7 @@ type Config struct {
 	Network *network.Network
 
 	Clock     clock.Clock // nil means the system clock
+	Disk      store.Disk  // nil except in tests
 	Timing    store.Timing
 	Restoring func() (done func()) // see store.Config
 
@@ -246,6 +247,7 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 		Join:      c.cfg.Join && !bootstrapAlone,
 		Stream:    peers.RaftLayer{Listener: listener.Raft(), Transport: transport, Routes: routes},
 		Timing:    c.cfg.Timing,
+		Disk:      c.cfg.Disk,
 		Log:       c.log,
 		Lead:      c.runLeader,
 		OnRestore: c.cfg.Restoring,

@@ -314,7 +314,7 @@ func (b *batcher) encodeEntry(proposals []proposal) []byte {
 // deliverResults reports the results of entries in submission order, until run has returned.
 func (b *batcher) deliverResults() {
 	for f := range b.inflight {
-		err := b.store.await(f.future)
+		err := b.store.awaitAsLeader(func() raft.Future { return f.future })
 		<-b.slots
 		if err == nil && b.store.cfg.OnCommit != nil {
 			b.store.cfg.OnCommit(time.Since(f.submitted))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -22,6 +23,9 @@ type fsm struct {
 	growth  *logGrowth
 	hashes  hashRing
 	guard   *panics.Guard
+
+	applying    stopwatch // times each entry
+	isRestoring atomic.Bool
 
 	recordedVersion version.Cluster // see recordVersion
 
@@ -62,6 +66,8 @@ func (f *fsm) apply(l *raft.Log) applyResult {
 	if err := f.store.Err(); err != nil {
 		return applyResult{err: err}
 	}
+	f.applying.start()
+	defer f.applying.stop()
 	results, err := f.applyEntry(l)
 	if err != nil {
 		err = fmt.Errorf("apply Raft entry %d: %w", l.Index, err)
@@ -75,6 +81,9 @@ func (f *fsm) applyEntry(l *raft.Log) ([]state.Result, error) {
 	e, err := f.decoder.decode(l.Data)
 	if err != nil {
 		return nil, f.rejectEntry(l, nil, err)
+	}
+	if len(e.Blobs) > 0 {
+		f.store.disk.wait()
 	}
 	if err := f.store.blobs.putEntry(l.Data, e.Blobs); err != nil {
 		return nil, err
@@ -130,6 +139,8 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 
 // Restore implements raft.FSM.
 func (f *fsm) Restore(r io.ReadCloser) error {
+	f.isRestoring.Store(true)
+	defer f.isRestoring.Store(false)
 	f.store.missingBlobs.Store(1) // until the missing blobs have been counted
 	if before := f.store.cfg.OnRestore; before != nil {
 		defer before()()

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+
+	"muster/api"
 )
 
 // Member is one controller of the cluster.
@@ -84,16 +86,15 @@ func (s *Store) SetMember(m Member) error {
 	address := raft.ServerAddress(m.Address)
 	list := s.Members()
 	i := memberIndex(list, m.Name)
-	var f raft.Future
-	switch {
-	case m.Votes:
-		f = s.raft.AddVoter(id, address, 0, 0)
-	case i >= 0 && list[i].Votes:
-		f = s.raft.DemoteVoter(id, 0, 0)
-	default:
-		f = s.raft.AddNonvoter(id, address, 0, 0)
-	}
-	return s.awaitFuture("change controller "+m.Name, f)
+	return s.change("change controller "+m.Name, func() raft.Future {
+		switch {
+		case m.Votes:
+			return s.raft.AddVoter(id, address, 0, 0)
+		case i >= 0 && list[i].Votes:
+			return s.raft.DemoteVoter(id, 0, 0)
+		}
+		return s.raft.AddNonvoter(id, address, 0, 0)
+	})
 }
 
 // RemoveMember removes a controller. It must be called on the leader, which cannot remove itself:
@@ -102,7 +103,7 @@ func (s *Store) RemoveMember(name string) error {
 	if name == s.cfg.Name {
 		return s.transferFirstError()
 	}
-	return s.awaitFuture("remove controller "+name, s.raft.RemoveServer(raft.ServerID(name), 0, 0))
+	return s.change("remove controller "+name, func() raft.Future { return s.raft.RemoveServer(raft.ServerID(name), 0, 0) })
 }
 
 func (s *Store) transferFirstError() error {
@@ -113,7 +114,7 @@ func (s *Store) transferFirstError() error {
 // name is "". Naming this controller does nothing.
 func (s *Store) TransferLeadership(name string) error {
 	if name == "" {
-		return s.awaitFuture("transfer leadership", s.raft.LeadershipTransfer())
+		return s.change("transfer leadership", s.raft.LeadershipTransfer)
 	}
 	list := s.Members()
 	i := memberIndex(list, name)
@@ -123,11 +124,19 @@ func (s *Store) TransferLeadership(name string) error {
 	if name == s.cfg.Name {
 		return nil
 	}
-	return s.awaitFuture("transfer leadership to "+name, s.raft.LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(list[i].Address)))
+	return s.change("transfer leadership to "+name, func() raft.Future {
+		return s.raft.LeadershipTransferToServer(raft.ServerID(name), raft.ServerAddress(list[i].Address))
+	})
 }
 
-func (s *Store) awaitFuture(op string, f raft.Future) error {
-	err := s.await(f)
+// change makes a request that changes the members or the leader, and waits for its result.
+func (s *Store) change(op string, request func() raft.Future) error {
+	p := s.measureProgress()
+	if stall := p.stall(stallTimeout); (stall == StallDisk || stall == StallApply) && !p.isReplaceable() {
+		return &api.Error{Kind: api.ErrState, Hint: "run muster doctor",
+			Text: fmt.Sprintf("cannot %s: the leader %s is stalled (%s), and the other controllers cannot form a quorum", op, s.cfg.Name, stall)}
+	}
+	err := s.awaitAsLeader(request)
 	notLeader := errors.Is(err, raft.ErrNotLeader) ||
 		errors.Is(err, raft.ErrLeadershipLost) ||
 		errors.Is(err, raft.ErrLeadershipTransferInProgress)

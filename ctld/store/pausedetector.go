@@ -4,8 +4,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"muster/internal/clock"
 )
 
 // pauseDetector detects that this process was recently paused: stopped, starved of CPU, or
@@ -16,8 +14,8 @@ import (
 // Without a pause no response is that old, because a leader that hears nothing for its lease steps
 // down before the followers time out.
 type pauseDetector struct {
-	maxGap time.Duration // longest gap that is ignored; below the followers' timeout
-	now    func() (time.Duration, error)
+	maxGap time.Duration        // longest gap that is ignored; below the followers' timeout
+	now    func() time.Duration // called with mu held
 
 	mu            sync.Mutex
 	last          time.Duration // time of the last check
@@ -29,7 +27,21 @@ type pauseDetector struct {
 const distrustPeriod = 3 * time.Second
 
 func newPauseDetector(lease time.Duration) *pauseDetector {
-	return &pauseDetector{maxGap: lease / 2, now: clock.SinceBoot}
+	return &pauseDetector{maxGap: lease / 2, now: newSuspendAwareClock()}
+}
+
+// newSuspendAwareClock returns a clock that starts at distrustPeriod. Between readings it advances with the monotonic
+// clock or the wall clock, whichever is more, because only the wall clock counts a suspension of the machine. A step of
+// the wall clock thus looks like a pause, which is harmless.
+func newSuspendAwareClock() func() time.Duration {
+	last := time.Now()
+	elapsed := distrustPeriod
+	return func() time.Duration {
+		now := time.Now()
+		elapsed += max(now.Sub(last), now.Round(0).Sub(last.Round(0)))
+		last = now
+		return elapsed
+	}
 }
 
 // run checks the clock often enough that only a real pause leaves a gap, until ctx is done.
@@ -47,14 +59,11 @@ func (d *pauseDetector) run(ctx context.Context) {
 }
 
 // recentlyPaused reports whether the process was paused within distrustPeriod. The first call
-// after a pause detects it. If the clock fails, it returns true.
+// after a pause detects it.
 func (d *pauseDetector) recentlyPaused() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now, err := d.now()
-	if err != nil {
-		return true
-	}
+	now := d.now()
 	if now-d.last > d.maxGap {
 		d.distrustUntil = now + distrustPeriod
 	}

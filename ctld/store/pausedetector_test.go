@@ -1,17 +1,14 @@
 package store
 
 import (
-	"errors"
 	"testing"
 	"time"
 )
 
-// A pause is reported for distrustPeriod after a gap, however often it is checked, and always if
-// the clock fails.
+// A pause is reported for distrustPeriod after a gap, however often it is checked.
 func TestPauseDetector(t *testing.T) {
 	now := 10 * time.Second
-	broken := error(nil)
-	a := &pauseDetector{maxGap: 200 * time.Millisecond, now: func() (time.Duration, error) { return now, broken }}
+	a := &pauseDetector{maxGap: 200 * time.Millisecond, now: func() time.Duration { return now }}
 	check := func(after time.Duration, want bool) {
 		t.Helper()
 		now += after
@@ -32,6 +29,4 @@ func TestPauseDetector(t *testing.T) {
 		check(200*time.Millisecond, true)
 	}
 	check(200*time.Millisecond, false)
-	broken = errors.New("no clock")
-	check(0, true)
 }

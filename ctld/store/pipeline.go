@@ -16,15 +16,6 @@ type timeoutPipeline struct {
 	timeout time.Duration
 }
 
-// AppendEntriesPipeline implements raft.Transport.
-func (t *catchUpTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	p, err := t.NetworkTransport.AppendEntriesPipeline(id, target)
-	if err != nil {
-		return nil, err
-	}
-	return timeoutPipeline{p, transportTimeout}, nil
-}
-
 // AppendEntries implements raft.AppendPipeline.
 func (p timeoutPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	t := time.AfterFunc(p.timeout, func() { p.Close() })

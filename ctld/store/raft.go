@@ -44,8 +44,9 @@ func (s *Store) openRaft() error {
 		Stream: s.cfg.Stream, MaxPool: 3, Timeout: transportTimeout, Logger: log,
 		ServerAddressProvider: addressProvider{s}, MsgpackUseNewTimeFormat: true,
 	})
+	s.prober = newProber(s, log)
 	if err := s.startRaft(snaps, log); err != nil {
-		return errors.Join(err, s.trans.Close(), s.log.Close(), s.bolt.Close())
+		return errors.Join(err, s.prober.padded.Close(), s.trans.Close(), s.log.Close(), s.bolt.Close())
 	}
 	return nil
 }
@@ -97,7 +98,7 @@ func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
 		return fmt.Errorf("create Raft log cache for %s: %w", s.cfg.Dir, err)
 	}
 	err = s.guardLoad(func() (err error) {
-		s.raft, err = raft.NewRaft(c, s.fsm, cached, s.bolt, snaps, s.catchUp)
+		s.raft, err = raft.NewRaft(c, s.fsm, monitoredLog{cached, &s.disk}, monitoredStable{s.bolt, &s.disk}, snaps, transport{s.catchUp, s})
 		return err
 	})
 	if err != nil {
@@ -131,9 +132,10 @@ func (s *Store) raftConfig(log raftLogger) *raft.Config {
 	return c
 }
 
-// watchLeadership runs Config.Lead for as long as Raft reports this controller as leader.
+// watchLeadership runs Config.Lead for as long as Raft reports this controller as leader, and it has not given way.
 func (s *Store) watchLeadership(ctx context.Context) {
 	end := func() {}
+	var term uint64 // in which this controller was last elected
 	defer func() { end() }()
 	for {
 		select {
@@ -142,8 +144,14 @@ func (s *Store) watchLeadership(ctx context.Context) {
 		case lead := <-s.notify:
 			end()
 			end = func() {}
-			if lead {
+			term = s.raft.CurrentTerm()
+			if lead && s.resignation.begin(term) {
 				end = s.startLeading(ctx)
+			}
+		case <-s.resignation.signal:
+			if s.resignation.covers(term) {
+				end()
+				end = func() {}
 			}
 		}
 	}
@@ -171,7 +179,7 @@ func (s *Store) startLeading(ctx context.Context) (end func()) {
 // lead waits until everything that earlier leaders acknowledged is applied, adjusts state
 // time, opens the batcher and runs Config.Lead.
 func (s *Store) lead(ctx context.Context) {
-	if err := s.await(s.raft.Barrier(0)); err != nil {
+	if err := s.awaitAsLeader(s.barrier); err != nil {
 		s.cfg.Log.Warn("lost leadership before the initial barrier completed", "err", err)
 		return
 	}
@@ -209,11 +217,23 @@ func (s *Store) describeElection() *state.Election {
 // await waits for the result of a request to Raft. It also watches for shutdown, because Raft never
 // resolves the futures of requests that it had not processed by then.
 func (s *Store) await(f raft.Future) error {
+	return s.awaitUnless(nil, func() raft.Future { return f })
+}
+
+// awaitAsLeader makes a request that only a leader can serve, and waits for its result. It fails with
+// raft.ErrLeadershipLost when this controller gives way, even if Raft hangs.
+func (s *Store) awaitAsLeader(request func() raft.Future) error {
+	return s.awaitUnless(s.resignation.resigned(), request)
+}
+
+func (s *Store) awaitUnless(resigned <-chan struct{}, request func() raft.Future) error {
 	result := make(chan error, 1)
-	go func() { result <- f.Error() }() // may outlive the store at shutdown
+	go func() { result <- request().Error() }() // may outlive the store at shutdown
 	select {
 	case err := <-result:
 		return err
+	case <-resigned:
+		return raft.ErrLeadershipLost
 	case <-s.down:
 		return raft.ErrRaftShutdown
 	}

@@ -73,7 +73,7 @@ func (s *Store) watchDisk(ctx context.Context) {
 		case !hasHandedOver && s.LeaderTerm() != 0 && s.countVoters() > 1:
 			hasHandedOver = true
 			s.cfg.Log.Warn("disk is full; transferring leadership", "dir", s.cfg.Dir)
-			if err := s.await(s.raft.LeadershipTransfer()); err != nil {
+			if err := s.awaitAsLeader(s.raft.LeadershipTransfer); err != nil {
 				s.cfg.Log.Warn("failed to transfer leadership", "err", err)
 			}
 		}

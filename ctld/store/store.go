@@ -41,6 +41,7 @@ type Config struct {
 	Timing  Timing
 	Log     *slog.Logger
 	Clock   clock.Clock // nil means the system clock
+	Disk    Disk        // nil except in tests
 	// Lead runs while this controller is the leader. It is called once everything that earlier
 	// leaders acknowledged is applied, and must return promptly when ctx is done.
 	Lead func(ctx context.Context, term uint64)
@@ -114,6 +115,10 @@ type Store struct {
 	batch         *batcher
 	verify        coalesce.Group[struct{}]
 	pauses        *pauseDetector
+	disk          diskMonitor
+	prober        *prober
+	resignation   *resignation
+	commitWait    atomic.Int64  // nanoseconds for which the leader has waited for a quorum to take its entries
 	missingBlobs  atomic.Uint64 // referenced blobs not present here, as of the last check
 	notify        chan bool     // leadership changes from Raft
 	leaderChanged chan struct{} // signaled when the known leader changes
@@ -122,6 +127,7 @@ type Store struct {
 	awaitsTime  atomic.Bool            // set during awaitConfirmation
 	blockReason atomic.Pointer[string] // reason for rejecting commands, or nil
 	stop        context.CancelFunc
+	stopping    <-chan struct{} // closed by stop
 	tasks       sync.WaitGroup
 	failed      chan struct{} // closed on a fatal error
 	down        chan struct{} // closed after Raft has shut down
@@ -155,7 +161,12 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	files.keepBytes = space.Portion(keptBlobBytes, 16)
+	ctx, cancel := context.WithCancel(context.Background())
 	s := &Store{
+		stop:          cancel,
+		stopping:      ctx.Done(),
+		disk:          diskMonitor{disk: cfg.Disk},
+		resignation:   newResignation(),
 		cfg:           cfg,
 		blobs:         files,
 		time:          newStateTime(cfg.Name, cfg.Clock),
@@ -167,15 +178,21 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.fsm = newFSM(s)
 	if err := s.openRaft(); err != nil {
+		cancel()
 		return nil, errors.Join(err, files.close())
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	s.stop = cancel
+	if file, err := createProbeFile(cfg.Dir); err != nil { // a full disk must not keep the replica from starting
+		cfg.Log.Warn("failed to create the file for probing the disk; only Raft's writes will show a stall", "err", err)
+	} else {
+		s.tasks.Go(func() { s.disk.probe(ctx, file) })
+	}
 	s.batch = newBatcher(s)
 	s.tasks.Go(func() { s.batch.run(ctx) })
 	s.tasks.Go(s.batch.deliverResults)
 	s.tasks.Go(func() { s.pauses.run(ctx) })
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
+	s.tasks.Go(func() { s.prober.run(ctx, s.Members) })
+	s.tasks.Go(func() { s.watchProgress(ctx) })
 	s.tasks.Go(func() { s.snapshotLoop(ctx) })
 	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
 	s.tasks.Go(func() { s.watchDisk(ctx) })
@@ -186,8 +203,8 @@ func Open(cfg Config) (*Store, error) {
 // Close transfers leadership, if this controller has it, and stops the replica. Acknowledged
 // changes are durable without it.
 func (s *Store) Close() error {
-	if s.raft.State() == raft.Leader && s.countVoters() > 1 {
-		if err := s.raft.LeadershipTransfer().Error(); err != nil {
+	if s.Leader() == s.cfg.Name && s.countVoters() > 1 {
+		if err := s.awaitAsLeader(s.raft.LeadershipTransfer); err != nil {
 			s.cfg.Log.Warn("failed to transfer leadership before shutdown; the other controllers will hold an election", "err", err)
 		}
 	}
@@ -247,7 +264,12 @@ func (s *Store) ObserveLeaderTime(t job.Time) { s.time.advanceTo(t) }
 
 // LeaderTerm returns the current term if this controller is the leader and has applied all
 // previously acknowledged entries, and 0 otherwise.
-func (s *Store) LeaderTerm() uint64 { return s.leaderTerm.Load() }
+func (s *Store) LeaderTerm() uint64 {
+	if term := s.leaderTerm.Load(); term != 0 && !s.resignation.covers(term) {
+		return term
+	}
+	return 0
+}
 
 // RaftStatus is one replica's view of Raft's progress.
 type RaftStatus struct {
@@ -266,6 +288,9 @@ func (s *Store) RaftStatus() RaftStatus {
 // Leader returns the name of the leader as known to this replica, or "".
 func (s *Store) Leader() string {
 	_, id := s.raft.LeaderWithID()
+	if string(id) == s.cfg.Name && s.resignation.covers(s.raft.CurrentTerm()) {
+		return ""
+	}
 	return string(id)
 }
 
@@ -293,12 +318,14 @@ func (s *Store) Verify(ctx context.Context) error {
 // pauseDetector), so it commits a barrier entry instead, which stale responses cannot satisfy.
 func (s *Store) confirmLeadership() (struct{}, error) {
 	if !s.pauses.recentlyPaused() {
-		if err := s.await(s.raft.VerifyLeader()); err != nil || !s.pauses.recentlyPaused() {
+		if err := s.awaitAsLeader(s.raft.VerifyLeader); err != nil || !s.pauses.recentlyPaused() {
 			return struct{}{}, err
 		}
 	}
-	return struct{}{}, s.await(s.raft.Barrier(0))
+	return struct{}{}, s.awaitAsLeader(s.barrier)
 }
+
+func (s *Store) barrier() raft.Future { return s.raft.Barrier(0) }
 
 // Blob returns a script or environment, fetching it from another controller if necessary.
 func (s *Store) Blob(ctx context.Context, h job.Hash) ([]byte, error) {
