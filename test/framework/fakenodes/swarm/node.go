@@ -3,7 +3,6 @@ package swarm
 import (
 	"fmt"
 	"io"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -55,7 +54,7 @@ type runningAttempt struct {
 // connect creates the node's link.
 func (n *node) connect() {
 	n.link = link.New(link.Config{
-		Controllers: n.swarm.controllers, Loop: n.loop, Log: slog.New(slog.DiscardHandler), Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
+		Controllers: n.swarm.controllers, Loop: n.loop, Log: n.swarm.log, Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
 		Dial: func(addr string) (pb.ControllerClient, io.Closer, error) {
 			conn, err := n.transport.Dial(addr)
 			return pb.NewControllerClient(conn), conn, err

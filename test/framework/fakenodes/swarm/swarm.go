@@ -51,6 +51,7 @@ type Swarm struct {
 
 	controllers []string // host:port
 	network     *network.Network
+	log         *slog.Logger
 	boot        string
 	nodes       map[string]*node
 	onLaunch    func(Launch)
@@ -74,7 +75,7 @@ func New(dir string, nodes []partition.Node, onLaunch func(Launch)) (*Swarm, err
 	if err != nil {
 		return nil, err
 	}
-	cfg := Config{Authority: ca, Network: network.System(), Nodes: nodes, OnLaunch: onLaunch}
+	cfg := Config{Authority: ca, Network: network.System(), Nodes: nodes, OnLaunch: onLaunch, Log: slog.New(slog.DiscardHandler)}
 	for _, c := range file.Controllers {
 		cfg.Controllers = append(cfg.Controllers, "127.0.0.1:"+strconv.Itoa(int(c.Port)))
 	}
@@ -89,11 +90,12 @@ type Config struct {
 	Nodes       []partition.Node
 	Boot        string       // part of the nodes' boot IDs; a swarm with another one is a reboot
 	OnLaunch    func(Launch) // as for New
+	Log         *slog.Logger // of the links
 }
 
 // NewWithConfig is like New for any cluster.
 func NewWithConfig(cfg Config) (*Swarm, error) {
-	s := &Swarm{controllers: cfg.Controllers, network: cfg.Network, boot: cfg.Boot, nodes: map[string]*node{}, onLaunch: cfg.OnLaunch}
+	s := &Swarm{controllers: cfg.Controllers, network: cfg.Network, boot: cfg.Boot, log: cfg.Log, nodes: map[string]*node{}, onLaunch: cfg.OnLaunch}
 	if err := s.createNodes(cfg.Authority, cfg.Nodes); err != nil {
 		return nil, err
 	}
