@@ -1,15 +1,13 @@
 // Package chaos injects faults into whole clusters of the real binaries and checks that everything
 // the cluster acknowledged actually happened, exactly once.
 //
-// There are four fixtures:
+// There are three fixtures:
 //   - rig puts the daemons' data on faultfs disks, for power losses and disk faults. It needs
 //     root and /dev/fuse.
 //   - networkRig routes controller traffic through TCP proxies, partitions it, and checks the
 //     clients' history for linearizability with porcupine.
 //   - fencedCluster checks that leases keep two attempts of a job from running at the same time,
 //     with requeues (TestLeases) and with recoveries in place (TestRecovery).
-//   - multiHostCluster runs each daemon in its own network namespace and drops packets. It needs
-//     root.
 //
 // TestLiveHeapIsFlat injects no faults; it runs CHAOS_JOBS short jobs and looks for memory leaks.
 //

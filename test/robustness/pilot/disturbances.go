@@ -35,13 +35,16 @@ const (
 	blip = 4 * time.Second // the length of noise; the health checks notice it
 	// outage is the length of a real fault: longer than a lease, and shorter than node_timeout.
 	outage = 14 * time.Second
+	// longOutage is the time in which a switch or a server reboots. It is shorter than node_timeout too.
+	longOutage = 70 * time.Second
 )
 
 // Causes of incidents.
 var (
-	unhealthy = []string{"health_check", "drain"} // a check drains a node whose jobs can go on
-	rebooted  = []string{"not_responding", "reboot"}
-	drained   = []string{"drain"}
+	unhealthy   = []string{"health_check", "drain"} // a check drains a node whose jobs can go on
+	rebooted    = []string{"not_responding", "reboot"}
+	partitioned = []string{"not_responding", "freeze"}
+	drained     = []string{"drain"}
 )
 
 var disturbances = []*disturbance{
@@ -60,6 +63,8 @@ var disturbances = []*disturbance{
 	{name: "ssh-logout", needsSite: true, apply: logInAndOut},
 	{name: "stalled-leader", everywhere: true, delays: true, apply: stallController(0)},
 	{name: "stalled-follower", everywhere: true, delays: true, apply: stallController(1)},
+	{name: "network-outage", everywhere: true, delays: true, silences: true, causes: partitioned, apply: disconnectAll},
+	{name: "controller-outage", everywhere: true, delays: true, causes: []string{"freeze"}, apply: rebootControllers},
 
 	// Real faults.
 	{name: "fatal-xid", effect: check.Kills, aimsAt: usesGPUs, causes: unhealthy, apply: breakGPUs},
@@ -67,7 +72,7 @@ var disturbances = []*disturbance{
 	{name: "fatal-flap", effect: check.Kills, causes: unhealthy, apply: flapFatally},
 	{name: "failed-disk", effect: check.Kills, causes: unhealthy, apply: breakDisk},
 	{name: "power-loss", effect: check.Kills, delays: true, silences: true, causes: rebooted, apply: cutPower},
-	{name: "partitioned-node", effect: check.Kills, delays: true, silences: true, causes: []string{"not_responding", "freeze"}, apply: disconnect},
+	{name: "partitioned-node", effect: check.Kills, delays: true, silences: true, causes: partitioned, apply: disconnect},
 	{name: "leader-loss", everywhere: true, delays: true, apply: killLeader},
 
 	// Administration.
@@ -288,6 +293,29 @@ func (d *driver) boot(node string) error {
 func disconnect(d *driver, e *check.Event, _ check.Process) error {
 	e.Drops = true
 	return lasting(outage, func(on bool) error { return d.backend.SetConnected(e.Node, !on) })
+}
+
+// disconnectAll cuts all nodes off, as the reboot of their switch does.
+func disconnectAll(d *driver, e *check.Event, _ check.Process) error {
+	e.Drops = true
+	e.ExpiresLeases = true
+	return lasting(longOutage, func(on bool) (err error) {
+		for _, node := range nodes {
+			err = errors.Join(err, d.backend.SetConnected(node, !on))
+		}
+		return err
+	})
+}
+
+func rebootControllers(d *driver, e *check.Event, _ check.Process) error {
+	e.ExpiresLeases = true
+	e.Leaderless = true
+	return lasting(longOutage, func(on bool) (err error) {
+		for _, host := range controllers {
+			err = errors.Join(err, either(on, d.backend.PowerOff, d.backend.PowerOn)(host))
+		}
+		return err
+	})
 }
 
 var primaryPattern = regexp.MustCompile(`\(primary\) at (\w+)`)

@@ -145,7 +145,7 @@ func evidence(r *check.Run) []string {
 		}
 	}
 	restarts, slowest := check.Restarts(r)
-	availability, longest := check.Availability(r.Probes)
+	availability, longest := check.Availability(r.AnswerableProbes())
 	return []string{
 		fmt.Sprintf("%d jobs and array tasks", tasks),
 		fmt.Sprintf("%d restarts, slowest %v", restarts, slowest.Round(time.Second)),

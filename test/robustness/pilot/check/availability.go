@@ -1,6 +1,7 @@
 package check
 
 import (
+	"slices"
 	"time"
 )
 
@@ -24,14 +25,25 @@ func (c *judge) checkProbes() {
 	var calls []Span
 	for _, p := range c.run.Probes {
 		calls = append(calls, around(p.At, 0, p.Took))
+	}
+	probes := c.run.AnswerableProbes()
+	for _, p := range probes {
 		if p.Error != "" || p.Took > maxAnswer {
 			c.report(Outage, "", p.At, "the probe of %s took %v: %s", p.At.Format(time.TimeOnly), p.Took.Round(time.Millisecond), p.Error)
 		}
 	}
 	c.checkCoverage(Outage, calls, ProbeInterval, nil)
-	if share, _ := Availability(c.run.Probes); c.isTooLow(share, minAvailability, maxAnswer) {
+	if share, _ := Availability(probes); c.isTooLow(share, minAvailability, maxAnswer) {
 		c.report(Outage, "", time.Time{}, "the control plane was available for %.1f%% of the time", 100*share)
 	}
+}
+
+// AnswerableProbes returns the probes, except those that met an outage of all controllers and ended soon after it.
+func (r *Run) AnswerableProbes() []Probe {
+	return slices.DeleteFunc(slices.Clone(r.Probes), func(p Probe) bool {
+		call := around(p.At, 0, p.Took)
+		return slices.ContainsFunc(r.Events, func(e Event) bool { return e.Leaderless && e.overlaps(call) && call.To.Sub(e.To) <= maxAnswer })
+	})
 }
 
 // isTooLow reports whether an availability is below its minimum. Even a short run may have one outage.

@@ -8,6 +8,15 @@ import (
 // concerns reports whether the event hits one of the nodes, or the whole cluster.
 func (e *Event) concerns(nodes ...string) bool { return e.Node == "" || slices.Contains(nodes, e.Node) }
 
+// freezes reports whether the event may freeze a job whose node it hits. Only jobs that recover in place have a lease.
+func (e *Event) freezes(j *Job) bool { return e.Effect == Kills || e.ExpiresLeases && j.InPlace }
+
+// kills reports whether the event may end a job whose node it hits. A leader may give up a lease that has expired.
+func (e *Event) kills(j *Job) bool { return e.freezes(j) && !e.Leaderless }
+
+// outages returns the periods in which the whole cluster was out of reach.
+func (c *judge) outages() []Span { return c.during(func(e *Event) bool { return e.ExpiresLeases }) }
+
 // hits reports whether an attempt held the event's hardware while the event lasted. l is its launch, or nil.
 func (e *Event) hits(a *attempt, l *launch) bool {
 	for _, r := range a.allRecords() {

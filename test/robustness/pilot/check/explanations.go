@@ -77,7 +77,7 @@ func (c *judge) possibleIncidents(a *attempt) []cause {
 		}
 	}
 	for i := range c.run.Events { // such a job can outlive a freeze, or the loss of a node
-		if e := &c.run.Events[i]; a.job.InPlace && e.Effect == Kills && e.hits(a, last(a.launches)) {
+		if e := &c.run.Events[i]; a.job.InPlace && e.freezes(a.job) && e.hits(a, last(a.launches)) {
 			add(cause{event: e, incident: e.Causes})
 		}
 	}

@@ -134,7 +134,7 @@ func (c *judge) disturbances(s stop) []cause {
 		isCurrent := e.widen(0, reactionTime).overlaps(s.when) && !hadSucceeded
 		// Muster cannot tell whether a fault that a program has met made it fail later.
 		isSuspect := (e.Suspect || e.Effect == Kills) && s.failedByItself() && e.From.Before(s.when.To)
-		if isCurrent && e.Effect == Kills || isSuspect {
+		if isCurrent && e.kills(s.job) || isSuspect {
 			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, e.Causes})
 		}
 		wasIgnored := s.finishedUnheeding() && e.overlaps(s.launch.Span)

@@ -103,7 +103,7 @@ func (c *judge) checkProcess(a *attempt, p Process) {
 		c.reportAttempt(WrongEnvironment, a, p.First, "it lacks on %s what its options ask for", p.Node)
 	}
 	// Only a stall or an expired lease stops a running program. The absence of a controller or daemon must not.
-	stalls := c.during(func(e *Event) bool { return e.Delays && (e.Suspect || e.Effect == Kills) && e.concerns(a.nodes()...) })
+	stalls := c.during(func(e *Event) bool { return e.Delays && (e.Suspect || e.freezes(a.job)) && e.concerns(a.nodes()...) })
 	for _, pause := range p.Pauses {
 		if length := pause.without(stalls); length > beatTime {
 			c.reportAttempt(NeedlessPause, a, pause.From, "it stood still on %s for %v", p.Node, length)

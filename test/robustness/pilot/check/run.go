@@ -155,6 +155,8 @@ type Event struct {
 	Causes   []string // those that an incident may give for it
 	Node     string   // the node that it hits; "" for the whole cluster
 	GPUs     []string // the indexes of the GPUs that it hits; nil for the whole node
+	// ExpiresLeases means that no node reaches a leader for longer than a lease, and Leaderless that no command does either.
+	ExpiresLeases, Leaderless bool
 
 	Span             // until all nodes were in service again
 	Undone time.Time // when the driver had ended the disturbance; Muster needed the rest of Span

@@ -48,11 +48,11 @@ func (c *judge) checkService() {
 	c.checkCoverage(ServiceDown, calls, RequestInterval, c.run.GatewayRestarts)
 	outages = append(outages, c.run.GatewayRestarts...)
 	for _, outage := range outages {
-		if outage.length() > maxServiceOutage {
+		if outage.without(c.outages()) > maxServiceOutage {
 			c.report(ServiceDown, "", outage.From, "from %s, the service failed for %v", outage.From.Format(time.TimeOnly), outage.length())
 		}
 	}
-	if share := c.run.without(outages).Seconds() / c.run.length().Seconds(); c.isTooLow(share, minServiceAvailability, maxServiceOutage) {
+	if share := c.run.without(append(outages, c.outages()...)).Seconds() / c.run.without(c.outages()).Seconds(); c.isTooLow(share, minServiceAvailability, maxServiceOutage) {
 		c.report(ServiceDown, "", time.Time{}, "the service was available for %.1f%% of the time", 100*share)
 	}
 	if r := c.run.LastRequest; !r.IsAnswered() || !c.isExpected(&r, replicas) || !around(c.run.To, 0, maxServiceOutage).contains(r.At) {

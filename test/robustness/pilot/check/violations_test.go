@@ -106,6 +106,21 @@ func endLateAfterPartition(r *Run, node string, from float64) {
 	r.Events = append(r.Events, Event{Name: "partition", Delays: true, Drops: true, Node: node, Span: Span{at(from), at(from + 10)}, Undone: at(from + 10)})
 }
 
+func stopControllers(r *Run) {
+	r.Events = append(r.Events, Event{Name: "controller-outage", Delays: true, ExpiresLeases: true, Leaderless: true, Span: Span{at(635), at(645)}, Undone: at(644)})
+}
+
+func pauseInOutage(r *Run, hasLease bool) {
+	stopControllers(r)
+	r.Job("endless").InPlace = hasLease
+	r.process("endless", 0).Pauses = []Span{{at(636), at(645)}}
+}
+
+func failProbeAfterOutage(r *Run, second float64) {
+	stopControllers(r)
+	r.Probes[slices.IndexFunc(r.Probes, func(p Probe) bool { return !p.At.Before(at(second)) })].Error = "no quorum"
+}
+
 // waitBehindGuest makes "bug" wait for another job, neither of which may borrow.
 func waitBehindGuest(r *Run, held Resources) {
 	r.submit("shell", 478, held).MayNotBorrow = true
@@ -221,6 +236,10 @@ func TestViolations(t *testing.T) {
 		{"one rank killed", func(r *Run) { r.process("spared", 0).Last = at(352) }, []Symptom{NeedlessKill}},
 		{"paused", func(r *Run) { r.process("train", 0).Pauses = []Span{{at(40), at(50)}} }, []Symptom{NeedlessPause}},
 		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, []Symptom{NeedlessPause}},
+		{"paused by an outage without a lease", func(r *Run) { pauseInOutage(r, false) }, []Symptom{NeedlessPause}},
+		{"frozen in an outage", func(r *Run) { pauseInOutage(r, true) }, nil},
+		{"probe fails in an outage", func(r *Run) { failProbeAfterOutage(r, 640) }, nil},
+		{"probe fails after an outage", func(r *Run) { failProbeAfterOutage(r, 660) }, []Symptom{Outage}},
 		{"paused by a stalled mount", func(r *Run) {
 			r.Events = append(r.Events, Event{Name: "mount-stall", Suspect: true, Delays: true, Span: Span{at(635), at(645)}, Undone: at(644)})
 			r.process("endless", 0).Pauses = []Span{{at(636), at(645)}}
