@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"muster/api"
@@ -72,7 +73,10 @@ func (j *judge) checkAll() {
 	}
 }
 
-func mayHaveHappened(err error) bool { return err != nil }
+// mayHaveHappened reports whether the error of a submission tells the user that the job may exist.
+func mayHaveHappened(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "the job may have been submitted")
+}
 
 // checkCall checks that a call that does not wait for an event returns in time, and fails only because of a fault.
 func (j *judge) checkCall(name string, c *call) {
