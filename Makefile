@@ -120,7 +120,7 @@ FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILO
             $(GO_TEST) -tags 'full,$(PMIX)' -timeout 3h
 FULL_PARTS := core e2e compat robustness vm sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
-SLOWEST_PACKAGES := ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover \
+SLOWEST_PACKAGES := ./test/robustness/outages ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover \
                     ./test/sched/property ./test/install/...
 # The packages that match the pattern $(1), except the one that test-full-vm runs.
 without_vm = $$($(GO) list -tags 'full,$(PMIX)' $(1) | grep -v '/test/robustness/vm$$')

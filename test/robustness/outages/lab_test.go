@@ -74,7 +74,7 @@ func address(host string) string {
 
 // newLab starts a cluster, and waits until its nodes are idle.
 func newLab(t *testing.T, o labOptions) *lab {
-	for _, program := range []string{"ip", "ss", "nft", "python3", "fsfreeze", "mkfs.ext4"} {
+	for _, program := range []string{"ip", "ss", "pgrep", "nft", "python3", "fsfreeze", "mkfs.ext4"} {
 		if _, err := exec.LookPath(program); err != nil || os.Getuid() != 0 {
 			t.Skipf("requires root and %s", program)
 		}
