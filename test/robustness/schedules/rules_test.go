@@ -142,7 +142,7 @@ func (j *judge) checkHarm(s *submission, runs []*run) {
 		if r.Attempt > attempt && !j.mayHaveMissedLoss(eligible, r.from) {
 			j.findf("attempt %d of job %d was given to a node that had been lost well before", attempt, s.id)
 		}
-		isLost := func(l loss) bool { return l.to.After(r.from) && l.from.Before(runs[i+1].from) }
+		isLost := func(l loss) bool { return l.to.After(r.from) && l.began.Before(runs[i+1].from) }
 		if i+1 < len(runs) && !slices.ContainsFunc(j.timeline.losses(r.Node), isLost) {
 			j.findf("job %d was started again at %s, although its node %s was not lost", s.id, j.at(runs[i+1].from), r.Node)
 		}
@@ -155,7 +155,7 @@ func (j *judge) checkHarm(s *submission, runs []*run) {
 func (j *judge) mayHaveMissedLoss(from, to time.Time) bool {
 	for _, node := range nodes {
 		for _, l := range j.timeline.losses(node) {
-			if l.from.Add(noticeTime).After(from) && l.from.Before(to) {
+			if l.heard.Add(noticeTime).After(from) && l.began.Before(to) {
 				return true
 			}
 		}

@@ -53,28 +53,33 @@ func (l timeline) longestServed(from, to time.Time, hosts ...string) (longest ti
 	return longest
 }
 
+// hears reports whether a controller can get a node's heartbeats.
+func (w *world) hears(node string) bool {
+	return w.stopped[node] == 0 && slices.ContainsFunc(controllers, func(c string) bool { return w.stopped[c] == 0 && w.network.Passes(node, c, 0) })
+}
+
 // loss is a time in which the controllers may give up a node's jobs.
-type loss struct{ from, to time.Time }
+type loss struct {
+	began, to time.Time
+	heard     time.Time // when they can last have heard the node
+}
 
 // losses returns when a node was off, and when it was out of the reach of a working quorum for nearly node_timeout.
 // An outage of the controllers themselves is no loss, however long it lasts.
 func (l timeline) losses(node string) (losses []loss) {
-	var since time.Time // when the node last was served for long enough to reconnect
-	var silence time.Duration
+	var heard time.Time
+	var silence time.Duration // since the node last was served for long enough to reconnect
 	for _, p := range l {
+		if p.hears(node) {
+			heard = p.to
+		}
 		if p.serves(node) && p.to.Sub(p.from) >= bound {
-			since = time.Time{}
 			silence = 0
-			continue
-		}
-		if since.IsZero() {
-			since = p.from
-		}
-		if p.serves() {
+		} else if p.serves() {
 			silence += p.to.Sub(p.from)
 		}
 		if p.stopped[node] != 0 || silence > nodeTimeout-bound {
-			losses = append(losses, loss{since, p.to})
+			losses = append(losses, loss{p.from, p.to, heard})
 		}
 	}
 	return losses
