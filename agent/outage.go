@@ -17,7 +17,7 @@ const outageCheckDelay = 2 * time.Second
 const nobodyUID = 65_534
 
 // watchForOutage calls notify with the controllers' status if a request is still waiting after
-// outageCheckDelay and the cluster has no leader, and again whenever that status changes. stop ends
+// outageCheckDelay and the cluster has no working leader, and again whenever that status changes. stop ends
 // the watch. It returns the last status, or nil if there was no outage or it has ended.
 func (u *upstream) watchForOutage(ctx context.Context, notify func(*api.PingReply)) (stop func() *api.PingReply) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -40,7 +40,7 @@ func (u *upstream) followOutage(ctx context.Context, notify func(*api.PingReply)
 		switch {
 		case ctx.Err() != nil:
 			return last
-		case err != nil || status.Leader() != "":
+		case err != nil || status.HasWorkingLeader():
 			return nil
 		case last == nil || last.Summary() != status.Summary():
 			notify(status)

@@ -91,7 +91,11 @@ func (c *controller) pingRepeatedly(ctx context.Context, r *pb.CallRequest, repo
 // isSettled reports whether there is no reason to wait for further results.
 func isSettled(results []pingResult) bool {
 	isSilent := func(r pingResult) bool { return r.reply == nil && r.err == nil }
-	if slices.ContainsFunc(results, isSilent) {
+	isCatchingUp := func(r pingResult) bool { // as for a moment after its start
+		state := ownRecord(r).State
+		return state == api.ControllerBehind || state == api.ControllerNoLeader
+	}
+	if slices.ContainsFunc(results, isSilent) || slices.ContainsFunc(results, isCatchingUp) {
 		return false
 	}
 	return slices.ContainsFunc(results, claimsLeadership) && mergePings(results).HasQuorum()
@@ -115,7 +119,7 @@ func rejection(results []pingResult) *api.Error {
 // of, that response decides. Without any response, the agent's own list is returned.
 func mergePings(results []pingResult) *api.PingReply {
 	best := slices.MaxFunc(results, func(a, b pingResult) int {
-		return cmp.Or(cmp.Compare(authority(a), authority(b)), cmp.Compare(ownIndex(a), ownIndex(b)))
+		return cmp.Or(cmp.Compare(authority(a), authority(b)), cmp.Compare(ownRecord(a).Index, ownRecord(b).Index))
 	})
 	for _, r := range results {
 		if r.reply != nil && r.reply.ClockJump() != nil { // non-voters take it for a working leader
@@ -125,38 +129,46 @@ func mergePings(results []pingResult) *api.PingReply {
 	if best.reply == nil {
 		status := new(api.PingReply)
 		for _, r := range results {
-			status.Controllers = append(status.Controllers, api.ControllerRecord{Name: r.name, Address: firstAddress(r.address), Voter: true})
+			status.Controllers = append(status.Controllers, api.ControllerRecord{Name: r.name, Address: firstAddress(r.address), Voter: true, State: api.ControllerUnreachable})
 		}
 		return status
 	}
-	status := &api.PingReply{Cluster: best.reply.Cluster, Controllers: slices.Clone(best.reply.Controllers)}
+	status := &api.PingReply{Cluster: best.reply.Cluster, Controllers: slices.Clone(best.reply.Controllers), MissingGateway: best.reply.MissingGateway}
+	for _, r := range results {
+		if r.reply != nil {
+			status.BrokenLinks = append(status.BrokenLinks, r.reply.BrokenLinks...)
+		}
+	}
 	for i := range status.Controllers {
 		member := &status.Controllers[i]
 		isMember := func(r pingResult) bool { return r.name == member.Name || firstAddress(r.address) == member.Address }
 		if slices.ContainsFunc(results, isMember) {
 			member.Up = false
+			if !member.State.IsStalled() { // otherwise that may be why it does not respond
+				member.State = api.ControllerUnreachable
+			}
 		}
 		for _, r := range results {
 			if isMember(r) && r.reply != nil {
 				member.Up = true
-				member.Index = max(member.Index, ownIndex(r))
+				member.Index = max(member.Index, ownRecord(r).Index)
+				member.State = ownRecord(r).State
 			}
 		}
 	}
 	return status
 }
 
-// ownIndex returns the Raft index that a responding controller reported for itself, or 0.
-func ownIndex(r pingResult) uint64 {
-	if r.reply == nil {
-		return 0
-	}
-	for _, c := range r.reply.Controllers {
-		if c.Name == r.name {
-			return c.Index
+// ownRecord returns what a responding controller reported about itself, or the zero value.
+func ownRecord(r pingResult) api.ControllerRecord {
+	if r.reply != nil {
+		for _, c := range r.reply.Controllers {
+			if c.Name == r.name {
+				return c
+			}
 		}
 	}
-	return 0
+	return api.ControllerRecord{}
 }
 
 // authority ranks a result: the leader's response, then a follower's, then that of a controller

@@ -29,17 +29,23 @@ func (a *Agent) followRevocations(ctx context.Context) {
 	for ctx.Err() == nil {
 		if c := a.upstream.pick(false, nil); c != nil {
 			a.receiveRevocations(ctx, c)
+			a.upstream.markFailed(c, 0)
 		}
 		retry.Wait(ctx, revocationsRetryInterval)
 	}
 }
 
 func (a *Agent) receiveRevocations(ctx context.Context, c *controller) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timeout := time.AfterFunc(longPollSilence, cancel)
+	defer timeout.Stop()
 	stream, err := c.client.Revocations(ctx, &pb.RevocationsRequest{Build: pb.ThisBuild()})
 	for err == nil {
 		var m *pb.RevocationsReply
 		m, err = stream.Recv()
 		if err == nil {
+			timeout.Reset(longPollSilence)
 			a.AddRevocations(m.Revoked)
 			a.discoverControllers(m.Controllers)
 		}

@@ -35,6 +35,9 @@ const (
 	responseTimeout = 5 * time.Second
 )
 
+// longPollSilence is how long a controller may stay silent during a long poll. It allows for one late keepalive.
+const longPollSilence = 2*api.LongPollKeepalive + time.Second
+
 // A read that any controller can serve moves on after spreadTimeout of silence. A controller that
 // fails a request then gets no such reads for a while: for silentPenalty, which outlasts gRPC's
 // detection of a dead connection, or for failurePenalty if it failed promptly.
@@ -79,8 +82,15 @@ type controller struct {
 	client pb.ControllerClient
 	mux    *muxDialer // nil if every request gets its own stream
 
-	name           atomic.Value // string, from its certificate; unset until the first handshake
-	penalizedUntil time.Time    // pickInTurn skips it until then; guarded by upstream.mu
+	name           atomic.Value              // string, from its certificate; unset until the first handshake
+	penalizedUntil time.Time                 // pickInTurn skips it until then; guarded by upstream.mu
+	silentAt       atomic.Pointer[time.Time] // when it last let responseTimeout or longPollSilence pass
+}
+
+// wasSilent reports whether the controller has recently kept a request waiting in vain, although it may still seem connected.
+func (c *controller) wasSilent(now time.Time) bool {
+	at := c.silentAt.Load()
+	return at != nil && now.Sub(*at) < silentPenalty
 }
 
 // knownName returns the controller's name, or "" if the agent has never reached it.
@@ -167,33 +177,42 @@ func (u *upstream) close() {
 }
 
 // pick chooses a connected controller: the leader if wantLeader is set and it is known, otherwise
-// the one used last or the one after it. It returns avoid only if there is no other, and nil if
-// none is connected.
+// the one used last or the one after it. It returns avoid, or else one that was silent, only if
+// there is no other, and nil if none is connected.
 func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	var fallback *controller
+	now := time.Now()
+	rank := func(c *controller) int {
+		switch {
+		case c == avoid && c.wasSilent(now):
+			return 4
+		case c.wasSilent(now):
+			return 3
+		case c == avoid:
+			return 2
+		case wantLeader && c.addr == u.leader:
+			return 0
+		}
+		return 1
+	}
+	best := -1
 	for i := range u.conns {
 		at := (u.next + i) % len(u.conns)
 		c := u.conns[at]
 		if c.conn.GetState() != connectivity.Ready {
 			c.conn.Connect()
-			continue
-		}
-		prefersLeader := wantLeader && u.leader != "" && (avoid == nil || avoid.addr != u.leader)
-		switch {
-		case c == avoid:
-			fallback = c
-		case prefersLeader && c.addr != u.leader && u.isReady(u.leader):
-			// Keep going; the leader is later in the list.
-		default:
-			if !wantLeader {
-				u.next = at
-			}
-			return c
+		} else if best < 0 || rank(c) < rank(u.conns[best]) {
+			best = at
 		}
 	}
-	return fallback
+	if best < 0 {
+		return nil
+	}
+	if !wantLeader {
+		u.next = best
+	}
+	return u.conns[best]
 }
 
 // pickInTurn returns the next connected controller that is not penalized, or nil if there is none.
@@ -207,7 +226,7 @@ func (u *upstream) pickInTurn(now time.Time) *controller {
 			c.conn.Connect()
 			continue
 		}
-		if !now.Before(c.penalizedUntil) {
+		if !now.Before(c.penalizedUntil) && !c.wasSilent(now) {
 			return c
 		}
 	}
@@ -230,12 +249,6 @@ func (u *upstream) controllers() []*controller {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.conns
-}
-
-func (u *upstream) isReady(addr string) bool {
-	return slices.ContainsFunc(u.conns, func(c *controller) bool {
-		return c.addr == addr && c.conn.GetState() == connectivity.Ready
-	})
 }
 
 // maxControllers bounds the number of controllers that an agent tracks.
@@ -275,7 +288,7 @@ func (u *upstream) markFailed(c *controller, elapsed time.Duration) {
 	if u.leader == c.addr {
 		u.leader = ""
 	}
-	if i := slices.Index(u.conns, c); i >= 0 && u.next%len(u.conns) == i {
+	if i := slices.Index(u.conns, c); i >= 0 {
 		u.next = i + 1
 	}
 }
@@ -324,7 +337,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 			if err != nil {
 				return nil, err
 			}
-			if got.Err == nil || got.Err.Kind != api.ErrUnavailable || relayed {
+			if got.Err == nil || got.Err.Kind != api.ErrUnavailable {
 				if got.Leader != "" {
 					u.setLeader(got.Leader)
 				}
@@ -337,6 +350,9 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 				u.markFailed(c, 0) // its silence until now was expected
 			} else {
 				u.markFailed(c, time.Since(sentAt))
+			}
+			if relayed { // only the client can start over
+				return got, nil
 			}
 		}
 		if !backOff(ctx, try, deadline) {
@@ -370,22 +386,17 @@ func (u *upstream) addresses() []string {
 }
 
 // forwardOnce makes one attempt on one controller. relayed reports whether any chunk was passed to
-// relay. Unless method is a long poll, the first reply must arrive within firstTimeout. Transport
-// errors are returned in end, not in err.
+// relay. The first reply must arrive within firstTimeout, except that a long poll may be silent for
+// longPollSilence at any time. Transport errors are returned in end, not in err.
 func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method api.MethodInfo, firstTimeout time.Duration, relay func([]byte) error) (end *api.End, relayed bool, err error) {
 	callCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	keepalive := func() error { return nil }
-	if !method.LongPoll {
-		timeout := time.AfterFunc(firstTimeout, func() { cancel(errNoResponse) })
-		defer timeout.Stop()
-		relayKeepalive := relay
-		keepalive = func() error {
-			timeout.Reset(responseTimeout)
-			return relayKeepalive(nil)
-		}
-		relay = stopTimerOnChunk(timeout, relay)
+	limit := firstTimeout // the current one
+	if method.LongPoll {
+		limit = longPollSilence
 	}
+	timeout := time.AfterFunc(limit, func() { cancel(errNoResponse) })
+	defer timeout.Stop()
 	stream, err := c.call(callCtx, r, method)
 	for err == nil {
 		var reply *pb.CallReply
@@ -394,15 +405,24 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 			break
 		}
 		if reply.End == nil && len(reply.Chunk) == 0 {
-			if err := keepalive(); err != nil {
+			limit = max(limit, responseTimeout)
+			timeout.Reset(limit)
+			if method.LongPoll { // its client has no timeout
+				continue
+			}
+			if err := relay(nil); err != nil {
 				return nil, relayed, err
 			}
 			continue
 		}
 		if reply.End == nil {
 			relayed = true
+			timeout.Stop()
 			if err := relay(reply.Chunk); err != nil {
 				return nil, relayed, err
+			}
+			if method.LongPoll {
+				timeout.Reset(limit)
 			}
 			continue
 		}
@@ -425,20 +445,15 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 	}
 	if errors.Is(context.Cause(callCtx), errNoResponse) {
 		err = errNoResponse
+		if limit >= responseTimeout {
+			c.silentAt.Store(new(time.Now()))
+		}
 	}
 	return transportFailure(c.addr, err), relayed, nil
 }
 
 // errNoResponse cancels an attempt on a controller that does not respond in time.
 var errNoResponse = errors.New("timed out waiting for a response")
-
-// stopTimerOnChunk wraps relay so that the first chunk stops t.
-func stopTimerOnChunk(t *time.Timer, relay func([]byte) error) func([]byte) error {
-	return func(b []byte) error {
-		t.Stop()
-		return relay(b)
-	}
-}
 
 // transportFailure converts a gRPC error to the End of a response.
 func transportFailure(addr string, err error) *api.End {

@@ -3,11 +3,15 @@ package api
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"muster/internal/english"
 	"muster/internal/version"
 	"muster/job"
 )
+
+// LongPollKeepalive is how often a controller shows that it is still there during a long poll, or a similar stream.
+const LongPollKeepalive = 4 * time.Second
 
 // Call is one RPC request from a client. Body holds the wire-encoded request message of Method.
 type Call struct {

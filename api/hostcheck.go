@@ -10,6 +10,14 @@ type HostCheck struct {
 	Programs []SiteProgram `wire:"2"`
 	// Lua, if set, is the interpreter that the job submit script needs; "" stands for any.
 	Lua *string `wire:"250"`
+	// Controllers lists the controllers that the host must be able to reach. The leader sets it.
+	Controllers []ControllerEndpoint `wire:"3"`
+}
+
+// ControllerEndpoint says where a controller listens.
+type ControllerEndpoint struct {
+	Name      string   `wire:"1"`
+	Addresses []string `wire:"2"` // host:port; any will do
 }
 
 // SiteProgram is a program that cluster.toml names.
@@ -23,9 +31,10 @@ type SiteProgram struct {
 // HostReports is one chunk of the response to MethodCheckHosts.
 type HostReports struct {
 	Hosts []HostReport `wire:"1"`
-	// Unchecked counts the nodes that were skipped because time ran out or the caller is not an
-	// operator.
-	Unchecked uint32 `wire:"2"`
+	// Unchecked counts the nodes that were skipped because time ran out, if IsOutOfTime is set, or else
+	// because the caller is not an operator.
+	Unchecked   uint32 `wire:"2"`
+	IsOutOfTime bool   `wire:"3"`
 }
 
 // HostReport is the result of a HostCheck on one host.
@@ -44,6 +53,8 @@ type HostReport struct {
 	Problems []HostProblem `wire:"9"`
 	// Expiries lists the credentials that a controller knows to be due for renewal. Only operators get it.
 	Expiries []Expiry `wire:"10"`
+	// Unreachable names those of HostCheck.Controllers that accept no connection from the host.
+	Unreachable []string `wire:"11"`
 }
 
 // HostUser is a user's entry in the name service of one host.

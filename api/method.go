@@ -27,6 +27,7 @@ type MethodInfo struct {
 	ServedByAgent bool
 
 	// LongPoll marks RPCs that wait for a change, such as the start or end of a job, which may take weeks.
+	// A controller sends a keepalive every LongPollKeepalive, and ends them with ErrUnavailable when it is cut off or stalled.
 	LongPoll bool
 	// Unbuffered marks a LeaderOnly RPC whose response is too large to be held back until the leader has
 	// verified its leadership.

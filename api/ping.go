@@ -15,7 +15,17 @@ func (p *PingReply) Leader() string {
 	return p.Controllers[i].Name
 }
 
-// UpCount returns the number of controllers that are up.
+// HasWorkingLeader reports whether there is a leader that can commit.
+func (p *PingReply) HasWorkingLeader() bool {
+	return slices.ContainsFunc(p.Controllers, func(c ControllerRecord) bool {
+		return c.Leader && !c.State.IsStalled() && c.State != ControllerCannotCommit
+	})
+}
+
+// IsWorking reports whether the controller responds and is not stalled.
+func (c *ControllerRecord) IsWorking() bool { return c.Up && !c.State.IsStalled() }
+
+// UpCount returns the number of controllers that respond.
 func (p *PingReply) UpCount() int {
 	up := 0
 	for _, c := range p.Controllers {
@@ -26,18 +36,21 @@ func (p *PingReply) UpCount() int {
 	return up
 }
 
-// HasQuorum reports whether a majority of the voters is up.
-func (p *PingReply) HasQuorum() bool {
+// HasQuorum reports whether a majority of the voters is working.
+func (p *PingReply) HasQuorum() bool { return p.SpareVoters() >= 0 }
+
+// SpareVoters returns by how many the working voters exceed a majority. It is negative without one.
+func (p *PingReply) SpareVoters() int {
 	voters, up := 0, 0
 	for _, c := range p.Controllers {
 		if c.Voter {
 			voters++
 		}
-		if c.Voter && c.Up {
+		if c.Voter && c.IsWorking() {
 			up++
 		}
 	}
-	return 2*up > voters
+	return up - (voters/2 + 1)
 }
 
 // ClockJump returns the controller that has HasClockJump set, or nil.
@@ -60,6 +73,11 @@ func (c *ControllerRecord) DescribeClockJump() string {
 // quorum".
 func (p *PingReply) Summary() string {
 	text := fmt.Sprintf("%d of %d controllers are up", p.UpCount(), len(p.Controllers))
+	for _, c := range p.Controllers {
+		if c.State.IsStalled() || c.State == ControllerCannotCommit {
+			text += "; " + c.State.Describe(c.Name)
+		}
+	}
 	switch {
 	case p.Leader() != "":
 		return text
@@ -72,7 +90,7 @@ func (p *PingReply) Summary() string {
 }
 
 // NewOutageError returns the ErrUnavailable error of a call that failed because the cluster has no
-// leader. summary is the result of PingReply.Summary.
+// working leader. summary is the result of PingReply.Summary.
 func NewOutageError(summary string) *Error {
 	return &Error{
 		Kind: ErrUnavailable,

@@ -10,6 +10,18 @@ import (
 type PingReply struct {
 	Cluster     string             `wire:"1"`
 	Controllers []ControllerRecord `wire:"2"`
+	// BrokenLinks lists the controllers that the responding one has not reached for 5 seconds. An agent combines the lists.
+	BrokenLinks []BrokenLink `wire:"3"`
+	// MissingGateway is the host of the gateways' URL if there are services, and no gateway has reported to the leader for
+	// 15 seconds. Otherwise it is empty.
+	MissingGateway string `wire:"4"`
+}
+
+// BrokenLink is a path between two controllers that does not work.
+type BrokenLink struct {
+	From               string `wire:"1"`
+	To                 string `wire:"2"`
+	PassesSmallPackets bool   `wire:"3"`
 }
 
 // ControllerRecord is the status of one controller.
@@ -24,6 +36,8 @@ type ControllerRecord struct {
 	ClockOffsetMS int64 `wire:"7"`
 	// HasClockJump is set if it is the only voter, and the offset is too large to adopt without MethodConfirmTime.
 	HasClockJump bool `wire:"8"`
+	// State is its own status, as last reported. It is empty if the controller is up, but has not reported yet.
+	State ControllerState `wire:"9"`
 }
 
 // ConfirmTimeReply is the response to MethodConfirmTime.

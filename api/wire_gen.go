@@ -223,6 +223,13 @@ func (b *BreakerStatus) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (b *BrokenLink) Code(coder *wire.Coder) {
+	coder.String(1, &b.From)
+	coder.String(2, &b.To)
+	coder.Bool(3, &b.PassesSmallPackets)
+}
+
+// Code implements wire.Message.
 func (b *Build) Code(coder *wire.Coder) {
 	coder.String(1, &b.Release)
 	wire.Uint(coder, 2, &b.Oldest)
@@ -470,6 +477,12 @@ func (c *ControlRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ControllerEndpoint) Code(coder *wire.Coder) {
+	coder.String(1, &c.Name)
+	wire.Texts(coder, 2, &c.Addresses)
+}
+
+// Code implements wire.Message.
 func (c *ControllerRecord) Code(coder *wire.Coder) {
 	coder.String(1, &c.Name)
 	coder.String(2, &c.Address)
@@ -479,6 +492,7 @@ func (c *ControllerRecord) Code(coder *wire.Coder) {
 	coder.Uint64(6, &c.Index)
 	coder.Int64(7, &c.ClockOffsetMS)
 	coder.Bool(8, &c.HasClockJump)
+	wire.Text(coder, 9, &c.State)
 }
 
 // Code implements wire.Message.
@@ -826,6 +840,7 @@ func (h *HealthSummary) Code(coder *wire.Coder) {
 func (h *HostCheck) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &h.Users)
 	wire.Slice(coder, 2, &h.Programs)
+	wire.Slice(coder, 3, &h.Controllers)
 	wire.OptString(coder, 250, &h.Lua)
 }
 
@@ -849,12 +864,14 @@ func (h *HostReport) Code(coder *wire.Coder) {
 	wire.Slice(coder, 8, &h.Users)
 	wire.Slice(coder, 9, &h.Problems)
 	wire.Slice(coder, 10, &h.Expiries)
+	wire.Texts(coder, 11, &h.Unreachable)
 }
 
 // Code implements wire.Message.
 func (h *HostReports) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &h.Hosts)
 	wire.Uint(coder, 2, &h.Unchecked)
+	coder.Bool(3, &h.IsOutOfTime)
 }
 
 // Code implements wire.Message.
@@ -1529,6 +1546,8 @@ func (p *PinImageRequest) Code(coder *wire.Coder) {
 func (p *PingReply) Code(coder *wire.Coder) {
 	coder.String(1, &p.Cluster)
 	wire.Slice(coder, 2, &p.Controllers)
+	wire.Slice(coder, 3, &p.BrokenLinks)
+	coder.String(4, &p.MissingGateway)
 }
 
 // Code implements wire.Message.

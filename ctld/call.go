@@ -102,6 +102,9 @@ func (c *Controller) logDenial(caller *api.Caller, method string) {
 
 // route serves an authorized RPC locally or forwards it to the leader, within its user's budget.
 func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.Request, m service.Method, stream replyStream) error {
+	if refusal := c.refusal.Load(); refusal != nil && !m.WithoutQuorum {
+		return sendError(stream, refusal)
+	}
 	r.Memory = c.memory.Open(&r.Caller)
 	defer r.Memory.Close()
 	if err := r.Memory.Charge(flowcontrol.RequestCost + flowcontrol.Copies*(len(in.Call)+len(in.Caller))); err != nil {
@@ -110,6 +113,14 @@ func (c *Controller) route(ctx context.Context, in *pb.CallRequest, r *service.R
 	local, err := c.canServeLocally(ctx, r, m)
 	if err != nil {
 		return sendError(stream, toAPIError(err))
+	}
+	if m.LongPoll {
+		keepalive := startLongPollKeepalive(stream)
+		defer keepalive.stop()
+		stream = keepalive
+		var leave func()
+		ctx, leave = c.waits.join(ctx)
+		defer leave()
 	}
 	if m.ReadOnly && !m.LongPoll {
 		keepalive := startKeepalive(stream, keepaliveInterval)
@@ -252,6 +263,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	if err != nil && status.Code(err) != codes.Unknown { // the stream itself failed
 		return err
 	}
+	err = withCause(ctx, err)
 	isRejected := m.LeaderOnly && err != nil
 	if (isBuffered || isRejected) && r.Index == 0 && !c.store.HasClockJump() { // then there is no other voter, and maybe no term
 		if verifyErr := c.verifyLeadership(ctx, term); verifyErr != nil {
@@ -276,6 +288,15 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		end.Index = c.store.Snapshot().Index()
 	}
 	return sendEnd(stream, &end)
+}
+
+// withCause replaces an error that says only that ctx was canceled with the reason, if the controller gave one.
+func withCause(ctx context.Context, err error) error {
+	isCanceled := errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled
+	if cause, ok := errors.AsType[*api.Error](context.Cause(ctx)); ok && isCanceled {
+		return cause
+	}
+	return err
 }
 
 // verifyLeadership returns an error unless this controller is still the leader of

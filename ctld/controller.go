@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"muster/api"
 	"muster/api/identity"
 	"muster/api/rpc"
 	"muster/conf"
@@ -129,6 +130,9 @@ type Controller struct {
 	leader    atomic.Pointer[leader] // nil unless this controller is the leader
 	lastSync  syncTime               // when this follower last had every committed write
 	readIndex coalesce.Group[uint64] // shares one Index RPC among concurrent reads
+
+	waits   waitSet                   // long polls and other streams that watch the state
+	refusal atomic.Pointer[api.Error] // for all clients of a stalled controller that does not lead; otherwise nil
 }
 
 // Run runs a controller until ctx is canceled or a component fails, and then shuts
@@ -306,6 +310,8 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 
 	tasks.Go(func() { c.members.Watch(ctx, c.announceControllers) })
 	tasks.Go(func() { c.runFollower(ctx) })
+	tasks.Go(func() { c.watchStatus(ctx) })
+	tasks.Go(func() { c.releaseNodes(ctx) })
 	tasks.Go(func() { checker.Run(ctx) })
 	tasks.Go(func() { c.revocations.Run(ctx, c.store.Snapshot, c.members.Addresses) })
 	tasks.Go(func() { c.explainer.Run(ctx) })

@@ -123,30 +123,6 @@ func (c *Controller) Counters() service.Counters {
 // ResetCounters implements service.Core.
 func (c *Controller) ResetCounters() { c.metrics.ResetCounters(job.NewTime(c.clock.Now())) }
 
-// Controllers implements service.Core.
-func (c *Controller) Controllers() []service.Controller {
-	leaderName := c.store.Leader()
-	var out []service.Controller
-	for _, m := range c.members.List() {
-		info := service.Controller{Name: m.Name, Address: m.Address, Voter: m.Votes, Leader: m.Name == leaderName}
-		if m.Name == c.cfg.Name {
-			info.Up = true
-			info.Index = c.store.Snapshot().Index()
-			info.ClockOffset = c.store.ClockOffsets()[m.Name]
-			info.HasClockJump = c.store.HasClockJump()
-			if info.HasClockJump {
-				info.Leader = c.isLeader()
-			}
-		} else {
-			status := c.peers.Status(m.Name)
-			info.Up = status.Connected
-			info.Index = status.AppliedIndex
-		}
-		out = append(out, info)
-	}
-	return out
-}
-
 // ConfirmTime implements service.Core.
 func (c *Controller) ConfirmTime(ctx context.Context) {
 	c.store.ConfirmTime()

@@ -9,13 +9,14 @@ import (
 
 	"muster/api/pb"
 	"muster/ctld/read/diagnoses"
+	"muster/internal/clock"
 	"muster/internal/retry"
 	"muster/job"
 )
 
 const (
 	// maxStaleness is how long a follower that has lost contact with the leader keeps
-	// serving local reads, and keeps its nodes. The responses carry their age.
+	// serving local reads, and keeps its nodes and waits. The responses carry their age.
 	maxStaleness = 10 * time.Second
 	// reconnectDelay is the minimum wait before redialing the same leader. Jitter
 	// adds up to as much again.
@@ -29,7 +30,6 @@ const (
 // runFollower keeps streams open to the current leader, whenever that is another
 // controller, until ctx is canceled.
 func (c *Controller) runFollower(ctx context.Context) {
-	keepNodesUntil := c.clock.Now().Add(maxStaleness)
 	for ctx.Err() == nil {
 		leaderName := c.store.Leader()
 		if leaderName == c.cfg.Name {
@@ -37,13 +37,7 @@ func (c *Controller) runFollower(ctx context.Context) {
 			case <-ctx.Done():
 			case <-c.store.LeaderChanged():
 			}
-			keepNodesUntil = c.clock.Now().Add(maxStaleness)
 			continue
-		}
-		// The others may still have a leader: this controller may be cut off, or have been removed.
-		if now := c.clock.Now(); !c.isCaughtUp() && now.After(keepNodesUntil) {
-			c.nodes.Disconnect()
-			keepNodesUntil = now.Add(maxStaleness)
 		}
 		client, ok := c.peers.Client(leaderName)
 		if !ok { // there is no leader, or it is not in the local cluster file and the members have yet to arrive
@@ -64,6 +58,23 @@ func (c *Controller) runFollower(ctx context.Context) {
 		case <-ctx.Done():
 			cancel()
 			<-done
+		}
+	}
+}
+
+// releaseNodes sends the nodes to other controllers while this one is stalled or has lost the leader, until ctx is canceled.
+// The others may still have a leader: this controller may be cut off, or have been removed. If none has, the nodes return,
+// and stay for maxStaleness.
+func (c *Controller) releaseNodes(ctx context.Context) {
+	keepUntil := c.clock.Now().Add(maxStaleness)
+	for range clock.Every(ctx, statusInterval) {
+		now := c.clock.Now()
+		switch {
+		case c.store.Leader() == c.cfg.Name:
+			keepUntil = now.Add(maxStaleness)
+		case c.refusal.Load() != nil, !c.isCaughtUp() && now.After(keepUntil):
+			c.nodes.Disconnect()
+			keepUntil = now.Add(maxStaleness)
 		}
 	}
 }
@@ -169,11 +180,18 @@ func (c *Controller) catchUp(ctx context.Context) error {
 		}
 		return nil
 	}
+	start := c.clock.Now()
 	index, err := c.readIndex.Do(ctx, c.fetchReadIndex)
 	if err != nil {
 		return unavailable(err)
 	}
-	return c.waitApplied(ctx, index)
+	if err := c.waitApplied(ctx, index); err != nil {
+		return err
+	}
+	if !c.isCaughtUp() { // a wait that follows must not end because the leader's stream has yet to begin
+		c.lastSync.set(start)
+	}
+	return nil
 }
 
 func (c *Controller) fetchReadIndex() (uint64, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -25,6 +26,8 @@ const (
 	// caller is told to try another controller.
 	leaderWaitTimeout  = time.Second
 	leaderPollInterval = 10 * time.Millisecond
+	// deposedCheckInterval is how often a forwarded RPC checks that it still waits for the leader.
+	deposedCheckInterval = 500 * time.Millisecond
 )
 
 const noLeaderText = "the cluster has no leader at the moment"
@@ -45,8 +48,10 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 	if in.Hops+1 >= maxHops {
 		return sendError(stream, api.Errorf(api.ErrUnavailable, "leader election in progress; retry"))
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	keep := c.cancelIfDeposed(leaderName, cancel)
+	defer keep()
 	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, &r.Caller), Hops: in.Hops + 1})
 	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	for err == nil {
@@ -54,6 +59,9 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 		reply, err = upstream.Recv()
 		if err != nil {
 			break
+		}
+		if len(reply.Chunk) > 0 && !m.LongPoll {
+			keep() // a response that has begun cannot be repeated elsewhere
 		}
 		if err := charger.charge(reply.Chunk); err != nil {
 			return sendError(stream, toAPIError(err))
@@ -72,7 +80,28 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 		// The leader has probably died. Give the election a moment before the client retries.
 		c.awaitLeader(ctx, leaderName)
 	}
-	return sendError(stream, api.Errorf(api.ErrUnavailable, "forward request to leader %s: %v", leaderName, err))
+	return sendError(stream, api.Errorf(api.ErrUnavailable, "forward request to leader %s: %v", leaderName, withCause(ctx, err)))
+}
+
+// cancelIfDeposed calls cancel once a controller other than the named one leads, unless keep is called first. A leader
+// that is cut off or powered down would not say so itself.
+func (c *Controller) cancelIfDeposed(name string, cancel context.CancelCauseFunc) (keep func()) {
+	var isKept atomic.Bool
+	var check func()
+	check = func() {
+		switch current := c.store.Leader(); {
+		case isKept.Load():
+		case current != name && current != "":
+			cancel(api.Errorf(api.ErrUnavailable, "controller %s leads now", current))
+		default:
+			time.AfterFunc(deposedCheckInterval, check)
+		}
+	}
+	first := time.AfterFunc(deposedCheckInterval, check)
+	return func() {
+		isKept.Store(true)
+		first.Stop()
+	}
 }
 
 // awaitLeader waits up to leaderWaitTimeout for a leader other than exclude. It

@@ -38,20 +38,21 @@ func (c *Controller) httpsFiles() (certFile, keyFile string) {
 
 func (c *Controller) webConfig() web.Config {
 	return web.Config{
-		Name:     c.cfg.Name,
-		Address:  c.cfg.Web,
-		Listener: c.cfg.WebListener,
-		Core:     c,
-		Identity: c.id,
-		Store:    c.store,
-		Ledger:   c.ledger,
-		Metrics:  c.exporter().Endpoints(),
-		Clock:    c.clock,
-		Guard:    c.guard,
-		Auth:     c.newAuthenticator(),
-		Memory:   c.memory,
-		CPU:      c.cpuGate,
-		IsStale:  func() bool { return !c.isLeader() && !c.isCaughtUp() },
+		Name:      c.cfg.Name,
+		Address:   c.cfg.Web,
+		Listener:  c.cfg.WebListener,
+		Core:      c,
+		Identity:  c.id,
+		Store:     c.store,
+		Ledger:    c.ledger,
+		Metrics:   c.exporter().Endpoints(),
+		Clock:     c.clock,
+		Guard:     c.guard,
+		Auth:      c.newAuthenticator(),
+		Memory:    c.memory,
+		CPU:       c.cpuGate,
+		State:     c.state,
+		IsCurrent: func() bool { return c.refusal.Load() == nil && (c.isLeader() || c.isCaughtUp()) },
 	}
 }
 
@@ -128,6 +129,7 @@ func (c *Controller) exporter() *metrics.Exporter {
 		Ledger:      c.ledger,
 		Recorder:    c.metrics,
 		StalenessMS: c.stalenessMS,
+		State:       c.state,
 		Live:        c.liveMetrics,
 		Expiries:    c.listExpiries,
 		DiskSpace: func() (free, total int64, err error) {

@@ -142,6 +142,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
 		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
 		"services":              c.newReplicaRunner(env, &l.gateways).Run,
+		"daemon alerts":         c.newWatchdog(env, &l.gateways).Run,
 		"power saving":          c.newPowerRunner(env, scheduler.NeededNodes()).Run,
 	}
 	for _, receiver := range event.Receivers() {

@@ -2,7 +2,6 @@ package ctld
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"muster/api"
@@ -21,42 +20,56 @@ const keepaliveInterval = 2 * time.Second
 // to the leader if a follower stays silent for half a second.
 const firstKeepaliveDelay = 100 * time.Millisecond
 
-// keepaliveStream is a replyStream that sends empty replies until the first real one.
+// keepaliveStream is a replyStream that sends empty replies until the first real one or, in a long poll, until the last.
 type keepaliveStream struct {
 	replyStream
-	interval time.Duration
+	interval   time.Duration
+	isLongPoll bool
 
-	mu      sync.Mutex // guards the underlying stream until stopped is set
+	turn    chan struct{} // holds a value while the underlying stream or the fields below are in use
 	timer   *time.Timer
 	stopped bool
 }
 
 func startKeepalive(stream replyStream, interval time.Duration) *keepaliveStream {
-	s := &keepaliveStream{replyStream: stream, interval: interval}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.timer = time.AfterFunc(min(interval, firstKeepaliveDelay), s.sendKeepalive)
+	return (&keepaliveStream{replyStream: stream, interval: interval}).start(min(interval, firstKeepaliveDelay))
+}
+
+func startLongPollKeepalive(stream replyStream) *keepaliveStream {
+	return (&keepaliveStream{replyStream: stream, interval: api.LongPollKeepalive, isLongPoll: true}).start(api.LongPollKeepalive)
+}
+
+func (s *keepaliveStream) start(delay time.Duration) *keepaliveStream {
+	s.turn = make(chan struct{}, 1)
+	defer s.takeTurn()()
+	s.timer = time.AfterFunc(delay, s.sendKeepalive)
 	return s
 }
 
+func (s *keepaliveStream) takeTurn() (release func()) {
+	s.turn <- struct{}{}
+	return func() { <-s.turn }
+}
+
 func (s *keepaliveStream) sendKeepalive() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.takeTurn()()
 	if !s.stopped && s.replyStream.Send(&pb.CallReply{}) == nil {
 		s.timer.Reset(s.interval)
 	}
 }
 
-// Send stops the keepalives and sends r.
+// Send implements replyStream.
 func (s *keepaliveStream) Send(r *pb.CallReply) error {
-	s.stop()
+	if !s.isLongPoll || len(r.End) > 0 {
+		s.stop()
+	}
+	defer s.takeTurn()()
 	return s.replyStream.Send(r)
 }
 
 // stop ends the keepalives. It must be called before the gRPC handler returns.
 func (s *keepaliveStream) stop() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	defer s.takeTurn()()
 	s.stopped = true
 	s.timer.Stop()
 }

@@ -134,6 +134,9 @@ func (s *server) Call(req *pb.CallRequest, stream grpc.ServerStreamingServer[pb.
 
 // Sync implements pb.ControllerServer.
 func (s *server) Sync(stream grpc.BidiStreamingServer[pb.FromNode, pb.ToNode]) error {
+	if refusal := s.c.refusal.Load(); refusal != nil {
+		return status.Error(codes.Unavailable, refusal.Text)
+	}
 	if peer, ok := rpc.PeerFromContext(stream.Context()); ok {
 		defer s.c.expiries.Track(api.ExpiryHost, peer.Name, rpc.PeerValidity(stream.Context()))()
 	}
@@ -146,7 +149,9 @@ func (s *server) Revocations(req *pb.RevocationsRequest, stream grpc.ServerStrea
 		defer s.c.builds.add(api.DaemonAgent, peer.Name, req.Build)()
 		defer s.c.expiries.Track(api.ExpiryHost, peer.Name, rpc.PeerValidity(stream.Context()))()
 	}
-	return s.c.revocations.Serve(s.stop, stream)
+	stop, leave := s.c.waits.join(s.stop)
+	defer leave()
+	return s.c.revocations.Serve(stop, stream)
 }
 
 // Ledger implements pb.ControllerServer.
@@ -241,6 +246,7 @@ func (s *server) Hashes(ctx context.Context, req *pb.HashesRequest) (*pb.HashesR
 		WallMs:       s.c.clock.Now().UnixMilli(),
 		AppliedIndex: snap.Index(),
 		Missing:      s.c.ledger.Missing(snap) + s.c.store.CatchUpBacklog(),
+		State:        string(s.c.state()),
 	}
 	for _, m := range s.c.store.HashesAt(req.Indexes) {
 		reply.Hashes = append(reply.Hashes, &pb.StateHash{Index: m.Index, Hash: m.Hash[:]})

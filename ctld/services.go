@@ -8,6 +8,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/ctld/leader/replicas"
 	"muster/ctld/leader/task"
+	"muster/ctld/leader/watchdog"
 	"muster/job"
 	"muster/state"
 )
@@ -19,6 +20,16 @@ func (c *Controller) ReportLoad(report *api.LoadReport) error {
 		return api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
 	}
 	return l.gateways.Record(report, c.Now())
+}
+
+// newWatchdog returns the task that raises the alerts about daemons in the term that begins now.
+func (c *Controller) newWatchdog(env *task.Env, gateways *replicas.Gateways) *watchdog.Watchdog {
+	since := c.Now()
+	return &watchdog.Watchdog{
+		Env:          env,
+		Controllers:  c.Controllers,
+		LacksGateway: func(snap *state.Snapshot) (bool, bool) { return gateways.AreMissing(snap, since, c.Now()) },
+	}
 }
 
 // newReplicaRunner returns the task that reconciles services in one term.

@@ -14,6 +14,9 @@ const (
 	AlertNodeDown  AlertName = "MusterNodeDown" // set down for not responding
 	AlertBreaker   AlertName = "MusterBreakerOpen"
 	AlertRepair    AlertName = "MusterRepairExhausted"
+
+	AlertController AlertName = "MusterControllerUnhealthy"
+	AlertNoGateway  AlertName = "MusterNoGateway"
 )
 
 // Alert reports that a problem has begun or ended. It is immutable once it is stored.
@@ -22,10 +25,24 @@ type Alert struct {
 	Severity health.Severity `wire:"2"`
 	Start    job.Time        `wire:"3"`
 	End      job.Time        `wire:"4"` // 0 while the problem lasts
-	Node     string          `wire:"5"` // empty for AlertBreaker
-	// Transition is the health transition that caused the alert. It is nil for AlertNodeDown and
-	// AlertRepair.
+	Node     string          `wire:"5"` // empty unless it concerns a node
+	// Transition is the health transition that caused the alert. It is set only for AlertCondition and
+	// AlertBreaker.
 	Transition *health.Transition `wire:"6"`
+	Daemon     *DaemonAlert       `wire:"7"` // set only for AlertController and AlertNoGateway
+}
+
+// DaemonAlert is an open alert about one of the cluster's own daemons.
+type DaemonAlert struct {
+	Name       AlertName `wire:"1"` // AlertController or AlertNoGateway
+	Controller string    `wire:"2"`
+	State      string    `wire:"3"` // the controller's api.ControllerState at Start
+	Start      job.Time  `wire:"4"`
+}
+
+// IsSame reports whether a and b concern the same daemon.
+func (a DaemonAlert) IsSame(b DaemonAlert) bool {
+	return a.Name == b.Name && a.Controller == b.Controller
 }
 
 // Size approximates the bytes that a takes in memory. It depends only on the alert's content.

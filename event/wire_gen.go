@@ -14,12 +14,21 @@ func (a *Alert) Code(coder *wire.Coder) {
 	wire.Int(coder, 4, &a.End)
 	coder.String(5, &a.Node)
 	wire.Pointer(coder, 6, &a.Transition)
+	wire.Pointer(coder, 7, &a.Daemon)
 }
 
 // Code implements wire.Message.
 func (c *Controller) Code(coder *wire.Coder) {
 	coder.String(1, &c.Leader)
 	wire.Int(coder, 2, &c.Since)
+}
+
+// Code implements wire.Message.
+func (d *DaemonAlert) Code(coder *wire.Coder) {
+	wire.Text(coder, 1, &d.Name)
+	coder.String(2, &d.Controller)
+	coder.String(3, &d.State)
+	wire.Int(coder, 4, &d.Start)
 }
 
 // Code implements wire.Message.

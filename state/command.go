@@ -68,9 +68,10 @@ const (
 	KindResetBreaker
 	KindOverrideHealth
 
-	KindAckAlerts Kind = 60
-	KindPinImage  Kind = 69
-	KindSetGroups Kind = 70
+	KindAckAlerts       Kind = 60
+	KindSetDaemonAlerts Kind = 59
+	KindPinImage        Kind = 69
+	KindSetGroups       Kind = 70
 
 	KindAnnounceAbsence Kind = 77
 	KindRecordBroadcast Kind = 78
@@ -144,6 +145,7 @@ var commandConstructors = [...]func() Command{
 	KindCompleteAllocation:  func() Command { return new(CompleteAllocation) },
 	KindStartHet:            func() Command { return new(StartHet) },
 	KindQueueLimitMail:      func() Command { return new(QueueLimitMail) },
+	KindSetDaemonAlerts:     func() Command { return new(SetDaemonAlerts) },
 	KindAckAlerts:           func() Command { return new(AckAlerts) },
 	KindAckMail:             func() Command { return new(AckMail) },
 	KindSetCrontab:          func() Command { return new(SetCrontab) },

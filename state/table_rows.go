@@ -2,6 +2,7 @@ package state
 
 import (
 	"muster/accounting"
+	"muster/event"
 	"muster/health"
 	"muster/internal/bitset"
 	"muster/internal/paged"
@@ -94,6 +95,8 @@ type counters struct {
 	Cursor        uint64 `wire:"76"` // see Snapshot.LastCursor
 	WebhookCursor uint64 `wire:"77"` // see alertCursor
 	ProgramCursor uint64 `wire:"78"`
+
+	DaemonAlerts []event.DaemonAlert `wire:"79"` // replaced, never modified
 
 	ExportedAt job.Time      `wire:"255"` // see Snapshot.ExportedAt
 	Service    job.ServiceID `wire:"275"` // ID of the most recently created service

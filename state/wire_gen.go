@@ -630,6 +630,11 @@ func (s *SetCrontab) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SetDaemonAlerts) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &s.Alerts)
+}
+
+// Code implements wire.Message.
 func (s *SetGroups) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.UID)
 	wire.Texts(coder, 2, &s.Names)
@@ -965,6 +970,7 @@ func (c *counters) Code(coder *wire.Coder) {
 	coder.Uint64(76, &c.Cursor)
 	coder.Uint64(77, &c.WebhookCursor)
 	coder.Uint64(78, &c.ProgramCursor)
+	wire.Slice(coder, 79, &c.DaemonAlerts)
 	wire.Int(coder, 255, &c.ExportedAt)
 	wire.Uint(coder, 275, &c.Service)
 }

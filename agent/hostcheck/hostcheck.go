@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"muster/api"
@@ -31,6 +32,7 @@ const (
 	CheckFstab        = "mounts"
 	CheckBoot         = "boot"
 	CheckLogins       = "logins"
+	CheckNames        = "names"
 )
 
 const (
@@ -65,7 +67,10 @@ func (h Host) Run(ctx context.Context, request *api.HostCheck) (*api.HostReport,
 
 func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport {
 	now := time.Now()
-	var found problems
+	var found, networkProblems problems
+	var unreachable []string
+	var dialing sync.WaitGroup
+	dialing.Go(func() { unreachable, networkProblems = checkControllers(ctx, request.Controllers) })
 	if h.Certs != "" {
 		found.checkCertificates(h.Certs, now)
 	}
@@ -88,7 +93,11 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 		found.checkSite(h.Root)
 	}
 	users := found.lookUpUsers(ctx, request.Users)
-	return &api.HostReport{Version: version.Number, StartMS: now.UnixMilli(), EndMS: time.Now().UnixMilli(), Users: users, Problems: found}
+	dialing.Wait()
+	return &api.HostReport{
+		Version: version.Number, StartMS: now.UnixMilli(), EndMS: time.Now().UnixMilli(),
+		Users: users, Problems: append(found, networkProblems...), Unreachable: unreachable,
+	}
 }
 
 // Skew returns a lower bound on how far the clock of a host is ahead of the local clock, or behind

@@ -1295,6 +1295,7 @@ type HashesReply struct {
 	WallMs        int64                  `protobuf:"varint,2,opt,name=wall_ms,json=wallMs" json:"wall_ms,omitempty"`                   // the controller's wall clock
 	AppliedIndex  uint64                 `protobuf:"varint,3,opt,name=applied_index,json=appliedIndex" json:"applied_index,omitempty"` // Raft index of its current state
 	Missing       uint64                 `protobuf:"varint,4,opt,name=missing" json:"missing,omitempty"`                               // ledger records and blobs that it has yet to fetch
+	State         string                 `protobuf:"bytes,7,opt,name=state" json:"state,omitempty"`                                    // its api.ControllerState
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1355,6 +1356,13 @@ func (x *HashesReply) GetMissing() uint64 {
 		return x.Missing
 	}
 	return 0
+}
+
+func (x *HashesReply) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
 }
 
 // StateHash is the hash of the replicated state at a Raft index.
@@ -7859,12 +7867,13 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"IndexReply\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\")\n" +
 	"\rHashesRequest\x12\x18\n" +
-	"\aindexes\x18\x01 \x03(\x04R\aindexes\"\x9c\x01\n" +
+	"\aindexes\x18\x01 \x03(\x04R\aindexes\"\xb2\x01\n" +
 	"\vHashesReply\x12)\n" +
 	"\x06hashes\x18\x01 \x03(\v2\x11.muster.StateHashR\x06hashes\x12\x17\n" +
 	"\awall_ms\x18\x02 \x01(\x03R\x06wallMs\x12#\n" +
 	"\rapplied_index\x18\x03 \x01(\x04R\fappliedIndex\x12\x18\n" +
-	"\amissing\x18\x04 \x01(\x04R\amissingJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"5\n" +
+	"\amissing\x18\x04 \x01(\x04R\amissing\x12\x14\n" +
+	"\x05state\x18\a \x01(\tR\x05stateJ\x04\b\x05\x10\x06J\x04\b\x06\x10\a\"5\n" +
 	"\tStateHash\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\"\x9d\x02\n" +

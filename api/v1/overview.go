@@ -127,14 +127,17 @@ type NotableEvent struct {
 
 // ControllerOverview is the status of the controllers, as seen by the controller that responds.
 type ControllerOverview struct {
-	HasQuorum   bool               `json:"has_quorum" doc:"A majority of the voting controllers is reachable."`
-	Controllers []ControllerStatus `json:"controllers"`
+	HasQuorum    bool               `json:"has_quorum" doc:"A majority of the voting controllers is reachable and not stalled."`
+	LacksGateway bool               `json:"lacks_gateway" doc:"There are services, but no gateway is connected."`
+	Controllers  []ControllerStatus `json:"controllers"`
 }
 
 // ControllerStatus describes one controller.
 type ControllerStatus struct {
-	Name string `json:"name"`
-	Role string `json:"role" enum:"leader,follower,nonvoter,unreachable"`
+	Name    string `json:"name"`
+	Role    string `json:"role" enum:"leader,follower,nonvoter,unreachable"`
+	State   string `json:"state" doc:"As in muster controllers list. Empty until the controller has reported it."`
+	Problem string `json:"problem,omitempty" doc:"What is wrong with a controller that is reachable."`
 }
 
 // EventPage is a page of the event stream.

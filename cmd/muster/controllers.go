@@ -121,15 +121,16 @@ func (m *membership) runList() error {
 	if err := api.MethodPing.Invoke(m.client, nil, &status); err != nil {
 		return err
 	}
-	if status.Leader() == "" {
+	if !status.HasWorkingLeader() {
 		defer fmt.Fprintln(m.c.App.ErrWriter, status.Summary())
 	}
 	type controller struct {
-		Name    string `json:"name"`
-		Address string `json:"address"`
-		Role    string `json:"role"`
-		Up      bool   `json:"up"`
-		Index   uint64 `json:"index"`
+		Name    string              `json:"name"`
+		Address string              `json:"address"`
+		Role    string              `json:"role"`
+		Up      bool                `json:"up"`
+		Index   uint64              `json:"index"`
+		State   api.ControllerState `json:"state"`
 	}
 	list := []controller{}
 	for _, r := range status.Controllers {
@@ -140,19 +141,19 @@ func (m *membership) runList() error {
 		case !r.Voter:
 			role = "non-voter"
 		}
-		list = append(list, controller{r.Name, r.Address, role, r.Up, r.Index})
+		list = append(list, controller{r.Name, r.Address, role, r.Up, r.Index, r.State})
 	}
 	if m.c.Bool("json") {
 		return cmdline.PrintJSON(m.c, list)
 	}
 	t := table.NewWriter(m.out, 1)
-	t.Row("NAME", "ADDRESS", "ROLE", "UP", "INDEX")
+	t.Row("NAME", "ADDRESS", "ROLE", "UP", "INDEX", "STATE")
 	for _, r := range list {
 		up := "no"
 		if r.Up {
 			up = "yes"
 		}
-		t.Row(cmp.Or(r.Name, "?"), r.Address, r.Role, up, fmt.Sprint(r.Index))
+		t.Row(cmp.Or(r.Name, "?"), r.Address, r.Role, up, fmt.Sprint(r.Index), cmp.Or(string(r.State), "?"))
 	}
 	return t.Flush()
 }
@@ -299,7 +300,7 @@ func leaderName(list []api.ControllerRecord) string {
 func successor(list []api.ControllerRecord, after string) string {
 	best := api.ControllerRecord{}
 	for _, r := range list {
-		eligible := r.Name != after && r.Voter && r.Up
+		eligible := r.Name != after && r.Voter && r.IsWorking()
 		if eligible && (best.Name == "" || r.Index > best.Index) {
 			best = r
 		}

@@ -367,7 +367,7 @@ func writePing(w *Writer, c *api.ControllerRecord, micros int64, mode string) {
 	hasDeprecatedKeys := w.Version <= V44 && mode != ""
 	pinged := "UP"
 	status := "No error"
-	if !c.Up {
+	if !c.IsWorking() {
 		pinged = "DOWN"
 		status = "Unable to contact slurm controller (connect failure)"
 	}
@@ -375,7 +375,7 @@ func writePing(w *Writer, c *api.ControllerRecord, micros int64, mode string) {
 	if hasDeprecatedKeys {
 		w.String("pinged", pinged)
 	}
-	w.Bool("responding", c.Up)
+	w.Bool("responding", c.IsWorking())
 	w.Int("latency", micros)
 	if hasDeprecatedKeys {
 		w.String("mode", mode)

@@ -19,7 +19,7 @@ func (d *Doctor) checkBlocks(r *Report) {
 		err = judgeBlocks(r, list.Topology)
 	}
 	if err != nil {
-		r.skip("the blocks: %v", err)
+		r.fail(checkTopology, r.Host, "the blocks", err)
 	}
 }
 

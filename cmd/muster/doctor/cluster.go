@@ -3,7 +3,10 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"time"
 
@@ -32,29 +35,33 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	}
 	checkControllerPorts(ctx, r, addresses)
 	judgeQuorum(r, &status)
+	judgeLinks(r, &status)
 	judgeClusterTime(r, &status)
-	if !status.HasQuorum() || status.Leader() == "" {
-		r.skip("the other hosts, because there is no leader")
+	if status.MissingGateway != "" {
+		r.add(Error, checkGateways, status.MissingGateway, api.NoGatewayProblem, api.NoGatewayRemedy)
+	}
+	if !status.HasWorkingLeader() {
+		r.skip("the other hosts, because there is no working leader")
 		return
 	}
 
 	var nodes api.NodeList
 	if err := api.MethodNodes.Invoke(d.Client, &api.NodeQuery{WithAddresses: true}, &nodes); err != nil {
-		r.skip("the state and ports of the nodes: %v", err)
+		r.fail(checkNodes, status.Leader(), "the state and ports of the nodes", err)
 	} else {
 		checkNodePorts(ctx, r, judgeNodes(r, nodes.Nodes))
 	}
 	d.checkBlocks(r)
 	var conditions api.HealthList
 	if err := api.MethodHealth.Invoke(d.Client, &api.HealthQuery{}, &conditions); err != nil {
-		r.skip("the health of the nodes: %v", err)
+		r.fail(checkHealth, status.Leader(), "the health of the nodes", err)
 	} else {
 		judgeHealth(r, &conditions)
 	}
 	d.checkOtherHosts(ctx, r, status.Leader())
 }
 
-// judgeQuorum reports controllers that are down, and voter counts that tolerate fewer failures than
+// judgeQuorum reports controllers that are not healthy, and voter counts that tolerate fewer failures than
 // they seem to.
 func judgeQuorum(r *Report, status *api.PingReply) {
 	if status.UpCount() == 0 {
@@ -70,13 +77,12 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 		} else {
 			standbys = append(standbys, name)
 		}
-		if !c.Up {
-			r.add(Error, checkQuorum, name, "the controller does not respond", "Run muster doctor on its host. If the host is lost, replace it with muster join, or run muster controllers delete.")
-		}
+		judgeController(r, name, &c, status)
 	}
 	leader := cmp.Or(status.Leader(), r.Host)
 	switch {
 	case status.ClockJump() != nil: // judgeClusterTime reports it
+	case status.Leader() != "" && !status.HasWorkingLeader(): // judgeController reports it
 	case !status.HasQuorum() || status.Leader() == "":
 		r.add(Error, checkQuorum, r.Host, status.Summary(),
 			"Start a majority of the voting controllers, and open their port to each other. If they are lost, see muster controllers recover.")
@@ -86,6 +92,70 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 	case len(voters) == 1 && len(standbys) > 0:
 		r.add(Warning, checkQuorum, leader, "this is the only voter, so "+english.List(standbys)+" cannot take over",
 			"Failover needs three voters. Add controllers with muster join, or promote them with muster controllers add.")
+	}
+}
+
+// judgeController reports a controller's state, unless it is healthy or only follows from that of the whole cluster.
+func judgeController(r *Report, name string, c *api.ControllerRecord, status *api.PingReply) {
+	if !c.Up && !c.State.IsStalled() {
+		problem, remedy := api.ControllerUnreachable.Explain()
+		r.add(Error, checkQuorum, name, "the controller "+problem, remedy)
+		return
+	}
+	problem, remedy := c.State.Explain()
+	if problem == "" || c.HasClockJump || c.State == api.ControllerNoLeader && status.Leader() == "" {
+		return
+	}
+	switch {
+	case c.Leader && c.State.IsStalled():
+		problem += "; no other controller can take over, so the cluster accepts no changes"
+	case c.Voter && c.State != api.ControllerLedgerIncomplete && c.State != api.ControllerHeld && spareVoters(status) == 0:
+		problem += "; no further failure of a controller is tolerated"
+	}
+	r.add(Error, checkControllers, name, "the controller "+problem, remedy)
+}
+
+// spareVoters is like PingReply.SpareVoters, but does not count on voters that have fallen behind.
+func spareVoters(status *api.PingReply) int {
+	spare := status.SpareVoters()
+	for _, c := range status.Controllers {
+		if c.Voter && c.Up && (c.State == api.ControllerBehind || c.State == api.ControllerNoLeader) {
+			spare--
+		}
+	}
+	return spare
+}
+
+// judgeLinks reports the broken paths between controllers that both respond. It blames the end that has more of them or,
+// if they are equal, the one that does not lead.
+func judgeLinks(r *Report, status *api.PingReply) {
+	isUp := map[string]bool{}
+	for _, c := range status.Controllers {
+		isUp[c.Name] = c.Up
+	}
+	peers := map[string]map[string]bool{} // for each controller, those that it has a broken link with
+	for _, link := range status.BrokenLinks {
+		for from, to := range map[string]string{link.From: link.To, link.To: link.From} {
+			if peers[from] == nil {
+				peers[from] = map[string]bool{}
+			}
+			peers[from][to] = true
+		}
+	}
+	for _, link := range status.BrokenLinks {
+		if !isUp[link.From] || !isUp[link.To] {
+			continue
+		}
+		blamed, other := max(link.From, link.To), min(link.From, link.To)
+		if excess := len(peers[other]) - len(peers[blamed]); excess > 0 || excess == 0 && blamed == status.Leader() {
+			blamed, other = other, blamed
+		}
+		if link.PassesSmallPackets {
+			r.add(Error, checkControllers, blamed, "large packets are lost between this controller and "+other, api.MTURemedy)
+		} else {
+			r.add(Error, checkControllers, blamed, "there is no connection between this controller and "+other,
+				"Check the routes and firewalls between the two, in both directions.")
+		}
 	}
 }
 
@@ -134,11 +204,14 @@ func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) 
 		return wire.Decode(chunk, &reports)
 	})
 	if err != nil {
-		r.add(Error, checkServices, leader, "the leader could not check the hosts: "+err.Error(), "Run muster doctor again, or on each host with --local.")
+		r.fail(checkServices, leader, "the other hosts", err)
 		return
 	}
-	if reports.Unchecked > 0 {
-		r.skip("%s, because time ran out or you are not an operator", english.Count(reports.Unchecked, "more node"))
+	switch unchecked := english.Count(reports.Unchecked, "more node"); {
+	case reports.IsOutOfTime:
+		r.fail(checkNodes, leader, unchecked, errOutOfTime)
+	case reports.Unchecked > 0:
+		r.skip("%s, because you are not an operator", unchecked)
 	}
 	var reference *api.HostReport
 	for i := range reports.Hosts {
@@ -165,7 +238,9 @@ func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport
 		host := &hosts[i]
 		switch {
 		case host.Error != "" && host.IsController:
-			r.skip("controller %s, which the leader could not ask: %s", host.Name, host.Error)
+			if !r.hasError(host.Name, checkQuorum, checkControllers) { // which would be the cause
+				r.fail(checkControllers, host.Name, "the controller's host", errors.New(host.Error))
+			}
 			continue
 		case host.Error != "":
 			r.add(Error, checkNodes, host.Name, "the node did not complete the check", "Run muster doctor on the node; its daemon may be down, or a file system may hang.")
@@ -180,6 +255,23 @@ func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport
 			r.addProblems(e.Host, []api.HostProblem{hostcheck.DescribeExpiry(e, time.UnixMilli(host.EndMS))})
 		}
 		compareWithLeader(r, host, leader)
+	}
+	judgeReach(r, hosts)
+}
+
+// judgeReach reports the controllers that nodes cannot reach. judgeLinks covers the paths from other controllers.
+func judgeReach(r *Report, hosts []api.HostReport) {
+	cutOff := map[string][]string{} // nodes by controller
+	for _, host := range hosts {
+		for _, controller := range host.Unreachable {
+			if !host.IsController {
+				cutOff[controller] = append(cutOff[controller], host.Name)
+			}
+		}
+	}
+	for _, controller := range slices.Sorted(maps.Keys(cutOff)) {
+		r.add(Error, checkPorts, controller, "the controller is unreachable from "+compressHosts(cutOff[controller]),
+			"Check the routes to its host, and open its port to all hosts of the cluster.")
 	}
 }
 

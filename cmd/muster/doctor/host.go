@@ -53,7 +53,7 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 func (d *Doctor) checkService(ctx context.Context, r *Report, host string, unit setup.Unit) {
 	properties, err := setup.UnitProperties(ctx, unit)
 	if err != nil {
-		r.skip("the service %s: %v", unit.Name, err)
+		r.fail(checkServices, host, "the service "+unit.Name, err)
 		return
 	}
 	judgeUnit(r, host, unit, properties, func() string { return d.Host.Services.Log(ctx, unit) })

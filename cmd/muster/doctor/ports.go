@@ -10,14 +10,13 @@ import (
 	"syscall"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/internal/english"
-	"muster/internal/network"
 )
 
 // Limits for the port checks.
 const (
-	dialTimeout     = 2 * time.Second
 	portBudget      = 10 * time.Second // after which no further host is tried
 	concurrentDials = 256
 )
@@ -25,8 +24,16 @@ const (
 // endpoint is a port that this host must be able to reach.
 type endpoint struct {
 	name  string   // of the host, for the report
-	hosts []string // tried in order
+	hosts []string // any will do
 	port  string
+}
+
+func (e *endpoint) addresses() []string {
+	var addresses []string
+	for _, host := range e.hosts {
+		addresses = append(addresses, net.JoinHostPort(host, e.port))
+	}
+	return addresses
 }
 
 func checkControllerPorts(ctx context.Context, r *Report, addresses []string) {
@@ -60,20 +67,26 @@ func checkEndpoints(ctx context.Context, r *Report, endpoints []endpoint, servic
 	for i, e := range endpoints {
 		slots <- struct{}{}
 		if time.Now().After(deadline) {
-			r.skip("the ports of %s, because time ran out", english.Count(len(endpoints)-i, "host"))
+			r.fail(checkPorts, r.Host, "the ports of "+english.Count(len(endpoints)-i, "host"), errOutOfTime)
 			break
 		}
 		wg.Go(func() {
-			failures[i] = e.dial(ctx)
+			failures[i] = hostcheck.Dial(ctx, e.addresses())
 			<-slots
 		})
 	}
 	wg.Wait()
+	hasSlowLookup := false
 	for i, err := range failures {
 		e := &endpoints[i]
 		_, isUnresolved := errors.AsType[*net.DNSError](err)
 		switch {
 		case err == nil:
+		case errors.Is(err, hostcheck.ErrSlowLookup):
+			if !hasSlowLookup {
+				r.addProblems(r.Host, []api.HostProblem{hostcheck.DescribeSlowLookup(ctx, e.addresses()[0])})
+			}
+			hasSlowLookup = true
 		case isUnresolved:
 			r.add(Error, checkPorts, e.name, r.Host+" cannot resolve this host's name", "Add the name to DNS or to /etc/hosts.")
 		case errors.Is(err, syscall.ECONNREFUSED):
@@ -84,18 +97,4 @@ func checkEndpoints(ctx context.Context, r *Report, endpoints []endpoint, servic
 				fmt.Sprintf("Check that the host is up, and open the port in its firewall %s.", peers))
 		}
 	}
-}
-
-// dial returns nil if one of the endpoint's addresses accepts a connection, and otherwise the error of
-// the last address.
-func (e *endpoint) dial(ctx context.Context) error {
-	var err error
-	for _, host := range e.hosts {
-		var conn net.Conn
-		conn, err = network.System().DialTimeout(ctx, net.JoinHostPort(host, e.port), dialTimeout)
-		if err == nil {
-			return conn.Close()
-		}
-	}
-	return err
 }

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -20,15 +21,17 @@ const (
 
 // Names of the checks that package hostcheck does not define.
 const (
-	checkServices = "services"
-	checkQuorum   = "quorum"
-	checkPorts    = "ports"
-	checkNodes    = "nodes"
-	checkTopology = "topology"
-	checkHealth   = "health"
-	checkDrift    = "drift"
-	checkClocks   = "clocks"
-	checkVersions = "versions"
+	checkServices    = "services"
+	checkQuorum      = "quorum"
+	checkControllers = "controllers"
+	checkGateways    = "gateways"
+	checkPorts       = "ports"
+	checkNodes       = "nodes"
+	checkTopology    = "topology"
+	checkHealth      = "health"
+	checkDrift       = "drift"
+	checkClocks      = "clocks"
+	checkVersions    = "versions"
 )
 
 // Report is the result of muster doctor, and its JSON output.
@@ -39,7 +42,7 @@ type Report struct {
 	Controllers int        `json:"controllers"`
 	Nodes       int        `json:"nodes"`
 	Findings    []*Finding `json:"findings"`
-	Skipped     []string   `json:"skipped,omitempty"` // the checks that were not made, and why
+	Skipped     []string   `json:"skipped,omitempty"` // the checks that do not apply or are not permitted, and why
 	index       map[findingKey]*Finding
 }
 
@@ -80,6 +83,21 @@ func (r *Report) addProblems(host string, problems []api.HostProblem) {
 	}
 }
 
+var errOutOfTime = errors.New("time ran out")
+
+// fail records that a check of subject could not run, which is an error: it may hide any problem. The exception is a
+// check that the caller may not make.
+func (r *Report) fail(check, host, subject string, err error) {
+	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Kind == api.ErrDenied {
+		r.skip("%s: %v", subject, err)
+		return
+	}
+	r.add(Error, check, host, fmt.Sprintf("%s could not be checked: %v", subject, err),
+		"Correct the other errors, and run muster doctor again. On each host, muster doctor --local needs no cluster.")
+}
+
+// skip records that a check does not apply, or that the caller may not make it. The report must hold an error for any
+// other reason; see fail.
 func (r *Report) skip(format string, args ...any) {
 	r.Skipped = append(r.Skipped, fmt.Sprintf(format, args...))
 }
@@ -87,11 +105,23 @@ func (r *Report) skip(format string, args ...any) {
 // finish fills in the host lists and puts errors first.
 func (r *Report) finish() {
 	for _, f := range r.Findings {
-		// Shorter names first, so that n2 precedes n10.
-		slices.SortFunc(f.hosts, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
-		f.Hosts = cmp.Or(f.Hosts, hostlist.Compress(slices.Compact(f.hosts)))
+		f.Hosts = cmp.Or(f.Hosts, compressHosts(f.hosts))
 	}
 	slices.SortStableFunc(r.Findings, func(a, b *Finding) int { return strings.Compare(a.Severity, b.Severity) })
+}
+
+// compressHosts returns a hostlist expression. It reorders names.
+func compressHosts(names []string) string {
+	// Shorter names first, so that n2 precedes n10.
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) })
+	return hostlist.Compress(slices.Compact(names))
+}
+
+// hasError reports whether one of the checks has found an error of the host.
+func (r *Report) hasError(host string, checks ...string) bool {
+	return slices.ContainsFunc(r.Findings, func(f *Finding) bool {
+		return f.Severity == Error && slices.Contains(checks, f.Check) && slices.Contains(f.hosts, host)
+	})
 }
 
 // Count returns the number of findings with a severity.

@@ -364,8 +364,8 @@ func PingAccounting(in *cli.Invocation, json, yaml bool) int {
 }
 
 // ping implements "scontrol ping". It prints one line per controller, starting with the leader as
-// "primary", under the daemon name service. Without a leader, it adds a summary line and the exit
-// code is 1.
+// "primary", under the daemon name service. A stalled controller is DOWN. Without a working leader, it
+// adds a summary line and the exit code is 1.
 func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 	var reply api.PingReply
 	start := in.Now()
@@ -394,7 +394,7 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 				continue
 			}
 			status, name := "DOWN", ctl.Name
-			if ctl.Up {
+			if ctl.IsWorking() {
 				status = "UP"
 			}
 			if name == "" {
@@ -404,9 +404,14 @@ func ping(in *cli.Invocation, o *ScontrolOptions, service string) int {
 			role = "backup"
 		}
 	}
-	if reply.Leader() == "" {
+	if !reply.HasWorkingLeader() {
 		fmt.Fprintln(in.Stdout, reply.Summary())
 		return 1
+	}
+	for _, ctl := range reply.Controllers {
+		if ctl.State.IsStalled() {
+			fmt.Fprintln(in.Stderr, ctl.State.Describe(ctl.Name))
+		}
 	}
 	return 0
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
@@ -128,12 +129,14 @@ func (l *List) Since(position int) (revoked []*pb.Revocation, next int, changed 
 }
 
 // Serve streams all current and future revocations to a host until the stream ends.
-// If stop is canceled first, Serve returns its cause.
+// It sends empty messages as keepalives. If stop is canceled first, Serve returns its cause.
 func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.RevocationsReply]) error {
 	peer, ok := rpc.PeerFromContext(stream.Context())
 	if !ok {
 		return status.Error(codes.PermissionDenied, "only hosts with a certificate may subscribe to revocations")
 	}
+	keepalive := time.NewTicker(api.LongPollKeepalive)
+	defer keepalive.Stop()
 	position := 0
 	var announced []string
 	for {
@@ -157,6 +160,10 @@ func (l *List) Serve(stop context.Context, stream grpc.ServerStreamingServer[pb.
 		}
 		select {
 		case <-changed:
+		case <-keepalive.C:
+			if err := stream.Send(new(pb.RevocationsReply)); err != nil {
+				return err
+			}
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		case <-stop.Done():

@@ -85,10 +85,14 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 	deadline := time.Now().Add(totalBudget)
 
 	var controllers []string
+	var endpoints []api.ControllerEndpoint
 	for _, c := range core.Controllers() {
 		controllers = append(controllers, c.Name)
+		if c.Up { // the doctor reports the others anyway
+			endpoints = append(endpoints, api.ControllerEndpoint{Name: c.Name, Addresses: strings.Split(c.Endpoints, ",")})
+		}
 	}
-	controllerCheck := &api.HostCheck{Users: request.Users, Programs: controllerPrograms(snap.Cluster())}
+	controllerCheck := &api.HostCheck{Users: request.Users, Programs: controllerPrograms(snap.Cluster()), Controllers: endpoints}
 	if script := &snap.Cluster().JobSubmit; script.Source != "" {
 		controllerCheck.Lua = &script.Interpreter
 	}
@@ -108,13 +112,13 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 	if !r.IsOperator(snap) {
 		nodes = nodes[:min(len(nodes), userSample)]
 	}
-	nodeCheck := &api.HostCheck{Users: request.Users, Programs: nodePrograms(snap.Cluster())}
+	nodeCheck := &api.HostCheck{Users: request.Users, Programs: nodePrograms(snap.Cluster()), Controllers: endpoints}
 	checkNode := func(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error) {
 		return nodecmd.CheckHost(request).Exchange(ctx, core, name)
 	}
 	for batch := range slices.Chunk(nodes, nodecmd.MaxConcurrent) {
 		if time.Now().After(deadline) {
-			break
+			return send(&api.HostReports{Unchecked: uint32(unchecked), IsOutOfTime: true})
 		}
 		if err := send(&api.HostReports{Hosts: collect(ctx, batch, checkNode, nodeCheck, false)}); err != nil {
 			return err
@@ -152,6 +156,11 @@ func collect(ctx context.Context, names []string, check checkFunc, request *api.
 		}
 		clean := sanitizeReport(report, len(request.Users))
 		clean.SkewMS = hostcheck.Skew(report, sent, time.Now()).Milliseconds()
+		for _, c := range request.Controllers {
+			if slices.Contains(report.Unreachable, c.Name) {
+				clean.Unreachable = append(clean.Unreachable, c.Name)
+			}
+		}
 		if keepExpiries {
 			clean.Expiries = report.Expiries
 		}

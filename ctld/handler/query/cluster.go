@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -22,10 +23,20 @@ func ping(_ context.Context, core service.Core, r *service.Request, _ *api.Empty
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := api.PingReply{Cluster: snap.Cluster().Name}
+	if snap.LacksGateway() {
+		gateway, err := url.Parse(snap.Cluster().Gateway.URL)
+		if err != nil {
+			return nil, err
+		}
+		reply.MissingGateway = strings.TrimPrefix(gateway.Hostname(), "*.")
+	}
 	for _, c := range core.Controllers() {
+		if c.BrokenLink != nil {
+			reply.BrokenLinks = append(reply.BrokenLinks, *c.BrokenLink)
+		}
 		reply.Controllers = append(reply.Controllers, api.ControllerRecord{
 			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Voter: c.Voter, Index: c.Index,
-			ClockOffsetMS: c.ClockOffset.Milliseconds(), HasClockJump: c.HasClockJump,
+			ClockOffsetMS: c.ClockOffset.Milliseconds(), HasClockJump: c.HasClockJump, State: c.State,
 		})
 	}
 	return &reply, nil

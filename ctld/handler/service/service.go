@@ -260,6 +260,9 @@ type Controller struct {
 	// ClockOffset and HasClockJump are as in api.ControllerRecord.
 	ClockOffset  time.Duration
 	HasClockJump bool
+	State        api.ControllerState
+	Endpoints    string          // all its addresses, separated by commas
+	BrokenLink   *api.BrokenLink // from this controller to it; nil if the path works
 }
 
 // MemberChange describes a Raft membership change or a leadership transfer.

@@ -44,8 +44,8 @@ func (f *changeFeed) register(spec huma.API) {
 	op := huma.Operation{
 		OperationID: "followChanges", Method: http.MethodGet, Path: "/changes", Summary: "Learn when to fetch again",
 		Responses: streamResponses(spec, `Server-sent events. "change" means that documents may have changed, and has the Raft index `+
-			`as its ID. It is sent less often while the API is busy. "ping" is sent at least every 5 seconds unless the controller `+
-			`has lost contact with the leader. "renew" asks the client to reconnect.`),
+			`as its ID. It is sent less often while the API is busy. "ping" is sent at least every 5 seconds. The stream ends if the controller `+
+			`is stalled or has lost contact with the leader. "renew" asks the client to reconnect.`),
 	}
 	register(spec, op, func(context.Context, *struct{}) (*huma.StreamResponse, error) {
 		return streamResponse(f.serve), nil
@@ -88,7 +88,8 @@ func (f *changeFeed) serve(ctx context.Context, stream eventStream) {
 		isDue := age >= time.Duration((0.5+jitter)*float64(f.interval()))
 		var err error
 		switch {
-		case !isCurrent: // silence makes the client try another controller
+		case !isCurrent: // the client tries another controller
+			return
 		case isDue && (index != sentIndex || age >= sampleInterval):
 			err = stream.send("change", strconv.FormatUint(index, 10), map[string]uint64{"index": index})
 			sentIndex = index

@@ -29,9 +29,13 @@ func listControllers(ctx context.Context, _ *struct{}) (*controllersResponse, er
 	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodPing, nil, &ping); err != nil {
 		return nil, err
 	}
-	overview := v1.ControllerOverview{HasQuorum: ping.HasQuorum(), Controllers: []v1.ControllerStatus{}}
+	overview := v1.ControllerOverview{HasQuorum: ping.HasQuorum(), LacksGateway: ping.MissingGateway != "", Controllers: []v1.ControllerStatus{}}
 	for _, c := range ping.Controllers {
-		overview.Controllers = append(overview.Controllers, v1.ControllerStatus{Name: c.Name, Role: controllerRole(c)})
+		status := v1.ControllerStatus{Name: c.Name, Role: controllerRole(c), State: string(c.State)}
+		if c.Up {
+			status.Problem, _ = c.State.Explain()
+		}
+		overview.Controllers = append(overview.Controllers, status)
 	}
 	return &controllersResponse{overview}, nil
 }

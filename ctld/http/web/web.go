@@ -48,9 +48,9 @@ type Config struct {
 	// Memory and CPU are shared with the RPCs.
 	Memory *flowcontrol.Memory
 	CPU    *flowcontrol.CPUGate
-	// IsStale reports whether the controller is a follower that has not recently
-	// caught up with a leader.
-	IsStale func() bool
+	// State returns the controller's status, and IsCurrent whether its state follows the cluster's.
+	State     func() api.ControllerState
+	IsCurrent func() bool
 }
 
 // NewHandler returns the handler for all endpoints. Scrapers, pages and each authenticated user have
@@ -97,7 +97,7 @@ func requireUser(next http.Handler, cfg Config, reject httpauth.ErrorWriter) htt
 
 // newV1Handler returns the handler for /api/v1.
 func newV1Handler(cfg Config) http.Handler {
-	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), !cfg.IsStale() })
+	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), cfg.IsCurrent() })
 	description := sync.OnceValues(v1.OpenAPI)
 	mux := http.NewServeMux()
 	mux.Handle("/", requireUser(v1, cfg, rest.WriteError))
@@ -126,15 +126,14 @@ func handleProbes(mux *http.ServeMux, cfg Config) {
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Access-Control-Allow-Origin", "*") // for the pages of other controllers
-		if cfg.IsStale() {
-			http.Error(w, "this controller has not caught up with a leader", http.StatusServiceUnavailable)
-			return
+		switch state := cfg.State(); {
+		case state.IsReady():
+			fmt.Fprintln(w, "ok")
+		case state == api.ControllerLedgerIncomplete: // the ledger knows more
+			http.Error(w, cfg.Ledger.CatchingUpError(cfg.Ledger.Missing(cfg.Store.Snapshot())).Error(), http.StatusServiceUnavailable)
+		default:
+			http.Error(w, state.Describe(cfg.Name), http.StatusServiceUnavailable)
 		}
-		if missing := cfg.Ledger.Missing(cfg.Store.Snapshot()); missing > 0 {
-			http.Error(w, cfg.Ledger.CatchingUpError(missing).Error(), http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprintln(w, "ok")
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/api"
 	"muster/event"
 	"muster/health"
 )
@@ -110,6 +111,15 @@ func newAlert(cluster string, a *event.Alert) alert {
 		out.Annotations.set("summary", a.Node+" was set down because it does not respond")
 	case event.AlertRepair:
 		out.Annotations.set("summary", "automatic repair of "+a.Node+" gave up; see muster health "+a.Node)
+	case event.AlertController:
+		state := api.ControllerState(a.Daemon.State)
+		_, remedy := state.Explain()
+		out.Labels.set("controller", a.Daemon.Controller)
+		out.Annotations.set("summary", state.Describe(a.Daemon.Controller))
+		out.Annotations.set("description", remedy)
+	case event.AlertNoGateway:
+		out.Annotations.set("summary", api.NoGatewayProblem)
+		out.Annotations.set("description", api.NoGatewayRemedy)
 	case event.AlertBreaker:
 		out.Labels.set("check", string(a.Transition.Check))
 		out.Annotations.set("summary", "the circuit breaker of "+string(a.Transition.Check)+" withholds evictions and repairs")

@@ -7,6 +7,7 @@ import (
 
 	"muster/api"
 	"muster/job"
+	"muster/state"
 )
 
 const (
@@ -59,6 +60,21 @@ func (g *Gateways) load(since, now job.Time) *load {
 		l.reports = append(l.reports, r)
 	}
 	return l
+}
+
+// AreMissing reports whether the cluster is set up for gateways and has services, but no gateway reports. since is when
+// the term began, and isKnown is false until the gateways have had time to find this leader.
+func (g *Gateways) AreMissing(snap *state.Snapshot, since, now job.Time) (areMissing, isKnown bool) {
+	l := g.load(since, now)
+	if len(l.reports) > 0 || snap.Cluster().Gateway.URL == "" {
+		return false, true
+	}
+	for v := range snap.Services() {
+		if now.Sub(v.Created) >= gatewayTimeout { // gateways report only while there are services
+			return l.isComplete, l.isComplete
+		}
+	}
+	return false, true
 }
 
 // load is what the leader knows of the gateways.

@@ -26,6 +26,7 @@ type Exporter struct {
 	Recorder *Recorder
 	// StalenessMS returns the maximum age of the controller's state in milliseconds.
 	StalenessMS func() uint64
+	State       func() api.ControllerState
 	// Live returns the leader's figures, or nil if the leader cannot be reached.
 	Live func(context.Context) *api.LiveMetrics
 	// Expiries lists the credentials that this controller knows, the first to expire first.

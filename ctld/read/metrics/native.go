@@ -62,6 +62,10 @@ func (e *Exporter) collectController(f *families, snap *state.Snapshot) {
 		}
 	}
 	first, next := snap.OutboxRange()
+	f.gauge("muster_controller_state", "1 for the current state of this controller, as in muster controllers list.").
+		add(1, label("state", string(e.State())))
+	f.gauge("muster_gateway_missing", "1 while there are services, but no gateway is connected.").
+		add(boolValue(snap.LacksGateway()))
 	f.gauge("muster_leading", "1 if this controller is the leader, otherwise 0.").
 		add(boolValue(e.Store.LeaderTerm() != 0))
 	f.gauge("muster_raft_has_leader", "1 if this controller knows a leader, otherwise 0.").

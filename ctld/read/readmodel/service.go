@@ -67,6 +67,9 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 // serviceNotes returns api.ServiceRecord.Notes.
 func serviceNotes(ctx context.Context, jobs *Jobs, r *service.Request, v *state.Service, successorIsPending bool) (notes []string) {
 	snap := jobs.snap
+	if snap.LacksGateway() {
+		notes = append(notes, api.NoGatewayProblem)
+	}
 	if v.Previous != nil && v.Desired > 0 {
 		notes = append(notes, fmt.Sprintf("revision %d serves until a replica of revision %d is ready", v.Previous.Revision, v.Current.Revision))
 	}

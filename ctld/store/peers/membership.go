@@ -85,10 +85,13 @@ func (m *Membership) Voters() int {
 func (m *Membership) Addresses() []string {
 	var addresses []string
 	for _, member := range m.List() {
-		addresses = append(addresses, m.Pool.routes.target(member.Address))
+		addresses = append(addresses, m.Target(member))
 	}
 	return addresses
 }
+
+// Target returns the addresses of a member in the form that rpc.Transport.Dial accepts.
+func (m *Membership) Target(member store.Member) string { return m.Pool.routes.target(member.Address) }
 
 // Watch keeps the pool connected to all members until ctx is canceled. It calls
 // onChange after each change of the member list.

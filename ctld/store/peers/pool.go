@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
+	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
@@ -63,6 +64,7 @@ type peer struct {
 	conn          *grpc.ClientConn
 	appliedIndex  uint64
 	missing       uint64
+	state         api.ControllerState
 }
 
 // Status is the last known state of another controller.
@@ -70,6 +72,7 @@ type Status struct {
 	Connected    bool
 	AppliedIndex uint64 // 0 if it has never responded
 	Missing      uint64 // ledger records and blobs that it has yet to fetch
+	State        api.ControllerState
 }
 
 // NewPool returns an empty pool for the controller named self.
@@ -159,6 +162,7 @@ func (p *Pool) RecordStatus(name string, reply *pb.HashesReply) {
 	if other := p.lookupLocked(name); other != nil {
 		other.appliedIndex = reply.AppliedIndex
 		other.missing = reply.Missing
+		other.state = api.ControllerState(reply.State)
 	}
 }
 
@@ -175,6 +179,7 @@ func (p *Pool) Status(name string) Status {
 		Connected:    other.conn.GetState() == connectivity.Ready,
 		AppliedIndex: other.appliedIndex,
 		Missing:      other.missing,
+		State:        other.state,
 	}
 }
 
