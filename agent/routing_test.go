@@ -167,3 +167,24 @@ func TestAgent_ReportsOutage(t *testing.T) {
 		t.Errorf("got frame %d with %q and error %v, want a keepalive with %q", kind, payload, err, want)
 	}
 }
+
+func TestAgent_MovesAWaitAwayFromASilentController(t *testing.T) {
+	t.Parallel()
+	f := newFakeTrio(t)
+	first := slices.Index(f.agent.upstream.controllers(), f.agent.upstream.pick(false, nil))
+	f.silent[first].Store(true)
+	start := time.Now()
+	if _, _, err := f.client().ReadAll(api.MethodWaitJob.NewCall(&api.WaitRequest{Job: 1})); err != nil {
+		t.Fatal(err)
+	}
+	if elapsed := time.Since(start); elapsed < longPollSilence {
+		t.Errorf("the wait left after %s, before two keepalives were due", elapsed)
+	}
+
+	// The others still name it as the leader.
+	f.agent.upstream.setLeader(f.controllers[first].addr)
+	f.calls[first].Store(0)
+	if got := f.read(api.ReadLive, 3); got[first] != 0 {
+		t.Errorf("reads by controller = %v, want none for the silent c%d", got, first+1)
+	}
+}

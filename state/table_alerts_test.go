@@ -126,3 +126,20 @@ func TestAlerts_CountsOverflow(t *testing.T) {
 		t.Errorf("%d alerts are pending and %d dropped, want 9 and 10", pending, dropped)
 	}
 }
+
+func TestDaemonAlerts_FireOnceAndResolve(t *testing.T) {
+	h := newHarness(t)
+	h.configureNotify(event.NotifyConfig{Program: "/bin/true"})
+	gateway := event.DaemonAlert{Name: event.AlertNoGateway}
+	controller := event.DaemonAlert{Name: event.AlertController, Controller: "c2", State: "behind"}
+	h.must(&SetDaemonAlerts{Alerts: []event.DaemonAlert{gateway}})
+	h.must(&SetDaemonAlerts{Alerts: []event.DaemonAlert{controller, gateway}})
+	if s := restoredCopy(t, h.m.Snapshot()).Snapshot(); !s.LacksGateway() || len(pendingAlerts(s, event.Program)) != 2 {
+		t.Errorf("open alerts %v, queued %q; want two of each", s.DaemonAlerts(), pendingAlerts(s, event.Program))
+	}
+	h.must(&SetDaemonAlerts{Alerts: []event.DaemonAlert{controller}})
+	s := h.m.Snapshot()
+	if got := pendingAlerts(s, event.Program); s.LacksGateway() || len(got) != 3 || !strings.HasPrefix(got[2], "MusterNoGateway broken resolved") {
+		t.Errorf("open alerts %v, queued %q; want the gateway's resolved", s.DaemonAlerts(), got)
+	}
+}

@@ -133,6 +133,24 @@ groups:
           summary: 'Controller {{ $labels.instance }} has lost contact with the leader.'
           description: 'Check its log and its network.'
 
+      - alert: MusterControllerStalled
+        expr: muster_controller_state{state=~"disk-stalled|large-packets-lost|stalled|cannot-commit"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Controller {{ $labels.instance }} makes no progress: {{ $labels.state }}.'
+          description: 'Run `muster doctor` for the remedy.'
+
+      - alert: MusterNoGateway
+        expr: max by (cluster) (muster_gateway_missing and on (cluster, instance) muster_state_age_seconds < 30) == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No gateway is connected, so services get no requests.'
+          description: 'Start muster-gateway, or check that it can reach the controllers.'
+
       - alert: MusterStateDiverged
         expr: muster_held == 1
         labels:

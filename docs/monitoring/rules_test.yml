@@ -258,6 +258,44 @@ tests:
               summary: 'Controller c1 has lost contact with the leader.'
               description: 'Check its log and its network.'
 
+  - name: MusterControllerStalled
+    interval: 1m
+    input_series:
+      - series: muster_controller_state{cluster="a",instance="c1",state="disk-stalled"}
+        values: _ 1 1
+      - series: muster_controller_state{cluster="a",instance="c2",state="leading"}
+        values: 1 1 1
+    alert_rule_test:
+      - alertname: MusterControllerStalled
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: MusterControllerStalled
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: c1, state: disk-stalled, severity: critical}
+            exp_annotations:
+              summary: 'Controller c1 makes no progress: disk-stalled.'
+              description: 'Run `muster doctor` for the remedy.'
+
+  - name: MusterNoGateway
+    interval: 1m
+    input_series:
+      - series: muster_gateway_missing{cluster="a",instance="c1"}
+        values: 0 1 1
+      - series: muster_state_age_seconds{cluster="a",instance="c1"}
+        values: 0 0 0
+    alert_rule_test:
+      - alertname: MusterNoGateway
+        eval_time: 1m
+        exp_alerts: []
+      - alertname: MusterNoGateway
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: 'No gateway is connected, so services get no requests.'
+              description: 'Start muster-gateway, or check that it can reach the controllers.'
+
   - name: MusterStateDiverged
     interval: 1m
     input_series:

@@ -16,6 +16,14 @@ func TestFindings(t *testing.T) {
 	status := func(others ...api.ControllerRecord) *api.PingReply {
 		return &api.PingReply{Controllers: append(others, api.ControllerRecord{Name: "c1", Voter: true, Up: true, Leader: true})}
 	}
+	inState := func(name string, state api.ControllerState) api.ControllerRecord {
+		return api.ControllerRecord{Name: name, Voter: true, Up: true, State: state}
+	}
+	links := func(broken ...api.BrokenLink) func(*Report) {
+		reply := status(voter, inState("c3", api.ControllerFollowing))
+		reply.BrokenLinks = broken
+		return func(r *Report) { judgeLinks(r, reply) }
+	}
 	blocks := func(r1, r2 string) func(*Report) {
 		return func(r *Report) {
 			r.Host = "c1"
@@ -40,6 +48,31 @@ func TestFindings(t *testing.T) {
 		{"even voters", func(r *Report) { judgeQuorum(r, status(voter)) }, []string{"WARNING [quorum] c1: 2 voters tolerate no more failures than 1"}},
 		{"controller down", func(r *Report) { judgeQuorum(r, status(voter, api.ControllerRecord{Name: "c3", Voter: true})) },
 			[]string{"ERROR [quorum] c3: the controller does not respond"}},
+		{"stalled follower", func(r *Report) {
+			judgeQuorum(r, status(voter, inState("c3", api.ControllerDiskStalled)))
+			judgeHosts(r, leader, leader, []api.HostReport{{Name: "c3", IsController: true, Error: "timeout"}})
+		}, []string{"ERROR [controllers] c3: the controller cannot write, because its disk does not respond; no further failure of a controller is tolerated"}},
+		{"stalled sole controller", func(r *Report) {
+			sole := inState("c1", api.ControllerDiskStalled)
+			sole.Leader = true
+			judgeQuorum(r, &api.PingReply{Controllers: []api.ControllerRecord{sole}})
+		}, []string{"ERROR [controllers] c1: the controller cannot write, because its disk does not respond; no other controller can take over, so the cluster accepts no changes"}},
+		{"incomplete ledgers", func(r *Report) {
+			judgeQuorum(r, status(inState("c2", api.ControllerLedgerIncomplete), inState("c3", api.ControllerLedgerIncomplete)))
+		}, []string{"ERROR [controllers] c[2-3]: the controller has an incomplete ledger, so it cannot answer sacct"}},
+		{"link between the leader and a follower", links(api.BrokenLink{From: "c1", To: "c2"}, api.BrokenLink{From: "c2", To: "c1"}),
+			[]string{"ERROR [controllers] c2: there is no connection between this controller and c1"}},
+		{"both links of the leader", links(api.BrokenLink{From: "c2", To: "c1", PassesSmallPackets: true}, api.BrokenLink{From: "c3", To: "c1"}), []string{
+			"ERROR [controllers] c1: large packets are lost between this controller and c2",
+			"ERROR [controllers] c1: there is no connection between this controller and c3",
+		}},
+		{"controller that nodes cannot reach", func(r *Report) {
+			judgeReach(r, []api.HostReport{{Name: "n2", Unreachable: []string{"c1"}}, {Name: "n1", Unreachable: []string{"c1"}}, {Name: "n3"}})
+		}, []string{"ERROR [ports] c1: the controller is unreachable from n[1-2]"}},
+		{"check that could not run", func(r *Report) {
+			judgeHosts(r, leader, leader, []api.HostReport{{Name: "c2", IsController: true, Error: "timeout"}})
+			r.fail(checkNodes, "c1", "the nodes", api.Errorf(api.ErrDenied, "private"))
+		}, []string{"ERROR [controllers] c2: the controller's host could not be checked: timeout"}},
 		{"clocks and versions", func(r *Report) {
 			judgeHosts(r, leader, leader, []api.HostReport{{Name: "n1", Version: "2"}, {Name: "n2", Version: "1", SkewMS: -90_000}})
 		}, []string{"ERROR [clocks] n2: the clock is 1m30s behind the leader c1", "WARNING [versions] n1: Muster 2 runs here, but 1 on the leader c1"}},

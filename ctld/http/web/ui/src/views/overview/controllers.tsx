@@ -11,24 +11,26 @@ export function Controllers({ status }: { status: Status }) {
   return (
     <div class="row" role="group" aria-label="Controllers">
       <span class="small muted">{status.controllers.length === 1 ? "Controller" : "Controllers"}</span>
-      {status.controllers.map(({ name, role }) => (
-        <Badge key={name} tone={roleTones[role]}>
-          {name} {role}
+      {status.controllers.map(({ name, role, state, problem }) => (
+        <Badge key={name} tone={problem ? "bad" : roleTones[role]}>
+          {name} {problem ? state : role}
         </Badge>
       ))}
     </div>
   );
 }
 
-/** Warns about unreachable controllers. asOf is the time of the data that the page still shows. */
+/** Warns about controllers that are not healthy, and about a missing gateway. asOf is the time of the data that the page still shows. */
 export function ControllerNotice({ status, asOf }: { status: Status; asOf?: number }) {
   const unreachable = status.controllers.filter((c) => c.role === "unreachable").map((c) => c.name);
   const hasLeader = status.controllers.some((c) => c.role === "leader");
+  const problems = status.controllers.filter((c) => c.problem).map((c) => `Controller ${c.name} ${c.problem}.`);
   if (!status.has_quorum) {
     return (
       <div role="alert">
         <Notice tone="bad">
-          <strong>The cluster has lost quorum: {describeUnreachable(unreachable)}.</strong>
+          <strong>The cluster has lost quorum{unreachable.length > 0 && `: ${describeUnreachable(unreachable)}`}.</strong>
+          {problems.length > 0 && <div>{problems.join(" ")}</div>}
           <div>
             Running jobs continue, but no job can be submitted, started or changed until a majority of the controllers is back.
             {asOf && ` The figures below are from ${formatTime(asOf)}.`}
@@ -37,14 +39,21 @@ export function ControllerNotice({ status, asOf }: { status: Status; asOf?: numb
       </div>
     );
   }
-  if (hasLeader && unreachable.length === 0) {
+  if (!hasLeader) {
+    problems.unshift("The controllers are electing a leader.");
+  } else if (unreachable.length > 0) {
+    const outlook = problems.length === 0 ? " The others have quorum, so the cluster works normally." : "";
+    problems.unshift(`Controller ${describeUnreachable(unreachable)}.${outlook}`);
+  }
+  if (status.lacks_gateway) {
+    problems.push("No gateway is connected, so services get no requests.");
+  }
+  if (problems.length === 0) {
     return null;
   }
   return (
     <div role="status">
-      <Notice tone="warn">
-        {hasLeader ? `Controller ${describeUnreachable(unreachable)}. The others have quorum, so the cluster works normally.` : "The controllers are electing a leader."}
-      </Notice>
+      <Notice tone="warn">{problems.join(" ")}</Notice>
     </div>
   );
 }
