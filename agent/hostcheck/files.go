@@ -82,7 +82,8 @@ const (
 func (p *problems) checkDisk(dir string, isController bool) {
 	var stat unix.Statfs_t
 	if err := unix.Statfs(dir, &stat); err != nil {
-		return // the daemon creates the directory, or reports why it cannot
+		p.addStatFailure(dir, err)
+		return
 	}
 	p.judgeDisk(dir, &stat, isController)
 }
@@ -114,7 +115,7 @@ func (p *problems) judgeDisk(dir string, stat *unix.Statfs_t, isController bool)
 func (p *problems) checkDataPath(dir string, isNode bool) {
 	var stat unix.Stat_t
 	if err := unix.Stat(dir, &stat); err != nil {
-		return // the daemon creates the directory, or reports why it cannot
+		return // checkDisk reports it
 	}
 	const moveFix = "Move the data directory to a place that only root can write to, such as /var/lib/muster."
 	exposure, err := owneddir.Inspect(dir, int(stat.Uid))
@@ -154,5 +155,13 @@ func (p *problems) checkProgram(program api.SiteProgram) {
 		case !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0:
 			p.addError(CheckPrograms, fix, "%s: %s is not executable", program.Key, path)
 		}
+	}
+}
+
+// addStatFailure reports a data directory that cannot be examined. The daemon creates a missing one, and checks for itself
+// one that the caller may not read.
+func (p *problems) addStatFailure(dir string, err error) {
+	if !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EACCES) {
+		p.addError(CheckDisk, "Look for a failed disk with dmesg.", "the data directory %s could not be checked: %v", dir, err)
 	}
 }

@@ -49,6 +49,7 @@ type simulatedReplica struct {
 type simulatedCluster struct {
 	t         *testing.T
 	net       *simnet.Network
+	hosts     []*simnet.Host
 	leader    simulatedReplica // the first one
 	followers []simulatedReplica
 	all       []simulatedReplica
@@ -84,7 +85,8 @@ func simulate(t *testing.T, size int, test func(*testing.T, *simulatedCluster)) 
 }
 
 func (c *simulatedCluster) start(name string, members []Member) {
-	host := network.New(c.net.Boot(name))
+	c.hosts = append(c.hosts, c.net.Boot(name))
+	host := network.New(c.hosts[len(c.hosts)-1])
 	listener, err := host.Listen(":6817")
 	if err != nil {
 		c.t.Fatal(err)
@@ -107,6 +109,9 @@ func (c *simulatedCluster) stop() {
 		if err := r.Close(); err != nil {
 			c.t.Error(err)
 		}
+	}
+	for _, host := range c.hosts {
+		host.Kill()
 	}
 	time.Sleep(time.Minute) // for the requests that are under way
 }

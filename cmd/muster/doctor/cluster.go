@@ -126,12 +126,12 @@ func spareVoters(status *api.PingReply) int {
 	return spare
 }
 
-// judgeLinks reports the broken paths between controllers that both respond. It blames the end that has more of them or,
-// if they are equal, the one that does not lead.
+// judgeLinks reports the broken paths between controllers whose states do not already explain them. It blames the end that
+// has more of them or, if they are equal, the one that does not lead.
 func judgeLinks(r *Report, status *api.PingReply) {
-	isUp := map[string]bool{}
+	isExplained := map[string]bool{}
 	for _, c := range status.Controllers {
-		isUp[c.Name] = c.Up
+		isExplained[c.Name] = !c.Up || c.State == api.ControllerLargePacketsLost
 	}
 	peers := map[string]map[string]bool{} // for each controller, those that it has a broken link with
 	for _, link := range status.BrokenLinks {
@@ -143,7 +143,7 @@ func judgeLinks(r *Report, status *api.PingReply) {
 		}
 	}
 	for _, link := range status.BrokenLinks {
-		if !isUp[link.From] || !isUp[link.To] {
+		if isExplained[link.From] || isExplained[link.To] {
 			continue
 		}
 		blamed, other := max(link.From, link.To), min(link.From, link.To)
