@@ -30,7 +30,7 @@ type pingResult struct {
 }
 
 // ping sends r, a MethodPing request, to every controller and combines the responses. It needs no
-// quorum. It returns as soon as all controllers have responded or failed and a leader has a quorum,
+// quorum. It returns as soon as all controllers have responded or failed and a working leader has a quorum,
 // and otherwise after pingTimeout. The error is a controller's rejection of the request, if no
 // other controller accepted it.
 func (u *upstream) ping(ctx context.Context, r *pb.CallRequest) (*api.PingReply, *api.Error) {
@@ -98,7 +98,8 @@ func isSettled(results []pingResult) bool {
 	if slices.ContainsFunc(results, isSilent) || slices.ContainsFunc(results, isCatchingUp) {
 		return false
 	}
-	return slices.ContainsFunc(results, claimsLeadership) && mergePings(results).HasQuorum()
+	status := mergePings(results)
+	return slices.ContainsFunc(results, claimsLeadership) && status.HasQuorum() && status.HasWorkingLeader()
 }
 
 // claimsLeadership reports whether the controller responded that it is the leader.

@@ -14,3 +14,13 @@ func TestMergePings_AnEmptyControllerDoesNotHideTheOthers(t *testing.T) {
 		t.Errorf("got %+v, want all three members", got.Controllers)
 	}
 }
+
+// followOutage would ping without a pause if a ping returned at once during an outage.
+func TestPing_IsNotSettledByAStalledLeader(t *testing.T) {
+	for state, want := range map[api.ControllerState]bool{api.ControllerLeading: true, api.ControllerCannotCommit: false} {
+		reply := &api.PingReply{Controllers: []api.ControllerRecord{{Name: "c1", Voter: true, Up: true, Leader: true, State: state}}}
+		if got := isSettled([]pingResult{{name: "c1", reply: reply}}); got != want {
+			t.Errorf("%s: isSettled = %v, want %v", state, got, want)
+		}
+	}
+}
