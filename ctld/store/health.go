@@ -143,8 +143,8 @@ func (s *Store) Health() Health {
 	return h
 }
 
-// isFitWithout reports whether this replica could elect and follow a successor of the named controller. An election takes
-// several writes within its timeout, so slow disks can keep a leader, but not find a new one.
+// isFitWithout reports whether this replica could elect and follow a successor of the named controller. Very slow
+// disks can keep a leader, but not find a new one.
 func (s *Store) isFitWithout(name string) bool {
 	r := s.running.Load()
 	if r == nil || s.catchUp.catchingUp.Load() || s.fsm.isRestoring.Load() {
@@ -152,7 +152,7 @@ func (s *Store) isFitWithout(name string) bool {
 	}
 	p := s.measureProgress()
 	_, latency := s.disk.probeWrite.last()
-	isDiskFast := max(latency, p.disk) < s.cfg.Timing.Election/2
+	isDiskFast := max(latency, p.disk) < maxElectionWrite
 	isReplaying := r.CommitIndex() > r.AppliedIndex()+maxAppend
 	return isDiskFast && p.apply < probeInterval && !isReplaying && p.reachesQuorumWithout(name)
 }

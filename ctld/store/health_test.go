@@ -234,6 +234,21 @@ func TestLeader_StaysIfAllDisksAreSlow(t *testing.T) {
 	}
 }
 
+func TestElection_SucceedsOnSlowDisks(t *testing.T) {
+	for _, latencies := range [][2]time.Duration{{200 * time.Millisecond, 200 * time.Millisecond}, {900 * time.Millisecond, 900 * time.Millisecond}, {0, 900 * time.Millisecond}} {
+		t.Run(fmt.Sprint(latencies), func(t *testing.T) {
+			simulate(t, 3, func(t *testing.T, c *simulatedCluster) {
+				for i, r := range c.followers {
+					r.disk.set(latencies[i])
+				}
+				time.Sleep(stallTimeout)
+				c.leader.disk.set(forever)
+				c.expectSuccessor(2 * time.Minute)
+			})
+		})
+	}
+}
+
 func TestLeader_StaysIfTheOthersCannotReplaceIt(t *testing.T) {
 	for name, test := range map[string]struct {
 		size  int

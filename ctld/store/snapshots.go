@@ -107,9 +107,8 @@ func (s *Store) snapshotLoop(ctx context.Context) {
 
 // Compact takes a Raft snapshot and truncates the log.
 func (s *Store) Compact() error {
-	rc := s.raft.ReloadableConfig()
-	rc.TrailingLogs = trailingEntries(s.fsm.growth.current())
-	if err := s.raft.ReloadConfig(rc); err != nil {
+	trailing := trailingEntries(s.fsm.growth.current())
+	if err := s.reloadConfig(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing }); err != nil {
 		return err
 	}
 	err := s.await(s.raft.Snapshot())

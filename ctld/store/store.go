@@ -118,6 +118,7 @@ type Store struct {
 	disk          diskMonitor
 	prober        *prober
 	resignation   *resignation
+	reloading     sync.Mutex    // serializes reloadConfig
 	commitWait    atomic.Int64  // nanoseconds for which the leader has waited for a quorum to take its entries
 	missingBlobs  atomic.Uint64 // referenced blobs not present here, as of the last check
 	notify        chan bool     // leadership changes from Raft
@@ -193,6 +194,7 @@ func Open(cfg Config) (*Store, error) {
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
 	s.tasks.Go(func() { s.prober.run(ctx, s.Members) })
 	s.tasks.Go(func() { s.watchProgress(ctx) })
+	s.tasks.Go(func() { s.paceElections(ctx) })
 	s.tasks.Go(func() { s.snapshotLoop(ctx) })
 	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
 	s.tasks.Go(func() { s.watchDisk(ctx) })
