@@ -2,6 +2,7 @@ package agent
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -47,6 +48,7 @@ type conn struct {
 	allocations  []allocation         // allocations that end when the connection closes
 	pendingSteps []api.StepEndRequest // steps that were created but not yet run
 	grant        []byte               // grant of the latest step, as received from a controller
+	history      uint64               // under which the IDs of the allocations and steps are valid; see api.Call
 	ranStep      bool                 // a step's goroutines may be writing to the client
 
 	running atomic.Bool // a step is running
@@ -240,6 +242,7 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	if outage != nil && end.Err != nil && end.Err.Kind == api.ErrUnavailable {
 		end.Err = api.NewOutageError(outage.Summary())
 	}
+	c.history = cmp.Or(c.history, end.History)
 	c.awaitsStep = call.method == api.MethodStep.Name && end.Err != nil && end.Err.Errno == api.CodeNodesBusy
 	if !isRead && end.Err == nil {
 		c.user.recordWrite(end.Index, time.Now())

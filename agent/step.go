@@ -192,6 +192,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 			}
 		}
 	}
+	c.history = r.grant.History
 	r.scope = newStepScope(&start, r.grant)
 	start.Resume = nil
 	r.start = wire.EncodeInstruction(nil, &start)
@@ -460,6 +461,7 @@ func (c *conn) writeAsCaller(call *api.Call, ended time.Time) []byte {
 	}
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = ended.UnixMilli()
+	call.History = c.history
 	tried := make(chan []byte, 1)
 	go c.retryAsCaller(call, caller, ended, func(reply []byte) {
 		select {

@@ -324,6 +324,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 	deadline := start.Add(retryTimeout)
 	var end *api.End // the most recent failure
 	var failed *controller
+	mayBeApplied := false
 	for try := 0; ; try++ {
 		if c, timeout := u.pickForAttempt(target, failed); c == nil {
 			u.waitForStateChange(ctx)
@@ -337,6 +338,8 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 			if err != nil {
 				return nil, err
 			}
+			mayBeApplied = mayBeApplied || got.MayBeApplied
+			got.MayBeApplied = mayBeApplied
 			if got.Err == nil || got.Err.Kind != api.ErrUnavailable {
 				if got.Leader != "" {
 					u.setLeader(got.Leader)
@@ -359,9 +362,31 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 			if end == nil {
 				end = unavailable("no controller is reachable (%s)", u.addresses())
 			}
+			if u.isRejected(ctx) {
+				end.Err = api.Errorf(api.ErrDenied, "the controllers reject this host's certificate")
+				end.Err.Hint = "it was revoked or has expired; an administrator must run muster join on this host"
+			}
 			return end, ctx.Err()
 		}
 	}
+}
+
+// isRejected reports whether most controllers refuse this host's certificate, which no retry mends. A single one may
+// have a wrong clock.
+func (u *upstream) isRejected(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
+	defer cancel()
+	conns := u.controllers()
+	count := 0
+	for _, c := range conns {
+		if c.conn.GetState() != connectivity.TransientFailure {
+			continue
+		}
+		if _, err := c.client.Calls(ctx); rpc.IsCertificateRejected(err) { // fails at once, with the connection's error
+			count++
+		}
+	}
+	return 2*count > len(conns)
 }
 
 // asRetry returns a copy of r marked as a retry, with its age increased by since. Controllers look
@@ -398,6 +423,7 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 	timeout := time.AfterFunc(limit, func() { cancel(errNoResponse) })
 	defer timeout.Stop()
 	stream, err := c.call(callCtx, r, method)
+	isSent := err == nil
 	for err == nil {
 		var reply *pb.CallReply
 		reply, err = stream.Recv()
@@ -449,7 +475,9 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 			c.silentAt.Store(new(time.Now()))
 		}
 	}
-	return transportFailure(c.addr, err), relayed, nil
+	end = transportFailure(c.addr, err)
+	end.MayBeApplied = isSent
+	return end, relayed, nil
 }
 
 // errNoResponse cancels an attempt on a controller that does not respond in time.

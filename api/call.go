@@ -24,6 +24,13 @@ type Call struct {
 	Version   version.Cluster `wire:"7"` // the newest that the client supports
 	AgeMS     uint64          `wire:"8"` // milliseconds between a write's first try and this one
 	Token     string          `wire:"9"` // user token (MethodUserToken) to act under; "" for the caller
+	// UnappliedMS is the part of AgeMS that passed before the first try that may have been applied. A write that has
+	// waited out a long outage is therefore not too old for deduplication.
+	UnappliedMS uint64 `wire:"10"`
+	// History is the End.History of the client's earlier calls, or 0. The call fails with ErrRestored if it is out of date.
+	History uint64 `wire:"11"`
+
+	mayBeApplied bool `wire:"-"` // the outcome of an earlier try is unknown
 }
 
 // ReadLevel selects the consistency of a read.
@@ -63,6 +70,8 @@ type Caller struct {
 	Origin job.Origin `wire:"90"`
 	// ByToken is set if the caller presented a token or a browser session.
 	ByToken bool `wire:"91"`
+	// BootID identifies the current boot of Host. The agent sets it.
+	BootID string `wire:"10"`
 }
 
 // HasRole reports whether the user's role as a coordinator, operator or administrator applies to the request.
@@ -86,6 +95,11 @@ type End struct {
 	// Leader is the leader's address if the controller had to forward the call. The agent sends
 	// its next call there.
 	Leader string `wire:"4"`
+	// MayBeApplied is set if a try of a write, by the agent or by a controller, has had an unknown outcome.
+	MayBeApplied bool `wire:"5"`
+	// History changes when the cluster is restored from a backup, after which a job ID may name another job. It is 0 if
+	// unknown.
+	History uint64 `wire:"6"`
 }
 
 // Error is an RPC failure in the form that the client prints.
@@ -137,6 +151,7 @@ const (
 	ErrTooOld                // a retry arrived after the deduplication window
 	ErrUnknownCall           // the controller does not know the method
 	ErrTooLarge              // the request exceeds a limit on its size or cost
+	ErrRestored              // the cluster was restored from a backup since the client's previous call
 )
 
 // Errorf returns an Error of kind k with a formatted Text.

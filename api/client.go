@@ -13,10 +13,10 @@ import (
 	"strconv"
 	"syscall"
 	"time"
+	"unsafe"
 
 	"muster/internal/version"
 	"muster/internal/wire"
-	"muster/partition"
 )
 
 // Environment variables that configure a Client, and their defaults.
@@ -27,7 +27,7 @@ const (
 	// then made on behalf of the token's user.
 	TokenEnv = "SLURM_JWT"
 	// TimeoutEnv names the variable that sets the total timeout of a call, retries included, in
-	// seconds.
+	// seconds. For a long poll, it limits each outage.
 	TimeoutEnv = "MUSTER_TIMEOUT"
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
@@ -37,19 +37,22 @@ const (
 )
 
 // Default total timeouts of a call, retries included. A write must survive a brief outage of all
-// controllers, whereas a read should fail sooner.
+// controllers, whereas a read should fail sooner. They apply to neither waits nor jobs; see Client.timeoutFor.
 const (
 	writeTimeout = 60 * time.Second
 	ReadTimeout  = 20 * time.Second
 )
 
-// DaemonRestartTimeout is how long the commands and steps of a job wait for a node daemon to return. It outlasts the
-// time for which the leader does.
-const DaemonRestartTimeout = partition.MaxAbsenceSeconds*time.Second + time.Minute
+// noTimeout is the timeout of a call that waits for as long as the cluster is unavailable.
+const noTimeout = 100 * 365 * 24 * time.Hour
 
 // waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
+
+// healthyPoll is how long a try of a long poll must last to have been waiting for its event, so that its failure begins a
+// new outage. It exceeds the time that an agent takes to give up on the controllers.
+const healthyPoll = 30 * time.Second
 
 // NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
@@ -69,6 +72,11 @@ func (e *NoAgentError) Error() string {
 // Unwrap returns the underlying connection error.
 func (e *NoAgentError) Unwrap() error { return e.Err }
 
+// IsTemporary reports whether the agent may be restarting. Its socket then stays in place.
+func (e *NoAgentError) IsTemporary() bool {
+	return !errors.Is(e.Err, syscall.ENOENT) && !errors.Is(e.Err, syscall.EACCES)
+}
+
 // ErrInterrupted is wrapped by the error of a call that failed after part of its response had been
 // delivered. The caller may discard that part and repeat the call.
 var ErrInterrupted = errors.New("response interrupted")
@@ -80,13 +88,18 @@ type Client struct {
 	dialer  func(path string, timeout time.Duration) (Conn, error)
 	token   string
 	timeout time.Duration // 0 selects the method's default
-	inJob   bool          // the process belongs to a job on this node
 	conn    *socket
 	in      *bufio.Reader
 	out     []byte
+	history uint64 // see Call.History
+
+	inJob      bool // the process belongs to a job
+	atTerminal bool
+	isWaiting  bool // see KeepWaiting
+	isQuery    bool // see TreatAsQuery
 
 	onWait     func(reason string) // reports why a call is waiting; nil to stay quiet
-	waitReason string              // reason last reported for the current call
+	isReported bool                // the user has been told of the current wait
 	outage     string              // the agent's report of an outage during the current try
 }
 
@@ -100,7 +113,8 @@ func Connect() (*Client, error) {
 	}
 	c := New(path)
 	c.token = os.Getenv(TokenEnv)
-	c.inJob = os.Getenv("SLURMD_NODENAME") != ""
+	c.inJob = os.Getenv("SLURM_JOB_ID") != ""
+	c.atTerminal = c.inJob && isTerminal(syscall.Stdin)
 	c.onWait = func(reason string) {
 		fmt.Fprintf(os.Stderr, "%s: waiting for the cluster: %s\n", filepath.Base(os.Args[0]), reason)
 	}
@@ -119,6 +133,12 @@ func Connect() (*Client, error) {
 	return c, nil
 }
 
+func isTerminal(fd int) bool {
+	var settings syscall.Termios
+	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, uintptr(fd), syscall.TCGETS, uintptr(unsafe.Pointer(&settings)))
+	return errno == 0
+}
+
 // New returns a Client for the agent socket at path. It connects on first use.
 func New(path string) *Client { return NewWithDialer(path, dialSocket) }
 
@@ -129,6 +149,13 @@ func NewWithDialer(path string, dial func(path string, timeout time.Duration) (C
 
 // SetTimeout sets the total timeout of each call, retries included.
 func (c *Client) SetTimeout(d time.Duration) { c.timeout = d }
+
+// KeepWaiting makes every call outlast an outage of the cluster, as long polls do. It is for commands that wait for a
+// job or work for one. An explicit timeout still applies.
+func (c *Client) KeepWaiting() { c.isWaiting = true }
+
+// TreatAsQuery gives long polls the timeout of a read. It is for commands that expect a prompt answer to one.
+func (c *Client) TreatAsQuery() { c.isQuery = true }
 
 // Socket returns the path of the agent's socket.
 func (c *Client) Socket() string { return c.path }
@@ -151,22 +178,30 @@ func (c *Client) Close() error {
 // same request ID, so a write is applied only once. onChunk sees the chunks of a single try: if
 // the call fails after the first chunk, Do returns an error wrapping ErrInterrupted. The error is
 // an *Error if the cluster rejected the call and a *NoAgentError if the agent could not be
-// reached.
+// reached. If a write may have been applied nonetheless, it is an *Error that says so.
 func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
-	isNew := call.FirstTry == 0
 	c.prepare(call)
+	end, err := c.retry(call, onChunk)
+	switch {
+	case err == nil && c.history == 0:
+		c.history = end.History
+	case end != nil && end.Err != nil && end.Err.Kind == ErrRestored:
+		c.history = 0 // the caller knows now
+	}
+	if err != nil && call.mayBeApplied && !errors.Is(err, ErrInterrupted) {
+		err = WithUnknownOutcome(call, err)
+	}
+	return end, err
+}
+
+// retry sends call until it is answered or its timeout has passed.
+func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 	method := LookUpMethod(call.Method)
-	deadline := time.Now().Add(c.timeoutFor(method))
-	var lastEnd *End // from the most recent try that the agent answered
 	waitingSince := time.Now()
-	c.waitReason = ""
+	deadline := waitingSince.Add(c.timeoutFor(method))
+	var lastEnd *End // from the most recent try that the agent answered
+	c.isReported = false
 	for try := 0; ; try++ {
-		if waited := c.awaitAgent(); waited > 0 {
-			deadline = deadline.Add(waited)
-			if try == 0 && isNew {
-				call.FirstTry = time.Now().UnixMilli()
-			}
-		}
 		start := time.Now()
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
@@ -181,13 +216,14 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		case timedOut && lastEnd != nil:
 			return lastEnd, lastEnd.Err // this try was too short for the agent to repeat its error
 		}
-		if method.LongPoll && time.Since(start) > waitNoticeDelay {
+		if method.LongPoll && try == 0 {
 			waitingSince = time.Now() // until now it may have been waiting for its job
 		}
-		if method.LongPoll && time.Since(start) > ReadTimeout {
-			// The call was healthy until now, so it gets a fresh timeout.
+		if method.LongPoll && time.Since(start) > healthyPoll {
 			try = 0
-			deadline = time.Now().Add(c.timeoutFor(method))
+			waitingSince = time.Now()
+			deadline = waitingSince.Add(c.timeoutFor(method))
+			c.isReported = false
 		}
 		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
 			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
@@ -195,39 +231,18 @@ func (c *Client) Do(call *Call, onChunk func([]byte) error) (*End, error) {
 		if delivered || !isRetryable(err) || !backoff(try, deadline) {
 			return end, err
 		}
-		if c.waitReason == "" && time.Since(waitingSince) > waitNoticeDelay {
+		if time.Since(waitingSince) > waitNoticeDelay {
 			c.reportWait(err.Error())
 		}
 	}
 }
 
-// awaitAgent connects a command of a job to a node daemon that is restarting, so that the job's script does not fail.
-// It returns the time that it has waited, or 0 if that did not help. An explicit timeout disables it.
-func (c *Client) awaitAgent() time.Duration {
-	if c.conn != nil || !c.inJob || c.timeout != 0 {
-		return 0
-	}
-	start := time.Now()
-	for try := 0; ; try++ {
-		err := c.dial(time.Now())
-		if err == nil && try > 0 {
-			return time.Since(start)
-		}
-		if !errors.Is(err, syscall.ECONNREFUSED) || !backoff(try, start.Add(DaemonRestartTimeout)) {
-			return 0
-		}
-		if time.Since(start) > waitNoticeDelay {
-			c.reportWait("the node daemon is not running")
-		}
-	}
-}
-
-// reportWait tells the user why the current call is waiting, unless the reason is unchanged.
+// reportWait tells the user why the current call is waiting, once for each outage.
 func (c *Client) reportWait(reason string) {
-	if c.onWait != nil && reason != c.waitReason {
+	if c.onWait != nil && !c.isReported {
 		c.onWait(reason)
 	}
-	c.waitReason = reason
+	c.isReported = true
 }
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
@@ -258,8 +273,11 @@ func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]
 			}
 			return err
 		})
-		if size > maxHeld || !errors.Is(err, ErrInterrupted) || !backoff(try, deadline) {
+		switch {
+		case size > maxHeld || !errors.Is(err, ErrInterrupted):
 			return held, end, err
+		case !backoff(try, deadline):
+			return held, end, WithUnknownOutcome(call, err)
 		}
 	}
 }
@@ -268,6 +286,7 @@ func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]
 func (c *Client) prepare(call *Call) {
 	call.Version = version.Newest
 	call.Token = c.token
+	call.History = c.history
 	if call.RequestID == ([16]byte{}) {
 		call.RequestID = NewRequestID()
 	}
@@ -314,6 +333,10 @@ func (c *Client) tryOnce(call *Call, onChunk func([]byte) error, deadline time.T
 func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.Time) (*End, bool, error) {
 	var err error
 	call.AgeMS = uint64(max(0, time.Now().UnixMilli()-call.FirstTry))
+	wasUncertain := call.mayBeApplied
+	if !wasUncertain {
+		call.UnappliedMS = call.AgeMS
+	}
 	if c.out, err = AppendMessage(c.out[:0], FrameCall, call); err != nil {
 		return nil, false, fmt.Errorf("%s: %w", call.Method, err)
 	}
@@ -321,6 +344,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 	if _, err := c.conn.Write(c.out); err != nil {
 		return nil, false, newConnLostError(err)
 	}
+	call.mayBeApplied = true // until the agent says otherwise
 	delivered := false
 	var buf []byte
 	for {
@@ -349,6 +373,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 			if err := wire.Decode(payload, end); err != nil {
 				return nil, delivered, fmt.Errorf("decode end of response to %s: %w", call.Method, err)
 			}
+			call.mayBeApplied = wasUncertain || delivered || end.MayBeApplied
 			return end, delivered, nil
 		default:
 			return nil, delivered, fmt.Errorf("read response to %s: %w: kind %d", call.Method, ErrFrame, kind)
@@ -367,13 +392,19 @@ func (c *Client) dial(deadline time.Time) error {
 	return nil
 }
 
-// timeoutFor returns the total timeout of a call to method, retries included.
+// timeoutFor returns the total timeout of a call to method, retries included. An outage must fail neither a job nor a
+// wait for one, whereas somebody who types a query wants an answer, even in the shell of a job.
 func (c *Client) timeoutFor(method MethodInfo) time.Duration {
+	isQuery := c.isQuery || method.ReadOnly && !method.LongPoll
 	switch {
 	case c.timeout != 0:
 		return c.timeout
-	case method.ReadOnly:
+	case c.isWaiting:
+		return noTimeout
+	case isQuery && (!c.inJob || c.atTerminal):
 		return ReadTimeout
+	case c.inJob || method.LongPoll:
+		return noTimeout
 	}
 	return writeTimeout
 }
@@ -410,7 +441,7 @@ func isRetryable(err error) bool {
 	case errors.As(err, &rpcErr):
 		return rpcErr.IsRetryable()
 	case errors.As(err, &noAgent):
-		return !errors.Is(err, syscall.ENOENT) && !errors.Is(err, syscall.EACCES)
+		return noAgent.IsTemporary()
 	case errors.Is(err, ErrFrame), errors.Is(err, os.ErrDeadlineExceeded):
 		return false
 	}

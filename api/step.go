@@ -202,6 +202,8 @@ type Grant struct {
 	// Holder is the host that requested the grant, and the only one that may use it. Each node of the step gets a copy,
 	// with which it could otherwise run anything as the user on the others.
 	Holder job.Credential `wire:"17"`
+	// History is the End.History under which Job and Step are valid.
+	History uint64 `wire:"18"`
 
 	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
 	KillOnBadExit bool   `wire:"85"`
@@ -532,3 +534,6 @@ type TaskExit struct {
 	Failure string    `wire:"4"`
 	Usage   job.Usage `wire:"5"`
 }
+
+// DaemonRestartTimeout is how long the steps of a job wait for a node daemon to return.
+const DaemonRestartTimeout = 6 * time.Minute

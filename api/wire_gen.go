@@ -288,6 +288,8 @@ func (c *Call) Code(coder *wire.Coder) {
 	wire.Uint(coder, 7, &c.Version)
 	coder.Uint64(8, &c.AgeMS)
 	coder.String(9, &c.Token)
+	coder.Uint64(10, &c.UnappliedMS)
+	coder.Uint64(11, &c.History)
 }
 
 // Code implements wire.Message.
@@ -300,6 +302,7 @@ func (c *Caller) Code(coder *wire.Coder) {
 	wire.Int(coder, 7, &c.PID)
 	wire.Uint(coder, 8, &c.Sender)
 	wire.Uint(coder, 9, &c.Authority)
+	coder.String(10, &c.BootID)
 	coder.String(43, &c.RootOf)
 	wire.Slice(coder, 90, (*[]job.Credential)(&c.Origin))
 	coder.Bool(91, &c.ByToken)
@@ -577,6 +580,8 @@ func (e *End) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 1, &e.Err)
 	coder.Uint64(2, &e.Index)
 	coder.String(4, &e.Leader)
+	coder.Bool(5, &e.MayBeApplied)
+	coder.Uint64(6, &e.History)
 }
 
 // Code implements wire.Message.
@@ -758,6 +763,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.String(15, &g.MPI)
 	wire.Struct(coder, 16, &g.Ports)
 	wire.Struct(coder, 17, &g.Holder)
+	coder.Uint64(18, &g.History)
 	wire.Slice(coder, 75, &g.Broadcasts)
 	coder.String(76, &g.Survivor)
 	wire.Struct(coder, 80, &g.JobInfo)

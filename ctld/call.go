@@ -202,6 +202,13 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 
 // runHandler runs m's handler on this controller and sends the response.
 func (c *Controller) runHandler(ctx context.Context, r *service.Request, m service.Method, stream replyStream) error {
+	history := c.store.Snapshot().History()
+	if m.WithoutQuorum { // this controller may have no state yet
+		history = 0
+	} else if r.History != 0 && r.History != history {
+		return sendError(stream, &api.Error{Kind: api.ErrRestored, Text: "the cluster has been restored from a backup",
+			Hint: "jobs may have been lost, and their IDs may name others; see squeue and sacct"})
+	}
 	// Writes get no keepalives, because a stuck write is better retried elsewhere.
 	if isShortRead(m) {
 		keepalive := startKeepalive(stream, keepaliveInterval)
@@ -252,7 +259,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 
 	term := c.store.LeaderTerm()
-	end := api.End{Leader: c.leaderAddress()}
+	end := api.End{Leader: c.leaderAddress(), History: history}
 	err := func() error {
 		defer leaveGate() // also after a panic
 		return m.Handle(context.WithValue(ctx, streamKey{}, stream), c, r)
@@ -278,6 +285,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 	if err != nil {
 		end.Err = toAPIError(err)
+		end.MayBeApplied = r.Index != 0 || end.Err.Kind == api.ErrUnavailable || end.Err.Kind == api.ErrInternal
 	}
 	// The controller that was asked logs a failed join or sign-in, with the client's address.
 	if (end.Err.IsDenial() || r.IsPartlyDenied) && !m.ControllersOnly {

@@ -53,6 +53,7 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 	keep := c.cancelIfDeposed(leaderName, cancel)
 	defer keep()
 	upstream, err := client.Call(ctx, &pb.CallRequest{Call: in.Call, Caller: wire.Encode(nil, &r.Caller), Hops: in.Hops + 1})
+	isSent := err == nil
 	charger := chunkCharger{request: r, isRead: m.ReadOnly}
 	for err == nil {
 		var reply *pb.CallReply
@@ -80,7 +81,7 @@ func (c *Controller) forward(ctx context.Context, in *pb.CallRequest, r *service
 		// The leader has probably died. Give the election a moment before the client retries.
 		c.awaitLeader(ctx, leaderName)
 	}
-	return sendError(stream, api.Errorf(api.ErrUnavailable, "forward request to leader %s: %v", leaderName, withCause(ctx, err)))
+	return sendEnd(stream, &api.End{Err: api.Errorf(api.ErrUnavailable, "forward request to leader %s: %v", leaderName, withCause(ctx, err)), MayBeApplied: isSent})
 }
 
 // cancelIfDeposed calls cancel once a controller other than the named one leads, unless keep is called first. A leader

@@ -138,7 +138,7 @@ func (s *sharedStream) serve(call *pb.BatchedCall) {
 	buf := &replyBuffer{ctx: s.ctx, keepalive: func() { s.results.Put(&pb.CallResult{Id: call.GetId()}) }}
 	err := s.c.guard.Run("request", func() error { return s.handle(call.GetRequest(), buf) })
 	if err != nil || len(buf.replies) == 0 {
-		end := &api.End{Err: api.Errorf(api.ErrUnavailable, "%s", status.Convert(err).Message())}
+		end := &api.End{Err: api.Errorf(api.ErrUnavailable, "%s", status.Convert(err).Message()), MayBeApplied: true}
 		buf.replies = []*pb.CallReply{{End: wire.Encode(nil, end)}}
 	}
 	s.results.Put(&pb.CallResult{Id: call.GetId(), Replies: buf.replies})

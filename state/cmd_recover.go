@@ -26,6 +26,9 @@ type Recover struct {
 	RestoreID uint64 `wire:"2"`
 }
 
+// History returns a number that is not 0, and changes when the cluster is restored from a backup.
+func (s *Snapshot) History() uint64 { return max(1, s.counters.Restore) }
+
 // Kind implements Command.
 func (*Recover) Kind() Kind { return KindRecover }
 
@@ -40,6 +43,7 @@ func (c *Recover) apply(m *Machine) Result {
 	if c.RestoreID == 0 {
 		return Result{}
 	}
+	count.Restore = c.RestoreID
 	var ids []job.NodeID
 	for n := range m.work.Nodes() {
 		ids = append(ids, n.ID)

@@ -56,7 +56,7 @@ type Envelope struct {
 	Body      []byte    `wire:"2,nocopy"` // the wire-encoded command
 	Actor     Actor     `wire:"3"`
 	RequestID RequestID `wire:"4"` // zero disables deduplication, as for the daemons' own commands
-	FirstSent job.Time  `wire:"5"` // when the client first sent the request, by the leader's clock
+	FirstSent job.Time  `wire:"5"` // when the first try that may have been applied was sent, by the leader's clock
 	// AuditText describes the user's request for the audit log. If it is empty, the command is not
 	// audited. Text beyond the audit log's length limit is truncated.
 	AuditText string `wire:"6"`

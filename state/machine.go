@@ -131,8 +131,8 @@ func (m *Machine) applyDeduplicated(e *Envelope, c Command) Result {
 		}
 		m.resume = res.progress
 	}
-	if e.FirstSent != 0 && e.FirstSent < m.work.now-dedupWindow {
-		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago and may already have been applied; check its effect before resending it"}
+	if e.FirstSent != 0 && e.FirstSent < m.work.resultCutoff() {
+		return Result{Code: TooOld, Text: "the request was first sent more than 15 minutes ago, so its result is no longer known"}
 	}
 	if m.mustPause() {
 		return Result{Code: Incomplete}

@@ -72,14 +72,20 @@ func (s *Snapshot) LookupResult(id RequestID, digest uint64, since job.Time) (Re
 	return Result{}, false
 }
 
-// expireResults drops stored results older than dedupWindow. Results are ordered by time, so it
-// stops at the first one that is still valid. The last outage does not count, because a step of
-// state time need not show in the age that a client gives for its retry.
-func (t *tables) expireResults() {
-	cutoff := t.work.now - dedupWindow
-	if start, end := t.work.LastOutage(); cutoff < end {
+// resultCutoff returns the time from which all results are still stored. The last outage does not count toward
+// dedupWindow: clients wait for its end, and a step of state time need not show in the age that they give for a retry.
+func (s *Snapshot) resultCutoff() job.Time {
+	cutoff := s.now - dedupWindow
+	if start, end := s.LastOutage(); cutoff < end {
 		cutoff -= end - start
 	}
+	return cutoff
+}
+
+// expireResults drops stored results older than resultCutoff. Results are ordered by time, so it
+// stops at the first one that is still valid.
+func (t *tables) expireResults() {
+	cutoff := t.work.resultCutoff()
 	for {
 		n, ok := paged.First(&t.work.results)
 		if !ok {

@@ -91,6 +91,7 @@ type counters struct {
 
 	OutageStart job.Time `wire:"20"` // see Snapshot.LastOutage
 	OutageEnd   job.Time `wire:"21"`
+	Restore     uint64   `wire:"23"` // see Snapshot.History
 
 	Cursor        uint64 `wire:"76"` // see Snapshot.LastCursor
 	WebhookCursor uint64 `wire:"77"` // see alertCursor

@@ -967,6 +967,7 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Int(coder, 20, &c.OutageStart)
 	wire.Int(coder, 21, &c.OutageEnd)
 	coder.Uint64(22, &c.Wakeup)
+	coder.Uint64(23, &c.Restore)
 	coder.Uint64(76, &c.Cursor)
 	coder.Uint64(77, &c.WebhookCursor)
 	coder.Uint64(78, &c.ProgramCursor)

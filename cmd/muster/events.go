@@ -60,6 +60,9 @@ func runEvents(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
+	if !c.Bool("follow") {
+		client.TreatAsQuery()
+	}
 	stream := &eventStream{
 		fetch: func(q *api.EventQuery) (*api.EventList, error) { return fetchEvents(client, q) },
 		print: func(page *api.EventList) error { return writeEvents(c.App.Writer, page, c.Bool("json")) },
@@ -137,7 +140,8 @@ func (s *eventStream) run(q api.EventQuery) error {
 // isRejection reports whether err is permanent, so that a retry would fail too.
 func isRejection(err error) bool {
 	apiErr, ok := errors.AsType[*api.Error](err)
-	return ok && !apiErr.IsRetryable() || errors.Is(err, wire.ErrCorrupt)
+	return ok && !apiErr.IsRetryable() && apiErr.Kind != api.ErrRestored || // cursors stay valid after a restore
+		errors.Is(err, wire.ErrCorrupt)
 }
 
 func writeEvents(out io.Writer, page *api.EventList, asJSON bool) error {

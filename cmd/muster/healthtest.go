@@ -170,6 +170,8 @@ func (r *testRunner) runRound(ctx context.Context, test string, runs []nodetest.
 func (r *testRunner) wait(ctx context.Context, unfinished map[job.ID]int, results []health.TestResult) error {
 	started := time.Now()
 	noticed := false
+	var p poller
+	defer p.close()
 	for len(unfinished) > 0 {
 		interval := min(50*time.Millisecond+time.Since(started)/10, maxTestPollInterval)
 		select {
@@ -178,7 +180,11 @@ func (r *testRunner) wait(ctx context.Context, unfinished map[job.ID]int, result
 		case <-time.After(interval):
 		}
 		var reply api.TestStatusReply
-		if err := api.MethodTestStatus.Invoke(r.client, &api.TestStatusRequest{Jobs: slices.Collect(maps.Keys(unfinished))}, &reply); err != nil {
+		err := poll(ctx, &p, api.MethodTestStatus, &api.TestStatusRequest{Jobs: slices.Collect(maps.Keys(unfinished))}, &reply)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		for _, result := range reply.Results {

@@ -21,8 +21,6 @@ import (
 
 const (
 	outputPollInterval = time.Second
-	// followPatience is how long --follow waits for a cluster or a node that does not respond.
-	followPatience = 15 * time.Minute
 	// firstReadBytes makes the first screen appear sooner than a full read would.
 	firstReadBytes = 64 << 10
 	// maxTailBytes bounds the search for the last lines of a file.
@@ -71,6 +69,9 @@ func showLogs(c *cli.Context, jobID string) error {
 		return err
 	}
 	defer client.Close()
+	if c.Bool("follow") {
+		client.KeepWaiting()
+	}
 	reader := &logReader{c: c, client: client, job: v1.JobPageQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
 	if c.Bool("list") {
 		return reader.printList()
@@ -111,16 +112,14 @@ func (p *logPosition) isCurrent(file v1.JobOutputFile, attempt uint32) bool {
 
 // run prints the files once or, with --follow, until the job has finished or the user interrupts.
 func (r *logReader) run() error {
-	lastSuccess := time.Now()
 	for {
 		list, err := r.printNew()
 		switch {
 		case err == nil && (list.Complete || !r.c.Bool("follow")):
 			return r.conclude(list)
 		case err == nil:
-			lastSuccess = time.Now()
 			r.hasListed = true
-		case !r.c.Bool("follow") || !isTransient(err) || time.Since(lastSuccess) > followPatience:
+		case !r.c.Bool("follow") || !isTransient(err):
 			return err
 		default:
 			r.warn("%v; retrying", err)
@@ -133,6 +132,9 @@ func (r *logReader) run() error {
 func isTransient(err error) bool {
 	if rejection, ok := errors.AsType[*api.Error](err); ok {
 		return rejection.IsRetryable()
+	}
+	if noAgent, ok := errors.AsType[*api.NoAgentError](err); ok {
+		return noAgent.IsTemporary()
 	}
 	_, isOutputError := errors.AsType[outputError](err)
 	return !isOutputError
@@ -217,7 +219,7 @@ func (r *logReader) printNew() (*v1.JobOutputFiles, error) {
 		err := r.printFile(list, file)
 		rejection, ok := errors.AsType[*api.Error](err)
 		switch {
-		case !ok || rejection.Kind == api.ErrUnavailable:
+		case !ok || rejection.Kind == api.ErrUnavailable || rejection.Kind == api.ErrRestored:
 			return err
 		case rejection.IsRetryable() && r.c.Bool("follow"):
 			postponed = err

@@ -212,6 +212,8 @@ func satisfies(have, want *job.Request) bool {
 func awaitReady(ctx context.Context, progress io.Writer, id job.ID) (*api.JobRecord, error) {
 	ref := api.JobRef{ID: id}
 	last := api.JobRecord{Endpoint: &api.JobEndpoint{}}
+	var p poller
+	defer p.close()
 	for began := time.Now(); ; {
 		select {
 		case <-ctx.Done():
@@ -219,7 +221,7 @@ func awaitReady(ctx context.Context, progress io.Writer, id job.ID) (*api.JobRec
 		case <-time.After(min(250*time.Millisecond+time.Since(began)/20, 5*time.Second)):
 		}
 		var list api.JobList
-		if err := invoke(api.MethodJobs, &api.JobQuery{Fields: api.JobRequest, Jobs: []api.JobRef{ref}, AnyState: true}, &list); err != nil {
+		if err := poll(ctx, &p, api.MethodJobs, &api.JobQuery{Fields: api.JobRequest, Jobs: []api.JobRef{ref}, AnyState: true}, &list); err != nil {
 			return nil, fmt.Errorf("wait for job %d: %w; the job was not canceled, so run the command again", id, err)
 		}
 		if len(list.Jobs) == 0 || list.Jobs[0].Endpoint == nil {

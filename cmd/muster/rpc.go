@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 
@@ -18,6 +19,37 @@ func invoke[Request, Reply wire.Message](m api.Method[Request, Reply], request R
 	}
 	defer client.Close()
 	return m.Invoke(client, request, reply)
+}
+
+// poller repeats a read while a command waits for jobs. Its calls outlast an outage, but not their context.
+type poller struct {
+	client *api.Client // nil until the first call, and after one was abandoned
+}
+
+// poll makes a call with p.
+func poll[Request, Reply wire.Message](ctx context.Context, p *poller, m api.Method[Request, Reply], request Request, reply Reply) (err error) {
+	if p.client == nil {
+		if p.client, err = api.Connect(); err != nil {
+			return err
+		}
+		p.client.KeepWaiting()
+	}
+	client := p.client
+	done := make(chan error, 1)
+	go func() { done <- m.Invoke(client, request, reply) }() // if abandoned, it ends with the process
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		p.client = nil
+		return ctx.Err()
+	}
+}
+
+func (p *poller) close() {
+	if p.client != nil {
+		p.client.Close()
+	}
 }
 
 // readView sends a view RPC through the local agent.

@@ -196,8 +196,14 @@ func scontrolWaitJob(in *cli.Invocation, _ *ScontrolOptions, args []string) int 
 		return 1
 	}
 	defer client.Close()
+	client.KeepWaiting()
+	// A call that is answered at once lets the client notice a restore during the wait.
+	err = api.MethodJobs.Invoke(client, &api.JobQuery{Jobs: []api.JobRef{{ID: name.ID}}, AnyState: true}, &api.JobList{})
 	var found api.WaitReply
-	if err := api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: name.ID, Start: true}, &found); err != nil {
+	if err == nil || api.CodeOf(err) == api.CodeNoSuchJob {
+		err = api.MethodWaitJob.Invoke(client, &api.WaitRequest{Job: name.ID, Start: true}, &found)
+	}
+	if err != nil {
 		in.Errorf("%v", err)
 		return 1
 	}

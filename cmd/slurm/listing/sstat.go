@@ -176,6 +176,7 @@ func fetchStepUsage(in *cli.Invocation, r *api.JobRecord, s *job.Step) []format.
 	defer client.Close()
 	start := &api.StepStart{Programs: []api.Program{{Args: []string{"sstat"}}}, Stat: true}
 	request := &api.StepRequest{Job: r.ID, Attach: true, Step: s.ID}
+	client.TreatAsQuery()
 	if err := api.MethodStep.Invoke(client, request, &start.StepReply); err != nil {
 		return nil // the step has just ended or belongs to another user
 	}

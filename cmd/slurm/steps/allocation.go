@@ -34,7 +34,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 	in := c.In
 	request, err := c.allocationRequest()
 	if err == nil {
-		err = c.connect()
+		err = c.connectToSubmit()
 	}
 	if err != nil {
 		in.Errorf("%v", err)
@@ -48,6 +48,7 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		in.Errorf("Unable to allocate resources: the controller returned no job ID")
 		return nil, 1
 	}
+	c.Client.KeepWaiting()
 	c.messages = reply.Messages
 	if !request.Immediate { // otherwise they may hold the reason, which is reported as the error
 		c.printMessages()
@@ -90,7 +91,7 @@ func (c *StepCommand) runTestOnly() int {
 	in := c.In
 	request, err := c.allocationRequest()
 	if err == nil {
-		err = c.connect()
+		err = c.connectToSubmit()
 	}
 	if err != nil {
 		in.Errorf("%v", err)
@@ -121,7 +122,7 @@ func (c *StepCommand) testPendingJob() int {
 	in := c.In
 	id, err := c.currentJob()
 	if err == nil {
-		err = c.connect()
+		err = c.connectToSubmit()
 	}
 	if err != nil {
 		return fatalf(in, "%v", err)
@@ -335,15 +336,20 @@ func (c *StepCommand) infof(text string, args ...any) {
 	}
 }
 
-// revoke ends an allocation. It uses a new connection, because c.Client may be blocked in an RPC.
+// asideTimeout limits the calls that a command makes while it must react to signals.
+const asideTimeout = time.Second
+
+// revoke ends an allocation. It uses a new connection, because c.Client may be blocked in an RPC. If the controllers do
+// not answer at once, the agent takes over when the command has exited.
 func (c *StepCommand) revoke(id job.ID) {
 	client, err := c.In.Connect()
 	if err != nil {
 		return // the agent ends the job when our connection closes
 	}
 	defer client.Close()
-	var reply api.ChangeReply
-	if err := api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &reply); err != nil && !isAlreadyEnded(err) {
+	client.SetTimeout(asideTimeout)
+	err = api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &api.ChangeReply{})
+	if err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", id, err)
 	}
 }

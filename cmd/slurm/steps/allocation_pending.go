@@ -16,6 +16,7 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 		return nil
 	}
 	defer client.Close()
+	client.SetTimeout(asideTimeout)
 	q := &api.JobQuery{Fields: api.JobEnding, Jobs: []api.JobRef{{ID: id}}, AnyState: true}
 	var list api.JobList
 	if api.MethodJobs.Invoke(client, q, &list) != nil {

@@ -113,6 +113,7 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR1, syscall.SIGUSR2)
 	defer signal.Stop(signals)
 	if err := cmd.Start(); err != nil {
+		signal.Stop(signals)
 		in.Errorf("%s", execFailureMessage(c.args[0], err))
 		c.relinquish(a.ID, 1, 0)
 		return 1
@@ -131,17 +132,19 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 				close(hungUp)
 				return
 			default: // release the allocation; watchAllocation notices
-				c.revoke(a.ID)
+				go c.complete(&api.CompleteRequest{Job: a.ID, Signal: uint8(syscall.SIGTERM)})
 			}
 		}
 	}()
 	select {
 	case err = <-ended:
 	case <-hungUp: // do not wait for the command; see SIGNALS in salloc(1)
+		signal.Stop(signals)
 		released.Store(true)
 		c.relinquish(a.ID, 0, uint8(syscall.SIGHUP))
 		return 0
 	}
+	signal.Stop(signals) // Ctrl-C ends a wait for the controllers
 	status := cmd.ProcessState.Sys().(syscall.WaitStatus)
 	code := status.ExitStatus()
 	sig := uint8(0)
@@ -181,11 +184,14 @@ func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, release
 	for errors.Is(err, api.ErrInterrupted) { // the stream broke after a notice; the client has already backed off
 		_, err = c.Client.Do(api.MethodWaitJob.NewCall(request), notices)
 	}
-	if err != nil {
-		return // the connection is closed once the command has exited
-	}
 	if released.Load() {
 		return // salloc released the allocation itself
+	}
+	if err != nil {
+		c.In.Errorf("Unable to watch job %d: %v", id, err)
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.Kind != api.ErrRestored {
+			return // the allocation may still exist
+		}
 	}
 	revoked.Store(true)
 	fmt.Fprintf(c.In.Stderr, "salloc: Job allocation %d has been revoked.\n", id)
@@ -203,15 +209,19 @@ func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, release
 // relinquish releases the allocation and records the command's exit code or signal.
 func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 	c.infof("Relinquishing job allocation %d", id)
+	c.complete(&api.CompleteRequest{Job: id, ExitCode: code, Signal: sig})
+}
+
+// complete ends the allocation, and waits for the controllers if necessary. c.Client is busy watching it.
+func (c *StepCommand) complete(request *api.CompleteRequest) {
 	client, err := c.In.Connect()
-	if err != nil {
-		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
-		return
+	if err == nil {
+		defer client.Close()
+		client.KeepWaiting()
+		err = api.MethodComplete.Invoke(client, request, &api.ChangeReply{})
 	}
-	defer client.Close()
-	var reply api.ChangeReply
-	if err := api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, ExitCode: code, Signal: sig}, &reply); err != nil && !isAlreadyEnded(err) {
-		c.In.Errorf("Unable to clean up job allocation %d: %v", id, err)
+	if err != nil && !isAlreadyEnded(err) {
+		c.In.Errorf("Unable to clean up job allocation %d: %v", request.Job, err)
 	}
 }
 

@@ -246,8 +246,17 @@ func jobIDFromEnv(in *cli.Invocation) string {
 	return in.Env("SLURM_JOBID")
 }
 
-// connect connects to the agent, unless c is already connected.
+// connect connects to the agent, unless c is already connected, for calls about an existing job. They outlast any outage.
 func (c *StepCommand) connect() error {
+	if err := c.connectToSubmit(); err != nil {
+		return err
+	}
+	c.Client.KeepWaiting()
+	return nil
+}
+
+// connectToSubmit is like connect, but calls keep their usual timeouts.
+func (c *StepCommand) connectToSubmit() error {
 	if c.Client != nil {
 		return nil
 	}
@@ -597,6 +606,9 @@ const stepWaitWarningDelay = 2 * time.Minute
 // forbids that, and reports a long wait.
 func (s *stepRunner) requestStep(request *api.StepRequest) error {
 	mayWait := !request.Immediate || s.cmd.opts.Step.Immediate > 1
+	if request.Immediate { // the user does not want to wait for the controllers either
+		s.cmd.Client.SetTimeout(max(time.Duration(s.cmd.opts.Step.Immediate)*time.Second, api.ReadTimeout))
+	}
 	request.Immediate = true
 	err := api.MethodStep.Invoke(s.cmd.Client, request, &s.start.StepReply)
 	var busy *api.Error

@@ -76,6 +76,10 @@ func Swait(in *cli.Invocation) int {
 		return fail("%v", err)
 	}
 	defer client.Close()
+	client.KeepWaiting()
+	if timeout > 0 {
+		client.SetTimeout(timeout)
+	}
 	id, err := lookupRunningJob(client, name)
 	if err != nil {
 		return fail("%v", err)

@@ -32,7 +32,7 @@ func (r *Request) Actor() state.Actor {
 func (r *Request) NewEnvelope(core State, c state.Command) state.Envelope {
 	e := state.NewEnvelope(c, r.Actor(), r.CommandID(0))
 	e.Digest = r.retryDigest()
-	e.FirstSent = r.FirstSent(core)
+	e.FirstSent = r.FirstSent(core) + job.Time(min(r.UnappliedMS, r.AgeMS, 1<<40))
 	return e
 }
 

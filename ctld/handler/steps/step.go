@@ -121,13 +121,16 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
 	}
-	return r.Propose(ctx, core, r.NewEnvelope(core, cmd))
+	e := r.NewEnvelope(core, cmd)
+	e.FirstSent = 0 // the request may have waited for resources for days, and its srun launches only one step
+	return r.Propose(ctx, core, e)
 }
 
 // sendGrant replies with a signed grant that authorizes the step on its nodes.
 func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *job.Job, l *stepLayout, id job.StepID) (*api.StepReply, error) {
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt.Number, Step: id, UID: j.Owner.UID,
 		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
+	g.History = snap.History()
 	if origin := r.Caller.Origin; len(origin) == 1 { // only a host; tokens get no grants
 		g.Holder = origin[0]
 	}

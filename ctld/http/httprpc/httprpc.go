@@ -71,6 +71,7 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 	call.Version = version.Newest
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = start.UnixMilli()
+	mayBeApplied := false
 	for {
 		isDelivered := false
 		call.AgeMS = uint64(time.Since(start).Milliseconds())
@@ -86,10 +87,13 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 		if err != nil || end.Err == nil {
 			return end, err
 		}
-		if end.Err.Kind != api.ErrUnavailable || isDelivered || time.Since(start) > retryTimeout {
-			return end, end.Err
-		}
-		if !retry.Wait(ctx, retryDelay) {
+		mayBeApplied = mayBeApplied || end.MayBeApplied
+		mayRetry := end.Err.Kind == api.ErrUnavailable && !isDelivered && time.Since(start) <= retryTimeout
+		switch {
+		case mayRetry && retry.Wait(ctx, retryDelay):
+		case mayBeApplied:
+			return end, api.WithUnknownOutcome(call, end.Err)
+		default:
 			return end, end.Err
 		}
 	}

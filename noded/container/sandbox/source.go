@@ -81,6 +81,7 @@ func (s *imageSource) reopen(ctx context.Context, source, version string) (*imag
 func (s *imageSource) pin(reference string, resolve func() (string, error)) (string, error) {
 	client := api.New(s.spec.Socket)
 	defer client.Close()
+	client.KeepWaiting()
 	propose := func(digest string) (string, error) {
 		request := &api.PinImageRequest{Job: s.spec.Job, Pin: job.ImagePin{Reference: reference, Digest: digest}}
 		var pinned api.PinImageReply
