@@ -35,10 +35,14 @@ import (
 type Config struct {
 	Socket      string             // path of the Unix socket
 	Host        string             // name of this node or login host
+	BootID      string             // of the host; "" keeps the controllers from ending the allocations of a dead one
 	Identity    *identity.Identity // TLS identity used toward controllers and nodes
 	Controllers []string           // host:port, at least one
 	Names       *nss.Resolver
 	Network     *network.Network // nil means network.System
+	// ReportsDir, if set, keeps the ends of steps and allocations that the controllers do not have yet across restarts.
+	// It need not survive a reboot.
+	ReportsDir string
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string
 	Log             *slog.Logger
@@ -131,6 +135,12 @@ func (a *Agent) Serve(ctx context.Context) error {
 	var wg sync.WaitGroup
 	if a.config.Identity.Role != identity.Compute {
 		wg.Go(func() { a.followRevocations(ctx) })
+	}
+	if role := a.config.Identity.Role; a.config.BootID != "" && role != identity.Compute && role != identity.Remote {
+		wg.Go(func() { a.sendHeartbeats(ctx) })
+	}
+	for _, r := range a.loadReports() {
+		wg.Go(func() { a.deliver(ctx, r, func(*api.End, []byte) {}) })
 	}
 	slots := make(chan struct{}, maxConnections)
 	var acceptErr error

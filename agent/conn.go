@@ -73,7 +73,7 @@ func (a *Agent) serveConn(ctx context.Context, sock ClientConn) {
 		a.config.Log.Error("agent: failed to get peer credentials", "err", err)
 		return
 	}
-	c.caller = api.Caller{UID: creds.UID, GID: creds.GID, Host: a.config.Host, PID: creds.PID, Sender: a.senderOf(creds)}
+	c.caller = api.Caller{UID: creds.UID, GID: creds.GID, Host: a.config.Host, PID: creds.PID, Sender: a.senderOf(creds), BootID: a.config.BootID}
 	c.user = a.users.connect(creds.UID)
 	if c.user == nil {
 		c.writeEnd(&api.End{Err: api.Errorf(api.ErrBusy, "too many connections to this host's agent: the limit is %d per user", maxUserConnections)})

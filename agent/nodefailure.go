@@ -110,17 +110,13 @@ func (r *stepRun) awaitFailure(ctx context.Context, watch *api.FailureWatch) *ap
 		return reply
 	}
 	// The callers ask again, so a stale answer is better than none during an election.
-	call := wire.Encode(nil, api.MethodWaitJob.At(api.ReadLocal).NewCall(&api.WaitRequest{Job: r.grant.Job, Failures: watch}))
+	call := api.MethodWaitJob.At(api.ReadLocal).NewCall(&api.WaitRequest{Job: r.grant.Job, Failures: watch})
+	call.History = r.grant.History
 	decode := func(chunk []byte) error { return wire.Decode(chunk, reply) }
-	if _, err := r.c.agent.upstream.forward(ctx, &pb.CallRequest{Call: call, Caller: caller}, api.MethodWaitJob.Info(), toLastUsed, decode); err != nil {
+	if _, err := r.c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, api.MethodWaitJob.Info(), toLastUsed, decode); err != nil {
 		return new(api.WaitReply)
 	}
 	return reply
-}
-
-// queryNode asks the controllers whether they expect the daemon of node i to return, and whether the step is ending.
-func (r *stepRun) queryNode(ctx context.Context, i int) *api.WaitReply {
-	return r.awaitFailure(ctx, &api.FailureWatch{Attempt: r.grant.Attempt, Step: r.grant.Step, Node: r.grant.Nodes[i].Name})
 }
 
 // isEnding reports whether the step's tasks are known to be terminated or killed.
@@ -131,16 +127,16 @@ func (r *stepRun) isEnding() bool {
 // endCheckTimeout is how long a repeated launch waits for the controllers. It goes ahead without them.
 const endCheckTimeout = 2 * time.Second
 
-// checkEnding is like isEnding, but also asks the controllers, because node i has missed their signals while its daemon
+// checkEnding is like isEnding, but also asks the controllers, because a node has missed their signals while its daemon
 // was down. Concurrent calls share a request.
-func (r *stepRun) checkEnding(i int) bool {
+func (r *stepRun) checkEnding() bool {
 	if r.isEnding() || r.grant.Hidden {
 		return r.isEnding()
 	}
 	isEnding, _ := r.endChecks.Do(r.ctx, func() (bool, error) { // fails only if the step's streams are closed
 		ctx, cancel := context.WithTimeout(r.ctx, endCheckTimeout)
 		defer cancel()
-		return r.queryNode(ctx, i).IsStepEnding, nil
+		return r.awaitFailure(ctx, &api.FailureWatch{Attempt: r.grant.Attempt, Step: r.grant.Step, AsksIfEnding: true}).IsStepEnding, nil
 	})
 	if isEnding {
 		r.ending.Store(true)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
-	"google.golang.org/grpc/status"
 
 	"muster/api"
 	"muster/api/identity"
@@ -24,28 +23,6 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 )
-
-// shutdownReportTimeout is how much longer the agent tries to report the end of a step or
-// allocation once it is stopping.
-const shutdownReportTimeout = time.Second
-
-// endReportWait is the longest that a client waits for a slow controller to record the end of its
-// step.
-const endReportWait = 2 * time.Minute
-
-// endReportTimeout is how long the agent keeps trying to report the end of a step or allocation.
-const endReportTimeout = 30 * 24 * time.Hour
-
-// nodeReconnectTimeout is how long the agent tries to reconnect to a node. Its noded may be
-// restarting while the tasks keep running.
-const nodeReconnectTimeout = 45 * time.Second
-
-// absenceCheckTime is the last part of nodeReconnectTimeout, in which the agent asks whether the node has announced its
-// absence. If so, the timeout starts over.
-const absenceCheckTime = 25 * time.Second
-
-// waitNoticeDelay is how long a launch waits for a node before the user is told.
-const waitNoticeDelay = 5 * time.Second
 
 // leaveTimeout is how long the nodes may take to kill the tasks of a disconnected client.
 const leaveTimeout = 10 * time.Second
@@ -78,7 +55,7 @@ type stepRun struct {
 
 	failures    nodeFailures
 	endChecks   coalesce.Group[bool] // see checkEnding
-	waitNotice  sync.Once
+	unreachable unreachableNodes
 	scopeNotice sync.Once
 }
 
@@ -184,6 +161,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 		r.resumed = true
 		copy(r.nodes, resume.Nodes)
 		r.end = resume.End
+		r.end.SucceededOn = slices.Clone(r.end.SucceededOn[:min(len(r.end.SucceededOn), len(r.nodes))])
 		r.end.Failure = r.end.Failure.Bounded()
 		r.end.Ranges = slices.Clone(r.end.Ranges[:min(len(r.end.Ranges), job.NumMetrics)]) // one per metric
 		for _, rank := range resume.ExitedTasks {
@@ -232,7 +210,7 @@ func (r *stepRun) openStream(ctx context.Context, i int, resume bool) (pb.Node_S
 		r.mu.Lock()
 		first.Resume = &pb.StepPosition{Ack: r.nodes[i].Ack, InputConsumed: r.nodes[i].InputConsumed}
 		r.mu.Unlock()
-		first.Resume.NoLaunch = r.isLaunching(i) && r.checkEnding(i)
+		first.Resume.NoLaunch = r.isLaunching(i) && r.checkEnding()
 	}
 	if err := stream.Send(first); err != nil && err != io.EOF { // after io.EOF, Recv returns the cause
 		return nil, err
@@ -240,18 +218,15 @@ func (r *stepRun) openStream(ctx context.Context, i int, resume bool) (pb.Node_S
 	return stream, nil
 }
 
-// relayNode relays the events of node i to the client, reconnecting as often as needed. Every stream but
-// the first resumes the step, because only the node knows whether the launch reached it.
+// relayNode relays the events of node i to the client, and reconnects until the controllers give the node up. Every stream
+// but the first resumes the step, because only the node knows whether the launch reached it.
 func (r *stepRun) relayNode(i int) {
+	defer r.unreachable.remove(i)
 	resume := r.resumed
-	began := time.Now()
-	deadline := began.Add(nodeReconnectTimeout)
 	for backoff := (retry.Backoff{Min: 50 * time.Millisecond, Max: time.Second}); ; resume = true {
 		responded, err := r.relayStream(i, resume)
-		if err != nil && !responded && time.Until(deadline) < absenceCheckTime && r.queryNode(r.ctx, i).IsAbsent {
-			deadline = time.Now().Add(nodeReconnectTimeout)
-		}
 		isLaunching := r.isLaunching(i)
+		lost := ""
 		switch {
 		case err == nil || r.ctx.Err() != nil || r.c.agentCtx.Err() != nil:
 			return
@@ -259,16 +234,16 @@ func (r *stepRun) relayNode(i int) {
 			r.forwardEvent(i, &api.StepEvent{Done: true})
 			return
 		case responded:
-			deadline = time.Now().Add(nodeReconnectTimeout)
 			backoff.Reset()
-		case time.Now().After(deadline), r.grant.Attach && !resume, isLaunching && transportErrorKind(err) != api.ErrUnavailable:
-			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", err)
-			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + err.Error()})
+		case r.grant.Attach && !resume, isLaunching && transportErrorKind(err) != api.ErrUnavailable:
+			lost = err.Error()
+		default:
+			lost = r.awaitNode(i, err)
+		}
+		if lost != "" {
+			r.c.agent.config.Log.Warn("agent: lost connection to step node", "peer", r.grant.Nodes[i].Name, "job", r.grant.Job, "err", lost)
+			r.forwardEvent(i, &api.StepEvent{Lost: "connection lost: " + lost})
 			return
-		case isLaunching && time.Since(began) > waitNoticeDelay:
-			r.waitNotice.Do(func() {
-				r.forwardEvent(i, &api.StepEvent{Notice: "waiting for node " + r.grant.Nodes[i].Name + ": " + status.Convert(err).Message()})
-			})
 		}
 		if !backoff.Wait(r.ctx) {
 			return
@@ -316,6 +291,7 @@ func (r *stepRun) relayStream(i int, resume bool) (responded bool, err error) {
 			return responded, fmt.Errorf("malformed event from node: %w", err)
 		}
 		if resume && !responded && e.Lost == "" {
+			r.unreachable.remove(i)
 			r.forwardEvent(i, &api.StepEvent{Reconnected: true})
 		}
 		admitted, isWhole := r.scope.admit(i, &e)
@@ -399,7 +375,7 @@ func (r *stepRun) countSuccess(i int) {
 	}
 	r.succeeded[i]++
 	if r.succeeded[i] == len(r.grant.Nodes[i].Tasks) {
-		r.end.SucceededNodes++
+		r.end.SucceededOn = append(r.end.SucceededOn, uint32(i))
 	}
 }
 
@@ -445,68 +421,6 @@ func (r *stepRun) reportEnd() {
 	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd.NewCall(&r.end), time.Now()), &reply) == nil {
 		r.announceFailures(r.nodeIndexes(reply.FailedNodes))
 	}
-}
-
-// writeAsCaller reports, on behalf of the connection's user, that a step or allocation ended at the
-// given time. If the controllers are unavailable it returns, so that an outage does not prolong the
-// job, and the report is retried in the background until the agent stops. The result is
-// the encoded reply, or nil if there was none.
-func (c *conn) writeAsCaller(call *api.Call, ended time.Time) []byte {
-	lookup, cancel := context.WithTimeout(context.Background(), endReportWait)
-	defer cancel()
-	caller, apiErr := c.encodedCaller(lookup, false)
-	if apiErr != nil {
-		c.agent.config.Log.Error("agent: failed to send request on behalf of client", "method", call.Method, "uid", c.caller.UID, "err", apiErr)
-		return nil
-	}
-	call.RequestID = api.NewRequestID()
-	call.FirstTry = ended.UnixMilli()
-	call.History = c.history
-	tried := make(chan []byte, 1)
-	go c.retryAsCaller(call, caller, ended, func(reply []byte) {
-		select {
-		case tried <- reply:
-		default: // only the first round is waited for
-		}
-	})
-	select {
-	case reply := <-tried:
-		return reply
-	case <-lookup.Done():
-		return nil
-	}
-}
-
-// retryAsCaller sends call until it is answered. It calls onTried after each round of tries, with
-// the reply if there was one.
-func (c *conn) retryAsCaller(call *api.Call, caller []byte, ended time.Time, onTried func(reply []byte)) {
-	var reply []byte
-	defer func() { onTried(reply) }()
-	keepReply := func(chunk []byte) error {
-		reply = append(reply, chunk...)
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), endReportTimeout)
-	defer cancel()
-	defer context.AfterFunc(c.agentCtx, func() { time.AfterFunc(shutdownReportTimeout, cancel) })()
-	deadline, _ := ctx.Deadline()
-	for try := 0; ; try++ {
-		call.AgeMS = uint64(time.Since(ended).Milliseconds())
-		end, err := c.agent.upstream.forward(ctx, &pb.CallRequest{Call: wire.Encode(nil, call), Caller: caller}, api.LookUpMethod(call.Method), toLeader, keepReply)
-		if err == nil && (end.Err == nil || !end.Err.IsRetryable()) {
-			if end.Err == nil {
-				c.user.recordWrite(end.Index, time.Now())
-			}
-			return
-		}
-		if err != nil || end.Err.Kind == api.ErrUnavailable {
-			onTried(nil)
-		}
-		if !backOff(ctx, try, deadline) {
-			break
-		}
-	}
-	c.agent.config.Log.Error("agent: gave up sending request on behalf of client", "method", call.Method, "uid", c.caller.UID)
 }
 
 // trackResponse records the resources in a response that must be released when the connection

@@ -33,7 +33,7 @@ func (s *stepScope) admit(node int, e *api.StepEvent) (admitted *api.StepEvent, 
 		Seq: e.Seq, InputConsumed: e.InputConsumed, Widened: e.Widened, Notice: e.Notice,
 		Terminating: e.Terminating, Quiet: e.Quiet, Done: e.Done, Lost: e.Lost, Failure: e.Failure,
 	}
-	isWhole = !e.Reconnected && !e.NodeFailed // only the agent says so
+	isWhole = !e.Reconnected && !e.NodeFailed && !e.Unreachable // only the agent says so
 	allow := func(isAllowed bool) bool {
 		isWhole = isWhole && isAllowed
 		return isAllowed

@@ -12,3 +12,9 @@ func (c *callHeader) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &c.read)
 	coder.Uint64(6, &c.minIndex)
 }
+
+// Code implements wire.Message.
+func (r *report) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.call)
+	coder.Bytes(2, &r.caller)
+}

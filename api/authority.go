@@ -23,12 +23,13 @@ const (
 // Sender says which program on a host makes a call. All of them use the host's certificate.
 type Sender uint8
 
-// The senders. An agent uses only the first two, so a call that it relays is never a daemon's own.
+// The senders. An agent relays calls only with the first two, so such a call is never a daemon's own.
 const (
 	SenderCommand    Sender = iota // a command, or a client of the REST API
 	SenderJob                      // a command that the agent cannot show to be outside the host's jobs
 	SenderGateway                  // a gateway, in its own name
 	SenderController               // a controller, in its own name
+	SenderAgent                    // an agent, in the name of its host
 )
 
 // RequiredAuthority returns the least authority with which a user may make the RPC.

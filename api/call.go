@@ -74,6 +74,14 @@ type Caller struct {
 	BootID string `wire:"10"`
 }
 
+// Boot returns the boot of the host that vouches for an authorized caller, or nil if it is unknown.
+func (c *Caller) Boot() *job.Host {
+	if c.BootID == "" || len(c.Origin) == 0 {
+		return nil
+	}
+	return &job.Host{Role: c.Origin[0].Role, Name: c.Origin[0].Name, BootID: c.BootID}
+}
+
 // HasRole reports whether the user's role as a coordinator, operator or administrator applies to the request.
 func (c *Caller) HasRole() bool { return c.Authority >= AuthorityRole }
 

@@ -47,6 +47,8 @@ type MethodInfo struct {
 	ControllersOnly bool
 	// GatewaysOnly marks RPCs that only a gateway may send.
 	GatewaysOnly bool
+	// AgentsOnly marks RPCs that only an agent may send, in the name of its host.
+	AgentsOnly bool
 	// OwnerOnly marks reads of a user's private data: scripts, environments, output and crontabs.
 	OwnerOnly bool
 	// Public marks reads whose response is the same for every user, so that a compute node's caller

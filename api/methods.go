@@ -92,6 +92,12 @@ var (
 	// MethodDiagnoseStep blocks until the nodes of a failed step are checked.
 	MethodDiagnoseStep = Method[*DiagnoseStepRequest, *DiagnoseStepReply]{
 		Name: "step.diagnose", LongPoll: true, Interactive: true, LeaderOnly: true}
+	// MethodCheckStep asks whether to keep waiting for the other end of a step.
+	MethodCheckStep = Method[*StepCheckRequest, *StepCheckReply]{
+		Name: "step.check", LeaderOnly: true, AgentsOnly: true}
+	// MethodHostHeartbeat tells the leader that a host on which srun and salloc may run is alive.
+	MethodHostHeartbeat = Method[*Empty, *Empty]{
+		Name: "host.heartbeat", LeaderOnly: true, AgentsOnly: true}
 	// MethodRun runs a step. The client continues with AddressedInput frames.
 	MethodRun = Method[*StepStart, *StepEvent]{
 		Name: "step.run", LongPoll: true, Interactive: true, ServedByAgent: true}
@@ -300,7 +306,7 @@ var methods = []AnyMethod{
 	MethodFindJobs, MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodServices, MethodChangeService, MethodReportLoad,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
-	MethodDiagnoseStep, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
+	MethodDiagnoseStep, MethodCheckStep, MethodHostHeartbeat, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
 	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
 	MethodHealth, MethodClearHealth, MethodOverrideHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,

@@ -270,8 +270,8 @@ type StepEndRequest struct {
 	Signal   uint8            `wire:"5"`
 	Usage    job.Usage        `wire:"6"`
 	Ranges   []job.UsageRange `wire:"7"` // ranges of task usage; Node is an index into Grant.Nodes
-	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
-	SucceededNodes uint32 `wire:"8"`
+	// SucceededOn holds the indexes into Grant.Nodes of the nodes on which all tasks exited with status 0.
+	SucceededOn []uint32 `wire:"9"`
 	// Failure is the first failure among the tasks, or nil.
 	Failure *job.Failure `wire:"185"`
 }
@@ -494,6 +494,7 @@ type StepEvent struct {
 	Widened       bool         `wire:"14"` // the node accepts WideInputWindow
 	X11           []byte       `wire:"90"` // frame of the node's X11 tunnel
 	NodeFailed    bool         `wire:"85"` // the controllers have declared the node failed
+	Unreachable   bool         `wire:"86"` // the agent has lost the node, and tries until Reconnected, Lost or Done
 	// Failure qualifies Done: it is the first failure among the node's tasks, or nil.
 	Failure *job.Failure `wire:"185"`
 }
@@ -534,6 +535,3 @@ type TaskExit struct {
 	Failure string    `wire:"4"`
 	Usage   job.Usage `wire:"5"`
 }
-
-// DaemonRestartTimeout is how long the steps of a job wait for a node daemon to return.
-const DaemonRestartTimeout = 6 * time.Minute

@@ -190,9 +190,8 @@ type FailureWatch struct {
 	Attempt uint32     `wire:"1"`
 	Step    job.StepID `wire:"2"`
 	Known   uint32     `wire:"3"`
-	// Node, if set, asks for an immediate reply that says whether this node of the job is absent, and whether
-	// the step is ending.
-	Node string `wire:"75"`
+	// AsksIfEnding asks for an immediate reply that says whether the step is ending.
+	AsksIfEnding bool `wire:"4"`
 }
 
 // WaitReply holds the highest exit code of all tasks. Signal is set if the script was killed.
@@ -205,8 +204,7 @@ type WaitReply struct {
 	// reply.
 	Notice      string   `wire:"5"`
 	FailedNodes []string `wire:"85"` // see FailureWatch
-	IsAbsent    bool     `wire:"75"` // see FailureWatch.Node and partition.Node.IsAbsent
-	// IsStepEnding means that the step was canceled or has reached its time limit; see FailureWatch.Node.
+	// IsStepEnding means that the step has ended, was canceled or has reached its time limit; see FailureWatch.
 	IsStepEnding bool `wire:"6"`
 	// NoticeNumber is the sequence number, from 1, of a Notice that was sent with scontrol notify. It is 0 otherwise.
 	NoticeNumber uint32 `wire:"7"`

@@ -566,6 +566,13 @@ func (d *DiagnoseStepRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *Disconnection) Code(coder *wire.Coder) {
+	coder.String(1, &d.Node)
+	coder.Uint64(2, &d.AgeMS)
+	coder.Bool(3, &d.IsLaunch)
+}
+
+// Code implements wire.Message.
 func (d *Drift) Code(coder *wire.Coder) {
 	wire.Text(coder, 1, &d.Fact)
 	coder.String(2, &d.Nodes)
@@ -631,7 +638,7 @@ func (f *FailureWatch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &f.Attempt)
 	wire.Uint(coder, 2, &f.Step)
 	wire.Uint(coder, 3, &f.Known)
-	coder.String(75, &f.Node)
+	coder.Bool(4, &f.AsksIfEnding)
 }
 
 // Code implements wire.Message.
@@ -1200,6 +1207,12 @@ func (l *LogsReply) Code(coder *wire.Coder) {
 func (l *LogsRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &l.Job)
 	wire.Texts(coder, 2, &l.Nodes)
+}
+
+// Code implements wire.Message.
+func (l *LostNode) Code(coder *wire.Coder) {
+	coder.String(1, &l.Node)
+	coder.String(2, &l.Reason)
 }
 
 // Code implements wire.Message.
@@ -2035,6 +2048,22 @@ func (s *StatsUser) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *StepCheckReply) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &s.Lost)
+}
+
+// Code implements wire.Message.
+func (s *StepCheckRequest) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Job)
+	wire.Uint(coder, 2, &s.Attempt)
+	wire.Uint(coder, 3, &s.Step)
+	coder.Uint64(4, &s.History)
+	wire.Slice(coder, 5, &s.Nodes)
+	coder.Bool(6, &s.FromNode)
+	coder.Bool(7, &s.HasFinished)
+}
+
+// Code implements wire.Message.
 func (s *StepEndReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.FailedNodes)
 }
@@ -2048,7 +2077,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &s.Signal)
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Slice(coder, 7, &s.Ranges)
-	wire.Uint(coder, 8, &s.SucceededNodes)
+	wire.Ints(coder, 9, &s.SucceededOn)
 	wire.Pointer(coder, 185, &s.Failure)
 }
 
@@ -2069,6 +2098,7 @@ func (s *StepEvent) Code(coder *wire.Coder) {
 	coder.Bool(13, &s.Reconnected)
 	coder.Bool(14, &s.Widened)
 	coder.Bool(85, &s.NodeFailed)
+	coder.Bool(86, &s.Unreachable)
 	coder.Bytes(90, &s.X11)
 	coder.Bool(135, &s.Quiet)
 	wire.Pointer(coder, 185, &s.Failure)
@@ -2682,7 +2712,6 @@ func (w *WaitReply) Code(coder *wire.Coder) {
 	coder.String(5, &w.Notice)
 	coder.Bool(6, &w.IsStepEnding)
 	wire.Uint(coder, 7, &w.NoticeNumber)
-	coder.Bool(75, &w.IsAbsent)
 	wire.Texts(coder, 85, &w.FailedNodes)
 }
 

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"sync"
 
+	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/conf"
+	"muster/ctld/handler/service"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
 	"muster/ctld/leader/groups"
@@ -44,6 +46,7 @@ type leader struct {
 	dispatcher *dispatch.Dispatcher
 	history    *history.Leader
 	gateways   replicas.Gateways
+	hosts      *liveness.HostMonitor
 	attachNode nodeconn.AttachFunc // connects a node to the dispatcher
 }
 
@@ -75,6 +78,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		}),
 		history: c.ledger.NewLeader(c.guard, isApplied, func() int { return len(c.members.List()) }),
 	}
+	l.hosts = liveness.NewHostMonitor(env, l.dispatcher)
 	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
 		return l.dispatcher.Attach(hello, out)
 	})
@@ -90,6 +94,15 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	detachNodes()
 	tasks.Wait()
 	c.log.Info("no longer the leader", "term", term)
+}
+
+// HostMonitor implements service.Core.
+func (c *Controller) HostMonitor() (service.HostMonitor, error) {
+	l := c.leader.Load()
+	if l == nil {
+		return nil, api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
+	}
+	return l.hosts, nil
 }
 
 // taskEnv returns the environment of the leader's tasks.
@@ -130,6 +143,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"periodic tasks":        timers.Run,
 		"priority update":       timers.RunPriorities,
 		"heartbeat monitor":     monitor.WatchHeartbeats,
+		"host monitor":          l.hosts.Run,
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
 		"group updates":         func(ctx context.Context) { groupUpdater.Run(ctx, markUpdated) },

@@ -433,6 +433,12 @@ type Step struct {
 	TRES        *StepTRES    `wire:"80"` // nil if the step requested and inherited nothing to show
 	// FailedNodes are those of Nodes that failed while the step ran, in order of failure.
 	FailedNodes []NodeID `wire:"85"`
+	// Holder is the host of the step's srun, if it is known. It is dropped when the step reports its end.
+	Holder *Host `wire:"87"`
+	// FailedAt is when the first task failed, and SucceededOn holds the indexes of the Nodes on which none did. They are
+	// set only for a step that failed.
+	FailedAt    Time        `wire:"88"`
+	SucceededOn *bitset.Set `wire:"89"`
 	// QueueKey is equal for pending steps (srun --async) that request the same resources.
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.

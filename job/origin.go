@@ -40,3 +40,10 @@ func (o Origin) String() string {
 	}
 	return strings.Join(names, ",")
 }
+
+// Host identifies one boot of a host on which srun or salloc runs.
+type Host struct {
+	Role   string `wire:"1"` // the role in its certificate
+	Name   string `wire:"2"`
+	BootID string `wire:"3"`
+}

@@ -33,42 +33,44 @@ type Owner struct {
 // Request holds the options that a job was submitted with. It is immutable: an update creates a
 // new Request, and the tasks of an array share one.
 type Request struct {
-	Name             string       `wire:"1"`
-	Account          string       `wire:"2"`
-	Partitions       []string     `wire:"3"` // in the order given; reduced to one when the job starts
-	QOS              string       `wire:"4"`
-	WCKey            string       `wire:"5"`
-	Comment          string       `wire:"6"`
-	AdminComment     string       `wire:"7"`
-	Extra            string       `wire:"8"`
-	Reservation      string       `wire:"9"`  // comma separated names
-	Licenses         string       `wire:"10"` // as given; parsed by partition.ParseLicenses
-	Cluster          string       `wire:"11"`
-	SubmitLine       string       `wire:"12"` // the command line as typed
-	Size             Size         `wire:"13"`
-	Memory           Memory       `wire:"14"`
-	GRES             GRESRequest  `wire:"15"`
-	Placement        Placement    `wire:"16"`
-	Timing           Timing       `wire:"17"`
-	Batch            Batch        `wire:"18"`
-	Signal           Signal       `wire:"19"`
-	Mail             Mail         `wire:"20"`
-	Cron             Cron         `wire:"28"`
-	Nice             int32        `wire:"21"`  // subtracted from the priority
-	SitePriority     int32        `wire:"22"`  // SiteFactor; added to the priority
-	Requeue          bool         `wire:"23"`  // the job may be requeued; the cluster default is already applied
-	Expedite         bool         `wire:"80"`  // --requeue=expedite: lead the queue after a node failure
-	KillOnInvalidDep TriState     `wire:"24"`  // --kill-on-invalid-dep
-	OOMKillStep      TriState     `wire:"85"`  // --oom-kill-step
-	NoKill           bool         `wire:"25"`  // --no-kill: keep running if a node fails
-	Interactive      bool         `wire:"26"`  // submitted by salloc or srun, so there is no batch script
-	X11              X11Mode      `wire:"90"`  // --x11
-	Reboot           bool         `wire:"30"`  // --reboot: reboot the nodes before the job starts
-	QOSByAdmin       bool         `wire:"31"`  // an operator set the QOS, so the user needs no access to it
-	Profile          ProfileTypes `wire:"180"` // --profile
-	Options          []Option     `wire:"27"`
-	Staging          Staging      `wire:"29"`
-	HealthTest       *HealthTest  `wire:"51"` // nil unless the job runs a site-defined test
+	Name             string      `wire:"1"`
+	Account          string      `wire:"2"`
+	Partitions       []string    `wire:"3"` // in the order given; reduced to one when the job starts
+	QOS              string      `wire:"4"`
+	WCKey            string      `wire:"5"`
+	Comment          string      `wire:"6"`
+	AdminComment     string      `wire:"7"`
+	Extra            string      `wire:"8"`
+	Reservation      string      `wire:"9"`  // comma separated names
+	Licenses         string      `wire:"10"` // as given; parsed by partition.ParseLicenses
+	Cluster          string      `wire:"11"`
+	SubmitLine       string      `wire:"12"` // the command line as typed
+	Size             Size        `wire:"13"`
+	Memory           Memory      `wire:"14"`
+	GRES             GRESRequest `wire:"15"`
+	Placement        Placement   `wire:"16"`
+	Timing           Timing      `wire:"17"`
+	Batch            Batch       `wire:"18"`
+	Signal           Signal      `wire:"19"`
+	Mail             Mail        `wire:"20"`
+	Cron             Cron        `wire:"28"`
+	Nice             int32       `wire:"21"` // subtracted from the priority
+	SitePriority     int32       `wire:"22"` // SiteFactor; added to the priority
+	Requeue          bool        `wire:"23"` // the job may be requeued; the cluster default is already applied
+	Expedite         bool        `wire:"80"` // --requeue=expedite: lead the queue after a node failure
+	KillOnInvalidDep TriState    `wire:"24"` // --kill-on-invalid-dep
+	OOMKillStep      TriState    `wire:"85"` // --oom-kill-step
+	NoKill           bool        `wire:"25"` // --no-kill: keep running if a node fails
+	Interactive      bool        `wire:"26"` // submitted by salloc or srun, so there is no batch script
+	// Holder is the host of the salloc or srun with which the job ends. It is nil for a batch job and with --no-shell.
+	Holder     *Host        `wire:"103"`
+	X11        X11Mode      `wire:"90"`  // --x11
+	Reboot     bool         `wire:"30"`  // --reboot: reboot the nodes before the job starts
+	QOSByAdmin bool         `wire:"31"`  // an operator set the QOS, so the user needs no access to it
+	Profile    ProfileTypes `wire:"180"` // --profile
+	Options    []Option     `wire:"27"`
+	Staging    Staging      `wire:"29"`
+	HealthTest *HealthTest  `wire:"51"` // nil unless the job runs a site-defined test
 
 	Recovery RecoveryOptions `wire:"110"`
 

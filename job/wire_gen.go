@@ -426,6 +426,13 @@ func (h *History) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (h *Host) Code(coder *wire.Coder) {
+	coder.String(1, &h.Role)
+	coder.String(2, &h.Name)
+	coder.String(3, &h.BootID)
+}
+
+// Code implements wire.Message.
 func (i *ImagePin) Code(coder *wire.Coder) {
 	coder.String(1, &i.Reference)
 	coder.String(2, &i.Digest)
@@ -797,6 +804,7 @@ func (r *Request) Code(coder *wire.Coder) {
 	coder.Bool(80, &r.Expedite)
 	wire.Uint(coder, 85, &r.OOMKillStep)
 	wire.Uint(coder, 90, &r.X11)
+	wire.Pointer(coder, 103, &r.Holder)
 	wire.Struct(coder, 110, &r.Recovery)
 	wire.Pointer(coder, 150, &r.Container)
 	wire.Pointer(coder, 170, &r.Invocation)
@@ -976,6 +984,9 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 80, &s.TRES)
 	wire.Ints(coder, 85, &s.FailedNodes)
 	coder.Uint64(86, &s.QueueKey)
+	wire.Pointer(coder, 87, &s.Holder)
+	wire.Int(coder, 88, &s.FailedAt)
+	wire.Pointer(coder, 89, &s.SucceededOn)
 	coder.Bool(120, &s.AutoResume)
 	coder.String(152, &s.Container)
 	wire.Ints(coder, 170, &s.TaskNodes)

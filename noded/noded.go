@@ -20,6 +20,7 @@ import (
 
 	"muster/agent"
 	"muster/agent/hostcheck"
+	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/health"
@@ -109,6 +110,8 @@ type Config struct {
 	// RunsStep, if set, reports whether a local process is running a step through the agent, as
 	// srun does.
 	RunsStep func(pid int) bool
+	// CheckStep is that of steps.Config.
+	CheckStep func(context.Context, *api.StepCheckRequest) []api.LostNode
 	// Names is the node's name service.
 	Names *nss.Resolver
 	// Logins delivers login adoption requests. It may be nil.
@@ -389,7 +392,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Steps: steps.Config{
 			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
 			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify,
-			Examiner:  n.examiner,
+			Examiner: n.examiner, CheckStep: cfg.CheckStep,
 			Inventory: n.machine.Inventory, LeaderNow: n.leaderClock.Now, Log: cfg.Log, Panics: cfg.Panics,
 			GPUUsage: func(task shepherd.Key, devices []*pb.AllocatedGres) (peak, current job.TaskGPUUsage) {
 				return n.usage.TaskUsage(n.machine.Sampler.Latest(), task, devices)

@@ -68,6 +68,8 @@ type Node struct {
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,
 	// is absent, or was out of service or rebooting when it stopped.
 	UnresponsiveSince job.Time `wire:"76"`
+	// LastSilence is the latest period of UnresponsiveSince that has ended, or zero.
+	LastSilence Silence `wire:"103"`
 	// Absence is nil unless the daemon has announced its silence.
 	Absence *Absence `wire:"77"`
 	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.

@@ -1,5 +1,7 @@
 package partition
 
+import "muster/job"
+
 // MaxAbsenceSeconds bounds Absence.Seconds.
 const MaxAbsenceSeconds = 5 * 60
 
@@ -22,4 +24,10 @@ func (n *Node) EffectiveLease(seconds uint32) uint32 {
 		return seconds
 	}
 	return max(seconds, n.Absence.Seconds)
+}
+
+// Silence is a period in which a node was marked as not responding.
+type Silence struct {
+	From job.Time `wire:"1"`
+	To   job.Time `wire:"2"`
 }

@@ -121,6 +121,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 60, &n.Health)
 	wire.Int(coder, 76, &n.UnresponsiveSince)
 	wire.Pointer(coder, 77, &n.Absence)
+	wire.Struct(coder, 103, &n.LastSilence)
 	wire.Pointer(coder, 105, &n.GRESOverride)
 	coder.String(106, &n.CPUBind)
 	coder.String(107, &n.InstanceID)
@@ -334,6 +335,12 @@ func (r *Reservation) Code(coder *wire.Coder) {
 func (r *ReservedGRES) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Node)
 	wire.Struct(coder, 2, &r.Item)
+}
+
+// Code implements wire.Message.
+func (s *Silence) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &s.From)
+	wire.Int(coder, 2, &s.To)
 }
 
 // Code implements wire.Message.

@@ -88,7 +88,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	}
 	reboot := m.work.rebootInterruption(old, c.BootTime)
 	if lostState {
-		m.reviseOutcomes(old, reboot, true)
+		m.reviseOutcomes(old, reboot, lostToAll)
 	}
 	n.Absence = nil
 	n.BootID = c.BootID
@@ -245,7 +245,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		if c.ExpiredLease != 0 {
 			if c.OnlyJob == 0 {
-				m.reviseOutcomes(old, m.work.silenceInterruption(&n), true)
+				m.reviseOutcomes(old, m.work.silenceInterruption(&n), func(j *job.Job) bool { return hasLeaseUpTo(j, &n, c.ExpiredLease) })
 			}
 			m.expireLeases(&n, c.ExpiredLease, c.OnlyJob)
 			continue
@@ -265,9 +265,11 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n.LastSeen = m.work.now
 		m.putNode(n)
-		m.reviseOutcomes(m.work.Node(id), m.work.silenceInterruption(m.work.Node(id)), c.Down || wasDown)
-		if c.Down || wasDown {
+		if why := m.work.silenceInterruption(m.work.Node(id)); c.Down || wasDown {
+			m.reviseOutcomes(m.work.Node(id), why, lostToAll)
 			m.evictJobs(&n, true)
+		} else {
+			m.reviseOutcomes(m.work.Node(id), why, lostToNone)
 		}
 		if faults.Enabled(faults.SkipFence) {
 			m.flushBatched()
@@ -308,11 +310,17 @@ func (m *Machine) expireLeases(n *partition.Node, seconds uint32, only job.ID) {
 		if only != 0 && id != only {
 			continue
 		}
-		if lease := n.EffectiveLease(m.work.Job(id).Alloc.LeaseOn(n.ID)); lease != 0 && lease <= seconds {
+		if hasLeaseUpTo(m.work.Job(id), n, seconds) {
 			m.recordFurtherFailure(id, n, m.work.silenceInterruption(n))
 			m.loseShare(m.edit(id), n, m.work.silenceInterruption(n), true)
 		}
 	}
+}
+
+// hasLeaseUpTo reports whether j has a lease on node n of at most the given number of seconds.
+func hasLeaseUpTo(j *job.Job, n *partition.Node, seconds uint32) bool {
+	lease := n.EffectiveLease(j.Alloc.LeaseOn(n.ID))
+	return lease != 0 && lease <= seconds
 }
 
 // leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
@@ -395,6 +403,9 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 			m.stopWaitingForBoot(n.ID)
 		}
 		if c.State == "DOWN" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
+			if silent := m.work.Node(n.ID); silent.UnresponsiveSince != 0 {
+				m.reviseOutcomes(silent, m.work.silenceInterruption(silent), lostToAll)
+			}
 			m.evictJobs(&n, staysOff || n.Flags&partition.NodeNotResponding != 0)
 		}
 	}

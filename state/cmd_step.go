@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/internal/bitset"
 	"muster/internal/setof"
 	"muster/job"
 )
@@ -219,8 +220,8 @@ type StepEnd struct {
 	// FirstSent is when the client first tried to report the end. It replaces At if an outage
 	// delayed the report.
 	FirstSent job.Time `wire:"20"`
-	// SucceededNodes is the number of nodes on which all tasks exited with status 0.
-	SucceededNodes uint32 `wire:"9"`
+	// SucceededOn holds the indexes of the step's nodes on which all tasks exited with status 0.
+	SucceededOn *bitset.Set `wire:"10"`
 	// Failure is the step's first failure, or nil.
 	Failure *job.Failure `wire:"185"`
 }
@@ -248,6 +249,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
 	s.Parts = nil // most of a wide step's size, and needed only while it holds resources
+	s.Holder = nil
 	end := min(c.At, m.work.now)
 	if m.endedDuringOutage(c.FirstSent) {
 		end = c.FirstSent
@@ -256,7 +258,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	switch {
 	case s.TimedOut:
 		s.State = job.Timeout
-	case r.NodeFailAction() == job.NodeFailContinue && hasOutlivedNodes(s, c.SucceededNodes):
+	case r.NodeFailAction() == job.NodeFailContinue && hasOutlivedNodes(s, c.SucceededOn.Len()):
 		s.State = job.Completed
 		s.ExitCode = 0
 		s.Signal = 0
@@ -272,6 +274,13 @@ func (c *StepEnd) apply(m *Machine) Result {
 	default:
 		s.State = job.Completed
 	}
+	if isFailedStep(s) {
+		s.SucceededOn = c.SucceededOn
+		s.FailedAt = s.End
+		if c.Failure != nil && c.Failure.At != 0 {
+			s.FailedAt = min(max(c.Failure.At, s.Start), s.End)
+		}
+	}
 	r.Attempt.StepBytes += uint32(stepSize(&m.sizer, s))
 	r.Attempt.StepBytes -= uint32(stepSize(&m.sizer, &r.Attempt.Steps[at]))
 	if r.State.IsActive() {
@@ -282,16 +291,14 @@ func (c *StepEnd) apply(m *Machine) Result {
 	}
 	r.noteStepEnd(s, r.Alloc, c.Failure)
 	m.shareStepEnd(&r.Job, s, c.Failure)
-	if !m.failWithStep(r, s) {
-		m.put(r)
-	}
+	m.put(r)
 	return Result{Jobs: []job.ID{c.Job}}
 }
 
 // hasOutlivedNodes reports whether a step has lost nodes and succeeded on all its other nodes.
-func hasOutlivedNodes(s *job.Step, succeededNodes uint32) bool {
+func hasOutlivedNodes(s *job.Step, succeededNodes int) bool {
 	remaining := len(s.Nodes) - len(s.FailedNodes)
-	return len(s.FailedNodes) > 0 && remaining > 0 && int(succeededNodes) >= remaining
+	return len(s.FailedNodes) > 0 && remaining > 0 && succeededNodes >= remaining
 }
 
 // StepCancel records who cancelled a single step, before its tasks are killed. With TimedOut it

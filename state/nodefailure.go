@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/health"
@@ -13,10 +14,18 @@ import (
 // that does not show the cause. The outcome of an attempt is therefore provisional while the job is
 // COMPLETING: the failed node cannot release its share, so the job is not recorded before the
 // controller has noticed the failure too (invariant 13). Jobs on healthy nodes wait for nothing.
+//
+// A mark as not responding is no verdict (invariant 15). If the node returns, only a job that has failed together with
+// a step on it is a node failure. That holds as well if it does not, so it is recorded at once. Every other outcome stands
+// unless the node is lost.
 
 // silenceSlack allows, in milliseconds, for the time that the leader takes to mark a node as not
 // responding once its timeout has passed.
 const silenceSlack = 2000
+
+// failureLag is how long, in milliseconds, a failure may take to follow from its cause: that of a task from the return of
+// a node, which resets its connections, and that of a script from the end of its step.
+const failureLag = 30_000
 
 // hasOwnOutcome reports whether an attempt has ended with the exit status of its program, and can
 // still become a node failure.
@@ -41,7 +50,7 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 		return
 	}
 	cause := m.work.explainFailure(m.work.newExitInquiry(r, r.Times.End, r.State == job.Failed))
-	silent := m.work.findSilentNode(&r.Job)
+	silent := m.work.findSuspectNode(&r.Job)
 	switch {
 	case silent != nil && cause.blame < health.BlameLasting:
 		m.blameNode(r, m.work.silenceInterruption(silent))
@@ -50,15 +59,66 @@ func (m *Machine) attributeOutcome(r *jobRow) {
 	}
 }
 
-// findSilentNode returns an unresponsive node that j depends on, or nil if there is none.
-func (s *Snapshot) findSilentNode(j *job.Job) *partition.Node {
+// findSuspectNode returns a node whose present or latest silence explains the failure of an ended attempt, or nil if there is
+// none. The record of a node that has returned is as it was during its silence.
+func (s *Snapshot) findSuspectNode(j *job.Job) *partition.Node {
+	if j.State != job.Failed {
+		return nil
+	}
+	if n := s.findSilentNode(j, j.Times.End); n != nil {
+		return n
+	}
 	for i := range j.Alloc.Nodes {
 		n := s.Node(j.Alloc.Nodes[i].Node)
-		if n != nil && n.UnresponsiveSince != 0 && dependsOn(j, n) {
+		if n == nil || n.LastSilence.To <= j.Times.Start || !dependsOn(j, n) {
+			continue
+		}
+		from := s.lastHeardBefore(n.LastSilence.From)
+		failedMeanwhile := func(step job.Step) bool {
+			return step.State.HasEnded() && step.FailedAt <= n.LastSilence.To+failureLag && sharesSilence(&step, n.ID, from, j.Times.End)
+		}
+		if slices.ContainsFunc(j.Attempt.Steps, failedMeanwhile) {
+			silent := *n
+			silent.UnresponsiveSince = n.LastSilence.From
+			return &silent
+		}
+	}
+	return nil
+}
+
+// findSilentNode returns an unresponsive node that explains why j's script failed at the given time, or nil if there is
+// none. j must hold all its steps.
+func (s *Snapshot) findSilentNode(j *job.Job, failedAt job.Time) *partition.Node {
+	for i := range j.Alloc.Nodes {
+		n := s.Node(j.Alloc.Nodes[i].Node)
+		if n != nil && n.UnresponsiveSince != 0 && dependsOn(j, n) && explainsFailure(j, n.ID, s.lastHeardBefore(n.UnresponsiveSince), failedAt) {
 			return n
 		}
 	}
 	return nil
+}
+
+// lastHeardBefore returns the earliest time at which a node that was marked at the given time may have gone silent.
+func (s *Snapshot) lastHeardBefore(marked job.Time) job.Time {
+	return marked - job.Time(s.cluster.Timers.NotRespondingTimeout)*1000 - silenceSlack
+}
+
+// explainsFailure reports whether any step of j sharesSilence.
+func explainsFailure(j *job.Job, n job.NodeID, since, failedAt job.Time) bool {
+	return slices.ContainsFunc(j.Attempt.Steps, func(s job.Step) bool { return sharesSilence(&s, n, since, failedAt) })
+}
+
+// sharesSilence reports whether a step links the silence of node n, which began at since, to the failure of its script
+// at failedAt. A step that has only that node does not, once it has ended: the node has itself reported how.
+func sharesSilence(s *job.Step, n job.NodeID, since, failedAt job.Time) bool {
+	return isDisturbed(s, n, since) && (s.IsActive() || len(s.Nodes) > 1 && failedAt <= s.End+failureLag)
+}
+
+// isDisturbed reports whether a step has had tasks on node n since the given time that it has not seen succeed, and has
+// not succeeded itself.
+func isDisturbed(s *job.Step, n job.NodeID, since job.Time) bool {
+	at := slices.Index(s.Nodes, n)
+	return at >= 0 && (s.IsActive() || isFailedStep(s) && s.FailedAt >= since && !s.SucceededOn.Has(at))
 }
 
 // hasFailed reports whether the script of an ended attempt or any of its steps has failed.
@@ -81,33 +141,43 @@ func dependsOn(j *job.Job, n *partition.Node) bool {
 	return j.Alloc.Nodes[at].IsWorking() && !j.RunsScriptOn(at)
 }
 
-// reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was
-// already silent when they ended. A job that succeeded entirely keeps its outcome while the node may
-// still return, because only its daemon may be restarting; lost means that it will not.
-func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, lost bool) {
-	if n.IsAbsent() && !lost {
-		return
-	}
-	markedAt := n.UnresponsiveSince
-	if markedAt == 0 { // it rebooted before it was marked
-		markedAt = m.work.now
-	}
-	lastHeard := markedAt - job.Time(m.work.cluster.Timers.NotRespondingTimeout)*1000 - silenceSlack
+// reviseOutcomes turns the outcome of the completing jobs on node n into NODE_FAIL if the node was already silent when they
+// ended, and explains it. isLost reports whether the node is lost to a job, and not merely marked.
+func (m *Machine) reviseOutcomes(n *partition.Node, why job.Interruption, isLost func(*job.Job) bool) {
+	lastHeard := m.work.lastHeardBefore(cmp.Or(n.UnresponsiveSince, m.work.now)) // it may reboot before it is marked
 	for _, id := range m.jobsOn(n.ID) {
 		j := m.work.Job(id)
-		if j.Alloc.Recovery.IsChecking() && j.Alloc.Recovery.Since >= lastHeard && dependsOn(j, n) {
-			m.flushBatched()
-			m.loseShare(m.edit(id), n, why, false)
+		lost := isLost(j)
+		if n.IsAbsent() && !lost || !dependsOn(j, n) {
 			continue
 		}
-		isSuspect := hasOwnOutcome(j) && j.Times.End >= lastHeard && dependsOn(j, n)
-		if isSuspect && (lost || hasFailed(j)) {
+		switch recovery := j.Alloc.Recovery; {
+		case recovery.IsChecking() && recovery.Since >= lastHeard:
+			if lost || explainsFailure(m.work.WithSteps(j), n.ID, lastHeard, recovery.Since) {
+				m.flushBatched()
+				m.loseShare(m.edit(id), n, why, false)
+			}
+		case hasOwnOutcome(j) && j.Times.End >= lastHeard && isNodeFailure(j, n.ID, lastHeard, lost):
 			m.flushBatched()
 			r := m.edit(id)
 			m.blameNode(r, why)
 			m.put(r)
 		}
 	}
+}
+
+// Arguments of reviseOutcomes.
+func lostToAll(*job.Job) bool  { return true }
+func lostToNone(*job.Job) bool { return false }
+
+// isNodeFailure reports whether an attempt that ended while node n had been silent since the given time is a node failure.
+func isNodeFailure(j *job.Job, n job.NodeID, since job.Time, lost bool) bool {
+	if j.State == job.Failed {
+		return lost || explainsFailure(j, n, since, j.Times.End)
+	}
+	// The last line of a script hides earlier failures. Without steps, nothing shows what ran on the node.
+	steps := j.Attempt.Steps
+	return lost && (len(steps) == 0 || slices.ContainsFunc(steps, func(s job.Step) bool { return isDisturbed(&s, n, since) }))
 }
 
 // reviseFailedJobs turns the failure of the completing jobs that a new condition affects into
@@ -125,21 +195,6 @@ func (m *Machine) reviseFailedJobs(n *partition.Node, effect *jobEffect) {
 			m.put(r)
 		}
 	}
-}
-
-// failWithStep ends a running job as NODE_FAIL if its step s has failed while one of the step's nodes
-// is not responding. It reports whether it did, in which case it has stored r.
-func (m *Machine) failWithStep(r *jobRow, s *job.Step) bool {
-	if !r.State.IsActive() || r.Attempt.Cancel != nil || !isFailedStep(s) || m.work.isKilledAtLimit(r, job.ShellStatus(s.ExitCode, s.Signal), s.End) {
-		return false
-	}
-	for _, id := range s.Nodes {
-		if n := m.work.Node(id); n != nil && n.UnresponsiveSince != 0 && dependsOn(&r.Job, n) {
-			m.loseShare(r, n, m.work.silenceInterruption(n), false)
-			return true
-		}
-	}
-	return false
 }
 
 // blameCondition is like blameNode, and also records the condition with the job.

@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"muster/health"
+	"muster/internal/bitset"
 	"muster/job"
 )
 
-// Each test lists the events of a job whose script runs on n1 and whose step runs on n2.
+// Each test lists the events of a job whose script runs on n1 and whose step runs on n1 and n2.
 func TestNodeFailure_DecidesOutcome(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -20,9 +21,18 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 		{"program fails on healthy nodes", "step-fails script-fails releases", false, "FAILED"},
 		{"script fails before the node is marked", "script-fails silent returns releases", false, "NODE_FAIL"},
 		{"script fails after the node is marked", "silent script-fails down", false, "NODE_FAIL"},
-		{"step gives up on the node", "silent step-fails script-succeeds returns releases", false, "NODE_FAIL"},
-		{"last line hides a failed step", "step-fails script-succeeds silent returns releases", false, "NODE_FAIL"},
-		{"success with a node that is lost", "step-succeeds silent script-succeeds minute down", false, "NODE_FAIL"},
+		{"script handles a failed step", "silent step-fails script-succeeds returns releases", false, "COMPLETED"},
+		{"script handles it before the node is marked", "step-fails script-succeeds silent returns releases", false, "COMPLETED"},
+		{"last line hides a step that lost its node", "step-fails script-succeeds silent down", false, "NODE_FAIL"},
+		{"step failed long before the silence", "step-fails minute silent script-succeeds down", false, "COMPLETED"},
+		{"script fails long after its step", "step-fails minute silent script-fails returns releases", false, "FAILED"},
+		{"script fails and the node is lost", "step-succeeds silent script-fails down", false, "NODE_FAIL"},
+		{"administrator sets the node down", "step-succeeds silent script-fails set-down", false, "NODE_FAIL"},
+		{"tasks on the silent node had succeeded", "silent step-fails-on-n1 script-fails returns releases", false, "FAILED"},
+		{"step reports after the node's return", "silent minute returns step-fails script-fails releases", false, "NODE_FAIL"},
+		{"step fails long after the node's return", "silent returns minute step-fails script-fails releases", false, "FAILED"},
+		{"lease of another job expires", "silent step-fails script-succeeds lease-expires returns releases", false, "COMPLETED"},
+		{"success with a node that is lost", "step-succeeds silent script-succeeds minute down", false, "COMPLETED"},
 		{"node reboots before it is marked", "script-fails reboots", false, "NODE_FAIL"},
 		{"GPU fault is found after the crash", "script-fails broken releases", false, "NODE_FAIL"},
 		{"last line hides a known fault", "port-down step-fails script-succeeds releases", false, "NODE_FAIL"},
@@ -41,7 +51,7 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 				j.Request.NoKill = tt.noKill
 			})
 			h.start(id, "n1", "n2")
-			step := h.must(&StepCreate{Job: id, Step: stepOn(h, "n2", 0)}).Step
+			step := h.createStepOnBoth(id)
 			for event := range strings.FieldsSeq(tt.events) {
 				h.applyFailureEvent(event, id, step)
 			}
@@ -61,6 +71,26 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 	}
 }
 
+func (h *harness) createStepOnBoth(id job.ID) job.StepID {
+	s := stepOn(h, "n1", 0)
+	s.Nodes = h.ids("n1", "n2")
+	s.Parts = append(s.Parts, s.Parts[0])
+	return h.must(&StepCreate{Job: id, Attempt: h.job(id).Attempt.Number, Step: s}).Step
+}
+
+// Nothing shows what a script without steps has run on a node that is then lost.
+func TestNodeFailure_OutranksSuccessWithoutSteps(t *testing.T) {
+	h := newHarness(t)
+	id := h.submit(nil)
+	h.start(id, "n1", "n2")
+	for _, event := range []string{"silent", "script-succeeds", "down"} {
+		h.applyFailureEvent(event, id, 0)
+	}
+	if got := h.ends(id); !slices.Equal(got, []string{"NODE_FAIL"}) {
+		t.Errorf("recorded %v, want NODE_FAIL", got)
+	}
+}
+
 func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 	h.t.Helper()
 	attempt := h.job(id).Attempt.Number
@@ -69,7 +99,13 @@ func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 	case "step-succeeds":
 		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step})
 	case "step-fails":
-		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step, ExitCode: 1})
+		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step, ExitCode: 1, At: h.now})
+	case "step-fails-on-n1":
+		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step, ExitCode: 1, At: h.now, SucceededOn: bitset.Of(1)})
+	case "lease-expires":
+		h.must(&NodeUnresponsive{Nodes: n2, ExpiredLease: 20})
+	case "set-down":
+		h.must(&UpdateNodes{Names: []string{"n2"}, State: "DOWN"})
 	case "step-canceled":
 		h.must(&StepCancel{Job: id, Attempt: attempt, Step: step})
 		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step, Signal: 9})
@@ -107,6 +143,7 @@ func TestNodeFailure_RevisedOutcomesAreBounded(t *testing.T) {
 			t.Fatalf("job is held after only %v", h.ends(id))
 		}
 		h.start(id, "n1", "n2")
+		h.createStepOnBoth(id)
 		for _, event := range []string{"script-fails", "silent", "returns", "releases"} {
 			h.applyFailureEvent(event, id, 0)
 		}

@@ -247,7 +247,7 @@ func (m *Machine) applyStopReport(r *jobRow, c *AttemptReport, n *partition.Node
 		alloc.Nodes[at].FinishStop()
 	}
 	if alloc.Recovery.IsChecking() && c.Ended {
-		if silent := m.work.findSilentNode(&r.Job); silent != nil {
+		if silent := m.work.findSilentNode(m.work.WithSteps(&r.Job), alloc.Recovery.Since); silent != nil {
 			m.loseShare(r, silent, m.work.silenceInterruption(silent), false)
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"muster/conf/settings"
 	"muster/health"
+	"muster/internal/bitset"
 	"muster/job"
 	"muster/job/lifecycle"
 	"muster/partition"
@@ -94,7 +95,7 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 	case "step-fails":
 		h.must(&StepEnd{Job: id, Attempt: report.Attempt, ExitCode: 1, At: h.now})
 	case "step-survives":
-		h.must(&StepEnd{Job: id, Attempt: report.Attempt, Signal: signalKill, SucceededNodes: 1, At: h.now})
+		h.must(&StepEnd{Job: id, Attempt: report.Attempt, Signal: signalKill, SucceededOn: bitset.Of(0), At: h.now})
 	case "thaws":
 		h.must(&AttemptReport{Job: id, Attempt: report.Attempt, Node: arg, FrozenSince: h.now - 30_000, At: h.now})
 	case "hangs":

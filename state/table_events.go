@@ -42,8 +42,12 @@ func (t *tables) recordNodeRemoval(n *partition.Node) {
 // responds again.
 func (t *tables) trackUnresponsive(old, updated *partition.Node) {
 	updated.UnresponsiveSince = old.UnresponsiveSince
+	updated.LastSilence = old.LastSilence
 	switch {
 	case updated.Flags&partition.NodeNotResponding == 0, updated.IsAbsent():
+		if old.UnresponsiveSince != 0 {
+			updated.LastSilence = partition.Silence{From: old.UnresponsiveSince, To: t.work.now}
+		}
 		updated.UnresponsiveSince = 0
 		t.recordUnresponsive(old)
 	case old.UnresponsiveSince == 0 && t.isExpectedToRespond(old):

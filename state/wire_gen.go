@@ -760,7 +760,7 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Struct(coder, 6, &s.Usage)
 	wire.Int(coder, 7, &s.At)
 	wire.Slice(coder, 8, &s.Ranges)
-	wire.Uint(coder, 9, &s.SucceededNodes)
+	wire.Pointer(coder, 10, &s.SucceededOn)
 	wire.Int(coder, 20, &s.FirstSent)
 	wire.Pointer(coder, 185, &s.Failure)
 }

@@ -21,6 +21,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
+	"muster/internal/clock"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/loopback"
@@ -206,6 +207,12 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	opts.node.Panics = panics.NewGuard(opts.node.Log)
 	transport := rpc.NewTransport(id)
 	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Network: transport.Network, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
+	cfg.ReportsDir = cfg.Socket + ".reports"
+	if cfg.BootID = opts.node.BootID; cfg.BootID == "" {
+		if cfg.BootID, err = clock.BootID(); err != nil {
+			return err
+		}
+	}
 	cfg.Names = nss.NewResolver(nss.System{}, time.Now)
 	defer cfg.Names.Close()
 	opts.node.Names = cfg.Names // a user whose job has started can then run srun during an outage of the directory
@@ -253,6 +260,7 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, tr
 	}
 	cfg.OnRevoked = a.AddRevocations
 	cfg.RunsStep = a.RunsStep
+	cfg.CheckStep = a.CheckStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	agentCtx, stopAgent := context.WithCancel(context.WithoutCancel(ctx))

@@ -132,16 +132,13 @@ func (r *Runner) Notify(attempt shepherd.Key, text string) {
 }
 
 // Forget drops the record of which steps a finished attempt has launched, and aborts its launches
-// that still hang. Its steps wait for their srun for at most collectTimeout.
+// that still hang. Its steps keep their last output until srun has it, or the controllers give srun up.
 func (r *Runner) Forget(ctx context.Context, attempt shepherd.Key) {
 	r.host.RunWorker(ctx, func() { r.removeTmuxDir(attempt) })
 	r.Kill(attempt, nil)
 	delete(r.killed, attempt)
 	delete(r.failures, attempt)
 	delete(r.lostShepherd, attempt)
-	for _, st := range r.steps.byAttempt(attempt) {
-		go st.unlessResumed(collectTimeout, st.events.close)
-	}
 	for k := range r.epilogs {
 		if k.AttemptKey() == attempt {
 			r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL)})

@@ -18,14 +18,15 @@ const maxUnackedBytes = 4 * api.OutputAckBytes
 type eventQueue struct {
 	sendMu sync.Mutex // held while events are numbered and sent
 
-	mu       sync.Mutex // guards the fields below
-	changed  *sync.Cond
-	stream   pb.Node_StepServer // nil while srun is disconnected
-	deferred [][]byte           // deferred events, sent with the next one; also in unacked
-	lastSeq  uint64             // sequence number of the last event
-	unacked  []queuedEvent
-	bytes    int  // total size of unacked
-	closed   bool // srun will not return; nothing blocks any more
+	mu         sync.Mutex // guards the fields below
+	changed    *sync.Cond
+	stream     pb.Node_StepServer // nil while srun is disconnected
+	detachedAt time.Time          // when srun disconnected; zero while it is connected
+	deferred   [][]byte           // deferred events, sent with the next one; also in unacked
+	lastSeq    uint64             // sequence number of the last event
+	unacked    []queuedEvent
+	bytes      int  // total size of unacked
+	closed     bool // srun will not return; nothing blocks any more
 }
 
 type queuedEvent struct {
@@ -144,6 +145,7 @@ func (q *eventQueue) attach(stream pb.Node_StepServer, acked uint64) {
 	q.ack(acked)
 	q.mu.Lock()
 	q.stream = stream
+	q.detachedAt = time.Time{}
 	q.deferred = nil
 	unacked := q.unacked
 	q.mu.Unlock()
@@ -161,14 +163,18 @@ func (q *eventQueue) detach(stream pb.Node_StepServer) {
 	defer q.mu.Unlock()
 	if q.stream == stream {
 		q.stream = nil
+		q.detachedAt = time.Now()
 	}
 }
 
-// isAttached reports whether srun is connected.
-func (q *eventQueue) isAttached() bool {
+// detachedSince returns when srun disconnected, or the zero time if it is connected or will not return.
+func (q *eventQueue) detachedSince() time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.stream != nil
+	if q.closed {
+		return time.Time{}
+	}
+	return q.detachedAt
 }
 
 // ack drops the events up to sequence number acked.

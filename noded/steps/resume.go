@@ -20,14 +20,6 @@ import (
 	"muster/noded/shepherd"
 )
 
-// resumeTimeout is how long a step's tasks keep running without srun, for example while the
-// connection is down or noded or srun's agent restarts.
-const resumeTimeout = api.DaemonRestartTimeout
-
-// collectTimeout is how long a step of an ended attempt keeps its output for an srun that is not connected. Only an
-// srun outside the job can still return, so there is no need to outlast a node daemon's absence.
-const collectTimeout = 2 * time.Minute
-
 // ReconnectTime is how long after a restart of noded its leader and a waiting srun may take to reach it. srun, its
 // agent and gRPC each retry about once a second.
 const ReconnectTime = 10 * time.Second
@@ -40,30 +32,15 @@ type orphan struct {
 	isClaimed atomic.Bool // its srun has reconnected
 }
 
-// Adopt keeps a task from a previous noded process until its srun reconnects, and kills it if that
-// takes longer than resumeTimeout. e is the shepherd's latest event about it.
+// Adopt keeps a task from a previous noded process until its srun reconnects, or the controllers give that up. e is the
+// shepherd's latest event about it.
 func (r *Runner) Adopt(ctx context.Context, k shepherd.Key, e *shepherd.Event) {
-	o := &orphan{last: e, adoptedAt: time.Now()}
-	r.orphans[k] = o
-	time.AfterFunc(resumeTimeout, func() {
-		r.host.Post(ctx, func() {
-			if r.orphans[k] != o {
-				return
-			}
-			r.cfg.Log.Warn("srun did not reconnect; terminating task", "task", k.String())
-			delete(r.orphans, k)
-			r.host.RunWorker(ctx, func() {
-				if err := owneddir.Remove(r.stepDir(k)); err != nil {
-					r.cfg.Log.Warn("failed to remove step directory", "task", k.String(), "err", err)
-				}
-			})
-			if o.last.Started != nil {
-				r.host.Shepherd().Signal(&shepherd.Signal{Key: k, Number: uint32(unix.SIGKILL), Group: true})
-			} else {
-				r.host.Shepherd().Ack(k)
-			}
-		})
-	})
+	r.orphans[k] = &orphan{last: e, adoptedAt: time.Now()}
+	k.Task = 0
+	if !r.watched[k] {
+		r.watched[k] = true
+		go r.watchOrphans(ctx, k)
+	}
 }
 
 // NoteLostShepherd records that the shepherd has been replaced since an inherited attempt was launched.
@@ -157,10 +134,10 @@ func (st *step) resolveResume() error {
 }
 
 // mayHaveRun reports whether a step of which the node holds no task may have run there nonetheless. While it lives, the
-// shepherd holds a task until srun has acknowledged its end, or for resumeTimeout.
+// shepherd holds a task until srun has acknowledged its end, or the controllers have given srun up. The agent
+// asks them before it repeats a launch, but goes ahead if they do not answer, so the grant's lifetime applies too.
 func mayHaveRun(g *api.Grant, position *api.StepResume, now time.Time) bool {
-	issued := g.Expires.Add(-api.GrantLifetime).Std()
-	return position.Ack > 0 || now.Sub(issued) >= resumeTimeout
+	return position.Ack > 0 || now.After(g.Expires.Std())
 }
 
 // wasPrepared reports whether a previous noded process has begun to launch the step, which it does by creating its
@@ -216,8 +193,7 @@ func (s *server) launch(stream pb.Node_StepServer, st *step, acked uint64) error
 	return s.serveStream(stream, st, acked)
 }
 
-// serveStream serves srun's stream until it or the step ends. If srun does not reconnect within
-// resumeTimeout, the step is abandoned.
+// serveStream serves srun's stream until it or the step ends. The step then waits for srun to reconnect.
 func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) error {
 	st.events.attach(stream, acked)
 	disconnected := make(chan struct{})
@@ -231,23 +207,8 @@ func (s *server) serveStream(stream pb.Node_StepServer, st *step, acked uint64) 
 	case <-disconnected:
 	}
 	st.events.detach(stream)
-	if st.ended.Load() {
-		return nil
-	}
-	go st.unlessResumed(resumeTimeout, func() { st.abandon(s.ctx) })
+	st.watchOnce.Do(func() { go st.guard(s.ctx, func() { st.watchSrun(s.ctx) }) })
 	return nil
-}
-
-// unlessResumed waits for the timeout, and calls giveUp if the step then has no srun. Unlike a timer, it does not keep a
-// step in memory after its end.
-func (st *step) unlessResumed(timeout time.Duration, giveUp func()) {
-	select {
-	case <-st.done:
-	case <-time.After(timeout):
-		if !st.events.isAttached() {
-			giveUp()
-		}
-	}
 }
 
 // guard runs f, which works on the step. If f panics, the step fails and its tasks are killed.

@@ -37,25 +37,36 @@ func TestSweepDirs_RemovesOnlyStepsOfEndedAttempts(t *testing.T) {
 	}
 }
 
-// workerHost runs workers at once.
-type workerHost struct{ Host }
-
-func (workerHost) RunWorker(_ context.Context, f func()) { f() }
-
-func TestForget_StopsWaitingForDeadSrun(t *testing.T) {
+func TestWatchSrun_WaitsForTheControllersWord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Runner{steps: newStepTable(), host: workerHost{}}
-		st := &step{runner: r, grant: &api.Grant{Job: 7}, events: newEventQueue(0), done: make(chan struct{})}
-		r.steps.add(st)
+		const patience = time.Hour
+		check := func(_ context.Context, request *api.StepCheckRequest) []api.LostNode {
+			if request.Job != 7 || request.Step != 3 || !request.FromNode || !request.HasFinished {
+				t.Errorf("request is %+v", request)
+			}
+			if request.Nodes[0].AgeMS < uint64(patience.Milliseconds()) {
+				return nil
+			}
+			return []api.LostNode{{Reason: "the job has ended"}}
+		}
+		r := &Runner{cfg: Config{CheckStep: check, Log: slog.New(slog.DiscardHandler)}, host: idleHost{}}
+		st := &step{runner: r, grant: &api.Grant{Job: 7, Step: 3}, events: newEventQueue(0), done: make(chan struct{})}
+		st.ended.Store(true)
 		st.send(&api.StepEvent{Done: true})
+		st.events.detach(nil)
 		start := time.Now()
-		r.Forget(t.Context(), shepherd.Key{Job: 7})
+		go st.watchSrun(t.Context())
 		st.events.waitUntilAcked()
-		if waited := time.Since(start); waited != collectTimeout {
-			t.Errorf("step waited for %v, want %v", waited, collectTimeout)
+		if waited := time.Since(start); waited < patience || waited > patience+2*checkInterval {
+			t.Errorf("step waited for %v, want %v", waited, patience)
 		}
 	})
 }
+
+// idleHost has no event loop.
+type idleHost struct{ Host }
+
+func (idleHost) Post(context.Context, func()) {}
 
 func TestMayHaveRun(t *testing.T) {
 	issued := time.Unix(1_800_000_000, 0)
@@ -66,9 +77,8 @@ func TestMayHaveRun(t *testing.T) {
 		age  time.Duration
 		want bool
 	}{
-		{"srun has heard nothing", 0, resumeTimeout - time.Second, false},
+		{"srun has heard nothing", 0, api.GrantLifetime - time.Second, false},
 		{"srun has had an event", 1, time.Second, true},
-		{"the node may have given up on srun", 0, resumeTimeout, true},
 		{"the grant has expired", 0, api.GrantLifetime + time.Second, true},
 	} {
 		if got := mayHaveRun(grant, &api.StepResume{Ack: tt.ack}, issued.Add(tt.age)); got != tt.want {

@@ -39,6 +39,9 @@ type Config struct {
 	HasCgroups, RestrictsDevices bool
 	// Verify checks that a message was signed by a controller.
 	Verify func(message, signature, certificate []byte) error
+	// CheckStep returns those of a step's lost connections that the controllers have given up. If it is nil, steps wait for
+	// their srun indefinitely.
+	CheckStep func(context.Context, *api.StepCheckRequest) []api.LostNode
 	// Inventory returns the node's current hardware inventory.
 	Inventory func() *inventory.Inventory
 	// GPUUsage returns the peak and the current GPU usage of a task or batch script that may use the
@@ -121,6 +124,7 @@ type Runner struct {
 	tasks   map[shepherd.Key]*task
 	epilogs map[shepherd.Key]chan processResult // running epilogs and helpers
 	orphans map[shepherd.Key]*orphan            // inherited tasks whose srun has not reconnected
+	watched map[shepherd.Key]bool               // steps for which watchOrphans runs
 	waiting map[*step]chan error                // steps that arrived before their job
 
 	// By attempt, until Forget.
@@ -142,8 +146,8 @@ type Runner struct {
 func New(cfg Config, host Host) *Runner {
 	r := &Runner{cfg: cfg, host: host, tasks: map[shepherd.Key]*task{}, epilogs: map[shepherd.Key]chan processResult{},
 		orphans: map[shepherd.Key]*orphan{}, waiting: map[*step]chan error{}, steps: newStepTable(),
-		failures: map[shepherd.Key][]api.StepFailure{},
-		killed:   map[shepherd.Key]map[uint32]bool{}, lostShepherd: map[shepherd.Key]bool{},
+		watched: map[shepherd.Key]bool{}, failures: map[shepherd.Key][]api.StepFailure{},
+		killed: map[shepherd.Key]map[uint32]bool{}, lostShepherd: map[shepherd.Key]bool{},
 		taskQuota: newQuota("tasks", taskCapacity()), memoryQuota: newQuota("bytes of environments, arguments and sattach buffers", memoryCapacity)}
 	r.helperBudget.Store(helperBudgetBytes)
 	r.inputBudget.Store(inputBudget)

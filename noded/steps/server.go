@@ -7,7 +7,9 @@ import (
 	"net"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 
 	"muster/api"
 	"muster/api/identity"
@@ -79,8 +81,11 @@ func (s *server) serve(stream pb.Node_StepServer, st *step) error {
 	return s.launch(stream, st, 0)
 }
 
-// refuse tells srun why the node will not run its part of the step.
+// refuse tells srun why the node will not run its part of the step, or has its agent try again.
 func refuse(stream pb.Node_StepServer, err error) error {
+	if errors.Is(err, ErrJobNotStarted) {
+		return status.Error(codes.Unavailable, err.Error())
+	}
 	return stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Lost: err.Error()})})
 }
 
@@ -152,14 +157,14 @@ func validateOptionLengths(s *api.StepStart) error {
 	return nil
 }
 
-// jobWaitTimeout is how long a step waits for its job to reach this node. The preparation that follows
-// has timeouts of its own, and can take much longer on a node that joins a running job.
+// jobWaitTimeout is how long a stream waits for its job to reach this node, which may be cut off from the leader. The agent
+// then asks the controllers whether to try again. The preparation that follows has timeouts of its own, and can take much longer on a node that joins a running job.
 const jobWaitTimeout = 20 * time.Second
 
 // waitForJob waits until the step's attempt is running on this node and sets st.job.
 func (r *Runner) waitForJob(daemonCtx, ctx context.Context, st *step) error {
 	result := make(chan error, 1)
-	errTimeout := fmt.Errorf("timed out waiting for job %d to start on node %s", st.grant.Job, r.cfg.Node)
+	errTimeout := fmt.Errorf("job %d has not reached node %s: %w", st.grant.Job, r.cfg.Node, ErrJobNotStarted)
 	r.host.Post(daemonCtx, func() { r.resolveJob(st, result) })
 	timer := time.AfterFunc(jobWaitTimeout, func() {
 		r.host.Post(daemonCtx, func() {

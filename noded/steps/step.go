@@ -54,6 +54,7 @@ type step struct {
 	cancelLineWritten atomic.Bool        // the cancellation message has been written
 	viewers           viewers
 	events            *eventQueue   // events for srun
+	watchOnce         sync.Once     // starts watchSrun
 	prepared          atomic.Bool   // tasks and cgroup are complete, so other goroutines may read them
 	tasksReady        chan struct{} // closed when prepared is set
 	ended             atomic.Bool   // finished, although srun may still lack the last events
@@ -170,11 +171,9 @@ func (st *step) launchTasks() {
 }
 
 // cleanUp removes the files and exit records of a finished step once srun has acknowledged all its
-// events, or after resumeTimeout. Until then, a restarted noded can still report how the step ended.
+// events, or will not return. Until then, a restarted noded can still report how the step ended.
 func (st *step) cleanUp(daemonCtx context.Context) {
 	st.close()
-	timeout := time.AfterFunc(resumeTimeout, st.events.close)
-	defer timeout.Stop()
 	defer context.AfterFunc(daemonCtx, st.events.close)()
 	st.events.waitUntilAcked()
 	if daemonCtx.Err() != nil {

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"muster/api"
@@ -34,6 +35,8 @@ func mpiTypes() string {
 // application is the program that one srun runs, as one step or as one step per heterogeneous job
 // component. For an MPI program, srun is the rendezvous point of the PMI fences between its nodes.
 type application struct {
+	isInterrupted atomic.Bool // the user has aborted it with Ctrl-C
+
 	numSteps      int // number of steps
 	nodes         uint32
 	mu            sync.Mutex               // guards the fields below

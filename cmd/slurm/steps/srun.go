@@ -420,6 +420,9 @@ func (c *StepCommand) allocateAndRun() int {
 	}
 	request := api.CompleteRequest{Job: a.ID}
 	request.ExitCode, request.Signal = c.app.jobResult(code)
+	if c.app != nil && c.app.isInterrupted.Load() { // the agent takes over if the controllers do not answer
+		holder.SetTimeout(asideTimeout)
+	}
 	var done api.ChangeReply
 	if err := api.MethodComplete.Invoke(holder, &request, &done); err != nil && !isAlreadyEnded(err) {
 		c.In.Errorf("Unable to end job %d: %v", a.ID, err)

@@ -60,6 +60,8 @@ type stepRunner struct {
 
 	wait atomic.Pointer[api.StepWait] // the latest that was reported
 
+	restoreTerminal func() // nil unless srun's terminal is in raw mode
+
 	libraryDir string          // directory of copied libraries on the nodes, or ""
 	request    api.StepRequest // zero for the hidden steps of sbcast
 	record     *api.JobRecord  // the component's job; set only by createGroupSteps
@@ -70,7 +72,7 @@ type stepRunner struct {
 
 	sendMu   sync.Mutex // serializes sends on stream
 	inputBuf inputBuffer
-	mu       sync.Mutex // guards resume.nodes and exited
+	mu       sync.Mutex // guards exited, and nodes, lostAt and unreachable of resume
 }
 
 // streamKey identifies the standard output or standard error of one task.
@@ -88,6 +90,8 @@ func (s *stepRunner) prepare(environ []string) error {
 	s.partial = map[streamKey][]byte{}
 	s.received = map[streamKey]uint64{}
 	s.resume = resumeState{nodes: make([]api.NodeResume, len(s.grant.Nodes)), unacked: make([]int, len(s.grant.Nodes))}
+	s.resume.unreachable = map[uint32]bool{}
+	s.resume.succeeded = map[uint32]int{}
 	s.taskNodes = make(map[uint32]uint32, s.grant.Tasks)
 	for i := range s.grant.Nodes {
 		for _, rank := range s.grant.Nodes[i].Tasks {
@@ -166,8 +170,11 @@ func (s *stepRunner) abortLaunch(cause error) {
 func (s *stepRunner) run() int {
 	in := s.cmd.In
 	if s.start.Terminal {
-		restore := s.makeTerminalRaw()
-		defer restore()
+		s.restoreTerminal = s.makeTerminalRaw()
+		defer s.restoreTerminal()
+		if s.input != nil {
+			s.input = interruptReader{s.input, s.isCutOff}
+		}
 	}
 	signals := s.catchUserSignals()
 	if err := s.app.launch(s); err != nil {
@@ -274,6 +281,12 @@ func (s *stepRunner) handleExit(node string, nodeIndex uint32, x *api.TaskExit) 
 	s.mu.Lock()
 	s.exited[x.Task] = true
 	s.resume.end.Add(nodeIndex, x)
+	if x.Status == 0 && x.Signal == 0 && int(nodeIndex) < len(s.grant.Nodes) {
+		s.resume.succeeded[nodeIndex]++
+		if s.resume.succeeded[nodeIndex] == len(s.grant.Nodes[nodeIndex].Tasks) {
+			s.resume.end.SucceededOn = append(s.resume.end.SucceededOn, nodeIndex)
+		}
+	}
 	s.mu.Unlock()
 	s.numExited++
 	line := exitLine{node: node, step: s.label(), tasks: []uint32{x.Task}, status: x.Status<<8 | uint32(x.Signal)}

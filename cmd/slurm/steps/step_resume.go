@@ -8,22 +8,28 @@ import (
 	"muster/job"
 )
 
-// reconnectTimeout is how long srun tries to reconnect to its step after losing the connection.
-// The tasks keep running meanwhile.
-const reconnectTimeout = api.DaemonRestartTimeout
-
 // resumeState is the state that srun needs to resume its step over a new connection.
 type resumeState struct {
 	nodes   []api.NodeResume
 	unacked []int              // per node: bytes of events since the last acknowledgment
 	end     api.StepEndRequest // summary of the tasks that have exited
 	lostAt  time.Time          // when the connection was lost; zero while connected
+
+	isReported  bool            // the user has been told since lostAt
+	unreachable map[uint32]bool // nodes to which the agent is trying to connect
+	succeeded   map[uint32]int  // number of tasks that have exited with status 0, by node
 }
 
 // recordEvent records a node's progress from e and sends an acknowledgment when one is due.
 func (s *stepRunner) recordEvent(e *api.StepEvent) {
-	s.resume.lostAt = time.Time{}
 	s.mu.Lock()
+	s.resume.lostAt = time.Time{}
+	s.resume.isReported = false
+	if e.Unreachable {
+		s.resume.unreachable[e.Node] = true
+	} else if e.Reconnected || e.Done || e.Lost != "" {
+		delete(s.resume.unreachable, e.Node)
+	}
 	n := &s.resume.nodes[e.Node]
 	n.Ack = max(n.Ack, e.Seq)
 	n.InputConsumed = max(n.InputConsumed, e.InputConsumed)
@@ -62,22 +68,39 @@ func (r *resumeState) isAckDue(e *api.StepEvent) bool {
 	return true
 }
 
-// reconnect resumes the step over a new connection after err. It returns false if err is not a
-// connection error, if this is sattach, or once reconnectTimeout has passed.
+// isCutOff reports whether srun is known to have lost the connection to its agent or to a node.
+func (s *stepRunner) isCutOff() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.resume.lostAt.IsZero() || len(s.resume.unreachable) > 0
+}
+
+// reconnect resumes the step over a new connection after err. The tasks keep running meanwhile, and the controllers decide
+// for how long. It returns false if err is not a connection error, if this is sattach, or if the host no longer has an agent.
 func (s *stepRunner) reconnect(err error) bool {
 	var refused *api.Error
 	if s.grant.Attach || errors.As(err, &refused) {
 		return false
 	}
+	s.mu.Lock()
 	if s.resume.lostAt.IsZero() {
 		s.resume.lostAt = time.Now()
 	}
-	for backoff := 50 * time.Millisecond; time.Since(s.resume.lostAt) < reconnectTimeout; backoff = min(2*backoff, time.Second) {
+	s.mu.Unlock()
+	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
+		if !s.resume.isReported && time.Since(s.resume.lostAt) > waitNoticeDelay {
+			s.resume.isReported = true
+			s.infof("waiting for the cluster: %v", err)
+		}
 		time.Sleep(backoff)
 		client, err := s.cmd.In.Connect()
+		if noAgent, ok := errors.AsType[*api.NoAgentError](err); ok && !noAgent.IsTemporary() {
+			return false
+		}
 		if err != nil {
 			continue
 		}
+		client.KeepWaiting()
 		s.mu.Lock()
 		resume := &api.StepResume{Nodes: s.resume.nodes, End: s.resume.end}
 		for rank := range s.exited {
@@ -101,7 +124,6 @@ func (s *stepRunner) reconnect(err error) bool {
 		}
 		return true
 	}
-	return false
 }
 
 // send sends a message to the given nodes, or to all.

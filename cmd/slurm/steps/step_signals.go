@@ -117,6 +117,7 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 	switch stepOpts := &s.cmd.opts.Step; {
 	case inARow > 2:
 		s.infof("forcing job termination")
+		time.AfterFunc(interruptTimeout, s.exitAfterTimeout)
 		s.abort()
 	case inARow == 1 && !stepOpts.DisableStatus && !stepOpts.QuitOnInterrupt:
 		s.infof("interrupt (one more within 1 sec to abort)")
@@ -126,9 +127,23 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 		s.diagnoser.cancel()
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
 		if inARow == 2 || stepOpts.QuitOnInterrupt {
+			s.app.isInterrupted.Store(true)
+			time.AfterFunc(interruptTimeout, s.exitIfCutOff)
 			s.forceTerminate()
 		}
 	}
+}
+
+// interruptTimeout is how long Ctrl-C waits for tasks that srun cannot reach, or that the user will not wait for. The agent
+// and the controllers clean up after srun.
+const interruptTimeout = 2 * time.Second
+
+// exitIfCutOff exits an interrupted srun as soon as it knows that it cannot reach its tasks.
+func (s *stepRunner) exitIfCutOff() {
+	if s.isCutOff() {
+		s.exitAfterTimeout()
+	}
+	time.AfterFunc(interruptTimeout, s.exitIfCutOff)
 }
 
 // forceTerminate aborts the step after signalGracePeriod. Tasks that have been signaled, by srun or
@@ -150,6 +165,9 @@ func (s *stepRunner) abortTimeout() time.Duration {
 // output is not being read.
 func (s *stepRunner) exitAfterTimeout() {
 	const code = 128 + int(syscall.SIGKILL)
+	if s.restoreTerminal != nil {
+		s.restoreTerminal()
+	}
 	time.AfterFunc(time.Second, func() { os.Exit(code) }) // writing to stderr may block as well
 	fmt.Fprintln(os.Stderr, s.cmd.In.Name+": error: Timed out waiting for job step to complete; output that was not read is lost")
 	os.Exit(code)

@@ -44,6 +44,23 @@ func (s *stepRunner) makeTerminalRaw() (restore func()) {
 	}
 }
 
+// interruptReader reads from a terminal in raw mode. While keystrokes cannot reach the task, it turns Ctrl-C into a SIGINT
+// for srun, or the user could not leave.
+type interruptReader struct {
+	terminal io.Reader
+	isCutOff func() bool
+}
+
+// Read implements io.Reader.
+func (r interruptReader) Read(b []byte) (int, error) {
+	const ctrlC = 3
+	n, err := r.terminal.Read(b)
+	if bytes.IndexByte(b[:n], ctrlC) >= 0 && r.isCutOff() {
+		syscall.Kill(os.Getpid(), syscall.SIGINT)
+	}
+	return n, err
+}
+
 // checkTerminal reports whether srun's standard input is a terminal. If not, it prints Slurm's
 // messages, and the --pty task runs without a terminal and without carriage returns in its output.
 func checkTerminal(in *cli.Invocation) bool {

@@ -24,6 +24,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
+	"muster/internal/english"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/state"
@@ -60,6 +61,9 @@ type Authorizer struct {
 	TrustAllHosts bool
 }
 
+// maxBootIDBytes bounds what a host can have stored with its jobs. A UUID has 36.
+const maxBootIDBytes = 64
+
 // Authorize checks that peer, whose certificate was issued at the given time, may forward the request r
 // for method m. It rewrites r.Caller to the identity that the controller trusts. It returns an
 // api.ErrDenied error if the request is not allowed, and api.ErrUnavailable if that cannot be decided.
@@ -74,6 +78,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued j
 	r.Caller = api.Caller{
 		UID: claim.UID, GID: claim.GID, User: claim.User, Group: claim.Group, PID: claim.PID, Sender: claim.Sender,
 		Host:      peer.Name,
+		BootID:    english.Clip(claim.BootID, maxBootIDBytes),
 		Authority: hostAuthority(peer.Role, claim.Sender),
 		Origin:    job.Origin{{Role: string(peer.Role), Name: peer.Name, Issued: issued}},
 	}
@@ -82,7 +87,7 @@ func (a *Authorizer) Authorize(ctx context.Context, peer identity.Peer, issued j
 		return a.authorizeToken(ctx, r, m)
 	case peer.Role == identity.Remote:
 		return denied("host %s is not part of the cluster; set SLURM_JWT to a token printed by `scontrol token` on a login host", peer.Name)
-	case claim.Sender == api.SenderController || claim.Sender == api.SenderGateway:
+	case claim.Sender == api.SenderController || claim.Sender == api.SenderGateway || claim.Sender == api.SenderAgent:
 		return Permit(&r.Caller, m.MethodInfo)
 	case a.TrustAllHosts:
 		r.Caller.Authority = max(r.Caller.Authority, api.AuthorityLogin)
@@ -120,6 +125,10 @@ func Permit(c *api.Caller, m api.MethodInfo) *api.Error {
 		return nil
 	case c.Sender == api.SenderGateway || m.GatewaysOnly:
 		return denied("the RPCs of musterd gateway are separate from those of users, and need a controller or login host")
+	case c.Sender == api.SenderAgent && !c.ByToken && m.AgentsOnly:
+		return nil
+	case c.Sender == api.SenderAgent || m.AgentsOnly:
+		return denied("the RPCs of agents are separate from those of users")
 	case c.ByToken && m.Interactive:
 		return denied("srun and salloc do not accept a token; unset SLURM_JWT on a cluster host, or submit a script with sbatch")
 	case c.Authority >= m.RequiredAuthority():

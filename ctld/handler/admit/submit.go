@@ -35,6 +35,7 @@ type submission struct {
 	owner     job.Owner           // the job's owner
 	held      bool                // the job is submitted held
 	immediate bool                // the allocation must be granted immediately or fail
+	keep      bool                // the allocation outlives its client
 	testOnly  bool                // the job is only tested
 	grants    submitfilter.Grants // what the job submit script has set for the current job
 	messages  []string            // warnings and notices for the user
@@ -69,7 +70,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		reply.Messages = announceAddress(snap, r, req, result.Jobs)
 		return reply, nil
 	}
-	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, testOnly: req.TestOnly,
+	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, keep: req.Keep, testOnly: req.TestOnly,
 		components: len(req.Jobs)}
 	if err := s.checkRequest(req); err != nil {
 		return nil, err
@@ -287,6 +288,10 @@ func (s *submission) callerAsOwner() job.Owner {
 func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	req := &j.Request
 	req.Interactive = s.r.Method == api.MethodAllocate.Name
+	req.Holder = nil
+	if req.Interactive && !s.keep {
+		req.Holder = s.r.Caller.Boot()
+	}
 	req.Requeue = j.Requeue == job.Yes
 	req.IsRequeueExplicit = j.Requeue != job.Default
 	s.deriveRecovery(req)

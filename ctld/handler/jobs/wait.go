@@ -130,10 +130,8 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 	for {
 		snap := core.Snapshot()
 		j := r.VisibleJob(snap, req.Job)
-		if watch.Node != "" {
-			n := snap.NodeByName(watch.Node)
-			isOfJob := j != nil && j.Alloc != nil && n != nil && j.Alloc.ShareIndex(n.ID) >= 0
-			return send(&api.WaitReply{Known: j != nil, IsAbsent: isOfJob && n.IsAbsent(), IsStepEnding: isOfJob && isStepEnding(j, watch)})
+		if watch.AsksIfEnding {
+			return send(&api.WaitReply{Known: j != nil, IsStepEnding: j != nil && isStepEnding(snap, j, watch)})
 		}
 		if failed := snap.FailedStepNodes(j, watch.Attempt, watch.Step); uint32(len(failed)) > watch.Known {
 			return send(&api.WaitReply{Known: true, State: j.State, FailedNodes: failed})
@@ -144,10 +142,10 @@ func waitForNodeFailure(ctx context.Context, core service.Core, r *service.Reque
 	}
 }
 
-// isStepEnding reports whether the watched step of j was canceled or has reached its time limit.
-func isStepEnding(j *job.Job, watch *api.FailureWatch) bool {
-	step := j.FindStep(watch.Step)
-	return j.Attempt.Number == watch.Attempt && step != nil && (step.UserCancelled || step.TimedOut)
+// isStepEnding reports whether the watched step of j has ended, was canceled or has reached its time limit.
+func isStepEnding(snap *state.Snapshot, j *job.Job, watch *api.FailureWatch) bool {
+	step := snap.FindStep(j, watch.Step)
+	return j.Attempt.Number == watch.Attempt && step != nil && (step.State.HasEnded() || step.UserCancelled || step.TimedOut)
 }
 
 // recordsToWatch returns the records that decide whether a wait is over. It runs after every log

@@ -85,6 +85,8 @@ type Nodes interface {
 	Aggregates() *Aggregates
 	// ReportLoad records a gateway's load on the replicas of services. Leader only.
 	ReportLoad(*api.LoadReport) error
+	// HostMonitor returns the monitor of the current term. Leader only.
+	HostMonitor() (HostMonitor, error)
 	// ExportLoadHistory encodes all of those samples for another controller.
 	ExportLoadHistory() []byte
 }

@@ -10,6 +10,7 @@ import (
 	"muster/api"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/internal/bitset"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition/placement"
@@ -116,6 +117,7 @@ func checkRunning(j *job.Job) error {
 func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *job.Job, l *stepLayout) (state.Result, error) {
 	cmd := &state.StepCreate{Job: j.ID, Attempt: j.Attempt.Number, Step: l.toStep(), KeepID: l.req.HasStepID, EvenInGrace: true, Dequeue: l.req.Dequeue}
 	cmd.Step.ID = l.req.Step
+	cmd.Step.Holder = r.Caller.Boot()
 	cmd.Step.TRES = l.describeTRES(j)
 	cmd.Step.AutoResume = stepAction(j, l.req) == job.NodeFailRestartStep
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
@@ -249,12 +251,27 @@ func endStep(ctx context.Context, core service.Core, r *service.Request, req *ap
 		return nil, err
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
-		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededNodes: req.SucceededNodes,
+		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededOn: succeededOn(j, req),
 		Failure: readmodel.CheckedFailure(snap, req.Failure)}
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return nil, err
 	}
 	return &api.StepEndReply{FailedNodes: snap.FailedStepNodes(j, req.Attempt, req.Step)}, nil
+}
+
+// succeededOn returns those of the indexes that srun reported which the step has, or nil if there are none.
+func succeededOn(j *job.Job, req *api.StepEndRequest) *bitset.Set {
+	step := j.FindStep(req.Step)
+	if step == nil || len(req.SucceededOn) == 0 {
+		return nil
+	}
+	set := &bitset.Set{}
+	for _, i := range req.SucceededOn {
+		if int(i) < len(step.Nodes) {
+			set.Add(int(i))
+		}
+	}
+	return set
 }
 
 // usageRanges returns the per-task usage ranges that srun reported, if they are plausible for the

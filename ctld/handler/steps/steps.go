@@ -18,6 +18,8 @@ func Methods() []service.Method {
 		service.Unary(api.MethodStepEnd, endStep),
 		service.Unary(api.MethodRecordBroadcast, recordBroadcast),
 		service.Unary(api.MethodDiagnoseStep, new(diagnoser).diagnoseStep),
+		service.Unary(api.MethodCheckStep, checkStep),
+		service.Unary(api.MethodHostHeartbeat, recordHeartbeat),
 		service.Unary(api.MethodStepLimit, updateTimeLimit),
 	}
 }

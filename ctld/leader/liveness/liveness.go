@@ -4,7 +4,7 @@
 // and requeues jobs whose lease on it has expired. When many nodes go silent at once, the network
 // is the likely cause, so it waits much longer, except for jobs that have replacement nodes.
 // Monitor also flags nodes that have
-// not acknowledged the active configuration.
+// not acknowledged the active configuration. HostMonitor applies the same timeouts to the hosts of srun and salloc.
 package liveness
 
 import (

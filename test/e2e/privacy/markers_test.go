@@ -43,7 +43,7 @@ var visible = map[service.Access][]string{
 // notFreeText lists the text fields that cannot hold a marker, because admission sets them or accepts only a fixed syntax
 // or the names of the cluster's objects.
 var notFreeText = strings.Fields(`
-	Account Partitions QOS Reservation Licenses Cluster AdminComment GRES Cron HealthTest Options Batch.Rlimits Batch.SubmitHost
+	Account Partitions QOS Reservation Licenses Cluster AdminComment GRES Cron HealthTest Options Holder Batch.Rlimits Batch.SubmitHost
 	Placement.Constraint Placement.Prefer Placement.Nodes Placement.Exclude Placement.Avoid Placement.Dist Placement.Hint Placement.Network
 	Container.Mounts.Flags
 	Step.Nodes Step.Exclude Step.GRES Step.Dist Step.Constraint Step.Previous`)
