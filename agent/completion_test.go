@@ -48,3 +48,25 @@ func TestAgent_RepeatsFailedCompletion(t *testing.T) {
 		t.Fatal("the agent did not end the allocation")
 	}
 }
+
+func TestAgent_EndsAllocationFromBeforeItsRestart(t *testing.T) {
+	s := newTestCluster(t)
+	completed := make(chan job.ID, 1)
+	f := s.startController("", func(call *api.Call, _ *api.Caller, _ grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		var request api.CompleteRequest
+		if call.Method == api.MethodComplete.Name && wire.Decode(call.Body, &request) == nil {
+			completed <- request.Job
+		}
+		return endAt(1)
+	})
+	s.startAgent(f.addr)
+	c := s.client()
+	c.Hold([]job.ID{5})
+	if err := api.MethodReady.Invoke(c, &api.ReadyRequest{Job: 5}, &api.ReadyReply{}); err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+	if id := <-completed; id != 5 {
+		t.Errorf("the agent ended job %d, want 5", id)
+	}
+}

@@ -18,6 +18,7 @@ import (
 	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // Client timeouts.
@@ -181,11 +182,15 @@ type callHeader struct {
 	method   string        `wire:"1"`
 	read     api.ReadLevel `wire:"5"`
 	minIndex uint64        `wire:"6"`
+	history  uint64        `wire:"11"`
+	held     []job.ID      `wire:"12"`
 }
 
 // handleRequest forwards a request to a controller and streams the response back. The RPCs that are
 // ServedByAgent are handled locally.
 func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
+	c.history = cmp.Or(c.history, call.history)
+	c.adoptAllocations(call.held)
 	switch call.method {
 	case api.MethodRun.Name:
 		return c.runStep(ctx, payload)

@@ -458,6 +458,21 @@ type allocation struct {
 	ended time.Time           // when the client first sent its request; zero if it has not
 }
 
+// maxAdoptedAllocations bounds what a client can make the agent do when it disconnects. It exceeds the components of a
+// heterogeneous job.
+const maxAdoptedAllocations = 256
+
+// adoptAllocations tracks the allocations that the client has obtained on another connection. The controllers check
+// that they are its user's.
+func (c *conn) adoptAllocations(ids []job.ID) {
+	for _, id := range ids[:min(len(ids), maxAdoptedAllocations)] {
+		isTracked := slices.ContainsFunc(c.allocations, func(a allocation) bool { return a.end.Job == id })
+		if !isTracked && len(c.allocations) < maxAdoptedAllocations {
+			c.allocations = append(c.allocations, allocation{end: api.CompleteRequest{Job: id, Signal: 9}})
+		}
+	}
+}
+
 // trackCompletion records a client's request to complete an allocation, which was sent at the
 // given time. If it succeeded, the allocation is no longer tracked. Otherwise the agent repeats it
 // once the client is gone.

@@ -11,6 +11,8 @@ func (c *callHeader) Code(coder *wire.Coder) {
 	coder.String(1, &c.method)
 	wire.Uint(coder, 5, &c.read)
 	coder.Uint64(6, &c.minIndex)
+	coder.Uint64(11, &c.history)
+	wire.Ints(coder, 12, &c.held)
 }
 
 // Code implements wire.Message.

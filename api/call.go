@@ -29,6 +29,8 @@ type Call struct {
 	UnappliedMS uint64 `wire:"10"`
 	// History is the End.History of the client's earlier calls, or 0. The call fails with ErrRestored if it is out of date.
 	History uint64 `wire:"11"`
+	// Held lists the allocations that the agent must end when the connection closes. A restarted agent has forgotten them.
+	Held []job.ID `wire:"12"`
 
 	mayBeApplied bool `wire:"-"` // the outcome of an earlier try is unknown
 }

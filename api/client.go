@@ -17,6 +17,7 @@ import (
 
 	"muster/internal/version"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // Environment variables that configure a Client, and their defaults.
@@ -91,7 +92,8 @@ type Client struct {
 	conn    *socket
 	in      *bufio.Reader
 	out     []byte
-	history uint64 // see Call.History
+	history uint64   // see Call.History
+	held    []job.ID // see Call.Held
 
 	inJob      bool // the process belongs to a job
 	atTerminal bool
@@ -156,6 +158,19 @@ func (c *Client) KeepWaiting() { c.isWaiting = true }
 
 // TreatAsQuery gives long polls the timeout of a read. It is for commands that expect a prompt answer to one.
 func (c *Client) TreatAsQuery() { c.isQuery = true }
+
+// Hold ties allocations to every connection on which the client makes a call, so that they end with it even after the
+// agent has restarted.
+func (c *Client) Hold(allocations []job.ID) { c.held = allocations }
+
+// Clone returns a client with the same settings and allocations, which connects on first use.
+func (c *Client) Clone() *Client {
+	clone := *c
+	clone.conn = nil
+	clone.in = nil
+	clone.out = nil
+	return &clone
+}
 
 // Socket returns the path of the agent's socket.
 func (c *Client) Socket() string { return c.path }
@@ -287,6 +302,7 @@ func (c *Client) prepare(call *Call) {
 	call.Version = version.Newest
 	call.Token = c.token
 	call.History = c.history
+	call.Held = c.held
 	if call.RequestID == ([16]byte{}) {
 		call.RequestID = NewRequestID()
 	}

@@ -290,6 +290,7 @@ func (c *Call) Code(coder *wire.Coder) {
 	coder.String(9, &c.Token)
 	coder.Uint64(10, &c.UnappliedMS)
 	coder.Uint64(11, &c.History)
+	wire.Ints(coder, 12, &c.Held)
 }
 
 // Code implements wire.Message.

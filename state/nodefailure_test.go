@@ -23,7 +23,7 @@ func TestNodeFailure_DecidesOutcome(t *testing.T) {
 		{"script fails after the node is marked", "silent script-fails down", false, "NODE_FAIL"},
 		{"script handles a failed step", "silent step-fails script-succeeds returns releases", false, "COMPLETED"},
 		{"script handles it before the node is marked", "step-fails script-succeeds silent returns releases", false, "COMPLETED"},
-		{"last line hides a step that lost its node", "step-fails script-succeeds silent down", false, "NODE_FAIL"},
+		{"last line hides a step that lost its node", "silent step-fails script-succeeds down", false, "NODE_FAIL"},
 		{"step failed long before the silence", "step-fails minute silent script-succeeds down", false, "COMPLETED"},
 		{"script fails long after its step", "step-fails minute silent script-fails returns releases", false, "FAILED"},
 		{"script fails and the node is lost", "step-succeeds silent script-fails down", false, "NODE_FAIL"},

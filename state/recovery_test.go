@@ -190,7 +190,11 @@ func TestRecovery_InPlace(t *testing.T) {
 		{"program fails before the lease expires", job.NodeFailRestartJob, nil,
 			"script-fails:n1 stops:n3 expires:n2 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
 		{"program fails while a node is silent", job.NodeFailRestartJob, nil,
-			"silent:n2 script-fails:n1 reconnects:n2 stops:n2,n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
+			"step:n2 silent:n2 step-fails script-fails:n1 reconnects:n2 stops:n2,n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
+		{"script handles a failed step while a node is silent", job.NodeFailRestartJob, nil,
+			"step:n2 silent:n2 step-fails reconnects:n2", "RUNNING 0 [n1 n2 n3] []"},
+		{"program fails without a step on the silent node", job.NodeFailRestartJob, nil,
+			"silent:n2 script-fails:n1 reconnects:n2 stops:n2,n3", "FAILED 0 [] [FAILED]"},
 		{"program fails with a port down", job.NodeFailRestartJob, nil,
 			"port-down:n2 script-fails:n1 stops:n2,n3 replace:n2>n4", "RUNNING 1 [n1 n4 n3] [NODE_FAIL/n2]"},
 

@@ -49,6 +49,9 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		return nil, 1
 	}
 	c.Client.KeepWaiting()
+	if !request.Keep {
+		c.Client.Hold(reply.Jobs)
+	}
 	c.messages = reply.Messages
 	if !request.Immediate { // otherwise they may hold the reason, which is reported as the error
 		c.printMessages()
@@ -349,9 +352,22 @@ func (c *StepCommand) revoke(id job.ID) {
 	defer client.Close()
 	client.SetTimeout(asideTimeout)
 	err = api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &api.ChangeReply{})
-	if err != nil && !isAlreadyEnded(err) {
+	e, ok := errors.AsType[*api.Error](err)
+	isLeftToAgent := ok && e.IsRetryable() && !c.opts.Step.NoShell
+	if err != nil && !isAlreadyEnded(err) && !isLeftToAgent {
 		c.In.Errorf("Unable to end job %d: %v", id, err)
 	}
+}
+
+// holdAgain ties the command's allocation, if it has one, to an agent that has restarted. The first holder is idle while
+// steps run, and does not notice that.
+func (c *StepCommand) holdAgain() {
+	if len(c.holders) == 0 {
+		return
+	}
+	holder := c.holders[0].Clone()
+	c.holders = append(c.holders, holder)
+	go api.MethodPing.Invoke(holder, nil, &api.PingReply{}) // any call will do, and the agent answers this one itself
 }
 
 // lookupAllocation returns the record of a job that has an allocation. The read reflects all

@@ -141,6 +141,8 @@ type StepCommand struct {
 	messages  []string // controller messages about the allocation
 	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
+	// holders keep that allocation until the process exits. The garbage collector would close their connections.
+	holders []*api.Client
 	// declinedGRES is set if that allocation was requested with --gres=none or the like.
 	declinedGRES bool
 	app          *application // nil until a step exists
@@ -411,6 +413,7 @@ func (c *StepCommand) allocateAndRun() int {
 	c.Client = nil
 	c.allocated = true
 	for _, component := range c.components() {
+		component.holders = []*api.Client{holder}
 		component.clearJobOptions()
 	}
 	if len(c.others) > 0 {

@@ -64,8 +64,9 @@ func TestHostMonitor_EndsOnlyTheAllocationsOfDeadHosts(t *testing.T) {
 					}
 					time.Sleep(api.HostHeartbeatInterval)
 				}
-				checkEqual(t, "state of the allocation", c.Snapshot().Job(held).State, tt.want)
-				checkEqual(t, "state with --no-shell", c.Snapshot().Job(noShell).State, job.Pending)
+				if got, other := c.Snapshot().Job(held).State, c.Snapshot().Job(noShell).State; got != tt.want || other != job.Pending {
+					t.Errorf("the allocation is %s and that of --no-shell %s, want %s and PENDING", got, other, tt.want)
+				}
 			})
 		})
 	}
