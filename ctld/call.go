@@ -81,8 +81,8 @@ func (c *Controller) serveCall(in *pb.CallRequest, stream replyStream) error {
 			defer c.expiries.Track(api.ExpiryGateway, peer.Name, request.Certificate)()
 			defer c.builds.add(api.DaemonGateway, peer.Name, in.Build)()
 		}
-		if r.Token != "" && m.LongPoll {
-			ctx, cancel := c.authorizer.WhileValid(ctx, r.Token)
+		if m.LongPoll {
+			ctx, cancel := c.authorizer.WhileValid(ctx, r.Caller.Origin, r.Token)
 			defer cancel()
 			return c.route(ctx, in, &r, m, stream)
 		}

@@ -333,7 +333,7 @@ func TestToken_StreamEndsWithRevocation(t *testing.T) {
 	t.Parallel()
 	s := newCredentialSite(t)
 	token := userToken(t, s.client(identity.Login, "l1", "c1"), alice)
-	ctx, cancel := s.c.authorizer.WhileValid(t.Context(), token)
+	ctx, cancel := s.c.authorizer.WhileValid(t.Context(), nil, token)
 	defer cancel()
 	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "login", Name: "l1"}, new(api.RevokeReply))
 	s.waitFor("the stream's context is canceled", func() bool { return ctx.Err() != nil })

@@ -193,6 +193,8 @@ func (e *ending) explainCancellation() {
 		e.conclude("requeued", "Requeued", "was requeued")
 	case j.RetiredAt != 0 && j.Attempt.Result.CancelledByUser == "":
 		e.conclude("retired", "Retired by its service", "was retired by its service, because it %s", english.Printable(j.RetiredFor))
+	case j.Request.Interactive && j.Attempt.Result.UserCancelled && j.Attempt.Result.CancelledByUser == "" && j.Detail != "":
+		e.conclude("canceled", "Canceled", "was canceled by the controller, because %s", english.Printable(j.Detail))
 	case j.Attempt.Result.UserCancelled:
 		user := userName(j.Attempt.Result.CancelledByUser, j.Attempt.Result.CancelledBy)
 		e.conclude("canceled", "Canceled by its owner", "was canceled by %s", user)

@@ -55,6 +55,11 @@ func TestEnded(t *testing.T) {
 			j.RetiredAt = endTime
 			j.RetiredFor = "had an old revision"
 		}, "retired", "was retired by its service, because it had an old revision."},
+		{job.Cancelled, func(j *job.Job) {
+			j.Request.Interactive = true
+			j.Attempt.Result.UserCancelled = true
+			j.Detail = "host l1 has rebooted"
+		}, "canceled", "was canceled by the controller, because host l1 has rebooted."},
 		{job.Failed, afterStep(1, 0, false), "disk_full", "failed: " + fullDisk},
 		{job.Failed, afterStep(1, 600, false), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterStep(9, 1, false), "disk_full", "failed, probably because " + fullDisk},

@@ -74,12 +74,12 @@ func (a *Authorizer) LookUpCaller(ctx context.Context, name string, origin job.O
 	}, nil
 }
 
-// recheckInterval bounds how long a stream outlives its token.
+// recheckInterval bounds how long a stream outlives its credentials.
 const recheckInterval = 5 * time.Second
 
-// WhileValid returns a context that is canceled once token has expired or is revoked. The caller must
-// cancel it when the request ends.
-func (a *Authorizer) WhileValid(ctx context.Context, token string) (context.Context, context.CancelFunc) {
+// WhileValid returns a context that is canceled once a credential of origin is revoked, or token, which may be "", has
+// expired. The caller must cancel it when the request ends.
+func (a *Authorizer) WhileValid(ctx context.Context, origin job.Origin, token string) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer cancel()
@@ -88,6 +88,12 @@ func (a *Authorizer) WhileValid(ctx context.Context, token string) (context.Cont
 			case <-ctx.Done():
 				return
 			case <-a.Clock.After(recheckInterval):
+			}
+			if a.Store.Snapshot().Trust().CheckOrigin(origin) != nil {
+				return
+			}
+			if token == "" {
+				continue
 			}
 			_, err := a.VerifyToken(ctx, token)
 			if _, isUnavailable := errors.AsType[*api.Error](err); err != nil && !isUnavailable {
