@@ -133,7 +133,7 @@ func (s *accessSite) ways(user api.Caller) map[string]way {
 		"idle-node":  {Role: identity.Compute, Name: "n2"},
 		"remote":     {Role: identity.Remote, Name: "laptop"},
 	} {
-		for suffix, sender := range map[string]api.Sender{"": api.SenderCommand, "+job": api.SenderJob, "+gateway": api.SenderGateway, "+ctld": api.SenderController} {
+		for suffix, sender := range map[string]api.Sender{"": api.SenderCommand, "+job": api.SenderJob, "+gateway": api.SenderGateway, "+agent": api.SenderAgent, "+ctld": api.SenderController} {
 			user.Sender = sender
 			ways[name+suffix] = s.fromHost(peer, user, "")
 		}
