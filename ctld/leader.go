@@ -120,11 +120,12 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		Propose: func(ctx context.Context, purpose string, cmds ...state.Command) bool {
 			return env.Propose(ctx, purpose, cmds...) != task.Uncommitted // the next cycle sees what was rejected
 		},
-		Publish:    c.diagnoses.Publish,
-		OnCPUTime:  c.metrics.ObserveCycleCPU,
-		OnCycle:    c.metrics.ObserveCycle,
-		RecordDir:  c.cfg.Cycles,
-		KeepCycles: c.cfg.KeepCycles,
+		IsConnected: l.dispatcher.IsConnected,
+		Publish:     c.diagnoses.Publish,
+		OnCPUTime:   c.metrics.ObserveCycleCPU,
+		OnCycle:     c.metrics.ObserveCycle,
+		RecordDir:   c.cfg.Cycles,
+		KeepCycles:  c.cfg.KeepCycles,
 	}
 	timers := &periodic.Runner{Env: env, Signal: c.Signal}
 	monitor := &liveness.Monitor{Env: env, Nodes: l.dispatcher}

@@ -291,6 +291,13 @@ func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 	return status.live, ok
 }
 
+// IsConnected reports whether a node is registered and has a stream to this leader, so that it may get new work.
+func (d *Dispatcher) IsConnected(node string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.isConnected(node)
+}
+
 // LastHeard returns when the node last sent a message. For a node not yet heard in this term it
 // returns the start of the term, so every node gets a full timeout after an election.
 func (d *Dispatcher) LastHeard(node string) time.Time {

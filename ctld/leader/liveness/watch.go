@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -65,6 +66,8 @@ func (w *watch) survey(snap, previous *state.Snapshot, now time.Time) *survey {
 			w.agenda.add(n.ID, elapsed+max(0, interval-silence))
 		}
 	}
+	// A node's timeouts begin anew with the term, but only a message shows that it is back.
+	sv.toClear = slices.DeleteFunc(sv.toClear, func(id job.NodeID) bool { return !w.nodes.LastHeard(snap.Node(id).Name).After(w.start) })
 	sv.addReturned(w.returns.current(now))
 	return sv
 }

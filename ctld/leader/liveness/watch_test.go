@@ -142,3 +142,12 @@ func TestWatch_LastNodeOfAnOutageKeepsItsProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestWatch_NewLeaderKeepsMarkOfSilentNode(t *testing.T) {
+	c, nodes := newSlowCluster(t, 2)
+	c.MustApply(&state.NodeUnresponsive{Nodes: []job.NodeID{1, 2}})
+	nodes.silent = c.Snapshot().Node(1).Name
+	nodes.elapsed = nodes.interval
+	sv := newWatch(nodes, nodes.start).survey(c.Snapshot(), nil, nodes.start.Add(nodes.elapsed))
+	checkEqual(t, "recovered", sv.toClear, []job.NodeID{2})
+}

@@ -60,6 +60,10 @@ func (s *Scheduler) recoverJobs(ctx context.Context, snap *state.Snapshot) time.
 
 	snap = s.repairReservations(ctx, snap)
 	plan := s.recoveries.cache.Recover(s.planner.view(snap), now)
+	if unconnected := s.findHeld(plan, snap); !unconnected.isEmpty() {
+		plan = unconnected.filterPlan(plan)
+		due = min(due, now.Add(connectPollInterval))
+	}
 	s.recoveries.holders = plan.Held
 	var changes []job.Reshape
 	proposed := map[job.ID]recoveryProposal{}

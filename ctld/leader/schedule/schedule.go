@@ -62,6 +62,8 @@ type Scheduler struct {
 	Guard *panics.Guard
 	// Propose commits commands and reports whether it succeeded. purpose is used in log messages.
 	Propose func(ctx context.Context, purpose string, cmds ...state.Command) bool
+	// IsConnected reports whether a node is connected to this leader. If it is nil, all nodes are.
+	IsConnected func(node string) bool
 	// Publish makes the diagnoses of a full cycle visible to queries.
 	Publish func(*sched.Plan)
 	// OnCPUTime is called with the CPU time of each cycle.
@@ -150,11 +152,16 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (pause, 
 	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, quick) })
 	s.OnCPUTime(cpu)
 	end := s.Clock.Now()
+	unconnected := s.findHeld(plan, snap)
+	plan = unconnected.filterPlan(plan)
 	list := feed.Commands(plan, snap)
 	s.held = plan.Held
 	s.waits.annotateStarts(list, now)
 	pause = min(end.Sub(start)*pauseFactor, maxPause)
 	timeout = maxCycleInterval
+	if !unconnected.isEmpty() {
+		timeout = connectPollInterval
+	}
 	if plan.Quick {
 		timeout = min(timeout, s.fullCycles.untilDue(end))
 		if len(list) == 0 {
@@ -167,6 +174,7 @@ func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (pause, 
 		}
 		s.offReplacements.Store(new(plan.PowerUp))
 		promised, wait := s.promises.commands(plan, snap, start)
+		promised = unconnected.keepPromises(promised)
 		list = append(list, promised...)
 		s.Publish(s.withSkipReasons(plan, snap))
 		s.waits.update(plan, snap, now)
