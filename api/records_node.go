@@ -126,6 +126,10 @@ type NodeRecord struct {
 	SparePool    string   `wire:"116"` // the partition whose spare pool contains the node
 	SpareState   string   `wire:"117"` // IDLE, LENT or DRAINING; empty outside the pools
 	SuspendTime  uint32   `wire:"230"` // idle seconds before it is powered down, or NeverSuspend
+
+	// Clones lists the other machines that keep trying to connect as this node. It is set only with NodeQuery.WithAddresses.
+	Clones     []partition.Clone `wire:"310"`
+	RollbackAt job.Time          `wire:"311"` // see partition.Node.RollbackAt
 }
 
 // NodeLive is the part of a node's status that only the leader knows, because it
@@ -139,6 +143,8 @@ type NodeLive struct {
 	// immutable. It names jobs, so it is sent only in a TopReply, where PrivateData applies.
 	Usage   *NodeLoad `wire:"-"`
 	UsageAt job.Time  `wire:"-"`
+	// IsUnheard is set if the node has not connected since this leader was elected. The other fields are then zero.
+	IsUnheard bool `wire:"-"`
 }
 
 // GRESUsage describes the GRES that jobs hold on a node.

@@ -34,12 +34,14 @@ type Route struct {
 	Owner    string         `wire:"3"`
 	Users    []string       `wire:"4"` // sorted names of the users that it is shared with, directly or through an account
 	Keys     []RouteKey     `wire:"5"`
-	Replicas []RouteReplica `wire:"6"` // those that are ready and not retired
+	Replicas []RouteReplica `wire:"6"` // those that are ready and not retired, or else those on silent nodes
 	Reason   string         `wire:"7"` // why Replicas is empty
 	// IsService is false for an exposed job, whose load the leader does not need.
 	IsService bool `wire:"8"`
 	// HasAffinity sends all requests of a user, or of a key, to one replica.
 	HasAffinity bool `wire:"9"`
+	// Silent lists the jobs that are missing from Replicas because a node of theirs does not respond.
+	Silent []job.ID `wire:"10"`
 }
 
 // RouteKey is a key of one service.

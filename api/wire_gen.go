@@ -1352,6 +1352,8 @@ func (n *NodeRecord) Code(coder *wire.Coder) {
 	wire.Uint(coder, 230, &n.SuspendTime)
 	wire.Texts(coder, 235, &n.Addresses)
 	coder.String(265, &n.Restricted)
+	wire.Slice(coder, 310, &n.Clones)
+	wire.Int(coder, 311, &n.RollbackAt)
 }
 
 // Code implements wire.Message.
@@ -1832,6 +1834,7 @@ func (r *Route) Code(coder *wire.Coder) {
 	coder.String(7, &r.Reason)
 	coder.Bool(8, &r.IsService)
 	coder.Bool(9, &r.HasAffinity)
+	wire.Ints(coder, 10, &r.Silent)
 }
 
 // Code implements wire.Message.

@@ -69,7 +69,8 @@ func (j *Job) CurrentListener() *Listener {
 	return j.Listener
 }
 
-// IsReady reports whether a job runs and has passed its readiness probe.
+// IsReady reports whether a job runs and has passed its readiness probe. That is its node's last word: state.Snapshot has
+// the forms of IsReady, IsRoutable and Readiness that also know whether the node responds.
 func (j *Job) IsReady() bool {
 	l := j.CurrentListener()
 	return l != nil && l.IsReady && j.State == Running

@@ -239,6 +239,11 @@ type Cancel struct {
 	ByUser string `wire:"185"`
 }
 
+// IsAttempt reports whether the job's current attempt has the given number and Allocation.AllocatedAt. A time of 0 matches any.
+func (j *Job) IsAttempt(number uint32, allocatedAt Time) bool {
+	return j.Attempt.Number == number && (allocatedAt == 0 || j.Alloc != nil && j.Alloc.AllocatedAt == allocatedAt)
+}
+
 // Allocation lists the resources that an attempt holds on each node, in rank order.
 type Allocation struct {
 	Partition   string  `wire:"1"`
@@ -257,6 +262,9 @@ type Allocation struct {
 	// BillingWeights and BillingRule are those of the start, and also apply to later sizes.
 	BillingWeights []TRESWeight `wire:"23"`
 	BillingRule    BillingRule  `wire:"24"`
+	// AllocatedAt is the state time of the start. Unlike Times.Start it never moves, and unlike the job's ID it is not
+	// reused after a rollback of the controllers.
+	AllocatedAt Time `wire:"310"`
 	// Lease is the number of seconds after their last response from a leader at which the nodes
 	// freeze the attempt, and therefore the earliest it may restart elsewhere. 0 means no lease.
 	Lease uint32 `wire:"10"`

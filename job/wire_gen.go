@@ -51,6 +51,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 180, &a.Profile)
 	coder.Bool(210, &a.AwaitsPower)
 	wire.Pointer(coder, 290, &a.Resize)
+	wire.Int(coder, 310, &a.AllocatedAt)
 }
 
 // Code implements wire.Message.

@@ -32,7 +32,7 @@ const (
 func (n *Node) announceAbsence(timeout time.Duration) int64 {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	hello := &pb.Hello{Name: n.cfg.Name, BootId: n.cfg.BootID, SentNs: shepherd.SinceBoot(), AnnouncesAbsence: true}
+	hello := &pb.Hello{Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, SentNs: shepherd.SinceBoot(), AnnouncesAbsence: true}
 	granted, err := n.link.AnnounceAbsence(ctx, hello)
 	if granted <= 0 {
 		n.cfg.Log.Warn("no leader has agreed to wait for this daemon; leases are not extended", "err", err)
@@ -54,7 +54,9 @@ func (n *Node) extendLeases(until int64) {
 
 // announceStart protects the inherited jobs from a slow start.
 func (n *Node) announceStart() {
-	if slices.ContainsFunc(n.inherited, func(r journal.Record) bool { return r.Launch.BootId == n.cfg.BootID }) {
+	if slices.ContainsFunc(n.inherited, func(r journal.Record) bool {
+		return r.Launch.BootId == n.cfg.BootID && r.Launch.JournalId == n.journal.ID
+	}) {
 		n.extendLeases(n.announceAbsence(busyAnnounceTimeout))
 	}
 }

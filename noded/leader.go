@@ -7,21 +7,23 @@ import (
 	"os"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/internal/retry"
 	"muster/internal/version"
 	"muster/internal/wire"
+	"muster/noded/attempt/journal"
 	"muster/noded/health/nodehealth"
 	"muster/noded/hook/staging"
 	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
 )
 
-// applied identifies the latest messages from a leader that the node has applied. It is owned by the event
+// applied identifies the latest configuration from a leader that the node has applied. It is owned by the event
 // loop, on which the functions in this file run.
 type applied struct {
-	term, index  uint64 // Raft position of the desired state
 	configTerm   uint64 // of the leader that sent the last configuration
 	configSerial uint64 // 0 until the leader has sent a configuration
 }
@@ -43,7 +45,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		Os: system, Arch: arch, Build: pb.ThisBuild(), Inventory: inv.Message(),
 		Problem: n.problems.Summary(), Starting: n.prober.IsStarting(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
 		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters, SentNs: shepherd.SinceBoot(),
-		Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
+		History: n.history.Load(), Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
 	}
 	h.Build.Newest = min(h.Build.Newest, uint32(n.shepherd.NewestVersion()))
 	fabric := n.machine.Fabric()
@@ -112,9 +114,12 @@ func (n *Node) handleMessage(m *pb.ToNode) {
 		n.applyConfig(m.Config, m.Term)
 	}
 	if len(m.Revoked) > 0 && n.cfg.OnRevoked != nil {
-		n.cfg.OnRevoked(m.Revoked)
+		n.loop.Go(func() { n.cfg.OnRevoked(m.Revoked) }) // it writes a file
 	}
-	if m.LeaseNs != 0 && m.Term >= n.applied.term { // an earlier leader did not know the current leader's decisions
+	if m.Rewind != nil {
+		n.rewind(m.Rewind)
+	}
+	if m.LeaseNs != 0 && m.Term >= n.history.Load().GetTerm() { // an earlier leader did not know the current leader's decisions
 		n.leases.Renew(m.LeaseNs)
 	}
 	if m.Signal != nil {
@@ -124,20 +129,48 @@ func (n *Node) handleMessage(m *pb.ToNode) {
 		n.commands.Start(n.loop.Context(), m.Command)
 	}
 	if m.Desired != nil {
-		n.applyDesired(m.Desired, m.Term, m.Index)
+		n.applyDesired(m)
 	}
 	if n.attempts.FinishRestore() {
 		n.link.Reconnect()
 	}
 }
 
-func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
-	if term < n.applied.term || term == n.applied.term && index < n.applied.index {
+// loadHistory restores the history of the previous noded process, with which the node can still prove a rollback.
+func (n *Node) loadHistory() {
+	saved, err := journal.LoadHistory(n.cfg.DataDir)
+	if err != nil {
+		n.cfg.Log.Warn("failed to read which state the node has last seen", "err", err)
+	}
+	n.history.Store(saved)
+}
+
+// rewind forgets a history that the controllers have lost, unless a leader has continued it since.
+func (n *Node) rewind(lost *pb.History) {
+	if !proto.Equal(lost, n.history.Load()) {
+		return
+	}
+	n.cfg.Log.Warn("the controllers lack changes that this node has seen; following their state", "term", lost.Term, "index", lost.Index)
+	n.history.Store(nil)
+	n.applied = applied{}
+	n.attempts.Rewind()
+}
+
+// saveControllers passes a new list of controllers to Config.OnControllers, which writes a file.
+func (n *Node) saveControllers(addrs []string) {
+	if n.cfg.OnControllers != nil {
+		n.loop.Save(func() { n.cfg.OnControllers(addrs) })
+	}
+}
+
+func (n *Node) applyDesired(m *pb.ToNode) {
+	d, term, index := m.Desired, m.Term, m.Index
+	seen := n.history.Load()
+	if term < seen.GetTerm() || term == seen.GetTerm() && index < seen.GetIndex() {
 		n.cfg.Log.Debug("ignoring stale desired state", "term", term, "index", index)
 		return
 	}
-	n.applied.term = term
-	n.applied.index = index
+	n.history.Store(&pb.History{Term: term, Index: index, EntryMs: m.EntryMs})
 	n.cfg.Log.Debug("received desired state", "index", index, "all", d.Full, "launch", len(d.Launch), "attempts", len(d.Attempts))
 	n.attempts.Reconcile(d, index)
 	n.commands.Reboot(d.Reboot)
@@ -146,12 +179,13 @@ func (n *Node) applyDesired(d *pb.DesiredState, term, index uint64) {
 	}
 }
 
-// applyConfig applies the node configuration in w and, if its serial is new, confirms it with a heartbeat.
+// applyConfig applies the node configuration in w and, if its serial or its leader is new, confirms it with a heartbeat.
 func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 	// A later term can have a lower serial, if the cluster was restored from a backup.
 	if term < n.applied.configTerm || term == n.applied.configTerm && w.Serial < n.applied.configSerial {
 		return // sent by a former leader, or overtaken
 	}
+	isNewLeader := term != n.applied.configTerm
 	n.applied.configTerm = term
 	n.records.AllowVersion(version.Cluster(w.ClusterVersion))
 	s := new(settings.Node)
@@ -181,8 +215,10 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 	if w.Serial != n.applied.configSerial {
 		n.applied.configSerial = w.Serial
 		n.cfg.Log.Info("applied new configuration", "serial", w.Serial)
-		n.link.SendHeartbeat()
+	} else if !isNewLeader {
+		return
 	}
+	n.link.SendHeartbeat()
 }
 
 // setScratchBase applies a new parent of the scratch directories, which is "" if there is none, and removes

@@ -175,6 +175,7 @@ type Node struct {
 	link        *link.Link
 	leaderClock link.LeaderClock
 	applied     applied
+	history     atomic.Pointer[pb.History] // of the latest desired state; nil if there is none
 	shepherd    *shepherdlink.Link
 	canMount    atomic.Bool // the shepherd can create mount namespaces
 
@@ -230,8 +231,9 @@ func open(cfg Config) (*Node, error) {
 		n.journal.Close()
 		return nil, err
 	}
+	n.loadHistory()
 	n.link = link.New(link.Config{
-		Controllers: cfg.Controllers, Dial: cfg.Dial, OnControllers: cfg.OnControllers, Loop: n.loop, Log: cfg.Log,
+		Controllers: cfg.Controllers, Dial: cfg.Dial, OnControllers: n.saveControllers, Loop: n.loop, Log: cfg.Log,
 		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
 	})
 	n.announceStart()
@@ -272,6 +274,9 @@ func (n *Node) openCgroups() {
 		log.Warn("failed to read saved cgroup paths", "err", err)
 	}
 	name := agent.CgroupPrefix + n.cfg.Name + "_" + n.journal.ID[:8]
+	if !strings.Contains(string(saved), name) { // the file is a copy, and those cgroups may hold the original's jobs
+		saved = nil
+	}
 	n.tree, n.treeErr = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
 	if n.treeErr != nil {
 		n.tree = nil
@@ -330,7 +335,7 @@ func (n *Node) wireHealth(inv *inventory.Inventory) (err error) {
 	cfg := &n.cfg
 	n.machine, err = hardware.New(hardware.Config{
 		DataDir: cfg.DataDir, JobMapDir: cfg.JobMapDir, HostRoot: cfg.HostRoot, NVML: cfg.NVML, GPUMonitor: cfg.GPUMonitor,
-		BootID: cfg.BootID, IsDeclared: cfg.InventoryFile != "", Tree: n.tree, Loop: n.loop, Log: cfg.Log,
+		BootID: cfg.BootID, IsDeclared: cfg.InventoryFile != "", Tree: n.tree, Loop: n.loop, Save: n.loop.Save, Log: cfg.Log,
 		Launches: func() []*pb.Launch { return n.attempts.Launches() },
 		OnChange: n.link.Reconnect,
 		OnDevices: func(findings []health.Finding) {
@@ -388,7 +393,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.attempts, err = attempt.NewSet(attempt.Config{
 		Node: cfg.Name, BootID: cfg.BootID, Loop: n.loop, Journal: n.journal, Records: n.records, Preparer: n.preparer, Hooks: n.hooks,
 		Shepherd: n.shepherd, Checks: n.checks, Prober: n.prober, Devices: n.machine, Usage: n.usage, Meter: meter,
-		Send: n.link.Send, RunsStep: cfg.RunsStep, SavedSettings: *n.machine.SavedSettings(), Log: cfg.Log,
+		Send: n.link.Send, Reconnect: n.link.Reconnect, RunsStep: cfg.RunsStep, SavedSettings: *n.machine.SavedSettings(), Log: cfg.Log,
 		Steps: steps.Config{
 			Node: cfg.Name, BootID: cfg.BootID, Socket: cfg.Socket, SpoolDir: n.spool.Path, Shepherd: cfg.Shepherd,
 			HasCgroups: n.tree != nil, RestrictsDevices: n.preparer.RestrictsDevices(), Verify: cfg.Verify,
@@ -478,6 +483,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.usage.KeepHistories)
 	start(n.machine.WatchFabric)
 	start(n.prober.Run)
+	start(n.watchDisk)
 	start(n.cache.Run)
 	start(n.removeExpiredResults)
 	start(n.containers.Run)
@@ -494,6 +500,19 @@ func (n *Node) serve(stopCtx context.Context) error {
 		n.cfg.OnStop()
 	}
 	return nil
+}
+
+// watchDisk keeps saving the node's history until ctx is canceled, which also shows whether the data directory works.
+func (n *Node) watchDisk(ctx context.Context) {
+	watch := nodehealth.DiskWatch{
+		Loop: n.loop, Dir: n.cfg.DataDir,
+		Write: func() error { return journal.SaveHistory(n.cfg.DataDir, n.history.Load()) },
+		OnResult: func(err error) {
+			n.problems.Record(nodehealth.Disk, err) // first, or a rejected job could return to this node
+			n.attempts.SetDiskFault(err)
+		},
+	}
+	watch.Run(ctx)
 }
 
 // stepFlushTimeout is how long noded keeps sending task output during shutdown.

@@ -74,6 +74,10 @@ type Node struct {
 	Absence *Absence `wire:"77"`
 	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
 	LastHeartbeat job.Time `wire:"140"`
+	// Clones lists the latest machines that were refused as this node.
+	Clones []Clone `wire:"310"`
+	// RollbackAt is when the node last proved that the controllers had lost changes, or 0.
+	RollbackAt job.Time `wire:"311"`
 	// GRESOverride is set while GRES differs from the configuration because of scontrol update.
 	GRESOverride *GRESOverride `wire:"105"`
 	// CPUBind, InstanceID and InstanceType are set with scontrol update and only displayed.

@@ -1,6 +1,10 @@
 package partition
 
-import "muster/job"
+import (
+	"time"
+
+	"muster/job"
+)
 
 // MaxAbsenceSeconds bounds Absence.Seconds.
 const MaxAbsenceSeconds = 5 * 60
@@ -30,4 +34,15 @@ func (n *Node) EffectiveLease(seconds uint32) uint32 {
 type Silence struct {
 	From job.Time `wire:"1"`
 	To   job.Time `wire:"2"`
+}
+
+// leaseMarginDivisor sets the extra wait beyond a lease, here a tenth of it. The node's clock may
+// run slower than the leader's, and freezing takes a moment.
+const leaseMarginDivisor = 10
+
+// LeaseTimeout returns how long after a node's last message a lease of the given duration has
+// certainly expired.
+func LeaseTimeout(seconds uint32) time.Duration {
+	d := time.Duration(seconds) * time.Second
+	return d + d/leaseMarginDivisor
 }

@@ -15,6 +15,15 @@ func (a *Absence) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *Clone) Code(coder *wire.Coder) {
+	coder.String(1, &c.BootID)
+	coder.String(2, &c.Journal)
+	coder.String(3, &c.Address)
+	coder.String(4, &c.OriginalAddress)
+	wire.Int(coder, 5, &c.RefusedAt)
+}
+
+// Code implements wire.Message.
 func (d *DynamicNode) Code(coder *wire.Coder) {
 	coder.Uint64(1, &d.TokenID)
 	wire.Struct(coder, 2, &d.FeatureLimit)
@@ -139,6 +148,8 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Slice(coder, 240, (*[]health.Fact)(&n.Facts))
 	wire.Uint(coder, 290, &n.OldestVersion)
 	wire.Uint(coder, 291, &n.NewestVersion)
+	wire.Slice(coder, 310, &n.Clones)
+	wire.Int(coder, 311, &n.RollbackAt)
 }
 
 // Code implements wire.Message.

@@ -19,6 +19,7 @@ type starter struct {
 
 	idleCores     int                 // on available nodes; maintained only in quick cycles
 	lacksChannels map[*fit.Query]bool // see startInOtherFabric
+	replicas      replicaCounts       // see countReplicas
 }
 
 // startTasks starts a job, or as many tasks of an array as possible. If any remains pending for
@@ -93,6 +94,9 @@ func (st *starter) fitNow(j *cycle.Candidate) []fit.Slot {
 	if !ok {
 		return nil
 	}
+	if j.Pending.Job.Request.IsReplica() {
+		s = st.spreadReplica(j.Pending.Job, queries[0], s)
+	}
 	return []fit.Slot{s}
 }
 
@@ -137,6 +141,9 @@ func (st *starter) start(j *cycle.Candidate, queries []*fit.Query, slots []fit.S
 		st.plan.Starts = append(st.plan.Starts, Start{Job: run.Job.ID, Task: j.Task, Alloc: alloc, Limit: run.Limit})
 		for k := range s.Nodes {
 			st.idleCores -= s.Nodes[k].Cores
+			if run.Job.Request.IsReplica() {
+				st.countReplicas().add(run.Job, s.Nodes[k].Candidate)
+			}
 		}
 	}
 	if c.Timetable.Planned > 0 {

@@ -46,6 +46,13 @@ type NodeRegister struct {
 
 	OldestVersion version.Cluster `wire:"290"`
 	NewestVersion version.Cluster `wire:"291"`
+
+	// IsAhead is set if the node has seen changes that this state lacks. The attempts that it does not list have ended.
+	IsAhead bool `wire:"310"`
+	// ProvesRollback qualifies IsAhead: no restore or recovery explains it.
+	ProvesRollback bool `wire:"311"`
+	// SkipsJobIDs qualifies ProvesRollback: the IDs that the lost changes may have used are skipped.
+	SkipsJobIDs bool `wire:"312"`
 }
 
 // AttemptID identifies one attempt of a job.
@@ -58,7 +65,7 @@ type AttemptID struct {
 func (*NodeRegister) Kind() Kind { return KindNodeRegister }
 
 // apply registers the node and releases the attempts that it no longer has. If the node has
-// rebooted or lost its journal, that includes running attempts; otherwise only those that had
+// rebooted, has lost its journal or is ahead, that includes running attempts; otherwise only those that had
 // already ended and were awaiting cleanup.
 func (c *NodeRegister) apply(m *Machine) Result {
 	old := m.work.NodeByName(c.Name)
@@ -90,6 +97,17 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if lostState {
 		m.reviseOutcomes(old, reboot, lostToAll)
 	}
+	if c.IsAhead && !lostState {
+		reboot.Evidence = "the job's result was lost in a rollback of the controllers"
+	}
+	if c.ProvesRollback {
+		n.RollbackAt = m.work.now
+	}
+	if c.SkipsJobIDs {
+		start, end := m.work.LastOutage()
+		m.work.counters.skip(m.work.JobIDAfterLoss(end.Sub(start)))
+	}
+	n.ForgetClone(c.BootID, c.Journal)
 	n.Absence = nil
 	n.BootID = c.BootID
 	n.Journal = c.Journal
@@ -129,7 +147,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.SetProblem(c.Problem, m.work.now)
 	n.AwaitsReadiness = c.Starting && c.Problem != ""
 	m.putNode(n)
-	m.releaseUnlisted(&n, c.Running, reboot, lostState)
+	m.releaseUnlisted(&n, c.Running, reboot, lostState || c.IsAhead)
 	if def := c.Definition; def != nil && def.DefinesItself() && old.DefinesItself() && def.Dynamic.TokenID == old.Dynamic.TokenID {
 		m.redefineNode(old, def, &c.GRES.GRES)
 	}

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"time"
 
 	"muster/job"
 )
@@ -16,6 +17,28 @@ const skippedSLUIDs = 1 << 32
 // skippedCursors is how far Recover advances the event cursor, so that a reader that has seen lost
 // events does not skip new ones.
 const skippedCursors = 1 << 32
+
+// The number of job IDs that JobIDAfterLoss skips: minSkippedIDs, plus skippedIDsPerSecond for each second of lost
+// changes up to maxSkippedAge.
+const (
+	minSkippedIDs       = 1_000_000
+	skippedIDsPerSecond = 10
+	maxSkippedAge       = 30 * 24 * time.Hour
+)
+
+// JobIDAfterLoss returns an ID for the next job that the lost changes of the given duration have probably not used.
+func (s *Snapshot) JobIDAfterLoss(lost time.Duration) job.ID {
+	lost = min(max(0, lost), maxSkippedAge)
+	next := uint64(s.NextJobID()) + minSkippedIDs + skippedIDsPerSecond*uint64(lost/time.Second)
+	return max(s.NextJobID(), job.ID(min(next, MaxNextJobID)))
+}
+
+// skip advances the counters past the values that lost changes may have used.
+func (c *counters) skip(nextJob job.ID) {
+	c.Job = nextJob
+	c.SLUID += skippedSLUIDs
+	c.Cursor += skippedCursors
+}
 
 // Recover prepares a state that may lack later changes, such as a backup, for use by a new cluster.
 // It is applied offline.
@@ -37,9 +60,7 @@ func (c *Recover) apply(m *Machine) Result {
 	if c.NextJob < count.Job || c.NextJob > max(count.Job, MaxNextJobID) {
 		return Result{Code: Invalid, Text: fmt.Sprintf("the next job ID must be between %d and %d, not %d", count.Job, MaxNextJobID, c.NextJob)}
 	}
-	count.Job = c.NextJob
-	count.SLUID += skippedSLUIDs
-	count.Cursor += skippedCursors
+	count.skip(c.NextJob)
 	if c.RestoreID == 0 {
 		return Result{}
 	}

@@ -17,6 +17,8 @@ type AttemptReport struct {
 	Attempt uint32 `wire:"2"`
 	Node    string `wire:"3"`
 	BootID  string `wire:"4"`
+	// AllocatedAt identifies the attempt's start; see job.Job.IsAttempt.
+	AllocatedAt job.Time `wire:"310"`
 	// Ended is set if the batch script on this node has exited, with the outcome in Result.
 	Ended  bool       `wire:"5"`
 	Result job.Result `wire:"6"`
@@ -143,6 +145,8 @@ func (c *AttemptReport) apply(m *Machine) Result {
 		return Result{Code: Stale, Text: fmt.Sprintf("node %s is not known", c.Node)}
 	case r.Attempt.Number != c.Attempt || r.Alloc == nil:
 		return Result{Code: Stale, Text: fmt.Sprintf("job %d is at attempt %d, not %d", c.Job, r.Attempt.Number, c.Attempt)}
+	case !r.IsAttempt(c.Attempt, c.AllocatedAt):
+		return Result{Code: Stale, Text: fmt.Sprintf("report is about a start of job %d that a rollback has undone", c.Job)}
 	case c.BootID != "" && c.BootID != n.BootID:
 		return Result{Code: Stale, Text: fmt.Sprintf("report is from an earlier boot of node %s", c.Node)}
 	}

@@ -98,6 +98,7 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	alloc.AssignTenures(r.Request)
 	alloc.Requeueable = r.Request.IsRequeueable()
 	alloc.Priority = r.Priority
+	alloc.AllocatedAt = m.work.now
 	if p := m.work.Partition(alloc.Partition); p != nil {
 		alloc.BillingWeights = p.Billing
 		alloc.BillingRule = m.work.cluster.Policy.Priority.Billing

@@ -76,6 +76,7 @@ const (
 	KindAnnounceAbsence Kind = 77
 	KindRecordBroadcast Kind = 78
 	KindRaiseVersion    Kind = 79
+	KindRecordClone     Kind = 87
 )
 
 // Command kinds of dynamic nodes.
@@ -180,6 +181,7 @@ var commandConstructors = [...]func() Command{
 	KindHealthReport:        func() Command { return new(HealthReport) },
 	KindClearHealth:         func() Command { return new(ClearHealth) },
 	KindAdvanceHealth:       func() Command { return new(AdvanceHealth) },
+	KindRecordClone:         func() Command { return new(RecordClone) },
 	KindAnnounceAbsence:     func() Command { return new(AnnounceAbsence) },
 	KindRecordBroadcast:     func() Command { return new(RecordBroadcast) },
 	KindRaiseVersion:        func() Command { return new(RaiseVersion) },

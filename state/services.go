@@ -8,6 +8,7 @@ import (
 
 	"muster/internal/english"
 	"muster/job"
+	"muster/partition"
 )
 
 // SharedUsers yields the names of the users who may call a service besides its owner, some of them repeatedly.
@@ -44,13 +45,41 @@ func (s *Snapshot) ValidKeys(v *Service) []ServiceKey {
 	return slices.DeleteFunc(slices.Clone(v.Keys), func(k ServiceKey) bool { return s.now >= k.Expires || s.trust.CheckOrigin(k.Origin) != nil })
 }
 
+// SilentNode returns a node on which an active job works and that does not respond, or nil.
+func (s *Snapshot) SilentNode(j *job.Job) *partition.Node {
+	if !j.State.IsActive() {
+		return nil
+	}
+	for i := range j.Alloc.Nodes {
+		share := &j.Alloc.Nodes[i]
+		if n := s.Node(share.Node); n != nil && n.Flags&partition.NodeNotResponding != 0 && share.IsWorking() {
+			return n
+		}
+	}
+	return nil
+}
+
+// IsReady reports whether a job has passed its readiness probe, and its nodes respond.
+func (s *Snapshot) IsReady(j *job.Job) bool { return j.IsReady() && s.SilentNode(j) == nil }
+
+// IsRoutable reports whether a job is ready and not retired, so that it takes new requests.
+func (s *Snapshot) IsRoutable(j *job.Job) bool { return j.IsRoutable() && s.IsReady(j) }
+
+// Readiness describes a job with an endpoint in words that complete "job 12 is ...".
+func (s *Snapshot) Readiness(j *job.Job) string {
+	if n := s.SilentNode(j); n != nil && j.RetiredAt == 0 {
+		return fmt.Sprintf("not ready: node %s does not respond", n.Name)
+	}
+	return j.Readiness()
+}
+
 // WhyNoReplica says why a service has no replica that takes requests, or returns "" if it has one. The text is for
 // everyone who may call the service, and does not depend on the time.
 func (s *Snapshot) WhyNoReplica(v *Service) string {
 	var best *job.Job // the replica that is closest to being ready
 	for _, j := range s.Replicas(v) {
 		switch {
-		case j.IsRoutable():
+		case s.IsRoutable(j):
 			return ""
 		case j.RetiredAt != 0 || j.State.HasEnded():
 		case best == nil || best.State == job.Pending && j.State != job.Pending:
@@ -66,9 +95,9 @@ func (s *Snapshot) WhyNoReplica(v *Service) string {
 	case best == nil:
 		return problem
 	case problem == "":
-		return fmt.Sprintf("job %d is %s", best.ID, best.Readiness())
+		return fmt.Sprintf("job %d is %s", best.ID, s.Readiness(best))
 	}
-	return fmt.Sprintf("job %d is %s; %s", best.ID, best.Readiness(), problem)
+	return fmt.Sprintf("job %d is %s; %s", best.ID, s.Readiness(best), problem)
 }
 
 // Problem says what is wrong with the replicas of a template, or returns "".

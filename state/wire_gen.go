@@ -101,6 +101,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 180, &a.Profile)
 	wire.Pointer(coder, 185, &a.Failure)
 	wire.Pointer(coder, 270, &a.Listener)
+	wire.Int(coder, 310, &a.AllocatedAt)
 }
 
 // Code implements wire.Message.
@@ -372,6 +373,9 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Uint(coder, 231, &n.IMEXChannels)
 	wire.Uint(coder, 290, &n.OldestVersion)
 	wire.Uint(coder, 291, &n.NewestVersion)
+	coder.Bool(310, &n.IsAhead)
+	coder.Bool(311, &n.ProvesRollback)
+	coder.Bool(312, &n.SkipsJobIDs)
 }
 
 // Code implements wire.Message.
@@ -508,6 +512,12 @@ func (r *RecordBroadcast) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Pointer(coder, 2, &r.Sent)
 	wire.Uint(coder, 3, &r.CaughtUp)
+}
+
+// Code implements wire.Message.
+func (r *RecordClone) Code(coder *wire.Coder) {
+	coder.String(1, &r.Node)
+	wire.Struct(coder, 2, &r.Clone)
 }
 
 // Code implements wire.Message.

@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -1529,12 +1529,17 @@ type Hello struct {
 	Health        []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                     // wire-encoded health.Report
 	SentNs        int64                  `protobuf:"varint,75,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`                      // nanoseconds since the node booted
 	// The stream only announces that the daemon will be silent while its jobs keep running, and is answered
-	// with ToNode.absence. Only name, boot_id and sent_ns are set.
-	AnnouncesAbsence bool   `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
-	Dynamic          bool   `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
-	NodeParameters   string `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// with ToNode.absence. Only name, boot_id, journal_id and sent_ns are set.
+	AnnouncesAbsence bool     `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
+	Dynamic          bool     `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
+	NodeParameters   string   `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
+	History          *History `protobuf:"bytes,20,opt,name=history" json:"history,omitempty"`                                      // absent if no leader has sent it a desired state
+	// The controller that holds the stream sets these.
+	Source        string `protobuf:"bytes,21,opt,name=source" json:"source,omitempty"`                      // the IP address from which the node has connected
+	Replayed      bool   `protobuf:"varint,22,opt,name=replayed" json:"replayed,omitempty"`                 // the stream is older than this leader's term, and may be dead
+	SilentMs      int64  `protobuf:"varint,23,opt,name=silent_ms,json=silentMs" json:"silent_ms,omitempty"` // with replayed: the milliseconds since the node's last message on it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Hello) Reset() {
@@ -1742,6 +1747,95 @@ func (x *Hello) GetNodeParameters() string {
 	return ""
 }
 
+func (x *Hello) GetHistory() *History {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+func (x *Hello) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *Hello) GetReplayed() bool {
+	if x != nil {
+		return x.Replayed
+	}
+	return false
+}
+
+func (x *Hello) GetSilentMs() int64 {
+	if x != nil {
+		return x.SilentMs
+	}
+	return 0
+}
+
+// History identifies the latest state from which a node has received a desired state; see ToNode.
+type History struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term" json:"term,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index" json:"index,omitempty"`
+	EntryMs       int64                  `protobuf:"varint,3,opt,name=entry_ms,json=entryMs" json:"entry_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *History) Reset() {
+	*x = History{}
+	mi := &file_api_pb_muster_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *History) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*History) ProtoMessage() {}
+
+func (x *History) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use History.ProtoReflect.Descriptor instead.
+func (*History) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *History) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *History) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *History) GetEntryMs() int64 {
+	if x != nil {
+		return x.EntryMs
+	}
+	return 0
+}
+
 // Inventory is the hardware that a node detected.
 type Inventory struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1763,7 +1857,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1869,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1882,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Inventory) GetBoards() uint32 {
@@ -1887,7 +1981,7 @@ type NIC struct {
 
 func (x *NIC) Reset() {
 	*x = NIC{}
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +1993,7 @@ func (x *NIC) String() string {
 func (*NIC) ProtoMessage() {}
 
 func (x *NIC) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2006,7 @@ func (x *NIC) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NIC.ProtoReflect.Descriptor instead.
 func (*NIC) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NIC) GetName() string {
@@ -1952,7 +2046,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1964,7 +2058,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1977,7 +2071,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Device) GetName() string {
@@ -2034,13 +2128,14 @@ type Attempt struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           uint32                 `protobuf:"varint,1,opt,name=job" json:"job,omitempty"`
 	Attempt       uint32                 `protobuf:"varint,2,opt,name=attempt" json:"attempt,omitempty"`
+	AllocatedMs   int64                  `protobuf:"varint,3,opt,name=allocated_ms,json=allocatedMs" json:"allocated_ms,omitempty"` // job.Allocation.AllocatedAt; 0 if the sender does not know it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2147,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2160,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Attempt) GetJob() uint32 {
@@ -2078,6 +2173,13 @@ func (x *Attempt) GetJob() uint32 {
 func (x *Attempt) GetAttempt() uint32 {
 	if x != nil {
 		return x.Attempt
+	}
+	return 0
+}
+
+func (x *Attempt) GetAllocatedMs() int64 {
+	if x != nil {
+		return x.AllocatedMs
 	}
 	return 0
 }
@@ -2103,7 +2205,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2217,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2230,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Heartbeat) GetSeq() uint64 {
@@ -2212,7 +2314,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +2326,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +2339,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AttemptUsage) GetAttempt() *Attempt {
@@ -2271,7 +2373,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2283,7 +2385,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2296,7 +2398,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Usage) GetUserUs() uint64 {
@@ -2397,7 +2499,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2511,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2524,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Report) GetNumber() uint64 {
@@ -2662,7 +2764,7 @@ type UnsavedResults struct {
 
 func (x *UnsavedResults) Reset() {
 	*x = UnsavedResults{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2776,7 @@ func (x *UnsavedResults) String() string {
 func (*UnsavedResults) ProtoMessage() {}
 
 func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2789,7 @@ func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsavedResults.ProtoReflect.Descriptor instead.
 func (*UnsavedResults) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UnsavedResults) GetCause() string {
@@ -2729,7 +2831,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2843,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2856,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -2784,19 +2886,22 @@ type ToNode struct {
 	LeaderTimeMs int64                  `protobuf:"varint,7,opt,name=leader_time_ms,json=leaderTimeMs" json:"leader_time_ms,omitempty"`
 	// Renews the node's leases: the sent_ns of a heartbeat after which the leader has
 	// verified its leadership. It never overtakes earlier messages on the stream.
-	LeaseNs       int64         `protobuf:"varint,8,opt,name=lease_ns,json=leaseNs" json:"lease_ns,omitempty"`
-	Command       *NodeCommand  `protobuf:"bytes,9,opt,name=command" json:"command,omitempty"`
-	Revoked       []*Revocation `protobuf:"bytes,10,rep,name=revoked" json:"revoked,omitempty"`                       // in addition to those sent earlier
-	HealthAck     uint64        `protobuf:"varint,11,opt,name=health_ack,json=healthAck" json:"health_ack,omitempty"` // the state reflects the health report with this Seq
-	Refusal       string        `protobuf:"bytes,200,opt,name=refusal" json:"refusal,omitempty"`                      // why the node cannot register; the last message of a stream
-	Absence       *Absence      `protobuf:"bytes,75,opt,name=absence" json:"absence,omitempty"`
+	LeaseNs   int64         `protobuf:"varint,8,opt,name=lease_ns,json=leaseNs" json:"lease_ns,omitempty"`
+	Command   *NodeCommand  `protobuf:"bytes,9,opt,name=command" json:"command,omitempty"`
+	Revoked   []*Revocation `protobuf:"bytes,10,rep,name=revoked" json:"revoked,omitempty"`                       // in addition to those sent earlier
+	HealthAck uint64        `protobuf:"varint,11,opt,name=health_ack,json=healthAck" json:"health_ack,omitempty"` // the state reflects the health report with this Seq
+	Refusal   string        `protobuf:"bytes,200,opt,name=refusal" json:"refusal,omitempty"`                      // why the node cannot register; the last message of a stream
+	Absence   *Absence      `protobuf:"bytes,75,opt,name=absence" json:"absence,omitempty"`
+	EntryMs   int64         `protobuf:"varint,12,opt,name=entry_ms,json=entryMs" json:"entry_ms,omitempty"` // the state time of the entry at index
+	// The controllers have lost this Hello.history. The node forgets it, and then follows this leader.
+	Rewind        *History `protobuf:"bytes,13,opt,name=rewind" json:"rewind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ToNode) Reset() {
 	*x = ToNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2913,7 @@ func (x *ToNode) String() string {
 func (*ToNode) ProtoMessage() {}
 
 func (x *ToNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2926,7 @@ func (x *ToNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToNode.ProtoReflect.Descriptor instead.
 func (*ToNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ToNode) GetTerm() uint64 {
@@ -2915,6 +3020,20 @@ func (x *ToNode) GetAbsence() *Absence {
 	return nil
 }
 
+func (x *ToNode) GetEntryMs() int64 {
+	if x != nil {
+		return x.EntryMs
+	}
+	return 0
+}
+
+func (x *ToNode) GetRewind() *History {
+	if x != nil {
+		return x.Rewind
+	}
+	return nil
+}
+
 // Absence answers Hello.announces_absence.
 type Absence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2925,7 +3044,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3056,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3069,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Absence) GetGrantedNs() int64 {
@@ -2972,7 +3091,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3103,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3116,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Revocation) GetRole() string {
@@ -3055,7 +3174,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3186,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3199,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -3395,7 +3514,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3526,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3539,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -3435,7 +3554,7 @@ type GPUReset struct {
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3447,7 +3566,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3460,7 +3579,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -3501,7 +3620,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3632,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3645,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3601,7 +3720,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3613,7 +3732,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3626,7 +3745,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -3689,7 +3808,7 @@ type OutputMatch struct {
 
 func (x *OutputMatch) Reset() {
 	*x = OutputMatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3701,7 +3820,7 @@ func (x *OutputMatch) String() string {
 func (*OutputMatch) ProtoMessage() {}
 
 func (x *OutputMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3714,7 +3833,7 @@ func (x *OutputMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputMatch.ProtoReflect.Descriptor instead.
 func (*OutputMatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *OutputMatch) GetOffset() int64 {
@@ -3742,7 +3861,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3754,7 +3873,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3767,7 +3886,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3802,7 +3921,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3814,7 +3933,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3827,7 +3946,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -3907,7 +4026,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3919,7 +4038,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3932,7 +4051,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -3981,7 +4100,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3993,7 +4112,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4006,7 +4125,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -4035,7 +4154,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4047,7 +4166,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4060,7 +4179,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -4107,7 +4226,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4119,7 +4238,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4132,7 +4251,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -4380,7 +4499,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4392,7 +4511,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4405,7 +4524,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -4425,7 +4544,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4556,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4569,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -4471,7 +4590,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4483,7 +4602,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4496,7 +4615,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -4526,7 +4645,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4657,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4670,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -4596,7 +4715,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4608,7 +4727,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4621,7 +4740,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -4670,7 +4789,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4682,7 +4801,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4695,7 +4814,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Inspection) GetSuspects() []*SuspectProcess {
@@ -4727,7 +4846,7 @@ type Stack struct {
 
 func (x *Stack) Reset() {
 	*x = Stack{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4739,7 +4858,7 @@ func (x *Stack) String() string {
 func (*Stack) ProtoMessage() {}
 
 func (x *Stack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4752,7 +4871,7 @@ func (x *Stack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stack.ProtoReflect.Descriptor instead.
 func (*Stack) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Stack) GetKey() uint64 {
@@ -4810,7 +4929,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +4941,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +4954,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -4878,7 +4997,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4890,7 +5009,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4903,7 +5022,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -4938,7 +5057,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5069,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5082,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -4993,7 +5112,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5124,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5137,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -5062,7 +5181,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5074,7 +5193,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5087,7 +5206,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -5133,7 +5252,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5145,7 +5264,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5158,7 +5277,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -5209,7 +5328,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5221,7 +5340,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5234,7 +5353,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -5296,7 +5415,7 @@ type ServiceState struct {
 
 func (x *ServiceState) Reset() {
 	*x = ServiceState{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5308,7 +5427,7 @@ func (x *ServiceState) String() string {
 func (*ServiceState) ProtoMessage() {}
 
 func (x *ServiceState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5321,7 +5440,7 @@ func (x *ServiceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
 func (*ServiceState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ServiceState) GetDrained() bool {
@@ -5356,7 +5475,7 @@ type DesiredAttempt struct {
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5368,7 +5487,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5381,7 +5500,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5486,7 +5605,7 @@ type Prefetch struct {
 
 func (x *Prefetch) Reset() {
 	*x = Prefetch{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5498,7 +5617,7 @@ func (x *Prefetch) String() string {
 func (*Prefetch) ProtoMessage() {}
 
 func (x *Prefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5511,7 +5630,7 @@ func (x *Prefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetch.ProtoReflect.Descriptor instead.
 func (*Prefetch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Prefetch) GetImages() []string {
@@ -5540,7 +5659,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5552,7 +5671,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5565,7 +5684,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -5603,7 +5722,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5615,7 +5734,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5628,7 +5747,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5669,7 +5788,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5800,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +5813,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5715,7 +5834,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5727,7 +5846,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5740,7 +5859,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5770,7 +5889,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5901,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +5914,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -5848,7 +5967,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5860,7 +5979,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5873,7 +5992,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -5985,7 +6104,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5997,7 +6116,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6010,7 +6129,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6235,7 +6354,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6247,7 +6366,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6260,7 +6379,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6297,7 +6416,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6309,7 +6428,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6322,7 +6441,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6363,7 +6482,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +6494,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +6507,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6415,7 +6534,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6546,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6559,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6502,7 +6621,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6514,7 +6633,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6527,7 +6646,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6552,7 +6671,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6564,7 +6683,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6577,7 +6696,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6641,7 +6760,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6653,7 +6772,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6666,7 +6785,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6743,7 +6862,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6755,7 +6874,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6768,7 +6887,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6796,7 +6915,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6808,7 +6927,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6821,7 +6940,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Copy) GetFrom() string {
@@ -6870,7 +6989,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6882,7 +7001,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6895,7 +7014,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -7068,7 +7187,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7080,7 +7199,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7093,7 +7212,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7159,7 +7278,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7171,7 +7290,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7184,7 +7303,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7227,7 +7346,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7239,7 +7358,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7252,7 +7371,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7293,7 +7412,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7305,7 +7424,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7318,7 +7437,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7390,7 +7509,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7402,7 +7521,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7415,7 +7534,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7458,7 +7577,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7470,7 +7589,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7483,7 +7602,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7524,7 +7643,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7536,7 +7655,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7549,7 +7668,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7618,13 +7737,14 @@ type RelayRequest struct {
 	Disconnected  bool                   `protobuf:"varint,3,opt,name=disconnected" json:"disconnected,omitempty"`               // the node's stream has ended
 	LedgerLast    uint64                 `protobuf:"varint,4,opt,name=ledger_last,json=ledgerLast" json:"ledger_last,omitempty"` // number of the last record in the follower's ledger
 	Heartbeats    []*NodeHeartbeat       `protobuf:"bytes,6,rep,name=heartbeats" json:"heartbeats,omitempty"`
+	Machine       uint64                 `protobuf:"fixed64,7,opt,name=machine" json:"machine,omitempty"` // with node: tells apart the machines that claim to be that node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7636,7 +7756,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7649,7 +7769,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7687,18 +7807,26 @@ func (x *RelayRequest) GetHeartbeats() []*NodeHeartbeat {
 	return nil
 }
 
+func (x *RelayRequest) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
 // NodeHeartbeat is one heartbeat in a batch.
 type NodeHeartbeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node" json:"node,omitempty"`
 	Heartbeat     *Heartbeat             `protobuf:"bytes,5,opt,name=heartbeat" json:"heartbeat,omitempty"`
+	Machine       uint64                 `protobuf:"fixed64,6,opt,name=machine" json:"machine,omitempty"` // see RelayRequest.machine
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7710,7 +7838,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7723,7 +7851,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7740,18 +7868,26 @@ func (x *NodeHeartbeat) GetHeartbeat() *Heartbeat {
 	return nil
 }
 
+func (x *NodeHeartbeat) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
+}
+
 // RelayReply is a message from the leader to a node that is connected to a follower.
 type RelayReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node" json:"node,omitempty"`
-	Message       *ToNode                `protobuf:"bytes,2,opt,name=message" json:"message,omitempty"` // absent to close the node's stream
+	Message       *ToNode                `protobuf:"bytes,2,opt,name=message" json:"message,omitempty"`   // absent to close the node's stream
+	Machine       uint64                 `protobuf:"fixed64,4,opt,name=machine" json:"machine,omitempty"` // see RelayRequest.machine
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7763,7 +7899,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7776,7 +7912,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -7791,6 +7927,13 @@ func (x *RelayReply) GetMessage() *ToNode {
 		return x.Message
 	}
 	return nil
+}
+
+func (x *RelayReply) GetMachine() uint64 {
+	if x != nil {
+		return x.Machine
+	}
+	return 0
 }
 
 var File_api_pb_muster_proto protoreflect.FileDescriptor
@@ -7883,7 +8026,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\x94\x06\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\x90\a\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -7915,7 +8058,15 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\asent_ns\x18K \x01(\x03R\x06sentNs\x12+\n" +
 	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12\x19\n" +
 	"\adynamic\x18\xc8\x01 \x01(\bR\adynamic\x12(\n" +
-	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParametersJ\x04\b\x11\x10\x12\"\x82\x03\n" +
+	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParameters\x12)\n" +
+	"\ahistory\x18\x14 \x01(\v2\x0f.muster.HistoryR\ahistory\x12\x16\n" +
+	"\x06source\x18\x15 \x01(\tR\x06source\x12\x1a\n" +
+	"\breplayed\x18\x16 \x01(\bR\breplayed\x12\x1b\n" +
+	"\tsilent_ms\x18\x17 \x01(\x03R\bsilentMsJ\x04\b\x11\x10\x12\"N\n" +
+	"\aHistory\x12\x12\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x19\n" +
+	"\bentry_ms\x18\x03 \x01(\x03R\aentryMs\"\x82\x03\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -7941,10 +8092,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x12\n" +
 	"\x04uuid\x18\x05 \x01(\tR\x04uuid\x12\x14\n" +
 	"\x05cores\x18\x06 \x03(\rR\x05cores\x12\x18\n" +
-	"\avisible\x18\a \x01(\tR\avisible\"5\n" +
+	"\avisible\x18\a \x01(\tR\avisible\"X\n" +
 	"\aAttempt\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x18\n" +
-	"\aattempt\x18\x02 \x01(\rR\aattempt\"\xca\x02\n" +
+	"\aattempt\x18\x02 \x01(\rR\aattempt\x12!\n" +
+	"\fallocated_ms\x18\x03 \x01(\x03R\vallocatedMs\"\xca\x02\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12'\n" +
 	"\x0fload_hundredths\x18\x02 \x01(\rR\x0eloadHundredths\x12$\n" +
@@ -8019,7 +8171,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\amissing\x18\x04 \x03(\rR\amissing\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\xda\x03\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\x9e\x04\n" +
 	"\x06ToNode\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12*\n" +
@@ -8036,7 +8188,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"health_ack\x18\v \x01(\x04R\thealthAck\x12\x19\n" +
 	"\arefusal\x18\xc8\x01 \x01(\tR\arefusal\x12)\n" +
-	"\aabsence\x18K \x01(\v2\x0f.muster.AbsenceR\aabsence\"(\n" +
+	"\aabsence\x18K \x01(\v2\x0f.muster.AbsenceR\aabsence\x12\x19\n" +
+	"\bentry_ms\x18\f \x01(\x03R\aentryMs\x12'\n" +
+	"\x06rewind\x18\r \x01(\v2\x0f.muster.HistoryR\x06rewind\"(\n" +
 	"\aAbsence\x12\x1d\n" +
 	"\n" +
 	"granted_ns\x18\x01 \x01(\x03R\tgrantedNs\"S\n" +
@@ -8448,7 +8602,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04full\x18\x05 \x01(\bR\x04full\x12\x19\n" +
 	"\bhas_step\x18\x06 \x01(\bR\ahasStep\x12\x12\n" +
 	"\x04step\x18\a \x01(\rR\x04step\x12\x1b\n" +
-	"\ttimed_out\x18\b \x01(\bR\btimedOut\"\xd0\x01\n" +
+	"\ttimed_out\x18\b \x01(\bR\btimedOut\"\xea\x01\n" +
 	"\fRelayRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\amessage\x18\x02 \x01(\v2\x10.muster.FromNodeR\amessage\x12\"\n" +
@@ -8457,14 +8611,17 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"ledgerLast\x125\n" +
 	"\n" +
 	"heartbeats\x18\x06 \x03(\v2\x15.muster.NodeHeartbeatR\n" +
-	"heartbeatsJ\x04\b\x05\x10\x06\"f\n" +
+	"heartbeats\x12\x18\n" +
+	"\amachine\x18\a \x01(\x06R\amachineJ\x04\b\x05\x10\x06\"\x80\x01\n" +
 	"\rNodeHeartbeat\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12/\n" +
-	"\theartbeat\x18\x05 \x01(\v2\x11.muster.HeartbeatR\theartbeatJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04J\x04\b\x04\x10\x05\"P\n" +
+	"\theartbeat\x18\x05 \x01(\v2\x11.muster.HeartbeatR\theartbeat\x12\x18\n" +
+	"\amachine\x18\x06 \x01(\x06R\amachineJ\x04\b\x02\x10\x03J\x04\b\x03\x10\x04J\x04\b\x04\x10\x05\"j\n" +
 	"\n" +
 	"RelayReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12(\n" +
-	"\amessage\x18\x02 \x01(\v2\x0e.muster.ToNodeR\amessageJ\x04\b\x03\x10\x042\xab\x04\n" +
+	"\amessage\x18\x02 \x01(\v2\x0e.muster.ToNodeR\amessage\x12\x18\n" +
+	"\amachine\x18\x04 \x01(\x06R\amachineJ\x04\b\x03\x10\x042\xab\x04\n" +
 	"\n" +
 	"Controller\x120\n" +
 	"\x04Call\x12\x13.muster.CallRequest\x1a\x11.muster.CallReply0\x01\x127\n" +
@@ -8495,7 +8652,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8525,80 +8682,81 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*StateHash)(nil),          // 25: muster.StateHash
 	(*FromNode)(nil),           // 26: muster.FromNode
 	(*Hello)(nil),              // 27: muster.Hello
-	(*Inventory)(nil),          // 28: muster.Inventory
-	(*NIC)(nil),                // 29: muster.NIC
-	(*Device)(nil),             // 30: muster.Device
-	(*Attempt)(nil),            // 31: muster.Attempt
-	(*Heartbeat)(nil),          // 32: muster.Heartbeat
-	(*AttemptUsage)(nil),       // 33: muster.AttemptUsage
-	(*Usage)(nil),              // 34: muster.Usage
-	(*Report)(nil),             // 35: muster.Report
-	(*UnsavedResults)(nil),     // 36: muster.UnsavedResults
-	(*SignalResult)(nil),       // 37: muster.SignalResult
-	(*ToNode)(nil),             // 38: muster.ToNode
-	(*Absence)(nil),            // 39: muster.Absence
-	(*Revocation)(nil),         // 40: muster.Revocation
-	(*NodeCommand)(nil),        // 41: muster.NodeCommand
-	(*Empty)(nil),              // 42: muster.Empty
-	(*GPUReset)(nil),           // 43: muster.GPUReset
-	(*OutputRequest)(nil),      // 44: muster.OutputRequest
-	(*OutputChunk)(nil),        // 45: muster.OutputChunk
-	(*OutputMatch)(nil),        // 46: muster.OutputMatch
-	(*UsageHistory)(nil),       // 47: muster.UsageHistory
-	(*UsagePoint)(nil),         // 48: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 49: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 50: muster.CacheCommand
-	(*FailureCheck)(nil),       // 51: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 52: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 53: muster.NodeSteps
-	(*LogLines)(nil),           // 54: muster.LogLines
-	(*ProgressQuery)(nil),      // 55: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 56: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 57: muster.InspectionRequest
-	(*Inspection)(nil),         // 58: muster.Inspection
-	(*Stack)(nil),              // 59: muster.Stack
-	(*SuspectProcess)(nil),     // 60: muster.SuspectProcess
-	(*HangReport)(nil),         // 61: muster.HangReport
-	(*LogLine)(nil),            // 62: muster.LogLine
-	(*NodeStep)(nil),           // 63: muster.NodeStep
-	(*Process)(nil),            // 64: muster.Process
-	(*NodeConfig)(nil),         // 65: muster.NodeConfig
-	(*DesiredState)(nil),       // 66: muster.DesiredState
-	(*ServiceState)(nil),       // 67: muster.ServiceState
-	(*DesiredAttempt)(nil),     // 68: muster.DesiredAttempt
-	(*Prefetch)(nil),           // 69: muster.Prefetch
-	(*Warning)(nil),            // 70: muster.Warning
-	(*NodeList)(nil),           // 71: muster.NodeList
-	(*EpilogEnv)(nil),          // 72: muster.EpilogEnv
-	(*Reboot)(nil),             // 73: muster.Reboot
-	(*Notice)(nil),             // 74: muster.Notice
-	(*Termination)(nil),        // 75: muster.Termination
-	(*Launch)(nil),             // 76: muster.Launch
-	(*Endpoint)(nil),           // 77: muster.Endpoint
-	(*ListenerReport)(nil),     // 78: muster.ListenerReport
-	(*ProfileFile)(nil),        // 79: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 80: muster.ProgressWatch
-	(*Preflight)(nil),          // 81: muster.Preflight
-	(*Scratch)(nil),            // 82: muster.Scratch
-	(*Staging)(nil),            // 83: muster.Staging
-	(*Dataset)(nil),            // 84: muster.Dataset
-	(*Copy)(nil),               // 85: muster.Copy
-	(*JobInfo)(nil),            // 86: muster.JobInfo
-	(*HetComponent)(nil),       // 87: muster.HetComponent
-	(*BatchScript)(nil),        // 88: muster.BatchScript
-	(*AllocatedNode)(nil),      // 89: muster.AllocatedNode
-	(*NodeResources)(nil),      // 90: muster.NodeResources
-	(*AllocatedGres)(nil),      // 91: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 92: muster.WarningSignal
-	(*Signal)(nil),             // 93: muster.Signal
-	(*RelayRequest)(nil),       // 94: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 95: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 96: muster.RelayReply
+	(*History)(nil),            // 28: muster.History
+	(*Inventory)(nil),          // 29: muster.Inventory
+	(*NIC)(nil),                // 30: muster.NIC
+	(*Device)(nil),             // 31: muster.Device
+	(*Attempt)(nil),            // 32: muster.Attempt
+	(*Heartbeat)(nil),          // 33: muster.Heartbeat
+	(*AttemptUsage)(nil),       // 34: muster.AttemptUsage
+	(*Usage)(nil),              // 35: muster.Usage
+	(*Report)(nil),             // 36: muster.Report
+	(*UnsavedResults)(nil),     // 37: muster.UnsavedResults
+	(*SignalResult)(nil),       // 38: muster.SignalResult
+	(*ToNode)(nil),             // 39: muster.ToNode
+	(*Absence)(nil),            // 40: muster.Absence
+	(*Revocation)(nil),         // 41: muster.Revocation
+	(*NodeCommand)(nil),        // 42: muster.NodeCommand
+	(*Empty)(nil),              // 43: muster.Empty
+	(*GPUReset)(nil),           // 44: muster.GPUReset
+	(*OutputRequest)(nil),      // 45: muster.OutputRequest
+	(*OutputChunk)(nil),        // 46: muster.OutputChunk
+	(*OutputMatch)(nil),        // 47: muster.OutputMatch
+	(*UsageHistory)(nil),       // 48: muster.UsageHistory
+	(*UsagePoint)(nil),         // 49: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 50: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 51: muster.CacheCommand
+	(*FailureCheck)(nil),       // 52: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 53: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 54: muster.NodeSteps
+	(*LogLines)(nil),           // 55: muster.LogLines
+	(*ProgressQuery)(nil),      // 56: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 57: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 58: muster.InspectionRequest
+	(*Inspection)(nil),         // 59: muster.Inspection
+	(*Stack)(nil),              // 60: muster.Stack
+	(*SuspectProcess)(nil),     // 61: muster.SuspectProcess
+	(*HangReport)(nil),         // 62: muster.HangReport
+	(*LogLine)(nil),            // 63: muster.LogLine
+	(*NodeStep)(nil),           // 64: muster.NodeStep
+	(*Process)(nil),            // 65: muster.Process
+	(*NodeConfig)(nil),         // 66: muster.NodeConfig
+	(*DesiredState)(nil),       // 67: muster.DesiredState
+	(*ServiceState)(nil),       // 68: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 69: muster.DesiredAttempt
+	(*Prefetch)(nil),           // 70: muster.Prefetch
+	(*Warning)(nil),            // 71: muster.Warning
+	(*NodeList)(nil),           // 72: muster.NodeList
+	(*EpilogEnv)(nil),          // 73: muster.EpilogEnv
+	(*Reboot)(nil),             // 74: muster.Reboot
+	(*Notice)(nil),             // 75: muster.Notice
+	(*Termination)(nil),        // 76: muster.Termination
+	(*Launch)(nil),             // 77: muster.Launch
+	(*Endpoint)(nil),           // 78: muster.Endpoint
+	(*ListenerReport)(nil),     // 79: muster.ListenerReport
+	(*ProfileFile)(nil),        // 80: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 81: muster.ProgressWatch
+	(*Preflight)(nil),          // 82: muster.Preflight
+	(*Scratch)(nil),            // 83: muster.Scratch
+	(*Staging)(nil),            // 84: muster.Staging
+	(*Dataset)(nil),            // 85: muster.Dataset
+	(*Copy)(nil),               // 86: muster.Copy
+	(*JobInfo)(nil),            // 87: muster.JobInfo
+	(*HetComponent)(nil),       // 88: muster.HetComponent
+	(*BatchScript)(nil),        // 89: muster.BatchScript
+	(*AllocatedNode)(nil),      // 90: muster.AllocatedNode
+	(*NodeResources)(nil),      // 91: muster.NodeResources
+	(*AllocatedGres)(nil),      // 92: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 93: muster.WarningSignal
+	(*Signal)(nil),             // 94: muster.Signal
+	(*RelayRequest)(nil),       // 95: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 96: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 97: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
-	40,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	31,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
+	41,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	32,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
 	7,   // 3: muster.StepStreamRequest.resume:type_name -> muster.StepPosition
 	2,   // 4: muster.CallRequest.build:type_name -> muster.Build
 	12,  // 5: muster.CallBatch.calls:type_name -> muster.BatchedCall
@@ -8607,132 +8765,134 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	10,  // 8: muster.CallResult.replies:type_name -> muster.CallReply
 	25,  // 9: muster.HashesReply.hashes:type_name -> muster.StateHash
 	27,  // 10: muster.FromNode.hello:type_name -> muster.Hello
-	32,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	35,  // 12: muster.FromNode.report:type_name -> muster.Report
-	37,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	52,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	33,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	36,  // 12: muster.FromNode.report:type_name -> muster.Report
+	38,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	53,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	2,   // 15: muster.Hello.build:type_name -> muster.Build
-	28,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
-	31,  // 17: muster.Hello.running:type_name -> muster.Attempt
-	30,  // 18: muster.Inventory.devices:type_name -> muster.Device
-	29,  // 19: muster.Inventory.nics:type_name -> muster.NIC
-	31,  // 20: muster.Heartbeat.running:type_name -> muster.Attempt
-	33,  // 21: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	31,  // 22: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	34,  // 23: muster.AttemptUsage.usage:type_name -> muster.Usage
-	31,  // 24: muster.Report.attempt:type_name -> muster.Attempt
-	34,  // 25: muster.Report.usage:type_name -> muster.Usage
-	36,  // 26: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	78,  // 27: muster.Report.listener:type_name -> muster.ListenerReport
-	65,  // 28: muster.ToNode.config:type_name -> muster.NodeConfig
-	66,  // 29: muster.ToNode.desired:type_name -> muster.DesiredState
-	93,  // 30: muster.ToNode.signal:type_name -> muster.Signal
-	41,  // 31: muster.ToNode.command:type_name -> muster.NodeCommand
-	40,  // 32: muster.ToNode.revoked:type_name -> muster.Revocation
-	39,  // 33: muster.ToNode.absence:type_name -> muster.Absence
-	42,  // 34: muster.NodeCommand.ping:type_name -> muster.Empty
-	42,  // 35: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	42,  // 36: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	42,  // 37: muster.NodeCommand.health_check:type_name -> muster.Empty
-	51,  // 38: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	76,  // 39: muster.NodeCommand.preflight:type_name -> muster.Launch
-	43,  // 40: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	55,  // 41: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	57,  // 42: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	61,  // 43: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	50,  // 44: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	44,  // 45: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	31,  // 46: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	31,  // 47: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	31,  // 48: muster.NodeCommand.activity:type_name -> muster.Attempt
-	42,  // 49: muster.NodeCommand.bundle:type_name -> muster.Empty
-	0,   // 50: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	46,  // 51: muster.OutputChunk.matches:type_name -> muster.OutputMatch
-	45,  // 52: muster.OutputChunk.files:type_name -> muster.OutputChunk
-	48,  // 53: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	49,  // 54: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	31,  // 55: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	53,  // 56: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	54,  // 57: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	56,  // 58: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	58,  // 59: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	45,  // 60: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	47,  // 61: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	63,  // 62: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	62,  // 63: muster.LogLines.lines:type_name -> muster.LogLine
-	31,  // 64: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	31,  // 65: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	60,  // 66: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	59,  // 67: muster.Inspection.stacks:type_name -> muster.Stack
-	31,  // 68: muster.HangReport.attempt:type_name -> muster.Attempt
-	31,  // 69: muster.NodeStep.attempt:type_name -> muster.Attempt
-	64,  // 70: muster.NodeStep.processes:type_name -> muster.Process
-	76,  // 71: muster.DesiredState.launch:type_name -> muster.Launch
-	68,  // 72: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	74,  // 73: muster.DesiredState.notices:type_name -> muster.Notice
-	73,  // 74: muster.DesiredState.reboot:type_name -> muster.Reboot
-	67,  // 75: muster.DesiredState.service:type_name -> muster.ServiceState
-	31,  // 76: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	75,  // 77: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	72,  // 78: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	71,  // 79: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	70,  // 80: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	70,  // 81: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	69,  // 82: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
-	31,  // 83: muster.Notice.attempt:type_name -> muster.Attempt
-	31,  // 84: muster.Launch.attempt:type_name -> muster.Attempt
-	86,  // 85: muster.Launch.info:type_name -> muster.JobInfo
-	88,  // 86: muster.Launch.script:type_name -> muster.BatchScript
-	89,  // 87: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	90,  // 88: muster.Launch.resources:type_name -> muster.NodeResources
-	92,  // 89: muster.Launch.signal:type_name -> muster.WarningSignal
-	82,  // 90: muster.Launch.scratch:type_name -> muster.Scratch
-	71,  // 91: muster.Launch.node_list:type_name -> muster.NodeList
-	81,  // 92: muster.Launch.preflight:type_name -> muster.Preflight
-	80,  // 93: muster.Launch.progress:type_name -> muster.ProgressWatch
-	79,  // 94: muster.Launch.profile:type_name -> muster.ProfileFile
-	92,  // 95: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	77,  // 96: muster.Launch.endpoint:type_name -> muster.Endpoint
-	83,  // 97: muster.Scratch.staging:type_name -> muster.Staging
-	85,  // 98: muster.Staging.out:type_name -> muster.Copy
-	84,  // 99: muster.Staging.datasets:type_name -> muster.Dataset
-	87,  // 100: muster.JobInfo.het:type_name -> muster.HetComponent
-	89,  // 101: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	91,  // 102: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	31,  // 103: muster.Signal.attempt:type_name -> muster.Attempt
-	26,  // 104: muster.RelayRequest.message:type_name -> muster.FromNode
-	95,  // 105: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	32,  // 106: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	38,  // 107: muster.RelayReply.message:type_name -> muster.ToNode
-	9,   // 108: muster.Controller.Call:input_type -> muster.CallRequest
-	11,  // 109: muster.Controller.Calls:input_type -> muster.CallBatch
-	26,  // 110: muster.Controller.Sync:input_type -> muster.FromNode
-	15,  // 111: muster.Controller.Blob:input_type -> muster.BlobRequest
-	17,  // 112: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	19,  // 113: muster.Controller.Plans:input_type -> muster.PlansRequest
-	94,  // 114: muster.Controller.Relay:input_type -> muster.RelayRequest
-	21,  // 115: muster.Controller.Index:input_type -> muster.IndexRequest
-	23,  // 116: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 117: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 118: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 119: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	10,  // 120: muster.Controller.Call:output_type -> muster.CallReply
-	13,  // 121: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	38,  // 122: muster.Controller.Sync:output_type -> muster.ToNode
-	16,  // 123: muster.Controller.Blob:output_type -> muster.BlobChunk
-	18,  // 124: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	20,  // 125: muster.Controller.Plans:output_type -> muster.PlansReply
-	96,  // 126: muster.Controller.Relay:output_type -> muster.RelayReply
-	22,  // 127: muster.Controller.Index:output_type -> muster.IndexReply
-	24,  // 128: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 129: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	8,   // 130: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 131: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	120, // [120:132] is the sub-list for method output_type
-	108, // [108:120] is the sub-list for method input_type
-	108, // [108:108] is the sub-list for extension type_name
-	108, // [108:108] is the sub-list for extension extendee
-	0,   // [0:108] is the sub-list for field type_name
+	29,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
+	32,  // 17: muster.Hello.running:type_name -> muster.Attempt
+	28,  // 18: muster.Hello.history:type_name -> muster.History
+	31,  // 19: muster.Inventory.devices:type_name -> muster.Device
+	30,  // 20: muster.Inventory.nics:type_name -> muster.NIC
+	32,  // 21: muster.Heartbeat.running:type_name -> muster.Attempt
+	34,  // 22: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	32,  // 23: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	35,  // 24: muster.AttemptUsage.usage:type_name -> muster.Usage
+	32,  // 25: muster.Report.attempt:type_name -> muster.Attempt
+	35,  // 26: muster.Report.usage:type_name -> muster.Usage
+	37,  // 27: muster.Report.unsaved:type_name -> muster.UnsavedResults
+	79,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
+	66,  // 29: muster.ToNode.config:type_name -> muster.NodeConfig
+	67,  // 30: muster.ToNode.desired:type_name -> muster.DesiredState
+	94,  // 31: muster.ToNode.signal:type_name -> muster.Signal
+	42,  // 32: muster.ToNode.command:type_name -> muster.NodeCommand
+	41,  // 33: muster.ToNode.revoked:type_name -> muster.Revocation
+	40,  // 34: muster.ToNode.absence:type_name -> muster.Absence
+	28,  // 35: muster.ToNode.rewind:type_name -> muster.History
+	43,  // 36: muster.NodeCommand.ping:type_name -> muster.Empty
+	43,  // 37: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	43,  // 38: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	43,  // 39: muster.NodeCommand.health_check:type_name -> muster.Empty
+	52,  // 40: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	77,  // 41: muster.NodeCommand.preflight:type_name -> muster.Launch
+	44,  // 42: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	56,  // 43: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	58,  // 44: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	62,  // 45: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	51,  // 46: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	45,  // 47: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	32,  // 48: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	32,  // 49: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	32,  // 50: muster.NodeCommand.activity:type_name -> muster.Attempt
+	43,  // 51: muster.NodeCommand.bundle:type_name -> muster.Empty
+	0,   // 52: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	47,  // 53: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	46,  // 54: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	49,  // 55: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	50,  // 56: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	32,  // 57: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	54,  // 58: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	55,  // 59: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	57,  // 60: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	59,  // 61: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	46,  // 62: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	48,  // 63: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	64,  // 64: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	63,  // 65: muster.LogLines.lines:type_name -> muster.LogLine
+	32,  // 66: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	32,  // 67: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	61,  // 68: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	60,  // 69: muster.Inspection.stacks:type_name -> muster.Stack
+	32,  // 70: muster.HangReport.attempt:type_name -> muster.Attempt
+	32,  // 71: muster.NodeStep.attempt:type_name -> muster.Attempt
+	65,  // 72: muster.NodeStep.processes:type_name -> muster.Process
+	77,  // 73: muster.DesiredState.launch:type_name -> muster.Launch
+	69,  // 74: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	75,  // 75: muster.DesiredState.notices:type_name -> muster.Notice
+	74,  // 76: muster.DesiredState.reboot:type_name -> muster.Reboot
+	68,  // 77: muster.DesiredState.service:type_name -> muster.ServiceState
+	32,  // 78: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	76,  // 79: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	73,  // 80: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	72,  // 81: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	71,  // 82: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	71,  // 83: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	70,  // 84: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
+	32,  // 85: muster.Notice.attempt:type_name -> muster.Attempt
+	32,  // 86: muster.Launch.attempt:type_name -> muster.Attempt
+	87,  // 87: muster.Launch.info:type_name -> muster.JobInfo
+	89,  // 88: muster.Launch.script:type_name -> muster.BatchScript
+	90,  // 89: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	91,  // 90: muster.Launch.resources:type_name -> muster.NodeResources
+	93,  // 91: muster.Launch.signal:type_name -> muster.WarningSignal
+	83,  // 92: muster.Launch.scratch:type_name -> muster.Scratch
+	72,  // 93: muster.Launch.node_list:type_name -> muster.NodeList
+	82,  // 94: muster.Launch.preflight:type_name -> muster.Preflight
+	81,  // 95: muster.Launch.progress:type_name -> muster.ProgressWatch
+	80,  // 96: muster.Launch.profile:type_name -> muster.ProfileFile
+	93,  // 97: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	78,  // 98: muster.Launch.endpoint:type_name -> muster.Endpoint
+	84,  // 99: muster.Scratch.staging:type_name -> muster.Staging
+	86,  // 100: muster.Staging.out:type_name -> muster.Copy
+	85,  // 101: muster.Staging.datasets:type_name -> muster.Dataset
+	88,  // 102: muster.JobInfo.het:type_name -> muster.HetComponent
+	90,  // 103: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	92,  // 104: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	32,  // 105: muster.Signal.attempt:type_name -> muster.Attempt
+	26,  // 106: muster.RelayRequest.message:type_name -> muster.FromNode
+	96,  // 107: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	33,  // 108: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	39,  // 109: muster.RelayReply.message:type_name -> muster.ToNode
+	9,   // 110: muster.Controller.Call:input_type -> muster.CallRequest
+	11,  // 111: muster.Controller.Calls:input_type -> muster.CallBatch
+	26,  // 112: muster.Controller.Sync:input_type -> muster.FromNode
+	15,  // 113: muster.Controller.Blob:input_type -> muster.BlobRequest
+	17,  // 114: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	19,  // 115: muster.Controller.Plans:input_type -> muster.PlansRequest
+	95,  // 116: muster.Controller.Relay:input_type -> muster.RelayRequest
+	21,  // 117: muster.Controller.Index:input_type -> muster.IndexRequest
+	23,  // 118: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 119: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 120: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 121: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	10,  // 122: muster.Controller.Call:output_type -> muster.CallReply
+	13,  // 123: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	39,  // 124: muster.Controller.Sync:output_type -> muster.ToNode
+	16,  // 125: muster.Controller.Blob:output_type -> muster.BlobChunk
+	18,  // 126: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	20,  // 127: muster.Controller.Plans:output_type -> muster.PlansReply
+	97,  // 128: muster.Controller.Relay:output_type -> muster.RelayReply
+	22,  // 129: muster.Controller.Index:output_type -> muster.IndexReply
+	24,  // 130: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 131: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	8,   // 132: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 133: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	122, // [122:134] is the sub-list for method output_type
+	110, // [110:122] is the sub-list for method input_type
+	110, // [110:110] is the sub-list for extension type_name
+	110, // [110:110] is the sub-list for extension extendee
+	0,   // [0:110] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8740,7 +8900,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[40].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[41].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -8761,7 +8921,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_Activity)(nil),
 		(*NodeCommand_Bundle)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[51].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[52].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -8783,7 +8943,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   96,
+			NumMessages:   97,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -25,7 +25,7 @@ func doctorCommand() *cli.Command {
 		UsageText: "muster doctor [--local] [--user NAME …] [--json]\nmuster doctor --bundle FILE [--node NAME]",
 		Description: "It checks services, the state of each controller, quorum, gateways, ports, name resolution, clocks, user IDs,\n" +
 			"versions, certificates, tokens, disk space, configured programs,\n" +
-			"cgroups, GPU drivers, user namespaces, health conditions and drift between like nodes, and changes\n" +
+			"cgroups, GPU drivers, user namespaces, health conditions, drift between like nodes, clones and rollbacks, and changes\n" +
 			"nothing. For root on a controller and for operators it checks all nodes, and for other users a sample. The\n" +
 			"exit status is 1 if it finds an error or a check cannot run, and 0 if it finds only warnings or nothing.\n\n" +
 			"With --bundle, it instead records what a node's hardware reports, how Muster interprets that, its versions\n" +

@@ -18,6 +18,8 @@ import (
 
 const (
 	dialTimeout = 5 * time.Second
+	// briefDialTimeout replaces dialTimeout while a request has other replicas to try.
+	briefDialTimeout = time.Second
 	// idleTimeout is below the keep-alive timeouts of common servers, of which Gunicorn's 2 seconds is the shortest. A
 	// request that crosses the server's close cannot be retried, because it may have been received.
 	idleTimeout = time.Second
@@ -28,11 +30,18 @@ const (
 	copyBufferBytes        = 8 << 10
 )
 
+// hasAlternativeKey is the key of a context value, which is true if the request can go to another replica.
+type hasAlternativeKey struct{}
+
 // newTransport returns the pool of connections to one replica.
 func newTransport(dial dialer) *http.Transport {
 	return &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+			timeout := dialTimeout
+			if ctx.Value(hasAlternativeKey{}) == true {
+				timeout = briefDialTimeout
+			}
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
 			return dial(ctx)
 		},
@@ -102,10 +111,12 @@ func (e *exchange) rewrite(p *httputil.ProxyRequest) {
 	}
 }
 
-// RoundTrip implements http.RoundTripper. It moves on to another replica only if it got no connection to the last.
+// RoundTrip implements http.RoundTripper. It moves on to another replica only if it got no connection to the last, or if
+// that one's node has gone silent and the request is safe to repeat.
 func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	var isConnected atomic.Bool
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
+		GetConn: func(string) { isConnected.Store(false) }, // the transport tries again only if that is safe
 		GotConn: func(httptrace.GotConnInfo) { isConnected.Store(true) },
 		Got1xxResponse: func(_ int, h textproto.MIMEHeader) error { // the proxy passes these on unmodified
 			clear(h)
@@ -128,8 +139,10 @@ func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		e.replica = replica
 		r.Header.Set("Authorization", "Bearer "+replica.spec.Secret)
-		response, err := replica.transport.RoundTrip(r)
-		if err == nil || isConnected.Load() || r.Context().Err() != nil {
+		route := table.lookUp(e.to.label)
+		hasAlternative := route != nil && len(tried)+1 < min(len(route.Replicas), maxTries)
+		response, err := e.send(r.WithContext(context.WithValue(r.Context(), hasAlternativeKey{}, hasAlternative)))
+		if err == nil || isConnected.Load() && err != errSilenced || r.Context().Err() != nil {
 			return response, err
 		}
 		table.avoid(replica, time.Now())
@@ -138,6 +151,37 @@ func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 		failure = refuse(http.StatusServiceUnavailable, "%s has no reachable replica: job %d on %s: %v", e.to.label, replica.spec.Job, replica.spec.Node, err)
 	}
 	return nil, failure
+}
+
+var errSilenced = errors.New("its node does not respond")
+
+// send sends r to e.replica. If r is safe to repeat (RFC 9110, section 9.2.1), it gives up with errSilenced when the
+// replica's node goes silent before the response begins. The connection would take much longer to fail.
+func (e *exchange) send(r *http.Request) (*http.Response, error) {
+	if r.Body != nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
+		return e.replica.transport.RoundTrip(r)
+	}
+	ctx, cancel := context.WithCancelCause(r.Context())
+	silenced := e.server.table.whenSilenced(e.replica)
+	answered := make(chan struct{})
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		select {
+		case <-silenced:
+			cancel(errSilenced)
+		case <-answered:
+		}
+	})
+	response, err := e.replica.transport.RoundTrip(r.WithContext(ctx))
+	close(answered)
+	watcher.Wait()
+	if context.Cause(ctx) != errSilenced {
+		return response, err
+	}
+	if err == nil {
+		response.Body.Close()
+	}
+	return nil, errSilenced
 }
 
 func (e *exchange) release() {

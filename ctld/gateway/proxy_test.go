@@ -195,6 +195,24 @@ func TestProxy_DoesNotRepeatReceivedRequest(t *testing.T) {
 	}
 }
 
+func TestProxy_RepeatsGetWhenItsNodeGoesSilent(t *testing.T) {
+	received := make(chan struct{})
+	f := newFixture(t, func(_ http.ResponseWriter, r *http.Request) {
+		close(received)
+		<-r.Context().Done()
+	}, echo)
+	go func() {
+		<-received
+		route := f.route
+		route.Replicas, route.Silent = route.Replicas[1:], []job.ID{1}
+		f.server.table.apply(&api.RouteUpdate{Routes: []api.Route{route}}, false)
+	}()
+	if response, got := f.do("GET", chatOrigin, "", withKey); !strings.Contains(got, "secret2") {
+		t.Errorf("got %s, %.200s", response.Status, got)
+	}
+	<-received
+}
+
 func TestProxy_SaysWhyNoReplicaAnswers(t *testing.T) {
 	f := newFixture(t, nil)
 	if response, got := f.do("GET", chatOrigin, "", withKey); response.StatusCode != 503 || !strings.Contains(got, "no reachable replica: job 1 on n1") {

@@ -53,6 +53,7 @@ type replica struct {
 	open, peak uint32
 	lastPick   uint64
 	failedAt   time.Time
+	silenced   chan struct{} // closed, and replaced, when the controllers report that its node does not respond
 }
 
 func newTable(connect connector) *table {
@@ -104,6 +105,10 @@ func (t *table) apply(update *api.RouteUpdate, isFirst bool) {
 		t.addLocked(&spec)
 	}
 	for _, r := range previous {
+		if route := t.routes[r.label]; route != nil && slices.Contains(route.spec.Silent, r.spec.Job) {
+			close(r.silenced)
+			r.silenced = make(chan struct{})
+		}
 		t.dropIfUnusedLocked(r)
 	}
 	if len(outdated) > 0 {
@@ -117,7 +122,7 @@ func (t *table) addLocked(spec *api.Route) {
 		r := t.replicas[at]
 		if r == nil {
 			dial, release := t.connect(at)
-			r = &replica{spec: at, label: spec.Label, isService: spec.IsService, transport: newTransport(dial), close: release}
+			r = &replica{spec: at, label: spec.Label, isService: spec.IsService, transport: newTransport(dial), close: release, silenced: make(chan struct{})}
 			t.replicas[at] = r
 		}
 		r.isRouted = true
@@ -257,6 +262,13 @@ func (t *table) release(r *replica) {
 	defer t.mu.Unlock()
 	r.open--
 	t.dropIfUnusedLocked(r)
+}
+
+// whenSilenced returns a channel that is closed when a replica's node is next reported not to respond.
+func (t *table) whenSilenced(r *replica) <-chan struct{} {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return r.silenced
 }
 
 // avoid makes a replica the last choice for a while. With no open requests, it would otherwise attract all new ones.

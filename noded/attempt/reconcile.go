@@ -14,6 +14,12 @@ func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 	if d.Full {
 		s.beginRestore(d.RestoreId)
 	}
+	for _, want := range d.Attempts {
+		s.done.forgetOtherStart(want.Attempt)
+	}
+	if d.Full {
+		s.reportLostEnds(d)
+	}
 	for _, l := range d.Launch {
 		s.guard(hook.KeyOf(l.Attempt), func() { s.start(l, index) })
 	}
@@ -24,6 +30,9 @@ func (s *Set) Reconcile(d *pb.DesiredState, index uint64) {
 		s.Notify(m)
 	}
 	for _, want := range d.Attempts {
+		if s.clearTheWay(want.Attempt) {
+			continue
+		}
 		if want.Termination != nil && s.find(want.Attempt) == nil && !s.done.has(hook.KeyOf(want.Attempt)) {
 			s.reportUnknown(want.Attempt, want.Termination)
 			continue
@@ -69,7 +78,13 @@ func (a *runner) reconcile(want *pb.DesiredAttempt) {
 // index of the message that carried l.
 func (s *Set) start(l *pb.Launch, index uint64) {
 	s.done.forgetIfRejoined(l)
-	if s.find(l.Attempt) != nil || s.done.has(hook.KeyOf(l.Attempt)) {
+	s.done.forgetOtherStart(l.Attempt)
+	if s.clearTheWay(l.Attempt) || s.find(l.Attempt) != nil || s.done.has(hook.KeyOf(l.Attempt)) {
+		return
+	}
+	if s.diskFault != nil {
+		s.rejectForDisk(l)
+		s.done.add(hook.KeyOf(l.Attempt), recentEnd{attempt: l.Attempt, reason: s.diskFault.Error(), joinedIn: l.JoinedIn})
 		return
 	}
 	s.cfg.Preparer.CacheBlobs(l.Script)

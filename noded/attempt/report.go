@@ -25,6 +25,10 @@ func (a *runner) report(r *pb.Report) {
 	s.cfg.Log.Debug("reporting job", "job", a.key.Job, "attempt", a.key.Attempt, "ended", r.Ended, "code", r.ExitCode, "signal", r.ExitSignal,
 		"failed", r.Failed, "released", r.Released, "detail", r.Detail)
 	s.cfg.Journal.AssignNumber(r)
+	s.unsent[r.Number] = r
+	if s.diskFault != nil {
+		s.send(r)
+	}
 	s.cfg.Journal.Put(r, func() {
 		if r.Released {
 			s.cfg.Preparer.RemoveFiles(a.launch)
@@ -56,10 +60,9 @@ func (a *runner) handleReportDurable(r *pb.Report) {
 	s := a.set
 	if faults.Enabled(faults.DropReport) && r.Number%10 == 0 {
 		s.cfg.Journal.Delete(r.Number) // injected fault: the report is lost
-	} else {
-		s.unacked[r.Number] = r
-		s.cfg.Checks.SendUnsent() // the health report may explain why the job ended
-		s.cfg.Send(&pb.FromNode{Report: r})
+		delete(s.unsent, r.Number)
+	} else if s.unsent[r.Number] != nil {
+		s.send(r)
 	}
 	if !r.Released || s.runners[a.key] != a {
 		return
@@ -79,7 +82,53 @@ func (a *runner) handleReportDurable(r *pb.Report) {
 	if faults.Enabled(faults.StartTwice) && a.launch.Batch {
 		s.start(a.launch, a.index) // injected fault: relaunch before it is marked done
 	}
-	s.done.add(a.key, recentEnd{reason: a.end.failure, joinedIn: a.launch.JoinedIn})
+	s.done.add(a.key, recentEnd{attempt: a.launch.Attempt, reason: a.end.failure, joinedIn: a.launch.JoinedIn})
+	if s.inTheWay[a.key] {
+		delete(s.inTheWay, a.key)
+		s.cfg.Reconnect() // so that the leader sends the new attempt again
+	}
+}
+
+// send sends a report that has its number, and keeps it until it is acknowledged.
+func (s *Set) send(r *pb.Report) {
+	delete(s.unsent, r.Number)
+	s.unacked[r.Number] = r
+	s.cfg.Checks.SendUnsent() // the health report may explain why the job ended
+	s.cfg.Send(&pb.FromNode{Report: r})
+}
+
+// release reports, without the journal, that an attempt of which nothing runs has left the node. If r is lost, the leader
+// asks for the attempt again.
+func (s *Set) release(r *pb.Report) {
+	r.Released = true
+	r.Detail = link.Truncate(r.Detail)
+	s.cfg.Journal.AssignNumber(r)
+	s.send(r)
+}
+
+// SetDiskFault tells why the data directory takes no writes, or nil if it does. Meanwhile the node rejects the attempts that
+// it has not launched, and sends reports ahead of the journal. That is safe, because an attempt's record and its exit
+// status are kept until its last report is on disk.
+func (s *Set) SetDiskFault(err error) {
+	isNew := err != nil && s.diskFault == nil
+	s.diskFault = err
+	if !isNew {
+		return
+	}
+	for _, number := range slices.Sorted(maps.Keys(s.unsent)) {
+		s.send(s.unsent[number])
+	}
+	for k, a := range s.runners {
+		if a.phase == lifecycle.Preparing {
+			s.rejectForDisk(a.launch)
+			s.guard(k, a.kill)
+		}
+	}
+}
+
+func (s *Set) rejectForDisk(l *pb.Launch) {
+	s.cfg.Log.Warn("rejecting job", "job", l.Attempt.GetJob(), "attempt", l.Attempt.GetAttempt(), "err", s.diskFault)
+	s.release(&pb.Report{Attempt: l.Attempt, Failed: true, NodeFault: true, Rejected: true, Detail: s.diskFault.Error()})
 }
 
 // Acknowledge drops a report that the leader has acknowledged.

@@ -45,6 +45,8 @@ type Config struct {
 	Meter    *energy.Meter // nil if the machine has no energy counters
 	// Send sends a message to the leader, if the node is connected.
 	Send func(*pb.FromNode)
+	// Reconnect makes the node open a new stream, on which it gets its full desired state.
+	Reconnect func()
 	// RunsStep, if set, reports whether a local process is running a step, as srun does.
 	RunsStep func(pid int) bool
 	// SavedSettings apply until the leader sends a configuration.
@@ -100,8 +102,12 @@ type Set struct {
 	changed bool                  // runners has changed since the last heartbeat
 	done    *recentAttempts       // recently ended attempts, which are never started again
 	unacked map[uint64]*pb.Report // journaled but not yet acknowledged, by sequence number
+	unsent  map[uint64]*pb.Report // waiting for the journal, by sequence number
 	samples []*pb.AttemptUsage    // usage samples for the next heartbeat
 	restore restoreState
+	// inTheWay holds the attempts from before a rollback that have the numbers of a new one.
+	inTheWay  map[shepherd.Key]bool
+	diskFault error // see SetDiskFault
 
 	isReconciled bool     // this process has applied a full desired state
 	onReconciled []func() // to run once it has
@@ -118,13 +124,15 @@ func NewSet(cfg Config) (*Set, error) {
 		runners:  map[shepherd.Key]*runner{},
 		done:     newRecentAttempts(),
 		unacked:  map[uint64]*pb.Report{},
+		unsent:   map[uint64]*pb.Report{},
+		inTheWay: map[shepherd.Key]bool{},
 	}
 	s.Steps = steps.New(cfg.Steps, stepHost{s})
 	reports, err := cfg.Journal.Unacked()
 	for _, r := range reports {
 		s.unacked[r.Number] = r
 		if r.Released {
-			s.done.add(hook.KeyOf(r.Attempt), recentEnd{joinedIn: math.MaxUint32}) // the leader has yet to learn of its end
+			s.done.add(hook.KeyOf(r.Attempt), recentEnd{attempt: r.Attempt, joinedIn: math.MaxUint32}) // the leader has yet to learn of its end
 		}
 	}
 	return s, err
@@ -152,7 +160,12 @@ func (s *Set) Find(id *pb.Attempt) (Info, bool) {
 	return Info{}, false
 }
 
-func (s *Set) find(id *pb.Attempt) *runner { return s.runners[hook.KeyOf(id)] }
+func (s *Set) find(id *pb.Attempt) *runner {
+	if a := s.runners[hook.KeyOf(id)]; a != nil && !a.launch.Attempt.HasOtherStart(id) {
+		return a
+	}
+	return nil
+}
 
 // List returns all attempts, in no particular order.
 func (s *Set) List() []Info {
@@ -177,13 +190,13 @@ func (s *Set) Launches() []*pb.Launch {
 // the leader would launch it a second time.
 func (s *Set) Present() []*pb.Attempt {
 	seen := map[shepherd.Key]*pb.Attempt{}
-	for k, a := range s.runners {
-		seen[k] = a.launch.Attempt
-	}
 	for _, r := range s.unacked {
 		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.OverLimit || r.Released {
 			seen[hook.KeyOf(r.Attempt)] = r.Attempt
 		}
+	}
+	for k, a := range s.runners {
+		seen[k] = a.launch.Attempt
 	}
 	return slices.SortedFunc(maps.Values(seen), func(a, b *pb.Attempt) int { return cmp.Compare(a.GetJob(), b.GetJob()) })
 }
@@ -229,6 +242,7 @@ type recentAttempts struct {
 }
 
 type recentEnd struct {
+	attempt  *pb.Attempt
 	reason   string // why the launch failed, if it did
 	joinedIn uint32 // see pb.Launch.JoinedIn
 }
@@ -254,6 +268,13 @@ func (r *recentAttempts) add(k shepherd.Key, end recentEnd) {
 // forgetIfRejoined forgets the attempt of a launch with which an elastic job grows back into this node.
 func (r *recentAttempts) forgetIfRejoined(l *pb.Launch) {
 	if k := hook.KeyOf(l.Attempt); r.ends[k].joinedIn < l.JoinedIn {
+		delete(r.ends, k)
+	}
+}
+
+// forgetOtherStart forgets an attempt from before a rollback that had the numbers of id.
+func (r *recentAttempts) forgetOtherStart(id *pb.Attempt) {
+	if k := hook.KeyOf(id); r.ends[k].attempt.HasOtherStart(id) {
 		delete(r.ends, k)
 	}
 }

@@ -24,6 +24,9 @@ type Loop struct {
 	events     chan func()
 	workers    chan struct{} // semaphore
 	background sync.WaitGroup
+
+	mu        sync.Mutex
+	lastSaved chan struct{} // closed when the latest function of Save has returned; nil before the first
 }
 
 // New returns a loop, which queues functions until Run is called.
@@ -102,6 +105,22 @@ func (l *Loop) After(d time.Duration, f func()) *time.Timer {
 // Go runs f on a goroutine of its own. It is for work that may take long enough to starve other jobs of
 // workers.
 func (l *Loop) Go(f func()) { l.background.Go(func() { l.Guard("node background work", f) }) }
+
+// Save runs f in the background, after the functions of earlier calls. It is for writing files, because the loop must outlast
+// a disk that hangs.
+func (l *Loop) Save(f func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	previous, saved := l.lastSaved, make(chan struct{})
+	l.lastSaved = saved
+	l.Go(func() {
+		defer close(saved)
+		if previous != nil {
+			<-previous
+		}
+		f()
+	})
+}
 
 // RunWorker runs f in the background as soon as a worker is free, unless ctx is canceled first.
 func (l *Loop) RunWorker(ctx context.Context, f func()) {

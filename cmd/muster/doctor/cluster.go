@@ -50,6 +50,8 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 		r.fail(checkNodes, status.Leader(), "the state and ports of the nodes", err)
 	} else {
 		checkNodePorts(ctx, r, judgeNodes(r, nodes.Nodes))
+		judgeClones(r, &nodes)
+		judgeRollback(r, &nodes, status.Leader())
 	}
 	d.checkBlocks(r)
 	var conditions api.HealthList

@@ -57,6 +57,7 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request, q *ap
 		}
 		if q.WithAddresses {
 			record.Addresses = node.Address
+			record.Clones = node.ActiveClones(core.Now())
 		}
 		if frag != nil {
 			a, b := frag.ForNode(node)

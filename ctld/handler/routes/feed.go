@@ -79,8 +79,8 @@ func (f *feed) advanceTrust(trust *state.Trust, update *api.RouteUpdate) {
 	}
 }
 
-// changedJobs returns the jobs with an endpoint whose record, or whose node's address, has changed. A job that has left
-// the state has its last record.
+// changedJobs returns the jobs with an endpoint whose record, or whose node's address or responsiveness, has changed. A job
+// that has left the state has its last record.
 func (f *feed) changedJobs(snap *state.Snapshot) (jobs []*job.Job) {
 	add := func(j *job.Job) {
 		if j != nil && j.Request.Endpoint != nil {
@@ -99,7 +99,7 @@ func (f *feed) changedJobs(snap *state.Snapshot) (jobs []*job.Job) {
 	}
 	for id := range snap.DiffNodes(f.snap) {
 		old, n := f.snap.Node(id), snap.Node(id)
-		if old != nil && n != nil && (old.Port != n.Port || !slices.Equal(old.Address, n.Address)) {
+		if old != nil && n != nil && (old.Port != n.Port || old.IsResponsive() != n.IsResponsive() || !slices.Equal(old.Address, n.Address)) {
 			for j := range snap.JobsOnNode(id) {
 				add(j)
 			}
@@ -143,9 +143,10 @@ func exposedRoute(snap *state.Snapshot, label string, j *job.Job) *api.Route {
 	if j == nil || j.IsTerminal() {
 		return nil
 	}
-	route := &api.Route{Label: label, OwnerUID: j.Owner.UID, Owner: j.Owner.User, Replicas: replicasOf(snap, j)}
+	route := &api.Route{Label: label, OwnerUID: j.Owner.UID, Owner: j.Owner.User}
+	addReplicas(route, snap, j)
 	if len(route.Replicas) == 0 {
-		route.Reason = fmt.Sprintf("job %d is %s", j.ID, j.Readiness())
+		route.Reason = fmt.Sprintf("job %d is %s", j.ID, snap.Readiness(j))
 	}
 	return route
 }
@@ -156,21 +157,27 @@ func serviceRoute(snap *state.Snapshot, v *state.Service) *api.Route {
 		OwnerUID:    v.UID,
 		Owner:       v.User,
 		Users:       slices.Compact(slices.Sorted(snap.SharedUsers(v))),
-		Replicas:    replicasOf(snap, snap.Replicas(v)...),
 		Reason:      snap.WhyNoReplica(v),
 		IsService:   true,
 		HasAffinity: v.HasAffinity,
 	}
+	addReplicas(route, snap, snap.Replicas(v)...)
 	for _, key := range snap.ValidKeys(v) {
 		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires})
 	}
 	return route
 }
 
-// replicasOf returns those of the jobs that take new requests.
-func replicasOf(snap *state.Snapshot, jobs ...*job.Job) (replicas []api.RouteReplica) {
+// addReplicas adds those of the jobs that take new requests to a route. If there are none, it adds those that were ready when
+// their nodes went silent: the gateway may reach nodes that the controllers cannot.
+func addReplicas(route *api.Route, snap *state.Snapshot, jobs ...*job.Job) {
+	hasReady := slices.ContainsFunc(jobs, snap.IsRoutable)
 	for _, j := range jobs {
 		if !j.IsRoutable() {
+			continue
+		}
+		if hasReady && !snap.IsRoutable(j) {
+			route.Silent = append(route.Silent, j.ID)
 			continue
 		}
 		share := &j.Alloc.Nodes[max(0, j.Alloc.ShareIndex(j.Alloc.BatchNode))]
@@ -178,10 +185,9 @@ func replicasOf(snap *state.Snapshot, jobs ...*job.Job) (replicas []api.RouteRep
 		if n == nil {
 			continue
 		}
-		replicas = append(replicas, api.RouteReplica{
+		route.Replicas = append(route.Replicas, api.RouteReplica{
 			Job: j.ID, Attempt: j.Attempt.Number, Node: n.Name, Address: strings.Join(service.NodeAddresses(n), ","),
 			Secret: j.Listener.Secret, Port: j.Listener.Port,
 		})
 	}
-	return replicas
 }

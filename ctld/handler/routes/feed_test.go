@@ -92,3 +92,28 @@ func TestSendInParts_CompletesOnlyWithLastPart(t *testing.T) {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
+
+func TestRoute_UsesSilentNodesOnlyAsLastResort(t *testing.T) {
+	c := statetest.NewCluster(t, 2, nil)
+	for _, node := range []job.NodeID{1, 2} {
+		id := c.Run(job.Request{Endpoint: &job.Endpoint{}}, 1, node)
+		c.MustApply(&state.AttemptReport{Job: id, Node: c.Snapshot().Node(node).Name, Listener: &job.Listener{IsReady: true}})
+	}
+	silence := func(node job.NodeID) (route api.Route) {
+		f := newFeed()
+		f.advance(c.Snapshot(), nil)
+		c.MustApply(&state.NodeUnresponsive{Nodes: []job.NodeID{node}})
+		snap := c.Snapshot()
+		if changed := f.changedJobs(snap); len(changed) == 0 {
+			t.Error("the feed has not noticed the silence")
+		}
+		addReplicas(&route, snap, snap.Job(1), snap.Job(2))
+		return route
+	}
+	if route := silence(1); len(route.Replicas) != 1 || route.Replicas[0].Job != 2 || len(route.Silent) != 1 {
+		t.Errorf("with one silent node: %+v", route)
+	}
+	if route := silence(2); len(route.Replicas) != 2 || len(route.Silent) != 0 {
+		t.Errorf("with both: %+v", route)
+	}
+}

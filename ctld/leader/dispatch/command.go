@@ -21,9 +21,13 @@ type pendingCommand struct {
 	done    chan *pb.NodeCommandResult
 }
 
+func newPendingCommand(node string, cmd *pb.NodeCommand) *pendingCommand {
+	return &pendingCommand{node: node, message: &pb.NodeCommand{Command: cmd.Command}, done: make(chan *pb.NodeCommandResult, 1)}
+}
+
 // SendCommand implements nodecmd.Sender.
 func (d *Dispatcher) SendCommand(ctx context.Context, node string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
-	w := &pendingCommand{node: node, message: &pb.NodeCommand{Command: cmd.Command}, done: make(chan *pb.NodeCommandResult, 1)}
+	w := newPendingCommand(node, cmd)
 	graceOver, ok := d.startCommand(w)
 	if !ok {
 		return nil, notConnectedError(node)
@@ -75,11 +79,9 @@ func (d *Dispatcher) isConnected(node string) bool {
 func (d *Dispatcher) startCommand(w *pendingCommand) (graceOver <-chan time.Time, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s := d.sessions[w.node]
-	w.isSent = d.isConnected(w.node)
-	if !w.isSent {
+	if !d.isConnected(w.node) {
 		grace := reconnectGrace
-		if s == nil {
+		if d.sessions[w.node] == nil {
 			grace = cmp.Or(d.status[w.node].closedAt, d.termStart).Add(reconnectGrace).Sub(d.cfg.Clock.Now())
 		}
 		if grace <= 0 {
@@ -87,13 +89,19 @@ func (d *Dispatcher) startCommand(w *pendingCommand) (graceOver <-chan time.Time
 		}
 		graceOver = d.cfg.Clock.After(grace)
 	}
+	d.queueCommand(w)
+	return graceOver, true
+}
+
+// queueCommand gives w an ID, and sends it now or on its node's next stream. The caller must hold d.mu.
+func (d *Dispatcher) queueCommand(w *pendingCommand) {
 	d.lastRequestID++
 	w.message.Id = d.lastRequestID
 	d.commands[w.message.Id] = w
+	w.isSent = d.isConnected(w.node)
 	if w.isSent {
-		s.sendCommand(w.message)
+		d.sessions[w.node].sendCommand(w.message)
 	}
-	return graceOver, true
 }
 
 // withdrawUnsent reports whether w has not been sent, in which case it never will be.

@@ -16,6 +16,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"muster/api"
@@ -60,10 +61,13 @@ type Dispatcher struct {
 	termStart time.Time
 	wakeup    chan struct{} // signaled when a session needs the Run loop
 	definers  definerCache
+	// hasSkippedIDs is set once the registration of a node has skipped job IDs in this term.
+	hasSkippedIDs atomic.Bool
 
 	mu            sync.Mutex
-	snap          *state.Snapshot                 // the snapshot that sessions are reconciled with
-	sessions      map[string]*Session             // by node name
+	snap          *state.Snapshot     // the snapshot that sessions are reconciled with
+	sessions      map[string]*Session // by node name
+	claims        []claim
 	retrying      map[*Session]bool               // see Session.retryLater
 	awaitingSync  []*Session                      // sessions waiting for their initial full sync
 	dirty         []*Session                      // sessions with a pending message
@@ -86,6 +90,7 @@ type Dispatcher struct {
 type nodeStatus struct {
 	lastHeard time.Time // by the dispatcher's clock
 	closedAt  time.Time // when its last stream ended
+	source    string    // see pb.Hello.Source
 	live      api.NodeLive
 }
 
@@ -163,6 +168,7 @@ func (d *Dispatcher) reconcileLoop(ctx context.Context) {
 	}()
 	var retry <-chan time.Time
 	for {
+		d.reviewClaims()
 		snap := d.cfg.Core.Snapshot()
 		d.advance(snap)
 		if retry == nil { // a busy cluster must not keep postponing it
@@ -271,6 +277,7 @@ func (d *Dispatcher) shutdown() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.sessions)
+	d.claims = nil
 	d.awaitingSync = nil
 	d.dirty = nil
 	for _, w := range d.signals {
@@ -288,6 +295,7 @@ func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	status, ok := d.status[node]
+	status.live.IsUnheard = !ok
 	return status.live, ok
 }
 
@@ -295,7 +303,7 @@ func (d *Dispatcher) Live(node string) (api.NodeLive, bool) {
 func (d *Dispatcher) IsConnected(node string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.isConnected(node)
+	return d.isConnected(node) && !d.sessions[node].mayBeDead
 }
 
 // LastHeard returns when the node last sent a message. For a node not yet heard in this term it
@@ -303,6 +311,11 @@ func (d *Dispatcher) IsConnected(node string) bool {
 func (d *Dispatcher) LastHeard(node string) time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	return d.lastHeard(node)
+}
+
+// lastHeard is LastHeard for a caller that holds d.mu.
+func (d *Dispatcher) lastHeard(node string) time.Time {
 	if status, ok := d.status[node]; ok {
 		return status.lastHeard
 	}
@@ -330,5 +343,5 @@ func (d *Dispatcher) Usage(id job.ID) (job.Usage, bool) {
 
 // newMessage returns an empty message stamped with the term and snap's index.
 func (d *Dispatcher) newMessage(snap *state.Snapshot) *pb.ToNode {
-	return &pb.ToNode{Term: d.cfg.Term, Index: snap.Index(), LeaderTimeMs: int64(d.cfg.Core.Now())}
+	return &pb.ToNode{Term: d.cfg.Term, Index: snap.Index(), EntryMs: int64(snap.Now()), LeaderTimeMs: int64(d.cfg.Core.Now())}
 }

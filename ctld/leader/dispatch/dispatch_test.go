@@ -192,7 +192,12 @@ func (c *fakeCluster) hello(name, boot string, running ...*pb.Attempt) *pb.Hello
 func (c *fakeCluster) connect(d *Dispatcher, name, boot string, running ...*pb.Attempt) (*fakeNode, *pb.ToNode) {
 	c.t.Helper()
 	n := &fakeNode{c: c, name: name, boot: boot, mailbox: nodeconn.NewMailbox()}
+	old := c.Snapshot().NodeByName(name)
 	n.session = d.Attach(c.hello(name, boot, running...), n.mailbox)
+	if hasRebooted := old != nil && old.BootID != "" && old.BootID != boot; hasRebooted {
+		c.clock.Advance(takeoverSilence)
+		d.reviewClaims()
+	}
 	m := n.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
 	if m.Desired == nil || !m.Desired.Full {
 		c.t.Fatalf("node %s: the first message lacks the full desired state: %v", name, m)

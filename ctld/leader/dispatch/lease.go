@@ -103,11 +103,7 @@ func (d *Dispatcher) RevokeLease(node string, seconds uint32, silence time.Durat
 
 // silentFor returns the time since the node's last message. The caller must hold d.mu.
 func (d *Dispatcher) silentFor(node string) time.Duration {
-	at := d.termStart
-	if status, ok := d.status[node]; ok {
-		at = status.lastHeard
-	}
-	return d.cfg.Clock.Now().Sub(at)
+	return d.cfg.Clock.Now().Sub(d.lastHeard(node))
 }
 
 // RevokedLease returns the duration in seconds up to which the node's leases are revoked, or 0 if
@@ -131,6 +127,10 @@ func (d *Dispatcher) RestoreLease(node string, index uint64) {
 // cannot prolong it. A later leader counts from its election, and therefore waits longer.
 func (s *Session) grantAbsence() {
 	d := s.d
+	if n := d.cfg.Core.Snapshot().NodeByName(s.name); n != nil && s.hello.JournalId != "" && !s.isMachineOf(n) { // a clone may have the same boot ID
+		s.out.Send(&pb.ToNode{Term: d.cfg.Term, Absence: &pb.Absence{}})
+		return
+	}
 	command := &state.AnnounceAbsence{Node: s.name, BootID: sanitize(s.hello.BootId), SentNS: s.hello.SentNs}
 	if c := d.cfg.Core.Snapshot().Cluster(); c != nil {
 		command.Seconds = min(c.Timers.NodeTimeout, partition.MaxAbsenceSeconds)

@@ -50,7 +50,7 @@ func shouldKeepData(j *job.Job, i int) bool {
 // it holds on the node, or -1.
 func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) {
 	t := s.attempts[id]
-	if t != nil && (i < 0 || t.attempt != j.Attempt.Number) {
+	if t != nil && (i < 0 || t.attempt.Attempt != j.Attempt.Number) {
 		s.forget(id, t)
 		t = nil
 	}
@@ -138,7 +138,7 @@ func (s *Session) forget(id job.ID, t *sentAttempt) {
 	if t.released {
 		return
 	}
-	s.pendingUpdate().Attempts = append(s.pendingUpdate().Attempts, newKill(&pb.Attempt{Job: uint32(id), Attempt: t.attempt}, s.d.cfg.Core.Now()))
+	s.pendingUpdate().Attempts = append(s.pendingUpdate().Attempts, newKill(t.attempt, s.d.cfg.Core.Now()))
 }
 
 // lastNotice returns the number of j's latest notice, or 0 if it has none. A notice that was not
@@ -200,9 +200,13 @@ func endMS(snap *state.Snapshot, j *job.Job) int64 {
 
 // newSentAttempt returns the record for an attempt that is new to the session. Its past notices count as sent.
 func newSentAttempt(j *job.Job) *sentAttempt {
-	return &sentAttempt{attempt: j.Attempt.Number, notice: lastNotice(j), fault: j.LastFault(), recoveryNotice: j.RecoveryNotice().Number}
+	return &sentAttempt{attempt: toAttempt(j), notice: lastNotice(j), fault: j.LastFault(), recoveryNotice: j.RecoveryNotice().Number}
 }
 
 func toAttempt(j *job.Job) *pb.Attempt {
-	return &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number}
+	a := &pb.Attempt{Job: uint32(j.ID), Attempt: j.Attempt.Number}
+	if j.Alloc != nil {
+		a.AllocatedMs = int64(j.Alloc.AllocatedAt)
+	}
+	return a
 }

@@ -52,15 +52,15 @@ func (s *Session) trackReport(r *pb.Report) bool {
 		return false
 	}
 	s.reports[r.Number] = r
-	if status, ok := d.status[s.name]; ok && r.Released {
+	if status, ok := d.status[s.name]; ok && r.Released && s.isAdmitted {
 		status.live.LastBusy = d.cfg.Core.Now()
 		d.status[s.name] = status
 	}
-	if t := s.attempts[job.ID(r.Attempt.Job)]; t != nil && t.attempt == r.Attempt.Attempt {
+	if t := s.attempts[job.ID(r.Attempt.Job)]; t.is(r.Attempt) {
 		t.ended = t.ended || r.Ended
 		t.released = t.released || r.Released || r.Failed
 	}
-	if len(s.held) > 0 || s.awaitsStepEnds(r) {
+	if len(s.held) > 0 || !s.isAdmitted || s.awaitsStepEnds(r) {
 		s.held = append(s.held, r)
 		s.retryLater()
 		return false
@@ -75,7 +75,7 @@ func (s *Session) awaitsStepEnds(r *pb.Report) bool {
 		return false
 	}
 	j := s.d.cfg.Core.Snapshot().Job(job.ID(r.Attempt.Job))
-	return j != nil && j.Attempt.Number == r.Attempt.Attempt && j.State.IsActive() && j.HasActiveSteps()
+	return isAttemptOf(r.Attempt, j) && j.State.IsActive() && j.HasActiveSteps()
 }
 
 // releaseHeld proposes, in order, the held reports that need not wait any longer.
@@ -92,7 +92,7 @@ func (s *Session) releaseHeld() {
 func (s *Session) nextReleased() *pb.Report {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
-	if len(s.held) == 0 || s.awaitsStepEnds(s.held[0]) {
+	if len(s.held) == 0 || !s.isAdmitted || s.awaitsStepEnds(s.held[0]) {
 		return nil
 	}
 	return s.held[0]
@@ -155,14 +155,14 @@ func (s *Session) retryLater() {
 	s.d.wake()
 }
 
-// retryTimer returns a jittered timer if any report is held or needs to be retried, and nil otherwise.
+// retryTimer returns a jittered timer if any claim waits, or any report is held or needs to be retried, and nil otherwise.
 func (d *Dispatcher) retryTimer() <-chan time.Time {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	maps.DeleteFunc(d.retrying, func(s *Session, _ bool) bool {
 		return d.sessions[s.name] != s || !s.needsRetry && len(s.held) == 0 && s.deferredHealth == nil
 	})
-	if len(d.retrying) == 0 {
+	if len(d.retrying)+len(d.claims) == 0 {
 		return nil
 	}
 	return d.cfg.Clock.After(retry.Jitter(150 * time.Millisecond))
@@ -208,6 +208,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 		Detail: sanitize(r.Detail), DrainReason: sanitize(r.DrainReason), At: job.Time(r.AtMs), Confirms: job.Time(r.ConfirmsMs),
 		Result: job.Result{ExitCode: r.ExitCode, Signal: uint8(min(r.ExitSignal, 255))},
 	}
+	out.AllocatedAt = job.Time(r.Attempt.AllocatedMs)
 	out.GPUUsage = decodeGPUUsage(r.GpuUsage)
 	out.Profile = decodeProfile(r.Profile)
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
@@ -264,7 +265,7 @@ func withDeclaredAddresses(c *settings.Cluster, name string, reported []string) 
 	return reported
 }
 
-// newRegistration converts a node's hello to a state command, bounding all untrusted values.
+// newRegistration converts a node's hello to a state command without its attempts, bounding all untrusted values.
 func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r := &state.NodeRegister{
 		Name: h.Name, BootID: sanitize(h.BootId), Journal: sanitize(h.JournalId), BootTime: job.Time(h.BootTimeMs), Started: job.Time(h.StartedMs),
@@ -276,9 +277,6 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r.MetricsPort = uint16(min(h.MetricsPort, 65_535))
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {
 		r.Address = append(r.Address, sanitize(a))
-	}
-	for _, a := range h.Running {
-		r.Running = append(r.Running, state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt})
 	}
 	f := h.Inventory
 	if f == nil {

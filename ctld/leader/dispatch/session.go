@@ -29,6 +29,10 @@ type Session struct {
 	synced    bool   // the node has been sent its full desired state
 	replaced  bool   // another session has taken its place, and its stream has not been closed for that
 
+	isAdmitted  bool // its reports count; see judge
+	isDisplaced bool // another machine has taken its place
+	mayBeDead   bool // its hello was overdue, and no heartbeat has followed
+
 	attempts   map[job.ID]*sentAttempt
 	blobs      sentBlobs
 	pending    *pb.DesiredState      // changes collected for the current snapshot
@@ -49,13 +53,18 @@ type jobVersion struct {
 
 // sentAttempt records what the node was last sent about an attempt.
 type sentAttempt struct {
-	attempt    uint32
+	attempt    *pb.Attempt
 	desired    desired
 	hasDesired bool
 	ended      bool // the node reported that the script has exited
 	released   bool // the node reported that cleanup is complete
 
 	notice, fault, recoveryNotice uint32 // numbers of the last messages of each kind
+}
+
+// is reports whether t, which may be nil, is the record of a.
+func (t *sentAttempt) is(a *pb.Attempt) bool {
+	return t != nil && t.attempt.Attempt == a.Attempt && !t.attempt.HasOtherStart(a)
 }
 
 // errSuperseded closes a stream that its node has abandoned.
@@ -88,54 +97,108 @@ func (s *Session) closeIfWronglyReplaced() {
 	}
 }
 
-// Attach creates a session for a node and registers the node if necessary. The session replaces
-// any earlier one of the same node, unless that belongs to a newer stream, in which case out is
-// closed.
+// errSilentReplay closes a stream that a follower has kept open for a node that does not respond.
+var errSilentReplay = errors.New("the node is marked as not responding, and must register again")
+
+// Attach creates a session for a node and registers the node if necessary. The session replaces any earlier one of the
+// same machine, unless that belongs to a newer stream, in which case out is closed. For other machines, see judge.
 func (d *Dispatcher) Attach(hello *pb.Hello, out nodeconn.Outbox) *Session {
 	s := &Session{d: d, name: hello.Name, out: out, hello: hello, attached: d.cfg.Clock.Now(),
 		attempts: map[job.ID]*sentAttempt{}, reports: map[uint64]*pb.Report{}}
-	if hello.AnnouncesAbsence {
+	snap := d.cfg.Core.Snapshot()
+	s.mayBeDead = isOverdue(hello, snap)
+	switch n := snap.NodeByName(s.name); {
+	case hello.AnnouncesAbsence:
 		s.grantAbsence()
-		return s
-	}
-	switch superseded, known := d.install(s); {
-	case superseded:
-		out.Close(errSuperseded)
-	case known:
-		s.handleHealth(hello.Health)
-		d.wake()
+	case s.mayBeDead && n != nil && n.Flags&partition.NodeNotResponding != 0 && int64(n.Started) == hello.StartedMs:
+		out.Close(errSilentReplay)
 	default:
-		s.register()
+		s.carryOut(d.judgeNew(s))
 	}
 	return s
 }
 
-// install makes s its node's session, unless a newer stream supersedes it. known reports that the
-// node is already registered, in which case its initial sync is scheduled.
-func (d *Dispatcher) install(s *Session) (superseded, known bool) {
+// overdueDivisor gives the part of [timers] unresponsive_timeout that is about the time between two heartbeats.
+const overdueDivisor = 4
+
+// isOverdue reports whether a hello was replayed from a stream that is due for a heartbeat, as if its node had died together
+// with the last leader.
+func isOverdue(h *pb.Hello, snap *state.Snapshot) bool {
+	c := snap.Cluster()
+	return h.Replayed && c != nil && h.SilentMs > 1000*int64(c.Timers.NotRespondingTimeout)/overdueDivisor
+}
+
+// judgeNew returns the first verdict on a session, which becomes a claim if that is pending.
+func (d *Dispatcher) judgeNew(s *Session) verdict {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.sessions[s.name].isNewerThan(s.hello) {
-		return true, false
+	v := d.judge(s, false)
+	if v == verdictPending {
+		d.addClaim(s)
 	}
-	if old := d.sessions[s.name]; old != nil {
+	return v
+}
+
+// carryOut acts on the verdict on a session.
+func (s *Session) carryOut(v verdict) {
+	switch v {
+	case verdictSuperseded:
+		s.out.Close(errSuperseded)
+	case verdictClone:
+		s.refuseClone()
+	case verdictRegister:
+		s.register()
+		s.admit()
+	case verdictSync:
+		s.handleHealth(s.hello.Health)
+		s.admit()
+		s.d.wake()
+	}
+}
+
+// admit lets the session's reports through. They must not overtake its registration.
+func (s *Session) admit() {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.isAdmitted = !s.isDisplaced
+	if len(s.held) > 0 {
+		s.retryLater()
+	}
+}
+
+// errDisplaced closes the stream of a machine that was silent while another one claimed its node.
+var errDisplaced = errors.New("another machine has registered as this node")
+
+// install makes s its node's session. If the node is already registered, it schedules the initial sync. The caller must
+// hold d.mu.
+func (d *Dispatcher) install(s *Session, snap *state.Snapshot) verdict {
+	switch old := d.sessions[s.name]; {
+	case old == nil:
+	case nodeconn.MachineOf(old.hello) == nodeconn.MachineOf(s.hello):
 		old.replaced = true
+	default:
+		old.isDisplaced = true
+		old.isAdmitted = false
+		old.out.Close(errDisplaced)
 	}
 	d.sessions[s.name] = s
+	status := d.status[s.name]
+	status.source = s.hello.Source
+	d.status[s.name] = status
 	d.markAlive(s.name, nil)
 	d.configSerials[s.name] = s.hello.ConfigSerial
-	known = s.isRegistered(d.cfg.Core.Snapshot())
-	if known {
-		s.scheduleSync(1)
+	if !s.isRegistered(snap) {
+		return verdictRegister
 	}
-	return false, known
+	s.scheduleSync(1)
+	return verdictSync
 }
 
 // isRegistered reports whether the state already matches the node's hello, which means that the
 // node has merely reconnected.
 func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	n := snap.NodeByName(s.name)
-	if n == nil || n.State != partition.NodeUp || n.Absence != nil {
+	if n == nil || n.State != partition.NodeUp || n.Absence != nil || s.isAhead(snap) {
 		return false
 	}
 	h := s.hello
@@ -171,6 +234,13 @@ func (s *Session) register() {
 	}
 	command := s.registration(snap)
 	command.Health = s.registrationHealth()
+	command.SkipsJobIDs = command.ProvesRollback && !d.hasSkippedIDs.Swap(true)
+	fail := func(err error) {
+		if command.SkipsJobIDs {
+			d.hasSkippedIDs.Store(false)
+		}
+		s.out.Close(err)
+	}
 	err := s.submit(command, func(r state.Result, index uint64, err error) {
 		s.healthDone(command.Health, r, err)
 		if err == nil && r.Code != state.OK {
@@ -178,7 +248,11 @@ func (s *Session) register() {
 		}
 		if err != nil {
 			d.cfg.Log.Warn("failed to register node", "node", s.name, "err", err)
-			s.out.Close(err)
+			fail(err)
+			return
+		}
+		if command.IsAhead {
+			s.rewind(command.ProvesRollback)
 			return
 		}
 		d.mu.Lock()
@@ -188,13 +262,16 @@ func (s *Session) register() {
 	})
 	if err != nil {
 		s.healthDone(command.Health, state.Result{}, err)
-		s.out.Close(fmt.Errorf("node %s cannot register: %w", s.name, err))
+		fail(fmt.Errorf("node %s cannot register: %w", s.name, err))
 	}
 }
 
 // registration returns the command that registers the node, without its health report.
 func (s *Session) registration(snap *state.Snapshot) *state.NodeRegister {
 	command := newRegistration(s.hello, s.problem(snap))
+	command.Running = s.runningAttempts(snap)
+	command.IsAhead = s.isAhead(snap)
+	command.ProvesRollback = s.provesRollback(snap)
 	command.Definition, _ = s.definition(snap) // the error is the node's problem
 	n := cmp.Or(command.Definition, snap.NodeByName(s.name))
 	if n != nil && n.Dynamic != nil {
@@ -218,6 +295,7 @@ func (s *Session) scheduleSync(index uint64) {
 func (s *Session) Close() {
 	s.d.mu.Lock()
 	defer s.d.mu.Unlock()
+	s.d.removeClaim(s)
 	if s.d.sessions[s.name] == s {
 		delete(s.d.sessions, s.name)
 		if status, ok := s.d.status[s.name]; ok {
@@ -230,7 +308,9 @@ func (s *Session) Close() {
 // Receive handles any message from the node other than its initial hello.
 func (s *Session) Receive(m *pb.FromNode) {
 	d := s.d
-	s.handleHealth(m.Health)
+	if len(m.Health) > 0 && s.hasAdmission() { // otherwise the node sends it again
+		s.handleHealth(m.Health)
+	}
 	if r := m.Report; r != nil {
 		s.handleReport(r)
 	}
@@ -248,6 +328,7 @@ func (s *Session) Receive(m *pb.FromNode) {
 		d.handleCommandResult(s.name, m.CommandResult)
 	}
 	if h := m.Heartbeat; h != nil {
+		s.mayBeDead = false
 		d.configSerials[s.name] = h.ConfigSerial
 		d.recordUsage(s.name, h.Usage)
 		if h.SentNs != 0 {
@@ -263,6 +344,12 @@ func (s *Session) Receive(m *pb.FromNode) {
 			s.out.Close(errReturned)
 		}
 	}
+}
+
+func (s *Session) hasAdmission() bool {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	return s.isAdmitted
 }
 
 // errTimedOut closes the stream of a node that was set down while the stream stayed open. Only a new
@@ -296,7 +383,7 @@ func (d *Dispatcher) recordUsage(node string, list []*pb.AttemptUsage) {
 			continue
 		}
 		j := snap.Job(job.ID(u.Attempt.Job))
-		isCurrent := j != nil && j.Attempt.Number == u.Attempt.Attempt && j.State.IsActive()
+		isCurrent := isAttemptOf(u.Attempt, j) && j.State.IsActive()
 		if !isCurrent || heldShareOn(j, n.ID) < 0 {
 			continue
 		}
@@ -320,8 +407,8 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 	s.synced = true
 	clear(s.attempts)
 	running := map[state.AttemptID]bool{}
-	for _, a := range s.hello.Running {
-		running[state.AttemptID{Job: job.ID(a.Job), Attempt: a.Attempt}] = true
+	for _, a := range s.runningAttempts(snap) {
+		running[a] = true
 	}
 	full := &pb.DesiredState{Full: true, Reboot: s.rebootMessage(snap, n), Service: &pb.ServiceState{Drained: n.IsDisabled()}}
 	for j := range snap.JobsOnNode(n.ID) {
@@ -365,11 +452,11 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 func (s *Session) killStrays(running []*pb.Attempt) {
 	for _, a := range running {
 		id := job.ID(a.Job)
-		if t := s.attempts[id]; t != nil && t.attempt == a.Attempt {
+		if s.attempts[id].is(a) {
 			continue
 		}
 		j := s.d.snap.Job(id)
-		if j != nil && j.Attempt.Number == a.Attempt && heldShareOn(j, s.node) >= 0 {
+		if isAttemptOf(a, j) && heldShareOn(j, s.node) >= 0 {
 			continue // not sent yet; the Run loop will get to it
 		}
 		m := s.d.newMessage(s.d.snap)

@@ -22,6 +22,8 @@ func TestRegister_ValidatesResources(t *testing.T) {
 		h := c.hello("n1", boot)
 		h.Inventory.MemoryMb = memory
 		n.session = d.Attach(h, n.mailbox)
+		c.clock.Advance(takeoverSilence)
+		d.reviewClaims()
 		n.waitFor(func(m *pb.ToNode) bool { return m.Config != nil })
 		return n
 	}

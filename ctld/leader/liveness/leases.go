@@ -11,10 +11,6 @@ import (
 	"muster/state"
 )
 
-// leaseMarginDivisor sets the extra wait beyond a lease, here a tenth of it. The node's clock may
-// run slower than the leader's, and freezing takes a moment.
-const leaseMarginDivisor = 10
-
 // renewalsPerLease is the fewest heartbeats that a node sends during one lease.
 const renewalsPerLease = 3
 
@@ -27,13 +23,6 @@ type expiredLease struct {
 	silence time.Duration
 	seconds uint32 // duration of the longest expired lease
 	revoked bool   // already revoked, but possibly not yet committed
-}
-
-// leaseTimeout returns how long after a node's last message a lease of the given duration has
-// certainly expired.
-func leaseTimeout(seconds uint32) time.Duration {
-	d := time.Duration(seconds) * time.Second
-	return d + d/leaseMarginDivisor
 }
 
 // checkLeases records n if any of its leases has expired. revoked is the lease duration that was
@@ -52,7 +41,7 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 		return
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if s := n.EffectiveLease(j.Alloc.LeaseOn(n.ID)); silence > leaseTimeout(s) && holdsNode(j, n.ID) {
+		if s := n.EffectiveLease(j.Alloc.LeaseOn(n.ID)); silence > partition.LeaseTimeout(s) && holdsNode(j, n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
 	}
@@ -71,7 +60,7 @@ func holdsNode(j *job.Job, n job.NodeID) bool {
 // waits much longer: the jobs stay frozen and continue when their nodes return (invariant 11 in
 // docs/internals/architecture.md), unless moveJobs finds them other nodes.
 func (sv *survey) shouldRevoke(lease expiredLease) bool {
-	timeout := leaseTimeout(lease.seconds)
+	timeout := partition.LeaseTimeout(lease.seconds)
 	// A healthy node is silent for less than half of any lease (three heartbeats).
 	first, _ := slices.BinarySearch(sv.leaseSilences, lease.silence/2)
 	if sv.isMassOutage(sv.leaseSilences[first:], lease.silence) {
@@ -85,7 +74,7 @@ func (sv *survey) shouldRevoke(lease expiredLease) bool {
 // no renewal and its attempts stay frozen.
 func (m *Monitor) revokeLeases(ctx context.Context, sv *survey) {
 	for _, lease := range sv.leases {
-		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.RevokeLease(lease.node.Name, lease.seconds, leaseTimeout(lease.seconds))
+		revoked := lease.revoked || sv.shouldRevoke(lease) && m.Nodes.RevokeLease(lease.node.Name, lease.seconds, partition.LeaseTimeout(lease.seconds))
 		if !revoked {
 			continue
 		}

@@ -64,7 +64,7 @@ func lostNodes(snap *state.Snapshot, j *job.Job, silences map[job.NodeID]time.Du
 			continue
 		}
 		lease := n.EffectiveLease(j.Alloc.LeaseOn(n.ID))
-		hasExpired := lease != 0 && silences[n.ID] > max(leaseTimeout(lease), allMarked)
+		hasExpired := lease != 0 && silences[n.ID] > max(partition.LeaseTimeout(lease), allMarked)
 		if !hasExpired || !snap.SurvivesLossOf(j, i) {
 			return nil
 		}
@@ -85,7 +85,7 @@ func (m *Monitor) expireJob(ctx context.Context, snap *state.Snapshot, j *job.Jo
 	for _, id := range nodes {
 		n := snap.Node(id)
 		lease := n.EffectiveLease(j.Alloc.LeaseOn(id))
-		if m.Nodes.RevokeLease(n.Name, lease, leaseTimeout(lease)) {
+		if m.Nodes.RevokeLease(n.Name, lease, partition.LeaseTimeout(lease)) {
 			revoked = append(revoked, n.Name)
 			list = append(list, &state.NodeUnresponsive{Nodes: []job.NodeID{id}, SilentMS: []uint64{uint64(silences[id].Milliseconds())}, ExpiredLease: lease, OnlyJob: j.ID})
 		}

@@ -97,7 +97,7 @@ func TestWatch_NoticesShortLeaseDespiteLongHeartbeatInterval(t *testing.T) {
 		previous = snap
 		nodes.elapsed += checkInterval
 	}
-	if want := leaseTimeout(3); nodes.elapsed < want || nodes.elapsed > want+checkInterval {
+	if want := partition.LeaseTimeout(3); nodes.elapsed < want || nodes.elapsed > want+checkInterval {
 		t.Errorf("the lease expired after %s, want %s", nodes.elapsed, want)
 	}
 }

@@ -15,6 +15,9 @@ import (
 const (
 	// unreadyTimeout is how long a replica that has been ready may fail its probe.
 	unreadyTimeout = time.Minute
+	// silenceTimeout is how long a node may be silent before its replicas get successors. It outlasts the node's move
+	// from a stalled controller. A daemon that has announced its restart gets unreadyTimeout.
+	silenceTimeout = 15 * time.Second
 	// stableAfter is how long a replica must have been ready for its end not to count toward a crash loop.
 	stableAfter = 30 * time.Second
 	// drainTimeout bounds the wait for the open requests of a retired replica.
@@ -103,7 +106,7 @@ func (p *planner) examine(id job.ID) {
 		return
 	}
 	revision := j.Request.Endpoint.Revision
-	if t := p.service.Template(revision); t != nil && t.Status.Failures > 0 && j.IsReady() {
+	if t := p.service.Template(revision); t != nil && t.Status.Failures > 0 && p.isReady(j) {
 		if since := j.Listener.ChangedAt; since >= t.Status.FailedAt && p.now.Sub(since) >= stableAfter {
 			p.update.Recovered = append(p.update.Recovered, revision)
 		}
@@ -115,6 +118,8 @@ func (p *planner) list(j *job.Job, revision uint32) {
 	isServing := revision == p.service.Serving().Revision
 	cause := p.causeToLeave(j)
 	switch {
+	case !isServing && revision == p.service.Current.Revision && p.lostNode(j) != "": // a trial serves nobody
+		p.retire(j, cause, false)
 	case !isServing && revision == p.service.Current.Revision:
 		p.trials = append(p.trials, j)
 	case !isServing && !j.IsReady():
@@ -163,7 +168,7 @@ func (p *planner) findEnd(j *job.Job) (cause string, isFailure bool) {
 			return "was about to reach its time limit", false
 		}
 		return "", false
-	case !p.load.isComplete: // its node may not have reached this leader yet
+	case !p.load.isComplete, p.cluster.snap.SilentNode(j) != nil: // its node may not have reached this leader yet
 		return "", false
 	}
 	l := j.CurrentListener()
@@ -206,8 +211,29 @@ func wasStable(j *job.Job, at job.Time) bool {
 	return j.Listener != nil && j.Listener.FirstReadyAt != 0 && at.Sub(j.Listener.FirstReadyAt) >= stableAfter
 }
 
+func (p *planner) isReady(j *job.Job) bool { return p.cluster.snap.IsReady(j) }
+
+// lostNode returns the name of a node of j that has been silent for too long to wait for it, or "".
+func (p *planner) lostNode(j *job.Job) string {
+	n := p.cluster.snap.SilentNode(j)
+	if n == nil {
+		return ""
+	}
+	timeout := silenceTimeout
+	if n.IsAbsent() {
+		timeout = unreadyTimeout
+	}
+	if p.now.Sub(cmp.Or(n.LastHeartbeat, n.LastSeen)) < timeout {
+		return ""
+	}
+	return n.Name
+}
+
 // causeToLeave returns why a replica needs a successor even without an update, or "".
 func (p *planner) causeToLeave(j *job.Job) string {
+	if node := p.lostNode(j); node != "" {
+		return "ran on " + node + ", which did not respond"
+	}
 	if node := p.cluster.snap.DrainedNode(j, p.now); node != "" {
 		return "ran on " + node + ", which was being drained"
 	}
@@ -230,10 +256,10 @@ func (p *planner) retire(j *job.Job, cause string, isFailure bool) {
 }
 
 // compareProgress orders replicas from the most useful: ready, then running, then pending.
-func compareProgress(a, b *job.Job) int {
+func (p *planner) compareProgress(a, b *job.Job) int {
 	rank := func(j *job.Job) int {
 		switch {
-		case j.IsReady():
+		case p.isReady(j):
 			return 0
 		case j.State != job.Pending:
 			return 1
@@ -246,7 +272,7 @@ func compareProgress(a, b *job.Job) int {
 // retireExcess retires the replicas beyond the desired number, and the leavers whose successors are ready. It leaves
 // the lists sorted from the most useful.
 func (p *planner) retireExcess() {
-	slices.SortStableFunc(p.keepers, compareProgress)
+	slices.SortStableFunc(p.keepers, p.compareProgress)
 	keep := func(jobs []*job.Job, n int) []*job.Job {
 		n = min(n, len(jobs))
 		for _, j := range jobs[n:] {
@@ -258,7 +284,7 @@ func (p *planner) retireExcess() {
 	p.trials = keep(p.trials, min(p.desired, 1))
 
 	slices.SortStableFunc(p.leavers, func(a, b leaver) int {
-		if order := compareProgress(a.Job, b.Job); order != 0 || a.isUrgent == b.isUrgent {
+		if order := p.compareProgress(a.Job, b.Job); order != 0 || a.isUrgent == b.isUrgent {
 			return cmp.Or(order, cmp.Compare(b.ID, a.ID))
 		}
 		if a.isUrgent {
@@ -268,7 +294,7 @@ func (p *planner) retireExcess() {
 	})
 	needed := p.desired
 	for _, j := range p.keepers {
-		if j.IsReady() {
+		if p.isReady(j) {
 			needed--
 		}
 	}
@@ -285,7 +311,7 @@ func (p *planner) inUse() []*job.Job {
 	for _, l := range p.leavers {
 		jobs = append(jobs, l.Job)
 	}
-	slices.SortStableFunc(jobs, compareProgress)
+	slices.SortStableFunc(jobs, p.compareProgress)
 	return jobs
 }
 
@@ -301,7 +327,7 @@ func (p *planner) makeRoom() {
 	for _, j := range slices.Concat(p.inUse(), p.trials) {
 		isCurrent := j.Request.Endpoint.Revision == current.Revision
 		switch {
-		case j.IsReady():
+		case p.isReady(j):
 			ready++
 			if !isCurrent && (old == nil || j.ID > old.ID) {
 				old = j

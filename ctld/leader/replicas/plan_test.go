@@ -488,3 +488,52 @@ func TestSurplus_PassesOnWhenANeededReplicaEnds(t *testing.T) {
 		t.Error("the only replica is surplus")
 	}
 }
+
+// silence marks the node of the first replica as not responding.
+func (w *world) silence() job.NodeID {
+	node := w.jobs()[0].Alloc.BatchNode
+	w.MustApply(w.t, &state.NodeUnresponsive{Nodes: []job.NodeID{node}, SilentMS: []uint64{4000}})
+	return node
+}
+
+func TestSilentNode_ReplicasGetSuccessors(t *testing.T) {
+	w := newWorld(t, 2, 2)
+	silent := w.silence()
+	if got := w.Snapshot().WhyNoReplica(w.service()); !strings.Contains(got, "does not respond") {
+		t.Errorf("the service has no replica because %q", got)
+	}
+	w.run(20 * time.Second)
+	for _, j := range w.ready() {
+		if j.Alloc.BatchNode == silent {
+			t.Errorf("job %d is still in use", j.ID)
+		}
+	}
+	w.wantReady("good good", 2)
+}
+
+func TestSilentNode_BriefSilenceReplacesNothing(t *testing.T) {
+	for _, isRestart := range []bool{false, true} {
+		w := newWorld(t, 2, 2)
+		silence := 10 * time.Second
+		if n := w.Snapshot().Node(w.jobs()[0].Alloc.BatchNode); isRestart {
+			w.MustApply(t, &state.AnnounceAbsence{Node: n.Name, BootID: n.BootID, Seconds: 300})
+			silence = 45 * time.Second
+		}
+		node := w.silence()
+		w.run(silence)
+		w.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{node}, Responding: true})
+		w.run(time.Minute)
+		w.wantSubmitted(2)
+	}
+}
+
+func TestSilentNode_KeepsReplicasWithoutRoomForSuccessors(t *testing.T) {
+	w := newWorld(t, 2, 2, func(w *world) { w.slots = 2 })
+	node := w.silence()
+	w.run(2 * time.Minute)
+	w.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{node}, Responding: true})
+	w.run(5 * time.Second)
+	if jobs := w.jobs(); len(jobs) != 2 || jobs[0].ID != 1 || jobs[1].ID != 2 {
+		t.Errorf("%d replicas remain, want the first two", len(jobs))
+	}
+}

@@ -26,7 +26,7 @@ func newHeartbeatBatcher() *heartbeatBatcher {
 
 // add appends m to the current batch if it may be delayed, and reports whether it
 // did. Otherwise the caller must send m itself.
-func (b *heartbeatBatcher) add(node string, m *pb.FromNode) bool {
+func (b *heartbeatBatcher) add(id streamID, m *pb.FromNode) bool {
 	if !isRoutineHeartbeat(m) {
 		return false
 	}
@@ -35,7 +35,7 @@ func (b *heartbeatBatcher) add(node string, m *pb.FromNode) bool {
 	if len(b.batch) == 0 {
 		time.AfterFunc(heartbeatBatchDelay, b.notify)
 	}
-	b.batch = append(b.batch, &pb.NodeHeartbeat{Node: node, Heartbeat: m.Heartbeat})
+	b.batch = append(b.batch, &pb.NodeHeartbeat{Node: id.node, Machine: id.machine, Heartbeat: m.Heartbeat})
 	return true
 }
 

@@ -12,7 +12,7 @@ import (
 func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
 	routine := &pb.FromNode{Heartbeat: &pb.Heartbeat{LoadHundredths: 150, FreeMemoryMb: 1000, ConfigSerial: 7}}
 	b := newHeartbeatBatcher()
-	if !b.add("n1", routine) || !b.add("n2", routine) {
+	if !b.add(streamID{node: "n1"}, routine) || !b.add(streamID{node: "n2"}, routine) {
 		t.Fatal("a routine heartbeat was not batched")
 	}
 	<-b.ready
@@ -30,7 +30,7 @@ func TestHeartbeatBatcher_BatchesRoutineHeartbeats(t *testing.T) {
 		{Heartbeat: &pb.Heartbeat{SentNs: 1}},
 		{Heartbeat: &pb.Heartbeat{Usage: []*pb.AttemptUsage{{}}}},
 	} {
-		if b.add("n1", m) {
+		if b.add(streamID{node: "n1"}, m) {
 			t.Errorf("%v was batched, want it sent individually", m)
 		}
 	}

@@ -118,6 +118,7 @@ func merge(last, m *pb.ToNode) bool {
 		return true
 	}
 	last.Index = m.Index
+	last.EntryMs = m.EntryMs
 	if last.Desired == nil {
 		last.Desired = m.Desired
 		return true
@@ -142,7 +143,7 @@ func isAckOnly(m *pb.ToNode) bool {
 
 // isMergeable reports whether m holds nothing but acknowledgments and incremental changes.
 func isMergeable(m *pb.ToNode) bool {
-	hasRequest := m.Signal != nil || m.Command != nil
+	hasRequest := m.Signal != nil || m.Command != nil || m.Rewind != nil || m.Refusal != ""
 	isFullSync := m.Config != nil || m.Desired.GetFull()
 	return !hasRequest && !isFullSync && m.LeaseNs == 0
 }

@@ -2,8 +2,10 @@ package nodeconn
 
 import (
 	"errors"
+	"hash/crc64"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -15,10 +17,27 @@ import (
 const maxUnackedReports = 16_384
 
 var (
-	errReplaced       = errors.New("the node has opened a newer stream")
-	errNoLeader       = errors.New("the controller has lost contact with the leader")
-	errClosedByLeader = errors.New("the leader closed the node's stream")
+	errReplaced        = errors.New("the node has opened a newer stream")
+	errNoLeader        = errors.New("the controller has lost contact with the leader")
+	errTooManyMachines = errors.New("too many machines have this node's certificate")
+	errClosedByLeader  = errors.New("the leader closed the node's stream")
 )
+
+// maxMachines bounds the streams of one node, each from another machine. The leader soon closes all but one.
+const maxMachines = 8
+
+// MachineOf returns a number that tells apart the machines that claim to be one node. A reboot makes a new machine.
+func MachineOf(h *pb.Hello) uint64 {
+	return crc64.Checksum([]byte(h.BootId+h.JournalId), crc64.MakeTable(crc64.ECMA))
+}
+
+// streamID identifies a stream on its controller.
+type streamID struct {
+	node    string
+	machine uint64 // see MachineOf
+}
+
+func streamOf(h *pb.Hello) streamID { return streamID{h.Name, MachineOf(h)} }
 
 // Receiver is the leader's end of a node's connection.
 type Receiver interface {
@@ -37,12 +56,12 @@ type AttachFunc func(hello *pb.Hello, out Outbox) Receiver
 // reports to the new leader. It is safe for concurrent use.
 type Registry struct {
 	mu      sync.Mutex
-	leaders []*AttachFunc    // the nodes are attached to the last
-	conns   map[string]*conn // by node name
+	leaders []*AttachFunc               // the nodes are attached to the last
+	conns   map[string]map[uint64]*conn // by node name and machine
 }
 
 // NewRegistry returns a registry with no nodes and no leader.
-func NewRegistry() *Registry { return &Registry{conns: map[string]*conn{}} }
+func NewRegistry() *Registry { return &Registry{conns: map[string]map[uint64]*conn{}} }
 
 // AddLeader detaches all nodes from the current leader and attaches them with attach, until remove is called. They
 // then return to the latest leader that has not been removed, if any. A controller's own term and its relay to another
@@ -64,8 +83,24 @@ func (r *Registry) AddLeader(attach AttachFunc) (remove func()) {
 }
 
 func (r *Registry) attachAllLocked() {
-	for _, c := range r.conns {
+	for c := range r.allLocked {
+		c.mu.Lock()
+		c.hello = copyHello(c.hello)
+		c.hello.Replayed = true
+		c.hello.SilentMs = time.Since(c.heardAt).Milliseconds()
+		c.mu.Unlock()
 		c.attachLocked()
+	}
+}
+
+// allLocked yields all streams. The caller must hold r.mu.
+func (r *Registry) allLocked(yield func(*conn) bool) {
+	for _, machines := range r.conns {
+		for _, c := range machines {
+			if !yield(c) {
+				return
+			}
+		}
 	}
 }
 
@@ -73,21 +108,30 @@ func (r *Registry) attachAllLocked() {
 func (r *Registry) Disconnect() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, c := range r.conns {
+	for c := range r.allLocked {
 		c.mailbox.Close(errNoLeader)
 	}
 }
 
-// register adds a node's stream and closes any older stream of the same node.
+// register adds a node's stream and closes any older stream of the same machine. Which of several machines is the node
+// is for the leader to decide.
 func (r *Registry) register(hello *pb.Hello) *conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old := r.conns[hello.Name]; old != nil {
+	c := &conn{id: streamOf(hello), registry: r, mailbox: NewMailbox(), hello: hello, heardAt: time.Now()}
+	machines := r.conns[hello.Name]
+	switch old := machines[c.id.machine]; {
+	case old != nil:
 		old.detachLocked()
 		old.mailbox.Close(errReplaced)
+	case len(machines) >= maxMachines:
+		c.mailbox.Close(errTooManyMachines)
+		return c
+	case machines == nil:
+		machines = map[uint64]*conn{}
+		r.conns[hello.Name] = machines
 	}
-	c := &conn{name: hello.Name, registry: r, mailbox: NewMailbox(), hello: hello}
-	r.conns[hello.Name] = c
+	machines[c.id.machine] = c
 	c.attachLocked()
 	return c
 }
@@ -95,7 +139,7 @@ func (r *Registry) register(hello *pb.Hello) *conn {
 // deliver passes a relayed message from the leader to its node, if still connected.
 func (r *Registry) deliver(m *pb.RelayReply) {
 	r.mu.Lock()
-	c := r.conns[m.Node]
+	c := r.conns[m.Node][m.Machine]
 	r.mu.Unlock()
 	switch {
 	case c == nil:
@@ -108,13 +152,14 @@ func (r *Registry) deliver(m *pb.RelayReply) {
 
 // conn is one node's stream.
 type conn struct {
-	name     string // of the node
+	id       streamID
 	registry *Registry
 	mailbox  *Mailbox // messages to the node
 	leader   Receiver // guarded by registry.mu; nil while there is no leader
 
 	mu      sync.Mutex
 	hello   *pb.Hello    // kept up to date from heartbeats and health reports
+	heardAt time.Time    // of the node's last message
 	reports []*pb.Report // not yet acknowledged, in arrival order
 }
 
@@ -124,8 +169,12 @@ func (c *conn) unregister() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c.detachLocked()
-	if r.conns[c.name] == c {
-		delete(r.conns, c.name)
+	machines := r.conns[c.id.node]
+	if machines[c.id.machine] == c {
+		delete(machines, c.id.machine)
+	}
+	if len(machines) == 0 {
+		delete(r.conns, c.id.node)
 	}
 }
 
@@ -162,6 +211,7 @@ func (c *conn) receive(m *pb.FromNode) {
 		c.mailbox.Send(new(pb.ToNode))
 	}
 	c.mu.Lock()
+	c.heardAt = time.Now()
 	if m.Report != nil && len(c.reports) < maxUnackedReports {
 		c.reports = append(c.reports, m.Report)
 	}

@@ -96,3 +96,18 @@ func TestCopyHello(t *testing.T) {
 		t.Errorf("copyHello(%v) = %v, want an equal copy", old, got)
 	}
 }
+
+func TestRegistry_KeepsStreamsOfTwoMachinesApart(t *testing.T) {
+	r := NewRegistry()
+	original := r.register(&pb.Hello{Name: "n1", BootId: "a"})
+	clone := r.register(&pb.Hello{Name: "n1", BootId: "b"})
+	r.deliver(&pb.RelayReply{Node: "n1", Machine: MachineOf(clone.hello)})
+	if _, err := clone.mailbox.Take(); err == nil {
+		t.Error("the stream that the leader has closed is open")
+	}
+	clone.unregister()
+	r.deliver(&pb.RelayReply{Node: "n1", Machine: MachineOf(original.hello), Message: &pb.ToNode{}})
+	if list, err := original.mailbox.Take(); len(list) != 1 || err != nil {
+		t.Errorf("the other stream got %v, %v", list, err)
+	}
+}

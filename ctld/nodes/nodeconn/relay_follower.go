@@ -23,8 +23,9 @@ func (r *Registry) RunRelay(ctx context.Context, leader pb.ControllerClient, led
 	out := queue.New[*pb.RelayRequest]()
 	heartbeats := newHeartbeatBatcher()
 	detachNodes := r.AddLeader(func(hello *pb.Hello, _ Outbox) Receiver {
-		out.Put(&pb.RelayRequest{Node: hello.Name, Message: &pb.FromNode{Hello: hello}})
-		return relayReceiver{node: hello.Name, out: out, heartbeats: heartbeats}
+		receiver := relayReceiver{id: streamOf(hello), out: out, heartbeats: heartbeats}
+		receiver.Receive(&pb.FromNode{Hello: hello})
+		return receiver
 	})
 	defer detachNodes()
 
@@ -69,17 +70,19 @@ func (r *Registry) deliverLoop(recv func() (*pb.RelayReply, error)) error {
 // relayReceiver is the Receiver on a follower. It forwards one node's messages to
 // the leader.
 type relayReceiver struct {
-	node       string
+	id         streamID
 	out        *queue.Queue[*pb.RelayRequest]
 	heartbeats *heartbeatBatcher
 }
 
 // Receive implements Receiver.
 func (r relayReceiver) Receive(m *pb.FromNode) {
-	if !r.heartbeats.add(r.node, m) {
-		r.out.Put(&pb.RelayRequest{Node: r.node, Message: m})
+	if !r.heartbeats.add(r.id, m) {
+		r.out.Put(&pb.RelayRequest{Node: r.id.node, Machine: r.id.machine, Message: m})
 	}
 }
 
 // Close implements Receiver.
-func (r relayReceiver) Close() { r.out.Put(&pb.RelayRequest{Node: r.node, Disconnected: true}) }
+func (r relayReceiver) Close() {
+	r.out.Put(&pb.RelayRequest{Node: r.id.node, Machine: r.id.machine, Disconnected: true})
+}

@@ -15,7 +15,7 @@ import (
 // number of the last record in the follower's ledger. If stop is canceled first,
 // ServeRelay returns its cause.
 func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayRequest, pb.RelayReply], guard *panics.Guard, attach AttachFunc, onLedger func(last uint64)) error {
-	r := &leaderRelay{attach: attach, onLedger: onLedger, nodes: map[string]Receiver{}, out: queue.New[*pb.RelayReply]()}
+	r := &leaderRelay{attach: attach, onLedger: onLedger, nodes: map[streamID]Receiver{}, out: queue.New[*pb.RelayReply]()}
 	// Keep receiving even while a send is blocked. If both ends waited for the other
 	// to read first, they would deadlock.
 	recvErr := make(chan error, 1)
@@ -42,7 +42,7 @@ func ServeRelay(stop context.Context, stream grpc.BidiStreamingServer[pb.RelayRe
 type leaderRelay struct {
 	attach   AttachFunc
 	onLedger func(last uint64)
-	nodes    map[string]Receiver // by node name; used only by receiveLoop
+	nodes    map[streamID]Receiver // used only by receiveLoop
 
 	// out needs no limit of its own: reports wait for their acknowledgments, and each
 	// state change produces one message per node.
@@ -68,7 +68,7 @@ func (r *leaderRelay) receiveLoop(recv func() (*pb.RelayRequest, error)) error {
 
 func (r *leaderRelay) handle(m *pb.RelayRequest) {
 	for _, b := range m.Heartbeats {
-		if node := r.nodes[b.Node]; node != nil {
+		if node := r.nodes[streamID{b.Node, b.Machine}]; node != nil {
 			node.Receive(&pb.FromNode{Heartbeat: b.Heartbeat})
 		}
 	}
@@ -76,12 +76,13 @@ func (r *leaderRelay) handle(m *pb.RelayRequest) {
 		r.onLedger(m.LedgerLast)
 		return
 	}
-	node := r.nodes[m.Node]
+	id := streamID{m.Node, m.Machine}
+	node := r.nodes[id]
 	switch {
 	case m.Disconnected:
 		if node != nil {
 			node.Close()
-			delete(r.nodes, m.Node)
+			delete(r.nodes, id)
 		}
 	case m.Message == nil:
 	case m.Message.Hello != nil:
@@ -89,7 +90,7 @@ func (r *leaderRelay) handle(m *pb.RelayRequest) {
 			node.Close()
 		}
 		if m.Message.Hello.Name == m.Node {
-			r.nodes[m.Node] = r.attach(m.Message.Hello, relayOutbox{node: m.Node, out: r.out})
+			r.nodes[id] = r.attach(m.Message.Hello, relayOutbox{id: id, out: r.out})
 		}
 	case node != nil:
 		node.Receive(m.Message)
@@ -98,13 +99,15 @@ func (r *leaderRelay) handle(m *pb.RelayRequest) {
 
 // relayOutbox is the Outbox of a node that is connected to a follower.
 type relayOutbox struct {
-	node string
-	out  *queue.Queue[*pb.RelayReply]
+	id  streamID
+	out *queue.Queue[*pb.RelayReply]
 }
 
 // Send implements Outbox.
-func (o relayOutbox) Send(m *pb.ToNode) { o.out.Put(&pb.RelayReply{Node: o.node, Message: m}) }
+func (o relayOutbox) Send(m *pb.ToNode) {
+	o.out.Put(&pb.RelayReply{Node: o.id.node, Machine: o.id.machine, Message: m})
+}
 
 // Close implements Outbox. A reply without a message makes the follower close the
 // node's stream.
-func (o relayOutbox) Close(error) { o.out.Put(&pb.RelayReply{Node: o.node}) }
+func (o relayOutbox) Close(error) { o.Send(nil) }

@@ -69,11 +69,11 @@ func SendDesired(out Outbox, m *pb.ToNode) {
 	d := m.Desired
 	var later []*pb.ToNode
 	for _, a := range takeBulky(d) {
-		later = append(later, &pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{a}}})
+		later = append(later, &pb.ToNode{Term: m.Term, Index: m.Index, EntryMs: m.EntryMs, LeaderTimeMs: m.LeaderTimeMs, Desired: &pb.DesiredState{Attempts: []*pb.DesiredAttempt{a}}})
 	}
 	for n := countFitting(d.Launch); n < len(d.Launch); n = countFitting(d.Launch) {
 		ahead := d.Launch[:n:n]
-		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, LeaderTimeMs: m.LeaderTimeMs, Config: m.Config, Desired: &pb.DesiredState{Launch: ahead}})
+		out.Send(&pb.ToNode{Term: m.Term, Index: m.Index, EntryMs: m.EntryMs, LeaderTimeMs: m.LeaderTimeMs, Config: m.Config, Desired: &pb.DesiredState{Launch: ahead}})
 		m.Config = nil
 		d.Launch = d.Launch[n:]
 	}

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -69,7 +71,9 @@ func (s *Server) Serve(stop context.Context, stream grpc.BidiStreamingServer[pb.
 	if hello.Name != peer.Name {
 		return status.Errorf(codes.PermissionDenied, "the certificate belongs to node %q, not %q", peer.Name, hello.Name)
 	}
-	s.log.Info("node connected", "node", hello.Name, "boot", hello.BootId, "running", len(hello.Running))
+	hello.Source = sourceOf(stream.Context())
+	hello.Replayed = false
+	s.log.Info("node connected", "node", hello.Name, "from", hello.Source, "boot", hello.BootId, "running", len(hello.Running))
 	c := s.registry.register(hello)
 	defer s.log.Info("node disconnected", "node", hello.Name)
 	defer c.unregister()
@@ -79,6 +83,18 @@ func (s *Server) Serve(stop context.Context, stream grpc.BidiStreamingServer[pb.
 		recvErr <- s.guard.Run("node stream", func() error { return s.receiveLoop(c, stream.Recv) }, "node", hello.Name)
 	}()
 	return s.sendLoop(stop, c.mailbox, recvErr, stream.Send)
+}
+
+// sourceOf returns the address of a stream's peer, without the port.
+func sourceOf(ctx context.Context) string {
+	p, ok := grpcpeer.FromContext(ctx)
+	if !ok {
+		return "an unknown address"
+	}
+	if host, _, err := net.SplitHostPort(p.Addr.String()); err == nil {
+		return host
+	}
+	return p.Addr.String()
 }
 
 // checkSize returns a gRPC error if m, or its hello or report, is too large.

@@ -71,7 +71,7 @@ func (n *Nodes) Record(node *partition.Node) api.NodeRecord {
 		Weight: node.Weight, Comment: node.Comment, Extra: node.Extra,
 		Reason: node.Reason, ReasonBy: node.ReasonBy, ReasonAt: node.ReasonAt,
 		Port: node.Port, HostName: node.HostName, OS: node.OS, Arch: node.Arch, Version: slurmVersion(node),
-		BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
+		RollbackAt: node.RollbackAt, BootTime: node.BootTime, Started: node.Started, LastSeen: node.LastSeen,
 		NoConsume: node.GRES.NoConsume, CPUBind: node.CPUBind, InstanceID: node.InstanceID, InstanceType: node.InstanceType,
 	}
 	if len(node.Address) > 0 {
@@ -172,6 +172,10 @@ func (n *Nodes) fillState(r *api.NodeRecord, node *partition.Node) {
 	default:
 		bases := [...]api.NodeBase{partition.Idle: api.NodeIdle, partition.Mixed: api.NodeMixed, partition.Allocated: api.NodeAllocated}
 		r.Base = bases[node.Size().Occupancy(r.Used.CPUs)]
+	}
+	if r.IsUnheard && r.Base == api.NodeIdle && node.IsReady() { // it gets no jobs yet
+		r.Base = api.NodeUnknown
+		r.Flags |= api.NodeNoResponse
 	}
 	if n.planned[node.ID] && (r.Base == api.NodeIdle || r.Base == api.NodeMixed) {
 		r.Flags |= api.NodePlanned

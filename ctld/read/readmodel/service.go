@@ -26,7 +26,7 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 	visibility := r.Visibility(snap, "jobs")
 	var inUse, pending uint32
 	for _, j := range snap.Replicas(v) {
-		if j.IsRoutable() {
+		if snap.IsRoutable(j) {
 			record.Ready++
 		}
 		if j.RetiredAt == 0 && !j.State.HasEnded() {
@@ -109,7 +109,7 @@ func (v *Jobs) replica(j *job.Job) api.ReplicaRecord {
 	r := v.Record(j)
 	replica := api.ReplicaRecord{
 		Job: j.ID, Revision: j.Request.Endpoint.Revision, State: j.State.String(), Nodes: r.Nodes,
-		IsReady: j.IsRoutable(), IsRetired: j.RetiredAt != 0, IsSurplus: j.IsSurplus, Status: english.Printable(j.Readiness()),
+		IsReady: v.snap.IsRoutable(j), IsRetired: j.RetiredAt != 0, IsSurplus: j.IsSurplus, Status: english.Printable(v.snap.Readiness(j)),
 	}
 	resources := r.Requested
 	if j.State != job.Pending && j.Alloc != nil {
@@ -135,7 +135,7 @@ func Endpoint(snap *state.Snapshot, j *job.Job) *api.JobEndpoint {
 	if e == nil {
 		return nil
 	}
-	record := &api.JobEndpoint{Revision: e.Revision, IsReady: j.IsRoutable(), Status: english.Printable(j.Readiness())}
+	record := &api.JobEndpoint{Revision: e.Revision, IsReady: snap.IsRoutable(j), Status: english.Printable(snap.Readiness(j))}
 	gateway := &snap.Cluster().Gateway
 	if v := snap.Service(e.Service); v != nil {
 		record.Service = v.Name

@@ -6,12 +6,14 @@ package journal
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
@@ -25,7 +27,7 @@ import (
 // of noded, not a machine crash.
 type Journal struct {
 	log  *logFile
-	ID   string // random ID, generated when the file is created
+	ID   string // random; it differs in a copy of the directory, and may change with a reboot
 	next uint64 // next sequence number
 
 	// OnError is called repeatedly with the error while reports cannot be written, and with nil
@@ -57,7 +59,14 @@ func Open(dir string) (*Journal, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Journal{log: log, ID: log.id, next: log.next, wake: make(chan struct{}, 1), flush: make(chan struct{}, 1), OnError: func(error) {}}, nil
+	// A copy in a container has the boot ID of the original. Only its place on the disk tells it apart.
+	var st unix.Stat_t
+	if err := unix.Stat(dir, &st); err != nil {
+		log.close()
+		return nil, fmt.Errorf("journal %s: %w", name, err)
+	}
+	sum := sha256.Sum256(fmt.Append(nil, log.id, st.Dev, st.Ino))
+	return &Journal{log: log, ID: hex.EncodeToString(sum[:8]), next: log.next, wake: make(chan struct{}, 1), flush: make(chan struct{}, 1), OnError: func(error) {}}, nil
 }
 
 // Close closes a journal on which Run was never called.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -30,12 +31,14 @@ import (
 type Launches struct {
 	name string
 
-	mu      sync.Mutex
-	file    *os.File
-	size    int
-	torn    bool // a write has failed; its remains would hide any entry appended after them
-	live    map[attemptKey]*launchEntry
-	version version.Cluster // see AllowVersion
+	mu   sync.Mutex
+	file *os.File
+	size int
+	torn bool // a write has failed; its remains would hide any entry appended after them
+	live map[attemptKey]*launchEntry
+
+	// version is the version.Cluster of AllowVersion. The event loop uses it, and must not wait for a write that holds mu.
+	version atomic.Uint32
 }
 
 // Record is the stored state of one launch.
@@ -90,7 +93,7 @@ const (
 // appendEntry appends a frame for e, without the fields that are newer than the cluster version. The version of an
 // entry never falls.
 func (l *Launches) appendEntry(b []byte, e *launchEntry) []byte {
-	e.Version = min(max(e.Version, l.version), version.Newest)
+	e.Version = min(max(e.Version, l.allowedVersion()), version.Newest)
 	return appendFrame(b, wire.EncodeFor(e.Version, nil, e))
 }
 
@@ -157,7 +160,8 @@ func decodeEntry(payload []byte) (*launchEntry, error) {
 // the damage that a machine crash or a full disk leaves. If a record of the current boot is otherwise damaged or is from
 // a newer release, it fails and leaves the file as it is, because a job without a record would be killed.
 func OpenLaunches(dir, bootID string, log *slog.Logger) (*Launches, []Record, error) {
-	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey]*launchEntry{}, version: version.Oldest}
+	l := &Launches{name: filepath.Join(dir, "launches"), live: map[attemptKey]*launchEntry{}}
+	l.AllowVersion(version.Oldest)
 	file, err := os.ReadFile(l.name)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, nil, fmt.Errorf("read launch records: %w", err)
@@ -206,7 +210,7 @@ func (l *Launches) load(file []byte, bootID string, log *slog.Logger) error {
 		if e.unsupported != nil {
 			return fmt.Errorf("read the launch record of job %d: %w", e.Key.Job, e.unsupported)
 		}
-		l.version = max(l.version, e.Version)
+		l.AllowVersion(max(l.allowedVersion(), e.Version))
 	}
 	return nil
 }
@@ -326,16 +330,14 @@ func (l *Launches) compact() error {
 // AllowVersion lets the records have the fields of a cluster version. Until then they omit them, so that the previous
 // release can read them after a rollback. The version falls if the cluster is restored from a backup.
 func (l *Launches) AllowVersion(v version.Cluster) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.version = min(max(v, version.Oldest), version.Newest)
+	l.version.Store(uint32(min(max(v, version.Oldest), version.Newest)))
 }
+
+func (l *Launches) allowedVersion() version.Cluster { return version.Cluster(l.version.Load()) }
 
 // EncodeHookState returns the value for HookState.Data, which likewise omits the fields that are not allowed yet.
 func (l *Launches) EncodeHookState(state wire.Message) []byte {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return wire.EncodeFor(l.version, nil, state)
+	return wire.EncodeFor(l.allowedVersion(), nil, state)
 }
 
 // Close closes the file.

@@ -150,6 +150,8 @@ func (p *Prober) Diagnose(ctx context.Context, l *pb.Launch, cause error) error 
 func (p *Prober) probe(ctx context.Context, like *pb.Launch) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	const limit = launch.ProbeTimeout + hangTimeout
+	defer p.Loop.After(limit, func() { p.RecordFault(nil, fmt.Errorf("a test launch has not finished within %s", limit)) }).Stop()
 	if panicked := p.Loop.Guard("launch probe", func() { err = p.Probe(ctx, like) }); panicked != nil {
 		return fmt.Errorf("cannot launch jobs: %w", panicked)
 	}
@@ -197,8 +199,12 @@ func (p *Prober) Run(ctx context.Context) {
 
 // check records the node's free space and readiness, and returns the latter.
 func (p *Prober) check(ctx context.Context) error {
+	finished := p.noticeHang(Space, "the check of the free space in the data directory", hangTimeout)
 	space := p.CheckSpace()
+	finished()
+	finished = p.noticeHang(Site, "the check of the mounts and the name service", hangTimeout)
 	unready := p.Readiness.Check()
+	finished()
 	p.unready.Store(&unready)
 	p.Loop.Post(ctx, func() {
 		p.Problems.Record(Space, space)

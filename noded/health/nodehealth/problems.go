@@ -21,6 +21,7 @@ const (
 	Launch   Component = "launch"
 	Site     Component = "site" // see Readiness
 	Journal  Component = "journal"
+	Disk     Component = "disk" // see DiskWatch
 	CPUs     Component = "cpus"
 	Devices  Component = "devices"
 	Settings Component = "settings"

@@ -14,7 +14,6 @@ import (
 	"muster/gres/gpumon"
 	"muster/gres/topo"
 	"muster/health"
-	"muster/internal/atomicfile"
 	"muster/noded/host/inventory"
 )
 
@@ -80,12 +79,10 @@ func (m *Machine) adopt(host *topo.Host) error {
 	}
 	d.adopted = d.found
 	encoded, err := json.Marshal(savedCards{m.cfg.BootID, d.adopted})
-	if err == nil {
-		err = atomicfile.Write(filepath.Join(m.cfg.DataDir, cardsFile), encoded, 0o600)
-	}
 	if err != nil {
-		m.cfg.Log.Warn("failed to save the list of devices", "err", err)
+		return err
 	}
+	m.save(cardsFile, encoded)
 	if inv := m.Inventory().WithDevices(m.hostDir("sys"), machine); m.config == nil {
 		m.inv.Store(inv)
 	} else {

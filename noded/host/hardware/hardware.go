@@ -43,7 +43,9 @@ type Config struct {
 	IsDeclared bool         // the inventory comes from a file, so no GPU monitor adds to it
 	Tree       *cgroup.Tree // nil if cgroups are unavailable
 	Loop       *loop.Loop
-	Log        *slog.Logger
+	// Save, if set, runs the writes to DataDir in the background; see loop.Loop.Save.
+	Save func(write func())
+	Log  *slog.Logger
 
 	// Launches returns the attempts on the node. It is called on the event loop.
 	Launches func() []*pb.Launch
@@ -140,11 +142,23 @@ func (m *Machine) Configure(w *settings.Node) {
 		return
 	}
 	m.saved.Store(subset)
-	if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, gpuConfigFile), wire.Encode(nil, subset), 0o600); err != nil {
-		m.cfg.Log.Warn("failed to save the GPU configuration", "err", err)
-	}
+	m.save(gpuConfigFile, wire.Encode(nil, subset))
 	m.configureSampler()
 	m.UpdateJobMap()
+}
+
+// save replaces a file in the data directory.
+func (m *Machine) save(name string, data []byte) {
+	write := func() {
+		if err := atomicfile.Write(filepath.Join(m.cfg.DataDir, name), data, 0o600); err != nil {
+			m.cfg.Log.Warn("failed to save the node's devices or their configuration", "err", err)
+		}
+	}
+	if m.cfg.Save == nil {
+		write()
+	} else {
+		m.cfg.Save(write)
+	}
 }
 
 func sameGRESDeclaration(a, b *settings.Node) bool {
