@@ -180,7 +180,7 @@ func (c *cluster) newAgent(name string, d *daemon) func() error {
 	c.check(err)
 	names := nss.NewResolver(c.users, time.Now)
 	a, err := agent.New(agent.Config{
-		Host: name, Identity: id, Controllers: controllerAddresses, Names: names, Network: network.New(d.host), Log: c.log.With("agent", name),
+		Host: name, BootID: name, Identity: id, Controllers: controllerAddresses, Names: names, Network: network.New(d.host), Log: c.log.With("agent", name),
 	}, userListener{listener})
 	c.check(err)
 	return func() error {
