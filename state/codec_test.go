@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 73 {
-		t.Errorf("%d kinds are known, want 73", found)
+	if found != 74 {
+		t.Errorf("%d kinds are known, want 74", found)
 	}
 }
 
