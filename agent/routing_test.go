@@ -188,3 +188,14 @@ func TestAgent_MovesAWaitAwayFromASilentController(t *testing.T) {
 		t.Errorf("reads by controller = %v, want none for the silent c%d", got, first+1)
 	}
 }
+
+func TestAgent_RetriesSilentControllersInsteadOfOneThatRefuses(t *testing.T) {
+	t.Parallel()
+	u := newFakeTrio(t).agent.upstream
+	all := u.controllers()
+	all[1].silentAt.Store(new(time.Now()))
+	all[2].silentAt.Store(new(time.Now().Add(-time.Second)))
+	if got := u.pick(true, all[0]); got != all[2] {
+		t.Errorf("picked %s, want %s, whose silence is the longest ago", got.addr, all[2].addr)
+	}
+}

@@ -87,10 +87,13 @@ type controller struct {
 	silentAt       atomic.Pointer[time.Time] // when it last let responseTimeout or longPollSilence pass
 }
 
-// wasSilent reports whether the controller has recently kept a request waiting in vain, although it may still seem connected.
-func (c *controller) wasSilent(now time.Time) bool {
-	at := c.silentAt.Load()
-	return at != nil && now.Sub(*at) < silentPenalty
+// remainingPenalty returns for how much longer the controller is avoided because it has kept a request waiting in vain,
+// although it may still seem connected.
+func (c *controller) remainingPenalty(now time.Time) time.Duration {
+	if at := c.silentAt.Load(); at != nil {
+		return max(silentPenalty-now.Sub(*at), 0)
+	}
+	return 0
 }
 
 // knownName returns the controller's name, or "" if the agent has never reached it.
@@ -177,24 +180,22 @@ func (u *upstream) close() {
 }
 
 // pick chooses a connected controller: the leader if wantLeader is set and it is known, otherwise
-// the one used last or the one after it. It returns avoid, or else one that was silent, only if
-// there is no other, and nil if none is connected.
+// the one used last or the one after it. Failing those, it returns the one whose silence is the longest ago,
+// then avoid, and nil if none is connected.
 func (u *upstream) pick(wantLeader bool, avoid *controller) *controller {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	now := time.Now()
-	rank := func(c *controller) int {
-		switch {
-		case c == avoid && c.wasSilent(now):
-			return 4
-		case c.wasSilent(now):
-			return 3
+	rank := func(c *controller) time.Duration { // the lowest wins
+		switch penalty := c.remainingPenalty(now); {
 		case c == avoid:
-			return 2
+			return silentPenalty + 1
+		case penalty > 0: // all of them are silent after this host was cut off, so none may be ruled out
+			return penalty
 		case wantLeader && c.addr == u.leader:
-			return 0
+			return -1
 		}
-		return 1
+		return 0
 	}
 	best := -1
 	for i := range u.conns {
@@ -226,7 +227,7 @@ func (u *upstream) pickInTurn(now time.Time) *controller {
 			c.conn.Connect()
 			continue
 		}
-		if !now.Before(c.penalizedUntil) && !c.wasSilent(now) {
+		if !now.Before(c.penalizedUntil) && c.remainingPenalty(now) == 0 {
 			return c
 		}
 	}
@@ -341,6 +342,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 			mayBeApplied = mayBeApplied || got.MayBeApplied
 			got.MayBeApplied = mayBeApplied
 			if got.Err == nil || got.Err.Kind != api.ErrUnavailable {
+				c.silentAt.Store(nil)
 				if got.Leader != "" {
 					u.setLeader(got.Leader)
 				}

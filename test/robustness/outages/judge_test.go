@@ -111,7 +111,7 @@ func (r *trial) checkJobs() {
 		starts = append(starts, runs[0].start)
 		// A short job may have been given to a node as it lost power, and left no trace.
 		mayRestart := r.isLost(runs[0].nodes...) || name == "short" && r.losesPower != nil || name == "train" && r.expiresLeases
-		if !mayRestart && (len(runs) > 1 || states[id] != "COMPLETED|0") {
+		if !mayRestart && (len(runs) > 1 || states[id] != "COMPLETED|0" && !r.rejectsLaunches) {
 			r.t.Errorf("job %s (%s) was restarted needlessly (%s, %d starts): %s", id, name, states[id], len(runs), r.read(name+".out"))
 		}
 		if first := all[r.dependsOn[id]]; len(first) > 0 && runs[0].start.Before(first[len(first)-1].end) {

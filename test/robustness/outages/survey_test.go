@@ -30,12 +30,13 @@ type scenario struct {
 	// inject causes the fault. It returns the function that ends it, and the hosts that muster doctor must name.
 	inject func(r *trial) (heal func(), faulty []string)
 
-	losesPower    []string // these nodes lose their jobs
-	expiresLeases bool     // a node cannot reach a working quorum for longer than a lease
-	stopsCommands bool     // the login host cannot reach a working quorum
-	stopsNodes    bool     // the jobs that commands wait for cannot be reached
-	stopsService  bool
-	breaksCalls   bool // queries and requests may fail as the fault begins
+	losesPower      []string // these nodes lose their jobs
+	expiresLeases   bool     // a node cannot reach a working quorum for longer than a lease
+	stopsCommands   bool     // the login host cannot reach a working quorum
+	stopsNodes      bool     // the jobs that commands wait for cannot be reached
+	stopsService    bool
+	rejectsLaunches bool // a node hands back the jobs that it cannot launch, which counts as a restart
+	breaksCalls     bool // queries and requests may fail as the fault begins
 }
 
 var (
@@ -83,7 +84,8 @@ var scenarios = []scenario{
 	// Disks.
 	{name: "disk of leader hangs", freezable: allControllers, inject: func(r *trial) (func(), []string) { return r.freeze(r.leader), hosts(r.leader) }},
 	{name: "disk of follower hangs", freezable: allControllers, inject: func(r *trial) (func(), []string) { return r.freeze(r.follower), hosts(r.follower) }},
-	{name: "disk of node hangs", freezable: hosts("n1"), stopsNodes: true, inject: func(r *trial) (func(), []string) { return r.freeze("n1"), hosts("n1") }},
+	{name: "disk of node hangs", freezable: hosts("n1"), stopsNodes: true, rejectsLaunches: true,
+		inject: func(r *trial) (func(), []string) { return r.freeze("n1"), hosts("n1") }},
 	{name: "disk of leader stalls for 3 s at a time", freezable: allControllers, inject: stallBriefly},
 	{name: "leader killed on a hung disk", freezable: allControllers, inject: func(r *trial) (func(), []string) {
 		thaw := r.freeze(r.leader)
