@@ -62,7 +62,7 @@ func (t *catchUpTransport) Consumer() <-chan raft.RPC { return t.rpcs }
 // refuse. last returns the local log's last index.
 func (t *catchUpTransport) run(stop <-chan struct{}, last func() uint64) {
 	t.lastIndex = last
-	isUnfit := func(string) bool { return false } // a probe gets here only if it arrived before Raft had started
+	isUnfit := func(string) fitness { return unfit } // a probe gets here only if it arrived before Raft had started
 	for {
 		select {
 		case <-stop:

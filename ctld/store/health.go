@@ -84,16 +84,17 @@ func (p *progress) stall(limit time.Duration) Stall {
 
 func (p *progress) isAnswering(c peerContact) bool { return p.now.Sub(c.answered) <= contactTimeout }
 
-// isReplaceable reports whether the other voters could elect a leader and commit without this replica.
+// isReplaceable reports whether the other voters could elect a leader and commit without this replica. One of them can say
+// so, because this replica may not reach the others.
 func (p *progress) isReplaceable() bool {
-	return p.count(func(c peerContact) bool { return c.isFit && p.isAnswering(c) }) >= p.quorum
+	return p.count(func(c peerContact) bool { return c.fitness == fitQuorum && p.isAnswering(c) }) > 0
 }
 
-// reachesQuorumWithout reports whether this voter exchanges large packets with a quorum that excludes the named one.
+// reachesQuorumWithout reports whether this voter exchanges large packets with a fit quorum that excludes the named one.
 func (p *progress) reachesQuorumWithout(excluded string) bool {
 	reached := 1
 	for name, c := range p.voters {
-		if name != excluded && p.now.Sub(c.answeredPadded) <= contactTimeout {
+		if name != excluded && c.fitness != unfit && p.now.Sub(c.answeredPadded) <= contactTimeout {
 			reached++
 		}
 	}
@@ -143,18 +144,24 @@ func (s *Store) Health() Health {
 	return h
 }
 
-// isFitWithout reports whether this replica could elect and follow a successor of the named controller. Very slow
+// fitnessWithout returns whether this replica could elect and follow a successor of the named controller. Very slow
 // disks can keep a leader, but not find a new one.
-func (s *Store) isFitWithout(name string) bool {
+func (s *Store) fitnessWithout(name string) fitness {
 	r := s.running.Load()
 	if r == nil || s.catchUp.catchingUp.Load() || s.fsm.isRestoring.Load() {
-		return false
+		return unfit
 	}
 	p := s.measureProgress()
 	_, latency := s.disk.probeWrite.last()
 	isDiskFast := max(latency, p.disk) < maxElectionWrite
 	isReplaying := r.CommitIndex() > r.AppliedIndex()+maxAppend
-	return isDiskFast && p.apply < probeInterval && !isReplaying && p.reachesQuorumWithout(name)
+	switch {
+	case !isDiskFast || p.apply >= probeInterval || isReplaying:
+		return unfit
+	case p.reachesQuorumWithout(name):
+		return fitQuorum
+	}
+	return fitAlone
 }
 
 // resignation records that the leader has given way. Raft has no means to step down while its main loop waits for the disk,

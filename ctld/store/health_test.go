@@ -182,6 +182,14 @@ func TestLeader_GivesWayWhenItsDiskHangs(t *testing.T) {
 	})
 }
 
+func TestLeader_GivesWayToAQuorumThatItReachesOnlyInPart(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *simulatedCluster) {
+		c.net.Set(simnet.Conditions{Blocked: map[simnet.Route]bool{{From: c.leader.cfg.Name, To: c.followers[0].cfg.Name}: true}})
+		c.leader.disk.set(forever)
+		c.expectSuccessor(9 * time.Second)
+	})
+}
+
 func TestLeader_GivesWayWhileIdle(t *testing.T) {
 	simulate(t, 5, func(t *testing.T, c *simulatedCluster) {
 		c.leader.disk.set(forever)

@@ -13,8 +13,8 @@ import (
 )
 
 // Controllers probe each other over Raft's transport, because that is the path on which commits depend. A probe has the
-// shape of a heartbeat, so the receiver answers it without Raft's main loop, and Raft never sees it. The answer's Success
-// says whether the receiver could take part in a cluster without the sender.
+// shape of a heartbeat, so the receiver answers it without Raft's main loop, and Raft never sees it. The answer's LastLog
+// holds the receiver's fitness.
 //
 // A path that drops large packets passes all of Raft's heartbeats. Each controller therefore also sends padded probes,
 // on a connection of their own, which such a path blocks for good.
@@ -28,11 +28,20 @@ const (
 	paddedProbeTimeout = stallTimeout / 2
 )
 
+// fitness is a controller's answer to whether the cluster could do without the one that asks.
+type fitness uint64
+
+const (
+	unfit     fitness = iota
+	fitAlone          // it could vote and follow a leader
+	fitQuorum         // so could a quorum that it reaches, itself included, without the one that asks
+)
+
 // peerContact is the result of the probes of another controller.
 type peerContact struct {
 	answered       time.Time // the last probe; at first, when probing began
 	answeredPadded time.Time // likewise
-	isFit          bool      // the last answer
+	fitness        fitness   // the last answer
 }
 
 // prober probes the other members. It is safe for concurrent use.
@@ -89,12 +98,12 @@ func (p *prober) repeat(ctx context.Context, m Member, trans raft.Transport, pad
 	for range clock.Every(ctx, probeInterval) {
 		var response raft.AppendEntriesResponse
 		if trans.AppendEntries(raft.ServerID(m.Name), raft.ServerAddress(m.Address), request, &response) == nil {
-			p.record(m.Name, padding != nil, response.Success)
+			p.record(m.Name, padding != nil, fitness(response.LastLog))
 		}
 	}
 }
 
-func (p *prober) record(name string, isPadded, isFit bool) {
+func (p *prober) record(name string, isPadded bool, answer fitness) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	contact, isMember := p.peers[name]
@@ -106,7 +115,7 @@ func (p *prober) record(name string, isPadded, isFit bool) {
 		contact.answeredPadded = now
 	}
 	contact.answered = now
-	contact.isFit = isFit
+	contact.fitness = answer
 	p.peers[name] = contact
 }
 
@@ -117,13 +126,13 @@ func (p *prober) contacts() map[string]peerContact {
 }
 
 // answerProbe responds to rpc if it is a probe, and reports whether it is one.
-func answerProbe(rpc raft.RPC, isFitWithout func(sender string) bool) bool {
+func answerProbe(rpc raft.RPC, fitnessWithout func(sender string) fitness) bool {
 	request, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || string(request.ID) != probeID {
 		return false
 	}
 	padding := raft.RPCHeader{Addr: request.Leader}
-	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: padding, Success: isFitWithout(string(request.Addr))}, nil)
+	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: padding, LastLog: uint64(fitnessWithout(string(request.Addr)))}, nil)
 	return true
 }
 

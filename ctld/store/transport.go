@@ -84,7 +84,7 @@ func (t transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, a
 // new leader. On a disk that hangs, such writes would pile up and complete in any order, so they are left to the main loop.
 func (t transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.catchUpTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if answerProbe(rpc, t.store.isFitWithout) {
+		if answerProbe(rpc, t.store.fitnessWithout) {
 			return
 		}
 		request, ok := rpc.Command.(*raft.AppendEntriesRequest)
