@@ -13,7 +13,7 @@ const (
 	ownerFields    = "Name Comment Extra Mail Requeue IsRequeueExplicit Nice Placement.Switches Placement.SwitchWait"
 	operatorFields = "AdminComment SitePriority Licenses"
 	fixedFields    = `Account Partitions QOS WCKey Reservation Cluster SubmitLine Size Memory GRES Placement Timing Batch
-		Signal Cron Expedite KillOnInvalidDep OOMKillStep NoKill Interactive X11 Reboot QOSByAdmin Options Staging
+		Signal Cron Expedite KillOnInvalidDep OOMKillStep NoKill Interactive Holder X11 Reboot QOSByAdmin Options Staging
 		Profile HealthTest Recovery Endpoint Container Invocation`
 )
 
