@@ -45,7 +45,9 @@ type Config struct {
 	ReportsDir string
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string
-	Log             *slog.Logger
+	// AddressesFile, if set, keeps the IP addresses of the controllers' names across restarts.
+	AddressesFile string
+	Log           *slog.Logger
 	// Panics recovers from panics in the work for one connection. nil creates a guard for Log.
 	Panics *panics.Guard
 	// Adopt returns the job that a login belongs to and, if a process is named, moves it into that
@@ -92,6 +94,7 @@ func New(c Config, listener Listener) (*Agent, error) {
 		c.Panics = panics.NewGuard(c.Log)
 	}
 	transport := rpc.Transport{Identity: c.Identity, Network: cmp.Or(c.Network, network.System())}
+	loadAddresses(transport.Network, c.AddressesFile)
 	up, err := newUpstream(transport, KnownControllers(c.Controllers, c.ControllersFile), c.Log)
 	if err != nil {
 		listener.Close()
@@ -138,6 +141,9 @@ func (a *Agent) Serve(ctx context.Context) error {
 	}
 	if role := a.config.Identity.Role; a.config.BootID != "" && role != identity.Compute && role != identity.Remote {
 		wg.Go(func() { a.sendHeartbeats(ctx) })
+	}
+	if a.config.AddressesFile != "" {
+		wg.Go(func() { a.saveAddresses(ctx) })
 	}
 	for _, r := range a.loadReports() {
 		wg.Go(func() { a.deliver(ctx, r, func(*api.End, []byte) {}) })

@@ -217,6 +217,7 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	defer cfg.Names.Close()
 	opts.node.Names = cfg.Names // a user whose job has started can then run srun during an outage of the directory
 	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)
+	cfg.AddressesFile = cfg.ControllersFile + ".ips"
 	opts.node.Controllers = agent.KnownControllers(cfg.Controllers, cfg.ControllersFile)
 	if !opts.login {
 		opts.node.Logins = make(login.Requests)

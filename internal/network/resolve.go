@@ -61,6 +61,15 @@ func (n *Network) Prefetch(addresses string) {
 	}
 }
 
+// Remember sets the last answer for a host name, unless there is one. It is used only if a new lookup is slow or fails.
+func (n *Network) Remember(host string, ips []string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.names[host] == nil {
+		n.names[host] = &name{ips: ips}
+	}
+}
+
 func isName(host string) bool {
 	_, err := netip.ParseAddr(host)
 	return host != "" && err != nil

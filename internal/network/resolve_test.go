@@ -133,3 +133,13 @@ func TestResolve_ReportsAndForgetsUnknownName(t *testing.T) {
 		wantResolved(t, n, "10.0.0.1:6817", 0)
 	})
 }
+
+func TestRemember_ServesOnlyUntilALookupSucceeds(t *testing.T) {
+	withStack(t, func(t *testing.T, stack *fakeStack, n *Network) {
+		n.Remember("c1", []string{"10.0.0.1"})
+		wantResolved(t, n, "10.0.0.1:6817", 0)
+		synctest.Wait()
+		stack.answer("10.0.0.2", time.Millisecond)
+		wantResolved(t, n, "10.0.0.2:6817", time.Millisecond)
+	})
+}

@@ -82,7 +82,7 @@ func (s *Set) start(l *pb.Launch, index uint64) {
 	if s.clearTheWay(l.Attempt) || s.find(l.Attempt) != nil || s.done.has(hook.KeyOf(l.Attempt)) {
 		return
 	}
-	if s.diskFault != nil {
+	if s.diskFault != nil && l.Batch {
 		s.rejectForDisk(l)
 		s.done.add(hook.KeyOf(l.Attempt), recentEnd{attempt: l.Attempt, reason: s.diskFault.Error(), joinedIn: l.JoinedIn})
 		return

@@ -106,9 +106,9 @@ func (s *Set) release(r *pb.Report) {
 	s.send(r)
 }
 
-// SetDiskFault tells why the data directory takes no writes, or nil if it does. Meanwhile the node rejects the attempts that
-// it has not launched, and sends reports ahead of the journal. That is safe, because an attempt's record and its exit
-// status are kept until its last report is on disk.
+// SetDiskFault tells why the data directory takes no writes, or nil if it does. Meanwhile the node rejects the batch scripts
+// that it has not launched. Its other new attempts wait, because their jobs may already run elsewhere. It also sends reports
+// ahead of the journal. That is safe, because an attempt's record and its exit status are kept until its last report is on disk.
 func (s *Set) SetDiskFault(err error) {
 	isNew := err != nil && s.diskFault == nil
 	s.diskFault = err
@@ -119,7 +119,7 @@ func (s *Set) SetDiskFault(err error) {
 		s.send(s.unsent[number])
 	}
 	for k, a := range s.runners {
-		if a.phase == lifecycle.Preparing {
+		if a.phase == lifecycle.Preparing && a.launch.Batch {
 			s.rejectForDisk(a.launch)
 			s.guard(k, a.kill)
 		}

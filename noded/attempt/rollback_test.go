@@ -3,6 +3,7 @@ package attempt
 import (
 	"errors"
 	"os"
+	"slices"
 	"testing"
 
 	"muster/api/pb"
@@ -85,6 +86,22 @@ func TestSet_RejectsLaunchesWhileDiskHangs(t *testing.T) {
 	n.onLoop(func() {
 		if !n.set.find(&pb.Attempt{Job: 3}).phase.IsLaunched() {
 			t.Error("the node does not launch jobs again")
+		}
+	})
+}
+
+func TestSet_KeepsOtherNodesSharesOfAJobWhileDiskHangs(t *testing.T) {
+	n := newNode(t)
+	d := n.want(100)
+	d.Launch[0].Batch = false
+	n.onLoop(func() {
+		n.set.Reconcile(d, 1)
+		n.set.SetDiskFault(errors.New("the disk hangs"))
+	})
+	n.launch(2, false)
+	n.onLoop(func() {
+		if len(n.set.runners) != 2 || slices.ContainsFunc(n.reports, func(r *pb.Report) bool { return r.Rejected }) {
+			t.Errorf("%d attempts remain after the reports %v, want both", len(n.set.runners), n.reports)
 		}
 	})
 }

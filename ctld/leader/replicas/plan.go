@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"muster/accounting"
@@ -35,6 +36,19 @@ type cluster struct {
 	snap *state.Snapshot
 	// pendingReasons returns why the scheduler last left a job pending, or nil.
 	pendingReasons func(job.ID) []job.PendingReason
+	// lastReturn returns when a node last came back from a silence that would have cost it its replicas, or 0.
+	lastReturn func() job.Time
+}
+
+func newCluster(snap *state.Snapshot, pendingReasons func(job.ID) []job.PendingReason) cluster {
+	return cluster{snap: snap, pendingReasons: pendingReasons, lastReturn: sync.OnceValue(func() (last job.Time) {
+		for n := range snap.Nodes() {
+			if s := n.LastSilence; s.To.Sub(s.From) >= silenceTimeout/2 { // it is marked some seconds after it fell silent
+				last = max(last, s.To)
+			}
+		}
+		return last
+	})}
 }
 
 // plan is what is due for one service.
@@ -213,7 +227,8 @@ func wasStable(j *job.Job, at job.Time) bool {
 
 func (p *planner) isReady(j *job.Job) bool { return p.cluster.snap.IsReady(j) }
 
-// lostNode returns the name of a node of j that has been silent for too long to wait for it, or "".
+// lostNode returns the name of a node of j that has been silent for too long to wait for it, or "". After an outage of the
+// network, nodes return one by one, so the wait begins again with each. Otherwise all replicas would move to the first.
 func (p *planner) lostNode(j *job.Job) string {
 	n := p.cluster.snap.SilentNode(j)
 	if n == nil {
@@ -223,7 +238,7 @@ func (p *planner) lostNode(j *job.Job) string {
 	if n.IsAbsent() {
 		timeout = unreadyTimeout
 	}
-	if p.now.Sub(cmp.Or(n.LastHeartbeat, n.LastSeen)) < timeout {
+	if p.now.Sub(cmp.Or(n.LastHeartbeat, n.LastSeen)) < timeout || p.now.Sub(p.cluster.lastReturn()) < silenceTimeout {
 		return ""
 	}
 	return n.Name

@@ -94,7 +94,7 @@ func (w *world) reconcile() {
 	l := w.gateways.load(w.since, w.Time)
 	var desired uint32
 	desired, w.low = scale(v, l, w.low, w.Time)
-	p := decide(cluster{w.Snapshot(), func(job.ID) []job.PendingReason { return w.reasons }}, v, desired, l, w.Time)
+	p := decide(newCluster(w.Snapshot(), func(job.ID) []job.PendingReason { return w.reasons }), v, desired, l, w.Time)
 	w.MustApply(w.t, &p.update)
 	for i, revision := range p.submit {
 		t := v.Template(revision)
@@ -535,5 +535,25 @@ func TestSilentNode_KeepsReplicasWithoutRoomForSuccessors(t *testing.T) {
 	w.run(5 * time.Second)
 	if jobs := w.jobs(); len(jobs) != 2 || jobs[0].ID != 1 || jobs[1].ID != 2 {
 		t.Errorf("%d replicas remain, want the first two", len(jobs))
+	}
+}
+
+func TestSilentNode_KeepsReplicasWhileOtherNodesAreReturning(t *testing.T) {
+	w := newWorld(t, 2, 2)
+	last := w.jobs()[0].Alloc.BatchNode
+	var others []job.NodeID
+	for n := range w.Snapshot().Nodes() {
+		if n.ID != last {
+			others = append(others, n.ID)
+		}
+	}
+	w.MustApply(t, &state.NodeUnresponsive{Nodes: append(others, last)})
+	w.run(40 * time.Second)
+	w.MustApply(t, &state.NodeUnresponsive{Nodes: others, Responding: true})
+	w.run(10 * time.Second)
+	w.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{last}, Responding: true})
+	w.run(5 * time.Second)
+	if jobs := w.ready(); len(jobs) != 2 || jobs[0].ID != 1 || jobs[1].ID != 2 {
+		t.Errorf("%d replicas are ready, want the first two", len(jobs))
 	}
 }

@@ -50,10 +50,11 @@ func (r *Runner) Run(ctx context.Context) {
 		submitted := allowance{}
 		submissions := map[*state.Service][]uint32{}
 		nextLulls := map[job.ServiceID]lull{}
+		c := newCluster(snap, r.PendingReasons)
 		for v := range snap.Services() {
 			var desired uint32
 			desired, nextLulls[v.ID] = scale(v, load, lulls[v.ID], now)
-			p := decide(cluster{snap, r.PendingReasons}, v, desired, load, now)
+			p := decide(c, v, desired, load, now)
 			if !p.update.IsEmpty() {
 				updates = append(updates, &p.update)
 			}

@@ -119,3 +119,40 @@ func TestHungDiskOfNode_SendsJobsElsewhereUntilItWrites(t *testing.T) {
 		t.Errorf("after the thaw: got %q, want a job on n1, and all jobs completed", got)
 	}
 }
+
+func TestHungDiskOfSecondNode_HarmsNoJobWhoseScriptRuns(t *testing.T) {
+	l := newSmallLab(t, "n2")
+	thaw := l.freeze("n2")
+	l.mustUser("sbatch -N2 --no-requeue --wrap './till go; srun true'")
+	l.await(poll.Timeout, "sinfo -hR -o %N", "n2")
+	thaw()
+	l.write("go", "")
+	l.awaitCompleted(1)
+}
+
+func TestNodeDaemon_RestartsWithoutNameServers(t *testing.T) {
+	l := newSmallLab(t)
+	l.nameServers[0].isDown.Store(true)
+	l.nameServers[1].isDown.Store(true)
+	l.signal("n1", "noded", "TERM")
+	l.awaitExit("n1", "noded")
+	l.startDaemon("n1", "noded")
+	l.await(poll.Timeout, "timeout 20 srun -w n1 hostname", "n1")
+}
+
+func TestSwitchReboot_KeepsReplicasWhoseNodesReturnLast(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, labOptions{controllers: 1, nodes: 3})
+	l.writeScripts()
+	const replicas = "squeue -h -o '%i %t %N' | sort | xargs"
+	l.mustUser("muster service create web --replicas=2 serve")
+	l.await(poll.Timeout, "muster service show web | grep -o '. of 2 ready'", "2 of 2 ready")
+	l.await(poll.Timeout, replicas, "1 R n1 2 R n2")
+	plugLast, plugFirst := l.unplug("n1", "n2"), l.unplug("n3")
+	time.Sleep(40 * time.Second)
+	plugFirst()
+	l.await(poll.Timeout, "sinfo -h -n n3 -o %t | grep -vc '[*]' || :", "1")
+	time.Sleep(4 * time.Second)
+	plugLast()
+	l.await(poll.Timeout, replicas, "1 R n1 2 R n2")
+}
