@@ -50,6 +50,7 @@ type conn struct {
 	pendingSteps []api.StepEndRequest // steps that were created but not yet run
 	grant        []byte               // grant of the latest step, as received from a controller
 	history      uint64               // under which the IDs of the allocations and steps are valid; see api.Call
+	submitted    api.JobIdentity      // see api.Call
 	ranStep      bool                 // a step's goroutines may be writing to the client
 
 	running atomic.Bool // a step is running
@@ -184,11 +185,14 @@ type callHeader struct {
 	minIndex uint64        `wire:"6"`
 	history  uint64        `wire:"11"`
 	held     []job.ID      `wire:"12"`
+
+	submitted api.JobIdentity `wire:"20"`
 }
 
 // handleRequest forwards a request to a controller and streams the response back. The RPCs that are
 // ServedByAgent are handled locally.
 func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
+	c.submitted = cmp.Or(call.submitted, c.submitted)
 	c.history = cmp.Or(c.history, call.history)
 	c.adoptAllocations(call.held)
 	switch call.method {

@@ -40,6 +40,7 @@ func (c *conn) writeAsCaller(call *api.Call, ended time.Time) []byte {
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = ended.UnixMilli()
 	call.History = c.history
+	call.Submitted = c.submitted
 	tried := make(chan []byte, 1)
 	go c.agent.deliver(c.agentCtx, &report{call: *call, caller: caller}, func(end *api.End, reply []byte) {
 		if end != nil && end.Err == nil {

@@ -199,3 +199,26 @@ func TestAgent_RetriesSilentControllersInsteadOfOneThatRefuses(t *testing.T) {
 		t.Errorf("picked %s, want %s, whose silence is the longest ago", got.addr, all[2].addr)
 	}
 }
+
+func TestForwardOnce_RelaysOneKeepaliveOfALongPoll(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t)
+	controller := tc.startController("", func(_ *api.Call, _ *api.Caller, s grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		for range 3 {
+			s.Send(&pb.CallReply{})
+		}
+		return endAt(1)
+	})
+	tc.startAgent(controller.addr)
+	c := tc.agent.upstream.controllers()[0]
+	waitForState(t, c.conn, connectivity.Ready, false)
+	request := &pb.CallRequest{Call: wire.Encode(nil, api.MethodWaitJob.NewCall(&api.WaitRequest{Job: 1}))}
+	keepalives := 0
+	end, _, err := forwardOnce(t.Context(), c, request, api.MethodWaitJob.Info(), responseTimeout, func([]byte) error {
+		keepalives++
+		return nil
+	})
+	if err != nil || end.Err != nil || keepalives != 1 {
+		t.Errorf("got %d keepalives, %+v and error %v, want one keepalive", keepalives, end, err)
+	}
+}

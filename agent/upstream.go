@@ -374,7 +374,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 }
 
 // isRejected reports whether most controllers refuse this host's certificate, which no retry mends. A single one may
-// have a wrong clock.
+// be out of date.
 func (u *upstream) isRejected(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
@@ -426,6 +426,7 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 	defer timeout.Stop()
 	stream, err := c.call(callCtx, r, method)
 	isSent := err == nil
+	hadKeepalive := false
 	for err == nil {
 		var reply *pb.CallReply
 		reply, err = stream.Recv()
@@ -435,9 +436,12 @@ func forwardOnce(ctx context.Context, c *controller, r *pb.CallRequest, method a
 		if reply.End == nil && len(reply.Chunk) == 0 {
 			limit = max(limit, responseTimeout)
 			timeout.Reset(limit)
-			if method.LongPoll { // its client has no timeout
+			// The client of a long poll only needs to know that it is being served. More would fill the socket of one
+			// that is suspended.
+			if method.LongPoll && hadKeepalive {
 				continue
 			}
+			hadKeepalive = true
 			if err := relay(nil); err != nil {
 				return nil, relayed, err
 			}

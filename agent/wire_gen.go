@@ -13,6 +13,7 @@ func (c *callHeader) Code(coder *wire.Coder) {
 	coder.Uint64(6, &c.minIndex)
 	coder.Uint64(11, &c.history)
 	wire.Ints(coder, 12, &c.held)
+	wire.Struct(coder, 20, &c.submitted)
 }
 
 // Code implements wire.Message.

@@ -31,8 +31,18 @@ type Call struct {
 	History uint64 `wire:"11"`
 	// Held lists the allocations that the agent must end when the connection closes. A restarted agent has forgotten them.
 	Held []job.ID `wire:"12"`
+	// Submitted is the job that the client works for, if it has submitted one. The call fails with ErrRestored if the
+	// controllers have lost that job.
+	Submitted JobIdentity `wire:"20"`
 
 	mayBeApplied bool `wire:"-"` // the outcome of an earlier try is unknown
+}
+
+// JobIdentity identifies a job even after a rollback of the controllers' data, which gives its ID to another job. The
+// zero value is no job.
+type JobIdentity struct {
+	ID   job.ID   `wire:"1"`
+	Time job.Time `wire:"2"` // job.Times.Submit, which requeues keep and the tasks of an array share
 }
 
 // ReadLevel selects the consistency of a read.
@@ -161,7 +171,7 @@ const (
 	ErrTooOld                // a retry arrived after the deduplication window
 	ErrUnknownCall           // the controller does not know the method
 	ErrTooLarge              // the request exceeds a limit on its size or cost
-	ErrRestored              // the cluster was restored from a backup since the client's previous call
+	ErrRestored              // the cluster was restored from a backup, or rolled back, since the client's previous call
 )
 
 // Errorf returns an Error of kind k with a formatted Text.

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -51,9 +52,9 @@ const noTimeout = 100 * 365 * 24 * time.Hour
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
 
-// healthyPoll is how long a try of a long poll must last to have been waiting for its event, so that its failure begins a
-// new outage. It exceeds the time that an agent takes to give up on the controllers.
-const healthyPoll = 30 * time.Second
+// reportedWaits counts the calls of this process that are in a wait of which the user has been told. A command may have
+// several clients, and prints one line for all.
+var reportedWaits atomic.Int32
 
 // NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
@@ -95,6 +96,8 @@ type Client struct {
 	history uint64   // see Call.History
 	held    []job.ID // see Call.Held
 
+	submitted JobIdentity // see Follow
+
 	inJob      bool // the process belongs to a job
 	atTerminal bool
 	isWaiting  bool // see KeepWaiting
@@ -103,6 +106,7 @@ type Client struct {
 	onWait     func(reason string) // reports why a call is waiting; nil to stay quiet
 	isReported bool                // the user has been told of the current wait
 	outage     string              // the agent's report of an outage during the current try
+	wasServed  bool                // a controller has sent a keepalive during the current try of a long poll
 }
 
 // Connect returns a Client configured from the environment. It connects immediately, so that a
@@ -163,12 +167,17 @@ func (c *Client) TreatAsQuery() { c.isQuery = true }
 // agent has restarted.
 func (c *Client) Hold(allocations []job.ID) { c.held = allocations }
 
+// Follow makes every later call fail with ErrRestored if the controllers have lost j, instead of acting on another job
+// with its ID.
+func (c *Client) Follow(j JobIdentity) { c.submitted = j }
+
 // Clone returns a client with the same settings and allocations, which connects on first use.
 func (c *Client) Clone() *Client {
 	clone := *c
 	clone.conn = nil
 	clone.in = nil
 	clone.out = nil
+	clone.isReported = false
 	return &clone
 }
 
@@ -215,9 +224,8 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 	waitingSince := time.Now()
 	deadline := waitingSince.Add(c.timeoutFor(method))
 	var lastEnd *End // from the most recent try that the agent answered
-	c.isReported = false
+	defer c.endWait()
 	for try := 0; ; try++ {
-		start := time.Now()
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
 			return end, nil
@@ -234,11 +242,10 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 		if method.LongPoll && try == 0 {
 			waitingSince = time.Now() // until now it may have been waiting for its job
 		}
-		if method.LongPoll && time.Since(start) > healthyPoll {
+		if c.wasServed { // this failure begins a new outage
 			try = 0
 			waitingSince = time.Now()
 			deadline = waitingSince.Add(c.timeoutFor(method))
-			c.isReported = false
 		}
 		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
 			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
@@ -254,10 +261,21 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 
 // reportWait tells the user why the current call is waiting, once for each outage.
 func (c *Client) reportWait(reason string) {
-	if c.onWait != nil && !c.isReported {
-		c.onWait(reason)
+	if c.onWait == nil || c.isReported {
+		return
 	}
 	c.isReported = true
+	if reportedWaits.Add(1) == 1 {
+		c.onWait(reason)
+	}
+}
+
+// endWait notes that the outage that reportWait has reported, if any, is over for this client.
+func (c *Client) endWait() {
+	if c.isReported {
+		reportedWaits.Add(-1)
+	}
+	c.isReported = false
 }
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
@@ -303,6 +321,7 @@ func (c *Client) prepare(call *Call) {
 	call.Token = c.token
 	call.History = c.history
 	call.Held = c.held
+	call.Submitted = c.submitted
 	if call.RequestID == ([16]byte{}) {
 		call.RequestID = NewRequestID()
 	}
@@ -328,6 +347,7 @@ func NewRequestID() (id [16]byte) {
 // called.
 func (c *Client) tryOnce(call *Call, onChunk func([]byte) error, deadline time.Time) (end *End, delivered bool, err error) {
 	c.outage = ""
+	c.wasServed = false
 	if c.conn == nil {
 		if err := c.dial(deadline); err != nil {
 			return nil, false, &NoAgentError{Socket: c.path, Err: err}
@@ -383,6 +403,9 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 				c.outage = string(payload)
 				c.reportWait(c.outage)
 				c.conn.readTimeout = idleTimeout(call.Method, deadline) // this frame is not progress
+			} else if LookUpMethod(call.Method).LongPoll {
+				c.wasServed = true
+				c.endWait()
 			}
 		case FrameEnd:
 			end := new(End)

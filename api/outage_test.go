@@ -130,3 +130,59 @@ func TestClient_WaitEndsOnRestore(t *testing.T) {
 		t.Errorf("next call: %v", err)
 	}
 }
+
+func TestClient_TimeoutLimitsEachOutageOfAWait(t *testing.T) {
+	const timeout = 200 * time.Millisecond
+	for _, isServed := range []bool{true, false} {
+		c := New(fakeAgent(t, func(n int, _ *Call, w io.Writer) bool {
+			if n == 3 {
+				writeEnd(t, w, &End{})
+				return false
+			}
+			if isServed {
+				WriteFrame(w, FrameKeepalive, nil)
+			}
+			time.Sleep(timeout)
+			writeEnd(t, w, &End{Err: Errorf(ErrUnavailable, "the controller has stopped")})
+			return false
+		}))
+		c.SetTimeout(timeout)
+		if err := MethodWaitJob.Invoke(c, &WaitRequest{}, &WaitReply{}); (err == nil) != isServed {
+			t.Errorf("served between failures: %t; got error %v", isServed, err)
+		}
+		c.Close()
+	}
+}
+
+func TestClient_SharesItsLineAboutAnOutageWithOtherClients(t *testing.T) {
+	lines := 0
+	first := &Client{onWait: func(string) { lines++ }}
+	second := first.Clone()
+	for want := 1; want <= 2; want++ {
+		first.reportWait("no agent")
+		second.reportWait("no agent")
+		first.endWait()
+		second.endWait()
+		if lines != want {
+			t.Errorf("got %d lines after %d outages", lines, want)
+		}
+	}
+}
+
+func TestClient_NamesTheJobThatItFollowsEvenAfterItIsLost(t *testing.T) {
+	want := JobIdentity{ID: 7, Time: 1000}
+	c := New(fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
+		if call.Submitted != want {
+			t.Errorf("call %d names %+v, want %+v", n, call.Submitted, want)
+		}
+		writeEnd(t, w, &End{Err: Errorf(ErrRestored, "lost")})
+		return false
+	}))
+	defer c.Close()
+	c.Follow(want)
+	for range 2 {
+		if err := MethodComplete.Invoke(c, &CompleteRequest{Job: want.ID}, &ChangeReply{}); err == nil {
+			t.Error("the call succeeded")
+		}
+	}
+}

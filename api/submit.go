@@ -64,6 +64,8 @@ type SubmitReply struct {
 	Messages []string   `wire:"2"`
 	Cluster  string     `wire:"3"`
 	Test     TestResult `wire:"4"` // set for a TestOnly request
+	// Submitted identifies Jobs[0] for Client.Follow. It is zero if that job has been purged already.
+	Submitted JobIdentity `wire:"5"`
 	// InteractiveStepOptions holds the arguments, in shell syntax, of the srun that salloc runs if
 	// it has no command. If it is empty, salloc runs a local shell.
 	InteractiveStepOptions string `wire:"90"`

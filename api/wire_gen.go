@@ -291,6 +291,7 @@ func (c *Call) Code(coder *wire.Coder) {
 	coder.Uint64(10, &c.UnappliedMS)
 	coder.Uint64(11, &c.History)
 	wire.Ints(coder, 12, &c.Held)
+	wire.Struct(coder, 20, &c.Submitted)
 }
 
 // Code implements wire.Message.
@@ -991,6 +992,12 @@ func (j *JobHet) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &j.Leader)
 	wire.Uint(coder, 2, &j.Offset)
 	wire.Ints(coder, 3, &j.IDs)
+}
+
+// Code implements wire.Message.
+func (j *JobIdentity) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &j.ID)
+	wire.Int(coder, 2, &j.Time)
 }
 
 // Code implements wire.Message.
@@ -2280,6 +2287,7 @@ func (s *SubmitReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 2, &s.Messages)
 	coder.String(3, &s.Cluster)
 	wire.Struct(coder, 4, &s.Test)
+	wire.Struct(coder, 5, &s.Submitted)
 	coder.String(90, &s.InteractiveStepOptions)
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"google.golang.org/grpc/codes"
@@ -21,6 +22,7 @@ import (
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/state"
 )
 
 // minCPUSlots is how many requests of one user may compute at once on a host with few CPUs.
@@ -202,12 +204,17 @@ func (c *Controller) canServeLocally(ctx context.Context, r *service.Request, m 
 
 // runHandler runs m's handler on this controller and sends the response.
 func (c *Controller) runHandler(ctx context.Context, r *service.Request, m service.Method, stream replyStream) error {
-	history := c.store.Snapshot().History()
+	snap := c.store.Snapshot()
+	history := snap.History()
 	if m.WithoutQuorum { // this controller may have no state yet
 		history = 0
 	} else if r.History != 0 && r.History != history {
 		return sendError(stream, &api.Error{Kind: api.ErrRestored, Text: "the cluster has been restored from a backup",
 			Hint: "jobs may have been lost, and their IDs may name others; see squeue and sacct"})
+	} else if hasLostJob(snap, r) {
+		return sendError(stream, &api.Error{Kind: api.ErrRestored,
+			Text: fmt.Sprintf("job %d was lost when the cluster's state was rolled back", r.Submitted.ID),
+			Hint: "its ID may name another job now; submit it again"})
 	}
 	// Writes get no keepalives, because a stuck write is better retried elsewhere.
 	if isShortRead(m) {
@@ -296,6 +303,20 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 		end.Index = c.store.Snapshot().Index()
 	}
 	return sendEnd(stream, &end)
+}
+
+// hasLostJob reports whether snap proves that the job that the client has submitted is not part of its history. That the
+// job is missing proves nothing, because it may have been purged, or this controller may lag.
+func hasLostJob(snap *state.Snapshot, r *service.Request) bool {
+	submitted := r.Submitted
+	if submitted.ID == 0 {
+		return false
+	}
+	if j := r.VisibleJob(snap, submitted.ID); j != nil {
+		return j.Times.Submit != submitted.Time
+	}
+	start, end := snap.LastOutage() // no entry is from that time
+	return start < submitted.Time && submitted.Time < end
 }
 
 // withCause replaces an error that says only that ctx was canceled with the reason, if the controller gave one.

@@ -333,3 +333,40 @@ func TestClockJump_LongShutdownNeedsAnAdministrator(t *testing.T) {
 		t.Errorf("state time is behind by %s", behind)
 	}
 }
+
+func TestCall_FailsOnlyIfTheSubmittedJobIsProvenLost(t *testing.T) {
+	tc := newTestCluster(t, 1)
+	tc.start("c1")
+	tc.waitLeader()
+	r, body := newSubmit(1)
+	chunks, end := call(t, tc.client(identity.Login, "login", "c1"), alice, r, body)
+	var reply api.SubmitReply
+	if err := wire.Decode(bytes.Join(chunks, nil), &reply); err != nil || end.Err != nil || reply.Submitted.ID != reply.Jobs[0] {
+		t.Fatalf("submit: got %+v, %v, %v", reply, end.Err, err)
+	}
+	tc.stop("c1")
+	tc.setClocks(time.Hour, "c1")
+	tc.start("c1")
+	leader, _ := tc.waitLeader()
+	tc.commit(leader, &state.Tick{})
+	own := reply.Submitted
+	outageStart, outageEnd := leader.Snapshot().LastOutage()
+	tests := []struct {
+		name      string
+		submitted api.JobIdentity
+		isLost    bool
+	}{
+		{"survived the outage", own, false},
+		{"ID reused", api.JobIdentity{ID: own.ID, Time: own.Time + 1}, true},
+		{"submitted in the lost time", api.JobIdentity{ID: own.ID + 1, Time: outageStart + 1}, true},
+		{"purged", api.JobIdentity{ID: own.ID + 1, Time: outageStart}, false},
+		{"not applied here yet", api.JobIdentity{ID: own.ID + 1, Time: outageEnd}, false},
+	}
+	client := tc.client(identity.Login, "login", "c1")
+	for _, tt := range tests {
+		_, end := call(t, client, alice, api.Call{Method: api.MethodJobs.Name, Submitted: tt.submitted}, &api.JobQuery{})
+		if (end.Err != nil) != tt.isLost || tt.isLost && end.Err.Kind != api.ErrRestored {
+			t.Errorf("%s: got error %v, want ErrRestored: %t", tt.name, end.Err, tt.isLost)
+		}
+	}
+}

@@ -256,7 +256,7 @@ func (i *Identity) verifyCertificate(leaf *x509.Certificate, usage x509.ExtKeyUs
 // verifyChain checks that the cluster's CA issued leaf for the given key usage.
 func (i *Identity) verifyChain(leaf *x509.Certificate, usage x509.ExtKeyUsage) error {
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: i.pool, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
-		return fmt.Errorf("%w: %v", ErrRefused, err)
+		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
 	return nil
 }

@@ -145,7 +145,7 @@ func (l *Listener) accept(ctx context.Context) {
 // handshake completes the TLS handshake and routes the connection by its ALPN protocol.
 func (l *Listener) handshake(ctx context.Context, raw *budget.Conn) {
 	inbound := &inboundConn{Conn: raw, self: l.id, slots: l.slots, acceptedAt: time.Now()}
-	conn := tls.Server(inbound, l.config)
+	conn := tls.Server(inbound, withoutAlertForDates(l.config, raw))
 	handshakeCtx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	address, _, _ := net.SplitHostPort(raw.RemoteAddr().String()) // with the port, no two log lines would be equal

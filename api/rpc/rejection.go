@@ -3,6 +3,8 @@ package rpc
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -63,12 +65,28 @@ func (b *rejectionBackoff) record(isRejected bool) {
 	b.until = time.Now().Add(retry.Jitter(b.pause))
 }
 
+// withoutAlertForDates returns a server's configuration for conn. If the client's certificate has expired or is not yet
+// valid, the handshake fails without an alert, which the client would take as final. It may be the server's clock that is
+// wrong, so the client judges by its own.
+func withoutAlertForDates(config *tls.Config, conn net.Conn) *tls.Config {
+	own := config.Clone()
+	own.VerifyConnection = func(s tls.ConnectionState) error {
+		err := config.VerifyConnection(s)
+		if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+			conn.SetWriteDeadline(time.Unix(1, 0)) // crypto/tls sends the same alert for every error
+		}
+		return err
+	}
+	return own
+}
+
 // confirmedCredentials are client credentials whose handshake ends only when the server has accepted
 // the client's certificate. In TLS 1.3 the client learns that on its first read, and a write that
 // comes first may fail with an error that does not mention the certificate.
 type confirmedCredentials struct {
 	credentials.TransportCredentials
 	backoff *rejectionBackoff
+	own     *x509.Certificate // the client's
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -82,7 +100,8 @@ func (c confirmedCredentials) ClientHandshake(ctx context.Context, host string, 
 	reader := bufio.NewReaderSize(conn, 1) // larger reads bypass its minimal buffer
 	_, err = reader.Peek(1)                // a gRPC server sends its settings without waiting for the client
 	opErr, ok := errors.AsType[*net.OpError](err)
-	isRejected := ok && opErr.Op == "remote error" // a TLS alert
+	isAlert := ok && opErr.Op == "remote error"
+	isRejected := isAlert || err != nil && time.Now().After(c.own.NotAfter) // see withoutAlertForDates
 	c.backoff.record(isRejected)
 	if isRejected {
 		err = fmt.Errorf("%w: %w", errCertificateRejected, err)
@@ -96,7 +115,7 @@ func (c confirmedCredentials) ClientHandshake(ctx context.Context, host string, 
 
 // Clone implements credentials.TransportCredentials.
 func (c confirmedCredentials) Clone() credentials.TransportCredentials {
-	return confirmedCredentials{c.TransportCredentials.Clone(), c.backoff}
+	return confirmedCredentials{c.TransportCredentials.Clone(), c.backoff, c.own}
 }
 
 // peekedConn is a connection whose first bytes have been read into a buffer.

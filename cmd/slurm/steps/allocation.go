@@ -48,6 +48,10 @@ func (c *StepCommand) allocate() (*Allocation, int) {
 		in.Errorf("Unable to allocate resources: the controller returned no job ID")
 		return nil, 1
 	}
+	for _, component := range c.components() {
+		component.submitted = reply.Submitted
+	}
+	c.Client.Follow(reply.Submitted)
 	c.Client.KeepWaiting()
 	if !request.Keep {
 		c.Client.Hold(reply.Jobs)
@@ -345,7 +349,7 @@ const asideTimeout = time.Second
 // revoke ends an allocation. It uses a new connection, because c.Client may be blocked in an RPC. If the controllers do
 // not answer at once, the agent takes over when the command has exited.
 func (c *StepCommand) revoke(id job.ID) {
-	client, err := c.In.Connect()
+	client, err := c.newClient()
 	if err != nil {
 		return // the agent ends the job when our connection closes
 	}

@@ -11,7 +11,7 @@ import (
 // fetchPendingJob returns the job's record, for its pending reason, or nil if it cannot be
 // fetched.
 func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
-	client, err := c.In.Connect() // c.Client is busy waiting for the start
+	client, err := c.newClient() // c.Client is busy waiting for the start
 	if err != nil {
 		return nil
 	}

@@ -214,7 +214,7 @@ func (c *StepCommand) relinquish(id job.ID, code uint32, sig uint8) {
 
 // complete ends the allocation, and waits for the controllers if necessary. c.Client is busy watching it.
 func (c *StepCommand) complete(request *api.CompleteRequest) {
-	client, err := c.In.Connect()
+	client, err := c.newClient()
 	if err == nil {
 		defer client.Close()
 		client.KeepWaiting()

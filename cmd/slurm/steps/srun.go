@@ -141,6 +141,8 @@ type StepCommand struct {
 	messages  []string // controller messages about the allocation
 	// allocated is set if this command requested the allocation that the step runs in.
 	allocated bool
+	// submitted identifies that allocation.
+	submitted api.JobIdentity
 	// holders keep that allocation until the process exits. The garbage collector would close their connections.
 	holders []*api.Client
 	// declinedGRES is set if that allocation was requested with --gres=none or the like.
@@ -262,12 +264,22 @@ func (c *StepCommand) connectToSubmit() error {
 	if c.Client != nil {
 		return nil
 	}
-	client, err := c.In.Connect()
+	client, err := c.newClient()
 	if err != nil {
 		return fmt.Errorf("Unable to contact slurm controller (connect failure): %w", err)
 	}
 	c.Client = client
 	return nil
+}
+
+// newClient opens another connection to the agent, which follows the command's allocation if it has one.
+func (c *StepCommand) newClient() (*api.Client, error) {
+	client, err := c.In.Connect()
+	if err != nil {
+		return nil, err
+	}
+	client.Follow(c.submitted)
+	return client, nil
 }
 
 // stepRequest builds the request for a step in job id from the options.
@@ -659,6 +671,7 @@ func (s *stepRunner) waitForResources(request *api.StepRequest, busy error) erro
 		return err
 	case <-limit:
 		s.cmd.Client = api.New(client.Socket()) // the pending RPC holds its connection until srun exits
+		s.cmd.Client.Follow(s.cmd.submitted)
 		return busy
 	}
 }

@@ -215,7 +215,7 @@ func (d *diagnoser) conclude() ([]string, error) {
 
 // diagnose calls step.diagnose, on a separate connection, for a failure that occurred age ago.
 func (d *diagnoser) diagnose(age time.Duration) diagnosisResult {
-	client, err := d.step.cmd.In.Connect()
+	client, err := d.step.cmd.newClient()
 	if err != nil {
 		return diagnosisResult{err: fmt.Errorf("connect to the agent: %w", err)}
 	}

@@ -93,7 +93,7 @@ func (s *stepRunner) reconnect(err error) bool {
 			s.infof("waiting for the cluster: %v", err)
 		}
 		time.Sleep(backoff)
-		client, err := s.cmd.In.Connect()
+		client, err := s.cmd.newClient()
 		if noAgent, ok := errors.AsType[*api.NoAgentError](err); ok && !noAgent.IsTemporary() {
 			return false
 		}

@@ -89,6 +89,9 @@ func (s *stepRunner) handleSignal(number syscall.Signal) {
 		if number == syscall.SIGQUIT {
 			s.infof("Quit")
 		}
+		if number == syscall.SIGHUP { // nobody is left to wait for
+			s.stopWaitingForCluster()
+		}
 		s.forceTerminate()
 	case syscall.SIGWINCH:
 		s.sendTerminalSize()
@@ -127,8 +130,7 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 		s.diagnoser.cancel()
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
 		if inARow == 2 || stepOpts.QuitOnInterrupt {
-			s.app.isInterrupted.Store(true)
-			time.AfterFunc(interruptTimeout, s.exitIfCutOff)
+			s.stopWaitingForCluster()
 			s.forceTerminate()
 		}
 	}
@@ -137,6 +139,12 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 // interruptTimeout is how long Ctrl-C waits for tasks that srun cannot reach, or that the user will not wait for. The agent
 // and the controllers clean up after srun.
 const interruptTimeout = 2 * time.Second
+
+// stopWaitingForCluster keeps an outage from delaying the exit of an srun that its user has interrupted or left.
+func (s *stepRunner) stopWaitingForCluster() {
+	s.app.isInterrupted.Store(true)
+	time.AfterFunc(interruptTimeout, s.exitIfCutOff)
+}
 
 // exitIfCutOff exits an interrupted srun as soon as it knows that it cannot reach its tasks.
 func (s *stepRunner) exitIfCutOff() {

@@ -322,6 +322,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		if request.Jobs[0].Request.Staging.HasFiles() && !quiet && cli.IsTerminal(os.Stderr) {
 			defer showStaging(client.Socket(), reply.Jobs[0], os.Stderr)()
 		}
+		client.Follow(reply.Submitted)
 		return waitForJob(in, client, reply.Jobs[0])
 	}
 	return 0
@@ -435,7 +436,7 @@ func waitForJob(in *cli.Invocation, client *api.Client, id job.ID) int {
 	}
 	if !reply.Known {
 		in.Errorf("Job %d no longer found and exit code not found", id)
-		return 0
+		return 1 // the ledger has every job that has ended, so this one was lost
 	}
 	return jobExitCode(&reply)
 }

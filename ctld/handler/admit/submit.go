@@ -67,6 +67,7 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 			return nil, err
 		}
 		reply.Jobs = result.Jobs
+		reply.Submitted = identifyFirst(snap, result.Jobs)
 		reply.Messages = announceAddress(snap, r, req, result.Jobs)
 		return reply, nil
 	}
@@ -120,11 +121,20 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		return nil, err
 	}
 	reply.Jobs = result.Jobs
+	reply.Submitted = identifyFirst(core.Snapshot(), result.Jobs)
 	if result.Duplicate {
 		reply.Messages = nil
 	}
 	reply.Messages = append(reply.Messages, announceAddress(snap, r, req, result.Jobs)...)
 	return reply, nil
+}
+
+// identifyFirst returns api.SubmitReply.Submitted for the jobs of a submission.
+func identifyFirst(snap *state.Snapshot, ids []job.ID) api.JobIdentity {
+	if len(ids) == 0 || snap.Job(ids[0]) == nil {
+		return api.JobIdentity{}
+	}
+	return api.JobIdentity{ID: ids[0], Time: snap.Job(ids[0]).Times.Submit}
 }
 
 // announceAddress returns the message that gives the address of a new job with --expose, or nil for another job.
