@@ -70,6 +70,8 @@ type Agent struct {
 	upstream *upstream
 	users    *userTable
 	nodes    *nodePool
+	holds    holdTable
+	reports  reportQueues
 
 	mu          sync.Mutex    // guards stepClients
 	stepClients map[int32]int // number of running steps, by client PID
@@ -146,7 +148,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 		wg.Go(func() { a.saveAddresses(ctx) })
 	}
 	for _, r := range a.loadReports() {
-		wg.Go(func() { a.deliver(ctx, r, func(*api.End, []byte) {}) })
+		a.deliverLater(ctx, r)
 	}
 	slots := make(chan struct{}, maxConnections)
 	var acceptErr error
@@ -169,6 +171,7 @@ func (a *Agent) Serve(ctx context.Context) error {
 	}
 	cancel()
 	wg.Wait()
+	a.reports.senders.Wait()
 	a.close()
 	return acceptErr
 }

@@ -82,6 +82,7 @@ func (a *Agent) serveConn(ctx context.Context, sock ClientConn) {
 		return
 	}
 	defer func() { a.users.disconnect(c.user, c.isStep) }()
+	defer a.holds.set(c, hold{})
 	defer c.guard(c.releaseResources)
 	for {
 		err := a.config.Panics.Run("agent request", func() error { return c.serveRequest(ctx) }, "uid", creds.UID)
@@ -138,8 +139,16 @@ func (c *conn) serveRequest(ctx context.Context) error {
 		return err
 	}
 	var call callHeader
-	if err := wire.Decode(payload, &call); err != nil || kind != api.FrameCall {
+	if err := wire.Decode(payload, &call); err != nil || kind != api.FrameCall && kind != api.FrameHold {
 		return c.refuse(api.Errorf(api.ErrInvalid, "malformed request (frame kind %d): %v", kind, err))
+	}
+	c.submitted = cmp.Or(call.submitted, c.submitted)
+	c.history = cmp.Or(c.history, call.history)
+	c.adoptAllocations(call.held)
+	c.publishHolds(call.method == api.MethodAllocate.Name)
+	defer c.publishHolds(false)
+	if kind == api.FrameHold {
+		return nil
 	}
 	if !c.isStep && startsStep(call.method, len(payload)) {
 		c.isStep = c.agent.users.countAsStep(c.user)
@@ -192,9 +201,6 @@ type callHeader struct {
 // handleRequest forwards a request to a controller and streams the response back. The RPCs that are
 // ServedByAgent are handled locally.
 func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byte) error {
-	c.submitted = cmp.Or(call.submitted, c.submitted)
-	c.history = cmp.Or(c.history, call.history)
-	c.adoptAllocations(call.held)
 	switch call.method {
 	case api.MethodRun.Name:
 		return c.runStep(ctx, payload)
@@ -346,7 +352,11 @@ func (c *conn) writeEnd(e *api.End) error {
 }
 
 func (c *conn) flush() error {
-	if err := c.sock.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+	deadline := time.Now().Add(writeTimeout)
+	if c.agent.holds.has(c) { // the client may be stopped, and closing the connection would end its allocations
+		deadline = time.Time{}
+	}
+	if err := c.sock.SetWriteDeadline(deadline); err != nil {
 		return err
 	}
 	_, err := c.sock.Write(c.out)

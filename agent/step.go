@@ -418,7 +418,7 @@ func (r *stepRun) reportEnd() {
 	}
 	// The tasks may have been killed for a node failure that the watch has not reported yet.
 	var reply api.StepEndReply
-	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd.NewCall(&r.end), time.Now()), &reply) == nil {
+	if wire.Decode(r.c.writeAsCaller(api.MethodStepEnd.NewCall(&r.end), time.Now(), maxUserReports), &reply) == nil {
 		r.announceFailures(r.nodeIndexes(reply.FailedNodes))
 	}
 }
@@ -454,8 +454,9 @@ func (c *conn) trackResponse(method string, payload, chunk []byte) {
 
 // allocation is an interactive job that the agent ends if its client disconnects.
 type allocation struct {
-	end   api.CompleteRequest // the client's own request if it sent one, otherwise a kill
-	ended time.Time           // when the client first sent its request; zero if it has not
+	end       api.CompleteRequest // the client's own request if it sent one, otherwise a kill
+	ended     time.Time           // when the client first sent its request; zero if it has not
+	isClaimed bool                // only the client says that it exists
 }
 
 // maxAdoptedAllocations bounds what a client can make the agent do when it disconnects. It exceeds the components of a
@@ -468,7 +469,7 @@ func (c *conn) adoptAllocations(ids []job.ID) {
 	for _, id := range ids[:min(len(ids), maxAdoptedAllocations)] {
 		isTracked := slices.ContainsFunc(c.allocations, func(a allocation) bool { return a.end.Job == id })
 		if !isTracked && len(c.allocations) < maxAdoptedAllocations {
-			c.allocations = append(c.allocations, allocation{end: api.CompleteRequest{Job: id, Signal: 9}})
+			c.allocations = append(c.allocations, allocation{end: api.CompleteRequest{Job: id, Signal: 9}, isClaimed: true})
 		}
 	}
 }
@@ -499,12 +500,16 @@ func (c *conn) releaseResources() {
 	for _, e := range c.pendingSteps {
 		if c.agentCtx.Err() == nil {
 			e.Signal = 9
-			c.writeAsCaller(api.MethodStepEnd.NewCall(&e), now)
+			c.writeAsCaller(api.MethodStepEnd.NewCall(&e), now, maxUserReports)
 		}
 	}
 	for _, a := range c.allocations {
+		limit := maxUserReports
+		if a.isClaimed {
+			limit = maxUserClaimedReports
+		}
 		if c.agentCtx.Err() == nil {
-			c.writeAsCaller(api.MethodComplete.NewCall(&a.end), cmp.Or(a.ended, now))
+			c.writeAsCaller(api.MethodComplete.NewCall(&a.end), cmp.Or(a.ended, now), limit)
 		}
 	}
 }

@@ -20,4 +20,5 @@ func (c *callHeader) Code(coder *wire.Coder) {
 func (r *report) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &r.call)
 	coder.Bytes(2, &r.caller)
+	wire.Uint(coder, 3, &r.uid)
 }

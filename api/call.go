@@ -196,6 +196,7 @@ const (
 	FrameEnd       byte = 3 // agent to client: End
 	FrameInput     byte = 4 // client to agent: further input for a streaming call
 	FrameKeepalive byte = 5 // agent to client: the response is pending; a payload is the reason, as text
+	FrameHold      byte = 6 // client to agent: a Call of which only Held and History count; it has no response
 )
 
 // MaxFrame is the maximum length of a frame, in bytes.

@@ -95,8 +95,8 @@ var (
 	// MethodCheckStep asks whether to keep waiting for the other end of a step.
 	MethodCheckStep = Method[*StepCheckRequest, *StepCheckReply]{
 		Name: "step.check", LeaderOnly: true, AgentsOnly: true}
-	// MethodHostHeartbeat tells the leader that a host on which srun and salloc may run is alive.
-	MethodHostHeartbeat = Method[*Empty, *Empty]{
+	// MethodHostHeartbeat tells the leader that a host on which srun and salloc may run is alive, and which allocations they hold.
+	MethodHostHeartbeat = Method[*HostHeartbeat, *Empty]{
 		Name: "host.heartbeat", LeaderOnly: true, AgentsOnly: true}
 	// MethodRun runs a step. The client continues with AddressedInput frames.
 	MethodRun = Method[*StepStart, *StepEvent]{

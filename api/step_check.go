@@ -9,6 +9,18 @@ import (
 // HostHeartbeatInterval is how often the agent of a host other than a compute node calls MethodHostHeartbeat.
 const HostHeartbeatInterval = 5 * time.Second
 
+// MaxHeartbeatAllocations bounds HostHeartbeat.Allocations.
+const MaxHeartbeatAllocations = 16384
+
+// HostHeartbeat accounts for the allocations of a host's salloc and srun commands. The leader cancels those that it keeps omitting.
+type HostHeartbeat struct {
+	Allocations []job.ID `wire:"1"` // held by open connections
+	// Users lists the UIDs whose allocations all count as held. They await the ID of one or the delivery of a report, or
+	// have too many to list.
+	Users    []uint32 `wire:"2"`
+	UptimeMS uint64   `wire:"3"` // of the agent's process
+}
+
 // StepCheckRequest reports that srun's agent and nodes of its step are disconnected, and asks whether to keep waiting. Both
 // ends send it, and neither gives up on its own.
 type StepCheckRequest struct {

@@ -860,6 +860,13 @@ func (h *HostCheck) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (h *HostHeartbeat) Code(coder *wire.Coder) {
+	wire.Ints(coder, 1, &h.Allocations)
+	wire.Ints(coder, 2, &h.Users)
+	coder.Uint64(3, &h.UptimeMS)
+}
+
+// Code implements wire.Message.
 func (h *HostProblem) Code(coder *wire.Coder) {
 	coder.String(1, &h.Check)
 	coder.Bool(2, &h.IsError)

@@ -78,7 +78,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		}),
 		history: c.ledger.NewLeader(c.guard, isApplied, func() int { return len(c.members.List()) }),
 	}
-	l.hosts = liveness.NewHostMonitor(env, l.dispatcher)
+	l.hosts = liveness.NewHostMonitor(env, l.dispatcher, func() bool { return c.store.Health().Stall != store.NoStall })
 	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
 		return l.dispatcher.Attach(hello, out)
 	})

@@ -363,17 +363,6 @@ func (c *StepCommand) revoke(id job.ID) {
 	}
 }
 
-// holdAgain ties the command's allocation, if it has one, to an agent that has restarted. The first holder is idle while
-// steps run, and does not notice that.
-func (c *StepCommand) holdAgain() {
-	if len(c.holders) == 0 {
-		return
-	}
-	holder := c.holders[0].Clone()
-	c.holders = append(c.holders, holder)
-	go api.MethodPing.Invoke(holder, nil, &api.PingReply{}) // any call will do, and the agent answers this one itself
-}
-
 // lookupAllocation returns the record of a job that has an allocation. The read reflects all
 // earlier writes.
 func (c *StepCommand) lookupAllocation(id job.ID) (*api.JobRecord, error) {

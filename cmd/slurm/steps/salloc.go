@@ -55,8 +55,7 @@ func Salloc(in *cli.Invocation) int {
 	if a == nil {
 		return code
 	}
-	holder := c.Client
-	defer holder.Close()
+	// c.Client holds the allocation, and watches it, until the process exits.
 	c.infof("Granted job allocation %d", a.ID)
 	for _, r := range a.Components {
 		c.infof("Nodes %s are ready for job", r.Nodes)
@@ -190,7 +189,8 @@ func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, release
 	if err != nil {
 		c.In.Errorf("Unable to watch job %d: %v", id, err)
 		if e, ok := errors.AsType[*api.Error](err); !ok || e.Kind != api.ErrRestored {
-			return // the allocation may still exist
+			c.Client.KeepHolding() // until salloc exits, because the allocation may still exist
+			return
 		}
 	}
 	revoked.Store(true)

@@ -143,8 +143,6 @@ type StepCommand struct {
 	allocated bool
 	// submitted identifies that allocation.
 	submitted api.JobIdentity
-	// holders keep that allocation until the process exits. The garbage collector would close their connections.
-	holders []*api.Client
 	// declinedGRES is set if that allocation was requested with --gres=none or the like.
 	declinedGRES bool
 	app          *application // nil until a step exists
@@ -422,10 +420,10 @@ func (c *StepCommand) allocateAndRun() int {
 	})
 	holder := c.Client // the allocation lasts as long as this connection
 	defer holder.Close()
+	stopHolding := holder.KeepHolding()
 	c.Client = nil
 	c.allocated = true
 	for _, component := range c.components() {
-		component.holders = []*api.Client{holder}
 		component.clearJobOptions()
 	}
 	if len(c.others) > 0 {
@@ -433,6 +431,7 @@ func (c *StepCommand) allocateAndRun() int {
 	} else {
 		code = c.runStep(a.ID, env)
 	}
+	stopHolding()
 	request := api.CompleteRequest{Job: a.ID}
 	request.ExitCode, request.Signal = c.app.jobResult(code)
 	if c.app != nil && c.app.isInterrupted.Load() { // the agent takes over if the controllers do not answer

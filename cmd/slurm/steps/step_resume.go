@@ -116,7 +116,6 @@ func (s *stepRunner) reconnect(err error) bool {
 		}
 		s.cmd.Client.Close()
 		s.cmd.Client = client
-		s.cmd.holdAgain()
 		s.sendMu.Lock()
 		s.stream = stream
 		s.sendMu.Unlock()

@@ -3,6 +3,7 @@ package service
 import (
 	"time"
 
+	"muster/api"
 	"muster/job"
 	"muster/state"
 )
@@ -15,8 +16,8 @@ type Presence struct {
 
 // HostMonitor judges the hosts at both ends of steps and allocations, during one term. It is safe for concurrent use.
 type HostMonitor interface {
-	// RecordHeartbeat notes that a host other than a compute node is alive.
-	RecordHeartbeat(job.Host)
+	// RecordHeartbeat notes that a host other than a compute node is alive, and which allocations it holds.
+	RecordHeartbeat(job.Host, *api.HostHeartbeat)
 	// Presence describes a host. For a compute node, an empty BootID stands for the current one.
 	Presence(*state.Snapshot, job.Host) Presence
 }

@@ -19,10 +19,10 @@ import (
 const connectTimeout = 45 * time.Second
 
 // recordHeartbeat handles host.heartbeat.
-func recordHeartbeat(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.Empty, error) {
+func recordHeartbeat(_ context.Context, core service.Core, r *service.Request, req *api.HostHeartbeat) (*api.Empty, error) {
 	hosts, err := core.HostMonitor()
 	if boot := r.Caller.Boot(); err == nil && boot != nil {
-		hosts.RecordHeartbeat(*boot)
+		hosts.RecordHeartbeat(*boot, req)
 	}
 	return nil, err
 }

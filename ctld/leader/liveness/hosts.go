@@ -2,6 +2,7 @@ package liveness
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -23,20 +24,32 @@ const (
 	// minHostTimeout is the shortest silence after which a login host is dead, even if it seems to have rebooted. It also
 	// protects a new allocation, which can overtake the first heartbeat of its host.
 	minHostTimeout = 6 * api.HostHeartbeatInterval
-	// maxBootsPerHost bounds the boots that a host can make the leader remember with heartbeats alone.
+	// maxBootsPerHost bounds the boots that a host can make the leader remember.
 	maxBootsPerHost = 16
+	// unlistedTimeout is for how long consecutive heartbeats must omit an allocation before it is canceled.
+	unlistedTimeout = time.Minute
+	// minReconnectTimeout is the least time that commands get to return to a restarted agent. They may be stopped.
+	minReconnectTimeout = 5 * time.Minute
 )
 
-// HostMonitor implements service.HostMonitor, and ends the allocations of dead hosts. A compute node is judged by its
+// HostMonitor implements service.HostMonitor, and ends the allocations of dead hosts and commands. A compute node is judged by its
 // record. Any other host counts as a login host, and is judged by the heartbeats of its agent.
 type HostMonitor struct {
-	env   *task.Env
-	nodes Nodes
-	start time.Time
+	env       *task.Env
+	nodes     Nodes
+	isStalled func() bool
+	start     time.Time
 
 	mu    sync.Mutex
-	boots map[job.Host]*boot
+	hosts map[hostName]map[string]*boot // by boot ID
+
+	// Only Run uses these.
+	lastPass  time.Time
+	deafUntil time.Time // when the leader last could not have heard a heartbeat
 }
+
+// hostName identifies a host across its boots.
+type hostName struct{ role, name string }
 
 // boot is what the leader has heard from one boot of a login host.
 type boot struct {
@@ -45,21 +58,26 @@ type boot struct {
 	healthySince time.Time
 	excusedAt    time.Time // when it was last part of a mass outage
 	isDead       bool
+	agentStart   time.Time                // of its latest agent
+	unlisted     map[job.ID]unlistedSince // its allocations, each until the next heartbeat that lists it
 }
 
-// NewHostMonitor returns the monitor for a term that begins now.
-func NewHostMonitor(env *task.Env, nodes Nodes) *HostMonitor {
-	return &HostMonitor{env: env, nodes: nodes, start: env.Clock.Now(), boots: map[job.Host]*boot{}}
+type unlistedSince struct {
+	time  time.Time
+	owner uint32
+}
+
+// NewHostMonitor returns the monitor for a term that begins now. isStalled reports whether the leader cannot commit, in
+// which case heartbeats may be stuck behind writes.
+func NewHostMonitor(env *task.Env, nodes Nodes, isStalled func() bool) *HostMonitor {
+	return &HostMonitor{env: env, nodes: nodes, isStalled: isStalled, start: env.Clock.Now(), hosts: map[hostName]map[string]*boot{}, lastPass: env.Clock.Now()}
 }
 
 // RecordHeartbeat implements service.HostMonitor.
-func (m *HostMonitor) RecordHeartbeat(host job.Host) {
+func (m *HostMonitor) RecordHeartbeat(host job.Host, heartbeat *api.HostHeartbeat) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.env.Clock.Now()
-	if m.boots[host] == nil && len(m.bootsOf(host)) >= maxBootsPerHost {
-		return
-	}
 	b := m.track(host, now)
 	if b.first.IsZero() || now.Sub(b.last) > hostSilentAfter {
 		b.healthySince = now
@@ -69,6 +87,22 @@ func (m *HostMonitor) RecordHeartbeat(host job.Host) {
 	}
 	b.last = now
 	b.isDead = false
+	b.agentStart = laterOf(b.agentStart, now.Add(-time.Duration(min(heartbeat.UptimeMS, 1<<40))*time.Millisecond))
+	for _, id := range heartbeat.Allocations {
+		delete(b.unlisted, id)
+	}
+	slices.Sort(heartbeat.Users)
+	maps.DeleteFunc(b.unlisted, func(_ job.ID, u unlistedSince) bool {
+		_, isListed := slices.BinarySearch(heartbeat.Users, u.owner)
+		return isListed
+	})
+}
+
+func laterOf(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }
 
 // Presence implements service.HostMonitor.
@@ -99,41 +133,90 @@ func nodePresence(n *partition.Node, bootID string, now job.Time) service.Presen
 	return service.Presence{HealthyFor: now.Sub(max(n.LastSeen, n.LastSilence.To))}
 }
 
-// track returns the record of a boot, which it creates if necessary. The caller must hold m.mu.
+// track returns the record of a boot, which it creates if necessary. If the host has too many, the record is not kept, so
+// the boot is never found dead. The caller must hold m.mu.
 func (m *HostMonitor) track(host job.Host, now time.Time) *boot {
-	if m.boots[host] == nil {
-		m.boots[host] = &boot{last: now}
+	name := hostName{host.Role, host.Name}
+	if m.hosts[name] == nil {
+		m.hosts[name] = map[string]*boot{}
 	}
-	return m.boots[host]
-}
-
-// bootsOf returns all known boots of a host. The caller must hold m.mu.
-func (m *HostMonitor) bootsOf(host job.Host) []*boot {
-	var list []*boot
-	for other, b := range m.boots {
-		if other.Role == host.Role && other.Name == host.Name {
-			list = append(list, b)
+	boots := m.hosts[name]
+	b := boots[host.BootID]
+	if b == nil {
+		b = &boot{last: now}
+		if len(boots) < maxBootsPerHost {
+			boots[host.BootID] = b
 		}
 	}
-	return list
+	return b
 }
 
-// Run cancels the allocations whose salloc or srun has died with its host, until ctx is canceled.
+// Run cancels the allocations whose salloc or srun has gone, alone or with its host, until ctx is canceled.
 func (m *HostMonitor) Run(ctx context.Context) {
-	var allocations task.JobWatchlist
+	var watchlist task.JobWatchlist
 	m.env.Every(ctx, hostCheckInterval, func(snap, _ *state.Snapshot) {
-		m.judge(snap, m.env.Clock.Now())
-		var list []state.Command
-		for _, j := range allocations.Select(snap, isHeldByHost) {
-			host := *j.Request.Holder
-			if m.Presence(snap, host).IsDead && m.env.Core.Now().Sub(j.Times.Submit) > minHostTimeout {
-				m.env.Log.Warn("canceling the allocation of a dead host", "job", j.ID, "host", host.Name)
-				list = append(list, &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Cancelled,
-					Detail: "host " + host.Name + ", which ran its salloc or srun, has rebooted or stopped responding"})
-			}
+		now := m.env.Clock.Now()
+		if now.Sub(m.lastPass) > hostSilentAfter || m.isStalled() { // the leader's own pause is no silence of a host
+			m.deafUntil = now
 		}
-		m.env.Propose(ctx, "allocations of dead hosts", list...)
+		m.lastPass = now
+		m.judge(snap, now)
+		allocations := watchlist.Select(snap, isHeldByHost)
+		abandoned := m.findAbandoned(snap, allocations, now)
+		var list []state.Command
+		for _, j := range allocations {
+			host := *j.Request.Holder
+			var detail string
+			switch {
+			case abandoned[j.ID]:
+				detail = "its salloc or srun is no longer connected to the agent of host " + host.Name
+			case m.Presence(snap, host).IsDead && m.env.Core.Now().Sub(j.Times.Submit) > minHostTimeout:
+				detail = "host " + host.Name + ", which ran its salloc or srun, has rebooted or stopped responding"
+			default:
+				continue
+			}
+			m.env.Log.Warn("canceling an abandoned allocation", "job", j.ID, "host", host.Name, "reason", detail)
+			list = append(list, &state.Terminate{Targets: []state.Target{service.TargetOfRecord(j)}, FinalState: job.Cancelled, Detail: detail})
+		}
+		m.env.Propose(ctx, "abandoned allocations", list...)
 	})
+}
+
+// findAbandoned returns those of the allocations that the heartbeats of their hosts have omitted for too long.
+func (m *HostMonitor) findAbandoned(snap *state.Snapshot, allocations []*job.Job, now time.Time) map[job.ID]bool {
+	reconnectTimeout := max(time.Duration(snap.Cluster().Timers.NodeTimeout)*time.Second, minReconnectTimeout)
+	stateTime := m.env.Core.Now()
+	abandoned := map[job.ID]bool{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	unlisted := map[*boot]map[job.ID]unlistedSince{}
+	for _, j := range allocations {
+		host := j.Request.Holder
+		b := m.hosts[hostName{host.Role, host.Name}][host.BootID]
+		if b == nil || b.first.IsZero() {
+			continue
+		}
+		since, ok := b.unlisted[j.ID]
+		if !ok {
+			since = unlistedSince{now, j.Owner.UID}
+		}
+		if unlisted[b] == nil {
+			unlisted[b] = map[job.ID]unlistedSince{}
+		}
+		unlisted[b][j.ID] = since
+		// State time has a resolution of one second.
+		isFromEarlierAgent := stateTime.Sub(j.Times.Submit)+time.Second > now.Sub(b.agentStart)
+		mayReconnect := isFromEarlierAgent && b.last.Sub(b.agentStart) < reconnectTimeout
+		if !mayReconnect && b.last.Sub(laterOf(since.time, b.healthySince)) >= unlistedTimeout {
+			abandoned[j.ID] = true
+		}
+	}
+	for _, boots := range m.hosts {
+		for _, b := range boots {
+			b.unlisted = unlisted[b]
+		}
+	}
+	return abandoned
 }
 
 func isHeldByHost(j *job.Job) bool {
@@ -146,22 +229,36 @@ func (m *HostMonitor) judge(snap *state.Snapshot, now time.Time) {
 	isMassOutage := m.massOutageTest(snap, now)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for host, b := range m.boots {
-		silence := now.Sub(b.last)
-		// Two machines that share a certificate overlap in time, unlike two boots of one.
-		isSuccessor := func(next *boot) bool { return !next.first.IsZero() && (b.first.IsZero() || next.first.After(b.last)) }
-		switch {
-		case silence > (massOutageFactor+1)*timeout:
-			delete(m.boots, host)
-		case b.isDead || silence <= hostSilentAfter:
-		case silence > massOutageFactor*timeout, silence > minHostTimeout && slices.ContainsFunc(m.bootsOf(host), isSuccessor):
-			b.isDead = true
-		case isMassOutage(silence):
-			b.excusedAt = now
-		default: // after a mass outage, it gets the whole timeout to follow the others
-			b.isDead = silence > timeout && now.Sub(b.excusedAt) > timeout
+	for name, boots := range m.hosts {
+		for id, b := range boots {
+			silence := now.Sub(laterOf(b.last, m.deafUntil))
+			switch {
+			case silence > (massOutageFactor+1)*timeout:
+				delete(boots, id)
+			case b.isDead || silence <= hostSilentAfter:
+			case silence > massOutageFactor*timeout, silence > minHostTimeout && b.hasSuccessor(boots):
+				b.isDead = true
+			case isMassOutage(now.Sub(b.last)):
+				b.excusedAt = now
+			default: // after a mass outage, it gets the whole timeout to follow the others
+				b.isDead = silence > timeout && now.Sub(b.excusedAt) > timeout
+			}
+		}
+		if len(boots) == 0 {
+			delete(m.hosts, name)
 		}
 	}
+}
+
+// hasSuccessor reports whether one of the host's boots has followed b. Two machines that share a certificate overlap in
+// time, unlike two boots of one.
+func (b *boot) hasSuccessor(boots map[string]*boot) bool {
+	for _, next := range boots {
+		if !next.first.IsZero() && (b.first.IsZero() || next.first.After(b.last)) {
+			return true
+		}
+	}
+	return false
 }
 
 // massOutageTest returns a function that reports whether a login host with the given silence went silent together with
@@ -169,9 +266,10 @@ func (m *HostMonitor) judge(snap *state.Snapshot, now time.Time) {
 func (m *HostMonitor) massOutageTest(snap *state.Snapshot, now time.Time) func(time.Duration) bool {
 	var hosts []time.Duration
 	m.mu.Lock()
-	numHosts := len(m.boots)
-	for _, b := range m.boots {
-		if silence := now.Sub(b.last); silence > hostSilentAfter && !b.isDead {
+	numHosts := len(m.hosts)
+	for _, boots := range m.hosts { // a host counts once, by the boot that was heard last
+		latest := slices.MaxFunc(slices.Collect(maps.Values(boots)), func(a, b *boot) int { return a.last.Compare(b.last) })
+		if silence := now.Sub(latest.last); silence > hostSilentAfter && !latest.isDead {
 			hosts = append(hosts, silence)
 		}
 	}
