@@ -103,11 +103,7 @@ func (a *Agent) send(ctx context.Context, r *report) (*api.End, []byte) {
 // keep saves r for the next agent, because its client may exit, and retries it. It drops r if the user has limit reports.
 // Concurrent calls can exceed that by one for each of the user's connections.
 func (a *Agent) keep(ctx context.Context, r *report, limit int) {
-	if dropped := a.reports.dropIfFull(r.uid, limit); dropped > 0 {
-		if dropped&(dropped-1) == 0 { // at powers of two, so that the user cannot flood the log
-			a.config.Log.Error("agent: dropping the end of a step or allocation, because its user has too many undelivered reports",
-				"uid", r.uid, "method", r.call.Method, "limit", limit, "dropped", dropped)
-		}
+	if a.dropIfFull(r.uid, r.call.Method, limit) {
 		return
 	}
 	if a.config.ReportsDir != "" {
@@ -116,6 +112,16 @@ func (a *Agent) keep(ctx context.Context, r *report, limit int) {
 		}
 	}
 	a.deliverLater(ctx, r)
+}
+
+// dropIfFull reports whether a further report of the user must be dropped, and logs that.
+func (a *Agent) dropIfFull(uid uint32, method string, limit int) bool {
+	dropped := a.reports.dropIfFull(uid, limit)
+	if dropped > 0 && dropped&(dropped-1) == 0 { // at powers of two, so that the user cannot flood the log
+		a.config.Log.Error("agent: dropping the end of a step or allocation, because its user has too many undelivered reports",
+			"uid", uid, "method", method, "limit", limit, "dropped", dropped)
+	}
+	return dropped > 0
 }
 
 func (a *Agent) reportPath(r *report) string {

@@ -507,6 +507,9 @@ func (c *conn) releaseResources() {
 		limit := maxUserReports
 		if a.isClaimed {
 			limit = maxUserClaimedReports
+			if c.agent.dropIfFull(c.caller.UID, api.MethodComplete.Name, limit) { // without a try, which is long in an outage
+				continue
+			}
 		}
 		if c.agentCtx.Err() == nil {
 			c.writeAsCaller(api.MethodComplete.NewCall(&a.end), cmp.Or(a.ended, now), limit)
