@@ -171,16 +171,6 @@ func (c *Client) Hold(allocations []job.ID) { c.held = allocations }
 // with its ID.
 func (c *Client) Follow(j JobIdentity) { c.submitted = j }
 
-// Clone returns a client with the same settings and allocations, which connects on first use.
-func (c *Client) Clone() *Client {
-	clone := *c
-	clone.conn = nil
-	clone.in = nil
-	clone.out = nil
-	clone.isReported = false
-	return &clone
-}
-
 // Socket returns the path of the agent's socket.
 func (c *Client) Socket() string { return c.path }
 

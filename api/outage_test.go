@@ -157,7 +157,7 @@ func TestClient_TimeoutLimitsEachOutageOfAWait(t *testing.T) {
 func TestClient_SharesItsLineAboutAnOutageWithOtherClients(t *testing.T) {
 	lines := 0
 	first := &Client{onWait: func(string) { lines++ }}
-	second := first.Clone()
+	second := &Client{onWait: first.onWait}
 	for want := 1; want <= 2; want++ {
 		first.reportWait("no agent")
 		second.reportWait("no agent")

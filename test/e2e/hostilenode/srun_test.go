@@ -43,6 +43,7 @@ func attacks(bait string) []*api.StepEvent {
 		{InputConsumed: 1 << 60, Widened: true},
 		{Reconnected: true},
 		{NodeFailed: true},
+		{Unreachable: true},
 		{X11: x11.SetupRequest([]byte("l\x00\x0b\x00\x00\x00"), nil)},
 		{Usage: []api.TaskUsage{{Task: 99}}},
 	}

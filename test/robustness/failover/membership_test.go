@@ -222,7 +222,7 @@ func allAtSameIndex(t *testing.T, c *cluster.Cluster) bool {
 	indices := map[string]bool{}
 	for i, line := range strings.Split(strings.TrimSpace(runControllersCmd(t, c, "list")), "\n") {
 		if f := strings.Fields(line); i > 0 {
-			indices[f[len(f)-1]] = true
+			indices[f[4]] = true // NAME ADDRESS ROLE UP INDEX
 		}
 	}
 	return len(indices) == 1
