@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -51,10 +50,6 @@ const noTimeout = 100 * 365 * 24 * time.Hour
 // waitNoticeDelay is how long a call may fail and be retried before the user is notified. It outlasts
 // an ordinary failover.
 const waitNoticeDelay = 3 * time.Second
-
-// reportedWaits counts the calls of this process that are in a wait of which the user has been told. A command may have
-// several clients, and prints one line for all.
-var reportedWaits atomic.Int32
 
 // NoAgentError indicates that the client could not connect to the agent's socket.
 type NoAgentError struct {
@@ -214,7 +209,7 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 	waitingSince := time.Now()
 	deadline := waitingSince.Add(c.timeoutFor(method))
 	var lastEnd *End // from the most recent try that the agent answered
-	defer c.endWait()
+	c.isReported = false
 	for try := 0; ; try++ {
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
@@ -251,21 +246,10 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 
 // reportWait tells the user why the current call is waiting, once for each outage.
 func (c *Client) reportWait(reason string) {
-	if c.onWait == nil || c.isReported {
-		return
-	}
-	c.isReported = true
-	if reportedWaits.Add(1) == 1 {
+	if c.onWait != nil && !c.isReported {
 		c.onWait(reason)
 	}
-}
-
-// endWait notes that the outage that reportWait has reported, if any, is over for this client.
-func (c *Client) endWait() {
-	if c.isReported {
-		reportedWaits.Add(-1)
-	}
-	c.isReported = false
+	c.isReported = true
 }
 
 // ReadAll sends call and returns all response chunks, starting over if the response is
@@ -395,7 +379,7 @@ func (c *Client) exchange(call *Call, onChunk func([]byte) error, deadline time.
 				c.conn.readTimeout = idleTimeout(call.Method, deadline) // this frame is not progress
 			} else if LookUpMethod(call.Method).LongPoll {
 				c.wasServed = true
-				c.endWait()
+				c.isReported = false
 			}
 		case FrameEnd:
 			end := new(End)

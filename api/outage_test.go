@@ -154,21 +154,6 @@ func TestClient_TimeoutLimitsEachOutageOfAWait(t *testing.T) {
 	}
 }
 
-func TestClient_SharesItsLineAboutAnOutageWithOtherClients(t *testing.T) {
-	lines := 0
-	first := &Client{onWait: func(string) { lines++ }}
-	second := &Client{onWait: first.onWait}
-	for want := 1; want <= 2; want++ {
-		first.reportWait("no agent")
-		second.reportWait("no agent")
-		first.endWait()
-		second.endWait()
-		if lines != want {
-			t.Errorf("got %d lines after %d outages", lines, want)
-		}
-	}
-}
-
 func TestClient_NamesTheJobThatItFollowsEvenAfterItIsLost(t *testing.T) {
 	want := JobIdentity{ID: 7, Time: 1000}
 	c := New(fakeAgent(t, func(n int, call *Call, w io.Writer) bool {
