@@ -274,7 +274,7 @@ func (p *planner) retire(j *job.Job, cause string, isFailure bool) {
 func (p *planner) compareProgress(a, b *job.Job) int {
 	rank := func(j *job.Job) int {
 		switch {
-		case p.isReady(j):
+		case j.IsReady() && p.lostNode(j) == "": // a successor that starts quickly must not displace one that is awaited
 			return 0
 		case j.State != job.Pending:
 			return 1

@@ -550,6 +550,9 @@ func TestSilentNode_KeepsReplicasWhileOtherNodesAreReturning(t *testing.T) {
 	w.MustApply(t, &state.NodeUnresponsive{Nodes: append(others, last)})
 	w.run(40 * time.Second)
 	w.MustApply(t, &state.NodeUnresponsive{Nodes: others, Responding: true})
+	w.startup = 0 // the successors are ready before the next decision
+	w.runJobs()
+	w.runJobs()
 	w.run(10 * time.Second)
 	w.MustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{last}, Responding: true})
 	w.run(5 * time.Second)
