@@ -24,6 +24,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/nss"
+	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -406,7 +407,9 @@ func TestAgent_StepsLeaveRoomForCommands(t *testing.T) {
 	c := s.startController("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
 		if call.Method == api.MethodStep.Name {
 			begun <- struct{}{}
-			<-r.Context().Done()
+			for retry.Wait(r.Context(), api.LongPollKeepalive/2) { // as a real controller does
+				r.Send(&pb.CallReply{})
+			}
 		}
 		return endAt(1)
 	})
