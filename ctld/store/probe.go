@@ -94,6 +94,7 @@ func (p *prober) start(ctx context.Context, m Member) (stop context.CancelFunc) 
 }
 
 func (p *prober) repeat(ctx context.Context, m Member, trans raft.Transport, padding []byte) {
+	//lint:ignore SA1019 No other field can carry the padding of a request that Raft takes for a heartbeat.
 	request := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte(probeID), Addr: []byte(p.self)}, Term: 1, Leader: padding}
 	for range clock.Every(ctx, probeInterval) {
 		var response raft.AppendEntriesResponse
@@ -131,6 +132,7 @@ func answerProbe(rpc raft.RPC, fitnessWithout func(sender string) fitness) bool 
 	if !ok || string(request.ID) != probeID {
 		return false
 	}
+	//lint:ignore SA1019 The field carries the padding; see prober.repeat.
 	padding := raft.RPCHeader{Addr: request.Leader}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: padding, LastLog: uint64(fitnessWithout(string(request.Addr)))}, nil)
 	return true
