@@ -343,6 +343,34 @@ func TestAgent_CancelsOnHangup(t *testing.T) {
 	<-ended
 }
 
+func TestAgent_StopsRetryingAWriteWhoseClientHasLeft(t *testing.T) {
+	s := newTestCluster(t)
+	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End {
+		return &api.End{Err: api.Errorf(api.ErrUnavailable, "no leader")}
+	})
+	s.startAgent(c.addr)
+	raw, err := net.Dial("unix", s.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer raw.Close()
+	if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodSubmit.Name})); err != nil {
+		t.Fatal(err)
+	}
+	if err := raw.(*net.UnixConn).CloseWrite(); err != nil { // to the agent, the same as an exit
+		t.Fatal(err)
+	}
+	for in := bufio.NewReader(raw); ; {
+		kind, _, err := api.ReadFrame(in, nil)
+		if err != nil {
+			return
+		}
+		if kind == api.FrameEnd {
+			t.Fatal("the agent has used up its retries, want it to drop the request")
+		}
+	}
+}
+
 func TestAgent_SurvivesGarbage(t *testing.T) {
 	s := newTestCluster(t)
 	c := s.startController("", func(*api.Call, *api.Caller, grpc.ServerStreamingServer[pb.CallReply]) *api.End { return endAt(1) })

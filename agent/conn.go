@@ -231,11 +231,14 @@ func (c *conn) handleRequest(ctx context.Context, call callHeader, payload []byt
 	default:
 		target = toNextInTurn
 	}
+	// A write must not be retried for a command that has given up: its user is told to check the effect, and would find none
+	// yet. A prompt reply is still awaited, because it may grant resources that the connection has to release.
+	grace := outageCheckDelay
 	if isLongRunning {
-		var release func()
-		ctx, release = c.cancelOnHangup(ctx)
-		defer release()
+		grace = 0
 	}
+	ctx, release := c.cancelOnHangup(ctx, grace)
+	defer release()
 	relay := func(b []byte) error {
 		if len(b) == 0 {
 			return c.writeKeepalive()
@@ -302,22 +305,23 @@ func (c *conn) encodedCaller(ctx context.Context, isRead bool) ([]byte, *api.Err
 	return nil, &api.Error{Kind: api.ErrUnavailable, Text: err.Error(), Hint: "try `getent passwd " + uid + "` on " + caller.Host}
 }
 
-// cancelOnHangup returns a context that is canceled if the client disconnects during a
-// long-running request, in which it sends nothing. The returned function must be called before the
-// next read.
-func (c *conn) cancelOnHangup(ctx context.Context) (context.Context, func()) {
+// cancelOnHangup returns a context that is canceled if the client disconnects during a request, in which it sends
+// nothing, but not before grace has passed. The returned function must be called before the next read.
+func (c *conn) cancelOnHangup(ctx context.Context, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	c.sock.SetReadDeadline(time.Time{})
-	go func() {
+	watch := time.AfterFunc(grace, func() {
 		defer close(done)
 		if _, err := c.in.Peek(1); err != nil {
 			cancel()
 		}
-	}()
+	})
 	return ctx, func() {
-		c.sock.SetReadDeadline(time.Unix(1, 0))
-		<-done
+		if !watch.Stop() {
+			c.sock.SetReadDeadline(time.Unix(1, 0))
+			<-done
+		}
 		cancel()
 	}
 }
