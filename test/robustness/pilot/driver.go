@@ -256,8 +256,12 @@ func (d *driver) readProof() ([]check.Process, error) {
 func (d *driver) probe(stop <-chan struct{}) []check.Probe {
 	var probes []check.Probe
 	for {
+		script := "id=$(sbatch --parsable --hold -A other -J probe --wrap true)\nsqueue -h -j $id | grep probe\nscancel $id"
+		if len(probes) > 0 && probes[len(probes)-1].Error != "" { // that probe may have left its job
+			script = "scancel -n probe\n" + script
+		}
 		p := check.Probe{At: time.Now()}
-		_, err := d.as(d.layout.Users[1], "id=$(sbatch --parsable --hold -A other -J probe --wrap true)\nsqueue -h -j $id | grep probe\nscancel $id")
+		_, err := d.as(d.layout.Users[1], "%s", script)
 		p.Took = time.Since(p.At)
 		if err != nil {
 			p.Error = err.Error()

@@ -27,6 +27,7 @@ const (
 	decayPeriod   = 5 * time.Minute    // between two updates of that usage
 	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
 	reconnectTime = 10 * time.Second   // after its restart, in which a node daemon enforces no time limit
+	freezeDoubt   = time.Minute        // after a freeze, in which a failure is put down to it
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
 )
 

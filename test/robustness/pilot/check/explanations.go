@@ -47,6 +47,8 @@ func (c *judge) describes(i Incident, a *attempt, k cause) bool {
 		return false
 	case k.event == nil:
 		return i.Node == "" && c.undelayed(a, i.At, a.lastSeen()) <= killTime
+	case i.Cause == "freeze": // no node is to blame
+		return i.Node == "" && k.event.From.Sub(i.At) <= clockLag
 	default:
 		return k.event.concerns(i.Node) && slices.Contains(a.nodes(), i.Node) && k.event.From.Sub(i.At) <= clockLag
 	}

@@ -116,6 +116,7 @@ func (c *judge) causes(s stop) []cause {
 	}
 	add(s.isHung(s.launch), "REQUEUED", "hang")
 	add(c.isRetried(s), "REQUEUED", "crash")
+	add(c.failedAfterFreeze(s), "REQUEUED", "freeze")
 	add(s.job.Checkpoints && s.isNearLimit(s.when.To, WarningTime) && s.launch.noted(Warned), "REQUEUED")
 	add(s.state() == "PREEMPTED" && c.wasEvicted(s), "PREEMPTED")
 	add(s.state() == "RESIZING" && c.wasResized(s), "RESIZING")
@@ -157,6 +158,13 @@ func (c *judge) isRetried(s stop) bool {
 		}
 	}
 	return s.failedByItself() && !s.launch.noted(Hung) && !s.job.ExceedsMemory && used < s.job.Retries
+}
+
+// failedAfterFreeze reports whether a program has failed so soon after an expired lease that the freeze may be the cause.
+func (c *judge) failedAfterFreeze(s stop) bool {
+	return s.job.InPlace && s.failedByItself() && c.happens(s.when.widen(freezeDoubt+reconnectTime, 0), func(e *Event) bool {
+		return e.ExpiresLeases && e.hits(s.attempt, s.launch)
+	})
 }
 
 // wasEvicted reports whether an attempt gave way to a job that had the right to its resources.

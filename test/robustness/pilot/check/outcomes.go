@@ -28,6 +28,8 @@ func (c *judge) checkOutcome(t *task) {
 // endedAsPlanned reports whether an attempt has its job's planned state, and its program has earned that.
 func (c *judge) endedAsPlanned(a *attempt) bool {
 	switch l := last(a.launches); {
+	case a.job.isService() && a.state() == "TIMEOUT":
+		return c.missedHandover(a)
 	case a.state() != a.job.State:
 		return false
 	case a.job.isService():

@@ -138,11 +138,16 @@ func (c *judge) wasRetired(a *attempt) bool {
 	lately := around(a.To, launchTime+reactionTime, rounding)
 	isTroubled := func(other *attempt) bool {
 		return c.happens(lately, func(e *Event) bool {
-			return (e.Effect != Harmless || e.Suspect) && e.concerns(other.nodesDuring(lately)...)
+			return (e.Effect != Harmless || e.Suspect || e.Silences) && e.concerns(other.nodesDuring(lately)...)
 		})
 	}
 	return a.To.Add(rounding+clockLag).After(c.run.LastRequest.At) || a.isNearLimit(a.To, a.job.TimeLimit*2/3) ||
 		slices.ContainsFunc(c.replicas(), isTroubled) || a.isRevived() // checkService reports that
+}
+
+// missedHandover reports whether a replica has reached its time limit in an outage, in which nobody could retire it.
+func (c *judge) missedHandover(a *attempt) bool {
+	return a.isNearLimit(a.To, 0) && slices.ContainsFunc(c.outages(), around(a.To, reconnectTime+launchTime, 0).overlaps)
 }
 
 // missingReplicas returns the periods in which the service had fewer replicas than it should.

@@ -107,13 +107,37 @@ func endLateAfterPartition(r *Run, node string, from float64) {
 }
 
 func stopControllers(r *Run) {
-	r.Events = append(r.Events, Event{Name: "controller-outage", Delays: true, ExpiresLeases: true, Leaderless: true, Span: Span{at(635), at(645)}, Undone: at(644)})
+	r.Events = append(r.Events, Event{Name: "controller-outage", Delays: true, ExpiresLeases: true, Leaderless: true, Causes: []string{"freeze"},
+		Span: Span{at(635), at(645)}, Undone: at(644)})
 }
 
 func pauseInOutage(r *Run, hasLease bool) {
 	stopControllers(r)
 	r.Job("endless").InPlace = hasLease
 	r.process("endless", 0).Pauses = []Span{{at(636), at(645)}}
+}
+
+// blameFreeze records a freeze of "endless" after an outage.
+func blameFreeze(r *Run, hasLease bool, times int) {
+	stopControllers(r)
+	r.Job("endless").InPlace = hasLease
+	for range times {
+		r.blame("endless", 645, "freeze", "")
+	}
+}
+
+// crashAfterOutage puts the crash of "retried" down to a freeze.
+func crashAfterOutage(r *Run, from float64) {
+	r.Events = append(r.Events, Event{Name: "controller-outage", Delays: true, ExpiresLeases: true, Leaderless: true, Span: Span{at(from), at(from + 5)}, Undone: at(from + 5)})
+	r.incident("retried").Cause = "freeze"
+}
+
+// timeOutReplica lets a further replica run into its time limit at a given time.
+func timeOutReplica(r *Run, second float64) {
+	stopControllers(r)
+	j := r.Job("chat")
+	j.TimeLimit, j.Submitted = 20*time.Minute, at(second-1200)
+	r.ran("chat", 3, second-1200, second, "TIMEOUT", "", "n4")
 }
 
 func failProbeAfterOutage(r *Run, second float64) {
@@ -238,6 +262,13 @@ func TestViolations(t *testing.T) {
 		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, []Symptom{NeedlessPause}},
 		{"paused by an outage without a lease", func(r *Run) { pauseInOutage(r, false) }, []Symptom{NeedlessPause}},
 		{"frozen in an outage", func(r *Run) { pauseInOutage(r, true) }, nil},
+		{"freeze recorded", func(r *Run) { blameFreeze(r, true, 1) }, nil},
+		{"freeze recorded twice", func(r *Run) { blameFreeze(r, true, 2) }, []Symptom{WrongIncident}},
+		{"freeze recorded without a lease", func(r *Run) { blameFreeze(r, false, 1) }, []Symptom{WrongIncident}},
+		{"crash put down to a freeze", func(r *Run) { crashAfterOutage(r, 502) }, nil},
+		{"crash put down to a freeze before the job", func(r *Run) { crashAfterOutage(r, 480) }, []Symptom{MissingIncident, WrongIncident}},
+		{"replica times out in an outage", func(r *Run) { timeOutReplica(r, 640) }, nil},
+		{"replica times out after an outage", func(r *Run) { timeOutReplica(r, 700) }, []Symptom{WrongState, NeedlessKill}},
 		{"probe fails in an outage", func(r *Run) { failProbeAfterOutage(r, 640) }, nil},
 		{"probe fails after an outage", func(r *Run) { failProbeAfterOutage(r, 660) }, []Symptom{Outage}},
 		{"paused by a stalled mount", func(r *Run) {
