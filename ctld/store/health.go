@@ -84,6 +84,9 @@ func (p *progress) stall(limit time.Duration) Stall {
 
 func (p *progress) isAnswering(c peerContact) bool { return p.now.Sub(c.answered) <= contactTimeout }
 
+// hearsQuorum reports whether this voter and those that answer its probes form a quorum.
+func (p *progress) hearsQuorum() bool { return 1+p.count(p.isAnswering) >= p.quorum }
+
 // isReplaceable reports whether the other voters could elect a leader and commit without this replica. One of them can say
 // so, because this replica may not reach the others.
 func (p *progress) isReplaceable() bool {
@@ -214,10 +217,14 @@ func (r *resignation) resigned() <-chan struct{} {
 
 // watchProgress makes a stalled leader give way if the others can replace it, until ctx is done. For as long as both hold,
 // it also stays out of elections, which its log would often let it win.
+//
+// A leader whose probes reach no quorum gives way without that assurance. It can open no connections, and Raft keeps it in
+// office only because an old one survives.
 func (s *Store) watchProgress(ctx context.Context) {
 	patience := stallTimeout
 	var resignedAt, stalledAt time.Time
 	var committed uint64
+	var unheard time.Duration // while leading; counted in ticks, so that a pause of the process adds nothing
 	for range clock.Every(ctx, stallCheckInterval) {
 		term := s.raft.CurrentTerm()
 		isLeader := s.raft.State() == raft.Leader && !s.resignation.covers(term)
@@ -238,7 +245,16 @@ func (s *Store) watchProgress(ctx context.Context) {
 			patience = stallTimeout
 		}
 		s.resignation.abstains.Store(p.isReplaceable() && (isStalled || p.now.Sub(resignedAt) < stallTimeout))
-		if stall := p.stall(patience); isLeader && stall != NoStall && p.isReplaceable() {
+		unheard += stallCheckInterval
+		if !isLeader || p.hearsQuorum() {
+			unheard = 0
+		}
+		stall := p.stall(patience)
+		isCutOff := unheard >= patience+transportTimeout // a probe from before the election may still be waiting
+		if isCutOff {
+			stall = StallNetwork
+		}
+		if isCutOff || isLeader && stall != NoStall && p.isReplaceable() {
 			s.resignation.resign(term)
 			wake(s.leaderChanged)
 			resignedAt = p.now

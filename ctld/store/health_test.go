@@ -33,10 +33,14 @@ func (d *slowDisk) Wait() {
 
 type simulatedLayer struct {
 	net.Listener
-	network *network.Network
+	network    *network.Network
+	cannotDial *atomic.Bool
 }
 
 func (l simulatedLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if l.cannotDial.Load() {
+		return nil, net.ErrClosed
+	}
 	return l.network.DialTimeout(context.Background(), string(address), timeout)
 }
 
@@ -93,7 +97,7 @@ func (c *simulatedCluster) start(name string, members []Member) {
 	}
 	disk := new(slowDisk)
 	s, err := Open(Config{Cluster: "test", Name: name, Dir: filepath.Join(c.t.TempDir(), name), Members: members,
-		Stream: simulatedLayer{listener, host}, Disk: disk, Log: discardLogger()})
+		Stream: simulatedLayer{listener, host, new(atomic.Bool)}, Disk: disk, Log: discardLogger()})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -187,6 +191,15 @@ func TestLeader_GivesWayToAQuorumThatItReachesOnlyInPart(t *testing.T) {
 		c.net.Set(simnet.Conditions{Blocked: map[simnet.Route]bool{{From: c.leader.cfg.Name, To: c.followers[0].cfg.Name}: true}})
 		c.leader.disk.set(forever)
 		c.expectSuccessor(9 * time.Second)
+	})
+}
+
+func TestLeader_GivesWayWhenOnlyItsPipelinesWork(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, c *simulatedCluster) {
+		c.leader.cfg.Stream.(simulatedLayer).cannotDial.Store(true)
+		c.leader.trans.CloseStreams() // the pooled connections
+		c.leader.prober.padded.CloseStreams()
+		c.expectSuccessor(20 * time.Second)
 	})
 }
 
