@@ -297,7 +297,10 @@ func (m *Machine) expireRecovery(r *jobRow) {
 	e.At = m.work.now
 	e.LosesAllocation = true
 	e.Comment = "its nodes did not stop in time for a restart in place"
-	if recovery.Fenced {
+	switch {
+	case recovery.Fenced && m.work.hasNoTimeToRestart(&r.Job, m.work.now):
+		e.Comment = "its time limit had passed before it could restart in place"
+	case recovery.Fenced:
 		e.Comment = fmt.Sprintf("no replacement for node %s was available", failedNode)
 	}
 	m.interrupt(r, e)

@@ -110,6 +110,8 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 		h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Grace: 60})
 	case "minute":
 		h.now += 60_000
+	case "time-limit":
+		h.now = h.job(id).Times.LimitEnd
 	case "quarter-hour":
 		h.now += 15 * 60_000
 	default:
@@ -232,6 +234,8 @@ func TestRecovery_InPlace(t *testing.T) {
 
 		{"no replacement", job.NodeFailRestartJob, nil,
 			"broken:n2 stops:n1,n2,n3 unfit minute replace", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
+		{"no time left for a restart", job.NodeFailRestartJob, nil,
+			"broken:n2 stops:n1,n2,n3 time-limit replace:n2>n4", "PENDING/expedited 1 [] [NODE_FAIL/n2]"},
 		{"no replacement and no requeue", job.NodeFailRestartJob, func(q *job.Request) { q.Requeue = false },
 			"broken:n2 stops:n1,n2,n3 minute replace", "NODE_FAIL 0 [] [NODE_FAIL/n2]"},
 		{"shrinks within its range", job.NodeFailRestartJob, func(q *job.Request) { q.Size.MinNodes = 2 },

@@ -32,6 +32,9 @@ func (m *Machine) advanceRecovery(r *jobRow, c *job.Reshape) Result {
 		return Result{}
 	case !isReady:
 		return Result{Code: WrongState, Text: "it is still stopping or backing off"}
+	case m.work.hasNoTimeToRestart(&r.Job, m.work.now):
+		m.expireRecovery(r)
+		return Result{}
 	}
 	next, reason := m.repairAllocation(r, c)
 	if reason != "" {
@@ -47,6 +50,12 @@ func (m *Machine) advanceRecovery(r *jobRow, c *job.Reshape) Result {
 		m.resumeIn(r, next)
 	}
 	return Result{}
+}
+
+// hasNoTimeToRestart reports whether a job that has lost a node would restart its script after its time limit. It is
+// requeued instead, like a job that does not recover in place.
+func (s *Snapshot) hasNoTimeToRestart(j *job.Job, now job.Time) bool {
+	return j.Alloc.Recovery.StopsAllNodes() && j.Alloc.FirstFailedNode() != "" && s.isOverdue(j, now)
 }
 
 // repairAllocation returns a copy of the job's allocation with the replacements applied, or why one of
