@@ -61,16 +61,17 @@ type JobRecord struct {
 
 // JobShape is what a job's environment says about its allocation. It does not grow with the number of equal nodes.
 type JobShape struct {
-	Workers []NodeRun `wire:"1"` // in rank order
-	Spares  string    `wire:"2"` // hostlist
-	First   job.Share `wire:"3"` // the share of the first node
+	Workers    []NodeRun    `wire:"1"` // in rank order
+	Spares     string       `wire:"2"` // hostlist
+	Task       job.TaskSize `wire:"4"`
+	WholeNodes bool         `wire:"5"` // the job has its nodes exclusively
 }
 
 // NodeRun describes consecutive nodes of a job that have the same CPUs and tasks.
 type NodeRun struct {
 	Nodes string `wire:"1"` // hostlist
-	CPUs  uint32 `wire:"2"` // on each node
-	Tasks uint32 `wire:"3"` // on each node
+	CPUs  uint32 `wire:"2"` // on each node; see job.Allocation.UsableCPUs
+	Tasks uint32 `wire:"3"` // on each node; see job.Allocation.Slots
 }
 
 // RecordSLUID returns the SLUID of the job's accounting record, which changes with each resize.

@@ -54,7 +54,7 @@ type StepRequest struct {
 	Attach       bool            `wire:"19"` // create no step; attach to the output of Step
 	Step         job.StepID      `wire:"20"`
 	HasStepID    bool            `wire:"21"` // use Step as the ID, which earlier components already have
-	FillCPUs     bool            `wire:"22"` // without Tasks, run as many tasks as the nodes' CPUs allow
+	FillCPUs     bool            `wire:"22"` // without Tasks, run as many tasks as the nodes' CPUs allow; see OwnJob
 	NoGRES       bool            `wire:"23"` // --gres=none: use none of the job's GRES
 	Limit        job.Minutes     `wire:"24"`
 	Host         string          `wire:"25"` // host on which srun runs
@@ -62,6 +62,9 @@ type StepRequest struct {
 	CommandLine  string          `wire:"27"`  // the command line as typed
 	Container    string          `wire:"152"` // image or bundle, for display
 	Constraint   string          `wire:"28"`  // required node features
+	// ThreadsPerCore and TasksPerCore are those of job.TaskSize.
+	ThreadsPerCore uint16 `wire:"35"`
+	TasksPerCore   uint16 `wire:"36"`
 	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.
 	TasksPerGPU uint16        `wire:"32"`
 	Stdin       string        `wire:"29"` // file name patterns for the tasks' I/O; "" uses srun's
@@ -75,8 +78,8 @@ type StepRequest struct {
 	Queue bool `wire:"85"`
 	// Dequeue starts the pending step Step instead of creating one.
 	Dequeue bool `wire:"86"`
-	// OwnJob is set if srun created the job for this step. The step then takes its GRES counts from
-	// the job's request.
+	// OwnJob is set if srun created the job for this step. The step then takes its GRES counts and its CPUs per GPU from
+	// the job, and FillCPUs fills only whole nodes.
 	OwnJob bool `wire:"80"`
 	// AllGRES gives the step all of the job's GRES on its nodes (--external-launcher).
 	AllGRES bool `wire:"81"`
@@ -199,6 +202,8 @@ type Grant struct {
 	MPI      string     `wire:"15"` // default for --mpi; "" for none
 	Ports    job.Ports  `wire:"16"` // reserved for the step
 	JobInfo  GrantJob   `wire:"80"`
+	// Task is the size of the step's tasks, by which the nodes bind them.
+	Task job.TaskSize `wire:"19"`
 	// Holder is the host that requested the grant, and the only one that may use it. Each node of the step gets a copy,
 	// with which it could otherwise run anything as the user on the others.
 	Holder job.Credential `wire:"17"`
@@ -324,11 +329,9 @@ type StepStart struct {
 	TotalNodes uint32 `wire:"23"` // nodes in all components
 	Leader     job.ID `wire:"24"` // job ID shown to the tasks; 0 for the job's own
 
-	CPUBind     string `wire:"25"` // --cpu-bind in SLURM_CPU_BIND syntax; "" for automatic
-	Dist        string `wire:"26"` // --distribution
-	MPI         string `wire:"29"` // --mpi: pmi2 or pmix; "" for none
-	CPUsPerTask uint32 `wire:"27"` // 0 means 1
-	OneThread   bool   `wire:"28"` // use only one thread of each core
+	CPUBind string `wire:"25"` // --cpu-bind in SLURM_CPU_BIND syntax; "" for automatic
+	Dist    string `wire:"26"` // --distribution
+	MPI     string `wire:"29"` // --mpi: pmi2 or pmix; "" for none
 
 	TaskProlog string `wire:"30"` // program run as the user before each task; "" for none
 	TaskEpilog string `wire:"31"` // program run as the user after each task; "" for none

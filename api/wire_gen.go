@@ -773,6 +773,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	wire.Struct(coder, 16, &g.Ports)
 	wire.Struct(coder, 17, &g.Holder)
 	coder.Uint64(18, &g.History)
+	wire.Struct(coder, 19, &g.Task)
 	wire.Slice(coder, 75, &g.Broadcasts)
 	coder.String(76, &g.Survivor)
 	wire.Struct(coder, 80, &g.JobInfo)
@@ -1138,7 +1139,8 @@ func (j *JobRef) Code(coder *wire.Coder) {
 func (j *JobShape) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &j.Workers)
 	coder.String(2, &j.Spares)
-	wire.Struct(coder, 3, &j.First)
+	wire.Struct(coder, 4, &j.Task)
+	coder.Bool(5, &j.WholeNodes)
 }
 
 // Code implements wire.Message.
@@ -2197,6 +2199,8 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 32, &s.TasksPerGPU)
 	coder.Bool(33, &s.GPUsFromEnv)
 	wire.Int(coder, 34, &s.Ports)
+	wire.Uint(coder, 35, &s.ThreadsPerCore)
+	wire.Uint(coder, 36, &s.TasksPerCore)
 	coder.Bool(80, &s.OwnJob)
 	coder.Bool(81, &s.AllGRES)
 	coder.Bool(85, &s.Queue)
@@ -2247,8 +2251,6 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	wire.Uint(coder, 24, &s.Leader)
 	coder.String(25, &s.CPUBind)
 	coder.String(26, &s.Dist)
-	wire.Uint(coder, 27, &s.CPUsPerTask)
-	coder.Bool(28, &s.OneThread)
 	coder.String(29, &s.MPI)
 	coder.String(30, &s.TaskProlog)
 	coder.String(31, &s.TaskEpilog)

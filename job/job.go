@@ -259,6 +259,8 @@ type Allocation struct {
 	BillingFraction uint64    `wire:"9"` // fractional part of Billing, in units of 1/partition.BillingUnit
 	Licenses        []License `wire:"7"`
 	BatchNode       NodeID    `wire:"8"`
+	// Task is the size of the job's tasks, as resolved at the start.
+	Task TaskSize `wire:"25"`
 	// BillingWeights and BillingRule are those of the start, and also apply to later sizes.
 	BillingWeights []TRESWeight `wire:"23"`
 	BillingRule    BillingRule  `wire:"24"`

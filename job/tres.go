@@ -1,6 +1,8 @@
 package job
 
 import (
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -59,4 +61,18 @@ func (q *Request) PerTaskText() string {
 		parts = append(parts, typed)
 	}
 	return strings.Join(parts, ",")
+}
+
+// WithCPUsOf returns the request with the CPUs per task of t in place of those that the user gave. It returns q itself if
+// the user gave none, or the same.
+func (q *Request) WithCPUsOf(t *TaskSize) *Request {
+	if q.Size.CPUsPerTask == 0 || t.CPUs <= uint32(q.Size.CPUsPerTask) {
+		return q
+	}
+	raised := *q
+	raised.Size.CPUsPerTask = uint16(min(t.CPUs, math.MaxUint16))
+	raised.GRES.TaskText = strings.Join(slices.DeleteFunc(strings.Split(q.GRES.TaskText, ","), func(item string) bool {
+		return strings.HasPrefix(strings.ToLower(item), "cpu")
+	}), ",")
+	return &raised
 }

@@ -30,6 +30,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 22, &a.SettledUntil)
 	wire.Slice(coder, 23, &a.BillingWeights)
 	wire.Uint(coder, 24, &a.BillingRule)
+	wire.Struct(coder, 25, &a.Task)
 	coder.Bool(43, &a.PreflightPending)
 	wire.Pointer(coder, 61, &a.GPUUsage)
 	wire.Uint(coder, 70, &a.FailedSpares)
@@ -1043,6 +1044,17 @@ func (t *TaskGPUUsage) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &t.Utilization)
 	coder.Bool(3, &t.HasUtilization)
 	coder.Bool(4, &t.HasMemory)
+}
+
+// Code implements wire.Message.
+func (t *TaskSize) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &t.CPUs)
+	wire.Uint(coder, 2, &t.CPUsPerGPU)
+	wire.Uint(coder, 3, &t.ThreadsPerCore)
+	wire.Uint(coder, 4, &t.TasksPerCore)
+	wire.Struct(coder, 5, &t.Memory)
+	coder.Bool(6, &t.HasGPUCores)
+	coder.Bool(7, &t.HasGPUMemory)
 }
 
 // Code implements wire.Message.

@@ -78,3 +78,55 @@ func (pol *Policy) GrantsAllMemory(r *job.Request, p *Partition) bool {
 	_, isShare := pol.GPUShareFor(r, p)
 	return !isShare && m.MB == 0 && (m.Per != job.MemoryUnset || pol.TrackMemory)
 }
+
+// MaxMemoryFor returns the limit on a job's memory in partition p, per node or per CPU. It is unset if there is none.
+func (pol *Policy) MaxMemoryFor(p *Partition) job.Memory { return cmp.Or(p.MaxMemory, pol.MaxMemory) }
+
+// maxAddedCPUs bounds the CPUs that MaxMemPerCPU adds to a task or a node. No node has that many.
+const maxAddedCPUs = 1 << 16
+
+// TaskSizeFor resolves what each task of a request needs in partition p, after the site's defaults and limits.
+//
+// A job that exceeds MaxMemPerCPU gets more CPUs instead (slurm.conf(5)). With --mem, it needs minCPUs on each node, which
+// its tasks divide if their number on a node is known. Otherwise minCPUs is 0.
+func (pol *Policy) TaskSizeFor(r *job.Request, p *Partition) (t job.TaskSize, minCPUs int) {
+	var defaults job.TaskSize
+	if pol.OneTaskPerCore {
+		defaults.TasksPerCore = 1
+	}
+	t = r.TaskSize().WithCoreRules(defaults, r.Size.Overcommit)
+	t.CPUsPerGPU = pol.CPUsPerGPUFor(r, p)
+	t.HasGPUCores, t.HasGPUMemory = pol.GPUShareFor(r, p)
+	t.Memory = cmp.Or(pol.MemoryFor(r, p), job.Memory{Per: job.MemoryPerCPU})
+	if pol.GrantsAllMemory(r, p) {
+		t.Memory = job.Memory{Per: job.MemoryPerNode}
+	}
+
+	limit := pol.MaxMemoryFor(p)
+	if limit.Per != job.MemoryPerCPU || limit.MB == 0 || t.Memory.Per == job.MemoryPerGPU || t.Memory.MB <= limit.MB {
+		return t, 0
+	}
+	factor := min((t.Memory.MB-1)/limit.MB+1, maxAddedCPUs)
+	if t.Memory.Per == job.MemoryPerCPU {
+		t.CPUs = uint32(min(uint64(t.CPUCount())*factor, maxAddedCPUs))
+		t.Memory.MB = (t.Memory.MB-1)/factor + 1
+		return t, 0
+	}
+	if tasks, nodes := tasksPerNode(&r.Size); tasks > 0 && t.CPUsPerGPU == 0 && !p.AllocatesWholeNodes(r) {
+		t.CPUs = max(t.CPUs, uint32(min((factor*nodes+tasks-1)/tasks, maxAddedCPUs)))
+	}
+	return t, int(factor)
+}
+
+// tasksPerNode returns a job's average number of tasks on a node as a fraction, or 0 tasks if it depends on the placement.
+func tasksPerNode(s *job.Size) (tasks, nodes uint64) {
+	switch {
+	case s.TasksPerNode > 0:
+		return uint64(s.TasksPerNode), 1
+	case s.Tasks == 1, s.Tasks == 0 && s.TasksPerGPU == 0:
+		return 1, 1
+	case s.MinNodes > 0:
+		return uint64(s.Tasks), uint64(s.MinNodes)
+	}
+	return 0, 1
+}

@@ -239,6 +239,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.String(15, &p.Order)
 	wire.Struct(coder, 16, &p.Preempt)
 	coder.Bool(23, &p.ConfigOverrides)
+	coder.Bool(24, &p.OneTaskPerCore)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	wire.Uint(coder, 151, &p.ReservationDepth)
 	coder.Bool(248, &p.KillInvalidDepend)

@@ -6959,32 +6959,30 @@ func (x *Copy) GetTo() string {
 
 // JobInfo holds the attributes of a job that are the same on all of its nodes.
 type JobInfo struct {
-	state       protoimpl.MessageState `protogen:"open.v1"`
-	Cluster     string                 `protobuf:"bytes,1,opt,name=cluster" json:"cluster,omitempty"`
-	Name        string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
-	Partition   string                 `protobuf:"bytes,3,opt,name=partition" json:"partition,omitempty"`
-	Account     string                 `protobuf:"bytes,4,opt,name=account" json:"account,omitempty"`
-	Qos         string                 `protobuf:"bytes,5,opt,name=qos" json:"qos,omitempty"`
-	Reservation string                 `protobuf:"bytes,6,opt,name=reservation" json:"reservation,omitempty"`
-	ArrayJob    uint32                 `protobuf:"varint,7,opt,name=array_job,json=arrayJob" json:"array_job,omitempty"`
-	ArrayTask   uint32                 `protobuf:"varint,8,opt,name=array_task,json=arrayTask" json:"array_task,omitempty"` // job.NoTask unless the job is an array task
-	ArrayCount  uint32                 `protobuf:"varint,9,opt,name=array_count,json=arrayCount" json:"array_count,omitempty"`
-	ArrayMin    uint32                 `protobuf:"varint,10,opt,name=array_min,json=arrayMin" json:"array_min,omitempty"`
-	ArrayMax    uint32                 `protobuf:"varint,11,opt,name=array_max,json=arrayMax" json:"array_max,omitempty"`
-	ArrayStep   uint32                 `protobuf:"varint,12,opt,name=array_step,json=arrayStep" json:"array_step,omitempty"`
-	Restarts    uint32                 `protobuf:"varint,13,opt,name=restarts" json:"restarts,omitempty"`
-	Request     []byte                 `protobuf:"bytes,14,opt,name=request" json:"request,omitempty"` // wire-encoded job.Request, used to build the job's environment
-	Licenses    string                 `protobuf:"bytes,15,opt,name=licenses" json:"licenses,omitempty"`
-	Sluid       uint64                 `protobuf:"varint,16,opt,name=sluid" json:"sluid,omitempty"`
-	HetLeader   uint32                 `protobuf:"varint,17,opt,name=het_leader,json=hetLeader" json:"het_leader,omitempty"`
-	TimeZone    string                 `protobuf:"bytes,19,opt,name=time_zone,json=timeZone" json:"time_zone,omitempty"`
-	Het         []*HetComponent        `protobuf:"bytes,20,rep,name=het" json:"het,omitempty"` // all components of a heterogeneous job, in order
-	// The per-GPU defaults that apply to the job; 0 if none does.
-	DefCpusPerGpu     uint32 `protobuf:"varint,105,opt,name=def_cpus_per_gpu,json=defCpusPerGpu" json:"def_cpus_per_gpu,omitempty"`
-	DefMemoryPerGpuMb uint64 `protobuf:"varint,106,opt,name=def_memory_per_gpu_mb,json=defMemoryPerGpuMb" json:"def_memory_per_gpu_mb,omitempty"`
-	SpareNodes        string `protobuf:"bytes,113,opt,name=spare_nodes,json=spareNodes" json:"spare_nodes,omitempty"` // hostlist; only for the node that runs the script
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cluster       string                 `protobuf:"bytes,1,opt,name=cluster" json:"cluster,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name" json:"name,omitempty"`
+	Partition     string                 `protobuf:"bytes,3,opt,name=partition" json:"partition,omitempty"`
+	Account       string                 `protobuf:"bytes,4,opt,name=account" json:"account,omitempty"`
+	Qos           string                 `protobuf:"bytes,5,opt,name=qos" json:"qos,omitempty"`
+	Reservation   string                 `protobuf:"bytes,6,opt,name=reservation" json:"reservation,omitempty"`
+	ArrayJob      uint32                 `protobuf:"varint,7,opt,name=array_job,json=arrayJob" json:"array_job,omitempty"`
+	ArrayTask     uint32                 `protobuf:"varint,8,opt,name=array_task,json=arrayTask" json:"array_task,omitempty"` // job.NoTask unless the job is an array task
+	ArrayCount    uint32                 `protobuf:"varint,9,opt,name=array_count,json=arrayCount" json:"array_count,omitempty"`
+	ArrayMin      uint32                 `protobuf:"varint,10,opt,name=array_min,json=arrayMin" json:"array_min,omitempty"`
+	ArrayMax      uint32                 `protobuf:"varint,11,opt,name=array_max,json=arrayMax" json:"array_max,omitempty"`
+	ArrayStep     uint32                 `protobuf:"varint,12,opt,name=array_step,json=arrayStep" json:"array_step,omitempty"`
+	Restarts      uint32                 `protobuf:"varint,13,opt,name=restarts" json:"restarts,omitempty"`
+	Request       []byte                 `protobuf:"bytes,14,opt,name=request" json:"request,omitempty"` // wire-encoded job.Request, used to build the job's environment
+	Licenses      string                 `protobuf:"bytes,15,opt,name=licenses" json:"licenses,omitempty"`
+	Sluid         uint64                 `protobuf:"varint,16,opt,name=sluid" json:"sluid,omitempty"`
+	HetLeader     uint32                 `protobuf:"varint,17,opt,name=het_leader,json=hetLeader" json:"het_leader,omitempty"`
+	TimeZone      string                 `protobuf:"bytes,19,opt,name=time_zone,json=timeZone" json:"time_zone,omitempty"`
+	Het           []*HetComponent        `protobuf:"bytes,20,rep,name=het" json:"het,omitempty"`                                  // all components of a heterogeneous job, in order
+	TaskSize      []byte                 `protobuf:"bytes,21,opt,name=task_size,json=taskSize" json:"task_size,omitempty"`        // wire-encoded job.TaskSize of the allocation
+	SpareNodes    string                 `protobuf:"bytes,113,opt,name=spare_nodes,json=spareNodes" json:"spare_nodes,omitempty"` // hostlist; only for the node that runs the script
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobInfo) Reset() {
@@ -7150,18 +7148,11 @@ func (x *JobInfo) GetHet() []*HetComponent {
 	return nil
 }
 
-func (x *JobInfo) GetDefCpusPerGpu() uint32 {
+func (x *JobInfo) GetTaskSize() []byte {
 	if x != nil {
-		return x.DefCpusPerGpu
+		return x.TaskSize
 	}
-	return 0
-}
-
-func (x *JobInfo) GetDefMemoryPerGpuMb() uint64 {
-	if x != nil {
-		return x.DefMemoryPerGpuMb
-	}
-	return 0
+	return nil
 }
 
 func (x *JobInfo) GetSpareNodes() string {
@@ -7180,7 +7171,7 @@ type HetComponent struct {
 	Partition     string                 `protobuf:"bytes,4,opt,name=partition" json:"partition,omitempty"`
 	Qos           string                 `protobuf:"bytes,5,opt,name=qos" json:"qos,omitempty"`
 	Nodes         []*AllocatedNode       `protobuf:"bytes,6,rep,name=nodes" json:"nodes,omitempty"`
-	MemoryPerCpu  uint64                 `protobuf:"varint,7,opt,name=memory_per_cpu,json=memoryPerCpu" json:"memory_per_cpu,omitempty"` // MB allocated per CPU if the job requested no memory; otherwise 0
+	MemoryPerCpu  uint64                 `protobuf:"varint,7,opt,name=memory_per_cpu,json=memoryPerCpu" json:"memory_per_cpu,omitempty"` // MB per CPU, if that is how its memory is allocated; otherwise 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7338,8 +7329,8 @@ func (x *BatchScript) GetEnvironmentData() []byte {
 type AllocatedNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
-	Cpus          uint32                 `protobuf:"varint,2,opt,name=cpus" json:"cpus,omitempty"`
-	Tasks         uint32                 `protobuf:"varint,3,opt,name=tasks" json:"tasks,omitempty"`
+	Cpus          uint32                 `protobuf:"varint,2,opt,name=cpus" json:"cpus,omitempty"`   // see job.Allocation.UsableCPUs
+	Tasks         uint32                 `protobuf:"varint,3,opt,name=tasks" json:"tasks,omitempty"` // see job.Allocation.Slots
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8525,7 +8516,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
 	"\x04Copy\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\"\xa1\x05\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"\xe3\x04\n" +
 	"\aJobInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1c\n" +
@@ -8550,9 +8541,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"het_leader\x18\x11 \x01(\rR\thetLeader\x12\x1b\n" +
 	"\ttime_zone\x18\x13 \x01(\tR\btimeZone\x12&\n" +
-	"\x03het\x18\x14 \x03(\v2\x14.muster.HetComponentR\x03het\x12'\n" +
-	"\x10def_cpus_per_gpu\x18i \x01(\rR\rdefCpusPerGpu\x120\n" +
-	"\x15def_memory_per_gpu_mb\x18j \x01(\x04R\x11defMemoryPerGpuMb\x12\x1f\n" +
+	"\x03het\x18\x14 \x03(\v2\x14.muster.HetComponentR\x03het\x12\x1b\n" +
+	"\ttask_size\x18\x15 \x01(\fR\btaskSize\x12\x1f\n" +
 	"\vspare_nodes\x18q \x01(\tR\n" +
 	"spareNodes\"\xd1\x01\n" +
 	"\fHetComponent\x12\x10\n" +

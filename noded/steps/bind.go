@@ -27,7 +27,7 @@ func (st *step) bindTasks() error {
 	cpus := st.cpus()
 	if len(cpus) > 0 {
 		sets, warnings = bind.Choose(cpus, bind.Request{
-			Bind: requested, Tasks: len(sets), CPUsPerTask: int(s.CPUsPerTask), OneThread: s.OneThread, Dist: s.Dist,
+			Bind: requested, Tasks: len(sets), Task: st.grant.Task, Dist: s.Dist,
 		})
 	} else if requested.Kind != "" && requested.Kind != "none" {
 		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " lacks the step's CPUs, or only simulates them; tasks are not bound"}

@@ -46,7 +46,7 @@ func TestAppendKey_CoversAllFields(t *testing.T) {
 }
 
 func BenchmarkAppendKey(b *testing.B) {
-	req := &Requirements{MinNodes: 2, CPUsPerTask: 1, WholeCores: true, GRES: GRESRequirements{Node: gres.Spec{{Name: "gpu", Count: 8}}}}
+	req := &Requirements{MinNodes: 2, WholeCores: true, GRES: GRESRequirements{Node: gres.Spec{{Name: "gpu", Count: 8}}}}
 	key := make([]byte, 0, 256)
 	for b.Loop() {
 		req.AppendKey(key)

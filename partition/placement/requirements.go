@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -18,23 +17,19 @@ type Requirements struct {
 	NodeCounts         []uint32 // allowed node counts, ascending; empty means any
 	Tasks              int      // total tasks; 0 means TasksPerNode tasks on each node
 	TasksPerNode       int      // maximum tasks per node; 0 means no limit
-	CPUsPerTask        int
-	CPUsPerGPU         int
+	Task               job.TaskSize
 	// MinCPUs is the number of CPUs that each node must have free (--mincpus). A job without a
 	// task count is allocated that many.
 	MinCPUs int
 	// AllocateMinCPUs allocates MinCPUs even to a job with a task count, because it was given more
 	// CPUs than its tasks need (scontrol update NumCPUs=).
 	AllocateMinCPUs bool
-	TasksPerCore    int
 	TasksPerSocket  int
 	TasksPerGPU     int
 	GPUsPerSocket   int // 0 means any number
-	ThreadsUsed     int // threads per core that tasks may use; 0 means all
 	Overcommit      bool
-	Memory          job.Memory // 0 MB per node means all of the node's memory
-	MaxMemory       int64      // MaxMemPerNode in MB; 0 means no limit
-	MaxMemoryPerCPU int64      // MaxMemPerCPU in MB; 0 means no limit
+	MaxMemory       int64 // MaxMemPerNode in MB; 0 means no limit
+	MaxMemoryPerCPU int64 // MaxMemPerCPU in MB; 0 means no limit
 	// MaxCPUsPerNode and MaxCPUsPerSocket are those of the partition; nil means no limit.
 	MaxCPUsPerNode, MaxCPUsPerSocket *uint32
 
@@ -79,13 +74,12 @@ type GRESRequirements struct{ Node, Task, Job gres.Spec }
 func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Policy) *Requirements {
 	r = r.WithSpares()
 	s := &r.Size
+	task, cpusForMemory := pol.TaskSizeFor(r, p)
 	req := &Requirements{
 		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
-		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), CPUsPerTask: int(max(1, s.CPUsPerTask)),
-		CPUsPerGPU: int(pol.CPUsPerGPUFor(r, p)), MinCPUs: int(s.MinCPUsPerNode),
-		TasksPerCore: int(s.TasksPerCore), TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
-		ThreadsUsed: r.UsableThreads(), Overcommit: s.Overcommit,
-		Memory: memoryOrDefault(r, p, pol), WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
+		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), Task: task, MinCPUs: int(s.MinCPUsPerNode),
+		TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
+		Overcommit: s.Overcommit, WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
 		Spread: r.Placement.Spread, UseMinNodes: r.Placement.UseMinNodes, Contiguous: r.Placement.Contiguous,
 		MaxCPUsPerNode: p.MaxCPUsPerNode, MaxCPUsPerSocket: p.MaxCPUsPerSocket,
 	}
@@ -98,7 +92,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	if req.Isolated {
 		req.MaxCoreSharers = 0
 	}
-	req.Share.Cores, req.Share.Memory = pol.GPUShareFor(r, p)
+	req.Share.Cores, req.Share.Memory = task.HasGPUCores, task.HasGPUMemory
 	req.Share.Max = r.GRES.MaxShare
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
@@ -115,7 +109,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	}
 	req.setNodeCounts(s, len(r.Placement.Nodes))
 	req.setMinCPUs(s)
-	req.limitMemory(p, pol)
+	req.limitMemory(pol.MaxMemoryFor(p), cpusForMemory)
 	// On a single node, per-job GRES equal per-node GRES, which are much faster to place.
 	if !isEmpty(req.GRES.Job) && req.MaxUsableNodes() == 1 {
 		req.GRES.Node = slices.Concat(req.GRES.Node, req.GRES.Job)
@@ -129,7 +123,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 // counts imply.
 func (req *Requirements) setMinCPUs(s *job.Size) {
 	tasks := max(req.Tasks, req.MinNodes*max(1, req.TasksPerNode))
-	if cpus := int(s.MinCPUs); cpus > max(tasks*req.CPUsPerTask, req.MinNodes*req.MinCPUs) {
+	if cpus := int(s.MinCPUs); cpus > max(tasks*req.Task.CPUCount(), req.MinNodes*req.MinCPUs) {
 		req.AllocateMinCPUs = true
 		req.MinCPUs = (cpus + req.MinNodes - 1) / req.MinNodes
 		if req.MaxNodes == 0 {
@@ -222,40 +216,18 @@ func withoutNames(list, other gres.Spec) (rest gres.Spec) {
 	return rest
 }
 
-// memoryOrDefault returns the requested or default memory, or else all of the node's memory.
-func memoryOrDefault(r *job.Request, p *partition.Partition, pol *partition.Policy) job.Memory {
-	if pol.GrantsAllMemory(r, p) {
-		return job.Memory{Per: job.MemoryPerNode}
+// limitMemory applies MaxMemPerNode or MaxMemPerCPU. minCPUs is that of partition.Policy.TaskSizeFor.
+func (req *Requirements) limitMemory(limit job.Memory, minCPUs int) {
+	switch mb := int64(min(limit.MB, 1<<40)); limit.Per {
+	case job.MemoryPerNode:
+		req.MaxMemory = mb
+	case job.MemoryPerCPU:
+		req.MaxMemoryPerCPU = mb
 	}
-	return cmp.Or(pol.MemoryFor(r, p), job.Memory{Per: job.MemoryPerCPU}) // zero per CPU: no memory is accounted
-}
-
-// limitMemory applies MaxMemPerNode and MaxMemPerCPU (slurm.conf(5)). A job that exceeds
-// MaxMemPerCPU gets more CPUs instead: per task for --mem-per-cpu, and per node for --mem.
-func (req *Requirements) limitMemory(p *partition.Partition, pol *partition.Policy) {
-	limit := cmp.Or(p.MaxMemory, pol.MaxMemory)
-	if limit.Per == job.MemoryPerNode {
-		req.MaxMemory = int64(min(limit.MB, 1<<40))
-	}
-	limitedPerCPU := limit.Per == job.MemoryPerCPU && limit.MB > 0
-	if !limitedPerCPU {
-		return
-	}
-	req.MaxMemoryPerCPU = int64(min(limit.MB, 1<<40))
-	if req.Memory.Per == job.MemoryPerGPU || req.Memory.MB <= limit.MB {
-		return
-	}
-	k := (req.Memory.MB + limit.MB - 1) / limit.MB
-	if k > 1<<16 {
-		k = 1 << 16 // no node has that many CPUs, so the job cannot run
-	}
-	if req.Memory.Per == job.MemoryPerNode {
-		req.MinCPUs = max(req.MinCPUs, int(k))
+	if minCPUs > 0 {
+		req.MinCPUs = max(req.MinCPUs, minCPUs)
 		req.AllocateMinCPUs = true
-		return
 	}
-	req.CPUsPerTask *= int(k)
-	req.Memory.MB = (req.Memory.MB + k - 1) / k
 }
 
 // PrefersMoreNodes reports whether the job takes as many nodes as it can get instead of as few as
@@ -332,33 +304,27 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 	if exceedsGPUs || exceedsSockets {
 		return false
 	}
-	cpus := tasks * req.CPUsPerTask
-	if req.Overcommit {
-		cpus = 1
+	task := &req.Task
+	counted := tasks // those that get CPUs of their own
+	switch {
+	case req.Overcommit:
+		counted = 0
+	case req.Tasks > 0:
+		counted = max(tasks, req.TasksPerNode) // Slurm allocates for the maximum tasks per node
 	}
-	if req.Tasks > 0 && !req.Overcommit {
-		cpus = max(cpus, req.TasksPerNode*req.CPUsPerTask) // Slurm allocates for the maximum tasks per node
-	}
+	cpus := max(1, counted*task.CPUCount())
 	if req.Tasks == 0 || req.AllocateMinCPUs {
 		cpus = max(cpus, req.MinCPUs)
 	}
-	cpus = max(cpus, gpus*req.CPUsPerGPU)
-	usable := h.Threads
-	if req.ThreadsUsed > 0 {
-		usable = min(usable, req.ThreadsUsed)
-	}
+	cpus = max(cpus, gpus*int(task.CPUsPerGPU))
+	usable := task.UsableThreads(h.Threads)
 	needed := cpus
 	if req.Share.Cores && !req.Share.AcceptsFewer {
 		cpus = max(cpus, req.coresOfGPUs(h, share)/2*usable)
 	}
-	share.Cores = (cpus + usable - 1) / usable
-	if req.TasksPerCore > 0 && !req.Overcommit {
-		share.Cores = max(share.Cores, (tasks+req.TasksPerCore-1)/req.TasksPerCore)
-	}
+	share.Cores = task.Cores(counted, cpus, h.Threads)
 	share.CPUs = cpus
-	// An isolated job's cores are later derived from its CPU count.
-	wholeCores := req.WholeCores || usable < h.Threads || req.Isolated && req.TasksPerCore > 0
-	if wholeCores {
+	if req.WholeCores || usable < h.Threads || task.TasksPerCore > 0 {
 		share.CPUs = share.Cores * h.Threads
 	}
 	if req.Isolated {
@@ -382,11 +348,7 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 	if req.SocketBound() && !req.FitsSockets(h, free.Sockets, share) {
 		return false
 	}
-	cpus = share.CPUs
-	if usable < h.Threads { // unusable threads get no memory (sbatch(1), --mem-per-cpu)
-		cpus = cpus / h.Threads * usable
-	}
-	share.MemoryMB = req.memoryMB(h, cpus, gpus)
+	share.MemoryMB = req.memoryMB(h, task.UsableCPUs(share.CPUs, h.Threads), gpus)
 	if req.Share.Memory {
 		share.MemoryMB = max(req.memoryMB(h, needed, gpus), req.memoryOfGPUs(h, share)/2)
 	}
@@ -433,11 +395,11 @@ func isEmpty(s gres.Spec) bool {
 
 // memoryMB returns the memory that the job needs on a node where it has the given CPUs and GPUs.
 func (req *Requirements) memoryMB(h *Host, cpus, gpus int) int64 {
-	mb := int64(min(req.Memory.MB, 1<<40))
+	mb := int64(min(req.Task.Memory.MB, 1<<40))
 	switch {
-	case req.Memory.Per == job.MemoryPerCPU:
+	case req.Task.Memory.Per == job.MemoryPerCPU:
 		return mb * int64(cpus)
-	case req.Memory.Per == job.MemoryPerGPU:
+	case req.Task.Memory.Per == job.MemoryPerGPU:
 		return mb * int64(max(1, gpus)) // 0 MB would mean no memory limit
 	case mb == 0 && req.MaxMemory > 0:
 		return min(req.MaxMemory, h.total.MemoryMB)

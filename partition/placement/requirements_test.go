@@ -58,9 +58,10 @@ func TestMinFree_AgreesWithCapacity(t *testing.T) {
 		flag := func(name string) bool { return rapid.Bool().Draw(t, name) }
 		threads := draw("threads", 1, 2)
 		h := NewHost(&partition.Node{Declared: partition.Hardware{Sockets: 2, CoresPerSocket: 4, ThreadsPerCore: uint16(threads), CPUs: uint32(8 * threads), MemoryMB: 1000}})
-		req := &Requirements{Tasks: draw("tasks", 0, 8), TasksPerNode: draw("per node", 0, 4), CPUsPerTask: draw("cpus per task", 1, 3), MinCPUs: draw("least cpus", 0, 9),
-			TasksPerCore: draw("per core", 0, 2), TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), TrackMemory: flag("memory"), WholeNodes: flag("whole"), Isolated: flag("alone"), WholeCores: flag("cores")}
-		req.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
+		req := &Requirements{Tasks: draw("tasks", 0, 8), TasksPerNode: draw("per node", 0, 4), MinCPUs: draw("least cpus", 0, 9),
+			TasksPerSocket: draw("per socket", 0, 2), Overcommit: flag("overcommit"), TrackMemory: flag("memory"), WholeNodes: flag("whole"), Isolated: flag("alone"), WholeCores: flag("cores")}
+		req.Task = job.TaskSize{CPUs: uint32(draw("cpus per task", 1, 3)), TasksPerCore: uint16(draw("per core", 0, 2))}
+		req.Task.Memory = job.Memory{Per: job.MemoryPerCPU, MB: uint64(draw("memory", 0, 200))}
 		want := draw("want", 1, 6)
 		free := Resources{Cores: draw("free cores", 0, 8), MemoryMB: int64(draw("free memory", -10, 1000))}
 		var k NodeShare

@@ -135,7 +135,7 @@ func (req *Requirements) DistributeToSockets(h *Host, free *SocketResources, sha
 	kind := req.BoundKind(h, share)
 	a := socketRequest{sockets: len(h.Sockets), kind: kind, gpus: int(share.Devices[kind]), perSocket: req.GPUsPerSocket}
 	if req.EnforceBinding {
-		a.cores = req.coresUsed(h, share)
+		a.cores = coresUsed(h, share)
 	}
 	set := a.bestSet(free)
 	if set == 0 {
@@ -159,13 +159,7 @@ func (req *Requirements) DistributeToSockets(h *Host, free *SocketResources, sha
 }
 
 // coresUsed returns how many cores the tasks of share run on. The share may block more.
-func (req *Requirements) coresUsed(h *Host, share *NodeShare) int {
-	cores := (share.CPUs + h.Threads - 1) / h.Threads
-	if req.TasksPerCore > 0 && !req.Overcommit {
-		cores = max(cores, (share.Tasks+req.TasksPerCore-1)/req.TasksPerCore)
-	}
-	return cores
-}
+func coresUsed(h *Host, share *NodeShare) int { return (share.CPUs + h.Threads - 1) / h.Threads }
 
 // socketRequest is a job's demand on a set of sockets. Sets are bit masks.
 type socketRequest struct {

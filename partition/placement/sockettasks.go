@@ -37,15 +37,7 @@ func (req *Requirements) tasksBoundOn(h *Host, tasks int) bool {
 
 // coresForTasks returns how many cores the given number of tasks run on.
 func (req *Requirements) coresForTasks(h *Host, tasks int) int {
-	threads := h.Threads
-	if req.ThreadsUsed > 0 {
-		threads = min(threads, req.ThreadsUsed)
-	}
-	cores := (tasks*req.CPUsPerTask + threads - 1) / threads
-	if req.TasksPerCore > 0 {
-		cores = max(cores, (tasks+req.TasksPerCore-1)/req.TasksPerCore)
-	}
-	return cores
+	return req.Task.Cores(tasks, 0, h.Threads)
 }
 
 // MaxCoresPerSocket returns the per-socket core limit of a --ntasks-per-socket job that has the

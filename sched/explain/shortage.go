@@ -44,7 +44,7 @@ func (d *demand) resources(v *view.View) []resource {
 	cpus := int64(max(1, share.CPUs))
 	totalCPUs := cpus * nodes
 	if !need.Overcommit {
-		totalCPUs = max(totalCPUs, tasks*int64(need.CPUsPerTask))
+		totalCPUs = max(totalCPUs, tasks*int64(need.Task.CPUCount()))
 	}
 	list = append(list, resource{
 		perNode: cpus,
@@ -54,8 +54,8 @@ func (d *demand) resources(v *view.View) []resource {
 	})
 	if need.TrackMemory && share.MemoryMB > 0 {
 		total := share.MemoryMB * nodes
-		if need.Memory.Per == job.MemoryPerCPU {
-			total = max(total, totalCPUs*int64(need.Memory.MB))
+		if need.Task.Memory.Per == job.MemoryPerCPU {
+			total = max(total, totalCPUs*int64(need.Task.Memory.MB))
 		}
 		list = append(list, resource{
 			perNode: share.MemoryMB,

@@ -28,7 +28,7 @@ type Refusal struct {
 // takes no resources: call Commit to start the job.
 func (f *Finder) Allocate(id job.ID, q *Query, s *Slot) (job.Allocation, Refusal) {
 	f.offerShards(q, s)
-	alloc := job.Allocation{Partition: q.Partition.Name, Licenses: s.Licenses, Nodes: make([]job.Share, len(s.Nodes))}
+	alloc := job.Allocation{Partition: q.Partition.Name, Licenses: s.Licenses, Nodes: make([]job.Share, len(s.Nodes)), Task: q.Need.Task}
 	if r := q.Target.Reservation; r != nil {
 		alloc.Reservation = r.Name
 		if r.ConfinesJobs() {
@@ -273,7 +273,7 @@ func (al *allocator) allocateShare(q *Query, a *placement.Assignment, rails rail
 		Shared:    need.MaxCoreSharers > 0,
 	}
 	if need.WholeNodes && need.Tasks == 0 && need.TasksPerNode == 0 { // steps may use all CPUs
-		share.Tasks = uint32(max(1, a.CPUs/need.CPUsPerTask))
+		share.Tasks = uint32(max(1, need.Task.TasksOn(a.CPUs, h.Threads)))
 	}
 
 	open := al.openCores(h, al.busyCores(a.Candidate))

@@ -147,7 +147,7 @@ func (f *Finder) freeCPUsNeeded(q *Query) int {
 	if q.Need.Overcommit || q.extraCores != nil || f.poolOf(q).hasCores() {
 		return 0
 	}
-	return q.Need.Tasks * q.Need.CPUsPerTask
+	return q.Need.Tasks * q.Need.Task.CPUCount()
 }
 
 // hasFreeCPUs is a cheap test that rejects most attempts on a busy cluster.

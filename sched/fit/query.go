@@ -180,7 +180,7 @@ func (q *Query) setTotals(share *placement.NodeShare) {
 	gpusPerTask := int64(min(need.GRES.Task.Count(gres.GPU), 1<<16))
 	q.totals.GPUs = max(jobGPUs(need), int64(need.Tasks)*gpusPerTask)
 	if !need.Overcommit {
-		q.totals.Cores = int64(need.Tasks * need.CPUsPerTask / maxThreads)
+		q.totals.Cores = int64(need.Tasks * need.Task.CPUCount() / maxThreads)
 	}
 }
 

@@ -39,7 +39,7 @@ type Job struct {
 	UID, GID    uint32
 	Group       string
 	Request     *job.Request
-	GPUDefaults job.GPUDefaults // the defaults that apply to the job
+	Task        job.TaskSize // of the allocation
 	Nodes       []NodeTasks
 	SpareNodes  string // hostlist of the spare nodes, which are not in Nodes
 	Node        string // name of the local node
@@ -47,16 +47,13 @@ type Job struct {
 	// kinds of its elements.
 	Address, AddressPattern string
 	NodeIndex               uint32
-	CPUs                    uint32 // allocated on the local node
-	Cores                   int    // number of cores that those CPUs are on; 0 if unknown
-	MemoryMB                uint64 // allocated on the local node
 	Devices                 []DeviceIDs
 	Visible                 []string // NAME=value entries for devices; see VisibleDevices
 	WholeNodes              bool     // the job has its nodes exclusively
 	Start, End              job.Time // End is 0 if there is no time limit
 }
 
-// NodeTasks is the number of CPUs and tasks that a job has on one node.
+// NodeTasks is the number of CPUs and tasks that a job has on one node; see job.Allocation.UsableCPUs and Slots.
 type NodeTasks struct {
 	Name        string
 	CPUs, Tasks uint32
@@ -81,7 +78,7 @@ type HetComponent struct {
 	Name, Account, Partition, QOS string
 	Nodes                         []NodeTasks
 	Request                       *job.Request // nil if HetComponentVars has already been added to the environment
-	MemoryPerCPU                  uint64       // the cluster's default in MB, if it applied
+	Task                          job.TaskSize // without Request, only Memory is used
 }
 
 // ForBatchScript returns the environment of a batch script as NAME=value entries: the user's
@@ -164,16 +161,6 @@ func yesNo(b bool) string {
 	return "NO"
 }
 
-// displayedTasks returns a node's entry in SLURM_TASKS_PER_NODE. If the job requested CPUs without
-// a task count, this is the number of tasks that fit on those CPUs.
-func (j *Job) displayedTasks(n *NodeTasks) uint32 {
-	s := &j.Request.Size
-	if s.Tasks+uint32(s.TasksPerNode)+uint32(s.TasksPerGPU) == 0 && (s.MinCPUsPerNode > 0 || j.Request.GRES.CPUsPerGPU > 0 || j.GPUDefaults.CPUs > 0) {
-		return max(1, n.CPUs/uint32(max(1, s.CPUsPerTask)))
-	}
-	return max(1, n.Tasks)
-}
-
 // setLayout sets the node, task and CPU variables. The script counts as task 0.
 func (j *Job) setLayout(e *environ) {
 	nodes := strconv.Itoa(len(j.Nodes))
@@ -183,7 +170,7 @@ func (j *Job) setLayout(e *environ) {
 	for i, n := range j.Nodes {
 		names[i] = n.Name
 		cpus[i] = n.CPUs
-		tasks[i] = j.displayedTasks(&n)
+		tasks[i] = max(1, n.Tasks)
 	}
 	list := hostlist.Compress(names)
 	e.set("SLURM_JOB_NODELIST", list)
@@ -195,7 +182,9 @@ func (j *Job) setLayout(e *environ) {
 	}
 	e.set("SLURM_JOB_CPUS_PER_NODE", CompressCounts(cpus))
 	e.set("SLURM_TASKS_PER_NODE", CompressCounts(tasks))
-	e.setUint("SLURM_CPUS_ON_NODE", uint64(j.CPUs))
+	if int(j.NodeIndex) < len(cpus) {
+		e.setUint("SLURM_CPUS_ON_NODE", uint64(cpus[j.NodeIndex]))
+	}
 	for _, name := range []string{"SLURM_PROCID", "SLURM_LOCALID", "SLURM_GTIDS"} {
 		e.set(name, "0")
 	}
@@ -252,9 +241,9 @@ func (j *Job) setTimes(e *environ) {
 }
 
 // setRequest sets the variables that echo the job's options. Each is set only if its option was
-// given.
+// given, but with the value that the job has got.
 func (j *Job) setRequest(e *environ) {
-	r := j.Request
+	r := j.Request.WithCPUsOf(&j.Task)
 	s := &r.Size
 	g := &r.GRES
 	cpusPerTask := s.CPUsPerTask
@@ -347,18 +336,16 @@ func FormatGPUs(spec gres.Spec) string {
 
 // setMemory sets the variable for the requested memory, or for the default that was applied.
 func (j *Job) setMemory(e *environ) {
-	m := j.Request.Memory
+	m := j.Task.Memory
 	switch {
-	case m.Per == job.MemoryPerNode && m.MB == 0: // all of the node's memory; Slurm sets no variable
+	case m.MB == 0: // all of the node's memory, or none; Slurm sets no variable
+	case j.Task.HasGPUMemory, m.Per == job.MemoryPerGPU && j.Request.Memory != m: // as in Slurm, steps share the job's memory
 	case m.Per == job.MemoryPerNode:
 		e.setUint("SLURM_MEM_PER_NODE", m.MB)
 	case m.Per == job.MemoryPerCPU:
 		e.setUint("SLURM_MEM_PER_CPU", m.MB)
 	case m.Per == job.MemoryPerGPU:
 		e.setUint("SLURM_MEM_PER_GPU", m.MB)
-	case j.GPUDefaults.MemoryMB > 0: // Slurm sets no variable, so steps share the job's memory
-	case j.MemoryMB > 0 && j.CPUs > 0:
-		e.setUint("SLURM_MEM_PER_CPU", j.MemoryMB/uint64(j.Request.UsableCPUs(j.CPUs, j.Cores)))
 	}
 }
 
@@ -432,8 +419,8 @@ func (j *Job) setHet(e *environ) {
 			e.set("SLURM_JOB_NODELIST"+suffix, hostlist.Compress(names))
 			e.set("SLURM_JOB_CPUS_PER_NODE"+suffix, CompressCounts(cpus))
 			e.set("SLURM_TASKS_PER_NODE"+suffix, CompressCounts(tasks))
-			if c.MemoryPerCPU > 0 {
-				e.setUint("SLURM_MEM_PER_CPU"+suffix, c.MemoryPerCPU)
+			if m := c.Task.Memory; c.Request == nil && m.MB > 0 {
+				e.setUint("SLURM_MEM_PER_CPU"+suffix, m.MB)
 			}
 		}
 	}
@@ -441,11 +428,13 @@ func (j *Job) setHet(e *environ) {
 
 // HetComponentVars returns NAME=value entries that echo the request of a heterogeneous job
 // component. Each name ends in the component's number.
-func HetComponentVars(number int, r *job.Request) []string {
+func HetComponentVars(number int, r *job.Request, task job.TaskSize) []string {
 	e := newEnviron(nil)
-	j := &Job{Request: r}
+	j := &Job{Request: r, Task: task}
 	j.setRequest(e)
-	j.setMemory(e)
+	if r.Memory.Per != job.MemoryUnset {
+		j.setMemory(e)
+	}
 	var out []string
 	for _, entry := range e.entries {
 		name, value, _ := strings.Cut(entry, "=")

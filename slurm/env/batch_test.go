@@ -20,7 +20,8 @@ func batchJob() *Job {
 			GRES:  job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}},
 			Batch: job.Batch{SubmitDir: "/home/alice/work", SubmitHost: "ctl1"},
 		},
-		Nodes: []NodeTasks{{"n03", 6, 3}, {"n04", 2, 1}}, Node: "n03", Address: "top.s1.n03", AddressPattern: "switch.switch.node", CPUs: 6, MemoryMB: 1024,
+		Nodes: []NodeTasks{{"n03", 6, 3}, {"n04", 2, 1}}, Node: "n03", Address: "top.s1.n03", AddressPattern: "switch.switch.node",
+		Task:    job.TaskSize{CPUs: 2, Memory: job.Memory{Per: job.MemoryPerNode, MB: 1024}},
 		Devices: []DeviceIDs{{"gpu", 2, bitset.Of(0, 1)}}, Visible: VisibleDevices([]Device{{Name: "gpu", Assigned: true}, {Name: "gpu", Index: 1, Assigned: true}}, false),
 		Start: 1796082344000, End: 1796082644000,
 	}
@@ -56,14 +57,32 @@ SLURM_TRES_PER_TASK=cpu=2 TMPDIR=/tmp`)
 	}
 }
 
-func TestForBatchScript_DefaultMemoryCountsUsableThreads(t *testing.T) {
-	j := batchJob()
-	j.CPUs = 4
-	j.Cores = 2
-	j.MemoryMB = 200
-	j.Request = &job.Request{Placement: job.Placement{Hint: "nomultithread"}}
-	if env := ForBatchScript(j, nil); !slices.Contains(env, "SLURM_MEM_PER_CPU=100") {
-		t.Errorf("got %q, want SLURM_MEM_PER_CPU=100", env)
+func TestForBatchScript_ShowsTheResolvedSizeOfTasks(t *testing.T) {
+	perCPU := func(mb uint64) job.Memory { return job.Memory{Per: job.MemoryPerCPU, MB: mb} }
+	for _, tt := range []struct {
+		name    string
+		request job.Request
+		task    job.TaskSize
+		want    string
+	}{
+		{"default per CPU", job.Request{}, job.TaskSize{Memory: perCPU(100)}, "SLURM_MEM_PER_CPU=100"},
+		{"default per node", job.Request{}, job.TaskSize{Memory: job.Memory{Per: job.MemoryPerNode, MB: 900}}, "SLURM_MEM_PER_NODE=900"},
+		{"default per GPU", job.Request{}, job.TaskSize{CPUsPerGPU: 4, Memory: job.Memory{Per: job.MemoryPerGPU, MB: 900}}, ""},
+		{"share of the GPUs", job.Request{}, job.TaskSize{Memory: perCPU(100), HasGPUMemory: true}, ""},
+		{"all memory", job.Request{}, job.TaskSize{Memory: job.Memory{Per: job.MemoryPerNode}}, ""},
+		{"CPUs added to the user's", job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: perCPU(600), GRES: job.GRESRequest{TaskText: "cpu=2"}},
+			job.TaskSize{CPUs: 4, Memory: perCPU(300)}, "SLURM_CPUS_PER_TASK=4 SLURM_TRES_PER_TASK=cpu=4 SLURM_MEM_PER_CPU=300"},
+		{"CPUs that the user did not count", job.Request{Memory: perCPU(600)}, job.TaskSize{CPUs: 2, Memory: perCPU(300)}, "SLURM_MEM_PER_CPU=300"},
+		{"the site's tasks per core", job.Request{}, job.TaskSize{TasksPerCore: 1}, ""},
+	} {
+		j := batchJob()
+		j.Request, j.Task = &tt.request, tt.task
+		got := slices.DeleteFunc(ForBatchScript(j, nil), func(v string) bool {
+			return !strings.Contains(v, "_PER_") || strings.Contains(v, "S_PER_NODE")
+		})
+		if got := strings.Join(got, " "); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
 	}
 }
 
@@ -75,8 +94,7 @@ func TestForBatchScript_SimpleJob(t *testing.T) {
 	j.Restarts = 2
 	j.End = 0
 	j.Nodes = []NodeTasks{{"n1", 2, 0}}
-	j.CPUs = 2
-	j.MemoryMB = 200
+	j.Task = job.TaskSize{Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}}
 	j.Request = &job.Request{Batch: job.Batch{Export: "NONE", GetUserEnv: true}, Placement: job.Placement{Segment: 2}}
 	env := ForBatchScript(j, []string{"A=1", "SLURM_JOB_ID=77", "TMPDIR=/scratch", "bad"})
 	for _, v := range []string{
@@ -106,6 +124,7 @@ func TestForBatchScript_GPUOptions(t *testing.T) {
 	j := batchJob()
 	j.Request = &job.Request{Memory: job.Memory{Per: job.MemoryPerGPU, MB: 64}, GRES: job.GRESRequest{
 		PerJob: gres.Spec{{Name: "gpu", Count: 2}}, PerTask: gres.Spec{{Name: "gpu", Type: "a100", Count: 1}}, CPUsPerGPU: 2}}
+	j.Task = j.Request.TaskSize()
 	env := ForBatchScript(j, nil)
 	for _, v := range []string{"SLURM_GPUS=2", "SLURM_CPUS_PER_GPU=2", "SLURM_MEM_PER_GPU=64", "SLURM_TRES_PER_TASK=gres/gpu:a100=1"} {
 		if !slices.Contains(env, v) {
@@ -147,6 +166,10 @@ func TestForAllocation_HetJob(t *testing.T) {
 		{ID: 4, Partition: "main", Nodes: []NodeTasks{{"n04", 4, 2}}, Request: &job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 100}}},
 		{ID: 5, Partition: "main", Nodes: []NodeTasks{{"n02", 1, 1}, {"n03", 1, 1}}, Request: &job.Request{Size: job.Size{TasksPerNode: 1}, Memory: job.Memory{Per: job.MemoryPerNode, MB: 50}}},
 	}}
+	for i := range j.Het.Components {
+		c := &j.Het.Components[i]
+		c.Task = c.Request.TaskSize()
+	}
 	env := ForAllocation(j, nil)
 	for _, v := range []string{
 		"SLURM_HET_SIZE=2", "SLURM_PACK_SIZE=2", "SLURM_NTASKS=4", "SLURM_NPROCS=4", "SLURM_NTASKS_HET_GROUP_1=2", "SLURM_NNODES_HET_GROUP_1=2",

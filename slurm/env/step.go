@@ -113,7 +113,8 @@ func ForAllocation(j *Job, base []string) []string {
 func (j *Job) setAllocation(e *environ) {
 	for _, entry := range ForBatchScript(j, nil) {
 		name, value, _ := strings.Cut(entry, "=")
-		if !isBatchOnly(name) && (name != "SLURM_MEM_PER_CPU" || j.Request.Memory.Per == job.MemoryPerCPU) {
+		isDefaultMemory := strings.HasPrefix(name, "SLURM_MEM_PER_") && j.Request.Memory.Per == job.MemoryUnset
+		if !isBatchOnly(name) && !isDefaultMemory {
 			e.set(name, value)
 		}
 	}
@@ -162,7 +163,7 @@ func (j *Job) setHetAllocation(e *environ) {
 			e.setUint("SLURM_NPROCS"+suffix, tasks)
 		}
 		if c.Request != nil {
-			for _, entry := range HetComponentVars(i, c.Request) {
+			for _, entry := range HetComponentVars(i, c.Request, c.Task) {
 				name, value, _ := strings.Cut(entry, "=")
 				e.set(name, value)
 			}

@@ -173,7 +173,7 @@ func selectRules() []rule {
 		{"CR_Core CR_Core_Memory CR_Memory CR_LLN", skip},
 		{"CR_CPU CR_CPU_Memory", setting("policy", "allocate_cores", "false")},
 		{"CR_Socket CR_Socket_Memory", changed("jobs are allocated cores, so several jobs can share a socket")},
-		{"CR_ONE_TASK_PER_CORE", changed("a task gets a hardware thread by default, not a core; use --ntasks-per-core=1 or --hint=nomultithread")},
+		{"CR_ONE_TASK_PER_CORE", setting("policy", "one_task_per_core", "true")},
 		{"CR_CORE_DEFAULT_DIST_BLOCK", changed("tasks are distributed over sockets cyclically by default; use --distribution=block:block")},
 		{"CR_Pack_Nodes", changed("the tasks of a step are spread evenly over its nodes by default; use --distribution=*,pack")},
 		{"CR_NO_DIST_TOPO_BLOCK", changed("task ranks always follow the topology")},

@@ -460,14 +460,18 @@ func (o *Options) reconcileNodeCount() error {
 }
 
 // countTasksByLayout derives a missing task count from the requested sockets, cores and threads,
-// with one task on each. It applies if -B was given or the node count is fixed.
+// with one task on each. It applies if -B was given or the node count is fixed, and the GPUs imply no count.
+// As in Slurm, srun needs all three numbers, so that --hint alone derives nothing.
 func (o *Options) countTasksByLayout(hasNodeCount bool) {
 	s := &o.Job.Size
 	isFixedSize := hasNodeCount && (s.MaxNodes == 0 || s.MaxNodes == s.MinNodes)
 	if !isFixedSize && o.set["extra-node-info"] == Unset {
 		return
 	}
-	if o.HasTaskCount || s.TasksPerNode != 0 || s.SocketsPerNode+s.CoresPerSocket+s.ThreadsPerCore == 0 {
+	if o.HasTaskCount || s.TasksPerNode != 0 || s.SocketsPerNode+s.CoresPerSocket+s.ThreadsPerCore == 0 || o.gpusCountTasks() {
+		return
+	}
+	if o.in.Program == Srun && min(s.SocketsPerNode, s.CoresPerSocket, s.ThreadsPerCore) == 0 {
 		return
 	}
 	perNode := uint64(max(s.SocketsPerNode, 1)) * uint64(max(s.CoresPerSocket, 1)) * uint64(max(s.ThreadsPerCore, 1))

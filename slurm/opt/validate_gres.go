@@ -162,6 +162,13 @@ func (o *Options) requestsGRES(name string) bool {
 	return g.PerJob.Count(name)+g.PerNode.Count(name)+g.PerSocket.Count(name)+g.PerTask.Count(name) > 0
 }
 
+// gpusCountTasks reports whether the task count follows from the number of GPUs.
+func (o *Options) gpusCountTasks() bool {
+	g := &o.Job.GRES
+	perJob := g.PerJob.Count(gres.GPU) > 0
+	return o.Job.Size.TasksPerGPU > 0 && (perJob || g.PerNode.Count(gres.GPU) > 0) || perJob && g.PerTask.Count(gres.GPU) > 0
+}
+
 // countTasksByGPU applies --ntasks-per-gpu: it derives the task count from the GPU count, or vice
 // versa.
 func (o *Options) countTasksByGPU() error {
@@ -193,14 +200,14 @@ func (o *Options) countTasksByGPU() error {
 
 // countTasksByNode derives the task count for a job with per-task GRES and a fixed node count:
 // --ntasks-per-node on each node, or else one. With --ntasks-per-node, --nodelist can supply the
-// node count.
+// node count, and srun defaults to one node.
 func (o *Options) countTasksByNode() {
 	s := &o.Job.Size
-	countedByList := s.TasksPerNode > 0 && o.set["nodes"] == Unset && len(o.Job.Placement.Nodes) > 0
+	countedPerNode := s.TasksPerNode > 0 && o.set["nodes"] == Unset && (len(o.Job.Placement.Nodes) > 0 || o.in.Program == Srun)
 	switch {
-	case len(o.Job.GRES.PerTask) == 0, len(o.Job.GRES.PerJob) > 0, !o.hasExactNodeCount() && !countedByList:
+	case len(o.Job.GRES.PerTask) == 0, len(o.Job.GRES.PerJob) > 0, !o.hasExactNodeCount() && !countedPerNode:
 	case s.TasksPerNode > 0:
-		o.setTaskCount(uint64(s.MinNodes) * uint64(s.TasksPerNode))
+		o.setTaskCount(uint64(max(1, s.MinNodes)) * uint64(s.TasksPerNode))
 	case s.CPUsPerTask == 0:
 		o.setTaskCount(uint64(s.MinNodes))
 	}

@@ -128,7 +128,7 @@ func OptionVariables(o *opt.Options, getenv func(string) (string, bool)) []strin
 // job.
 func appendComponentVariables(vars []byte, jobs []*opt.Options) []byte {
 	for i, o := range jobs {
-		vars = slurm.JoinEnvironment(vars, env.HetComponentVars(i, &o.Job)...)
+		vars = slurm.JoinEnvironment(vars, env.HetComponentVars(i, &o.Job, o.Job.TaskSize())...)
 		if n := o.Job.Size.Tasks; n > 0 && o.SetFrom("ntasks") != opt.Unset {
 			for _, name := range []string{"SLURM_NTASKS_HET_GROUP", "SLURM_NPROCS_HET_GROUP", "SLURM_NTASKS_PACK_GROUP", "SLURM_NPROCS_PACK_GROUP"} {
 				vars = slurm.JoinEnvironment(vars, fmt.Sprintf("%s_%d=%d", name, i, n))

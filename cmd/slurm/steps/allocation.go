@@ -402,7 +402,7 @@ func (a *Allocation) Environment(base []string) ([]string, error) {
 		ID: r.ID, ArrayTask: job.NoTask, SLUID: string(format.AppendSLUID(nil, r.SLUID)), Cluster: a.cluster, Name: r.Name,
 		Partition: r.Partition, Account: r.Account, QOS: r.QOS, Reservation: r.Reservation, Licenses: r.Request.Licenses,
 		User: r.Owner.User, UID: r.Owner.UID, GID: r.Owner.GID, Group: r.Owner.Group, Request: r.Request,
-		Start: r.Times.Start, End: r.Times.LimitEnd, GPUDefaults: r.GPUDefaults,
+		Start: r.Times.Start, End: r.Times.LimitEnd, Task: r.Shape.Task, WholeNodes: r.Shape.WholeNodes,
 	}
 	if len(a.Components) > 1 {
 		j.Het = hetEnvironment(a.Components)
@@ -417,10 +417,5 @@ func (a *Allocation) Environment(base []string) ([]string, error) {
 			j.Nodes = append(j.Nodes, env.NodeTasks{Name: name, CPUs: run.CPUs, Tasks: run.Tasks})
 		}
 	}
-	first := &r.Shape.First
-	j.CPUs = first.CPUs
-	j.MemoryMB = first.MemoryMB
-	j.WholeNodes = first.WholeNode
-	j.Cores = first.Cores.Len()
 	return env.ForAllocation(j, base), nil
 }

@@ -156,10 +156,10 @@ func (c *StepCommand) useDisjointNodes(r *api.JobRecord, used []string) error {
 func hetEnvironment(records []*api.JobRecord) env.HetJob {
 	h := env.HetJob{Size: uint32(len(records))}
 	for _, r := range records {
-		component := env.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request}
+		component := env.HetComponent{ID: r.ID, Name: r.Name, Account: r.Account, Partition: r.Partition, QOS: r.QOS, Request: r.Request, Task: r.Alloc.Task}
 		for i := range r.Alloc.Nodes {
 			n := &r.Alloc.Nodes[i]
-			component.Nodes = append(component.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.CPUs, Tasks: n.Tasks})
+			component.Nodes = append(component.Nodes, env.NodeTasks{Name: n.Name, CPUs: r.Alloc.UsableCPUs(n), Tasks: n.Tasks})
 		}
 		h.Components = append(h.Components, component)
 	}

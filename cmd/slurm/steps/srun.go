@@ -315,6 +315,8 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 		r.Limit = q.Timing.Limit
 	}
 	r.OwnJob = c.allocated
+	task := q.TaskSize()
+	r.ThreadsPerCore, r.TasksPerCore = task.ThreadsPerCore, task.TasksPerCore
 	r.GRES.TaskText = c.perTaskText()
 	if n := q.Size.TasksPerGPU; n > 0 && r.GRES.Bind == "" {
 		r.GRES.Bind = "single:" + strconv.Itoa(int(n)) // see --ntasks-per-gpu in srun(1)
@@ -324,7 +326,7 @@ func (c *StepCommand) stepRequest(id job.ID) *api.StepRequest {
 	}
 	// If only the CPUs per task are given, run as many tasks as fit.
 	onlyCPUsPerTask := !c.opts.HasTaskCount && c.opts.SetFrom("cpus-per-task") != opt.Unset
-	r.FillCPUs = onlyCPUsPerTask && !stepOpts.ExternalLauncher && (!c.allocated || exclusive)
+	r.FillCPUs = onlyCPUsPerTask && !stepOpts.ExternalLauncher
 	r.GPUsFromEnv = c.opts.SetFrom("gpus") == opt.FromEnvironment
 	r.NoGRES = c.declinedGRES || !c.allocated && c.requestsNoGRES()
 	if !c.allocated {
@@ -402,7 +404,7 @@ func (c *StepCommand) allocateAndRun() int {
 		return code
 	}
 	for i, component := range c.components() {
-		component.followAllocation(a.Components[i].Request)
+		component.followAllocation(a.Components[i])
 	}
 	// The tasks' environment shows the values derived from these options instead.
 	a.Record.Request.Placement.Hint = ""
@@ -444,12 +446,14 @@ func (c *StepCommand) allocateAndRun() int {
 	return code
 }
 
-// followAllocation gives the step's tasks what the job has for each, which a job submit script may have
-// changed. As in Slurm, the number of tasks stays the user's.
-func (c *StepCommand) followAllocation(granted *job.Request) {
+// followAllocation gives the step's tasks what the job has for each, which a job submit script or a limit
+// may have changed. As in Slurm, the number of tasks stays the user's.
+func (c *StepCommand) followAllocation(r *api.JobRecord) {
 	q := &c.opts.Job
-	if q.Size.CPUsPerTask > 0 {
+	granted := r.Request.WithCPUsOf(&r.Shape.Task)
+	if q.Size.CPUsPerTask > 0 && q.Size.CPUsPerTask != granted.Size.CPUsPerTask {
 		q.Size.CPUsPerTask = granted.Size.CPUsPerTask
+		q.GRES.TaskText = granted.GRES.TaskText
 	}
 	q.GRES.PerTask = granted.GRES.PerTask
 }

@@ -241,17 +241,17 @@ func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
 		o.Job.Size.TasksPerNode = 0
 	}
 	if o.SetFrom("cpus-per-task") != opt.FromCommandLine {
-		o.Job.Size.CPUsPerTask = r.Request.Size.CPUsPerTask
+		o.Job.Size.CPUsPerTask = r.Request.WithCPUsOf(&r.Alloc.Task).Size.CPUsPerTask
 	}
 	if r.Het.Offset > 0 && !c.allocated {
-		c.inheritResources(r.Request)
+		c.inheritResources(r.Request, r.Alloc.Task.Memory)
 	}
 }
 
 // inheritResources replaces the GRES and memory inherited from the batch script's environment,
 // which describe the first component, with those of the step's own component. A step that requests
 // none gets all of its job's.
-func (c *StepCommand) inheritResources(component *job.Request) {
+func (c *StepCommand) inheritResources(component *job.Request, granted job.Memory) {
 	onCommandLine := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return c.opts.SetFrom(name) == opt.FromCommandLine })
 	}
@@ -277,6 +277,9 @@ func (c *StepCommand) inheritResources(component *job.Request) {
 	}
 	if !onCommandLine("mem", "mem-per-cpu", "mem-per-gpu") && q.Memory != (job.Memory{}) {
 		q.Memory = component.Memory
+		if q.Memory.Per == job.MemoryPerCPU { // a limit may have lowered it
+			q.Memory = granted
+		}
 	}
 }
 

@@ -19,8 +19,8 @@ func TestStepRequest_InOwnAllocation(t *testing.T) {
 	command, _ := newStepCommand(in, opt.Srun)
 	command.allocated = true
 	command.clearJobOptions()
-	if r := command.stepRequest(7); r.NoGRES || r.FillCPUs {
-		t.Errorf("NoDevices or Fill is set, want neither: %+v", r)
+	if r := command.stepRequest(7); r.NoGRES || !r.OwnJob {
+		t.Errorf("got %+v, want OwnJob without NoGRES", r)
 	}
 }
 

@@ -117,14 +117,12 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.KillOnBadExit = o.Step.KillOnBadExit != "" && o.Step.KillOnBadExit != "0"
 	st.OOMKillStep = o.Job.OOMKillStep == job.Yes
 	st.Dist = o.Job.Placement.Dist
-	st.CPUsPerTask = uint32(o.Job.Size.CPUsPerTask)
 	st.TaskProlog = o.Step.TaskProlog
 	st.TaskEpilog = o.Step.TaskEpilog
 	st.Container = o.Job.Container
 	st.MPI = s.mpiType()
 	outlivesNodes := o.Job.NoKill && s.grant.OnNodeFail != job.NodeFailRestartStep || s.grant.OnNodeFail == job.NodeFailContinue
 	st.NoKill = outlivesNodes && st.MPI == "" // MPI ranks would wait for the lost ones
-	st.OneThread = o.Job.Size.ThreadsPerCore == 1 && o.SetFrom("threads-per-core")|o.SetFrom("hint") == opt.FromCommandLine
 	st.ShareDevices = opt.AllowsTaskSharing(o.Job.GRES.Flags)
 	if b := o.Step.CPUBind; b != nil {
 		st.CPUBind = b.String()

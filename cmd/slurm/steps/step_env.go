@@ -133,7 +133,7 @@ func (s *stepRunner) distributionVariables(environ []string) []string {
 		return env.DistributionVars(dist)
 	}
 	method := "block"
-	if max(s.grant.Tasks, s.start.TotalTasks) <= max(uint32(len(s.grant.Nodes)), s.start.TotalNodes) && !s.request.FillCPUs {
+	if max(s.grant.Tasks, s.start.TotalTasks) <= max(uint32(len(s.grant.Nodes)), s.start.TotalNodes) && (!s.request.FillCPUs || s.request.OwnJob) {
 		method = "cyclic"
 	}
 	return env.DistributionVars(strings.TrimSuffix(method+","+dist, ","))

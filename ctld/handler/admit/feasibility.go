@@ -89,7 +89,7 @@ func fits(need *placement.Requirements, hosts []placement.Candidate) bool {
 }
 
 func requestedCPUs(need *placement.Requirements) int {
-	return need.TotalTasks(need.MinNodes) * need.CPUsPerTask
+	return need.TotalTasks(need.MinNodes) * need.Task.CPUCount()
 }
 
 // partitionCPUs returns the CPUs of a partition's nodes, within its MaxCPUsPerNode.
@@ -172,7 +172,7 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 		cpus = max(cpus, h.Free.Cores*h.Host.Threads)
 		memory = max(memory, h.Free.MemoryMB)
 	}
-	neededCPUs := max(need.CPUsPerTask*max(need.TasksPerNode, 1), need.MinCPUs)
+	neededCPUs := max(need.Task.CPUCount()*max(need.TasksPerNode, 1), need.MinCPUs)
 	const tooLarge = "the job needs %s on a node, but the nodes that it may use have at most %v"
 	var prefix, hint string
 	switch {
@@ -227,11 +227,11 @@ func oneTypeHint(need *placement.Requirements, hosts []placement.Candidate) stri
 
 // minNodeMemory returns the memory in MB that a node needs to run one task of the job.
 func minNodeMemory(need *placement.Requirements) uint64 {
-	switch need.Memory.Per {
+	switch need.Task.Memory.Per {
 	case job.MemoryPerNode:
-		return need.Memory.MB
+		return need.Task.Memory.MB
 	case job.MemoryPerCPU:
-		return need.Memory.MB * uint64(max(need.CPUsPerTask, 1))
+		return need.Task.Memory.MB * uint64(need.Task.CPUCount())
 	}
 	return 0
 }
@@ -240,8 +240,8 @@ func minNodeMemory(need *placement.Requirements) uint64 {
 // amount per CPU, because that is often a default which the user has not seen.
 func describeNodeMemory(need *placement.Requirements) string {
 	text := english.Megabytes(minNodeMemory(need)) + " of memory"
-	if need.Memory.Per == job.MemoryPerCPU {
-		text += " (" + english.Megabytes(need.Memory.MB) + " per CPU)"
+	if need.Task.Memory.Per == job.MemoryPerCPU {
+		text += " (" + english.Megabytes(need.Task.Memory.MB) + " per CPU)"
 	}
 	return text
 }

@@ -303,6 +303,9 @@ func selectParameters(p *partition.Policy) string {
 	if p.TrackMemory {
 		s += "_MEMORY"
 	}
+	if p.OneTaskPerCore {
+		s += ",CR_ONE_TASK_PER_CORE"
+	}
 	return s
 }
 

@@ -3,6 +3,7 @@ package steps
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,7 @@ import (
 // stepLayout describes which nodes and resources of a job a step uses and where its tasks run.
 type stepLayout struct {
 	req   *api.StepRequest
+	task  job.TaskSize
 	nodes []stepNode
 	ports job.Ports
 	gres  job.GRESRequest // the step's GRES counts, or else its job's
@@ -34,17 +36,29 @@ type stepNode struct {
 	share      *job.Share
 	index      int    // index of share in the job's allocation
 	free       uint32 // CPUs not used by other steps
-	usable     uint32 // CPUs of the share that tasks may run on
+	usable     uint32 // CPUs of the share that the step's tasks may run on
 	named      bool   // listed in --nodelist
 	busy       bool   // another step is running on the node
 	part       job.StepPart
 	ranks      []uint32
 	unused     job.StepCapacity // resources not used by other steps
-	threads    uint32           // per core
+	threads    int              // per core
 	equipped   bool             // the job has the GRES and memory that the step needs here
 	available  bool             // and no other step is using them
 	isTooSmall bool             // the share has fewer CPUs than the step needs on an average node
 	drawbacks  uint             // see stepLayout.drawbacks
+}
+
+// taskSize returns the size of a step's tasks. srun has taken the job's CPUs and memory from the environment, where the
+// user can change them.
+func taskSize(j *job.Job, req *api.StepRequest) job.TaskSize {
+	t := job.TaskSize{CPUs: req.CPUsPerTask, CPUsPerGPU: req.GRES.CPUsPerGPU, ThreadsPerCore: req.ThreadsPerCore,
+		TasksPerCore: req.TasksPerCore, Memory: req.Memory}
+	if req.OwnJob && req.Exact {
+		t.CPUs = max(t.CPUs, j.Alloc.Task.CPUs)
+		t.CPUsPerGPU = j.Alloc.Task.CPUsPerGPU
+	}
+	return t.WithCoreRules(j.Alloc.Task, req.Overcommit)
 }
 
 // layoutStep places a step within its job's allocation. If other steps hold resources that it
@@ -77,7 +91,7 @@ func layoutStep(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *step
 
 // layoutOnMaxNodes is layoutStep on the largest number of nodes that the request allows.
 func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l *stepLayout, busy string, err error) {
-	l = &stepLayout{req: req, gresByNode: map[gres.Item][]uint64{}}
+	l = &stepLayout{req: req, task: taskSize(j, req), gresByNode: map[gres.Item][]uint64{}}
 	l.resolveGRES(j)
 	if l.isArbitrary() && len(req.Nodes) == 0 {
 		return nil, "", api.Reject(api.ErrInvalid, api.CodeNodeConfig).WithHint("--distribution=arbitrary requires a node list from --nodelist or SLURM_HOSTFILE")
@@ -102,7 +116,11 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	full := func(n *stepNode) uint32 { return n.share.CPUs }
 	perNode, ok := l.distributeTasks(count, full)
 	if !ok {
-		return nil, "", tooLargeError("%d tasks of %d CPUs do not fit on the chosen nodes of job %d", count, l.cpusPerTask(), j.ID)
+		rule := ""
+		if n := &l.nodes[0]; n.usable < n.share.CPUs {
+			rule = fmt.Sprintf(" with --threads-per-core=%d or its --hint", l.task.ThreadsPerCore)
+		}
+		return nil, "", tooLargeError("%d tasks of %d CPUs do not fit on the chosen nodes of job %d%s", count, l.cpusPerTask(), j.ID, rule)
 	}
 	if req.Exact && !req.Overlap && !req.Overcommit {
 		// The step takes only the CPUs it needs, so place its tasks where CPUs are free now.
@@ -126,7 +144,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 // maxStepTasks is the maximum number of tasks in a step.
 const maxStepTasks = 100_000
 
-func (l *stepLayout) cpusPerTask() uint32 { return max(1, l.req.CPUsPerTask) }
+func (l *stepLayout) cpusPerTask() uint32 { return uint32(l.task.CPUCount()) }
 
 // tasksForGPUs returns the minimum task count that --ntasks-per-gpu implies for the step's GPUs.
 // It returns 0 if the number of GPUs follows from the task count instead.
@@ -237,7 +255,7 @@ func (l *stepLayout) candidates(snap *state.Snapshot, j *job.Job, only map[job.N
 		}
 		unused := *unusedByNode[s.Node]
 		out = append(out, stepNode{share: s, index: i, free: unused.CPUs, named: missing[s.Name], busy: busy.Has(int(s.Node)),
-			usable: j.Request.UsableCPUs(s.CPUs, s.Cores.Len()), unused: unused, threads: n.Size().CPUsPerCore()})
+			usable: uint32(l.task.UsableCPUs(int(s.CPUs), s.Threads())), unused: unused, threads: s.Threads()})
 		delete(missing, s.Name)
 	}
 	for _, name := range req.Nodes {
@@ -276,12 +294,12 @@ func (l *stepLayout) selectNodes(all []stepNode) error {
 	}
 	want = min(max(want, countDistinct(req.Nodes)), len(all))
 	tasks := max(1, (req.Tasks+uint32(want)-1)/uint32(want))
-	cpusPerNode := l.cpusPerTask() * tasks
 	for i := range all {
 		n := &all[i]
 		l.checkResources(n, tasks, want)
-		n.isTooSmall = n.share.CPUs < cpusPerNode
-		n.drawbacks = l.drawbacks(n, cpusPerNode)
+		cpusPerNode := uint32(min(l.task.Cores(int(tasks), 0, n.threads)*n.threads, math.MaxUint32))
+		n.isTooSmall = l.task.TasksOn(int(n.share.CPUs), n.threads) < int(tasks)
+		n.drawbacks = l.drawbacks(n, min(cpusPerNode, n.share.CPUs))
 	}
 	slices.SortStableFunc(all, compareNodes)
 	l.nodes = slices.SortedFunc(slices.Values(all[:want]), func(a, b stepNode) int { return a.index - b.index })
@@ -337,11 +355,11 @@ func (l *stepLayout) isPacked() bool {
 // minPackedNodes returns how many nodes are needed to provide CPUs for all tasks. As in Slurm it
 // is computed only if all nodes have the same CPU count; otherwise it is len(all).
 func (l *stepLayout) minPackedNodes(all []stepNode) int {
-	cpusPerNode := uint64(all[0].share.CPUs)
-	if cpusPerNode == 0 || slices.ContainsFunc(all, func(n stepNode) bool { return uint64(n.share.CPUs) != cpusPerNode }) {
+	cpusPerNode := uint64(all[0].usable)
+	if cpusPerNode == 0 || slices.ContainsFunc(all, func(n stepNode) bool { return uint64(n.usable) != cpusPerNode }) {
 		return len(all)
 	}
-	return int((uint64(l.req.Tasks)*uint64(l.cpusPerTask()) + cpusPerNode - 1) / cpusPerNode)
+	return int((uint64(l.req.Tasks)*uint64(l.task.Footprint(all[0].threads)) + cpusPerNode - 1) / cpusPerNode)
 }
 
 // drawbacks returns a bit for each preference that n misses, for a step that needs cpus CPUs per node.
@@ -400,18 +418,15 @@ func (l *stepLayout) assignResources(perNode []uint32) error {
 		if limit := max(job.MaxTasksPerNode, n.share.CPUs); perNode[i] > limit {
 			return tooLargeError("%d tasks would run on node %s, which allows %d per step; use more nodes or more steps", perNode[i], n.share.Name, limit)
 		}
-		n.part = job.StepPart{Tasks: perNode[i], CPUs: n.share.CPUs}
-		if l.req.Exact {
-			n.part.CPUs = min(n.share.CPUs, perNode[i]*l.cpusPerTask())
-		}
+		n.part = job.StepPart{Tasks: perNode[i]}
 		if err := l.assignGRES(n); err != nil {
 			return err
 		}
-		if err := l.applyCPUsPerGPU(n); err != nil {
+		cpus, err := l.assignCPUs(n)
+		if err != nil {
 			return err
 		}
-		n.part.Cores = n.pickCores()
-		n.part.MemoryMB = l.memoryMB(n)
+		n.part.MemoryMB = l.memoryMB(n, cpus)
 		if n.share.MemoryMB > 0 && n.part.MemoryMB > n.share.MemoryMB {
 			return api.Reject(api.ErrInvalid, api.CodeTaskMemory)
 		}
@@ -419,16 +434,23 @@ func (l *stepLayout) assignResources(perNode []uint32) error {
 	return nil
 }
 
-// applyCPUsPerGPU sets the step's CPUs on n from --cpus-per-gpu, which implies --exact.
-func (l *stepLayout) applyCPUsPerGPU(n *stepNode) error {
-	cpus := n.gpus() * uint64(l.req.GRES.CPUsPerGPU)
-	if cpus > uint64(n.share.CPUs) && !l.req.Overcommit {
-		return tooLargeError("--cpus-per-gpu requires %d CPUs on node %s, where the job has only %d", cpus, n.share.Name, n.share.CPUs)
+// assignCPUs gives the step its cores on n, which has its GRES, and returns how many of their CPUs the tasks use. Steps
+// never share a core unless they overlap. --cpus-per-gpu implies --exact.
+func (l *stepLayout) assignCPUs(n *stepNode) (used uint32, err error) {
+	forGPUs := n.gpus() * uint64(l.task.CPUsPerGPU)
+	switch {
+	case forGPUs > uint64(n.usable) && !l.req.Overcommit:
+		return 0, tooLargeError("--cpus-per-gpu requires %d CPUs on node %s, where the job has only %d", forGPUs, n.share.Name, n.usable)
+	case forGPUs == 0 && !l.req.Exact:
+		n.part.CPUs, n.part.Cores = n.share.CPUs, n.share.Cores
+		return n.usable, nil
 	}
-	if cpus > 0 {
-		n.part.CPUs = uint32(min(uint64(n.share.CPUs), max(cpus, uint64(n.part.Tasks))))
-	}
-	return nil
+	tasks := int(n.part.Tasks)
+	cpus := min(max(int(min(forGPUs, math.MaxInt32)), tasks*l.task.Footprint(n.threads)), int(n.usable))
+	cores := l.task.Cores(tasks, cpus, n.threads)
+	n.part.CPUs = uint32(min(cores*n.threads, int(n.share.CPUs)))
+	n.part.Cores = n.pickCores(cores)
+	return uint32(cpus), nil
 }
 
 // gpus returns the number of GPUs that the step holds on the node.
@@ -441,13 +463,11 @@ func (n *stepNode) gpus() (count uint64) {
 	return count
 }
 
-// pickCores returns the step's cores on the node: all of the job's, or as many as its CPUs need,
-// free ones first.
-func (n *stepNode) pickCores() *bitset.Set {
-	if n.share.Cores.Empty() || n.part.CPUs >= n.share.CPUs {
+// pickCores returns up to want of the job's cores on the node, free ones first.
+func (n *stepNode) pickCores(want int) *bitset.Set {
+	if want >= n.share.Cores.Len() {
 		return n.share.Cores
 	}
-	want := int((n.part.CPUs + n.threads - 1) / n.threads)
 	out := &bitset.Set{}
 	for _, free := range []bool{true, false} {
 		for c := range n.share.Cores.All {
@@ -459,11 +479,11 @@ func (n *stepNode) pickCores() *bitset.Set {
 	return out
 }
 
-// memoryMB returns the memory that the step reserves on a node. As in Slurm, a step that requests
+// memoryMB returns the memory that the step reserves on a node where it uses cpus. As in Slurm, a step that requests
 // none reserves 0 and shares all of the job's memory with other steps.
-func (l *stepLayout) memoryMB(n *stepNode) uint64 {
+func (l *stepLayout) memoryMB(n *stepNode, cpus uint32) uint64 {
 	const maxMB = 1 << 40 // keeps the products below from overflowing
-	m := l.req.Memory
+	m := l.task.Memory
 	if n.share.MemoryMB == 0 && m.Per != job.MemoryPerNode {
 		return 0 // the job's memory is not tracked
 	}
@@ -472,8 +492,8 @@ func (l *stepLayout) memoryMB(n *stepNode) uint64 {
 		return m.MB
 	case job.MemoryPerCPU: // required for the tasks' CPUs, best effort for additional CPUs
 		mb := min(m.MB, maxMB)
-		used := min(n.part.CPUs, n.part.Tasks*l.cpusPerTask())
-		return max(mb*uint64(used), min(mb*uint64(n.part.CPUs), n.share.MemoryMB))
+		required := min(uint64(cpus), uint64(n.part.Tasks)*uint64(l.cpusPerTask()))
+		return max(mb*required, min(mb*uint64(cpus), n.share.MemoryMB))
 	case job.MemoryPerGPU:
 		return min(m.MB, maxMB) * n.gpus()
 	}

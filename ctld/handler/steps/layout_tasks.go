@@ -15,7 +15,11 @@ func (l *stepLayout) taskCount() uint32 {
 	case l.req.FillCPUs:
 		count := uint32(0)
 		for i := range l.nodes {
-			count += max(1, l.nodes[i].usable/l.cpusPerTask())
+			if n := &l.nodes[i]; l.req.OwnJob { // the other threads of a core are not worth a second copy of the program
+				count += max(1, n.share.Tasks)
+			} else {
+				count += uint32(max(1, l.task.TasksOn(int(n.share.CPUs), n.threads)))
+			}
 		}
 		return count
 	}
@@ -30,14 +34,15 @@ func (l *stepLayout) distributeTasks(count uint32, cpus func(*stepNode) uint32) 
 	total := uint64(0)
 	taskFits := true
 	for i := range l.nodes {
-		has := cpus(&l.nodes[i])
+		n := &l.nodes[i]
+		has := uint32(l.task.UsableCPUs(int(cpus(n)), n.threads))
 		taskFits = taskFits && (has >= l.cpusPerTask() || l.cpusPerTask() == 1)
 		total += uint64(has)
-		capacity[i] = max(1, min(has, l.nodes[i].usable)/l.cpusPerTask())
+		capacity[i] = uint32(max(1, l.task.TasksOn(int(cpus(n)), n.threads)))
 		if l.req.TasksPerNode > 0 {
 			capacity[i] = min(capacity[i], l.req.TasksPerNode)
 		}
-		capacity[i] = min(capacity[i], l.maxTasksByGRES(&l.nodes[i]))
+		capacity[i] = min(capacity[i], l.maxTasksByGRES(n))
 	}
 	enough := l.req.Overcommit || taskFits && total >= uint64(count)*uint64(l.cpusPerTask())
 	if l.isArbitrary() {

@@ -38,7 +38,7 @@ func formatLayout(l *stepLayout) string {
 func TestLayout_UsesOnlyUsableThreads(t *testing.T) {
 	c := newCore(t)
 	j := newRunningJob(c)
-	j.Request.Size.ThreadsPerCore = 1
+	j.Alloc.Task.ThreadsPerCore = 1
 	j.Alloc.Nodes[0].Cores, j.Alloc.Nodes[0].MemoryMB = bitset.Of(0, 1), 200 // two threads per core
 	l, _, err := layoutStep(c.Snapshot(), j, &api.StepRequest{Tasks: 6, Memory: job.Memory{Per: job.MemoryPerCPU, MB: 100}})
 	if err != nil {
@@ -46,6 +46,44 @@ func TestLayout_UsesOnlyUsableThreads(t *testing.T) {
 	}
 	if got, want := formatLayout(l), "n1:[0 1]/4 n2:[2 3 4 5]/4"; got != want {
 		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+func TestLayout_GivesTasksWholeCores(t *testing.T) {
+	c := newCore(t)
+	oneThread, ownCore := job.TaskSize{ThreadsPerCore: 1}, job.TaskSize{TasksPerCore: 1}
+	for _, tt := range []struct {
+		name string
+		job  job.TaskSize
+		req  api.StepRequest
+		want string // on a node with 4 cores of 2 threads, at 100 MB for each CPU
+	}{
+		{"threads share a core", job.TaskSize{}, api.StepRequest{Tasks: 2}, "2 tasks, 1 cores, 2 CPUs, 200 MB"},
+		{"odd CPUs", job.TaskSize{}, api.StepRequest{Tasks: 1, CPUsPerTask: 3}, "1 tasks, 2 cores, 4 CPUs, 300 MB"},
+		{"the job's threads", oneThread, api.StepRequest{Tasks: 1, CPUsPerTask: 3}, "1 tasks, 3 cores, 6 CPUs, 300 MB"},
+		{"the step's threads", job.TaskSize{}, api.StepRequest{Tasks: 2, ThreadsPerCore: 1}, "2 tasks, 2 cores, 4 CPUs, 200 MB"},
+		{"the step wants all threads", oneThread, api.StepRequest{Tasks: 2, ThreadsPerCore: job.AllThreads}, "2 tasks, 1 cores, 2 CPUs, 200 MB"},
+		{"too few cores", oneThread, api.StepRequest{Tasks: 1, CPUsPerTask: 5}, api.CodeTooManyCPUs.Text()},
+		{"the job's tasks per core", ownCore, api.StepRequest{Tasks: 3}, "3 tasks, 3 cores, 6 CPUs, 600 MB"},
+		{"more tasks than cores", ownCore, api.StepRequest{Tasks: 8}, "8 tasks, 4 cores, 8 CPUs, 800 MB"},
+		{"as many as fit", oneThread, api.StepRequest{CPUsPerTask: 2, FillCPUs: true}, "2 tasks, 4 cores, 8 CPUs, 400 MB"},
+		{"srun's own job", job.TaskSize{}, api.StepRequest{CPUsPerTask: 1, FillCPUs: true, OwnJob: true}, "1 tasks, 1 cores, 2 CPUs, 100 MB"},
+	} {
+		j := newRunningJob(c)
+		j.Alloc.Task = tt.job
+		j.Alloc.Nodes = j.Alloc.Nodes[:1]
+		share := &j.Alloc.Nodes[0]
+		share.CPUs, share.Cores, share.MemoryMB = 8, bitset.Of(0, 1, 2, 3), 800
+		tt.req.Exact, tt.req.Relative, tt.req.Memory = true, -1, job.Memory{Per: job.MemoryPerCPU, MB: 100}
+		l, _, err := layoutStep(c.Snapshot(), j, &tt.req)
+		got := fmt.Sprint(err)
+		if err == nil {
+			p := l.nodes[0].part
+			got = fmt.Sprintf("%d tasks, %d cores, %d CPUs, %d MB", p.Tasks, p.Cores.Len(), p.CPUs, p.MemoryMB)
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
 	}
 }
 

@@ -155,7 +155,7 @@ func nodeVariables(a *job.Allocation) []string {
 	for _, share := range a.Workers() {
 		if share.HasRank() {
 			names = append(names, share.Name)
-			cpus = append(cpus, share.CPUs)
+			cpus = append(cpus, a.UsableCPUs(&share))
 		}
 	}
 	list := hostlist.Compress(names)

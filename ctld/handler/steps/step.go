@@ -133,6 +133,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 	g := &api.Grant{Cluster: snap.Cluster().Name, Job: j.ID, Attempt: j.Attempt.Number, Step: id, UID: j.Owner.UID,
 		Expires: core.Now().Add(api.GrantLifetime), KillWait: snap.Cluster().Timers.KillWait, Hidden: l.req.Hidden, Attach: l.req.Attach, GPUBind: l.req.GRES.Bind}
 	g.History = snap.History()
+	g.Task = l.task
 	if origin := r.Caller.Origin; len(origin) == 1 { // only a host; tokens get no grants
 		g.Holder = origin[0]
 	}
@@ -205,7 +206,7 @@ func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) 
 
 // layoutOfStep reconstructs the layout of an existing step.
 func layoutOfStep(j *job.Job, s *job.Step, req *api.StepRequest) *stepLayout {
-	l := &stepLayout{req: req}
+	l := &stepLayout{req: req, task: taskSize(j, req)}
 	var tasks []uint32
 	for i, n := range s.Nodes {
 		if at := j.Alloc.ShareIndex(n); at >= 0 {

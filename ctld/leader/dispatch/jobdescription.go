@@ -44,7 +44,7 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 		}
 		d.full = newJobInfo(d.snap, d.job, &request)
 		d.full.SpareNodes = hostlist.Compress(d.job.Alloc.SpareNames())
-		d.nodes = allocatedNodes(d.job.Alloc)
+		d.nodes = allocatedNodes(d.job)
 		if lead := d.snap.Job(d.job.Het.Leader); lead != nil {
 			for _, id := range lead.Het.IDs {
 				d.full.Het = append(d.full.Het, newHetComponent(d.snap, id))

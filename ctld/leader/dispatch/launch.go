@@ -143,14 +143,11 @@ func newJobInfo(snap *state.Snapshot, j *job.Job, r *job.Request) *pb.JobInfo {
 	info := &pb.JobInfo{
 		Name: r.Name, Partition: j.Alloc.Partition, Account: j.Account, Qos: j.QOS, Reservation: j.Alloc.Reservation,
 		ArrayJob: uint32(j.Array.JobID), ArrayTask: job.NoTask, Restarts: j.Attempt.Number, Request: wire.EncodeInstruction(nil, r),
-		Licenses: r.Licenses, Sluid: j.SLUID, HetLeader: uint32(j.Het.Leader),
+		Licenses: r.Licenses, Sluid: j.SLUID, HetLeader: uint32(j.Het.Leader), TaskSize: wire.EncodeInstruction(nil, &j.Alloc.Task),
 	}
 	if c := snap.Cluster(); c != nil {
 		info.Cluster = c.Name
 		info.TimeZone = c.TimeZone
-		defaults := c.Policy.GPUDefaultsOf(j, snap.Partition(j.Alloc.Partition))
-		info.DefCpusPerGpu = uint32(defaults.CPUs)
-		info.DefMemoryPerGpuMb = defaults.MemoryMB
 	}
 	if j.Array.JobID != 0 {
 		info.ArrayTask = j.Array.Task
@@ -177,19 +174,20 @@ func newHetComponent(snap *state.Snapshot, id job.ID) *pb.HetComponent {
 	p.Qos = j.QOS
 	if j.Alloc != nil {
 		p.Partition = j.Alloc.Partition
-		p.Nodes = allocatedNodes(j.Alloc)
-		if n := j.Alloc.Nodes; j.Request.Memory == (job.Memory{}) && len(n) > 0 && n[0].CPUs > 0 {
-			p.MemoryPerCpu = n[0].MemoryMB / uint64(j.Request.UsableCPUs(n[0].CPUs, n[0].Cores.Len()))
+		p.Nodes = allocatedNodes(j)
+		if t := &j.Alloc.Task; t.Memory.Per == job.MemoryPerCPU && !t.HasGPUMemory {
+			p.MemoryPerCpu = t.Memory.MB
 		}
 	}
 	return p
 }
 
-func allocatedNodes(a *job.Allocation) []*pb.AllocatedNode {
+func allocatedNodes(j *job.Job) []*pb.AllocatedNode {
+	a := j.Alloc
 	nodes := make([]*pb.AllocatedNode, len(a.Workers()))
 	for i := range nodes {
 		share := &a.Nodes[i]
-		nodes[i] = &pb.AllocatedNode{Name: share.Name, Cpus: share.CPUs, Tasks: share.Tasks}
+		nodes[i] = &pb.AllocatedNode{Name: share.Name, Cpus: a.UsableCPUs(share), Tasks: a.Slots(j.Request, share)}
 	}
 	return nodes
 }

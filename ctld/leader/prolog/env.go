@@ -123,7 +123,7 @@ func (e *environment) addAllocation(j *job.Job) {
 	var cpus []uint32
 	for i := range j.Alloc.Workers() {
 		if s := &j.Alloc.Nodes[i]; s.HasRank() {
-			cpus = append(cpus, s.CPUs)
+			cpus = append(cpus, j.Alloc.UsableCPUs(s))
 		}
 	}
 	e.set("SLURM_JOB_PARTITION", j.Alloc.Partition)

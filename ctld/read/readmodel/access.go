@@ -93,7 +93,7 @@ func visibleAllocation(a *job.Allocation, access service.Access) *job.Allocation
 		return nil
 	}
 	shown := &job.Allocation{
-		Partition: a.Partition, Reservation: a.Reservation, Nodes: a.Nodes, Departed: a.Departed, BatchNode: a.BatchNode,
+		Partition: a.Partition, Reservation: a.Reservation, Nodes: a.Nodes, Departed: a.Departed, BatchNode: a.BatchNode, Task: a.Task,
 		CPUs: a.CPUs, MemoryMB: a.MemoryMB, Billing: a.Billing, Licenses: a.Licenses, Joules: a.Joules, GPUUsage: a.GPUUsage,
 	}
 	if access == service.EnvironmentAccess {

@@ -122,7 +122,7 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		r.Alloc = visibleAllocation(shown, v.accessTo(j))
 	}
 	if v.wants(api.JobShaped) && j.State != job.Pending && j.Alloc != nil {
-		r.Shape = shapeOf(j.Alloc.Charged())
+		r.Shape = shapeOf(j.Request, j.Alloc.Charged())
 	}
 	if v.wants(api.JobSteps) {
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
@@ -221,18 +221,16 @@ func (v *Jobs) fillPlacement(r *api.JobRecord, j *job.Job) {
 	}
 }
 
-func shapeOf(a *job.Allocation) *api.JobShape {
-	shape := &api.JobShape{Spares: hostlist.Compress(a.SpareNames())}
-	if len(a.Nodes) > 0 {
-		shape.First = a.Nodes[0]
-	}
+func shapeOf(q *job.Request, a *job.Allocation) *api.JobShape {
+	shape := &api.JobShape{Spares: hostlist.Compress(a.SpareNames()), Task: a.Task, WholeNodes: len(a.Nodes) > 0 && a.Nodes[0].WholeNode}
 	workers := a.Workers()
 	names := make([]string, 0, len(workers))
 	for i := range workers {
 		s := &workers[i]
 		names = append(names, s.Name)
-		if i+1 == len(workers) || workers[i+1].CPUs != s.CPUs || workers[i+1].Tasks != s.Tasks {
-			shape.Workers = append(shape.Workers, api.NodeRun{Nodes: hostlist.Compress(names), CPUs: s.CPUs, Tasks: s.Tasks})
+		cpus, slots := a.UsableCPUs(s), a.Slots(q, s)
+		if i+1 == len(workers) || a.UsableCPUs(&workers[i+1]) != cpus || a.Slots(q, &workers[i+1]) != slots {
+			shape.Workers = append(shape.Workers, api.NodeRun{Nodes: hostlist.Compress(names), CPUs: cpus, Tasks: slots})
 			names = names[:0]
 		}
 	}

@@ -18,7 +18,7 @@ import (
 
 // batchEnv returns the submitted environment plus the job's variables and the path of this node's
 // agent socket, as NUL-terminated entries. The shepherd adds the process ID.
-func (p *Preparer) batchEnv(a *hook.Attempt, req *job.Request, base []byte, endMS int64) []byte {
+func (p *Preparer) batchEnv(a *hook.Attempt, req *job.Request, task job.TaskSize, base []byte, endMS int64) []byte {
 	l := a.Launch
 	info := l.GetInfo()
 	j := &env.Job{
@@ -28,9 +28,8 @@ func (p *Preparer) batchEnv(a *hook.Attempt, req *job.Request, base []byte, endM
 		Restarts: info.Restarts, SLUID: SLUID(info), Cluster: info.Cluster, Name: info.Name, Partition: info.Partition,
 		Account: info.Account, QOS: info.Qos, Reservation: info.Reservation, Licenses: info.Licenses,
 		User: l.User, UID: l.Uid, GID: l.Gid, Group: l.Group, Request: req,
-		GPUDefaults: job.GPUDefaults{CPUs: uint16(info.DefCpusPerGpu), MemoryMB: info.DefMemoryPerGpuMb},
-		Node:        p.cfg.Node, NodeIndex: l.NodeIndex, CPUs: l.GetResources().GetCpus(), MemoryMB: l.GetResources().GetMemoryMb(),
-		Cores: len(l.GetResources().GetCores()), WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, endMS),
+		Task: task, Node: p.cfg.Node, NodeIndex: l.NodeIndex,
+		WholeNodes: l.GetResources().GetWholeNode(), Start: toStateTime(l, l.StartMs), End: toStateTime(l, endMS),
 	}
 	for _, node := range l.Nodes {
 		j.Nodes = append(j.Nodes, env.NodeTasks{Name: node.Name, CPUs: node.Cpus, Tasks: node.Tasks})
@@ -68,7 +67,8 @@ func (p *Preparer) batchEnv(a *hook.Attempt, req *job.Request, base []byte, endM
 func hetJobEnv(info *pb.JobInfo) env.HetJob {
 	h := env.HetJob{Size: uint32(len(info.Het))}
 	for _, p := range info.Het {
-		c := env.HetComponent{ID: job.ID(p.Job), Name: p.Name, Account: p.Account, Partition: p.Partition, QOS: p.Qos, MemoryPerCPU: p.MemoryPerCpu}
+		c := env.HetComponent{ID: job.ID(p.Job), Name: p.Name, Account: p.Account, Partition: p.Partition, QOS: p.Qos}
+		c.Task.Memory = job.Memory{Per: job.MemoryPerCPU, MB: p.MemoryPerCpu}
 		for _, n := range p.Nodes {
 			c.Nodes = append(c.Nodes, env.NodeTasks{Name: n.Name, CPUs: n.Cpus, Tasks: n.Tasks})
 		}

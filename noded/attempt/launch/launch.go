@@ -89,6 +89,10 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 		}
 		return &Prepared{Tracker: tracker}, nil
 	}
+	var task job.TaskSize
+	if err := wire.DecodeStrict(l.GetInfo().GetTaskSize(), &task); err != nil {
+		return nil, fmt.Errorf("decode the size of the job's tasks: %w", err)
+	}
 	script, err := p.writeScript(ctx, l)
 	if err != nil {
 		return nil, err
@@ -102,11 +106,11 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 	if err := p.recordAndSetUp(ctx, a, tracker, record, state); err != nil {
 		return nil, err
 	}
-	spec := p.scriptSpec(a, req, script.path, p.batchEnv(a, req, script.env, state().Deadlines.EndMS), tracker)
+	spec := p.scriptSpec(a, req, script.path, p.batchEnv(a, req, task, script.env, state().Deadlines.EndMS), tracker)
 	prepared := &Prepared{Tracker: tracker, Spec: spec, Request: req}
 	if req.Batch.GetUserEnv && req.HealthTest == nil {
 		prepared.withLoginEnv = func(login []string) []byte {
-			return p.batchEnv(a, req, p.withDefaults(script.env, login), state().Deadlines.EndMS)
+			return p.batchEnv(a, req, task, p.withDefaults(script.env, login), state().Deadlines.EndMS)
 		}
 	}
 	return prepared, nil
@@ -185,10 +189,12 @@ func (p *Preparer) StagingUser(ctx context.Context, l *pb.Launch) (transfer.User
 // the script and the user's environment. endMS is the attempt's time limit.
 func (p *Preparer) Restore(a *hook.Attempt, tracker Tracker, endMS int64) *Prepared {
 	req := new(job.Request)
-	if err := wire.DecodeStrict(a.Launch.GetInfo().GetRequest(), req); err != nil {
+	var task job.TaskSize
+	info := a.Launch.GetInfo()
+	if err := cmp.Or(wire.DecodeStrict(info.GetRequest(), req), wire.DecodeStrict(info.GetTaskSize(), &task)); err != nil {
 		p.cfg.Log.Error("failed to decode job request", "job", a.Key().Job, "err", err)
 	}
-	return &Prepared{Tracker: tracker, Spec: p.scriptSpec(a, req, "", p.batchEnv(a, req, nil, endMS), tracker), Request: req}
+	return &Prepared{Tracker: tracker, Spec: p.scriptSpec(a, req, "", p.batchEnv(a, req, task, nil, endMS), tracker), Request: req}
 }
 
 // ScriptOptions returns the options of a request that the hooks of its batch script act on.

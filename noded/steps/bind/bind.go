@@ -10,39 +10,52 @@ import (
 	"strings"
 
 	"muster/internal/bitset"
+	"muster/job"
 	"muster/noded/host/processors"
 	"muster/slurm"
 )
 
 // Request holds the binding options of a step on one node.
 type Request struct {
-	Bind        slurm.CPUBind
-	Tasks       int
-	CPUsPerTask int
-	OneThread   bool   // one thread per core (--threads-per-core=1, --hint=nomultithread)
-	Dist        string // value of --distribution
+	Bind  slurm.CPUBind
+	Tasks int
+	Task  job.TaskSize
+	Dist  string // value of --distribution
 }
 
 // Choose returns the CPU set of each task; nil means that the task may use all of the step's CPUs.
 // If a task cannot be bound as requested, it is left unbound and a warning is returned.
 func Choose(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []string) {
 	sets = make([]*bitset.Set, r.Tasks)
-	usable := cpus
-	if r.OneThread {
-		usable = firstThreads(cpus)
-	}
-	if len(usable) == 0 || r.Tasks == 0 || r.Bind.Kind == "none" {
+	if len(cpus) == 0 || r.Tasks == 0 || r.Bind.Kind == "none" {
 		return sets, nil
 	}
+	threads := max(1, len(cpus)/countDistinct(cpus, coreOf))
+	usable := cpus
+	if n := r.Task.UsableThreads(threads); n < threads {
+		usable = firstThreads(cpus, n)
+	}
+	each := r.Task.Footprint(threads)
+	if r.Task.CPUsPerGPU > 0 { // the tasks divide the CPUs of their GPUs
+		each = max(each, len(usable)/r.Tasks)
+	}
 	kind := r.Bind.Kind
-	if kind == "" {
-		kind = autoBindKind(usable, r.Tasks*max(1, r.CPUsPerTask))
+	switch {
+	case kind != "":
+	case each > r.Task.CPUCount() && r.Tasks*each == len(usable):
+		kind = "threads"
+	default:
+		kind = autoBindKind(usable, r.Tasks*r.Task.CPUCount())
 	}
 	switch kind {
 	case "threads", "cores", "sockets", "ldoms":
-		d := newDistributor(usable, r.Dist, kind == "threads")
+		d := newDistributor(usable, r.Dist, kind == "threads" || r.Task.TasksPerCore > 0)
 		for i := range sets {
-			sets[i] = widen(d.take(max(1, r.CPUsPerTask)), usable, kind)
+			taken := d.take(each)
+			if kind == "threads" && r.Bind.Kind != "" && r.Task.CPUsPerGPU == 0 {
+				taken = taken[:min(len(taken), r.Task.CPUCount())] // the rest of its core stays idle
+			}
+			sets[i] = widen(taken, usable, kind)
 		}
 	case "rank_ldom":
 		nodes := processors.NUMANodes(usable).Slice()
@@ -50,7 +63,7 @@ func Choose(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []st
 			sets[i] = numaDomainCPUs(usable, nodes[i%len(nodes)])
 		}
 	case "":
-		if r.OneThread {
+		if len(usable) < len(cpus) {
 			for i := range sets {
 				sets[i] = processors.IDs(usable)
 			}
@@ -64,11 +77,12 @@ func Choose(cpus []processors.CPU, r Request) (sets []*bitset.Set, warnings []st
 func socketOf(c processors.CPU) int { return c.Socket }
 func coreOf(c processors.CPU) int   { return c.Core }
 
-// firstThreads returns the first CPU of each core.
-func firstThreads(cpus []processors.CPU) []processors.CPU {
+// firstThreads returns the first n CPUs of each core.
+func firstThreads(cpus []processors.CPU, n int) []processors.CPU {
 	var out []processors.CPU
+	taken := map[int]int{}
 	for _, c := range cpus {
-		if !slices.ContainsFunc(out, func(o processors.CPU) bool { return o.Core == c.Core }) {
+		if taken[c.Core]++; taken[c.Core] <= n {
 			out = append(out, c)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"muster/job"
 	"muster/noded/host/processors"
 	"muster/slurm"
 )
@@ -75,8 +76,39 @@ func TestChoose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := Request{Bind: b, Tasks: x.tasks, CPUsPerTask: x.cpt, OneThread: x.one, Dist: x.dist}
+		r := Request{Bind: b, Tasks: x.tasks, Task: job.TaskSize{CPUs: uint32(x.cpt)}, Dist: x.dist}
+		if x.one {
+			r.Task.ThreadsPerCore = 1
+		}
 		if got := formatChoice(x.cpus, r); got != x.want {
+			t.Errorf("%s: %s, want %s", x.name, got, x.want)
+		}
+	}
+}
+
+func TestChoose_FollowsTheSizeOfTasks(t *testing.T) {
+	for _, x := range []struct {
+		name  string
+		cpus  []processors.CPU
+		bind  string
+		tasks int
+		task  job.TaskSize
+		want  string
+	}{
+		{"a thread on each of its cores", machine(1, 4, 2), "", 2, job.TaskSize{CPUs: 2, ThreadsPerCore: 1}, "0x3 0xc"},
+		{"two of four threads", machine(1, 2, 4), "", 2, job.TaskSize{CPUs: 2, ThreadsPerCore: 2}, "0x5 0xa"},
+		{"a core of its own", machine(1, 2, 2), "", 2, job.TaskSize{TasksPerCore: 1}, "0x5 0xa"},
+		{"odd CPUs on cores of its own", machine(1, 4, 2), "", 2, job.TaskSize{CPUs: 3, TasksPerCore: 1}, "0x33 0xcc"},
+		{"a thread of a core of its own", machine(1, 2, 2), "threads", 2, job.TaskSize{TasksPerCore: 1}, "0x1 0x2"},
+		{"two tasks on a core", machine(1, 2, 2), "", 4, job.TaskSize{TasksPerCore: 2}, "0x1 0x4 0x2 0x8"},
+		{"the CPUs of its GPUs", machine(1, 4, 1), "", 2, job.TaskSize{CPUsPerGPU: 2}, "0x3 0xc"},
+		{"fewer tasks than cores", machine(1, 4, 2), "", 2, job.TaskSize{TasksPerCore: 1}, "- -"},
+	} {
+		b, err := slurm.ParseCPUBind(x.bind)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := formatChoice(x.cpus, Request{Bind: b, Tasks: x.tasks, Task: x.task}); got != x.want {
 			t.Errorf("%s: %s, want %s", x.name, got, x.want)
 		}
 	}
@@ -89,7 +121,7 @@ func TestNoCPUTwice(t *testing.T) {
 		cpus := machine(rapid.IntRange(1, 3).Draw(t, "sockets"), rapid.IntRange(1, 4).Draw(t, "cores"), rapid.IntRange(1, 2).Draw(t, "threads"))
 		cpt := rapid.IntRange(1, len(cpus)).Draw(t, "CPUs a task")
 		word := rapid.SampledFrom([]string{"block", "cyclic", "fcyclic", "*"})
-		r := Request{Tasks: len(cpus) / cpt, CPUsPerTask: cpt, Dist: "block:" + word.Draw(t, "sockets by") + ":" + word.Draw(t, "cores by")}
+		r := Request{Tasks: len(cpus) / cpt, Task: job.TaskSize{CPUs: uint32(cpt)}, Dist: "block:" + word.Draw(t, "sockets by") + ":" + word.Draw(t, "cores by")}
 		r.Bind.Kind = "threads"
 		sets, _ := Choose(cpus, r)
 		seen := map[int]bool{}

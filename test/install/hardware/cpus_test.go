@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"fmt"
 	"testing"
 
 	"muster/test/framework/machines"
@@ -43,6 +44,53 @@ func TestCPUsAlone_GivesEachJobAThread(t *testing.T) {
 	}
 	h.User("scancel --me")
 	poll.Until(t, "the end of both jobs", func() bool { return h.User("squeue -h") == "" })
+}
+
+// The machine has two cores, whose first threads are the host's CPUs 0 and 1. The kernel drops the second threads from a mask,
+// unless the host has them too.
+func TestOneThreadPerCore_BindsTasksToAllTheirCores(t *testing.T) {
+	t.Parallel()
+	m := machines.New()
+	m.Files["/sys/devices/system/cpu/online"] = "0-3\n"
+	for cpu, siblings := range []string{"0,2", "1,3", "0,2", "1,3"} {
+		dir := fmt.Sprintf("/sys/devices/system/cpu/cpu%d/topology/", cpu)
+		m.Files[dir+"thread_siblings_list"] = siblings + "\n"
+		m.Files[dir+"core_siblings_list"] = "0-3\n"
+	}
+	h := machines.Boot(t, "smt", m)
+	h.Write("/run/cgroup.conf", "ConstrainCores=no\n")
+	h.Write("/run/slurm.conf", `ClusterName=lab
+SlurmctldHost=smt
+SelectTypeParameters=CR_Core_Memory
+TaskPlugin=task/cgroup,task/affinity
+DefMemPerCPU=100
+NodeName=smt RealMemory=500 Sockets=1 CoresPerSocket=2 ThreadsPerCore=2
+PartitionName=main Nodes=smt Default=YES
+`)
+	h.Init("--import /run/slurm.conf")
+	for _, tt := range []struct{ job, step, want string }{
+		{"-n1 -c2 --hint=nomultithread", "", "0-1"},
+		{"-n2 -c1 --hint=nomultithread", "", "0 1"},
+		{"-n2 -c1 --threads-per-core=1", "", "0 1"},
+		{"-n2 -c1 --exclusive", "--hint=nomultithread", "0 1"},
+		{"-n2 -c1 --ntasks-per-core=1", "--cpu-bind=threads", "0 1"},
+		{"-n1 --exclusive --hint=nomultithread", "", "0-1"},
+	} {
+		got := h.User(fmt.Sprintf("sbatch -Q --wait -o out %s --wrap 'srun %s %s'; cut -f2 out | sort | xargs", tt.job, tt.step, showCPUs))
+		if got != tt.want {
+			t.Errorf("sbatch %s, srun %s: the tasks run on CPUs %q, want %q", tt.job, tt.step, got, tt.want)
+		}
+	}
+}
+
+func TestOneThreadPerCore_LeavesTheSiblingIdle(t *testing.T) {
+	t.Parallel()
+	h := importNode(t, "0-1", "Sockets=1 CoresPerSocket=1 ThreadsPerCore=2")
+	for options, want := range map[string]string{"--hint=nomultithread": "0", "--ntasks-per-core=1": "0-1"} {
+		if got := h.User("sbatch -Q --wait -o out -n1 " + options + " --wrap 'srun " + showCPUs + "'; cut -f2 out"); got != want {
+			t.Errorf("%s: the task runs on CPUs %s, want %s", options, got, want)
+		}
+	}
 }
 
 func TestExclusiveJob_GetsOnlyDeclaredCPUs(t *testing.T) {
