@@ -10,6 +10,9 @@ type Attempt struct {
 	IsSuspended   bool  `wire:"4"`
 	IsStopped     bool  `wire:"5"` // by SIGSTOP from scancel
 	IsSpecialExit bool  `wire:"6"` // it is held in the queue after ActionSpecialExit
+	// HasOwnRecord is set for pending array tasks that were already apart from the array's own record when
+	// a command selected them, as after an update or a requeue; see Job.IsUnlistedTask.
+	HasOwnRecord bool `wire:"21"`
 	// Ending is the zero value unless the attempt has been interrupted and has not recovered.
 	Ending Ending  `wire:"7"`
 	Cancel *Cancel `wire:"8"` // set once its nodes are asked to terminate it

@@ -515,14 +515,14 @@ func (j *Job) TaskCount() int {
 // HasFailed reports whether the job has ended in a failure and will not be requeued.
 func (j *Job) HasFailed() bool { return j.State.IsFailure() && !j.IsRequeuing() }
 
-// IsUnlistedTask reports whether the record holds array tasks that a user cancelled before they
-// started, while the rest of the array stayed pending. Slurm keeps no job record for such tasks,
+// IsUnlistedTask reports whether the record holds array tasks that a user cancelled out of the
+// array's own record, while the rest of it stayed pending. Slurm keeps no job record for such tasks,
 // so they appear in accounting but not in listings, and programs that wait for a whole array to be
 // COMPLETED do not see them.
 func (j *Job) IsUnlistedTask() bool {
 	isSplitOff := j.Array.JobID != 0 && j.ID != j.Array.JobID
 	cancelledByUser := j.State == Cancelled && j.Attempt.Result.UserCancelled
-	return isSplitOff && cancelledByUser && j.Times.Start == 0
+	return isSplitOff && !j.Attempt.HasOwnRecord && cancelledByUser && j.Times.Start == 0
 }
 
 // IsHeld reports whether the job is held by its user or by an administrator.

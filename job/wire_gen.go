@@ -96,6 +96,7 @@ func (a *Attempt) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 18, &a.Terms)
 	wire.Pointer(coder, 19, &a.Record)
 	wire.Pointer(coder, 20, &a.Earlier)
+	coder.Bool(21, &a.HasOwnRecord)
 }
 
 // Code implements wire.Message.

@@ -66,7 +66,7 @@ func TestArray_JobIDs(t *testing.T) {
 	}
 	h.exit(one, 0)
 	h.exit(two, 1)
-	want := ArrayCounts{ID: a, Active: 1, Completed: 1, Failed: 1, LastEnd: h.now - 1000}
+	want := ArrayCounts{ID: a, Active: 1, Running: 1, Completed: 1, Failed: 1, LastEnd: h.now - 1000}
 	if u := h.m.Snapshot().ArrayCounts(a); u != want {
 		t.Errorf("counts %+v, want %+v", u, want)
 	}
@@ -81,6 +81,49 @@ func TestArray_Throttle(t *testing.T) {
 	h.must(&Update{Target: Target{Job: a}, Throttle: &two})
 	h.startTask(a, 1, "n2")
 	h.exit(id, 0)
+}
+
+func TestArray_ThrottleIgnoresCompletingTasks(t *testing.T) {
+	h := newHarness(t)
+	a := h.submitArray(func(n *NewJob) { n.Throttle = 1 }, 0, 1, 2)
+	first := h.startTask(a, 0, "n1")
+	h.cancel(Target{Job: a, Tasks: taskset.Of(0)})
+	if h.job(first).Flags&job.Completing == 0 {
+		t.Fatal("task 0 is not completing")
+	}
+	h.startTask(a, 1, "n2")
+	h.exit(first, 0)
+	h.mustFail(NoLongerFits, h.startCmd(a, 2, 0, "n1"))
+}
+
+func TestArray_CancelledTasksStayListedIfTheyHadTheirOwnRecord(t *testing.T) {
+	h := newHarness(t)
+	a := h.submitArray(nil, 1, 2, 3, 4, 5, 6)
+	held := job.HeldByUser
+	h.must(&Update{Target: Target{Job: a, Tasks: taskset.Of(1)}, Hold: &held})
+	h.must(&Update{Target: Target{Job: a, Tasks: taskset.Of(2, 3)}, Hold: &held})
+	h.exit(h.startTask(a, 4, "n1"), 0)
+	h.must(&Requeue{Targets: []Target{{Job: a, Tasks: taskset.Of(4)}}})
+	h.cancel(Target{Job: a, Tasks: taskset.Of(1, 2, 4, 5)})
+	for task, want := range map[uint32]bool{1: false, 2: false, 4: false, 5: true} {
+		if j := h.m.Snapshot().ArrayTask(a, task); j.State != job.Cancelled || j.IsUnlistedTask() != want {
+			t.Errorf("task %d is %s, unlisted: %t, want %t", task, j.State, j.IsUnlistedTask(), want)
+		}
+	}
+}
+
+func TestArray_RequeueReturnsTasksThatNeverRanUnlessUnlisted(t *testing.T) {
+	h := newHarness(t)
+	a := h.submitArray(nil, 1, 2, 3)
+	h.cancel(Target{Job: a, Tasks: taskset.Of(1)})
+	h.cancel(Target{Job: a})
+	h.must(&Requeue{Targets: []Target{{Job: a}}})
+	h.wantTasks(a, "CANCELLED:1", "PENDING:[2 3]")
+	h.exit(h.startTask(a, 2, "n1"), 0)
+	h.exit(h.startTask(a, 3, "n1"), 0)
+	if u := h.m.Snapshot().ArrayCounts(a); u.Completed != 2 || !u.isFinished() {
+		t.Errorf("counts %+v", u)
+	}
 }
 
 func TestArray_CancelTasks(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"muster/job/lifecycle"
 )
 
-// Requeue returns running or ended batch jobs to the queue.
+// Requeue returns running or ended batch jobs to the queue. Array tasks that ended in one record
+// return together, even if a target selects only some of them.
 type Requeue struct {
 	Targets []Target `wire:"1"`
 	Hold    job.Hold `wire:"2"`
@@ -48,6 +49,8 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 	switch {
 	case c.OnlyActive && !r.State.IsActive():
 	case c.OnlyCron && r.Request.Cron.Spec == "":
+	case r.IsUnlistedTask():
+		return newSkip(r, NoSuchJob, "was removed from its array")
 	case m.work.trust.IsDisabled(r.Owner.User):
 		return newSkip(r, NotRequeueable, "belongs to a disabled user")
 	case r.Request.Interactive:
@@ -61,8 +64,6 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		return newSkip(r, WrongState, "is already pending")
 	case r.State == job.Pending:
 		m.holdRequeued(r, c)
-	case r.IsArrayMeta():
-		return newSkip(r, WrongState, "consists of array tasks that never ran")
 	default:
 		m.requeueStarted(r, action, c.Begin)
 	}

@@ -208,7 +208,7 @@ func (m *Machine) checkStart(r *jobRow, c *Start) string {
 		return fmt.Sprintf("task %d is not pending in this record", c.Task)
 	case r.Array.Pending == nil && c.Task != r.Array.Task:
 		return fmt.Sprintf("record is array task %d, not %d", r.Array.Task, c.Task)
-	case r.Array.Throttle > 0 && m.work.ArrayCounts(r.Array.JobID).Active >= r.Array.Throttle:
+	case r.Array.Throttle > 0 && m.work.ArrayCounts(r.Array.JobID).Running >= r.Array.Throttle:
 		return "array task throttle reached"
 	case len(c.Alloc.Nodes) == 0:
 		return "allocation has no nodes"

@@ -95,7 +95,7 @@ func (s *Snapshot) requeueGrowth(c *Requeue) Growth {
 	for j, tasks := range s.selected(c.Targets) {
 		g.AddsJobs = g.AddsJobs || j.State.HasEnded() || tasks < taskCount(j)
 		if j.State != job.Pending {
-			g.Excess += excessOf(sizes.of(j.Request), j.Deps)
+			g.Excess += tasks * excessOf(sizes.of(j.Request), j.Deps)
 		}
 	}
 	return g

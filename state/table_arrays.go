@@ -12,6 +12,7 @@ type ArrayCounts struct {
 	ID        job.ID
 	Pending   uint32 // not started, whether in a meta record or in their own
 	Active    uint32 // running, suspended or completing
+	Running   uint32 // the Active tasks that count against the throttle, as against limits; see job.Job.UsesAllocation
 	Completed uint32 // ended as COMPLETED
 	Failed    uint32 // ended in any other state
 	Groups    uint32 // meta records, in any state
@@ -36,6 +37,9 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 	}
 	if old != nil {
 		*u.counterFor(&old.Job) -= old.tasks
+		if old.UsesAllocation() {
+			u.Running--
+		}
 		if old.IsArrayMeta() {
 			u.Groups--
 			t.work.taskSetBytes -= largeSetBytes(old.Array.Pending)
@@ -57,6 +61,9 @@ func (t *tables) updateArrayCounts(old, updated *jobRow) {
 // addToArray adds a record to the counts of its array.
 func (t *tables) addToArray(u *ArrayCounts, r *jobRow) {
 	*u.counterFor(&r.Job) += r.tasks
+	if r.UsesAllocation() {
+		u.Running++
+	}
 	if r.IsTerminal() {
 		u.LastEnd = max(u.LastEnd, r.Times.End)
 	}

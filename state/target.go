@@ -123,6 +123,9 @@ func (m *Machine) applyToRecord(res *Result, id job.ID, tasks *taskset.Set, f fu
 			r = m.edit(r.ID)
 		}
 	}
+	if r.State == job.Pending && r.Array.JobID != 0 && id != r.Array.JobID {
+		r.Attempt.HasOwnRecord = true
+	}
 	if skip := f(r); skip != nil {
 		res.Skipped = append(res.Skipped, *skip)
 		return

@@ -40,7 +40,7 @@ func newDependent(snap *state.Snapshot, j *job.Job) dependent {
 	if j.Het.Leader == j.ID {
 		return dependent{id: j.ID}
 	}
-	return dependent{j.ID, j.Array.JobID, snap.ArrayCounts(j.Array.JobID).Active}
+	return dependent{j.ID, j.Array.JobID, snap.ArrayCounts(j.Array.JobID).Running}
 }
 
 // isDependent reports whether a job's queue entry also depends on other records.
@@ -60,7 +60,7 @@ func (f *Feed) queueEntry(snap *state.Snapshot, j *job.Job) (view.PendingJob, bo
 	s := f.entryFor(j)
 	w := view.NewPendingJob(j, s.class.class, &s.info)
 	if j.Array.JobID != 0 && j.Array.Throttle > 0 {
-		w.ActiveTasks = snap.ArrayCounts(j.Array.JobID).Active
+		w.ActiveTasks = snap.ArrayCounts(j.Array.JobID).Running
 	}
 	if j.Het.Leader == j.ID {
 		w.Components = f.hetComponents(snap, j)
@@ -119,7 +119,7 @@ func (f *Feed) updateQueue(snap *state.Snapshot, changed []state.JobChange) {
 func (f *Feed) withDependents(snap *state.Snapshot, changed []state.JobChange) []state.JobChange {
 	all := slices.Clone(changed)
 	for _, v := range f.dependents {
-		if v.array == 0 || snap.ArrayCounts(v.array).Active != v.active {
+		if v.array == 0 || snap.ArrayCounts(v.array).Running != v.active {
 			all = append(all, state.JobChange{ID: v.id, Old: snap.Job(v.id)})
 		}
 	}

@@ -90,6 +90,11 @@ func (c *controlCall) applyTo(ctx context.Context, text string, n int) ([]api.Fa
 	cmd, reason := c.buildCommand(&t)
 	suspendVerb := c.req.Verb == "suspend" || c.req.Verb == "resume"
 	requeueVerb := c.req.Verb == "requeue" || c.req.Verb == "requeuehold"
+	if reason == nil && requeueVerb {
+		if partial := checkWholeGroups(&t); partial != nil {
+			return []api.Failure{*t.Failure(partial)}, nil
+		}
+	}
 	switch {
 	case reason != nil && reason.Errno == api.CodeDenied && suspendVerb:
 		return []api.Failure{{Target: text, Errno: reason.Errno, Text: reason.Text}}, nil
@@ -279,6 +284,21 @@ func (c *controlCall) requeue(t *service.JobTarget) (state.Command, *api.Error) 
 		cmd.Hold = job.HeldByUser // also when an operator asks, as in Slurm
 	}
 	return cmd, nil
+}
+
+// checkWholeGroups refuses a requeue that names only some of the tasks of an ended meta record. They
+// share one accounting record, and Slurm's answer, to requeue them all, runs tasks that nobody asked for.
+func checkWholeGroups(t *service.JobTarget) *api.Error {
+	if t.State.Tasks == nil {
+		return nil
+	}
+	for _, j := range t.Records {
+		if j.IsArrayMeta() && j.IsTerminal() && j.Array.Pending.Without(t.State.Tasks).Len() > 0 {
+			return api.Errorf(api.ErrState, "tasks that ended together before they started can only be requeued together: name all of %d_[%s]",
+				j.Array.JobID, slurm.AbbreviateIndices(j.Array.Pending))
+		}
+	}
+	return nil
 }
 
 // holdSuspended holds the suspended jobs of t before they are requeued. In Slurm a suspended job

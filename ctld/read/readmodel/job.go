@@ -271,7 +271,7 @@ func (v *Jobs) isLastPendingTask(j *job.Job) bool {
 		return true
 	}
 	for other := range v.snap.ArrayJobs(j.Array.JobID) {
-		if other.ID != j.ID && (other.State != job.Cancelled || other.Times.Start != 0) { // tasks canceled before starting do not count
+		if other.ID != j.ID && !other.IsUnlistedTask() {
 			return true
 		}
 	}
@@ -383,7 +383,7 @@ func (v *Jobs) fallbackReason(j *job.Job) job.Reason {
 
 // isThrottled reports whether an array has reached its limit on running tasks.
 func (v *Jobs) isThrottled(j *job.Job) bool {
-	return j.IsArrayMeta() && j.Array.Throttle > 0 && v.snap.ArrayCounts(j.Array.JobID).Active >= j.Array.Throttle
+	return j.IsArrayMeta() && j.Array.Throttle > 0 && v.snap.ArrayCounts(j.Array.JobID).Running >= j.Array.Throttle
 }
 
 // fillEarliestStart delays a pending job's planned start to its begin time or the start of its

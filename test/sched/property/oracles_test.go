@@ -229,7 +229,7 @@ func (s *simulation) checkStarts(p *sched.Plan) {
 			s.failf("timing", j, "starts before its begin time or would pass its deadline, with a limit of %d minutes", x.Limit)
 		}
 		tasks[j.Array.JobID]++
-		if j.Array.Throttle > 0 && tasks[j.Array.JobID]+uint32(s.Snapshot().ArrayCounts(j.Array.JobID).Active) > j.Array.Throttle {
+		if j.Array.Throttle > 0 && tasks[j.Array.JobID]+uint32(s.Snapshot().ArrayCounts(j.Array.JobID).Running) > j.Array.Throttle {
 			s.failf("throttle", j, "more array tasks run than the throttle allows")
 		}
 		s.checkSuspendedCores(j, &x.Alloc)
