@@ -94,7 +94,7 @@ func SqueueFlags() []opt.Flag {
 		{Name: "nodelist", Short: 'w', Arg: required, ArgName: "NODES", Help: "show only jobs on any of these nodes"},
 		{Name: "noheader", Short: 'h', Help: cli.HelpNoHeader},
 		{Name: "notme", Help: "show only jobs of other users"},
-		{Name: "only-job-state", Help: "fetch only job IDs and states; allows no filter but --jobs and --states"},
+		{Name: "only-job-state", Help: "fetch only job IDs and states; allows no filter but --jobs and --states, and omits unknown jobs"},
 		{Name: "partition", Short: 'p', Arg: required, ArgName: "LIST", Help: "show only jobs in these partitions"},
 		{Name: "partitions", Short: 'p', Arg: required, ArgName: "LIST", Help: "same as --partition"},
 		{Name: "priority", Short: 'P', Help: "show a job pending in several partitions once per partition"},

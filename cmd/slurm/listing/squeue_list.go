@@ -137,8 +137,8 @@ func (o *squeueOptions) fetchChunks(in *cli.Invocation) ([][]byte, int) {
 		in.Errorf("%s", refused.Text)
 		return nil, 1
 	case isRefusal && refused.Kind == api.ErrNotFound:
-		if o.steps && o.query.Jobs[0].HasStep {
-			// An unknown step yields an empty listing, not an error.
+		if o.onlyState || o.steps && o.query.Jobs[0].HasStep {
+			// As in Slurm, these queries yield an empty listing, not an error.
 			return [][]byte{wire.Encode(nil, &api.JobList{Now: job.NewTime(in.Now())})}, 0
 		}
 	}
