@@ -85,6 +85,7 @@ func TestClientSideErrors(t *testing.T) {
 		"sbatch --wrap=true ok.sh":           {1, "sbatch: error: Script arguments not permitted with --wrap option\n"},
 		"sbatch --account= ok.sh":            {1, "sbatch: error: Batch job submission failed: Invalid account or account/partition combination specified\n"},
 		"sbatch --qos= ok.sh":                {1, "sbatch: error: Batch job submission failed: Invalid qos specification\n"},
+		"sbatch -N1 -w , ok.sh":              {1, "sbatch: error: Batch job submission failed: Requested node configuration is not available\n"},
 		"sbatch -w , ok.sh":                  {1, "sbatch: error: Batch job submission failed: Node count specification invalid\n"},
 		"sbatch --clusters= ok.sh":           {1, "sbatch: error: No cluster '' known by database.\nsbatch: error: '' can't be reached now, or it is an invalid entry for --cluster.  Use 'sacctmgr list clusters' to see available clusters.\n"},
 		"sbatch -N2 -m plane=2 ok.sh":        {1, "sbatch: error: Too few processes for the requested {plane,node} distribution\n"},

@@ -30,6 +30,7 @@ func (o *Options) Finish() error {
 		o.checkEmptyNames,
 		o.checkTimes,
 		o.applyHint,
+		o.checkEmptyNodeList,
 		o.reconcileNodeCount,
 		o.checkSegment,
 		o.checkPlane,
@@ -217,18 +218,22 @@ func (o *Options) expandNodeLists() error {
 		o.unset("nodefile") // SLURM_HOSTFILE only stands in for a missing node list
 	}
 	if o.set["nodefile"] != Unset && o.set["nodefile"] >= o.set["nodelist"] {
-		if o.NodeFile == "" {
+		isHostfile := o.set["nodefile"] == FromEnvironment
+		if o.NodeFile == "" && !isHostfile {
 			return &Error{Text: "Invalid --nodefile node file", Code: 255}
 		}
 		names, err := o.readNodeFile(o.NodeFile)
-		if err == nil && len(names) == 0 {
+		if o.NodeFile == "" || err == nil && len(names) == 0 {
 			err = errors.New("Hostlist is empty!") //lint:ignore ST1005 Slurm's text
+		}
+		if err != nil && isHostfile {
+			return &Error{Details: err.Error(), Text: "Failure getting NodeNames from hostfile", Code: 1}
 		}
 		if err != nil {
 			return &Error{Details: err.Error(), Text: "Invalid --nodefile node file", Code: 255}
 		}
 		place.Nodes = names
-		if o.set["nodefile"] == FromEnvironment {
+		if isHostfile {
 			o.useHostfile()
 		}
 	} else if err := o.expandNodeList(&place.Nodes, true); err != nil {
@@ -240,6 +245,24 @@ func (o *Options) expandNodeLists() error {
 	err := o.expandNodeList(&place.Exclude, false)
 	place.Exclude = uniqueNames(place.Exclude)
 	return err
+}
+
+// checkEmptyNodeList rejects a --nodelist that names no node, which usually comes from an unset
+// shell variable. The errors are Slurm's.
+func (o *Options) checkEmptyNodeList() error {
+	if !o.isExplicit("nodelist") || len(o.Job.Placement.Nodes) > 0 {
+		return nil
+	}
+	isStep := o.in.Program == Srun && o.in.InJob
+	switch {
+	case isStep && o.set["exclude"] != Unset:
+		return nil // Slurm fills the list with the nodes that are not excluded
+	case isStep:
+		return &Error{Text: "Hostlist is empty!  Can not run job.", Code: 1}
+	case o.set["nodes"] != Unset, o.in.Program == Sbatch && o.HasTaskCount:
+		return o.submitError(api.CodeNodeConfig.Text())
+	}
+	return o.submitError(api.CodeNodeCount.Text())
 }
 
 // useHostfile makes the nodes from SLURM_HOSTFILE an arbitrary distribution, with one line per
@@ -434,9 +457,6 @@ func (o *Options) reconcileNodeCount() error {
 	s := &o.Job.Size
 	hasNodeCount := o.set["nodes"] != Unset
 	if hasNodeCount && s.MinNodes == 0 && s.MaxNodes == 0 {
-		return o.submitError(api.CodeNodeCount.Text())
-	}
-	if o.isExplicit("nodelist") && len(o.Job.Placement.Nodes) == 0 && !hasNodeCount {
 		return o.submitError(api.CodeNodeCount.Text())
 	}
 	if distinct := countDistinct(o.Job.Placement.Nodes); distinct > 0 && !hasNodeCount {
