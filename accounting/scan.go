@@ -57,12 +57,18 @@ func (s *Scan) Merge(newer []*job.Job, older func(yield func(*job.Job) bool) err
 	newer = slices.DeleteFunc(newer, func(j *job.Job) bool { return !s.Selects(j) })
 	slices.SortStableFunc(newer, compareRecords)
 	latest := map[identity]*job.Job{}
+	lastAttempt := map[job.ID]uint32{} // a requeued meta record passes its ID on to its last task
 	for _, j := range newer {
 		latest[identity{j.ID, j.Array.Task, j.Imported}] = j
+		if j.Array.JobID != 0 && j.Attempt.Number > lastAttempt[j.ID] && !j.Imported {
+			lastAttempt[j.ID] = j.Attempt.Number
+		}
 	}
 	more := true
 	emit := func(j *job.Job) {
-		if last := latest[identity{j.ID, j.Array.Task, j.Imported}]; more && (last == nil || last == j || !s.MayOmit(j)) {
+		last := latest[identity{j.ID, j.Array.Task, j.Imported}]
+		isSuperseded := last != nil && last != j || j.IsArrayMeta() && !j.Imported && j.Attempt.Number < lastAttempt[j.ID]
+		if more && (!isSuperseded || !s.MayOmit(j)) {
 			more = f(j)
 		}
 	}

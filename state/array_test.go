@@ -117,7 +117,9 @@ func TestArray_RequeueReturnsTasksThatNeverRanUnlessUnlisted(t *testing.T) {
 	a := h.submitArray(nil, 1, 2, 3)
 	h.cancel(Target{Job: a, Tasks: taskset.Of(1)})
 	h.cancel(Target{Job: a})
-	h.must(&Requeue{Targets: []Target{{Job: a}}})
+	if res := h.do(&Requeue{Targets: []Target{{Job: a}}}); res.Code != OK || len(res.Skipped) != 1 {
+		t.Errorf("got %+v, want only task 1 skipped", res)
+	}
 	h.wantTasks(a, "CANCELLED:1", "PENDING:[2 3]")
 	h.exit(h.startTask(a, 2, "n1"), 0)
 	h.exit(h.startTask(a, 3, "n1"), 0)
