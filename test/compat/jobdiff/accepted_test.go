@@ -44,12 +44,34 @@ var acceptedDifferences = []struct {
 		},
 	},
 	{
-		"With a range of nodes and --gpus, srun gets as many nodes as it can, with a task on each. Slurm gives it fewer.",
+		"With a range of nodes and --gpus, a job gets as many nodes as it can, with a task on each. Slurm gives it fewer.",
 		func(c comparison, d difference) bool {
 			slurm, muster := c.slurm[d.part], c.muster[d.part]
-			return c.isSrun() && strings.Contains(c.option("nodes"), "-") && c.has("gpus") && muster.GPUs == slurm.GPUs &&
-				slurm.Tasks == c.slurm[jobPart].Nodes && muster.Tasks == c.muster[jobPart].Nodes && muster.Tasks > slurm.Tasks &&
+			slurmJob, musterJob := c.slurm[jobPart], c.muster[jobPart]
+			if !strings.Contains(c.option("nodes"), "-") || !c.has("gpus") || musterJob.GPUs != slurmJob.GPUs || musterJob.Nodes <= slurmJob.Nodes {
+				return false
+			}
+			if d.part == scriptPart {
+				return muster.GPUs >= musterJob.GPUs/musterJob.Nodes && d.is("gpus", "gpus per task", "SLURM_NTASKS")
+			}
+			return muster.GPUs == slurm.GPUs && slurm.Tasks == slurmJob.Nodes && muster.Tasks == musterJob.Nodes &&
 				d.is("tasks", "status", "gpus per task", "SLURM_NTASKS")
+		},
+	},
+	{
+		"--cpus-per-gpu counts threads, also with --ntasks-per-core=1. Slurm then allocates a core for each, and uses half of them.",
+		func(c comparison, d difference) bool {
+			job := c.muster[jobPart]
+			return c.has("cpus-per-gpu") && c.option("ntasks-per-core") == "1" && job.CPUs >= job.GPUs*number(c.option("cpus-per-gpu")) &&
+				job.CPUs < c.slurm[jobPart].CPUs && c.muster[stepPart(1)].CPUs == c.slurm[stepPart(1)].CPUs && c.followsFromJobCPUs(d)
+		},
+	},
+	{
+		"A step with more tasks than --cpus-per-gpu provides for gets a CPU for each. With --ntasks-per-gpu, Slurm gives it more.",
+		func(c comparison, d difference) bool {
+			step := c.muster[d.part]
+			return c.has("cpus-per-gpu") && c.has("ntasks-per-gpu") && d.part != jobPart && d.part != scriptPart && d.is("cpus") &&
+				step.Tasks == c.slurm[d.part].Tasks && step.Tasks > step.GPUs*number(c.option("cpus-per-gpu")) && step.CPUs >= step.Tasks
 		},
 	},
 	{
