@@ -88,7 +88,7 @@ const maxAddedCPUs = 1 << 16
 // TaskSizeFor resolves what each task of a request needs in partition p, after the site's defaults and limits.
 //
 // A job that exceeds MaxMemPerCPU gets more CPUs instead (slurm.conf(5)). With --mem, it needs minCPUs on each node, which
-// its tasks divide if their number on a node is known. Otherwise minCPUs is 0.
+// its tasks divide if their number on a node is known. A job whose tasks bring enough CPUs has a minCPUs of 0.
 func (pol *Policy) TaskSizeFor(r *job.Request, p *Partition) (t job.TaskSize, minCPUs int) {
 	var defaults job.TaskSize
 	if pol.OneTaskPerCore {
@@ -110,23 +110,26 @@ func (pol *Policy) TaskSizeFor(r *job.Request, p *Partition) (t job.TaskSize, mi
 	if t.Memory.Per == job.MemoryPerCPU {
 		t.CPUs = uint32(min(uint64(t.CPUCount())*factor, maxAddedCPUs))
 		t.Memory.MB = (t.Memory.MB-1)/factor + 1
+		if r.Size.Overcommit { // its tasks bring no CPUs
+			return t, int(factor)
+		}
 		return t, 0
 	}
-	if tasks, nodes := tasksPerNode(&r.Size); tasks > 0 && t.CPUsPerGPU == 0 && !p.AllocatesWholeNodes(r) {
-		t.CPUs = max(t.CPUs, uint32(min((factor*nodes+tasks-1)/tasks, maxAddedCPUs)))
+	if tasks := tasksPerNode(&r.Size); tasks > 0 && t.CPUsPerGPU == 0 && !p.AllocatesWholeNodes(r) {
+		t.CPUs = max(t.CPUs, uint32((factor+tasks-1)/tasks))
 	}
 	return t, int(factor)
 }
 
-// tasksPerNode returns a job's average number of tasks on a node as a fraction, or 0 tasks if it depends on the placement.
-func tasksPerNode(s *job.Size) (tasks, nodes uint64) {
+// tasksPerNode returns a job's number of tasks on each node, or 0 if it depends on the placement.
+func tasksPerNode(s *job.Size) uint64 {
 	switch {
 	case s.TasksPerNode > 0:
-		return uint64(s.TasksPerNode), 1
+		return uint64(s.TasksPerNode)
 	case s.Tasks == 1, s.Tasks == 0 && s.TasksPerGPU == 0:
-		return 1, 1
-	case s.MinNodes > 0:
-		return uint64(s.Tasks), uint64(s.MinNodes)
+		return 1
+	case s.MinNodes > 0 && s.Tasks%s.MinNodes == 0:
+		return uint64(s.Tasks / s.MinNodes)
 	}
-	return 0, 1
+	return 0
 }

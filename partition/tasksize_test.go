@@ -23,6 +23,8 @@ func TestTaskSizeFor(t *testing.T) {
 		{"too much per CPU", job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: perCPU(400)}, job.TaskSize{CPUs: 4, TasksPerCore: 1, Memory: perCPU(200)}, 0},
 		{"too much per node", job.Request{Size: job.Size{CPUsPerTask: 2}, Memory: perNode}, job.TaskSize{CPUs: 8, TasksPerCore: 1, Memory: perNode}, 8},
 		{"tasks divide the CPUs", job.Request{Size: job.Size{MinNodes: 2, Tasks: 6}, Memory: perNode}, job.TaskSize{CPUs: 3, TasksPerCore: 1, Memory: perNode}, 8},
+		{"uneven tasks", job.Request{Size: job.Size{MinNodes: 2, Tasks: 3}, Memory: perNode}, job.TaskSize{TasksPerCore: 1, Memory: perNode}, 8},
+		{"overcommitted tasks keep their memory", job.Request{Size: job.Size{Overcommit: true}, Memory: perCPU(900)}, job.TaskSize{CPUs: 3, Memory: perCPU(300)}, 3},
 		{"tasks on unknown nodes", job.Request{Size: job.Size{Tasks: 2}, Memory: perNode}, job.TaskSize{TasksPerCore: 1, Memory: perNode}, 8},
 	} {
 		if got, minCPUs := policy.TaskSizeFor(&tt.request, &Partition{}); got != tt.want || minCPUs != tt.minCPUs {

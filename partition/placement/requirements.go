@@ -77,7 +77,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	task, cpusForMemory := pol.TaskSizeFor(r, p)
 	req := &Requirements{
 		MinNodes: int(max(1, s.MinNodes)), MaxNodes: int(s.MaxNodes), NodeCounts: s.NodeCounts,
-		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), Task: task, MinCPUs: int(s.MinCPUsPerNode),
+		Tasks: int(s.Tasks), TasksPerNode: int(s.TasksPerNode), MinCPUs: int(s.MinCPUsPerNode),
 		TasksPerSocket: int(s.TasksPerSocket), TasksPerGPU: int(s.TasksPerGPU),
 		Overcommit: s.Overcommit, WholeCores: pol.AllocCores, TrackMemory: pol.TrackMemory,
 		Spread: r.Placement.Spread, UseMinNodes: r.Placement.UseMinNodes, Contiguous: r.Placement.Contiguous,
@@ -92,7 +92,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	if req.Isolated {
 		req.MaxCoreSharers = 0
 	}
-	req.Share.Cores, req.Share.Memory = task.HasGPUCores, task.HasGPUMemory
+	req.SetTask(task)
 	req.Share.Max = r.GRES.MaxShare
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
@@ -117,6 +117,12 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 		req.MaxNodes = 1
 	}
 	return req
+}
+
+// SetTask sets the size of the job's tasks.
+func (req *Requirements) SetTask(task job.TaskSize) {
+	req.Task = task
+	req.Share.Cores, req.Share.Memory = task.HasGPUCores, task.HasGPUMemory
 }
 
 // setMinCPUs spreads a job's minimum CPU count over its nodes if it exceeds what the task and node

@@ -28,6 +28,8 @@ type Target struct {
 	WaivesMaxNodes bool
 
 	ignoresTopology bool
+	// task, if set, is the size that a running job's tasks have had since its start, whatever the configuration is now.
+	task job.TaskSize
 }
 
 // Query is a Target prepared for searching. It also remembers the failed searches of the current
@@ -90,6 +92,9 @@ func (f *Finder) NewQuery(t Target) *Query {
 		network:   f.cluster.networkOf(p),
 	}
 	need := q.Need
+	if t.task != (job.TaskSize{}) {
+		need.SetTask(t.task)
+	}
 	need.Share.AcceptsFewer = need.Share.Cores && t.Reservation.ConfinesJobs() && len(t.Reservation.Cores) > 0 // it may never have more
 	// With one partition, submission has already raised the request to the partition's minimum.
 	if len(r.Partitions) > 1 && partition.GrowsToMinNodes(r, p.MinNodes) {

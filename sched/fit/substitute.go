@@ -43,7 +43,7 @@ func (f *Finder) NewSubstitution(j *job.Job) *Substitution {
 	request := *j.EffectiveRequest().WithSpares()
 	request.Partitions = j.Partitions()
 	request.Placement.Nodes = nil // --nodelist does not forbid a replacement
-	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition), UsesSparePools: true}
+	target := Target{Class: view.NewClass(&request), Partition: f.view.PartitionIndex(j.Alloc.Partition), UsesSparePools: true, task: j.Alloc.Task}
 	for _, r := range f.view.Reservations {
 		if r.Name == j.Alloc.Reservation {
 			target.Reservation = r

@@ -83,6 +83,21 @@ func TestChoose(t *testing.T) {
 	}
 }
 
+func TestChoose_KeepsTheSizeOfTasksAfterAReconfiguration(t *testing.T) {
+	c := newCluster(t, newConfig(3))
+	id := c.submit("train", "n[1-2]", inPlace)
+	smaller := newConfig(3)
+	smaller.Policy.DefMemory.MB = 10
+	c.apply(&state.Configure{Cluster: smaller})
+	c.breakNodes("n2")
+	c.cleanUp(id)
+	c.schedule()
+	c.expectJob(id, "n1 n3")
+	if got := c.job(id).Alloc.Nodes[1].MemoryMB; got != 400 {
+		t.Errorf("the replacement has %d MB, want 400", got)
+	}
+}
+
 func TestChoose_OwnSpare(t *testing.T) {
 	c := newCluster(t, newConfig(4))
 	id := c.submit("train", "n[1-2]", inPlace)

@@ -23,6 +23,8 @@ func TestGresCounts(t *testing.T) {
 		{"--gpus=1 -N2", "REJECTED: Failed to validate job spec, --gpus < -N" + last},
 		{"--gpus=2 -n3 --ntasks-per-gpu=2", "REJECTED: Failed to validate job spec, -n/--ntasks has to be a multiple of --ntasks-per-gpu." + last},
 		{"--gpus=2 --ntasks-per-gpu=3", "Tasks=6"},
+		{"-N1 --gpus=4 --ntasks-per-gpu=1 --hint=nomultithread", "Tasks=4"},
+		{"-N1 --gpus=4 --gpus-per-task=2 --hint=nomultithread", "Tasks=2"},
 		{"-n4 --ntasks-per-gpu=2", "Tasks=4"},
 		{"--gpus=4 --gpus-per-task=2", "Tasks=2"},
 		{"--gpus-per-task=2 -N1", "Tasks=1 Nodes=1-1"},

@@ -107,7 +107,7 @@ func shareLayout(steps []*stepRunner) {
 			all.tasks = append(all.tasks, uint32(len(n.Tasks)))
 			for i := range s.record.Alloc.Nodes {
 				if a := &s.record.Alloc.Nodes[i]; a.Name == n.Name {
-					all.cpus = append(all.cpus, a.CPUs)
+					all.cpus = append(all.cpus, s.record.Alloc.UsableCPUs(a))
 				}
 			}
 		}
@@ -248,7 +248,7 @@ func (c *StepCommand) sizeToComponent(r *api.JobRecord) {
 	}
 }
 
-// inheritResources replaces the GRES and memory inherited from the batch script's environment,
+// inheritResources replaces the GRES, threads and memory inherited from the batch script's environment,
 // which describe the first component, with those of the step's own component. A step that requests
 // none gets all of its job's.
 func (c *StepCommand) inheritResources(component *job.Request, granted job.Memory) {
@@ -271,6 +271,12 @@ func (c *StepCommand) inheritResources(component *job.Request, granted job.Memor
 	}
 	if !onCommandLine("gpu-bind", "tres-bind", "gpus-per-task", "tres-per-task") {
 		q.GRES.Bind = component.GRES.Bind
+	}
+	if !onCommandLine("hint", "threads-per-core", "extra-node-info") {
+		q.Placement.Hint, q.Size.ThreadsPerCore = component.Placement.Hint, component.Size.ThreadsPerCore
+	}
+	if !onCommandLine("hint", "ntasks-per-core") {
+		q.Size.TasksPerCore = component.Size.TasksPerCore
 	}
 	if !onCommandLine("cpus-per-gpu") {
 		q.GRES.CPUsPerGPU = 0

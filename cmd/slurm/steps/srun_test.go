@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/job"
 	"muster/slurm/opt"
 )
 
@@ -85,6 +86,20 @@ func TestStepRequest_InBatchJob(t *testing.T) {
 		if got != c.want {
 			t.Errorf("srun %s: %s, want %s", c.options, got, c.want)
 		}
+	}
+}
+
+func TestStepRequest_TakesThreadsFromItsOwnComponent(t *testing.T) {
+	first := map[string]string{"SLURM_JOB_ID": "7", "SLURM_THREADS_PER_CORE": "1", "SLURM_NTASKS_PER_CORE": "1"}
+	getenv := func(name string) (string, bool) {
+		v, ok := first[name]
+		return v, ok
+	}
+	in := &cli.Invocation{Name: "srun", Args: []string{"--het-group=1", "true"}, Stderr: &bytes.Buffer{}, Getenv: getenv, Dir: "/", Now: time.Now}
+	command, _ := newStepCommand(in, opt.Srun)
+	command.sizeToComponent(&api.JobRecord{Het: api.JobHet{Offset: 1}, Request: &job.Request{}, Alloc: &job.Allocation{}})
+	if r := command.stepRequest(8); r.ThreadsPerCore != 0 || r.TasksPerCore != 0 {
+		t.Errorf("got %d threads and %d tasks per core, want no limits", r.ThreadsPerCore, r.TasksPerCore)
 	}
 }
 

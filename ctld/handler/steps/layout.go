@@ -449,6 +449,9 @@ func (l *stepLayout) assignCPUs(n *stepNode) (used uint32, err error) {
 	cpus := min(max(int(min(forGPUs, math.MaxInt32)), tasks*l.task.Footprint(n.threads)), int(n.usable))
 	cores := l.task.Cores(tasks, cpus, n.threads)
 	n.part.CPUs = uint32(min(cores*n.threads, int(n.share.CPUs)))
+	if n.free >= uint32(cpus) { // a job that is allocated threads may hold only a part of its last core
+		n.part.CPUs = min(n.part.CPUs, n.free)
+	}
 	n.part.Cores = n.pickCores(cores)
 	return uint32(cpus), nil
 }

@@ -87,6 +87,24 @@ func TestLayout_GivesTasksWholeCores(t *testing.T) {
 	}
 }
 
+func TestLayout_UsesACoreThatTheJobHoldsInPart(t *testing.T) {
+	c := newCore(t)
+	j := newRunningJob(c)
+	j.Alloc.Nodes = j.Alloc.Nodes[:1]
+	j.Alloc.Nodes[0].CPUs, j.Alloc.Nodes[0].Cores = 3, bitset.Of(0, 1)
+	for i := range 3 {
+		l, busy, err := layoutStep(c.Snapshot(), j, &api.StepRequest{Tasks: 1, Exact: true, Relative: -1})
+		if err != nil || (busy != "") != (i == 2) {
+			t.Fatalf("step %d: busy %q, error %v; want only the third to wait", i, busy, err)
+		}
+		if busy == "" {
+			step := l.toStep()
+			step.State = job.Running
+			j.Attempt.Steps = append(j.Attempt.Steps, step)
+		}
+	}
+}
+
 func TestLayout(t *testing.T) {
 	c := newCore(t)
 	for _, tt := range []struct {
