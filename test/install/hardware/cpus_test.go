@@ -58,6 +58,7 @@ func TestOneThreadPerCore_BindsTasksToAllTheirCores(t *testing.T) {
 		m.Files[dir+"core_siblings_list"] = "0-3\n"
 	}
 	h := machines.Boot(t, "smt", m)
+	unmountCpusets(t, h) // they refuse CPUs that do not exist
 	h.Write("/run/cgroup.conf", "ConstrainCores=no\n")
 	h.Write("/run/slurm.conf", `ClusterName=lab
 SlurmctldHost=smt
@@ -113,9 +114,13 @@ func TestAmbiguousCPUs_AreRefusedUntilCorrected(t *testing.T) {
 func TestNoCpusets_DoctorReportsIt(t *testing.T) {
 	t.Parallel()
 	h := machines.Boot(t, "lab", machines.New())
+	unmountCpusets(t, h)
+	h.Init("")
+	wantText(t, h.Try("root", "muster doctor").Stdout, "the cpuset controller is not mounted")
+}
+
+func unmountCpusets(t *testing.T, h *machines.Host) {
 	if h.Try("root", "umount /sys/fs/cgroup/cpuset /run/real/sys/fs/cgroup/cpuset").Code != 0 {
 		t.Skip("needs a v1 hierarchy")
 	}
-	h.Init("")
-	wantText(t, h.Try("root", "muster doctor").Stdout, "the cpuset controller is not mounted")
 }
