@@ -110,6 +110,8 @@ func (c *simulatedCluster) stop() {
 		r.disk.set(0)
 	}
 	for _, r := range c.all {
+		// Close hands the leadership on. Raft would never answer the successor's barrier if that were shut down at once.
+		synctest.Wait()
 		if err := r.Close(); err != nil {
 			c.t.Error(err)
 		}

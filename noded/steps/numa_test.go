@@ -27,7 +27,7 @@ func newDGXStep(t *testing.T, declared processors.Shape) *step {
 	}
 	st.nodeGrant.Cores = bitset.Range(0, declared.Sockets*declared.Cores)
 	st.nodeGrant.Devices = []job.GRESShare{{Name: "gpu", Index: bitset.Range(0, 8)}}
-	st.start.CPUsPerTask = 32
+	st.grant.Task.CPUs = 32
 	return st
 }
 

@@ -147,7 +147,7 @@ func TestBindTasks(t *testing.T) {
 	} {
 		st := newTestStep(t, 0, 1)
 		st.start.CPUBind = tt.bind
-		st.start.CPUsPerTask = 1
+		st.grant.Task.CPUs = 1
 		tt.prepare(st)
 		must(t, st.bindTasks())
 		first := st.bindings[0]
