@@ -41,7 +41,7 @@ type Config struct {
 	Names       *nss.Resolver
 	Network     *network.Network // nil means network.System
 	// ReportsDir, if set, keeps the ends of steps and allocations that the controllers do not have yet across restarts.
-	// It may be on a tmpfs, because the controllers end those of a host that has rebooted.
+	// It may be on a tmpfs, because the controllers end the steps and allocations of a host that has rebooted.
 	ReportsDir string
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string

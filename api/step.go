@@ -62,7 +62,8 @@ type StepRequest struct {
 	CommandLine  string          `wire:"27"`  // the command line as typed
 	Container    string          `wire:"152"` // image or bundle, for display
 	Constraint   string          `wire:"28"`  // required node features
-	// ThreadsPerCore and TasksPerCore are those of job.TaskSize.
+	// ThreadsPerCore is how many threads of a core the tasks may use, and TasksPerCore how many tasks may share one.
+	// 0 takes the job's value; see job.TaskSize.
 	ThreadsPerCore uint16 `wire:"35"`
 	TasksPerCore   uint16 `wire:"36"`
 	// --ntasks-per-gpu: minimum tasks for each of the step's GPUs.

@@ -15,7 +15,8 @@ type TaskSize struct {
 	CPUsPerGPU     uint16 `wire:"2"` // 0 if the CPUs do not follow the GPUs
 	ThreadsPerCore uint16 `wire:"3"` // that tasks may use; 0 or AllThreads means all
 	TasksPerCore   uint16 `wire:"4"` // 0 means no limit
-	// Memory is 0 MB per node for all of a node's memory, and 0 MB per CPU if none is accounted.
+	// Memory is an amount per node, CPU or GPU. 0 MB per node means all of a node's memory, and 0 MB per CPU that
+	// memory is not accounted.
 	Memory Memory `wire:"5"`
 	// HasGPUCores and HasGPUMemory are set if the job also gets its GPUs' share of each node's cores and memory.
 	HasGPUCores  bool `wire:"6"`
