@@ -198,6 +198,7 @@ func TestLeader_GivesWayToAQuorumThatItReachesOnlyInPart(t *testing.T) {
 
 func TestLeader_GivesWayWhenOnlyItsPipelinesWork(t *testing.T) {
 	simulate(t, 3, func(t *testing.T, c *simulatedCluster) {
+		synctest.Wait() // a probe that is under way would return its connection to the pool afterwards
 		c.leader.cfg.Stream.(simulatedLayer).cannotDial.Store(true)
 		c.leader.trans.CloseStreams() // the pooled connections
 		c.leader.prober.padded.CloseStreams()
