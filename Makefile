@@ -5,7 +5,7 @@
 # make test-integration  run the other end-to-end tests, the simulations and the slow unit tests
 # make test-full         run all tests, including those that need large packages, which it installs
 # make lint              check formatting, and run go vet and staticcheck
-# make generate          regenerate the codecs, protobuf code and reference pages
+# make generate          regenerate the codecs, protobuf code, OpenAPI description and reference pages
 #
 # The top of the Makefile lists further targets, for packages, benchmarks and the web UI.
 
@@ -34,7 +34,7 @@
 # make ui-check        check its types, and that the committed bundle is reproducible
 # make docs            build the documentation site in dist/docs (needs micromamba, or set MKDOCS)
 # make record-logs     record the tests' Raft logs for an unreleased cluster version, and check their coverage
-# make freeze          record the stored formats, and files in them, as those of a release
+# make freeze          record the public API, the stored formats and files in them as those of a release
 
 BIN     ?= bin
 GO      ?= go
@@ -322,7 +322,6 @@ ui: $(UI)/node_modules
 
 ui-check: $(UI)/node_modules
 	$(GO) test -tags full -vet=off -count=1 ./$(UI)/build
-	$(GO) run ./ctld/http/rest/openapi > $(UI)/openapi.json
 	cd $(UI) && npm run --silent check
 
 $(UI)/node_modules: $(UI)/package-lock.json
@@ -344,6 +343,7 @@ $(MKDOCS_ENV)/bin/mkdocs:
 # or later, protoc-gen-go and protoc-gen-go-grpc.
 generate:
 	$(GO) generate ./internal/wire
+	$(GO) run ./ctld/http/rest/openapi > api/v1/openapi.json
 	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
 	@if git diff --quiet HEAD -- api/pb/muster.proto 2>/dev/null; then :; elif command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
@@ -357,6 +357,7 @@ freeze: build
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
 	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }
 	$(GO) run ./internal/wire/wiregen -freeze
+	cp api/v1/openapi.json test/testdata/released/openapi.json
 	MUSTER_FREEZE=1 $(MAKE) record-logs
 	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./test/e2e/released
 	git rev-parse HEAD > test/testdata/released/version-$$(sed -n 's/^version //p' test/testdata/released/formats.txt)/commit

@@ -14,7 +14,6 @@ type AuditQuery struct {
 
 // AuditList is one chunk of audit records, oldest first.
 type AuditList struct {
-	Zone    string        `wire:"1"` // the cluster's IANA time zone
 	Records []AuditRecord `wire:"2"`
 }
 

@@ -133,6 +133,8 @@ type Error struct {
 	Hint   string    `wire:"3"`
 	Output string    `wire:"4"`
 	Errno  Code      `wire:"5"` // 0 if Slurm has no number for the error
+	// MayBeApplied is set by WithUnknownOutcome.
+	MayBeApplied bool `wire:"-"`
 }
 
 // Error implements error.

@@ -50,7 +50,6 @@ type ConfigHistoryReply struct {
 	Configs    []ConfigRecord `wire:"1"`
 	Source     string         `wire:"2"` // text of the requested configuration
 	StaleNodes string         `wire:"3"` // hostlist of nodes that have not applied the current one
-	Zone       string         `wire:"4"` // the cluster's IANA time zone
 }
 
 // ConfigRecord is one entry of the configuration history.

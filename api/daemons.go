@@ -45,7 +45,6 @@ type LogsRequest struct {
 type LogsReply struct {
 	Lines        []LogLine `wire:"1"`
 	Unresponsive []string  `wire:"2"` // daemons that did not respond
-	Zone         string    `wire:"3"` // the cluster's time zone
 }
 
 // LogLine is one line of a daemon's log.

@@ -18,7 +18,6 @@ type EventQuery struct {
 
 // EventList is a page of events in ascending order of their cursors.
 type EventList struct {
-	Zone   string        `wire:"1"` // the cluster's IANA time zone
 	Events []event.Event `wire:"2"`
 	// Next is the value of After for the next page. It also covers the events that did not match.
 	Next uint64 `wire:"3"`

@@ -25,7 +25,6 @@ type HealthList struct {
 // HealthSummary describes the health policy of the whole cluster.
 type HealthSummary struct {
 	Now     job.Time      `wire:"1"`
-	Zone    string        `wire:"2"`
 	DryRun  bool          `wire:"3"`
 	Breaker BreakerStatus `wire:"4"`
 	// OmittedHistory is the number of matching transitions that exceeded HealthQuery.Limit.

@@ -14,7 +14,6 @@ type IncidentQuery struct {
 // IncidentList holds the incidents that the caller may see, in the order of their detection.
 type IncidentList struct {
 	Now       job.Time       `wire:"1"`
-	Zone      string         `wire:"2"` // the cluster's time zone
 	Incidents []job.Incident `wire:"3"`
 	// Jobs is set if the query names a job. For an array, it has only the tasks that were interrupted.
 	// The query's other filters do not affect it.

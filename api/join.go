@@ -65,7 +65,6 @@ type TokenRequest struct {
 type TokenReply struct {
 	Token  string        `wire:"1"`
 	Tokens []TokenRecord `wire:"2"`
-	Zone   string        `wire:"3"` // the cluster's time zone
 	// Controllers lists the addresses at which a host can present the new token.
 	Controllers []string `wire:"235"`
 

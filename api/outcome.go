@@ -21,6 +21,7 @@ func WithUnknownOutcome(call *Call, err error) error {
 	}
 	extended := *cause
 	extended.Text += "; " + advice
+	extended.MayBeApplied = true
 	return &extended
 }
 

@@ -38,6 +38,8 @@ type ControllerRecord struct {
 	HasClockJump bool `wire:"8"`
 	// State is its own status, as last reported. It is empty if the controller is up, but has not reported yet.
 	State ControllerState `wire:"9"`
+	// URL is that of its REST API. It is empty if it serves no HTTP, or if the controllers share a public URL.
+	URL string `wire:"10"`
 }
 
 // ConfirmTimeReply is the response to MethodConfirmTime.

@@ -35,8 +35,8 @@ type JobEdit struct {
 
 // ReplicaRange holds the bounds on the number of replicas.
 type ReplicaRange struct {
-	Min uint32 `wire:"1" json:"min"`
-	Max uint32 `wire:"2" json:"max"`
+	Min uint32 `wire:"1"`
+	Max uint32 `wire:"2"`
 }
 
 // NameList is a list that may be empty.
@@ -69,75 +69,75 @@ type ServiceList struct {
 	Services []ServiceRecord `wire:"1"`
 }
 
-// ServiceRecord is the read-only view of a service. Times are in milliseconds since the Unix epoch.
+// ServiceRecord is the read-only view of a service.
 type ServiceRecord struct {
-	ID       job.ServiceID `wire:"1" json:"id"`
-	Name     string        `wire:"2" json:"name"`
-	User     string        `wire:"3" json:"user"`
-	UID      uint32        `wire:"4" json:"uid"`
-	Account  string        `wire:"5" json:"account"`
-	URL      string        `wire:"6" json:"url"` // "" if the cluster has no gateway
-	Created  job.Time      `wire:"7" json:"created"`
-	Revision uint32        `wire:"8" json:"revision"`
+	ID       job.ServiceID `wire:"1"`
+	Name     string        `wire:"2"`
+	User     string        `wire:"3"`
+	UID      uint32        `wire:"4"`
+	Account  string        `wire:"5"`
+	URL      string        `wire:"6"` // "" if the cluster has no gateway
+	Created  job.Time      `wire:"7"`
+	Revision uint32        `wire:"8"`
 	// IsUpdating is set while replicas of an earlier revision are in use.
-	IsUpdating       bool         `wire:"9" json:"updating"`
-	Range            ReplicaRange `wire:"10" json:"range"`
-	Desired          uint32       `wire:"11" json:"desired"`
-	Ready            uint32       `wire:"12" json:"ready"`
-	Target           uint32       `wire:"13" json:"target_requests"`
-	ReadyPath        string       `wire:"14" json:"ready_path"`
-	StartupTimeoutMS uint64       `wire:"15" json:"startup_timeout_ms"`
-	HasAffinity      bool         `wire:"21" json:"affinity"`
+	IsUpdating       bool         `wire:"9"`
+	Range            ReplicaRange `wire:"10"`
+	Desired          uint32       `wire:"11"`
+	Ready            uint32       `wire:"12"`
+	Target           uint32       `wire:"13"`
+	ReadyPath        string       `wire:"14"`
+	StartupTimeoutMS uint64       `wire:"15"`
+	HasAffinity      bool         `wire:"21"`
 	// Notes says what keeps the service from its desired state, in sentences without a period.
-	Notes []string `wire:"16" json:"notes"`
+	Notes []string `wire:"16"`
 
 	// These describe the current revision, as far as the caller could read them in a job. Command holds the script's path
 	// and arguments, and Options omits the script's directives.
-	Command []string `wire:"22" json:"command,omitempty"`
-	Options []string `wire:"23" json:"options,omitempty"`
-	WorkDir string   `wire:"24" json:"working_directory,omitempty"`
+	Command []string `wire:"22"`
+	Options []string `wire:"23"`
+	WorkDir string   `wire:"24"`
 
 	// Replicas omits the jobs that private_data hides.
-	Replicas []ReplicaRecord `wire:"17" json:"replicas"`
+	Replicas []ReplicaRecord `wire:"17"`
 
 	// These are set only for the owner and operators.
-	Users    []string           `wire:"18" json:"shared_users"`
-	Accounts []string           `wire:"19" json:"shared_accounts"`
-	Keys     []ServiceKeyRecord `wire:"20" json:"keys"`
+	Users    []string           `wire:"18"`
+	Accounts []string           `wire:"19"`
+	Keys     []ServiceKeyRecord `wire:"20"`
 }
 
 // ReplicaRecord describes one job of a service.
 type ReplicaRecord struct {
-	Job      job.ID   `wire:"1" json:"job_id"`
-	Revision uint32   `wire:"2" json:"revision"`
-	State    string   `wire:"3" json:"state"` // as in squeue
-	Nodes    string   `wire:"4" json:"nodes"` // hostlist
-	Start    job.Time `wire:"5" json:"start_time,omitempty"`
+	Job      job.ID   `wire:"1"`
+	Revision uint32   `wire:"2"`
+	State    string   `wire:"3"` // as in squeue
+	Nodes    string   `wire:"4"` // hostlist
+	Start    job.Time `wire:"5"`
 	// IsReady is set while the gateways send it new requests.
-	IsReady   bool   `wire:"6" json:"ready"`
-	IsRetired bool   `wire:"7" json:"retired"`
-	IsSurplus bool   `wire:"8" json:"surplus"`
-	Status    string `wire:"9" json:"status"` // "ready", or why it is not
+	IsReady   bool   `wire:"6"`
+	IsRetired bool   `wire:"7"`
+	IsSurplus bool   `wire:"8"`
+	Status    string `wire:"9"` // "ready", or why it is not
 
 	// The resources are those allocated, or requested while the job is pending.
-	CPUs        uint32 `wire:"10" json:"cpus"`
-	GPUs        uint64 `wire:"11" json:"gpus"`
-	MemoryMB    uint64 `wire:"12" json:"memory_mb"`
-	TimeLimitMS uint64 `wire:"13" json:"time_limit_ms,omitempty"` // 0 if there is none
+	CPUs        uint32 `wire:"10"`
+	GPUs        uint64 `wire:"11"`
+	MemoryMB    uint64 `wire:"12"`
+	TimeLimitMS uint64 `wire:"13"` // 0 if there is none
 }
 
 // ServiceKeyRecord describes a key, without its secret.
 type ServiceKeyRecord struct {
-	Name    string   `wire:"1" json:"name"`
-	Created job.Time `wire:"2" json:"created"`
-	Expires job.Time `wire:"3" json:"expires"`
+	Name    string   `wire:"1"`
+	Created job.Time `wire:"2"`
+	Expires job.Time `wire:"3"`
 }
 
 // JobEndpoint describes a replica or a job with --expose.
 type JobEndpoint struct {
-	Service  string `wire:"1" json:"service,omitempty"`  // "" for --expose, or if the service was deleted
-	Revision uint32 `wire:"2" json:"revision,omitempty"` // 0 for --expose
-	URL      string `wire:"3" json:"url,omitempty"`
-	IsReady  bool   `wire:"4" json:"ready"`
-	Status   string `wire:"5" json:"status"` // "ready", or why it is not
+	Service  string `wire:"1"` // "" for --expose, or if the service was deleted
+	Revision uint32 `wire:"2"` // 0 for --expose
+	URL      string `wire:"3"`
+	IsReady  bool   `wire:"4"`
+	Status   string `wire:"5"` // "ready", or why it is not
 }

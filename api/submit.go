@@ -14,6 +14,9 @@ type SubmitRequest struct {
 	TestOnly    bool        `wire:"4"`        // only estimate when and where the job would start
 	Keep        bool        `wire:"5"`        // MethodAllocate: the allocation outlives the connection
 	Immediate   bool        `wire:"6"`        // MethodAllocate: the caller waits at most a second (--immediate)
+	// Fingerprint stands for the content of a submission whose request ID a user has chosen. A request that repeats the ID
+	// with another fingerprint is rejected, instead of being answered with the first job.
+	Fingerprint []byte `wire:"7"`
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in

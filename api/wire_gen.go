@@ -154,7 +154,6 @@ func (a *AuditChange) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (a *AuditList) Code(coder *wire.Coder) {
-	coder.String(1, &a.Zone)
 	wire.Slice(coder, 2, &a.Records)
 }
 
@@ -395,7 +394,6 @@ func (c *ConfigHistoryReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &c.Configs)
 	coder.String(2, &c.Source)
 	coder.String(3, &c.StaleNodes)
-	coder.String(4, &c.Zone)
 }
 
 // Code implements wire.Message.
@@ -498,6 +496,7 @@ func (c *ControllerRecord) Code(coder *wire.Coder) {
 	coder.Int64(7, &c.ClockOffsetMS)
 	coder.Bool(8, &c.HasClockJump)
 	wire.Text(coder, 9, &c.State)
+	coder.String(10, &c.URL)
 }
 
 // Code implements wire.Message.
@@ -604,7 +603,6 @@ func (e *Error) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *EventList) Code(coder *wire.Coder) {
-	coder.String(1, &e.Zone)
 	wire.Slice(coder, 2, &e.Events)
 	coder.Uint64(3, &e.Next)
 	coder.Bool(4, &e.More)
@@ -845,7 +843,6 @@ func (h *HealthQuery) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (h *HealthSummary) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &h.Now)
-	coder.String(2, &h.Zone)
 	coder.Bool(3, &h.DryRun)
 	wire.Struct(coder, 4, &h.Breaker)
 	wire.Uint(coder, 5, &h.OmittedHistory)
@@ -927,7 +924,6 @@ func (i *ImportRequest) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (i *IncidentList) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &i.Now)
-	coder.String(2, &i.Zone)
 	wire.Slice(coder, 3, &i.Incidents)
 	wire.Slice(coder, 4, &i.Jobs)
 }
@@ -1217,7 +1213,6 @@ func (l *LogLine) Code(coder *wire.Coder) {
 func (l *LogsReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &l.Lines)
 	wire.Texts(coder, 2, &l.Unresponsive)
-	coder.String(3, &l.Zone)
 }
 
 // Code implements wire.Message.
@@ -2308,6 +2303,7 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 	coder.Bool(4, &s.TestOnly)
 	coder.Bool(5, &s.Keep)
 	coder.Bool(6, &s.Immediate)
+	coder.Bytes(7, &s.Fingerprint)
 }
 
 // Code implements wire.Message.
@@ -2425,7 +2421,6 @@ func (t *TokenRecord) Code(coder *wire.Coder) {
 func (t *TokenReply) Code(coder *wire.Coder) {
 	coder.String(1, &t.Token)
 	wire.Slice(coder, 2, &t.Tokens)
-	coder.String(3, &t.Zone)
 	wire.Texts(coder, 235, &t.Controllers)
 	wire.Slice(coder, 255, &t.Revocations)
 }

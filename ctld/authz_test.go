@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/auth/authz"
 	"muster/ctld/handler/service"
 	"muster/internal/wire"
@@ -69,9 +69,9 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			{"membership change from a compute node", identity.Compute, "n1", alice, api.MethodControllers.Name, nil, false},
 			{"administrator reads another user's script from a login host", identity.Login, "login", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, true},
 			{"administrator reads another user's script from a compute node", identity.Compute, "n1", alice, api.MethodScript.Name, &api.ScriptRequest{Job: other}, false},
-			{"administrator reads another user's output from a login host", identity.Login, "login", alice, v1.MethodJobOutput.Name, nil, true},
-			{"administrator reads another user's output from a compute node", identity.Compute, "n1", alice, v1.MethodJobOutput.Name, nil, false},
-			{"user's output, as root of the node", identity.Compute, "n1", root, v1.MethodJobOutput.Name, nil, false},
+			{"administrator reads another user's output from a login host", identity.Login, "login", alice, viewrpc.MethodJobOutput.Name, nil, true},
+			{"administrator reads another user's output from a compute node", identity.Compute, "n1", alice, viewrpc.MethodJobOutput.Name, nil, false},
+			{"user's output, as root of the node", identity.Compute, "n1", root, viewrpc.MethodJobOutput.Name, nil, false},
 			{"administrator updates a partition from a login host", identity.Login, "login", alice, api.MethodUpdatePartition.Name, part, true},
 			{"administrator updates a partition from a compute node", identity.Compute, "n1", alice, api.MethodUpdatePartition.Name, part, false},
 			{"configuration source from a compute node", identity.Compute, "n1", alice, api.MethodConfigHistory.Name, &api.ConfigHistoryRequest{Serial: 1}, false},
@@ -84,7 +84,7 @@ func TestAuthz_NodeKeyCannotImpersonate(t *testing.T) {
 			if c.call != api.MethodSubmit.Name {
 				m = c.body
 			}
-			if c.call == v1.MethodJobOutput.Name { // a view takes JSON
+			if c.call == viewrpc.MethodJobOutput.Name { // a view takes JSON
 				r.Body = output
 			}
 			_, end := call(t, tc.client(c.role, c.host, via), c.caller, r, m)

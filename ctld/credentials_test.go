@@ -14,9 +14,9 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/api/pages"
 	"muster/api/pb"
 	"muster/api/rpc"
-	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
 	"muster/internal/version"
 	"muster/internal/wire"
@@ -103,7 +103,7 @@ func (s *credentialSite) accepts(id *identity.Identity) bool {
 }
 
 // signIn returns the session that user gets from muster web on a host.
-func (s *credentialSite) signIn(client pb.ControllerClient, user api.Caller, ticket string) (session v1.NewSession) {
+func (s *credentialSite) signIn(client pb.ControllerClient, user api.Caller, ticket string) (session pages.NewSession) {
 	s.t.Helper()
 	s.must(client, user, api.Call{Method: api.MethodWebLink.Name}, &api.WebLinkRequest{Ticket: sha256.Sum256([]byte(ticket))}, new(api.WebLinkReply))
 	mux := http.NewServeMux()
@@ -146,7 +146,7 @@ func (s *credentialSite) exploit(role identity.Role, name string) (working func(
 			"key": s.accepts(key), "child": s.accepts(child), "grandchild": s.accepts(grandchild),
 			"user token": s.acceptsHTTP("X-SLURM-USER-TOKEN", token), "child's token": s.acceptsHTTP("X-SLURM-USER-TOKEN", childToken),
 			"portal token": s.acceptsHTTP("X-SLURM-USER-TOKEN", portal),
-			"session":      s.acceptsHTTP(v1.SessionHeader, session),
+			"session":      s.acceptsHTTP(pages.SessionHeader, session),
 		}
 		_, err := s.join(joinToken, name+"-late") // last, because a change deletes the credentials of an earlier CA
 		kinds["join token"] = err == nil

@@ -5,7 +5,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -65,7 +65,7 @@ func TestDisabledUser_StopsUntilEnabled(t *testing.T) {
 
 	s.revokeUser(api.RevokeRequest{Name: "alice", Enable: true})
 	wantAccess(true)
-	if s.acceptsHTTP("X-SLURM-USER-TOKEN", token) || s.acceptsHTTP(v1.SessionHeader, session) {
+	if s.acceptsHTTP("X-SLURM-USER-TOKEN", token) || s.acceptsHTTP(pages.SessionHeader, session) {
 		t.Error("an earlier credential has returned")
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
 	"muster/ctld/read/loadhistory"
@@ -18,7 +19,7 @@ import (
 func (c *Controller) Aggregates() *service.Aggregates { return &c.aggregates }
 
 // LoadHistory implements service.Core.
-func (c *Controller) LoadHistory(resource string, span time.Duration) v1.LoadHistory {
+func (c *Controller) LoadHistory(resource string, span time.Duration) pages.LoadHistory {
 	return c.loadHistory.Read(resource, span)
 }
 
@@ -33,8 +34,8 @@ const loadHistoryFile = "load-history.json"
 func (c *Controller) recordLoad(ctx context.Context) {
 	client := &httprpc.Client{Caller: api.Caller{User: "root", Authority: api.AuthorityRole}, Transport: c.callForHTTP}
 	c.loadHistory.Record(ctx, loadhistory.Sources{
-		Measure: func(ctx context.Context) (*v1.ClusterLoad, error) {
-			return httprpc.View(ctx, client, v1.MethodLoad, &struct{}{})
+		Measure: func(ctx context.Context) (*pages.ClusterLoad, error) {
+			return httprpc.View(ctx, client, viewrpc.MethodLoad, &struct{}{})
 		},
 		Peers: c.fetchLoadHistories,
 		File:  filepath.Join(c.cfg.Data, loadHistoryFile),

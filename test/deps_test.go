@@ -255,6 +255,15 @@ func TestImports_DetectsViolations(t *testing.T) {
 	}
 }
 
+func TestPublicAPIImportsOnlyTheStandardLibrary(t *testing.T) {
+	const mode = packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedModule
+	packages.Visit(load(t, mode, "./api/client"), nil, func(p *packages.Package) {
+		if p.Module != nil && !within("muster/api/client muster/api/v1", p.PkgPath) {
+			t.Errorf("the public API depends on %s", p.PkgPath)
+		}
+	})
+}
+
 // Root never runs the code that parses images, which only muster-user-helper links.
 func TestDaemonsDoNotLinkImageCode(t *testing.T) {
 	pkgs := load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/musterd", "./cmd/muster-shepherd")

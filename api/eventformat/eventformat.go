@@ -1,4 +1,4 @@
-// Package eventformat renders the events of package event for people and for programs.
+// Package eventformat describes the events of package event in words, and parses their filters.
 // docs/admin/events.md describes the output.
 package eventformat
 
@@ -14,123 +14,8 @@ import (
 	"muster/slurm"
 )
 
-// Record is the JSON form of an event. Only the fields that apply to its type are present.
-type Record struct {
-	Cursor  uint64     `json:"cursor"`
-	Time    time.Time  `json:"time"`
-	Type    event.Type `json:"type"`
-	Message string     `json:"message"`
-
-	JobID job.ID `json:"job_id,omitempty"`
-	Job   *Job   `json:"job,omitempty"`
-
-	Node      string     `json:"node,omitempty"`
-	Reason    string     `json:"reason,omitempty"`
-	User      string     `json:"user,omitempty"` // author of Reason
-	Condition *Condition `json:"condition,omitempty"`
-	Jobs      []job.ID   `json:"affected_jobs,omitempty"`
-
-	Leader  string         `json:"leader,omitempty"`
-	Since   time.Time      `json:"since,omitzero"`
-	Dropped event.Category `json:"category,omitempty"`
-}
-
-// Job is the JSON form of event.Job.
-type Job struct {
-	Name        string  `json:"name"`
-	User        string  `json:"user"`
-	UID         uint32  `json:"uid"`
-	Account     string  `json:"account,omitempty"`
-	Partition   string  `json:"partition"`
-	State       string  `json:"state"`
-	Attempt     uint32  `json:"restarts"`
-	ArrayID     job.ID  `json:"array_job_id,omitempty"`
-	Tasks       string  `json:"array_tasks,omitempty"`
-	HetID       job.ID  `json:"het_job_id,omitempty"`
-	Nodes       string  `json:"nodes,omitempty"`
-	ExitCode    *uint32 `json:"exit_code,omitempty"`
-	Signal      uint8   `json:"signal,omitempty"`
-	FailedNode  string  `json:"failed_node,omitempty"`
-	Requeuing   bool    `json:"requeuing,omitempty"`
-	Cause       string  `json:"cause,omitempty"`
-	Outcome     string  `json:"outcome,omitempty"`
-	FromNodes   uint32  `json:"from_nodes,omitempty"`
-	ToNodes     uint32  `json:"to_nodes,omitempty"`
-	Replacement string  `json:"replacement,omitempty"`
-}
-
-// Condition is the JSON form of health.Condition.
-type Condition struct {
-	Check    health.Check `json:"check"`
-	Code     uint32       `json:"code,omitempty"`
-	Device   string       `json:"device,omitempty"`
-	Severity string       `json:"severity"`
-	Action   string       `json:"action"`
-	Withheld string       `json:"withheld,omitempty"`
-	Summary  string       `json:"summary"`
-	Evidence string       `json:"evidence,omitempty"`
-	First    time.Time    `json:"first"`
-}
-
-// NewRecord returns the JSON form of e, with times in zone.
-func NewRecord(e *event.Event, zone *time.Location) Record {
-	r := Record{Cursor: e.Cursor, Time: e.At.Std().In(zone), Type: e.Type, Message: Message(e), Dropped: e.Dropped}
-	switch {
-	case e.Job != nil:
-		r.JobID = e.Job.ID
-		r.Job = newJob(e.Job, e.Type)
-	case e.Node != nil:
-		r.Node = e.Node.Name
-		r.Reason = e.Node.Reason
-		r.User = e.Node.User
-	case e.Health != nil:
-		r.Node = e.Health.Node
-		r.Reason = e.Health.Detail
-		r.User = e.Health.User
-		r.Jobs = e.Health.Jobs
-		r.Condition = newCondition(e.Health.Condition, zone)
-	case e.Controller != nil:
-		r.Leader = e.Controller.Leader
-		r.Since = e.Controller.Since.Std().In(zone)
-	}
-	return r
-}
-
-func newJob(j *event.Job, eventType event.Type) *Job {
-	out := &Job{
-		Name: j.Name, User: j.User, UID: j.UID, Account: j.Account, Partition: j.Partition, State: j.State.String(), Attempt: j.Attempt,
-		ArrayID: j.ArrayID, Tasks: formatTasks(j), HetID: j.HetID, Nodes: j.Nodes,
-		Signal: j.Signal, FailedNode: j.FailedNode, Requeuing: j.Requeuing,
-	}
-	if eventType == event.JobEnded {
-		out.ExitCode = &j.ExitCode
-	}
-	if j.Cause != 0 {
-		out.Cause = j.Cause.String()
-		out.Outcome = j.Outcome.String()
-		out.Replacement = j.Replacement
-	}
-	if r := j.Resize; r != nil {
-		out.Cause = r.Cause.String()
-		out.FromNodes = r.From
-		out.ToNodes = r.To
-	}
-	return out
-}
-
-func newCondition(c *health.Condition, zone *time.Location) *Condition {
-	if c == nil {
-		return nil
-	}
-	f := &c.Finding
-	return &Condition{
-		Check: f.Check, Code: f.ErrorCode, Device: f.Device, Severity: f.Severity.String(), Action: c.Action.String(),
-		Withheld: c.Withheld.String(), Summary: f.Summary, Evidence: f.Evidence, First: c.First.Std().In(zone),
-	}
-}
-
-// formatTasks returns the array indices of j, such as "3" or "0-99", or "" outside an array.
-func formatTasks(j *event.Job) string {
+// Tasks returns the array indices of j, such as "3" or "0-99", or "" outside an array.
+func Tasks(j *event.Job) string {
 	switch {
 	case j.ArrayID == 0:
 		return ""
@@ -162,7 +47,7 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	id := strconv.FormatUint(uint64(j.ID), 10)
 	switch {
 	case j.Tasks != nil:
-		id = fmt.Sprintf("%d_[%s]", j.ArrayID, formatTasks(j))
+		id = fmt.Sprintf("%d_[%s]", j.ArrayID, Tasks(j))
 	case j.ArrayID != 0:
 		id = fmt.Sprintf("%d_%d", j.ArrayID, j.Task)
 	}

@@ -8,7 +8,7 @@ import (
 	"muster/api"
 )
 
-// notMeasured is the cell of a value that was not measured. JSON shows it as null.
+// notMeasured is the cell of a value that was not measured. JSON omits it.
 const notMeasured = ""
 
 // ifMeasured returns a cell that was derived from readings, unless resources were held but there are no readings.

@@ -115,7 +115,7 @@ table{border-collapse:collapse}td,th{padding:.25em .8em;text-align:left;vertical
 i.p1{background:#e29b2d}i.p2{background:#a9b8cc}i.p3{background:#b08bc4}i.p4{background:#c64f45}
 </style></head><body>
 <h1>{{.Name}}</h1>
-<p>Cluster {{.Cluster}}, {{.Period}}: {{.From}} to {{.To}}{{if .Open}} (in progress){{end}}</p>
+<p>Cluster {{.Cluster}}, {{.Period}}: {{.Range}}{{if .Open}} (in progress){{end}}</p>
 {{range .Notes}}<p>{{.}}</p>
 {{end}}{{with .Chart}}{{if .Bars}}<h2>{{.Heading}}</h2>
 {{if .Legend}}<p class="legend">{{range $i, $name := .Legend}}<span><i class="p{{$i}}"></i>{{$name}}</span>{{end}}</p>

@@ -27,7 +27,7 @@ node,n1,2,1,3,9.000,90.5,6.000,6.000,75.0000,
 incident,all,3,1,,,2.5,,,,97.50
 incident,hang,3,1,,,2.5,,,,
 `},
-		"json": {`"mtbf_hours": 9.000`, `"mtbf_hours": null`},
+		"json": {`"mtbf_hours": 9.000`, `"mttr_seconds": 2.5`},
 		"html": {"MTBF hours", "<tr><td>check xid</td>", "<tr><td>node n1</td>"},
 		"text": {"reliability of cluster", " - "},
 	} {

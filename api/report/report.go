@@ -33,15 +33,20 @@ func Validate(name, format string) error {
 // Report is a table of usage for one cluster and period. It has no creation time, so a report of a
 // finished period is reproducible.
 type Report struct {
-	Name, Cluster, Period, From, To string
-	Open                            bool // the period has not ended, so values may still grow
-	Columns                         []string
-	Labels                          int // number of leading label columns; the rest are numeric
-	Rows                            [][]string
-	Outline                         []Outline // for each row; nil unless the report is by account
-	Notes                           []string  // sentences about what the figures cover
-	Bars                            int       // index of the column shown in the chart
-	Parts                           []int     // indexes of the columns shown as bar segments
+	Name, Cluster, Period string
+	From, To              time.Time // in the cluster's time zone
+	Open                  bool      // the period has not ended, so values may still grow
+	Columns               []string
+	Labels                int // number of leading label columns; the rest are numeric
+	Rows                  [][]string
+	Outline               []Outline // for each row; nil unless the report is by account
+	Notes                 []string  // sentences about what the figures cover
+	Bars                  int       // index of the column shown in the chart
+	Parts                 []int     // indexes of the columns shown as bar segments
+
+	// A report that shows durations in minutes has them in seconds here, for Document.
+	documentColumns []string
+	documentRows    [][]string
 }
 
 // Outline is the place of a row in the account tree.
@@ -51,7 +56,7 @@ type Outline struct {
 }
 
 func newReport(name, cluster string, p Period, open bool) *Report {
-	return &Report{Name: name, Cluster: cluster, Period: p.Name, From: p.From.Format(time.RFC3339), To: p.To.Format(time.RFC3339), Open: open}
+	return &Report{Name: name, Cluster: cluster, Period: p.Name, From: p.From, To: p.To, Open: open}
 }
 
 // New builds the named report, other than Reliability, from the usage in period p.
@@ -123,6 +128,7 @@ func (r *Report) usage(use *api.UsageReply) {
 // partition and QOS, broken down by pending reason.
 func (r *Report) waits(use *api.UsageReply) {
 	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}
+	r.documentColumns = []string{"partition", "qos", "jobs", "mean_wait_seconds", "priority_seconds", "resources_seconds", "unavailable_seconds", "limits_seconds", "unknown_seconds"}
 	r.Labels = 2
 	r.Bars = 3
 	r.Parts = []int{4, 5, 6, 7, 8}
@@ -142,10 +148,13 @@ func (r *Report) waits(use *api.UsageReply) {
 	for _, k := range order {
 		if d := sums[k]; d.Jobs > 0 {
 			line := []string{k[0], k[1], fmt.Sprint(d.Jobs)}
+			inSeconds := slices.Clone(line)
 			known := min(d.Waited, d.ForPriority+d.ForResources+d.ForUnavailable+d.ForLimits)
 			for _, n := range []uint64{d.Waited, d.ForPriority, d.ForResources, d.ForUnavailable, d.ForLimits, d.Waited - known} {
 				line = append(line, fmt.Sprintf("%.1f", float64(n)/60/float64(d.Jobs)))
+				inSeconds = append(inSeconds, fmt.Sprintf("%.1f", float64(n)/float64(d.Jobs)))
 			}
+			r.documentRows = append(r.documentRows, inSeconds)
 			r.Rows = append(r.Rows, line)
 		}
 	}

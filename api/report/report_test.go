@@ -206,9 +206,9 @@ func TestNew_GPUs(t *testing.T) {
 		if !slices.Equal(got, tt.want) || r.Chart().Heading != tt.bars {
 			t.Errorf("%s: got %q with bars for %s, want %q with bars for %s", tt.name, got, r.Chart().Heading, tt.want, tt.bars)
 		}
-		var out bytes.Buffer
-		if err := r.Write(&out, "json"); err != nil || !strings.Contains(out.String(), `"gpu_hours_idle": null`) {
-			t.Errorf("%s as json has no null for the missing readings: %s (%v)", tt.name, &out, err)
+		rows := r.Document().Rows
+		if !slices.ContainsFunc(rows, func(row map[string]any) bool { _, ok := row["gpu_hours_idle"]; return !ok }) {
+			t.Errorf("%s as json does not omit the missing readings: %v", tt.name, rows)
 		}
 	}
 }
@@ -265,5 +265,13 @@ func TestChargeback_KeepsEarlierPrices(t *testing.T) {
 	}
 	if got := total(true); got != "35.00" {
 		t.Errorf("repriced: got %s, want 35.00", got)
+	}
+}
+
+func TestWaits_AreInSecondsOnlyInJSON(t *testing.T) {
+	r := New("waits", Period{}, &api.UsageReply{Rows: []api.UsageRow{{Totals: api.UsageTotals{Jobs: 2, Waited: 181, ForPriority: 2}}}})
+	row := r.Document().Rows[0]
+	if r.Rows[0][3] != "1.5" || row["mean_wait_seconds"] != json.Number("90.5") || row["priority_seconds"] != json.Number("1.0") {
+		t.Errorf("got the cells %q and the JSON row %v", r.Rows[0], row)
 	}
 }

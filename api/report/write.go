@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	v1 "muster/api/v1"
 	"muster/internal/english"
@@ -42,7 +43,7 @@ func (r *Report) Write(w io.Writer, format string) error {
 
 // Title returns the report's heading line.
 func (r *Report) Title() string {
-	s := fmt.Sprintf("%s of cluster %s, %s: %s to %s", r.Name, r.Cluster, r.Period, r.From, r.To)
+	s := fmt.Sprintf("%s of cluster %s, %s: %s", r.Name, r.Cluster, r.Period, r.Range())
 	if r.Open {
 		s += " (in progress)"
 	}
@@ -57,6 +58,11 @@ func (r *Report) IndentedRows() [][]string {
 		rows[i][0] = strings.Repeat("  ", r.outlineOf(i).Depth) + row[0]
 	}
 	return rows
+}
+
+// Range returns the start and the end of the period as text.
+func (r *Report) Range() string {
+	return r.From.Format(time.RFC3339) + " to " + r.To.Format(time.RFC3339)
 }
 
 // text returns the report for a terminal of the given width; see table.Format.
@@ -83,13 +89,18 @@ func (r *Report) text(width int) string {
 // Document returns the report as muster report --json prints it.
 func (r *Report) Document() *v1.Report {
 	doc := &v1.Report{
-		Report: r.Name, Cluster: r.Cluster, Period: r.Period, From: r.From, To: r.To, Open: r.Open,
+		Report: r.Name, Cluster: r.Cluster, Period: r.Period, Open: r.Open,
+		StartTime: v1.Time{Time: r.From}, EndTime: v1.Time{Time: r.To}, Zone: r.From.Location().String(),
 		Notes: append([]string{}, r.Notes...), Rows: []map[string]any{},
 	}
-	for i, name := range r.Columns {
+	columns, rows := r.Columns, r.Rows
+	if r.documentColumns != nil {
+		columns, rows = r.documentColumns, r.documentRows
+	}
+	for i, name := range columns {
 		doc.Columns = append(doc.Columns, v1.ReportColumn{Name: name, Heading: heading(name), IsLabel: i < r.Labels})
 	}
-	for n, row := range r.Rows {
+	for n, row := range rows {
 		o := map[string]any{}
 		if r.Outline != nil {
 			o["depth"] = r.Outline[n].Depth
@@ -98,11 +109,9 @@ func (r *Report) Document() *v1.Report {
 		for i, v := range row {
 			switch {
 			case i < r.Labels:
-				o[r.Columns[i]] = v
-			case v == notMeasured:
-				o[r.Columns[i]] = nil
-			default:
-				o[r.Columns[i]] = json.Number(v)
+				o[columns[i]] = v
+			case v != notMeasured:
+				o[columns[i]] = json.Number(v)
 				_, fraction, _ := strings.Cut(v, ".")
 				doc.Columns[i].Decimals = len(fraction)
 			}

@@ -1,9 +1,9 @@
 package v1
 
 // JobSummary describes a job in a list. The tasks of an array that have not started share one summary, and in
-// a JobList all of its tasks do.
+// the result of a JobSearch all of its tasks do.
 type JobSummary struct {
-	ID               string `json:"id" doc:"The ID for use in paths: 12, 12_3 or 12+1. For the pending tasks of an array, it is the array's ID."`
+	ID               string `json:"id" doc:"The ID for use in paths: 12, 12_3 or 12+1. For a whole array or its pending tasks, it is the array's ID."`
 	JobID            uint32 `json:"job_id" doc:"The number of the job's own record, like SLURM_JOB_ID."`
 	PendingTasks     string `json:"pending_tasks,omitempty" doc:"The array indexes that have not started, as squeue prints them: 4-9%2."`
 	PendingTaskCount int    `json:"pending_task_count,omitempty"`
@@ -23,27 +23,28 @@ type JobSummary struct {
 	NodeCount uint32 `json:"node_count" doc:"Of the nodes in the hostlist, or requested if the job has not started. The same holds for CPUs, GPUs and memory."`
 	CPUs      uint32 `json:"cpus"`
 	GPUs      uint64 `json:"gpus"`
-	MemoryMB  uint64 `json:"memory_mb"`
+	Memory    Bytes  `json:"memory_bytes"`
 
-	SubmitTime   int64 `json:"submit_time"`
-	PlannedStart int64 `json:"planned_start,omitempty" doc:"Set for a pending job that the scheduler has planned."`
-	StartTime    int64 `json:"start_time,omitempty"`
-	EndTime      int64 `json:"end_time,omitempty" doc:"Set once the job has ended."`
-	ElapsedMS    int64 `json:"elapsed_ms" doc:"The run time, without suspensions."`
-	TimeLimitMS  int64 `json:"time_limit_ms,omitempty" doc:"Omitted if there is no limit."`
+	SubmitTime       Time    `json:"submit_time"`
+	PlannedStartTime Time    `json:"planned_start_time,omitzero" doc:"Set for a pending job that the scheduler has planned."`
+	StartTime        Time    `json:"start_time,omitzero"`
+	EndTime          Time    `json:"end_time,omitzero" doc:"Set once the job has ended."`
+	Elapsed          Seconds `json:"elapsed_seconds" doc:"The run time, without suspensions."`
+	TimeLimit        Seconds `json:"time_limit_seconds,omitempty" doc:"Omitted if there is no limit."`
 
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the job's GPUs: now if it runs, and over its run time if it has ended. Omitted if it was not measured or is private."`
 	IdleGPUs              uint32   `json:"idle_gpus,omitempty" doc:"The GPUs that a running job, or the tasks of an array, have not used for a minute, as in muster top. Omitted if there are none or that is private."`
 	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended."`
 	Signal                uint8    `json:"signal,omitempty" doc:"The signal that killed the batch script."`
 
-	Tasks *JobStateCounts `json:"tasks,omitempty" doc:"Set if the summary stands for an array in a JobList. It counts the searched tasks that match all filters except state. The other fields describe one of the matching tasks: a running, pending, failed, canceled or completed one, in that order."`
+	Tasks *JobStateCounts `json:"tasks,omitempty" doc:"Set if the summary stands for an array in a list of jobs. It counts the searched tasks that match all filters except state. The other fields describe one of the matching tasks: a running, pending, failed, canceled or completed one, in that order."`
 
 	CanModify  bool `json:"can_modify" doc:"The caller may cancel, hold, release or requeue the job."`
 	CanRequeue bool `json:"can_requeue" doc:"The job is a batch job that allows requeuing, has started, and is still in the controller's memory."`
 }
 
-// JobSearch selects a page of jobs. A job must match every filter that is set.
+// JobSearch selects a page of jobs. A job must match every filter that is set. A long history is searched in windows,
+// newest first, and Sort applies within each window.
 type JobSearch struct {
 	Text      string `json:"q" query:"q" maxLength:"256" doc:"A job ID (12, 12_3, 12+1), or a part of the job's name or user in any case."`
 	State     string `json:"state" query:"state" enum:"running,pending,finished,completed,failed,cancelled" doc:"running includes suspended jobs. failed is any end other than completed and cancelled. finished is any end."`
@@ -55,33 +56,14 @@ type JobSearch struct {
 	Array     uint32 `json:"array" query:"array" doc:"List the tasks of the array with this ID."`
 	Reason    string `json:"reason" query:"reason" doc:"Only jobs that are pending for this reason, such as Resources."`
 	Idle      bool   `json:"idle" query:"idle" doc:"Only jobs with idle GPUs."`
-	Since     int64  `json:"since" query:"since" minimum:"0" doc:"Omit jobs that ended before this time."`
-	Until     int64  `json:"until" query:"until" minimum:"0" doc:"Only jobs that ended before this time."`
+	Since     Time   `json:"since,omitzero" query:"since" doc:"Omit jobs that ended before this time."`
+	Until     Time   `json:"until,omitzero" query:"until" doc:"Only jobs that ended before this time."`
 	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,idle,-idle" doc:"A minus sign means descending. By default, running jobs come first (latest start first), then pending jobs (by priority), then finished jobs (latest end first)."`
 	Limit     int    `json:"limit" query:"limit" minimum:"1" maximum:"500" default:"50"`
 	Cursor    string `json:"cursor" query:"cursor" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }
 
-// JobList is a page of the result of a JobSearch.
-//
-// A request searches one window of the history. The first window also has all jobs in the controller's
-// memory. Sorting and counting apply within a window, and NextCursor leads from its last page to the next
-// older window.
-type JobList struct {
-	Jobs           []JobSummary   `json:"jobs"`
-	Counts         JobStateCounts `json:"counts" doc:"The jobs of the searched window that match all filters except state."`
-	All            int            `json:"all" doc:"The number of jobs and arrays in the searched window that match all filters except state."`
-	Total          int            `json:"total" doc:"The number of matching jobs in the searched window."`
-	Offset         int            `json:"offset" doc:"The number of matching jobs in the searched window that precede this page."`
-	NextCursor     string         `json:"next_cursor,omitempty" doc:"Omitted on the last page. A page may be empty although more follow."`
-	Older          bool           `json:"older" doc:"The searched window is not the first, and holds only finished jobs."`
-	Truncated      bool           `json:"truncated" doc:"Older finished jobs were not searched. The next_cursor of the window's last page leads to them."`
-	SearchedBackTo int64          `json:"searched_back_to,omitempty" doc:"If truncated, about when the newest of the jobs that were not searched ended."`
-	HistoryError   string         `json:"history_error,omitempty" doc:"Why the history could not be read. Only the jobs in the controller's memory were searched."`
-}
-
-// JobStateCounts counts jobs by the state groups of JobSearch. In the counts of a JobList, an
-// array counts once in each group in which it has tasks.
+// JobStateCounts counts jobs by the state groups of JobSearch.
 type JobStateCounts struct {
 	Running   int `json:"running"`
 	Pending   int `json:"pending"`

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"encoding/json"
+	"errors"
 	"io"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +103,41 @@ func TestEveryQueryHasJSON(t *testing.T) {
 		}
 	}
 	check("", newApp().Commands)
+}
+
+func TestJSON_IsDescribedOrMarkedUnstable(t *testing.T) {
+	var description struct {
+		Commands map[string]any `json:"x-commands"`
+	}
+	text, err := os.ReadFile("../../api/v1/openapi.json")
+	if err := errors.Join(err, json.Unmarshal(text, &description)); err != nil {
+		t.Fatal(err)
+	}
+	usages := map[string]string{} // by command: the help of the flags that select JSON
+	var walk func(parent string, commands []*cli.Command)
+	walk = func(parent string, commands []*cli.Command) {
+		for _, command := range commands {
+			name := parent + " " + command.Name
+			for _, f := range command.Flags {
+				if f.Names()[0] == "json" || f.Names()[0] == "format" && strings.Contains(f.String(), "json") {
+					usages[name] += f.String()
+				}
+			}
+			walk(name, command.Subcommands)
+		}
+	}
+	walk("muster", newApp().Commands)
+	for name, usage := range usages {
+		if description.Commands[name] == nil && !strings.Contains(usage, "unstable") {
+			t.Errorf("the JSON of %s is not described; list it in ctld/http/rest/commands.go, and run make generate", name)
+		}
+	}
+	arguments := regexp.MustCompile(` [^a-z].*`)
+	for name := range description.Commands {
+		if usages[arguments.ReplaceAllString(name, "")] == "" {
+			t.Errorf("%s is described, but is no command with --json", name)
+		}
+	}
 }
 
 func TestHelp_BeginsWithUsers(t *testing.T) {

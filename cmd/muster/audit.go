@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"strconv"
@@ -10,8 +9,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
-	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 )
@@ -56,11 +56,10 @@ func audit(c *cli.Context) error {
 }
 
 func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
-	zone := timezone.LoadOrUTC(list.Zone)
 	for i := range list.Records {
 		var err error
 		if asJSON {
-			err = writeAuditJSON(out, &list.Records[i], zone)
+			err = cmdline.WriteJSONLine(out, describeAudit(&list.Records[i]))
 		} else {
 			err = writeAudit(out, &list.Records[i])
 		}
@@ -115,42 +114,14 @@ func printable(s string) string {
 	return s
 }
 
-// These types define the --json output, which has one auditJSON per line.
-type (
-	auditJSON struct {
-		Time    time.Time       `json:"time"`
-		UID     uint32          `json:"uid"`
-		User    string          `json:"user"`
-		Host    string          `json:"host"`
-		Request string          `json:"asked"`
-		Parts   []auditPartJSON `json:"parts"`
-		Omitted uint32          `json:"parts_left_out,omitempty"`
-	}
-	auditPartJSON struct {
-		Kind      string            `json:"kind"`
-		Objects   string            `json:"objects"`
-		Count     uint32            `json:"count"`
-		Truncated bool              `json:"objects_cut,omitempty"`
-		Changes   []auditChangeJSON `json:"changes"`
-		Omitted   uint32            `json:"changes_left_out,omitempty"`
-	}
-	auditChangeJSON struct {
-		Field  string `json:"field"`
-		Before string `json:"before"`
-		After  string `json:"after"`
-	}
-)
-
-func writeAuditJSON(out io.Writer, a *api.AuditRecord, zone *time.Location) error {
-	v := auditJSON{Time: a.At.Std().In(zone), UID: a.UID, User: a.User, Host: a.Host, Request: a.Request, Parts: []auditPartJSON{}, Omitted: a.Omitted}
+func describeAudit(a *api.AuditRecord) v1.AuditRecord {
+	record := v1.AuditRecord{Time: convert.Time(a.At), UID: a.UID, User: a.User, Host: a.Host, Request: a.Request, Parts: []v1.AuditPart{}, OmittedPartCount: a.Omitted}
 	for _, p := range a.Parts {
-		part := auditPartJSON{Kind: p.Kind, Objects: p.Objects, Count: p.Count, Truncated: p.Truncated, Changes: []auditChangeJSON{}, Omitted: p.Omitted}
+		part := v1.AuditPart{Kind: p.Kind, Objects: p.Objects, ObjectCount: p.Count, Truncated: p.Truncated, Changes: []v1.AuditChange{}, OmittedChangeCount: p.Omitted}
 		for _, c := range p.Changes {
-			part.Changes = append(part.Changes, auditChangeJSON(c))
+			part.Changes = append(part.Changes, v1.AuditChange(c))
 		}
-		v.Parts = append(v.Parts, part)
+		record.Parts = append(record.Parts, part)
 	}
-	e := json.NewEncoder(out)
-	e.SetEscapeHTML(false)
-	return e.Encode(&v)
+	return record
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -40,7 +42,7 @@ func cacheCommand() *cli.Command {
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "select the entries of `USER` (operators only)"},
 			&cli.StringFlag{Name: "kind", Usage: "select the entries of `KIND`: image, dataset or container"},
 			&cli.DurationFlag{Name: "older-than", Usage: "select the entries that were last used at least `DURATION` ago, such as 72h", DefaultText: "none"},
-			&cli.BoolFlag{Name: "json", Usage: "print a JSON array with one object per entry"},
+			cmdline.JSONFlag(),
 		)
 	}
 	return &cli.Command{
@@ -86,18 +88,6 @@ func cacheCommand() *cli.Command {
 	}
 }
 
-// cacheRow is an entry of a node's cache. It defines the --json output.
-type cacheRow struct {
-	Node    string    `json:"node"`
-	User    string    `json:"user"`
-	UID     uint32    `json:"uid"`
-	Kind    string    `json:"kind"`
-	Label   string    `json:"label"`
-	Bytes   uint64    `json:"bytes"`
-	LastUse time.Time `json:"last_use"`
-	InUse   bool      `json:"in_use"` // a prune has kept the entry
-}
-
 func listCache(c *cli.Context) error {
 	request, err := parseCacheRequest(c)
 	if err != nil {
@@ -127,7 +117,7 @@ func pruneCache(c *cli.Context) error {
 		return err
 	case len(rows) == 0:
 		return fmt.Errorf("no cache entry matches %s; see muster cache list", strings.Join(filter.Labels, " or "))
-	case slices.ContainsFunc(rows, func(r cacheRow) bool { return r.InUse }):
+	case slices.ContainsFunc(rows, func(r v1.CacheEntry) bool { return r.InUse }):
 		return errors.New("some entries are in use; prune them after their jobs have ended")
 	}
 	return nil
@@ -186,12 +176,12 @@ func expandCacheNodes(c *cli.Context) ([]string, error) {
 }
 
 // showCacheEntries calls a cache RPC and prints its entries. It returns an error if any node has failed.
-func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.CacheReply], request *api.CacheRequest) ([]cacheRow, error) {
+func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.CacheReply], request *api.CacheRequest) ([]v1.CacheEntry, error) {
 	var reply api.CacheReply
 	if err := invoke(method, request, &reply); err != nil {
 		return nil, err
 	}
-	rows := []cacheRow{}
+	var rows []v1.CacheEntry
 	users := nss.NewResolver(nss.System{}, time.Now)
 	defer users.Close()
 	failures := 0
@@ -208,16 +198,16 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 			if user, err := users.User(c.Context, e.UID); err == nil {
 				name = user.Name
 			}
-			rows = append(rows, cacheRow{
-				Node: node.Node, User: name, UID: e.UID, Kind: printable(e.Kind), Label: printable(e.Label),
-				Bytes: e.Bytes, LastUse: e.LastUse.Std(), InUse: e.InUse,
+			rows = append(rows, v1.CacheEntry{
+				Node: node.Node, User: name, UID: e.UID, Kind: e.Kind, Label: e.Label,
+				Size: v1.Bytes(e.Bytes), LastUseTime: convert.Time(e.LastUse), InUse: e.InUse,
 			})
 		}
 	}
 	var err error
 	switch {
 	case c.Bool("json"):
-		err = cmdline.PrintJSON(c, rows)
+		err = cmdline.PrintJSON(c, v1.NewList(rows))
 	case method == api.MethodCachePrune:
 		err = writeCacheTable(c.App.Writer, rows, "removed")
 	default:
@@ -230,7 +220,7 @@ func showCacheEntries(c *cli.Context, method api.Method[*api.CacheRequest, *api.
 }
 
 // writeCacheTable prints entries. unusedState is the state of the entries that are not in use.
-func writeCacheTable(w io.Writer, rows []cacheRow, unusedState string) error {
+func writeCacheTable(w io.Writer, rows []v1.CacheEntry, unusedState string) error {
 	t := table.NewWriter(w, 1)
 	fmt.Fprintln(t, "NODE\tUSER\tKIND\tSIZE\tLAST USE\tSTATE\tLABEL")
 	for _, r := range rows {
@@ -238,8 +228,8 @@ func writeCacheTable(w io.Writer, rows []cacheRow, unusedState string) error {
 		if r.InUse {
 			state = "in-use"
 		}
-		lastUse := r.LastUse.Local().Format("2006-01-02T15:04:05")
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Node, r.User, r.Kind, formatBytes(r.Bytes), lastUse, state, r.Label)
+		lastUse := r.LastUseTime.Local().Format("2006-01-02T15:04:05")
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Node, r.User, printable(r.Kind), formatBytes(uint64(r.Size)), lastUse, state, printable(r.Label))
 	}
 	return t.Flush()
 }

@@ -10,10 +10,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/identity"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/table"
-	"muster/internal/timezone"
 	"muster/job"
 )
 
@@ -224,19 +225,12 @@ func listRevoked(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	zone := timezone.LoadOrUTC(reply.Zone)
 	if c.Bool("json") {
-		type revocation struct {
-			Role     string    `json:"role"`
-			Name     string    `json:"name"`
-			Revoked  time.Time `json:"revoked"`
-			Disabled bool      `json:"disabled"`
-		}
-		list := []revocation{}
+		var list []v1.Revocation
 		for _, r := range reply.Revocations {
-			list = append(list, revocation{r.Role, r.Name, r.Through.Std().In(zone), r.IsDisabled})
+			list = append(list, v1.Revocation{Role: r.Role, Name: r.Name, RevokeTime: convert.Time(r.Through), Disabled: r.IsDisabled})
 		}
-		return cmdline.PrintJSON(c, list)
+		return cmdline.PrintJSON(c, v1.NewList(list))
 	}
 	t := table.NewWriter(c.App.Writer, 2)
 	t.Row("ROLE", "NAME", "REVOKED")

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/internal/english"
@@ -51,7 +52,7 @@ func confCommand() *cli.Command {
 				Name:      "show",
 				Usage:     "print the cluster file that is in effect, or the default value of every key",
 				UsageText: "muster conf show [--defaults] [--json]",
-				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}, cmdline.JSONFlag()},
+				Flags:     []cli.Flag{&cli.BoolFlag{Name: "defaults", Usage: "print the defaults instead; needs no cluster"}, cmdline.UnstableJSONFlag()},
 				Action:    cmdline.NoArgs(confShow),
 			},
 			confTestCommand(),
@@ -117,14 +118,13 @@ func confCheck(c *cli.Context) error {
 }
 
 // describeCheck returns the output of muster conf check --json for the results of conf.Load.
-func describeCheck(path string, file *conf.File, err error) map[string]any {
+func describeCheck(path string, file *conf.File, err error) v1.ConfigCheck {
 	if err != nil {
-		return map[string]any{"file": path, "valid": false, "problems": strings.Split(err.Error(), "\n")}
+		return v1.ConfigCheck{File: path, Problems: strings.Split(err.Error(), "\n")}
 	}
-	return map[string]any{
-		"file": path, "valid": true, "problems": []string{}, "cluster": file.Cluster.Name,
-		"controllers": len(file.Controllers), "nodes": len(file.Cluster.Nodes), "partitions": len(file.Cluster.Partitions),
-	}
+	return v1.ConfigCheck{File: path, Valid: true, Problems: []string{}, Cluster: &v1.ConfigSummary{
+		Name: file.Cluster.Name, ControllerCount: len(file.Controllers), NodeCount: len(file.Cluster.Nodes), PartitionCount: len(file.Cluster.Partitions),
+	}}
 }
 
 // printClusterFile prints the text of a cluster file or, with --json, its keys and values.
@@ -137,7 +137,7 @@ func printClusterFile(c *cli.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	return cmdline.PrintJSON(c, values)
+	return cmdline.WriteUnstableJSON(c.App.Writer, values)
 }
 
 func confShow(c *cli.Context) error {

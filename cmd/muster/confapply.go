@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/conf/scriptfile"
 	"muster/internal/table"
-	"muster/internal/timezone"
 )
 
 // liveConfCommands returns the conf subcommands that need a running cluster.
@@ -44,7 +44,7 @@ func liveConfCommands() []*cli.Command {
 			Name:      "history",
 			Usage:     "list past configurations and nodes with a stale one, or print one configuration",
 			UsageText: "muster conf history [NUMBER] [--json]",
-			Flags:     []cli.Flag{cmdline.JSONFlag()},
+			Flags:     []cli.Flag{&cli.BoolFlag{Name: "json", Usage: "print JSON (with NUMBER, it is unstable: it may change in any release)"}},
 			Action:    cmdline.WithArgs(0, 1, "a configuration number, or none", confHistory),
 		},
 	}
@@ -60,9 +60,9 @@ func confDiff(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, map[string]any{
-			"current": reply.Serial, "unchanged": reply.Unchanged, "changes": cmdline.List(reply.Changes), "effects": cmdline.List(reply.Effects),
-			"requires_force": cmdline.List(reply.Displaced), "warnings": cmdline.List(reply.Warnings),
+		return cmdline.PrintJSON(c, v1.ConfigDiff{
+			CurrentNumber: reply.Serial, Unchanged: reply.Unchanged, Changes: cmdline.List(reply.Changes), Effects: cmdline.List(reply.Effects),
+			RequiresForce: cmdline.List(reply.Displaced), Warnings: cmdline.List(reply.Warnings),
 		})
 	}
 	return writePreview(c.App.Writer, &reply)
@@ -170,22 +170,14 @@ func confHistory(c *cli.Context) error {
 }
 
 // describeHistory returns the output of muster conf history --json.
-func describeHistory(r *api.ConfigHistoryReply) map[string]any {
-	type configuration struct {
-		Number     uint64    `json:"number"`
-		Since      time.Time `json:"since"`
-		By         string    `json:"by"`
-		Host       string    `json:"host"`
-		RollbackTo uint64    `json:"rollback_to,omitempty"`
-		Forced     bool      `json:"forced"`
-		Current    bool      `json:"current"`
-	}
-	zone := timezone.LoadOrUTC(r.Zone)
-	list := []configuration{}
+func describeHistory(r *api.ConfigHistoryReply) v1.ConfigRevisionList {
+	var list []v1.ConfigRevision
 	for i, c := range r.Configs {
-		list = append(list, configuration{c.Serial, c.At.Std().In(zone), c.By, c.Host, c.RollbackTo, c.Forced, i == len(r.Configs)-1})
+		list = append(list, v1.ConfigRevision{
+			Number: c.Serial, ApplyTime: convert.Time(c.At), User: c.By, Host: c.Host, RollbackTo: c.RollbackTo, Forced: c.Forced, Current: i == len(r.Configs)-1,
+		})
 	}
-	return map[string]any{"configurations": list, "stale_nodes": r.StaleNodes}
+	return v1.ConfigRevisionList{List: v1.NewList(list), StaleNodes: r.StaleNodes}
 }
 
 // writeHistory prints the list of configurations.

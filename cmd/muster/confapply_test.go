@@ -28,7 +28,7 @@ func TestWritePreview(t *testing.T) {
 
 func TestWriteHistory(t *testing.T) {
 	at := job.Time(1_700_000_000_000)
-	r := api.ConfigHistoryReply{Zone: "UTC", StaleNodes: "n[2-3]", Configs: []api.ConfigRecord{
+	r := api.ConfigHistoryReply{StaleNodes: "n[2-3]", Configs: []api.ConfigRecord{
 		{Serial: 1, At: at, By: "c1", Host: "c1"},
 		{Serial: 2, At: at, By: "alice", Host: "login", Forced: true},
 		{Serial: 3, At: at, By: "root", Host: "c1", RollbackTo: 1},

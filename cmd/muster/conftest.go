@@ -14,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/sim"
 	"muster/conf/settings"
@@ -75,9 +76,9 @@ func testPolicy(c *cli.Context) error {
 	if c.Bool("json") {
 		err = cmdline.PrintJSON(c, trial)
 	} else {
-		err = trial.write(c.App.Writer)
+		err = writeTrial(c.App.Writer, trial)
 	}
-	if err == nil && trial.Failed > 0 {
+	if err == nil && trial.FailedCount > 0 {
 		return errors.New("the script failed for some jobs; with on_failure = \"refuse\" they would have been rejected")
 	}
 	return err
@@ -108,37 +109,19 @@ func checkSubmitScript(script settings.JobSubmitScript, warnings io.Writer) erro
 	return submitfilter.NewRunner(submitfilter.Config{Log: slog.New(slog.NewTextHandler(warnings, nil))}).Check(script, nil)
 }
 
-// policyTrial is the result of muster conf test.
-type policyTrial struct {
-	Jobs      int            `json:"jobs"`
-	Unchanged int            `json:"unchanged"`
-	Changed   int            `json:"changed"`
-	Refused   int            `json:"refused"`
-	Failed    int            `json:"failed"`
-	Affected  []policyEffect `json:"affected"`
-}
-
-// policyEffect is what a script has done to a job.
-type policyEffect struct {
-	Job     job.ID `json:"job_id"`
-	User    string `json:"user"`
-	Outcome string `json:"outcome"` // changed, refused or failed
-	Detail  string `json:"detail"`
-}
-
-func (t *policyTrial) write(out io.Writer) error {
+func writeTrial(out io.Writer, t *v1.PolicyTrial) error {
 	w := &linePrinter{out: out}
 	for _, e := range t.Affected {
-		w.printf("%d  %s  %s: %s", e.Job, e.User, e.Outcome, e.Detail)
+		w.printf("%d  %s  %s: %s", e.JobID, e.User, e.Outcome, e.Detail)
 	}
-	w.printf("%d jobs: %d unchanged, %d changed, %d refused, %d failed", t.Jobs, t.Unchanged, t.Changed, t.Refused, t.Failed)
+	w.printf("%d jobs: %d unchanged, %d changed, %d refused, %d failed", t.JobCount, t.UnchangedCount, t.ChangedCount, t.RefusedCount, t.FailedCount)
 	return w.err
 }
 
 // tryPolicy runs a script against recorded jobs. Each array is evaluated once, using its first record.
-func tryPolicy(ctx context.Context, runner *submitfilter.Runner, script settings.JobSubmitScript, snap *state.Snapshot, jobs []api.JobRecord) *policyTrial {
+func tryPolicy(ctx context.Context, runner *submitfilter.Runner, script settings.JobSubmitScript, snap *state.Snapshot, jobs []api.JobRecord) *v1.PolicyTrial {
 	seen := map[job.ID]bool{}
-	t := &policyTrial{Affected: []policyEffect{}}
+	t := &v1.PolicyTrial{Affected: []v1.PolicyEffect{}}
 	for i := range jobs {
 		r := &jobs[i]
 		id := r.ID
@@ -150,25 +133,28 @@ func tryPolicy(ctx context.Context, runner *submitfilter.Runner, script settings
 		}
 		seen[id] = true
 		owner := &job.Owner{UID: r.Owner.UID, GID: r.Owner.GID, User: r.Owner.User}
+		record := func(outcome, detail string) {
+			t.Affected = append(t.Affected, v1.PolicyEffect{JobID: uint32(id), User: owner.User, Outcome: outcome, Detail: detail})
+		}
 		v, err := runner.Submit(ctx, script, snap, owner, recordedJob(r))
 		switch {
 		case err != nil:
-			t.Failed++
-			t.Affected = append(t.Affected, policyEffect{id, owner.User, "failed", describeFailure(err)})
+			t.FailedCount++
+			record("failed", describeFailure(err))
 		case v.Code != 0:
-			t.Refused++
-			t.Affected = append(t.Affected, policyEffect{id, owner.User, "refused", strings.Join(append(v.Messages, v.Reason()), "; ")})
+			t.RefusedCount++
+			record("refused", strings.Join(append(v.Messages, v.Reason()), "; "))
 		case len(v.Changes)+len(v.Ignored) > 0:
-			t.Changed++
+			t.ChangedCount++
 			for _, name := range v.Ignored {
 				v.Changes = append(v.Changes, name+" (ignored)")
 			}
-			t.Affected = append(t.Affected, policyEffect{id, owner.User, "changed", strings.Join(v.Changes, ", ")})
+			record("changed", strings.Join(v.Changes, ", "))
 		default:
-			t.Unchanged++
+			t.UnchangedCount++
 		}
 	}
-	t.Jobs = len(seen)
+	t.JobCount = len(seen)
 	return t
 }
 

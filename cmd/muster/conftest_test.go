@@ -45,7 +45,7 @@ slurm_job_modify = slurm_job_submit`}
 		record(5, 0, "odd", nothing),
 	}
 	var out strings.Builder
-	err := tryPolicy(t.Context(), runner, script, handlertest.New(t).Snapshot(), jobs).write(&out)
+	err := writeTrial(&out, tryPolicy(t.Context(), runner, script, handlertest.New(t).Snapshot(), jobs))
 	want := `2  alice  refused: no GPUs; Access/permission denied
 3  alice  changed: qos (unset) -> large, qso (ignored)
 5  alice  failed: job_submit.lua:8: odd

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/table"
 )
@@ -124,36 +125,18 @@ func (m *membership) runList() error {
 	if !status.HasWorkingLeader() {
 		defer fmt.Fprintln(m.c.App.ErrWriter, status.Summary())
 	}
-	type controller struct {
-		Name    string              `json:"name"`
-		Address string              `json:"address"`
-		Role    string              `json:"role"`
-		Up      bool                `json:"up"`
-		Index   uint64              `json:"index"`
-		State   api.ControllerState `json:"state"`
-	}
-	list := []controller{}
-	for _, r := range status.Controllers {
-		role := "follower"
-		switch {
-		case r.Leader:
-			role = "leader"
-		case !r.Voter:
-			role = "non-voter"
-		}
-		list = append(list, controller{r.Name, r.Address, role, r.Up, r.Index, r.State})
-	}
+	list := convert.ControllerList(&status)
 	if m.c.Bool("json") {
 		return cmdline.PrintJSON(m.c, list)
 	}
 	t := table.NewWriter(m.out, 1)
 	t.Row("NAME", "ADDRESS", "ROLE", "UP", "INDEX", "STATE")
-	for _, r := range list {
+	for _, r := range list.Items {
 		up := "no"
 		if r.Up {
 			up = "yes"
 		}
-		t.Row(cmp.Or(r.Name, "?"), r.Address, r.Role, up, fmt.Sprint(r.Index), cmp.Or(string(r.State), "?"))
+		t.Row(cmp.Or(r.Name, "?"), r.Address, r.Role, up, fmt.Sprint(r.Index), cmp.Or(r.State, "?"))
 	}
 	return t.Flush()
 }

@@ -65,7 +65,7 @@ func runDoctor(c *cli.Context) error {
 	report := d.Run(c.Context)
 	var err error
 	if c.Bool("json") {
-		err = cmdline.PrintJSON(c, report)
+		err = cmdline.PrintJSON(c, report.DoctorReport)
 	} else {
 		err = report.WriteText(c.App.Writer)
 	}

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/eventformat"
 	"muster/cmd/muster/cmdline"
 	"muster/event"
@@ -145,20 +145,12 @@ func isRejection(err error) bool {
 }
 
 func writeEvents(out io.Writer, page *api.EventList, asJSON bool) error {
-	if len(page.Events) == 0 {
-		return nil
-	}
-	zone, err := time.LoadLocation(page.Zone)
-	if err != nil {
-		return fmt.Errorf("load the cluster's time zone: %w", err)
-	}
 	w := bufio.NewWriter(out)
-	encoder := json.NewEncoder(w)
-	encoder.SetEscapeHTML(false)
 	for i := range page.Events {
 		e := &page.Events[i]
+		var err error
 		if asJSON {
-			err = encoder.Encode(eventformat.NewRecord(e, zone))
+			err = cmdline.WriteJSONLine(w, convert.Event(e))
 		} else {
 			at := e.At.Std().Local().Format("2006-01-02T15:04:05.000")
 			_, err = fmt.Fprintf(w, "%s %6d  %-21s %s\n", at, e.Cursor, e.Type, printable(eventformat.Message(e)))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/gres"
 	"muster/gres/gpumon"
@@ -54,28 +55,30 @@ func gresShow(c *cli.Context) error {
 	return errors.Join(m.Write(t), t.Flush())
 }
 
-// describeMachine returns the output of muster gres show --json. The rows and columns of links are the GPUs,
-// followed by the NICs.
-func describeMachine(m *topo.Machine) map[string]any {
-	gpus, nics, links := []map[string]any{}, []map[string]any{}, [][]string{}
+// describeMachine returns the output of muster gres show --json.
+func describeMachine(m *topo.Machine) v1.Interconnect {
+	out := v1.Interconnect{GPUs: []v1.InterconnectGPU{}, NICs: []v1.InterconnectNIC{}, Links: [][]string{}}
 	for i, d := range m.Devices {
-		gpu := map[string]any{"index": d.Index, "type": d.Type, "cores": gres.FormatIndex(d.Cores), "numa": nil}
-		if i < len(m.NUMA) && m.NUMA[i] >= 0 {
-			gpu["numa"] = m.NUMA[i]
+		gpu := v1.InterconnectGPU{Index: d.Index, Type: d.Type}
+		if !d.Cores.Empty() {
+			gpu.Cores = gres.FormatIndex(d.Cores)
 		}
-		gpus = append(gpus, gpu)
+		if i < len(m.NUMA) && m.NUMA[i] >= 0 {
+			gpu.NUMA = &m.NUMA[i]
+		}
+		out.GPUs = append(out.GPUs, gpu)
 	}
 	for _, nic := range m.NICs {
-		nics = append(nics, map[string]any{"name": nic.Name, "role": nic.Role.String(), "rdma": nic.RDMA})
+		out.NICs = append(out.NICs, v1.InterconnectNIC{Name: nic.Name, Role: nic.Role.String(), RDMA: nic.RDMA})
 	}
-	for row := range slices.Chunk(m.Links, max(1, len(gpus)+len(nics))) {
+	for row := range slices.Chunk(m.Links, max(1, len(out.GPUs)+len(out.NICs))) {
 		var names []string
 		for _, link := range row {
 			names = append(names, strings.TrimSpace(link.String()))
 		}
-		links = append(links, names)
+		out.Links = append(out.Links, names)
 	}
-	return map[string]any{"gpus": gpus, "nics": nics, "links": links}
+	return out
 }
 
 // loadMachine reads a topology from file, or detects this machine's if file is empty.

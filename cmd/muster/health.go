@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
 	"muster/job"
@@ -51,7 +51,7 @@ func showHealth(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, v1.NewHealthReport(list))
+		return cmdline.PrintJSON(c, convert.HealthReport(list))
 	}
 	return view.WriteHealth(c.App.Writer, list, c.NArg() > 0)
 }
@@ -164,7 +164,7 @@ func showBreaker(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, v1.NewHealthReport(list).Breaker)
+		return cmdline.PrintJSON(c, convert.HealthReport(list).Breaker)
 	}
 	return view.WriteBreaker(c.App.Writer, &list.Summary)
 }

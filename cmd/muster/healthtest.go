@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/nodetest"
 	"muster/health"
@@ -52,7 +52,7 @@ func healthTestCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "test", Usage: "run only the test `NAME`; may be repeated"},
 			&cli.DurationFlag{Name: "timeout", Usage: "cancel the remaining jobs after `DURATION`, such as 30m", DefaultText: "none"},
 			&cli.Float64Flag{Name: "tolerance", Value: 10, Usage: "do not report a node as slow if its result is within `PERCENT` of the median"},
-			&cli.BoolFlag{Name: "json", Usage: "print JSON"},
+			cmdline.JSONFlag(),
 		},
 		Action: cmdline.WithArgs(1, 1, "a list of nodes, such as n[1-8] or ALL", runHealthTests),
 	}
@@ -81,7 +81,7 @@ func runHealthTests(c *cli.Context) error {
 		defer cancel()
 	}
 	runner := &testRunner{client: client, progress: &linePrinter{out: c.App.ErrWriter}}
-	var reports []nodetest.Report
+	var reports []v1.NodeTest
 	for i := range plan.Tests {
 		campaign := nodetest.NewCampaign(&plan.Tests[i], tolerance)
 		for runs := campaign.Next(); len(runs) > 0; runs = campaign.Next() {
@@ -91,7 +91,7 @@ func runHealthTests(c *cli.Context) error {
 		}
 		reports = append(reports, campaign.Report())
 	}
-	if err := writeTestReports(c.App.Writer, reports, c.Bool("json")); err != nil {
+	if err := writeTestReports(c, reports); err != nil {
 		return err
 	}
 	runner.writeBundles(reports)
@@ -102,7 +102,7 @@ func runHealthTests(c *cli.Context) error {
 const maxBundles = 3
 
 // writeBundles writes the support bundles of the first nodes that have failed a built-in check to temporary files.
-func (r *testRunner) writeBundles(reports []nodetest.Report) {
+func (r *testRunner) writeBundles(reports []v1.NodeTest) {
 	var nodes []string
 	for _, report := range reports {
 		for _, n := range report.Nodes {
@@ -213,22 +213,20 @@ func (r *testRunner) cancel(ids []job.ID) {
 	}
 }
 
-func writeTestReports(w io.Writer, reports []nodetest.Report, asJSON bool) error {
-	if !asJSON {
-		_, err := io.WriteString(w, nodetest.Format(reports, table.Width(w)))
-		return err
+func writeTestReports(c *cli.Context, reports []v1.NodeTest) error {
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, v1.NewList(reports))
 	}
-	encoder := json.NewEncoder(w)
-	encoder.SetIndent("", "  ")
-	return encoder.Encode(map[string]any{"tests": reports})
+	_, err := io.WriteString(c.App.Writer, nodetest.Format(reports, table.Width(c.App.Writer)))
+	return err
 }
 
 // testExitError returns nil if every node passed or was skipped, and otherwise an error that names
 // the other nodes and sets the exit status.
-func testExitError(reports []nodetest.Report) error {
+func testExitError(reports []v1.NodeTest) error {
 	var parts []string
 	status := exitUntestedNodes
-	for _, s := range []nodetest.Status{nodetest.Failed, nodetest.Slow, nodetest.Inconclusive, nodetest.Untested} {
+	for _, s := range []string{nodetest.Failed, nodetest.Slow, nodetest.Inconclusive, nodetest.Untested} {
 		nodes := nodetest.NodesWith(reports, s)
 		if nodes == "" {
 			continue

@@ -8,6 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
 	"muster/internal/table"
@@ -28,7 +29,7 @@ func incidentsCommand() *cli.Command {
 			&cli.StringFlag{Name: "since", Usage: "show incidents from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours"},
 			&cli.StringFlag{Name: "node", Usage: "show failures of these `NODES`, such as n[1-4]"},
 			&cli.StringFlag{Name: "user", Usage: "show the jobs of this user `NAME` or uid"},
-			&cli.BoolFlag{Name: "json", Usage: "print a JSON object"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON, with the newest incident first"},
 		},
 		Action: listIncidents,
 	}
@@ -45,7 +46,7 @@ func listIncidents(c *cli.Context) error {
 	}
 	switch {
 	case c.Bool("json"):
-		return cmdline.PrintJSON(c, view.IncidentsJSON(&list))
+		return cmdline.PrintJSON(c, convert.IncidentList(&list))
 	case len(list.Incidents) == 0 && len(list.Jobs) == 0:
 		_, err = fmt.Fprintln(c.App.ErrWriter, "muster incidents: no matching incidents")
 	case q.Job.ID != 0:

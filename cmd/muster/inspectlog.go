@@ -38,7 +38,7 @@ func inspectLogCommand() *cli.Command {
 			&cli.BoolFlag{Name: "replay", Usage: "apply the commands in memory and stop at the first that cannot be applied"},
 			&cli.UintFlag{Name: "max-memory", Value: 512, Usage: "with --replay, stop at a command that takes more than `MIB` of memory"},
 			&cli.DurationFlag{Name: "timeout", Value: time.Minute, Usage: "with --replay, stop at a command that takes longer than `TIME`"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per command"},
+			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per command (unstable: it may change in any release)"},
 		},
 		Action: cmdline.NoArgs(func(c *cli.Context) error {
 			opts := restore.InspectOptions{

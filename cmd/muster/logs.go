@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,8 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/retry"
 	"muster/internal/table"
@@ -45,7 +46,7 @@ func logsCommand() *cli.Command {
 			&cli.StringFlag{Name: "file", Usage: "show only the file `NAME` of --list, such as stderr or 0.stdout.3, or all files of a step, such as 0"},
 			&cli.BoolFlag{Name: "list", Aliases: []string{"l"}, Usage: "list the files with their names and sizes"},
 			&cli.BoolFlag{Name: "raw", Usage: "print the exact bytes, which can control your terminal"},
-			&cli.BoolFlag{Name: "json", Usage: "print a JSON object for each file of --list, or for each part of the output"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON: one document for --list, and otherwise a line for each part of the output"},
 			&cli.BoolFlag{Name: "daemons", Usage: "show the daemons' recent log lines about the job (operators only)"},
 		},
 		Action: withJob(showLogs),
@@ -72,7 +73,7 @@ func showLogs(c *cli.Context, jobID string) error {
 	if c.Bool("follow") {
 		client.KeepWaiting()
 	}
-	reader := &logReader{c: c, client: client, job: v1.JobPageQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
+	reader := &logReader{c: c, client: client, job: viewrpc.JobQuery{ID: jobID}, positions: map[string]*logPosition{}, reported: map[string]bool{}}
 	if c.Bool("list") {
 		return reader.printList()
 	}
@@ -84,7 +85,7 @@ func showLogs(c *cli.Context, jobID string) error {
 type logReader struct {
 	c      *cli.Context
 	client *api.Client
-	job    v1.JobPageQuery
+	job    viewrpc.JobQuery
 
 	positions map[string]*logPosition // by path, because names change with each attempt
 	reported  map[string]bool         // the warnings so far
@@ -97,17 +98,17 @@ type logReader struct {
 
 // logPosition says how far a file has been printed.
 type logPosition struct {
-	query    v1.JobOutputQuery
+	query    viewrpc.JobOutputQuery
 	attempt  uint32
-	modified int64 // v1.JobOutputFile.Modified before the file was last read to its end
+	modified v1.Time // v1.JobOutputFile.ModifyTime before the file was last read to its end
 	filter   termfilter.Filter
 }
 
 // isCurrent reports whether a file holds nothing that has not been printed. Its size alone does not tell, because
 // it may have been rewritten.
 func (p *logPosition) isCurrent(file v1.JobOutputFile, attempt uint32) bool {
-	isUnmodified := file.Modified != 0 && file.Modified == p.modified
-	return isUnmodified && file.Status == v1.FileOK && file.Size == p.query.Offset && p.attempt == attempt
+	isUnmodified := !file.ModifyTime.IsZero() && file.ModifyTime.Equal(p.modified.Time)
+	return isUnmodified && file.Status == v1.FileOK && int64(file.Size) == p.query.Offset && p.attempt == attempt
 }
 
 // run prints the files once or, with --follow, until the job has finished or the user interrupts.
@@ -144,7 +145,7 @@ func isTransient(err error) bool {
 type outputError struct{ error }
 
 // conclude explains why nothing or not everything was printed.
-func (r *logReader) conclude(list *v1.JobOutputFiles) error {
+func (r *logReader) conclude(list *v1.JobOutputFileList) error {
 	switch {
 	case r.hasFailed:
 		return fmt.Errorf("some output of job %s could not be shown", r.job.ID)
@@ -159,26 +160,26 @@ func (r *logReader) conclude(list *v1.JobOutputFiles) error {
 }
 
 // eachFile calls visit for all selected files, and returns the first page of their list.
-func (r *logReader) eachFile(visit func(*v1.JobOutputFiles, v1.JobOutputFile) error) (*v1.JobOutputFiles, error) {
-	query := &v1.JobOutputFilesQuery{JobPageQuery: r.job, File: r.c.String("file")}
-	var first *v1.JobOutputFiles
+func (r *logReader) eachFile(visit func(*v1.JobOutputFileList, v1.JobOutputFile) error) (*v1.JobOutputFileList, error) {
+	query := &viewrpc.JobOutputFilesQuery{JobQuery: r.job, File: r.c.String("file")}
+	var first *v1.JobOutputFileList
 	for {
-		list, err := readView(r.client, v1.MethodJobOutputFiles, query)
+		list, err := readView(r.client, viewrpc.MethodJobOutputFiles, query)
 		if err != nil {
 			return nil, err
 		}
 		if first == nil {
 			first = list
 		}
-		for _, file := range list.Files {
+		for _, file := range list.Items {
 			if err := visit(list, file); err != nil {
 				return nil, err
 			}
 		}
-		query.Skip += len(list.Files)
-		if query.Skip >= list.Total || len(list.Files) == 0 {
+		if list.NextCursor == "" {
 			return first, nil
 		}
+		query.Cursor = list.NextCursor
 	}
 }
 
@@ -190,32 +191,35 @@ var fileProblems = map[string]string{
 }
 
 func (r *logReader) printList() error {
-	t := table.NewWriter(r.c.App.Writer, 1)
-	if !r.c.Bool("json") {
-		fmt.Fprintln(t, "NAME\tBYTES\tNODE\tPATH")
+	var files []v1.JobOutputFile
+	list, err := r.eachFile(func(_ *v1.JobOutputFileList, file v1.JobOutputFile) error {
+		files = append(files, file)
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	_, err := r.eachFile(func(_ *v1.JobOutputFiles, file v1.JobOutputFile) error {
-		if r.c.Bool("json") {
-			return printJSONLine(r.c.App.Writer, file)
-		}
+	if r.c.Bool("json") {
+		list.List = v1.NewList(files)
+		return cmdline.PrintJSON(r.c, list)
+	}
+	t := table.NewWriter(r.c.App.Writer, 1)
+	fmt.Fprintln(t, "NAME\tBYTES\tNODE\tPATH")
+	for _, file := range files {
 		size := fileProblems[file.Status]
 		if file.Status == v1.FileOK {
 			size = fmt.Sprint(file.Size)
 		}
-		_, err := fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", file.Name, size, file.Node, printable(file.Path))
-		return err
-	})
-	if err != nil {
-		return err
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", file.Name, size, file.Node, printable(file.Path))
 	}
 	return t.Flush()
 }
 
 // printNew prints what has been added to the files since the last call. A file that cannot be read does not
 // hold up the others.
-func (r *logReader) printNew() (*v1.JobOutputFiles, error) {
+func (r *logReader) printNew() (*v1.JobOutputFileList, error) {
 	var postponed error
-	list, err := r.eachFile(func(list *v1.JobOutputFiles, file v1.JobOutputFile) error {
+	list, err := r.eachFile(func(list *v1.JobOutputFileList, file v1.JobOutputFile) error {
 		err := r.printFile(list, file)
 		rejection, ok := errors.AsType[*api.Error](err)
 		switch {
@@ -233,7 +237,7 @@ func (r *logReader) printNew() (*v1.JobOutputFiles, error) {
 	return list, errors.Join(err, postponed)
 }
 
-func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) error {
+func (r *logReader) printFile(list *v1.JobOutputFileList, file v1.JobOutputFile) error {
 	position := r.positions[file.Path]
 	if file.ModifiedAfterEnd {
 		r.warn("%s was modified after job %s ended, so it may hold another job's output", printable(file.Path), r.job.ID)
@@ -248,8 +252,8 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 		r.reportMissing(list, file)
 		return nil
 	case position == nil:
-		position = &logPosition{query: v1.JobOutputQuery{Limit: firstReadBytes, Raw: !r.c.Bool("json") || r.c.Bool("raw")}}
-		position.query.JobOutputFileQuery = v1.JobOutputFileQuery{JobPageQuery: r.job, File: file.Name}
+		position = &logPosition{query: viewrpc.JobOutputQuery{Limit: firstReadBytes, Raw: !r.c.Bool("json") || r.c.Bool("raw")}}
+		position.query.JobOutputFileQuery = viewrpc.JobOutputFileQuery{JobQuery: r.job, File: file.Name}
 		if r.c.IsSet("tail") && !r.hasListed {
 			offset, err := r.findTail(position.query, r.c.Uint("tail"))
 			if err != nil {
@@ -262,7 +266,7 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 	position.attempt = list.Attempt
 	position.query.File = file.Name
 	for end := int64(-1); ; {
-		part, err := readView(r.client, v1.MethodJobOutput, &position.query)
+		part, err := readView(r.client, viewrpc.MethodJobOutput, &position.query)
 		switch {
 		case err != nil, part.Path != file.Path: // a new attempt has taken over the name
 			return err
@@ -277,12 +281,12 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 			return outputError{err}
 		}
 		position.query.Continue(part)
-		position.query.Limit = v1.MaxJobOutputBytes
+		position.query.Limit = viewrpc.MaxJobOutputBytes
 		if end < 0 {
-			end = part.Size // a file that grows quickly must not keep the command forever
+			end = int64(part.Size) // a file that grows quickly must not keep the command forever
 		}
 		if part.NextOffset >= end || part.NextOffset == part.Offset {
-			position.modified = file.Modified
+			position.modified = file.ModifyTime
 			break
 		}
 	}
@@ -290,7 +294,7 @@ func (r *logReader) printFile(list *v1.JobOutputFiles, file v1.JobOutputFile) er
 }
 
 // reportMissing reports a file that does not exist, unless the job may yet create it.
-func (r *logReader) reportMissing(list *v1.JobOutputFiles, file v1.JobOutputFile) {
+func (r *logReader) reportMissing(list *v1.JobOutputFileList, file v1.JobOutputFile) {
 	switch {
 	case r.positions[file.Path] != nil && r.positions[file.Path].query.Offset > 0:
 		r.warn("%s has been deleted", printable(file.Path))
@@ -302,30 +306,30 @@ func (r *logReader) reportMissing(list *v1.JobOutputFiles, file v1.JobOutputFile
 }
 
 // findTail returns the offset of the last lines of a file.
-func (r *logReader) findTail(query v1.JobOutputQuery, lines uint) (int64, error) {
+func (r *logReader) findTail(query viewrpc.JobOutputQuery, lines uint) (int64, error) {
 	query.Offset = -1
 	query.Raw = true
 	for end := int64(math.MaxInt64); ; {
-		part, err := readView(r.client, v1.MethodJobOutput, &query)
+		part, err := readView(r.client, viewrpc.MethodJobOutput, &query)
 		if err != nil {
 			return 0, err
 		}
 		if lines == 0 {
-			return part.Size, nil
+			return int64(part.Size), nil
 		}
 		for i := len(part.Data) - 1; i >= 0; i-- {
-			if next := part.Offset + int64(i) + 1; part.Data[i] == '\n' && next < part.Size && next <= end {
+			if next := part.Offset + int64(i) + 1; part.Data[i] == '\n' && next < int64(part.Size) && next <= end {
 				if lines--; lines == 0 {
 					return next, nil
 				}
 			}
 		}
-		if part.Offset == 0 || !part.Exists || part.Size-part.Offset >= maxTailBytes {
+		if part.Offset == 0 || !part.Exists || int64(part.Size)-part.Offset >= maxTailBytes {
 			return part.Offset, nil
 		}
 		end = part.Offset
-		query.Offset = max(end-v1.MaxJobOutputBytes, 0)
-		query.Limit = v1.MaxJobOutputBytes
+		query.Offset = max(end-viewrpc.MaxJobOutputBytes, 0)
+		query.Limit = viewrpc.MaxJobOutputBytes
 	}
 }
 
@@ -334,7 +338,7 @@ func (r *logReader) printPart(position *logPosition, file v1.JobOutputFile, part
 	case part.NextOffset == part.Offset:
 		return nil
 	case r.c.Bool("json"):
-		return printJSONLine(r.c.App.Writer, part)
+		return cmdline.WriteJSONLine(r.c.App.Writer, part)
 	}
 	out := r.c.App.Writer
 	if position != r.current && (hasHeader || r.current != nil) {
@@ -363,15 +367,6 @@ func (r *logReader) endFile() (err error) {
 	}
 	if reset := r.current.filter.Finish(nil); len(reset) > 0 {
 		_, err = r.c.App.Writer.Write(reset)
-	}
-	return err
-}
-
-// printJSONLine prints a value on one line, without the C1 control characters, which JSON does not escape.
-func printJSONLine(out io.Writer, value any) error {
-	line, err := json.Marshal(value)
-	if err == nil {
-		_, err = fmt.Fprintln(out, termfilter.Plain(line))
 	}
 	return err
 }

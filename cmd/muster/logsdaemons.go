@@ -9,8 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/hostlist"
-	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 )
@@ -58,11 +60,11 @@ func showJobLogs(c *cli.Context, q *api.LogsRequest) error {
 	if err := invoke(api.MethodLogs, q, reply); err != nil {
 		return err
 	}
-	zone := timezone.LoadOrUTC(reply.Zone)
 	out := &linePrinter{out: c.App.Writer}
 	for _, l := range reply.Lines {
 		if c.Bool("json") {
-			out.err = cmp.Or(out.err, printJSONLine(out.out, map[string]any{"time": l.At.Std().In(zone), "job": q.Job, "from": l.From, "text": l.Text}))
+			line := v1.DaemonLogLine{Time: convert.Time(l.At), JobID: uint32(q.Job), Host: l.From, Text: l.Text}
+			out.err = cmp.Or(out.err, cmdline.WriteJSONLine(out.out, line))
 			continue
 		}
 		out.printf("%s %s %s", l.At.Std().Local().Format("2006-01-02T15:04:05.000"), printable(l.From), printable(l.Text))

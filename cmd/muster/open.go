@@ -17,6 +17,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
@@ -95,7 +96,7 @@ func openTemplate(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	choices, err := readView(client, v1.MethodSubmitChoices, &struct{}{})
+	choices, err := readView(client, viewrpc.MethodSubmitChoices, &struct{}{})
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func openTemplate(c *cli.Context) error {
 
 func listTemplates(c *cli.Context, templates []v1.JobTemplate, asJSON bool) error {
 	if asJSON {
-		return cmdline.PrintJSON(c, map[string]any{"templates": templates})
+		return cmdline.PrintJSON(c, v1.NewList(templates))
 	}
 	text := "TEMPLATE\tDESCRIPTION\n"
 	for _, t := range templates {
@@ -271,7 +272,7 @@ func cancelInterrupted(id job.ID) error {
 
 func printReadyJob(c *cli.Context, r *api.JobRecord, asJSON bool) error {
 	if asJSON {
-		return cmdline.PrintJSON(c, map[string]string{"id": r.ID.String(), "url": r.Endpoint.URL})
+		return cmdline.PrintJSON(c, v1.ReadyJob{ID: r.ID.String(), URL: r.Endpoint.URL})
 	}
 	fmt.Fprintf(c.App.ErrWriter, "Job %d is ready. When you are done, end it with scancel %[1]d.\n", r.ID)
 	if _, err := fmt.Fprintln(c.App.Writer, r.Endpoint.URL); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/table"
@@ -39,7 +40,7 @@ reclaimed as it takes to return the excess.
 Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=16`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "jobs", Usage: "list the running jobs with their charge and standing"},
-			&cli.BoolFlag{Name: "json", Usage: "print a JSON array with one object per account and TRES, or per job; memory is in MB"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON, with one item per account and TRES, or per job; the TRES mem counts MiB"},
 		},
 		Action: showQuota,
 	}
@@ -54,7 +55,7 @@ func showQuota(c *cli.Context) error {
 	if err := invoke(api.MethodAccountingList, query, &list); err != nil {
 		return err
 	}
-	rows := v1.NewQuotas(list.Quotas)
+	rows := convert.Quotas(list.Quotas).Items
 	if c.Args().Present() {
 		var err error
 		rows, err = selectSubtrees(rows, c.Args().Slice())
@@ -69,9 +70,9 @@ func showQuota(c *cli.Context) error {
 	}
 	switch {
 	case c.Bool("json") && c.Bool("jobs"):
-		return cmdline.PrintJSON(c, v1.NewQuotaJobs(list.QuotaJobs))
+		return cmdline.PrintJSON(c, convert.QuotaJobs(list.QuotaJobs))
 	case c.Bool("json"):
-		return cmdline.PrintJSON(c, rows)
+		return cmdline.PrintJSON(c, v1.NewList(rows))
 	case c.Bool("jobs"):
 		return writeQuotaJobs(c.App.Writer, list.QuotaJobs, time.Now())
 	case len(rows) == 0:

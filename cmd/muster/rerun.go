@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/slurm"
@@ -83,14 +83,13 @@ func rerunJob(c *cli.Context) error {
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
 		return err
 	}
-	warnings = cmdline.List(append(warnings, reply.Messages...))
-	switch test := reply.Test; {
+	switch {
 	case c.Bool("json") && request.TestOnly:
-		return cmdline.PrintJSON(c, v1.JobEstimate{StartTime: int64(test.Start), Partition: test.Partition, Nodes: test.Nodes, Warnings: warnings})
+		return cmdline.PrintJSON(c, convert.JobEstimate(&reply, warnings))
 	case c.Bool("json"):
-		return cmdline.PrintJSON(c, v1.SubmittedJob{ID: reply.Jobs[0].String(), Warnings: warnings})
+		return cmdline.PrintJSON(c, convert.SubmittedJob(&reply, warnings))
 	}
-	for _, warning := range warnings {
+	for _, warning := range append(warnings, reply.Messages...) {
 		fmt.Fprintln(c.App.ErrWriter, "muster:", english.Printable(warning))
 	}
 	out := &linePrinter{out: c.App.Writer}

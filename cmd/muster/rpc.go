@@ -7,7 +7,7 @@ import (
 	"fmt"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/internal/wire"
 )
 
@@ -53,7 +53,7 @@ func (p *poller) close() {
 }
 
 // readView sends a view RPC through the local agent.
-func readView[Query, Reply any](client *api.Client, view v1.View[Query, Reply], query *Query) (*Reply, error) {
+func readView[Query, Reply any](client *api.Client, view viewrpc.View[Query, Reply], query *Query) (*Reply, error) {
 	body, err := json.Marshal(query)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/table"
@@ -96,22 +98,22 @@ func scaleService(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), Replicas: replicas}, c.Bool("json"))
+	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), Replicas: replicas}, nil, c.Bool("json"))
 }
 
 func deleteService(c *cli.Context) error {
-	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), Delete: true}, c.Bool("json"))
+	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), Delete: true}, nil, c.Bool("json"))
 }
 
 func revokeServiceKey(c *cli.Context) error {
 	if c.Args().Get(1) == "" {
 		return fmt.Errorf("the name of the key is empty; muster service show lists the keys")
 	}
-	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), RevokeKey: c.Args().Get(1)}, c.Bool("json"))
+	return changeService(c, &api.ServiceRequest{Name: c.Args().First(), User: c.String("user"), RevokeKey: c.Args().Get(1)}, nil, c.Bool("json"))
 }
 
-// changeService sends a request and prints its outcome.
-func changeService(c *cli.Context, req *api.ServiceRequest, asJSON bool) error {
+// changeService sends a request and prints its outcome. The JSON repeats warnings, which the caller has printed.
+func changeService(c *cli.Context, req *api.ServiceRequest, warnings []string, asJSON bool) error {
 	var reply api.ServiceReply
 	if err := invoke(api.MethodChangeService, req, &reply); err != nil {
 		return err
@@ -122,9 +124,9 @@ func changeService(c *cli.Context, req *api.ServiceRequest, asJSON bool) error {
 	out := &linePrinter{out: c.App.Writer}
 	switch v := reply.Service; {
 	case asJSON && v == nil:
-		return cmdline.PrintJSON(c, map[string]any{"name": req.Name, "deleted": true})
+		return cmdline.PrintJSON(c, v1.DeletedService{Name: req.Name})
 	case asJSON:
-		return cmdline.PrintJSON(c, withLists(*v))
+		return cmdline.PrintJSON(c, convert.ChangedService(&reply, warnings))
 	case v == nil:
 		out.printf("Deleted service %s", req.Name)
 	case req.Create && v.URL != "":
@@ -154,22 +156,12 @@ func createServiceKey(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, map[string]any{"service": req.Service, "name": req.Name, "key": key, "expires": reply.Expires})
+		return cmdline.PrintJSON(c, v1.CreatedServiceKey{Service: req.Service, Name: req.Name, Key: key, ExpireTime: convert.Time(reply.Expires)})
 	}
 	fmt.Fprintf(c.App.ErrWriter, "Created key %s of service %s, valid until %s. It cannot be shown again.\n",
 		req.Name, req.Service, reply.Expires.Std().Local().Format(time.DateTime))
 	_, err := fmt.Fprintln(c.App.Writer, key)
 	return err
-}
-
-// withLists returns v with empty lists in place of nil.
-func withLists(v api.ServiceRecord) api.ServiceRecord {
-	v.Notes = cmdline.List(v.Notes)
-	v.Replicas = cmdline.List(v.Replicas)
-	v.Users = cmdline.List(v.Users)
-	v.Accounts = cmdline.List(v.Accounts)
-	v.Keys = cmdline.List(v.Keys)
-	return v
 }
 
 func formatReplicas(r api.ReplicaRange) string {
@@ -185,11 +177,7 @@ func listServices(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		services := []api.ServiceRecord{}
-		for _, v := range list.Services {
-			services = append(services, withLists(v))
-		}
-		return cmdline.PrintJSON(c, map[string]any{"services": services})
+		return cmdline.PrintJSON(c, convert.Services(list.Services))
 	}
 	w := table.NewWriter(c.App.Writer, 2)
 	w.Row("NAME", "USER", "READY", "REPLICAS", "REVISION", "URL")
@@ -210,7 +198,7 @@ func showService(c *cli.Context) error {
 	}
 	v := &list.Services[0]
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, withLists(*v))
+		return cmdline.PrintJSON(c, convert.Service(v))
 	}
 	printService(&linePrinter{out: c.App.Writer}, v)
 	w := table.NewWriter(c.App.Writer, 1)

@@ -89,7 +89,7 @@ func submitService(c *cli.Context, isNew bool) error {
 		fmt.Fprintln(c.App.ErrWriter, "muster:", english.Printable(warning))
 	}
 	args.request.Create = isNew
-	return changeService(c, &args.request, args.asJSON)
+	return changeService(c, &args.request, warnings, args.asJSON)
 }
 
 // readService parses a command line and reads its script, if it has one.

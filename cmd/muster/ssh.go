@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/tunnel"
 )
@@ -165,7 +165,7 @@ func printSSHConfig(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	session, err := readView(client, v1.MethodSession, &struct{}{})
+	session, err := readView(client, viewrpc.MethodSession, &struct{}{})
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,11 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
 	"muster/internal/table"
-	"muster/internal/timezone"
 )
 
 const defaultPortalLifetime = 90 * 24 * time.Hour
@@ -88,9 +89,8 @@ func listTokens(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	zone := timezone.LoadOrUTC(reply.Zone)
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, describeTokens(reply.Tokens, zone))
+		return cmdline.PrintJSON(c, describeTokens(reply.Tokens))
 	}
 	w := table.NewWriter(c.App.Writer, 1)
 	w.Row("ID", "ROLE", "USED", "EXPIRES", "BY", "NAMES", "SUBNETS", "ORIGIN")
@@ -116,31 +116,12 @@ func listTokens(c *cli.Context) error {
 	return w.Flush()
 }
 
-// tokenJSON is an element of the output of muster token list --json. An absent limit allows anything.
-type tokenJSON struct {
-	ID         string    `json:"id"`
-	Role       string    `json:"role"`
-	Used       uint32    `json:"used"`
-	Uses       uint32    `json:"uses,omitempty"`
-	Created    time.Time `json:"created"`
-	Expires    time.Time `json:"expires"`
-	By         string    `json:"by"`
-	Origin     string    `json:"origin"`
-	Names      string    `json:"names,omitempty"`
-	Subnets    []string  `json:"subnets,omitempty"`
-	Dynamic    bool      `json:"dynamic,omitempty"`
-	Features   []string  `json:"features,omitzero"`
-	Portal     string    `json:"portal,omitempty"`
-	Users      []string  `json:"users,omitempty"`
-	Privileged bool      `json:"privileged,omitempty"`
-}
-
-func describeTokens(tokens []api.TokenRecord, zone *time.Location) []tokenJSON {
-	list := []tokenJSON{}
+func describeTokens(tokens []api.TokenRecord) v1.List[v1.Token] {
+	var list []v1.Token
 	for _, t := range tokens {
-		token := tokenJSON{
-			ID: fmt.Sprintf("%016x", t.ID), Role: t.Role, Used: t.Used, Uses: t.Uses,
-			Created: t.Created.Std().In(zone), Expires: t.Expires.Std().In(zone), By: t.By, Origin: t.Origin.String(),
+		token := v1.Token{
+			ID: fmt.Sprintf("%016x", t.ID), Role: t.Role, UseCount: t.Used, MaxUseCount: t.Uses,
+			CreateTime: convert.Time(t.Created), ExpireTime: convert.Time(t.Expires), User: t.By, Origin: t.Origin.String(),
 			Names: t.Names, Subnets: t.Subnets, Dynamic: t.Dynamic, Portal: t.Portal, Users: t.Users, Privileged: t.Privileged,
 		}
 		if t.LimitsFeatures {
@@ -148,7 +129,7 @@ func describeTokens(tokens []api.TokenRecord, zone *time.Location) []tokenJSON {
 		}
 		list = append(list, token)
 	}
-	return list
+	return v1.NewList(list)
 }
 
 // describePortal returns a portal's name and users, such as slurm-web(alice,bob).

@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
@@ -50,7 +51,7 @@ A dash marks a value that was not measured. Low utilization never triggers an ac
 			&cli.StringFlag{Name: "by", Usage: "comma-separated `TABLES` to show: node, job, gpu"},
 			&cli.BoolFlag{Name: "idle", Usage: "show only idle GPUs, and the nodes and jobs that have some"},
 			&cli.BoolFlag{Name: "once", Usage: "print once and exit, even on a terminal"},
-			&cli.BoolFlag{Name: "json", Usage: "print one JSON object and exit; null marks a value that was not measured"},
+			&cli.BoolFlag{Name: "json", Usage: "print one JSON object and exit; it omits the values that were not measured"},
 			&cli.DurationFlag{Name: "interval", Value: 5 * time.Second, Usage: "`TIME` between refreshes"},
 		},
 		Action: runTop,
@@ -60,13 +61,13 @@ A dash marks a value that was not measured. Low utilization never triggers an ac
 // topRequest is a parsed command line of muster top.
 type topRequest struct {
 	query        api.TopQuery
-	tables       v1.TelemetryTables
+	tables       convert.TelemetryTables
 	requiresGPUs bool // --by names the GPU table
 	onlyIdle     bool
 }
 
 func parseTopRequest(c *cli.Context) (*topRequest, error) {
-	r := &topRequest{tables: v1.TelemetryTables{Nodes: true, Jobs: true}, onlyIdle: c.Bool("idle")}
+	r := &topRequest{tables: convert.TelemetryTables{Nodes: true, Jobs: true}, onlyIdle: c.Bool("idle")}
 	var err error
 	r.query.Nodes, err = hostlist.Expand(strings.Join(c.Args().Slice(), ","))
 	if err != nil {
@@ -87,7 +88,7 @@ func parseTopRequest(c *cli.Context) (*topRequest, error) {
 		}
 		return r, nil
 	}
-	r.tables, err = v1.ParseTelemetryTables(c.String("by"))
+	r.tables, err = convert.ParseTelemetryTables(c.String("by"))
 	if err != nil {
 		return nil, fmt.Errorf("--by %w", err)
 	}
@@ -136,7 +137,7 @@ func runTop(c *cli.Context) error {
 	out := c.App.Writer
 	switch {
 	case c.Bool("json"):
-		return cmdline.PrintJSON(c, display)
+		return cmdline.PrintJSON(c, (*v1.Telemetry)(display))
 	case c.Bool("once") || !table.IsTerminal(out):
 		return display.WriteText(out, table.Width(out), 0)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -50,58 +51,46 @@ func upgradeCommand() *cli.Command {
 
 // upgradeStatus is the output of muster upgrade status.
 type upgradeStatus struct {
-	ClusterVersion version.Cluster `json:"cluster_version"`
-	// FinalizeTo is the version that muster upgrade finalize would set now.
-	FinalizeTo version.Cluster `json:"finalize_to"`
-	Daemons    []daemonGroup   `json:"daemons"`
-
-	blockers []string // names of controllers
-}
-
-// daemonGroup is the daemons of one kind that have the same build.
-type daemonGroup struct {
-	Kind        string          `json:"kind"`
-	Names       []string        `json:"names"`
-	Release     string          `json:"release"`
-	Oldest      version.Cluster `json:"oldest_version"`
-	Newest      version.Cluster `json:"newest_version"`
-	Responding  bool            `json:"responding"`
-	OldShepherd bool            `json:"old_shepherd"`
-	Draining    bool            `json:"draining"` // set only with OldShepherd
+	v1.UpgradeStatus
+	hosts [][]string // of each element of Daemons
 }
 
 func newUpgradeStatus(reply *api.VersionsReply) *upgradeStatus {
-	status := &upgradeStatus{ClusterVersion: reply.Cluster, FinalizeTo: reply.Cluster}
 	target, blockers := reply.Target()
+	var blocking []string
 	for _, c := range blockers {
-		status.blockers = append(status.blockers, c.Name)
+		blocking = append(blocking, c.Name)
 	}
-	slices.Sort(status.blockers)
-	if blockers == nil {
-		status.FinalizeTo = target
+	slices.Sort(blocking)
+	if blockers != nil {
+		target = reply.Cluster
 	}
-	positions := map[api.DaemonBuild]int{} // by daemon without its name
+	status := &upgradeStatus{UpgradeStatus: v1.UpgradeStatus{
+		ClusterVersion: uint32(reply.Cluster), FinalizeTo: uint32(target), BlockingControllers: hostlist.Compress(blocking), Daemons: []v1.DaemonGroup{},
+	}}
+	hosts := map[v1.DaemonGroup][]string{} // by group without its Hosts
 	for _, d := range reply.Daemons {
-		name := d.Name
-		d.Name = ""
-		if _, ok := positions[d]; !ok {
-			positions[d] = len(status.Daemons)
-			status.Daemons = append(status.Daemons, daemonGroup{
-				Kind: d.Kind, Release: d.Build.Release, Oldest: d.Build.Oldest, Newest: d.Build.Newest, Responding: d.IsResponding,
-				OldShepherd: d.HasOldShepherd, Draining: d.IsDraining})
+		group := v1.DaemonGroup{
+			Kind: d.Kind, Release: d.Build.Release, OldestVersion: uint32(d.Build.Oldest), NewestVersion: uint32(d.Build.Newest),
+			Responding: d.IsResponding, OldShepherd: d.HasOldShepherd, Draining: d.IsDraining,
 		}
-		group := &status.Daemons[positions[d]]
-		group.Names = append(group.Names, name)
+		if hosts[group] == nil {
+			status.Daemons = append(status.Daemons, group)
+		}
+		hosts[group] = append(hosts[group], d.Name)
+	}
+	for _, names := range hosts {
+		slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
 	}
 	kinds := []string{api.DaemonController, api.DaemonNode, api.DaemonAgent, api.DaemonGateway}
-	for i := range status.Daemons {
-		names := &status.Daemons[i].Names
-		slices.SortFunc(*names, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
-		*names = slices.Compact(*names)
-	}
-	slices.SortFunc(status.Daemons, func(a, b daemonGroup) int {
-		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(a.Names[0], b.Names[0]))
+	slices.SortFunc(status.Daemons, func(a, b v1.DaemonGroup) int {
+		return cmp.Or(cmp.Compare(slices.Index(kinds, a.Kind), slices.Index(kinds, b.Kind)), cmp.Compare(hosts[a][0], hosts[b][0]))
 	})
+	for i, group := range status.Daemons {
+		names := slices.Compact(hosts[group])
+		status.hosts = append(status.hosts, names)
+		status.Daemons[i].Hosts = hostlist.Compress(names)
+	}
 	return status
 }
 
@@ -110,21 +99,21 @@ func (s *upgradeStatus) print(out io.Writer) error {
 	t.Row("DAEMON", "RELEASE", "SUPPORTS", "UP", "HOSTS")
 	for _, g := range s.Daemons {
 		supports, up := "?", "no"
-		if g.Newest != 0 {
-			supports = version.Range(g.Oldest, g.Newest)
+		if g.NewestVersion != 0 {
+			supports = version.Range(version.Cluster(g.OldestVersion), version.Cluster(g.NewestVersion))
 		}
 		if g.Responding {
 			up = "yes"
 		}
-		t.Row(g.Kind, cmp.Or(english.Printable(g.Release), "?"), supports, up, hostlist.Compress(g.Names))
+		t.Row(g.Kind, cmp.Or(english.Printable(g.Release), "?"), supports, up, g.Hosts)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	next := ""
 	switch {
-	case s.blockers != nil:
-		next = " Before it can be raised, start or upgrade " + hostlist.Compress(s.blockers) + "."
+	case s.BlockingControllers != "":
+		next = " Before it can be raised, start or upgrade " + s.BlockingControllers + "."
 	case s.FinalizeTo > s.ClusterVersion:
 		next = fmt.Sprintf(" A rollback is safe until muster upgrade finalize raises it to %d.", s.FinalizeTo)
 	}
@@ -133,11 +122,11 @@ func (s *upgradeStatus) print(out io.Writer) error {
 }
 
 // nodes returns the nodes of the matching groups as a host list.
-func (s *upgradeStatus) nodes(match func(daemonGroup) bool) string {
+func (s *upgradeStatus) nodes(match func(v1.DaemonGroup) bool) string {
 	var names []string
-	for _, g := range s.Daemons {
+	for i, g := range s.Daemons {
 		if g.Kind == api.DaemonNode && match(g) {
-			names = append(names, g.Names...)
+			names = append(names, s.hosts[i]...)
 		}
 	}
 	return hostlist.Compress(names)
@@ -146,10 +135,10 @@ func (s *upgradeStatus) nodes(match func(daemonGroup) bool) string {
 // describeShepherds returns lines about the nodes with an old shepherd, or "" if there are none.
 func (s *upgradeStatus) describeShepherds() string {
 	text := ""
-	if nodes := s.nodes(func(g daemonGroup) bool { return g.OldShepherd && !g.Draining }); nodes != "" {
+	if nodes := s.nodes(func(g v1.DaemonGroup) bool { return g.OldShepherd && !g.Draining }); nodes != "" {
 		text += "The new release needs one drain to replace the old shepherd on " + nodes + ": run muster upgrade drain.\n"
 	}
-	if nodes := s.nodes(func(g daemonGroup) bool { return g.Draining }); nodes != "" {
+	if nodes := s.nodes(func(g v1.DaemonGroup) bool { return g.Draining }); nodes != "" {
 		text += "Draining " + nodes + ". The old shepherd is replaced when a node's last job ends.\n"
 	}
 	return text
@@ -174,7 +163,7 @@ func showUpgradeStatus(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, status)
+		return cmdline.PrintJSON(c, status.UpgradeStatus)
 	}
 	return status.print(c.App.Writer)
 }
@@ -197,7 +186,9 @@ func finalizeUpgrade(c *cli.Context) error {
 	if reply.From == reply.To {
 		text = fmt.Sprintf("the cluster already has version %d, the newest that its controllers support", reply.To)
 	}
-	isOlder := func(g daemonGroup) bool { return g.Newest != 0 && g.Newest < reply.To && !g.OldShepherd }
+	isOlder := func(g v1.DaemonGroup) bool {
+		return g.NewestVersion != 0 && g.NewestVersion < uint32(reply.To) && !g.OldShepherd
+	}
 	if older := status.nodes(isOlder); older != "" {
 		text += fmt.Sprintf("\nuntil they are upgraded, these nodes get no jobs that need version %d: %s", reply.To, older)
 	}

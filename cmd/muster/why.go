@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
@@ -113,22 +114,18 @@ func printExplanationJSON(c *cli.Context, jobID string) error {
 	defer client.Close()
 	var document *v1.JobWhy
 	err = awaitAnalysis(c, func() (isPartial bool, err error) {
-		document, err = readView(client, v1.MethodJobWhy, &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: jobID}, Zone: conf.HostZone()})
+		document, err = readView(client, viewrpc.MethodJobWhy, &viewrpc.JobWhyQuery{JobQuery: viewrpc.JobQuery{ID: jobID}, Zone: conf.HostZone()})
 		return err == nil && document.Partial, err
 	})
 	if err != nil {
 		return err
 	}
-	output := struct {
-		*v1.JobWhy
-		Stacks []string `json:"stacks,omitempty"`
-	}{JobWhy: document}
 	if c.Bool("stacks") {
-		if output.Stacks, err = collectStacks(jobID); err != nil {
+		if document.Stacks, err = collectStacks(jobID); err != nil {
 			return err
 		}
 	}
-	return cmdline.PrintJSON(c, output)
+	return cmdline.PrintJSON(c, document)
 }
 
 // linePrinter prints formatted lines and remembers the first write error, after which it prints

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	v1 "muster/api/v1"
 )
 
 // Administrative changes are listed with user, host, and old and new values, and survive a restart
@@ -28,10 +30,7 @@ func TestAudit_ListsChanges(t *testing.T) {
 		if n := strings.Count(audit("--job", id), ": sc"); n != 3 {
 			t.Errorf("got %d audit events for the job, want 3:\n%s", n, all)
 		}
-		var event struct {
-			User, Host, Asked string
-			Parts             []struct{ Kind, Objects string }
-		}
+		var event v1.AuditRecord
 		if err := json.Unmarshal([]byte(audit("--json", "--node", "n3", "--since", "now-1hours")), &event); err != nil {
 			t.Fatal(err)
 		}

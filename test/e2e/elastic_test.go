@@ -105,7 +105,7 @@ func (s *session) wantTimeline(id string, want ...string) {
 		s.t.Fatal(err)
 	}
 	defer response.Body.Close()
-	var page v1.JobPage
+	var page v1.Job
 	if err := json.NewDecoder(response.Body).Decode(&page); err != nil || response.StatusCode != http.StatusOK {
 		s.t.Fatalf("job page: %s, error %v", response.Status, err)
 	}

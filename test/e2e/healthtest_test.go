@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "muster/api/v1"
 	"muster/cmd/muster/nodetest"
 	"muster/test/framework/cluster"
 )
@@ -37,24 +38,24 @@ func (s *session) startWithHealthTests(nodes string, tests ...string) {
 }
 
 // runHealthTest runs one test with `muster health test`, and checks the exit status.
-func (s *session) runHealthTest(wantStatus int, args ...string) nodetest.Report {
+func (s *session) runHealthTest(wantStatus int, args ...string) v1.NodeTest {
 	s.t.Helper()
 	o := s.Run(s.t.Context(), s.dir, "", "muster", append([]string{"health", "test", "--json"}, args...)...)
-	var output struct{ Tests []nodetest.Report }
-	if err := json.Unmarshal([]byte(o.Stdout), &output); err != nil || o.Code != wantStatus || len(output.Tests) != 1 {
+	var output v1.List[v1.NodeTest]
+	if err := json.Unmarshal([]byte(o.Stdout), &output); err != nil || o.Code != wantStatus || len(output.Items) != 1 {
 		s.t.Fatalf("muster health test %v: got %+v, want one report and exit status %d", args, o, wantStatus)
 	}
-	return output.Tests[0]
+	return output.Items[0]
 }
 
 func TestHealthTest_IsolatesSlowNode(t *testing.T) {
 	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	s.startWithHealthTests("n[1-5]", fmt.Sprintf("name = \"net\"\npair = true\nminimum = \"50 GB/s\"\nprogram = %q\nargs = [%q]", s.script("pair.sh", pairScript), s.dir))
-	want := func(report nodetest.Report, status nodetest.Status, nodes, outOfService string) {
+	want := func(report v1.NodeTest, status, nodes, outOfService string) {
 		t.Helper()
-		if got := nodetest.NodesWith([]nodetest.Report{report}, status); got != nodes {
-			t.Fatalf("got %s nodes %q, want %q:\n%s", status, got, nodes, nodetest.Format([]nodetest.Report{report}, 0))
+		if got := nodetest.NodesWith([]v1.NodeTest{report}, status); got != nodes {
+			t.Fatalf("got %s nodes %q, want %q:\n%s", status, got, nodes, nodetest.Format([]v1.NodeTest{report}, 0))
 		}
 		if got := strings.TrimSpace(s.MustRun(s.dir, "sinfo", "-R", "-h", "-o", "%N %E")); got != outOfService {
 			t.Fatalf("sinfo -R shows %q, want %q", got, outOfService)

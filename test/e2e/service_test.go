@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/test/framework/cluster"
 )
 
@@ -40,18 +41,18 @@ func TestService_KeepsReplicas(t *testing.T) {
 	service := func(args ...string) string {
 		return s.MustRun(s.dir, "muster", append([]string{"service"}, args...)...)
 	}
-	var shown api.ServiceRecord
+	var shown v1.Service
 	awaitReady := func(event string, revision uint32, count int, accept func(ids []string) bool) (ids []string) {
 		t.Helper()
 		s.await(event, func() bool {
-			shown = api.ServiceRecord{}
+			shown = v1.Service{}
 			if err := json.Unmarshal([]byte(service("show", "web", "--json")), &shown); err != nil {
 				t.Fatal(err)
 			}
 			ids = nil
 			for _, r := range shown.Replicas {
-				if r.IsReady && r.Revision == revision {
-					ids = append(ids, r.Job.String())
+				if r.Ready && r.Revision == revision {
+					ids = append(ids, fmt.Sprint(r.JobID))
 				}
 			}
 			return len(ids) == count && int(shown.Ready) == count && (accept == nil || accept(ids))

@@ -2,7 +2,6 @@
 package cmdline
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -119,9 +118,6 @@ func FormatFlag(formats ...string) cli.Flag {
 	return &cli.StringFlag{Name: "format", Value: formats[0], Usage: "output `FORMAT`: " + strings.Join(formats, ", ")}
 }
 
-// JSONFlag returns the --json flag that every query has.
-func JSONFlag() cli.Flag { return &cli.BoolFlag{Name: "json", Usage: "print JSON"} }
-
 // Format returns the output format of a command that has both FormatFlag and JSONFlag.
 func Format(c *cli.Context) (string, error) {
 	format := c.String("format")
@@ -133,17 +129,6 @@ func Format(c *cli.Context) (string, error) {
 	}
 	return "json", nil
 }
-
-// PrintJSON prints the output of --json.
-func PrintJSON(c *cli.Context, document any) error {
-	encoder := json.NewEncoder(c.App.Writer)
-	encoder.SetIndent("", "  ")
-	encoder.SetEscapeHTML(false)
-	return encoder.Encode(document)
-}
-
-// List returns items, but an empty list in place of nil, which JSON would show as null.
-func List[T any](items []T) []T { return append([]T{}, items...) }
 
 // WriteOutput writes text to a new file, creating its parent directories, or to standard output if path is "".
 // It fails if the file exists.

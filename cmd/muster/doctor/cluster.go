@@ -248,9 +248,9 @@ func judgeHosts(r *Report, local, leader *api.HostReport, hosts []api.HostReport
 			r.add(Error, checkNodes, host.Name, "the node did not complete the check", "Run muster doctor on the node; its daemon may be down, or a file system may hang.")
 			continue
 		case host.IsController:
-			r.Controllers++
+			r.ControllerCount++
 		default:
-			r.Nodes++
+			r.NodeCount++
 		}
 		r.addProblems(host.Name, host.Problems)
 		for _, e := range host.Expiries {

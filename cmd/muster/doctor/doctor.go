@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/setup"
 )
 
@@ -25,7 +26,7 @@ const (
 
 // Run performs the checks. It takes less than a minute, even if hosts do not respond.
 func (d *Doctor) Run(ctx context.Context) *Report {
-	r := &Report{Host: setup.ShortHostName(), Findings: []*Finding{}}
+	r := &Report{DoctorReport: v1.DoctorReport{Host: setup.ShortHostName(), Findings: []v1.DoctorFinding{}}}
 	installation := d.checkHost(ctx, r)
 	if d.Client != nil {
 		d.checkCluster(ctx, r, installation.Controllers)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/health"
 )
 
@@ -30,7 +31,7 @@ func judgeHealth(r *Report, list *api.HealthList) {
 		}
 	}
 	for _, d := range list.Summary.Drift {
-		r.Findings = append(r.Findings, &Finding{
+		r.Findings = append(r.Findings, v1.DoctorFinding{
 			Severity: Warning, Check: checkDrift, Hosts: d.Nodes,
 			Problem: fmt.Sprintf("%s is %s, but %s on %d of the like nodes %s", d.Fact, d.Value, d.Usual, d.UsualCount, d.Peers),
 			Fix:     "Update or repair the nodes that differ. To keep jobs off other versions, add a [[health.require]] table.",

@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 )
 
-// Severities of a Finding.
+// Severities of a finding.
 const (
 	Error   = "error"   // jobs or commands fail, or will soon
 	Warning = "warning" // a feature or a safeguard is missing
@@ -34,43 +35,24 @@ const (
 	checkVersions    = "versions"
 )
 
-// Report is the result of muster doctor, and its JSON output.
+// Report collects the result of muster doctor.
 type Report struct {
-	Host    string `json:"host"`              // where the command ran
-	Cluster string `json:"cluster,omitempty"` // empty if the cluster was not reached
-	// Controllers and Nodes count the hosts that were checked by their daemons.
-	Controllers int        `json:"controllers"`
-	Nodes       int        `json:"nodes"`
-	Findings    []*Finding `json:"findings"`
-	Skipped     []string   `json:"skipped,omitempty"` // the checks that do not apply or are not permitted, and why
-	index       map[findingKey]*Finding
-}
-
-// Finding is a problem that one or more hosts have.
-type Finding struct {
-	Severity string `json:"severity"`
-	Check    string `json:"check"`
-	Hosts    string `json:"hosts"` // hostlist expression
-	Problem  string `json:"problem"`
-	Fix      string `json:"fix"`
-	hosts    []string
+	v1.DoctorReport
+	hosts map[findingKey][]string
 }
 
 type findingKey struct{ check, problem string }
 
-// add records a problem of a host. Hosts with the same problem share a Finding.
+// add records a problem of a host. Hosts with the same problem share a finding.
 func (r *Report) add(severity, check, host, problem, fix string) {
-	key := findingKey{check, problem}
-	f := r.index[key]
-	if f == nil {
-		f = &Finding{Severity: severity, Check: check, Problem: problem, Fix: fix}
-		if r.index == nil {
-			r.index = map[findingKey]*Finding{}
-		}
-		r.index[key] = f
-		r.Findings = append(r.Findings, f)
+	if r.hosts == nil {
+		r.hosts = map[findingKey][]string{}
 	}
-	f.hosts = append(f.hosts, host)
+	key := findingKey{check, problem}
+	if r.hosts[key] == nil {
+		r.Findings = append(r.Findings, v1.DoctorFinding{Severity: severity, Check: check, Problem: problem, Fix: fix})
+	}
+	r.hosts[key] = append(r.hosts[key], host)
 }
 
 func (r *Report) addProblems(host string, problems []api.HostProblem) {
@@ -104,10 +86,10 @@ func (r *Report) skip(format string, args ...any) {
 
 // finish fills in the host lists and puts errors first.
 func (r *Report) finish() {
-	for _, f := range r.Findings {
-		f.Hosts = cmp.Or(f.Hosts, compressHosts(f.hosts))
+	for i, f := range r.Findings {
+		r.Findings[i].Hosts = cmp.Or(f.Hosts, compressHosts(r.hosts[findingKey{f.Check, f.Problem}]))
 	}
-	slices.SortStableFunc(r.Findings, func(a, b *Finding) int { return strings.Compare(a.Severity, b.Severity) })
+	slices.SortStableFunc(r.Findings, func(a, b v1.DoctorFinding) int { return strings.Compare(a.Severity, b.Severity) })
 }
 
 // compressHosts returns a hostlist expression. It reorders names.
@@ -119,8 +101,8 @@ func compressHosts(names []string) string {
 
 // hasError reports whether one of the checks has found an error of the host.
 func (r *Report) hasError(host string, checks ...string) bool {
-	return slices.ContainsFunc(r.Findings, func(f *Finding) bool {
-		return f.Severity == Error && slices.Contains(checks, f.Check) && slices.Contains(f.hosts, host)
+	return slices.ContainsFunc(r.Findings, func(f v1.DoctorFinding) bool {
+		return f.Severity == Error && slices.Contains(checks, f.Check) && slices.Contains(r.hosts[findingKey{f.Check, f.Problem}], host)
 	})
 }
 
@@ -159,8 +141,8 @@ func (r *Report) WriteText(w io.Writer) error {
 		fmt.Fprintf(&b, "Not checked: %s.\n", reason)
 	}
 	scope := r.Host
-	if r.Controllers > 0 {
-		scope = fmt.Sprintf("%s, and %s and %s of cluster %s", r.Host, english.Count(r.Controllers, "controller"), english.Count(r.Nodes, "node"), r.Cluster)
+	if r.ControllerCount > 0 {
+		scope = fmt.Sprintf("%s, and %s and %s of cluster %s", r.Host, english.Count(r.ControllerCount, "controller"), english.Count(r.NodeCount, "node"), r.Cluster)
 	}
 	fmt.Fprintf(&b, "Checked %s: %s, %s.\n", scope, english.Count(r.Count(Error), "error"), english.Count(r.Count(Warning), "warning"))
 	_, err := io.WriteString(w, b.String())

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 )
 
@@ -111,7 +112,7 @@ func runVerify(c *cli.Context, a *archive) error {
 		return err
 	}
 	if c.Bool("json") {
-		err = cmdline.PrintJSON(c, verification{v.Compared, cmdline.List(v.Notes), cmdline.List(v.Differences)})
+		err = cmdline.PrintJSON(c, v1.MigrationVerification{Compared: cmdline.List(v.Compared), Notes: cmdline.List(v.Notes), Differences: cmdline.List(v.Differences)})
 	} else {
 		printList(c.App.Writer, "Compared", v.Compared)
 		printList(c.App.Writer, "Notes", v.Notes)

@@ -11,21 +11,15 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/ctld/handler/accounts"
 	"muster/slurm/dumpfile"
 )
 
-// verification is the result of muster migrate verify.
-type verification struct {
-	Compared    []string `json:"compared"`
-	Notes       []string `json:"notes"`
-	Differences []string `json:"differences"`
-}
-
 // verifier compares the cluster with the figures in an archive.
 type verifier struct {
 	*archive
-	verification
+	v1.MigrationVerification
 	client *api.Client
 	muster api.AccountingList
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
+	v1 "muster/api/v1"
 	"muster/health"
 	"muster/job"
 )
@@ -18,7 +19,7 @@ type fabric struct {
 }
 
 // run runs a campaign to its end, and returns its report and the nodes that a job failed.
-func (f fabric) run(t *testing.T, plan api.TestPlan) (report Report, blamed []string) {
+func (f fabric) run(t *testing.T, plan api.TestPlan) (report v1.NodeTest, blamed []string) {
 	t.Helper()
 	c := NewCampaign(&plan, 0.1)
 	id := job.ID(0)
@@ -60,10 +61,10 @@ func pairPlan(nodes []string, spares ...string) api.TestPlan {
 }
 
 // summarize lists the nodes that did not pass, by status.
-func summarize(r Report) string {
+func summarize(r v1.NodeTest) string {
 	var parts []string
-	for _, status := range []Status{Failed, Slow, Inconclusive, Untested} {
-		if nodes := NodesWith([]Report{r}, status); nodes != "" {
+	for _, status := range []string{Failed, Slow, Inconclusive, Untested} {
+		if nodes := NodesWith([]v1.NodeTest{r}, status); nodes != "" {
 			parts = append(parts, string(status)+" "+nodes)
 		}
 	}
@@ -129,7 +130,7 @@ func TestCampaign(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			report, _ := fabric{speeds: tc.speeds, minimum: tc.minimum}.run(t, tc.plan)
 			if got := summarize(report); got != tc.want || len(report.Jobs) != tc.jobs {
-				t.Errorf("got %q after %d jobs, want %q after %d:\n%s", got, len(report.Jobs), tc.want, tc.jobs, Format([]Report{report}, 0))
+				t.Errorf("got %q after %d jobs, want %q after %d:\n%s", got, len(report.Jobs), tc.want, tc.jobs, Format([]v1.NodeTest{report}, 0))
 			}
 		})
 	}
@@ -177,7 +178,7 @@ net   n4    passed  100 GB/s  n3       2
 
 net: median 100 GB/s, MAD 0 GB/s, slow below 90 GB/s
 `
-	if got := Format([]Report{report}, 0); got != want {
+	if got := Format([]v1.NodeTest{report}, 0); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -7,13 +7,14 @@ import (
 	"strconv"
 	"strings"
 
+	v1 "muster/api/v1"
 	"muster/internal/hostlist"
 	"muster/internal/table"
 )
 
 // Format returns a table with a row for each test and node, followed by each test's baseline. width is as for
 // table.Format.
-func Format(reports []Report, width int) string {
+func Format(reports []v1.NodeTest, width int) string {
 	w := &strings.Builder{}
 	fmt.Fprintln(w, "TEST\tNODE\tSTATUS\tRESULT\tPARTNER\tJOB\tDETAIL")
 	for _, r := range reports {
@@ -23,8 +24,8 @@ func Format(reports []Report, width int) string {
 				value = formatValue(*n.Value, n.Unit)
 			}
 			id := "-"
-			if n.Job != 0 {
-				id = n.Job.String()
+			if n.JobID != 0 {
+				id = fmt.Sprint(n.JobID)
 			}
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\n", r.Test, n.Node, n.Status, value, cmp.Or(n.Partner, "-"), id, n.Detail)
 		}
@@ -48,7 +49,7 @@ func formatValue(value float64, unit string) string {
 }
 
 // NodesWith returns a host list of the nodes that have the status in any report, or "".
-func NodesWith(reports []Report, status Status) string {
+func NodesWith(reports []v1.NodeTest, status string) string {
 	var names []string
 	for _, r := range reports {
 		for _, n := range r.Nodes {

@@ -3,6 +3,8 @@ package nodetest
 import (
 	"math"
 	"slices"
+
+	v1 "muster/api/v1"
 )
 
 const (
@@ -16,12 +18,7 @@ const (
 
 // Baseline summarizes the measurements of one test on several nodes.
 type Baseline struct {
-	Unit   string  `json:"unit"`
-	Median float64 `json:"median"`
-	MAD    float64 `json:"mad"` // median absolute deviation
-	// Threshold is the value below which a measurement is an outlier.
-	Threshold float64 `json:"threshold"`
-
+	v1.NodeTestBaseline
 	upperQuartile float64
 }
 
@@ -32,7 +29,8 @@ type Baseline struct {
 // the baseline even if half of the nodes are slow.
 func newBaseline(values []float64, tolerance float64) *Baseline {
 	sorted := slices.Sorted(slices.Values(values))
-	b := &Baseline{Median: sorted[len(sorted)/2], upperQuartile: sorted[3*len(sorted)/4]}
+	b := &Baseline{upperQuartile: sorted[3*len(sorted)/4]}
+	b.Median = sorted[len(sorted)/2]
 	var deviations []float64
 	for _, v := range sorted {
 		deviations = append(deviations, math.Abs(v-b.Median))

@@ -3,78 +3,51 @@ package nodetest
 import (
 	"fmt"
 
+	v1 "muster/api/v1"
 	"muster/health"
-	"muster/job"
+	"muster/internal/hostlist"
 )
 
-// Status is the verdict on one node.
-type Status string
-
-// Verdicts on nodes.
+// Values of v1.TestedNode.Status.
 const (
-	Passed       Status = "passed"
-	Slow         Status = "slow" // it passed, but its measurement is an outlier
-	Failed       Status = "failed"
-	Inconclusive Status = "inconclusive" // its pairs failed, and no known-good partner was found
-	Skipped      Status = "skipped"      // the test declared that it does not apply
-	Untested     Status = "untested"     // no job could run, or the job was cancelled
+	Passed       = "passed"
+	Slow         = "slow" // it passed, but its measurement is an outlier
+	Failed       = "failed"
+	Inconclusive = "inconclusive" // its pairs failed, and no known-good partner was found
+	Skipped      = "skipped"      // the test declared that it does not apply
+	Untested     = "untested"     // no job could run, or the job was cancelled
 )
-
-// Report is the outcome of a campaign.
-type Report struct {
-	Test     string       `json:"test"`
-	Baseline *Baseline    `json:"baseline,omitempty"`
-	Nodes    []NodeReport `json:"nodes"`
-	Jobs     []JobReport  `json:"jobs"`
-}
-
-// NodeReport is the verdict on one node, with the job that decided it.
-type NodeReport struct {
-	Node    string   `json:"node"`
-	Status  Status   `json:"status"`
-	Value   *float64 `json:"value,omitempty"`
-	Unit    string   `json:"unit,omitempty"`
-	Job     job.ID   `json:"job,omitempty"`
-	Partner string   `json:"partner,omitempty"`
-	Detail  string   `json:"detail,omitempty"`
-}
-
-// JobReport is the result of one job.
-type JobReport struct {
-	Job     job.ID   `json:"job"`
-	Nodes   []string `json:"nodes"`
-	Verdict string   `json:"verdict"`
-	Value   *float64 `json:"value,omitempty"`
-	Unit    string   `json:"unit,omitempty"`
-	Detail  string   `json:"detail,omitempty"`
-}
 
 // Report judges every requested node by the results recorded so far.
-func (c *Campaign) Report() Report {
-	report := Report{Test: c.plan.Name, Baseline: c.baseline(), Jobs: []JobReport{}}
+func (c *Campaign) Report() v1.NodeTest {
+	report := v1.NodeTest{Test: c.plan.Name, Nodes: []v1.TestedNode{}, Jobs: []v1.NodeTestJob{}}
+	baseline := c.baseline()
+	if baseline != nil {
+		report.Baseline = &baseline.NodeTestBaseline
+	}
 	for _, group := range c.plan.Groups {
 		for _, node := range group.Nodes {
-			report.Nodes = append(report.Nodes, c.judge(node, report.Baseline))
+			report.Nodes = append(report.Nodes, c.judge(node, baseline))
 		}
 	}
 	for _, n := range c.plan.Unable {
-		report.Nodes = append(report.Nodes, NodeReport{Node: n.Name, Status: c.statusOf(n.Verdict), Detail: n.Reason})
+		report.Nodes = append(report.Nodes, v1.TestedNode{Node: n.Name, Status: c.statusOf(n.Verdict), Detail: n.Reason})
 	}
 	for _, r := range c.results {
 		if r.Job == 0 { // it could not be submitted
 			continue
 		}
-		entry := JobReport{Job: r.Job, Nodes: r.Nodes, Verdict: r.Verdict.String(), Detail: r.Detail}
+		entry := v1.NodeTestJob{JobID: uint32(r.Job), Nodes: hostlist.Compress(r.Nodes), Verdict: r.Verdict.String(), Detail: r.Detail}
 		entry.Value, entry.Unit = splitMeasurement(r.Measurement)
 		report.Jobs = append(report.Jobs, entry)
 	}
 	return report
 }
 
-func (c *Campaign) judge(node string, baseline *Baseline) NodeReport {
+func (c *Campaign) judge(node string, baseline *Baseline) v1.TestedNode {
 	history := c.history[node]
 	if len(history) == 0 {
-		report := NodeReport{Node: node, Status: Untested, Detail: "no other node is available for the pair"}
+		report := v1.TestedNode{Node: node, Status: Untested, Detail: "no other node is available for the pair"}
 		if health.IsBuiltinName(c.plan.Name) {
 			report.Status = Skipped // a single server is a complete cluster
 		}
@@ -89,7 +62,7 @@ func (c *Campaign) judge(node string, baseline *Baseline) NodeReport {
 		result = &history[len(history)-1]
 	}
 
-	report := NodeReport{Node: node, Status: c.statusOf(result.Verdict), Job: result.Job, Detail: result.Detail}
+	report := v1.TestedNode{Node: node, Status: c.statusOf(result.Verdict), JobID: uint32(result.Job), Detail: result.Detail}
 	report.Value, report.Unit = splitMeasurement(result.Measurement)
 	for _, other := range result.Nodes {
 		if other != node {
@@ -103,7 +76,7 @@ func (c *Campaign) judge(node string, baseline *Baseline) NodeReport {
 	return report
 }
 
-func (c *Campaign) statusOf(v health.Verdict) Status {
+func (c *Campaign) statusOf(v health.Verdict) string {
 	switch v {
 	case health.VerdictPassed:
 		return Passed

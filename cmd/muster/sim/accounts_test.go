@@ -34,7 +34,7 @@ func TestSimRun_Accounts(t *testing.T) {
 				}
 				return
 			}
-			if got := runSimJSON(t, args...); got["jobs"] != 2.0 || got["makespan_s"] != tt.makespan {
+			if got := runSimJSON(t, args...); got["jobs"] != 2.0 || got["makespan_seconds"] != tt.makespan {
 				t.Errorf("got %v, want 2 jobs and a makespan of %g s", got, tt.makespan)
 			}
 		})

@@ -2,15 +2,17 @@ package sim
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/job"
 	"muster/sched/sim/faults"
@@ -35,7 +37,7 @@ func simFaultsCommand() *cli.Command {
 			&cli.IntFlag{Name: "job-days", Value: 7, Usage: "the job is rescheduled every `N` days"},
 			&cli.IntFlag{Name: "runs", Value: 20, Usage: "average over `N` random placements"},
 			cmdline.FormatFlag("table", "csv", "json"),
-			cmdline.JSONFlag(),
+			cmdline.UnstableJSONFlag(),
 			&cli.IntSliceFlag{Name: "spares", Usage: "show the effective training time ratio (ETTR) for each number of spare nodes in `LIST`"},
 		}, trainingFlags()...),
 		Action: simFaults,
@@ -44,14 +46,14 @@ func simFaultsCommand() *cli.Command {
 
 // faultSummary describes the input of muster sim faults. The reports embed it to keep their JSON flat.
 type faultSummary struct {
-	Faults   int `json:"faults"`
-	Days     int `json:"days"`
-	Nodes    int `json:"nodes"`
-	JobNodes int `json:"job_nodes"`
+	Faults   int        `json:"fault_count"`
+	Duration v1.Seconds `json:"duration_seconds"` // whole days
+	Nodes    int        `json:"node_count"`
+	JobNodes int        `json:"job_node_count"`
 }
 
 func (s *faultSummary) heading() string {
-	return fmt.Sprintf("%d faults on %d nodes in %d days; one job on %d nodes", s.Faults, s.Nodes, s.Days, s.JobNodes)
+	return fmt.Sprintf("%d faults on %d nodes in %d days; one job on %d nodes", s.Faults, s.Nodes, s.Duration.Duration()/(24*time.Hour), s.JobNodes)
 }
 
 // faultReport is the result of muster sim faults without --spares.
@@ -104,7 +106,7 @@ func simFaults(c *cli.Context) error {
 	}
 	summary := faultSummary{
 		Faults:   len(history.Faults),
-		Days:     int(history.End()/faults.Day) + 1,
+		Duration: convert.Milliseconds((history.End()/faults.Day + 1) * faults.Day),
 		Nodes:    setup.Nodes,
 		JobNodes: setup.JobNodes,
 	}
@@ -137,7 +139,7 @@ func (r *faultReport) write(w io.Writer, format string) error {
 	}
 	switch format {
 	case "json":
-		return json.NewEncoder(w).Encode(r)
+		return cmdline.WriteUnstableJSON(w, r)
 	case "csv":
 		return writeColumns(w, rows, true)
 	case "table":

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +16,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
 	"muster/conf/settings"
@@ -42,7 +43,7 @@ func simLiveCommand() *cli.Command {
 			&cli.GenericFlag{Name: "submit", Value: &scenarioLines{}, Usage: "simulate submitting the jobs of a scenario `LINE` (see docs/admin/simulator.md); repeatable"},
 			&cli.IntFlag{Name: "runtime-percent", Value: 100, Usage: "assume that jobs run for this `PERCENT` of their time limit"},
 			cmdline.FormatFlag("table", "csv", "json"),
-			cmdline.JSONFlag(),
+			cmdline.UnstableJSONFlag(),
 		},
 		Action: simLive,
 	}
@@ -88,7 +89,7 @@ func simLive(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	a := liveReport{At: isoTime(live.Now()), Now: summarizeLive(live, before)}
+	a := liveReport{At: convert.Time(live.Now()), Now: summarizeLive(live, before)}
 	var after *sim.Result
 	if w.changed {
 		setup := live.Setup(w.cluster, w.tasks, percent)
@@ -197,7 +198,7 @@ func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
 
 // liveReport is the --format json output of sim live. Times are in seconds after At.
 type liveReport struct {
-	At      string       `json:"at"`
+	At      v1.Time      `json:"time"`
 	Now     liveSummary  `json:"now"`
 	Changed *liveSummary `json:"changed,omitempty"`
 	Jobs    []liveJob    `json:"jobs"`
@@ -207,22 +208,20 @@ type liveReport struct {
 type liveSummary struct {
 	Starts    int     `json:"starts"`
 	Never     int     `json:"never_start"`
-	MeanStart float64 `json:"mean_start_s"`
-	LastStart float64 `json:"last_start_s"`
+	MeanStart float64 `json:"mean_start_seconds"`
+	LastStart float64 `json:"last_start_seconds"`
 }
 
 // liveJob holds the predicted start times of a pending or hypothetical job.
 type liveJob struct {
 	Job       string   `json:"job"`
 	Partition string   `json:"partition"`
-	Start     *float64 `json:"start_s"` // null if the job never starts or is hypothetical
-	Changed   *float64 `json:"changed_start_s,omitempty"`
+	Start     *float64 `json:"start_seconds,omitempty"` // nil if the job never starts or is hypothetical
+	Changed   *float64 `json:"changed_start_seconds,omitempty"`
 	// Never and ChangedNever are the pending reason of a job that never starts in that run.
 	Never        string `json:"never_starts,omitempty"`
 	ChangedNever string `json:"changed_never_starts,omitempty"`
 }
-
-func isoTime(t job.Time) string { return time.UnixMilli(int64(t)).Format(time.RFC3339) }
 
 func summarizeLive(live *sim.Live, r *sim.Result) liveSummary {
 	s := liveSummary{Never: r.Unstarted}
@@ -294,9 +293,7 @@ func pendingName(j *job.Job) string {
 func writeLive(w io.Writer, format string, a *liveReport) error {
 	switch format {
 	case "json":
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(a)
+		return cmdline.WriteUnstableJSON(w, a)
 	case "csv", "table":
 	default:
 		return fmt.Errorf("--format: %q, want table, csv or json", format)
@@ -345,7 +342,7 @@ func writeSummaries(w io.Writer, a *liveReport) error {
 	if a.Changed != nil {
 		add("changed", a.Changed)
 	}
-	if _, err := fmt.Fprintf(w, "\nsimulated from %s, with run times based on time limits:\n", a.At); err != nil {
+	if _, err := fmt.Fprintf(w, "\nsimulated from %s, with run times based on time limits:\n", a.At.Local().Format(time.RFC3339)); err != nil {
 		return err
 	}
 	return writeColumns(w, lines, false)

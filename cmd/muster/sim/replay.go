@@ -6,6 +6,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/sched/cyclelog"
 )
@@ -15,7 +16,7 @@ func simReplayCommand() *cli.Command {
 		Name:      "replay",
 		Usage:     "rerun recorded scheduling cycles and verify that they produce identical plans",
 		UsageText: "muster sim replay DIR|FILE...",
-		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "print a line for every cycle"}, cmdline.JSONFlag()},
+		Flags:     []cli.Flag{&cli.BoolFlag{Name: "verbose", Usage: "print a line for every cycle"}, cmdline.UnstableJSONFlag()},
 		Action:    simReplay,
 	}
 }
@@ -50,7 +51,7 @@ func simReplay(c *cli.Context) error {
 		files = append(files, list...)
 	}
 	different := 0
-	cycles := []replayedCycle{}
+	var cycles []replayedCycle
 	for _, f := range files {
 		r, err := cyclelog.Replay(f)
 		if err != nil {
@@ -70,7 +71,7 @@ func simReplay(c *cli.Context) error {
 	}
 	if !c.Bool("json") {
 		fmt.Printf("%d cycles replayed, %d plans differ\n", len(files), different)
-	} else if err := cmdline.PrintJSON(c, cycles); err != nil {
+	} else if err := cmdline.WriteUnstableJSON(c.App.Writer, v1.NewList(cycles)); err != nil {
 		return err
 	}
 	if different > 0 {

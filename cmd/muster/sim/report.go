@@ -1,13 +1,13 @@
 package sim
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"math"
 	"strconv"
 	"time"
 
+	"muster/cmd/muster/cmdline"
 	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
@@ -23,7 +23,7 @@ type simReport struct {
 	Utilization    float64          `json:"utilization"` // of the GPUs, or of the CPUs if there are no GPUs
 	CPUUtilization float64          `json:"cpu_utilization"`
 	ToLastStart    float64          `json:"utilization_to_last_start"` // of the CPUs
-	GPUPercent     float64          `json:"gpu_allocated_pct"`
+	GPUPercent     float64          `json:"gpu_allocated_percent"`
 	LatestStart    measure.Accuracy `json:"latest_start"`
 	LikelyStart    measure.Coverage `json:"likely_start"`
 	Unstarted      int              `json:"unstarted"`
@@ -33,7 +33,7 @@ type simReport struct {
 	Refused        int              `json:"refused_starts"`
 	Delays         int              `json:"delayed_promises"`
 	Hash           string           `json:"state_hash"`
-	Wall           float64          `json:"wall_s"`
+	Wall           float64          `json:"wall_seconds"`
 }
 
 func newSimReport(r *sim.Result, cluster *settings.Cluster, skipped int, elapsed time.Duration) *simReport {
@@ -66,9 +66,7 @@ func newSimReport(r *sim.Result, cluster *settings.Cluster, skipped int, elapsed
 func writeRun(w io.Writer, format string, r *sim.Result, a *simReport) error {
 	switch format {
 	case "json":
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(a)
+		return cmdline.WriteUnstableJSON(w, a)
 	case "svg":
 		return chart.WriteSVG(w, r)
 	case "csv":

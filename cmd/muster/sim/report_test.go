@@ -41,7 +41,7 @@ at=11m run=10m user=bob -- --gres=gpu:2 -t 60
 
 	report := runSimJSON(t, append(args, "json")...)
 	latest := report["latest_start"].(map[string]any)
-	if report["utilization"] != 1.0 || report["cpu_utilization"] != 0.25 || latest["median_error_s"] != 3000.0 || latest["started_later_share"] != 0.0 {
+	if report["utilization"] != 1.0 || report["cpu_utilization"] != 0.25 || latest["median_error_seconds"] != 3000.0 || latest["started_later_share"] != 0.0 {
 		t.Errorf("unexpected report %v", report)
 	}
 

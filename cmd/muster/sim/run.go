@@ -39,7 +39,7 @@ func simRunCommand() *cli.Command {
 			&cli.StringFlag{Name: "record", Usage: "record the last scheduling cycles in `DIR` for muster sim replay"},
 			&cli.IntFlag{Name: "keep", Value: 1000, Usage: "keep the last `N` recorded cycles"},
 			cmdline.FormatFlag("table", "csv", "json", "svg"),
-			cmdline.JSONFlag(),
+			cmdline.UnstableJSONFlag(),
 		},
 		Action: simRun,
 	}

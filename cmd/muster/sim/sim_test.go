@@ -9,8 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/urfave/cli/v2"
+
+	v1 "muster/api/v1"
 )
 
 // runSim runs muster sim with args and returns its standard output.
@@ -65,14 +68,14 @@ func runSimJSON(t *testing.T, args ...string) map[string]any {
 func TestSimRunPolicies(t *testing.T) {
 	trace := writeTempFile(t, "small.swf", smallSWF)
 	slurm := runSimJSON(t, "run", "--trace", trace, "--format", "json")
-	if slurm["jobs"] != 3.0 || slurm["max_wait_s"] != 6598.0 || slurm["makespan_s"] != 6660.0 || slurm["utilization"] != 1.0 || slurm["policy"] != "slurm" {
+	if slurm["jobs"] != 3.0 || slurm["max_wait_seconds"] != 6598.0 || slurm["makespan_seconds"] != 6660.0 || slurm["utilization"] != 1.0 || slurm["policy"] != "slurm" {
 		t.Errorf("slurm: %v", slurm)
 	}
 	balanced := runSimJSON(t, "run", "--trace", trace, "--policy", "balanced", "--format", "json")
-	if balanced["max_wait_s"] != 659.0 || balanced["policy"] != "balanced" {
+	if balanced["max_wait_seconds"] != 659.0 || balanced["policy"] != "balanced" {
 		t.Errorf("balanced: %v", balanced)
 	}
-	for _, name := range []string{"jobs", "mean_wait_s", "max_wait_s", "mean_bounded_slowdown", "max_turnaround_s", "utilization", "gpu_allocated_pct", "makespan_s", "cycles", "wall_s"} {
+	for _, name := range []string{"jobs", "mean_wait_seconds", "max_wait_seconds", "mean_bounded_slowdown", "max_turnaround_seconds", "utilization", "gpu_allocated_percent", "makespan_seconds", "cycles", "wall_seconds"} {
 		if _, ok := balanced[name]; !ok {
 			t.Errorf("the output has no field %s", name)
 		}
@@ -107,8 +110,8 @@ gres = ["gpu:a100:2"]
 	if a["jobs"] != 4.0 || a["unstarted"] != 0.0 || a["refused_starts"] != 0.0 {
 		t.Errorf("%v", a)
 	}
-	if got := a["gpu_allocated_pct"].(float64); got < 60 || got > 100 {
-		t.Errorf("gpu_allocated_pct = %g, want 60 to 100", got)
+	if got := a["gpu_allocated_percent"].(float64); got < 60 || got > 100 {
+		t.Errorf("gpu_allocated_percent = %g, want 60 to 100", got)
 	}
 }
 
@@ -135,14 +138,14 @@ name = "main"
 topology = "default"
 `)
 	scenario := writeTempFile(t, "s.txt", "run=1m -- -N 2 --switches=1@2 -t 5\n")
-	if a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_s"] != 120.0 {
+	if a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json"); a["jobs"] != 1.0 || a["max_wait_seconds"] != 120.0 {
 		t.Errorf("%v", a)
 	}
 }
 
 func TestWriteLive(t *testing.T) {
 	at := func(s float64) *float64 { return &s }
-	a := &liveReport{At: "now", Now: liveSummary{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSummary{Starts: 2, MeanStart: 30, LastStart: 60},
+	a := &liveReport{At: v1.Time{Time: time.Unix(0, 0)}, Now: liveSummary{Starts: 1, MeanStart: 3660, LastStart: 3660}, Changed: &liveSummary{Starts: 2, MeanStart: 30, LastStart: 60},
 		Jobs: []liveJob{{Job: "7", Partition: "main", Start: at(3660), Changed: at(0)}, {Job: "8_1", Partition: "main", Changed: at(60)},
 			{Job: "9_[1,3]", Partition: "main", Never: "Resources", Changed: at(5)}}}
 	var b bytes.Buffer
@@ -165,7 +168,7 @@ func TestSimRunPods(t *testing.T) {
 	pods := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time,scheduled_time\n"+
 		"p1,1500,100,1,1000,V100,0,100,0\np2,1000,100,1,500,V100|A10,0,120,20\np3,1000,100,2,1000,,0,60,0\np4,500,10,0,0,,0,60,0\n")
 	a := runSimJSON(t, "run", "--conf", nodes, "--trace", pods, "--format", "json")
-	if a["jobs"] != 4.0 || a["max_wait_s"] != 100.0 || a["unstarted"] != 0.0 || a["makespan_s"] != 200.0 {
+	if a["jobs"] != 4.0 || a["max_wait_seconds"] != 100.0 || a["unstarted"] != 0.0 || a["makespan_seconds"] != 200.0 {
 		t.Errorf("%v", a)
 	}
 	untimed := writeTempFile(t, "pods.csv", "name,cpu_milli,memory_mib,num_gpu,gpu_milli\np1,1500,100,1,1000\n")
@@ -269,7 +272,7 @@ fair_share = 1000
 `)
 	scenario := writeTempFile(t, "s.txt", "run=10m count=3 user=ann -- -t 20 -A lab -q high\nat=60 run=1m -- -t 20\n")
 	a := runSimJSON(t, "run", "--conf", cluster, "--trace", scenario, "--format", "json")
-	if a["jobs"] != 4.0 || a["max_wait_s"] != 1260.0 {
+	if a["jobs"] != 4.0 || a["max_wait_seconds"] != 1260.0 {
 		t.Errorf("want all four to run, the last one second: %v", a)
 	}
 }

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/cmd/muster/cmdline"
 	"muster/job"
 	"muster/sched/sim/faults"
 )
@@ -123,7 +123,7 @@ func (r *sparesReport) write(w io.Writer, format string) error {
 	}
 	switch format {
 	case "json":
-		return json.NewEncoder(w).Encode(r)
+		return cmdline.WriteUnstableJSON(w, r)
 	case "csv":
 		return writeColumns(w, rows, true)
 	case "table":

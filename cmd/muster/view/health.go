@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/health"
 	"muster/internal/english"
@@ -79,7 +80,7 @@ func WriteBreaker(out io.Writer, summary *api.HealthSummary) error {
 func (p *healthPrinter) printCounts(nodes []api.NodeHealth) {
 	counts := map[string]int{}
 	for i := range nodes {
-		counts[v1.HealthOf(&nodes[i])]++
+		counts[convert.HealthOf(&nodes[i])]++
 	}
 	var parts []string
 	for _, state := range []string{v1.HealthOK, v1.HealthUnmonitored, v1.HealthWithheld, v1.HealthPartial, v1.HealthBlocked} {
@@ -117,8 +118,8 @@ func (p *healthPrinter) printNodes(nodes []api.NodeHealth, all bool) {
 	first := true
 	for i := range nodes {
 		n := &nodes[i]
-		score := v1.FaultScore(n, p.summary.Now)
-		isNotable := v1.HealthOf(n) != v1.HealthOK || len(n.Status.Conditions) > 0 || score >= minNotableScore
+		score := convert.FaultScore(n, p.summary.Now)
+		isNotable := convert.HealthOf(n) != v1.HealthOK || len(n.Status.Conditions) > 0 || score >= minNotableScore
 		if !all && !isNotable {
 			continue
 		}
@@ -127,7 +128,7 @@ func (p *healthPrinter) printNodes(nodes []api.NodeHealth, all bool) {
 			p.row("NODE", "STATE", "HEALTH", "SCORE")
 			first = false
 		}
-		p.row(n.Name, nodeState(n), v1.HealthOf(n), fmt.Sprintf("%.2f", score))
+		p.row(n.Name, nodeState(n), convert.HealthOf(n), fmt.Sprintf("%.2f", score))
 	}
 }
 

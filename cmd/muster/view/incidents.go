@@ -12,7 +12,6 @@ import (
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/table"
-	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
 )
@@ -56,7 +55,7 @@ func IncidentDetails(list *api.IncidentList) string {
 }
 
 func writeIncident(out *strings.Builder, i *job.Incident) {
-	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Attempt, i.Cause)
+	fmt.Fprintf(out, "Job %s of %s, attempt %d: %s", jobName(i.Job, i.ArrayID, i.Task), english.Printable(i.User), i.Attempt+1, i.Cause)
 	if i.Node != "" {
 		fmt.Fprintf(out, " on %s", nodeList(i))
 	}
@@ -91,10 +90,6 @@ func describeOutcome(i *job.Incident) string {
 		return text + ", replaced by " + i.Replacement
 	}
 	return text
-}
-
-func zoneOf(list *api.IncidentList) *time.Location {
-	return timezone.LoadOrUTC(list.Zone)
 }
 
 func jobName(id, array job.ID, task uint32) string {

@@ -10,18 +10,18 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/internal/english"
-	"muster/internal/hostlist"
 	"muster/internal/table"
 )
 
 // Top is one display of muster top.
 type Top v1.Telemetry
 
-// NewTop builds the selected tables; see v1.NewTelemetry.
-func NewTop(r *api.TopReply, tables v1.TelemetryTables, onlyIdle bool) *Top {
-	return (*Top)(v1.NewTelemetry(r, tables, onlyIdle))
+// NewTop builds the selected tables; see convert.Telemetry.
+func NewTop(r *api.TopReply, tables convert.TelemetryTables, onlyIdle bool) *Top {
+	return (*Top)(convert.Telemetry(r, tables, onlyIdle))
 }
 
 // notMeasured stands for a value that was not measured.
@@ -55,7 +55,7 @@ func (t *section) insertActivity(at int, activity func(row int) *v1.GPUActivity)
 }
 
 func activityCells(a *v1.GPUActivity) []string {
-	rates := func(received, sent *uint64) string {
+	rates := func(received, sent *v1.Bytes) string {
 		if received == nil && sent == nil {
 			return notMeasured
 		}
@@ -122,11 +122,11 @@ func (v *Top) writeSummary(w io.Writer) {
 	fmt.Fprintf(w, "%s at %s", v.Cluster, v.Time.Local().Format(time.TimeOnly))
 	s := v.Summary
 	if s != nil {
-		fmt.Fprintf(w, ": %s, %s", english.Count(s.Nodes, "node"), english.Count(s.Jobs, "running job"))
-		if s.OffNodes > 0 {
-			fmt.Fprintf(w, ", %s powered off", english.Count(s.OffNodes, "node"))
+		fmt.Fprintf(w, ": %s, %s", english.Count(s.NodeCount, "node"), english.Count(s.JobCount, "running job"))
+		if s.OffNodeCount > 0 {
+			fmt.Fprintf(w, ", %s powered off", english.Count(s.OffNodeCount, "node"))
 		}
-		if silent := s.Nodes - s.ReportingNodes - s.OffNodes; silent > 0 {
+		if silent := s.NodeCount - s.ReportingNodeCount - s.OffNodeCount; silent > 0 {
 			fmt.Fprintf(w, ", %s not reporting", english.Count(silent, "node"))
 		}
 	}
@@ -139,8 +139,8 @@ func (v *Top) writeSummary(w io.Writer) {
 			fmt.Fprintln(w, ", utilization not measured")
 		}
 	}
-	if len(v.Unreachable) > 0 {
-		fmt.Fprintf(w, "No GPU readings from %s\n", hostlist.Compress(v.Unreachable))
+	if v.UnreachableNodes != "" {
+		fmt.Fprintf(w, "No GPU readings from %s\n", v.UnreachableNodes)
 	}
 }
 
@@ -152,7 +152,7 @@ func gpuCells(s *v1.TelemetryGPUSet) []string {
 		formatNumber(s.Busy, ""),
 		formatNumber(s.Idle, ""),
 		formatNumber(s.Utilization, "%"),
-		formatMemory(s.MemoryUsedMB, s.MemoryTotalMB),
+		formatMemory(s.MemoryUsed, s.MemoryTotal),
 		formatNumber(s.Celsius, "C"),
 		formatNumber(s.Watts, "W"),
 	}
@@ -166,7 +166,7 @@ func (v *Top) nodeTable() *section {
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		row := []string{n.Name, fmt.Sprint(n.Jobs), formatCPUs(n.CPUsUsed, n.AllocatedCPUs), formatMemory(n.MemoryUsedMB, &n.MemoryMB)}
+		row := []string{n.Name, fmt.Sprint(n.JobCount), formatCPUs(n.CPUsUsed, n.AllocatedCPUs), formatMemory(n.MemoryUsed, &n.Memory)}
 		if hasGPUs {
 			row = append(row, fmt.Sprintf("%d/%d", n.GPUs.Allocated, n.TotalGPUs))
 			row = append(row, gpuCells(&n.GPUs)...)
@@ -185,17 +185,17 @@ func (v *Top) jobTable() *section {
 	}
 	for i := range v.Jobs {
 		j := &v.Jobs[i]
-		nodes := fmt.Sprint(j.Nodes)
-		if j.ReportingNodes > 0 && j.ReportingNodes < j.Nodes {
-			nodes = fmt.Sprintf("%d/%d", j.ReportingNodes, j.Nodes)
+		nodes := fmt.Sprint(j.NodeCount)
+		if j.ReportingNodeCount > 0 && j.ReportingNodeCount < j.NodeCount {
+			nodes = fmt.Sprintf("%d/%d", j.ReportingNodeCount, j.NodeCount)
 		}
 		row := []string{
-			j.DisplayID,
+			j.ID,
 			english.Printable(j.User),
 			fmt.Sprintf("%.*s", maxNameLength, english.Printable(j.Name)),
 			nodes,
 			formatCPUs(j.CPUsUsed, j.AllocatedCPUs),
-			formatMemory(j.MemoryUsedMB, &j.MemoryMB),
+			formatMemory(j.MemoryUsed, &j.Memory),
 		}
 		if hasGPUs {
 			row = append(row, fmt.Sprint(j.GPUs.Allocated))
@@ -212,15 +212,15 @@ func (v *Top) gpuTable() *section {
 	for i := range v.GPUs {
 		g := &v.GPUs[i]
 		var jobs []string
-		for _, id := range g.Jobs {
-			jobs = append(jobs, id.String())
+		for _, id := range g.JobIDs {
+			jobs = append(jobs, fmt.Sprint(id))
 		}
 		t.rows = append(t.rows, []string{
 			g.Node,
 			english.Printable(g.Name),
 			cmp.Or(strings.Join(jobs, ","), "-"),
 			formatNumber(g.Utilization, "%"),
-			formatMemory(g.MemoryUsedMB, g.MemoryTotalMB),
+			formatMemory(g.MemoryUsed, g.MemoryTotal),
 			formatNumber(g.Celsius, "C"),
 			formatNumber(g.Watts, "W"),
 			gpuStatus(g),
@@ -231,7 +231,7 @@ func (v *Top) gpuTable() *section {
 }
 
 func gpuStatus(g *v1.TelemetryGPU) string {
-	unused := time.Duration(g.UnusedSeconds) * time.Second
+	unused := g.Unused.Duration()
 	switch {
 	case g.Error != "":
 		return english.Printable(g.Error)
@@ -262,20 +262,20 @@ func formatCPUs(used *float64, allocated uint32) string {
 }
 
 // formatMemory formats used and available memory, such as "512M/80G".
-func formatMemory(usedMB, totalMB *uint64) string {
-	if totalMB == nil || *totalMB == 0 {
-		return formatSize(usedMB)
+func formatMemory(used, total *v1.Bytes) string {
+	if total == nil || *total == 0 {
+		return formatSize(used)
 	}
-	return formatSize(usedMB) + "/" + formatSize(totalMB)
+	return formatSize(used) + "/" + formatSize(total)
 }
 
-// formatSize formats megabytes in the largest unit that leaves at least two digits.
-func formatSize(mb *uint64) string {
-	if mb == nil {
+// formatSize formats a size in the largest unit, from MiB up, that leaves at least two digits.
+func formatSize(bytes *v1.Bytes) string {
+	if bytes == nil {
 		return notMeasured
 	}
 	const units = "MGTP"
-	size := float64(*mb)
+	size := float64(*bytes / v1.MiB)
 	unit := 0
 	for size >= 10_000 && unit < len(units)-1 {
 		size /= 1024

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
 	"muster/job"
 )
 
@@ -51,24 +51,24 @@ func TestTopWriteText(t *testing.T) {
 	const summary = "GPUs: 3 of 6 allocated, 2 busy, 1 idle, mean utilization 45%\nNo GPU readings from n1\n"
 	for _, tt := range []struct {
 		name     string
-		tables   v1.TelemetryTables
+		tables   convert.TelemetryTables
 		onlyIdle bool
 		want     string
 	}{
-		{"nodes", v1.TelemetryTables{Nodes: true}, false, `
+		{"nodes", convert.TelemetryTables{Nodes: true}, false, `
 NODE JOBS CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 n3 1 0.0/1 0M/4000M 1/2 0 1 0% - - -
 n2 1 3.5/4 2M/4000M 2/2 2 0 91% 120G/160G 70C 1200W
 n1 0 -/0 -/4000M 0/2 - - - - - -`},
-		{"jobs", v1.TelemetryTables{Jobs: true}, false, `
+		{"jobs", convert.TelemetryTables{Jobs: true}, false, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
 7_1 ann a [2J b 1/2 3.5/8 2M/100M 4 2 0 91% 120G/160G 70C 1200W`},
-		{"GPUs", v1.TelemetryTables{GPUs: true}, false, `
+		{"GPUs", convert.TelemetryTables{GPUs: true}, false, `
 NODE GPU JOBS UTIL GPU_MEM TEMP POWER STATUS
 n3 gpu0 9 0% - - - idle for 1m30s
 n3 gpu1 - - - - - GPU is lost`},
-		{"only idle", v1.TelemetryTables{Jobs: true, GPUs: true}, true, `
+		{"only idle", convert.TelemetryTables{Jobs: true, GPUs: true}, true, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
 
@@ -88,20 +88,21 @@ func TestTopWriteText_FitsTheTerminal(t *testing.T) {
 	for i := range 100 {
 		r.Nodes = append(r.Nodes, api.TopNode{Name: fmt.Sprint("free", i)})
 	}
-	got := render(t, NewTop(r, v1.TelemetryTables{Nodes: true, Jobs: true}, false), 20)
+	got := render(t, NewTop(r, convert.TelemetryTables{Nodes: true, Jobs: true}, false), 20)
 	if lines := 2 + strings.Count(got, "\n"); lines != 20 || !strings.Contains(got, "(93 more nodes") || !strings.Contains(got, "7_1 ann") {
 		t.Errorf("got %d lines, want 20 with all jobs and 10 nodes:\n%s", lines, got)
 	}
 }
 
 func TestTopJSON_TellsZeroFromNotMeasured(t *testing.T) {
-	out, err := json.MarshalIndent(NewTop(sampleReply(), v1.TelemetryTables{Nodes: true}, false), "", " ")
+	out, err := json.MarshalIndent(NewTop(sampleReply(), convert.TelemetryTables{Nodes: true}, false), "", " ")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`"utilization_percent": 0,`, `"utilization_percent": null,`, `"jobs": [],`} {
-		if !strings.Contains(string(out), want) {
-			t.Errorf("missing %s in:\n%s", want, out)
+	// The summary, n2 and n3 have readings, and n1 has none.
+	for text, want := range map[string]int{`"utilization_percent"`: 3, `"utilization_percent": 0,`: 1, `"jobs": [],`: 1, "null": 0} {
+		if got := strings.Count(string(out), text); got != want {
+			t.Errorf("got %s %d times, want %d:\n%s", text, got, want, out)
 		}
 	}
 }
@@ -110,7 +111,7 @@ func TestTopWriteText_ShowsOnlyMeasuredActivity(t *testing.T) {
 	r := sampleReply()
 	r.GPUs[0].Activity = job.GPUActivity{SM: job.Mean{Weight: 1}, PCIeReceived: job.Mean{Sum: 20480, Weight: 1}, PCIeSent: job.Mean{Weight: 1}}
 	r.Jobs[0].Load.GPUs.Add(&api.GPULoad{Activity: job.GPUActivity{Tensor: job.Mean{Sum: 80, Weight: 2}}})
-	got := render(t, NewTop(r, v1.TelemetryTables{Jobs: true, GPUs: true}, false), 0)
+	got := render(t, NewTop(r, convert.TelemetryTables{Jobs: true, GPUs: true}, false), 0)
 	for _, want := range []string{"POWER TENSOR\n", "1200W 40%\n", "POWER SM PCIE_RX/TX STATUS\n", "- 0% 20G/0M idle", "gpu1 - - - - - - - GPU is lost"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("missing %q in:\n%s", want, got)

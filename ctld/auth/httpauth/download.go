@@ -3,7 +3,7 @@ package httpauth
 import (
 	"net/http"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 )
 
 // Download turns the POST of a form with the field "session" into a GET of that session. Browsers stream a file to disk only
@@ -15,7 +15,7 @@ func Download(next http.Handler) http.Handler {
 		get.Body = http.NoBody
 		get.ContentLength = 0
 		r.Body = http.MaxBytesReader(w, r.Body, maxSignInBytes)
-		get.Header.Set(v1.SessionHeader, r.PostFormValue("session"))
+		get.Header.Set(pages.SessionHeader, r.PostFormValue("session"))
 		next.ServeHTTP(w, get)
 	})
 }

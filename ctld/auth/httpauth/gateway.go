@@ -1,15 +1,13 @@
 package httpauth
 
 import (
-	"encoding/json"
-	"io"
 	"net/http"
 	"regexp"
 	"strings"
 
 	"muster/api"
 	"muster/api/identity"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/internal/wire"
 )
 
@@ -27,14 +25,14 @@ func (a *Authenticator) RegisterGateway(mux *http.ServeMux, id *identity.Identit
 			reject(w, r, http.StatusBadRequest, &api.Error{Kind: api.ErrInvalid, Text: err.Error()})
 			return
 		}
-		writeJSON(w, v1.GatewaySignIn{URL: location})
+		writeJSON(w, pages.GatewaySignIn{URL: location})
 	}), reject))
 }
 
 func (a *Authenticator) grantLocation(r *http.Request, id *identity.Identity) (string, error) {
-	var req v1.GatewaySignInRequest
-	if err := json.NewDecoder(io.LimitReader(r.Body, maxSignInBytes)).Decode(&req); err != nil {
-		return "", api.Errorf(api.ErrInvalid, "malformed request: %v", err)
+	var req pages.GatewaySignInRequest
+	if err := readJSON(r, &req); err != nil {
+		return "", err
 	}
 	secret := a.credentialsOf(r).session
 	session := a.session(secret)

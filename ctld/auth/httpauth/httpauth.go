@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/conf/settings"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
@@ -104,7 +104,7 @@ func (a *Authenticator) credentialsOf(r *http.Request) credentials {
 	}
 	c.token = cmp.Or(r.Header.Get("X-SLURM-USER-TOKEN"), strings.TrimSpace(bearer))
 	if c.token == "" {
-		c.session = r.Header.Get(v1.SessionHeader)
+		c.session = r.Header.Get(pages.SessionHeader)
 	}
 	return c
 }

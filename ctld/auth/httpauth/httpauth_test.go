@@ -82,3 +82,28 @@ func TestProviderCache_PacesFetchesAndForgetsKeys(t *testing.T) {
 		t.Errorf("got %v, want an unavailable provider without details", err)
 	}
 }
+
+func TestSignIn_NamesBadFields(t *testing.T) {
+	a := New(Config{})
+	mux := http.NewServeMux()
+	a.RegisterSessions(mux, func(w http.ResponseWriter, _ *http.Request, status int, err *api.Error) {
+		http.Error(w, err.Text, status)
+	})
+	for _, tt := range []struct{ path, body, want string }{
+		{"/session", `{"tiket": "x"}`, `unknown field "tiket"`},
+		{"/session", `{"ticket": 1}`, "body.ticket: expected string"},
+		{"/session", `{"ticket": "x"} {}`, "after the object"},
+		{"/session", `{"ticket": "` + strings.Repeat("x", maxSignInBytes) + `"}`, "too large"},
+		{"/session/sso", `{"next": "/"}`, `unknown field "next"`},
+	} {
+		w := httptest.NewRecorder()
+		mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/api/v1"+tt.path, strings.NewReader(tt.body)))
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), tt.want) {
+			t.Errorf("%s %.40s: got %d %s, want %s", tt.path, tt.body, w.Code, w.Body, tt.want)
+		}
+	}
+	_, err := a.grantLocation(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(`{"lable": "x"}`)), nil)
+	if err == nil || !strings.Contains(err.Error(), `"lable"`) {
+		t.Errorf("gateway: got %v", err)
+	}
+}

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/internal/httpserver"
 	"muster/job"
 )
@@ -119,6 +119,12 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 // startOIDC begins a sign-in at the provider. Its state and nonce derive from the PKCE verifier, which the page keeps, so
 // any controller can finish it.
 func (a *Authenticator) startOIDC(w http.ResponseWriter, r *http.Request, reject ErrorWriter) {
+	if r.ContentLength != 0 {
+		if err := readJSON(r, &struct{}{}); err != nil {
+			reject(w, r, http.StatusBadRequest, err)
+			return
+		}
+	}
 	config, err := a.oauthConfig(r)
 	if err != nil {
 		a.rejectCredentials(w, r, reject, a.concealOIDCError(r, err))
@@ -126,11 +132,11 @@ func (a *Authenticator) startOIDC(w http.ResponseWriter, r *http.Request, reject
 	}
 	verifier := oauth2.GenerateVerifier()
 	address := config.AuthCodeURL(derive("state", verifier), oidc.Nonce(derive("nonce", verifier)), oauth2.S256ChallengeOption(verifier))
-	writeJSON(w, v1.SingleSignOn{URL: address, Verifier: verifier})
+	writeJSON(w, pages.SingleSignOn{URL: address, Verifier: verifier})
 }
 
 // exchangeCode returns the user to whom the provider issued the authorization code in req.
-func (a *Authenticator) exchangeCode(r *http.Request, req *v1.SignInRequest) (api.Caller, error) {
+func (a *Authenticator) exchangeCode(r *http.Request, req *pages.SignInRequest) (api.Caller, error) {
 	callback, err := url.ParseQuery(req.Callback)
 	if err != nil || callback.Get("state") != derive("state", req.Verifier) {
 		return api.Caller{}, errors.New("the sign-in was started in another browser")

@@ -8,9 +8,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"muster/api"
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
@@ -36,13 +38,13 @@ func (a *Authenticator) RegisterSessions(mux *http.ServeMux, reject ErrorWriter)
 
 func (a *Authenticator) serveOptions(w http.ResponseWriter, _ *http.Request) {
 	cluster := a.cfg.Cluster.Snapshot().Cluster()
-	writeJSON(w, v1.SignInOptions{Cluster: cluster.Name, SSO: cluster.HTTP.OIDC.Issuer != ""})
+	writeJSON(w, pages.SignInOptions{Cluster: cluster.Name, SSO: cluster.HTTP.OIDC.Issuer != ""})
 }
 
 func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject ErrorWriter) {
-	var req v1.SignInRequest
-	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxSignInBytes)).Decode(&req); err != nil {
-		reject(w, r, http.StatusBadRequest, api.Errorf(api.ErrInvalid, "malformed request: %v", err))
+	var req pages.SignInRequest
+	if err := readJSON(r, &req); err != nil {
+		reject(w, r, http.StatusBadRequest, err)
 		return
 	}
 	caller, redeem, err := a.verifySignIn(r, &req)
@@ -51,7 +53,7 @@ func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject Er
 		return
 	}
 	// Otherwise an attacker's link would make the victim submit jobs into the attacker's account.
-	current := a.session(r.Header.Get(v1.SessionHeader))
+	current := a.session(r.Header.Get(pages.SessionHeader))
 	if current != nil && current.Owner.UID != caller.UID {
 		reject(w, r, http.StatusConflict, &api.Error{
 			Kind: api.ErrState,
@@ -66,7 +68,7 @@ func (a *Authenticator) signIn(w http.ResponseWriter, r *http.Request, reject Er
 }
 
 // verifySignIn returns the user who signs in, and the ticket to redeem, if any.
-func (a *Authenticator) verifySignIn(r *http.Request, req *v1.SignInRequest) (caller api.Caller, redeem state.SecretHash, err error) {
+func (a *Authenticator) verifySignIn(r *http.Request, req *pages.SignInRequest) (caller api.Caller, redeem state.SecretHash, err error) {
 	if req.Verifier != "" {
 		caller, err = a.exchangeCode(r, req)
 		return caller, redeem, a.concealOIDCError(r, err)
@@ -102,7 +104,7 @@ func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, cal
 	if err != nil {
 		return err
 	}
-	writeJSON(w, v1.NewSession{Secret: secret, Lifetime: reply.Lifetime})
+	writeJSON(w, pages.NewSession{Secret: secret, Lifetime: v1.Seconds(reply.Lifetime)})
 	a.cfg.Log.Info("browser signed in", "user", caller.User, "address", httpserver.ClientAddress(r))
 	return nil
 }
@@ -128,7 +130,7 @@ func (a *Authenticator) commit(ctx context.Context, caller api.Caller, req *api.
 }
 
 func (a *Authenticator) serveHandover(w http.ResponseWriter, r *http.Request) {
-	handover := v1.SessionHandover{URLs: a.ControllerURLs()}
+	handover := pages.SessionHandover{URLs: a.ControllerURLs()}
 	secret := a.credentialsOf(r).session
 	session := a.session(secret)
 	if ticket := handoverTicket(secret); session != nil && session.Ticket == hashSecret(ticket) && len(handover.URLs) > 1 {
@@ -142,11 +144,8 @@ func (a *Authenticator) serveHandover(w http.ResponseWriter, r *http.Request) {
 func (a *Authenticator) ControllerURLs() []string {
 	urls := []string{}
 	settings := a.settings()
-	if settings.PublicURL != "" {
-		return urls
-	}
 	for _, c := range a.cfg.Cluster.Controllers() {
-		if url := service.WebURL(settings, c); url != "" {
+		if url := service.DirectURL(settings, c); url != "" {
 			urls = append(urls, url)
 		}
 	}
@@ -180,6 +179,23 @@ func (a *Authenticator) verifySession(ctx context.Context, session *state.WebSes
 // isHTTPS reports whether the browser uses TLS, to this controller or to a proxy.
 func (a *Authenticator) isHTTPS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https" || a.settings().PublicURL == "https://"+r.Host
+}
+
+// readJSON decodes the body of a request into a struct. Its error names a field that is unknown or has the wrong type.
+func readJSON(r *http.Request, document any) *api.Error {
+	decoder := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxSignInBytes))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(document)
+	if mistyped, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && mistyped.Field != "" {
+		return api.Errorf(api.ErrInvalid, "body.%s: expected %s", mistyped.Field, mistyped.Type.Kind())
+	}
+	if err != nil {
+		return api.Errorf(api.ErrInvalid, "body: %.200v", err)
+	}
+	if _, err := decoder.Token(); err != io.EOF {
+		return api.Errorf(api.ErrInvalid, "body: unexpected data after the object")
+	}
+	return nil
 }
 
 func writeJSON(w http.ResponseWriter, document any) {

@@ -144,7 +144,7 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 
 func listTokens(core service.Core) (*api.TokenReply, error) {
 	snap := core.Snapshot()
-	reply := &api.TokenReply{Zone: snap.Cluster().TimeZone}
+	reply := &api.TokenReply{}
 	for _, t := range currentTrust(core, snap).Tokens {
 		if core.Now() < t.Expires {
 			reply.Tokens = append(reply.Tokens, tokenRecord(&t))

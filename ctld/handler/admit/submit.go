@@ -57,7 +57,7 @@ type submission struct {
 // queue.
 func submit(ctx context.Context, core service.Core, r *service.Request, req *api.SubmitRequest) (*api.SubmitReply, error) {
 	snap := core.Snapshot()
-	r.MatchRetriesOn(nil) // a retry gets only the stored job IDs, and the script is costly to hash
+	r.MatchRetriesOn(req.Fingerprint) // a retry gets only the stored job IDs, and the script is costly to hash
 	reply := &api.SubmitReply{Cluster: snap.Cluster().Name}
 	if programs := &snap.Cluster().Programs; programs.UseInteractiveStep {
 		reply.InteractiveStepOptions = programs.InteractiveStepOptions

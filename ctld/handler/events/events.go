@@ -96,7 +96,7 @@ func Read(ctx context.Context, source Source, r *service.Request, q *api.EventQu
 
 // readPage returns the page after a cursor in one snapshot.
 func readPage(snap *state.Snapshot, r *service.Request, matcher *event.Matcher, after uint64) *api.EventList {
-	page := &api.EventList{Zone: snap.Cluster().TimeZone, Next: snap.LastCursor()}
+	page := &api.EventList{Next: snap.LastCursor()}
 	view := newView(snap, r)
 	size := 0
 	scanned := 0

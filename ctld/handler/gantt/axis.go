@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
@@ -52,7 +52,7 @@ func (n *axisNode) share(use nodeUse) float64 {
 	return min(1, max(cpuShare, gpuShare))
 }
 
-func newAxis(snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery) (*axis, error) {
+func newAxis(snap *state.Snapshot, topology *partition.Topology, q *pages.PlanQuery) (*axis, error) {
 	nodes, err := selectNodes(snap, q)
 	if err != nil {
 		return nil, err
@@ -80,7 +80,7 @@ func countGPUs(n *partition.Node) uint64 {
 }
 
 // selectNodes returns the nodes that match q, in the order of the configuration.
-func selectNodes(snap *state.Snapshot, q *v1.PlanQuery) ([]*partition.Node, error) {
+func selectNodes(snap *state.Snapshot, q *pages.PlanQuery) ([]*partition.Node, error) {
 	names, err := hostlist.Expand(q.Nodes)
 	if err != nil {
 		return nil, api.Errorf(api.ErrInvalid, "invalid node list %q: %v", q.Nodes, err)
@@ -157,8 +157,8 @@ func divideIntoRows(leaves []row, total int) []row {
 }
 
 // describe returns the row without its load.
-func (r *row) describe() v1.PlanRow {
-	out := v1.PlanRow{NodeCount: len(r.nodes)}
+func (r *row) describe() pages.PlanRow {
+	out := pages.PlanRow{NodeCount: len(r.nodes)}
 	names := make([]string, len(r.nodes))
 	for i, n := range r.nodes {
 		names[i] = n.Name

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/gres"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -141,15 +142,15 @@ func timeLimit(j *job.Job, p *partition.Partition) job.Minutes {
 }
 
 // identify returns the fields that name a job, or one task of an array.
-func identify(j *job.Job, task uint32) v1.PlanJob {
-	out := v1.PlanJob{ID: fmt.Sprintf("%d", j.ID), Name: strings.Clone(english.Truncate(j.Request.Name, maxNameBytes)), User: j.User(), Account: j.Account}
+func identify(j *job.Job, task uint32) pages.PlanJob {
+	out := pages.PlanJob{ID: fmt.Sprintf("%d", j.ID), Name: strings.Clone(english.Truncate(j.Request.Name, maxNameBytes)), User: j.User(), Account: j.Account}
 	if j.Array.JobID != 0 && task != job.NoTask {
 		out.ID = fmt.Sprintf("%d_%d", j.Array.JobID, task)
 	}
 	return out
 }
 
-func (b *booking) describe(snap *state.Snapshot, spans []v1.PlanSpan) ownedJob {
+func (b *booking) describe(snap *state.Snapshot, spans []pages.PlanSpan) ownedJob {
 	var owned ownedJob
 	if b.finished != nil {
 		owned = b.finished.ownedJob
@@ -157,8 +158,8 @@ func (b *booking) describe(snap *state.Snapshot, spans []v1.PlanSpan) ownedJob {
 		owned = ownedJob{owner: ownerOf(b.job), job: identify(b.job, b.task)}
 	}
 	out := &owned.job
-	out.Start = b.start
-	out.End = b.end
+	out.Start = convert.Time(b.start)
+	out.End = convert.Time(b.end)
 	out.Spans = spans
 	switch {
 	case b.finished != nil:

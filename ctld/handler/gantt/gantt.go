@@ -1,4 +1,4 @@
-// Package gantt lays out the Gantt chart of /api/v1/plan.
+// Package gantt lays out the Gantt chart of /api/v1/ui/plan.
 //
 // The chart has a row for each node, or for each group of nodes if there are many. A job gets a lane in a
 // row in proportion to its share of the row's resources. Shares that are too small to see are added to
@@ -14,7 +14,8 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/partition"
@@ -22,28 +23,30 @@ import (
 )
 
 const (
-	maxHorizonMinutes = 365 * 24 * 60
+	day        = 24 * time.Hour
+	maxHorizon = 365 * day
 	// pastDivisor is the ratio of the horizon to the part of the range that lies in the past.
 	pastDivisor    = 6
 	maxNextToStart = 25
-	// defaultHorizon is the horizon, in minutes, if no job has an end or a planned start.
-	defaultHorizon = 60
+	// defaultHorizon is the horizon if no job has an end or a planned start.
+	defaultHorizon = time.Hour
 )
 
-// automaticHorizons are the horizons, in minutes, from which one is chosen if the query has none.
-var automaticHorizons = []int{15, 60, 6 * 60, 12 * 60, 24 * 60, 3 * 24 * 60, 7 * 24 * 60}
+// automaticHorizons are the horizons from which one is chosen if the query has none.
+var automaticHorizons = []time.Duration{15 * time.Minute, time.Hour, 6 * time.Hour, 12 * time.Hour, day, 3 * day, 7 * day}
 
 // Chart is a layout of the jobs and reservations of all users. It is immutable.
 type Chart struct {
-	frame        v1.Plan // the range and the rows
-	axis         *axis
-	hasAllNodes  bool
-	bars         []ownedJob
-	failed       []booking // the last to end first
-	events       []nodeEvent
-	planned      []ownedJob // by start time
-	reservations []v1.PlanReservation
-	counts       map[owner]*jobCounts
+	now, from, to job.Time
+	frame         pages.Plan // the range and the rows
+	axis          *axis
+	hasAllNodes   bool
+	bars          []ownedJob
+	failed        []booking // the last to end first
+	events        []nodeEvent
+	planned       []ownedJob // by start time
+	reservations  []pages.PlanReservation
+	counts        map[owner]*jobCounts
 }
 
 // owner holds the fields that decide who may see a job.
@@ -56,14 +59,14 @@ func ownerOf(j *job.Job) owner { return owner{uid: j.Owner.UID, account: j.Accou
 
 type ownedJob struct {
 	owner owner
-	job   v1.PlanJob
+	job   pages.PlanJob
 }
 
 type jobCounts struct{ running, planned, finished, failed int }
 
 // New lays out a chart whose rows follow topology, which may be nil. It returns an *api.Error if the query
 // is invalid.
-func New(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, topology *partition.Topology, q *v1.PlanQuery, now job.Time) (*Chart, error) {
+func New(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, topology *partition.Topology, q *pages.PlanQuery, now job.Time) (*Chart, error) {
 	if err := checkRange(q); err != nil {
 		return nil, err
 	}
@@ -72,9 +75,10 @@ func New(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, topol
 		return nil, err
 	}
 	bookings := listBookings(snap, axis, now)
-	c := &Chart{frame: newFrame(q, bookings, now), axis: axis, hasAllNodes: q.Nodes == "" && q.Partition == "", counts: map[owner]*jobCounts{}}
+	c := &Chart{now: now, axis: axis, hasAllNodes: q.Nodes == "" && q.Partition == "", counts: map[owner]*jobCounts{}}
+	c.setRange(q, bookings)
 	bookings = append(bookings, c.readPast(ctx, ledger, snap)...)
-	layout := newLayout(axis, c.frame.From, c.frame.To)
+	layout := newLayout(axis, c.from, c.to)
 	spans := layout.place(snap, bookings)
 	for i := range bookings {
 		b := &bookings[i]
@@ -85,44 +89,51 @@ func New(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, topol
 		case b.finished != nil:
 			c.addFinished(b)
 		case b.isPlanned():
-			c.planned = append(c.planned, b.describe(snap, []v1.PlanSpan{}))
+			c.planned = append(c.planned, b.describe(snap, []pages.PlanSpan{}))
 			c.countsOf(ownerOf(b.job)).planned++
 		default:
 			c.countsOf(ownerOf(b.job)).running++
 		}
 	}
 	c.frame.Rows = layout.describeRows()
-	c.reservations = listReservations(snap, axis, now, c.frame.To)
+	c.reservations = listReservations(snap, axis, now, c.to)
 	return c, ctx.Err()
 }
 
-func checkRange(q *v1.PlanQuery) error {
-	if q.HorizonMinutes < 0 || q.HorizonMinutes > maxHorizonMinutes {
-		return api.Errorf(api.ErrInvalid, "the horizon must be from 0 to %d minutes", maxHorizonMinutes)
+func checkRange(q *pages.PlanQuery) error {
+	if horizon := q.Horizon.Duration(); q.Horizon != 0 && (horizon < time.Second || horizon > maxHorizon) {
+		return api.Errorf(api.ErrInvalid, "horizon_seconds must be 0, or from 1 to %.0f", maxHorizon.Seconds())
+	}
+	if q.From.IsZero() && q.To.IsZero() {
+		return nil
 	}
 	const (
-		minLength = int64(time.Second / time.Millisecond)
-		maxLength = (maxHorizonMinutes + 24*60) * 60 * minLength // of a leap year
-		maxTime   = 1 << 46                                      // keeps the arithmetic on times from overflowing
+		maxLength = maxHorizon + day // of a leap year
+		maxTime   = 1 << 46          // keeps the arithmetic on times from overflowing
 	)
-	isValid := q.From > 0 && q.To > q.From && q.To < maxTime && q.To-q.From >= minLength && q.To-q.From <= maxLength
-	if (q.From != 0 || q.To != 0) && !isValid {
+	if length := q.To.Sub(q.From.Time); length < time.Second || length > maxLength {
 		return api.Errorf(api.ErrInvalid, "the range needs a start and an end, which must be from a second to a year apart")
+	}
+	if q.From.UnixMilli() <= 0 || q.To.UnixMilli() >= maxTime {
+		return api.Errorf(api.ErrInvalid, "the range lies too far in the past or the future")
 	}
 	return nil
 }
 
-// newFrame returns a plan with only its range.
-func newFrame(q *v1.PlanQuery, bookings []booking, now job.Time) v1.Plan {
-	if q.To != 0 {
-		return v1.Plan{Now: now, From: job.Time(q.From), To: job.Time(q.To)}
+// setRange sets the times of the chart and of its frame.
+func (c *Chart) setRange(q *pages.PlanQuery, bookings []booking) {
+	c.from = convert.StateTime(q.From)
+	c.to = convert.StateTime(q.To)
+	var horizon time.Duration
+	if c.to == 0 {
+		horizon = q.Horizon.Duration()
+		if horizon == 0 {
+			horizon = fitHorizon(bookings, c.now)
+		}
+		c.from = c.now.Add(-horizon / pastDivisor)
+		c.to = c.now.Add(horizon)
 	}
-	horizon := q.HorizonMinutes
-	if horizon == 0 {
-		horizon = fitHorizon(bookings, now)
-	}
-	ahead := time.Duration(horizon) * time.Minute
-	return v1.Plan{Now: now, From: now.Add(-ahead / pastDivisor), To: now.Add(ahead), HorizonMinutes: horizon}
+	c.frame = pages.Plan{Now: convert.Time(c.now), From: convert.Time(c.from), To: convert.Time(c.to), Horizon: convert.Duration(horizon)}
 }
 
 // addFinished counts a finished attempt. It keeps enough of each owner's failures for any caller's list.
@@ -139,7 +150,7 @@ func (c *Chart) addFinished(b *booking) {
 }
 
 // fitHorizon returns the shortest automatic horizon that covers most ends and most planned starts.
-func fitHorizon(bookings []booking, now job.Time) int {
+func fitHorizon(bookings []booking, now job.Time) time.Duration {
 	var ends, starts []job.Time
 	for i := range bookings {
 		b := &bookings[i]
@@ -154,9 +165,9 @@ func fitHorizon(bookings []booking, now job.Time) int {
 		return defaultHorizon
 	}
 	needed := max(upperQuartile(ends), upperQuartile(starts)).Sub(now)
-	for _, minutes := range automaticHorizons {
-		if needed <= time.Duration(minutes)*time.Minute {
-			return minutes
+	for _, horizon := range automaticHorizons {
+		if needed <= horizon {
+			return horizon
 		}
 	}
 	return slices.Max(automaticHorizons)
@@ -192,18 +203,18 @@ type Viewer struct {
 //
 // Hidden jobs and reservations keep their place, so that
 // their nodes do not look free, but are neither identified, listed nor counted.
-func (c *Chart) Plan(snap *state.Snapshot, viewer *Viewer) *v1.Plan {
+func (c *Chart) Plan(snap *state.Snapshot, viewer *Viewer) *pages.Plan {
 	isVisible := func(o owner) bool { return viewer.Jobs.CanSeeJobOf(o.uid, o.account) }
 	plan := c.frame
 	plan.Partitions = []string{}
-	plan.Jobs = make([]v1.PlanJob, len(c.bars))
+	plan.Jobs = make([]pages.PlanJob, len(c.bars))
 	for i, bar := range c.bars {
 		plan.Jobs[i] = bar.job
 		if !isVisible(bar.owner) {
-			plan.Jobs[i] = v1.PlanJob{State: bar.job.State, Start: bar.job.Start, End: bar.job.End, Spans: bar.job.Spans}
+			plan.Jobs[i] = pages.PlanJob{State: bar.job.State, Start: bar.job.Start, End: bar.job.End, Spans: bar.job.Spans}
 		}
 	}
-	plan.NextToStart = []v1.PlanJob{}
+	plan.NextToStart = []pages.PlanJob{}
 	for i := range c.planned {
 		if len(plan.NextToStart) < maxNextToStart && isVisible(c.planned[i].owner) {
 			plan.NextToStart = append(plan.NextToStart, c.planned[i].job)
@@ -217,20 +228,20 @@ func (c *Chart) Plan(snap *state.Snapshot, viewer *Viewer) *v1.Plan {
 			plan.Past.Failed += counts.failed
 		}
 	}
-	plan.Past.LatestFailed = []v1.PlanJob{}
+	plan.Past.LatestFailed = []pages.PlanJob{}
 	for i := range c.failed {
 		if b := &c.failed[i]; len(plan.Past.LatestFailed) < maxLatestFailed && isVisible(b.finished.owner) {
-			plan.Past.LatestFailed = append(plan.Past.LatestFailed, b.describe(snap, []v1.PlanSpan{}).job)
+			plan.Past.LatestFailed = append(plan.Past.LatestFailed, b.describe(snap, []pages.PlanSpan{}).job)
 		}
 	}
 	plan.Past.Events, plan.Past.OmittedEvents = c.listEvents(snap, viewer)
-	plan.Reservations = []v1.PlanReservation{}
+	plan.Reservations = []pages.PlanReservation{}
 	for _, r := range c.reservations {
 		switch {
 		case !viewer.HidesReservation(r.Name):
 			plan.Reservations = append(plan.Reservations, r)
-		case r.Periods[0].Start < plan.To:
-			plan.Reservations = append(plan.Reservations, v1.PlanReservation{Periods: r.Periods, Spans: r.Spans})
+		case r.Periods[0].Start.Before(plan.To.Time):
+			plan.Reservations = append(plan.Reservations, pages.PlanReservation{Periods: r.Periods, Spans: r.Spans})
 		}
 	}
 	return &plan

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/service"
@@ -75,7 +75,7 @@ func (s *site) promise(uid uint32, first, last, cores int, delay, limit job.Minu
 	s.MustApply(s.t, &state.UpdatePromises{Set: []state.PromisedStart{p}})
 }
 
-func (s *site) plan(q v1.PlanQuery) *v1.Plan {
+func (s *site) plan(q pages.PlanQuery) *pages.Plan {
 	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &q, s.Time)
 	if err != nil {
 		s.t.Fatal(err)
@@ -86,12 +86,12 @@ func (s *site) plan(q v1.PlanQuery) *v1.Plan {
 func seesAll() *Viewer { return &Viewer{HidesReservation: func(string) bool { return false }} }
 
 // describeBars returns the ID, minutes and spans of each bar.
-func describeBars(plan *v1.Plan) string {
+func describeBars(plan *pages.Plan) string {
 	var bars []string
 	for _, j := range plan.Jobs {
 		end := "never"
-		if j.End != 0 {
-			end = fmt.Sprint(j.End.Sub(plan.Now).Round(time.Minute).Minutes())
+		if !j.End.IsZero() {
+			end = fmt.Sprint(j.End.Sub(plan.Now.Time).Round(time.Minute).Minutes())
 		}
 		bars = append(bars, fmt.Sprintf("%s %s until %s %v", j.ID, j.State, end, j.Spans))
 	}
@@ -102,11 +102,11 @@ func TestBars(t *testing.T) {
 	tests := []struct {
 		name  string
 		fill  func(*site)
-		query v1.PlanQuery
+		query pages.PlanQuery
 		want  string
 	}{
-		{"whole nodes merge", func(s *site) { s.run(1000, 2, 3, 64, 30) }, v1.PlanQuery{}, "1 running until 30 [{1 3}]"},
-		{"no time limit", func(s *site) { s.run(1000, 1, 1, 64, job.Unlimited) }, v1.PlanQuery{}, "1 running until never [{0 1}]"},
+		{"whole nodes merge", func(s *site) { s.run(1000, 2, 3, 64, 30) }, pages.PlanQuery{}, "1 running until 30 [{1 3}]"},
+		{"no time limit", func(s *site) { s.run(1000, 1, 1, 64, job.Unlimited) }, pages.PlanQuery{}, "1 running until never [{0 1}]"},
 		{
 			"a planned job follows the shorter job in its lane",
 			func(s *site) {
@@ -114,7 +114,7 @@ func TestBars(t *testing.T) {
 				s.run(1000, 1, 1, 48, 50)
 				s.promise(1000, 1, 1, 16, 11, 20)
 			},
-			v1.PlanQuery{},
+			pages.PlanQuery{},
 			"1 running until 10 [{0.75 1}]; 2 running until 50 [{0 0.75}]; 3 planned until 31 [{0.75 1}]",
 		},
 		{
@@ -123,12 +123,12 @@ func TestBars(t *testing.T) {
 				s.run(1000, 1, 1, 64, 50)
 				s.promise(1000, 1, 1, 64, 1, 20)
 			},
-			v1.PlanQuery{},
+			pages.PlanQuery{},
 			"1 running until 50 [{0 1}]; 2 planned until 21 [{0 1}]",
 		},
-		{"after the range", func(s *site) { s.promise(1000, 1, 1, 64, 90, 20) }, v1.PlanQuery{HorizonMinutes: 60}, ""},
-		{"other partition", func(s *site) { s.run(1000, 2, 2, 64, 30) }, v1.PlanQuery{Partition: "first"}, ""},
-		{"selected nodes", func(s *site) { s.run(1000, 1, 3, 64, 30) }, v1.PlanQuery{Nodes: "n[3-4]"}, "1 running until 30 [{0 1}]"},
+		{"after the range", func(s *site) { s.promise(1000, 1, 1, 64, 90, 20) }, pages.PlanQuery{Horizon: 3600}, ""},
+		{"other partition", func(s *site) { s.run(1000, 2, 2, 64, 30) }, pages.PlanQuery{Partition: "first"}, ""},
+		{"selected nodes", func(s *site) { s.run(1000, 1, 3, 64, 30) }, pages.PlanQuery{Nodes: "n[3-4]"}, "1 running until 30 [{0 1}]"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -145,7 +145,7 @@ func TestGroupedRows(t *testing.T) {
 	s := newSite(t, 96, "")
 	s.run(1000, 1, 48, 64, 30)
 	s.run(1000, 96, 96, 1, 30)
-	plan := s.plan(v1.PlanQuery{HorizonMinutes: 60})
+	plan := s.plan(pages.PlanQuery{Horizon: 3600})
 	if got, want := describeBars(plan), "1 running until 30 [{0 1.5}]"; got != want {
 		t.Errorf("got bars %q, want %q", got, want)
 	}
@@ -157,7 +157,7 @@ func TestGroupedRows(t *testing.T) {
 	if got := slices.Compact(last.RunningLoad); !slices.Equal(got, []int{0, 1, 0}) {
 		t.Errorf("got the loads %v, want 1%% while the small job runs", got)
 	}
-	if rows := s.plan(v1.PlanQuery{Nodes: last.Nodes}).Rows; len(rows) != 32 || rows[0].Label != "n65" {
+	if rows := s.plan(pages.PlanQuery{Nodes: last.Nodes}).Rows; len(rows) != 32 || rows[0].Label != "n65" {
 		t.Errorf("zooming into %s gave %d rows", last.Nodes, len(rows))
 	}
 }
@@ -172,7 +172,7 @@ func TestPlanHidesPrivateData(t *testing.T) {
 	if _, err := s.Reserve(t, "create", "secret", handlertest.Tomorrow, "Duration=60", "Nodes=n4", "Users=bob"); err != nil {
 		t.Fatal(err)
 	}
-	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &v1.PlanQuery{HorizonMinutes: 48 * 60}, s.Time)
+	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &pages.PlanQuery{Horizon: 48 * 3600}, s.Time)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -223,18 +223,18 @@ func newLargeSite(t testing.TB) *site {
 
 func BenchmarkChart_10000Nodes100000Jobs(b *testing.B) {
 	s := newLargeSite(b)
-	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &v1.PlanQuery{}, s.Time)
+	chart, err := New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &pages.PlanQuery{}, s.Time)
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Run("build", func(b *testing.B) {
 		for b.Loop() {
-			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &v1.PlanQuery{}, s.Time)
+			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &pages.PlanQuery{}, s.Time)
 		}
 	})
 	b.Run("zoom", func(b *testing.B) {
 		for b.Loop() {
-			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &v1.PlanQuery{Nodes: "n[513-800]"}, s.Time)
+			New(s.t.Context(), s.Ledger(), s.Snapshot(), s.Snapshot().MainTopology(), &pages.PlanQuery{Nodes: "n[513-800]"}, s.Time)
 		}
 	})
 	b.Run("backlog", func(b *testing.B) {

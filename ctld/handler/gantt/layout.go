@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/job"
 	"muster/state"
 )
@@ -58,9 +58,9 @@ func newLayout(a *axis, from, to job.Time) *layout {
 }
 
 // place returns the spans of each booking's bars, and adds the rest of it to the loads.
-func (l *layout) place(snap *state.Snapshot, bookings []booking) [][]v1.PlanSpan {
+func (l *layout) place(snap *state.Snapshot, bookings []booking) [][]pages.PlanSpan {
 	l.divide(snap, bookings)
-	spans := make([][]v1.PlanSpan, len(bookings))
+	spans := make([][]pages.PlanSpan, len(bookings))
 	for i := range l.rows {
 		pieces := l.rows[i].pieces
 		// With the longest running jobs on top, the free space is in one piece for the planned jobs.
@@ -207,8 +207,8 @@ func (l *layout) addLoad(r *rowLayout, b *booking, share float64) {
 	(*load)[step(b.until()-1)+1] -= share
 }
 
-func (l *layout) describeRows() []v1.PlanRow {
-	rows := make([]v1.PlanRow, len(l.rows))
+func (l *layout) describeRows() []pages.PlanRow {
+	rows := make([]pages.PlanRow, len(l.rows))
 	for i := range rows {
 		rows[i] = l.axis.rows[i].describe()
 		rows[i].RunningLoad = loadPercent(l.rows[i].runningLoad)
@@ -229,14 +229,14 @@ func loadPercent(changes []float64) []int {
 }
 
 // appendSpan appends a span, or extends the last span if they touch.
-func appendSpan(spans []v1.PlanSpan, top, bottom float64) []v1.PlanSpan {
+func appendSpan(spans []pages.PlanSpan, top, bottom float64) []pages.PlanSpan {
 	const precision = 1000 // keeps the JSON short
 	bottom = math.Round(bottom*precision) / precision
 	if last := len(spans) - 1; last >= 0 && top-spans[last].Bottom < 1.0/precision {
 		spans[last].Bottom = bottom
 		return spans
 	}
-	return append(spans, v1.PlanSpan{Top: math.Round(top*precision) / precision, Bottom: bottom})
+	return append(spans, pages.PlanSpan{Top: math.Round(top*precision) / precision, Bottom: bottom})
 }
 
 func laneCount(share float64) int { return int(share*lanesPerRow + epsilon) }

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"muster/accounting"
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/ctld/handler/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -36,7 +37,7 @@ type finishedAttempt struct {
 // readPast reads the history of the chart's range. It returns the attempts that have finished, the last to end
 // first. If the ledger fails, the chart shows the error in their place.
 func (c *Chart) readPast(ctx context.Context, ledger service.Ledger, snap *state.Snapshot) []booking {
-	from, to := c.frame.From, min(c.frame.To, c.frame.Now+1)
+	from, to := c.from, min(c.to, c.now+1)
 	if from >= to {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (c *Chart) readPast(ctx context.Context, ledger service.Ledger, snap *state
 			shares += len(j.Alloc.Nodes)
 		}
 		if records > maxPastRecords || shares > maxPastShares {
-			c.frame.Past.ReadThrough = max(from, j.Times.PeriodSubmit())
+			c.frame.Past.ReadThrough = convert.Time(max(from, j.Times.PeriodSubmit()))
 			return false
 		}
 		add(j)
@@ -106,7 +107,7 @@ func newFinishedBooking(snap *state.Snapshot, a *axis, j *job.Job) (booking, boo
 
 // nodeEvent is a PlanEvent of nodes, without its spans.
 type nodeEvent struct {
-	v1.PlanEvent
+	pages.PlanEvent
 	nodes []job.NodeID
 }
 
@@ -117,13 +118,13 @@ func (c *Chart) readEvents(ctx context.Context, ledger service.Ledger, snap *sta
 		return err
 	}
 	for _, e := range slices.Concat(usage.Events, usage.Outages) {
-		event := v1.PlanEvent{Kind: eventKind(&e), Detail: english.Truncate(e.Reason, maxDetailBytes), Start: e.From, End: e.To}
+		event := pages.PlanEvent{Kind: eventKind(&e), Detail: english.Truncate(e.Reason, maxDetailBytes), Start: convert.Time(e.From), End: convert.Time(e.To)}
 		if event.Kind == "" || e.From >= to || e.To <= from {
 			continue
 		}
 		names := []string{e.Name}
 		if e.Kind == accounting.Reserved {
-			if e.To >= c.frame.Now {
+			if e.To >= c.now {
 				continue // it is among the chart's reservations
 			}
 			event.Name = e.Name
@@ -166,12 +167,12 @@ func (a *axis) selected(snap *state.Snapshot, names []string) []job.NodeID {
 }
 
 // rowSpans returns the whole rows of the given nodes.
-func (a *axis) rowSpans(nodes []job.NodeID) []v1.PlanSpan {
+func (a *axis) rowSpans(nodes []job.NodeID) []pages.PlanSpan {
 	isUsed := make([]bool, len(a.rows))
 	for _, id := range nodes {
 		isUsed[a.nodes[id].row] = true
 	}
-	spans := []v1.PlanSpan{}
+	spans := []pages.PlanSpan{}
 	for row := range isUsed {
 		if isUsed[row] {
 			spans = appendSpan(spans, float64(row), float64(row+1))
@@ -181,7 +182,7 @@ func (a *axis) rowSpans(nodes []job.NodeID) []v1.PlanSpan {
 }
 
 // listEvents returns the latest events that a caller may see, and the number of the others.
-func (c *Chart) listEvents(snap *state.Snapshot, viewer *Viewer) (listed []v1.PlanEvent, omitted int) {
+func (c *Chart) listEvents(snap *state.Snapshot, viewer *Viewer) (listed []pages.PlanEvent, omitted int) {
 	var events []nodeEvent
 	for _, e := range c.events {
 		isHidden := viewer.HidesNodeHistory || e.Name != "" && viewer.HidesReservation(e.Name)
@@ -190,8 +191,8 @@ func (c *Chart) listEvents(snap *state.Snapshot, viewer *Viewer) (listed []v1.Pl
 		}
 	}
 	for _, i := range viewer.Incidents {
-		end := i.LostUntil(c.frame.Now)
-		if i.FaultAt >= c.frame.To || end < c.frame.From {
+		end := i.LostUntil(c.now)
+		if i.FaultAt >= c.to || end < c.from {
 			continue
 		}
 		names := slices.DeleteFunc(append([]string{i.Node}, i.OtherNodes...), func(name string) bool { return name == "" })
@@ -199,13 +200,13 @@ func (c *Chart) listEvents(snap *state.Snapshot, viewer *Viewer) (listed []v1.Pl
 		if len(nodes) == 0 && !c.hasAllNodes {
 			continue
 		}
-		events = append(events, nodeEvent{v1.PlanEvent{
-			Kind: "incident", Name: v1.IncidentJobName(i), Incident: v1.IncidentID(i), Nodes: hostlist.Compress(names),
-			Detail: english.Truncate(cmp.Or(i.Evidence, i.Cause.String()), maxDetailBytes), Start: i.FaultAt, End: end,
+		events = append(events, nodeEvent{pages.PlanEvent{
+			Kind: "incident", Name: convert.IncidentJobName(i), Incident: convert.IncidentID(i), Nodes: hostlist.Compress(names),
+			Detail: english.Truncate(cmp.Or(i.Evidence, i.Cause.String()), maxDetailBytes), Start: convert.Time(i.FaultAt), End: convert.Time(end),
 		}, nodes})
 	}
-	slices.SortStableFunc(events, func(x, y nodeEvent) int { return cmp.Compare(y.Start, x.Start) })
-	listed = []v1.PlanEvent{}
+	slices.SortStableFunc(events, func(x, y nodeEvent) int { return y.Start.Compare(x.Start.Time) })
+	listed = []pages.PlanEvent{}
 	for _, e := range events[:min(len(events), maxEvents)] {
 		e.Spans = c.axis.rowSpans(e.nodes)
 		listed = append(listed, e.PlanEvent)

@@ -13,7 +13,8 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
@@ -51,7 +52,7 @@ func finished(id job.ID, uid uint32, state job.State, node string, cores uint32,
 	}
 }
 
-func (s *site) pastPlan(ledger *pastLedger, q v1.PlanQuery, viewer *Viewer) *v1.Plan {
+func (s *site) pastPlan(ledger *pastLedger, q pages.PlanQuery, viewer *Viewer) *pages.Plan {
 	chart, err := New(s.t.Context(), ledger, s.Snapshot(), nil, &q, s.Time)
 	if err != nil {
 		s.t.Fatal(err)
@@ -59,8 +60,8 @@ func (s *site) pastPlan(ledger *pastLedger, q v1.PlanQuery, viewer *Viewer) *v1.
 	return chart.Plan(s.Snapshot(), viewer)
 }
 
-func lastHours(s *site, hours time.Duration) v1.PlanQuery {
-	return v1.PlanQuery{From: int64(s.Time.Add(-hours * time.Hour)), To: int64(s.Time)}
+func lastHours(s *site, hours time.Duration) pages.PlanQuery {
+	return pages.PlanQuery{From: convert.Time(s.Time.Add(-hours * time.Hour)), To: convert.Time(s.Time)}
 }
 
 func TestPast_ShowsFinishedJobsAndEvents(t *testing.T) {
@@ -114,14 +115,14 @@ func TestPast_ShortJobsBecomeLoadAtBoundedCost(t *testing.T) {
 	q := lastHours(s, 48)
 	ledger := &pastLedger{}
 	for i := range 2 * maxPastRecords { // one after another, on a quarter of the node
-		ledger.jobs = append(ledger.jobs, finished(job.ID(i+1), 1000, job.Failed, "n1", 16, job.Time(q.From).Add(time.Duration(i)*time.Second), time.Second))
+		ledger.jobs = append(ledger.jobs, finished(job.ID(i+1), 1000, job.Failed, "n1", 16, convert.StateTime(q.From).Add(time.Duration(i)*time.Second), time.Second))
 	}
 	plan := s.pastPlan(ledger, q, seesAll())
 	load := plan.Rows[0].RunningLoad
 	if len(plan.Jobs) != 0 || load[0] < 25 || load[0] > 26 || load[loadSteps-1] != 0 {
 		t.Errorf("got %d bars and the load %v, want none and 25%% at first", len(plan.Jobs), load)
 	}
-	if ledger.read > maxPastRecords+1 || plan.Past.ReadThrough != ledger.jobs[maxPastRecords].Times.Submit || len(plan.Past.LatestFailed) != maxLatestFailed {
+	if ledger.read > maxPastRecords+1 || convert.StateTime(plan.Past.ReadThrough) != ledger.jobs[maxPastRecords].Times.Submit || len(plan.Past.LatestFailed) != maxLatestFailed {
 		t.Errorf("read %d records through %v, and listed %d failures", ledger.read, plan.Past.ReadThrough, len(plan.Past.LatestFailed))
 	}
 }
@@ -129,14 +130,20 @@ func TestPast_ShortJobsBecomeLoadAtBoundedCost(t *testing.T) {
 func TestPast_LedgerFailureLeavesThePresent(t *testing.T) {
 	s := newSite(t, 1, "")
 	s.run(1000, 1, 1, 64, 30)
-	plan := s.pastPlan(&pastLedger{err: errors.New("catching up")}, v1.PlanQuery{}, seesAll())
+	plan := s.pastPlan(&pastLedger{err: errors.New("catching up")}, pages.PlanQuery{}, seesAll())
 	if len(plan.Jobs) != 1 || plan.Past.Error != "catching up" {
 		t.Errorf("got %d bars and the error %q", len(plan.Jobs), plan.Past.Error)
 	}
 }
 
 func TestCheckRange(t *testing.T) {
-	for _, q := range []v1.PlanQuery{{From: 5000}, {To: 5000}, {From: 5000, To: 5000}, {From: 1, To: 1 << 40}, {From: 1 << 62, To: 1<<62 + 5000}} {
+	between := func(from, to job.Time) pages.PlanQuery {
+		return pages.PlanQuery{From: convert.Time(from), To: convert.Time(to)}
+	}
+	for _, q := range []pages.PlanQuery{
+		between(5000, 0), between(0, 5000), between(5000, 5000), between(1, 1<<40), between(1<<62, 1<<62+5000), between(-9000, -1000),
+		{Horizon: -1}, {Horizon: 1e-12}, {Horizon: 0.0005}, {Horizon: 1e300}, {Horizon: -1e300},
+	} {
 		if checkRange(&q) == nil {
 			t.Errorf("%+v was accepted", q)
 		}

@@ -1,10 +1,10 @@
 package gantt
 
 import (
-	"cmp"
 	"slices"
 
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -19,8 +19,8 @@ const (
 )
 
 // listReservations returns the earliest reservations of the selected nodes that have not ended, by start.
-func listReservations(snap *state.Snapshot, a *axis, now, to job.Time) []v1.PlanReservation {
-	var list []v1.PlanReservation
+func listReservations(snap *state.Snapshot, a *axis, now, to job.Time) []pages.PlanReservation {
+	var list []pages.PlanReservation
 	for stored := range snap.Reservations() {
 		r := stored.At(now)
 		periods := listOccurrences(r, now, to)
@@ -28,21 +28,21 @@ func listReservations(snap *state.Snapshot, a *axis, now, to job.Time) []v1.Plan
 		if len(periods) == 0 || len(spans) == 0 {
 			continue
 		}
-		list = append(list, v1.PlanReservation{
+		list = append(list, pages.PlanReservation{
 			Name: r.Name, Maintenance: r.IsMaintenance(), Recurs: r.Recurs(), Users: r.Users, Accounts: r.Accounts,
 			NodeCount: len(r.Nodes), Periods: periods, Spans: spans,
 		})
 	}
-	slices.SortStableFunc(list, func(x, y v1.PlanReservation) int { return cmp.Compare(x.Periods[0].Start, y.Periods[0].Start) })
+	slices.SortStableFunc(list, func(x, y pages.PlanReservation) int { return x.Periods[0].Start.Compare(y.Periods[0].Start.Time) })
 	return list[:min(len(list), maxReservations)]
 }
 
 // listOccurrences returns the current or next occurrence, and the later ones that start before to.
-func listOccurrences(r *partition.Reservation, now, to job.Time) []v1.PlanPeriod {
-	var periods []v1.PlanPeriod
+func listOccurrences(r *partition.Reservation, now, to job.Time) []pages.PlanPeriod {
+	var periods []pages.PlanPeriod
 	start, end, ok := r.Occurrence(now, forever)
 	for ok && len(periods) < maxOccurrences {
-		periods = append(periods, v1.PlanPeriod{Start: start, End: end})
+		periods = append(periods, pages.PlanPeriod{Start: convert.Time(start), End: convert.Time(end)})
 		if end == 0 {
 			break
 		}
@@ -53,7 +53,7 @@ func listOccurrences(r *partition.Reservation, now, to job.Time) []v1.PlanPeriod
 
 // reservedSpans returns the reservation's share of each row. It is at the bottom, because bars fill a
 // row from the top.
-func reservedSpans(snap *state.Snapshot, a *axis, r *partition.Reservation) []v1.PlanSpan {
+func reservedSpans(snap *state.Snapshot, a *axis, r *partition.Reservation) []pages.PlanSpan {
 	nodesInRow := make([]float64, len(a.rows))
 	for i, id := range r.Nodes {
 		n := a.nodes[id]
@@ -65,7 +65,7 @@ func reservedSpans(snap *state.Snapshot, a *axis, r *partition.Reservation) []v1
 			nodesInRow[n.row]++
 		}
 	}
-	var spans []v1.PlanSpan
+	var spans []pages.PlanSpan
 	for i, nodes := range nodesInRow {
 		if nodes > 0 {
 			share := max(minReservedShare, nodes/float64(len(a.rows[i].nodes)))

@@ -23,7 +23,7 @@ func listAudits(ctx context.Context, core service.Core, r *service.Request, q *a
 		return api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may read the audit log")
 	}
 	r.Index = snap.Index()
-	out := api.AuditList{Zone: snap.Cluster().TimeZone}
+	out := api.AuditList{}
 	var sendErr error
 	flush := func() {
 		sendErr = send(&out)

@@ -37,6 +37,7 @@ func ping(_ context.Context, core service.Core, r *service.Request, _ *api.Empty
 		reply.Controllers = append(reply.Controllers, api.ControllerRecord{
 			Name: c.Name, Address: c.Address, Leader: c.Leader, Up: c.Up, Voter: c.Voter, Index: c.Index,
 			ClockOffsetMS: c.ClockOffset.Milliseconds(), HasClockJump: c.HasClockJump, State: c.State,
+			URL: service.DirectURL(&snap.Cluster().HTTP, c),
 		})
 	}
 	return &reply, nil

@@ -15,7 +15,7 @@ import (
 func listConfigHistory(_ context.Context, core service.Core, r *service.Request, q *api.ConfigHistoryRequest) (*api.ConfigHistoryReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	reply := api.ConfigHistoryReply{Zone: snap.Cluster().TimeZone}
+	reply := api.ConfigHistoryReply{}
 	found := q.Serial == 0
 	for _, c := range snap.Configurations() {
 		reply.Configs = append(reply.Configs, api.ConfigRecord{Serial: c.Serial, At: c.At, By: cmp.Or(c.By.User, c.By.Host),

@@ -86,7 +86,6 @@ func healthSummary(core service.Core, snap *state.Snapshot) api.HealthSummary {
 	}
 	return api.HealthSummary{
 		Now:    now,
-		Zone:   snap.Cluster().TimeZone,
 		DryRun: config.DryRun,
 		Breaker: api.BreakerStatus{
 			WindowSeconds: config.Breaker.Window,

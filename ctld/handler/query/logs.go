@@ -17,7 +17,7 @@ func getLogs(ctx context.Context, core service.Core, r *service.Request, q *api.
 	if !r.IsOperator(snap) {
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied).WithHint("only operators and administrators may read the daemons' logs")
 	}
-	reply := &api.LogsReply{Zone: snap.Cluster().TimeZone}
+	reply := &api.LogsReply{}
 	reply.Lines, reply.Unresponsive = core.Logs(ctx, q.Job, q.Nodes[:min(len(q.Nodes), maxLogNodes)])
 	return reply, nil
 }

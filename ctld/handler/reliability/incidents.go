@@ -19,33 +19,17 @@ import (
 // incidentChunk is the number of incidents or jobs per response chunk.
 const incidentChunk = 256
 
-// listIncidents serves muster incidents. If private_data hides jobs or the history of nodes, callers
-// see only the incidents of their own jobs and of the accounts that they coordinate.
+// listIncidents serves muster incidents.
 func listIncidents(ctx context.Context, core service.Core, r *service.Request, q *api.IncidentQuery, send func(*api.IncidentList) error) error {
-	snap := core.Snapshot()
-	matches, err := NewIncidentFilter(r, snap, q)
+	list, err := FindIncidents(ctx, core, r, q)
 	if err != nil {
 		return err
 	}
-	r.Index = snap.Index()
-	visibility := incidentVisibility(r, snap)
-	list := api.IncidentList{Now: max(core.Now(), snap.Now()), Zone: snap.Cluster().TimeZone}
-	var incidents []job.Incident
-	var uptimes []api.Uptime
-	if q.Job.ID == 0 {
-		incidents, err = loadIncidents(ctx, core.Ledger(), snap, q.Since, matches)
-	} else {
-		incidents, uptimes, err = describeJob(ctx, core.Ledger(), snap, &q.Job, visibility, list.Now)
-	}
-	if err != nil {
-		return err
-	}
-	incidents = slices.DeleteFunc(incidents, func(i job.Incident) bool { return !matches(&i) })
-	chunks := []api.IncidentList{list}
-	for part := range slices.Chunk(incidents, incidentChunk) {
+	chunks := []api.IncidentList{{Now: list.Now}}
+	for part := range slices.Chunk(list.Incidents, incidentChunk) {
 		chunks = append(chunks, api.IncidentList{Incidents: part})
 	}
-	for part := range slices.Chunk(uptimes, incidentChunk) {
+	for part := range slices.Chunk(list.Jobs, incidentChunk) {
 		chunks = append(chunks, api.IncidentList{Jobs: part})
 	}
 	for i := range chunks {
@@ -54,6 +38,29 @@ func listIncidents(ctx context.Context, core service.Core, r *service.Request, q
 		}
 	}
 	return nil
+}
+
+// FindIncidents returns the incidents that match q in the order of CompareIncidents, and the uptimes if q names a job.
+// If private_data hides jobs or the history of nodes, callers see only the incidents of their own jobs and of the accounts
+// that they coordinate.
+func FindIncidents(ctx context.Context, core service.Core, r *service.Request, q *api.IncidentQuery) (*api.IncidentList, error) {
+	snap := core.Snapshot()
+	matches, err := NewIncidentFilter(r, snap, q)
+	if err != nil {
+		return nil, err
+	}
+	r.Index = snap.Index()
+	list := &api.IncidentList{Now: max(core.Now(), snap.Now())}
+	if q.Job.ID == 0 {
+		list.Incidents, err = loadIncidents(ctx, core.Ledger(), snap, q.Since, matches)
+	} else {
+		list.Incidents, list.Jobs, err = describeJob(ctx, core.Ledger(), snap, &q.Job, incidentVisibility(r, snap), list.Now)
+	}
+	if err != nil {
+		return nil, err
+	}
+	list.Incidents = slices.DeleteFunc(list.Incidents, func(i job.Incident) bool { return !matches(&i) })
+	return list, nil
 }
 
 func incidentVisibility(r *service.Request, snap *state.Snapshot) service.Visibility {
@@ -121,9 +128,12 @@ func loadIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 			add(&current[i])
 		}
 	}
-	return slices.SortedFunc(maps.Values(latest), func(a, b job.Incident) int {
-		return cmp.Or(cmp.Compare(a.DetectedAt, b.DetectedAt), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Number, b.Number))
-	}), nil
+	return slices.SortedFunc(maps.Values(latest), CompareIncidents), nil
+}
+
+// CompareIncidents orders incidents by their detection. No two are equal.
+func CompareIncidents(a, b job.Incident) int {
+	return cmp.Or(cmp.Compare(a.DetectedAt, b.DetectedAt), cmp.Compare(a.Job, b.Job), cmp.Compare(a.Number, b.Number))
 }
 
 // describeJob returns the incidents and uptimes of the job or array tasks that ref names.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/internal/version"
 	"muster/internal/wire"
 )
@@ -99,7 +99,7 @@ const viewChunkBytes = 256 << 10
 
 // View binds a view to its handler. The query is untrusted, because clients can send the RPC without
 // passing through the REST API's validation.
-func View[Query, Reply any](view v1.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
+func View[Query, Reply any](view viewrpc.View[Query, Reply], handle func(context.Context, Core, *Request, *Query) (*Reply, error)) Method {
 	return newMethod(view, func(ctx context.Context, core Core, r *Request) error {
 		query := new(Query)
 		if err := r.decodeQuery(query); err != nil {

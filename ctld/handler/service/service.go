@@ -18,7 +18,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/health"
@@ -80,7 +80,7 @@ type Nodes interface {
 	// Usage returns the latest usage sample of a running job, summed over its nodes.
 	Usage(id job.ID) (job.Usage, bool)
 	// LoadHistory returns this controller's samples of the load of "gpu" or "cpu" during the last span.
-	LoadHistory(resource string, span time.Duration) v1.LoadHistory
+	LoadHistory(resource string, span time.Duration) pages.LoadHistory
 	// Aggregates returns the sums over all jobs or nodes that this controller's metrics and views share.
 	Aggregates() *Aggregates
 	// ReportLoad records a gateway's load on the replicas of services. Leader only.

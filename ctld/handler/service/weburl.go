@@ -22,6 +22,15 @@ func WebURL(cfg *settings.HTTP, c Controller) string {
 	return WebScheme(c) + net.JoinHostPort(host, strconv.Itoa(int(endpoint.Port)))
 }
 
+// DirectURL returns the URL at which clients that move between the controllers reach c. It returns "" if c serves no HTTP,
+// or if the controllers share a public URL.
+func DirectURL(cfg *settings.HTTP, c Controller) string {
+	if cfg.PublicURL != "" {
+		return ""
+	}
+	return WebURL(cfg, c)
+}
+
 // WebScheme returns "https://", or "http://" for a controller that no other host can reach.
 func WebScheme(c Controller) string {
 	if host, _, _ := net.SplitHostPort(c.Address); loopback.IsHost(host) {

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
@@ -43,16 +45,16 @@ func BenchmarkViews(b *testing.B) {
 		get  func() (any, error)
 	}{
 		{"load", func() (any, error) { return new(overviewHandler).getLoad(ctx, core, r, nil) }},
-		{"overview", func() (any, error) { return new(overviewHandler).getOverview(ctx, core, r, &v1.OverviewQuery{}) }},
-		{"jobs", func() (any, error) { return newJobSearcher(historyWindow).list(ctx, core, r, &v1.JobSearch{}) }},
-		{"job", func() (any, error) { return describeJobPage(ctx, core, r, &v1.JobPageQuery{ID: running.ID.String()}) }},
-		{"nodes", func() (any, error) { return new(nodeLister).list(ctx, core, r, &v1.NodeListQuery{}) }},
+		{"overview", func() (any, error) { return new(overviewHandler).getOverview(ctx, core, r, &pages.OverviewQuery{}) }},
+		{"jobs", func() (any, error) { return newJobSearcher(historyWindow).table(ctx, core, r, &v1.JobSearch{}) }},
+		{"job", func() (any, error) { return describeJobPage(ctx, core, r, &viewrpc.JobQuery{ID: running.ID.String()}) }},
+		{"nodes", func() (any, error) { return new(nodeLister).nodeMap(ctx, core, r, &pages.NodeMapQuery{}) }},
 		{"node", func() (any, error) {
-			return describeNode(ctx, core, r, &v1.NodeQuery{Name: running.Alloc.Nodes[0].Name})
+			return describeNode(ctx, core, r, &viewrpc.NodeQuery{Name: running.Alloc.Nodes[0].Name})
 		}},
-		{"schedule", func() (any, error) { return new(planView).plan(ctx, core, r, &v1.PlanQuery{}) }},
-		{"teams", func() (any, error) { return new(teamsHandler).listTeams(ctx, core, r, &v1.TeamsQuery{}) }},
-		{"incidents", func() (any, error) { return new(incidentViews).list(ctx, core, r, &v1.IncidentFilter{}) }},
+		{"schedule", func() (any, error) { return new(planView).plan(ctx, core, r, &pages.PlanQuery{}) }},
+		{"teams", func() (any, error) { return new(teamsHandler).listTeams(ctx, core, r, &pages.TeamsQuery{}) }},
+		{"incidents", func() (any, error) { return new(incidentViews).table(ctx, core, r, &pages.IncidentTableQuery{}) }},
 	} {
 		b.Run(view.name, func(b *testing.B) {
 			for b.Loop() {

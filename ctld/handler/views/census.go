@@ -3,12 +3,12 @@ package views
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/health"
@@ -18,17 +18,17 @@ import (
 
 // nodeCensus holds the sums over all nodes. It is immutable.
 type nodeCensus struct {
-	load       v1.ClusterLoad
-	overview   v1.NodeOverview
-	partitions map[string]*v1.PartitionLoad
+	load       pages.ClusterLoad
+	overview   pages.NodeOverview
+	partitions map[string]*pages.PartitionLoad
 }
 
 func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
-	c := &nodeCensus{partitions: map[string]*v1.PartitionLoad{}}
-	c.overview = v1.NodeOverview{States: map[string]int{}, BreakerOpen: snap.Breakers().AnyOpen()}
+	c := &nodeCensus{partitions: map[string]*pages.PartitionLoad{}}
+	c.overview = pages.NodeOverview{States: map[string]int{}, BreakerOpen: snap.Breakers().AnyOpen()}
 	c.overview.Conditions, c.overview.ConditionCount = worstConditions(snap, overviewConditions)
 	for p := range snap.Partitions() {
-		c.partitions[p.Name] = &v1.PartitionLoad{}
+		c.partitions[p.Name] = &pages.PartitionLoad{}
 	}
 	var gpus api.GPUTotals
 	var cpuHundredths uint64
@@ -61,7 +61,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 		c.load.CPUs.Busy = new(float64(cpuHundredths) / 100)
 	}
 	counts := readmodel.SharedGPUCounts(core, snap)
-	c.load.GPUs = v1.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated, Unavailable: counts.Unavailable}
+	c.load.GPUs = pages.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated, Unavailable: counts.Unavailable}
 	c.load.IdleGPUs = gpus.Load.Idle
 	if gpus.Load.Measured > 0 {
 		c.load.GPUs.Busy = new(float64(gpus.Load.Busy))
@@ -73,7 +73,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 }
 
 // worstConditions returns the most serious open conditions, and the number of all.
-func worstConditions(snap *state.Snapshot, limit int) (worst []v1.ConditionOverview, count int) {
+func worstConditions(snap *state.Snapshot, limit int) (worst []pages.ConditionOverview, count int) {
 	type nodeCondition struct {
 		node      string
 		condition *health.Condition
@@ -88,19 +88,19 @@ func worstConditions(snap *state.Snapshot, limit int) (worst []v1.ConditionOverv
 		}
 	}
 	slices.SortStableFunc(all, func(a, b nodeCondition) int { return b.condition.Compare(a.condition) })
-	worst = []v1.ConditionOverview{}
+	worst = []pages.ConditionOverview{}
 	for _, entry := range all[:min(limit, len(all))] {
 		c := entry.condition
-		worst = append(worst, v1.ConditionOverview{
-			Node: entry.node, Summary: c.Finding.String(), Severity: c.Finding.Severity.String(), Blocks: c.Blocks(), Since: int64(c.First),
+		worst = append(worst, pages.ConditionOverview{
+			Node: entry.node, Summary: c.Finding.String(), Severity: c.Finding.Severity.String(), Blocks: c.Blocks(), Since: convert.Time(c.First),
 		})
 	}
 	return worst, len(all)
 }
 
-func summarizeQueue(c *readmodel.JobCensus, visibility service.Visibility) v1.QueueOverview {
-	queue := v1.QueueOverview{IsPartial: !visibility.SeesAll()}
-	byReason := map[job.Reason]v1.QueueReason{}
+func summarizeQueue(c *readmodel.JobCensus, visibility service.Visibility) pages.QueueOverview {
+	queue := pages.QueueOverview{IsPartial: !visibility.SeesAll()}
+	byReason := map[job.Reason]pages.QueueReason{}
 	for key, group := range c.Groups {
 		if !visibility.CanSeeJobOf(key.UID, key.Account) {
 			continue
@@ -114,15 +114,17 @@ func summarizeQueue(c *readmodel.JobCensus, visibility service.Visibility) v1.Qu
 		queue.Pending += group.Jobs
 		sum, ok := byReason[key.Reason]
 		if !ok {
-			sum = v1.QueueReason{Reason: key.Reason.String(), Text: describeReason(key.Reason), OldestSubmit: math.MaxInt64}
+			sum = pages.QueueReason{Reason: key.Reason.String(), Text: describeReason(key.Reason)}
 		}
 		sum.Jobs += group.Jobs
 		sum.GPUs += group.GPUs
-		sum.OldestSubmit = min(sum.OldestSubmit, int64(group.OldestSubmit))
+		if !ok || group.OldestSubmit < convert.StateTime(sum.OldestSubmit) {
+			sum.OldestSubmit = convert.Time(group.OldestSubmit)
+		}
 		byReason[key.Reason] = sum
 	}
-	queue.Reasons = slices.AppendSeq([]v1.QueueReason{}, maps.Values(byReason))
-	slices.SortFunc(queue.Reasons, func(a, b v1.QueueReason) int {
+	queue.Reasons = slices.AppendSeq([]pages.QueueReason{}, maps.Values(byReason))
+	slices.SortFunc(queue.Reasons, func(a, b pages.QueueReason) int {
 		return cmp.Or(cmp.Compare(b.Jobs, a.Jobs), cmp.Compare(b.GPUs, a.GPUs), strings.Compare(a.Reason, b.Reason))
 	})
 	return queue

@@ -1,16 +1,19 @@
 package views
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/reliability"
 	"muster/ctld/handler/service"
 	"muster/health"
@@ -40,21 +43,67 @@ type incidentViews struct {
 
 func incidentMethods() []service.Method {
 	v := &incidentViews{}
-	return []service.Method{service.View(v1.MethodIncidents, v.list), service.View(v1.MethodIncident, v.describe)}
+	return []service.Method{
+		service.View(viewrpc.MethodIncidents, listIncidents),
+		service.View(viewrpc.MethodIncidentTable, v.table),
+		service.View(viewrpc.MethodIncident, v.describe),
+	}
 }
 
-func (v *incidentViews) list(ctx context.Context, core service.Core, r *service.Request, filter *v1.IncidentFilter) (*v1.IncidentPage, error) {
-	limit := cmp.Or(filter.Limit, defaultIncidentLimit)
-	if filter.Offset < 0 || limit < 0 || limit > maxIncidentLimit {
-		return nil, api.Errorf(api.ErrInvalid, "the offset must not be negative, and the limit must be from 1 to %d", maxIncidentLimit)
-	}
-	q := &api.IncidentQuery{Since: job.Time(filter.Since), Nodes: filter.Node, User: filter.User}
+func parseIncidentFilter(filter *v1.IncidentFilter) (*api.IncidentQuery, error) {
+	q := &api.IncidentQuery{Since: convert.StateTime(filter.Since), Nodes: filter.Nodes, User: filter.User}
 	if filter.Job != "" {
 		refs, err := slurm.ParseJobRefs(filter.Job)
 		if err != nil || len(refs) != 1 || refs[0].ID == 0 || refs[0].HasStep || refs[0].HasHet {
-			return nil, api.Errorf(api.ErrInvalid, "job %q: want a job ID such as 12, or an array task such as 12_3", filter.Job)
+			return nil, api.Errorf(api.ErrInvalid, "job %.64q: want a job ID such as 12, or an array task such as 12_3", filter.Job)
 		}
 		q.Job = refs[0]
+	}
+	return q, nil
+}
+
+// incidentCursor holds the time of detection, the job and the number of the last incident of the previous page.
+const incidentCursor cursorFormat = "incident %d %d %d"
+
+// listIncidents returns a page of what muster incidents --json prints.
+func listIncidents(ctx context.Context, core service.Core, r *service.Request, query *viewrpc.IncidentQuery) (*v1.IncidentList, error) {
+	limit, err := pageSize(query.Limit, defaultIncidentLimit, maxIncidentLimit)
+	if err != nil {
+		return nil, err
+	}
+	before := job.Incident{DetectedAt: math.MaxInt64}
+	if err := incidentCursor.decode(query.Cursor, &before.DetectedAt, &before.Job, &before.Number); err != nil {
+		return nil, err
+	}
+	q, err := parseIncidentFilter(&query.IncidentFilter)
+	if err != nil {
+		return nil, err
+	}
+	found, err := reliability.FindIncidents(ctx, core, r, q)
+	if err != nil {
+		return nil, err
+	}
+	end, _ := slices.BinarySearchFunc(found.Incidents, before, reliability.CompareIncidents)
+	found.Incidents = lastItems(found.Incidents[:end], limit)
+	list := convert.IncidentList(found)
+	if end > limit {
+		oldest := &found.Incidents[0]
+		list.NextCursor = incidentCursor.encode(oldest.DetectedAt, oldest.Job, oldest.Number)
+	}
+	return list, nil
+}
+
+func (v *incidentViews) table(ctx context.Context, core service.Core, r *service.Request, query *pages.IncidentTableQuery) (*pages.IncidentTable, error) {
+	limit, err := pageSize(query.Limit, defaultIncidentLimit, maxIncidentLimit)
+	if err != nil {
+		return nil, err
+	}
+	if query.Offset < 0 {
+		return nil, api.Errorf(api.ErrInvalid, "offset must not be negative")
+	}
+	q, err := parseIncidentFilter(&query.IncidentFilter)
+	if err != nil {
+		return nil, err
 	}
 	snap := core.Snapshot()
 	matches, err := v.find(ctx, core, r, snap, q)
@@ -62,10 +111,10 @@ func (v *incidentViews) list(ctx context.Context, core service.Core, r *service.
 		return nil, err
 	}
 	now := max(core.Now(), snap.Now())
-	page := &v1.IncidentPage{Incidents: []v1.Incident{}, Total: len(matches), Summary: summarizeIncidents(matches, now)}
-	rest := matches[min(filter.Offset, len(matches)):]
+	page := &pages.IncidentTable{Incidents: []v1.Incident{}, Total: len(matches), Summary: summarizeIncidents(matches, now)}
+	rest := matches[min(query.Offset, len(matches)):]
 	for _, i := range rest[:min(limit, len(rest))] {
-		page.Incidents = append(page.Incidents, newIncident(i, now))
+		page.Incidents = append(page.Incidents, convert.Incident(i, now))
 	}
 	jobs := latestInterruptedJobs(matches)
 	page.Summary.ETTRJobs = len(jobs)
@@ -73,7 +122,7 @@ func (v *incidentViews) list(ctx context.Context, core service.Core, r *service.
 	return page, err
 }
 
-func (v *incidentViews) describe(ctx context.Context, core service.Core, r *service.Request, ref *v1.IncidentRef) (*v1.IncidentDetail, error) {
+func (v *incidentViews) describe(ctx context.Context, core service.Core, r *service.Request, ref *viewrpc.IncidentRef) (*v1.IncidentDetail, error) {
 	notFound := &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("incident %q was not found", ref.ID), Hint: "An incident is kept as long as the record of its job."}
 	jobPart, _, _ := strings.Cut(ref.ID, "-")
 	id, err := strconv.ParseUint(jobPart, 10, 32)
@@ -87,12 +136,12 @@ func (v *incidentViews) describe(ctx context.Context, core service.Core, r *serv
 	}
 	// The query also matches the other tasks of an array with this ID.
 	ofJob = slices.DeleteFunc(ofJob, func(i *job.Incident) bool { return i.Job != job.ID(id) })
-	at := slices.IndexFunc(ofJob, func(i *job.Incident) bool { return v1.IncidentID(i) == ref.ID })
+	at := slices.IndexFunc(ofJob, func(i *job.Incident) bool { return convert.IncidentID(i) == ref.ID })
 	if at < 0 {
 		return nil, notFound
 	}
 	i := ofJob[at]
-	detail := &v1.IncidentDetail{Incident: newIncident(i, max(core.Now(), snap.Now())), JobIncidents: len(ofJob)}
+	detail := &v1.IncidentDetail{Incident: convert.Incident(i, max(core.Now(), snap.Now())), JobIncidentCount: len(ofJob)}
 	if j := r.VisibleJob(snap, i.Job); j != nil {
 		detail.JobName = j.Request.Name
 	}
@@ -173,9 +222,10 @@ func latestInterruptedJobs(incidents []*job.Incident) []job.ID {
 }
 
 // summarizeIncidents returns the totals of incidents, which are ordered newest first.
-func summarizeIncidents(incidents []*job.Incident, now job.Time) v1.IncidentSummary {
-	var summary v1.IncidentSummary
+func summarizeIncidents(incidents []*job.Incident, now job.Time) pages.IncidentSummary {
+	var summary pages.IncidentSummary
 	var recoveries []job.Time
+	var lost job.Time
 	// Nodes that fail together have overlapping incidents, and the job loses that time only once.
 	countedUntil := map[job.ID]job.Time{}
 	for _, i := range slices.Backward(incidents) {
@@ -187,21 +237,17 @@ func summarizeIncidents(incidents []*job.Incident, now job.Time) v1.IncidentSumm
 		}
 		from := max(i.FaultAt, countedUntil[i.Job])
 		until := max(from, i.LostUntil(now))
-		summary.LostMS += int64(until - from)
+		lost += until - from
 		countedUntil[i.Job] = until
 	}
+	summary.Lost = convert.Milliseconds(lost)
 	summary.Jobs = len(countedUntil)
 	summary.Resumed = len(recoveries)
 	if n := len(recoveries); n > 0 {
 		slices.Sort(recoveries)
-		summary.MedianRecoveryMS = new(int64(recoveries[(n-1)/2]+recoveries[n/2]) / 2)
+		summary.MedianRecovery = new(convert.Milliseconds((recoveries[(n-1)/2] + recoveries[n/2]) / 2))
 	}
 	return summary
-}
-
-func newIncident(i *job.Incident, now job.Time) v1.Incident {
-	lost := max(0, i.LostUntil(now)-i.FaultAt)
-	return v1.Incident{ID: v1.IncidentID(i), Job: v1.IncidentJobName(i), LostMS: int64(lost), IncidentRecord: v1.NewIncidentRecord(i, time.UTC)}
 }
 
 // loadIncidentCondition returns the health condition that caused an incident, or nil if the ledger does
@@ -213,7 +259,7 @@ func loadIncidentCondition(ctx context.Context, ledger service.Ledger, i *job.In
 		if t.Node != i.Node {
 			return true
 		}
-		change := v1.IncidentChange{At: t.At, Kind: t.Kind.String(), Detail: t.Detail}
+		change := v1.IncidentChange{Time: convert.Time(t.At), Kind: t.Kind.String(), Detail: t.Detail}
 		isReport := t.Kind == health.Raised || t.Kind == health.Updated
 		if isReport && t.At <= i.DetectedAt && t.Condition != nil && t.Condition.Finding.String() == i.Evidence {
 			finding := &t.Condition.Finding

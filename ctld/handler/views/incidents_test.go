@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/health"
 	"muster/job"
+	"muster/state"
 	"muster/test/framework/handlertest"
 )
 
@@ -69,22 +72,22 @@ func newIncidentCore(t *testing.T, privateData string) *incidentCore {
 }
 
 func TestIncidentViews(t *testing.T) {
-	const changes = "[{110 raised } {220 repair-started } {230 cleared }]"
+	const changes = "110:raised 220:repair-started 230:cleared"
 	tests := []struct {
 		privateData   string
 		wantPage      string // IDs, median recovery and lost time
 		wantCondition string
 	}{
-		{"", "[2-1 1-2 1-1] 90 150", "NVRM " + changes},
-		{"'jobs'", "[1-2 1-1] 90 100", " " + changes},
-		{"'events'", "[1-2 1-1] 90 100", "hidden"},
+		{"", "[2-1 1-2 1-1] 0.09 0.15", "NVRM " + changes},
+		{"'jobs'", "[1-2 1-1] 0.09 0.1", " " + changes},
+		{"'events'", "[1-2 1-1] 0.09 0.1", "hidden"},
 	}
 	for _, tt := range tests {
 		t.Run("private_data="+tt.privateData, func(t *testing.T) {
 			core := newIncidentCore(t, tt.privateData)
 			alice := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
 			views := &incidentViews{}
-			page, err := views.list(t.Context(), core, alice, &v1.IncidentFilter{})
+			page, err := views.table(t.Context(), core, alice, &pages.IncidentTableQuery{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,20 +95,54 @@ func TestIncidentViews(t *testing.T) {
 			for _, i := range page.Incidents {
 				ids = append(ids, i.ID)
 			}
-			if got := fmt.Sprint(ids, *page.Summary.MedianRecoveryMS, page.Summary.LostMS); got != tt.wantPage {
+			if got := fmt.Sprint(ids, *page.Summary.MedianRecovery, page.Summary.Lost); got != tt.wantPage {
 				t.Errorf("got page %q, want %q", got, tt.wantPage)
 			}
-			detail, err := views.describe(t.Context(), core, alice, &v1.IncidentRef{ID: "1-1"})
+			detail, err := views.describe(t.Context(), core, alice, &viewrpc.IncidentRef{ID: "1-1"})
 			if err != nil {
 				t.Fatal(err)
 			}
 			got := "hidden"
 			if c := detail.Condition; c != nil {
-				got = fmt.Sprintf("%s %v", c.Evidence, c.Changes)
+				got = c.Evidence
+				for _, change := range c.Changes {
+					got += fmt.Sprintf(" %d:%s%s", change.Time.UnixMilli(), change.Kind, change.Detail)
+				}
 			}
 			if got != tt.wantCondition {
 				t.Errorf("got condition %q, want %q", got, tt.wantCondition)
 			}
 		})
+	}
+}
+
+func TestListIncidents_NewIncidentsDoNotShiftPages(t *testing.T) {
+	for privateData, want := range map[string]string{"": "[[2-1] [1-2] [1-1]]", "'jobs'": "[[1-2] [1-1]]"} {
+		c := newIncidentCore(t, privateData)
+		c.ledger.incidents[1].DetectedAt = c.ledger.incidents[0].DetectedAt
+		got := readPages(t, func(i v1.Incident) string { return i.ID }, func(cursor string) (*v1.List[v1.Incident], error) {
+			list, err := listIncidents(t.Context(), c, requestAs("alice"), &viewrpc.IncidentQuery{Limit: 1, Cursor: cursor})
+			if err != nil {
+				return nil, err
+			}
+			c.ledger.incidents = append(c.ledger.incidents, job.Incident{Job: 3, Number: 1, UID: 1000, DetectedAt: 500})
+			return &list.List, nil
+		})
+		if fmt.Sprint(got) != want {
+			t.Errorf("private_data=%s: got %v, want %s", privateData, got, want)
+		}
+	}
+}
+
+func TestListIncidents_AgreesWithTheNamedJob(t *testing.T) {
+	c := newJobPageCore(t)
+	id := c.RunJob(t, "n1").String()
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n1"}, State: "DOWN", Reason: new("fan")})
+	list, err := listIncidents(t.Context(), c, requestAs("alice"), &viewrpc.IncidentQuery{IncidentFilter: v1.IncidentFilter{Job: id}})
+	if err != nil || len(list.Items) != 1 || len(list.Uptimes) != 1 || list.Uptimes[0].Job != id {
+		t.Fatalf("got %+v, %v; want an incident and the job's uptime", list, err)
+	}
+	if got, want := list.Items[0].Attempt, mustDescribeJob(t, c, id).Attempts[0].Number; got != want {
+		t.Errorf("the incident names attempt %d, want %d", got, want)
 	}
 }

@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
@@ -20,7 +22,7 @@ import (
 	"muster/state"
 )
 
-// Bounds on the lists of a v1.JobPage.
+// Bounds on the lists of a v1.Job.
 const (
 	maxPageAttempts  = 50
 	maxPageIncidents = 50
@@ -30,12 +32,12 @@ const (
 
 func jobMethods() []service.Method {
 	return []service.Method{
-		service.View(v1.MethodJob, describeJobPage),
-		service.View(v1.MethodJobWhy, explainJob),
-		service.View(v1.MethodJobTelemetry, newTelemetryReader().read),
-		service.View(v1.MethodJobOutput, readJobOutput),
-		service.View(v1.MethodJobOutputFiles, listJobOutput),
-		service.View(v1.MethodJobOutputSearch, searchJobOutput),
+		service.View(viewrpc.MethodJob, describeJobPage),
+		service.View(viewrpc.MethodJobWhy, explainJob),
+		service.View(viewrpc.MethodJobTelemetry, newTelemetryReader().read),
+		service.View(viewrpc.MethodJobOutput, readJobOutput),
+		service.View(viewrpc.MethodJobOutputFiles, listJobOutput),
+		service.View(viewrpc.MethodJobOutputSearch, searchJobOutput),
 	}
 }
 
@@ -89,19 +91,22 @@ func findSingleJob(ctx context.Context, core service.Core, r *service.Request, i
 	return found, err
 }
 
-func describeJobPage(ctx context.Context, core service.Core, r *service.Request, q *v1.JobPageQuery) (*v1.JobPage, error) {
+func describeJobPage(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobQuery) (*v1.Job, error) {
 	found, err := findJob(ctx, core, r, q.ID)
 	if err != nil {
 		return nil, err
 	}
 	summarizer := newJobSummarizer(core, r, found.snap)
-	page := &v1.JobPage{
-		Now: int64(core.Now()), Components: []v1.JobSummary{}, Attempts: []v1.JobAttempt{}, Timeline: []v1.JobMilestone{},
-		Incidents: []v1.JobIncident{}, Steps: []v1.JobStepDetail{},
+	now := core.Now()
+	page := &v1.Job{
+		Time: convert.Time(now), Components: []v1.JobSummary{}, Attempts: []v1.JobAttempt{}, Timeline: []v1.JobMilestone{},
+		Incidents: []v1.Incident{}, Steps: []v1.JobStep{},
 	}
 	if len(found.members) > 0 {
 		j := representativeTask(found.members)
-		page.Summary = summarizer.summarize(j)
+		page.JobSummary = summarizer.summarize(j)
+		page.ID = j.Array.JobID.String()
+		page.Finished = haveFinished(found.snap, found.members...)
 		page.Request = describeRequest(found.reader.Record(j), false)
 		page.Array = describeArray(found.members, summarizer)
 		page.CanReadScript = mayReadScript(r, found.snap, j)
@@ -110,14 +115,15 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 
 	j := found.latest()
 	record := found.reader.Record(j)
-	page.Summary = summarizer.summarize(j)
+	page.JobSummary = summarizer.summarize(j)
+	page.Finished = haveFinished(found.snap, j)
 	record.Name = j.NameAtLaunch() // for the paths of its output
 	page.Request = describeRequest(record, record.BatchHost != "")
-	page.Endpoint = record.Endpoint
+	page.Endpoint = convert.JobEndpoint(record.Endpoint)
 	page.Recovering = j.IsRecovering()
 	if s := found.reader.Standing(j); s != nil {
-		page.Standing = v1.NewJobStanding(s)
-		page.StandingNotes = why.DescribeStanding(s, core.Now(), found.snap.Cluster().TimeZone)
+		page.Standing = convert.JobStanding(s)
+		page.StandingNotes = why.DescribeStanding(s, now, found.snap.Cluster().TimeZone)
 	}
 	page.CanReadOutput = r.IsOwnerOrOperator(found.snap, j) && (!j.Request.Interactive || slices.ContainsFunc(record.Steps, writesFiles))
 	page.CanReadScript = mayReadScript(r, found.snap, j)
@@ -125,15 +131,15 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	for _, step := range lastItems(record.Steps, maxPageSteps) {
 		page.Steps = append(page.Steps, describeStep(&step))
 	}
-	if j.Array.JobID != 0 {
-		page.ArrayID = j.Array.JobID.String()
-	}
+	page.ArrayJobID = uint32(j.Array.JobID)
 	if j.Het.Leader != 0 {
 		records, err := found.reader.Attempts(ctx, api.JobRef{ID: j.Het.Leader}, r.Visibility(found.snap, "jobs"))
 		if err != nil {
 			return nil, err
 		}
-		for _, component := range readmodel.LatestAttempts(records) {
+		components := readmodel.LatestAttempts(records)
+		page.Finished = page.Finished && haveFinished(found.snap, components...)
+		for _, component := range components {
 			page.Components = append(page.Components, summarizer.summarize(component))
 		}
 	}
@@ -144,8 +150,18 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 			return nil, err
 		}
 	}
-	fillTimeline(page, found, incidents)
+	fillTimeline(page, found, incidents, now)
 	return page, nil
+}
+
+// haveFinished reports whether jobs, and the components that they lead, are terminal. Only the state can tell: a record
+// of the ledger describes one period, and a job that has left the state never runs again.
+func haveFinished(snap *state.Snapshot, jobs ...*job.Job) bool {
+	isUnfinished := func(id job.ID) bool {
+		live := snap.Job(id)
+		return live != nil && !live.IsTerminal()
+	}
+	return !slices.ContainsFunc(jobs, func(j *job.Job) bool { return isUnfinished(j.ID) || slices.ContainsFunc(j.Het.IDs, isUnfinished) })
 }
 
 func mayReadScript(r *service.Request, snap *state.Snapshot, j *job.Job) bool {
@@ -155,10 +171,10 @@ func mayReadScript(r *service.Request, snap *state.Snapshot, j *job.Job) bool {
 func lastItems[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }
 
 // describeRequest describes the options of a job. With expand, patterns in its paths are expanded.
-func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
+func describeRequest(record *api.JobRecord, expand bool) v1.JobRequest {
 	q := record.Request
-	details := v1.JobDetails{
-		Command: q.Batch.Command, WorkDir: q.Batch.WorkDir,
+	details := v1.JobRequest{
+		Command: q.Batch.Command, WorkingDirectory: q.Batch.WorkDir,
 		Stdout: readmodel.OutputPath(record, format.StdoutPath, expand), Stderr: readmodel.OutputPath(record, format.StderrPath, expand),
 		QOS: record.QOS, GRES: gres.Spec(record.Requested.GRES).String(), Constraint: q.Placement.Constraint,
 		Dependency: record.Deps, Reservation: record.Reservation, Licenses: q.Licenses, Comment: q.Comment,
@@ -170,7 +186,7 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
 		}
 	}
 	if q.Container != nil {
-		details.Image = q.Container.Image
+		details.ContainerImage = q.Container.Image
 	}
 	if record.Recovery != nil && record.Recovery.Action.IsInPlace() {
 		details.OnNodeFail = record.Recovery.Action.String()
@@ -182,25 +198,39 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobDetails {
 	return details
 }
 
-func describeStep(s *job.Step) v1.JobStepDetail {
-	step := v1.JobStepDetail{
-		ID: slurm.StepName(s.ID), Name: s.Name, State: s.State.String(), NodeCount: len(s.Nodes), Tasks: s.Tasks,
-		StartTime: int64(s.Start), ExitCode: s.ExitCode, Signal: s.Signal, Image: s.Container,
+func describeStep(s *job.Step) v1.JobStep {
+	step := v1.JobStep{
+		ID: slurm.StepName(s.ID), Name: s.Name, State: s.State.String(), NodeCount: len(s.Nodes), TaskCount: s.Tasks,
+		StartTime: convert.Time(s.Start), ExitCode: s.ExitCode, Signal: s.Signal, ContainerImage: s.Container,
 	}
 	if s.State.HasEnded() {
-		step.EndTime = int64(s.End)
+		step.EndTime = convert.Time(s.End)
 	}
 	return step
 }
 
-// representativeTask returns the record that tells most about the progress of an array.
+// representativeTask returns the record that stands for an array in a v1.Job. Among equals, it is the last to end.
 func representativeTask(tasks []*job.Job) *job.Job {
-	for _, wanted := range []job.State{job.Pending, job.Running, job.Suspended} {
-		if i := slices.IndexFunc(tasks, func(j *job.Job) bool { return j.State == wanted }); i >= 0 {
-			return tasks[i]
+	rank := func(j *job.Job) int {
+		switch {
+		case j.State == job.Pending && j.IsArrayMeta():
+			return 0
+		case j.State == job.Pending:
+			return 1
+		case j.State == job.Running:
+			return 2
+		case !j.IsTerminal(): // suspended, staging out, cleaning up or being requeued
+			return 3
+		case j.State.IsFailure():
+			return 4
+		case j.State == job.Cancelled:
+			return 5
 		}
+		return 6
 	}
-	return slices.MaxFunc(tasks, func(a, b *job.Job) int { return cmp.Compare(a.Times.End, b.Times.End) })
+	return slices.MinFunc(tasks, func(a, b *job.Job) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(b.Times.End, a.Times.End))
+	})
 }
 
 // describeArray counts and lists tasks. It reorders them.
@@ -213,7 +243,7 @@ func describeArray(tasks []*job.Job, summarizer *jobSummarizer) *v1.JobArray {
 	for _, group := range why.GroupFailures(tasks, readmodel.MayQuoteOutput(summarizer.snap, summarizer.request, tasks[0])) {
 		failure := v1.JobArrayFailure{
 			Cause: group.Cause, Title: group.Title, Count: int(group.Count), Indexes: group.Indexes, Example: group.Example,
-			Nodes: []v1.JobArrayNodeFailure{}, MoreNodes: int(group.MoreNodes),
+			Nodes: []v1.JobArrayNodeFailure{}, OmittedNodeCount: int(group.MoreNodes),
 		}
 		for _, n := range group.Nodes {
 			failure.Nodes = append(failure.Nodes, v1.JobArrayNodeFailure{Node: n.Node, Count: int(n.Count), Indexes: n.Indexes})

@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/internal/english"
@@ -21,9 +22,9 @@ import (
 // checkedBytes is the number of bytes before an offset that JobOutput.Check covers.
 const checkedBytes = 256
 
-func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputQuery) (*v1.JobOutput, error) {
-	if q.Limit < utf8.UTFMax || q.Limit > v1.MaxJobOutputBytes {
-		return nil, api.Errorf(api.ErrInvalid, "the limit must be from %d to %d bytes", utf8.UTFMax, v1.MaxJobOutputBytes)
+func readJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
+	if q.Limit < utf8.UTFMax || q.Limit > viewrpc.MaxJobOutputBytes {
+		return nil, api.Errorf(api.ErrInvalid, "the limit must be from %d to %d bytes", utf8.UTFMax, viewrpc.MaxJobOutputBytes)
 	}
 	outputs, file, err := findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
 	if err != nil {
@@ -72,9 +73,16 @@ func checkAt(chunk *pb.OutputChunk, path string, offset int64) string {
 	return fmt.Sprintf("%08x", crc32.Update(crc32.ChecksumIEEE([]byte(path)), crc32.IEEETable, before))
 }
 
-func searchJobOutput(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputSearch) (*v1.JobOutputMatches, error) {
-	if q.Text == "" || len(q.Text) > v1.MaxJobOutputSearchBytes || q.Offset < 0 {
-		return nil, api.Errorf(api.ErrInvalid, "a search needs a text of 1 to %d bytes, and an offset that is not negative", v1.MaxJobOutputSearchBytes)
+// matchCursor holds the offset at which a search continues.
+const matchCursor cursorFormat = "match %d"
+
+func searchJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputSearch) (*v1.JobOutputMatchList, error) {
+	if q.Text == "" || len(q.Text) > viewrpc.MaxJobOutputSearchBytes || q.Offset < 0 {
+		return nil, api.Errorf(api.ErrInvalid, "a search needs a text of 1 to %d bytes, and an offset that is not negative", viewrpc.MaxJobOutputSearchBytes)
+	}
+	offset := q.Offset
+	if err := matchCursor.decode(q.Cursor, &offset); err != nil || offset < 0 {
+		return nil, invalidCursor(q.Cursor)
 	}
 	outputs, file, err := findOutputFile(ctx, core, r, &q.JobOutputFileQuery)
 	if err != nil {
@@ -82,16 +90,19 @@ func searchJobOutput(ctx context.Context, core service.Core, r *service.Request,
 	}
 	chunk := &pb.OutputChunk{Status: pb.OutputChunk_STATUS_MISSING}
 	if file.node != "" {
-		if chunk, err = outputs.send(ctx, file, &pb.OutputRequest{Offset: q.Offset, Search: []byte(q.Text)}); err != nil {
+		if chunk, err = outputs.send(ctx, file, &pb.OutputRequest{Offset: offset, Search: []byte(q.Text)}); err != nil {
 			return nil, err
 		}
 	}
 	if chunk.Status == pb.OutputChunk_STATUS_MISSING {
 		return nil, api.Errorf(api.ErrNotFound, "%s does not exist", english.Printable(file.path))
 	}
-	result := &v1.JobOutputMatches{Matches: []v1.JobOutputMatch{}, NextOffset: chunk.Offset, Size: chunk.Size}
+	result := &v1.JobOutputMatchList{List: v1.NewList[v1.JobOutputMatch](nil), Size: v1.Bytes(chunk.Size)}
+	if chunk.Offset < chunk.Size {
+		result.NextCursor = matchCursor.encode(chunk.Offset)
+	}
 	for _, match := range chunk.Matches {
-		result.Matches = append(result.Matches, v1.JobOutputMatch{Offset: match.Offset, Text: termfilter.Plain(match.Line)})
+		result.Items = append(result.Items, v1.JobOutputMatch{Offset: match.Offset, Text: termfilter.Plain(match.Line)})
 	}
 	return result, nil
 }
@@ -134,7 +145,7 @@ func lastStartedAttempt(attempts []*job.Job) *job.Job {
 
 // fillOutput copies the part of a chunk from start, or its end if start is negative, to output. A text
 // leaves out the characters that its ends cut through.
-func fillOutput(output *v1.JobOutput, chunk *pb.OutputChunk, start int64, q *v1.JobOutputQuery) {
+func fillOutput(output *v1.JobOutput, chunk *pb.OutputChunk, start int64, q *viewrpc.JobOutputQuery) {
 	data := lastItems(chunk.Data, int(q.Limit))
 	output.Offset = chunk.Offset + int64(len(chunk.Data)-len(data))
 	if start >= chunk.Offset {
@@ -143,7 +154,7 @@ func fillOutput(output *v1.JobOutput, chunk *pb.OutputChunk, start int64, q *v1.
 		output.Offset = start
 	}
 	output.Exists = true
-	output.Size = chunk.Size
+	output.Size = v1.Bytes(chunk.Size)
 	output.Complete = output.Complete && output.Offset+int64(len(data)) == chunk.Size
 	if q.Raw {
 		output.Data = data

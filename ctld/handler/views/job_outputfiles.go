@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/flowcontrol"
 	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
@@ -25,7 +27,7 @@ import (
 	"muster/slurm/opt"
 )
 
-// Bounds on a v1.JobOutputFiles.
+// Bounds on a v1.JobOutputFileList.
 const (
 	maxListedFiles = 100
 	// maxStatNodes bounds the nodes that are asked for the files that the first node lacks.
@@ -109,7 +111,7 @@ func findOutputs(ctx context.Context, core service.Core, r *service.Request, id 
 }
 
 // findOutputFile looks up one file of a job whose output the caller may read.
-func findOutputFile(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputFileQuery) (*jobOutputs, outputFile, error) {
+func findOutputFile(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputFileQuery) (*jobOutputs, outputFile, error) {
 	outputs, err := findOutputs(ctx, core, r, q.ID)
 	if err != nil {
 		return nil, outputFile{}, err
@@ -274,23 +276,36 @@ func (o *jobOutputs) page(filter string, skip int) (files []outputFile, total in
 	return files, total, isKnown
 }
 
-func listJobOutput(ctx context.Context, core service.Core, r *service.Request, q *v1.JobOutputFilesQuery) (*v1.JobOutputFiles, error) {
+// fileCursor holds the number of files on the earlier pages.
+const fileCursor cursorFormat = "file %d"
+
+func listJobOutput(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobOutputFilesQuery) (*v1.JobOutputFileList, error) {
+	var skip int
+	if err := fileCursor.decode(q.Cursor, &skip); err != nil || skip < 0 {
+		return nil, invalidCursor(q.Cursor)
+	}
 	outputs, err := findOutputs(ctx, core, r, q.ID)
 	if err != nil {
 		return nil, err
 	}
 	latest := outputs.latest()
-	files, total, isKnown := outputs.page(q.File, max(q.Skip, 0))
+	files, total, isKnown := outputs.page(q.File, skip)
 	if !isKnown && q.File != "" && latest.IsTerminal() { // until then, a step may yet create it
 		return nil, noOutputFile(q.ID, q.File)
 	}
-	list := &v1.JobOutputFiles{Files: []v1.JobOutputFile{}, Total: total, Attempt: lastStartedAttempt(outputs.attempts).Attempt.Number + 1, Complete: latest.IsTerminal()}
+	list := &v1.JobOutputFileList{
+		List: v1.NewList[v1.JobOutputFile](nil), Total: total,
+		Attempt: lastStartedAttempt(outputs.attempts).Attempt.Number + 1, Complete: latest.IsTerminal(),
+	}
+	if next := skip + len(files); next < total {
+		list.NextCursor = fileCursor.encode(next)
+	}
 	for _, file := range files {
-		list.Files = append(list.Files, v1.JobOutputFile{Name: file.name, Path: file.path, Node: file.node, Status: v1.FileUnknown})
+		list.Items = append(list.Items, v1.JobOutputFile{Name: file.name, Path: file.path, Node: file.node, Status: v1.FileUnknown})
 	}
 	if len(files) > 0 {
-		outputs.stat(ctx, files[0].record, list.Files)
-		list.Default = defaultOutputFile(list.Files, latest.State.IsFailure())
+		outputs.stat(ctx, files[0].record, list.Items)
+		list.Default = defaultOutputFile(list.Items, latest.State.IsFailure())
 	}
 	return list, nil
 }
@@ -320,9 +335,10 @@ func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1
 				file.Status = v1.FileDenied
 			case i < len(chunk.GetFiles()) && (chunk.Files[i].Status == pb.OutputChunk_STATUS_OK || file.Node == node):
 				file.Status = cmp.Or(fileStatuses[chunk.Files[i].Status], v1.FileUnknown)
-				file.Size = chunk.Files[i].Size
-				file.Modified = chunk.Files[i].ModifiedMs
-				file.ModifiedAfterEnd = isAfterEnd(o.latest(), job.Time(file.Modified), o.snap.Cluster().Timers.KillWait)
+				file.Size = v1.Bytes(chunk.Files[i].Size)
+				modified := job.Time(chunk.Files[i].ModifiedMs)
+				file.ModifyTime = convert.Time(modified)
+				file.ModifiedAfterEnd = isAfterEnd(o.latest(), modified, o.snap.Cluster().Timers.KillWait)
 			}
 		}
 	}

@@ -8,12 +8,15 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/read/readmodel"
 	"muster/gres"
+	"muster/internal/hostlist"
 	"muster/job"
 )
 
@@ -51,19 +54,19 @@ type telemetryReader struct {
 
 func newTelemetryReader() *telemetryReader { return &telemetryReader{} }
 
-func (t *telemetryReader) read(ctx context.Context, core service.Core, r *service.Request, q *v1.JobTelemetryQuery) (*v1.JobTelemetry, error) {
+func (t *telemetryReader) read(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobTelemetryQuery) (*v1.JobTelemetry, error) {
 	found, err := findSingleJob(ctx, core, r, q.ID)
 	if err != nil {
 		return nil, err
 	}
 	j := found.latest()
 	document := &v1.JobTelemetry{
-		Private: !r.Visibility(found.snap, "usage").CanSeeJob(j),
-		Nodes:   []string{}, Unreachable: []string{}, Points: []v1.JobUsagePoint{},
+		Private:   !r.Visibility(found.snap, "usage").CanSeeJob(j),
+		NodeNames: []string{}, Points: []v1.JobUsagePoint{},
 	}
 	shares := workingShares(j)
 	for _, s := range shares[:min(len(shares), maxTelemetryNodes)] {
-		document.Nodes = append(document.Nodes, s.Name)
+		document.NodeNames = append(document.NodeNames, s.Name)
 	}
 	if q.Node != "" {
 		shares = slices.DeleteFunc(shares, func(s *job.Share) bool { return s.Name != q.Node })
@@ -80,8 +83,8 @@ func (t *telemetryReader) read(ctx context.Context, core service.Core, r *servic
 	case j.State.IsActive():
 		sample := t.sample(ctx, core, usageKey{j.ID, j.Attempt.Number, q.Node}, shares)
 		document.Points = sample.points
-		document.SampledNodes = sample.responses
-		document.Unreachable = sample.unreachable
+		document.SampledNodeCount = sample.responses
+		document.UnreachableNodes = hostlist.Compress(sample.unreachable)
 		readings = sample.gpus
 		usage, _ := readmodel.NewLoads(core, found.snap).GPUUsage(j) // a mean needs no complete sum
 		document.GPUActivity = gpuActivity(usage)
@@ -102,7 +105,7 @@ func gpuActivity(usage *job.GPUUsage) *v1.GPUActivity {
 	if usage == nil || usage.Activity == (job.GPUActivity{}) {
 		return nil
 	}
-	return new(v1.NewGPUActivity(&usage.Activity))
+	return new(convert.GPUActivity(&usage.Activity))
 }
 
 // workingShares returns the shares on which the latest attempt of a job runs or ran.
@@ -132,7 +135,7 @@ func (t *telemetryReader) sample(ctx context.Context, core service.Core, key usa
 	for _, reply := range nodecmd.UsageHistory(key.job, key.attempt).SendAll(ctx, core, nodes) {
 		histories = append(histories, reply.Result)
 	}
-	sample := &usageSample{points: mergeHistories(histories, now), unreachable: []string{}, gpus: histories[0].GetGpus()}
+	sample := &usageSample{points: mergeHistories(histories, now), gpus: histories[0].GetGpus()}
 	for i, history := range histories {
 		if history == nil {
 			sample.unreachable = append(sample.unreachable, nodes[i])
@@ -178,12 +181,12 @@ func mergeHistories(histories []*pb.UsageHistory, now job.Time) []v1.JobUsagePoi
 				current = append(current, points[0])
 			}
 		}
-		merged = append(merged, averagePoints(int64(now)-reference.AgeMs, current))
+		merged = append(merged, averagePoints(now-job.Time(reference.AgeMs), current))
 	}
 	return merged
 }
 
-func averagePoints(at int64, points []*pb.UsagePoint) v1.JobUsagePoint {
+func averagePoints(at job.Time, points []*pb.UsagePoint) v1.JobUsagePoint {
 	var cpus, memoryMB, gpuPercent, gpuMemoryMB, read, written, network float64
 	lowest := math.Inf(1)
 	gpuNodes := 0
@@ -202,13 +205,15 @@ func averagePoints(at int64, points []*pb.UsagePoint) v1.JobUsagePoint {
 	}
 	n := len(points)
 	point := v1.JobUsagePoint{
-		Time: at, CPUs: roundedMean(cpus, n), MemoryMB: roundedMean(memoryMB, n),
-		ReadKBPerS: roundedMean(read, n), WrittenKBPerS: roundedMean(written, n), NetworkKBPerS: roundedMean(network, n),
+		Time: convert.Time(at), CPUs: roundedMean(cpus, n), Memory: meanBytes(memoryMB, n, v1.MiB),
+		ReadPerSecond:    meanBytes(read, n, v1.KiB),
+		WrittenPerSecond: meanBytes(written, n, v1.KiB),
+		NetworkPerSecond: meanBytes(network, n, v1.KiB),
 	}
 	if gpuNodes > 0 {
 		point.GPUPercent = new(roundedMean(gpuPercent, gpuNodes))
 		point.LowestGPUPercent = new(roundedMean(lowest, 1))
-		point.GPUMemoryMB = new(roundedMean(gpuMemoryMB, gpuNodes))
+		point.GPUMemory = new(meanBytes(gpuMemoryMB, gpuNodes, v1.MiB))
 	}
 	return point
 }
@@ -216,6 +221,11 @@ func averagePoints(at int64, points []*pb.UsagePoint) v1.JobUsagePoint {
 // roundedMean returns a mean with two decimals, which keep the document small.
 func roundedMean[S float64 | uint64, N int | uint64](sum S, n N) float64 {
 	return math.Round(100*float64(sum)/float64(max(n, 1))) / 100
+}
+
+// meanBytes returns the mean of sizes in the given unit.
+func meanBytes[S float64 | uint64, N int | uint64](sum S, n N, unit v1.Bytes) v1.Bytes {
+	return v1.Bytes(math.Round(float64(sum) * float64(unit) / float64(max(n, 1))))
 }
 
 // profilePoints returns the curves that were stored at the end of an attempt. profile may be nil.
@@ -229,12 +239,14 @@ func profilePoints(profile *job.Profile) []v1.JobUsagePoint {
 			continue
 		}
 		point := v1.JobUsagePoint{
-			Time: int64(profile.Middle(i)), CPUs: roundedMean(p.CPUHundredths, 100*p.Seconds), MemoryMB: roundedMean(p.MemoryMB, p.Seconds),
-			ReadKBPerS: roundedMean(p.ReadKB, p.Seconds), WrittenKBPerS: roundedMean(p.WrittenKB, p.Seconds), NetworkKBPerS: roundedMean(p.NetworkKB, p.Seconds),
+			Time: convert.Time(profile.Middle(i)), CPUs: roundedMean(p.CPUHundredths, 100*p.Seconds), Memory: meanBytes(p.MemoryMB, p.Seconds, v1.MiB),
+			ReadPerSecond:    meanBytes(p.ReadKB, p.Seconds, v1.KiB),
+			WrittenPerSecond: meanBytes(p.WrittenKB, p.Seconds, v1.KiB),
+			NetworkPerSecond: meanBytes(p.NetworkKB, p.Seconds, v1.KiB),
 		}
 		if p.GPUSeconds > 0 {
 			point.GPUPercent = new(min(roundedMean(p.GPUPercent, p.GPUSeconds), 100))
-			point.GPUMemoryMB = new(roundedMean(p.GPUMemoryMB, p.GPUSeconds))
+			point.GPUMemory = new(meanBytes(p.GPUMemoryMB, p.GPUSeconds, v1.MiB))
 		}
 		points = append(points, point)
 	}
@@ -242,7 +254,7 @@ func profilePoints(profile *job.Profile) []v1.JobUsagePoint {
 }
 
 func describeShare(share *job.Share, readings []*pb.DeviceUsage) *v1.JobNodeUsage {
-	node := &v1.JobNodeUsage{Name: share.Name, CPUs: share.CPUs, MemoryMB: share.MemoryMB, GPUs: []v1.JobGPU{}}
+	node := &v1.JobNodeUsage{Name: share.Name, CPUs: share.CPUs, Memory: convert.MiB(share.MemoryMB), GPUs: []v1.JobGPU{}}
 	for _, held := range share.GRES {
 		if !gres.IsAccelerator(held.Name) {
 			continue
@@ -252,8 +264,8 @@ func describeShare(share *job.Share, readings []*pb.DeviceUsage) *v1.JobNodeUsag
 			isReading := func(u *pb.DeviceUsage) bool { return u.Gres == held.Name && int(u.Index) == index }
 			if i := slices.IndexFunc(readings, isReading); i >= 0 {
 				gpu.Percent = new(min(readings[i].Percent, 100))
-				gpu.MemoryMB = readings[i].MemoryMb
-				gpu.TotalMemoryMB = readings[i].TotalMemoryMb
+				gpu.Memory = convert.MiB(readings[i].MemoryMb)
+				gpu.TotalMemory = convert.MiB(readings[i].TotalMemoryMb)
 			}
 			node.GPUs = append(node.GPUs, gpu)
 		}
@@ -264,13 +276,13 @@ func describeShare(share *job.Share, readings []*pb.DeviceUsage) *v1.JobNodeUsag
 func usageTotals(record *api.JobRecord) *v1.JobUsageTotals {
 	used := &record.Period.Used
 	totals := &v1.JobUsageTotals{
-		CPUMS: int64(used.CPUTime() / 1000), PeakMemoryMB: used.PeakMemoryKB >> 10,
-		AllocatedCPUMS: int64(used.Of.CPUSeconds) * 1000, AllocatedMemoryMB: used.Of.MemoryMB,
+		CPUTime: convert.Milliseconds(used.CPUTime() / 1000), PeakMemory: v1.Bytes(used.PeakMemoryKB) * v1.KiB,
+		AllocatedCPUTime: v1.Seconds(used.Of.CPUSeconds), AllocatedMemory: convert.MiB(used.Of.MemoryMB),
 	}
 	if gpus := record.Alloc.GPUUsage; gpus != nil && gpus.MeasuredMS > 0 {
 		totals.GPU = &v1.JobGPUTotals{
 			MeanPercent: 100 * float64(gpus.UsedMS) / float64(gpus.MeasuredMS), PeakPercent: gpus.PeakUtilization,
-			Unused: gpus.UnusedGPUs, PeakMemoryMB: gpus.PeakMemoryMB, TotalMemoryMB: gpus.MemoryMB,
+			Unused: gpus.UnusedGPUs, PeakMemory: convert.MiB(gpus.PeakMemoryMB), TotalMemory: convert.MiB(gpus.MemoryMB),
 		}
 	}
 	return totals

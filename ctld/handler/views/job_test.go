@@ -5,20 +5,25 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/admit"
+	"muster/ctld/handler/jobs"
 	"muster/ctld/handler/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
+	"muster/state"
 	"muster/test/framework/handlertest"
 )
 
@@ -62,7 +67,7 @@ func (c *jobPageCore) SendCommand(_ context.Context, node string, cmd *pb.NodeCo
 }
 
 func newJobPageCore(t testing.TB, privateData ...string) *jobPageCore {
-	c := &jobPageCore{Core: handlertest.New(t, admit.Methods())}
+	c := &jobPageCore{Core: handlertest.New(t, admit.Methods(), jobs.Methods())}
 	cluster := *c.Snapshot().Cluster()
 	cluster.Policy.Permissions.PrivateData = privateData
 	c.Configure(t, cluster)
@@ -77,14 +82,14 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 	c := newJobPageCore(t, "jobs")
 	id := c.RunJob(t, "n1").String()
 	callAll := func(uid uint32, id string) []error {
-		q := v1.JobPageQuery{ID: id}
+		q := viewrpc.JobQuery{ID: id}
 		errs := make([]error, 6)
 		_, errs[0] = describeJobPage(t.Context(), c, jobPageRequest(uid), &q)
-		_, errs[1] = explainJob(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: q})
-		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &v1.JobTelemetryQuery{JobPageQuery: q})
-		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Limit: 100})
-		_, errs[4] = listJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputFilesQuery{JobPageQuery: q})
-		_, errs[5] = searchJobOutput(t.Context(), c, jobPageRequest(uid), &v1.JobOutputSearch{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: q, File: "stdout"}, Text: "x"})
+		_, errs[1] = explainJob(t.Context(), c, jobPageRequest(uid), &viewrpc.JobWhyQuery{JobQuery: q})
+		_, errs[2] = newTelemetryReader().read(t.Context(), c, jobPageRequest(uid), &viewrpc.JobTelemetryQuery{JobQuery: q})
+		_, errs[3] = readJobOutput(t.Context(), c, jobPageRequest(uid), &viewrpc.JobOutputQuery{JobOutputFileQuery: viewrpc.JobOutputFileQuery{JobQuery: q, File: "stdout"}, Limit: 100})
+		_, errs[4] = listJobOutput(t.Context(), c, jobPageRequest(uid), &viewrpc.JobOutputFilesQuery{JobQuery: q})
+		_, errs[5] = searchJobOutput(t.Context(), c, jobPageRequest(uid), &viewrpc.JobOutputSearch{JobOutputFileQuery: viewrpc.JobOutputFileQuery{JobQuery: q, File: "stdout"}, Text: "x"})
 		return errs
 	}
 	if err := errors.Join(callAll(1000, id)...); err != nil {
@@ -97,9 +102,9 @@ func TestJobPage_HiddenJobLooksMissing(t *testing.T) {
 
 func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	c := newJobPageCore(t, "usage")
-	q := &v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}
+	q := &viewrpc.JobQuery{ID: c.RunJob(t, "n1").String()}
 	for uid, seesUsage := range map[uint32]bool{0: true, 1000: true, 1001: false} {
-		got, err := explainJob(t.Context(), c, jobPageRequest(uid), &v1.JobWhyQuery{JobPageQuery: *q})
+		got, err := explainJob(t.Context(), c, jobPageRequest(uid), &viewrpc.JobWhyQuery{JobQuery: *q})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +114,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 	}
 	r := jobPageRequest(1000)
 	r.OnFollower = true
-	if _, err := explainJob(t.Context(), c, r, &v1.JobWhyQuery{JobPageQuery: *q}); !errors.Is(err, service.ErrNeedsLeader) {
+	if _, err := explainJob(t.Context(), c, r, &viewrpc.JobWhyQuery{JobQuery: *q}); !errors.Is(err, service.ErrNeedsLeader) {
 		t.Errorf("on a follower: got %v", err)
 	}
 }
@@ -117,7 +122,7 @@ func TestJobWhy_HidesPrivateUsageAndNeedsTheLeader(t *testing.T) {
 func TestJobTelemetry_PrivateData(t *testing.T) {
 	for _, category := range []string{"events", "usage", "nodes"} {
 		c := newJobPageCore(t, category)
-		q := &v1.JobTelemetryQuery{JobPageQuery: v1.JobPageQuery{ID: c.RunJob(t, "n1").String()}}
+		q := &viewrpc.JobTelemetryQuery{JobQuery: viewrpc.JobQuery{ID: c.RunJob(t, "n1").String()}}
 		got, err := newTelemetryReader().read(t.Context(), c, jobPageRequest(1001), q)
 		if err != nil {
 			t.Fatal(err)
@@ -154,7 +159,7 @@ func TestJobOutput_Identity(t *testing.T) {
 			if test.bobIsOperator {
 				c.SetAdminLevel(t, "bob", accounting.Operator)
 			}
-			q := &v1.JobOutputQuery{JobOutputFileQuery: v1.JobOutputFileQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}, File: "stderr"}, Limit: 100}
+			q := &viewrpc.JobOutputQuery{JobOutputFileQuery: viewrpc.JobOutputFileQuery{JobQuery: viewrpc.JobQuery{ID: id.String()}, File: "stderr"}, Limit: 100}
 			_, err = readJobOutput(t.Context(), c, jobPageRequest(test.caller), q)
 			if !reflect.DeepEqual(c.reads, test.want) || (err == nil) != (test.want != nil) {
 				t.Errorf("got reads %q and error %v, want %q", c.reads, err, test.want)
@@ -194,7 +199,7 @@ func TestFillOutput(t *testing.T) {
 		{"after the checked bytes", 12, "text", false, v1.JobOutput{Offset: 12, NextOffset: 14, Text: "xt"}},
 	} {
 		got := v1.JobOutput{Complete: test.isFinished}
-		fillOutput(&got, &pb.OutputChunk{Offset: 10, Size: 14, Data: []byte(test.data)}, test.requested, &v1.JobOutputQuery{Limit: 100})
+		fillOutput(&got, &pb.OutputChunk{Offset: 10, Size: 14, Data: []byte(test.data)}, test.requested, &viewrpc.JobOutputQuery{Limit: 100})
 		got.Check = ""
 		test.want.Exists = true
 		test.want.Size = 14
@@ -212,11 +217,11 @@ func TestJobWhy_AnswersFromThePlanIfTheAnalysisIsLate(t *testing.T) {
 	}
 	c.explainErr = service.ErrUnfinished
 	c.diagnosis = sched.Diagnosis{Job: id, Planned: c.Now().Add(time.Hour), Reasons: []job.PendingReason{{Reason: job.ReasonResources, Detail: "no free GPUs"}}}
-	got, err := explainJob(t.Context(), c, jobPageRequest(1000), &v1.JobWhyQuery{JobPageQuery: v1.JobPageQuery{ID: id.String()}})
+	got, err := explainJob(t.Context(), c, jobPageRequest(1000), &viewrpc.JobWhyQuery{JobQuery: viewrpc.JobQuery{ID: id.String()}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !got.Partial || got.Cause != "resources" || got.LatestStart != int64(c.diagnosis.Planned) {
+	if !got.Partial || got.Cause != "resources" || convert.StateTime(got.LatestStartTime) != c.diagnosis.Planned {
 		t.Errorf("got %+v, want a partial answer with the plan's reason and start", got)
 	}
 	if !strings.Contains(got.Text, "no free GPUs") || !strings.Contains(got.Text, "muster why --wait") || strings.Contains(got.Text, "Jobs ahead") {
@@ -232,7 +237,7 @@ func TestMergeHistories(t *testing.T) {
 	complete := &pb.UsageHistory{Points: []*pb.UsagePoint{point(60_000, 100), point(30_000, 100), point(1000, 100)}}
 	var got []string
 	for _, p := range mergeHistories([]*pb.UsageHistory{restarted, nil, complete}, 100_000) {
-		got = append(got, fmt.Sprint(p.Time, *p.GPUPercent, *p.LowestGPUPercent))
+		got = append(got, fmt.Sprint(p.Time.UnixMilli(), *p.GPUPercent, *p.LowestGPUPercent))
 	}
 	if want := []string{"40000 100 100", "70000 60 20", "99000 70 40"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -277,15 +282,139 @@ func newArchivedArray(t testing.TB, tasks int) archivedCore {
 
 func TestJobPage_FromLedger(t *testing.T) {
 	c := newArchivedArray(t, 60)
-	array, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: "100"})
+	array, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &viewrpc.JobQuery{ID: "100"})
 	if err != nil || fmt.Sprint(array.Array.States) != "[{COMPLETED 60}]" || len(array.Array.Tasks) != maxPageTasks {
 		t.Errorf("array: got %+v, %v", array, err)
 	}
 	for id, want := range map[string]string{"100_0": "100_0", "100_7": "100_7", "107": "100_7"} {
-		task, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: id})
-		if err != nil || task.Summary.ID != want || task.Array != nil || len(task.Attempts) != 1 {
+		task, err := describeJobPage(t.Context(), c, jobPageRequest(1000), &viewrpc.JobQuery{ID: id})
+		if err != nil || task.ID != want || task.Array != nil || len(task.Attempts) != 1 {
 			t.Errorf("%s: got %+v, %v; want task %s", id, task, err, want)
 		}
+	}
+}
+
+func mustDescribeJob(t *testing.T, core service.Core, id string) *v1.Job {
+	t.Helper()
+	j, err := describeJobPage(t.Context(), core, jobPageRequest(1000), &viewrpc.JobQuery{ID: id})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+func TestJob_ArrayHasTheStateThatNeedsMostAttention(t *testing.T) {
+	states := []job.State{job.Completed, job.Cancelled, job.Timeout, job.Suspended, job.Running, job.Pending}
+	c := newArchivedArray(t, len(states))
+	for i, want := range states {
+		c.ledger.records[i].State = want
+		c.ledger.records[i].Times.End -= job.Time(i) // a completed task is the last to end
+		if got := mustDescribeJob(t, c, "100"); got.ID != "100" || got.State != want.String() {
+			t.Errorf("with tasks in %v: got job %s in %s", states[:i+1], got.ID, got.State)
+		}
+	}
+}
+
+func TestJob_Finished(t *testing.T) {
+	c := newArchivedArray(t, 2)
+	check := func(what, id string, want bool) {
+		t.Helper()
+		if got := mustDescribeJob(t, c, id); got.Finished != want {
+			t.Errorf("%s: job %s in %s has finished=%t", what, id, got.State, got.Finished)
+		}
+	}
+	cancel := func(id string) {
+		t.Helper()
+		if err := c.Call(t, 1000, api.MethodCancel, &api.CancelRequest{Jobs: []string{id}}, &api.CancelReply{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	check("array in the ledger", "100", true)
+	check("task in the ledger", "100_0", true)
+	c.ledger.records[1].Flags = job.Requeued
+	check("history that ends with a requeue", "100_1", true)
+
+	check("running", "1", false)
+	cancel("1")
+	check("cleaning up", "1", false)
+
+	requeued, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Request.Requeue = true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.StartOn(t, requeued, "n2")
+	c.MustApply(t, &state.Requeue{Targets: []state.Target{{Job: requeued}}})
+	check("requeued", requeued.String(), false)
+
+	array, err := c.Submit(t, 1000, func(j *api.SubmitJob) { j.Array = "0-3" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	cancel(array.String() + "_[0-1]")
+	for _, j := range c.Snapshot().OutboxJobs(0) {
+		c.ledger.records = append(c.ledger.records, j)
+	}
+	check("canceled task", array.String()+"_1", true)
+	check("pending task", array.String()+"_2", false)
+	check("partly canceled array", array.String(), false)
+	cancel(array.String())
+	check("canceled array", array.String(), true)
+
+	leader := c.ledger.records[0]
+	leader.Array = job.Array{}
+	leader.Het = job.Het{Leader: 100, IDs: []job.ID{100, 1}}
+	check("another component is cleaning up", "100", false)
+}
+
+func TestUsagePoint_HasBytes(t *testing.T) {
+	got := averagePoints(1, []*pb.UsagePoint{{MemoryMb: 3, ReadKbPerS: 1, WrittenKbPerS: 2, NetworkKbPerS: 4, HasGpus: true, GpuMemoryMb: 1024}, {}})
+	sizes := []v1.Bytes{got.Memory, *got.GPUMemory, got.ReadPerSecond, got.WrittenPerSecond, got.NetworkPerSecond}
+	if want := []v1.Bytes{1536 * v1.KiB, v1.GiB, 512, 1024, 2048}; !slices.Equal(sizes, want) {
+		t.Errorf("got %v, want %v", sizes, want)
+	}
+}
+
+// searchingCore has a file of 30 bytes. Each search reads 10, and finds a match at their start.
+type searchingCore struct{ *jobPageCore }
+
+func (searchingCore) SendCommand(_ context.Context, _ string, cmd *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	offset := cmd.GetReadOutput().Offset
+	chunk := &pb.OutputChunk{Offset: offset + 10, Size: 30, Matches: []*pb.OutputMatch{{Offset: offset}}}
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Output{Output: chunk}}, nil
+}
+
+func TestSearchJobOutput_PagesFromTheOffsetToTheEnd(t *testing.T) {
+	c := searchingCore{newJobPageCore(t)}
+	file := viewrpc.JobOutputFileQuery{JobQuery: viewrpc.JobQuery{ID: c.RunJob(t, "n1").String()}, File: "stdout"}
+	got := readPages(t, func(m v1.JobOutputMatch) string { return fmt.Sprint(m.Offset) }, func(cursor string) (*v1.List[v1.JobOutputMatch], error) {
+		list, err := searchJobOutput(t.Context(), c, jobPageRequest(1000), &viewrpc.JobOutputSearch{JobOutputFileQuery: file, Text: "x", Offset: 10, Cursor: cursor})
+		if err != nil {
+			return nil, err
+		}
+		return &list.List, nil
+	})
+	if want := "[[10] [20]]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
+func TestListJobOutput_Pages(t *testing.T) {
+	c := newArchivedArray(t, 1)
+	j := c.ledger.records[0]
+	j.Attempt.Steps = []job.Step{{Tasks: 2*maxListedFiles - 1, Nodes: []job.NodeID{j.Alloc.BatchNode}, Stdout: "/out-%t"}}
+	got := readPages(t, func(f v1.JobOutputFile) string { return f.Name }, func(cursor string) (*v1.List[v1.JobOutputFile], error) {
+		list, err := listJobOutput(t.Context(), c, jobPageRequest(1000), &viewrpc.JobOutputFilesQuery{JobQuery: viewrpc.JobQuery{ID: "100_0"}, Cursor: cursor})
+		if err != nil {
+			return nil, err
+		}
+		return &list.List, nil
+	})
+	want := []string{"stdout"}
+	for task := range j.Attempt.Steps[0].Tasks {
+		want = append(want, fmt.Sprint("0.stdout.", task))
+	}
+	if len(got) != 2 || !slices.Equal(slices.Concat(got...), want) {
+		t.Errorf("got %v, want two pages of %v", got, want)
 	}
 }
 
@@ -293,7 +422,7 @@ func TestJobPage_FromLedger(t *testing.T) {
 func BenchmarkJobPage_Array(b *testing.B) {
 	c := newArchivedArray(b, 10_000)
 	for b.Loop() {
-		if _, err := describeJobPage(b.Context(), c, jobPageRequest(1000), &v1.JobPageQuery{ID: "100"}); err != nil {
+		if _, err := describeJobPage(b.Context(), c, jobPageRequest(1000), &viewrpc.JobQuery{ID: "100"}); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
@@ -47,13 +48,13 @@ type timeline []v1.JobMilestone
 // add adds a milestone unless its time is 0.
 func (t *timeline) add(at job.Time, kind, title, detail string) {
 	if at != 0 {
-		*t = append(*t, v1.JobMilestone{Time: int64(at), Kind: kind, Title: title, Detail: detail})
+		*t = append(*t, v1.JobMilestone{Time: convert.Time(at), Kind: kind, Title: title, Detail: detail})
 	}
 }
 
 // fillTimeline fills in the attempts, incidents and timeline of a page.
-func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
-	var t timeline
+func fillTimeline(page *v1.Job, found *foundJob, incidents []job.Incident, now job.Time) {
+	t := timeline{}
 	t.add(found.attempts[0].Times.Earliest(), "submitted", "Submitted", "")
 	for _, r := range found.latest().Resizes { // before the attempts that start at the same time
 		t.add(r.At, "resized", fmt.Sprintf("Resized from %d to %d nodes", r.From, r.To), "Because "+r.Cause.Clause())
@@ -64,7 +65,7 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 		record := found.reader.Record(j)
 		attempt := describeAttempt(record, previousEnd)
 		page.Attempts = append(page.Attempts, attempt)
-		previousEnd = job.Time(attempt.EndTime)
+		previousEnd = convert.StateTime(attempt.EndTime)
 
 		t.addWait(j, record, &attempt)
 		if j.WasPreempted() {
@@ -85,14 +86,11 @@ func fillTimeline(page *v1.JobPage, found *foundJob, incidents []job.Incident) {
 		}
 	}
 	for _, i := range incidents {
-		incident := v1.JobIncident{
-			ID: fmt.Sprintf("%d-%d", i.Job, i.Number), Time: int64(i.FaultAt), Cause: i.Cause.String(), Node: i.Node,
-			Outcome: i.Outcome.String(), LostMS: int64(max(i.LostUntil(job.Time(page.Now))-i.FaultAt, 0)),
-		}
+		incident := convert.Incident(&i, now)
 		page.Incidents = append(page.Incidents, incident)
 		t.addIncident(&i, incident.ID)
 	}
-	slices.SortStableFunc(t, func(a, b v1.JobMilestone) int { return cmp.Compare(a.Time, b.Time) })
+	slices.SortStableFunc(t, func(a, b v1.JobMilestone) int { return a.Time.Compare(b.Time.Time) })
 	page.Timeline = t
 }
 
@@ -100,16 +98,16 @@ func describeAttempt(record *api.JobRecord, previousEnd job.Time) v1.JobAttempt 
 	times := &record.Times
 	attempt := v1.JobAttempt{
 		Number: record.Attempt + 1, State: record.Period.Status.String(), Nodes: record.Nodes,
-		QueuedTime: int64(cmp.Or(previousEnd, times.Earliest())),
+		QueuedTime: convert.Time(cmp.Or(previousEnd, times.Earliest())),
 	}
 	if record.State != job.Pending && record.Nodes != "" {
-		attempt.StartTime = int64(times.AttemptStart())
+		attempt.StartTime = convert.Time(times.AttemptStart())
 	}
 	switch {
 	case record.State.HasEnded():
-		attempt.EndTime = int64(times.End)
+		attempt.EndTime = convert.Time(times.End)
 	case record.State == job.Running:
-		attempt.LimitTime = int64(times.LimitEnd)
+		attempt.LimitTime = convert.Time(times.LimitEnd)
 	}
 	return attempt
 }
@@ -117,7 +115,7 @@ func describeAttempt(record *api.JobRecord, previousEnd job.Time) v1.JobAttempt 
 // addWait adds the milestones up to the start of an attempt.
 func (t *timeline) addWait(j *job.Job, record *api.JobRecord, attempt *v1.JobAttempt) {
 	eligible := record.Times.Eligible
-	if eligible.Sub(job.Time(attempt.QueuedTime)) >= time.Second && !j.Hold.IsHeld() {
+	if eligible.Sub(convert.StateTime(attempt.QueuedTime)) >= time.Second && !j.Hold.IsHeld() {
 		t.add(eligible, "eligible", "Eligible to start", "")
 	}
 	if j.State == job.Pending && record.Times.Planned > eligible {
@@ -127,7 +125,7 @@ func (t *timeline) addWait(j *job.Job, record *api.JobRecord, attempt *v1.JobAtt
 	if attempt.Number > 1 {
 		title = fmt.Sprintf("Attempt %d started", attempt.Number)
 	}
-	t.add(job.Time(attempt.StartTime), "started", title, onNodes(attempt.Nodes))
+	t.add(convert.StateTime(attempt.StartTime), "started", title, onNodes(attempt.Nodes))
 }
 
 // onNodes names the nodes of a hostlist or, if that takes more than a line, counts them.

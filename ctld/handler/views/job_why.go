@@ -4,7 +4,9 @@ import (
 	"context"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
@@ -12,7 +14,7 @@ import (
 	"muster/slurm"
 )
 
-func explainJob(ctx context.Context, core service.Core, r *service.Request, q *v1.JobWhyQuery) (*v1.JobWhy, error) {
+func explainJob(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobWhyQuery) (*v1.JobWhy, error) {
 	ref, err := slurm.ParseOneJobRef(q.ID)
 	if err != nil {
 		return nil, err
@@ -22,31 +24,31 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request, q *v
 		return nil, err
 	}
 	document := &v1.JobWhy{
-		Time: int64(core.Now()), Pending: reply.State == job.Pending, JobsAhead: reply.Ahead, Never: reply.Never,
-		LatestStart: int64(reply.Planned), PlannedNodes: reply.Nodes,
+		Time: convert.Time(core.Now()), Pending: reply.State == job.Pending, JobsAhead: reply.Ahead, Never: reply.Never,
+		LatestStartTime: convert.Time(reply.Planned), PlannedNodes: reply.Nodes,
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
-		Claim: describeClaim(reply.Claim), Standing: v1.NewJobStanding(reply.Standing),
+		Claim: describeClaim(reply.Claim), Standing: convert.JobStanding(reply.Standing),
 		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative, Partial: reply.IsPartial,
 	}
 	fillSummary(document, reply)
 	if reply.Likely.IsKnown() {
-		document.LikelyWait = &v1.JobWhyWait{MinMS: int64(reply.Likely.Min), MaxMS: int64(reply.Likely.Max)}
+		document.LikelyWait = &v1.JobWhyWait{Min: convert.Milliseconds(reply.Likely.Min), Max: convert.Milliseconds(reply.Likely.Max)}
 	}
 	for _, w := range reply.Reasons {
 		document.Reasons = append(document.Reasons, v1.JobWhyReason{Reason: w.Reason.String(), Title: describeReason(w.Reason), Detail: w.Detail})
 	}
 	for _, b := range reply.Blockers {
 		document.Blockers = append(document.Blockers, v1.JobWhyBlocker{
-			ID: b.Job, Running: b.Running, Nodes: b.Nodes, Holds: b.Holds, StartTime: int64(b.Start), EndTime: int64(b.End),
+			ID: b.Job, Running: b.Running, Nodes: b.Nodes, Holds: b.Holds, StartTime: convert.Time(b.Start), EndTime: convert.Time(b.End),
 			Obstacles: why.ObstacleNames(b.Obstacles), Note: why.DescribeObstacles(b.Obstacles),
 		})
 	}
 	for _, s := range reply.Suggestions {
-		document.Suggestions = append(document.Suggestions, v1.JobWhySuggestion{Change: s.Change, StartTime: int64(s.Start), Reclaims: s.Reclaims})
+		document.Suggestions = append(document.Suggestions, v1.JobWhySuggestion{Change: s.Change, StartTime: convert.Time(s.Start), Reclaims: s.Reclaims})
 	}
 	for _, v := range reply.Victims {
-		document.Victims = append(document.Victims, v1.JobWhyVictim{ID: v.Job, Time: int64(v.At), Moved: v.Moved, Shrinks: v.Shrinks})
+		document.Victims = append(document.Victims, v1.JobWhyVictim{ID: v.Job, Time: convert.Time(v.At), Moved: v.Moved, Shrinks: v.Shrinks})
 	}
 	return document, nil
 }
@@ -64,7 +66,7 @@ func fillSummary(document *v1.JobWhy, reply *api.WhyReply) {
 	document.Output = s.Output
 	if f := s.FirstFailure; f != nil {
 		document.FirstFailure = &v1.JobFirstFailure{
-			Step: f.Step, Launcher: f.Launcher, Rank: f.Rank, Node: f.Node, Time: int64(f.At), ExitCode: f.ExitCode, Signal: f.Signal,
+			Step: f.Step, Launcher: f.Launcher, Rank: f.Rank, Node: f.Node, Time: convert.Time(f.At), ExitCode: f.ExitCode, Signal: f.Signal,
 		}
 	}
 }
@@ -73,7 +75,10 @@ func describeClaim(c *job.Claim) *v1.JobClaim {
 	if c == nil {
 		return nil
 	}
-	claim := &v1.JobClaim{Cover: c.Cover.String(), IsLater: c.IsLater(), From: int64(c.From), Displaces: c.Displaces, Exceptions: why.ObstacleNames(c.Exceptions)}
+	claim := &v1.JobClaim{
+		Cover: c.Cover.String(), Later: c.IsLater(), CoverTime: convert.Time(c.From), Displaces: c.Displaces,
+		Needs: []v1.JobNeed{}, Exceptions: why.ObstacleNames(c.Exceptions),
+	}
 	for _, n := range c.Needs {
 		claim.Needs = append(claim.Needs, v1.JobNeed{
 			JobCharge: v1.JobCharge(n.Charge), Account: n.Account, Guaranteed: n.Guaranteed, Used: n.Used, Booked: n.Booked, Excess: n.Excess,

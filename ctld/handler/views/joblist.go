@@ -9,7 +9,10 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/job"
@@ -29,7 +32,11 @@ const (
 
 func jobListMethods() []service.Method {
 	searcher := newJobSearcher(historyWindow)
-	return []service.Method{service.View(v1.MethodJobs, searcher.list), service.View(v1.MethodSubmitChoices, listSubmitChoices)}
+	return []service.Method{
+		service.View(viewrpc.MethodJobs, searcher.list),
+		service.View(viewrpc.MethodJobTable, searcher.table),
+		service.View(viewrpc.MethodSubmitChoices, listSubmitChoices),
+	}
 }
 
 // jobSearcher serves job searches. It is safe for concurrent use.
@@ -49,12 +56,36 @@ func newJobSearcher(window int) *jobSearcher {
 	return &jobSearcher{history: newJobHistory(window), selections: newSearchCache[selectionKey, *jobSelection](maxSharedSearches)}
 }
 
-func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*v1.JobList, error) {
-	snap := core.Snapshot()
-	search.Limit = cmp.Or(search.Limit, defaultJobPageSize)
-	if search.Limit < 0 || search.Limit > maxJobPageSize {
-		return nil, api.Errorf(api.ErrInvalid, "limit must be between 1 and %d", maxJobPageSize)
+func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*v1.List[v1.JobSummary], error) {
+	found, err := s.search(ctx, core, r, search)
+	if err != nil {
+		return nil, err
 	}
+	if found.historyErr != nil {
+		return nil, found.historyErr
+	}
+	return &v1.List[v1.JobSummary]{Items: found.table.Jobs, NextCursor: found.table.NextCursor}, nil
+}
+
+func (s *jobSearcher) table(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*pages.JobTable, error) {
+	found, err := s.search(ctx, core, r, search)
+	if err != nil {
+		return nil, err
+	}
+	if found.historyErr != nil {
+		found.table.HistoryError = found.historyErr.Error()
+	}
+	return &found.table, nil
+}
+
+// search returns the caller's own copy of a selection, with the details of its jobs.
+func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*jobSelection, error) {
+	snap := core.Snapshot()
+	limit, err := pageSize(search.Limit, defaultJobPageSize, maxJobPageSize)
+	if err != nil {
+		return nil, err
+	}
+	search.Limit = limit
 	filter, err := newJobFilter(r, snap, search)
 	if err != nil {
 		return nil, err
@@ -78,8 +109,8 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 	if err != nil {
 		return nil, err
 	}
-	list := selection.list
-	list.Jobs = make([]v1.JobSummary, 0, len(jobs))
+	found := *selection
+	found.table.Jobs = make([]v1.JobSummary, 0, len(jobs))
 	summarizer := newJobSummarizer(core, r, snap)
 	for i, j := range jobs {
 		if j == nil || !filter.visibility.CanSeeJob(j) { // its account may have changed since the selection
@@ -90,15 +121,16 @@ func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Re
 			summary.ID = j.Array.JobID.String()
 			summary.IdleGPUs = selection.page[i].ref.arrayIdleGPUs
 		}
-		list.Jobs = append(list.Jobs, summary)
+		found.table.Jobs = append(found.table.Jobs, summary)
 	}
-	return &list, nil
+	return &found, nil
 }
 
-// jobSelection is the result of a search without the details of its jobs. It is immutable.
+// jobSelection is the result of a search. A cached one lacks table.Jobs, and is immutable.
 type jobSelection struct {
-	list v1.JobList
-	page []rankedJob
+	table      pages.JobTable
+	page       []rankedJob
+	historyErr error // if set, finished jobs may be missing
 }
 
 func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *state.Snapshot, filter *jobFilter) (*jobSelection, error) {
@@ -106,7 +138,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 	if err != nil {
 		return nil, err
 	}
-	list := v1.JobList{Older: pager.cursor.Window.Number != 0}
+	list := pages.JobTable{Older: pager.cursor.Window.Number != 0}
 	arrays := arrayRows{}
 	add := func(row *jobRow) {
 		if row.array != 0 && filter.listedArray() == 0 && (filter.id.ID != row.ref.id || row.ref.id == row.array) {
@@ -133,12 +165,9 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 			}
 		}
 	}
-	history, err := s.history.read(ctx, core, filter, pager.cursor.Window)
+	history, historyErr := s.history.read(ctx, core, filter, pager.cursor.Window)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
-	}
-	if err != nil {
-		list.HistoryError = err.Error()
 	}
 	for i := range history.rows {
 		if row := history.rows[i]; filter.matches(&row) && withoutLive(snap, &row) {
@@ -161,12 +190,12 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		older = history.next
 	}
 	list.Truncated = history.next.Number != 0
-	list.SearchedBackTo = int64(history.next.End)
+	list.SearchedBackTo = convert.Time(history.next.End)
 	list.Total = pager.total
 	list.Offset = pager.skipped
 	page, next := pager.finish(older)
 	list.NextCursor = next
-	return &jobSelection{list: list, page: page}, nil
+	return &jobSelection{table: list, page: page, historyErr: historyErr}, nil
 }
 
 // liveCandidates yields the jobs of the state that may match, using an index if possible.

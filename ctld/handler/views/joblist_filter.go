@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
@@ -113,15 +114,16 @@ func newJobRow(j *job.Job) jobRow {
 
 // jobFilter applies the filters of a search and private_data.
 type jobFilter struct {
-	search     *v1.JobSearch
-	groups     stateGroups
-	text       string          // in lower case
-	id         slurm.JobSpec   // ID is 0 unless the text is a job ID
-	accounts   map[string]bool // nil matches any account
-	visibility service.Visibility
-	usage      service.Visibility
-	callerUID  uint32
-	isOwnOnly  bool // only the caller's jobs can match
+	search       *v1.JobSearch
+	groups       stateGroups
+	since, until job.Time        // 0 if there is no bound
+	text         string          // in lower case
+	id           slurm.JobSpec   // ID is 0 unless the text is a job ID
+	accounts     map[string]bool // nil matches any account
+	visibility   service.Visibility
+	usage        service.Visibility
+	callerUID    uint32
+	isOwnOnly    bool // only the caller's jobs can match
 }
 
 // maxFilterBytes bounds the text of a search, which becomes part of a cache key.
@@ -132,15 +134,14 @@ func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch
 	if !ok {
 		return nil, api.Errorf(api.ErrInvalid, "unknown state %.64q; use running, pending, finished, completed, failed or cancelled", search.State)
 	}
-	if search.Since < 0 || search.Until < 0 {
-		return nil, api.Errorf(api.ErrInvalid, "since and until must not be negative")
-	}
 	if len(search.Text)+len(search.User)+len(search.Account)+len(search.Partition)+len(search.Node)+len(search.Reason) > maxFilterBytes {
 		return nil, api.Errorf(api.ErrInvalid, "the filters exceed %d bytes", maxFilterBytes)
 	}
 	f := &jobFilter{
 		search:     search,
 		groups:     groups,
+		since:      convert.StateTime(search.Since),
+		until:      convert.StateTime(search.Until),
 		text:       strings.ToLower(strings.TrimSpace(search.Text)),
 		visibility: r.Visibility(snap, "jobs"),
 		usage:      r.Visibility(snap, "usage"),
@@ -196,8 +197,8 @@ func (f *jobFilter) matches(row *jobRow) bool {
 		f.accounts != nil && !f.accounts[row.account],
 		search.Partition != "" && row.partition != search.Partition && !slices.Contains(row.requested, search.Partition),
 		search.Idle && row.idleGPUs == 0,
-		isFinished && row.end < job.Time(search.Since),
-		search.Until != 0 && (!isFinished || row.end >= job.Time(search.Until)):
+		isFinished && row.end < f.since,
+		f.until != 0 && (!isFinished || row.end >= f.until):
 		return false
 	}
 	return f.text == "" || f.matchesID(row) || strings.Contains(strings.ToLower(row.name), f.text) || strings.Contains(strings.ToLower(row.user), f.text)

@@ -43,7 +43,7 @@ func TestJobList_RanksByIdleGPUsUnlessPrivate(t *testing.T) {
 	}
 	check := func(search v1.JobSearch, want string) {
 		t.Helper()
-		list, err := c.searcher.list(t.Context(), c, &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}, &search)
+		list, err := c.searcher.table(t.Context(), c, &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}, &search)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,8 +2,6 @@ package views
 
 import (
 	"cmp"
-	"encoding/base64"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -86,24 +84,17 @@ type jobCursor struct {
 	After  jobRank
 }
 
-const jobCursorFormat = "%d %d %d %d %d %q"
+const jobCursorFormat cursorFormat = "job %d %d %d %d %d %q"
 
 func (c jobCursor) encode() string {
-	text := fmt.Appendf(nil, jobCursorFormat, c.Window.End, c.Window.Number, c.After.group, c.After.number, c.After.id, c.After.text)
-	return base64.RawURLEncoding.EncodeToString(text)
+	return jobCursorFormat.encode(c.Window.End, c.Window.Number, c.After.group, c.After.number, c.After.id, c.After.text)
 }
 
 func decodeJobCursor(encoded string) (jobCursor, error) {
 	var c jobCursor
-	if encoded == "" {
-		return c, nil
-	}
-	text, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err == nil {
-		_, err = fmt.Sscanf(string(text), jobCursorFormat, &c.Window.End, &c.Window.Number, &c.After.group, &c.After.number, &c.After.id, &c.After.text)
-	}
+	err := jobCursorFormat.decode(encoded, &c.Window.End, &c.Window.Number, &c.After.group, &c.After.number, &c.After.id, &c.After.text)
 	if err != nil || c.Window.End < 0 {
-		return c, &api.Error{Kind: api.ErrInvalid, Text: "the cursor is invalid", Hint: "use the next_cursor of the previous page, or none"}
+		return c, invalidCursor(encoded)
 	}
 	return c, nil
 }

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
@@ -96,16 +99,16 @@ func searchRequest(user string) *service.Request {
 	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: searchUsers[user], User: user, GroupNames: handlertest.Groups(searchUsers[user])}}
 }
 
-func (c *searchCore) search(t testing.TB, user string, search v1.JobSearch) *v1.JobList {
+func (c *searchCore) search(t testing.TB, user string, search v1.JobSearch) *pages.JobTable {
 	t.Helper()
-	list, err := c.searcher.list(t.Context(), c, searchRequest(user), &search)
+	list, err := c.searcher.table(t.Context(), c, searchRequest(user), &search)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return list
 }
 
-func listedIDs(list *v1.JobList) string {
+func listedIDs(list *pages.JobTable) string {
 	var ids []string
 	for _, j := range list.Jobs {
 		ids = append(ids, j.ID)
@@ -167,8 +170,10 @@ func TestJobSearch(t *testing.T) {
 		{v1.JobSearch{Node: "n2"}, "103 102 101"},
 		{v1.JobSearch{Reason: "Resources"}, "2 3"},
 		{v1.JobSearch{Reason: "JobHeldUser"}, "4"},
-		{v1.JobSearch{Since: 4}, "1 2 3 4 103"},
-		{v1.JobSearch{Since: 2, Until: 4}, "102"},
+		{v1.JobSearch{Since: convert.Time(4)}, "1 2 3 4 103"},
+		{v1.JobSearch{Since: convert.Time(2), Until: convert.Time(4)}, "102"},
+		{v1.JobSearch{Since: convert.Time(-5000)}, "1 2 3 4 103 102 101"},
+		{v1.JobSearch{Until: v1.Time{Time: time.Unix(0, 0)}}, ""},
 	} {
 		if got := listedIDs(c.search(t, "alice", tt.search)); got != tt.want {
 			t.Errorf("%+v: got jobs %q, want %q", tt.search, got, tt.want)
@@ -265,6 +270,16 @@ func TestJobSearch_Paging(t *testing.T) {
 	}
 }
 
+func TestListJobs_ContinuesInOlderWindows(t *testing.T) {
+	c := newSearchFixture(t, 3)
+	got := readPages(t, func(j v1.JobSummary) string { return j.ID }, func(cursor string) (*v1.List[v1.JobSummary], error) {
+		return c.searcher.list(t.Context(), c, searchRequest("alice"), &v1.JobSearch{Sort: "-id", Limit: 4, Cursor: cursor})
+	})
+	if want := "[[103 102 4 3] [2 1] [101]]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}
+
 func TestJobSearch_PagesCoverAllJobs(t *testing.T) {
 	c := newSearchCore(t, historyWindow)
 	const count = 100
@@ -274,7 +289,7 @@ func TestJobSearch_PagesCoverAllJobs(t *testing.T) {
 	for _, sort := range []string{"", "id", "-name", "user", "-end"} {
 		search := v1.JobSearch{Sort: sort, Limit: 3}
 		var got []string
-		for list := (&v1.JobList{NextCursor: "first"}); list.NextCursor != ""; search.Cursor = list.NextCursor {
+		for list := (&pages.JobTable{NextCursor: "first"}); list.NextCursor != ""; search.Cursor = list.NextCursor {
 			list = c.search(t, "alice", search)
 			got = append(got, listedIDs(list))
 		}
@@ -313,13 +328,16 @@ func TestJobSearch_PrivateData(t *testing.T) {
 
 func TestJobSearch_Errors(t *testing.T) {
 	c := newSearchFixture(t, historyWindow)
-	for _, search := range []v1.JobSearch{{State: "x"}, {Sort: "-"}, {Limit: -1}, {Limit: maxJobPageSize + 1}, {Cursor: "eA"}, {Since: -1}} {
+	for _, search := range []v1.JobSearch{{State: "x"}, {Sort: "-"}, {Limit: -1}, {Limit: maxJobPageSize + 1}, {Cursor: "eA"}} {
 		_, err := c.searcher.list(t.Context(), c, searchRequest("alice"), &search)
 		if rejection, ok := errors.AsType[*api.Error](err); !ok || rejection.Kind != api.ErrInvalid {
 			t.Errorf("%+v: got error %v, want ErrInvalid", search, err)
 		}
 	}
 	c.ledger.err = errors.New("damaged")
+	if list, err := c.searcher.list(t.Context(), c, searchRequest("alice"), &v1.JobSearch{}); !errors.Is(err, c.ledger.err) {
+		t.Errorf("the plain list without a history: got %+v, %v", list, err)
+	}
 	if list := c.search(t, "alice", v1.JobSearch{}); listedIDs(list) != "1 2 3 4" || list.HistoryError != "damaged" {
 		t.Errorf("without a history: got jobs %q and error %q", listedIDs(list), list.HistoryError)
 	}

@@ -3,8 +3,9 @@ package views
 import (
 	"context"
 	"slices"
-	"time"
 
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/conf/settings"
 	"muster/conf/templates"
@@ -16,10 +17,10 @@ import (
 	"muster/state"
 )
 
-func listSubmitChoices(ctx context.Context, core service.Core, r *service.Request, _ *struct{}) (*v1.SubmitChoices, error) {
+func listSubmitChoices(ctx context.Context, core service.Core, r *service.Request, _ *struct{}) (*pages.SubmitChoices, error) {
 	snap := core.Snapshot()
 	registry := snap.Registry()
-	choices := &v1.SubmitChoices{Accounts: []string{}, Partitions: []v1.SubmitPartition{}}
+	choices := &pages.SubmitChoices{Accounts: []string{}, Partitions: []pages.SubmitPartition{}, Templates: []v1.JobTemplate{}}
 	if user, err := (nss.System{}).UserByName(ctx, r.Caller.User); err == nil && user.UID == r.Caller.UID {
 		choices.Home = user.Home
 	}
@@ -43,9 +44,9 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 		if p.Hidden || !p.AcceptsJobs() || !admitsCaller(snap, r, p, choices.Accounts) {
 			continue
 		}
-		choice := v1.SubmitPartition{Name: p.Name, Default: p.Default}
+		choice := pages.SubmitPartition{Name: p.Name, Default: p.Default}
 		if p.MaxTime != job.Unlimited {
-			choice.MaxTimeMS = int64(p.MaxTime) * time.Minute.Milliseconds()
+			choice.MaxTime = convert.Duration(p.MaxTime.Duration())
 		}
 		choices.Partitions = append(choices.Partitions, choice)
 	}

@@ -3,9 +3,9 @@ package views
 import (
 	"cmp"
 	"strings"
-	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/api/why"
 	"muster/ctld/handler/service"
@@ -56,8 +56,8 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		NodeCount:  record.Count.Nodes,
 		CPUs:       record.Count.CPUs,
 		GPUs:       readmodel.GPUsOf(&resources),
-		MemoryMB:   resources.MemoryMB,
-		SubmitTime: int64(record.Times.Submit),
+		Memory:     convert.MiB(resources.MemoryMB),
+		SubmitTime: convert.Time(record.Times.Submit),
 		CanModify:  s.request.CanModify(s.snap, []*job.Job{j}),
 	}
 	setSummaryID(&summary, j, record)
@@ -78,19 +78,19 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		summary.ReasonText += ": " + english.Truncate(strings.TrimPrefix(record.Detail, record.Reason.String()+", "), 200)
 	}
 	if limit := record.Times.Limit; limit != job.Unlimited {
-		summary.TimeLimitMS = int64(limit) * time.Minute.Milliseconds()
+		summary.TimeLimit = convert.Duration(limit.Duration())
 	}
 	if j.State == job.Pending {
-		summary.PlannedStart = int64(record.Times.Planned)
+		summary.PlannedStartTime = convert.Time(record.Times.Planned)
 	}
 	if j.State.HasEnded() {
-		summary.EndTime = int64(j.Times.End)
+		summary.EndTime = convert.Time(j.Times.End)
 	}
 	if !hasStarted {
 		return summary
 	}
-	summary.StartTime = int64(j.Times.Start)
-	summary.ElapsedMS = record.Times.RunSeconds(record.State, s.now) * time.Second.Milliseconds()
+	summary.StartTime = convert.Time(j.Times.Start)
+	summary.Elapsed = v1.Seconds(record.Times.RunSeconds(record.State, s.now))
 	summary.GPUUtilizationPercent = s.gpuUtilization(j)
 	if s.usage.CanSeeJob(j) {
 		summary.IdleGPUs = s.loads.IdleGPUs(j)

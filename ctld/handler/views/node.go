@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
@@ -22,13 +24,13 @@ import (
 	"muster/state"
 )
 
-// Bounds on the lists of a NodeDetail.
+// Bounds on the lists of a v1.Node.
 const (
 	maxNodeJobs    = 100
 	maxNodeChanges = 50
 )
 
-func describeNode(ctx context.Context, core service.Core, r *service.Request, q *v1.NodeQuery) (*v1.NodeDetail, error) {
+func describeNode(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.NodeQuery) (*v1.Node, error) {
 	snap := core.Snapshot()
 	if r.IsPrivate(snap, "nodes") {
 		return nil, errNodesHidden()
@@ -46,25 +48,24 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 	record := records.Record(n)
 	load := loads.Node(n)
 	nodeHealth := records.Health(n, r.IsPrivate(snap, "jobs"))
-	zone := v1.HealthZone(&api.HealthSummary{Zone: snap.Cluster().TimeZone})
-	d := &v1.NodeDetail{
-		Summary:       *summarizeNode(records, loads, n, hidePartitions),
-		ReasonBy:      record.ReasonBy,
-		ReasonTime:    int64(record.ReasonAt),
-		Actions:       []string{},
-		System:        describeSystem(n, &record),
-		Usage:         v1.NewTelemetryNode(&load),
-		AllocatedMB:   record.Used.MemoryMB,
-		Topology:      buildTopology(n),
-		Network:       []string{},
-		Health:        v1.NewHealthNode(&nodeHealth, core.Now(), zone),
-		Drift:         v1.NewHealthDrift(drift),
-		Jobs:          []v1.JobSummary{},
-		History:       []v1.NodeChange{},
-		HistoryHidden: r.HidesNodeHistory(snap),
+	d := &v1.Node{
+		NodeSummary:     *summarizeNode(records, loads, n, hidePartitions),
+		ReasonBy:        record.ReasonBy,
+		ReasonTime:      convert.Time(record.ReasonAt),
+		Actions:         []string{},
+		System:          describeSystem(n, &record),
+		Usage:           convert.TelemetryNode(&load),
+		AllocatedMemory: convert.MiB(record.Used.MemoryMB),
+		Topology:        buildTopology(n),
+		Network:         []string{},
+		Health:          convert.HealthNode(&nodeHealth, core.Now()),
+		Drift:           convert.HealthDrift(drift),
+		Jobs:            []v1.JobSummary{},
+		History:         []v1.NodeChange{},
+		HistoryHidden:   r.HidesNodeHistory(snap),
 	}
-	d.Summary.Group = newNodeGrouper(snap, hidePartitions).groupOf(&d.Summary)
-	d.Summary.GPUStates = gpuStates(snap, n)
+	d.Group = newNodeGrouper(snap, hidePartitions).groupOf(&d.NodeSummary)
+	d.GPUStates = gpuStates(snap, n)
 	if r.IsOperator(snap) {
 		d.Actions = nodeActions(n)
 	}
@@ -80,7 +81,7 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 	summarizer := newJobSummarizer(core, r, snap)
 	for j := range snap.JobsOnNode(n.ID) {
 		if !visibility.CanSeeJob(j) {
-			d.HiddenJobs++
+			d.HiddenJobCount++
 		} else if len(d.Jobs) < maxNodeJobs {
 			d.Jobs = append(d.Jobs, summarizer.summarize(j))
 		}
@@ -126,7 +127,7 @@ func describeSystem(n *partition.Node, record *api.NodeRecord) v1.NodeSystem {
 		OS:             n.OS,
 		Arch:           n.Arch,
 		Version:        n.Version,
-		BootTime:       int64(n.BootTime),
+		BootTime:       convert.Time(n.BootTime),
 		Comment:        n.Comment,
 	}
 	if len(record.GRES) > 0 {
@@ -151,7 +152,7 @@ func nodeActions(n *partition.Node) []string {
 	return actions
 }
 
-// networkPath returns NodeDetail.Network.
+// networkPath returns v1.Node.Network.
 func networkPath(topology *partition.Topology, node string) []string {
 	if topology != nil {
 		for _, leaf := range topology.Leaves {
@@ -193,7 +194,7 @@ func describeDevices(snap *state.Snapshot, n *partition.Node, readings []api.GPU
 }
 
 func describeDevice(n *partition.Node, reading *api.GPUReading, isAffected func(*health.Finding) bool) v1.NodeDevice {
-	device := v1.NodeDevice{Reading: v1.NewTelemetryGPU(reading), Allocated: len(reading.Jobs) > 0}
+	device := v1.NodeDevice{Reading: convert.TelemetryGPU(reading), Allocated: len(reading.Jobs) > 0}
 	if n.Health == nil {
 		return device
 	}
@@ -216,17 +217,17 @@ func redactDevices(snap *state.Snapshot, r *service.Request, devices []v1.NodeDe
 	usage := r.Visibility(snap, "usage")
 	for i := range devices {
 		reading := &devices[i].Reading
-		reading.Jobs = slices.DeleteFunc(reading.Jobs, func(id job.ID) bool {
-			return jobs.Job(snap, id) == nil || usage.Job(snap, id) == nil
+		reading.JobIDs = slices.DeleteFunc(reading.JobIDs, func(id uint32) bool {
+			return jobs.Job(snap, job.ID(id)) == nil || usage.Job(snap, job.ID(id)) == nil
 		})
-		if len(reading.Jobs) == 0 {
-			reading.UnusedSeconds = 0
+		if len(reading.JobIDs) == 0 {
+			reading.Unused = 0
 			reading.Idle = false
 		}
 	}
 }
 
-// nodeHistory returns NodeDetail.History from the retained events.
+// nodeHistory returns v1.Node.History from the retained events.
 func nodeHistory(ctx context.Context, core service.Core, r *service.Request, node string) ([]v1.NodeChange, error) {
 	types := []string{string(event.Nodes), string(event.Health), string(event.JobInterrupted)}
 	q := &api.EventQuery{Filter: event.Filter{Types: types, Nodes: node}}
@@ -253,7 +254,7 @@ func nodeHistory(ctx context.Context, core service.Core, r *service.Request, nod
 }
 
 func newNodeChange(e *event.Event) v1.NodeChange {
-	change := v1.NodeChange{Cursor: e.Cursor, Time: int64(e.At), Type: string(e.Type)}
+	change := v1.NodeChange{Cursor: e.Cursor, Time: convert.Time(e.At), Type: string(e.Type)}
 	switch {
 	case e.Job != nil:
 		change.Job = strconv.FormatUint(uint64(e.Job.ID), 10)

@@ -5,10 +5,14 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 
 	"muster/api"
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/gres"
@@ -22,8 +26,9 @@ import (
 func nodeMethods() []service.Method {
 	lister := &nodeLister{}
 	return []service.Method{
-		service.View(v1.MethodNodeList, lister.list),
-		service.View(v1.MethodNode, describeNode),
+		service.View(viewrpc.MethodNodes, lister.list),
+		service.View(viewrpc.MethodNodeMap, lister.nodeMap),
+		service.View(viewrpc.MethodNode, describeNode),
 	}
 }
 
@@ -75,7 +80,7 @@ func newNodeTable(core service.Core, snap *state.Snapshot, hidePartitions bool) 
 
 // classifyNode returns NodeSummary.State.
 func classifyNode(status *api.NodeRecord, load *api.TopNode) string {
-	class := v1.NodeClass(status.Base, status.Flags)
+	class := convert.NodeClass(status.Base, status.Flags)
 	if class == v1.NodeMixed && load.GPUs.Total > 0 && load.GPUs.Allocated >= load.GPUs.Total {
 		return v1.NodeAllocated // GPU jobs rarely take every CPU, but they leave no room for another
 	}
@@ -92,7 +97,7 @@ func summarizeNode(records *readmodel.Nodes, loads *readmodel.Loads, n *partitio
 		SlurmState:    format.NodeState(status.Base, status.Flags, false),
 		Reason:        status.Reason,
 		Partitions:    []string{},
-		Jobs:          int(load.Jobs),
+		JobCount:      int(load.Jobs),
 		GPUs:          int(load.GPUs.Total),
 		AllocatedGPUs: int(load.GPUs.Allocated),
 		CPUs:          int(load.CPUs),
@@ -103,7 +108,7 @@ func summarizeNode(records *readmodel.Nodes, loads *readmodel.Loads, n *partitio
 		s.Partitions = status.Partitions
 	}
 	if worst := n.Health.Worst(); worst != nil {
-		s.Conditions = len(n.Health.Conditions)
+		s.ConditionCount = len(n.Health.Conditions)
 		s.Reason = cmp.Or(s.Reason, worst.Finding.String())
 	}
 	gpus := &load.GPUs.Load
@@ -144,7 +149,7 @@ func gpuStates(snap *state.Snapshot, n *partition.Node) []string {
 
 // nodeGrouper assigns nodes to the groups of the map.
 type nodeGrouper struct {
-	kind   string            // NodeList.Grouping
+	kind   string            // NodeMap.Grouping
 	groups map[string]string // by node name; nil if nodes are grouped by name
 }
 
@@ -193,15 +198,18 @@ func (g nodeGrouper) groupOf(n *v1.NodeSummary) string {
 	return "(no " + g.kind + ")"
 }
 
-func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Request, q *v1.NodeListQuery) (*v1.NodeList, error) {
-	snap := core.Snapshot()
+// nodeSelection is the part of a nodeTable that matches a filter.
+type nodeSelection struct {
+	table  *nodeTable
+	nodes  []*v1.NodeSummary // sorted by name
+	states map[string]int    // NodeMap.States
+}
+
+func (l *nodeLister) selectNodes(core service.Core, r *service.Request, snap *state.Snapshot, filter *v1.NodeFilter) (*nodeSelection, error) {
 	if r.IsPrivate(snap, "nodes") {
 		return nil, errNodesHidden()
 	}
-	if q.Offset < 0 || q.Limit < 0 || q.Limit > v1.MaxNodePage {
-		return nil, api.Errorf(api.ErrInvalid, "invalid page of nodes: want an offset of at least 0 and a limit from 0 to %d", v1.MaxNodePage)
-	}
-	matchesName, err := nodeNameMatcher(q.Name)
+	matchesName, err := nodeNameMatcher(filter.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -210,43 +218,85 @@ func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Reque
 	if err != nil {
 		return nil, err
 	}
-	list := &v1.NodeList{
-		Total:      len(table.nodes),
-		States:     map[string]int{},
-		Partitions: table.partitions,
-		Grouping:   table.grouping,
-		Groups:     []v1.NodeGroup{},
-		Nodes:      []v1.NodeSummary{},
-	}
-	var selected []*v1.NodeSummary
+	selected := &nodeSelection{table: table, states: map[string]int{}}
 	for _, n := range table.nodes {
-		inPartition := q.Partition == "" || slices.Contains(n.Partitions, q.Partition)
-		inGroup := q.Group == "" || q.Group == n.Group
+		inPartition := filter.Partition == "" || slices.Contains(n.Partitions, filter.Partition)
+		inGroup := filter.Group == "" || filter.Group == n.Group
 		if !inPartition || !inGroup || !matchesName(n.Name) {
 			continue
 		}
-		list.States[n.State]++
-		if n.Conditions > 0 {
-			list.States[v1.NodeUnhealthy]++
+		selected.states[n.State]++
+		if n.ConditionCount > 0 {
+			selected.states[v1.NodeUnhealthy]++
 		}
-		if q.State == "" || q.State == n.State || q.State == v1.NodeUnhealthy && n.Conditions > 0 {
-			selected = append(selected, n)
+		if filter.State == "" || filter.State == n.State || filter.State == v1.NodeUnhealthy && n.ConditionCount > 0 {
+			selected.nodes = append(selected.nodes, n)
 		}
 	}
-	list.Matched = len(selected)
-	if q.Format != "table" {
-		list.Groups = groupNodes(selected, table.groups)
+	return selected, nil
+}
+
+// page returns complete copies of at most limit summaries.
+func (s *nodeSelection) page(snap *state.Snapshot, offset, limit int) []v1.NodeSummary {
+	rest := s.nodes[min(offset, len(s.nodes)):]
+	page := make([]v1.NodeSummary, min(limit, len(rest)))
+	for i := range page {
+		page[i] = *rest[i]
+		page[i].GPUStates = gpuStates(snap, snap.NodeByName(rest[i].Name))
 	}
-	if err := sortNodes(selected, q.Sort); err != nil {
+	return page
+}
+
+// nodeCursor holds the last name of the previous page, so that nodes that arrive or leave do not shift the later pages.
+const nodeCursor cursorFormat = "node %q"
+
+func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Request, q *v1.NodeSearch) (*v1.List[v1.NodeSummary], error) {
+	snap := core.Snapshot()
+	selected, err := l.selectNodes(core, r, snap, &q.NodeFilter)
+	if err != nil {
 		return nil, err
 	}
-	page := selected[min(q.Offset, len(selected)):]
-	for _, shared := range page[:min(q.Limit, len(page))] {
-		n := *shared
-		n.GPUStates = gpuStates(snap, snap.NodeByName(n.Name))
-		list.Nodes = append(list.Nodes, n)
+	limit, err := pageSize(q.Limit, pages.MaxNodePage, pages.MaxNodePage)
+	if err != nil {
+		return nil, err
 	}
-	return list, nil
+	var after string
+	if err := nodeCursor.decode(q.Cursor, &after); err != nil {
+		return nil, err
+	}
+	offset := sort.Search(len(selected.nodes), func(i int) bool { return hostlist.Compare(selected.nodes[i].Name, after) > 0 })
+	list := v1.NewList(selected.page(snap, offset, limit))
+	if offset+limit < len(selected.nodes) {
+		list.NextCursor = nodeCursor.encode(list.Items[limit-1].Name)
+	}
+	return &list, nil
+}
+
+func (l *nodeLister) nodeMap(_ context.Context, core service.Core, r *service.Request, q *pages.NodeMapQuery) (*pages.NodeMap, error) {
+	snap := core.Snapshot()
+	selected, err := l.selectNodes(core, r, snap, &q.NodeFilter)
+	if err != nil {
+		return nil, err
+	}
+	if q.Offset < 0 || q.Limit < 0 || q.Limit > pages.MaxNodePage {
+		return nil, api.Errorf(api.ErrInvalid, "invalid page of nodes: want an offset of at least 0 and a limit from 0 to %d", pages.MaxNodePage)
+	}
+	m := &pages.NodeMap{
+		Total:      len(selected.table.nodes),
+		Matched:    len(selected.nodes),
+		States:     selected.states,
+		Partitions: selected.table.partitions,
+		Grouping:   selected.table.grouping,
+		Groups:     []pages.NodeGroup{},
+	}
+	if q.Format != "table" {
+		m.Groups = groupNodes(selected.nodes, selected.table.groups)
+	}
+	if err := sortNodes(selected.nodes, q.Sort); err != nil {
+		return nil, err
+	}
+	m.Nodes = selected.page(snap, q.Offset, q.Limit)
+	return m, nil
 }
 
 // nodeNameMatcher matches the names in a hostlist, or else the names that contain pattern.
@@ -265,22 +315,22 @@ func nodeNameMatcher(pattern string) (func(string) bool, error) {
 }
 
 // groupNodes returns the groups that have any of the nodes, in the given order.
-func groupNodes(nodes []*v1.NodeSummary, order []string) []v1.NodeGroup {
+func groupNodes(nodes []*v1.NodeSummary, order []string) []pages.NodeGroup {
 	members := map[string][]*v1.NodeSummary{}
 	for _, n := range nodes {
 		members[n.Group] = append(members[n.Group], n)
 	}
-	groups := make([]v1.NodeGroup, 0, len(members))
+	groups := make([]pages.NodeGroup, 0, len(members))
 	for _, name := range order {
 		nodes := members[name]
 		if len(nodes) == 0 {
 			continue
 		}
-		groups = append(groups, v1.NodeGroup{
+		groups = append(groups, pages.NodeGroup{
 			Name:          name,
 			Names:         nodeColumn(nodes, func(n *v1.NodeSummary) string { return n.Name }),
 			States:        nodeColumn(nodes, func(n *v1.NodeSummary) string { return n.State }),
-			Conditions:    nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.Conditions }),
+			Conditions:    nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.ConditionCount }),
 			GPUs:          nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.GPUs }),
 			AllocatedGPUs: nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.AllocatedGPUs }),
 			CPUs:          nodeColumn(nodes, func(n *v1.NodeSummary) int { return n.CPUs }),
@@ -302,14 +352,14 @@ func nodeColumn[T any](nodes []*v1.NodeSummary, value func(*v1.NodeSummary) T) [
 
 func nodeUtilization(n *v1.NodeSummary) int {
 	if n.Utilization == nil {
-		return v1.NotMeasured
+		return pages.NotMeasured
 	}
 	return *n.Utilization
 }
 
 func nodeTemperature(n *v1.NodeSummary) int {
 	if n.Celsius == nil {
-		return v1.NotMeasured
+		return pages.NotMeasured
 	}
 	return *n.Celsius
 }
@@ -317,14 +367,14 @@ func nodeTemperature(n *v1.NodeSummary) int {
 // nodeUrgency ranks a node by how much it needs attention.
 func nodeUrgency(n *v1.NodeSummary) int {
 	state := n.State
-	if n.Conditions > 0 && state != v1.NodeDown && state != v1.NodeDrain {
+	if n.ConditionCount > 0 && state != v1.NodeDown && state != v1.NodeDrain {
 		state = v1.NodeUnhealthy
 	}
 	ascending := []string{v1.NodeOff, v1.NodeIdle, v1.NodeMixed, v1.NodeAllocated, v1.NodeReserved, v1.NodeUnknown, v1.NodeUnhealthy, v1.NodeDrain, v1.NodeDown}
 	return slices.Index(ascending, state)
 }
 
-// sortNodes puts nodes that are sorted by name in the order of NodeListQuery.Sort. Ties stay in order.
+// sortNodes puts nodes that are sorted by name in the order of NodeMapQuery.Sort. Ties stay in order.
 func sortNodes(nodes []*v1.NodeSummary, order string) error {
 	field, descending := strings.CutPrefix(order, "-")
 	var key func(*v1.NodeSummary) int

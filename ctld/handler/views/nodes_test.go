@@ -10,8 +10,10 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pages"
 	"muster/api/pb"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/service"
@@ -78,16 +80,16 @@ func nodeRequest(user string) *service.Request {
 	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, User: user, UID: map[string]uint32{"alice": 1000, "bob": 1001}[user]}}
 }
 
-func mustListNodes(t *testing.T, c *nodeCore, user string, q v1.NodeListQuery) *v1.NodeList {
+func mustListNodes(t *testing.T, c *nodeCore, user string, q pages.NodeMapQuery) *pages.NodeMap {
 	t.Helper()
-	list, err := new(nodeLister).list(t.Context(), c, nodeRequest(user), &q)
+	list, err := new(nodeLister).nodeMap(t.Context(), c, nodeRequest(user), &q)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return list
 }
 
-func describeNodeGroups(list *v1.NodeList) string {
+func describeNodeGroups(list *pages.NodeMap) string {
 	text := list.Grouping
 	for _, g := range list.Groups {
 		text += fmt.Sprint(" ", g.Name, g.Names)
@@ -106,7 +108,7 @@ func TestListNodes_Groups(t *testing.T) {
 		{whole + leaf + "[policy]\nprivate_data = ['partitions']", "name a[a9 a10] b[b1]"},
 	}
 	for _, tt := range tests {
-		list := mustListNodes(t, newNodeCore(t, nodeTestConfig+tt.config), "bob", v1.NodeListQuery{})
+		list := mustListNodes(t, newNodeCore(t, nodeTestConfig+tt.config), "bob", pages.NodeMapQuery{})
 		if got := describeNodeGroups(list); got != tt.want {
 			t.Errorf("got %q, want %q for:\n%s", got, tt.want, tt.config)
 		}
@@ -116,20 +118,20 @@ func TestListNodes_Groups(t *testing.T) {
 func TestListNodes_Selects(t *testing.T) {
 	c := newTroubledCore(t, "")
 	tests := []struct {
-		query v1.NodeListQuery
+		query pages.NodeMapQuery
 		want  string
 	}{
-		{v1.NodeListQuery{}, "a9 a10 b1"},
-		{v1.NodeListQuery{Name: "A"}, "a9 a10"},
-		{v1.NodeListQuery{Name: "a[1-9],b1"}, "a9 b1"},
-		{v1.NodeListQuery{Partition: "small"}, "b1"},
-		{v1.NodeListQuery{Group: "debug"}, "a9 a10"},
-		{v1.NodeListQuery{State: v1.NodeDrain}, "a9"},
-		{v1.NodeListQuery{State: v1.NodeUnhealthy}, "a10"},
-		{v1.NodeListQuery{Sort: "state"}, "b1 a10 a9"},
-		{v1.NodeListQuery{Sort: "-temperature"}, "a10 a9 b1"},
-		{v1.NodeListQuery{Sort: "-name", Offset: 1}, "a10 a9"},
-		{v1.NodeListQuery{Offset: 7}, ""},
+		{pages.NodeMapQuery{}, "a9 a10 b1"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{Name: "A"}}, "a9 a10"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{Name: "a[1-9],b1"}}, "a9 b1"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{Partition: "small"}}, "b1"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{Group: "debug"}}, "a9 a10"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{State: v1.NodeDrain}}, "a9"},
+		{pages.NodeMapQuery{NodeFilter: v1.NodeFilter{State: v1.NodeUnhealthy}}, "a10"},
+		{pages.NodeMapQuery{Sort: "state"}, "b1 a10 a9"},
+		{pages.NodeMapQuery{Sort: "-temperature"}, "a10 a9 b1"},
+		{pages.NodeMapQuery{Sort: "-name", Offset: 1}, "a10 a9"},
+		{pages.NodeMapQuery{Offset: 7}, ""},
 	}
 	for _, tt := range tests {
 		tt.query.Limit = 10
@@ -143,9 +145,22 @@ func TestListNodes_Selects(t *testing.T) {
 		}
 	}
 
-	group := mustListNodes(t, c, "bob", v1.NodeListQuery{}).Groups[0]
+	group := mustListNodes(t, c, "bob", pages.NodeMapQuery{}).Groups[0]
 	if got, want := fmt.Sprint(group.States, group.Conditions, group.Utilization, group.Celsius), "[drain mixed] [0 1] [-1 45] [-1 70]"; got != want {
 		t.Errorf("got the columns %s, want %s", got, want)
+	}
+}
+
+func TestListNodes_PagesSurviveChangesOfTheCluster(t *testing.T) {
+	// After the first page, nodes join before the cursor. After the second, the cursor's own node leaves.
+	clusters := []string{"a[8-13]", "a[1-13]", "a[1-10,12-13]"}
+	got := readPages(t, func(n v1.NodeSummary) string { return n.Name }, func(cursor string) (*v1.List[v1.NodeSummary], error) {
+		c := newNodeCore(t, strings.Replace(nodeTestConfig, "a[9-10]", clusters[0], 1))
+		clusters = clusters[1:]
+		return new(nodeLister).list(t.Context(), c, nodeRequest("bob"), &v1.NodeSearch{NodeFilter: v1.NodeFilter{Name: "a"}, Limit: 2, Cursor: cursor})
+	})
+	if want := "[[a8 a9] [a10 a11] [a12 a13]]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
 	}
 }
 
@@ -156,8 +171,8 @@ func hasErrorKind(err error, kind api.ErrorKind) bool {
 
 func TestListNodes_RejectsInvalidQueries(t *testing.T) {
 	c := newTroubledCore(t, "")
-	for _, q := range []v1.NodeListQuery{{Offset: -1}, {Limit: -1}, {Limit: v1.MaxNodePage + 1}, {Sort: "color"}, {Name: "a[1-"}} {
-		if _, err := new(nodeLister).list(t.Context(), c, nodeRequest("bob"), &q); !hasErrorKind(err, api.ErrInvalid) {
+	for _, q := range []pages.NodeMapQuery{{Offset: -1}, {Limit: -1}, {Limit: pages.MaxNodePage + 1}, {Sort: "color"}, {NodeFilter: v1.NodeFilter{Name: "a[1-"}}} {
+		if _, err := new(nodeLister).nodeMap(t.Context(), c, nodeRequest("bob"), &q); !hasErrorKind(err, api.ErrInvalid) {
 			t.Errorf("%+v: got %v, want an invalid request", q, err)
 		}
 	}
@@ -165,11 +180,14 @@ func TestListNodes_RejectsInvalidQueries(t *testing.T) {
 
 func TestNodeViews_PrivateNodes(t *testing.T) {
 	c := newTroubledCore(t, "private_data = ['nodes']")
-	if _, err := new(nodeLister).list(t.Context(), c, nodeRequest("alice"), &v1.NodeListQuery{}); !hasErrorKind(err, api.ErrDenied) {
+	if _, err := new(nodeLister).nodeMap(t.Context(), c, nodeRequest("alice"), &pages.NodeMapQuery{}); !hasErrorKind(err, api.ErrDenied) {
+		t.Errorf("map: got %v, want a denial", err)
+	}
+	if _, err := new(nodeLister).list(t.Context(), c, nodeRequest("alice"), &v1.NodeSearch{}); !hasErrorKind(err, api.ErrDenied) {
 		t.Errorf("list: got %v, want a denial", err)
 	}
 	for _, name := range []string{"a10", "missing"} {
-		if _, err := describeNode(t.Context(), c, nodeRequest("alice"), &v1.NodeQuery{Name: name}); !hasErrorKind(err, api.ErrDenied) {
+		if _, err := describeNode(t.Context(), c, nodeRequest("alice"), &viewrpc.NodeQuery{Name: name}); !hasErrorKind(err, api.ErrDenied) {
 			t.Errorf("%s: got %v, want a denial", name, err)
 		}
 	}
@@ -190,14 +208,14 @@ func TestDescribeNode_PrivateData(t *testing.T) {
 	}
 	for _, tt := range tests {
 		c := newTroubledCore(t, fmt.Sprintf("private_data = [%q]", tt.category))
-		d, err := describeNode(t.Context(), c, nodeRequest(tt.user), &v1.NodeQuery{Name: "a10"})
+		d, err := describeNode(t.Context(), c, nodeRequest(tt.user), &viewrpc.NodeQuery{Name: "a10"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		encoded, _ := json.Marshal(d)
 		isShown := map[string]bool{
 			"job":        len(d.Jobs) == 1,
-			"job on GPU": len(d.Devices[0].Reading.Jobs) == 1,
+			"job on GPU": len(d.Devices[0].Reading.JobIDs) == 1,
 			"evidence":   strings.Contains(string(encoded), "pid 7"),
 			"history":    slices.ContainsFunc(d.History, func(c v1.NodeChange) bool { return c.Type == "health.raised" }),
 			"partitions": strings.Contains(string(encoded), `"partitions":["debug"]`),
@@ -207,7 +225,7 @@ func TestDescribeNode_PrivateData(t *testing.T) {
 				t.Errorf("private %s, as %s: %s is shown: got %t, want %t", tt.category, tt.user, part, !want, want)
 			}
 		}
-		if !d.Devices[0].Allocated || d.Devices[1].Condition != "hot" || len(d.Jobs)+d.HiddenJobs != 1 {
+		if !d.Devices[0].Allocated || d.Devices[1].Condition != "hot" || len(d.Jobs)+d.HiddenJobCount != 1 {
 			t.Errorf("private %s, as %s: want one job, gpu0 allocated and gpu1 hot; got %s", tt.category, tt.user, encoded)
 		}
 		if got := len(d.Actions) > 0; got != (tt.user == "root") {
@@ -229,7 +247,7 @@ func BenchmarkListNodes(b *testing.B) {
 				if mode == "rebuilt" {
 					lister = &nodeLister{}
 				}
-				list, err := lister.list(b.Context(), c, nodeRequest("bob"), &v1.NodeListQuery{Sort: "-state", Limit: 32})
+				list, err := lister.nodeMap(b.Context(), c, nodeRequest("bob"), &pages.NodeMapQuery{Sort: "-state", Limit: 32})
 				if err != nil {
 					b.Fatal(err)
 				}

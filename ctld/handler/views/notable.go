@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
+	"muster/api/convert"
 	"muster/api/eventformat"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/service"
 	"muster/event"
@@ -41,21 +41,21 @@ func isNotable(e *event.Event) bool {
 }
 
 // latest returns up to limit events that the caller may see, newest first.
-func (n *notableEvents) latest(core service.Core, r *service.Request, limit int) []v1.NotableEvent {
+func (n *notableEvents) latest(core service.Core, r *service.Request, limit int) []pages.NotableEvent {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	snap := core.Snapshot() // under the lock, so that the cursor never goes back
 	n.advance(snap)
 	redact := events.Redactor(snap, r)
-	list := []v1.NotableEvent{}
+	list := []pages.NotableEvent{}
 	for _, e := range slices.Backward(n.recent) {
 		if len(list) == limit {
 			break
 		}
 		if visible := redact(e); visible != nil {
-			record := eventformat.NewRecord(visible, time.UTC)
-			list = append(list, v1.NotableEvent{
-				Cursor: e.Cursor, Time: int64(e.At), Type: string(e.Type), Message: describeNotable(visible), Node: record.Node, JobID: uint32(record.JobID),
+			record := convert.Event(visible)
+			list = append(list, pages.NotableEvent{
+				Cursor: e.Cursor, Time: record.Time, Type: string(e.Type), Message: describeNotable(visible), Node: record.Node, JobID: record.JobID,
 			})
 		}
 	}

@@ -5,10 +5,12 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"muster/api"
+	"muster/api/convert"
+	"muster/api/pages"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/state"
@@ -22,7 +24,7 @@ const (
 
 func overviewMethods() []service.Method {
 	h := &overviewHandler{}
-	return []service.Method{service.View(v1.MethodOverview, h.getOverview), service.View(v1.MethodLoad, h.getLoad)}
+	return []service.Method{service.View(viewrpc.MethodOverview, h.getOverview), service.View(viewrpc.MethodLoad, h.getLoad)}
 }
 
 // overviewHandler shares the sums over all nodes between callers, and filters them for each.
@@ -36,7 +38,7 @@ func (h *overviewHandler) countNodes(core service.Core, snap *state.Snapshot) (*
 }
 
 // getLoad serves the controllers that record the load history.
-func (h *overviewHandler) getLoad(_ context.Context, core service.Core, r *service.Request, _ *struct{}) (*v1.ClusterLoad, error) {
+func (h *overviewHandler) getLoad(_ context.Context, core service.Core, r *service.Request, _ *struct{}) (*pages.ClusterLoad, error) {
 	snap := core.Snapshot()
 	if r.IsPrivate(snap, "nodes") {
 		return nil, api.Errorf(api.ErrDenied, "nodes are private on this cluster (private_data)")
@@ -48,21 +50,21 @@ func (h *overviewHandler) getLoad(_ context.Context, core service.Core, r *servi
 	return &nodes.load, nil
 }
 
-func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *service.Request, q *v1.OverviewQuery) (*v1.Overview, error) {
+func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *service.Request, q *pages.OverviewQuery) (*pages.Overview, error) {
 	if !slices.Contains([]string{"", "gpu", "cpu"}, q.Resource) {
 		return nil, api.Errorf(api.ErrInvalid, "unknown resource %.64q; want gpu or cpu", q.Resource)
 	}
 	snap := core.Snapshot()
 	jobs := readmodel.CountJobs(core, snap)
 	visibility := r.Visibility(snap, "jobs")
-	overview := &v1.Overview{
-		Time:       int64(core.Now()),
+	overview := &pages.Overview{
+		Time:       convert.Time(core.Now()),
 		Queue:      summarizeQueue(jobs, visibility),
-		Partitions: []v1.PartitionOverview{},
+		Partitions: []pages.PartitionOverview{},
 		OwnJobs:    summarizeOwnJobs(core, r, snap, jobs.Owners[r.Caller.UID]),
 		Events:     h.events.latest(core, r, overviewEvents),
 	}
-	var partitionLoads map[string]*v1.PartitionLoad
+	var partitionLoads map[string]*pages.PartitionLoad
 	if !r.IsPrivate(snap, "nodes") {
 		nodes, err := h.countNodes(core, snap)
 		if err != nil {
@@ -72,7 +74,7 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 		overview.Nodes = new(nodes.overview)
 		drift := readmodel.SharedDrift(core, snap)
 		overview.Nodes.DriftCount = len(drift)
-		overview.Nodes.Drift = v1.NewHealthDrift(drift[:min(len(drift), overviewConditions)])
+		overview.Nodes.Drift = convert.HealthDrift(drift[:min(len(drift), overviewConditions)])
 		overview.History = readLoadHistory(core, q, &nodes.load)
 		partitionLoads = nodes.partitions
 	}
@@ -84,7 +86,7 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 		if p.Hidden && !r.IsOperator(snap) {
 			continue
 		}
-		overview.Partitions = append(overview.Partitions, v1.PartitionOverview{
+		overview.Partitions = append(overview.Partitions, pages.PartitionOverview{
 			Name: p.Name, State: readmodel.PartitionStateName(p.State), Default: p.Default,
 			Running: counts[p.Name].running, Pending: counts[p.Name].pending, Load: partitionLoads[p.Name],
 		})
@@ -92,20 +94,20 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 	return overview, nil
 }
 
-func readLoadHistory(core service.Core, q *v1.OverviewQuery, load *v1.ClusterLoad) *v1.LoadHistory {
-	if q.Minutes <= 0 {
+func readLoadHistory(core service.Core, q *pages.OverviewQuery, load *pages.ClusterLoad) *pages.LoadHistory {
+	if q.History <= 0 {
 		return nil
 	}
 	resource := "cpu"
 	if load.GPUs.Total > 0 {
 		resource = "gpu"
 	}
-	return new(core.LoadHistory(cmp.Or(q.Resource, resource), time.Duration(q.Minutes)*time.Minute))
+	return new(core.LoadHistory(cmp.Or(q.Resource, resource), q.History.Duration()))
 }
 
 // summarizeOwnJobs divides the list evenly between running and pending jobs, unless one kind has too few.
-func summarizeOwnJobs(core service.Core, r *service.Request, snap *state.Snapshot, owned *readmodel.OwnerJobs) v1.OwnJobs {
-	own := v1.OwnJobs{Jobs: []v1.JobSummary{}}
+func summarizeOwnJobs(core service.Core, r *service.Request, snap *state.Snapshot, owned *readmodel.OwnerJobs) pages.OwnJobs {
+	own := pages.OwnJobs{Jobs: []v1.JobSummary{}}
 	if owned == nil {
 		return own
 	}

@@ -13,7 +13,8 @@ import (
 	"muster/accounting"
 	"muster/accounting/rollup"
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/convert"
+	"muster/api/pages"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/service"
@@ -38,8 +39,8 @@ func (c overviewCore) Live(node string) (api.NodeLive, bool) {
 	return api.NodeLive{UsageAt: c.Now(), Usage: &api.NodeLoad{GPUs: api.GPULoad{Measured: 4, Busy: 3}}}, true
 }
 
-func (overviewCore) LoadHistory(resource string, _ time.Duration) v1.LoadHistory {
-	return v1.LoadHistory{Resource: resource}
+func (overviewCore) LoadHistory(resource string, _ time.Duration) pages.LoadHistory {
+	return pages.LoadHistory{Resource: resource}
 }
 
 func (overviewCore) Ledger() service.Ledger { return dailyLedger{} }
@@ -79,9 +80,9 @@ func requestAs(user string) *service.Request {
 	return &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: user}}
 }
 
-func mustGetOverview(t testing.TB, h *overviewHandler, core service.Core, user string) *v1.Overview {
+func mustGetOverview(t testing.TB, h *overviewHandler, core service.Core, user string) *pages.Overview {
 	t.Helper()
-	overview, err := h.getOverview(t.Context(), core, requestAs(user), &v1.OverviewQuery{Minutes: 60})
+	overview, err := h.getOverview(t.Context(), core, requestAs(user), &pages.OverviewQuery{History: 3600})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,14 +95,14 @@ func TestOverview(t *testing.T) {
 	if gpus := got.Load.GPUs; gpus.Total != 8 || *gpus.Busy != 3 || got.Load.CPUs.Allocated != 1 || got.History.Resource != "gpu" {
 		t.Errorf("got load %+v with a history of %s", got.Load, got.History.Resource)
 	}
-	wantQueue := v1.QueueOverview{Running: 1, Pending: 3, Reasons: []v1.QueueReason{
-		{Reason: "JobHeldUser", Text: describeReason(job.ReasonJobHeldUser), Jobs: 3, GPUs: 6, OldestSubmit: int64(core.Snapshot().Job(2).Times.Submit)},
+	wantQueue := pages.QueueOverview{Running: 1, Pending: 3, Reasons: []pages.QueueReason{
+		{Reason: "JobHeldUser", Text: describeReason(job.ReasonJobHeldUser), Jobs: 3, GPUs: 6, OldestSubmit: convert.Time(core.Snapshot().Job(2).Times.Submit)},
 	}}
 	if !reflect.DeepEqual(got.Queue, wantQueue) {
 		t.Errorf("got queue %+v, want %+v", got.Queue, wantQueue)
 	}
-	debug := got.Partitions[slices.IndexFunc(got.Partitions, func(p v1.PartitionOverview) bool { return p.Name == "debug" })]
-	wantLoad := v1.PartitionLoad{Nodes: 2, GPUs: 8, CPUs: 16, AllocatedCPUs: 1}
+	debug := got.Partitions[slices.IndexFunc(got.Partitions, func(p pages.PartitionOverview) bool { return p.Name == "debug" })]
+	wantLoad := pages.PartitionLoad{Nodes: 2, GPUs: 8, CPUs: 16, AllocatedCPUs: 1}
 	if debug.Running != 1 || debug.Pending != 3 || *debug.Load != wantLoad {
 		t.Errorf("got partition %+v with %+v", debug, debug.Load)
 	}
@@ -113,18 +114,18 @@ func TestOverview(t *testing.T) {
 func TestOverviewPrivateData(t *testing.T) {
 	tests := []struct {
 		category string
-		reveals  func(*v1.Overview) bool
+		reveals  func(*pages.Overview) bool
 	}{
-		{"jobs", func(o *v1.Overview) bool {
-			hasPending := func(p v1.PartitionOverview) bool { return p.Pending > 0 }
+		{"jobs", func(o *pages.Overview) bool {
+			hasPending := func(p pages.PartitionOverview) bool { return p.Pending > 0 }
 			return o.Queue.Pending > 0 || len(o.Queue.Reasons) > 0 || slices.ContainsFunc(o.Partitions, hasPending)
 		}},
-		{"nodes", func(o *v1.Overview) bool {
+		{"nodes", func(o *pages.Overview) bool {
 			return o.Load != nil || o.History != nil || o.Nodes != nil || o.Partitions[0].Load != nil
 		}},
-		{"partitions", func(o *v1.Overview) bool { return len(o.Partitions) > 0 }},
-		{"events", func(o *v1.Overview) bool {
-			return slices.ContainsFunc(o.Events, func(e v1.NotableEvent) bool { return strings.HasPrefix(e.Type, "node.") })
+		{"partitions", func(o *pages.Overview) bool { return len(o.Partitions) > 0 }},
+		{"events", func(o *pages.Overview) bool {
+			return slices.ContainsFunc(o.Events, func(e pages.NotableEvent) bool { return strings.HasPrefix(e.Type, "node.") })
 		}},
 	}
 	for _, test := range tests {
@@ -160,7 +161,7 @@ func TestTeams(t *testing.T) {
 		{"usage", "alice", "phys", []string{"phys: 1 used, 0 pending for 0", alice}},
 		{"jobs", "alice", "bio", []string{"root: 1 used, 2 hours today", "bio: 0 used, 2 hours today", "phys: 1 used, 0 hours today", "bob: 0 used, 2 hours today"}},
 	}
-	describe := func(name string, u v1.TeamUsage) string {
+	describe := func(name string, u pages.TeamUsage) string {
 		text := fmt.Sprintf("%s: %d used", name, u.Used)
 		if u.Jobs != nil {
 			text += fmt.Sprintf(", %d pending for %d", u.Jobs.Pending, u.Jobs.Requested)
@@ -172,7 +173,7 @@ func TestTeams(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.category+"/"+test.user, func(t *testing.T) {
-			query := &v1.TeamsQuery{TRES: "cpu", Account: test.account}
+			query := &pages.TeamsQuery{TRES: "cpu", Account: test.account}
 			teams, err := new(teamsHandler).listTeams(t.Context(), newOverviewCore(t, test.category), requestAs(test.user), query)
 			if err != nil {
 				t.Fatal(err)

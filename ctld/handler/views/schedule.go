@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/gantt"
 	"muster/ctld/handler/service"
 	"muster/partition"
@@ -13,7 +14,7 @@ import (
 
 func scheduleMethods() []service.Method {
 	v := &planView{}
-	return []service.Method{service.View(v1.MethodPlan, v.plan)}
+	return []service.Method{service.View(viewrpc.MethodPlan, v.plan)}
 }
 
 // planView serves the plan. Its charts are shared between all users, and redacted for each request.
@@ -26,11 +27,11 @@ type planView struct {
 }
 
 type chartKey struct {
-	query    v1.PlanQuery
+	query    pages.PlanQuery
 	topology *partition.Topology // nil if there is none or it is hidden
 }
 
-func (v *planView) plan(ctx context.Context, core service.Core, r *service.Request, q *v1.PlanQuery) (*v1.Plan, error) {
+func (v *planView) plan(ctx context.Context, core service.Core, r *service.Request, q *pages.PlanQuery) (*pages.Plan, error) {
 	snap := core.Snapshot()
 	hidesPartitions := r.IsPrivate(snap, "partitions")
 	if r.IsPrivate(snap, "nodes") {
@@ -44,7 +45,7 @@ func (v *planView) plan(ctx context.Context, core service.Core, r *service.Reque
 		key.topology = snap.MainTopology()
 	}
 	charts := &v.charts
-	if q.To != 0 {
+	if !q.To.IsZero() {
 		charts = &v.ranges
 	}
 	chart, err := charts.Get(snap, key, func() (*gantt.Chart, error) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/ctld/handler/service"
 	"muster/test/framework/handlertest"
 )
@@ -24,7 +24,7 @@ func TestPlanPrivateData(t *testing.T) {
 	for _, tt := range tests {
 		config := "[[node]]\nnames = 'n1'\ncpus = 1\nmemory = 100\n[[partition]]\nname = 'p'\nnodes = 'n1'\n[policy]\nprivate_data = [" + tt.privateData + "]"
 		alice := &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: 1000, User: "alice"}}
-		plan, err := new(planView).plan(t.Context(), handlertest.NewFromConfig(t, config), alice, &v1.PlanQuery{Partition: tt.partition})
+		plan, err := new(planView).plan(t.Context(), handlertest.NewFromConfig(t, config), alice, &pages.PlanQuery{Partition: tt.partition})
 		if (err != nil) != tt.wantDenied || err == nil && len(plan.Partitions) != tt.wantPartitions {
 			t.Errorf("%+v: got %+v, %v", tt, plan, err)
 		}

@@ -10,7 +10,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/pages"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
 	"muster/gres"
@@ -21,7 +22,7 @@ import (
 
 func teamMethods() []service.Method {
 	h := &teamsHandler{}
-	return []service.Method{service.View(v1.MethodTeams, h.listTeams)}
+	return []service.Method{service.View(viewrpc.MethodTeams, h.listTeams)}
 }
 
 // teamsHandler builds one unfiltered table for each TRES, which all callers share.
@@ -30,7 +31,7 @@ type teamsHandler struct {
 	tables service.PacedCache[string, *teamTable]
 }
 
-func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *service.Request, q *v1.TeamsQuery) (*v1.Teams, error) {
+func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *service.Request, q *pages.TeamsQuery) (*pages.Teams, error) {
 	snap := core.Snapshot()
 	choices := teamTRESChoices(snap)
 	tres := q.TRES
@@ -50,12 +51,12 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 
 	access := newTeamAccess(snap, r)
 	priority := &snap.Cluster().Policy.Priority
-	teams := &v1.Teams{
+	teams := &pages.Teams{
 		TRES: tres, TRESChoices: choices, Capacity: table.capacity, Days: table.days, UsageError: table.usageError,
 		FairShareEnabled: priority.Multifactor && priority.FairShare > 0,
 		IsPartial:        !access.accounts.SeesAll() || !access.usage.SeesAll(),
-		Accounts:         []v1.Team{},
-		Users:            []v1.TeamUser{},
+		Accounts:         []pages.Team{},
+		Users:            []pages.TeamUser{},
 	}
 	selected := strings.ToLower(q.Account)
 	for _, team := range table.accounts {
@@ -115,7 +116,7 @@ func (a *teamAccess) canSeeAccount(account string) bool {
 }
 
 // redact removes the private figures of a user in an account, or of the account itself if user is "".
-func (a *teamAccess) redact(u *v1.TeamUsage, account, user string) {
+func (a *teamAccess) redact(u *pages.TeamUsage, account, user string) {
 	canSee := func(v service.Visibility) bool {
 		return v.CanSeeAccount(account) || user != "" && v.CanSeeUsage(account, user)
 	}
@@ -129,8 +130,8 @@ func (a *teamAccess) redact(u *v1.TeamUsage, account, user string) {
 	}
 }
 
-func (a *teamAccess) visibleUsers(account string, users []v1.TeamUser) []v1.TeamUser {
-	visible := []v1.TeamUser{}
+func (a *teamAccess) visibleUsers(account string, users []pages.TeamUser) []pages.TeamUser {
+	visible := []pages.TeamUser{}
 	for _, u := range users {
 		if a.users.CanSeeUsage(account, u.User) && a.usage.CanSeeUsage(account, u.User) {
 			a.redact(&u.TeamUsage, account, u.User)
@@ -145,8 +146,8 @@ type teamTable struct {
 	capacity   uint64
 	days       []string
 	usageError string
-	accounts   []v1.Team
-	users      map[string][]v1.TeamUser // by account
+	accounts   []pages.Team
+	users      map[string][]pages.TeamUser // by account
 }
 
 // member identifies a user in an account, or the whole account if user is "".
@@ -154,7 +155,7 @@ type member struct{ account, user string }
 
 func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
 	registry := snap.Registry()
-	table := &teamTable{days: []string{}, users: map[string][]v1.TeamUser{}}
+	table := &teamTable{days: []string{}, users: map[string][]pages.TeamUser{}}
 	table.capacity, _ = snap.Capacity().Get(tres)
 	for _, day := range days {
 		table.days = append(table.days, day.start.Format(time.DateOnly))
@@ -175,14 +176,14 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 		usage := *sums.of(key)
 		usage.FairShare = toTeamFairShare(share)
 		if a.User != "" {
-			table.users[a.Account] = append(table.users[a.Account], v1.TeamUser{User: a.User, TeamUsage: usage})
+			table.users[a.Account] = append(table.users[a.Account], pages.TeamUser{User: a.User, TeamUsage: usage})
 			continue
 		}
 		balance, isCounted := balances[a.Account]
 		if isCounted {
 			usage.Used = balance.Used
 		}
-		team := v1.Team{
+		team := pages.Team{
 			Account: a.Account, Parent: a.Parent, Depth: share.Depth, Description: registry.Account(a.Account).Description,
 			Guaranteed: balance.Guaranteed, Blocked: balance.Blocked, Borrowed: balance.Borrowed, Lent: balance.Lent, TeamUsage: usage,
 		}
@@ -194,31 +195,31 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 	return table
 }
 
-func toTeamFairShare(share *accounting.Share) *v1.TeamFairShare {
+func toTeamFairShare(share *accounting.Share) *pages.TeamFairShare {
 	if share.Depth == 0 || share.Assoc.Shares == accounting.SharesOfParent {
 		return nil
 	}
 	target, _ := share.NormShares.Float64()
 	usage, _ := share.EffectiveUsage.Float64()
-	return &v1.TeamFairShare{TargetPercent: roundHundredths(100 * target), UsagePercent: roundHundredths(100 * usage)}
+	return &pages.TeamFairShare{TargetPercent: roundHundredths(100 * target), UsagePercent: roundHundredths(100 * usage)}
 }
 
 // teamSums adds up usage by member.
 type teamSums struct {
 	days     int
-	byMember map[member]*v1.TeamUsage
+	byMember map[member]*pages.TeamUsage
 }
 
-func (s *teamSums) of(key member) *v1.TeamUsage {
+func (s *teamSums) of(key member) *pages.TeamUsage {
 	if s.byMember[key] == nil {
-		s.byMember[key] = &v1.TeamUsage{IdleGPUs: new(uint32), Jobs: &v1.TeamJobs{}, HoursByDay: make([]float64, s.days)}
+		s.byMember[key] = &pages.TeamUsage{IdleGPUs: new(uint32), Jobs: &pages.TeamJobs{}, HoursByDay: make([]float64, s.days)}
 	}
 	return s.byMember[key]
 }
 
 // sumTeamUsage returns the figures of each user, and of each account with its sub-accounts.
 func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, days []usageDay) *teamSums {
-	users := &teamSums{days: len(days), byMember: map[member]*v1.TeamUsage{}}
+	users := &teamSums{days: len(days), byMember: map[member]*pages.TeamUsage{}}
 	for j := range snap.AllocatedJobs() {
 		if j.State.IsActive() {
 			inUse := accounting.AllocationInUse(j.Alloc)
@@ -257,7 +258,7 @@ func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, day
 	return all
 }
 
-func addTeamUsage(sum, part *v1.TeamUsage) {
+func addTeamUsage(sum, part *pages.TeamUsage) {
 	sum.Used += part.Used
 	*sum.IdleGPUs += *part.IdleGPUs
 	sum.Jobs.Running += part.Jobs.Running

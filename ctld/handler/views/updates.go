@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/job"
 	"muster/state"
@@ -21,14 +21,14 @@ func lastChangeMethods() []service.Method {
 		"partitions":   {seed: seed, differs: nodeRecordsDiffer, digest: digestPartitions},
 		"reservations": {seed: seed, differs: nodeRecordsDiffer, digest: digestReservations},
 	}
-	handle := func(_ context.Context, core service.Core, _ *service.Request, q *v1.LastChangeQuery) (*v1.LastChange, error) {
+	handle := func(_ context.Context, core service.Core, _ *service.Request, q *viewrpc.LastChangeQuery) (*viewrpc.LastChange, error) {
 		tracker := trackers[q.List]
 		if tracker == nil {
 			return nil, api.Errorf(api.ErrInvalid, "unknown list %q", q.List)
 		}
 		return tracker.observe(core), nil
 	}
-	return []service.Method{service.View(v1.MethodLastChange, handle)}
+	return []service.Method{service.View(viewrpc.MethodLastChange, handle)}
 }
 
 // changeTracker dates the changes of a list by comparing successive observations. It costs nothing while
@@ -47,7 +47,7 @@ type changeTracker struct {
 	changed  job.Time
 }
 
-func (t *changeTracker) observe(core service.Core) *v1.LastChange {
+func (t *changeTracker) observe(core service.Core) *viewrpc.LastChange {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := core.Now() // read first, so that any change that the snapshot lacks is later
@@ -67,7 +67,7 @@ func (t *changeTracker) observe(core service.Core) *v1.LastChange {
 	t.snap = snap
 	t.sum = h.Sum64()
 	t.observed = now
-	return &v1.LastChange{Now: int64(now), Changed: int64(t.changed)}
+	return &viewrpc.LastChange{Now: now, Changed: t.changed}
 }
 
 func hasElements[T any](seq iter.Seq[T]) bool {

@@ -1,4 +1,4 @@
-// Package views implements the view RPCs, which build the documents of package api/v1 for the REST API
+// Package views implements the view RPCs, which build the documents of api/v1 and api/pages for the REST API
 // and the web UI. Each handler applies private_data and bounds its own cost.
 package views
 
@@ -7,13 +7,14 @@ import (
 	"slices"
 
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 )
 
 // Methods returns the RPCs of this package.
 func Methods() []service.Method {
 	return slices.Concat(
-		[]service.Method{service.View(v1.MethodSession, session)},
+		[]service.Method{service.View(viewrpc.MethodSession, session)},
 		jobListMethods(),
 		jobMethods(),
 		nodeMethods(),

@@ -6,6 +6,7 @@ package httprpc
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,7 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/flowcontrol"
 	"muster/internal/retry"
 	"muster/internal/version"
@@ -30,6 +31,8 @@ type Client struct {
 	// Memory belongs to the HTTP request. It is charged for large calls, and by Invoke and View for the
 	// responses that they return.
 	Memory flowcontrol.Lease
+	// IdempotencyKey, if set, makes a call a retry of the user's earlier call of the same method with that key.
+	IdempotencyKey string
 }
 
 type clientKey struct{}
@@ -48,6 +51,9 @@ const (
 	retryTimeout = 10 * time.Second
 	retryDelay   = 200 * time.Millisecond
 )
+
+// unknownAgeMS exceeds the age of any stored result, even after a long outage.
+const unknownAgeMS = uint64(365 * 24 * time.Hour / time.Millisecond)
 
 // decodedCopies estimates the memory of a response, decoded and as JSON, as a multiple of its encoded size.
 const decodedCopies = 8
@@ -71,10 +77,16 @@ func (c *Client) Do(ctx context.Context, call *api.Call, onChunk func([]byte) er
 	call.Version = version.Newest
 	call.RequestID = api.NewRequestID()
 	call.FirstTry = start.UnixMilli()
+	if c.IdempotencyKey != "" {
+		sum := sha256.Sum256([]byte(c.Caller.User + "\x00" + c.IdempotencyKey))
+		call.RequestID = [16]byte(sum[:])
+		// The age of the first try is unknown. Handlers must search all stored results, and never find the call too old.
+		call.UnappliedMS = unknownAgeMS
+	}
 	mayBeApplied := false
 	for {
 		isDelivered := false
-		call.AgeMS = uint64(time.Since(start).Milliseconds())
+		call.AgeMS = call.UnappliedMS + uint64(time.Since(start).Milliseconds())
 		end, err := c.Transport(ctx, c.Caller, call, func(chunk []byte) error {
 			isDelivered = true
 			resume()
@@ -113,7 +125,7 @@ func Invoke[Request, Reply wire.Message](ctx context.Context, c *Client, m api.M
 }
 
 // View makes a view RPC and returns its reply.
-func View[Query, Reply any](ctx context.Context, c *Client, view v1.View[Query, Reply], query *Query) (*Reply, error) {
+func View[Query, Reply any](ctx context.Context, c *Client, view viewrpc.View[Query, Reply], query *Query) (*Reply, error) {
 	encoded, err := ViewJSON(ctx, c, view, query)
 	if err != nil {
 		return nil, err
@@ -126,7 +138,7 @@ func View[Query, Reply any](ctx context.Context, c *Client, view v1.View[Query, 
 }
 
 // ViewJSON is like View but does not decode the reply.
-func ViewJSON[Query, Reply any](ctx context.Context, c *Client, view v1.View[Query, Reply], query *Query) ([]byte, error) {
+func ViewJSON[Query, Reply any](ctx context.Context, c *Client, view viewrpc.View[Query, Reply], query *Query) ([]byte, error) {
 	body, err := json.Marshal(query)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// Pacing of /changes. Clients fetch their page's data again after each event, so the interval between
+// Pacing of /ui/changes. Clients fetch their page's data again after each event, so the interval between
 // events controls the load that they cause.
 const (
 	minChangeInterval = time.Second
@@ -42,7 +42,7 @@ func newChangeFeed(index func() (uint64, bool)) *changeFeed { return &changeFeed
 
 func (f *changeFeed) register(spec huma.API) {
 	op := huma.Operation{
-		OperationID: "followChanges", Method: http.MethodGet, Path: "/changes", Summary: "Learn when to fetch again",
+		OperationID: "followChanges", Method: http.MethodGet, Path: "/ui/changes", Summary: "Learn when to fetch again",
 		Responses: streamResponses(spec, `Server-sent events. "change" means that documents may have changed, and has the Raft index `+
 			`as its ID. It is sent less often while the API is busy. "ping" is sent at least every 5 seconds. The stream ends if the controller `+
 			`is stalled or has lost contact with the leader. "renew" asks the client to reconnect.`),

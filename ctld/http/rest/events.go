@@ -3,54 +3,42 @@ package rest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
-	"reflect"
 	"strconv"
-	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/eventformat"
 	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
 	"muster/event"
-	"muster/job"
 )
 
-// EventFilter holds the parameters that correspond to the options of muster events. It is exported because
-// huma ignores unexported embedded structs.
-type EventFilter struct {
-	After uint64   `query:"after" doc:"Return the events after this cursor. The default starts with the oldest retained event."`
-	Types []string `query:"type" doc:"Types, such as job.ended, or categories: job, node, health, controller."`
-	Jobs  string   `query:"job" doc:"Comma-separated job or array IDs, or array tasks such as 12_[0-9]."`
-	Nodes string   `query:"node" doc:"A hostlist. It selects the events of these nodes and of the jobs on them."`
-	Since int64    `query:"since" minimum:"0" doc:"The earliest time of an event, in Unix milliseconds."`
-}
-
-func (f *EventFilter) toQuery() (*api.EventQuery, error) {
-	query := &api.EventQuery{After: f.After, Filter: event.Filter{Types: f.Types, Nodes: f.Nodes, Since: job.Time(f.Since)}}
+func newEventQuery(f *v1.EventFilter) (*api.EventQuery, error) {
+	query := &api.EventQuery{After: f.After, Filter: event.Filter{Types: f.Types, Nodes: f.Nodes, Since: convert.StateTime(f.Since)}}
 	if f.Jobs == "" {
 		return query, nil
 	}
 	jobs, err := eventformat.ParseJobs(f.Jobs)
 	if err != nil {
-		return nil, api.Errorf(api.ErrInvalid, "parameter job %v", err)
+		return nil, invalidField("query.job", "%v", err)
 	}
 	query.Filter.Jobs = jobs
 	return query, nil
 }
 
 type eventPageRequest struct {
-	EventFilter
-	Limit int `query:"limit" minimum:"1" maximum:"10000" default:"1000"`
+	v1.EventFilter
+	Limit  int    `query:"limit" minimum:"1" maximum:"10000" default:"1000"`
+	Cursor string `query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }
 
-type eventPageResponse struct{ Body *v1.EventPage }
+type eventPageResponse struct{ Body *v1.EventList }
 
 type eventStreamRequest struct {
-	EventFilter
+	v1.EventFilter
 	LastEventID uint64 `header:"Last-Event-ID" doc:"Overrides the parameter \"after\"."`
 }
 
@@ -65,36 +53,30 @@ func registerEvents(spec huma.API) {
 	}, followEvents)
 }
 
-// nameSchema prefixes the names of package eventformat, such as Job, which would collide with other types.
-func nameSchema(t reflect.Type, hint string) string {
-	for t.Kind() == reflect.Pointer {
-		t = t.Elem()
-	}
-	if t.PkgPath() == reflect.TypeFor[eventformat.Record]().PkgPath() {
-		return "Event" + t.Name()
-	}
-	return huma.DefaultSchemaNamer(t, hint)
-}
-
 func listEvents(ctx context.Context, in *eventPageRequest) (*eventPageResponse, error) {
-	query, err := in.toQuery()
+	query, err := newEventQuery(&in.EventFilter)
 	if err != nil {
 		return nil, err
+	}
+	if in.Cursor != "" {
+		if query.After, err = strconv.ParseUint(in.Cursor, 10, 64); err != nil {
+			return nil, invalidField("query.cursor", "not the next_cursor of a page of events")
+		}
 	}
 	page, err := fetchEvents(ctx, query)
 	if err != nil {
 		return nil, err
 	}
-	if len(page.Events) > in.Limit {
-		page.Events = page.Events[:in.Limit]
-		page.Next = page.Events[in.Limit-1].Cursor
-		page.More = true
+	if len(page.Items) > in.Limit {
+		page.Items = page.Items[:in.Limit]
+		page.LastCursor = page.Items[in.Limit-1].Cursor
+		page.NextCursor = strconv.FormatUint(page.LastCursor, 10)
 	}
 	return &eventPageResponse{page}, nil
 }
 
 func followEvents(ctx context.Context, in *eventStreamRequest) (*huma.StreamResponse, error) {
-	query, err := in.toQuery()
+	query, err := newEventQuery(&in.EventFilter)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +90,7 @@ func followEvents(ctx context.Context, in *eventStreamRequest) (*huma.StreamResp
 	return streamResponse(func(ctx context.Context, stream eventStream) {
 		// An error ends the stream. The client then resumes it, possibly on another controller.
 		for sendEvents(stream, page) == nil {
-			query.After = page.Next
+			query.After = page.LastCursor
 			page = nil
 			stream.idle()
 			page, err = fetchEvents(ctx, query)
@@ -121,30 +103,29 @@ func followEvents(ctx context.Context, in *eventStreamRequest) (*huma.StreamResp
 
 // sendEvents sends the events of a page. For an empty page, it sends a ping that advances the client's
 // cursor past the events that did not match.
-func sendEvents(stream eventStream, page *v1.EventPage) error {
-	if len(page.Events) == 0 {
-		return stream.send("ping", strconv.FormatUint(page.Next, 10), struct{}{})
+func sendEvents(stream eventStream, page *v1.EventList) error {
+	if len(page.Items) == 0 {
+		return stream.send("ping", strconv.FormatUint(page.LastCursor, 10), struct{}{})
 	}
-	for i := range page.Events {
-		if err := stream.send("message", strconv.FormatUint(page.Events[i].Cursor, 10), &page.Events[i]); err != nil {
+	for i := range page.Items {
+		if err := stream.send("message", strconv.FormatUint(page.Items[i].Cursor, 10), &page.Items[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func fetchEvents(ctx context.Context, query *api.EventQuery) (*v1.EventPage, error) {
+func fetchEvents(ctx context.Context, query *api.EventQuery) (*v1.EventList, error) {
 	var list api.EventList
 	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodEvents, query, &list); err != nil {
 		return nil, err
 	}
-	zone, err := time.LoadLocation(list.Zone)
-	if err != nil {
-		return nil, fmt.Errorf("load the cluster's time zone: %w", err)
-	}
-	page := &v1.EventPage{Events: make([]eventformat.Record, len(list.Events)), Next: list.Next, More: list.More}
+	page := &v1.EventList{List: v1.NewList(make([]v1.Event, len(list.Events))), LastCursor: list.Next}
 	for i := range list.Events {
-		page.Events[i] = eventformat.NewRecord(&list.Events[i], zone)
+		page.Items[i] = convert.Event(&list.Events[i])
+	}
+	if list.More {
+		page.NextCursor = strconv.FormatUint(list.Next, 10)
 	}
 	return page, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 )
 
@@ -27,17 +28,17 @@ const (
 )
 
 func registerJob(spec huma.API) {
-	registerView(spec, v1.MethodJob, huma.Operation{
+	registerView(spec, viewrpc.MethodJob, huma.Operation{
 		OperationID: "getJob", Path: "/jobs/{id}", Summary: "Describe a live or finished job",
 	})
-	registerView(spec, v1.MethodJobWhy, huma.Operation{
+	registerView(spec, viewrpc.MethodJobWhy, huma.Operation{
 		OperationID: "explainJob", Path: "/jobs/{id}/why", Summary: "Explain why a job waits, is slow, or has failed",
 		Description: "An explanation costs a scheduling cycle, so do not poll it. The status is 429 if too many are requested.",
 	})
-	registerView(spec, v1.MethodJobTelemetry, huma.Operation{
+	registerView(spec, viewrpc.MethodJobTelemetry, huma.Operation{
 		OperationID: "getJobTelemetry", Path: "/jobs/{id}/telemetry", Summary: "Show how a job uses its GPUs, CPUs and memory",
 	})
-	registerView(spec, v1.MethodJobOutput, huma.Operation{
+	registerView(spec, viewrpc.MethodJobOutput, huma.Operation{
 		OperationID: "getJobOutput", Path: "/jobs/{id}/output", Summary: "Read a part of a job's output",
 		Description: "The file is read on a node with the rights of the caller, who must own the job or be an operator.",
 	})
@@ -46,12 +47,12 @@ func registerJob(spec huma.API) {
 		Responses: streamResponses(spec, `Each "output" event is a JobOutput, and its ID is the offset at which to resume. `+
 			`The stream ends after an event with "complete", or after a "problem" event with an error. Otherwise "ping" events keep it open.`),
 	}, followOutput)
-	registerView(spec, v1.MethodJobOutputFiles, huma.Operation{
+	registerView(spec, viewrpc.MethodJobOutputFiles, huma.Operation{
 		OperationID: "listJobOutputFiles", Path: "/jobs/{id}/output/files", Summary: "List the output files of a job and its steps",
 	})
-	registerView(spec, v1.MethodJobOutputSearch, huma.Operation{
+	registerView(spec, viewrpc.MethodJobOutputSearch, huma.Operation{
 		OperationID: "searchJobOutput", Path: "/jobs/{id}/output/search", Summary: "Find the lines of an output file that contain a text",
-		Description: "A request ends after 100 matches or about two seconds. Repeat it from next_offset until that equals size.",
+		Description: "A request ends after 100 matches or about two seconds. Follow next_cursor to search the rest of the file.",
 	})
 	file := &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}
 	register(spec, huma.Operation{
@@ -70,10 +71,10 @@ const DownloadType = "application/octet-stream"
 const maxDownloadRetries = 10
 
 // downloadOutput streams a file. After a failure, the response is shorter than its Content-Length.
-func downloadOutput(ctx context.Context, in *v1.JobOutputFileQuery) (*huma.StreamResponse, error) {
+func downloadOutput(ctx context.Context, in *viewrpc.JobOutputFileQuery) (*huma.StreamResponse, error) {
 	client := httprpc.FromContext(ctx)
-	query := v1.JobOutputQuery{JobOutputFileQuery: *in, Limit: v1.MaxJobOutputBytes, Raw: true}
-	part, err := httprpc.View(ctx, client, v1.MethodJobOutput, &query)
+	query := viewrpc.JobOutputQuery{JobOutputFileQuery: *in, Limit: viewrpc.MaxJobOutputBytes, Raw: true}
+	part, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, &query)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func downloadOutput(ctx context.Context, in *v1.JobOutputFileQuery) (*huma.Strea
 	}
 	return &huma.StreamResponse{Body: func(hc huma.Context) {
 		_, w := humago.Unwrap(hc)
-		size := part.Size
+		size := int64(part.Size)
 		w.Header().Set("Content-Type", DownloadType)
 		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": path.Base(part.Path)}))
@@ -101,9 +102,9 @@ func downloadOutput(ctx context.Context, in *v1.JobOutputFileQuery) (*huma.Strea
 }
 
 // readPatiently repeats a read while the node is busy.
-func readPatiently(ctx context.Context, client *httprpc.Client, query *v1.JobOutputQuery) (*v1.JobOutput, error) {
+func readPatiently(ctx context.Context, client *httprpc.Client, query *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
 	for try := 0; ; try++ {
-		part, err := httprpc.View(ctx, client, v1.MethodJobOutput, query)
+		part, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, query)
 		if httprpc.HTTPStatus(err) != http.StatusTooManyRequests || try == maxDownloadRetries || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
 			return part, err
 		}
@@ -111,7 +112,7 @@ func readPatiently(ctx context.Context, client *httprpc.Client, query *v1.JobOut
 }
 
 type followOutputInput struct {
-	v1.JobOutputQuery
+	viewrpc.JobOutputQuery
 	LastEventID int64 `header:"Last-Event-ID" minimum:"-1" default:"-1" doc:"Takes the place of offset."`
 }
 
@@ -122,7 +123,7 @@ func followOutput(ctx context.Context, in *followOutputInput) (*huma.StreamRespo
 		query.Check = ""
 	}
 	client := httprpc.FromContext(ctx)
-	first, err := httprpc.View(ctx, client, v1.MethodJobOutput, &query) // before the stream begins, so that errors get their status
+	first, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, &query) // before the stream begins, so that errors get their status
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +136,7 @@ func followOutput(ctx context.Context, in *followOutputInput) (*huma.StreamRespo
 }
 
 // streamOutput sends output, and then polls the file until the job has finished or ctx is done.
-func streamOutput(ctx context.Context, stream eventStream, client *httprpc.Client, query v1.JobOutputQuery, output *v1.JobOutput) error {
+func streamOutput(ctx context.Context, stream eventStream, client *httprpc.Client, query viewrpc.JobOutputQuery, output *v1.JobOutput) error {
 	var previous *v1.JobOutput
 	var changedAt time.Time
 	for {
@@ -154,7 +155,7 @@ func streamOutput(ctx context.Context, stream eventStream, client *httprpc.Clien
 
 		delay := outputPollDelay
 		switch {
-		case output.NextOffset > output.Offset && output.NextOffset < output.Size:
+		case output.NextOffset > output.Offset && output.NextOffset < int64(output.Size):
 			delay = outputCatchUpDelay
 		case time.Since(changedAt) > outputIdleAfter:
 			delay = outputIdleDelay
@@ -166,7 +167,7 @@ func streamOutput(ctx context.Context, stream eventStream, client *httprpc.Clien
 		previous = output
 		stream.idle()
 		query.Continue(previous)
-		output, err = httprpc.View(ctx, client, v1.MethodJobOutput, &query)
+		output, err = httprpc.View(ctx, client, viewrpc.MethodJobOutput, &query)
 		if err != nil {
 			return err
 		}

@@ -15,12 +15,13 @@ import (
 
 // jobActionInput names the target of an action.
 type jobActionInput struct {
+	Repeatable
 	ID string `path:"id" maxLength:"4096" doc:"A job or a whole array (12), array tasks (12_3, 12_[4-9]) or a component (12+1)."`
 }
 
 func registerJobActions(spec huma.API) {
 	summaries := [][2]string{
-		{"cancel", "Cancel a job"},
+		{"cancel", "Cancel a job, unless it has finished"},
 		{"hold", "Keep a pending job from starting"},
 		{"release", "Release a held job"},
 		{"requeue", "Return a running or finished batch job to the queue"},
@@ -33,17 +34,17 @@ func registerJobActions(spec huma.API) {
 				return nil, &api.Error{Kind: api.ErrInvalid, Text: fmt.Sprintf("%.64q is not a job ID", in.ID), Hint: "use a form such as 12, 12_3 or 12+1"}
 			}
 			if verb == "cancel" {
-				return nil, cancelJob(ctx, in.ID)
+				return nil, cancelJob(ctx, in.client(ctx), in.ID)
 			}
-			return nil, controlJob(ctx, verb, in.ID)
+			return nil, controlJob(ctx, in.client(ctx), verb, in.ID)
 		})
 	}
 }
 
-// cancelJob is like scancel, but reports unknown and finished jobs.
-func cancelJob(ctx context.Context, id string) error {
+// cancelJob is like scancel, but reports an unknown job. It succeeds for a finished one, which an earlier try may have canceled.
+func cancelJob(ctx context.Context, client *httprpc.Client, id string) error {
 	var reply api.CancelReply
-	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodCancel, &api.CancelRequest{Jobs: []string{id}}, &reply); err != nil {
+	if err := httprpc.Invoke(ctx, client, api.MethodCancel, &api.CancelRequest{Jobs: []string{id}}, &reply); err != nil {
 		return err
 	}
 	for _, result := range reply.Jobs {
@@ -52,17 +53,15 @@ func cancelJob(ctx context.Context, id string) error {
 			return jobActionError("cancel", id, &api.Error{Errno: result.Errno, Text: result.Failure})
 		case !result.Known:
 			return jobActionError("cancel", id, api.Reject(api.ErrState, api.CodeNoSuchJob))
-		case result.Finished:
-			return jobActionError("cancel", id, api.Reject(api.ErrState, api.CodeEnded))
 		}
 	}
 	return nil
 }
 
 // controlJob is like scontrol VERB ID. It succeeds for an array if the verb applied to any task.
-func controlJob(ctx context.Context, verb, id string) error {
+func controlJob(ctx context.Context, client *httprpc.Client, verb, id string) error {
 	var reply api.ChangeReply
-	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodControlJob, &api.ControlRequest{Verb: verb, Jobs: []string{id}}, &reply); err != nil {
+	if err := httprpc.Invoke(ctx, client, api.MethodControlJob, &api.ControlRequest{Verb: verb, Jobs: []string{id}}, &reply); err != nil {
 		return err
 	}
 	for _, failure := range reply.Failures {

@@ -3,12 +3,15 @@ package rest
 import (
 	"github.com/danielgtaylor/huma/v2"
 
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 )
 
 func registerJobList(spec huma.API) {
-	registerView(spec, v1.MethodJobs, huma.Operation{
+	registerView(spec, viewrpc.MethodJobs, huma.Operation{
 		OperationID: "listJobs", Path: "/jobs", Summary: "Search running, pending and finished jobs",
+	})
+	registerView(spec, viewrpc.MethodJobTable, huma.Operation{
+		OperationID: "getJobTable", Path: "/ui/jobs", Summary: "Search and count jobs",
 	})
 	registerJobSubmission(spec)
 	registerJobActions(spec)

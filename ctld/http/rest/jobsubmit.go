@@ -1,8 +1,13 @@
 package rest
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"path"
 	"slices"
@@ -12,13 +17,18 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 	"muster/slurm"
 	"muster/slurm/sbatch"
 )
 
-type submissionInput struct{ Body v1.JobSubmission }
+type submissionInput struct {
+	Repeatable
+	Body v1.JobSubmission
+}
 
 type submittedOutput struct {
 	Location string `header:"Location"`
@@ -28,8 +38,8 @@ type submittedOutput struct {
 type estimateOutput struct{ Body v1.JobEstimate }
 
 func registerJobSubmission(spec huma.API) {
-	registerView(spec, v1.MethodSubmitChoices, huma.Operation{
-		OperationID: "getSubmitChoices", Path: "/submit-choices", Summary: "List the caller's partitions, accounts, templates and home directory",
+	registerView(spec, viewrpc.MethodSubmitChoices, huma.Operation{
+		OperationID: "getSubmitChoices", Path: "/ui/submit-choices", Summary: "List the caller's partitions, accounts, templates and home directory",
 	})
 	register(spec, huma.Operation{
 		OperationID: "submitJob", Method: http.MethodPost, Path: "/jobs", Summary: "Submit a batch job",
@@ -50,7 +60,8 @@ func registerJobSubmission(spec huma.API) {
 type scriptOutput struct{ Body v1.JobScript }
 
 type rerunInput struct {
-	v1.JobPageQuery
+	Repeatable
+	viewrpc.JobQuery
 	Body v1.JobRerun
 }
 
@@ -64,13 +75,13 @@ func fetchOriginal(ctx context.Context, id string, forRerun bool) (*api.Original
 	return original, err
 }
 
-func getJobScript(ctx context.Context, in *v1.JobPageQuery) (*scriptOutput, error) {
+func getJobScript(ctx context.Context, in *viewrpc.JobQuery) (*scriptOutput, error) {
 	original, err := fetchOriginal(ctx, in.ID, false)
 	if err != nil {
 		return nil, err
 	}
 	q := original.Request
-	script := v1.JobScript{Script: string(original.Script), SubmitLine: q.SubmitLine, Options: []string{}, WorkDir: q.Batch.WorkDir}
+	script := v1.JobScript{Script: string(original.Script), SubmitLine: q.SubmitLine, Options: []string{}, WorkingDirectory: q.Batch.WorkDir}
 	if q.Invocation != nil {
 		script.Options = append(script.Options, q.Invocation.Options...)
 	}
@@ -89,52 +100,38 @@ func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
 	if err != nil {
 		return nil, err
 	}
+	var fetchErr error
 	rerun := &sbatch.Rerun{
 		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks,
-		SubmitLine: "POST " + Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
-		SiteOptions: func() []api.SiteOption { return fetchSiteOptions(ctx, client) },
+		SubmitLine: "POST " + v1.Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
+		SiteOptions: siteOptions(ctx, &fetchErr),
 	}
 	request, warnings, err := rerun.Request(original)
 	if err != nil {
-		return nil, api.Invalid(err.Error())
+		return nil, cmp.Or(fetchErr, api.Invalid(err.Error()))
 	}
-	reply, err := sendRequest(ctx, request, warnings, false)
-	if err != nil {
-		return nil, err
-	}
-	return newSubmittedOutput(reply), nil
-}
-
-func newSubmittedOutput(reply *api.SubmitReply) *submittedOutput {
-	id := reply.Jobs[0].String()
-	return &submittedOutput{Location: Prefix + "/jobs/" + id, Body: v1.SubmittedJob{ID: id, Warnings: reply.Messages}}
+	return submit(ctx, in.client(ctx), in, request, warnings)
 }
 
 func submitJob(ctx context.Context, in *submissionInput) (*submittedOutput, error) {
-	reply, err := sendSubmission(ctx, &in.Body, false)
+	request, warnings, err := parseSubmission(ctx, &in.Body, "POST "+v1.Prefix+"/jobs")
 	if err != nil {
 		return nil, err
 	}
-	return newSubmittedOutput(reply), nil
+	return submit(ctx, in.client(ctx), in, request, warnings)
 }
 
-func estimateJob(ctx context.Context, in *submissionInput) (*estimateOutput, error) {
-	reply, err := sendSubmission(ctx, &in.Body, true)
+func estimateJob(ctx context.Context, in *struct{ Body v1.JobSubmission }) (*estimateOutput, error) {
+	request, warnings, err := parseSubmission(ctx, &in.Body, "POST "+v1.Prefix+"/jobs")
 	if err != nil {
 		return nil, err
 	}
-	test := reply.Test
-	return &estimateOutput{Body: v1.JobEstimate{StartTime: int64(test.Start), Partition: test.Partition, Nodes: test.Nodes, Warnings: reply.Messages}}, nil
-}
-
-// sendSubmission submits or tests a job as sbatch does. The reply's Messages are never nil, and include the
-// warnings about options.
-func sendSubmission(ctx context.Context, submission *v1.JobSubmission, isTest bool) (*api.SubmitReply, error) {
-	request, warnings, err := parseSubmission(ctx, submission, "POST "+Prefix+"/jobs")
-	if err != nil {
+	request.TestOnly = true
+	var reply api.SubmitReply
+	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodSubmit, request, &reply); err != nil {
 		return nil, err
 	}
-	return sendRequest(ctx, request, warnings, isTest)
+	return &estimateOutput{Body: convert.JobEstimate(&reply, warnings)}, nil
 }
 
 // parseSubmission reads a script's directives and a submission's fields as sbatch does.
@@ -144,6 +141,7 @@ func parseSubmission(ctx context.Context, submission *v1.JobSubmission, submitLi
 	if err != nil {
 		return nil, nil, err
 	}
+	var fetchErr error
 	remote := &sbatch.Remote{
 		Script:      []byte(submission.Script),
 		Options:     [][]string{sbatchOptions(submission)},
@@ -151,28 +149,34 @@ func parseSubmission(ctx context.Context, submission *v1.JobSubmission, submitLi
 		SubmitLine:  submitLine,
 		UID:         client.Caller.UID,
 		Now:         time.Now(),
-		SiteOptions: func() []api.SiteOption { return fetchSiteOptions(ctx, client) },
+		SiteOptions: siteOptions(ctx, &fetchErr),
 	}
 	for _, name := range slices.Sorted(maps.Keys(submission.Environment)) {
 		remote.Environment = append(remote.Environment, name+"="+submission.Environment[name])
 	}
 	if request, warnings, err = remote.Request(); err != nil {
-		return nil, nil, api.Invalid(err.Error())
+		return nil, nil, cmp.Or(fetchErr, api.Invalid(err.Error()))
 	}
 	return request, warnings, nil
 }
 
-func sendRequest(ctx context.Context, request *api.SubmitRequest, warnings []string, isTest bool) (*api.SubmitReply, error) {
-	if request.TestOnly && !isTest {
-		return nil, &api.Error{Kind: api.ErrInvalid, Text: "--test-only submits no job", Hint: "remove it, or use " + Prefix + "/jobs/estimate"}
+// submit sends the request that was built from an operation's input. A retry is recognized by the input, because the request
+// also depends on the time.
+func submit(ctx context.Context, client *httprpc.Client, input any, request *api.SubmitRequest, warnings []string) (*submittedOutput, error) {
+	if request.TestOnly {
+		return nil, &api.Error{Kind: api.ErrInvalid, Text: "--test-only submits no job", Hint: "remove it, or use " + v1.Prefix + "/jobs/estimate"}
 	}
-	request.TestOnly = isTest
-	var reply api.SubmitReply
-	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodSubmit, request, &reply); err != nil {
+	fingerprint := sha256.New()
+	if err := json.NewEncoder(fingerprint).Encode(input); err != nil {
 		return nil, err
 	}
-	reply.Messages = append([]string{}, slices.Concat(warnings, reply.Messages)...)
-	return &reply, nil
+	request.Fingerprint = fingerprint.Sum(nil)
+	var reply api.SubmitReply
+	if err := httprpc.Invoke(ctx, client, api.MethodSubmit, request, &reply); err != nil {
+		return nil, err
+	}
+	submitted := convert.SubmittedJob(&reply, warnings)
+	return &submittedOutput{Location: v1.Prefix + "/jobs/" + submitted.ID, Body: submitted}, nil
 }
 
 // submitDirectory returns the directory against which a submission's relative paths are resolved.
@@ -180,7 +184,7 @@ func submitDirectory(ctx context.Context, client *httprpc.Client, submission *v1
 	if path.IsAbs(submission.WorkingDirectory) {
 		return submission.WorkingDirectory, nil
 	}
-	choices, err := httprpc.View(ctx, client, v1.MethodSubmitChoices, &struct{}{})
+	choices, err := httprpc.View(ctx, client, viewrpc.MethodSubmitChoices, &struct{}{})
 	if err != nil {
 		return "", err
 	}
@@ -201,12 +205,16 @@ func sbatchOptions(submission *v1.JobSubmission) []string {
 	add("job-name", submission.Name)
 	add("partition", submission.Partition)
 	add("account", submission.Account)
-	add("mem", submission.Memory)
-	add("time", submission.TimeLimit)
 	add("chdir", submission.WorkingDirectory)
 	add("container-image", submission.ContainerImage)
-	if submission.Nodes > 0 {
-		add("nodes", strconv.Itoa(submission.Nodes))
+	if submission.MemoryPerNode > 0 {
+		add("mem", fmt.Sprintf("%dM", (submission.MemoryPerNode-1)/v1.MiB+1))
+	}
+	if submission.TimeLimit > 0 {
+		add("time", wholeMinutes(submission.TimeLimit))
+	}
+	if submission.NodeCount > 0 {
+		add("nodes", strconv.Itoa(submission.NodeCount))
 	}
 	if submission.CPUsPerTask > 0 {
 		add("cpus-per-task", strconv.Itoa(submission.CPUsPerTask))
@@ -217,12 +225,15 @@ func sbatchOptions(submission *v1.JobSubmission) []string {
 	return options
 }
 
-// fetchSiteOptions returns the site-defined options of sbatch. If the RPC fails, it returns none, and the
-// submission is rejected for its unknown option.
-func fetchSiteOptions(ctx context.Context, client *httprpc.Client) []api.SiteOption {
-	var reply api.ConfigReply
-	if err := httprpc.Invoke(ctx, client, api.MethodConfig, nil, &reply); err != nil {
-		return nil
+// wholeMinutes rounds a duration up, and formats it as Slurm's options take it.
+func wholeMinutes(d v1.Seconds) string { return strconv.Itoa(int(math.Ceil(float64(d) / 60))) }
+
+// siteOptions returns a function that fetches the site-defined options of sbatch, and stores the RPC's error in failure. That
+// error must take precedence over the parser's, which then reports an unknown option.
+func siteOptions(ctx context.Context, failure *error) func() []api.SiteOption {
+	return func() []api.SiteOption {
+		var reply api.ConfigReply
+		*failure = httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodConfig, nil, &reply)
+		return reply.Options
 	}
-	return reply.Options
 }

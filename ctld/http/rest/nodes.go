@@ -2,16 +2,16 @@ package rest
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -19,14 +19,15 @@ import (
 )
 
 func registerNodes(spec huma.API) {
-	// huma would describe the json.Number of a test result as a string.
-	spec.OpenAPI().Components.Schemas.RegisterTypeAlias(reflect.TypeFor[json.Number](), reflect.TypeFor[float64]())
+	registerView(spec, viewrpc.MethodNodeMap, huma.Operation{
+		OperationID: "getNodeMap", Path: "/ui/nodes", Summary: "Group, count and list nodes",
+	})
 
-	registerView(spec, v1.MethodNodeList, huma.Operation{
+	registerView(spec, viewrpc.MethodNodes, huma.Operation{
 		OperationID: "listNodes", Path: "/nodes", Summary: "List nodes",
 		Description: "On a large cluster, callers share the data for up to 5 seconds.",
 	})
-	registerView(spec, v1.MethodNode, huma.Operation{
+	registerView(spec, viewrpc.MethodNode, huma.Operation{
 		OperationID: "getNode", Path: "/nodes/{name}", Summary: "Describe a node with its devices, jobs, health and history",
 	})
 	register(spec, huma.Operation{
@@ -39,7 +40,7 @@ func registerNodes(spec huma.API) {
 	}, resumeNode)
 	register(spec, huma.Operation{
 		OperationID: "getHealth", Method: http.MethodGet, Path: "/health", Summary: "List health conditions and their history",
-		Description: "Returns the document of muster health --json, whose times are in RFC 3339.",
+		Description: "Returns the document of muster health --json.",
 	}, getHealth)
 	register(spec, huma.Operation{
 		OperationID: "clearHealth", Method: http.MethodPost, Path: "/health/clear", Summary: "Clear health conditions after a repair",
@@ -47,25 +48,20 @@ func registerNodes(spec huma.API) {
 	}, clearHealth)
 	register(spec, huma.Operation{
 		OperationID: "getTelemetry", Method: http.MethodGet, Path: "/telemetry", Summary: "Report the live use of nodes, jobs and GPUs",
-		Description: "Returns the document of muster top --json, in which null is a value that was not measured.",
+		Description: "Returns the document of muster top --json. A value that was not measured is omitted.",
 	}, getTelemetry)
 }
 
 type drainNodeInput struct {
 	Name string `path:"name"`
-	Body NodeDrainRequest
-}
-
-// NodeDrainRequest is the body of a request to drain a node.
-type NodeDrainRequest struct {
-	Reason string `json:"reason" minLength:"1" doc:"Shown by sinfo -R."`
+	Body v1.NodeDrainRequest
 }
 
 func drainNode(ctx context.Context, in *drainNodeInput) (*struct{}, error) {
 	return nil, updateNode(ctx, "drain", api.Pair{Name: "NodeName", Value: in.Name}, api.Pair{Name: "Reason", Value: in.Body.Reason})
 }
 
-func resumeNode(ctx context.Context, in *v1.NodeQuery) (*struct{}, error) {
+func resumeNode(ctx context.Context, in *viewrpc.NodeQuery) (*struct{}, error) {
 	return nil, updateNode(ctx, "resume", api.Pair{Name: "NodeName", Value: in.Name})
 }
 
@@ -75,9 +71,9 @@ func updateNode(ctx context.Context, action string, pairs ...api.Pair) error {
 }
 
 type healthInput struct {
-	Nodes string `query:"nodes" maxLength:"4096" doc:"A hostlist. The default is all nodes."`
-	Since int64  `query:"since" minimum:"0" doc:"The start of the history, in Unix milliseconds. The default is seven days ago."`
-	Limit uint32 `query:"limit" maximum:"10000" default:"50" doc:"The number of latest entries of the history."`
+	Nodes string  `query:"nodes" maxLength:"4096" doc:"A hostlist. The default is all nodes."`
+	Since v1.Time `query:"since" doc:"The start of the history. The default is seven days ago."`
+	Limit uint32  `query:"limit" maximum:"10000" default:"50" doc:"The number of latest entries of the history."`
 }
 
 type healthOutput struct{ Body *v1.HealthReport }
@@ -85,37 +81,24 @@ type healthOutput struct{ Body *v1.HealthReport }
 const defaultHealthHistory = 7 * 24 * time.Hour
 
 func getHealth(ctx context.Context, in *healthInput) (*healthOutput, error) {
-	query := &api.HealthQuery{Nodes: in.Nodes, Since: job.Time(in.Since), Limit: in.Limit}
-	if in.Since == 0 {
+	query := &api.HealthQuery{Nodes: in.Nodes, Since: convert.StateTime(in.Since), Limit: in.Limit}
+	if in.Since.IsZero() {
 		query.Since = job.NewTime(time.Now().Add(-defaultHealthHistory))
 	}
 	var list api.HealthList
 	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodHealth, query, &list); err != nil {
 		return nil, err
 	}
-	return &healthOutput{Body: v1.NewHealthReport(&list)}, nil
+	return &healthOutput{Body: convert.HealthReport(&list)}, nil
 }
 
-// HealthClearRequest selects the conditions to clear.
-type HealthClearRequest struct {
-	Nodes  string `json:"nodes" minLength:"1" doc:"A hostlist."`
-	Check  string `json:"check,omitempty" doc:"Only the conditions of this check, such as xid."`
-	Device string `json:"device,omitempty" doc:"Only the conditions of this device, such as gpu3."`
-}
-
-// HealthClearResult says which nodes had matching conditions.
-type HealthClearResult struct {
-	Cleared    string `json:"cleared" doc:"The hostlist of the nodes on which conditions were cleared."`
-	StillFound string `json:"still_found" doc:"The hostlist of the nodes whose checks still find the fault. Such a condition clears by itself."`
-}
-
-func clearHealth(ctx context.Context, in *struct{ Body HealthClearRequest }) (*struct{ Body HealthClearResult }, error) {
+func clearHealth(ctx context.Context, in *struct{ Body v1.HealthClearRequest }) (*struct{ Body v1.HealthClearResult }, error) {
 	var reply api.ClearHealthReply
 	request := &api.ClearHealthRequest{Nodes: in.Body.Nodes, Check: in.Body.Check, Device: in.Body.Device}
 	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodClearHealth, request, &reply); err != nil {
 		return nil, err
 	}
-	return &struct{ Body HealthClearResult }{HealthClearResult{Cleared: reply.Cleared, StillFound: reply.Polled}}, nil
+	return &struct{ Body v1.HealthClearResult }{v1.HealthClearResult{Cleared: reply.Cleared, StillFound: reply.Polled}}, nil
 }
 
 type telemetryInput struct {
@@ -129,9 +112,9 @@ type telemetryInput struct {
 type telemetryOutput struct{ Body *v1.Telemetry }
 
 func getTelemetry(ctx context.Context, in *telemetryInput) (*telemetryOutput, error) {
-	tables, err := v1.ParseTelemetryTables(in.By)
+	tables, err := convert.ParseTelemetryTables(in.By)
 	if err != nil {
-		return nil, api.Errorf(api.ErrInvalid, "by %v", err)
+		return nil, invalidField("query.by", "%v", err)
 	}
 	query := &api.TopQuery{Users: in.Users}
 	if tables.GPUs {
@@ -139,12 +122,12 @@ func getTelemetry(ctx context.Context, in *telemetryInput) (*telemetryOutput, er
 	}
 	query.Nodes, err = hostlist.Expand(in.Nodes)
 	if err != nil {
-		return nil, api.Errorf(api.ErrInvalid, "nodes: %v", err)
+		return nil, invalidField("query.nodes", "%v", err)
 	}
 	if in.Job != "" {
 		query.Jobs, err = slurm.ParseJobRefs(in.Job)
 		if err != nil || slices.ContainsFunc(query.Jobs, func(ref api.JobRef) bool { return ref.HasStep }) {
-			return nil, api.Errorf(api.ErrInvalid, "job %.64q: want a job ID such as 12 or 12_3", in.Job)
+			return nil, invalidField("query.job", "%.64q: want a job ID such as 12 or 12_3", in.Job)
 		}
 	}
 	var reply api.TopReply
@@ -152,7 +135,7 @@ func getTelemetry(ctx context.Context, in *telemetryInput) (*telemetryOutput, er
 		return nil, err
 	}
 	if tables.GPUs && reply.GPUNodes > api.MaxReadingNodes {
-		return nil, api.Errorf(api.ErrInvalid, "by gpu: %d nodes with GPUs are selected, but the limit is %d; select fewer nodes or a job", reply.GPUNodes, api.MaxReadingNodes)
+		return nil, invalidField("query.by", "gpu: %d nodes with GPUs are selected, but the limit is %d; select fewer nodes or a job", reply.GPUNodes, api.MaxReadingNodes)
 	}
-	return &telemetryOutput{Body: v1.NewTelemetry(&reply, tables, in.Idle)}, nil
+	return &telemetryOutput{Body: convert.Telemetry(&reply, tables, in.Idle)}, nil
 }

@@ -19,8 +19,6 @@ import (
 
 func registerReports(spec huma.API) {
 	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[v1.Report](), true, "")
-	// huma's schema for a value of any type does not allow null.
-	spec.OpenAPI().Components.Schemas.SchemaFromRef(schema.Ref).Properties["rows"].Items.AdditionalProperties = true
 	content := map[string]*huma.MediaType{"application/json": {Schema: schema}, "text/csv": {Schema: &huma.Schema{Type: "string"}}}
 	register(spec, huma.Operation{
 		OperationID: "getReport", Method: http.MethodGet, Path: "/reports/{name}", Summary: "Report usage, waste, cost or reliability for a period",

@@ -1,11 +1,9 @@
 // Package rest serves Muster's own REST API, /api/v1, and its OpenAPI description. It only translates
-// between HTTP and RPCs; see package httprpc. The documents are defined in package api/v1.
+// between HTTP and RPCs; see package httprpc. The documents are defined in packages api/v1 and api/pages.
 package rest
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"net/http"
 	"reflect"
 	"strings"
@@ -16,38 +14,34 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
-	"muster/internal/english"
 )
 
-// Prefix begins the path of every operation.
-const Prefix = "/api/v1"
+// pagesPrefix follows v1.Prefix in the paths that only serve the web interface.
+const pagesPrefix = "/ui/"
 
-// API is the handler for Prefix. Its requests must carry a httprpc.Client.
+// API is the handler for v1.Prefix. Its requests must carry a httprpc.Client.
 type API struct {
 	mux     *http.ServeMux
 	spec    huma.API
 	changes *changeFeed
 }
 
-func init() { huma.DefaultArrayNullable = false }
+// huma has these settings only as package variables.
+func init() {
+	huma.DefaultArrayNullable = false
+	huma.ValidateStrictCasing = true
+	huma.NewError = newValidationProblem
+}
 
 // New returns the API. index returns the Raft index of the controller's state, and whether the controller
 // is in contact with a leader.
 func New(index func() (applied uint64, isCurrent bool)) *API {
-	config := huma.DefaultConfig("Muster", "1")
-	config.OpenAPIPath = ""
-	config.DocsPath = ""
-	config.SchemasPath = ""
-	config.CreateHooks = nil // they add a $schema link to every document
-	config.Transformers = []huma.Transformer{truncateResponse}
-	config.Components.Schemas = huma.NewMapRegistry("#/components/schemas/", nameSchema)
-	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"token": {Type: "http", Scheme: "bearer"}}
-	config.Security = []map[string][]string{{"token": {}}}
-
 	a := &API{mux: http.NewServeMux(), changes: newChangeFeed(index)}
-	a.spec = humago.New(a.mux, config)
-	registerView(a.spec, v1.MethodSession, huma.Operation{
+	a.spec = humago.New(a.mux, newConfig())
+	a.spec.UseMiddleware(refuseIgnoredInput)
+	registerView(a.spec, viewrpc.MethodSession, huma.Operation{
 		OperationID: "getSession", Path: "/session", Summary: "Describe the authenticated user",
 	})
 	describeSignIn(a.spec)
@@ -61,8 +55,9 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 	registerTeams(a.spec)
 	registerReports(a.spec)
 	registerIncidents(a.spec)
-	a.mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
-		WriteError(w, r, http.StatusNotFound, &api.Error{Text: "no such operation", Hint: "see " + Prefix + "/openapi.json"})
+	describeCommands(a.spec)
+	a.mux.HandleFunc(v1.Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
+		WriteError(w, r, http.StatusNotFound, &api.Error{Text: "no such operation", Hint: "see " + v1.Prefix + "/openapi.json"})
 	})
 	return a
 }
@@ -77,12 +72,12 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// OpenAPI returns the API's description as OpenAPI 3.0 in JSON.
-func (a *API) OpenAPI() ([]byte, error) { return a.spec.OpenAPI().Downgrade() }
-
-// register adds an operation whose path is relative to Prefix. handle may return the error of an RPC.
+// register adds an operation whose path is relative to v1.Prefix. handle may return the error of an RPC.
 func register[In, Out any](spec huma.API, op huma.Operation, handle func(context.Context, *In) (*Out, error)) {
-	op.Path = Prefix + op.Path
+	if strings.HasPrefix(op.Path, pagesPrefix) {
+		markUnstable(&op)
+	}
+	op.Path = v1.Prefix + op.Path
 	op.MaxBodyBytes = -1 // package web has read the body and applied its limits
 	huma.Register(spec, op, func(ctx context.Context, in *In) (*Out, error) {
 		out, err := handle(ctx, in)
@@ -101,7 +96,7 @@ type viewResponse struct {
 
 // registerView adds a GET operation that answers with a view RPC. The fields of Query need path or query
 // tags.
-func registerView[Query, Reply any](spec huma.API, view v1.View[Query, Reply], op huma.Operation) {
+func registerView[Query, Reply any](spec huma.API, view viewrpc.View[Query, Reply], op huma.Operation) {
 	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[Reply](), true, "")
 	op.Method = http.MethodGet
 	op.Responses = map[string]*huma.Response{
@@ -112,69 +107,4 @@ func registerView[Query, Reply any](spec huma.API, view v1.View[Query, Reply], o
 		body, err := httprpc.ViewJSON(ctx, httprpc.FromContext(ctx), view, query)
 		return &viewResponse{ContentType: "application/json", Body: body}, err
 	})
-}
-
-const problemType = "application/problem+json"
-
-func problemResponse(spec huma.API) *huma.Response {
-	schema := spec.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[huma.ErrorModel](), true, "")
-	return &huma.Response{Description: "Error", Content: map[string]*huma.MediaType{problemType: {Schema: schema}}}
-}
-
-// toProblem converts an error to the format of RFC 9457. The hint of an RPC's error becomes the only
-// entry of "errors".
-func toProblem(err error) error {
-	if _, ok := errors.AsType[huma.StatusError](err); ok {
-		return err
-	}
-	rejection, ok := errors.AsType[*api.Error](err)
-	if !ok {
-		rejection = &api.Error{Text: err.Error()}
-	}
-	return newProblem(httprpc.HTTPStatus(err), rejection)
-}
-
-func newProblem(status int, err *api.Error) *huma.ErrorModel {
-	problem := &huma.ErrorModel{Status: status, Title: http.StatusText(status), Detail: err.Text}
-	if err.Hint != "" {
-		problem.Errors = []*huma.ErrorDetail{{Message: err.Hint}}
-	}
-	return problem
-}
-
-// Limits on an error response.
-const (
-	maxProblemErrors = 10
-	maxProblemText   = 1 << 10 // bytes of each text
-)
-
-// truncateResponse is a huma.Transformer that bounds the size of error responses.
-func truncateResponse(_ huma.Context, _ string, body any) (any, error) {
-	if problem, ok := body.(*huma.ErrorModel); ok {
-		return truncateProblem(problem), nil
-	}
-	return body, nil
-}
-
-// truncateProblem returns a copy of bounded size. It omits the offending values, because huma repeats the
-// whole enclosing object for each of them.
-func truncateProblem(problem *huma.ErrorModel) *huma.ErrorModel {
-	short := &huma.ErrorModel{Status: problem.Status, Title: problem.Title, Detail: english.Truncate(problem.Detail, maxProblemText)}
-	for _, detail := range problem.Errors[:min(len(problem.Errors), maxProblemErrors)] {
-		short.Errors = append(short.Errors, &huma.ErrorDetail{
-			Message:  english.Truncate(detail.Message, maxProblemText),
-			Location: english.Truncate(detail.Location, maxProblemText/4),
-		})
-	}
-	if omitted := len(problem.Errors) - len(short.Errors); omitted > 0 {
-		short.Errors = append(short.Errors, &huma.ErrorDetail{Message: "and " + english.Count(omitted, "further error")})
-	}
-	return short
-}
-
-// WriteError writes an error response in the API's format.
-func WriteError(w http.ResponseWriter, _ *http.Request, status int, err *api.Error) {
-	w.Header().Set("Content-Type", problemType)
-	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(truncateProblem(newProblem(status, err)))
 }

@@ -9,12 +9,13 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 )
 
 func registerSchedule(spec huma.API) {
-	registerView(spec, v1.MethodPlan, huma.Operation{
-		OperationID: "getPlan", Path: "/plan", Summary: "Chart finished, running and planned jobs, incidents and reservations",
+	registerView(spec, viewrpc.MethodPlan, huma.Operation{
+		OperationID: "getPlan", Path: "/ui/plan", Summary: "Chart finished, running and planned jobs, incidents and reservations",
 	})
 	register(spec, huma.Operation{
 		OperationID: "planMaintenance", Method: http.MethodPost, Path: "/reservations", Summary: "Reserve nodes for maintenance",
@@ -26,16 +27,7 @@ func registerSchedule(spec huma.API) {
 	}, deleteReservation)
 }
 
-// MaintenanceRequest describes a maintenance reservation.
-type MaintenanceRequest struct {
-	Name            string `json:"name" minLength:"1"`
-	Nodes           string `json:"nodes" minLength:"1" doc:"A hostlist, or ALL."`
-	Start           int64  `json:"start" minimum:"1" doc:"In Unix milliseconds."`
-	DurationMinutes int    `json:"duration_minutes" minimum:"1"`
-	IgnoreJobs      bool   `json:"ignore_jobs,omitempty" doc:"Reserve the nodes even if running jobs may not have ended by the start."`
-}
-
-func planMaintenance(ctx context.Context, in *struct{ Body MaintenanceRequest }) (*struct{}, error) {
+func planMaintenance(ctx context.Context, in *struct{ Body v1.MaintenanceRequest }) (*struct{}, error) {
 	flags := "MAINT"
 	if in.Body.IgnoreJobs {
 		flags += ",IGNORE_JOBS"
@@ -43,8 +35,8 @@ func planMaintenance(ctx context.Context, in *struct{ Body MaintenanceRequest })
 	return nil, updateReservation(ctx, "create",
 		api.Pair{Name: "ReservationName", Value: in.Body.Name},
 		api.Pair{Name: "Nodes", Value: in.Body.Nodes},
-		api.Pair{Name: "StartTime", Value: strconv.FormatInt(in.Body.Start/1000, 10)},
-		api.Pair{Name: "Duration", Value: strconv.Itoa(in.Body.DurationMinutes)},
+		api.Pair{Name: "StartTime", Value: strconv.FormatInt(max(in.Body.StartTime.Unix(), 1), 10)},
+		api.Pair{Name: "Duration", Value: wholeMinutes(in.Body.Duration)},
 		api.Pair{Name: "Users", Value: "root"},
 		api.Pair{Name: "Flags", Value: flags},
 	)

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
 	"muster/job"
@@ -33,12 +33,12 @@ type serviceUpdateInput struct {
 
 type serviceScaleInput struct {
 	ServiceRef
-	Body api.ReplicaRange
+	Body v1.ReplicaRange
 }
 
-type serviceListOutput struct{ Body v1.ServiceList }
+type serviceListOutput struct{ Body v1.List[v1.Service] }
 
-type serviceOutput struct{ Body api.ServiceRecord }
+type serviceOutput struct{ Body v1.Service }
 
 type changedServiceOutput struct{ Body v1.ChangedService }
 
@@ -73,26 +73,12 @@ func queryServices(ctx context.Context, query *api.ServiceQuery) ([]api.ServiceR
 	if err := httprpc.Invoke(ctx, httprpc.FromContext(ctx), api.MethodServices.At(api.ReadLive), query, &list); err != nil {
 		return nil, err
 	}
-	services := make([]api.ServiceRecord, len(list.Services))
-	for i, s := range list.Services {
-		services[i] = withEmptyLists(s)
-	}
-	return services, nil
-}
-
-// withEmptyLists replaces nil slices, which JSON would show as null.
-func withEmptyLists(s api.ServiceRecord) api.ServiceRecord {
-	s.Notes = append([]string{}, s.Notes...)
-	s.Replicas = append([]api.ReplicaRecord{}, s.Replicas...)
-	s.Users = append([]string{}, s.Users...)
-	s.Accounts = append([]string{}, s.Accounts...)
-	s.Keys = append([]api.ServiceKeyRecord{}, s.Keys...)
-	return s
+	return list.Services, nil
 }
 
 func listServices(ctx context.Context, in *serviceListInput) (*serviceListOutput, error) {
 	services, err := queryServices(ctx, &api.ServiceQuery{User: in.User})
-	return &serviceListOutput{Body: v1.ServiceList{Services: services}}, err
+	return &serviceListOutput{Body: convert.Services(services)}, err
 }
 
 func getService(ctx context.Context, in *ServiceRef) (*serviceOutput, error) {
@@ -104,7 +90,7 @@ func getService(ctx context.Context, in *ServiceRef) (*serviceOutput, error) {
 	if len(services) == 0 {
 		return nil, api.Errorf(api.ErrNotFound, "%s has no service %q that you may see", cmp.Or(in.User, caller.User), in.Name)
 	}
-	return &serviceOutput{Body: services[0]}, nil
+	return &serviceOutput{Body: convert.Service(&services[0])}, nil
 }
 
 func createService(ctx context.Context, in *serviceCreationInput) (*createdServiceOutput, error) {
@@ -114,7 +100,7 @@ func createService(ctx context.Context, in *serviceCreationInput) (*createdServi
 	if err != nil {
 		return nil, err
 	}
-	return &createdServiceOutput{Location: Prefix + "/services/" + changed.Body.Service.Name, Body: changed.Body}, nil
+	return &createdServiceOutput{Location: v1.Prefix + "/services/" + changed.Body.Service.Name, Body: changed.Body}, nil
 }
 
 func updateService(ctx context.Context, in *serviceUpdateInput) (*changedServiceOutput, error) {
@@ -127,7 +113,7 @@ func updateService(ctx context.Context, in *serviceUpdateInput) (*changedService
 }
 
 func scaleService(ctx context.Context, in *serviceScaleInput) (*changedServiceOutput, error) {
-	return changeService(ctx, &api.ServiceRequest{Name: in.Name, User: in.User, Replicas: &in.Body}, nil)
+	return changeService(ctx, &api.ServiceRequest{Name: in.Name, User: in.User, Replicas: (*api.ReplicaRange)(&in.Body)}, nil)
 }
 
 func deleteService(ctx context.Context, in *ServiceRef) (*struct{}, error) {
@@ -137,8 +123,11 @@ func deleteService(ctx context.Context, in *ServiceRef) (*struct{}, error) {
 
 func newServiceRequest(ref ServiceRef, settings *v1.ServiceSettings) *api.ServiceRequest {
 	request := &api.ServiceRequest{
-		Name: ref.Name, User: ref.User, Replicas: settings.Replicas, ReadyPath: settings.ReadyPath,
-		StartupTimeoutMS: settings.StartupTimeoutMS, Target: settings.TargetRequests,
+		Name: ref.Name, User: ref.User, Replicas: (*api.ReplicaRange)(settings.Replicas), ReadyPath: settings.ReadyPath,
+		Target: settings.TargetRequests,
+	}
+	if settings.StartupTimeout != nil {
+		request.StartupTimeoutMS = new(uint32(settings.StartupTimeout.Duration().Milliseconds()))
 	}
 	if settings.Affinity != nil {
 		request.Affinity = job.No
@@ -160,7 +149,7 @@ func changeService(ctx context.Context, request *api.ServiceRequest, template *v
 	var warnings []string
 	if template != nil {
 		var err error
-		if request.Submit, warnings, err = parseSubmission(ctx, template, "POST "+Prefix+"/services"); err != nil {
+		if request.Submit, warnings, err = parseSubmission(ctx, template, "POST "+v1.Prefix+"/services"); err != nil {
 			return nil, err
 		}
 	}
@@ -171,6 +160,5 @@ func changeService(ctx context.Context, request *api.ServiceRequest, template *v
 	if reply.Service == nil {
 		return nil, api.Errorf(api.ErrNotFound, "service %q has just been deleted", request.Name)
 	}
-	warnings = append([]string{}, slices.Concat(warnings, reply.Messages)...)
-	return &changedServiceOutput{Body: v1.ChangedService{Service: withEmptyLists(*reply.Service), Warnings: warnings}}, nil
+	return &changedServiceOutput{Body: convert.ChangedService(&reply, warnings)}, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"muster/api/pages"
 	v1 "muster/api/v1"
 )
 
@@ -26,29 +27,32 @@ func describeSignIn(spec huma.API) {
 		},
 		{
 			OperationID: "getSignInOptions", Method: http.MethodGet, Path: "/session/options", Summary: "List the ways to sign in",
-			Security: anonymous, Responses: ok(reflect.TypeFor[v1.SignInOptions]()),
+			Security: anonymous, Responses: ok(reflect.TypeFor[pages.SignInOptions]()),
 		},
 		{
 			OperationID: "signIn", Method: http.MethodPost, Path: "/session", Summary: "Start a browser session",
-			Security: anonymous, RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[v1.SignInRequest]())},
-			Responses: ok(reflect.TypeFor[v1.NewSession]()),
+			Security: anonymous, RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[pages.SignInRequest]())},
+			Responses: ok(reflect.TypeFor[pages.NewSession]()),
 		},
 		{
 			OperationID: "startSingleSignOn", Method: http.MethodPost, Path: "/session/sso", Summary: "Begin a sign-in at the identity provider",
-			Security: anonymous, Responses: ok(reflect.TypeFor[v1.SingleSignOn]()),
+			Security: anonymous, Responses: ok(reflect.TypeFor[pages.SingleSignOn]()),
 		},
 		{
 			OperationID: "signInToGateway", Method: http.MethodPost, Path: "/session/gateway", Summary: "Extend the browser session to a service",
-			RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[v1.GatewaySignInRequest]())},
-			Responses:   ok(reflect.TypeFor[v1.GatewaySignIn]()),
+			RequestBody: &huma.RequestBody{Required: true, Content: content(reflect.TypeFor[pages.GatewaySignInRequest]())},
+			Responses:   ok(reflect.TypeFor[pages.GatewaySignIn]()),
 		},
 		{OperationID: "signOut", Method: http.MethodDelete, Path: "/session", Summary: "End the browser session", Responses: noContent},
 		{
 			OperationID: "getSessionHandover", Method: http.MethodGet, Path: "/session/handover", Summary: "Prepare to move to another controller",
-			Responses: ok(reflect.TypeFor[v1.SessionHandover]()),
+			Responses: ok(reflect.TypeFor[pages.SessionHandover]()),
 		},
 	} {
-		op.Path = Prefix + op.Path
+		if op.OperationID != "getOpenAPI" {
+			markUnstable(op)
+		}
+		op.Path = v1.Prefix + op.Path
 		spec.OpenAPI().AddOperation(op)
 	}
 }

@@ -46,13 +46,13 @@ func throttle(next http.Handler) http.Handler {
 		address := httpserver.ClientAddress(r)
 		load := loads.get(address, time.Now())
 		if load.add(time.Now(), 0) >= requestBurst {
-			refuseAddress(w, "without authentication, an address may make 500 requests and fetch 100 MB a second")
+			refuseAddress(w, r, "without authentication, an address may make 500 requests and fetch 100 MB a second")
 			return
 		}
 		lease := memory.Open(address.String())
 		defer lease.Close()
 		if err := lease.Charge(compressorCost); err != nil {
-			refuseAddress(w, err.Error())
+			refuseAddress(w, r, err.Error())
 			return
 		}
 		load.add(time.Now(), requestCost)
@@ -62,9 +62,9 @@ func throttle(next http.Handler) http.Handler {
 	})
 }
 
-func refuseAddress(w http.ResponseWriter, limit string) {
+func refuseAddress(w http.ResponseWriter, r *http.Request, limit string) {
 	w.Header().Set("Retry-After", "1")
-	http.Error(w, "too many requests: "+limit, http.StatusTooManyRequests)
+	writeError(w, r, http.StatusTooManyRequests, "too many requests: "+limit)
 }
 
 // addressLoads holds the buckets of the addresses that have recently sent a request.

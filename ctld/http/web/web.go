@@ -13,10 +13,12 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"strings"
 	"sync"
 
 	"muster/api"
 	"muster/api/identity"
+	v1 "muster/api/v1"
 	"muster/conf/settings"
 	"muster/ctld/auth/httpauth"
 	"muster/ctld/handler/flowcontrol"
@@ -64,9 +66,9 @@ func NewHandler(cfg Config) http.Handler {
 		mux.Handle(pattern, public)
 	}
 
-	v1 := protectAPI(newV1Handler(cfg), cfg, rest.WriteError)
-	mux.Handle(rest.Prefix+"/", v1)
-	mux.Handle("POST /download"+rest.Prefix+"/", http.StripPrefix("/download", httpauth.Download(v1)))
+	own := protectAPI(newV1Handler(cfg), cfg, rest.WriteError)
+	mux.Handle(v1.Prefix+"/", own)
+	mux.Handle("POST /download"+v1.Prefix+"/", http.StripPrefix("/download", httpauth.Download(own)))
 
 	clusterName := func() string { return cfg.Store.Snapshot().Cluster().Name }
 	slurm := protectAPI(requireUser(slurmrest.NewHandler(clusterName), cfg, slurmrest.WriteError), cfg, slurmrest.WriteError)
@@ -85,9 +87,18 @@ func NewHandler(cfg Config) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setSecurityHeaders(w.Header())
 		if !cfg.Guard.Do("HTTP request", func() { mux.ServeHTTP(w, r) }, "path", r.URL.Path) {
-			http.Error(w, "internal error; the controller's log has the stack trace", http.StatusInternalServerError)
+			writeError(w, r, http.StatusInternalServerError, "internal error; the controller's log has the stack trace")
 		}
 	})
+}
+
+// writeError answers with plain text or, below /api/v1, in that API's format.
+func writeError(w http.ResponseWriter, r *http.Request, status int, text string) {
+	if strings.HasPrefix(r.URL.Path, v1.Prefix+"/") {
+		rest.WriteError(w, r, status, &api.Error{Text: text})
+		return
+	}
+	http.Error(w, text, status)
 }
 
 // requireUser authenticates a request, and only then reads its body.
@@ -97,13 +108,13 @@ func requireUser(next http.Handler, cfg Config, reject httpauth.ErrorWriter) htt
 
 // newV1Handler returns the handler for /api/v1.
 func newV1Handler(cfg Config) http.Handler {
-	v1 := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), cfg.IsCurrent() })
-	description := sync.OnceValues(v1.OpenAPI)
+	operations := rest.New(func() (uint64, bool) { return cfg.Store.Snapshot().Index(), cfg.IsCurrent() })
+	description := sync.OnceValues(rest.Description)
 	mux := http.NewServeMux()
-	mux.Handle("/", requireUser(v1, cfg, rest.WriteError))
+	mux.Handle("/", requireUser(operations, cfg, rest.WriteError))
 	cfg.Auth.RegisterSessions(mux, rest.WriteError)
 	cfg.Auth.RegisterGateway(mux, cfg.Identity, rest.WriteError)
-	mux.Handle("GET "+rest.Prefix+"/openapi.json", throttle(compress(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	mux.Handle("GET "+v1.Prefix+"/openapi.json", throttle(compress(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := description()
 		if err != nil {
 			rest.WriteError(w, r, http.StatusInternalServerError, &api.Error{Text: err.Error()})

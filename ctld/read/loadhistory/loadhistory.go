@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/internal/atomicfile"
 	"muster/internal/clock"
@@ -46,7 +47,7 @@ func New(c clock.Clock) *History {
 // Sources supplies the samples of a History.
 type Sources struct {
 	// Measure returns the current load. An error leaves a gap.
-	Measure func(context.Context) (*v1.ClusterLoad, error)
+	Measure func(context.Context) (*pages.ClusterLoad, error)
 	// Peers returns the result of Export on the other controllers, and whether all of them have answered.
 	Peers func(context.Context) (exports [][]byte, isComplete bool)
 	File  string // keeps the samples across a restart
@@ -149,7 +150,7 @@ func (h *History) merge(data []byte) error {
 	return nil
 }
 
-func (h *History) add(at time.Time, load *v1.ClusterLoad) {
+func (h *History) add(at time.Time, load *pages.ClusterLoad) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.fine.add(at, load)
@@ -158,7 +159,7 @@ func (h *History) add(at time.Time, load *v1.ClusterLoad) {
 
 // Read returns the samples of "gpu" or "cpu" during the last span, at the finest resolution that has all
 // of them.
-func (h *History) Read(resource string, span time.Duration) v1.LoadHistory {
+func (h *History) Read(resource string, span time.Duration) pages.LoadHistory {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.clock.Now()
@@ -167,7 +168,7 @@ func (h *History) Read(resource string, span time.Duration) v1.LoadHistory {
 	if span > fineSpan && isOld {
 		source = &h.coarse
 	}
-	history := v1.LoadHistory{Resource: resource, StepMS: source.step.Milliseconds(), Samples: []v1.LoadSample{}}
+	history := pages.LoadHistory{Resource: resource, Step: v1.Seconds(source.step.Seconds()), Samples: []pages.LoadSample{}}
 	for _, b := range source.buckets {
 		if now.Sub(b.Start) > span {
 			continue
@@ -192,7 +193,7 @@ type bucket struct {
 	GPUs, CPUs loadSum
 }
 
-func (s *series) add(at time.Time, load *v1.ClusterLoad) {
+func (s *series) add(at time.Time, load *pages.ClusterLoad) {
 	start := at.Truncate(s.step)
 	// Buckets lie in the future after the wall clock has been set back.
 	s.buckets = slices.DeleteFunc(s.buckets, func(b bucket) bool { return b.Start.After(start) || start.Sub(b.Start) > s.span })
@@ -226,7 +227,7 @@ type loadSum struct {
 	InService, Allocated, Busy float64
 }
 
-func (s *loadSum) add(load *v1.ResourceLoad) {
+func (s *loadSum) add(load *pages.ResourceLoad) {
 	s.Samples++
 	s.InService += load.Total - load.Unavailable
 	s.Allocated += load.Allocated
@@ -236,8 +237,8 @@ func (s *loadSum) add(load *v1.ResourceLoad) {
 	}
 }
 
-func (s loadSum) mean(at time.Time) v1.LoadSample {
-	sample := v1.LoadSample{Time: at.UnixMilli(), InService: divide(s.InService, s.Samples), Allocated: divide(s.Allocated, s.Samples)}
+func (s loadSum) mean(at time.Time) pages.LoadSample {
+	sample := pages.LoadSample{Time: v1.Time{Time: at}, InService: divide(s.InService, s.Samples), Allocated: divide(s.Allocated, s.Samples)}
 	if s.BusySamples > 0 {
 		sample.Busy = new(divide(s.Busy, s.BusySamples))
 	}

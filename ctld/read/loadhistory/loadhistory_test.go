@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/internal/clock"
 )
@@ -19,12 +20,12 @@ func TestRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		h := New(clock.System{})
-		defer record(t, h, filepath.Join(t.TempDir(), "load"), nil, func(context.Context) (*v1.ClusterLoad, error) {
+		defer record(t, h, filepath.Join(t.TempDir(), "load"), nil, func(context.Context) (*pages.ClusterLoad, error) {
 			elapsed := time.Since(start)
 			if elapsed == 2*fineStep {
 				return nil, errors.New("no leader")
 			}
-			load := &v1.ClusterLoad{GPUs: v1.ResourceLoad{Total: 8, Unavailable: 1}, CPUs: v1.ResourceLoad{Total: 64}}
+			load := &pages.ClusterLoad{GPUs: pages.ResourceLoad{Total: 8, Unavailable: 1}, CPUs: pages.ResourceLoad{Total: 64}}
 			if elapsed/fineStep%2 == 1 {
 				load.GPUs.Allocated = 4
 				load.GPUs.Busy = new(3.0)
@@ -33,8 +34,8 @@ func TestRecord(t *testing.T) {
 		})()
 
 		time.Sleep(4*fineStep + time.Second)
-		at := func(steps time.Duration) int64 { return start.Add(steps * fineStep).UnixMilli() }
-		want := []v1.LoadSample{
+		at := func(steps time.Duration) v1.Time { return v1.Time{Time: start.Add(steps * fineStep)} }
+		want := []pages.LoadSample{
 			{Time: at(1), InService: 7, Allocated: 4, Busy: new(3.0)},
 			{Time: at(3), InService: 7, Allocated: 4, Busy: new(3.0)},
 			{Time: at(4), InService: 7},
@@ -49,8 +50,8 @@ func TestRecord(t *testing.T) {
 		}
 		day := h.Read("gpu", 2*coarseSpan)
 		mean := day.Samples[0]
-		if len(day.Samples) != 721 || day.StepMS != coarseStep.Milliseconds() || mean.Allocated != 2 || *mean.Busy != 3 {
-			t.Errorf("GPUs of the last day: got %d samples %d ms apart, the first %+v", len(day.Samples), day.StepMS, mean)
+		if len(day.Samples) != 721 || day.Step.Duration() != coarseStep || mean.Allocated != 2 || *mean.Busy != 3 {
+			t.Errorf("GPUs of the last day: got %d samples %g s apart, the first %+v", len(day.Samples), day.Step, mean)
 		}
 	})
 }
@@ -58,15 +59,15 @@ func TestRecord(t *testing.T) {
 func TestClockSetBack(t *testing.T) {
 	s := series{step: fineStep, span: fineSpan}
 	now := time.Unix(1_000_000, 0)
-	s.add(now.Add(time.Hour), &v1.ClusterLoad{})
-	s.add(now, &v1.ClusterLoad{})
+	s.add(now.Add(time.Hour), &pages.ClusterLoad{})
+	s.add(now, &pages.ClusterLoad{})
 	if len(s.buckets) != 1 || !s.buckets[0].Start.Equal(now) {
 		t.Errorf("got buckets %+v, want only the new sample", s.buckets)
 	}
 }
 
 // record runs h.Record, with peer as the other controller unless it is nil, until stop is called.
-func record(t *testing.T, h *History, file string, peer *History, measure func(context.Context) (*v1.ClusterLoad, error)) (stop func()) {
+func record(t *testing.T, h *History, file string, peer *History, measure func(context.Context) (*pages.ClusterLoad, error)) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	peers := func(context.Context) ([][]byte, bool) {
@@ -87,8 +88,8 @@ func record(t *testing.T, h *History, file string, peer *History, measure func(c
 
 func TestRecord_SurvivesRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		measure := func(context.Context) (*v1.ClusterLoad, error) {
-			return &v1.ClusterLoad{GPUs: v1.ResourceLoad{Total: 8}}, nil
+		measure := func(context.Context) (*pages.ClusterLoad, error) {
+			return &pages.ClusterLoad{GPUs: pages.ResourceLoad{Total: 8}}, nil
 		}
 		file := filepath.Join(t.TempDir(), "load")
 		peer := New(clock.System{})

@@ -18,7 +18,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/service"
 	"muster/internal/panics"
 	"muster/job"
@@ -161,7 +161,7 @@ func (r *Recorder) ObserveCall(method string, caller *api.Caller, elapsed time.D
 	byMethod.SumUS += us
 	r.counters.Calls[method] = byMethod
 
-	if method == v1.MethodLoad.Name || method == api.MethodLocalLoadHistory.Name {
+	if method == viewrpc.MethodLoad.Name || method == api.MethodLocalLoadHistory.Name {
 		return // the controllers make these calls for themselves
 	}
 	byUser := r.counters.Users[caller.UID]

@@ -211,7 +211,7 @@ type logLine struct {
 	N       int    `json:"n,omitempty"` // the position in the entry, from 1
 	User    string `json:"user,omitempty"`
 	Command string `json:"command"`
-	Bytes   int    `json:"bytes"`
+	Bytes   int    `json:"size_bytes"`
 	Summary string `json:"summary"`
 }
 

@@ -6,8 +6,8 @@ import "slices"
 type Accuracy struct {
 	Jobs        int     `json:"jobs"`                // number of predictions
 	Later       float64 `json:"started_later_share"` // fraction of Jobs that started later than predicted
-	MedianError int64   `json:"median_error_s"`
-	P90Error    int64   `json:"p90_error_s"`
+	MedianError int64   `json:"median_error_seconds"`
+	P90Error    int64   `json:"p90_error_seconds"`
 }
 
 // SummarizeErrors computes the accuracy of predictions from their errors: the actual start minus

@@ -33,15 +33,15 @@ func (o *Outcome) BoundedSlowdown() float64 {
 // Summary holds the metrics of a whole schedule. Times are in seconds.
 type Summary struct {
 	Jobs           int     `json:"jobs"`
-	MeanWait       float64 `json:"mean_wait_s"`
-	MaxWait        int64   `json:"max_wait_s"`
+	MeanWait       float64 `json:"mean_wait_seconds"`
+	MaxWait        int64   `json:"max_wait_seconds"`
 	MeanSlowdown   float64 `json:"mean_bounded_slowdown"`
 	MaxSlowdown    float64 `json:"max_bounded_slowdown"`
 	RMSSlowdown    float64 `json:"rms_bounded_slowdown"`
-	MeanTurnaround float64 `json:"mean_turnaround_s"`
-	MaxTurnaround  int64   `json:"max_turnaround_s"`
-	Makespan       int64   `json:"makespan_s"` // first submission to last completion
-	Area           int64   `json:"-"`          // processor-seconds used by all jobs
+	MeanTurnaround float64 `json:"mean_turnaround_seconds"`
+	MaxTurnaround  int64   `json:"max_turnaround_seconds"`
+	Makespan       int64   `json:"makespan_seconds"` // first submission to last completion
+	Area           int64   `json:"-"`                // processor-seconds used by all jobs
 	FirstSubmit    int64   `json:"-"`
 	LastStart      int64   `json:"-"`
 }

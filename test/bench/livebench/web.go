@@ -220,7 +220,7 @@ func (c *pageClient) run(ctx context.Context) {
 	client := &http.Client{Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
 	for sleep(ctx, time.Second) == nil {
-		c.get(ctx, client, c.url+"/api/v1/changes", func(stream io.Reader) {
+		c.get(ctx, client, c.url+"/api/v1/ui/changes", func(stream io.Reader) {
 			for lines := bufio.NewScanner(stream); lines.Scan(); {
 				if lines.Text() != "event: change" {
 					continue

@@ -44,11 +44,17 @@ func TestJob_FromSubmissionToCancellation(t *testing.T) {
 	p.click("Submit job")
 	p.fill("script", "#!/bin/sh\n#SBATCH --job-name=from-the-form\necho first line\nuntil [ -e go ]; do sleep 0.1; done\necho second line\nsleep 600\n")
 	p.fill("working_directory", s.dir)
-	p.fill("time_limit", "10")
+	p.fill("node_count", "2")
+	p.fill("mem", "2G")
+	p.fill("time", "1:30:00")
+	p.click("When would it start?")
+	p.check(p.WaitFor(`/would start in (2\d|3[01])m/.test(document.body.innerText)`))
 	p.click("Submit job")
 
 	p.waitForStatus("Pending")
 	p.waitForText("from-the-form")
+	p.waitForText("2 nodes · 2 CPUs · 4 GiB")
+	p.waitForText("1h 30m")
 	p.check(p.WaitFor(control(blocker))) // the explanation links to the job that it waits for
 	p.click("Hold")
 	p.click("Release")
@@ -64,6 +70,55 @@ func TestJob_FromSubmissionToCancellation(t *testing.T) {
 	p.click("Cancel")
 	p.click("Cancel job")
 	p.waitForStatus("Cancelled")
+}
+
+// interceptSubmissions is a script that records the idempotency keys. While window.failure is set, the controller still gets each
+// submission, but the page gets the result of that function.
+const interceptSubmissions = `{
+	const { fetch } = window;
+	window.sentKeys = [];
+	window.fetch = async (url, init) => {
+		const response = await fetch(url, init);
+		if (init.method !== "POST") {
+			return response;
+		}
+		sentKeys.push(init.headers["Idempotency-Key"]);
+		return window.failure?.() ?? response;
+	};
+	true
+}`
+
+func TestSubmit_RetryCreatesOneJob(t *testing.T) {
+	s := newSite(t, "1", "")
+	original := s.sbatch(t, "--hold", "--wrap=true")
+	p := s.signIn(t, s.admin)
+	const lost = `Promise.reject(new TypeError("connection lost"))`
+	submit := func(failure, message string) {
+		t.Helper()
+		evaluate[bool](p, "window.failure = () => "+failure+", true")
+		p.clickAndBeRefused("Submit job", message)
+	}
+	for name, path := range map[string]string{"new": "/jobs/new", "rerun": "/jobs/" + original + "/rerun"} {
+		p.visit(path)
+		evaluate[bool](p, interceptSubmissions)
+		p.fill("script", "#!/bin/sh\n#SBATCH --no-such-option\ntrue\n")
+		submit("null", "no-such-option")
+		submit(lost, "did not respond")
+
+		p.fill("script", "#!/bin/sh\n#SBATCH --hold --comment="+name+"\ntrue\n")
+		submit(`Response.json({code: "outcome_unknown", detail: "The leader changed."}, {status: 503})`, "The leader changed.")
+		submit(lost, "did not respond")
+		evaluate[bool](p, "delete window.failure")
+		p.click("Submit job")
+		p.waitForStatus("Pending")
+
+		if got := evaluate[string](p, "sentKeys.map((key) => sentKeys.indexOf(key)).join()"); got != "0,1,2,2,2" {
+			t.Errorf("%s: the tries had the keys %s, want a new key only after the refusal and after the edit", name, got)
+		}
+		if got := strings.Count(s.RunAs(t, s.admin, s.dir, "squeue", "-h", "-o%k"), name); got != 1 {
+			t.Errorf("%s: %d jobs were submitted, want 1", name, got)
+		}
+	}
 }
 
 func TestFault_BecomesIncident(t *testing.T) {

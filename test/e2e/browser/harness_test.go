@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	cdpbrowser "github.com/chromedp/cdproto/browser"
+	cdppage "github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"muster/test/framework/cluster"
@@ -80,7 +81,35 @@ type page struct {
 	t *testing.T
 }
 
-// newPage opens a browser. The test fails if the page logs an error or violates its content security policy.
+// reportMismatches is a script that logs an error when the UI and the API disagree: the page shows a value that it could not
+// read, in its text, its attributes or a canvas, or the API refuses a request as invalid.
+const reportMismatches = `{
+	const reported = new Set();
+	const inspect = (text) => {
+		const match = /NaN|Invalid Date|undefined/.exec(text);
+		if (match && !reported.has(location.href)) {
+			reported.add(location.href);
+			console.error(location.href + " shows " + text.substring(match.index - 100, match.index + 100));
+		}
+	};
+	new MutationObserver(() => inspect(document.title + (document.getElementById("app")?.innerHTML ?? "")))
+		.observe(document, { subtree: true, childList: true, characterData: true, attributes: true });
+	const { fillText } = CanvasRenderingContext2D.prototype;
+	CanvasRenderingContext2D.prototype.fillText = function (...args) {
+		inspect(String(args[0]));
+		fillText.apply(this, args);
+	};
+	const { fetch } = window;
+	window.fetch = async (...args) => {
+		const response = await fetch(...args);
+		if (response.status === 400 && !window.expectsRefusal) {
+			console.error(response.url + " was refused: " + await response.clone().text());
+		}
+		return response;
+	};
+}`
+
+// newPage opens a browser. The test fails if the page logs an error, violates its content security policy, or disagrees with the API.
 func newPage(t *testing.T) *page {
 	t.Helper()
 	tab, err := Open(t.Context())
@@ -96,7 +125,10 @@ func newPage(t *testing.T) *page {
 			t.Errorf("console: %s", problem)
 		}
 	})
-	return &page{Tab: tab, t: t}
+	p := &page{Tab: tab, t: t}
+	_, err = chromedp.Call(p.ctx, cdppage.AddScriptToEvaluateOnNewDocument, cdppage.AddScriptToEvaluateOnNewDocumentParams{Source: reportMismatches})
+	p.check(err)
+	return p
 }
 
 func (p *page) check(err error) {
@@ -148,6 +180,15 @@ func (p *page) click(text string) {
 	p.t.Helper()
 	p.check(p.WaitFor(control(text)))
 	p.check(p.Do(chromedp.Click(chromedp.JSPath(control(text)))))
+}
+
+// clickAndBeRefused clicks a control whose request may get the status 400, and waits until the page shows the reason.
+func (p *page) clickAndBeRefused(text, reason string) {
+	p.t.Helper()
+	evaluate[bool](p, "window.expectsRefusal = true")
+	p.click(text)
+	p.waitForText(reason)
+	evaluate[bool](p, "window.expectsRefusal = false")
 }
 
 // fill replaces the text of the visible form field with a name.

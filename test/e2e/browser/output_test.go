@@ -147,6 +147,18 @@ func TestOutput(t *testing.T) {
 		}
 	})
 
+	t.Run("pages of files and of matches", func(t *testing.T) {
+		p, _ := open(t, "--wait", "--wrap=seq -f 'match %g' 130; srun --overcommit -n105 -o task-%t.out true")
+		p.click("More files")
+		p.waitForText("101–106 of 106 files")
+		p.click("Previous files")
+		p.waitForText("1–100 of 106 files")
+		p.fill("search", "match\n")
+		p.waitForText("100 found so far")
+		p.click("Search further")
+		p.waitForText("30 found")
+	})
+
 	t.Run("hostile log", func(t *testing.T) {
 		p, _ := open(t, `--wrap=printf '\033[38;2;200;0;0mfirst\033[0m\n\033]0;pwned\007\033]8;;http://x\007link\033]8;;\007x\033[2147483647b\033[2147483647L\033[6n\033c\033[2J\033[3J\033[?1049h\033(0\nlast\n'`)
 		p.waitForScreen("^first\nlinkx\nlast$")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/test/framework/poll"
 	"muster/test/framework/slurmarchive"
 )
@@ -82,6 +82,7 @@ func TestUsage_LastMonthByTeam(t *testing.T) {
 	p.click("Usage")
 	p.setValue(`[aria-label="Period"]`, "last-month")
 	p.waitForRow("Usage", 2, `^research \(all\) 480.00 .* 240.00`)
+	p.waitForText(lastMonth.Format("2006-01") + "-01 00:00 to " + now.Format("2006-01") + "-01 00:00")
 	p.capture("usage-last-month")
 
 	p.setValue(`[aria-label="Report"]`, "chargeback")
@@ -176,14 +177,13 @@ func TestMaintenance_ReserveDrainAndClear(t *testing.T) {
 	id := s.sbatch(t, "-w", "n1", "--exclusive", "--time=300", "--wrap=sleep 600")
 	p := s.signIn(t, s.admin, id)
 	p.waitForStatus("Running")
-	p.visit("/schedule?list=reservations&range=360")
+	p.visit("/schedule?list=reservations&range=21600")
 	p.click("Plan maintenance")
 	p.fill("name", "firmware")
 	p.fill("nodes", "n[1-2]")
 	start := time.Now().Add(2 * time.Hour).Format("2006-01-02T15:04")
 	p.setValue(`[name="start"]`, start)
-	p.click("Reserve nodes")
-	p.waitForText("nodes are busy")
+	p.clickAndBeRefused("Reserve nodes", "nodes are busy")
 	p.capture("maintenance-form")
 	p.check(p.Do(chromedp.Click(chromedp.CSS(`[name="ignore_jobs"]`))))
 	p.click("Reserve nodes")
@@ -225,10 +225,10 @@ func TestOverview_HistorySurvivesRollingRestart(t *testing.T) {
 	id := s.sbatch(t, "--gpus=2", "--wrap=sleep 600")
 	p := s.signIn(t, s.admin, "--url", s.URL(), id)
 	p.waitForStatus("Running")
-	samples := func() []v1.LoadSample {
-		return evaluate[v1.Overview](p, `fetch("/api/v1/overview?minutes=60", {headers: `+sessionHeaders+`}).then((r) => r.status === `+fmt.Sprint(http.StatusOK)+` ? r.json() : {history: {}})`).History.Samples
+	samples := func() []pages.LoadSample {
+		return evaluate[pages.Overview](p, `fetch("/api/v1/ui/overview?history_seconds=3600", {headers: `+sessionHeaders+`}).then((r) => r.status === `+fmt.Sprint(http.StatusOK)+` ? r.json() : {history: {}})`).History.Samples
 	}
-	var before []v1.LoadSample
+	var before []pages.LoadSample
 	poll.UntilWithin(t, time.Minute, "the chart has three samples", func() bool {
 		before = samples()
 		return len(before) >= 3
@@ -251,10 +251,10 @@ func TestOverview_HistorySurvivesRollingRestart(t *testing.T) {
 		}
 		poll.Until(t, leader+" shows the samples from before the restart", func() bool {
 			after := samples()
-			return len(after) >= len(before) && after[0].Time <= before[0].Time && after[len(before)-1].Allocated == 2
+			return len(after) >= len(before) && !after[0].Time.After(before[0].Time.Time) && after[len(before)-1].Allocated == 2
 		})
 	}
 	p.check(p.Load(s.URL() + "/?range=15m"))
-	p.waitForText("The history begins at " + time.UnixMilli(before[0].Time).Format(time.TimeOnly))
+	p.waitForText("The history begins at " + before[0].Time.Local().Format(time.TimeOnly))
 	p.capture("overview-after-restart")
 }

@@ -41,6 +41,16 @@ var busyViews = []struct{ name, path string }{
 	{"incident", "/incidents/4-1"},
 }
 
+// busyFigures are patterns for times, durations and sizes in the views, which a wrong unit would break.
+var busyFigures = map[string]string{
+	"overview":    `\d[sm] of 8h`,
+	"jobs":        `96 CPUs · 375 GiB`,
+	"job-running": `7h \d+m left of 8h`,
+	"schedule":    `in \dh`,
+	"node":        `of 500 GiB`,
+	"incident":    `again [\d.]+m?s after the fault`,
+}
+
 // seriousViolations is a script that lists the serious and critical findings of axe-core.
 const seriousViolations = `axe.run().then((result) => result.violations
 	.filter((v) => v.impact === "serious" || v.impact === "critical")
@@ -104,6 +114,9 @@ func TestViews(t *testing.T) {
 		inspect(view.name, view.path)
 		if evaluate[bool](p, `document.querySelector("main [role=alert], .signin") !== null`) {
 			t.Errorf("%s shows an error:\n%s", view.name, p.text())
+		}
+		if pattern := busyFigures[view.name]; !regexp.MustCompile(pattern).MatchString(evaluate[string](p, "document.body.textContent")) {
+			t.Errorf("%s does not show %s:\n%s", view.name, pattern, p.text())
 		}
 	}
 }

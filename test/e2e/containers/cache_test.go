@@ -26,7 +26,7 @@ func TestCache(t *testing.T) {
 			t.Errorf("4 nodes downloaded the layer %d times, want 4", got)
 		}
 		poll.UntilWithin(t, commandTimeout, "the image is pruned", func() bool { return sh.start("muster cache prune --node n1 $IMAGE")().Code == 0 })
-		sh.expect(`muster cache list --node n1 --json $IMAGE`, "[]")
+		sh.expect(`muster cache list --node n1 --json $IMAGE | tr -d ' \n'`, `{"items":[]}`)
 		sh.expectFailure(`muster cache warm --node n1 --image $IMAGE-missing`, "warm the cache")
 	})
 

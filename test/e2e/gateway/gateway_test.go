@@ -17,7 +17,7 @@ import (
 	"strings"
 	"testing"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
@@ -63,7 +63,7 @@ type site struct {
 	job     string
 	url     string
 	token   string
-	session v1.NewSession
+	session pages.NewSession
 }
 
 func newSite(t testing.TB, controllers string) *site {
@@ -105,7 +105,7 @@ func (s *site) open(method, url, token, body string) *http.Response {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	r.Header.Set("Accept", "text/html")
-	r.Header.Set(v1.SessionHeader, s.session.Secret)
+	r.Header.Set(pages.SessionHeader, s.session.Secret)
 	response, err := s.client.Do(r)
 	if err != nil {
 		s.t.Fatal(err)
@@ -154,15 +154,15 @@ func (s *site) signIn() (web, keyed string) {
 			s.t.Fatalf("%s: got %s, %s", path, response.Status, body)
 		}
 	}
-	post("/api/v1/session", v1.SignInRequest{Ticket: fragment.Get("ticket")}, &s.session)
+	post("/api/v1/session", pages.SignInRequest{Ticket: fragment.Get("ticket")}, &s.session)
 	// An attacker's link has a host key that the attacker knows.
 	known := strings.Replace(s.url, ".", "."+strings.Repeat("0", 32)+".", 1)
 	page, _ := s.do("GET", known+"/lab?x=1", "", "")
 	for range 2 {
 		label, challenge, _ := strings.Cut(strings.TrimPrefix(page.Request.URL.Path, "/gateway/"), "/")
 		query := page.Request.URL.Query()
-		var next v1.GatewaySignIn
-		post("/api/v1/session/gateway", v1.GatewaySignInRequest{Label: label, Challenge: challenge, HostKey: query.Get("host_key"), Next: query.Get("next")}, &next)
+		var next pages.GatewaySignIn
+		post("/api/v1/session/gateway", pages.GatewaySignInRequest{Label: label, Challenge: challenge, HostKey: query.Get("host_key"), Next: query.Get("next")}, &next)
 		page, _ = s.do("GET", next.URL, "", "")
 	}
 	if page.StatusCode != http.StatusOK || page.Request.URL.RequestURI() != "/lab?x=1" {

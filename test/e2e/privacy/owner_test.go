@@ -17,6 +17,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
+	v1 "muster/api/v1"
 	"muster/test/framework/cluster"
 )
 
@@ -101,7 +102,7 @@ func TestBlob_GoesToNodeWhileItHasTheJob(t *testing.T) {
 func TestServiceKey_FollowsTheRulesOfTokens(t *testing.T) {
 	s := newSite(t)
 	s.service("create", "web", "--share-users="+otherUser, s.script("sleep infinity"))
-	var shown api.ServiceRecord
+	var shown v1.Service
 	s.check(json.Unmarshal([]byte(s.service("show", "web", "--json")), &shown))
 	opens := func(key string) bool { return s.get(shown.URL+"/.muster/endpoints", key).StatusCode == http.StatusOK }
 	brief, key, guest := s.service("key", "create", "--lifetime=2s", "web"), s.service("key", "create", "web"), s.Token(t, otherUser)

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "muster/api/v1"
 	"muster/internal/hostlist"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
@@ -262,14 +263,12 @@ func (j *trainingJob) attempts() []string {
 
 // incidents returns the cause and node of each of the job's incidents, sorted.
 func (j *trainingJob) incidents() []string {
-	var report struct {
-		Incidents []struct{ Cause, Node string }
-	}
+	var report v1.IncidentList
 	if err := json.Unmarshal([]byte(j.command("muster", "incidents", "--json", j.id)), &report); err != nil {
 		j.t.Fatalf("muster incidents: %v", err)
 	}
 	var incidents []string
-	for _, incident := range report.Incidents {
+	for _, incident := range report.Items {
 		incidents = append(incidents, strings.TrimSpace(incident.Cause+" "+incident.Node))
 	}
 	slices.Sort(incidents)

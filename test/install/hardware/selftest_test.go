@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/cmd/muster/nodetest"
+	v1 "muster/api/v1"
 	"muster/test/framework/machines"
 )
 
@@ -14,15 +14,15 @@ import (
 func wantChecks(t *testing.T, h *machines.Host, arguments string, code int, want map[string]string) {
 	t.Helper()
 	out := h.Try("root", "TMPDIR=$HOME muster health test --json "+arguments)
-	var result struct{ Tests []nodetest.Report }
+	var result v1.List[v1.NodeTest]
 	if err := json.Unmarshal([]byte(out.Stdout), &result); err != nil || out.Code != code {
 		t.Fatalf("exit code %d, want %d: %v\n%s%s", out.Code, code, err, out.Stdout, out.Stderr)
 	}
 	got := map[string][]string{}
-	for _, r := range result.Tests {
+	for _, r := range result.Items {
 		for _, n := range r.Nodes {
 			name := strings.TrimPrefix(r.Test, "builtin.")
-			got[name] = append(got[name], string(n.Status)+": "+n.Detail)
+			got[name] = append(got[name], n.Status+": "+n.Detail)
 		}
 	}
 	for name, pattern := range want {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	v1 "muster/api/v1"
 	"muster/cmd/muster/doctor"
 	"muster/cmd/muster/setup"
 	"muster/internal/english"
@@ -154,7 +155,7 @@ func TestSingleHost(t *testing.T) {
 func checkDoctor(t *testing.T, h *host) {
 	findErrors := func() string {
 		out, _ := h.try("muster", "doctor", "--json", "--dir", h.dir)
-		var report doctor.Report
+		var report v1.DoctorReport
 		if err := json.NewDecoder(strings.NewReader(out)).Decode(&report); err != nil {
 			t.Fatalf("muster doctor: %v\n%s", err, out)
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"muster/cmd/muster/doctor"
+	v1 "muster/api/v1"
 	"muster/test/framework/hosts"
 	"muster/test/framework/site"
 )
@@ -91,7 +91,7 @@ sacct -nXP -j `+id+` -o State,ExitCode | sort | uniq -c`)
 // "warning: n1: PROBLEM".
 func findings(t *testing.T, s *site.Site, check string) string {
 	t.Helper()
-	var report doctor.Report
+	var report v1.DoctorReport
 	out := s.Controllers[0].MustRun(t, "root", "muster doctor --json 2>/dev/null || true")
 	if err := json.Unmarshal([]byte(out), &report); err != nil {
 		t.Fatalf("muster doctor: %v\n%s", err, out)

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	v1 "muster/api/v1"
+	"muster/internal/hostlist"
 	"muster/internal/version"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
@@ -227,20 +229,16 @@ func (b *upgradeBed) expectRefusalToStart(daemon, file string) {
 func (b *upgradeBed) awaitStatus(current, finalizeTo version.Cluster, upgraded ...string) {
 	b.t.Helper()
 	err := poll.Succeeds(poll.Timeout, func() error {
-		var status struct {
-			Current    version.Cluster `json:"cluster_version"`
-			FinalizeTo version.Cluster `json:"finalize_to"`
-			Daemons    []struct {
-				Kind   string
-				Names  []string
-				Newest version.Cluster `json:"newest_version"`
-			}
-		}
+		var status v1.UpgradeStatus
 		b.runJSON(b.older, &status, "upgrade", "status")
 		got, want := map[string]version.Cluster{}, map[string]version.Cluster{}
 		for _, group := range status.Daemons {
-			for _, name := range group.Names {
-				got[group.Kind+" "+name] = group.Newest
+			names, err := hostlist.Expand(group.Hosts)
+			if err != nil {
+				return err
+			}
+			for _, name := range names {
+				got[group.Kind+" "+name] = version.Cluster(group.NewestVersion)
 			}
 		}
 		for _, name := range slices.Concat(controlPlane, []string{"node n1", "node n2", "node n3", "node n4"}) {
@@ -249,7 +247,7 @@ func (b *upgradeBed) awaitStatus(current, finalizeTo version.Cluster, upgraded .
 		for _, name := range upgraded {
 			want[name] = successor.Newest
 		}
-		if status.Current != current || status.FinalizeTo != finalizeTo || !maps.Equal(got, want) {
+		if status.ClusterVersion != uint32(current) || status.FinalizeTo != uint32(finalizeTo) || !maps.Equal(got, want) {
 			return fmt.Errorf("muster upgrade status = %+v, want version %d, finalize to %d, and %v", status, current, finalizeTo, want)
 		}
 		return nil

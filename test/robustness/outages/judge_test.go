@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"muster/cmd/muster/doctor"
+	v1 "muster/api/v1"
 	"muster/internal/hostlist"
 	"muster/test/framework/cluster"
 )
@@ -211,7 +211,7 @@ func (r *trial) checkWaits() {
 // fault, whose findings do not count.
 func (l *lab) checkDoctor(before, during cluster.Output, faulty []string) {
 	l.t.Helper()
-	var baseline, report doctor.Report
+	var baseline, report v1.DoctorReport
 	l.check(json.Unmarshal([]byte(before.Stdout), &baseline))
 	if err := json.Unmarshal([]byte(during.Stdout), &report); err != nil {
 		l.t.Errorf("muster doctor: %v: %+v", err, during)
@@ -220,7 +220,7 @@ func (l *lab) checkDoctor(before, during cluster.Output, faulty []string) {
 	var named []string
 	var text strings.Builder
 	for _, f := range report.Findings {
-		if !slices.ContainsFunc(baseline.Findings, func(old *doctor.Finding) bool { return old.Problem == f.Problem }) {
+		if !slices.ContainsFunc(baseline.Findings, func(old v1.DoctorFinding) bool { return old.Problem == f.Problem }) {
 			hosts, err := hostlist.Expand(f.Hosts)
 			l.check(err)
 			named = append(named, hosts...)

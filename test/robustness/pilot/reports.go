@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -118,23 +119,28 @@ func (d *driver) incidents() ([]check.Incident, error) {
 		return nil, err
 	}
 	var document struct {
-		Incidents []struct {
+		Items []struct {
 			JobID       json.Number `json:"job_id"`
-			Attempt     int
+			Attempt     int         // from 1, unlike the restarts of sacct
 			Cause, Node string
-			OtherNodes  []string  `json:"other_nodes"`
-			DetectedAt  time.Time `json:"detected_at"`
+			OtherNodes  string    `json:"other_nodes"`
+			DetectedAt  time.Time `json:"detect_time"`
 			Open        bool
 		}
 	}
 	err = json.Unmarshal([]byte(out), &document)
 	var incidents []check.Incident
-	for _, i := range document.Incidents {
-		for _, node := range append(i.OtherNodes, i.Node) {
-			incidents = append(incidents, check.Incident{JobID: i.JobID.String(), Attempt: i.Attempt, Cause: i.Cause, Node: node, At: i.DetectedAt, Open: i.Open})
+	var p fieldParser
+	for _, i := range slices.Backward(document.Items) {
+		var others []string
+		if i.OtherNodes != "" {
+			others = p.nodes(i.OtherNodes)
+		}
+		for _, node := range append(others, i.Node) {
+			incidents = append(incidents, check.Incident{JobID: i.JobID.String(), Attempt: i.Attempt - 1, Cause: i.Cause, Node: node, At: i.DetectedAt, Open: i.Open})
 		}
 	}
-	return incidents, err
+	return incidents, errors.Join(err, p.err)
 }
 
 // charges adds up usage by account, so that a row that a report repeats counts twice.

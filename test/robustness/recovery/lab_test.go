@@ -97,7 +97,7 @@ func (l *lab) health(nodes string) []v1.HealthNode {
 func (l *lab) awaitCondition(node string, check health.Check) {
 	l.t.Helper()
 	poll.UntilWithin(l.t, time.Minute, fmt.Sprint(node, " has a condition of ", check), func() bool {
-		return slices.ContainsFunc(l.health(node)[0].Conditions, func(c v1.HealthCondition) bool { return c.Check == check })
+		return slices.ContainsFunc(l.health(node)[0].Conditions, func(c v1.HealthCondition) bool { return c.Check == string(check) })
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	v1 "muster/api/v1"
 	"muster/test/framework/fakenodes/swarm"
 )
 
@@ -126,9 +127,9 @@ func (s *site) survive(offset int, outage func(controller string) (undo func()))
 	if silent.Code != 0 || strings.TrimSpace(silent.Stdout) != "" {
 		s.t.Errorf("nodes have not found another controller: %s%s", silent.Stdout, silent.Stderr)
 	}
-	var history struct{ Incidents []any }
+	var history v1.IncidentList
 	s.must(json.Unmarshal([]byte(s.run("muster", "incidents", "--json")), &history))
-	if job := s.run("scontrol", "show", "job", id); len(history.Incidents) > 0 || !strings.Contains(job, " Restarts=0 ") {
+	if job := s.run("scontrol", "show", "job", id); len(history.Items) > 0 || !strings.Contains(job, " Restarts=0 ") {
 		s.t.Fatalf("the outage has reached the job:\n%s\n%.2000s", job, s.run("muster", "incidents"))
 	}
 }

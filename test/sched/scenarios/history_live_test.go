@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 	"muster/internal/hostlist"
 )
@@ -48,10 +49,10 @@ func (l *lives) checkLive(s *stretch, vacant int64) {
 	check("squeue --json", line(j.Nodes, j.Resources.Nodes.List, j.Count.Number, j.Resources.Nodes.Count, len(j.GRES), j.CPUs.Number, j.Resources.CPUs, j.TRES, j.Billing.Number),
 		nodes, nodes, listed, listed, listed, cpus, cpus, tres, charged*billingPerNode)
 
-	page, err := httprpc.View(l.t.Context(), l.client(), v1.MethodJob, &v1.JobPageQuery{ID: s.id.String()})
+	page, err := httprpc.View(l.t.Context(), l.client(), viewrpc.MethodJob, &viewrpc.JobQuery{ID: s.id.String()})
 	l.must(err)
-	p := &page.Summary
-	check("/api/v1", line(p.Nodes, p.NodeCount, p.CPUs, p.GPUs, p.MemoryMB, clockTime(p.ElapsedMS/1000)), nodes, listed, cpus, listed, memory, field("RunTime"))
+	p := &page.JobSummary
+	check("/api/v1", line(p.Nodes, p.NodeCount, p.CPUs, p.GPUs, p.Memory/v1.MiB, clockTime(int64(p.Elapsed))), nodes, listed, cpus, listed, memory, field("RunTime"))
 
 	var top api.TopReply
 	l.must(httprpc.Invoke(l.t.Context(), l.client(), api.MethodTop, &api.TopQuery{Jobs: []api.JobRef{{ID: s.id}}}, &top))

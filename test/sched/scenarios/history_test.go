@@ -18,8 +18,9 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/report"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/conf"
 	"muster/ctld/handler/service"
 	"muster/ctld/history"
@@ -340,14 +341,14 @@ func (l *lives) checkSeff(id job.ID, stretches []stretch) {
 }
 
 func (l *lives) checkJobPage(id job.ID, stretches []stretch) {
-	page, err := httprpc.View(l.t.Context(), l.client(), v1.MethodJob, &v1.JobPageQuery{ID: id.String()})
+	page, err := httprpc.View(l.t.Context(), l.client(), viewrpc.MethodJob, &viewrpc.JobQuery{ID: id.String()})
 	l.must(err)
 	if page.Array != nil {
 		return
 	}
 	var got []string
 	for _, a := range page.Attempts {
-		got = append(got, line(a.Number, a.State, a.StartTime/1000, a.EndTime/1000))
+		got = append(got, line(a.Number, a.State, convert.StateTime(a.StartTime).Unix(), convert.StateTime(a.EndTime).Unix()))
 	}
 	starts := map[int64]int64{}
 	want := map[int64]string{}

@@ -1,5 +1,4 @@
-// Command openapi prints the OpenAPI description of /api/v1, from which make ui generates the web UI's
-// types.
+// Command openapi prints the OpenAPI description of /api/v1, which make generate writes to api/v1/openapi.json.
 package main
 
 import (
@@ -10,7 +9,7 @@ import (
 )
 
 func main() {
-	description, err := rest.New(nil).OpenAPI()
+	description, err := rest.Description()
 	if err == nil {
 		_, err = os.Stdout.Write(description)
 	}

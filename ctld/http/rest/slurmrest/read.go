@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/api"
-	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 	"muster/job"
 	"muster/partition"
@@ -72,12 +72,12 @@ func (c *call) checkUpdateTime(list string) (lastUpdate job.Time, isUnchanged bo
 	if p.err != nil {
 		return 0, false, p.err
 	}
-	change, err := httprpc.View(c.request.Context(), c.client, v1.MethodLastChange, &v1.LastChangeQuery{List: list})
+	change, err := httprpc.View(c.request.Context(), c.client, viewrpc.MethodLastChange, &viewrpc.LastChangeQuery{List: list})
 	if err != nil {
 		return 0, false, err
 	}
-	now := job.Time(change.Now)
-	if job.Time(change.Changed) < since && since > now.Add(-maxUnchangedAge) {
+	now := change.Now
+	if change.Changed < since && since > now.Add(-maxUnchangedAge) {
 		return min(since, now), true, nil
 	}
 	return now, false, nil

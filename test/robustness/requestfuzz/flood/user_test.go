@@ -50,17 +50,17 @@ var userAttacks = []attack{
 	}},
 	{"event streams with large filters", func(r *round) {
 		r.get(
-			"/api/v1/events/stream?node="+url.QueryEscape(hostList(r, 240)),
-			"/api/v1/events/stream?node="+url.QueryEscape(hostList(r, 24)),
+			"/api/v1/events/stream?nodes="+url.QueryEscape(hostList(r, 240)),
+			"/api/v1/events/stream?nodes="+url.QueryEscape(hostList(r, 24)),
 			"/api/v1/events/stream?job="+join(r.upTo(700), "1_[0-999999:3]"),
-			"/api/v1/changes",
+			"/api/v1/ui/changes",
 		)
 	}},
 	{"queries that expand", func(r *round) {
 		nodes := url.QueryEscape(hostList(r, 24))
 		r.get(
 			"/api/v1/telemetry?nodes="+nodes+"&job=1_[0-65000]",
-			"/api/v1/plan?nodes="+nodes,
+			"/api/v1/ui/plan?nodes="+nodes,
 			"/slurmdb/v0.0.44/jobs?node="+nodes+"&step=1_[0-65000]",
 			"/slurm/v0.0.44/job/x?"+strings.ReplaceAll(join(r.upTo(2500), "k%d"), ",", "&"),
 		)

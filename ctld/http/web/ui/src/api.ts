@@ -13,14 +13,20 @@ export class ApiError extends Error {
     readonly status: number,
     message: string,
     readonly hint = "",
+    readonly code = "",
   ) {
     super(message);
+  }
+
+  /** Whether the same request may yet succeed, or may already have. */
+  get isTransient(): boolean {
+    return this.status === 0 || this.status === 429 || this.status >= 500 || this.code === "outcome_unknown";
   }
 }
 
 type Params = Record<string, string | number | boolean | undefined>;
 
-/** Appends the parameters that have a value to a path. */
+/** Appends the parameters that have a value to a path. The API refuses parameters that it does not know. */
 export function withParams(path: string, params: Params): string {
   const query = new URLSearchParams();
   for (const [name, value] of Object.entries(params)) {
@@ -35,10 +41,13 @@ export function withParams(path: string, params: Params): string {
 export const signedOutEvent = "muster:signed-out";
 
 /** Makes one request to a path below /api/v1. It throws an ApiError on failure. */
-export async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal): Promise<T> {
+export async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal, idempotencyKey?: string): Promise<T> {
   const headers: Record<string, string> = {};
   if (body !== undefined) {
     headers["Content-Type"] = "application/json";
+  }
+  if (idempotencyKey) {
+    headers["Idempotency-Key"] = idempotencyKey;
   }
   let response: Response;
   let text: string;
@@ -56,13 +65,13 @@ export async function request<T>(method: string, path: string, body?: unknown, s
   if (response.status === 401) {
     dispatchEvent(new Event(signedOutEvent));
   }
-  const details = (reply?.errors ?? []).map((e: { location?: string; message?: string }) => [e.location, e.message].filter(Boolean).join(": "));
-  throw new ApiError(response.status, reply?.detail ?? response.statusText, details.join("; "));
+  const problem: Schemas["Error"] | undefined = reply; // a proxy's errors have none
+  throw new ApiError(response.status, problem?.detail ?? response.statusText, problem?.hint, problem?.code);
 }
 
 /** Makes a change and then refreshes the page's resources. */
-export async function send<T = void>(method: "POST" | "PATCH" | "DELETE", path: string, body?: unknown): Promise<T> {
-  const reply = await request<T>(method, path, body);
+export async function send<T = void>(method: "POST" | "PATCH" | "DELETE", path: string, body?: unknown, idempotencyKey?: string): Promise<T> {
+  const reply = await request<T>(method, path, body, undefined, idempotencyKey);
   refresh();
   return reply;
 }
@@ -98,9 +107,8 @@ export function useResource<T>(path: string | null, options: { live?: boolean } 
         setState({ path, data: await request<T>("GET", path, undefined, abort.signal) });
       } catch (thrown) {
         const error = thrown as ApiError;
-        const isTransient = error.status === 0 || error.status === 429 || error.status >= 500;
         if (!abort.signal.aborted) {
-          setState((old) => ({ path, error, data: isTransient && old.path === path ? old.data : undefined }));
+          setState((old) => ({ path, error, data: error.isTransient && old.path === path ? old.data : undefined }));
         }
       }
       isLoading = false;

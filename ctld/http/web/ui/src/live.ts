@@ -59,7 +59,7 @@ export function useLiveConnection(): Connection {
         missedChanges = true;
         return;
       }
-      source = openEvents("/changes");
+      source = openEvents("/ui/changes");
       timer = setTimeout(retry, silenceMs);
       source.onerror = retry;
       source.addEventListener("ping", markAlive);

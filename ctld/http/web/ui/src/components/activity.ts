@@ -1,6 +1,6 @@
 // The values of a GPUActivity, as the pages of nodes and jobs show them.
 import type { Schemas } from "../api";
-import { formatMegabytes, formatPercent, missing } from "../format";
+import { formatBytes, formatPercent, missing } from "../format";
 
 type Activity = Schemas["GPUActivity"];
 
@@ -9,16 +9,16 @@ export interface ActivityValue {
   format: (activity: Activity) => string;
 }
 
-function formatRates(received: number | null, sent: number | null): string {
-  return received === null && sent === null ? missing : [received, sent].map((mb) => (mb === null ? missing : `${formatMegabytes(mb)}/s`)).join(", ");
+function formatRates(received?: number, sent?: number): string {
+  return received === undefined && sent === undefined ? missing : [received, sent].map((bytes) => (bytes === undefined ? missing : `${formatBytes(bytes)}/s`)).join(", ");
 }
 
 const values: ActivityValue[] = [
   { label: "SM activity", format: (a) => formatPercent(a.sm_percent) },
   { label: "SM occupancy", format: (a) => formatPercent(a.occupancy_percent) },
   { label: "Tensor activity", format: (a) => formatPercent(a.tensor_percent) },
-  { label: "PCIe in, out", format: (a) => formatRates(a.pcie_received_mb_per_s, a.pcie_sent_mb_per_s) },
-  { label: "GPU links in, out", format: (a) => formatRates(a.link_received_mb_per_s, a.link_sent_mb_per_s) },
+  { label: "PCIe in, out", format: (a) => formatRates(a.pcie_received_bytes_per_second, a.pcie_sent_bytes_per_second) },
+  { label: "GPU links in, out", format: (a) => formatRates(a.link_received_bytes_per_second, a.link_sent_bytes_per_second) },
 ];
 
 /** Returns the values that any of the activities has measured. */

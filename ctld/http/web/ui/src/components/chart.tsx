@@ -3,6 +3,7 @@ import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { formatCount, formatTime, missing } from "../format";
 import { token, useTheme } from "../theme";
+import type { Timestamp } from "../time";
 import { Legend } from "./layout";
 
 /** Returns a ref for an element, and the element's current width in CSS pixels. */
@@ -33,8 +34,8 @@ export interface Series {
 
 interface TimeChartProps {
   label: string;
-  /** Unix milliseconds, ascending. */
-  times: number[];
+  /** Ascending. */
+  times: Timestamp[];
   series: Series[];
   format?(value: number): string;
   /** The least upper end of the value axis. */
@@ -48,7 +49,7 @@ export function TimeChart({ label, times, series, format = formatCount, max = 1,
   const plot = useRef<uPlot>();
   const [hovered, setHovered] = useState<number | null>(null);
   const theme = useTheme();
-  const data: uPlot.AlignedData = [times, ...series.map((s) => s.values)];
+  const data: uPlot.AlignedData = [times.map(Date.parse), ...series.map((s) => s.values)];
 
   useEffect(() => {
     if (width === 0) {

@@ -1,6 +1,7 @@
 // Small indicators of state and time.
 import type { ComponentChildren } from "preact";
 import { formatRelative, formatTime, humanize, missing } from "../format";
+import type { Timestamp } from "../time";
 
 export type Tone = "accent" | "ok" | "warn" | "bad" | "neutral";
 
@@ -39,14 +40,13 @@ export function Meter({ label, total, parts }: { label: string; total: number; p
   );
 }
 
-/** Shows a time in Unix milliseconds, and the full date when the pointer rests on it. */
-export function Time({ at, relative }: { at?: number; relative?: boolean }) {
+/** Shows a time, and the full date when the pointer rests on it. */
+export function Time({ at, relative }: { at?: Timestamp; relative?: boolean }) {
   if (!at) {
     return <span class="muted">{missing}</span>;
   }
-  const date = new Date(at);
   return (
-    <time dateTime={date.toISOString()} title={date.toString()}>
+    <time dateTime={at} title={new Date(at).toString()}>
       {relative ? formatRelative(at) : formatTime(at)}
     </time>
   );

@@ -5,13 +5,16 @@ import { Card, Page, Segmented, Stat } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { formatCount, formatDuration, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
+import { addSeconds, currentTime } from "../../time";
 import { IncidentTable } from "./table";
 import { formatETTR } from "./wording";
 
-type IncidentPage = Schemas["IncidentPage"];
+type IncidentPage = Schemas["IncidentTable"];
 
 const pageSize = 50;
-const dayMs = 86_400_000;
+const daySeconds = 86_400;
+/** A longer period selects all incidents. Its start may not be a valid time. */
+const maxDays = 36_500;
 const periods: [days: string, text: string][] = [
   ["1", "24 hours"],
   ["7", "7 days"],
@@ -28,8 +31,8 @@ export function IncidentsView() {
   const [query, setQuery] = useQuery();
   const { job, node, user, days = "" } = query;
   const offset = Number(query.offset) || 0;
-  const since = useMemo(() => (Number(days) > 0 ? Math.round(Date.now() - Number(days) * dayMs) : undefined), [days]);
-  const resource = useResource<IncidentPage>(withParams("/incidents", { job, node, user, since, offset, limit: pageSize }));
+  const since = useMemo(() => (Number(days) > 0 && Number(days) <= maxDays ? addSeconds(currentTime(), -Number(days) * daySeconds) : undefined), [days]);
+  const resource = useResource<IncidentPage>(withParams("/ui/incidents", { job, nodes: node, user, since, offset, limit: pageSize }));
   const isFiltered = Boolean(job || node || user || days);
   return (
     <Page
@@ -75,13 +78,13 @@ export function IncidentsView() {
 }
 
 function Headlines({ page: { total, summary } }: { page: IncidentPage }) {
-  const { median_recovery_ms: median, ettr_percent: ettr } = summary;
+  const { median_recovery_seconds: median, ettr_percent: ettr } = summary;
   const ettrScope = summary.ettr_jobs < summary.jobs ? `the last ${summary.ettr_jobs} interrupted jobs` : "the interrupted jobs";
   return (
     <div class="stats">
       <Stat label="Interruptions" value={formatCount(total)} detail={summary.open > 0 ? `${formatCount(summary.open)} in progress` : "None in progress"} tone={summary.open > 0 ? "warn" : undefined} />
       <Stat label="Median time to recover" value={median === undefined ? missing : formatDuration(median)} detail={`${formatCount(summary.resumed)} of ${formatCount(total)} resumed`} />
-      <Stat label="Job time lost" value={formatDuration(summary.lost_ms)} detail={`across ${pluralize(summary.jobs, "job")}`} />
+      <Stat label="Job time lost" value={formatDuration(summary.lost_seconds)} detail={`across ${pluralize(summary.jobs, "job")}`} />
       <Stat label="Productive time (ETTR)" value={ettr === undefined ? missing : formatETTR(ettr)} detail={`of ${ettrScope}`} />
     </div>
   );

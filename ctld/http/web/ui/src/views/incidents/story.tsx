@@ -3,13 +3,14 @@ import type { ComponentChildren } from "preact";
 import type { Schemas } from "../../api";
 import { NodeLink, type Tone } from "../../components/status";
 import { formatDuration, formatTime, humanize } from "../../format";
-import { describeCause, parseTime, type Incident } from "./wording";
+import { addSeconds, compareTimes, secondsBetween, type Timestamp } from "../../time";
+import { describeCause, type Incident } from "./wording";
 
 type Condition = Schemas["IncidentCondition"];
 
 interface StoryEvent {
   /** Absent if the event is still awaited. */
-  at?: number;
+  at?: Timestamp;
   tone: Tone;
   title: string;
   body?: ComponentChildren;
@@ -29,12 +30,12 @@ const faults: Record<string, string> = {
 
 function faultEvent(incident: Incident, condition?: Condition): StoryEvent {
   const evidence = condition?.evidence || incident.evidence;
-  return { at: parseTime(incident.fault_at), tone: "bad", title: faults[incident.cause] ?? describeCause(incident), body: evidence && <pre>{evidence}</pre> };
+  return { at: incident.fault_time, tone: "bad", title: faults[incident.cause] ?? describeCause(incident), body: evidence && <pre>{evidence}</pre> };
 }
 
 function detectionEvent(incident: Incident, condition?: Condition): StoryEvent {
-  const at = parseTime(incident.detected_at);
-  if (!condition) {
+  const at = incident.detect_time;
+  if (!condition || !incident.node) {
     return { at, tone: "warn", title: "Detected", body: `${describeCause(incident)}, which interrupted the job.` };
   }
   const body = (
@@ -47,7 +48,7 @@ function detectionEvent(incident: Incident, condition?: Condition): StoryEvent {
 }
 
 function fenceEvent(incident: Incident): StoryEvent {
-  const at = parseTime(incident.fenced_at);
+  const at = incident.fence_time;
   if (!at) {
     return { tone: "warn", title: "Stopping the job", body: "Waiting until its processes have exited, or until the lease of an unreachable node has expired." };
   }
@@ -73,18 +74,18 @@ function outcomeEvent(incident: Incident): StoryEvent {
     );
     return { tone: "warn", title: outcome === "requeued" ? "Waiting in the queue" : "Waiting to resume", body };
   }
-  if (!incident.resumed_at) {
-    const at = parseTime(incident.fault_at)! + incident.lost_ms;
+  if (!incident.resume_time) {
+    const at = addSeconds(incident.fault_time!, incident.lost_seconds);
     const titles: Record<string, string> = { failed: "Job failed", cancelled: "Job was cancelled or timed out before it resumed" };
     return { at, tone: outcome === "failed" ? "bad" : "neutral", title: titles[outcome] ?? "Job completed" };
   }
-  const body = replacement && (
+  const body = replacement && node && (
     <>
       {incident.replacement_source === "own_spare" && "The job's spare node "}
       <NodeLink name={replacement} /> replaced <NodeLink name={node} />.
     </>
   );
-  return { at: parseTime(incident.resumed_at), tone: "ok", title: resumptions[outcome] ?? "Job resumed", body };
+  return { at: incident.resume_time, tone: "ok", title: resumptions[outcome] ?? "Job resumed", body };
 }
 
 const nodeChanges: Record<string, string> = {
@@ -95,37 +96,37 @@ const nodeChanges: Record<string, string> = {
 /** Returns the events in order, with the awaited events last. */
 function listEvents(incident: Incident, condition?: Condition): StoryEvent[] {
   const events = [faultEvent(incident, condition), detectionEvent(incident, condition)];
-  if (incident.fenced_at || incident.open) {
+  if (incident.fence_time || incident.open) {
     events.push(fenceEvent(incident));
   }
   events.push(outcomeEvent(incident));
-  if (incident.first_step_at) {
-    events.push({ at: parseTime(incident.first_step_at), tone: "ok", title: "First step started" });
+  if (incident.first_step_time) {
+    events.push({ at: incident.first_step_time, tone: "ok", title: "First step started" });
   }
-  if (incident.first_progress_at) {
-    events.push({ at: parseTime(incident.first_progress_at), tone: "ok", title: "First progress", body: "The job is productive again." });
+  if (incident.first_progress_time) {
+    events.push({ at: incident.first_progress_time, tone: "ok", title: "First progress", body: "The job is productive again." });
   }
   // The first change raised the condition, which detectionEvent covers.
-  for (const { at, kind, detail } of condition?.changes.slice(1) ?? []) {
+  for (const { time: at, kind, detail } of condition?.changes.slice(1) ?? []) {
     events.push({ at, tone: "neutral", title: `${nodeChanges[kind] ?? humanize(kind)} on ${incident.node}`, body: detail && detail[0].toUpperCase() + detail.slice(1) });
   }
-  return events.sort((a, b) => (a.at ?? Number.MAX_VALUE) - (b.at ?? Number.MAX_VALUE));
+  return events.sort((a, b) => compareTimes(a.at, b.at));
 }
 
 /** Formats a duration, with tenths of a second if it is short. */
-export function formatPhase(ms: number): string {
-  return ms >= 1000 && ms < 60_000 ? `${(ms / 1000).toFixed(1)}s` : formatDuration(ms);
+export function formatPhase(seconds: number): string {
+  return seconds >= 1 && seconds < 60 ? `${seconds.toFixed(1)}s` : formatDuration(seconds);
 }
 
 export function Story({ incident, condition }: { incident: Incident; condition?: Condition }) {
-  const faultAt = parseTime(incident.fault_at) ?? 0;
+  const faultAt = incident.fault_time!;
   return (
     <ol class="incident-story">
       {listEvents(incident, condition).map(({ at, tone, title, body }) => (
         <li class={at ? `tone-${tone}` : `tone-${tone} awaited`}>
           <div class="incident-when">
-            {at ? <time dateTime={new Date(at).toISOString()}>{formatTime(at)}</time> : "Pending"}
-            {at !== undefined && at > faultAt && <span class="small muted">+{formatPhase(at - faultAt)}</span>}
+            {at ? <time dateTime={at}>{formatTime(at)}</time> : "Pending"}
+            {at !== undefined && at > faultAt && <span class="small muted">+{formatPhase(secondsBetween(faultAt, at))}</span>}
           </div>
           <div class="incident-event">
             <h3>{title}</h3>

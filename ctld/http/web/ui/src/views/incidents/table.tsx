@@ -1,7 +1,7 @@
 import { Badge, JobLink, NodeLink, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatDuration, missing } from "../../format";
-import { describeCause, describeOutcome, parseTime, type Incident } from "./wording";
+import { describeCause, describeOutcome, type Incident } from "./wording";
 import "./incidents.css";
 
 export function OutcomeBadge({ incident }: { incident: Incident }) {
@@ -27,19 +27,19 @@ export function FailedNodes({ incident }: { incident: Incident }) {
   return (
     <>
       <NodeLink name={incident.node} />
-      {incident.other_nodes && ` and ${incident.other_nodes.length} more`}
+      {incident.other_nodes && ` and ${incident.other_nodes}`}
     </>
   );
 }
 
 const columns: Column<Incident>[] = [
   { header: "Cause", cell: (i) => <CauseCell incident={i} /> },
-  { header: "Detected", cell: (i) => <Time at={parseTime(i.detected_at)} /> },
+  { header: "Detected", cell: (i) => <Time at={i.detect_time} /> },
   { header: "Job", cell: (i) => <JobLink id={i.job} /> },
   { header: "User", cell: (i) => i.user },
   { header: "Node", cell: (i) => <FailedNodes incident={i} /> },
   { header: "Outcome", cell: (i) => <OutcomeBadge incident={i} /> },
-  { header: "Time lost", layout: "numeric", cell: (i) => formatDuration(i.lost_ms) },
+  { header: "Time lost", layout: "numeric", cell: (i) => formatDuration(i.lost_seconds) },
 ];
 
 const omittedHeaders = { job: ["Job", "User"], node: ["Node"] };
@@ -47,5 +47,5 @@ const omittedHeaders = { job: ["Job", "User"], node: ["Node"] };
 /** Lists incidents. The page of a job or node omits the columns that would repeat its subject. */
 export function IncidentTable({ incidents, omit }: { incidents: Incident[]; omit?: "job" | "node" }) {
   const shown = columns.filter(({ header }) => !omit || !omittedHeaders[omit].includes(header));
-  return <Table label="Incidents" columns={shown} rows={incidents} rowKey={(i) => i.id + i.detected_at} />;
+  return <Table label="Incidents" columns={shown} rows={incidents} rowKey={(i) => i.id + i.detect_time} />;
 }

@@ -48,8 +48,3 @@ export function describeOutcome({ outcome, open }: Incident): [text: string, ton
 export function formatETTR(percent: number): string {
   return `${(Math.floor(percent * 10) / 10).toFixed(1)}%`;
 }
-
-/** Converts a time of an incident to Unix milliseconds. */
-export function parseTime(time: string | null): number | undefined {
-  return time ? Date.parse(time) : undefined;
-}

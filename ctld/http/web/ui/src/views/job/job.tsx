@@ -3,7 +3,8 @@ import { useResource, type Schemas } from "../../api";
 import { Card, Facts, Page, Stat } from "../../components/layout";
 import { Load } from "../../components/states";
 import { JobLink, JobState, Meter, NodeLink } from "../../components/status";
-import { formatCount, formatDuration, formatMegabytes, formatPercent, formatTime, humanize, missing, pluralize } from "../../format";
+import { formatBytes, formatCount, formatDuration, formatPercent, formatTime, humanize, missing, pluralize } from "../../format";
+import { secondsBetween } from "../../time";
 import { JobActions } from "../jobs/actions";
 import { EndpointCard } from "./endpoint";
 import { OutputCard } from "./output";
@@ -14,16 +15,16 @@ import { Usage } from "./usage";
 import { WhyCard } from "./why";
 import "./job.css";
 
-type JobPage = Schemas["JobPage"];
+type Job = Schemas["Job"];
 
 const parent = { href: "/jobs", label: "Jobs" };
 
 export function JobView({ id }: { id: string }) {
   const path = `/jobs/${encodeURIComponent(id)}`;
-  const resource = useResource<JobPage>(path);
-  const page = resource.data;
-  const script = useResource<Schemas["JobScript"]>(page?.can_read_script ? `${path}/script` : null, { live: false });
-  if (!page) {
+  const resource = useResource<Job>(path);
+  const job = resource.data;
+  const script = useResource<Schemas["JobScript"]>(job?.can_read_script ? `${path}/script` : null, { live: false });
+  if (!job) {
     return (
       <Page title={`Job ${id}`} parent={parent}>
         <Card>
@@ -32,82 +33,80 @@ export function JobView({ id }: { id: string }) {
       </Page>
     );
   }
-  const job = page.summary;
-  const isWaiting = job.state === "PENDING" || page.recovering;
-  const hasRun = page.attempts.some((attempt) => attempt.start_time);
+  const isWaiting = job.state === "PENDING" || job.recovering;
+  const hasRun = job.attempts.some((attempt) => attempt.start_time);
   const actions = <JobActions id={id} state={job.state} held={job.held} canModify={job.can_modify} canRequeue={job.can_requeue} />;
   return (
-    <Page key={id} title={job.name || `Job ${id}`} parent={parent} status={!page.array && <JobState state={job.state} />} subtitle={<Subtitle id={id} page={page} />} actions={actions}>
-      {!page.array && job.start_time && job.state !== "PENDING" ? <Headline page={page} /> : null}
+    <Page key={id} title={job.name || `Job ${id}`} parent={parent} status={!job.array && <JobState state={job.state} />} subtitle={<Subtitle id={id} job={job} />} actions={actions}>
+      {!job.array && job.start_time && job.state !== "PENDING" ? <Headline job={job} /> : null}
       <div class="split">
         <div class="stack">
-          {page.endpoint && <EndpointCard endpoint={page.endpoint} job={job} />}
-          {page.array && page.array.failures.length > 0 && <FailuresCard id={id} failures={page.array.failures} canRerun={!!script.data?.can_rerun} />}
-          {job.cause !== "completed" && <WhyCard key={String(page.endpoint?.ready)} path={path} job={job} isArray={!!page.array} />}
-          {page.array && <ArrayCard id={id} array={page.array} />}
-          {page.standing_notes && (
+          {job.endpoint && <EndpointCard endpoint={job.endpoint} job={job} />}
+          {job.array && job.array.failures.length > 0 && <FailuresCard id={id} failures={job.array.failures} canRerun={!!script.data?.can_rerun} />}
+          {job.cause !== "completed" && <WhyCard key={String(job.endpoint?.ready)} path={path} job={job} isArray={!!job.array} />}
+          {job.array && <ArrayCard id={id} array={job.array} />}
+          {job.standing_notes && (
             <Card title="Guarantee">
-              <p>{page.standing_notes.join(" ")}</p>
+              <p>{job.standing_notes.join(" ")}</p>
             </Card>
           )}
-          {hasRun && page.can_read_output && <OutputCard path={path} page={page} />}
+          {hasRun && job.can_read_output && <OutputCard path={path} job={job} />}
           {hasRun && job.state !== "PENDING" && <Usage key={job.state} path={path} job={job} />}
-          {page.can_read_script && <ScriptCard id={id} script={script} />}
-          {page.components.length > 0 && (
+          {job.can_read_script && <ScriptCard id={id} script={script} />}
+          {job.components.length > 0 && (
             <Card title="Components" flush>
-              <MembersTable label="Components" jobs={page.components} />
+              <MembersTable label="Components" jobs={job.components} />
             </Card>
           )}
-          {page.incidents.length > 0 && <IncidentsCard incidents={page.incidents} />}
-          {page.steps.length > 0 && <StepsCard page={page} />}
-          {!hasRun && !isWaiting && !page.array && <RequestCard page={page} />}
+          {job.incidents.length > 0 && <IncidentsCard incidents={job.incidents} />}
+          {job.steps.length > 0 && <StepsCard job={job} />}
+          {!hasRun && !isWaiting && !job.array && <RequestCard job={job} />}
         </div>
         <div class="stack">
-          {!page.array && <TimelineCard page={page} />}
-          {(hasRun || isWaiting || page.array) && <RequestCard page={page} />}
+          {!job.array && <TimelineCard job={job} />}
+          {(hasRun || isWaiting || job.array) && <RequestCard job={job} />}
         </div>
       </div>
     </Page>
   );
 }
 
-function Subtitle({ id, page }: { id: string; page: JobPage }) {
-  const { user, account, partition } = page.summary;
-  const parts = [`${page.array ? "Array" : "Job"} ${id}`, user, account && `account ${account}`, `partition ${partition}`];
+function Subtitle({ id, job }: { id: string; job: Job }) {
+  const { user, account, partition } = job;
+  const parts = [`${job.array ? "Array" : "Job"} ${id}`, user, account && `account ${account}`, `partition ${partition}`];
   return <>{parts.filter(Boolean).join(" · ")}</>;
 }
 
 /** The headline numbers of a job that has started. */
-function Headline({ page }: { page: JobPage }) {
-  const job = page.summary;
-  const limit = job.time_limit_ms;
+function Headline({ job }: { job: Job }) {
+  const limit = job.time_limit_seconds;
   const utilization = job.gpu_utilization_percent;
-  const waited = page.attempts.reduce((sum, a) => sum + (a.start_time ? Math.max(a.start_time - a.queued_time, 0) : 0), 0);
+  const waited = job.attempts.reduce((sum, a) => sum + (a.start_time ? Math.max(secondsBetween(a.queued_time, a.start_time), 0) : 0), 0);
   const runTime = limit ? (
     <span class="job-limit">
-      {job.end_time ? `of a ${formatDuration(limit)} limit` : `${formatDuration(Math.max(limit - job.elapsed_ms, 0))} left of ${formatDuration(limit)}`}
-      <Meter label="Share of the time limit that is used" total={limit} parts={[[Math.min(job.elapsed_ms, limit), job.elapsed_ms > 0.9 * limit ? "warn" : "accent"]]} />
+      {job.end_time ? `of a ${formatDuration(limit)} limit` : `${formatDuration(Math.max(limit - job.elapsed_seconds, 0))} left of ${formatDuration(limit)}`}
+      <Meter label="Share of the time limit that is used" total={limit} parts={[[Math.min(job.elapsed_seconds, limit), job.elapsed_seconds > 0.9 * limit ? "warn" : "accent"]]} />
     </span>
   ) : (
     "No time limit"
   );
-  const size = [pluralize(job.node_count, "node"), job.gpus > 0 && pluralize(job.cpus, "CPU"), job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  const size = [pluralize(job.node_count, "node"), job.gpus > 0 && pluralize(job.cpus, "CPU"), job.memory_bytes > 0 && formatBytes(job.memory_bytes)];
   return (
     <div class="stats">
-      {job.end_time ? <Result page={page} /> : null}
-      <Stat label="Run time" value={formatDuration(job.elapsed_ms)} detail={runTime} />
+      {job.end_time ? <Result job={job} /> : null}
+      <Stat label="Run time" value={formatDuration(job.elapsed_seconds)} detail={runTime} />
       <Stat label="Allocation" value={job.gpus > 0 ? pluralize(job.gpus, "GPU") : pluralize(job.cpus, "CPU")} detail={size.filter(Boolean).join(" · ")} />
       {job.gpus > 0 && (
         <Stat label="GPU utilization" value={formatPercent(utilization)} tone={utilization !== undefined && utilization < 10 ? "warn" : undefined}
           detail={utilization === undefined ? "Not measured" : job.end_time ? "Mean of the run" : "Mean of its GPUs, now"} />
       )}
-      <Stat label="Time in the queue" value={waited < 1000 ? "< 1s" : formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
+      <Stat label="Time in the queue" value={waited < 1 ? "< 1s" : formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
     </div>
   );
 }
 
-function Result({ page }: { page: JobPage }) {
-  const { state, cause, reason_text, exit_code, signal, end_time } = page.summary;
+function Result({ job }: { job: Job }) {
+  const { state, cause, reason_text, exit_code, signal, end_time } = job;
   const status = signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
   const isLong = (reason_text ?? "").length > 32; // it is quoted just below
   const value = cause === "completed" || cause === "unknown" || isLong ? status : (reason_text ?? humanize(state));
@@ -132,20 +131,20 @@ function NodeList({ hostlist, count }: { hostlist: string; count: number }) {
   );
 }
 
-function RequestCard({ page }: { page: JobPage }) {
-  const { summary: job, request } = page;
+function RequestCard({ job }: { job: Job }) {
+  const { request } = job;
   const mono = (text?: string) => text && <span class="mono">{text}</span>;
-  const size = [pluralize(job.node_count, "node"), pluralize(job.cpus, "CPU"), job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  const size = [pluralize(job.node_count, "node"), pluralize(job.cpus, "CPU"), job.memory_bytes > 0 && formatBytes(job.memory_bytes)];
   const nodes = job.nodes && <NodeList hostlist={job.nodes} count={job.node_count} />;
   return (
-    <Card title={page.array ? "Request of each task" : "Request"}>
+    <Card title={job.array ? "Request of each task" : "Request"}>
       <Facts
         items={[
-          ["Array", page.array_id && <JobLink id={page.array_id} />],
+          ["Array", job.array_job_id && <JobLink id={String(job.array_job_id)} />],
           ["Size", size.filter(Boolean).join(" · ")],
           ["GRES", request.gres],
-          ["Time limit", job.time_limit_ms ? formatDuration(job.time_limit_ms) : "None"],
-          ["Nodes", !page.array && nodes],
+          ["Time limit", job.time_limit_seconds ? formatDuration(job.time_limit_seconds) : "None"],
+          ["Nodes", !job.array && nodes],
           ["QOS", request.qos],
           ["Priority", job.state === "PENDING" && formatCount(job.priority)],
           ["Constraint", mono(request.constraint)],
@@ -155,11 +154,11 @@ function RequestCard({ page }: { page: JobPage }) {
           ["Elastic", request.elastic && `${request.elastic} nodes`],
           ["On node failure", request.on_node_fail],
           ["On script failure", request.restart_on_failure && "restart in place"],
-          ["Container", mono(request.image)],
+          ["Container", mono(request.container_image)],
           ["Script", mono(request.command)],
-          ["Directory", mono(request.work_dir)],
-          ["Output", mono(relativeTo(request.work_dir, request.stdout))],
-          ["Errors", mono(relativeTo(request.work_dir, request.stderr))],
+          ["Directory", mono(request.working_directory)],
+          ["Output", mono(relativeTo(request.working_directory, request.stdout))],
+          ["Errors", mono(relativeTo(request.working_directory, request.stderr))],
           ["Comment", request.comment],
         ]}
       />

@@ -9,26 +9,23 @@ import { Card, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Badge } from "../../components/status";
 import { download } from "../../credential";
-import { formatCount, formatMegabytes, formatPercent, humanize } from "../../format";
+import { formatBytes, formatCount, humanize } from "../../format";
 import { useQuery } from "../../query";
 import { Pager, scrollback, type PagerState } from "./pager";
 
-type Files = Schemas["JobOutputFiles"];
+type Files = Schemas["JobOutputFileList"];
 
 const filesPerPage = 100;
 /** With more files, the choice is a drop-down list. */
 const maxFileButtons = 4;
 const listRefreshMs = 10_000;
 
-function formatSize(bytes: number): string {
-  return bytes < 1024 ? `${bytes} B` : bytes < 1 << 20 ? `${Math.round(bytes / 1024)} KiB` : formatMegabytes(Math.round(bytes / (1 << 20)));
-}
-
-export function OutputCard({ path, page }: { path: string; page: Schemas["JobPage"] }) {
+export function OutputCard({ path, job }: { path: string; job: Schemas["Job"] }) {
   const [query, setQuery] = useQuery();
-  const [skip, setSkip] = useState(0);
-  const files = useResource<Files>(withParams(path + "/output/files", { skip: skip || undefined }), { live: false });
-  const { state, restarts, end_time } = page.summary;
+  // The cursors that have led to the current page of files.
+  const [cursors, setCursors] = useState<string[]>([]);
+  const files = useResource<Files>(withParams(path + "/output/files", { cursor: cursors.at(-1) }), { live: false });
+  const { state, restarts, end_time } = job;
   useEffect(() => void import("./xterm").catch(() => {}), []); // while the list loads; usePager reports a failure
   const isComplete = files.data?.complete;
   // Each list costs a process on a node, so it is not fetched again after every change in the cluster.
@@ -39,16 +36,16 @@ export function OutputCard({ path, page }: { path: string; page: Schemas["JobPag
     const timer = setInterval(() => document.hidden || files.reload(), listRefreshMs);
     return () => clearInterval(timer);
   }, [isComplete]);
-  useEffect(() => void (files.data && files.reload()), [state, restarts, page.step_count]);
+  useEffect(() => void (files.data && files.reload()), [state, restarts, job.step_count]);
 
   // The viewer stays on a file with content, even if the default changes.
   const settled = useRef<string>();
   const list = files.data;
-  if (list?.files.some((file) => file.name === list.default && file.size > 0)) {
+  if (list?.items.some((file) => file.name === list.default && file.size_bytes > 0)) {
     settled.current ??= list.default;
   }
   const name = query.file ?? settled.current ?? list?.default;
-  const chooser = list && name && list.total > 1 && <FileChooser list={list} name={name} skip={skip} onSkip={setSkip} onChoose={(file) => setQuery({ file })} />;
+  const chooser = list && name && list.total > 1 && <FileChooser list={list} name={name} cursors={cursors} onMove={(to) => files.stale || setCursors(to)} onChoose={(file) => setQuery({ file })} />;
   return (
     <Card title="Output" flush>
       <Load resource={files}>
@@ -58,25 +55,26 @@ export function OutputCard({ path, page }: { path: string; page: Schemas["JobPag
   );
 }
 
-function FileChooser({ list, name, skip, onSkip, onChoose }: { list: Files; name: string; skip: number; onSkip(skip: number): void; onChoose(name: string): void }) {
+function FileChooser({ list, name, cursors, onMove, onChoose }: { list: Files; name: string; cursors: string[]; onMove(cursors: string[]): void; onChoose(name: string): void }) {
   const describe = (file: Schemas["JobOutputFile"]) => {
-    const size = file.status === "ok" ? formatSize(file.size) : humanize(file.status).toLowerCase();
+    const size = file.status === "ok" ? formatBytes(file.size_bytes) : humanize(file.status).toLowerCase();
     return `${file.name}: ${file.path.slice(file.path.lastIndexOf("/") + 1)} (${size})`;
   };
   if (list.total <= maxFileButtons) {
-    return <Segmented label="File" value={name} options={list.files.map((file) => [file.name, describe(file)])} onChange={onChoose} />;
+    return <Segmented label="File" value={name} options={list.items.map((file) => [file.name, describe(file)])} onChange={onChoose} />;
   }
+  const skip = cursors.length * filesPerPage;
   return (
     <>
       <select aria-label="File" value={name} onChange={(event) => onChoose(event.currentTarget.value)}>
-        {!list.files.some((file) => file.name === name) && <option>{name}</option>}
-        {list.files.map((file) => (
+        {!list.items.some((file) => file.name === name) && <option>{name}</option>}
+        {list.items.map((file) => (
           <option value={file.name}>{describe(file)}</option>
         ))}
       </select>
-      <span class="small muted">{list.total > filesPerPage && `${formatCount(skip + 1)}–${formatCount(skip + list.files.length)} of `}{formatCount(list.total)} files</span>
-      {skip > 0 && <button onClick={() => onSkip(skip - filesPerPage)}>Previous files</button>}
-      {skip + filesPerPage < list.total && <button onClick={() => onSkip(skip + filesPerPage)}>More files</button>}
+      <span class="small muted">{list.total > filesPerPage && `${formatCount(skip + 1)}–${formatCount(skip + list.items.length)} of `}{formatCount(list.total)} files</span>
+      {skip > 0 && <button onClick={() => onMove(cursors.slice(0, -1))}>Previous files</button>}
+      {list.next_cursor && <button onClick={() => onMove([...cursors, list.next_cursor!])}>More files</button>}
     </>
   );
 }
@@ -114,8 +112,8 @@ function usePager(path: string, name: string) {
 function Viewer({ path, name, hasEnded, chooser }: { path: string; name: string; hasEnded: boolean; chooser: ComponentChildren }) {
   const { element, pager, file, start, end, isFollowing, isLoading, error } = usePager(path, name);
   const [isExpanded, setExpanded] = useState(false);
-  const isBlank = !file || (end === 0 && file.size === 0);
-  const hasLater = !!file && end < file.size && !isFollowing;
+  const isBlank = !file || (end === 0 && file.size_bytes === 0);
+  const hasLater = !!file && end < file.size_bytes && !isFollowing;
   const isPartial = start > 0 || hasLater;
   const Icon = isExpanded ? Minimize2 : Maximize2;
   return (
@@ -141,7 +139,7 @@ function Viewer({ path, name, hasEnded, chooser }: { path: string; name: string;
         <footer class="row small">
           <span class="muted mono output-path">{error?.message ?? (file.exists ? file.path : `${file.path} has been deleted`)}</span>
           <span class="spacer" />
-          {isPartial && <span class="muted">Bytes {formatCount(start)}–{formatCount(end)} of {formatSize(file.size)}</span>}
+          {isPartial && <span class="muted">Bytes {formatCount(start)}–{formatCount(end)} of {formatBytes(file.size_bytes)}</span>}
           {isPartial && <button class="quiet" disabled={start === 0} onClick={() => pager!.showFrom(0)}>Start</button>}
           {isPartial && <button class="quiet" disabled={start === 0} onClick={() => pager!.showBefore(start)}>Earlier</button>}
           {isPartial && <button class="quiet" disabled={!hasLater} onClick={() => pager!.showFrom(end)}>Later</button>}
@@ -172,23 +170,30 @@ function Placeholder({ file, error, hasEnded, onRetry }: { file?: Schemas["JobOu
 const matchesPerSearch = 100;
 const requestsPerSearch = 30;
 
-type Found = Schemas["JobOutputMatches"] & { text: string; isRunning: boolean; error?: ApiError };
+interface Found {
+  text: string;
+  matches: Schemas["JobOutputMatch"][];
+  /** Where the search continues. */
+  cursor?: string;
+  isRunning: boolean;
+  error?: ApiError;
+}
 
 /** Searches the whole file on its node. The children follow the search field. */
 function Search({ path, name, onChoose, children }: { path: string; name: string; onChoose(offset: number): void; children: ComponentChildren }) {
   const [found, setFound] = useState<Found>();
   const abort = useRef<AbortController>();
   useEffect(() => () => abort.current?.abort(), []);
-  const search = async (text: string, offset: number) => {
+  const search = async (text: string, cursor?: string) => {
     abort.current?.abort();
     const { signal } = (abort.current = new AbortController());
-    let result: Found = { text, matches: [], next_offset: offset, size: Infinity, isRunning: true };
+    let result: Found = { text, matches: [], cursor, isRunning: true };
     setFound(text ? result : undefined);
     for (let requests = 1; text && result.isRunning; requests++) {
       try {
-        const part = await request<Schemas["JobOutputMatches"]>("GET", withParams(path + "/output/search", { file: name, q: text, offset: result.next_offset }), undefined, signal);
-        const matches = [...result.matches, ...part.matches];
-        result = { ...part, text, matches, isRunning: part.next_offset < part.size && matches.length < matchesPerSearch && requests < requestsPerSearch };
+        const part = await request<Schemas["JobOutputMatchList"]>("GET", withParams(path + "/output/search", { file: name, q: text, cursor: result.cursor }), undefined, signal);
+        const matches = [...result.matches, ...part.items];
+        result = { text, matches, cursor: part.next_cursor, isRunning: !!part.next_cursor && matches.length < matchesPerSearch && requests < requestsPerSearch };
       } catch (thrown) {
         result = { ...result, isRunning: false, error: thrown as ApiError };
       }
@@ -200,17 +205,17 @@ function Search({ path, name, onChoose, children }: { path: string; name: string
   };
   const submit = (event: SubmitEvent) => {
     event.preventDefault();
-    search(new FormData(event.target as HTMLFormElement).get("search") as string, 0);
+    search(new FormData(event.target as HTMLFormElement).get("search") as string);
   };
-  const isDone = found && found.next_offset >= found.size;
+  const isDone = found && !found.isRunning && !found.cursor && !found.error;
   return (
     <div>
       <form class="output-bar row" onSubmit={submit}>
-        <input type="search" name="search" maxLength={128} placeholder="Search the whole file" aria-label="Search the whole file" onInput={(event) => event.currentTarget.value || search("", 0)} />
+        <input type="search" name="search" maxLength={128} placeholder="Search the whole file" aria-label="Search the whole file" onInput={(event) => event.currentTarget.value || search("")} />
         <span class="small muted" role="status">
-          {found && (found.error?.message ?? `${formatCount(found.matches.length)} found${isDone ? "" : `, ${formatPercent((100 * found.next_offset) / found.size)} searched`}`)}
+          {found && (found.error?.message ?? `${formatCount(found.matches.length)} found${isDone ? "" : " so far"}`)}
         </span>
-        {found && !isDone && !found.isRunning && <button type="button" onClick={() => search(found.text, found.next_offset)}>Search further</button>}
+        {found && !isDone && !found.isRunning && <button type="button" onClick={() => search(found.text, found.cursor)}>Search further</button>}
         <span class="spacer" />
         {children}
       </form>

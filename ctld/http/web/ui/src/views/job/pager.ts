@@ -146,7 +146,7 @@ export class Pager {
     let file = await this.read(start, chunkBytes, signal);
     start = file.offset;
     let data = decode(file);
-    while (file.exists && file.next_offset < file.size && data.length < partBytes && measure(data).rows < partRows / 5) {
+    while (file.exists && file.next_offset < file.size_bytes && data.length < partBytes && measure(data).rows < partRows / 5) {
       file = await this.read(file.next_offset, chunkBytes, signal);
       data = file.truncated ? data : concat(data, decode(file));
       if (file.truncated || !file.data) {
@@ -154,7 +154,7 @@ export class Pager {
       }
     }
     const { cuts, rows } = measure(data);
-    const cut = start + data.length < file.size || rows > partRows ? cuts.findLast((c) => c.rows <= partRows) : undefined;
+    const cut = start + data.length < file.size_bytes || rows > partRows ? cuts.findLast((c) => c.rows <= partRows) : undefined;
     return { file, start, data: data.subarray(0, cut?.at) };
   }
 
@@ -211,7 +211,7 @@ export class Pager {
   }
 
   private retry(error: ApiError | undefined, action: () => void) {
-    if (!error || error.status === 0 || error.status === 429 || error.status >= 500) {
+    if (!error || error.isTransient) {
       this.timer = setTimeout(action, retryMs * (0.5 + Math.random()));
     }
   }
@@ -251,7 +251,7 @@ export class Pager {
     const data = decode(file);
     const { rows, columns } = measure(data);
     this.added = { rows: this.added.rows + rows, bytes: this.added.bytes + data.length };
-    const isFull = this.added.rows > 2 * partRows || this.added.bytes > 4 * partBytes || file.size - file.next_offset > partBytes;
+    const isFull = this.added.rows > 2 * partRows || this.added.bytes > 4 * partBytes || file.size_bytes - file.next_offset > partBytes;
     if (file.truncated || (isFull && this.screen.isAtBottom)) {
       this.showEnd();
     } else if (isFull) {

@@ -1,6 +1,5 @@
 // A job's script, the failures of an array, and the ways to run them again.
 import { Pencil, RotateCcw, Send } from "lucide-preact";
-import { useLocation } from "preact-iso/router";
 import { useState } from "preact/hooks";
 import { useResource, withParams, type ApiError, type Resource, type Schemas } from "../../api";
 import { Action, toast } from "../../components/actions";
@@ -9,7 +8,7 @@ import { ErrorNotice, Load, Notice } from "../../components/states";
 import { JobLink, NodeLink } from "../../components/status";
 import { formatCount, pluralize } from "../../format";
 import { useQuery } from "../../query";
-import { submitJob } from "../jobs/submit";
+import { useSubmitJob } from "../jobs/submit";
 
 type Script = Schemas["JobScript"];
 
@@ -49,12 +48,12 @@ export function ScriptCard({ id, script }: { id: string; script: Resource<Script
 }
 
 export function FailuresCard({ id, failures, canRerun }: { id: string; failures: Schemas["JobArrayFailure"][]; canRerun: boolean }) {
-  const { route } = useLocation();
+  const submitJob = useSubmitJob();
   const rerun = (label: string, count: number, body: Schemas["JobRerun"]) => {
     const tasks = pluralize(count, "task");
     const confirm = { title: `Rerun ${tasks}?`, body: <p>They are submitted as a new array, with the same script, options, directory and environment.</p>, button: `Submit ${tasks}` };
     return (
-      <Action run={() => submitJob(rerunPath(id), body, route)} confirm={confirm}>
+      <Action run={() => submitJob(rerunPath(id), body)} confirm={confirm}>
         <RotateCcw size={15} /> {label}
       </Action>
     );
@@ -86,7 +85,7 @@ export function FailuresCard({ id, failures, canRerun }: { id: string; failures:
               <details>
                 <summary>
                   On {f.nodes.map((n) => `${n.node} (${formatCount(n.count)})`).join(", ")}
-                  {f.more_nodes > 0 && ` and ${pluralize(f.more_nodes, "more node")}`}
+                  {f.omitted_node_count > 0 && ` and ${pluralize(f.omitted_node_count, "more node")}`}
                 </summary>
                 {f.nodes.map((n) => (
                   <p>
@@ -114,7 +113,7 @@ export function RerunView({ id }: { id: string }) {
 }
 
 function RerunForm({ id, original, failed }: { id: string; original: Script; failed: boolean }) {
-  const { route } = useLocation();
+  const submitJob = useSubmitJob();
   const [isBusy, setBusy] = useState(false);
   const [error, setError] = useState<ApiError>();
   // Only what the user has edited is sent, because a text area does not keep every byte.
@@ -129,7 +128,7 @@ function RerunForm({ id, original, failed }: { id: string; original: Script; fai
     }
     setBusy(true);
     try {
-      toast("ok", await submitJob(rerunPath(id), { ...changes, failed }, route));
+      toast("ok", await submitJob(rerunPath(id), { ...changes, failed }));
     } catch (thrown) {
       setError(thrown as ApiError);
     }
@@ -146,7 +145,7 @@ function RerunForm({ id, original, failed }: { id: string; original: Script; fai
           onInput={(event) => setChanges({ ...changes, options: parseOptions(event.currentTarget.value) })} />
         <p class="small muted">
           One option of sbatch on each line, without quotes. They override the script's <code>#SBATCH</code> lines. The job keeps its arguments, environment and directory,{" "}
-          <span class="mono output-path">{original.work_dir}</span>.
+          <span class="mono output-path">{original.working_directory}</span>.
         </p>
       </Card>
       <div class="stack job-form-footer">

@@ -4,6 +4,7 @@ import { Card, Legend } from "../../components/layout";
 import { JobLink, JobState, Meter, NodeLink, Time, type Tone } from "../../components/status";
 import { Table } from "../../components/table";
 import { formatCount, formatDuration, formatPercent, humanize, missing, pluralize } from "../../format";
+import { secondsBetween } from "../../time";
 
 function formatExit(code: number | undefined, signal: number | undefined): string {
   return signal ? `signal ${signal}` : String(code ?? missing);
@@ -20,7 +21,7 @@ export function MembersTable({ label, jobs }: { label: string; jobs: Schemas["Jo
         { header: "Job", cell: (j) => (j.pending_tasks ? `${j.id}_[${j.pending_tasks}]` : <JobLink id={j.id} />), layout: "truncate" },
         { header: "State", cell: (j) => <JobState state={j.state} /> },
         { header: "Nodes", cell: (j) => j.nodes ?? missing, layout: "truncate" },
-        { header: "Run time", cell: (j) => (j.start_time ? formatDuration(j.elapsed_ms) : missing), layout: "numeric" },
+        { header: "Run time", cell: (j) => (j.start_time ? formatDuration(j.elapsed_seconds) : missing), layout: "numeric" },
         { header: "GPU use", cell: (j) => formatPercent(j.gpu_utilization_percent), layout: "numeric" },
         { header: "Exit", cell: (j) => formatExit(j.exit_code, j.signal), layout: "numeric" },
       ]}
@@ -45,7 +46,7 @@ export function ArrayCard({ id, array }: { id: string; array: Schemas["JobArray"
   );
 }
 
-export function IncidentsCard({ incidents }: { incidents: Schemas["JobIncident"][] }) {
+export function IncidentsCard({ incidents }: { incidents: Schemas["Incident"][] }) {
   return (
     <Card title="Incidents" flush>
       <Table
@@ -54,32 +55,32 @@ export function IncidentsCard({ incidents }: { incidents: Schemas["JobIncident"]
         rowKey={(i) => i.id}
         columns={[
           { header: "Incident", cell: (i) => <a href={`/incidents/${i.id}`}>{i.id}</a> },
-          { header: "Time", cell: (i) => <Time at={i.time} /> },
+          { header: "Time", cell: (i) => <Time at={i.fault_time} /> },
           { header: "Cause", cell: (i) => humanize(i.cause) },
           { header: "Node", cell: (i) => (i.node ? <NodeLink name={i.node} /> : missing) },
           { header: "Outcome", cell: (i) => humanize(i.outcome) },
-          { header: "Time lost", cell: (i) => formatDuration(i.lost_ms), layout: "numeric" },
+          { header: "Time lost", cell: (i) => formatDuration(i.lost_seconds), layout: "numeric" },
         ]}
       />
     </Card>
   );
 }
 
-export function StepsCard({ page }: { page: Schemas["JobPage"] }) {
-  const isPartial = page.step_count > page.steps.length;
+export function StepsCard({ job }: { job: Schemas["Job"] }) {
+  const isPartial = job.step_count > job.steps.length;
   return (
-    <Card title="Steps" actions={isPartial && <span class="small muted">The last {page.steps.length} of {formatCount(page.step_count)}</span>} flush>
+    <Card title="Steps" actions={isPartial && <span class="small muted">The last {job.steps.length} of {formatCount(job.step_count)}</span>} flush>
       <Table
         label="Steps"
-        rows={page.steps}
+        rows={job.steps}
         rowKey={(s) => s.id}
         columns={[
           { header: "Step", cell: (s) => s.id },
-          { header: "Name", cell: (s) => (s.image ? `${s.name} in ${s.image}` : s.name), layout: "truncate" },
+          { header: "Name", cell: (s) => (s.container_image ? `${s.name} in ${s.container_image}` : s.name), layout: "truncate" },
           { header: "State", cell: (s) => <JobState state={s.state} /> },
           { header: "Nodes", cell: (s) => formatCount(s.node_count), layout: "numeric" },
-          { header: "Tasks", cell: (s) => formatCount(s.tasks), layout: "numeric" },
-          { header: "Run time", cell: (s) => (s.start_time ? formatDuration((s.end_time ?? page.now) - s.start_time) : missing), layout: "numeric" },
+          { header: "Tasks", cell: (s) => formatCount(s.task_count), layout: "numeric" },
+          { header: "Run time", cell: (s) => (s.start_time ? formatDuration(secondsBetween(s.start_time, s.end_time ?? job.time)) : missing), layout: "numeric" },
           { header: "Exit", cell: (s) => (s.end_time ? formatExit(s.exit_code, s.signal) : missing), layout: "numeric" },
         ]}
       />

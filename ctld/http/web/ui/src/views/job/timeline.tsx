@@ -2,6 +2,7 @@ import type { Schemas } from "../../api";
 import { Card, Legend } from "../../components/layout";
 import { Time, type Tone } from "../../components/status";
 import { formatDuration } from "../../format";
+import { secondsBetween } from "../../time";
 
 type Milestone = Schemas["JobMilestone"];
 
@@ -18,14 +19,14 @@ const tones: Partial<Record<Milestone["kind"], Tone>> = {
   failed: "bad",
 };
 
-export function TimelineCard({ page }: { page: Schemas["JobPage"] }) {
+export function TimelineCard({ job }: { job: Schemas["Job"] }) {
   return (
     <Card title="Timeline">
       <div class="stack">
-        <Phases page={page} />
+        <Phases job={job} />
         <ol class="milestones">
-          {page.timeline.map((m) => (
-            <li class={`tone-${tones[m.kind] ?? "neutral"}${m.time > page.now ? " future" : ""}`}>
+          {job.timeline.map((m) => (
+            <li class={`tone-${tones[m.kind] ?? "neutral"}${m.time > job.time ? " future" : ""}`}>
               <strong>{m.incident ? <a href={`/incidents/${m.incident}`}>{m.title}</a> : m.title}</strong>
               <Time at={m.time} />
               {m.detail && <p>{m.detail}</p>}
@@ -40,16 +41,17 @@ export function TimelineCard({ page }: { page: Schemas["JobPage"] }) {
 const phaseColors = { Waiting: "--warn-fill", Running: "--accent-fill" };
 
 /** A bar of the job's life so far, to scale. */
-function Phases({ page }: { page: Schemas["JobPage"] }) {
-  const phases = page.attempts.flatMap((a) => {
-    const end = a.end_time ?? page.now;
+function Phases({ job }: { job: Schemas["Job"] }) {
+  const phases = job.attempts.flatMap((a) => {
+    const end = a.end_time ?? job.time;
     const start = a.start_time ?? end;
     return [
-      { name: "Waiting" as const, ms: start - a.queued_time },
-      { name: "Running" as const, ms: end - start },
-    ].filter((phase) => phase.ms > 0);
+      { name: "Waiting" as const, seconds: secondsBetween(a.queued_time, start) },
+      { name: "Running" as const, seconds: secondsBetween(start, end) },
+    ].filter((phase) => phase.seconds > 0);
   });
-  const total = (name: string) => phases.reduce((sum, phase) => sum + (phase.name === name ? phase.ms : 0), 0);
+  const total = (name: string) => phases.reduce((sum, phase) => sum + (phase.name === name ? phase.seconds : 0), 0);
+  const lifetime = total("Waiting") + total("Running");
   const legend = Object.entries(phaseColors).filter(([name]) => total(name) > 0);
   if (legend.length === 0) {
     return null;
@@ -58,7 +60,7 @@ function Phases({ page }: { page: Schemas["JobPage"] }) {
     <div class="phases">
       <div aria-hidden="true">
         {phases.map((phase) => (
-          <span style={{ flexGrow: phase.ms, background: `var(${phaseColors[phase.name]})` }} />
+          <span style={{ flexGrow: (100 * phase.seconds) / lifetime, background: `var(${phaseColors[phase.name]})` }} />
         ))}
       </div>
       <Legend items={legend.map(([label, color]) => ({ label, color, value: formatDuration(total(label)) }))} />

@@ -8,7 +8,7 @@ import { Card, Facts } from "../../components/layout";
 import { Empty, Load, Notice } from "../../components/states";
 import { Meter, NodeLink } from "../../components/status";
 import { Topology, type GPUMark } from "../../components/topology";
-import { formatDuration, formatMegabytes, formatPercent, pluralize } from "../../format";
+import { formatBytes, formatDuration, formatPercent, GiB, MiB, pluralize } from "../../format";
 import { useQuery } from "../../query";
 
 type Telemetry = Schemas["JobTelemetry"];
@@ -20,7 +20,7 @@ export function Usage({ path, job }: { path: string; job: Job }) {
   const [query, setQuery] = useQuery();
   const isFinal = !!job.end_time && job.state !== "COMPLETING";
   const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node }), { live: !isFinal });
-  const nodes = resource.data?.nodes ?? [];
+  const nodes = resource.data?.node_names ?? [];
   const node = resource.data?.node;
   const activity = resource.data?.gpu_activity;
   // The picker remains if the selected node has left the job, so that the user can get out of the error.
@@ -54,15 +54,15 @@ export function Usage({ path, job }: { path: string; job: Job }) {
   );
 }
 
-function markGPU({ percent, memory_mb, total_memory_mb }: Schemas["JobGPU"]): GPUMark {
+function markGPU({ percent, memory_bytes, total_memory_bytes }: Schemas["JobGPU"]): GPUMark {
   if (percent === undefined) {
     return { tone: "accent", label: "This job" };
   }
-  return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: total_memory_mb ? formatMegabytes(memory_mb ?? 0) : undefined };
+  return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: total_memory_bytes ? formatBytes(memory_bytes ?? 0) : undefined };
 }
 
 function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
-  const { points, totals, node, unreachable } = telemetry;
+  const { points, totals, node, unreachable_nodes } = telemetry;
   if (telemetry.private) {
     return <Empty icon={Lock} title="The usage of this job is private" />;
   }
@@ -76,7 +76,7 @@ function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
   }
   return (
     <div class="stack">
-      {unreachable.length > 0 && <Notice tone="warn">No measurements from {unreachable.join(", ")}.</Notice>}
+      {unreachable_nodes && <Notice tone="warn">No measurements from {unreachable_nodes}.</Notice>}
       {node && points.length > 1 ? (
         <Curves telemetry={telemetry} node={node} />
       ) : (
@@ -89,7 +89,7 @@ function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
 }
 
 function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) {
-  const { points, sampled_nodes, nodes } = telemetry;
+  const { points, sampled_node_count, node_names } = telemetry;
   const times = points.map((p) => p.time);
   const curve = (label: string, color: string, value: (p: Point) => number | undefined, style: Series["style"] = "area"): Series => ({
     label, color, style, values: points.map((p) => value(p) ?? null),
@@ -101,33 +101,33 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
     </div>
   );
   const utilization = [curve("Mean", "--series-1", (p) => p.gpu_percent)];
-  if (sampled_nodes > 1) {
+  if (sampled_node_count > 1) {
     utilization.push(curve("Least busy node", "--series-3", (p) => p.lowest_gpu_percent, "dashed"));
   }
-  const gpuMemory = node.gpus[0]?.total_memory_mb || telemetry.totals?.gpu?.total_memory_mb || undefined;
+  const gpuMemory = node.gpus[0]?.total_memory_bytes || telemetry.totals?.gpu?.total_memory_bytes || undefined;
   const hasGPUs = points.some((p) => p.gpu_percent !== undefined);
   // Whole GiB give the axis round ticks.
-  const gibibytes = (gib: number) => (gib === 0 ? "0" : formatMegabytes(gib * 1024));
+  const gibibytes = (gib: number) => (gib === 0 ? "0" : formatBytes(gib * GiB));
   const rates = (title: string, series: Series[]) =>
     chart(title, series, Math.max(1, ...series.flatMap((s) => s.values.map((mib) => mib ?? 0))), (mib) => String(Number(mib.toFixed(mib < 10 ? 2 : 0))));
   return (
     <>
       <div class="job-charts">
         {hasGPUs && chart("GPU utilization", utilization, 100, formatPercent)}
-        {hasGPUs && gpuMemory && chart(`GPU memory, of ${formatMegabytes(gpuMemory)}`, [curve("Per GPU", "--series-4", (p) => p.gpu_memory_mb && p.gpu_memory_mb / 1024)], gpuMemory / 1024, gibibytes)}
+        {hasGPUs && gpuMemory && chart(`GPU memory, of ${formatBytes(gpuMemory)}`, [curve("Per GPU", "--series-4", (p) => p.gpu_memory_bytes && p.gpu_memory_bytes / GiB)], gpuMemory / GiB, gibibytes)}
         {chart(`Busy CPUs, of ${node.cpus}`, [curve("Per node", "--series-2", (p) => p.cpus)], node.cpus, (n) => String(Number(n.toFixed(1))))}
-        {chart(`Memory, of ${formatMegabytes(node.memory_mb)}`, [curve("Per node", "--series-5", (p) => p.memory_mb / 1024)], node.memory_mb / 1024, gibibytes)}
-        {rates("I/O per node, MiB/s", [curve("Read", "--series-1", (p) => p.read_kb_per_s / 1024), curve("Written", "--series-3", (p) => p.written_kb_per_s / 1024, "dashed")])}
-        {rates("Network of each node, MiB/s", [curve("Received and sent", "--series-4", (p) => p.network_kb_per_s / 1024)])}
+        {chart(`Memory, of ${formatBytes(node.memory_bytes)}`, [curve("Per node", "--series-5", (p) => p.memory_bytes / GiB)], node.memory_bytes / GiB, gibibytes)}
+        {rates("I/O per node, MiB/s", [curve("Read", "--series-1", (p) => p.read_bytes_per_second / MiB), curve("Written", "--series-3", (p) => p.written_bytes_per_second / MiB, "dashed")])}
+        {rates("Network of each node, MiB/s", [curve("Received and sent", "--series-4", (p) => p.network_bytes_per_second / MiB)])}
       </div>
-      {sampled_nodes > 1 && sampled_nodes < nodes.length && <p class="small muted">The curves are means over {sampled_nodes} of the job's nodes.</p>}
+      {sampled_node_count > 1 && sampled_node_count < node_names.length && <p class="small muted">The curves are means over {sampled_node_count} of the job's nodes.</p>}
     </>
   );
 }
 
 function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }) {
-  const { gpu, cpu_ms, allocated_cpu_ms, peak_memory_mb, allocated_memory_mb } = totals;
-  const cpuPercent = (100 * cpu_ms) / allocated_cpu_ms;
+  const { gpu, cpu_seconds, allocated_cpu_seconds, peak_memory_bytes, allocated_memory_bytes } = totals;
+  const cpuPercent = (100 * cpu_seconds) / allocated_cpu_seconds;
   return (
     <div class="stack">
       {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {pluralize(job.gpus, "GPU")}.</Notice>}
@@ -137,17 +137,17 @@ function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }
             The peak was {formatPercent(gpu.peak_percent)}
           </Total>
         )}
-        {gpu && gpu.total_memory_mb > 0 && (
-          <Total label="Peak GPU memory" value={formatMegabytes(gpu.peak_memory_mb)} percent={(100 * gpu.peak_memory_mb) / gpu.total_memory_mb}>
-            of {formatMegabytes(gpu.total_memory_mb)} per GPU
+        {gpu && gpu.total_memory_bytes > 0 && (
+          <Total label="Peak GPU memory" value={formatBytes(gpu.peak_memory_bytes)} percent={(100 * gpu.peak_memory_bytes) / gpu.total_memory_bytes}>
+            of {formatBytes(gpu.total_memory_bytes)} per GPU
           </Total>
         )}
-        <Total label="CPU efficiency" value={allocated_cpu_ms > 0 ? formatPercent(cpuPercent) : "Not measured"} percent={allocated_cpu_ms > 0 ? Math.min(cpuPercent, 100) : 0}>
-          {formatDuration(cpu_ms)} of CPU time on {pluralize(job.cpus, "CPU")}
+        <Total label="CPU efficiency" value={allocated_cpu_seconds > 0 ? formatPercent(cpuPercent) : "Not measured"} percent={allocated_cpu_seconds > 0 ? Math.min(cpuPercent, 100) : 0}>
+          {formatDuration(cpu_seconds)} of CPU time on {pluralize(job.cpus, "CPU")}
         </Total>
-        {peak_memory_mb > 0 && allocated_memory_mb > 0 && (
-          <Total label="Peak memory" value={formatMegabytes(peak_memory_mb)} percent={(100 * peak_memory_mb) / allocated_memory_mb}>
-            of {formatMegabytes(allocated_memory_mb)}
+        {peak_memory_bytes > 0 && allocated_memory_bytes > 0 && (
+          <Total label="Peak memory" value={formatBytes(peak_memory_bytes)} percent={(100 * peak_memory_bytes) / allocated_memory_bytes}>
+            of {formatBytes(allocated_memory_bytes)}
           </Total>
         )}
       </div>

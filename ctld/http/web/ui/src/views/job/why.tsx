@@ -7,6 +7,7 @@ import { Load, Notice } from "../../components/states";
 import { Badge, Time } from "../../components/status";
 import { Table } from "../../components/table";
 import { formatCount, formatDuration, formatTime, humanize, pluralize } from "../../format";
+import { secondsBetween, type Timestamp } from "../../time";
 
 type Why = Schemas["JobWhy"];
 
@@ -17,7 +18,7 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
   const zone = encodeURIComponent(Intl.DateTimeFormat().resolvedOptions().timeZone);
   const resource = useResource<Why>(`${path}/why?zone=${zone}`, { live: false });
   const { data, error, reload } = resource;
-  const trigger = JSON.stringify([job.state, job.reason, job.cause, job.held, job.time_limit_ms, job.partition, job.node_count]);
+  const trigger = JSON.stringify([job.state, job.reason, job.cause, job.held, job.time_limit_seconds, job.partition, job.node_count]);
   useEffect(() => {
     if (data || error) {
       reload();
@@ -50,7 +51,7 @@ function Explanation({ why }: { why: Why }) {
     <div class="why">
       <section class="stack">
         <Summary why={why} />
-        {why.latest_start || why.likely_wait ? <Forecast why={why} /> : null}
+        {why.latest_start_time || why.likely_wait ? <Forecast why={why} /> : null}
         {why.partial && <Notice tone="neutral">This is from the scheduler's last plan. The search for what is in the job's way has not finished.</Notice>}
         {why.notes.length > 0 && (
           <Notice tone={why.never ? "bad" : "neutral"}>
@@ -119,15 +120,15 @@ function sentence(text: string): string {
   return text.replace(/^[a-z]+(?= )/, humanize);
 }
 
-function untilStart(start: number, now: number): string {
-  const minutes = Math.round((start - now) / 60_000);
-  return start <= now ? "now" : minutes < 1 ? "within a minute" : `in ${formatDuration(minutes * 60_000)}`;
+function untilStart(start: Timestamp, now: Timestamp): string {
+  const minutes = Math.round(secondsBetween(now, start) / 60);
+  return start <= now ? "now" : minutes < 1 ? "within a minute" : `in ${formatDuration(minutes * 60)}`;
 }
 
-function describeWait({ min_ms, max_ms }: Schemas["JobWhyWait"]): string {
-  const from = formatDuration(min_ms);
-  const to = formatDuration(Math.max(1, Math.round(max_ms / 60_000)) * 60_000);
-  return min_ms === 0 ? `within ${to}` : from === to ? `in about ${to}` : `in ${from} to ${to}`;
+function describeWait({ min_seconds, max_seconds }: Schemas["JobWhyWait"]): string {
+  const from = formatDuration(min_seconds);
+  const to = formatDuration(Math.max(1, Math.round(max_seconds / 60)) * 60);
+  return min_seconds === 0 ? `within ${to}` : from === to ? `in about ${to}` : `in ${from} to ${to}`;
 }
 
 function startLabel(why: Why) {
@@ -146,7 +147,7 @@ function Forecast({ why }: { why: Why }) {
   return (
     <div class="why-forecast">
       {why.likely_wait ? figure("Likely start", describeWait(why.likely_wait), "From past run times") : null}
-      {why.latest_start ? figure(startLabel(why), untilStart(why.latest_start, why.time), formatTime(why.latest_start) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
+      {why.latest_start_time ? figure(startLabel(why), untilStart(why.latest_start_time, why.time), formatTime(why.latest_start_time) + (why.planned_nodes ? `, on ${why.planned_nodes}` : "")) : null}
       {why.partial ? null : figure("Jobs ahead", formatCount(why.jobs_ahead), why.jobs_ahead === 0 ? "It is first in the queue" : "in the queue")}
     </div>
   );

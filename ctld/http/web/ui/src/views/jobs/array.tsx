@@ -32,7 +32,7 @@ export function ArrayToggle({ counts, isExpanded, onToggle }: { counts: Counts; 
 /** The first of an array's tasks in the selected state, and a link to all of them. */
 export function ArrayTasks({ id }: { id: string }) {
   const [{ state, node }] = useQuery();
-  const resource = useResource<Schemas["JobList"]>(withParams("/jobs", { array: id, state, node, limit: previewedTasks }));
+  const resource = useResource<Schemas["JobTable"]>(withParams("/ui/jobs", { array: id, state, node, limit: previewedTasks }));
   return (
     <Load resource={resource}>
       {(list) => (

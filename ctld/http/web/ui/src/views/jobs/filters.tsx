@@ -3,6 +3,7 @@ import { Search, UserRound, X } from "lucide-preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Schemas } from "../../api";
 import { formatCount, formatTime, humanize } from "../../format";
+import { addSeconds, currentMinute, parseTime, type Timestamp } from "../../time";
 
 export type ChangeQuery = (changes: Record<string, string | undefined>) => void;
 
@@ -16,7 +17,6 @@ const chipNames = ["user", "account", "partition", "node", "reason", "array", "s
 /** The change that removes every filter except the state. */
 export const clearedFilters = Object.fromEntries([...chipNames, "q", "mine", "idle", "period"].map((name) => [name, undefined]));
 
-const minuteMs = 60_000;
 const periods = [
   { name: "1h", label: "Last hour", minutes: 60 },
   { name: "24h", label: "Last 24 hours", minutes: 24 * 60 },
@@ -25,9 +25,9 @@ const periods = [
 ];
 
 /** Returns when a named period began, rounded to a minute so that browsers share the server's cache. */
-export function periodStart(name?: string): number | undefined {
+export function periodStart(name?: string): Timestamp | undefined {
   const period = periods.find((p) => p.name === name);
-  return period && (Math.floor(Date.now() / minuteMs) - period.minutes) * minuteMs;
+  return period && addSeconds(currentMinute(), -60 * period.minutes);
 }
 
 export function FilterBar({ query, onChange }: FilterProps) {
@@ -101,8 +101,8 @@ export function FilterChips({ query, onChange }: FilterProps) {
   return (
     <div class="row">
       {active.map((name) => {
-        const time = name === "since" || name === "until" ? new Date(Number(query[name])).getTime() : NaN;
-        const value = Number.isNaN(time) ? query[name] : formatTime(time);
+        const time = name === "since" || name === "until" ? parseTime(query[name]) : undefined;
+        const value = time ? formatTime(time) : query[name];
         return (
           <button key={name} class="job-chip" aria-label={`Remove the filter ${name} ${value}`} onClick={() => onChange({ [name]: undefined })}>
             {humanize(name)} <b>{value}</b> <X size={14} />
@@ -115,7 +115,7 @@ export function FilterChips({ query, onChange }: FilterProps) {
 
 const tabStates = ["running", "pending", "completed", "failed", "cancelled"] as const;
 
-export function StateTabs({ query, list, onChange }: FilterProps & { list?: Schemas["JobList"] }) {
+export function StateTabs({ query, list, onChange }: FilterProps & { list?: Schemas["JobTable"] }) {
   const state = query.state ?? "";
   // The counts of an older part of the history would misrepresent the tabs, which lead to the newest.
   const counts = list?.older ? undefined : list?.counts;

@@ -11,14 +11,14 @@ import { useQuery } from "../../query";
 import { clearedFilters, FilterBar, FilterChips, periodStart, StateTabs, type ChangeQuery } from "./filters";
 import { JobTable } from "./table";
 
-type JobList = Schemas["JobList"];
+type JobList = Schemas["JobTable"];
 
 export function JobsView() {
   const [query, setQuery] = useQuery();
   const { q, state, mine, user, account, partition, node, reason, array, idle, period, until, sort, cursor } = query;
   // The period's start stays fixed, so that a refresh repeats the same request.
   const since = useMemo(() => periodStart(period), [period]) ?? query.since;
-  const resource = useResource<JobList>(withParams("/jobs", { q, state, mine, user, account, partition, node, reason, array, idle, since, until, sort, cursor }));
+  const resource = useResource<JobList>(withParams("/ui/jobs", { q, state, mine, user, account, partition, node, reason, array, idle, since, until, sort, cursor }));
   const change: ChangeQuery = (changes) => setQuery({ ...changes, cursor: undefined });
   const isFiltered = Object.keys(clearedFilters).some((name) => query[name]);
 

@@ -9,11 +9,12 @@ import { request, send, useResource, type ApiError, type Schemas } from "../../a
 import { toast } from "../../components/actions";
 import { Card, Page, Segmented } from "../../components/layout";
 import { ErrorNotice, Load, Notice } from "../../components/states";
-import { formatDuration, formatRelative, formatTime } from "../../format";
+import { formatDuration, formatTime, formatUpcoming } from "../../format";
 import { useQuery } from "../../query";
 import { capitalize } from "../services/status";
 
 type Choices = Schemas["SubmitChoices"];
+type Submission = Schemas["JobSubmission"];
 type Estimate = Schemas["JobEstimate"];
 
 const exampleScript = `#!/bin/bash
@@ -22,7 +23,7 @@ srun hostname
 `;
 
 export function SubmitView() {
-  const choices = useResource<Choices>("/submit-choices", { live: false });
+  const choices = useResource<Choices>("/ui/submit-choices", { live: false });
   return (
     <Page title="Submit a job" parent={{ href: "/jobs", label: "Jobs" }}>
       <Load resource={choices}>{(data) => <SubmitForm choices={data} />}</Load>
@@ -30,30 +31,55 @@ export function SubmitView() {
   );
 }
 
-/** Submits a job, reports its warnings and opens its page. It returns a message for the user. */
-export async function submitJob(path: string, body: unknown, route: (url: string) => void): Promise<string> {
-  const job = await send<Schemas["SubmittedJob"]>("POST", path, body);
-  job.warnings.forEach((warning) => toast("warn", warning));
-  route(`/jobs/${job.id}`);
-  return `Job ${job.id} was submitted.`;
+/**
+ * Returns a function that submits a job, reports its warnings, opens its page and returns a message for the user.
+ * Until a submission has been accepted or refused, repeating it cannot create a second job.
+ */
+export function useSubmitJob(): (path: string, body: Submission | Schemas["JobRerun"]) => Promise<string> {
+  const { route } = useLocation();
+  const unanswered = useRef<{ input: string; key: string }>();
+  return async (path, body) => {
+    const input = JSON.stringify([path, body]);
+    if (unanswered.current?.input !== input) {
+      // Browsers lack crypto.randomUUID on plain HTTP.
+      unanswered.current = { input, key: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+    }
+    const job = await send<Schemas["SubmittedJob"]>("POST", path, body, unanswered.current.key).catch((error: ApiError) => {
+      // A busy or unavailable controller says nothing about an earlier try.
+      if (!error.isTransient) {
+        unanswered.current = undefined;
+      }
+      throw error;
+    });
+    unanswered.current = undefined;
+    job.warnings.forEach((warning) => toast("warn", warning));
+    route(`/jobs/${job.id}`);
+    return `Job ${job.id} was submitted.`;
+  };
 }
 
 /** Returns the submission in a form. Empty fields are left out, so that the script and the defaults apply. */
-function readSubmission(form: HTMLFormElement): Record<string, string | number> {
-  const fields = [...form.querySelectorAll<HTMLInputElement>("[name]")];
-  const filled = fields.filter((field) => field.value.trim() !== "" || field.name === "script");
-  return Object.fromEntries(filled.map((field) => [field.name, readField(field)]));
-}
-
-function readField(field: HTMLInputElement): string | number {
-  if (field.type === "number") {
-    return field.valueAsNumber;
-  }
-  return field.name === "script" ? field.value : field.value.trim();
+function readSubmission(form: HTMLFormElement): Submission {
+  const value = (name: string) => (form.elements.namedItem(name) as HTMLInputElement).value;
+  const text = (name: string) => value(name).trim() || undefined;
+  const count = (name: string) => (text(name) ? Number(text(name)) : undefined);
+  return {
+    script: value("script"),
+    name: text("name"),
+    partition: text("partition"),
+    account: text("account"),
+    node_count: count("node_count"),
+    gpus_per_node: count("gpus_per_node"),
+    cpus_per_task: count("cpus_per_task"),
+    working_directory: text("working_directory"),
+    container_image: text("container_image"),
+    // These fields have the syntax of sbatch, which the server parses.
+    options: ["mem", "time"].filter(text).map((name) => `--${name}=${text(name)}`),
+  };
 }
 
 function SubmitForm({ choices }: { choices: Choices }) {
-  const { route } = useLocation();
+  const submitJob = useSubmitJob();
   const form = useRef<HTMLFormElement>(null);
   const [isBusy, setBusy] = useState(false);
   const [outcome, setOutcome] = useState<{ error?: ApiError; estimate?: Estimate }>({});
@@ -69,7 +95,7 @@ function SubmitForm({ choices }: { choices: Choices }) {
     setQuery({ template: name || undefined });
   };
 
-  const run = async (action: (submission: unknown) => Promise<void>) => {
+  const run = async (action: (submission: Submission) => Promise<void>) => {
     if (isBusy || problem || !form.current!.reportValidity()) {
       return;
     }
@@ -81,9 +107,9 @@ function SubmitForm({ choices }: { choices: Choices }) {
     }
     setBusy(false);
   };
-  const estimate = async (submission: unknown) => setOutcome({ estimate: await request<Estimate>("POST", "/jobs/estimate", submission) });
-  const submit = async (submission: unknown) => {
-    toast("ok", await submitJob("/jobs", submission, route));
+  const estimate = async (submission: Submission) => setOutcome({ estimate: await request<Estimate>("POST", "/jobs/estimate", submission) });
+  const submit = async (submission: Submission) => {
+    toast("ok", await submitJob("/jobs", submission));
   };
   const onSubmit = (event: SubmitEvent) => {
     event.preventDefault();
@@ -129,7 +155,7 @@ function SubmitForm({ choices }: { choices: Choices }) {
 
 function Settings({ choices, name }: { choices: Choices; name: string }) {
   const defaultPartition = choices.partitions.find((p) => p.default)?.name;
-  const partitions = choices.partitions.map((p): Choice => [p.name, p.max_time_ms ? `${p.name} (up to ${formatDuration(p.max_time_ms)})` : p.name]);
+  const partitions = choices.partitions.map((p): Choice => [p.name, p.max_time_seconds ? `${p.name} (up to ${formatDuration(p.max_time_seconds)})` : p.name]);
   return (
     <div class="job-fields">
       <Field label="Name" wide>
@@ -142,7 +168,7 @@ function Settings({ choices, name }: { choices: Choices; name: string }) {
         <Select name="account" choices={choices.accounts.map((name) => [name, name])} fallback={choices.default_account} />
       </Field>
       <Field label="Nodes">
-        <input name="nodes" type="number" min={1} placeholder="1" />
+        <input name="node_count" type="number" min={1} placeholder="1" />
       </Field>
       <Field label="GPUs per node">
         <input name="gpus_per_node" type="number" min={0} placeholder="0" />
@@ -151,10 +177,10 @@ function Settings({ choices, name }: { choices: Choices; name: string }) {
         <input name="cpus_per_task" type="number" min={1} placeholder="1" />
       </Field>
       <Field label="Memory per node">
-        <input name="memory" placeholder="Such as 16G" />
+        <input name="mem" placeholder="Such as 16G" />
       </Field>
       <Field label="Time limit" help="A shorter limit often starts sooner." wide>
-        <input name="time_limit" placeholder="Minutes, H:MM:SS or DAYS-HOURS" />
+        <input name="time" placeholder="Minutes, H:MM:SS or DAYS-HOURS" />
       </Field>
       <Field label="Working directory" help="The output is written there, so you must be able to write to it." wide>
         <input name="working_directory" placeholder={choices.home} required={!choices.home} autocapitalize="off" />
@@ -194,7 +220,7 @@ function Select({ name, choices, fallback }: { name: string; choices: Choice[]; 
 }
 
 function EstimateNotice({ estimate }: { estimate: Estimate }) {
-  const distance = formatRelative(Math.max(estimate.start_time, Date.now()));
+  const distance = formatUpcoming(estimate.start_time);
   const startsNow = distance === "now";
   return (
     <Notice tone={startsNow ? "ok" : "accent"}>

@@ -4,7 +4,8 @@ import { useState } from "preact/hooks";
 import type { Schemas } from "../../api";
 import { Badge, JobLink, JobState, Meter, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
-import { formatDuration, formatMegabytes, formatPercent, formatTime, missing, pluralize } from "../../format";
+import { formatBytes, formatDuration, formatPercent, formatTime, missing, pluralize } from "../../format";
+import { currentTime, secondsBetween, type Timestamp } from "../../time";
 import { ArrayTasks, ArrayToggle, countTasks, TaskCounts } from "./array";
 import type { ChangeQuery } from "./filters";
 
@@ -72,7 +73,7 @@ function Details({ job }: { job: Job }) {
   }
   if (job.state === "PENDING") {
     const reason = job.reason_text ?? "Waiting for the scheduler";
-    const start = job.planned_start && <span title={formatTime(job.planned_start)}>Planned to start {describeWait(job.planned_start)}</span>;
+    const start = job.planned_start_time && <span title={formatTime(job.planned_start_time)}>Planned to start {describeWait(job.planned_start_time)}</span>;
     return <Lines main={<span class="job-reason" title={job.reason}>{reason}</span>} detail={start} />;
   }
   const nodes = <span title={job.nodes}>{job.nodes}</span>;
@@ -87,9 +88,9 @@ function Details({ job }: { job: Job }) {
   return <Lines main={describeEnd(job) ?? nodes} detail={ended} />;
 }
 
-function describeWait(start: number): string {
-  const minutes = Math.round((start - Date.now()) / 60_000);
-  return minutes < 1 ? "shortly" : `in ${formatDuration(minutes * 60_000)}`;
+function describeWait(start: Timestamp): string {
+  const minutes = Math.round(secondsBetween(currentTime(), start) / 60);
+  return minutes < 1 ? "shortly" : `in ${formatDuration(minutes * 60)}`;
 }
 
 function describeEnd(job: Job): string | undefined {
@@ -99,7 +100,7 @@ function describeEnd(job: Job): string | undefined {
 function Resources({ job }: { job: Job }) {
   const cpus = pluralize(job.cpus, "CPU");
   const main = [job.gpus > 0 ? pluralize(job.gpus, "GPU") : cpus, job.node_count > 1 && pluralize(job.node_count, "node")];
-  const detail = [job.gpus > 0 && cpus, job.memory_mb > 0 && formatMegabytes(job.memory_mb)];
+  const detail = [job.gpus > 0 && cpus, job.memory_bytes > 0 && formatBytes(job.memory_bytes)];
   return <Lines main={main.filter(Boolean).join(" · ")} detail={detail.filter(Boolean).join(" · ")} />;
 }
 
@@ -107,21 +108,21 @@ function Resources({ job }: { job: Job }) {
 const nearLimit = 0.9;
 
 function RunTime({ job }: { job: Job }) {
-  const limit = job.time_limit_ms;
+  const limit = job.time_limit_seconds;
   if (!job.start_time) {
     return <span class="muted">{limit && !job.end_time ? `up to ${formatDuration(limit)}` : missing}</span>;
   }
-  const elapsed = job.elapsed_ms < 1000 ? "<1s" : formatDuration(job.elapsed_ms);
+  const elapsed = job.elapsed_seconds < 1 ? "<1s" : formatDuration(job.elapsed_seconds);
   if (job.end_time || !limit) {
     return <>{elapsed}</>;
   }
-  const tone = job.elapsed_ms > nearLimit * limit ? "warn" : "accent";
+  const tone = job.elapsed_seconds > nearLimit * limit ? "warn" : "accent";
   return (
     <div class="job-progress">
       <div>
         {elapsed} <span class="muted">of {formatDuration(limit)}</span>
       </div>
-      <Meter label={`${formatPercent((100 * job.elapsed_ms) / limit)} of the time limit`} total={limit} parts={[[job.elapsed_ms, tone]]} />
+      <Meter label={`${formatPercent((100 * job.elapsed_seconds) / limit)} of the time limit`} total={limit} parts={[[job.elapsed_seconds, tone]]} />
     </div>
   );
 }

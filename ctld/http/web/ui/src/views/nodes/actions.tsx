@@ -6,7 +6,7 @@ import { Notice } from "../../components/states";
 import { pluralize } from "../../format";
 import { nodePath } from "./scales";
 
-type Props = { node: Schemas["NodeDetail"] };
+type Props = { node: Schemas["Node"] };
 
 export function NodeActions({ node }: Props) {
   return (
@@ -18,7 +18,7 @@ export function NodeActions({ node }: Props) {
 }
 
 function Drain({ node }: Props) {
-  const { name, jobs } = node.summary;
+  const { name, job_count: jobs } = node;
   const drain = async (form: FormData) => {
     await send("POST", `${nodePath(name)}/drain`, { reason: form.get("reason") });
     return `${name} takes no new jobs.`;
@@ -43,7 +43,7 @@ function Drain({ node }: Props) {
 }
 
 function Resume({ node }: Props) {
-  const { name, reporting, conditions } = node.summary;
+  const { name, reporting, condition_count: conditions } = node;
   const resume = async () => {
     await send("POST", `${nodePath(name)}/resume`);
     return `${name} was resumed.`;

@@ -9,7 +9,7 @@ type Reading = Schemas["TelemetryGPU"];
 
 const maxLargeCards = 6;
 
-export function NodeCards({ list, coloring }: { list: Schemas["NodeList"]; coloring: Coloring }) {
+export function NodeCards({ list, coloring }: { list: Schemas["NodeMap"]; coloring: Coloring }) {
   const reporting = list.nodes.filter((n) => n.reporting && n.gpus_total > 0).map((n) => n.name);
   const needsReadings = coloring !== "state" && reporting.length > 0;
   const telemetry = useResource<Schemas["Telemetry"]>(needsReadings ? withParams("/telemetry", { nodes: reporting.sort().join(), by: "gpu" }) : null);
@@ -37,7 +37,7 @@ export function NodeCards({ list, coloring }: { list: Schemas["NodeList"]; color
 function NodeCard({ node, coloring, readings }: { node: NodeSummary; coloring: Coloring; readings: Reading[] }) {
   const problemTone = node.state === "down" ? "tone-bad" : "tone-warn";
   return (
-    <a class={hasProblem(node.state, node.conditions) ? `node-card problem ${problemTone}` : "node-card"} href={nodePath(node.name)}>
+    <a class={hasProblem(node.state, node.condition_count) ? `node-card problem ${problemTone}` : "node-card"} href={nodePath(node.name)}>
       <div class="row">
         <strong>{node.name}</strong>
         <span class="spacer" />
@@ -51,7 +51,7 @@ function NodeCard({ node, coloring, readings }: { node: NodeSummary; coloring: C
         <GPUReadings node={node} metric={coloring} readings={readings} />
       )}
       <dl>
-        <Figure name="Jobs" value={String(node.jobs)} />
+        <Figure name="Jobs" value={String(node.job_count)} />
         {node.gpus_total > 0 && <Figure name="GPUs" value={`${node.gpus_allocated}/${node.gpus_total}`} />}
         <Figure name="CPUs" value={`${node.cpus_allocated}/${node.cpus_total}`} />
         <Figure name="Utilization" value={formatPercent(node.utilization_percent)} />
@@ -89,7 +89,7 @@ function GPUStates({ node }: { node: NodeSummary }) {
 }
 
 function GPUReadings({ node, metric, readings }: { node: NodeSummary; metric: Metric; readings: Reading[] }) {
-  const values = readings.length > 0 ? readings.map((g) => measurement(metric, g)) : node.gpu_states.map(() => null);
+  const values = readings.length > 0 ? readings.map((g) => measurement(metric, g)) : node.gpu_states.map(() => undefined);
   return (
     <div class="gpu-squares">
       {values.map((value) => {

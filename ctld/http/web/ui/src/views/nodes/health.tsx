@@ -8,7 +8,7 @@ import { humanize, pluralize } from "../../format";
 import { useSession } from "../../session";
 import { ClearCondition } from "./actions";
 
-type Node = Schemas["NodeDetail"];
+type Node = Schemas["Node"];
 type Condition = Schemas["HealthCondition"];
 
 const withheldEffects: Record<string, string> = {
@@ -65,7 +65,7 @@ export function Conditions({ name, health }: { name: string; health: Node["healt
               <strong>{c.device ? `${c.device}: ${c.summary}` : c.summary}</strong>
               <span class="spacer" />
               <span class="small muted">
-                Since <Time at={Date.parse(c.first)} />
+                Since <Time at={c.first_time} />
                 {c.count > 1 && `, seen ${pluralize(c.count, "time")}`}
               </span>
               {operator && c.owner !== "probe" && <ClearCondition node={name} condition={c} />}
@@ -121,7 +121,7 @@ export function History({ node }: { node: Node }) {
     );
   }
   return (
-    <Card title="History" actions={<a href={withParams("/incidents", { node: node.summary.name })}>Incidents</a>}>
+    <Card title="History" actions={<a href={withParams("/incidents", { node: node.name })}>Incidents</a>}>
       {node.history.length === 0 ? (
         <Empty title="No recent changes" />
       ) : (

@@ -14,7 +14,7 @@ import { NodeGrid } from "./grid";
 import "./nodes.css";
 import { formatCelsius, hasProblem, measurement, NodeState, nodeStates, scales, stepColor, stepOf, type Coloring, type Metric, type NodeSummary } from "./scales";
 
-type NodeList = Schemas["NodeList"];
+type NodeList = Schemas["NodeMap"];
 
 /** The most nodes that the map draws as cards. */
 const maxCards = 32;
@@ -29,7 +29,7 @@ export function NodesView() {
   const coloring: Coloring = query.color === "utilization" || query.color === "temperature" ? query.color : "state";
   const filters = { name: query.name, partition: query.partition, state: query.state, group: query.group };
   const page = isTable ? { format: "table", sort: query.sort, offset: query.offset, limit: pageSize } : { sort: "-state", limit: maxCards };
-  const resource = useResource<NodeList>(withParams("/nodes", { ...filters, ...page }));
+  const resource = useResource<NodeList>(withParams("/ui/nodes", { ...filters, ...page }));
 
   if (resource.error?.status === 403) {
     return (
@@ -150,7 +150,7 @@ function NodeMap({ list, coloring }: { list: NodeList; coloring: Coloring }) {
       </>
     );
   }
-  const problems = list.nodes.filter((n) => hasProblem(n.state, n.conditions));
+  const problems = list.nodes.filter((n) => hasProblem(n.state, n.condition_count));
   const tableLink = <a href={withParams("/nodes", { ...query, view: "table", sort: "-state" })}>Show all in the table</a>;
   return (
     <>

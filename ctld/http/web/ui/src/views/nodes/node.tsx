@@ -7,21 +7,21 @@ import { Empty, Load, Notice } from "../../components/states";
 import { Badge, JobLink, JobState, Meter, Time, type Tone } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { Topology, type GPUMark } from "../../components/topology";
-import { formatCount, formatDuration, formatMegabytes, formatPercent, missing, pluralize } from "../../format";
+import { formatBytes, formatCount, formatDuration, formatPercent, GiB, missing, pluralize } from "../../format";
 import { NodeActions } from "./actions";
 import { NodeFacts } from "./facts";
 import { Conditions, History } from "./health";
 import { NodesHidden } from "./map";
 import { formatCelsius, nodePath, NodeState, nodeStates } from "./scales";
 
-type Node = Schemas["NodeDetail"];
+type Node = Schemas["Node"];
 type Device = Schemas["NodeDevice"];
 
 export function NodeView({ name }: { name: string }) {
   const resource = useResource<Node>(nodePath(name));
   const node = resource.data;
   return (
-    <Page title={name} parent={{ href: "/nodes", label: "Nodes" }} status={node && <NodeState node={node.summary} />} actions={node && <NodeActions node={node} />}>
+    <Page title={name} parent={{ href: "/nodes", label: "Nodes" }} status={node && <NodeState node={node} />} actions={node && <NodeActions node={node} />}>
       {resource.error?.status === 403 ? <NodesHidden /> : <Load resource={resource}>{(data) => <Sections node={data} />}</Load>}
     </Page>
   );
@@ -31,7 +31,7 @@ function Sections({ node }: { node: Node }) {
   return (
     <>
       <Reason node={node} />
-      <Conditions name={node.summary.name} health={node.health} />
+      <Conditions name={node.name} health={node.health} />
       <Usage node={node} />
       <div class="split">
         <div class="stack">
@@ -44,7 +44,7 @@ function Sections({ node }: { node: Node }) {
           <Jobs node={node} />
           {node.topology.domains.length > 0 && (
             <Card title="Links">
-              <Topology label={`Links between the GPUs and NICs of ${node.summary.name}`} topology={node.topology} marks={markDevices(node)} />
+              <Topology label={`Links between the GPUs and NICs of ${node.name}`} topology={node.topology} marks={markDevices(node)} />
             </Card>
           )}
         </div>
@@ -60,12 +60,12 @@ function Sections({ node }: { node: Node }) {
 
 /** Says why the node is out of service, unless the list of conditions already does. */
 function Reason({ node }: { node: Node }) {
-  const { state, reason, reporting, conditions } = node.summary;
+  const { state, reason, reporting, condition_count } = node;
   if (state === "off") {
     return <Notice tone="neutral">This node is off to save power, so there are no readings. It is powered up when a job needs it.</Notice>;
   }
   const isOutOfService = state === "down" || state === "drain" || state === "unknown";
-  const isExplainedBelow = conditions > 0 && node.reason_by === "muster" && reporting;
+  const isExplainedBelow = condition_count > 0 && node.reason_by === "muster" && reporting;
   if (!isOutOfService || isExplainedBelow) {
     return null;
   }
@@ -83,33 +83,33 @@ function Reason({ node }: { node: Node }) {
 }
 
 function Usage({ node }: { node: Node }) {
-  const { summary, usage } = node;
+  const { usage } = node;
   const { gpus } = usage;
   const notMeasured = "Use is not measured";
   return (
     <div class="stats">
-      {summary.gpus_total > 0 && (
+      {node.gpus_total > 0 && (
         <Stat
           label="GPUs allocated"
-          value={`${summary.gpus_allocated} of ${summary.gpus_total}`}
-          detail={gpus.busy === null ? notMeasured : `${gpus.busy} busy, mean utilization ${formatPercent(gpus.utilization_percent)}`}
+          value={`${node.gpus_allocated} of ${node.gpus_total}`}
+          detail={gpus.busy === undefined ? notMeasured : `${gpus.busy} busy, mean utilization ${formatPercent(gpus.utilization_percent)}`}
         />
       )}
-      <Stat label="CPUs allocated" value={`${summary.cpus_allocated} of ${summary.cpus_total}`} detail={usage.cpus_used === null ? notMeasured : `${usage.cpus_used.toFixed(1)} in use`} />
+      <Stat label="CPUs allocated" value={`${node.cpus_allocated} of ${node.cpus_total}`} detail={usage.cpus_used === undefined ? notMeasured : `${usage.cpus_used.toFixed(1)} in use`} />
       <Stat
         label="Memory allocated"
-        value={formatMegabytes(node.memory_allocated_mb)}
-        detail={`of ${formatMegabytes(usage.memory_total_mb)}${usage.memory_used_mb === null ? "" : `, ${formatMegabytes(usage.memory_used_mb)} in use`}`}
+        value={formatBytes(node.memory_allocated_bytes)}
+        detail={`of ${formatBytes(usage.memory_total_bytes)}${usage.memory_used_bytes === undefined ? "" : `, ${formatBytes(usage.memory_used_bytes)} in use`}`}
       />
-      {gpus.temperature_celsius !== null && (
-        <Stat label="Hottest GPU" value={formatCelsius(gpus.temperature_celsius)} detail={gpus.power_watts !== null && `All GPUs draw ${formatWatts(gpus.power_watts)}`} />
+      {gpus.temperature_celsius !== undefined && (
+        <Stat label="Hottest GPU" value={formatCelsius(gpus.temperature_celsius)} detail={gpus.power_watts !== undefined && `All GPUs draw ${formatWatts(gpus.power_watts)}`} />
       )}
     </div>
   );
 }
 
-function formatWatts(watts: number | null): string {
-  return watts === null ? missing : `${formatCount(watts)} W`;
+function formatWatts(watts?: number): string {
+  return watts === undefined ? missing : `${formatCount(watts)} W`;
 }
 
 function deviceStatus({ reading, allocated, blocked, condition }: Device): [text: string, tone: Tone] {
@@ -133,7 +133,7 @@ function DeviceStatus({ device }: { device: Device }) {
   const { error, unused_seconds } = device.reading;
   return (
     <span title={device.condition || error || undefined}>
-      <Badge tone={tone}>{text === "Idle" ? `Idle for ${formatDuration(1000 * unused_seconds)}` : text}</Badge>
+      <Badge tone={tone}>{text === "Idle" ? `Idle for ${formatDuration(unused_seconds)}` : text}</Badge>
     </span>
   );
 }
@@ -151,8 +151,8 @@ function DeviceJobs({ node, device }: { node: Node; device: Device }) {
   return <>{ids.flatMap((id, i) => [i > 0 && ", ", <JobLink id={displayID(node, id)} />])}</>;
 }
 
-function Utilization({ percent }: { percent: number | null }) {
-  if (percent === null) {
+function Utilization({ percent }: { percent?: number }) {
+  if (percent === undefined) {
     return <span class="muted">{missing}</span>;
   }
   return (
@@ -163,8 +163,8 @@ function Utilization({ percent }: { percent: number | null }) {
   );
 }
 
-function formatDeviceMemory({ memory_used_mb: used, memory_total_mb: total }: Device["reading"]): string {
-  return used === null || total === null ? missing : `${Math.round(used / 1024)} / ${Math.round(total / 1024)} GiB`;
+function formatDeviceMemory({ memory_used_bytes: used, memory_total_bytes: total }: Device["reading"]): string {
+  return used === undefined || total === undefined ? missing : `${Math.round(used / GiB)} / ${Math.round(total / GiB)} GiB`;
 }
 
 const deviceColumns = (node: Node): Column<Device>[] => [
@@ -192,16 +192,16 @@ function Activity({ devices }: { devices: Device[] }) {
 }
 
 function markDevices(node: Node): Record<string, GPUMark> {
-  const { devices, summary } = node;
+  const { devices } = node;
   // The diagram draws MIG slices, whose numbers differ from those of the physical GPUs.
-  if (devices.length !== summary.gpus_total) {
+  if (devices.length !== node.gpus_total) {
     return {};
   }
   const marks: Record<string, GPUMark> = {};
   for (const device of devices) {
     const [status, tone] = deviceStatus(device);
     const { name, job_ids, utilization_percent: percent } = device.reading;
-    const label = status === "Allocated" && percent !== null ? formatPercent(percent) : status;
+    const label = status === "Allocated" && percent !== undefined ? formatPercent(percent) : status;
     marks[name] = { tone, label, detail: job_ids.length === 1 ? `Job ${displayID(node, job_ids[0])}` : undefined };
   }
   return marks;
@@ -213,14 +213,14 @@ const jobColumns: Column<Schemas["JobSummary"]>[] = [
   { header: "User", cell: (j) => j.user },
   { header: "State", cell: (j) => <JobState state={j.state} /> },
   { header: "Nodes", layout: "numeric", cell: (j) => formatCount(j.node_count) },
-  { header: "Run time", layout: "numeric", cell: (j) => formatDuration(j.elapsed_ms) },
-  { header: "Time left", layout: "numeric", cell: (j) => (j.time_limit_ms ? formatDuration(Math.max(0, j.time_limit_ms - j.elapsed_ms)) : "No limit") },
+  { header: "Run time", layout: "numeric", cell: (j) => formatDuration(j.elapsed_seconds) },
+  { header: "Time left", layout: "numeric", cell: (j) => (j.time_limit_seconds ? formatDuration(Math.max(0, j.time_limit_seconds - j.elapsed_seconds)) : "No limit") },
 ];
 
 function Jobs({ node }: { node: Node }) {
-  const { jobs, hidden_jobs: hidden } = node;
+  const { jobs, hidden_job_count: hidden } = node;
   return (
-    <Card title="Jobs" actions={<a href={withParams("/jobs", { node: node.summary.name })}>All jobs on this node</a>} flush>
+    <Card title="Jobs" actions={<a href={withParams("/jobs", { node: node.name })}>All jobs on this node</a>} flush>
       {jobs.length > 0 && <Table label="Jobs on this node" columns={jobColumns} rows={jobs} rowKey={(j) => j.job_id} />}
       {hidden > 0 && <Empty icon={Lock} title={`${pluralize(hidden, "job")} of other users`}>Jobs are private on this cluster.</Empty>}
       {jobs.length + hidden === 0 && <Empty title="No jobs are running here" />}
@@ -229,11 +229,11 @@ function Jobs({ node }: { node: Node }) {
 }
 
 function Details({ node }: { node: Node }) {
-  const { summary, system, health } = node;
-  const partitions = summary.partitions.flatMap((partition, i) => [i > 0 && ", ", <a href={withParams("/nodes", { partition })}>{partition}</a>]);
+  const { system, health } = node;
+  const partitions = node.partitions.flatMap((partition, i) => [i > 0 && ", ", <a href={withParams("/nodes", { partition })}>{partition}</a>]);
   const leaf = node.network.at(-1);
   const network = leaf && [...node.network.slice(0, -1).map((name) => `${name} › `), <a href={withParams("/nodes", { group: leaf })}>{leaf}</a>];
-  const probation = health.pending_tests ? `Awaits the tests ${health.pending_tests.join(", ")}` : ["Until ", <Time at={Date.parse(health.probation_until ?? "")} />];
+  const probation = health.pending_tests ? `Awaits the tests ${health.pending_tests.join(", ")}` : ["Until ", <Time at={health.probation_end_time} />];
   return (
     <Card title="Details">
       <Facts

@@ -32,7 +32,7 @@ export const scales: Record<Metric, Scale> = {
 };
 
 /** Returns the step of a measurement, from 1 to 5, or 0 if the value is absent or negative. */
-export function stepOf(metric: Metric, value: number | null | undefined): number {
+export function stepOf(metric: Metric, value: number | undefined): number {
   return scales[metric].bounds.filter((bound) => (value ?? -1) >= bound).length;
 }
 
@@ -45,8 +45,8 @@ export function measurement<T>(metric: Metric, source: { utilization_percent?: T
   return metric === "utilization" ? source.utilization_percent : source.temperature_celsius;
 }
 
-export function formatCelsius(celsius: number | null | undefined): string {
-  return celsius == null || celsius < 0 ? missing : `${celsius} °C`;
+export function formatCelsius(celsius: number | undefined): string {
+  return celsius === undefined || celsius < 0 ? missing : `${celsius} °C`;
 }
 
 export function hasProblem(state: string, conditions: number): boolean {

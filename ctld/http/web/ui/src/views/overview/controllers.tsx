@@ -1,19 +1,18 @@
 import type { Schemas } from "../../api";
 import { Notice } from "../../components/states";
-import { Badge, type Tone } from "../../components/status";
+import { Badge } from "../../components/status";
 import { formatTime } from "../../format";
+import type { Timestamp } from "../../time";
 
-type Status = Schemas["ControllerOverview"];
-
-const roleTones: Record<Schemas["ControllerStatus"]["role"], Tone> = { leader: "ok", follower: "neutral", nonvoter: "neutral", unreachable: "bad" };
+type Status = Schemas["ControllerList"];
 
 export function Controllers({ status }: { status: Status }) {
   return (
     <div class="row" role="group" aria-label="Controllers">
-      <span class="small muted">{status.controllers.length === 1 ? "Controller" : "Controllers"}</span>
-      {status.controllers.map(({ name, role, state, problem }) => (
-        <Badge key={name} tone={problem ? "bad" : roleTones[role]}>
-          {name} {problem ? state : role}
+      <span class="small muted">{status.items.length === 1 ? "Controller" : "Controllers"}</span>
+      {status.items.map(({ name, role, up, state, problem }) => (
+        <Badge key={name} tone={!up || problem ? "bad" : role === "leader" ? "ok" : "neutral"}>
+          {name} {!up ? "unreachable" : problem ? state : role}
         </Badge>
       ))}
     </div>
@@ -21,10 +20,10 @@ export function Controllers({ status }: { status: Status }) {
 }
 
 /** Warns about controllers that are not healthy, and about a missing gateway. asOf is the time of the data that the page still shows. */
-export function ControllerNotice({ status, asOf }: { status: Status; asOf?: number }) {
-  const unreachable = status.controllers.filter((c) => c.role === "unreachable").map((c) => c.name);
-  const hasLeader = status.controllers.some((c) => c.role === "leader");
-  const problems = status.controllers.filter((c) => c.problem).map((c) => `Controller ${c.name} ${c.problem}.`);
+export function ControllerNotice({ status, asOf }: { status: Status; asOf?: Timestamp }) {
+  const unreachable = status.items.filter((c) => !c.up).map((c) => c.name);
+  const hasLeader = status.items.some((c) => c.up && c.role === "leader");
+  const problems = status.items.filter((c) => c.problem).map((c) => `Controller ${c.name} ${c.problem}.`);
   if (!status.has_quorum) {
     return (
       <div role="alert">

@@ -5,7 +5,7 @@ import { Card } from "../../components/layout";
 import { Empty } from "../../components/states";
 import { Badge, JobLink, JobState, Meter } from "../../components/status";
 import { Table, type Column } from "../../components/table";
-import { formatCount, formatDuration, formatPercent, formatRelative, humanize, missing, pluralize } from "../../format";
+import { formatCount, formatDuration, formatPercent, formatRelative, formatUpcoming, humanize, missing, pluralize } from "../../format";
 import { useSession } from "../../session";
 
 const maxReasons = 6;
@@ -50,11 +50,11 @@ const jobColumns: Column<Job>[] = [
 
 function describeProgress(job: Job): string {
   if (job.state === "PENDING") {
-    return job.planned_start ? `Planned to start ${formatRelative(Math.max(job.planned_start, Date.now()))}` : (job.reason_text ?? missing);
+    return job.planned_start_time ? `Planned to start ${formatUpcoming(job.planned_start_time)}` : (job.reason_text ?? missing);
   }
-  const limit = job.time_limit_ms ? ` of ${formatDuration(job.time_limit_ms)}` : "";
+  const limit = job.time_limit_seconds ? ` of ${formatDuration(job.time_limit_seconds)}` : "";
   const utilization = job.gpu_utilization_percent === undefined ? "" : ` · GPUs at ${formatPercent(job.gpu_utilization_percent)}`;
-  return formatDuration(job.elapsed_ms) + limit + utilization;
+  return formatDuration(job.elapsed_seconds) + limit + utilization;
 }
 
 export function OwnJobs({ own }: { own: Schemas["OwnJobs"] }) {

@@ -5,10 +5,11 @@ import { Card, Segmented, Stat } from "../../components/layout";
 import { Meter } from "../../components/status";
 import { formatCount, formatPercent, formatTime, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
+import { addSeconds, secondsBetween, type Timestamp } from "../../time";
 
-export const rangeMinutes = { "15m": 15, "1h": 60, "6h": 360, "24h": 1440 };
-type Range = keyof typeof rangeMinutes;
-const ranges = Object.keys(rangeMinutes) as Range[];
+export const rangeSeconds = { "15m": 900, "1h": 3600, "6h": 6 * 3600, "24h": 24 * 3600 };
+type Range = keyof typeof rangeSeconds;
+const ranges = Object.keys(rangeSeconds) as Range[];
 
 export function parseRange(text?: string): Range {
   return ranges.find((range) => range === text) ?? "1h";
@@ -88,7 +89,7 @@ function describeBusy(busy: number | undefined, allocated: number): string {
 interface LoadChartProps {
   load: Schemas["ClusterLoad"];
   history: Schemas["LoadHistory"];
-  now: number;
+  now: Timestamp;
 }
 
 export function LoadChart({ load, history, now }: LoadChartProps) {
@@ -102,7 +103,7 @@ export function LoadChart({ load, history, now }: LoadChartProps) {
     { label: "Busy", color: "--ok-fill", style: "area", values: points.map((p) => p.busy ?? null) },
     { label: "In service", color: "--text-muted", style: "dashed", values: points.map((p) => p.in_service ?? null) },
   ];
-  const isShort = now - points[0].time < 0.9 * rangeMinutes[range] * 60_000;
+  const isShort = secondsBetween(points[0].time, now) < 0.9 * rangeSeconds[range];
   const actions = (
     <>
       {load.gpus.total > 0 && (
@@ -119,21 +120,21 @@ export function LoadChart({ load, history, now }: LoadChartProps) {
   );
 }
 
-type Point = { time: number } & Partial<Schemas["LoadSample"]>;
+type Point = { time: Timestamp } & Partial<Schemas["LoadSample"]>;
 
 /** Appends the current load to the history, and marks each gap with a point without values. */
-function toPoints({ samples, step_ms: step }: Schemas["LoadHistory"], current: Point): Point[] {
+function toPoints({ samples, step_seconds: step }: Schemas["LoadHistory"], current: Point): Point[] {
   const points: Point[] = [];
   for (const sample of samples.filter((s) => s.time < current.time)) {
     const previous = points.at(-1);
-    if (previous && sample.time - previous.time > step) {
-      points.push({ time: previous.time + step });
+    if (previous && secondsBetween(previous.time, sample.time) > step) {
+      points.push({ time: addSeconds(previous.time, step) });
     }
     points.push(sample);
   }
   const last = points.at(-1);
-  if (last && current.time - last.time > 2 * step) {
-    points.push({ time: last.time + step });
+  if (last && secondsBetween(last.time, current.time) > 2 * step) {
+    points.push({ time: addSeconds(last.time, step) });
   }
   return [...points, current];
 }

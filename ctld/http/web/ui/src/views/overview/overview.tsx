@@ -6,16 +6,16 @@ import { useQuery } from "../../query";
 import { ControllerNotice, Controllers } from "./controllers";
 import { Events } from "./events";
 import { OwnJobs, Partitions, Queue } from "./jobs";
-import { Headlines, LoadChart, parseRange, rangeMinutes } from "./load";
+import { Headlines, LoadChart, parseRange, rangeSeconds } from "./load";
 import { Health, NodeStates } from "./nodes";
 import "./overview.css";
 
 export function OverviewView() {
   const [query] = useQuery();
   const resource = query.resource === "cpu" ? "cpu" : undefined;
-  const overview = useResource<Schemas["Overview"]>(withParams("/overview", { minutes: rangeMinutes[parseRange(query.range)], resource }));
+  const overview = useResource<Schemas["Overview"]>(withParams("/ui/overview", { history_seconds: rangeSeconds[parseRange(query.range)], resource }));
   // A separate request, because it must succeed when the cluster has no leader.
-  const controllers = useResource<Schemas["ControllerOverview"]>("/controllers");
+  const controllers = useResource<Schemas["ControllerList"]>("/controllers");
   const status = controllers.error ? undefined : controllers.data;
   const actions = (
     <>

@@ -1,19 +1,19 @@
 // Creating and deleting maintenance reservations.
 import { Wrench } from "lucide-preact";
-import { send } from "../../api";
+import { send, type Schemas } from "../../api";
 import { Action } from "../../components/actions";
 import { NodesField } from "../nodes/actions";
 
 export function PlanMaintenance({ nodes }: { nodes?: string }) {
   const create = async (form: FormData) => {
-    const name = form.get("name");
+    const name = String(form.get("name"));
     await send("POST", "/reservations", {
       name,
       nodes: String(form.get("nodes")).trim(),
-      start: new Date(String(form.get("start"))).getTime(),
-      duration_minutes: Number(form.get("minutes")),
+      start_time: new Date(String(form.get("start"))).toISOString(),
+      duration_seconds: 60 * Number(form.get("minutes")),
       ignore_jobs: form.has("ignore_jobs"),
-    });
+    } satisfies Schemas["MaintenanceRequest"]);
     return `Reserved the nodes for ${name}.`;
   };
   const body = (

@@ -1,6 +1,7 @@
 // Draws the Gantt chart on a canvas. Coordinates are CSS pixels.
 import { formatTick } from "../../components/chart";
 import { token } from "../../theme";
+import type { Timestamp } from "../../time";
 import { reservationTitle, type Coloring, type Plan, type PlanEvent, type PlanJob, type Reservation } from "./plan";
 
 export const axisHeight = 28;
@@ -16,7 +17,7 @@ interface Box {
 export interface Scale {
   width: number;
   rowHeight: number;
-  x(time: number): number;
+  x(time: Timestamp): number;
   y(row: number): number;
 }
 
@@ -26,18 +27,19 @@ export function rowHeightFor(rows: number): number {
 
 export function newScale(plan: Plan, width: number): Scale {
   const rowHeight = rowHeightFor(plan.rows.length);
+  const [from, to] = [plan.from, plan.to].map(Date.parse);
   return {
     width,
     rowHeight,
-    x: (time) => ((Math.min(Math.max(time, plan.from), plan.to) - plan.from) / (plan.to - plan.from)) * width,
+    x: (time) => ((Math.min(Math.max(Date.parse(time), from), to) - from) / (to - from)) * width,
     y: (row) => axisHeight + row * rowHeight,
   };
 }
 
 /** Returns a box for each span. A missing end is beyond the right edge. */
-function boxesOf(scale: Scale, { start, end }: { start: number; end?: number }, spans: PlanJob["spans"]): Box[] {
+function boxesOf(scale: Scale, { start, end }: { start: Timestamp; end?: Timestamp }, spans: PlanJob["spans"]): Box[] {
   const x = scale.x(start);
-  const width = Math.max(2, scale.x(end ?? Infinity) - x);
+  const width = Math.max(2, (end ? scale.x(end) : scale.width) - x);
   return spans.map(({ top, bottom }) => ({ x, width, y: scale.y(top), height: (bottom - top) * scale.rowHeight }));
 }
 
@@ -160,11 +162,12 @@ class Painter {
       const startsGroup = i === 0 || row.group !== plan.rows[i - 1].group;
       this.fill({ x: 0, y: scale.y(i), width: scale.width, height: 1 }, startsGroup ? "--border-strong" : "--border");
     });
-    const msPerPixel = (plan.to - plan.from) / scale.width;
+    const [from, to] = [plan.from, plan.to].map(Date.parse);
+    const msPerPixel = (to - from) / scale.width;
     const step = minuteMs * (tickMinutes.find((minutes) => minutes * minuteMs >= minTickGap * msPerPixel) ?? Math.max(...tickMinutes));
     const zoneOffset = new Date(plan.now).getTimezoneOffset() * minuteMs;
-    for (let time = Math.ceil((plan.from - zoneOffset) / step) * step + zoneOffset; time < plan.to; time += step) {
-      const x = Math.round(scale.x(time));
+    for (let time = Math.ceil((from - zoneOffset) / step) * step + zoneOffset; time < to; time += step) {
+      const x = Math.round(scale.x(new Date(time).toISOString()));
       this.fill({ x, y: axisHeight, width: 1, height: bottom - axisHeight }, "--border", 0.7);
       if (x > 20 && x < scale.width - 20 && Math.abs(x - nowX) > 40) {
         this.ctx.textAlign = "center";

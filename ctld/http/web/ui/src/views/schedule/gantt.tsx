@@ -6,6 +6,7 @@ import { NodeLink } from "../../components/status";
 import { formatCount, formatRelative, formatTime, humanize, pluralize } from "../../format";
 import { useSession } from "../../session";
 import { useTheme } from "../../theme";
+import type { Timestamp } from "../../time";
 import { axisHeight, drawPlan, findTarget, newScale, type Target } from "./draw";
 import { describeSize, eventLabels, hasLoad, reservationTitle, stateLabels, type Coloring, type Plan, type PlanJob, type PlanRow } from "./plan";
 
@@ -115,8 +116,8 @@ function describeTarget(plan: Plan, target: Target): (string | undefined)[] | un
   return state || load ? [row.label, state, load] : undefined;
 }
 
-function describeJob(job: PlanJob, now: number): (string | undefined)[] {
-  const at = (time: number) => `${formatTime(time)} (${formatRelative(time, now)})`;
+function describeJob(job: PlanJob, now: Timestamp): (string | undefined)[] {
+  const at = (time: Timestamp) => `${formatTime(time)} (${formatRelative(time, now)})`;
   const start = job.state === "planned" ? `Planned to start ${at(job.start)}` : `${job.outcome ? humanize(job.outcome) : stateLabels[job.state]}, on these nodes from ${at(job.start)}`;
   const noEnd = job.state === "suspended" ? undefined : "No time limit";
   const end = job.end ? `${job.state === "finished" ? "Ended" : "Ends by"} ${at(job.end)}` : noEnd;

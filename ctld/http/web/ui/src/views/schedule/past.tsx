@@ -5,35 +5,34 @@ import { Notice } from "../../components/states";
 import { Badge, JobState, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatCount, formatDuration, formatTime, missing } from "../../format";
+import { addSeconds, currentMinute, secondsBetween, type Timestamp } from "../../time";
 import { eventLabels, type Plan, type PlanEvent, type PlanJob } from "./plan";
 import { jobColumns } from "./tables";
 
-const minuteMs = 60_000;
-
-type Range = { from: number; to: number };
+type Range = { from: Timestamp; to: Timestamp };
 
 /** Returns the range from 18:00 yesterday to 09:00 today, in the browser's time zone. */
 function lastNight(): Range {
   const today = new Date();
-  const at = (days: number, hour: number) => new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).getTime();
+  const at = (days: number, hour: number) => new Date(today.getFullYear(), today.getMonth(), today.getDate() + days, hour).toISOString();
   return { from: at(-1, 18), to: at(0, 9) };
 }
 
 function lastHours(hours: number): Range {
-  const to = Math.ceil(Date.now() / minuteMs) * minuteMs;
-  return { from: to - hours * 60 * minuteMs, to };
+  const to = addSeconds(currentMinute(), 60);
+  return { from: addSeconds(to, -3600 * hours), to };
 }
 
 /** Formats a time as the value of a datetime-local input. */
-function localValue(time: number): string {
-  return new Date(time - new Date(time).getTimezoneOffset() * minuteMs).toISOString().slice(0, 16);
+function localValue(time: Timestamp): string {
+  return addSeconds(time, -60 * new Date(time).getTimezoneOffset()).slice(0, 16);
 }
 
 export function RangeChooser({ chosen, onChange }: { chosen?: Range; onChange(range: Range): void }) {
   const choose = (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
-    const timeOf = (name: string) => new Date(String(form.get(name))).getTime();
+    const timeOf = (name: string) => new Date(String(form.get(name))).toISOString();
     onChange({ from: timeOf("from"), to: timeOf("to") });
   };
   return (
@@ -65,7 +64,7 @@ const eventColumns: Column<PlanEvent>[] = [
   { header: "What", cell: (e) => <Badge tone={e.kind === "maintenance" || e.kind === "reservation" || e.kind === "drain" ? "warn" : "bad"}>{eventLabels[e.kind]}</Badge> },
   { header: "Job or reservation", cell: (e) => (e.incident ? <a href={`/incidents/${e.incident}`}>{e.name}</a> : e.name || missing) },
   { header: "Nodes", layout: "truncate", cell: (e) => e.nodes || missing },
-  { header: "Duration", layout: "numeric", cell: (e) => formatDuration(e.end - e.start) },
+  { header: "Duration", layout: "numeric", cell: (e) => formatDuration(secondsBetween(e.start, e.end)) },
   { header: "Details", layout: "wrap", cell: (e) => e.detail },
 ];
 
@@ -75,7 +74,7 @@ export function PastTables({ plan }: { plan: Plan }) {
     { header: "Ended", cell: (job) => <Time at={job.end} /> },
     { header: "State", cell: (job) => <JobState state={job.outcome!} /> },
     ...jobColumns,
-    { header: "Run time", layout: "numeric", cell: (job) => formatDuration(job.end! - job.start) },
+    { header: "Run time", layout: "numeric", cell: (job) => formatDuration(secondsBetween(job.start, job.end!)) },
   ];
   return (
     <>

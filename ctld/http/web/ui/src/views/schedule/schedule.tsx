@@ -6,6 +6,7 @@ import { Empty, Load } from "../../components/states";
 import { formatCount, formatTime, pluralize } from "../../format";
 import { useQuery } from "../../query";
 import { useSession } from "../../session";
+import { currentTime, parseTime, secondsBetween } from "../../time";
 import { PlanMaintenance } from "./actions";
 import { Gantt } from "./gantt";
 import { PastNotices, PastTables, RangeChooser } from "./past";
@@ -13,14 +14,14 @@ import { hasLoad, newColoring, type ColorBy, type Plan } from "./plan";
 import { PlanTables } from "./tables";
 import "./schedule.css";
 
-const ranges: [minutes: string, text: string][] = [
-  ["15", "15m"],
-  ["60", "1h"],
-  ["360", "6h"],
-  ["720", "12h"],
-  ["1440", "24h"],
-  ["4320", "3d"],
-  ["10080", "7d"],
+const ranges: [seconds: string, text: string][] = [
+  ["900", "15m"],
+  ["3600", "1h"],
+  ["21600", "6h"],
+  ["43200", "12h"],
+  ["86400", "24h"],
+  ["259200", "3d"],
+  ["604800", "7d"],
 ];
 const colorings: [ColorBy, string][] = [
   ["team", "Team"],
@@ -32,11 +33,10 @@ export function ScheduleView() {
   const [query, setQuery] = useQuery();
   const { partition, nodes, range } = query;
   const { operator } = useSession();
-  const [from, to] = [Number(query.from), Number(query.to)];
-  const isValidTime = (time: number) => time > 0 && !Number.isNaN(new Date(time).getTime());
-  const chosen = isValidTime(from) && isValidTime(to) ? { from, to } : undefined;
-  const isOver = chosen !== undefined && to < Date.now();
-  const resource = useResource<Plan>(withParams("/plan", { partition, nodes, ...(chosen ?? { horizon_minutes: range }) }), { live: !isOver });
+  const [from, to] = [query.from, query.to].map(parseTime);
+  const chosen = from && to ? { from, to } : undefined;
+  const isOver = chosen !== undefined && chosen.to < currentTime();
+  const resource = useResource<Plan>(withParams("/ui/plan", { partition, nodes, ...(chosen ?? { horizon_seconds: range }) }), { live: !isOver });
   const plan = resource.data;
   const partitions = [...new Set([...(plan?.partitions ?? []), ...(partition ? [partition] : [])])];
   const actions = (
@@ -49,7 +49,7 @@ export function ScheduleView() {
           ))}
         </select>
       )}
-      <Segmented label="Time ahead" options={ranges} value={range ?? String(plan?.horizon_minutes)} onChange={(value) => setQuery({ range: value, from: undefined, to: undefined })} />
+      <Segmented label="Time ahead" options={ranges} value={range ?? String(plan?.horizon_seconds)} onChange={(value) => setQuery({ range: value, from: undefined, to: undefined })} />
       {operator && <PlanMaintenance nodes={nodes} />}
     </>
   );
@@ -61,7 +61,7 @@ export function ScheduleView() {
           <>
             <PastNotices plan={data} />
             <ChartCard plan={data} />
-            {(!chosen || data.to > data.now + 60_000) && <PlanTables plan={data} />}
+            {(!chosen || secondsBetween(data.now, data.to) > 60) && <PlanTables plan={data} />}
             <PastTables plan={data} />
           </>
         )}
@@ -70,8 +70,8 @@ export function ScheduleView() {
   );
 }
 
-function summarize({ from, to, horizon_minutes, running, planned, unplanned, past }: Plan): string {
-  if (horizon_minutes === 0) {
+function summarize({ from, to, horizon_seconds, running, planned, unplanned, past }: Plan): string {
+  if (horizon_seconds === 0) {
     return `${formatTime(from)} to ${formatTime(to)} · ${pluralize(past.finished, "finished job")}, ${formatCount(past.failed)} failed`;
   }
   const parts = [`${pluralize(running, "job")} running`, `${formatCount(planned)} planned`];

@@ -8,6 +8,7 @@ import { Table, type Column } from "../../components/table";
 import { formatCount, formatDuration, formatRelative, missing } from "../../format";
 import { useQuery } from "../../query";
 import { useSession } from "../../session";
+import { compareTimes, secondsBetween, type Timestamp } from "../../time";
 import { DeleteReservation } from "./actions";
 import { describeSize, type Plan, type PlanJob, type Reservation } from "./plan";
 
@@ -31,7 +32,7 @@ export function PlanTables({ plan }: { plan: Plan }) {
   );
 }
 
-function When({ at, now }: { at: number; now: number }) {
+function When({ at, now }: { at: Timestamp; now: Timestamp }) {
   return (
     <>
       <Time at={at} /> <span class="muted">{formatRelative(at, now)}</span>
@@ -57,7 +58,7 @@ function NextToStart({ plan }: { plan: Plan }) {
   const columns: Column<PlanJob>[] = [
     { header: "Planned start", cell: (job) => <When at={job.start} now={plan.now} /> },
     ...jobColumns,
-    { header: "Time limit", layout: "numeric", cell: (job) => (job.end ? formatDuration(job.end - job.start) : "None") },
+    { header: "Time limit", layout: "numeric", cell: (job) => (job.end ? formatDuration(secondsBetween(job.start, job.end)) : "None") },
   ];
   return (
     <>
@@ -68,9 +69,8 @@ function NextToStart({ plan }: { plan: Plan }) {
 }
 
 function NextToEnd({ plan }: { plan: Plan }) {
-  const endOf = (job: PlanJob) => job.end ?? Number.MAX_VALUE;
   const running = plan.jobs.filter((job) => job.id && job.state !== "planned" && job.state !== "finished");
-  const jobs = running.sort((a, b) => endOf(a) - endOf(b)).slice(0, maxRunningRows);
+  const jobs = running.sort((a, b) => compareTimes(a.end, b.end)).slice(0, maxRunningRows);
   if (plan.running === 0) {
     return <Empty title="No job is running on these nodes" />;
   }

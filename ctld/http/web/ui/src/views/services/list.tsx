@@ -29,13 +29,13 @@ export function ServicesView() {
     <Page title="Services" subtitle="Jobs that are kept running behind one address" actions={<Segmented label="Owner" options={owners} value={user} onChange={(value) => setQuery({ user: value })} />}>
       <Card flush>
         <Load resource={resource}>
-          {({ services }) =>
+          {({ items: services }) =>
             services.length === 0 ? (
               <Empty icon={Globe} title="No services">
                 Create one with <code>muster service create NAME SCRIPT</code>.
               </Empty>
             ) : (
-              <Table label="Services" columns={columns} rows={services} rowKey={(s) => s.id} />
+              <Table label="Services" columns={columns} rows={services} rowKey={(s) => s.service_id} />
             )
           }
         </Load>

@@ -13,7 +13,7 @@ import { Address, capitalize, formatRange, problemsOf, servicePath, ServiceState
 
 const parent = { href: "/services", label: "Services" };
 
-const columns: Column<Schemas["ReplicaRecord"]>[] = [
+const columns: Column<Schemas["Replica"]>[] = [
   { header: "Job", cell: (r) => <JobLink id={String(r.job_id)} /> },
   { header: "State", cell: (r) => <JobState state={r.state} /> },
   { header: "Readiness", layout: "wrap", cell: (r) => capitalize(r.status) + (r.surplus ? " (above the minimum)" : "") },
@@ -46,7 +46,7 @@ export function ServiceView({ name }: { name: string }) {
     </>
   );
   return (
-    <Page key={service.id} title={service.name} parent={parent} status={<ServiceState service={service} />} subtitle={subtitle} actions={actions}>
+    <Page key={service.service_id} title={service.name} parent={parent} status={<ServiceState service={service} />} subtitle={subtitle} actions={actions}>
       {problems.length > 0 && <Notice tone={service.ready === 0 && service.desired > 0 ? "bad" : "warn"}>{problems.map((text) => <div>{text}</div>)}</Notice>}
       <div class="stats">
         <Stat label="Ready replicas" value={`${service.ready} of ${service.desired}`} />
@@ -68,10 +68,10 @@ export function ServiceView({ name }: { name: string }) {
                 ["Options", service.options && <span class="mono">{service.options.join(" ")}</span>],
                 ["Affinity", service.affinity && "Each caller stays on one replica"],
                 ["Readiness", service.ready_path ? <span class="mono">GET {service.ready_path}</span> : "Accepts connections"],
-                ["Startup timeout", formatDuration(service.startup_timeout_ms)],
+                ["Startup timeout", formatDuration(service.startup_timeout_seconds)],
                 ["Shared with", canManage && ([...service.shared_users, ...service.shared_accounts.map((account) => `account ${account}`)].join(", ") || "Nobody")],
                 ["Keys", service.keys.map((key) => key.name).join(", ")],
-                ["Created", <Time at={service.created} />],
+                ["Created", <Time at={service.create_time} />],
               ]}
             />
           </Card>

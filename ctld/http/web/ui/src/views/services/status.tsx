@@ -3,7 +3,7 @@ import { ExternalLink } from "lucide-preact";
 import type { Schemas } from "../../api";
 import { Badge } from "../../components/status";
 
-export type Service = Schemas["ServiceRecord"];
+export type Service = Schemas["Service"];
 
 /** The path of a service, both as a page and below /api/v1. */
 export function servicePath({ name, user }: { name: string; user: string }, action = ""): string {

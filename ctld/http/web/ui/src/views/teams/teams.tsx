@@ -19,7 +19,7 @@ const pageSize = 25;
 export function TeamsView() {
   const [query, setQuery] = useQuery();
   const account = query.account?.toLowerCase();
-  const resource = useResource<Teams>(withParams("/teams", { tres: query.tres, account }));
+  const resource = useResource<Teams>(withParams("/ui/teams", { tres: query.tres, account }));
   const teams = resource.data;
   const selected = teams?.accounts.find((team) => team.account === account);
   const choices = teams?.tres_choices ?? [];

@@ -1,5 +1,5 @@
 // Names and amounts of a TRES, such as gres/gpu or mem.
-import { formatCount, formatMegabytes } from "../../format";
+import { formatBytes, formatCount, MiB } from "../../format";
 
 export interface Unit {
   /** Such as "GPUs". */
@@ -14,7 +14,7 @@ const nouns: Record<string, string> = { "gres/gpu": "GPU", cpu: "CPU", node: "No
 
 export function unitOf(tres: string): Unit {
   if (tres === "mem") {
-    return { name: "Memory", hoursName: "GiB-hours", format: formatMegabytes, formatHours: (hours) => formatHours(hours / 1024) };
+    return { name: "Memory", hoursName: "GiB-hours", format: (amount) => formatBytes(amount * MiB), formatHours: (hours) => formatHours(hours / 1024) };
   }
   const noun = nouns[tres];
   return { name: noun ? `${noun}s` : tres, hoursName: noun ? `${noun}-hours` : `${tres} hours`, format: formatCount, formatHours };

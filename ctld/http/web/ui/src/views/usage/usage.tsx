@@ -7,6 +7,7 @@ import { Table, type Column } from "../../components/table";
 import { download } from "../../credential";
 import { humanize, missing } from "../../format";
 import { useQuery } from "../../query";
+import { addSeconds, type Timestamp } from "../../time";
 
 type Report = Schemas["Report"];
 type Row = Report["rows"][number];
@@ -54,17 +55,22 @@ export function UsageView() {
   );
 }
 
-function describePeriod({ from, to, open }: Report): string {
-  const local = (time: string) => time.slice(0, 16).replace("T", " ");
-  return `${local(from)} to ${local(to)} in the cluster's time zone${open ? ", in progress" : ""}`;
+/** Formats a time as "2027-01-31 12:00", which is the Swedish convention. */
+function formatInZone(time: Timestamp, timeZone: string): string {
+  return new Date(time).toLocaleString("sv-SE", { timeZone, dateStyle: "short", timeStyle: "short" });
 }
 
-/** Returns the date of the last second of a report, in the cluster's time zone. */
-function lastDay({ to }: Report): string {
-  return new Date(Date.parse(to.slice(0, 19) + "Z") - 1000).toISOString().slice(0, 10);
+function describePeriod({ start_time, end_time, zone, open }: Report): string {
+  return `${formatInZone(start_time, zone)} to ${formatInZone(end_time, zone)} in the cluster's time zone${open ? ", in progress" : ""}`;
+}
+
+/** Returns the dates of the first and the last second of a report, in the cluster's time zone. */
+function daysOf({ start_time, end_time, zone }: Report): string[] {
+  return [start_time, addSeconds(end_time, -1)].map((time) => formatInZone(time, zone).slice(0, 10));
 }
 
 function PeriodChooser({ period, report, onChange }: { period: string; report?: Report; onChange(period: string): void }) {
+  const [first, last] = report ? daysOf(report) : [];
   const choose = (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.currentTarget as HTMLFormElement);
@@ -77,9 +83,9 @@ function PeriodChooser({ period, report, onChange }: { period: string; report?: 
           <option value={name}>{periods.includes(name) ? humanize(name) : name}</option>
         ))}
       </select>
-      <form class="row" key={report && report.from + report.to} onSubmit={choose}>
-        <input type="date" name="first" aria-label="First day" required defaultValue={report?.from.slice(0, 10)} />
-        <input type="date" name="last" aria-label="Last day" required defaultValue={report && lastDay(report)} />
+      <form class="row" key={report && report.start_time + report.end_time} onSubmit={choose}>
+        <input type="date" name="first" aria-label="First day" required defaultValue={first} />
+        <input type="date" name="last" aria-label="Last day" required defaultValue={last} />
         <button>Show days</button>
       </form>
     </>

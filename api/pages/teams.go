@@ -1,6 +1,4 @@
-package v1
-
-import "muster/api"
+package pages
 
 // TeamsQuery selects the resource of Teams, and the account whose users it lists.
 type TeamsQuery struct {
@@ -8,7 +6,7 @@ type TeamsQuery struct {
 	Account string `query:"account" doc:"List the users of this account."`
 }
 
-// Teams describes the accounts that the caller may see. Amounts are in units of TRES, with memory in MB.
+// Teams describes the accounts that the caller may see. Amounts are in units of TRES, with memory in MiB.
 type Teams struct {
 	TRES             string     `json:"tres"`
 	TRESChoices      []string   `json:"tres_choices" doc:"gres/gpu if the cluster has GPUs, cpu, and every TRES with a guarantee."`
@@ -62,35 +60,4 @@ type TeamJobs struct {
 type TeamFairShare struct {
 	TargetPercent float64 `json:"target_percent" doc:"NormShares in sshare."`
 	UsagePercent  float64 `json:"usage_percent" doc:"EffectvUsage in sshare."`
-}
-
-// Quota is the balance of one account in one TRES. It defines the output of muster quota --json.
-type Quota struct {
-	Account    string  `json:"account"`
-	Parent     string  `json:"parent"`
-	TRES       string  `json:"tres"`
-	Guaranteed uint64  `json:"guaranteed"`
-	Used       uint64  `json:"used"`
-	Blocked    uint64  `json:"blocked" doc:"The part of used that jobs make unusable without holding it."`
-	Borrowed   uint64  `json:"borrowed"`
-	Lent       uint64  `json:"lent"`
-	Limit      *uint64 `json:"limit" doc:"null if the account has no GrpTRES for the TRES."`
-	Capacity   uint64  `json:"cluster_capacity" doc:"The amount in service, without unhealthy devices."`
-
-	Depth int `json:"-"` // 0 for the root account
-}
-
-// NewQuotas converts the controller's records. The result is never nil.
-func NewQuotas(records []api.QuotaRecord) []Quota {
-	quotas := make([]Quota, len(records))
-	for i, r := range records {
-		quotas[i] = Quota{
-			Account: r.Account, Parent: r.Parent, TRES: r.TRES, Depth: int(r.Depth),
-			Guaranteed: r.Guaranteed, Used: r.Used, Blocked: r.Blocked, Borrowed: r.Borrowed, Lent: r.Lent, Capacity: r.Capacity,
-		}
-		if n, ok := r.Limit.Get(); ok {
-			quotas[i].Limit = &n
-		}
-	}
-	return quotas
 }

@@ -1,4 +1,8 @@
-package v1
+package pages
+
+import (
+	v1 "muster/api/v1"
+)
 
 // SignInOptions lists the ways in which a browser can sign in.
 type SignInOptions struct {
@@ -18,8 +22,8 @@ type SignInRequest struct {
 
 // NewSession is the credential of a browser.
 type NewSession struct {
-	Secret   string `json:"secret" doc:"To be sent in the header X-Muster-Session."`
-	Lifetime uint32 `json:"lifetime" doc:"The longest time that the session lasts, in seconds."`
+	Secret   string     `json:"secret" doc:"To be sent in the header X-Muster-Session."`
+	Lifetime v1.Seconds `json:"lifetime_seconds" doc:"The longest time that the session lasts, in seconds."`
 }
 
 // SingleSignOn is a sign-in at the OpenID Connect provider that is about to start.

@@ -1,4 +1,8 @@
-package v1
+package viewrpc
+
+import (
+	"muster/job"
+)
 
 // LastChangeQuery names a list.
 type LastChangeQuery struct {
@@ -8,6 +12,6 @@ type LastChangeQuery struct {
 // LastChange dates the latest change of a list. If the list changes after a reply, Changed in every later
 // reply is at least the Now of that reply.
 type LastChange struct {
-	Now     int64 `json:"now"`
-	Changed int64 `json:"changed"`
+	Now     job.Time `json:"now"`
+	Changed job.Time `json:"changed"`
 }

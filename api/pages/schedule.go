@@ -1,32 +1,34 @@
-package v1
+package pages
 
-import "muster/job"
+import (
+	v1 "muster/api/v1"
+)
 
 // PlanQuery selects the nodes and the time range of a Plan.
 type PlanQuery struct {
-	Partition      string `json:"partition" query:"partition"`
-	Nodes          string `json:"nodes" query:"nodes" doc:"Such as n[1-4]."`
-	HorizonMinutes int    `json:"horizon_minutes" query:"horizon_minutes" minimum:"0" maximum:"525600" doc:"How far to look ahead. 0 chooses a range that fits most jobs."`
-	From           int64  `json:"from" query:"from" minimum:"0" doc:"The start of the range. Together with to, it replaces horizon_minutes."`
-	To             int64  `json:"to" query:"to" minimum:"0" doc:"The end of the range, at most a year after from."`
+	Partition string     `json:"partition" query:"partition"`
+	Nodes     string     `json:"nodes" query:"nodes" doc:"Such as n[1-4]."`
+	Horizon   v1.Seconds `json:"horizon_seconds" query:"horizon_seconds" minimum:"0" maximum:"31536000" doc:"How far to look ahead, at least a second. 0 chooses a range that fits most jobs."`
+	From      v1.Time    `json:"from,omitzero" query:"from" doc:"The start of the range. Together with to, it replaces horizon_seconds."`
+	To        v1.Time    `json:"to,omitzero" query:"to" doc:"The end of the range, at most a year after from."`
 }
 
 // Plan is a Gantt chart of finished and running jobs, planned starts, incidents and reservations. Its size is
 // bounded regardless of the size of the cluster.
 type Plan struct {
-	Now            job.Time          `json:"now"`
-	From           job.Time          `json:"from"`
-	To             job.Time          `json:"to"`
-	HorizonMinutes int               `json:"horizon_minutes"`
-	Partitions     []string          `json:"partitions" doc:"The choices for the partition parameter."`
-	Rows           []PlanRow         `json:"rows"`
-	Jobs           []PlanJob         `json:"jobs" doc:"The jobs that are large enough for their own bars. The load of the rows covers all other jobs."`
-	NextToStart    []PlanJob         `json:"next_to_start" doc:"The earliest planned starts, including any after the range."`
-	Reservations   []PlanReservation `json:"reservations" doc:"By start time, including any after the range."`
-	Running        int               `json:"running" doc:"Running and suspended jobs on the selected nodes."`
-	Planned        int               `json:"planned" doc:"Jobs and array tasks with a planned start on the selected nodes."`
-	Unplanned      int               `json:"unplanned" doc:"Pending jobs and array tasks of the partition without a planned start."`
-	Past           PlanPast          `json:"past"`
+	Now          v1.Time           `json:"now"`
+	From         v1.Time           `json:"from"`
+	To           v1.Time           `json:"to"`
+	Horizon      v1.Seconds        `json:"horizon_seconds"`
+	Partitions   []string          `json:"partitions" doc:"The choices for the partition parameter."`
+	Rows         []PlanRow         `json:"rows"`
+	Jobs         []PlanJob         `json:"jobs" doc:"The jobs that are large enough for their own bars. The load of the rows covers all other jobs."`
+	NextToStart  []PlanJob         `json:"next_to_start" doc:"The earliest planned starts, including any after the range."`
+	Reservations []PlanReservation `json:"reservations" doc:"By start time, including any after the range."`
+	Running      int               `json:"running" doc:"Running and suspended jobs on the selected nodes."`
+	Planned      int               `json:"planned" doc:"Jobs and array tasks with a planned start on the selected nodes."`
+	Unplanned    int               `json:"unplanned" doc:"Pending jobs and array tasks of the partition without a planned start."`
+	Past         PlanPast          `json:"past"`
 }
 
 // PlanPast describes the part of a Plan's range that has passed.
@@ -36,7 +38,7 @@ type PlanPast struct {
 	LatestFailed  []PlanJob   `json:"latest_failed" doc:"The last to end first."`
 	Events        []PlanEvent `json:"events" doc:"The latest to begin first."`
 	OmittedEvents int         `json:"omitted_events" doc:"The number of earlier events that are not listed."`
-	ReadThrough   job.Time    `json:"read_through,omitempty" doc:"Set if the range has too many jobs. Attempts that were queued after about this time are missing."`
+	ReadThrough   v1.Time     `json:"read_through,omitzero" doc:"Set if the range has too many jobs. Attempts that were queued after about this time are missing."`
 	Error         string      `json:"error,omitempty" doc:"Why the history could not be read."`
 }
 
@@ -48,8 +50,8 @@ type PlanEvent struct {
 	Incident string     `json:"incident,omitempty" doc:"The ID of an incident."`
 	Nodes    string     `json:"nodes" doc:"Empty if no node is to blame for an incident."`
 	Detail   string     `json:"detail"`
-	Start    job.Time   `json:"start"`
-	End      job.Time   `json:"end" doc:"About now if it has not ended."`
+	Start    v1.Time    `json:"start"`
+	End      v1.Time    `json:"end" doc:"About now if it has not ended."`
 	Spans    []PlanSpan `json:"spans"`
 }
 
@@ -84,8 +86,8 @@ type PlanJob struct {
 	State     string     `json:"state" enum:"running,suspended,planned,finished"`
 	Outcome   string     `json:"outcome,omitempty" doc:"The state of a finished attempt, as sacct prints it."`
 	Failed    bool       `json:"failed,omitempty" doc:"The attempt has finished, but neither completed nor was canceled."`
-	Start     job.Time   `json:"start" doc:"After a resize or a restart in place, the time of that."`
-	End       job.Time   `json:"end,omitempty" doc:"When the attempt ended, or when the time limit expires. Absent if that is unknown or there is no limit."`
+	Start     v1.Time    `json:"start" doc:"After a resize or a restart in place, the time of that."`
+	End       v1.Time    `json:"end,omitzero" doc:"When the attempt ended, or when the time limit expires. Absent if that is unknown or there is no limit."`
 	NodeCount int        `json:"node_count,omitempty"`
 	Nodes     string     `json:"nodes,omitempty" doc:"Absent for a job with more than 32 nodes."`
 	CPUs      uint64     `json:"cpus,omitempty"`
@@ -108,6 +110,6 @@ type PlanReservation struct {
 
 // PlanPeriod is one occurrence of a reservation.
 type PlanPeriod struct {
-	Start job.Time `json:"start"`
-	End   job.Time `json:"end,omitempty" doc:"Absent if it never ends."`
+	Start v1.Time `json:"start"`
+	End   v1.Time `json:"end,omitzero" doc:"Absent if it never ends."`
 }

@@ -1,16 +1,18 @@
-package v1
+package pages
 
-import "muster/api/eventformat"
+import (
+	v1 "muster/api/v1"
+)
 
 // OverviewQuery selects the history in an Overview.
 type OverviewQuery struct {
-	Resource string `query:"resource" enum:"gpu,cpu" doc:"The resource of the history. The default is gpu if the cluster has GPUs."`
-	Minutes  int    `query:"minutes" minimum:"0" maximum:"1440" doc:"The length of the history. 0 omits it." default:"60"`
+	Resource string     `query:"resource" enum:"gpu,cpu" doc:"The resource of the history. The default is gpu if the cluster has GPUs."`
+	History  v1.Seconds `query:"history_seconds" minimum:"0" maximum:"86400" doc:"The length of the history. 0 omits it." default:"3600"`
 }
 
 // Overview summarizes the cluster.
 type Overview struct {
-	Time       int64               `json:"time"`
+	Time       v1.Time             `json:"time"`
 	Load       *ClusterLoad        `json:"load,omitempty" doc:"Omitted if nodes are private."`
 	History    *LoadHistory        `json:"history,omitempty" doc:"Omitted if nodes are private."`
 	Nodes      *NodeOverview       `json:"nodes,omitempty" doc:"Omitted if nodes are private."`
@@ -40,13 +42,13 @@ type ResourceLoad struct {
 // LoadHistory is the recent load of one resource.
 type LoadHistory struct {
 	Resource string       `json:"resource" enum:"gpu,cpu"`
-	StepMS   int64        `json:"step_ms" doc:"The distance between samples. A longer distance is a gap in the measurements."`
+	Step     v1.Seconds   `json:"step_seconds" doc:"The distance between samples. A longer distance is a gap in the measurements."`
 	Samples  []LoadSample `json:"samples" doc:"Oldest first."`
 }
 
 // LoadSample is the mean of a ResourceLoad during one step of a LoadHistory.
 type LoadSample struct {
-	Time      int64    `json:"time"`
+	Time      v1.Time  `json:"time"`
 	InService float64  `json:"in_service" doc:"The total without the unavailable part."`
 	Allocated float64  `json:"allocated"`
 	Busy      *float64 `json:"busy,omitempty"`
@@ -59,17 +61,17 @@ type NodeOverview struct {
 	ConditionCount int                 `json:"condition_count" doc:"The number of open health conditions."`
 	Conditions     []ConditionOverview `json:"conditions" doc:"The most serious open conditions."`
 	DriftCount     int                 `json:"drift_count" doc:"The number of differences between like nodes."`
-	Drift          []HealthDrift       `json:"drift" doc:"The first of them."`
+	Drift          []v1.HealthDrift    `json:"drift" doc:"The first of them."`
 	BreakerOpen    bool                `json:"breaker_open" doc:"The circuit breaker of a check withholds evictions and repairs."`
 }
 
 // ConditionOverview describes an open health condition.
 type ConditionOverview struct {
-	Node     string `json:"node"`
-	Summary  string `json:"summary" doc:"Such as \"gpu3: Xid 79: GPU has fallen off the bus\"."`
-	Severity string `json:"severity" enum:"info,application,degraded,broken"`
-	Blocks   bool   `json:"blocks" doc:"The condition keeps new jobs off the node or the device."`
-	Since    int64  `json:"since"`
+	Node     string  `json:"node"`
+	Summary  string  `json:"summary" doc:"Such as \"gpu3: Xid 79: GPU has fallen off the bus\"."`
+	Severity string  `json:"severity" enum:"info,application,degraded,broken"`
+	Blocks   bool    `json:"blocks" doc:"The condition keeps new jobs off the node or the device."`
+	Since    v1.Time `json:"since"`
 }
 
 // QueueOverview counts the jobs that the caller may see. Each array task counts as a job.
@@ -82,11 +84,11 @@ type QueueOverview struct {
 
 // QueueReason counts the jobs that are pending for one reason.
 type QueueReason struct {
-	Reason       string `json:"reason" doc:"Slurm's code, such as Resources."`
-	Text         string `json:"text" doc:"The reason in plain words."`
-	Jobs         uint64 `json:"jobs"`
-	GPUs         uint64 `json:"gpus" doc:"The least number of GPUs that these jobs request."`
-	OldestSubmit int64  `json:"oldest_submit"`
+	Reason       string  `json:"reason" doc:"Slurm's code, such as Resources."`
+	Text         string  `json:"text" doc:"The reason in plain words."`
+	Jobs         uint64  `json:"jobs"`
+	GPUs         uint64  `json:"gpus" doc:"The least number of GPUs that these jobs request."`
+	OldestSubmit v1.Time `json:"oldest_submit"`
 }
 
 // PartitionOverview summarizes a partition.
@@ -110,39 +112,17 @@ type PartitionLoad struct {
 
 // OwnJobs summarizes the caller's running and pending jobs.
 type OwnJobs struct {
-	Running uint64       `json:"running"`
-	Pending uint64       `json:"pending"`
-	Jobs    []JobSummary `json:"jobs" doc:"The newest running jobs, then the oldest pending jobs."`
+	Running uint64          `json:"running"`
+	Pending uint64          `json:"pending"`
+	Jobs    []v1.JobSummary `json:"jobs" doc:"The newest running jobs, then the oldest pending jobs."`
 }
 
 // NotableEvent is the short form of an event.
 type NotableEvent struct {
-	Cursor  uint64 `json:"cursor"`
-	Time    int64  `json:"time"`
-	Type    string `json:"type"`
-	Message string `json:"message"`
-	Node    string `json:"node,omitempty"`
-	JobID   uint32 `json:"job_id,omitempty"`
-}
-
-// ControllerOverview is the status of the controllers, as seen by the controller that responds.
-type ControllerOverview struct {
-	HasQuorum    bool               `json:"has_quorum" doc:"A majority of the voting controllers is reachable and not stalled."`
-	LacksGateway bool               `json:"lacks_gateway" doc:"There are services, but no gateway is connected."`
-	Controllers  []ControllerStatus `json:"controllers"`
-}
-
-// ControllerStatus describes one controller.
-type ControllerStatus struct {
-	Name    string `json:"name"`
-	Role    string `json:"role" enum:"leader,follower,nonvoter,unreachable"`
-	State   string `json:"state" doc:"As in muster controllers list. Empty until the controller has reported it."`
-	Problem string `json:"problem,omitempty" doc:"What is wrong with a controller that is reachable."`
-}
-
-// EventPage is a page of the event stream.
-type EventPage struct {
-	Events []eventformat.Record `json:"events" doc:"Oldest first, in the format of muster events --json."`
-	Next   uint64               `json:"next" doc:"The value of the parameter \"after\" for the next page."`
-	More   bool                 `json:"more" doc:"There already are events after this page. They may not match the filter."`
+	Cursor  uint64  `json:"cursor"`
+	Time    v1.Time `json:"time"`
+	Type    string  `json:"type"`
+	Message string  `json:"message"`
+	Node    string  `json:"node,omitempty"`
+	JobID   uint32  `json:"job_id,omitempty"`
 }

@@ -1,0 +1,45 @@
+package pages
+
+import (
+	v1 "muster/api/v1"
+)
+
+// MaxNodePage bounds NodeMapQuery.Limit and v1.NodeSearch.Limit.
+const MaxNodePage = 1000
+
+// NodeMapQuery selects nodes. A node must match every filter that is set.
+type NodeMapQuery struct {
+	v1.NodeFilter
+	Format string `query:"format" enum:"map,table" default:"map" doc:"table leaves groups empty."`
+	Sort   string `query:"sort" doc:"The order of nodes: name, state, gpus, cpus, utilization or temperature, with a leading - for descending order. By state, the nodes with problems come last. The default is name."`
+	Offset int    `query:"offset" minimum:"0"`
+	Limit  int    `query:"limit" minimum:"0" maximum:"1000" default:"50"`
+}
+
+// NodeMap has the selected nodes twice: all of them in a compact form for a map, and one page in detail.
+type NodeMap struct {
+	Total      int              `json:"total" doc:"The number of nodes in the cluster."`
+	Matched    int              `json:"matched" doc:"The number of selected nodes."`
+	States     map[string]int   `json:"states" doc:"How many nodes each value of the state filter would select."`
+	Partitions []string         `json:"partitions" doc:"All partitions of the cluster."`
+	Grouping   string           `json:"grouping" enum:"block,switch,partition,name" doc:"What the groups are."`
+	Groups     []NodeGroup      `json:"groups"`
+	Nodes      []v1.NodeSummary `json:"nodes"`
+}
+
+// NotMeasured stands for a missing measurement in a NodeGroup.
+const NotMeasured = -1
+
+// NodeGroup is a group of the map. Each list has one element for each node; see NodeSummary.
+type NodeGroup struct {
+	Name          string   `json:"name"`
+	Names         []string `json:"names"`
+	States        []string `json:"states"`
+	Conditions    []int    `json:"conditions"`
+	GPUs          []int    `json:"gpus_total"`
+	AllocatedGPUs []int    `json:"gpus_allocated"`
+	CPUs          []int    `json:"cpus_total"`
+	AllocatedCPUs []int    `json:"cpus_allocated"`
+	Utilization   []int    `json:"utilization_percent" doc:"-1 if not measured."`
+	Celsius       []int    `json:"temperature_celsius" doc:"-1 if not measured."`
+}

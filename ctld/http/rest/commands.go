@@ -1,0 +1,65 @@
+package rest
+
+import (
+	"reflect"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	v1 "muster/api/v1"
+)
+
+// commandDocuments returns what each command prints with --json. audit, events, logs and logs --daemons print one such
+// document on each line.
+func commandDocuments() map[string]any {
+	return map[string]any{
+		"muster audit":                v1.AuditRecord{},
+		"muster cache list":           v1.List[v1.CacheEntry]{},
+		"muster cache prune":          v1.List[v1.CacheEntry]{},
+		"muster certs revoked":        v1.List[v1.Revocation]{},
+		"muster conf check":           v1.ConfigCheck{},
+		"muster conf diff":            v1.ConfigDiff{},
+		"muster conf history":         v1.ConfigRevisionList{},
+		"muster conf test":            v1.PolicyTrial{},
+		"muster controllers list":     v1.ControllerList{},
+		"muster doctor":               v1.DoctorReport{},
+		"muster events":               v1.Event{},
+		"muster gres show":            v1.Interconnect{},
+		"muster health":               v1.HealthReport{},
+		"muster health breaker":       v1.HealthBreaker{},
+		"muster health test":          v1.List[v1.NodeTest]{},
+		"muster incidents":            v1.IncidentList{},
+		"muster logs":                 v1.JobOutput{},
+		"muster logs --daemons":       v1.DaemonLogLine{},
+		"muster logs --list":          v1.JobOutputFileList{},
+		"muster migrate verify":       v1.MigrationVerification{},
+		"muster open":                 v1.List[v1.JobTemplate]{},
+		"muster open TEMPLATE":        v1.ReadyJob{},
+		"muster quota":                v1.List[v1.Quota]{},
+		"muster quota --jobs":         v1.List[v1.QuotaJob]{},
+		"muster report":               v1.Report{},
+		"muster rerun":                v1.SubmittedJob{},
+		"muster rerun -- --test-only": v1.JobEstimate{},
+		"muster service create":       v1.ChangedService{},
+		"muster service delete":       v1.DeletedService{},
+		"muster service key create":   v1.CreatedServiceKey{},
+		"muster service key revoke":   v1.ChangedService{},
+		"muster service list":         v1.List[v1.Service]{},
+		"muster service scale":        v1.ChangedService{},
+		"muster service show":         v1.Service{},
+		"muster service update":       v1.ChangedService{},
+		"muster token list":           v1.List[v1.Token]{},
+		"muster top":                  v1.Telemetry{},
+		"muster upgrade status":       v1.UpgradeStatus{},
+		"muster why":                  v1.JobWhy{},
+	}
+}
+
+// describeCommands adds the commands' documents to the description, so that the same checks guard them and clients can
+// generate their types.
+func describeCommands(spec huma.API) {
+	schemas := map[string]*huma.Schema{}
+	for command, document := range commandDocuments() {
+		schemas[command] = spec.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(document), true, "")
+	}
+	spec.OpenAPI().Extensions = map[string]any{"x-commands": schemas}
+}
