@@ -103,30 +103,30 @@ func (a agreement) job(round int) {
 
 	text := strings.Split(a.run("squeue", "-h", "-j", id, "-o", "%j|%C|%m|%l"), "|")
 	with := a.documents("/slurm/job/"+id, "squeue", "-j", id)
-	summary := get[v1.JobPage](a.client, "/api/v1/jobs/"+id).Summary
+	summary := a.getJob(id)
 	a.agree("name", name, with("jobs/name", map[string]any{"squeue": text[0], "REST": summary.Name}))
 	a.agree("CPUs", cpus, with("jobs/cpus/number", map[string]any{
 		"squeue": text[1], "REST": summary.CPUs, "metrics": a.metric("/metrics/jobs", "slurm_jobs_cpus_alloc"),
 	}))
 	a.agree("memory", memory, with("jobs/memory_per_node/number", map[string]any{
-		"squeue": a.megabytes(text[2]), "REST": summary.MemoryMB, "metrics": a.metric("/metrics/jobs", "slurm_jobs_memory_alloc"),
+		"squeue": a.megabytes(text[2]), "REST": summary.Memory / v1.MiB, "metrics": a.metric("/metrics/jobs", "slurm_jobs_memory_alloc"),
 	}))
-	a.agree("time limit", minutes, with("jobs/time_limit/number", map[string]any{"REST": summary.TimeLimitMS / 60_000}))
+	a.agree("time limit", minutes, with("jobs/time_limit/number", map[string]any{"REST": summary.TimeLimit / 60}))
 	a.agree("unlimited time", minutes == 0, with("jobs/time_limit/infinite", map[string]any{"squeue": text[3] == "UNLIMITED"}))
 
 	text = strings.Split(a.run("sinfo", "-hN", "-n", "n1", "-O", "AllocMem:|,CPUsState:|,StateLong:"), "|")
 	with = a.documents("/slurm/node/n1", "scontrol", "show", "node", "n1")
-	node := get[v1.NodeDetail](a.client, "/api/v1/nodes/n1")
+	node := a.getNode("n1")
 	ofNode := func(name string) string { return a.metric("/metrics/nodes", "slurm_node_"+name+`{node="n1"}`) }
-	a.agree("allocated memory", memory, with("nodes/alloc_memory", map[string]any{"sinfo": text[0], "REST": node.AllocatedMB, "metrics": ofNode("memory_alloc_bytes")}))
+	a.agree("allocated memory", memory, with("nodes/alloc_memory", map[string]any{"sinfo": text[0], "REST": node.AllocatedMemory / v1.MiB, "metrics": ofNode("memory_alloc_bytes")}))
 	a.agree("allocated CPUs", cpus, with("nodes/alloc_cpus", map[string]any{
-		"sinfo": strings.Split(text[1], "/")[0], "REST": node.Summary.AllocatedCPUs, "metrics": ofNode("cpus_alloc"),
+		"sinfo": strings.Split(text[1], "/")[0], "REST": node.AllocatedCPUs, "metrics": ofNode("cpus_alloc"),
 	}))
 	a.agree("state", map[bool]string{false: "MIXED", true: "ALLOCATED"}[cpus == 8], with("nodes/state", map[string]any{
-		"sinfo": strings.ToUpper(text[2]), "REST": strings.ToUpper(node.Summary.SlurmState),
+		"sinfo": strings.ToUpper(text[2]), "REST": strings.ToUpper(node.SlurmState),
 	}))
 	a.agree("GPUs", gpus, map[string]any{
-		"REST job": summary.GPUs, "REST node": node.Summary.AllocatedGPUs, "Slurm metrics": ofNode("gpus_alloc"), "metrics": a.metric("/metrics", "muster_gpus_allocated"),
+		"REST job": summary.GPUs, "REST node": node.AllocatedGPUs, "Slurm metrics": ofNode("gpus_alloc"), "metrics": a.metric("/metrics", "muster_gpus_allocated"),
 	})
 	a.run("scancel", id)
 	a.awaitState(id, "CANCELLED")
@@ -137,7 +137,7 @@ func (a agreement) node(int) {
 	a.run("scontrol", "update", "nodename=n4", "state=drain", "reason="+reason)
 	text := strings.Split(a.run("sinfo", "-hN", "-n", "n4", "-o", "%E|%T|%c|%m"), "|")
 	with := a.documents("/slurm/node/n4", "scontrol", "show", "node", "n4")
-	node := get[v1.NodeDetail](a.client, "/api/v1/nodes/n4").Summary
+	node := a.getNode("n4")
 	a.agree("reason", reason, with("nodes/reason", map[string]any{"sinfo": text[0], "REST": node.Reason}))
 	a.agree("state", "drained", map[string]any{"sinfo": text[1], "REST": node.SlurmState})
 	a.agree("state flags", "IDLE DRAIN", with("nodes/state", map[string]any{}))

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/test/framework/poll"
 )
 
@@ -32,34 +32,34 @@ func (s *site) send(t *testing.T, status int, method, path string, h headers, bo
 }
 
 // newTicket returns the ticket in a link that muster web prints.
-func (c *client) newTicket() v1.SignInRequest {
+func (c *client) newTicket() pages.SignInRequest {
 	c.t.Helper()
 	_, fragment, _ := strings.Cut(c.run("muster", "web", "7"), "/login#")
 	params, err := url.ParseQuery(fragment)
 	if err != nil || params.Get("next") != "/jobs/7" {
 		c.t.Fatalf("got the fragment %q, want a ticket and the page of job 7", fragment)
 	}
-	return v1.SignInRequest{Ticket: params.Get("ticket")}
+	return pages.SignInRequest{Ticket: params.Get("ticket")}
 }
 
 // signIn redeems a ticket and returns the headers of the web UI's requests.
-func (s *site) signIn(t *testing.T, ticket v1.SignInRequest) headers {
+func (s *site) signIn(t *testing.T, ticket pages.SignInRequest) headers {
 	t.Helper()
 	response, body := s.send(t, http.StatusOK, "POST", "/api/v1/session", nil, ticket)
-	var session v1.NewSession
+	var session pages.NewSession
 	if err := json.Unmarshal([]byte(body), &session); err != nil || session.Lifetime != 12*3600 {
 		t.Errorf("got %s, want a session of 12 hours", body)
 	}
 	if cookies := response.Cookies(); len(cookies) > 0 {
 		t.Errorf("got the cookies %v, which servers on other ports would receive", cookies)
 	}
-	return headers{v1.SessionHeader: session.Secret}
+	return headers{pages.SessionHeader: session.Secret}
 }
 
 func TestDownload_TakesSessionOnlyFromForm(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
-	form := url.Values{"session": {s.signIn(t, s.admin.newTicket())[v1.SessionHeader]}}
+	form := url.Values{"session": {s.signIn(t, s.admin.newTicket())[pages.SessionHeader]}}
 	const path = "/download/api/v1/reports/usage?format=csv"
 	s.send(t, 401, "POST", path+"&"+form.Encode(), nil, nil)
 	response, err := http.PostForm(s.url+path, form)
@@ -176,7 +176,7 @@ func TestSession_SurvivesFailover(t *testing.T) {
 		t.Error("pages of another origin may use the API")
 	}
 	first := s.signIn(t, link)
-	var handover v1.SessionHandover
+	var handover pages.SessionHandover
 	_, body := s.send(t, 200, "GET", "/api/v1/session/handover", first, nil)
 	if err := json.Unmarshal([]byte(body), &handover); err != nil || len(handover.URLs) != 3 {
 		t.Fatalf("got the handover %s, want three URLs", body)
@@ -187,10 +187,10 @@ func TestSession_SurvivesFailover(t *testing.T) {
 	survivors := slices.Delete(handover.URLs, leader, leader+1)
 	s.url = survivors[0]
 	s.admin.newTicket() // waits for the election
-	second := s.signIn(t, v1.SignInRequest{Ticket: handover.Ticket})
+	second := s.signIn(t, pages.SignInRequest{Ticket: handover.Ticket})
 	for _, s.url = range survivors {
 		s.send(t, 401, "POST", "/api/v1/session", nil, link)
-		s.send(t, 401, "POST", "/api/v1/session", nil, v1.SignInRequest{Ticket: handover.Ticket})
+		s.send(t, 401, "POST", "/api/v1/session", nil, pages.SignInRequest{Ticket: handover.Ticket})
 		s.send(t, 200, "GET", "/api/v1/session", first, nil)
 		s.send(t, 200, "GET", "/api/v1/session", second, nil)
 	}
@@ -236,7 +236,7 @@ func TestSession_ExtendsToAService(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "")
 	const path = "/api/v1/session/gateway"
-	request := v1.GatewaySignInRequest{Label: "web-1000", Challenge: strings.Repeat("a", 64)}
+	request := pages.GatewaySignInRequest{Label: "web-1000", Challenge: strings.Repeat("a", 64)}
 	s.send(t, 401, "POST", path, nil, request)
 	s.admin.expect(400, "POST", path, request) // a token is no session
 	_, body := s.send(t, 200, "POST", path, s.signIn(t, s.admin.newTicket()), request)

@@ -15,7 +15,7 @@ func TestSessionAndChanges(t *testing.T) {
 	}
 	s.admin.expect(http.StatusNotFound, http.MethodGet, "/api/v1/nothing", nil)
 
-	next := s.admin.follow("/api/v1/changes", "")
+	next := s.admin.follow("/api/v1/ui/changes", "")
 	before := next("change")
 	s.admin.sbatch("--hold", "--wrap", "true")
 	for next("change").id == before.id { // the index of a later event includes the submission

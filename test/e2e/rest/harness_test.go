@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"iter"
 	"log"
 	"net/http"
 	"os"
@@ -22,7 +23,8 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/legacy"
 
-	"muster/ctld/http/rest"
+	goclient "muster/api/client"
+	v1 "muster/api/v1"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
@@ -59,12 +61,16 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// loadDescription returns the committed description, made strict so that a field which it lacks fails a test.
 func loadDescription() (*openapi3.T, error) {
-	data, err := rest.New(nil).OpenAPI()
+	description, err := openapi3.NewLoader().LoadFromFile("../../../api/v1/openapi.json")
 	if err != nil {
 		return nil, err
 	}
-	return openapi3.NewLoader().LoadFromData(data)
+	for _, schema := range description.Components.Schemas {
+		schema.Value.WithoutAdditionalProperties()
+	}
+	return description, nil
 }
 
 // siteConfig takes the administrator's name and further keys of [policy], which may be followed by further
@@ -174,9 +180,16 @@ func do(t *testing.T, req *http.Request) (*http.Response, []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	validate(t, req, response, body)
+	return response, body
+}
+
+// validate checks a response against the OpenAPI description.
+func validate(t *testing.T, req *http.Request, response *http.Response, body []byte) {
+	t.Helper()
 	route, params, err := router.FindRoute(req)
 	if err != nil {
-		return response, body // not an operation of /api/v1
+		return // not an operation of /api/v1
 	}
 	if response.StatusCode < 300 {
 		succeeded.Store(route.Operation.OperationID, true)
@@ -191,7 +204,58 @@ func do(t *testing.T, req *http.Request) (*http.Response, []byte) {
 	if err != nil {
 		t.Errorf("%s %s: the response contradicts the OpenAPI description: %.600s", req.Method, req.URL.Path, err)
 	}
-	return response, body
+}
+
+// validatingTransport validates the responses that the Go client gets, other than streams.
+type validatingTransport struct{ t *testing.T }
+
+func (v validatingTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	response, err := http.DefaultTransport.RoundTrip(req)
+	if err != nil || response.Header.Get("Content-Type") == "text/event-stream" {
+		return response, err
+	}
+	body, err := io.ReadAll(response.Body)
+	response.Body.Close()
+	if err != nil {
+		return nil, err
+	}
+	validate(v.t, req, response, body)
+	response.Body = io.NopCloser(bytes.NewReader(body))
+	return response, nil
+}
+
+// api returns the Go client of the user.
+func (c *client) api() *goclient.Client {
+	return must(goclient.New(goclient.Config{URLs: []string{c.site.url}, Token: c.token, Transport: validatingTransport{c.t}}))(c.t)
+}
+
+// must returns a function that returns value, or fails the test with err.
+func must[T any](value T, err error) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return value
+	}
+}
+
+func collect[T any](t *testing.T, items iter.Seq2[T, error]) (all []T) {
+	t.Helper()
+	for item, err := range items {
+		all = append(all, must(item, err)(t))
+	}
+	return all
+}
+
+func (c *client) getJob(id string) *v1.Job {
+	c.t.Helper()
+	return must(c.api().Job(c.t.Context(), id))(c.t)
+}
+
+func (c *client) getNode(name string) *v1.Node {
+	c.t.Helper()
+	return must(c.api().Node(c.t.Context(), name))(c.t)
 }
 
 // expect makes a request, checks its status and returns the response's body.

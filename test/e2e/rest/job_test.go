@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	goclient "muster/api/client"
 	v1 "muster/api/v1"
 	"muster/test/framework/poll"
 )
@@ -23,11 +24,11 @@ func TestJobPage(t *testing.T) {
 	user.awaitState(running, "RUNNING")
 
 	pending := user.sbatch("--gpus=1", "--time=10", "--array=1-3", "--wrap", "exit $((SLURM_ARRAY_TASK_ID == 2))")
-	why := get[v1.JobWhy](user, "/api/v1/jobs/"+pending+"/why")
+	why := must(user.api().Why(t.Context(), pending))(t)
 	if len(why.Blockers) != 1 || why.Blockers[0].ID != running || !strings.Contains(why.Text, why.Reasons[0].Detail) {
 		t.Errorf("got explanation %+v, want job %s as the blocker", why, running)
 	}
-	if wait := why.LikelyWait; wait == nil || wait.MinMS < 20*60_000 || wait.MaxMS < 50*60_000 {
+	if wait := why.LikelyWait; wait == nil || wait.Min < 20*60 || wait.Max < 50*60 {
 		t.Errorf("got the likely wait %+v, want a range around the blocker's hour", wait)
 	}
 
@@ -36,15 +37,15 @@ func TestJobPage(t *testing.T) {
 		telemetry = get[v1.JobTelemetry](user, "/api/v1/jobs/"+running+"/telemetry?node=n2")
 		return len(telemetry.Points) > 0 && telemetry.Node.GPUs[0].Percent != nil
 	})
-	if len(telemetry.Nodes) != 4 || telemetry.Node.Name != "n2" || len(telemetry.Node.GPUs) != 2 {
-		t.Errorf("got nodes %v and %+v, want 4 nodes and the 2 GPUs of n2", telemetry.Nodes, telemetry.Node)
+	if len(telemetry.NodeNames) != 4 || telemetry.Node.Name != "n2" || len(telemetry.Node.GPUs) != 2 {
+		t.Errorf("got nodes %v and %+v, want 4 nodes and the 2 GPUs of n2", telemetry.NodeNames, telemetry.Node)
 	}
 
 	user.run("scontrol", "requeuehold", running)
 	user.awaitState(running, "PENDING")
 	user.run("scancel", running)
 	var kinds []string
-	for _, milestone := range get[v1.JobPage](user, "/api/v1/jobs/"+running).Timeline {
+	for _, milestone := range user.getJob(running).Timeline {
 		kinds = append(kinds, milestone.Kind)
 	}
 	kinds = slices.DeleteFunc(kinds, func(kind string) bool { return kind == "eligible" })
@@ -52,18 +53,18 @@ func TestJobPage(t *testing.T) {
 		t.Errorf("got timeline %v, want %v", kinds, want)
 	}
 
-	var array *v1.JobArray
-	poll.UntilWithin(t, eventTimeout, "the array to end", func() bool {
-		array = get[v1.JobPage](user, "/api/v1/jobs/"+pending).Array
-		return fmt.Sprint(array.States) == "[{COMPLETED 2} {FAILED 1}]"
-	})
-	if task := get[v1.JobPage](user, "/api/v1/jobs/"+array.Tasks[0].ID); task.Summary.ID != pending+"_2" || task.ArrayID != pending {
-		t.Errorf("the first listed task is %+v, want the failed task", task.Summary)
+	whole := must(user.api().Wait(t.Context(), pending))(t)
+	array := whole.Array
+	if whole.ID != pending || whole.State != "FAILED" || fmt.Sprint(array.States) != "[{COMPLETED 2} {FAILED 1}]" {
+		t.Errorf("the finished array is %+v with the states %v", whole.JobSummary, array.States)
+	}
+	if task := user.getJob(array.Tasks[0].ID); task.ID != pending+"_2" || fmt.Sprint(task.ArrayJobID) != pending {
+		t.Errorf("the first listed task is %+v, want the failed task", task)
 	}
 
 	het := user.sbatch("--hold", "-n1", ":", "-n2", "--wrap", "true")
-	if page := get[v1.JobPage](user, "/api/v1/jobs/"+het+"+1"); len(page.Components) != 2 || page.Summary.ID != het+"+1" {
-		t.Errorf("got %s with components %+v, want the second of two", page.Summary.ID, page.Components)
+	if page := user.getJob(het + "+1"); len(page.Components) != 2 || page.ID != het+"+1" {
+		t.Errorf("got %s with components %+v, want the second of two", page.ID, page.Components)
 	}
 	user.expect(http.StatusBadRequest, http.MethodGet, "/api/v1/jobs/1_[0-99999]", nil)
 	user.expect(http.StatusNotFound, http.MethodGet, "/api/v1/jobs/999", nil)
@@ -95,16 +96,25 @@ func TestJobOutput(t *testing.T) {
 		t.Errorf("got errors %+v", got)
 	}
 
-	if got := get[v1.JobOutputFiles](user, path+"/files"); got.Total != 2 || got.Files[1].Size != 5 || got.Default != "stdout" {
+	if got := get[v1.JobOutputFileList](user, path+"/files"); got.Total != 2 || got.Items[1].Size != 5 || got.Default != "stdout" {
 		t.Errorf("got files %+v, want stdout and stderr", got)
 	}
-	if got := get[v1.JobOutputMatches](user, path+"/search?q=TW"); fmt.Sprint(got) != "{[{4 two}] 8 8}" {
+	if got := get[v1.JobOutputMatchList](user, path+"/search?q=TW"); fmt.Sprint(got.Items) != "[{4 two}]" || got.NextCursor != "" || got.Size != 8 {
 		t.Errorf("got matches %+v, want the second line", got)
 	}
 	if got := user.expect(http.StatusOK, http.MethodGet, path+"/download", nil); string(got) != "one\ntwo\n" {
 		t.Errorf("downloaded %q", got)
 	}
 
+	var all strings.Builder
+	for _, file := range collect(t, user.api().OutputFiles(t.Context(), id)) {
+		if err := user.api().Output(t.Context(), id, &all, goclient.OutputOptions{File: file.Name}); err != nil {
+			t.Error(err)
+		}
+	}
+	if all.String() != "one\ntwo\noops\n" {
+		t.Errorf("the files hold %q", &all)
+	}
 	jobPath := "/api/v1/jobs/" + id
 	if got := get[v1.JobScript](user, jobPath+"/script"); !got.CanRerun || !strings.Contains(got.Script, "echo one") || !strings.HasPrefix(got.SubmitLine, "sbatch ") {
 		t.Errorf("got the script %+v", got)

@@ -8,30 +8,27 @@ import (
 	"strings"
 	"testing"
 
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/test/framework/poll"
 )
 
 func submitJob(c *client, submission v1.JobSubmission) string {
 	c.t.Helper()
-	var submitted v1.SubmittedJob
-	if err := json.Unmarshal(c.expect(http.StatusCreated, http.MethodPost, "/api/v1/jobs", submission), &submitted); err != nil {
-		c.t.Fatal(err)
-	}
-	return submitted.ID
+	return must(c.api().Submit(c.t.Context(), submission))(c.t).ID
 }
 
 func TestJobSubmission(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "[timers]\nmin_job_age = \"2s\"\n")
 	user := s.admin
-	if choices := get[v1.SubmitChoices](user, "/api/v1/submit-choices"); choices.Home == "" || len(choices.Partitions) != 1 {
+	if choices := get[pages.SubmitChoices](user, "/api/v1/ui/submit-choices"); choices.Home == "" || len(choices.Partitions) != 1 {
 		t.Errorf("got choices %+v, want a home directory and a partition", choices)
 	}
 
 	submission := v1.JobSubmission{
 		Script: "#!/bin/sh\n#SBATCH -J script -t 5 -o out\nsrun sh -c 'echo $SLURM_JOB_NAME $USER $GREETING'\n",
-		Name:   "form", GPUsPerNode: new(2), WorkingDirectory: s.dir, Environment: map[string]string{"GREETING": "hello"},
+		Name:   "form", GPUsPerNode: new(2), MemoryPerNode: 100*v1.MiB + 1, WorkingDirectory: s.dir, Environment: map[string]string{"GREETING": "hello"},
 	}
 	var estimate v1.JobEstimate
 	if err := json.Unmarshal(user.expect(http.StatusOK, http.MethodPost, "/api/v1/jobs/estimate", submission), &estimate); err != nil || estimate.Nodes == "" {
@@ -40,7 +37,7 @@ func TestJobSubmission(t *testing.T) {
 	id := submitJob(user, submission)
 	for _, invalid := range []v1.JobSubmission{
 		{Script: "hostname"},
-		{Script: "#!/bin/sh\n", TimeLimit: "soon"},
+		{Script: "#!/bin/sh\n", Options: []string{"--time=soon"}},
 		{Script: "#!/bin/sh\n", Partition: "unknown"},
 		{Script: "#!/bin/sh\n#SBATCH --test-only\n"},
 	} {
@@ -48,11 +45,11 @@ func TestJobSubmission(t *testing.T) {
 	}
 
 	poll.UntilWithin(t, eventTimeout, "the job to leave the controller's memory", func() bool { return user.run("squeue", "-h", "-t", "all") == "" })
-	list := get[v1.JobList](user, "/api/v1/jobs?q=FORM&mine=true")
-	if len(list.Jobs) != 1 {
+	list := collect(t, user.api().Jobs(t.Context(), v1.JobSearch{Text: "FORM", Mine: true}))
+	if len(list) != 1 {
 		t.Fatalf("got %+v, want one job", list)
 	}
-	if j := list.Jobs[0]; j.ID != id || j.State != "COMPLETED" || j.GPUs != 2 || j.TimeLimitMS != 5*60_000 || j.CanRequeue {
+	if j := list[0]; j.ID != id || j.State != "COMPLETED" || j.GPUs != 2 || j.TimeLimit != 5*60 || j.Memory != 101*v1.MiB || j.CanRequeue {
 		t.Errorf("got %+v", j)
 	}
 	output, err := os.ReadFile(filepath.Join(s.dir, "out"))
@@ -84,14 +81,14 @@ func TestJobActions(t *testing.T) {
 		{array + "/release", http.StatusNoContent, 0},
 		{array + "/requeue", http.StatusConflict, 0},
 		{array + "/cancel", http.StatusNoContent, 0},
-		{array + "/cancel", http.StatusConflict, 0},
+		{array + "/cancel", http.StatusNoContent, 0}, // may be a retry
 		{running + "/requeue", http.StatusNoContent, 0},
 		{"999/cancel", http.StatusNotFound, 0},
 		{"999/hold", http.StatusNotFound, 0},
 		{"name/hold", http.StatusBadRequest, 0},
 	} {
 		user.expect(step.status, http.MethodPost, "/api/v1/jobs/"+step.action, nil)
-		if list := get[v1.JobList](user, "/api/v1/jobs?reason=JobHeldAdmin"); list.Total != step.held {
+		if list := get[pages.JobTable](user, "/api/v1/ui/jobs?reason=JobHeldAdmin"); list.Total != step.held {
 			t.Errorf("after %s: got held jobs %+v, want %d", step.action, list.Jobs, step.held)
 		}
 	}

@@ -16,7 +16,7 @@ func TestUnknownKeys_GetShortError(t *testing.T) {
 		body[fmt.Sprint("k", i)] = 0
 	}
 	check := func(c *client, path string) {
-		if reply := c.expect(422, "POST", path, body); len(reply) > 32<<10 {
+		if reply := c.expect(400, "POST", path, body); len(reply) > 32<<10 {
 			c.t.Errorf("POST %s: the error has %d bytes, want at most 32 KiB", path, len(reply))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/internal/version"
 	"muster/test/framework/poll"
@@ -19,14 +20,17 @@ func TestNodes(t *testing.T) {
 	id := s.admin.sbatch("-w", "n1", "--gpus=1", "--wrap", "sleep 600")
 	s.admin.awaitState(id, "RUNNING")
 
-	list := get[v1.NodeList](s.admin, "/api/v1/nodes?state=mixed")
+	list := get[pages.NodeMap](s.admin, "/api/v1/ui/nodes?state=mixed")
 	if list.Total != 4 || len(list.Nodes) != 1 || !slices.Equal(list.Nodes[0].GPUStates, []string{"allocated", "free"}) {
 		t.Errorf("got %+v, want n1 of 4 nodes, with its first GPU allocated", list)
 	}
+	if idle := collect(t, s.admin.api().Nodes(t.Context(), v1.NodeFilter{State: v1.NodeIdle})); len(idle) != 3 || idle[0].Name != "n2" {
+		t.Errorf("got the idle nodes %+v, want n2 to n4", idle)
+	}
 
 	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/nodes/n1/drain", map[string]string{"reason": "fan"})
-	node := get[v1.NodeDetail](s.admin, "/api/v1/nodes/n1")
-	if node.Summary.SlurmState != "draining" || len(node.Jobs) != 1 || len(node.Devices) != 2 || !slices.Equal(node.Actions, []string{"resume"}) {
+	node := s.admin.getNode("n1")
+	if node.SlurmState != "draining" || len(node.Jobs) != 1 || len(node.Devices) != 2 || !slices.Equal(node.Actions, []string{"resume"}) {
 		t.Errorf("got %+v, want a draining node with a job and two GPUs", node)
 	}
 	if got := node.History[0]; got.Type != "node.drained" || got.Detail != "fan" || got.User != s.admin.user {
@@ -38,7 +42,7 @@ func TestNodes(t *testing.T) {
 	}
 
 	s.admin.awaitState(s.admin.sbatch("-w", "n2", "--gpus=2", "--wrap", "sleep 600"), "RUNNING")
-	if got := get[v1.NodeDetail](s.admin, "/api/v1/nodes/n2").Summary; got.State != v1.NodeAllocated || got.SlurmState != "mixed" {
+	if got := s.admin.getNode("n2"); got.State != v1.NodeAllocated || got.SlurmState != "mixed" {
 		t.Errorf("got %+v, want a mixed node in the class allocated", got)
 	}
 
@@ -79,11 +83,11 @@ func testMaintenance(t *testing.T, s *site) {
 	}
 	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/nodes/n[3-4]/resume", nil)
 
-	start := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
-	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "firmware", "nodes": "n[3-4]", "start": start, "duration_minutes": 90})
-	got := get[v1.Plan](s.admin, "/api/v1/plan").Reservations
-	if len(got) != 1 || !got[0].Maintenance || got[0].NodeCount != 2 || int64(got[0].Periods[0].Start) != start || int64(got[0].Periods[0].End) != start+90*60_000 {
-		t.Errorf("got the reservations %+v, want 90 minutes of maintenance from %d", got, start)
+	start := time.Now().Add(time.Hour).Truncate(time.Second)
+	s.admin.expect(http.StatusNoContent, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "firmware", "nodes": "n[3-4]", "start_time": start, "duration_seconds": 90 * 60})
+	got := get[pages.Plan](s.admin, "/api/v1/ui/plan").Reservations
+	if len(got) != 1 || !got[0].Maintenance || got[0].NodeCount != 2 || !got[0].Periods[0].Start.Equal(start) || got[0].Periods[0].End.Sub(start) != 90*time.Minute {
+		t.Errorf("got the reservations %+v, want 90 minutes of maintenance from %s", got, start)
 	}
 	s.admin.expect(http.StatusNoContent, http.MethodDelete, "/api/v1/reservations/firmware", nil)
 
@@ -98,7 +102,7 @@ func TestNodes_Privileges(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, `private_data = ["nodes"]`)
 	user := s.stranger(t)
-	for _, path := range []string{"/api/v1/nodes", "/api/v1/nodes/n1", "/api/v1/health"} {
+	for _, path := range []string{"/api/v1/nodes", "/api/v1/ui/nodes", "/api/v1/nodes/n1", "/api/v1/health"} {
 		user.expect(http.StatusForbidden, http.MethodGet, path, nil)
 	}
 	if got := get[v1.Telemetry](user, "/api/v1/telemetry"); got.Summary != nil || len(got.Nodes) > 0 {
@@ -108,12 +112,12 @@ func TestNodes_Privileges(t *testing.T) {
 	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/nodes/n1/drain", reason)
 	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/nodes/n1/resume", nil)
 	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/health/clear", map[string]string{"nodes": "n1"})
-	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "x", "nodes": "n1", "start": 1, "duration_minutes": 1})
+	user.expect(http.StatusForbidden, http.MethodPost, "/api/v1/reservations", map[string]any{"name": "x", "nodes": "n1", "start_time": time.Now(), "duration_seconds": 60})
 
 	s.admin.run("sacctmgr", "-i", "add", "account", "staff")
 	s.admin.run("sacctmgr", "-i", "add", "user", user.user, "account=staff", "adminlevel=operator")
 	user.expect(http.StatusNoContent, http.MethodPost, "/api/v1/nodes/n1/drain", reason)
-	if got := get[v1.NodeList](user, "/api/v1/nodes?state=drain&format=table"); got.Matched != 1 {
+	if got := get[pages.NodeMap](user, "/api/v1/ui/nodes?state=drain&format=table"); got.Matched != 1 {
 		t.Errorf("after an operator's drain, got %d drained nodes, want 1", got.Matched)
 	}
 }

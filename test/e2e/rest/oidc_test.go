@@ -20,7 +20,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 	"golang.org/x/oauth2"
 
-	v1 "muster/api/v1"
+	"muster/api/pages"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
@@ -133,7 +133,7 @@ func TestOIDC_BrowserSignIn(t *testing.T) {
 	s := newOIDCSite(t, newProvider(t))
 	for tampered, want := range map[string]int{"nothing": 200, "state": 401, "nonce": 401, "code_challenge": 401} {
 		t.Run(tampered, func(t *testing.T) {
-			var flow v1.SingleSignOn
+			var flow pages.SingleSignOn
 			response, body := s.send(t, 200, "POST", "/api/v1/session/sso", nil, nil)
 			if err := json.Unmarshal([]byte(body), &flow); err != nil || len(response.Cookies()) > 0 {
 				t.Fatalf("got %s with the cookies %v, want no cookie", body, response.Cookies())
@@ -145,8 +145,8 @@ func TestOIDC_BrowserSignIn(t *testing.T) {
 			request := authorization.Query()
 			request.Set(tampered, "forged")
 			callback := url.Values{"state": {request.Get("state")}, "code": {request.Encode()}}.Encode()
-			s.send(t, 401, "POST", "/api/v1/session", nil, v1.SignInRequest{Verifier: oauth2.GenerateVerifier(), Callback: callback})
-			signIn := v1.SignInRequest{Verifier: flow.Verifier, Callback: callback}
+			s.send(t, 401, "POST", "/api/v1/session", nil, pages.SignInRequest{Verifier: oauth2.GenerateVerifier(), Callback: callback})
+			signIn := pages.SignInRequest{Verifier: flow.Verifier, Callback: callback}
 			if want != 200 {
 				s.send(t, want, "POST", "/api/v1/session", nil, signIn)
 				return

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"muster/api/eventformat"
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/test/framework/poll"
 )
@@ -25,19 +25,19 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 	held := admin.sbatch("--account=borrower", "--gpus=1", "--hold", "--wrap", "true")
 
 	// On a slow host, the controller may reuse a summary for a few seconds.
-	var overview v1.Overview
+	var overview pages.Overview
 	poll.UntilWithin(t, eventTimeout, "the held job in the overview", func() bool {
-		overview = get[v1.Overview](admin, "/api/v1/overview")
+		overview = get[pages.Overview](admin, "/api/v1/ui/overview")
 		return overview.Queue.Pending == 1 && overview.Load.GPUs.Allocated == 2
 	})
 	if overview.Queue.Reasons[0].Reason != "JobHeldUser" || overview.Nodes.States[v1.NodeAllocated] != 1 || len(overview.OwnJobs.Jobs) != 2 {
 		t.Errorf("got queue %+v, nodes %+v and own jobs %+v", overview.Queue, overview.Nodes, overview.OwnJobs)
 	}
-	if got := get[v1.ControllerOverview](admin, "/api/v1/controllers"); !got.HasQuorum || got.Controllers[0].Role != "leader" {
+	if got := get[v1.ControllerList](admin, "/api/v1/controllers"); !got.HasQuorum || got.Items[0].Role != "leader" || got.Items[0].URL != admin.site.url {
 		t.Errorf("got controllers %+v", got)
 	}
 
-	teams := get[v1.Teams](admin, "/api/v1/teams?account=borrower")
+	teams := get[pages.Teams](admin, "/api/v1/ui/teams?account=borrower")
 	var balances []string
 	for _, team := range teams.Accounts[1:] {
 		balances = append(balances, fmt.Sprintf("%s uses %d of %d, borrows %d, lends %d, waits for %d",
@@ -47,38 +47,38 @@ func TestOverviewTeamsAndEvents(t *testing.T) {
 	if !slices.Equal(balances, want) || len(teams.Users) != 1 || teams.UsageError != "" {
 		t.Errorf("got %q, users %+v and usage error %q; want %q", balances, teams.Users, teams.UsageError, want)
 	}
-	page := get[v1.JobPage](admin, "/api/v1/jobs/"+running)
-	if s := page.Standing; s == nil || s.Cover != "Borrowing" || s.ReclaimableAt == 0 || len(page.StandingNotes) == 0 {
+	page := admin.getJob(running)
+	if s := page.Standing; s == nil || s.Cover != "Borrowing" || s.ReclaimableTime.IsZero() || len(page.StandingNotes) == 0 {
 		t.Errorf("got standing %+v and notes %q, want a borrower's", s, page.StandingNotes)
 	}
 	if c := get[v1.JobWhy](admin, "/api/v1/jobs/"+held+"/why").Claim; c == nil || c.Cover != "Borrowing" || c.Needs[0].Excess == 0 {
 		t.Errorf("got claim %+v, want one beyond the guarantee", c)
 	}
-	var printed []v1.Quota
+	var printed v1.List[v1.Quota]
 	if err := json.Unmarshal([]byte(admin.run("muster", "quota", "--json")), &printed); err != nil {
 		t.Fatal(err)
 	}
-	if got := get[[]v1.Quota](admin, "/api/v1/quotas"); len(got) != 3 || !reflect.DeepEqual(got, printed) {
+	if got := get[v1.List[v1.Quota]](admin, "/api/v1/quotas"); len(got.Items) != 3 || !reflect.DeepEqual(got, printed) {
 		t.Errorf("got quotas %+v, but muster quota prints %+v", got, printed)
 	}
-	for _, path := range []string{"teams?tres=none", "events?type=none", "events?job=x", "events/stream?after=99999"} {
+	for _, path := range []string{"ui/teams?tres=none", "events?type=none", "events?job=x", "events/stream?after=99999"} {
 		admin.expect(http.StatusBadRequest, http.MethodGet, "/api/v1/"+path, nil)
 	}
 
-	first := get[v1.EventPage](admin, "/api/v1/events?type=job.submitted&limit=1")
-	second := get[v1.EventPage](admin, fmt.Sprintf("/api/v1/events?type=job.submitted&after=%d", first.Next))
-	if !first.More || second.More || fmt.Sprint(first.Events[0].JobID) != running || fmt.Sprint(second.Events[0].JobID) != held {
+	first := get[v1.EventList](admin, "/api/v1/events?type=job.submitted&limit=1")
+	second := get[v1.EventList](admin, fmt.Sprintf("/api/v1/events?type=job.submitted&after=%d", first.LastCursor))
+	if first.NextCursor == "" || second.NextCursor != "" || fmt.Sprint(first.Items[0].JobID) != running || fmt.Sprint(second.Items[0].JobID) != held {
 		t.Errorf("got pages %+v and %+v", first, second)
 	}
-	next := admin.follow("/api/v1/events/stream?type=job.submitted,job.ended", strconv.FormatUint(first.Next, 10))
+	next := admin.follow("/api/v1/events/stream?type=job.submitted&type=job.ended", strconv.FormatUint(first.LastCursor, 10))
 	admin.run("scancel", held)
 	for _, want := range []string{"job.submitted", "job.ended"} {
 		message := next("message")
-		var record eventformat.Record
+		var record v1.Event
 		if err := json.Unmarshal([]byte(message.data), &record); err != nil {
 			t.Fatal(err)
 		}
-		if string(record.Type) != want || fmt.Sprint(record.JobID) != held || message.id != fmt.Sprint(record.Cursor) {
+		if record.Type != want || record.Job.ID != held || message.id != fmt.Sprint(record.Cursor) {
 			t.Errorf("got %+v, want %s of job %s", message, want, held)
 		}
 	}

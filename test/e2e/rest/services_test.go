@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"muster/api"
 	v1 "muster/api/v1"
 	"muster/test/framework/poll"
 )
@@ -25,32 +25,32 @@ func TestServices(t *testing.T) {
 	owner.expect(http.StatusCreated, http.MethodPost, list, creation)
 	owner.expect(http.StatusConflict, http.MethodPost, list, creation)
 
-	owner.expect(http.StatusOK, http.MethodPost, path+"/scale", api.ReplicaRange{Min: 2, Max: 3})
-	var service api.ServiceRecord
+	owner.expect(http.StatusOK, http.MethodPost, path+"/scale", v1.ReplicaRange{Min: 2, Max: 3})
+	var service v1.Service
 	poll.UntilWithin(t, eventTimeout, "two replicas", func() bool {
-		service = get[api.ServiceRecord](owner, path)
+		service = get[v1.Service](owner, path)
 		return len(service.Replicas) == 2
 	})
-	page := get[v1.JobPage](owner, "/api/v1/jobs/"+service.Replicas[0].Job.String())
-	if e := page.Endpoint; e == nil || e.Service != "chat" || e.URL != service.URL || e.IsReady {
+	page := owner.getJob(fmt.Sprint(service.Replicas[0].JobID))
+	if e := page.Endpoint; e == nil || e.Service != "chat" || e.URL != service.URL || e.Ready {
 		t.Errorf("the page of a replica has the endpoint %+v", e)
 	}
 
 	template.Script += "# changed\n"
 	owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{Job: &template})
-	services := get[v1.ServiceList](owner, list).Services
+	services := get[v1.List[v1.Service]](owner, list).Items
 	if len(services) != 1 {
 		t.Fatalf("got the services %+v, want one", services)
 	}
 	got := []any{services[0].Revision, services[0].ReadyPath, services[0].Range}
-	if diff := cmp.Diff([]any{service.Revision + 1, "/health", api.ReplicaRange{Min: 2, Max: 3}}, got); diff != "" {
+	if diff := cmp.Diff([]any{service.Revision + 1, "/health", v1.ReplicaRange{Min: 2, Max: 3}}, got); diff != "" {
 		t.Errorf("after an update of the job (-want +got):\n%s", diff)
 	}
 
 	owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{Options: []string{"-t", "7"}, ServiceSettings: v1.ServiceSettings{Affinity: new(true)}})
 	owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{Script: template.Script})
 	owner.expect(http.StatusBadRequest, http.MethodPatch, path, v1.ServiceUpdate{Script: template.Script, Job: &template})
-	if got := get[api.ServiceRecord](owner, path); !slices.Contains(got.Options, "--time=7") || !got.HasAffinity || got.WorkDir != s.dir {
+	if got := get[v1.Service](owner, path); !slices.Contains(got.Options, "--time=7") || !got.Affinity || got.WorkingDirectory != s.dir {
 		t.Errorf("after partial updates: %+v", got)
 	}
 
@@ -59,14 +59,14 @@ func TestServices(t *testing.T) {
 		of := "?user=" + owner.user
 		owner.expect(http.StatusOK, http.MethodPatch, path, v1.ServiceUpdate{ServiceSettings: v1.ServiceSettings{SharedUsers: []string{stranger.user}}})
 		stranger.expect(http.StatusNotFound, http.MethodGet, path, nil)
-		if shared := get[api.ServiceRecord](stranger, path+of); len(shared.Users) > 0 {
-			t.Errorf("another user sees that the service is shared with %s", strings.Join(shared.Users, ","))
+		if shared := get[v1.Service](stranger, path+of); len(shared.SharedUsers) > 0 {
+			t.Errorf("another user sees that the service is shared with %s", strings.Join(shared.SharedUsers, ","))
 		}
-		stranger.expect(http.StatusForbidden, http.MethodPost, path+"/scale"+of, api.ReplicaRange{Min: 1, Max: 1})
+		stranger.expect(http.StatusForbidden, http.MethodPost, path+"/scale"+of, v1.ReplicaRange{Min: 1, Max: 1})
 		stranger.expect(http.StatusForbidden, http.MethodPatch, path+of, v1.ServiceUpdate{Job: &template})
 		stranger.expect(http.StatusForbidden, http.MethodDelete, path+of, nil)
 		owner.expect(http.StatusOK, http.MethodPatch, path, `{"shared_users": []}`)
-		if users := get[api.ServiceRecord](owner, path).Users; len(users) > 0 {
+		if users := get[v1.Service](owner, path).SharedUsers; len(users) > 0 {
 			t.Errorf("the service is still shared with %v", users)
 		}
 	})
