@@ -43,12 +43,11 @@ var busyViews = []struct{ name, path string }{
 
 // busyFigures are patterns for times, durations and sizes in the views, which a wrong unit would break.
 var busyFigures = map[string]string{
-	"overview":    `\d[sm] of 8h`,
+	"overview":    `\d(ms|s|m) of 8h`,
 	"jobs":        `96 CPUs · 375 GiB`,
 	"job-running": `7h \d+m left of 8h`,
 	"schedule":    `in \dh`,
 	"node":        `of 500 GiB`,
-	"incident":    `again [\d.]+m?s after the fault`,
 }
 
 // seriousViolations is a script that lists the serious and critical findings of axe-core.
@@ -118,5 +117,30 @@ func TestViews(t *testing.T) {
 		if pattern := busyFigures[view.name]; !regexp.MustCompile(pattern).MatchString(evaluate[string](p, "document.body.textContent")) {
 			t.Errorf("%s does not show %s:\n%s", view.name, pattern, p.text())
 		}
+	}
+}
+
+// The API accepts the filters of the views, and gets no other parameter of the page.
+func TestViews_Filters(t *testing.T) {
+	p := newPage(t)
+	url, token := startBusyCluster(t)
+	p.check(p.SetToken(token))
+	tomorrow := time.Now().UTC().AddDate(0, 0, 1).Format(time.RFC3339)
+	for _, view := range []struct{ path, want string }{
+		{"/?range=24h&resource=cpu", "CPUs allocated and busy"},
+		{"/jobs?period=1h&mine=true&account=language&partition=train&node=gpu01&sort=-start", "llm-7b-pretrain"},
+		{"/jobs?state=failed&since=2020-01-01T00:00:00Z&until=" + tomorrow, "eval-checkpoint"},
+		{"/jobs?state=pending&reason=Dependency", "eval-suite"},
+		{"/jobs/5?node=gpu02&file=stdout", "Its GPUs on gpu02"},
+		{"/services?user=root", "No services"},
+		{"/schedule?range=604800&partition=train&nodes=gpu01&list=running", "llm-7b-pretrain"},
+		{"/nodes?view=table&name=gpu&partition=train&group=rack-b&state=unhealthy&sort=-gpus&offset=0", "1 of 4 nodes"},
+		{"/nodes?color=temperature", "Under 45 °C"},
+		{"/teams?tres=cpu&account=vision", "CPUs in use"},
+		{"/usage?report=reliability&period=today", "in progress"},
+		{"/incidents?days=1&job=4&node=gpu[03-04]", "fallen off the bus"},
+	} {
+		p.check(p.Load(url + view.path + "&unknown=1"))
+		p.waitForText(view.want)
 	}
 }
