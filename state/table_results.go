@@ -23,7 +23,7 @@ type resultRow struct {
 // resultForRetry returns the answer to a request that repeats the row's ID and has the given digest.
 func (a *resultRow) resultForRetry(digest uint64) Result {
 	if digest != a.digest {
-		return Result{Code: Invalid, Text: "the request ID was already used for a different request; send each new request with a new ID", Duplicate: true}
+		return Result{Code: Invalid, Text: "the request ID or Idempotency-Key was already used for a different request; give each request its own", Duplicate: true}
 	}
 	res := a.result
 	res.Duplicate = true

@@ -58,7 +58,7 @@ type Client struct {
 	transport    http.RoundTripper
 	controllers  *controllers
 	token        string
-	user         string // for whom a portal acts
+	user         *string // for whom a portal acts; nil for the owner of the token
 	retryTimeout time.Duration
 }
 
@@ -118,7 +118,7 @@ func newTransport(caFile string) (*http.Transport, error) {
 // As returns a client that acts for the named user, and shares the connections of c. It needs a portal's token.
 func (c *Client) As(user string) *Client {
 	other := *c
-	other.user = user
+	other.user = &user
 	return &other
 }
 

@@ -263,3 +263,11 @@ func TestNew_NamesTheRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestAs_RefusesAnEmptyUser(t *testing.T) {
+	play(t, []step{respond(201, `{"id":"7"}`)}, func(t *testing.T, c *Client, s *script) {
+		if _, err := c.As("").Submit(t.Context(), v1.JobSubmission{}); err == nil || len(s.requests) > 0 {
+			t.Errorf("got %v after %d requests", err, len(s.requests))
+		}
+	})
+}

@@ -64,7 +64,7 @@ func (c *Client) Output(ctx context.Context, id string, w io.Writer, options Out
 		}
 		switch {
 		case part.Complete && !part.Exists:
-			return &v1.Error{Code: v1.CodeNotFound, Detail: fmt.Sprintf("the output file %s of job %s does not exist", part.Path, id)}
+			return &v1.Error{Code: v1.CodeNotFound, Detail: fmt.Sprintf("job %s never started, or its output file %s is gone", id, part.Path)}
 		case len(part.Data) > 0 && part.NextOffset < int64(part.Size):
 			continue
 		case part.Complete || !options.Follow:

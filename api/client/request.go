@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -12,6 +13,7 @@ import (
 	"net/http/httptrace"
 	"net/url"
 	"reflect"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -144,8 +146,11 @@ func (c *Client) newHTTPRequest(ctx context.Context, base string, r *request) (*
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
-	if c.user != "" {
-		req.Header.Set("X-SLURM-USER-NAME", c.user)
+	if c.user != nil {
+		if strings.TrimSpace(*c.user) == "" { // the server would take the token's own user
+			return nil, errors.New("the user name given to Client.As is empty")
+		}
+		req.Header.Set("X-SLURM-USER-NAME", *c.user)
 	}
 	return req, nil
 }

@@ -41,7 +41,7 @@ func eventJob(j *event.Job, eventType event.Type) *v1.EventJob {
 	if j.Tasks != nil {
 		out.ID = j.ArrayID.String()
 	}
-	if eventType == event.JobEnded {
+	if eventType == event.JobEnded && j.Nodes != "" {
 		out.ExitCode = &j.ExitCode
 	}
 	if j.Cause != 0 {

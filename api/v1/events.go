@@ -23,7 +23,7 @@ type Event struct {
 
 // EventJob is the job of an Event, as it was at that time.
 type EventJob struct {
-	ID            string  `json:"id" doc:"The ID for use in paths: 12 or 12_3. For several tasks of an array, it is the array's ID."`
+	ID            string  `json:"id" doc:"The ID for use in paths: 12 or 12_3. For several tasks of an array, it is the array's ID, and for a component of a heterogeneous job its job_id."`
 	Name          string  `json:"name"`
 	User          string  `json:"user"`
 	UID           uint32  `json:"uid"`
@@ -35,7 +35,7 @@ type EventJob struct {
 	ArrayTasks    string  `json:"array_tasks,omitempty"`
 	HetJobID      uint32  `json:"het_job_id,omitempty"`
 	Nodes         string  `json:"nodes,omitempty"`
-	ExitCode      *uint32 `json:"exit_code,omitempty"`
+	ExitCode      *uint32 `json:"exit_code,omitempty" doc:"Set when an attempt that started has ended. As in sacct, it may be 0 for a job that was killed, so judge success by state."`
 	Signal        uint8   `json:"signal,omitempty"`
 	FailedNode    string  `json:"failed_node,omitempty"`
 	Requeuing     bool    `json:"requeuing,omitempty" doc:"The attempt has ended, but the job will run again."`

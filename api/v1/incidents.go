@@ -2,7 +2,7 @@ package v1
 
 // IncidentFilter selects incidents. An incident must match every field that is set.
 type IncidentFilter struct {
-	Job   string `json:"job" query:"job" doc:"A job, array or array task, such as 12 or 12_3."`
+	Job   string `json:"job" query:"job" doc:"A job, array or array task, such as 12 or 12_3. Name a component of a heterogeneous job by its job_id."`
 	Nodes string `json:"nodes" query:"nodes" doc:"Failed nodes, such as n[1-4]."`
 	User  string `json:"user" query:"user" doc:"A name or UID."`
 	Since Time   `json:"since,omitzero" query:"since" doc:"The earliest time of detection."`
@@ -45,8 +45,8 @@ type Incident struct {
 	Replacement       string `json:"replacement,omitempty" doc:"The node that took the failed one's place."`
 	ReplacementSource string `json:"replacement_source,omitempty" enum:"own_spare,other_node"`
 
-	FaultTime         Time `json:"fault_time,omitzero"`
-	DetectTime        Time `json:"detect_time,omitzero"`
+	FaultTime         Time `json:"fault_time"`
+	DetectTime        Time `json:"detect_time"`
 	FenceTime         Time `json:"fence_time,omitzero"`
 	ResumeTime        Time `json:"resume_time,omitzero"`
 	FirstStepTime     Time `json:"first_step_time,omitzero"`

@@ -4,11 +4,9 @@ package v1
 // a running task, a failed task, a canceled task or the last task. An array is thus COMPLETED only if all of its tasks are.
 type Job struct {
 	JobSummary
-	Time       Time       `json:"time" doc:"The cluster's current time."`
-	Finished   bool       `json:"finished" doc:"The job has ended, its nodes have cleaned up, and it will not be requeued. That holds for all tasks of an array, and all components of a heterogeneous job."`
-	Request    JobRequest `json:"request"`
-	ArrayJobID uint32     `json:"array_job_id,omitempty" doc:"Set for an array task."`
-	Array      *JobArray  `json:"array,omitempty" doc:"Set for a whole array, which has no attempts, timeline, steps or incidents."`
+	Time    Time       `json:"time" doc:"The cluster's current time."`
+	Request JobRequest `json:"request"`
+	Array   *JobArray  `json:"array,omitempty" doc:"Set for a whole array, which has no attempts, timeline, steps or incidents."`
 
 	Components []JobSummary   `json:"components" doc:"All components of a heterogeneous job."`
 	Attempts   []JobAttempt   `json:"attempts" doc:"The last 50, oldest first."`
@@ -213,8 +211,8 @@ type JobUsagePoint struct {
 	Time             Time     `json:"time"`
 	CPUs             float64  `json:"cpus" doc:"Busy CPUs per node."`
 	Memory           Bytes    `json:"memory_bytes" doc:"Per node."`
-	GPUPercent       *float64 `json:"gpu_percent,omitempty"`
-	LowestGPUPercent *float64 `json:"lowest_gpu_percent,omitempty" doc:"The mean of the node with the least busy GPUs."`
+	GPUPercent       *float64 `json:"gpu_utilization_percent,omitempty"`
+	LowestGPUPercent *float64 `json:"lowest_gpu_utilization_percent,omitempty" doc:"The mean of the node with the least busy GPUs."`
 	GPUMemory        *Bytes   `json:"gpu_memory_bytes,omitempty" doc:"Per GPU."`
 	ReadPerSecond    Bytes    `json:"read_bytes_per_second" doc:"Per node."`
 	WrittenPerSecond Bytes    `json:"written_bytes_per_second" doc:"Per node."`
@@ -224,19 +222,19 @@ type JobUsagePoint struct {
 // JobUsageTotals summarizes an attempt that has ended.
 type JobUsageTotals struct {
 	CPUTime          Seconds       `json:"cpu_seconds" doc:"User and system time of all steps."`
-	PeakMemory       Bytes         `json:"peak_memory_bytes" doc:"Of the largest step, summed over its tasks. 0 if it was not measured."`
+	PeakMemory       Bytes         `json:"memory_peak_bytes" doc:"Of the largest step, summed over its tasks. 0 if it was not measured."`
 	AllocatedCPUTime Seconds       `json:"allocated_cpu_seconds" doc:"The CPU time that the attempt could have used. 0 if its use was not measured."`
-	AllocatedMemory  Bytes         `json:"allocated_memory_bytes" doc:"Of its largest allocation. 0 if its use was not measured."`
+	AllocatedMemory  Bytes         `json:"memory_allocated_bytes" doc:"Of its largest allocation. 0 if its use was not measured."`
 	GPU              *JobGPUTotals `json:"gpu,omitempty" doc:"Omitted if no GPU was measured."`
 }
 
 // JobGPUTotals summarizes the use of an attempt's GPUs.
 type JobGPUTotals struct {
-	MeanPercent float64 `json:"mean_percent"`
-	PeakPercent uint32  `json:"peak_percent"`
+	MeanPercent float64 `json:"mean_utilization_percent"`
+	PeakPercent uint32  `json:"peak_utilization_percent"`
 	Unused      uint32  `json:"unused" doc:"The number of GPUs that were never used."`
-	PeakMemory  Bytes   `json:"peak_memory_bytes" doc:"Of any one GPU."`
-	TotalMemory Bytes   `json:"total_memory_bytes" doc:"Of that GPU."`
+	PeakMemory  Bytes   `json:"memory_peak_bytes" doc:"Of any one GPU."`
+	TotalMemory Bytes   `json:"memory_total_bytes" doc:"Of that GPU."`
 }
 
 // JobNodeUsage describes a job's part of one node.
@@ -251,7 +249,7 @@ type JobNodeUsage struct {
 // JobGPU is a GPU of a job. The readings are set while the job runs, unless it shares the GPU.
 type JobGPU struct {
 	Name        string  `json:"name" example:"gpu3"`
-	Percent     *uint32 `json:"percent,omitempty"`
+	Percent     *uint32 `json:"utilization_percent,omitempty"`
 	Memory      Bytes   `json:"memory_bytes,omitempty"`
-	TotalMemory Bytes   `json:"total_memory_bytes,omitempty"`
+	TotalMemory Bytes   `json:"memory_total_bytes,omitempty"`
 }

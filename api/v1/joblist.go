@@ -4,7 +4,9 @@ package v1
 // the result of a JobSearch all of its tasks do.
 type JobSummary struct {
 	ID               string `json:"id" doc:"The ID for use in paths: 12, 12_3 or 12+1. For a whole array or its pending tasks, it is the array's ID."`
-	JobID            uint32 `json:"job_id" doc:"The number of the job's own record, like SLURM_JOB_ID."`
+	JobID            uint32 `json:"job_id" doc:"The number of the job's own record, like SLURM_JOB_ID. Events and incidents have the same."`
+	ArrayJobID       uint32 `json:"array_job_id,omitempty" doc:"Set for a single task of an array."`
+	HetJobID         uint32 `json:"het_job_id,omitempty" doc:"Set for a component of a heterogeneous job: the ID that its submission returned."`
 	PendingTasks     string `json:"pending_tasks,omitempty" doc:"The array indexes that have not started, as squeue prints them: 4-9%2."`
 	PendingTaskCount int    `json:"pending_task_count,omitempty"`
 	Name             string `json:"name"`
@@ -15,6 +17,7 @@ type JobSummary struct {
 	Reason           string `json:"reason,omitempty" doc:"Slurm's code for why the job is pending or why it ended, such as Resources."`
 	ReasonText       string `json:"reason_text,omitempty" doc:"The reason in plain words or, for a job that has ended, the title of its explanation."`
 	Cause            string `json:"cause,omitempty" doc:"For a job that has ended, the cause in its explanation."`
+	Finished         bool   `json:"finished" doc:"The job has ended, its nodes have cleaned up, and it will not be requeued. That holds for all tasks of an array, and all components of a heterogeneous job."`
 	Held             bool   `json:"held"`
 	Priority         uint32 `json:"priority"`
 	Restarts         uint32 `json:"restarts" doc:"The number of requeues and restarts in place."`
@@ -34,7 +37,7 @@ type JobSummary struct {
 
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the job's GPUs: now if it runs, and over its run time if it has ended. Omitted if it was not measured or is private."`
 	IdleGPUs              uint32   `json:"idle_gpus,omitempty" doc:"The GPUs that a running job, or the tasks of an array, have not used for a minute, as in muster top. Omitted if there are none or that is private."`
-	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended."`
+	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended. As in sacct, it may be 0 for a job that was killed, so judge success by state."`
 	Signal                uint8    `json:"signal,omitempty" doc:"The signal that killed the batch script."`
 
 	Tasks *JobStateCounts `json:"tasks,omitempty" doc:"Set if the summary stands for an array in a list of jobs. It counts the searched tasks that match all filters except state. The other fields describe one of the matching tasks: a running, pending, failed, canceled or completed one, in that order."`
@@ -47,7 +50,7 @@ type JobSummary struct {
 // newest first, and Sort applies within each window.
 type JobSearch struct {
 	Text      string `json:"q" query:"q" maxLength:"256" doc:"A job ID (12, 12_3, 12+1), or a part of the job's name or user in any case."`
-	State     string `json:"state" query:"state" enum:"running,pending,finished,completed,failed,cancelled" doc:"running includes suspended jobs. failed is any end other than completed and cancelled. finished is any end."`
+	State     string `json:"state" query:"state" enum:"running,pending,finished,completed,failed,cancelled" doc:"A group of states. running includes suspended jobs. failed is any end other than completed and cancelled. finished is any end."`
 	Mine      bool   `json:"mine" query:"mine" doc:"Only the caller's jobs."`
 	User      string `json:"user" query:"user"`
 	Account   string `json:"account" query:"account" doc:"Includes its sub-accounts."`
@@ -58,7 +61,7 @@ type JobSearch struct {
 	Idle      bool   `json:"idle" query:"idle" doc:"Only jobs with idle GPUs."`
 	Since     Time   `json:"since,omitzero" query:"since" doc:"Omit jobs that ended before this time."`
 	Until     Time   `json:"until,omitzero" query:"until" doc:"Only jobs that ended before this time."`
-	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,idle,-idle" doc:"A minus sign means descending. By default, running jobs come first (latest start first), then pending jobs (by priority), then finished jobs (latest end first)."`
+	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,idle,-idle" doc:"A minus sign means descending. The default is -id. In another order, a job that changes between two pages may be skipped or repeated."`
 	Limit     int    `json:"limit" query:"limit" minimum:"1" maximum:"500" default:"50"`
 	Cursor    string `json:"cursor" query:"cursor" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }

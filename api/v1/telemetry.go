@@ -92,7 +92,7 @@ type TelemetryGPU struct {
 	Watts       *uint64  `json:"power_watts,omitempty"`
 	Unused      Seconds  `json:"unused_seconds" doc:"While allocated."`
 	Idle        bool     `json:"idle"`
-	Error       string   `json:"error"`
+	Error       string   `json:"error,omitempty"`
 
 	Activity GPUActivity `json:"activity"`
 }

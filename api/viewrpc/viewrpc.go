@@ -33,7 +33,8 @@ var (
 	MethodLoad = View[struct{}, pages.ClusterLoad]{Name: "view.load", Read: api.ReadLive}
 	// MethodJobs searches jobs.
 	MethodJobs = View[v1.JobSearch, v1.List[v1.JobSummary]]{Name: "view.jobs", Read: api.ReadLive}
-	// MethodJobTable is like MethodJobs, with counts. It succeeds even if the history cannot be read.
+	// MethodJobTable is like MethodJobs, with counts. It succeeds even if the history cannot be read. Its default
+	// order has running jobs first, then pending and finished ones.
 	MethodJobTable = View[v1.JobSearch, pages.JobTable]{Name: "view.job_table", Read: api.ReadLive}
 	// MethodJob describes one job.
 	MethodJob = View[JobQuery, v1.Job]{Name: "view.job", Read: api.ReadLive}

@@ -35,7 +35,7 @@ func declaredNames(t *testing.T, path string) (names []string) {
 }
 
 func TestEveryDeclaredMethodHasOneHandler(t *testing.T) {
-	declared := slices.Concat(declaredNames(t, "../../api/methods.go"), declaredNames(t, "../../api/v1/methods.go"))
+	declared := slices.Concat(declaredNames(t, "../../api/methods.go"), declaredNames(t, "../../api/viewrpc/viewrpc.go"))
 	var served []string
 	for _, m := range Methods() {
 		served = append(served, m.Name)

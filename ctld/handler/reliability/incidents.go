@@ -151,7 +151,7 @@ func describeJob(ctx context.Context, ledger service.Ledger, snap *state.Snapsho
 		return nil, nil, err
 	}
 	if len(timelines) == 0 && len(incidents) == 0 {
-		return nil, nil, api.Invalid(fmt.Sprintf("job %d was not found, or has no such task", ref.ID))
+		return nil, nil, api.Errorf(api.ErrNotFound, "job %d was not found, or has no such task", ref.ID)
 	}
 	uptimes := timelines.measure(incidents, now)
 	uptimes = slices.DeleteFunc(uptimes, func(u api.Uptime) bool { return u.ArrayID != 0 && !ref.HasTask && u.Incidents == 0 })

@@ -105,8 +105,7 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	if len(found.members) > 0 {
 		j := representativeTask(found.members)
 		page.JobSummary = summarizer.summarize(j)
-		page.ID = j.Array.JobID.String()
-		page.Finished = haveFinished(found.snap, found.members...)
+		summarizer.standForArray(&page.JobSummary, j)
 		page.Request = describeRequest(found.reader.Record(j), false)
 		page.Array = describeArray(found.members, summarizer)
 		page.CanReadScript = mayReadScript(r, found.snap, j)
@@ -116,7 +115,6 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	j := found.latest()
 	record := found.reader.Record(j)
 	page.JobSummary = summarizer.summarize(j)
-	page.Finished = haveFinished(found.snap, j)
 	record.Name = j.NameAtLaunch() // for the paths of its output
 	page.Request = describeRequest(record, record.BatchHost != "")
 	page.Endpoint = convert.JobEndpoint(record.Endpoint)
@@ -131,15 +129,12 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	for _, step := range lastItems(record.Steps, maxPageSteps) {
 		page.Steps = append(page.Steps, describeStep(&step))
 	}
-	page.ArrayJobID = uint32(j.Array.JobID)
 	if j.Het.Leader != 0 {
 		records, err := found.reader.Attempts(ctx, api.JobRef{ID: j.Het.Leader}, r.Visibility(found.snap, "jobs"))
 		if err != nil {
 			return nil, err
 		}
-		components := readmodel.LatestAttempts(records)
-		page.Finished = page.Finished && haveFinished(found.snap, components...)
-		for _, component := range components {
+		for _, component := range readmodel.LatestAttempts(records) {
 			page.Components = append(page.Components, summarizer.summarize(component))
 		}
 	}
@@ -152,16 +147,6 @@ func describeJobPage(ctx context.Context, core service.Core, r *service.Request,
 	}
 	fillTimeline(page, found, incidents, now)
 	return page, nil
-}
-
-// haveFinished reports whether jobs, and the components that they lead, are terminal. Only the state can tell: a record
-// of the ledger describes one period, and a job that has left the state never runs again.
-func haveFinished(snap *state.Snapshot, jobs ...*job.Job) bool {
-	isUnfinished := func(id job.ID) bool {
-		live := snap.Job(id)
-		return live != nil && !live.IsTerminal()
-	}
-	return !slices.ContainsFunc(jobs, func(j *job.Job) bool { return isUnfinished(j.ID) || slices.ContainsFunc(j.Het.IDs, isUnfinished) })
 }
 
 func mayReadScript(r *service.Request, snap *state.Snapshot, j *job.Job) bool {

@@ -57,6 +57,7 @@ func newJobSearcher(window int) *jobSearcher {
 }
 
 func (s *jobSearcher) list(ctx context.Context, core service.Core, r *service.Request, search *v1.JobSearch) (*v1.List[v1.JobSummary], error) {
+	search.Sort = cmp.Or(search.Sort, "-id") // no job moves between the pages of this order
 	found, err := s.search(ctx, core, r, search)
 	if err != nil {
 		return nil, err
@@ -118,7 +119,7 @@ func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.
 		}
 		summary := summarizer.summarize(j)
 		if summary.Tasks = selection.page[i].ref.tasks; summary.Tasks != nil {
-			summary.ID = j.Array.JobID.String()
+			summarizer.standForArray(&summary, j)
 			summary.IdleGPUs = selection.page[i].ref.arrayIdleGPUs
 		}
 		found.table.Jobs = append(found.table.Jobs, summary)

@@ -137,6 +137,9 @@ func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch
 	if len(search.Text)+len(search.User)+len(search.Account)+len(search.Partition)+len(search.Node)+len(search.Reason) > maxFilterBytes {
 		return nil, api.Errorf(api.ErrInvalid, "the filters exceed %d bytes", maxFilterBytes)
 	}
+	if strings.ContainsAny(search.Node, "[],") {
+		return nil, api.Errorf(api.ErrInvalid, "node %.64q: want the name of one node", search.Node)
+	}
 	f := &jobFilter{
 		search:     search,
 		groups:     groups,

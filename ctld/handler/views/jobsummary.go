@@ -2,6 +2,7 @@ package views
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"muster/api"
@@ -49,6 +50,8 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 		Account:    record.Account,
 		Partition:  record.Partition,
 		State:      job.StateName(record.State, record.Flags, false),
+		Finished:   s.hasFinished(j),
+		HetJobID:   uint32(j.Het.Leader),
 		Held:       record.Held.IsHeld() && !j.IsTerminal(),
 		Priority:   record.Priority,
 		Restarts:   record.Attempt,
@@ -103,9 +106,38 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	return summary
 }
 
+// standForArray makes the summary of task j that of its whole array.
+func (s *jobSummarizer) standForArray(summary *v1.JobSummary, j *job.Job) {
+	summary.ID = j.Array.JobID.String()
+	summary.ArrayJobID = 0
+	summary.Finished = summary.Finished && (j.Imported || s.isWholeJobTerminal(j.Array.JobID))
+}
+
+// hasFinished reports whether j and any other components are terminal. Only the state can tell: a record of the ledger
+// describes one period, and a job that has left the state never runs again.
+func (s *jobSummarizer) hasFinished(j *job.Job) bool {
+	if j.Imported {
+		return true
+	}
+	isUnfinished := func(id job.ID) bool {
+		live := s.snap.Job(id)
+		return live != nil && !live.IsTerminal()
+	}
+	if isUnfinished(j.ID) || slices.ContainsFunc(j.Het.IDs, isUnfinished) {
+		return false
+	}
+	return j.Het.Leader == 0 || s.isWholeJobTerminal(j.Het.Leader)
+}
+
+func (s *jobSummarizer) isWholeJobTerminal(id job.ID) bool {
+	records, _ := service.ResolveWholeJob(s.snap, id)
+	return !slices.ContainsFunc(records, func(j *job.Job) bool { return !j.IsTerminal() })
+}
+
 func setSummaryID(summary *v1.JobSummary, j *job.Job, record *api.JobRecord) {
 	if record.Array.Pending == "" {
 		summary.ID = string(format.AppendJobID(nil, record))
+		summary.ArrayJobID = uint32(j.Array.JobID)
 		return
 	}
 	summary.ID = j.Array.JobID.String()

@@ -66,7 +66,7 @@ func checkNoFields(body io.Reader) error {
 // Repeatable is a part of the input of an operation that a client can safely repeat. It is exported because huma ignores
 // unexported embedded structs.
 type Repeatable struct {
-	IdempotencyKey string `header:"Idempotency-Key" maxLength:"256" doc:"A unique text, such as a UUID. A request that repeats it within 15 minutes, on any controller, is not carried out again. A key cannot be used for a different request."`
+	IdempotencyKey string `header:"Idempotency-Key" maxLength:"256" doc:"A unique text, such as a UUID. A request that repeats it within 15 minutes, on any controller, is not carried out again. A different request of the same kind with the same key is refused."`
 }
 
 // client returns the request's client, whose writes are deduplicated by the key.

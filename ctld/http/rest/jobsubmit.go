@@ -12,6 +12,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -152,6 +153,9 @@ func parseSubmission(ctx context.Context, submission *v1.JobSubmission, submitLi
 		SiteOptions: siteOptions(ctx, &fetchErr),
 	}
 	for _, name := range slices.Sorted(maps.Keys(submission.Environment)) {
+		if name == "" || strings.Contains(name, "=") {
+			return nil, nil, api.Errorf(api.ErrInvalid, "environment: %.64q is not the name of a variable", name)
+		}
 		remote.Environment = append(remote.Environment, name+"="+submission.Environment[name])
 	}
 	if request, warnings, err = remote.Request(); err != nil {

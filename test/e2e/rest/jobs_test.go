@@ -2,9 +2,11 @@ package rest
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,6 +39,7 @@ func TestJobSubmission(t *testing.T) {
 	id := submitJob(user, submission)
 	for _, invalid := range []v1.JobSubmission{
 		{Script: "hostname"},
+		{Script: "#!/bin/sh\n", Environment: map[string]string{"A=B": "c"}},
 		{Script: "#!/bin/sh\n", Options: []string{"--time=soon"}},
 		{Script: "#!/bin/sh\n", Partition: "unknown"},
 		{Script: "#!/bin/sh\n#SBATCH --test-only\n"},
@@ -93,4 +96,29 @@ func TestJobActions(t *testing.T) {
 		}
 	}
 	user.awaitState(running, "PENDING")
+}
+
+func TestJobs_ChangesDoNotDisturbPaging(t *testing.T) {
+	t.Parallel()
+	user := newSite(t, "").admin
+	for range 4 {
+		user.sbatch("--hold", "--wrap", "sleep 600")
+	}
+	var got []string
+	for j, err := range user.api().Jobs(t.Context(), v1.JobSearch{Limit: 2}) {
+		got = append(got, fmt.Sprint(must(j, err)(t).ID, " ", j.Finished))
+		if len(got) == 2 {
+			user.run("scontrol", "release", "2,3")
+			user.run("scancel", "1", "4")
+		}
+	}
+	if want := []string{"4 false", "3 false", "2 false", "1 true"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for event, err := range user.api().Events(t.Context(), v1.EventFilter{Types: []string{v1.EventJobEnded}}) {
+		if code := must(event, err)(t).Job.ExitCode; code != nil {
+			t.Errorf("a job that never started has the exit code %d", *code)
+		}
+		break
+	}
 }

@@ -54,11 +54,11 @@ export function Usage({ path, job }: { path: string; job: Job }) {
   );
 }
 
-function markGPU({ percent, memory_bytes, total_memory_bytes }: Schemas["JobGPU"]): GPUMark {
+function markGPU({ utilization_percent: percent, memory_bytes, memory_total_bytes }: Schemas["JobGPU"]): GPUMark {
   if (percent === undefined) {
     return { tone: "accent", label: "This job" };
   }
-  return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: total_memory_bytes ? formatBytes(memory_bytes ?? 0) : undefined };
+  return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: memory_total_bytes ? formatBytes(memory_bytes ?? 0) : undefined };
 }
 
 function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
@@ -100,12 +100,12 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
       <TimeChart label={title} times={times} series={series} max={max} format={format} height={140} />
     </div>
   );
-  const utilization = [curve("Mean", "--series-1", (p) => p.gpu_percent)];
+  const utilization = [curve("Mean", "--series-1", (p) => p.gpu_utilization_percent)];
   if (sampled_node_count > 1) {
-    utilization.push(curve("Least busy node", "--series-3", (p) => p.lowest_gpu_percent, "dashed"));
+    utilization.push(curve("Least busy node", "--series-3", (p) => p.lowest_gpu_utilization_percent, "dashed"));
   }
-  const gpuMemory = node.gpus[0]?.total_memory_bytes || telemetry.totals?.gpu?.total_memory_bytes || undefined;
-  const hasGPUs = points.some((p) => p.gpu_percent !== undefined);
+  const gpuMemory = node.gpus[0]?.memory_total_bytes || telemetry.totals?.gpu?.memory_total_bytes || undefined;
+  const hasGPUs = points.some((p) => p.gpu_utilization_percent !== undefined);
   // Whole GiB give the axis round ticks.
   const gibibytes = (gib: number) => (gib === 0 ? "0" : formatBytes(gib * GiB));
   const rates = (title: string, series: Series[]) =>
@@ -126,28 +126,28 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
 }
 
 function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }) {
-  const { gpu, cpu_seconds, allocated_cpu_seconds, peak_memory_bytes, allocated_memory_bytes } = totals;
+  const { gpu, cpu_seconds, allocated_cpu_seconds, memory_peak_bytes, memory_allocated_bytes } = totals;
   const cpuPercent = (100 * cpu_seconds) / allocated_cpu_seconds;
   return (
     <div class="stack">
       {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {pluralize(job.gpus, "GPU")}.</Notice>}
       <div class="job-charts">
         {gpu && (
-          <Total label="Mean GPU utilization" value={formatPercent(gpu.mean_percent)} percent={gpu.mean_percent}>
-            The peak was {formatPercent(gpu.peak_percent)}
+          <Total label="Mean GPU utilization" value={formatPercent(gpu.mean_utilization_percent)} percent={gpu.mean_utilization_percent}>
+            The peak was {formatPercent(gpu.peak_utilization_percent)}
           </Total>
         )}
-        {gpu && gpu.total_memory_bytes > 0 && (
-          <Total label="Peak GPU memory" value={formatBytes(gpu.peak_memory_bytes)} percent={(100 * gpu.peak_memory_bytes) / gpu.total_memory_bytes}>
-            of {formatBytes(gpu.total_memory_bytes)} per GPU
+        {gpu && gpu.memory_total_bytes > 0 && (
+          <Total label="Peak GPU memory" value={formatBytes(gpu.memory_peak_bytes)} percent={(100 * gpu.memory_peak_bytes) / gpu.memory_total_bytes}>
+            of {formatBytes(gpu.memory_total_bytes)} per GPU
           </Total>
         )}
         <Total label="CPU efficiency" value={allocated_cpu_seconds > 0 ? formatPercent(cpuPercent) : "Not measured"} percent={allocated_cpu_seconds > 0 ? Math.min(cpuPercent, 100) : 0}>
           {formatDuration(cpu_seconds)} of CPU time on {pluralize(job.cpus, "CPU")}
         </Total>
-        {peak_memory_bytes > 0 && allocated_memory_bytes > 0 && (
-          <Total label="Peak memory" value={formatBytes(peak_memory_bytes)} percent={(100 * peak_memory_bytes) / allocated_memory_bytes}>
-            of {formatBytes(allocated_memory_bytes)}
+        {memory_peak_bytes > 0 && memory_allocated_bytes > 0 && (
+          <Total label="Peak memory" value={formatBytes(memory_peak_bytes)} percent={(100 * memory_peak_bytes) / memory_allocated_bytes}>
+            of {formatBytes(memory_allocated_bytes)}
           </Total>
         )}
       </div>
