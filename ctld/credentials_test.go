@@ -299,7 +299,7 @@ func TestUserCredentials_AreResolvedLimitedAndAudited(t *testing.T) {
 		t.Errorf("got the owner %+v, want the group that the controller knows", o)
 	}
 	if age := s.signIn(login, alice, "ticket").Lifetime; age != 3600 {
-		t.Errorf("the session lasts %d s, want max_token_lifespan", age)
+		t.Errorf("the session lasts %v s, want max_token_lifespan", age)
 	}
 	var audit api.AuditList
 	s.must(s.admin, rootCaller, api.Call{Method: api.MethodAudit.Name}, &api.AuditQuery{User: "alice"}, &audit)
