@@ -176,6 +176,7 @@ install:
 		else install $$f $(DESTDIR)$(PREFIX)/bin/ || exit 1; fi; \
 	done
 	install -D -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/monitoring docs/monitoring/*
+	umask 022 && cp -R --no-preserve=mode packaging/ansible $(DESTDIR)$(PREFIX)/share/muster/
 	install -D -m 644 packaging/systemd/muster.sysusers $(DESTDIR)$(PREFIX)/lib/sysusers.d/muster.conf
 	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
 	install -D -t $(DESTDIR)$(PREFIX)/share/muster/apparmor packaging/apparmor/load-profile

@@ -73,6 +73,7 @@ nav:
           - Quick start: docs/admin/quick-start.md
           - Planning: docs/admin/planning.md
           - Installation: docs/admin/installation.md
+          - Ansible and Git: docs/admin/ansible.md
           - A lab: docs/admin/lab.md
           - Packages: docs/admin/packages.md
           - Directories, file systems and booting: docs/admin/site.md

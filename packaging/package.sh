@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds the four packages in one format, or an archive: package.sh deb|rpm|tar. The make targets of those names
+# Builds the packages in one format, or an archive: package.sh deb|rpm|tar. The make targets of those names
 # run it from the top of the repository and set its variables.
 set -eu
 umask 022
@@ -62,57 +62,50 @@ add_commands() {
 	done
 }
 
-add_unit() {
-	mkdir -p "root/$units"
-	sed 's,/usr/local/bin,/usr/bin,' "$repo/packaging/systemd/$1" >"root/$units/$1"
-}
-
-# add_service installs a unit, and the scripts that restart and stop it.
-add_service() {
-	add_unit "$1"
+# add_script appends a file of packaging/scripts to a maintainer script.
+add_script() {
 	mkdir -p scripts
-	for script in postinstall preremove postremove; do
-		sed "s/@UNIT@/$1/; s/@SYSTEMCTL@/$systemctl/" "$repo/packaging/scripts/$script" >scripts/$script
-	done
+	[ -f "scripts/$1" ] || echo '#!/bin/sh' >"scripts/$1"
+	sed "1d; s/@SYSTEMCTL@/$systemctl/" "$repo/packaging/scripts/$2" >>"scripts/$1"
 }
 
-stage_common() {
-	add_programs muster musterd muster-cmds muster-user-helper
-	add_manuals muster-user-helper
-	ln -s muster-user-helper root/usr/lib/muster/bin/enroot
-	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-user-helper"
-	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
-	add_commands muster musterd
-	for command in $COMMANDS; do
-		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
-	done
-	add_service muster-login.service
-	add_unit muster-gateway.service
-	mkdir -p root/usr/share/doc/muster-common
-	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md limitations.md admin images internals reference user "$OLDPWD/root/usr/share/doc/muster-common/")
-}
-
-stage_client() {
-	add_commands $COMMANDS
-	install -D -t scripts "$repo/packaging/scripts/link-enroot" "$repo/packaging/scripts/unlink-enroot"
-}
-
-stage_node() {
-	add_programs muster-shepherd muster-nvml
+stage_core() {
+	add_programs muster-user-helper muster-shepherd muster-nvml
 	if [ -x "$PROGRAMS/muster-pmix" ]; then
 		add_programs muster-pmix
 	fi
 	add_manuals $(ls root/usr/lib/muster/bin)
-	add_service muster-noded.service
-	add_unit muster-jobs.service
-	add_unit muster-join.service
+	add_programs muster musterd muster-cmds
+	add_commands muster musterd
+	ln -s muster-user-helper root/usr/lib/muster/bin/enroot
+	for command in $COMMANDS; do
+		ln -s muster-cmds "root/usr/lib/muster/bin/$command"
+	done
+
+	mkdir -p "root/$units"
+	for unit in "$repo"/packaging/systemd/*.service; do
+		sed 's,/usr/local/bin,/usr/bin,' "$unit" >"root/$units/${unit##*/}"
+	done
 	install -D -m 644 "$repo/packaging/systemd/logind.conf" root/usr/lib/systemd/logind.conf.d/50-muster.conf
+	install -D -m 644 "$repo/packaging/systemd/muster.sysusers" root/usr/lib/sysusers.d/muster.conf
+	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-user-helper"
+	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
+	for script in postinstall preremove postremove; do
+		add_script $script $script
+	done
+
+	cp -R --no-preserve=mode "$repo/docs/monitoring" "$repo/packaging/ansible" root/usr/share/muster/
+	mkdir -p "root/usr/share/doc/$package"
+	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md limitations.md admin images internals reference user "$OLDPWD/root/usr/share/doc/$package/")
+	if [ "$format" = deb ]; then
+		install -D -m 644 "$repo/packaging/debian/lintian-overrides" "root/usr/share/lintian/overrides/$package"
+	fi
 }
 
-stage_controller() {
-	add_service muster-ctld.service
-	install -D -m 644 "$repo/packaging/systemd/muster.sysusers" root/usr/lib/sysusers.d/muster.conf
-	install -D -m 644 -t root/usr/share/muster/monitoring "$repo"/docs/monitoring/*
+stage_client() {
+	add_commands $COMMANDS
+	add_script postinstall link-enroot
+	add_script preremove unlink-enroot
 }
 
 # add_notices installs the licenses and the changelogs of a package.
@@ -132,9 +125,6 @@ add_notices() {
 
 		 -- $MAINTAINER  $(date -R -u -d "@$SOURCE_DATE_EPOCH")
 	END
-	if [ -f "$repo/packaging/debian/$1.lintian-overrides" ]; then
-		install -D -m 644 "$repo/packaging/debian/$1.lintian-overrides" "root/usr/share/lintian/overrides/$1"
-	fi
 }
 
 # nfpm also uses this for the times of files.
@@ -151,11 +141,13 @@ if [ "$format" = tar ]; then
 	echo "created archive: $DIST/$name.tar.gz"
 	exit
 fi
-for package in common client node controller; do
+# muster holds the files of the other two, so that a host needs one file and no repository.
+for package in muster muster-core muster-client; do
 	mkdir "$work/$package"
 	cd "$work/$package"
-	stage_$package
-	add_notices muster-$package
+	[ $package = muster-client ] || stage_core
+	[ $package = muster-core ] || stage_client
+	add_notices $package
 	find root -path '*/share/man/*' -type f -exec gzip -9n {} +
 	cat "$repo/packaging/nfpm/base.yaml" "$repo/packaging/nfpm/$package.yaml" >nfpm.yaml
 	"$NFPM" package --packager "$format" --target "$DIST"

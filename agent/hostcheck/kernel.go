@@ -36,7 +36,7 @@ func (p *problems) checkGPUs(root, nvml string) {
 	case !exists(filepath.Join(root, "dev/nvidiactl")):
 		p.addError(CheckGPUs, "Enable nvidia-persistenced or run nvidia-smi once.", "the NVIDIA driver has not created its device files")
 	case nvml != "" && !exists(nvml):
-		p.addError(CheckGPUs, "Install the package muster-node, or build Muster with a C compiler.", "the node has NVIDIA GPUs, but %s is missing", nvml)
+		p.addError(CheckGPUs, "Install Muster's package, or build it with a C compiler.", "the node has NVIDIA GPUs, but %s is missing", nvml)
 	case nvml != "" && !exists(filepath.Join(root, "dev/nvidia-uvm")):
 		p.addError(CheckGPUs, "Install nvidia-modprobe, and run nvidia-modprobe -u -c=0.", "/dev/nvidia-uvm is missing, so CUDA does not work in containers")
 	}

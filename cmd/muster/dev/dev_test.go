@@ -270,7 +270,7 @@ func TestUp_KeepsUserFiles(t *testing.T) {
 
 func TestUp_NamesMissingPackage(t *testing.T) {
 	_, err := Up(t.Context(), Options{Dir: t.TempDir(), Programs: t.TempDir()})
-	if err == nil || !strings.Contains(err.Error(), "muster-node") {
+	if err == nil || !strings.Contains(err.Error(), "in one directory") {
 		t.Errorf("got %v, want an error that names the package", err)
 	}
 }

@@ -56,7 +56,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		}
 	}
 	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
-		return nil, fmt.Errorf("%w; a development cluster needs the package muster-node", err)
+		return nil, fmt.Errorf("%w; a development cluster needs all of Muster's programs in one directory", err)
 	}
 	if err := sharedpath.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err

@@ -79,14 +79,9 @@ func BuildPackages(t testing.TB, format string, variables ...string) string {
 	return dir
 }
 
-// InstallCommand returns the command that installs muster-common and other packages from
-// PackageDir. Their names are given without "muster-", as in "client" and "node".
-func InstallCommand(packages ...string) string {
-	command := "apt-get install -y " + PackageDir + "/muster-common_*.deb"
-	for _, name := range packages {
-		command += " " + PackageDir + "/muster-" + name + "_*.deb"
-	}
-	return command
+// InstallCommand returns the command that installs the named package, such as muster, from a directory.
+func InstallCommand(dir, name string) string {
+	return "apt-get install -y " + dir + "/" + name + "_*.deb"
 }
 
 // MustRun is like RunAs, but fails the test if the script fails, and trims the output.

@@ -34,4 +34,4 @@ RequiredBy=sysinit.target
 END
 systemctl enable imitate-hardware.service
 
-apt-get install -y /packages/muster-*_"$(dpkg --print-architecture)".deb
+apt-get install -y /packages/muster_*_"$(dpkg --print-architecture)".deb

@@ -1,6 +1,6 @@
 # Turns a Debian image into that of the site's hosts. It runs once, before any host boots.
 
-dpkg --install /packages/muster-{common,client,controller,node}_*_"$(dpkg --print-architecture)".deb
+dpkg --install /packages/muster_*_"$(dpkg --print-architecture)".deb
 
 # The directory. Only the host "ldap" runs it.
 update-rc.d slapd disable

@@ -20,8 +20,8 @@ func TestDeb_Lintian(t *testing.T) {
 		t.Skip("needs the package lintian")
 	}
 	files, _ := filepath.Glob(filepath.Join(hosts.Packages(t), "*.deb"))
-	if len(files) < 4 {
-		t.Fatalf("got packages %q, want four", files)
+	if len(files) < 3 {
+		t.Fatalf("got packages %q, want three", files)
 	}
 	out, err := exec.Command("lintian", append([]string{"--allow-root", "--fail-on", "error"}, files...)...).CombinedOutput()
 	t.Logf("lintian:\n%s", out)
@@ -67,13 +67,13 @@ func TestDeb_Contents(t *testing.T) {
 	h := hosts.Start(t, "h1").Host("h1")
 
 	// Without muster-client, Slurm can keep its commands and manual pages.
-	h.MustRun(t, "root", hosts.InstallCommand("node", "controller"))
+	h.MustRun(t, "root", hosts.InstallCommand(hosts.PackageDir, "muster-core"))
 	expect(t, h, hosts.User, "find /usr/bin /usr/share -name 'sbatch*' -o -name _sbatch", "")
 	expect(t, h, hosts.User, "/usr/lib/muster/bin/sbatch --version | cut -d- -f2-", "muster-"+version.Number)
 
-	h.MustRun(t, "root", hosts.InstallCommand("client"))
+	h.MustRun(t, "root", hosts.InstallCommand(hosts.PackageDir, "muster-client"))
 	expect(t, h, hosts.User, "muster --version; musterd --version", "muster version "+version.String()+"\nmusterd "+version.String())
-	expect(t, h, hosts.User, "enroot version; dpkg -S '*/bin/enroot'", "4.1.2+muster\nmuster-common: /usr/lib/muster/bin/enroot")
+	expect(t, h, hosts.User, "enroot version; dpkg -S '*/bin/enroot'", "4.1.2+muster\nmuster-core: /usr/lib/muster/bin/enroot")
 	h.MustRun(t, "root", installOtherEnroot)
 	expect(t, h, hosts.User, "enroot version; enroot start x", "4.1.2+muster\nother start x")
 	expect(t, h, "root", "systemd-analyze verify /lib/systemd/system/muster-*.service", "")

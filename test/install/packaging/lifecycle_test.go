@@ -62,8 +62,7 @@ func TestDeb_Lifecycle(t *testing.T) {
 	c1 := controllers[0]
 
 	// Each host gets two commands: the installation, and muster init or muster join.
-	onAll(t, controllers, hosts.InstallCommand("client", "controller"))
-	onAll(t, nodes, hosts.InstallCommand("client", "node"))
+	onAll(t, g.Hosts(), hosts.InstallCommand(hosts.PackageDir, "muster"))
 	onAll(t, g.Hosts(), "! pgrep muster") // installing starts nothing
 	output := c1.MustRun(t, "root", "muster init")
 	for _, c := range controllers[1:] {
@@ -77,13 +76,13 @@ func TestDeb_Lifecycle(t *testing.T) {
 
 	finishJob := startJob(t, c1, nodes)
 	for _, c := range controllers {
-		c.MustRun(t, "root", upgradeCommand("client", "controller"))
+		c.MustRun(t, "root", hosts.InstallCommand(upgradeDir, "muster"))
 		awaitCluster(t, c1)
 	}
-	onAll(t, nodes, upgradeCommand("client", "node"))
+	onAll(t, nodes, hosts.InstallCommand(upgradeDir, "muster"))
 	awaitCluster(t, c1)
 	for _, h := range g.Hosts() {
-		expect(t, h, "root", "dpkg-query -W -f '${Version}' muster-common", version.Number+"-2")
+		expect(t, h, "root", "dpkg-query -W -f '${Version}' muster", version.Number+"-2")
 		expectCurrentDaemons(t, h)
 	}
 	finishJob()
@@ -91,13 +90,13 @@ func TestDeb_Lifecycle(t *testing.T) {
 
 	startJob(t, c1, nodes)
 	for _, h := range []*hosts.Host{nodes[0], controllers[2]} {
-		expectCleanRemoval(t, h, "apt-get remove -y muster-common")
-		expectCleanRemoval(t, h, "apt-get purge -y 'muster-*'")
+		expectCleanRemoval(t, h, "apt-get remove -y muster")
+		expectCleanRemoval(t, h, "apt-get purge -y muster")
 	}
 
 	// The kept keys and data are enough to return to the cluster.
-	controllers[2].MustRun(t, "root", upgradeCommand("controller")+" && systemctl enable --now muster-ctld")
-	nodes[0].MustRun(t, "root", upgradeCommand("node")+" && systemctl enable --now muster-noded")
+	controllers[2].MustRun(t, "root", hosts.InstallCommand(upgradeDir, "muster")+" && systemctl enable --now muster-ctld")
+	nodes[0].MustRun(t, "root", hosts.InstallCommand(upgradeDir, "muster")+" && systemctl enable --now muster-noded")
 	c1.MustRun(t, "root", "scancel --user "+hosts.User)
 	awaitCluster(t, c1)
 }
@@ -112,22 +111,18 @@ func TestRPM_Lifecycle(t *testing.T) {
 	})
 	h := g.Host("c1")
 	const rpm = "rpm --force-debian --nodeps "
-	h.MustRun(t, "root", rpm+"--install "+hosts.PackageDir+"/*.rpm && ! pgrep muster")
+	h.MustRun(t, "root", rpm+"--install "+hosts.PackageDir+"/muster-[0-9]*.rpm && ! pgrep muster")
 	h.MustRun(t, "root", "muster init --node")
 
 	finishJob := startJob(t, h, g.Hosts())
-	h.MustRun(t, "root", rpm+"--upgrade "+upgradeDir+"/*.rpm")
+	h.MustRun(t, "root", rpm+"--upgrade "+upgradeDir+"/muster-[0-9]*.rpm")
 	h.Await(t, "root", "scontrol ping")
 	expect(t, h, "root", "systemctl is-enabled muster-ctld muster-noded", "enabled\nenabled")
 	expectCurrentDaemons(t, h)
 	finishJob()
 
 	startJob(t, h, g.Hosts())
-	expectCleanRemoval(t, h, rpm+"--erase muster-{common,client,node,controller}")
-}
-
-func upgradeCommand(packages ...string) string {
-	return strings.ReplaceAll(hosts.InstallCommand(packages...), hosts.PackageDir, upgradeDir)
+	expectCleanRemoval(t, h, rpm+"--erase muster")
 }
 
 // awaitCluster waits until three controllers and two nodes respond.

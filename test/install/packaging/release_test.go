@@ -87,15 +87,13 @@ func TestRelease(t *testing.T) {
 	for arch, names := range architectures {
 		t.Run("deb "+arch, func(t *testing.T) {
 			root := t.TempDir()
-			shell(t, dir, `for p in common client node controller; do dpkg-deb --extract muster-${p}_*_$1.deb "$2"; done`, arch, root)
-			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/doc/muster-common")
-			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/doc/muster-node")
+			shell(t, dir, `dpkg-deb --extract muster_*_$1.deb "$2"`, arch, root)
+			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/doc/muster")
 		})
 		t.Run("rpm "+arch, func(t *testing.T) {
 			root := t.TempDir()
-			shell(t, root, `for p in common client node controller; do cat "$1"/muster-$p-*.$2.rpm | rpm2archive - | tar -xz; done`, dir, names.rpm)
-			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/licenses/muster-common")
-			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/licenses/muster-node")
+			shell(t, root, `cat "$1"/muster-[0-9]*.$2.rpm | rpm2archive - | tar -xz`, dir, names.rpm)
+			checkPrograms(t, arch, root+"/usr/lib/muster/bin", root+"/usr/share/licenses/muster")
 		})
 		t.Run("archive "+arch, func(t *testing.T) {
 			root := cluster.SharedDir(t)

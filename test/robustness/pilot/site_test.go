@@ -164,7 +164,7 @@ func (b *siteBackend) addSuccessor(t *testing.T) {
 
 func (b *siteBackend) Install(host string, release Release) error {
 	dir := either(release == Successor, siteDir+"/successor", hosts.PackageDir)
-	_, err := b.site.Host(host).Run("dpkg --install " + dir + "/muster-*_$(dpkg --print-architecture).deb")
+	_, err := b.site.Host(host).Run("dpkg --install " + dir + "/muster_*_$(dpkg --print-architecture).deb")
 	return err
 }
 

@@ -1,0 +1,10 @@
+muster_roles: >-
+  {{ (['controller'] if 'muster_controllers' in group_names else ['login'] if 'muster_logins' in group_names else [])
+     + (['compute'] if 'muster_nodes' in group_names else []) }}
+# Holds the secrets and files during a run. It is in memory.
+muster_stage: /run/muster-ansible
+muster_dry_run: "{{ '--dry-run' if ansible_check_mode else '' }}"
+muster_apply: "{{ 'diff' if ansible_check_mode else 'apply --force' if muster_force | bool else 'apply' }}"
+muster_up: >-
+  muster up --json {{ muster_dry_run }} --name {{ inventory_hostname_short }} --secrets {{ muster_stage }}
+  --controllers {{ muster_controller_addresses | join(',') }} --timeout {{ muster_timeout }}
