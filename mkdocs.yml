@@ -116,7 +116,6 @@ nav:
           - Gateway: docs/admin/gateway.md
           - Prologs and epilogs: docs/admin/prologs.md
           - Hosts outside the cluster: docs/admin/remote-hosts.md
-          - Dynamic nodes: docs/admin/dynamic-nodes.md
           - Power saving and cloud nodes: docs/admin/power.md
   - Reference:
       - General:

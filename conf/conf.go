@@ -2,7 +2,7 @@
 // controllers, nodes, partitions, limits and policy.
 //
 // Load and Parse return a File. Parsing is strict: an unknown key, a value of the wrong type or a
-// reference to an undefined node is an error that names the file and line. Diff compares two Files
+// reference to an undefined partition is an error that names the file and line. Diff compares two Files
 // and Init writes a starter file.
 //
 // Each key is declared once, by the tags of the field that stores it; see package settings. A decoder fills those fields

@@ -249,8 +249,8 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "port = \"[1-3]\"\n", "cluster.toml:5: port: 3 ports for 4 nodes"},
 		{minimalConfig + "[[node]]\nnames = \"n4\"\ncpus = 1\nmemory = 1\n", "cluster.toml:6: duplicate node n4; first defined on line 2"},
 		{"[[node]]\nnames = \"n1\"\nmemory = 1\n\n\n# x\n[[node]]\nnames = \"n2\"\ncpus = 0\nmemory = 1", "cluster.toml:9: cpus: want a positive number, got 0"},
-		{"[[node]]\nnames = \"n1\"\ncpus = 4\n", "cluster.toml:1: [[node]] n1 needs memory"},
-		{"[[node]]\nnames = \"n1\"\nmemory = 4\n", "cluster.toml:1: [[node]] n1 needs cpus"},
+		{"[[node]]\nnames = \"n1\"\ncpus = 4\nstate = \"CLOUD\"\n", "cluster.toml:1: [[node]] n1 needs cpus and memory"},
+		{"[[node]]\nnames = \"n1\"\nmemory = 4\nstate = \"CLOUD\"\n", "cluster.toml:1: [[node]] n1 needs cpus"},
 		{"[[node]]\ncpus = 4\nmemory = 4\n", "cluster.toml:1: [[node]] without names"},
 		{minimalConfig + "sockets = 3\n", "cluster.toml:3: cpus: 8 CPUs cannot be divided among 3 sockets"},
 		{minimalConfig + "sockets = 2\ncores = 2\n", "cluster.toml:3: cpus: 8, but 2 sockets of 2 cores"},
@@ -262,7 +262,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{minimalConfig + "gres = [\"gpu:2\"]\ndevices = { gpu = \"/dev/x[0-2]\" }\n", "cluster.toml:6: devices: 3 files for gpu, but gres declares 2"},
 		{minimalConfig + "gres = 4\n", "gres: want a list of strings, got 4"},
 		{minimalConfig + "features = [\"a b\"]\n", `feature name "a b"`},
-		{minimalConfig + "[[partition]]\nname = \"p\"\nnodes = \"n[1-5]\"\n", "cluster.toml:7: partition p: node n5 is not defined"},
+		{minimalConfig + "[[partition]]\nname = \"p\"\nnodes = \"n[1-5],.x\"\n", "cluster.toml:7: node name \".x\""},
 		{minimalConfig + "[[partition]]\nname = \"p\"\nnodes = \"n[1-\"\n", "cluster.toml:7: nodes: host list"},
 		{minimalConfig + "[[partition]]\nnodes = \"n1\"\n", "cluster.toml:5: the partition has no name"},
 		{minimalConfig + "[[partition]]\nname = \"p\"\n[[partition]]\nname = \"p\"\n", "cluster.toml:7: duplicate partition p"},
@@ -339,7 +339,7 @@ func TestParse_ReportsProblems(t *testing.T) {
 		{"", "cluster.toml: the file is empty"},
 		{"[limits]\nmax_node_count = 65537", "cluster.toml:2: max_node_count: want at most 65536"},
 		{"[[nodeset]]\nname = \"all\"", "cluster.toml:2: node set all: the name must differ"},
-		{"[[nodeset]]\nname = \"s\"\nnodes = \"x1\"", "cluster.toml:3: node set s: node x1 is not defined"},
+		{"[[nodeset]]\nname = \"s\"\nnodes = \".x\"", "cluster.toml:3: node name \".x\""},
 	} {
 		_, err := Parse("cluster.toml", []byte(c.text))
 		var e *Error

@@ -136,6 +136,10 @@ func (d *decoder) decodeValue(path string, k *key, raw any, field reflect.Value)
 // decodeList is decodeValue for a list of strings.
 func (d *decoder) decodeList(path string, k *key, raw any, field reflect.Value) string {
 	field.SetZero()
+	if len(asList(raw)) == 0 && k.Tag.Get("empty") == "true" { // it differs from an omitted key
+		field.Set(reflect.MakeSlice(field.Type(), 0, 0))
+		return "[]"
+	}
 	for _, item := range asList(raw) {
 		if _, ok := item.(string); !ok {
 			d.fail(path, "%s: want a list of strings, got %s", k.name, describe(item))

@@ -1,7 +1,6 @@
 package conf
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -15,12 +14,14 @@ import (
 	"muster/partition"
 )
 
-// Limits on the definition of a dynamic node, which comes from a host that is not fully trusted.
+// Limits on the --conf option of a node's daemon, which comes from a host that is not fully trusted.
 const (
 	maxParameterBytes = 4096
 	maxNodeFeatures   = 64
 	maxNodeGRES       = 64 // entries of the Gres parameter
-	maxNodeMemoryMB   = 1 << 32
+	// maxDevicePairs bounds the claimed devices times the detected ones, which the state machine has to match.
+	maxDevicePairs = 128 * 128
+	maxGRESBytes   = 128 // of an entry of the Gres parameter
 )
 
 // NodeParameter is a parameter of a NodeName line in slurm.conf(5), such as RealMemory=4000.
@@ -44,7 +45,7 @@ const (
 	socketsPerBoardKey = "sockets_per_board"
 )
 
-// NodeDefiner defines dynamic nodes with the rules and defaults of a cluster file's [[node]] tables.
+// NodeDefiner reads Slurm's node parameters with the rules and defaults of a cluster file's [[node]] tables.
 // It is safe for concurrent use.
 type NodeDefiner struct {
 	schema schema
@@ -69,41 +70,57 @@ func (d *NodeDefiner) Create(params []NodeParameter) ([]partition.Node, error) {
 		return nil, err
 	}
 	setDefault(values, "memory", 1)
+	setDefault(values, "tmp_disk", 0)
 	if values["cpus"] == nil {
 		setDefault(values, "cores", 1)
 	}
 	return d.define(values)
 }
 
-// Register returns the definition of a node that joined with a dynamic token. text is the --conf
-// option of its daemon, whose parameters take precedence over the detected hardware and GRES. A
-// node that claims no features gets all the features that its token lists.
-func (d *NodeDefiner) Register(joined *partition.Node, text string, found partition.Hardware, detected *gres.Inventory) (*partition.Node, error) {
+// Claim returns what node n claims with text, the --conf option of its daemon, or nil for nothing. A node that claims
+// no features gets all that its token lists. Features and weight decide which jobs a node gets, so Claim fails if the
+// token does not allow them, unless the node's table overrides them anyway.
+func (d *NodeDefiner) Claim(n *partition.Node, text string, detected *gres.Inventory) (*partition.NodeClaim, error) {
 	values, err := parseNodeParameters(text)
 	if err != nil {
 		return nil, err
 	}
-	values["names"] = joined.Name
-	limit := joined.Dynamic.FeatureLimit
-	if values["features"] == nil {
+	limit := partition.FeatureLimit{IsSet: true}
+	if n.DefinesItself() {
+		limit = n.Dynamic.FeatureLimit
+	}
+	if values["features"] == nil && len(limit.Allowed) > 0 {
 		values["features"] = toValues(limit.Allowed)
 	}
-	addDetectedHardware(values, found)
+	if len(values) == 0 {
+		return nil, nil
+	}
+	values["names"] = n.Name
 	addDetectedGPUs(values, detected)
 	nodes, err := d.define(values)
 	if err != nil {
 		return nil, err
 	}
-	n := &nodes[0]
-	for _, feature := range n.Features {
-		if !limit.Allows(feature) {
-			return nil, fmt.Errorf("the join token does not allow feature %s; it allows %s", feature, cmp.Or(strings.Join(limit.Allowed, ","), "none"))
-		}
+	def := &nodes[0]
+	spec := def.AsSpec()
+	if len(spec.GRES.Devices)*len(detected.Devices) > maxDevicePairs {
+		return nil, errors.New("the node has too many devices for the Gres parameter; set gres in a [[node]] table")
 	}
-	n.Dynamic.TokenID = joined.Dynamic.TokenID
-	n.Dynamic.FeatureLimit = limit
-	n.Dynamic.Parameters = text
-	return n, nil
+	if at := slices.IndexFunc(spec.Features, func(f string) bool { return !limit.Allows(f) }); at >= 0 {
+		if !n.Table.Has(partition.KeyFeatures) {
+			return nil, fmt.Errorf("the join token does not allow feature %s; set features in a [[node]] table", spec.Features[at])
+		}
+		spec.Omitted |= partition.KeyFeatures
+	}
+	if spec.Has(partition.KeyWeight) && !n.DefinesItself() {
+		if !n.Table.Has(partition.KeyWeight) {
+			return nil, errors.New("the join token does not allow Weight; set weight in a [[node]] table")
+		}
+		spec.Omitted |= partition.KeyWeight
+	}
+	return &partition.NodeClaim{
+		Text: text, Spec: *spec, Down: def.State == partition.NodeDown, Drain: def.Flags&partition.NodeDrain != 0, Reason: def.Reason,
+	}, nil
 }
 
 // CheckNodeParameters returns an error if text is not a valid --conf option for musterd noded. Checks
@@ -162,8 +179,8 @@ func (d *NodeDefiner) define(values map[string]any) ([]partition.Node, error) {
 	b := &builder{decoder: new(decoder), schema: &d.schema, definedAt: map[string]string{}}
 	b.decodeTable("node", values, &table)
 	b.checkFeatures(table.Features)
-	if max(table.Memory, table.TmpDisk) > maxNodeMemoryMB {
-		b.fail("node.memory", "RealMemory and TmpDisk must not exceed %d MB", maxNodeMemoryMB)
+	if max(valueOr(table.Memory, 0), valueOr(table.TmpDisk, 0)) > partition.MaxReportedMB {
+		b.fail("node.memory", "RealMemory and TmpDisk must not exceed %d MB", partition.MaxReportedMB)
 	}
 	if err := b.firstProblem(); err != nil {
 		return nil, err
@@ -175,9 +192,9 @@ func (d *NodeDefiner) define(values map[string]any) ([]partition.Node, error) {
 	nodes := b.file.Cluster.Nodes
 	for i := range nodes {
 		n := &nodes[i]
-		n.Dynamic = &partition.DynamicNode{IsDefined: true, Features: n.Features, Weight: n.Weight, GRES: n.GRES}
-		if len(table.Addresses) > 0 {
-			n.Dynamic.Address = n.Address
+		n.Dynamic = new(partition.DynamicNode)
+		if n.Declared.CPUs != 0 { // as in slurm.conf, omitted sockets and threads are 1
+			n.Omitted &^= partition.LayoutKeys
 		}
 	}
 	return nodes, nil
@@ -208,6 +225,8 @@ func parseNodeParameters(text string) (map[string]any, error) {
 	switch {
 	case len(gresEntries) > maxNodeGRES:
 		return nil, fmt.Errorf("the Gres parameter has %d entries; a dynamic node may have at most %d", len(gresEntries), maxNodeGRES)
+	case slices.ContainsFunc(gresEntries, func(entry any) bool { return len(entry.(string)) > maxGRESBytes }):
+		return nil, fmt.Errorf("an entry of the Gres parameter has more than %d bytes", maxGRESBytes)
 	case values["names"] != nil:
 		return nil, errors.New("NodeName is not allowed: the node's name is that of its certificate")
 	case values["port"] != nil:
@@ -227,6 +246,9 @@ func nodeValues(params []NodeParameter) (map[string]any, error) {
 		case "":
 			return nil, unsupportedParameterError(p.Name)
 		case "gres", "features":
+			if key == "gres" && p.Value == "" {
+				continue
+			}
 			earlier, _ := values[key].([]any)
 			values[key] = append(earlier, toValues(strings.FieldsFunc(p.Value, func(r rune) bool { return r == ',' }))...)
 		case "names", "addresses", hostNameKey, "state", "reason":
@@ -255,20 +277,7 @@ func unsupportedParameterError(name string) error {
 	if strings.EqualFold(name, "Topology") {
 		return errors.New("node parameter Topology is not supported: list the node in a [[switch]] or [[block]] of cluster.toml, even before it exists")
 	}
-	return fmt.Errorf("node parameter %s is not supported; see docs/admin/dynamic-nodes.md", describe(name))
-}
-
-// addDetectedHardware completes values with the hardware that a node detected. Its processor layout
-// is used only if values does not describe one.
-func addDetectedHardware(values map[string]any, found partition.Hardware) {
-	setDefault(values, "memory", found.MemoryMB)
-	setDefault(values, "tmp_disk", found.TmpDiskMB)
-	if values["cpus"] != nil || values["cores"] != nil {
-		return
-	}
-	setDefault(values, "sockets", uint64(found.Sockets))
-	setDefault(values, "cores", uint64(found.CoresPerSocket))
-	setDefault(values, "threads", uint64(found.ThreadsPerCore))
+	return fmt.Errorf("node parameter %s is not supported; see docs/reference/hosts.md", describe(name))
 }
 
 // addDetectedGPUs adds the detected GPUs to values if values lists GRES but no GPUs. Without any

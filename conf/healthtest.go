@@ -62,17 +62,12 @@ func (b *builder) healthTest(path string, t *healthTestTable) health.Test {
 	return test
 }
 
-// healthTestNodes returns the sorted names of a test's nodes, which must exist.
+// healthTestNodes returns the sorted names of a test's nodes.
 func (b *builder) healthTestNodes(path string, t *healthTestTable) []string {
 	if t.Nodes == "" {
 		b.fail(path+".nodes", "nodes: want a host list or ALL")
 	}
 	names := b.expand(path, "nodes", t.Nodes)
-	for _, name := range names {
-		if _, ok := b.definedAt["node "+name]; !ok {
-			b.fail(path+".nodes", "health test %s: node %s is not defined in any [[node]]%s", t.Test.Name, name, suggest(name, b.nodes))
-			break
-		}
-	}
+	b.checkNodeNames(path, names)
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

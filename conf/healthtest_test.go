@@ -55,7 +55,7 @@ func TestHealthTests_Invalid(t *testing.T) {
 		"name = \"t\"\n":                      ":8: health test t: program must be an absolute path",
 		"name = \"../t\"\nprogram = \"/t\"\n": ":8: health test name",
 		valid + "[[health.test]]\n" + valid:   ":11: duplicate health test t",
-		valid + `nodes = "n7"`:                ":11: health test t: node n7 is not defined",
+		valid + `nodes = ".x"`:                ":11: node name",
 		valid + "nodes = \"n8\"\npair = true": ":11: nodes: a test with pair = true needs at least two nodes",
 		valid + `time_limit = "UNLIMITED"`:    ":11: time_limit: a health test needs a finite limit",
 		valid + `minimum = "fast"`:            `:11: minimum: "fast" is not a decimal number`,

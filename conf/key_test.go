@@ -41,7 +41,7 @@ func TestKeys_AreWellDeclared(t *testing.T) {
 }
 
 func checkDeclaration(k *key) error {
-	known := regexp.MustCompile(`^((wire|toml|doc|type|values|default|min|max|hint|common|subject|since):"(\\.|[^"\\])*" ?)+$`)
+	known := regexp.MustCompile(`^((wire|toml|doc|type|values|default|min|max|hint|empty|common|subject|since):"(\\.|[^"\\])*" ?)+$`)
 	switch {
 	case !known.MatchString(string(k.Tag)):
 		return errors.New("unknown tag")

@@ -43,6 +43,13 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 	}
 	monitor := b.gpuMonitor(path, n.GPUMonitor)
 	initial := b.initialNode(path, n)
+	omitted := n.omittedKeys()
+	if initial.Flags&partition.NodeCloud != 0 {
+		omitted &^= partition.LayoutKeys // jobs get their cores before the machine exists
+		if n.CPUs == 0 && n.Cores == 0 || n.Memory == nil {
+			b.fail(path, "[[node]] %s needs cpus and memory, because jobs are planned for a CLOUD node before it boots", n.Names)
+		}
+	}
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
 			continue
@@ -50,7 +57,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 		b.nodes = append(b.nodes, name)
 		b.file.Cluster.Nodes = append(b.file.Cluster.Nodes, partition.Node{
 			Name: name, Declared: shape, GRES: inventory, Features: n.Features, Active: n.Features,
-			Weight: n.Weight, Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
+			Omitted: omitted, Weight: valueOr(n.Weight, 1), Address: addresses[i], Port: portAt(n.Port, i), HostName: name,
 			Scratch: scratch, NoStaging: n.Scratch == "none" || scratch == "" && b.hasScratchNodes(), GPUMonitor: monitor,
 			State: initial.State, Flags: initial.Flags, Reason: initial.Reason, SuspendTime: initial.SuspendTime,
 		})
@@ -94,52 +101,66 @@ func (b *builder) nodeAddresses(path string, n *nodeTable, names []string) [][]s
 	return all
 }
 
-// nodeShape validates a node's CPU, memory and disk settings and derives the omitted counts.
+// valueOr returns the value of an optional key, or fallback.
+func valueOr[T any](value *T, fallback T) T {
+	if value == nil {
+		return fallback
+	}
+	return *value
+}
+
+func (n *nodeTable) omittedKeys() partition.NodeKeys {
+	var keys partition.NodeKeys
+	for key, isOmitted := range map[partition.NodeKeys]bool{
+		partition.KeyCPUs: n.CPUs == 0, partition.KeySockets: n.Sockets == 0, partition.KeyCores: n.Cores == 0, partition.KeyThreads: n.Threads == 0,
+		partition.KeyMemory: n.Memory == nil, partition.KeyTmpDisk: n.TmpDisk == nil,
+		partition.KeyCoreSpec: n.CoreSpec == nil, partition.KeyMemSpec: n.MemSpec == nil, partition.KeyRestrictedCores: n.GPUCores == nil,
+		partition.KeyFeatures: n.Features == nil, partition.KeyWeight: n.Weight == nil,
+	} {
+		if isOmitted {
+			keys |= key
+		}
+	}
+	return keys
+}
+
+// nodeShape validates a node's CPU, memory and disk settings, and returns them as partition.NodeSpec holds them.
 func (b *builder) nodeShape(path string, n *nodeTable) partition.Hardware {
-	cpus := uint64(n.CPUs)
-	cores := uint64(n.Cores)
-	perCore := uint64(n.Sockets) * uint64(n.Threads)
+	cpus, cores := uint64(n.CPUs), uint64(n.Cores)
+	sockets, threads := uint64(max(n.Sockets, 1)), uint64(max(n.Threads, 1))
+	perCore := sockets * threads
 	switch {
-	case cpus == 0 && cores == 0:
-		b.fail(path, "[[node]] %s needs cpus (see nproc), or sockets, cores and threads", n.Names)
-		return partition.Hardware{}
 	case cores == 0 && cpus%perCore != 0:
-		b.fail(path+".cpus", "cpus: %d CPUs cannot be divided among %d sockets with %d threads per core", cpus, n.Sockets, n.Threads)
+		b.fail(path+".cpus", "cpus: %d CPUs cannot be divided among %d sockets with %d threads per core", cpus, sockets, threads)
 		return partition.Hardware{}
 	case cores == 0:
 		cores = cpus / perCore
 	case cpus == 0:
 		cpus = cores * perCore
-	case cpus != cores*perCore && cpus != cores*uint64(n.Sockets):
-		b.fail(path+".cpus", "cpus: %d, but %d sockets of %d cores of %d threads make %d", cpus, n.Sockets, cores, n.Threads, cores*perCore)
+	case cpus != cores*perCore && cpus != cores*sockets:
+		b.fail(path+".cpus", "cpus: %d, but %d sockets of %d cores of %d threads make %d", cpus, sockets, cores, threads, cores*perCore)
 	}
-	const maxCPUs = 65535
-	if max(cpus, cores, uint64(n.Sockets), uint64(n.Threads), uint64(n.Boards)) > maxCPUs {
-		b.fail(path, "[[node]] %s: a node has at most %d CPUs", n.Names, maxCPUs)
+	if max(cpus, cores, sockets, threads, uint64(n.Boards)) > partition.MaxNodeCPUs {
+		b.fail(path, "[[node]] %s: a node has at most %d CPUs", n.Names, partition.MaxNodeCPUs)
 	}
-	if n.Memory == 0 {
-		b.fail(path, "[[node]] %s needs memory, in MB or as a size such as \"64G\" (see free -m)", n.Names)
+	if n.Memory != nil && *n.Memory == 0 {
+		b.fail(path+".memory", "memory: want at least 1 MB; omit the key to use the detected memory")
 	}
-	if n.MemSpec >= n.Memory && n.Memory > 0 {
-		b.fail(path+".mem_spec", "mem_spec: %d MB of %d MB leaves nothing for jobs", n.MemSpec, n.Memory)
+	shape := partition.Hardware{
+		Boards: uint16(n.Boards), Sockets: uint16(sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: uint16(threads),
+		CPUs: uint32(cpus), MemoryMB: valueOr(n.Memory, 0), TmpDiskMB: valueOr(n.TmpDisk, 0),
+		CoreSpec: valueOr(n.CoreSpec, 0), MemSpecMB: valueOr(n.MemSpec, 0), RestrictedCoresPerGPU: valueOr(n.GPUCores, 0),
 	}
-	if uint64(n.CoreSpec) >= cores*uint64(n.Sockets) {
-		b.fail(path+".core_spec", "core_spec: %d of %d cores leaves none for jobs", n.CoreSpec, cores*uint64(n.Sockets))
+	if key, err := shape.CheckReserved(); err != nil {
+		b.fail(path+"."+key, "%v", err)
 	}
-	if uint64(n.GPUCores) > cores*uint64(n.Sockets) {
-		b.fail(path+".restricted_cores_per_gpu", "restricted_cores_per_gpu: %d is more than the node's %d cores", n.GPUCores, cores*uint64(n.Sockets))
-	}
-	return partition.Hardware{
-		Boards: uint16(n.Boards), Sockets: uint16(n.Sockets), CoresPerSocket: uint16(cores), ThreadsPerCore: uint16(n.Threads),
-		CPUs: uint32(cpus), MemoryMB: n.Memory, TmpDiskMB: n.TmpDisk,
-		CoreSpec: n.CoreSpec, MemSpecMB: n.MemSpec, RestrictedCoresPerGPU: n.GPUCores,
-	}
+	return shape
 }
 
 // inventory builds a node's GRES inventory. Accelerators and GRES with device files become indexed
 // devices; other GRES are only counted.
 func (b *builder) inventory(path string, n *nodeTable) gres.Inventory {
-	inv := gres.Inventory{Roles: b.nicRoles(path+".nics", n.NICs)}
+	inv := gres.Inventory{Roles: b.nicRoles(path+".nics", n.NICs), None: n.GRES != nil && len(n.GRES) == 0}
 	files := map[string][]string{}
 	for kind, expr := range n.Devices {
 		files[kind] = b.expand(path+".devices", kind, expr)

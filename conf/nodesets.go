@@ -22,22 +22,21 @@ func (b *builder) checkNodeSets() {
 			b.checkFeature(path+".feature", t.Feature)
 		}
 		if t.Nodes != "" && !strings.EqualFold(t.Nodes, settings.AllNodes) {
-			b.checkDeclared(path, "node set "+t.Name, b.expand(path, "nodes", t.Nodes))
+			b.checkNodeNames(path, b.expand(path, "nodes", t.Nodes))
 		}
 	}
 }
 
-// checkDeclared records a problem at the nodes key of a table if one of the nodes is not declared.
-func (b *builder) checkDeclared(path, owner string, names []string) {
+// checkNodeNames records a problem at the nodes key of a table if no node could have one of the names.
+func (b *builder) checkNodeNames(path string, names []string) {
 	for _, name := range names {
-		if _, ok := b.definedAt["node "+name]; !ok {
-			b.fail(path+".nodes", "%s: node %s is not defined in any [[node]]%s", owner, name, suggest(name, b.nodes))
+		if !b.checkName(path+".nodes", "node", name) {
 			return
 		}
 	}
 }
 
-// partitionNodes verifies that a partition's nodes and node sets exist, and returns its node list.
+// partitionNodes validates and returns a partition's node list.
 func (b *builder) partitionNodes(path string, p *partitionTable) string {
 	if strings.EqualFold(p.Nodes, settings.AllNodes) {
 		return settings.AllNodes
@@ -46,6 +45,6 @@ func (b *builder) partitionNodes(path string, p *partitionTable) string {
 	if err != nil {
 		b.fail(path+".nodes", "nodes: %v", err)
 	}
-	b.checkDeclared(path, "partition "+p.Name, selector.Names)
+	b.checkNodeNames(path, selector.Names)
 	return p.Nodes
 }

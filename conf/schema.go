@@ -37,7 +37,7 @@ type schema struct {
 var tables = []struct{ name, doc string }{
 	{"", ""},
 	{"controller", "A controller. Define one, three or five voting controllers. If none is defined, there is a single controller on localhost, which is useful for experiments."},
-	{"node", "A group of nodes with identical hardware. A cluster of [dynamic nodes](../admin/dynamic-nodes.md) needs none."},
+	{"node", "Settings for a group of [nodes](../admin/nodes.md). Hardware is detected, and a table overrides only the keys that it has. Only names is required."},
 	{"nodeset", "A named set of nodes that partitions may list (NodeSet): the union of the listed nodes and the nodes with the feature. Dynamic nodes join and leave it by their features."},
 	{"partition", "A partition. If none is defined, all nodes form one partition named main."},
 	{"switch", "A network switch (topology.conf(5), topology/tree). Partitions that use its topology place a job's nodes close together."},
@@ -90,33 +90,33 @@ type nodeTable struct {
 	Bind       string            `toml:"bind" doc:"Address to listen on. Defaults to all addresses. bind, port and data_dir are passed to noded as flags, which muster join sets when it obtains the certificate."`
 	Port       []uint16          `toml:"port" type:"ports" default:"6818" doc:"Port of noded: a single port for all these nodes, or a list with one port per node."`
 	DataDir    string            `toml:"data_dir" default:"/var/lib/muster/noded" doc:"Directory on a local disk for the node's own state."`
-	CPUs       uint32            `toml:"cpus" type:"count" common:"true" doc:"Number of CPUs. Defaults to sockets × cores × threads. Either cpus or cores is required."`
+	CPUs       uint32            `toml:"cpus" type:"count" common:"true" doc:"Number of CPUs. Defaults to sockets × cores × threads. If the detected layout cannot make up this number, omitted sockets and threads are 1."`
 	Boards     uint32            `toml:"boards" type:"count" default:"1" doc:"Number of baseboards."`
-	Sockets    uint32            `toml:"sockets" type:"count" default:"1" doc:"Number of sockets."`
-	Cores      uint32            `toml:"cores" type:"count" doc:"Cores per socket. Derived from cpus if unset."`
-	Threads    uint32            `toml:"threads" type:"count" default:"1" doc:"Hardware threads per core."`
-	Memory     uint64            `toml:"memory" type:"megabytes" common:"true" doc:"Memory available to jobs, in MB or as a size such as 4000M or 64G (RealMemory). Required."`
-	TmpDisk    uint64            `toml:"tmp_disk" type:"megabytes" default:"0" doc:"Temporary disk space available to jobs (TmpDisk)."`
-	GRES       []string          `toml:"gres" common:"true" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. A K, M, G, T or P suffix multiplies the count by a power of 1024, and KB to PB by a power of 1000. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests. With no_consume before the count, as in bandwidth:lustre:no_consume:4G, a job needs a node that has the requested count but uses none of it (Gres)."`
+	Sockets    uint32            `toml:"sockets" type:"count" doc:"Number of sockets. Detected if unset."`
+	Cores      uint32            `toml:"cores" type:"count" doc:"Cores per socket. Detected, or derived from cpus, if unset."`
+	Threads    uint32            `toml:"threads" type:"count" doc:"Hardware threads per core. Detected if unset."`
+	Memory     *uint64           `toml:"memory" type:"megabytes" common:"true" doc:"Memory available to jobs, in MB or as a size such as 4000M or 64G (RealMemory). Detected if unset."`
+	TmpDisk    *uint64           `toml:"tmp_disk" type:"megabytes" doc:"Temporary disk space available to jobs (TmpDisk). Detected if unset. With 0, --tmp is still checked against the detected size."`
+	GRES       []string          `toml:"gres" empty:"true" common:"true" doc:"Generic resources as name:count or name:type:count, such as gpu:a100:8. The list replaces the detected GPUs, so [] offers none. A K, M, G, T or P suffix multiplies the count by a power of 1024, and KB to PB by a power of 1000. hugepages:2MB:512 declares 512 huge pages of 2 MB; a job can use only the huge pages it requests. With no_consume before the count, as in bandwidth:lustre:no_consume:4G, a job needs a node that has the requested count but uses none of it (Gres)."`
 	Devices    map[string]string `toml:"devices" doc:"Device files for each GRES name, in index order: { gpu = \"/dev/nvidia[0-7]\" }. An RDMA NIC may be given by its name: { nic = \"mlx5_[0-3]\" }."`
 	NICs       map[string]string `toml:"nics" doc:"NICs by role (fabric, storage or control), named as in muster gres show: { fabric = \"mlx5_[0-7]\", storage = \"mlx5_8\" }. Multi-node jobs get GPUs near fabric NICs, and only fabric NICs are reported to jobs. Roles left out are inferred from where the NICs are attached."`
 	GPUMonitor string            `toml:"gpu_monitor" doc:"Program that reports the readings and errors of the nodes' GPUs or other accelerators, as an absolute path with optional arguments; see gpu-monitor.md. NVIDIA, AMD, Ascend, Hygon and Cambricon devices need none. The value none turns GPU monitoring off. It overrides the --gpu-monitor flag of noded."`
-	Features   []string          `toml:"features" doc:"Features that jobs can request with --constraint."`
-	Weight     uint32            `toml:"weight" default:"1" doc:"Scheduling weight. Nodes with a lower weight are used first; among equal weights, those with the fewest free GPUs."`
-	CoreSpec   uint16            `toml:"core_spec" default:"0" doc:"Cores reserved for the system and not available to jobs (CoreSpecCount)."`
-	GPUCores   uint16            `toml:"restricted_cores_per_gpu" default:"0" doc:"Cores near each GPU that jobs without a GPU cannot use. A job may have this many of them for each of its GPUs (RestrictedCoresPerGPU)."`
-	MemSpec    uint64            `toml:"mem_spec" type:"megabytes" default:"0" doc:"Memory reserved for the system and not available to jobs (MemSpecLimit)."`
+	Features   []string          `toml:"features" empty:"true" doc:"Features that jobs can request with --constraint."`
+	Weight     *uint32           `toml:"weight" doc:"Scheduling weight, 1 by default. Nodes with a lower weight are used first; among equal weights, those with the fewest free GPUs."`
+	CoreSpec   *uint16           `toml:"core_spec" doc:"Cores reserved for the system and not available to jobs (CoreSpecCount)."`
+	GPUCores   *uint16           `toml:"restricted_cores_per_gpu" doc:"Cores near each GPU that jobs without a GPU cannot use. A job may have this many of them for each of its GPUs (RestrictedCoresPerGPU)."`
+	MemSpec    *uint64           `toml:"mem_spec" type:"megabytes" doc:"Memory reserved for the system and not available to jobs (MemSpecLimit)."`
 	Scratch    string            `toml:"scratch" doc:"Overrides [scratch] base for these nodes. Use none to disable scratch directories on them."`
 	Real       bool              `toml:"real" default:"false" doc:"For development clusters (muster dev): bind jobs to the host's real CPUs, even though other nodes share them."`
 
-	State       string  `toml:"state" default:"UNKNOWN" doc:"State of the nodes when they are first added: UNKNOWN (in service once they register), DOWN, DRAIN, FAIL, FUTURE or CLOUD. A CLOUD node starts powered down and is a new machine each time it powers up (State)."`
+	State       string  `toml:"state" default:"UNKNOWN" doc:"State of the nodes when they are first added: UNKNOWN (in service once they register), DOWN, DRAIN, FAIL, FUTURE or CLOUD. A CLOUD node starts powered down and is a new machine each time it powers up, so it needs memory, and cpus or cores (State)."`
 	Reason      string  `toml:"reason" doc:"Reason for the state DOWN, DRAIN, FAIL or FUTURE (Reason)."`
 	SuspendTime *uint32 `toml:"suspend_time" type:"suspend time" doc:"Overrides the suspend_time of [power] and of the partitions for these nodes."`
 }
 
 type partitionTable struct {
 	Name          string       `toml:"name" common:"true" doc:"Partition name. Required."`
-	Nodes         string       `toml:"nodes" default:"ALL" common:"true" doc:"Nodes of the partition: a hostlist expression of declared nodes and node sets, ALL (which includes dynamic nodes), or an empty string for none."`
+	Nodes         string       `toml:"nodes" default:"ALL" common:"true" doc:"Nodes of the partition: a hostlist expression of nodes and node sets, ALL, or an empty string for none. The nodes need no [[node]] table, and need not have joined yet."`
 	Default       *bool        `toml:"default" common:"true" doc:"Use this partition for jobs that do not specify one. If no partition sets this to true, the default is the first partition that omits the key. If all set it to false, jobs must name a partition."`
 	State         string       `toml:"state" default:"UP" doc:"UP, DOWN (accepts jobs but starts none), DRAIN (rejects new jobs but starts queued ones) or INACTIVE (neither)."`
 	MaxTime       job.Minutes  `toml:"max_time" type:"minutes" default:"UNLIMITED" common:"true" doc:"Maximum time limit of a job, in minutes or as a time such as 1-00:00:00. With 0, no job starts."`

@@ -83,6 +83,8 @@ type Inventory struct {
 	Detected bool     `wire:"5"` // detected by the node; cluster.toml declares none
 	// NoConsume names the GRES in Counts that jobs require but do not use up (slurm.conf(5), Gres).
 	NoConsume []string `wire:"105"`
+	// None declares that the node offers no GRES, whatever it detects.
+	None bool `wire:"7"`
 }
 
 // GPU is the GRES name that Slurm's GPU options, such as --gpus and --mem-per-gpu, refer to, and GPUTRES

@@ -55,8 +55,10 @@ func typeWords(typ string) []string {
 func hasWords(typ, part string) bool {
 	words, want := typeWords(typ), strings.Join(typeWords(part), "")
 	for first := range words {
-		for last := first; last < len(words); last++ {
-			if strings.Join(words[first:last+1], "") == want {
+		rest, matches := want, true
+		for last := first; last < len(words) && matches; last++ {
+			rest, matches = strings.CutPrefix(rest, words[last])
+			if matches && rest == "" {
 				return true
 			}
 		}

@@ -1,10 +1,15 @@
 package gres
 
+// IsDeclared reports whether v says which GRES a node offers, instead of leaving that to detection.
+func (v *Inventory) IsDeclared() bool {
+	return !v.Detected && (v.None || len(v.Devices)+len(v.Counts) > 0)
+}
+
 // Merge returns the declared inventory v completed with the device files, UUIDs, cores, NICs and
 // links that the node detected. The declared set of devices is kept. If nothing is declared, the
 // result is the detected inventory.
 func (v *Inventory) Merge(detected *Inventory) Inventory {
-	if v.Detected || len(v.Devices)+len(v.Counts) == 0 {
+	if !v.IsDeclared() {
 		out := *detected
 		out.Detected = true
 		out.Roles = v.Roles

@@ -26,6 +26,7 @@ func (i *Inventory) Code(coder *wire.Coder) {
 	wire.Ints(coder, 4, (*[]Link)(&i.Links))
 	coder.Bool(5, &i.Detected)
 	wire.Slice(coder, 6, &i.Roles)
+	coder.Bool(7, &i.None)
 	wire.Texts(coder, 105, &i.NoConsume)
 }
 

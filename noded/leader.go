@@ -44,7 +44,7 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		BootTimeMs: inv.BootTime.UnixMilli(), Addresses: n.cfg.Addresses, Port: n.cfg.Port, HostName: host,
 		Os: system, Arch: arch, Build: pb.ThisBuild(), Inventory: inv.Message(),
 		Problem: n.problems.Summary(), Starting: n.prober.IsStarting(), ConfigSerial: n.applied.configSerial, RestoreId: n.attempts.RestoreID(), RunsPreflight: true,
-		Dynamic: n.cfg.Dynamic, NodeParameters: n.cfg.NodeParameters, SentNs: shepherd.SinceBoot(),
+		NodeParameters: n.cfg.NodeParameters, SentNs: shepherd.SinceBoot(),
 		History: n.history.Load(), Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
 	}
 	h.Build.Newest = min(h.Build.Newest, uint32(n.shepherd.NewestVersion()))

@@ -77,9 +77,7 @@ type Config struct {
 	OnRevoked func([]*pb.Revocation)
 	// OnStop, if set, is called when the daemon stops serving steps, a moment after it was asked to stop.
 	OnStop func()
-	// Dynamic makes a node that joined with a dynamic token define itself, with the detected hardware
-	// and the slurm.conf node parameters in NodeParameters.
-	Dynamic        bool
+	// NodeParameters are parameters of a NodeName line in slurm.conf, which override the detected hardware.
 	NodeParameters string
 	Socket         string // path of the agent's socket, passed to jobs as MUSTER_SOCKET
 	InventoryFile  string // file that declares the node's hardware; "" detects it

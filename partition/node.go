@@ -14,7 +14,7 @@ import (
 type Node struct {
 	ID       job.NodeID     `wire:"1"`
 	Name     string         `wire:"2"`
-	Declared Hardware       `wire:"3"` // from cluster.toml, or a dynamic node's definition
+	Declared Hardware       `wire:"3"` // see Define; zero while it is unknown
 	Reported Hardware       `wire:"4"` // reported by noded; zero until the node registers
 	GRES     gres.Inventory `wire:"5"`
 	Features []string       `wire:"6"` // available features
@@ -97,8 +97,13 @@ type Node struct {
 	Domain Domain `wire:"230"`
 	// IMEXChannels is the highest IMEX channel that the node can give to a job; 0 if it has none.
 	IMEXChannels uint32 `wire:"231"`
-	// Dynamic is nil for a node that cluster.toml declares.
+	// Dynamic is nil for a node that exists only because cluster.toml has a table for it.
 	Dynamic *DynamicNode `wire:"200"`
+	// Table and Report are the arguments of the last Define. Table comes from cluster.toml or scontrol create.
+	Table  *NodeSpec   `wire:"201"`
+	Report *NodeReport `wire:"202"`
+	// Omitted is set only in the nodes of a configuration; see AsSpec.
+	Omitted NodeKeys `wire:"203"`
 	// Facts are those of the node's latest health report.
 	Facts health.Facts `wire:"240"`
 	// Health is nil if the node has never had a health condition.
@@ -265,19 +270,10 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 	return n.State == NodeUp && flags == 0 && !n.IsAbsent() && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()
 }
 
-// Size returns the hardware that the scheduler assumes: the values declared in cluster.toml, with
-// gaps filled from the node's own report.
+// Size returns the hardware that the scheduler assumes.
 func (n *Node) Size() Hardware {
-	s, f := n.Declared, n.Reported
-	if s.CPUs == 0 && s.Sockets == 0 && s.CoresPerSocket == 0 {
-		s.Boards = f.Boards
-		s.Sockets = f.Sockets
-		s.CoresPerSocket = f.CoresPerSocket
-		s.ThreadsPerCore = f.ThreadsPerCore
-		s.CPUs = f.CPUs
-	}
-	s.MemoryMB = cmp.Or(s.MemoryMB, f.MemoryMB)
-	s.TmpDiskMB = cmp.Or(s.TmpDiskMB, f.TmpDiskMB)
+	s := n.Declared
+	s.TmpDiskMB = cmp.Or(s.TmpDiskMB, n.Reported.TmpDiskMB)
 	s.Boards = max(s.Boards, 1)
 	s.ThreadsPerCore = max(s.ThreadsPerCore, 1)
 	s.Sockets = max(s.Sockets, 1)

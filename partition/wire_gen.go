@@ -27,12 +27,6 @@ func (c *Clone) Code(coder *wire.Coder) {
 func (d *DynamicNode) Code(coder *wire.Coder) {
 	coder.Uint64(1, &d.TokenID)
 	wire.Struct(coder, 2, &d.FeatureLimit)
-	coder.Bool(3, &d.IsDefined)
-	coder.String(4, &d.Parameters)
-	wire.Texts(coder, 5, &d.Features)
-	wire.Uint(coder, 6, &d.Weight)
-	wire.Struct(coder, 7, &d.GRES)
-	wire.Texts(coder, 8, &d.Address)
 }
 
 // Code implements wire.Message.
@@ -140,6 +134,9 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Int(coder, 140, &n.LastHeartbeat)
 	coder.Bool(160, &n.NoStaging)
 	wire.Pointer(coder, 200, &n.Dynamic)
+	wire.Pointer(coder, 201, &n.Table)
+	wire.Pointer(coder, 202, &n.Report)
+	wire.Uint(coder, 203, &n.Omitted)
 	wire.OptUint(coder, 210, &n.SuspendTime)
 	wire.Struct(coder, 211, &n.Power)
 	coder.String(212, &n.AddressOverride)
@@ -153,6 +150,15 @@ func (n *Node) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeClaim) Code(coder *wire.Coder) {
+	coder.String(1, &n.Text)
+	wire.Struct(coder, 2, &n.Spec)
+	coder.Bool(3, &n.Down)
+	coder.Bool(4, &n.Drain)
+	coder.String(5, &n.Reason)
+}
+
+// Code implements wire.Message.
 func (n *NodePower) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &n.Since)
 	wire.Uint(coder, 2, &n.Pending)
@@ -161,6 +167,24 @@ func (n *NodePower) Code(coder *wire.Coder) {
 	coder.Bool(5, &n.Undrain)
 	wire.Slice(coder, 6, &n.Tokens)
 	wire.Int(coder, 7, &n.CertifiedAt)
+}
+
+// Code implements wire.Message.
+func (n *NodeReport) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &n.Hardware)
+	wire.Struct(coder, 2, &n.GRES)
+	wire.Texts(coder, 3, &n.Address)
+	wire.Pointer(coder, 4, &n.Claim)
+}
+
+// Code implements wire.Message.
+func (n *NodeSpec) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &n.Omitted)
+	wire.Struct(coder, 2, &n.Hardware)
+	wire.Struct(coder, 3, &n.GRES)
+	wire.Texts(coder, 4, &n.Features)
+	wire.Uint(coder, 5, &n.Weight)
+	wire.Texts(coder, 6, &n.Address)
 }
 
 // Code implements wire.Message.

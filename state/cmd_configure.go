@@ -17,7 +17,7 @@ import (
 
 // Configure replaces the cluster configuration. Declared nodes and partitions that the new one
 // does not list are removed, and the certificates of those nodes are revoked. Dynamic nodes are
-// kept, and become declared nodes if it lists them.
+// kept, as are nodes that joined with a dynamic token and lose their table.
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
@@ -61,6 +61,9 @@ func (c *Configure) apply(m *Machine) Result {
 			return Result{Code: Invalid, Text: fmt.Sprintf("node set %s has the name of a dynamic node; rename the set or delete the node", set.Name)}
 		}
 	}
+	if err := m.work.CheckNodeTables(&c.Cluster); err != nil {
+		return Result{Code: Invalid, Text: err.Error()}
+	}
 	jobs, reservations := m.work.ConfigConflicts(&c.Cluster)
 	fenced := slices.ContainsFunc(jobs, func(l ConfigConflict) bool { return l.Fenced })
 	removed := m.work.NodesRemovedBy(&c.Cluster)
@@ -74,7 +77,6 @@ func (c *Configure) apply(m *Machine) Result {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations, joined)}
 	}
 	m.configureTrust(c, removed)
-	before := m.work.cluster
 	m.setCluster(&c.Cluster)
 	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
 	if m.work.registry.Serial == 0 {
@@ -83,7 +85,7 @@ func (c *Configure) apply(m *Machine) Result {
 	for _, name := range reservations {
 		m.recordReservationEvent(m.work.Reservation(name)) // while the reservation still has all its nodes
 	}
-	m.configureNodes(before, &c.Cluster, jobs)
+	m.configureNodes(&c.Cluster, jobs)
 	m.configurePartitions(&c.Cluster)
 	m.pruneReservations(reservations)
 	m.configurePower()
@@ -100,13 +102,10 @@ func (c *Configure) apply(m *Machine) Result {
 
 // NodesRemovedBy returns the declared nodes that a new configuration no longer lists.
 func (s *Snapshot) NodesRemovedBy(next *settings.Cluster) []*partition.Node {
-	declared := make(map[string]bool, len(next.Nodes))
-	for i := range next.Nodes {
-		declared[next.Nodes[i].Name] = true
-	}
+	tables := next.NodeTables()
 	var removed []*partition.Node
 	for n := range s.Nodes() {
-		if n.Dynamic == nil && !declared[n.Name] {
+		if n.Dynamic == nil && tables[n.Name] == nil {
 			removed = append(removed, n)
 		}
 	}
@@ -132,12 +131,8 @@ func validateCluster(c *settings.Cluster) string {
 	if reason := validateNames(c); reason != "" {
 		return reason
 	}
-	declared := make(map[string]bool, len(c.Nodes))
-	for i := range c.Nodes {
-		declared[c.Nodes[i].Name] = true
-	}
 	for i := range c.Partitions {
-		if reason := validateNodeList(c, &c.Partitions[i], func(name string) bool { return declared[name] }); reason != "" {
+		if reason := validateNodeList(c, &c.Partitions[i], func(string) bool { return true }); reason != "" {
 			return reason
 		}
 	}
@@ -182,37 +177,32 @@ func validateNodeList(c *settings.Cluster, p *partition.Partition, exists func(n
 
 // configureNodes updates the node table to match the new configuration c. Existing nodes keep
 // their ID and state. The jobs in conflicts no longer fit and are failed.
-func (m *Machine) configureNodes(before, c *settings.Cluster, conflicts []ConfigConflict) {
-	oldDefs := make(map[string]*partition.Node, len(before.Nodes))
-	for i := range before.Nodes {
-		oldDefs[before.Nodes[i].Name] = &before.Nodes[i]
-	}
+func (m *Machine) configureNodes(c *settings.Cluster, conflicts []ConfigConflict) {
+	tables := c.NodeTables()
 	keep := map[job.NodeID]bool{}
-	order := make([]job.NodeID, 0, len(c.Nodes))
-	for i := range c.Nodes {
-		def := &c.Nodes[i]
-		var id job.NodeID
-		if old := m.work.NodeByName(def.Name); old != nil {
-			id = old.ID
-			m.putNode(reconfigureNode(old, oldDefs[def.Name], def))
-		} else {
-			id = m.addNode(*def)
-		}
-		keep[id] = true
-		order = append(order, id)
-	}
-	for n := range m.work.Nodes() {
-		if n.Dynamic == nil {
+	var dynamic []job.NodeID
+	for old := range m.work.Nodes() {
+		def := tables[old.Name]
+		if def == nil && old.Dynamic == nil {
 			continue
 		}
+		n, _ := ReconfigureNode(old, def, c) // see CheckNodeTables
+		m.putNode(n)
 		keep[n.ID] = true
-		order = append(order, n.ID)
-		if n.Scratch != c.Scratch.Base {
-			updated := *n
-			updated.Scratch = c.Scratch.Base
-			m.putNode(updated)
+		if def == nil {
+			dynamic = append(dynamic, n.ID)
 		}
 	}
+	order := make([]job.NodeID, 0, len(c.Nodes)+len(dynamic))
+	for def := range c.DeclaredNodes() {
+		if n := m.work.NodeByName(def.Name); n != nil {
+			order = append(order, n.ID)
+		} else {
+			order = append(order, m.addNode(*def))
+		}
+	}
+	slices.SortFunc(dynamic, func(a, b job.NodeID) int { return hostlist.Compare(m.work.Node(a).Name, m.work.Node(b).Name) })
+	order = append(order, dynamic...)
 	for _, l := range conflicts {
 		n := m.work.NodeByName(l.Node)
 		r := m.edit(l.Job)
@@ -232,6 +222,12 @@ func (m *Machine) configureNodes(before, c *settings.Cluster, conflicts []Config
 
 // addNode stores a new node and returns its ID. The caller must add it to the order and the name index.
 func (m *Machine) addNode(n partition.Node) job.NodeID {
+	if !n.DefinesItself() {
+		n.Table = n.AsSpec()
+		n.Omitted = 0
+	}
+	n.Weight = n.Spec().Weight
+	n, _ = n.Define(n.Table, nil) // only a report can make it fail
 	n.ID = m.work.counters.Node
 	m.work.counters.Node++
 	n.SetReason(n.Reason, partition.ControllerUser, m.work.now)
@@ -248,49 +244,6 @@ func (m *Machine) removeNode(id job.NodeID) {
 	m.forgetHealth(n)
 	m.recordNodeRemoval(n)
 	m.deleteNode(id)
-}
-
-// reconfigureNode returns the existing node old updated with its definition in the new
-// configuration. oldDef is its definition in the current configuration, or nil. The GRES and
-// addresses that the node reported are kept unless their definition has changed.
-func reconfigureNode(old, oldDef, def *partition.Node) partition.Node {
-	if old.Dynamic != nil { // its name, the default address, need not resolve
-		oldDef = &partition.Node{GRES: old.Dynamic.GRES, Address: []string{old.Name}}
-	}
-	n := *old
-	n.Dynamic = nil
-	n.Declared = def.Declared
-	n.Weight = def.Weight
-	n.Features = def.Features
-	n.Active = def.Active
-	n.Scratch = def.Scratch
-	n.NoStaging = def.NoStaging
-	n.GPUMonitor = def.GPUMonitor
-	n.SuspendTime = def.SuspendTime
-	n.ConfigureCloud(def)
-	n.CPUBind = ""
-	n.GRES = *old.FullGRES()
-	n.GRESOverride = nil
-	keepReported := oldDef != nil && old.BootID != ""
-	if !keepReported || !sameGRES(&oldDef.GRES, &def.GRES) {
-		n.GRES = reconfigureGRES(&n, def)
-	}
-	if len(def.Address) > 0 && (!keepReported || !slices.Equal(oldDef.Address, def.Address)) {
-		n.Address = def.Address
-		n.OverrideAddress(old.AddressOverride)
-	}
-	return n
-}
-
-// reconfigureGRES returns the GRES inventory of a node whose GRES definition has changed.
-func reconfigureGRES(old, def *partition.Node) gres.Inventory {
-	switch {
-	case len(def.GRES.Devices)+len(def.GRES.Counts) > 0 && old.BootID != "":
-		return def.GRES.Merge(&old.GRES)
-	case old.GRES.Detected && old.BootID != "":
-		return def.GRES.Merge(&old.GRES) // none configured; keep what the node detected
-	}
-	return def.GRES
 }
 
 func sameGRES(a, b *gres.Inventory) bool {

@@ -38,7 +38,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			n.Declared.Sockets = 2
 			n.Declared.CoresPerSocket = 2
 		}), "sockets, cores or threads would change"},
-		"cores reserved for the system": {clusterWith(func(n *partition.Node) { n.Declared.CoreSpec = 4 }), "jobs hold 1 CPUs"},
+		"cores reserved for the system": {clusterWith(func(n *partition.Node) { n.Declared.CoreSpec = 1 }), "jobs hold 1 CPUs"},
 		"no such device":                {clusterWith(func(n *partition.Node) { n.GRES.Devices = n.GRES.Devices[:1] }), "jobs hold GRES gpu"},
 		"other weight":                  {clusterWith(func(n *partition.Node) { n.Weight = 7 }), ""},
 		"node removed":                  {testCluster("n2", "n3", "n4"), "the node would be removed"},
@@ -49,6 +49,7 @@ func TestConfigure_ConflictRequiresForce(t *testing.T) {
 			id := h.submit(func(n *NewJob) { n.Request.Requeue = false })
 			start := h.startCmd(id, job.NoTask, 0, "n1")
 			start.Alloc.Nodes[0].GRES = []job.GRESShare{{Name: "gpu", Type: "a100", Count: 1, Index: nodeSet([]job.NodeID{1})}}
+			start.Alloc.Nodes[0].Cores = nodeSet([]job.NodeID{3})
 			h.must(start)
 			res := h.do(&Configure{Cluster: c.file})
 			if c.wantErr == "" {
@@ -177,17 +178,17 @@ func TestConfigure_KeepsReportedValues(t *testing.T) {
 	found := partition.Node{}
 	found.GRES.Devices = slices.Clone(testCluster("n1").Nodes[0].GRES.Devices)
 	found.GRES.Devices[0].File = "/dev/gpu0"
-	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Address: []string{"10.0.0.1"}, GRES: found})
+	h.must(&NodeRegister{Name: "n1", BootID: "boot1", Journal: "jn1", Address: []string{"n1", "10.0.0.1"}, GRES: found})
 	h.must(&Configure{Cluster: clusterWith(func(n *partition.Node) { n.Weight = 3 })})
 	n := h.node("n1")
-	if n.Weight != 3 || len(n.GRES.Devices) != 2 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.1"}) {
+	if n.Weight != 3 || len(n.GRES.Devices) != 2 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"n1", "10.0.0.1"}) {
 		t.Errorf("after changing the weight: %+v", n)
 	}
 	h.must(&Configure{Cluster: clusterWith(func(n *partition.Node) {
 		n.GRES.Devices = n.GRES.Devices[:1]
 		n.Address = []string{"10.0.0.9"}
 	})})
-	if n := h.node("n1"); len(n.GRES.Devices) != 1 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9"}) {
+	if n := h.node("n1"); len(n.GRES.Devices) != 1 || n.GRES.Devices[0].File != "/dev/gpu0" || !slices.Equal(n.Address, []string{"10.0.0.9", "10.0.0.1"}) {
 		t.Errorf("after changing the devices: %+v", n)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"muster/conf/settings"
-	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -74,10 +73,9 @@ func (m *Machine) addDynamicNodes(nodes []partition.Node) {
 	declared := len(m.work.cluster.Nodes)
 	var added []job.NodeID
 	for _, n := range nodes {
+		n.Scratch = m.work.cluster.Scratch.Base
 		id := m.addNode(n)
-		if !n.AwaitsHardware() {
-			added = append(added, id)
-		}
+		added = append(added, id)
 		at, _ := slices.BinarySearchFunc(order[declared:], n.Name, func(other job.NodeID, name string) int {
 			return hostlist.Compare(m.work.Node(other).Name, name)
 		})
@@ -103,6 +101,11 @@ func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 		}
 		if result := m.work.checkNodeCount(1, m.work.cluster.NodeLimit()); result.Code != OK {
 			return result
+		}
+		// The name would get the host into a partition that its features could not.
+		if token.FeatureLimit.IsSet && token.Names == "" && m.work.isListedInPartition(name) {
+			return Result{Code: Exists, Text: fmt.Sprintf("a partition lists node %s, and the token is limited to features; "+
+				"use a token from `muster token create --dynamic --names %[1]s`", name)}
 		}
 		m.addDynamicNodes([]partition.Node{{Name: name, Dynamic: grant}})
 		return Result{}
@@ -181,6 +184,8 @@ func (s *Snapshot) CheckNodeDeletion(name string) Result {
 	switch {
 	case n == nil:
 		return Result{Code: NoSuchNode, Text: fmt.Sprintf("node %s does not exist", name)}
+	case !n.IsDynamic() && n.DefinesItself():
+		return Result{Code: WrongState, Text: fmt.Sprintf("node %s has a [[node]] table; remove that and run muster conf apply first", name)}
 	case n.Dynamic == nil:
 		return Result{Code: WrongState, Text: fmt.Sprintf("node %s is not dynamic; remove it from cluster.toml and run muster conf apply", name)}
 	case s.NodeUse(n.ID) != nil:
@@ -194,99 +199,7 @@ func (s *Snapshot) CheckNodeDeletion(name string) Result {
 	return Result{}
 }
 
-// redefineNode applies the definition with which a dynamic node has registered. before is the node's
-// record before the registration.
-//
-// Changes made with scontrol update are kept unless the definition of the same attribute changes. A
-// node that has lost hardware is drained, since that is more often a fault than intended.
-func (m *Machine) redefineNode(before, def *partition.Node, detected *gres.Inventory) {
-	n := *m.work.Node(before.ID)
-	previous := n.Dynamic
-	isNew := !previous.IsDefined
-	n.Dynamic = def.Dynamic
-	n.Declared = def.Declared
-	n.Scratch = def.Scratch
-	// The memory that the kernel reports varies slightly between boots.
-	lostLittleMemory := n.Declared.MemoryMB < before.Declared.MemoryMB && !hasLostMemory(before, &n)
-	if !isNew && lostLittleMemory && previous.Parameters == def.Dynamic.Parameters {
-		n.Declared.MemoryMB = before.Declared.MemoryMB
-	}
-	if isNew || !slices.Equal(previous.Features, def.Features) {
-		n.Features = def.Features
-		n.Active = def.Active
-	}
-	if isNew || previous.Weight != def.Weight {
-		n.Weight = def.Weight
-	}
-	if isNew || !sameGRES(&previous.GRES, &def.GRES) {
-		n.GRES = def.GRES.Merge(detected)
-		n.GRESOverride = nil
-	}
-	isResized := n.Declared != before.Declared || !sameGRES(&previous.GRES, &def.GRES)
-	if isResized && m.work.checkResize(before, &n, m.work.cluster) != "" {
-		m.releaseJobsAwaitingPower(n.ID)
-		n.Power = m.work.Node(n.ID).Power // a request to power down may have become due
-	}
-	if conflict := m.work.checkResize(before, &n, m.work.cluster); isResized && conflict != "" {
-		n = *m.work.Node(before.ID)
-		n.SetProblem("new definition not applied: "+conflict+"; restart noded when the node has no jobs", m.work.now)
-		m.putNode(n)
-		return
-	}
-	lost := describeLostHardware(before, &n)
-	switch {
-	case isNew && (def.State == partition.NodeDown || def.Flags&partition.NodeDrain != 0):
-		if def.State == partition.NodeDown {
-			n.SetDown()
-		}
-		if def.Flags&partition.NodeDrain != 0 {
-			n.Drain()
-		}
-		n.SetReason(def.Reason, partition.ControllerUser, m.work.now)
-	case !isNew && lost != "" && previous.Parameters == def.Dynamic.Parameters && !n.HasLastingDrain():
-		n.Drain()
-		n.SetReason("has fewer resources than before: "+lost, partition.ControllerUser, m.work.now)
-	}
-	m.putNode(n)
-	if isNew || !slices.Equal(before.Features, n.Features) {
-		m.updateMembership([]job.NodeID{n.ID})
-	}
-}
-
-// hasLostMemory reports whether a node's memory has decreased by more than the tolerance.
-func hasLostMemory(before, after *partition.Node) bool {
-	return after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100
-}
-
-// describeLostHardware lists a node's resources that have decreased, or returns "". A node that
-// reports no GPUs at all may not have detected them yet.
-func describeLostHardware(before, after *partition.Node) string {
-	var list []string
-	if after.Declared.CPUs < before.Declared.CPUs {
-		list = append(list, fmt.Sprintf("CPUs %d of %d", after.Declared.CPUs, before.Declared.CPUs))
-	}
-	if hasLostMemory(before, after) {
-		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
-	}
-	for _, name := range gres.AcceleratorNames() {
-		count := after.FullGRES().Totals().Count(name)
-		if earlier := before.FullGRES().Totals().Count(name); count > 0 && count < earlier && !hasGainedDevices(before, after) {
-			list = append(list, fmt.Sprintf("gres/%s %d of %d", name, count, earlier))
-		}
-	}
-	return strings.Join(list, ", ")
-}
-
-// hasGainedDevices reports whether a node has more GPUs of some type than before, as after they were partitioned differently.
-func hasGainedDevices(before, after *partition.Node) bool {
-	earlier := before.FullGRES().Totals()
-	return slices.ContainsFunc(after.FullGRES().Totals(), func(now gres.Item) bool {
-		covers := func(it gres.Item) bool { return it.Name == now.Name && it.Type == now.Type && it.Count >= now.Count }
-		return now.Name == gres.GPU && now.Type != "" && !slices.ContainsFunc(earlier, covers)
-	})
-}
-
-// updateMembership updates the partitions after the given nodes were added, removed, defined or given
+// updateMembership updates the partitions after the given nodes were added, removed or given
 // other features.
 func (m *Machine) updateMembership(ids []job.NodeID) {
 	if len(ids) == 0 {
@@ -297,7 +210,7 @@ func (m *Machine) updateMembership(ids []job.NodeID) {
 		listed := nodeSet(m.nodeIDs(selector.Names))
 		isOutdated := func(id job.NodeID) bool {
 			n := m.work.Node(id)
-			belongs := n != nil && !n.AwaitsHardware() && (listed.Has(int(id)) || selector.Admits(n))
+			belongs := n != nil && (listed.Has(int(id)) || selector.Admits(n))
 			return belongs != row.members.Has(int(id))
 		}
 		if !slices.ContainsFunc(ids, isOutdated) {
@@ -312,24 +225,36 @@ func (m *Machine) updateMembership(ids []job.NodeID) {
 // selectNodes returns the members of a partition: the listed nodes that exist, followed by the other
 // selected nodes in the cluster's order.
 func (m *Machine) selectNodes(selector *settings.NodeSelector) []job.NodeID {
-	ids := slices.DeleteFunc(m.nodeIDs(selector.Names), func(id job.NodeID) bool { return m.work.Node(id).AwaitsHardware() })
+	ids := m.nodeIDs(selector.Names)
 	if !selector.IsOpen() {
 		return ids
 	}
 	listed := nodeSet(ids)
 	for n := range m.work.Nodes() {
-		if selector.Admits(n) && !n.AwaitsHardware() && !listed.Has(int(n.ID)) {
+		if selector.Admits(n) && !listed.Has(int(n.ID)) {
 			ids = append(ids, n.ID)
 		}
 	}
 	return ids
 }
 
-// ExpectsDynamicNodes reports whether p has no nodes, but dynamic nodes may join it.
-func (s *Snapshot) ExpectsDynamicNodes(p *partition.Partition) bool {
-	if len(p.Nodes) > 0 || !s.cluster.AllowsDynamicNodes() {
-		return false
+// ExpectsNodes reports whether p is going to have nodes whose hardware is not known yet: members that have not reported
+// it or, while p is empty, nodes that may join.
+func (s *Snapshot) ExpectsNodes(p *partition.Partition) bool {
+	if len(p.Nodes) > 0 {
+		return slices.ContainsFunc(p.Nodes, func(id job.NodeID) bool { return s.Node(id).IsExpected() })
 	}
 	selector, _ := s.cluster.NodeSelector(p.NodeList) // validated when it was stored
-	return selector.IsOpen()
+	return len(selector.Names) > 0 || selector.IsOpen() && s.cluster.AllowsDynamicNodes()
+}
+
+// isListedInPartition reports whether a partition selects a node by this name.
+func (s *Snapshot) isListedInPartition(name string) bool {
+	for p := range s.Partitions() {
+		selector, _ := s.cluster.NodeSelector(p.NodeList) // validated when it was stored
+		if slices.Contains(selector.Names, name) {
+			return true
+		}
+	}
+	return false
 }

@@ -37,7 +37,7 @@ func dynamicDefinition(name string, token uint64, cpus uint16, features ...strin
 	return partition.Node{
 		Name: name, Features: features, Active: features,
 		Declared: partition.Hardware{Sockets: 1, CoresPerSocket: cpus, ThreadsPerCore: 1, CPUs: uint32(cpus), MemoryMB: 8000},
-		Dynamic:  &partition.DynamicNode{TokenID: token, IsDefined: true, Features: features},
+		Dynamic:  &partition.DynamicNode{TokenID: token},
 	}
 }
 
@@ -48,7 +48,8 @@ func (h *harness) joinCmd(name string, token uint64) *ChangeTrust {
 // registerCmd returns the registration of a restarted daemon on a node that joined with token 1.
 func (h *harness) registerCmd(name string, cpus uint16, features ...string) *NodeRegister {
 	def := dynamicDefinition(name, 1, cpus, features...)
-	return &NodeRegister{Name: name, BootID: "boot", Journal: "j", Started: h.now, Definition: &def}
+	claim := &partition.NodeClaim{Spec: partition.NodeSpec{Omitted: partition.AllNodeKeys &^ partition.KeyFeatures, Features: features}}
+	return &NodeRegister{Name: name, BootID: "boot", Journal: "j", Started: h.now, Found: def.Declared, Claim: claim}
 }
 
 func (h *harness) addDynamic(name string, features ...string) {
@@ -85,7 +86,7 @@ func TestDeleteNodes_RevokesCreatedNode(t *testing.T) {
 func TestDynamicNode_Membership(t *testing.T) {
 	h := newDynamicHarness(t, 10)
 	h.must(h.joinCmd("x10", 1))
-	h.wantMembers("main", "n1") // its hardware is not known yet
+	h.wantMembers("main", "n1,x10")
 	h.must(h.registerCmd("x10", 4, "fast"))
 	h.addDynamic("x2")
 	h.wantMembers("main", "n1,x2,x10")
@@ -198,7 +199,7 @@ func TestDynamicNode_PowersUpWithOtherHardware(t *testing.T) {
 			h.must(&ChangePower{Resume: h.ids("x1")})
 			registration := h.registerCmd("x1", c.cpus)
 			registration.BootID = "second boot"
-			registration.Definition.Declared.MemoryMB = c.memoryMB
+			registration.Found.MemoryMB = c.memoryMB
 			h.must(registration)
 
 			n := h.node("x1")
@@ -243,7 +244,7 @@ func TestDynamicNode_HardwareChange(t *testing.T) {
 			}
 			second := h.registerCmd("x1", c.cpus)
 			second.GRES.GRES.Devices = gpus(c.gpus)
-			second.Definition.Dynamic.Parameters = c.parameters
+			second.Claim.Text = c.parameters
 			h.must(second)
 			n := h.m.Snapshot().NodeByName("x1")
 			if n.Declared.CPUs != c.wantCPUs || !strings.HasPrefix(n.Reason, c.wantReason) || n.Available() != (c.wantReason == "") {
@@ -272,8 +273,8 @@ func TestDynamicNode_BecomesDeclared(t *testing.T) {
 	h.wantState(id, job.Running, job.ReasonNone)
 	h.wantMembers("main", "x1,n1")
 	h.wantMembers("fast", "")
-	if n := h.m.Snapshot().NodeByName("x1"); n.Dynamic != nil || n.Declared.CPUs != 4 {
-		t.Errorf("x1 is dynamic (%t) with %d CPUs, want it as declared", n.Dynamic != nil, n.Declared.CPUs)
+	if n := h.m.Snapshot().NodeByName("x1"); n.IsDynamic() || n.Declared.CPUs != 4 {
+		t.Errorf("x1 is dynamic (%t) with %d CPUs, want it as declared", n.IsDynamic(), n.Declared.CPUs)
 	}
 }
 
@@ -356,11 +357,11 @@ func TestDynamicNode_StartsInItsDeclaredState(t *testing.T) {
 		h := newDynamicHarness(t, 10)
 		h.must(h.joinCmd("d1", 1))
 		c := h.registerCmd("d1", 4)
-		c.Definition.Reason = "burn-in"
+		c.Claim.Reason = "burn-in"
 		if isDown {
-			c.Definition.State = partition.NodeDown
+			c.Claim.Down = true
 		} else {
-			c.Definition.Flags = partition.NodeDrain
+			c.Claim.Drain = true
 		}
 		h.must(c)
 		n := h.node("d1")

@@ -38,8 +38,8 @@ type NodeRegister struct {
 	Health        *health.Report `wire:"16"` // sanitized; nil if the node sent none
 	RunsPreflight bool           `wire:"43"`
 	SentNS        int64          `wire:"75"` // nanoseconds since the node booted
-	// Definition is the new definition of a node that joined with a dynamic token, or nil.
-	Definition *partition.Node `wire:"200"`
+	// Claim is nil if the node claims nothing. The leader has checked it against the node's token.
+	Claim *partition.NodeClaim `wire:"200"`
 
 	Domain       partition.Domain `wire:"230"` // "" while the fabric is down
 	IMEXChannels uint32           `wire:"231"`
@@ -53,6 +53,11 @@ type NodeRegister struct {
 	ProvesRollback bool `wire:"311"`
 	// SkipsJobIDs qualifies ProvesRollback: the IDs that the lost changes may have used are skipped.
 	SkipsJobIDs bool `wire:"312"`
+}
+
+// Report returns the part of the registration from which the node is defined.
+func (c *NodeRegister) Report() *partition.NodeReport {
+	return &partition.NodeReport{Hardware: c.Found, GRES: c.GRES.GRES, Address: c.Address, Claim: c.Claim}
 }
 
 // AttemptID identifies one attempt of a job.
@@ -90,7 +95,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewDaemon && m.work.cluster.Programs.HealthCheck.RunsAtStart(booted || old.IsOff()) {
 		n.HealthCheckPending = true
 	}
-	if isNewDaemon && n.Dynamic != nil {
+	if isNewDaemon && n.IsDynamic() {
 		n.Arrive() // if scontrol has announced it
 	}
 	reboot := m.work.rebootInterruption(old, c.BootTime)
@@ -113,11 +118,6 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.Journal = c.Journal
 	n.BootTime = c.BootTime
 	n.Started = c.Started
-	n.Address = c.Address
-	if n.Flags&partition.NodeCloud != 0 && len(n.Address) > 1 && n.Address[0] == n.Name {
-		n.Address = n.Address[1:] // the name of a new machine need not resolve
-	}
-	n.OverrideAddress(old.AddressOverride)
 	n.Port = c.Port
 	n.HostName = c.HostName
 	n.OS = c.OS
@@ -135,7 +135,6 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	if isNewMachine := booted && n.Flags&partition.NodeCloud != 0; c.Domain != "" || isNewMachine {
 		n.Domain = c.Domain
 	}
-	mergeDetectedGRES(&n, &c.GRES.GRES)
 	n.LastSeen = m.work.now
 	if n.PendingRestore == c.Restore {
 		n.PendingRestore = 0
@@ -146,10 +145,10 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.MarkResponding(m.work.now)
 	n.SetProblem(c.Problem, m.work.now)
 	n.AwaitsReadiness = c.Starting && c.Problem != ""
-	m.putNode(n)
+	conflict := m.putReported(n, c.Report())
 	m.releaseUnlisted(&n, c.Running, reboot, lostState || c.IsAhead)
-	if def := c.Definition; def != nil && def.DefinesItself() && old.DefinesItself() && def.Dynamic.TokenID == old.Dynamic.TokenID {
-		m.redefineNode(old, def, &c.GRES.GRES)
+	if conflict != "" {
+		m.retryReport(n.ID, c.Report())
 	}
 	m.registerHealth(n.ID, booted, c.Health)
 	m.reviewJobsAwaitingDevices(n.ID)
@@ -523,17 +522,6 @@ func (m *Machine) overrideGRES(n *partition.Node, spec gres.Spec) string {
 		return fmt.Sprintf("jobs on node %s hold GRES %s; drain the node and wait for them to end", n.Name, name)
 	}
 	return ""
-}
-
-// mergeDetectedGRES completes the GRES of a registering node with those it detected. An override is
-// kept unless the node's devices no longer match it.
-func mergeDetectedGRES(n *partition.Node, detected *gres.Inventory) {
-	override := n.GRESOverride
-	n.GRES = n.FullGRES().Merge(detected)
-	n.GRESOverride = nil
-	if override != nil {
-		_ = n.OverrideGRES(override.Spec)
-	}
 }
 
 // isSubset reports whether every element of list is in all.

@@ -184,7 +184,7 @@ func TestConfigure_AddsAndRemovesNodes(t *testing.T) {
 		t.Errorf("partition has %v", p.Nodes)
 	}
 	bad := testCluster("n1")
-	bad.Partitions[0].NodeList = "n[1-2]"
+	bad.Partitions[0].NodeList = "n[1-"
 	h.mustFail(Invalid, &Configure{Cluster: bad})
 	if h.node("n5") == nil {
 		t.Error("rejected configuration changed the nodes")

@@ -2,7 +2,6 @@ package state
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"muster/conf/settings"
@@ -26,17 +25,15 @@ type ConfigConflict struct {
 // ConfigConflicts returns what forcing the configuration c would break: the running jobs that
 // would end, in the current order of their nodes, and the reservations that would lose a node.
 func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, reservations []string) {
-	next := make(map[string]*partition.Node, len(c.Nodes))
-	for i := range c.Nodes {
-		next[c.Nodes[i].Name] = &c.Nodes[i]
-	}
+	next := c.NodeTables()
 	removed := bitset.Of()
 	for n := range s.Nodes() {
 		def := next[n.Name]
-		if def == nil && n.Dynamic != nil {
+		if def == nil && n.IsDynamic() {
 			continue
 		}
-		if def == nil {
+		isRemoved := def == nil && n.Dynamic == nil
+		if isRemoved {
 			removed.Add(int(n.ID))
 		}
 		reason := s.checkNodeConflict(n, def, c)
@@ -46,7 +43,7 @@ func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, 
 		for j := range s.JobsOnNode(n.ID) {
 			p := s.Partition(j.Alloc.Partition)
 			hasFence := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
-			fenced := def == nil && hasFence
+			fenced := isRemoved && hasFence
 			if j.State.IsActive() || fenced {
 				jobs = append(jobs, ConfigConflict{Job: j.ID, Node: n.Name, Reason: reason, Fenced: fenced})
 			}
@@ -61,16 +58,19 @@ func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, 
 }
 
 // checkNodeConflict returns why the jobs on node n could not continue under the configuration c,
-// or "" if they could. def is the node's definition in c, or nil if it is removed.
+// or "" if they could. def is the node's definition in c, or nil if it has none.
 func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *settings.Cluster) string {
 	u := s.NodeUse(n.ID)
 	if u == nil || u.Jobs == 0 {
 		return ""
 	}
-	if def == nil {
+	if def == nil && n.Dynamic == nil {
 		return "the node would be removed"
 	}
-	after := reconfigureNode(n, s.nodeDefinition(n.Name), def)
+	after, err := ReconfigureNode(n, def, c)
+	if err != nil {
+		return err.Error()
+	}
 	return s.checkResize(n, &after, c)
 }
 
@@ -112,16 +112,6 @@ func missingGRES(n *partition.Node, u *NodeUse) string {
 		}
 	}
 	return ""
-}
-
-// nodeDefinition returns a node as defined in the current configuration, or nil if it is not
-// listed.
-func (s *Snapshot) nodeDefinition(name string) *partition.Node {
-	i := slices.IndexFunc(s.cluster.Nodes, func(n partition.Node) bool { return n.Name == name })
-	if i < 0 {
-		return nil
-	}
-	return &s.cluster.Nodes[i]
 }
 
 // describeConflicts returns the error text for a configuration that is rejected because of

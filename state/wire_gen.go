@@ -368,7 +368,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Bool(43, &n.RunsPreflight)
 	coder.Bool(44, &n.Starting)
 	coder.Int64(75, &n.SentNS)
-	wire.Pointer(coder, 200, &n.Definition)
+	wire.Pointer(coder, 200, &n.Claim)
 	wire.Text(coder, 230, &n.Domain)
 	wire.Uint(coder, 231, &n.IMEXChannels)
 	wire.Uint(coder, 290, &n.OldestVersion)

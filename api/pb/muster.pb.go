@@ -1531,8 +1531,7 @@ type Hello struct {
 	// The stream only announces that the daemon will be silent while its jobs keep running, and is answered
 	// with ToNode.absence. Only name, boot_id, journal_id and sent_ns are set.
 	AnnouncesAbsence bool     `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
-	Dynamic          bool     `protobuf:"varint,200,opt,name=dynamic" json:"dynamic,omitempty"`                                    // the daemon runs with --dynamic
-	NodeParameters   string   `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // its --conf option
+	NodeParameters   string   `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // the daemon's --conf option
 	History          *History `protobuf:"bytes,20,opt,name=history" json:"history,omitempty"`                                      // absent if no leader has sent it a desired state
 	// The controller that holds the stream sets these.
 	Source        string `protobuf:"bytes,21,opt,name=source" json:"source,omitempty"`                      // the IP address from which the node has connected
@@ -1729,13 +1728,6 @@ func (x *Hello) GetSentNs() int64 {
 func (x *Hello) GetAnnouncesAbsence() bool {
 	if x != nil {
 		return x.AnnouncesAbsence
-	}
-	return false
-}
-
-func (x *Hello) GetDynamic() bool {
-	if x != nil {
-		return x.Dynamic
 	}
 	return false
 }
@@ -8017,7 +8009,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\x90\a\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\xf5\x06\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8047,8 +8039,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12\x16\n" +
 	"\x06health\x18\x13 \x01(\fR\x06health\x12\x17\n" +
 	"\asent_ns\x18K \x01(\x03R\x06sentNs\x12+\n" +
-	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12\x19\n" +
-	"\adynamic\x18\xc8\x01 \x01(\bR\adynamic\x12(\n" +
+	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12(\n" +
 	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParameters\x12)\n" +
 	"\ahistory\x18\x14 \x01(\v2\x0f.muster.HistoryR\ahistory\x12\x16\n" +
 	"\x06source\x18\x15 \x01(\tR\x06source\x12\x1a\n" +

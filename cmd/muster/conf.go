@@ -105,6 +105,9 @@ func confCheck(c *cli.Context) error {
 	file, err := conf.Load(c.Args().First())
 	if err == nil {
 		err = checkSubmitScript(file.Cluster.JobSubmit, c.App.ErrWriter)
+		if names := file.Cluster.NamesWithoutTable(); len(names) > 0 {
+			fmt.Fprintf(c.App.ErrWriter, "Note: no [[node]] table has %s; muster conf diff reports the names that have not joined.\n", hostlist.Compress(names))
+		}
 	}
 	if c.Bool("json") {
 		return errors.Join(err, cmdline.PrintJSON(c, describeCheck(c.Args().First(), file, err)))

@@ -78,13 +78,9 @@ func nodedCommand() *cli.Command {
 				Name: "socket", Value: "/run/muster/agent.sock", Destination: &opts.node.Socket,
 				Usage: "`PATH` of the socket that commands on this host connect to",
 			},
-			&cli.BoolFlag{
-				Name: "dynamic", Aliases: []string{"Z"}, Destination: &opts.node.Dynamic,
-				Usage: "register with the detected hardware, as a node that cluster.toml does not declare; the host must have joined with a dynamic token",
-			},
 			&cli.StringFlag{
 				Name: "conf", Destination: &opts.node.NodeParameters,
-				Usage: "slurm.conf node `PARAMETERS` of a dynamic node, which override the detected values, such as \"Feature=a,b RealMemory=64000\"",
+				Usage: "slurm.conf node `PARAMETERS` that override the detected values but not cluster.toml, such as \"Feature=a,b RealMemory=64000\"",
 			},
 			&cli.StringFlag{
 				Name: "cgroup-parent", Destination: &opts.node.CgroupParent, DefaultText: "the daemon's own",
@@ -147,11 +143,8 @@ func (opts *nodedOptions) complete(c *cli.Context) error {
 	if err := checkUsage(c, "certs", "controllers"); err != nil {
 		return err
 	}
-	if opts.node.NodeParameters != "" && !opts.node.Dynamic {
-		return errors.New("--conf requires --dynamic; declared nodes are configured in cluster.toml")
-	}
-	if opts.node.Dynamic && opts.login {
-		return errors.New("--dynamic cannot be combined with --login")
+	if opts.node.NodeParameters != "" && opts.login {
+		return errors.New("--conf cannot be combined with --login")
 	}
 	if err := conf.CheckNodeParameters(opts.node.NodeParameters); err != nil {
 		return fmt.Errorf("--conf: %w", err)

@@ -129,7 +129,7 @@ type Limits struct {
 	MaxArraySize     uint32 `wire:"1" toml:"limits.max_array_size" type:"count" default:"1000001" max:"4000001" doc:"Job array indexes must be less than this (MaxArraySize)."`
 	MaxJobs          uint32 `wire:"2" toml:"limits.max_jobs" type:"count" default:"1000000" doc:"Maximum number of pending, running and recently finished jobs held in memory (MaxJobCount)."`
 	FirstJobID       job.ID `wire:"245" toml:"limits.first_job_id" type:"count" default:"1" max:"67108863" doc:"Lowest ID that a new job gets (FirstJobId). Raising it skips IDs; lowering it has no effect."`
-	MaxNodeCount     uint32 `wire:"200" toml:"limits.max_node_count" default:"0" max:"65536" doc:"Maximum number of nodes, declared and [dynamic](../admin/dynamic-nodes.md) (MaxNodeCount). A value that does not exceed the number of declared nodes allows no dynamic nodes."`
+	MaxNodeCount     uint32 `wire:"200" toml:"limits.max_node_count" default:"0" max:"65536" doc:"Maximum number of nodes, declared and [dynamic](../admin/nodes.md) (MaxNodeCount). A value that does not exceed the number of declared nodes allows no dynamic nodes."`
 	MaxScript        uint32 `wire:"3" toml:"limits.max_script" type:"bytes" default:"4M" min:"1M" max:"13M" doc:"Maximum size of a batch script. Together with max_environment, at most 14M."`
 	MaxEnv           uint32 `wire:"4" toml:"limits.max_environment" type:"bytes" default:"2M" min:"1M" max:"13M" doc:"Maximum size of a job's environment."`
 	MaxUserRecordsMB uint64 `wire:"20" toml:"limits.max_user_records" type:"megabytes" default:"512M" doc:"Maximum total size of the options and steps of one user's jobs in the controllers' memory. 0 means no limit."`

@@ -17,6 +17,7 @@
 //   - values lists the permitted words. A string stores the word, or "" for none. A number stores the word's position,
 //     and a boolean whether it is the second.
 //   - default, min and max are written like the value. hint is added to the error for a value beyond min or max.
+//   - empty makes an empty list differ from an omitted one, which is nil.
 //   - common puts the key at the top of the reference page, and subject below a heading within its table. The subject of
 //     a struct applies to its fields.
 //   - since is the cluster version that introduced the key. The default of such a key is shown but not stored, so its

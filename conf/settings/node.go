@@ -60,7 +60,7 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device, topology *p
 		FailureSignatures: c.FailureSignatures,
 
 		ScratchDir: n.Scratch, GPUMonitor: n.GPUMonitor, Devices: declared, NICRoles: n.GRES.Roles,
-		DeclaresGRES: !inventory.Detected && len(inventory.Devices)+len(inventory.Counts) > 0,
+		DeclaresGRES: inventory.IsDeclared(),
 		ShardsPerGPU: uint32(inventory.Shards().PerGPU),
 		Size:         n.Size(),
 	}

@@ -21,7 +21,7 @@ const MaxNodeCount = 65536
 type NodeSet struct {
 	Name    string `wire:"1" toml:"name" doc:"Name of the node set. It must differ from every node's name. Required."`
 	Feature string `wire:"2" toml:"feature" doc:"The set includes every node that has this feature."`
-	Nodes   string `wire:"3" toml:"nodes" doc:"Declared nodes in the set, as a hostlist expression, or ALL."`
+	Nodes   string `wire:"3" toml:"nodes" doc:"Nodes in the set, as a hostlist expression, or ALL. They need not have joined yet."`
 }
 
 // NodeSelector is a partition's node list with its node sets resolved.
@@ -141,3 +141,40 @@ func (c *Cluster) NodeLimit() int { return max(int(c.Limits.MaxNodeCount), len(c
 
 // AllowsDynamicNodes reports whether the limit on nodes exceeds the number of declared nodes.
 func (c *Cluster) AllowsDynamicNodes() bool { return c.NodeLimit() > len(c.Nodes) }
+
+// NamesWithoutTable returns the sorted names of the nodes that partitions, node sets, topologies or health tests list,
+// and that no [[node]] table has. c must be valid.
+func (c *Cluster) NamesWithoutTable() []string {
+	var names []string
+	add := func(list string) {
+		selector, _ := c.NodeSelector(list)
+		names = append(names, selector.Names...)
+	}
+	for i := range c.Partitions {
+		add(c.Partitions[i].NodeList)
+	}
+	for _, set := range c.NodeSets {
+		add(set.Name)
+	}
+	for _, t := range c.Topologies {
+		for _, leaf := range t.Leaves {
+			names = append(names, leaf.Nodes...)
+		}
+	}
+	for _, test := range c.Health.Tests {
+		names = append(names, test.Nodes...)
+	}
+	tables := c.NodeTables()
+	names = slices.DeleteFunc(names, func(name string) bool { return tables[name] != nil })
+	slices.SortFunc(names, hostlist.Compare)
+	return slices.Compact(names)
+}
+
+// NodeTables returns the elements of c.Nodes by name.
+func (c *Cluster) NodeTables() map[string]*partition.Node {
+	tables := make(map[string]*partition.Node, len(c.Nodes))
+	for n := range c.DeclaredNodes() {
+		tables[n.Name] = n
+	}
+	return tables
+}

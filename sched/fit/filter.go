@@ -129,8 +129,8 @@ func (c *cluster) filterNodes(class *view.Class, key *candidateKey) *candidateSe
 			matches[group] = placement.Suits(class.Request, h) && hasFeatures(h, class.Features)
 		}
 		switch {
-		case !matches[group]:
-		case !h.Node.AvailableFor(class.Request), h.Node.IsOlderThan(class.Version), avoided.Has(node):
+		case !matches[group] && !h.Node.AwaitsHardware(): // which may turn out to suit the job
+		case h.Node.AwaitsHardware(), !h.Node.AvailableFor(class.Request), h.Node.IsOlderThan(class.Version), avoided.Has(node):
 			unavailable = append(unavailable, node)
 		case h.Node.SparePool != "" && !key.usesSparePools:
 			pooled = append(pooled, node)

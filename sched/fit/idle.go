@@ -68,6 +68,10 @@ func (f *Finder) checkFeasibility(q *Query) job.PendingReason {
 	if degraded := f.nodesAwaitingRepair(q); len(degraded) > 0 {
 		return job.NodesUnavailable(len(degraded), f.listNodes(degraded))
 	}
+	expected := slices.DeleteFunc(slices.Clone(q.set.unavailable), func(node int) bool { return !f.host(node).Node.IsExpected() })
+	if len(expected) > 0 {
+		return job.ReasonReqNodeNotAvail.With("it waits for nodes that have not reported their hardware yet: " + f.listNodes(expected))
+	}
 	return job.ReasonPartitionConfig.Withf("no nodes of partition %s can ever satisfy the request", q.Partition.Name)
 }
 

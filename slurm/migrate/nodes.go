@@ -48,9 +48,7 @@ func (m *migration) importNodes(devices *gresConf) {
 			t := m.addTable("node")
 			m.writeNodeAddresses(t, group.Params, batch.nodes)
 			m.writeNodeShape(t, group)
-			if len(resources) > 0 {
-				t.setList("gres", formatGRES(resources))
-			}
+			t.setList("gres", formatGRES(resources)) // even if empty: Slurm offers no GPUs that it only detects
 			if batch.key.devices != "" {
 				t.set("devices", batch.key.devices)
 			}
@@ -130,7 +128,7 @@ func (m *migration) writeNodeShape(t *table, group *slurmconf.NodeGroup) {
 		{"cores", s.CoresPerSocket, false},
 		{"threads", s.ThreadsPerCore, false},
 		{"memory", max(1, s.MemoryMB), false},
-		{"tmp_disk", min(s.TmpDiskMB, math.MaxUint32), s.TmpDiskMB == 0},
+		{"tmp_disk", min(s.TmpDiskMB, math.MaxUint32), false},
 		{"core_spec", s.CoreSpecCount, s.CoreSpecCount == 0},
 		{"mem_spec", s.MemSpecMB, s.MemSpecMB == 0},
 	} {

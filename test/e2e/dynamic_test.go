@@ -80,3 +80,78 @@ func TestDynamicNodes(t *testing.T) {
 		s.checkContains("muster join as "+name, out.Stderr, want)
 	}
 }
+
+// TestNodeTables names nodes in cluster.toml before and after they join, without declaring their hardware.
+func TestNodeTables(t *testing.T) {
+	t.Parallel()
+	s := &session{Cluster: cluster.Up(t, "--nodes", "0", "--controllers", "1"), t: t, dir: t.TempDir()}
+	apply := func(table string, wantCode int) string {
+		t.Helper()
+		const debug = "[[partition]]\nname = 'debug'\nnodes = 'gpu3'\n"
+		out := s.Run(t.Context(), s.dir, "", "muster", "conf", "apply", s.editedConfig("[limits]", debug+table+"\n[limits]"))
+		if out.Code != wantCode {
+			t.Fatalf("apply %q: %+v", table, out)
+		}
+		return out.Stdout + out.Stderr
+	}
+	awaitJob := func(id, want string) {
+		t.Helper()
+		s.await("job "+id+" to be "+want, func() bool {
+			return strings.Contains(s.MustRun(s.dir, "scontrol", "show", "job", id), "JobState="+want)
+		})
+	}
+	showNode := func() string { return s.MustRun(s.dir, "scontrol", "show", "node", "gpu3") }
+
+	s.checkContains("conf apply", apply("", 0), "node gpu3: the file names it, but it has not joined")
+	running := s.submit("-p", "debug", "-G1", "--wrap", "sleep 600")
+	if out, err := s.Muster("dev", "start", "--dir", s.Dir, "--dynamic", "--cpus", "4", "--mem", "4000", "--gres", "gpu:a100:2", "node/gpu3"); err != nil {
+		t.Fatalf("start gpu3: %v\n%s", err, out)
+	}
+	awaitJob(running, "RUNNING")
+
+	const table = "[[node]]\nnames = 'gpu3'\n"
+	apply(table+"restricted_cores_per_gpu = 1\nmem_spec = 500", 0)
+	s.checkContains("scontrol show node", showNode(), "CPUTot=4", "RealMemory=4000", "gpu:a100:2", "MemSpecLimit=500", "RestrictedCoresPerGPU=1")
+	s.MustRun(s.dir, "srun", "-G1", "true")
+	s.checkContains("conf apply", apply(table+"mem_spec = 5000", 1), "node gpu3: mem_spec: 5000 MB of 4000 MB")
+
+	s.checkContains("conf apply", apply("[[node]]\nnames = 'new1'\nfeatures = ['new']", 0), "node gpu3: stays in the cluster")
+	if node := showNode(); strings.Contains(node, "MemSpecLimit=500") || !strings.Contains(node, "RealMemory=4000") {
+		t.Errorf("without its table, the node is:\n%s", node)
+	}
+	s.checkContains("scontrol show job", s.MustRun(s.dir, "scontrol", "show", "job", running), "JobState=RUNNING", "Restarts=0")
+
+	s.checkContains("sinfo", s.MustRun(s.dir, "sinfo", "-h", "-N", "-o", "%N %R %t"), "new1 main unk")
+	waiting := s.submit("-C", "new", "--wrap", "true")
+	s.await("the job to say what it waits for", func() bool {
+		return strings.Contains(s.MustRun(s.dir, "muster", "why", waiting), "not reported their hardware yet: new1")
+	})
+	if err := os.Rename(filepath.Join(s.dir, "new.toml"), filepath.Join(s.Dir, "cluster.toml")); err != nil {
+		t.Fatal(err)
+	}
+	s.Start("node/new1")
+	awaitJob(waiting, "COMPLETED")
+}
+
+// TestJobsWaitForFirstReport submits jobs of many shapes while the size of the only node is unknown.
+func TestJobsWaitForFirstReport(t *testing.T) {
+	t.Parallel()
+	s := &session{Cluster: cluster.Up(t, "--nodes", "0", "--controllers", "1"), t: t, dir: t.TempDir()}
+	config := s.editedConfig("[limits]", "[[node]]\nnames = 'n1'\ngres = ['gpu:2']\n[limits]", "\n[policy]", "\n[policy]\ndef_share_per_gpu = true")
+	s.MustRun(s.dir, "muster", "conf", "apply", config)
+	var ids []string
+	for _, option := range []string{"-n1", "-G1", "--exclusive", "--mem=0", "-wn1"} {
+		id := s.submit(option, "--wrap", "true")
+		s.checkContains("muster why after "+option, s.MustRun(s.dir, "muster", "why", id), "n1")
+		s.checkContains("scontrol show job", s.MustRun(s.dir, "scontrol", "show", "job", id), "JobState=PENDING")
+		ids = append(ids, id)
+	}
+	s.checkContains("scontrol show node", s.MustRun(s.dir, "scontrol", "show", "node", "n1"), "State=UNKNOWN", "CPUTot=0")
+	if err := os.Rename(config, filepath.Join(s.Dir, "cluster.toml")); err != nil {
+		t.Fatal(err)
+	}
+	s.Start("node/n1")
+	s.await("the jobs to complete", func() bool {
+		return strings.Count(s.MustRun(s.dir, "sacct", "-nXP", "-j", strings.Join(ids, ","), "-o", "State"), "COMPLETED") == len(ids)
+	})
+}

@@ -50,7 +50,7 @@ func (c *Cluster) StartDynamic(ctx context.Context, target string, node DynamicN
 	}
 	d, _, _ := c.find(target) // nil for a new node
 	isMember := slices.ContainsFunc(list.Nodes, func(n api.NodeRecord) bool { return n.Name == name })
-	hasJoined := d != nil && slices.Contains(d.Args, "--dynamic") && isMember
+	hasJoined := d != nil && isMember
 	if !hasJoined {
 		if err := c.join(ctx, client, name); err != nil {
 			return fmt.Errorf("join node %s: %w", name, err)
@@ -60,7 +60,7 @@ func (c *Cluster) StartDynamic(ctx context.Context, target string, node DynamicN
 		d = &Daemon{Kind: kindNode, Name: name, BootID: newBootID()}
 		c.Daemons = append(c.Daemons, d)
 	}
-	d.Args = append(c.daemonArgs(d), "--dynamic")
+	d.Args = c.daemonArgs(d)
 	if node.Features != "" {
 		d.Args = append(d.Args, "--conf", "Feature="+node.Features)
 	}

@@ -2,6 +2,7 @@ package dev
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -221,6 +222,10 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 	if err != nil {
 		return fmt.Errorf("create devices of node %s: %w", n.Name, err)
 	}
+	var size Options // for what the node's table omits
+	size.setDefaults()
+	n.Declared.CoresPerSocket = cmp.Or(n.Declared.CoresPerSocket, uint16(size.CPUs))
+	n.Declared.MemoryMB = cmp.Or(n.Declared.MemoryMB, size.MemoryMB)
 	d := conf.Declaration{
 		Sockets: uint32(n.Declared.Sockets), CoresPerSocket: uint32(n.Declared.CoresPerSocket),
 		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,

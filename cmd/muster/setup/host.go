@@ -132,7 +132,6 @@ func (h *Host) nodeFlags(n nodeSettings) []string {
 	if !n.Dynamic {
 		return flags
 	}
-	flags = append(flags, "--dynamic")
 	parameters := n.Conf
 	if len(n.Features) > 0 {
 		parameters = strings.TrimSpace(parameters + " Feature=" + strings.Join(n.Features, ","))

@@ -218,12 +218,12 @@ func (s *submission) checkGRES(req *job.Request) error {
 	return nil
 }
 
-// awaitsNodes reports whether one of the job's partitions is empty until dynamic nodes join it. The
+// awaitsNodes reports whether one of the job's partitions waits for nodes to join. The
 // GRES and features of those nodes are not known yet.
 func (s *submission) awaitsNodes(req *job.Request) bool {
 	return slices.ContainsFunc(req.Partitions, func(name string) bool {
 		p := s.snap.Partition(name)
-		return p != nil && s.snap.ExpectsDynamicNodes(p)
+		return p != nil && s.snap.ExpectsNodes(p)
 	})
 }
 

@@ -107,6 +107,10 @@ func (s *submission) findObstacle(req *job.Request, p *partition.Partition, requ
 	}
 	o = s.explainInfeasible(trial)
 	o.isHardware = !o.isLimit
+	if o.isHardware && s.snap.ExpectsNodes(p) {
+		o.rejection = o.rejection.WithHint(fmt.Sprintf("partition %s waits for nodes to report their hardware", p.Name))
+		return cmp.Or(access, o), true
+	}
 	if o.isLimit && isLenient || o.isHardware && s.held {
 		return cmp.Or(access, o), true
 	}

@@ -95,7 +95,7 @@ func TestConfigure_PreviewRemovedGRES(t *testing.T) {
 	if err := c.Call(t, 0, api.MethodConfigure, edited(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if !hasPrefixes(got.Effects, []string{"node n[1-3]: its daemon will register again"}) {
+	if !hasPrefixes(got.Effects, []string{"node n[1-3]: will offer the GPUs that it detects"}) {
 		t.Errorf("effects: %q", got.Effects)
 	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"
@@ -52,7 +51,9 @@ func (p *preview) compute() error {
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
 	p.noteRevocations()
 	p.noteLosses()
-	p.noteDynamicNodes()
+	if err := p.noteNodeTables(); err != nil {
+		return err
+	}
 	p.noteRemovedPartitions()
 	p.noteRevertedChanges(before)
 	p.noteUnresponsiveNodes()
@@ -100,7 +101,7 @@ func (p *preview) noteDaemonEffects(c *conf.Change) {
 		p.addEffect("node %s: the daemon does not read data_dir from cluster.toml; when the node has no jobs, restart it with --data DIR", c.Names)
 	case "gres":
 		if c.IsCleared() {
-			p.addEffect("node %s: its daemon will register again, with the GPUs that it detects as the node's GRES", c.Names)
+			p.addEffect("node %s: will offer the GPUs that it detects; gres = [] offers none", c.Names)
 		}
 	case "state", "reason":
 		p.addEffect("node %s: except for CLOUD, %s applies only when a node is added; change it with scontrol update", c.Names, c.Key)
@@ -137,24 +138,6 @@ func (p *preview) noteLosses() {
 	}
 	for _, name := range reservations {
 		p.ends = append(p.ends, fmt.Sprintf("reservation %s: some of its nodes are removed", name))
-	}
-}
-
-// noteDynamicNodes reports dynamic nodes that the file declares, or for which it leaves no room.
-func (p *preview) noteDynamicNodes() {
-	var declared []string
-	for n := range p.after.Cluster.DeclaredNodes() {
-		if current := p.snap.NodeByName(n.Name); current != nil && current.Dynamic != nil {
-			declared = append(declared, n.Name)
-		}
-	}
-	if len(declared) > 0 {
-		p.addEffect("node %s: is a dynamic node and becomes a declared node; its host stays, and the file replaces its --conf", hostlist.Compress(declared))
-	}
-	dynamic := p.snap.NodeCount() - len(p.snap.Cluster().Nodes) - len(declared)
-	lowersLimit := p.after.Cluster.NodeLimit() < p.snap.Cluster().NodeLimit()
-	if lowersLimit && len(p.after.Cluster.Nodes)+dynamic > p.after.Cluster.NodeLimit() {
-		p.addEffect("the cluster keeps its %s, but exceeds max_node_count, so no more can join", english.Count(dynamic, "dynamic node"))
 	}
 }
 
@@ -262,8 +245,11 @@ func samePartition(a, b *partition.Partition) bool {
 // sameNode reports whether a node agrees with its definition in all settings that scontrol can
 // change and that applying a file resets.
 func sameNode(current, def *partition.Node) bool {
-	sameFeatures := slices.Equal(current.Features, def.Features) && slices.Equal(current.ActiveFeatures(), def.ActiveFeatures())
-	return sameFeatures && current.Weight == def.Weight && current.GRESOverride == nil && current.CPUBind == ""
+	configured := *current
+	configured.Table = def.AsSpec()
+	spec := configured.Spec()
+	sameFeatures := slices.Equal(current.Features, spec.Features) && slices.Equal(current.ActiveFeatures(), spec.Features)
+	return sameFeatures && current.Weight == spec.Weight && current.GRESOverride == nil && current.CPUBind == ""
 }
 
 // hasScontrolChanges reports whether any node, partition or power exclusion differs from the active configuration.

@@ -2,11 +2,9 @@ package dispatch
 
 import (
 	"maps"
-	"slices"
 	"time"
 
 	"muster/api/pb"
-	"muster/conf/settings"
 	"muster/ctld/nodes/nodecmd"
 	"muster/gres"
 	"muster/internal/bitset"
@@ -251,20 +249,6 @@ func toUsage(u *pb.Usage) job.Usage {
 // maxAddresses bounds the addresses that one node may register.
 const maxAddresses = 64
 
-// withDeclaredAddresses replaces the node's name, which it reports as its first address, with the
-// addresses that cluster.toml declares for it.
-func withDeclaredAddresses(c *settings.Cluster, name string, reported []string) []string {
-	if c == nil || len(reported) == 0 || reported[0] != name {
-		return reported
-	}
-	for i := range c.Nodes {
-		if n := &c.Nodes[i]; n.Name == name && len(n.Address) > 0 {
-			return slices.Concat(n.Address, reported[1:])
-		}
-	}
-	return reported
-}
-
 // newRegistration converts a node's hello to a state command without its attempts, bounding all untrusted values.
 func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r := &state.NodeRegister{
@@ -283,7 +267,8 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 		return r
 	}
 	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
-		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus, MemoryMB: f.MemoryMb, TmpDiskMB: f.TmpDiskMb}
+		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus,
+		MemoryMB: min(f.MemoryMb, partition.MaxReportedMB), TmpDiskMB: min(f.TmpDiskMb, partition.MaxReportedMB)}
 	for _, dev := range f.Devices[:min(len(f.Devices), nodecmd.MaxDevices)] {
 		if dev.Index >= nodecmd.MaxDevices { // sets of devices take one bit for each number up to the highest
 			continue
@@ -324,8 +309,9 @@ func addTopology(inv *gres.Inventory, f *pb.Inventory) {
 }
 
 func toDevice(d *pb.Device) gres.Device {
+	const maxType = 100 // bytes; the state machine compares the types of all declared and detected devices
 	g := gres.Device{
-		Name: sanitize(d.Name), Type: sanitize(d.Type), Index: int(d.Index),
+		Name: sanitize(d.Name), Type: english.Clip(sanitize(d.Type), maxType), Index: int(d.Index),
 		File: sanitize(d.File), UUID: sanitize(d.Uuid), VisibleEnv: sanitize(d.Visible),
 	}
 	for _, c := range d.Cores {

@@ -2,7 +2,6 @@ package dispatch
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -204,22 +203,23 @@ func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	h := s.hello
 	sameDaemon := n.BootID == h.BootId && n.Journal == h.JournalId && int64(n.Started) == h.StartedMs
 	isFlagged := n.Flags&(partition.NodeNotResponding|partition.NodeInvalidReg|partition.NodePoweringUp) != 0
-	isDefined := n.Dynamic == nil || n.Dynamic.IsDefined
 	sameShepherd := uint32(n.NewestVersion) == h.Build.GetNewest() // an idle node replaces one of another release
-	return sameDaemon && sameShepherd && isDefined && !isFlagged && s.problem(snap) == "" && s.hasCurrentHardware(snap, n)
+	return sameDaemon && sameShepherd && !isFlagged && s.problem(snap) == "" && s.hasCurrentHardware(snap, n)
 }
 
 // hasCurrentHardware reports whether registering would leave the node's hardware, fabric and GRES unchanged. It may
-// not after the declaration has changed, or after a disk, a driver or a GPU monitor has appeared late.
+// not after a disk, a driver or a GPU monitor has appeared late.
 func (s *Session) hasCurrentHardware(snap *state.Snapshot, n *partition.Node) bool {
 	r := newRegistration(s.hello, "")
 	if r.Found != n.Reported || r.IMEXChannels != n.IMEXChannels || r.Domain != "" && r.Domain != n.Domain {
 		return false
 	}
-	detected := r.GRES.GRES.Relabel(declaredDevices(snap, s.name))
-	current := n.FullGRES()
-	merged := current.Merge(&detected)
-	return bytes.Equal(wire.Encode(nil, &merged), wire.Encode(nil, current))
+	next, err := s.define(snap, n)
+	if err != nil || n.Report == nil {
+		return false
+	}
+	next.Report.Address = n.Report.Address // they vary with the controller that the node has reached
+	return bytes.Equal(wire.Encode(nil, next.Report), wire.Encode(nil, n.Report))
 }
 
 // register proposes the node's registration and schedules the initial sync for when it is
@@ -227,7 +227,8 @@ func (s *Session) hasCurrentHardware(snap *state.Snapshot, n *partition.Node) bo
 func (s *Session) register() {
 	d := s.d
 	snap := d.cfg.Core.Snapshot()
-	if reason := s.refusal(snap); reason != "" {
+	if snap.Configuration().Serial != 0 && snap.NodeByName(s.name) == nil {
+		reason := unknownNodeText(s.name)
 		d.cfg.Log.Warn("refused to register node", "node", s.name, "reason", reason)
 		s.refuse(reason)
 		return
@@ -272,14 +273,8 @@ func (s *Session) registration(snap *state.Snapshot) *state.NodeRegister {
 	command.Running = s.runningAttempts(snap)
 	command.IsAhead = s.isAhead(snap)
 	command.ProvesRollback = s.provesRollback(snap)
-	command.Definition, _ = s.definition(snap) // the error is the node's problem
-	n := cmp.Or(command.Definition, snap.NodeByName(s.name))
-	if n != nil && n.Dynamic != nil {
-		command.Address = dynamicAddresses(n, command.Address)
-		command.GRES.GRES = command.GRES.GRES.Relabel(n.Dynamic.GRES.Devices)
-	} else {
-		command.Address = withDeclaredAddresses(snap.Cluster(), s.name, command.Address)
-		command.GRES.GRES = command.GRES.GRES.Relabel(declaredDevices(snap, s.name))
+	if n := snap.NodeByName(s.name); n != nil {
+		command.Claim, _ = s.nodeClaim(snap, n, &command.GRES.GRES) // the error is the node's problem
 	}
 	return command
 }
@@ -441,7 +436,7 @@ func (s *Session) nodeConfig(snap *state.Snapshot) *pb.NodeConfig {
 	}
 	return &pb.NodeConfig{
 		Serial:              snap.Configuration().Serial,
-		Settings:            wire.EncodeInstruction(nil, c.ForNode(n, declaredDevices(snap, n.Name), snap.TopologyOfNode(n))),
+		Settings:            wire.EncodeInstruction(nil, c.ForNode(n, n.Spec().GRES.Devices, snap.TopologyOfNode(n))),
 		ControllerAddresses: s.d.cfg.Controllers,
 		ClusterVersion:      uint32(snap.Version()),
 	}

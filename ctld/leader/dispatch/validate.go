@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,15 +19,18 @@ func (s *Session) problem(snap *state.Snapshot) string {
 		return fmt.Sprintf("it supports cluster version %s, but the cluster has version %d; install the controllers' release",
 			version.Range(oldest, newest), snap.Version())
 	}
-	def, err := s.definition(snap)
+	old := snap.NodeByName(s.name)
+	if old == nil {
+		return s.hello.Problem
+	}
+	n, err := s.define(snap, old)
 	if err != nil {
 		return err.Error()
 	}
-	n := cmp.Or(def, snap.NodeByName(s.name))
-	if s.hello.Problem != "" || n == nil || snap.Cluster().Policy.ConfigOverrides {
+	if s.hello.Problem != "" || snap.Cluster().Policy.ConfigOverrides {
 		return s.hello.Problem
 	}
-	return resourceShortfall(n, s.hello.Inventory)
+	return resourceShortfall(&n, s.hello.Inventory)
 }
 
 // minCloudMemoryPercent replaces partition.MinMemoryPercent for cloud nodes, which are usually declared with the
@@ -46,7 +48,7 @@ func resourceShortfall(n *partition.Node, found *pb.Inventory) string {
 	addShortfall := func(resource string, got, want uint64) {
 		list = append(list, fmt.Sprintf("%s %d of %d", resource, got, want))
 	}
-	if want := uint64(n.Size().CPUs); declaresCPUs(n) && uint64(found.Cpus) < want {
+	if want := uint64(n.Size().CPUs); uint64(found.Cpus) < want {
 		addShortfall("CPUs", uint64(found.Cpus), want)
 	}
 	percent := uint64(partition.MinMemoryPercent)
@@ -106,8 +108,4 @@ func countGPUs(n *partition.Node, found *pb.Inventory) []gpuCount {
 		}
 	}
 	return counts
-}
-
-func declaresCPUs(n *partition.Node) bool {
-	return n.Declared.CPUs != 0 || n.Declared.Sockets != 0 || n.Declared.CoresPerSocket != 0
 }

@@ -100,7 +100,7 @@ func isInState(n *partition.Node, name string) bool {
 	case "DRAIN":
 		return n.Flags&partition.NodeDrain != 0
 	case "DYNAMIC_NORM":
-		return n.Dynamic != nil
+		return n.IsDynamic()
 	case "FAIL":
 		return n.Flags&partition.NodeFail != 0
 	case "INVALID_REG":

@@ -206,7 +206,7 @@ func (p *Planner) suspendCandidates(snap *state.Snapshot, nodes []*partition.Nod
 // on to be repaired and checked, unless it is a cloud node, for which suspension is a replacement.
 func mustStayOn(n *partition.Node) bool {
 	awaitsRepair := n.BlockedByHealth() && n.Flags&partition.NodeCloud == 0
-	hasUnknownSize := n.Size().CPUs == 0 // it could never get a job that powers it up
+	hasUnknownSize := n.AwaitsHardware() // it could never get a job that powers it up
 	return n.State == partition.NodeFuture || hasUnknownSize || awaitsRepair || n.Health.RunningRepair() != nil
 }
 

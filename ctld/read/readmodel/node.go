@@ -150,7 +150,7 @@ func (n *Nodes) fillUsage(r *api.NodeRecord, node *partition.Node, use *state.No
 // reservations.
 func (n *Nodes) fillState(r *api.NodeRecord, node *partition.Node) {
 	r.Flags = api.NodeFlag(node.Flags)
-	if node.Dynamic != nil {
+	if node.IsDynamic() {
 		r.Flags |= api.NodeDynamic
 	}
 	for j := range n.snap.JobsOnNode(node.ID) {
