@@ -39,8 +39,22 @@ type AccountingChangeReply struct {
 	NothingChanged bool   `wire:"2"`   // nothing was changed, and sacctmgr exits with 1
 	UpToDate       bool   `wire:"3"`   // nothing needed changing, which counts as success
 	Warning        string `wire:"100"` // for standard error, one warning per line
+	// The remaining fields describe a load, in lines for people.
+	Changes       []string `wire:"4"`
+	RequiresForce []string `wire:"5"` // why it is committed only with LoadForce
 }
 
-// LoadReplace is one of the Names of a load. It makes each record of the file replace the existing one,
-// so that omitted options are reset. Names keep their case, and unsupported options become warnings.
-const LoadReplace = "replace"
+// The Names of a load, besides cluster=NAME, which overrides the name in the file. By default, whatever the
+// file omits is kept.
+const (
+	// LoadClean makes the associations equal to the file, and deletes the accounts and users that it omits.
+	// With "=" and a list of kinds, it also makes the records of those kinds equal to the file.
+	LoadClean = "clean"
+	// LoadCleanAll makes the whole registry equal to the file.
+	LoadCleanAll = LoadClean + "=account,qos,resource,user"
+	// LoadForce lets LoadClean delete most associations, or what pending jobs and partitions rely on.
+	LoadForce = "force"
+	// LoadReplace is for a copy of Slurm's database. Each record of the file replaces the existing one,
+	// except for its guarantee. Names keep their case, and unsupported options become warnings.
+	LoadReplace = "replace"
+)

@@ -33,7 +33,7 @@ type ConfigureRequest struct {
 type ConfigureReply struct {
 	Serial     uint64   `wire:"1"` // current serial; after a commit, the new one
 	RollbackTo uint64   `wire:"2"` // serial of the rollback target, if any
-	Unchanged  bool     `wire:"3"` // the text equals the current one, so nothing is committed
+	Unchanged  bool     `wire:"3"` // neither the text nor the running cluster differs, so nothing is committed
 	Changes    []string `wire:"4"` // diff lines
 	Effects    []string `wire:"5"` // consequences of the changes
 	Displaced  []string `wire:"6"` // jobs, reservations and node certificates whose loss needs Force

@@ -34,6 +34,8 @@ func (a *AccountingChangeReply) Code(coder *wire.Coder) {
 	coder.String(1, &a.Text)
 	coder.Bool(2, &a.NothingChanged)
 	coder.Bool(3, &a.UpToDate)
+	wire.Texts(coder, 4, &a.Changes)
+	wire.Texts(coder, 5, &a.RequiresForce)
 	coder.String(100, &a.Warning)
 }
 

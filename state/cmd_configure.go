@@ -47,7 +47,9 @@ func (c *Configure) apply(m *Machine) Result {
 		return Result{Code: Invalid, Text: reason}
 	}
 	if c.ControllersOnly {
-		m.setCluster(&c.Cluster)
+		next := c.Cluster
+		next.Power.Exclusions = m.work.cluster.Power.Exclusions
+		m.setCluster(&next)
 		previous := m.work.Configuration()
 		m.appendConfiguration(Configuration{
 			Serial: previous.Serial + 1, At: m.work.now, By: m.actor,

@@ -261,7 +261,6 @@ func (c *SetSuspendExclusions) apply(m *Machine) Result {
 	}
 	next := *m.work.cluster
 	next.Power.Exclusions = c.New
-	next.Power.ExclusionsChanged = true
 	m.setCluster(&next)
 	return Result{}
 }

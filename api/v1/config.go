@@ -16,13 +16,21 @@ type ConfigSummary struct {
 	PartitionCount  int    `json:"partition_count"`
 }
 
-// ConfigDiff says what applying a cluster file would do. Its lists hold lines for people, whose wording may change.
+// ConfigDiff says what applying a cluster file did or would do. Its lists hold lines for people, whose wording may change.
 type ConfigDiff struct {
 	CurrentNumber uint64   `json:"current_number" doc:"Of the configuration that the file was compared with."`
-	Unchanged     bool     `json:"unchanged" doc:"Not even comments or formatting differ."`
+	Changed       bool     `json:"changed" doc:"Also true, with no changes listed, if only comments or formatting differ."`
 	Changes       []string `json:"changes"`
 	Effects       []string `json:"effects" doc:"The consequences of the changes."`
 	RequiresForce []string `json:"requires_force" doc:"The jobs, reservations and certificates of nodes that would be lost."`
+	Warnings      []string `json:"warnings"`
+}
+
+// AccountsDiff says what applying an accounts file did or would do. Its lists hold lines for people, whose wording may change.
+type AccountsDiff struct {
+	Changed       bool     `json:"changed"`
+	Changes       []string `json:"changes"`
+	RequiresForce []string `json:"requires_force" doc:"Why the file is applied only with --force."`
 	Warnings      []string `json:"warnings"`
 }
 

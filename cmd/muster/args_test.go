@@ -80,7 +80,7 @@ func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
 // another program.
 var notQueries = []string{
 	"adopt", "backup", "cache warm", "certs enable", "certs init", "certs issue", "certs revoke", "completion",
-	"conf apply", "conf init", "conf undo",
+	"conf init", "conf undo",
 	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",

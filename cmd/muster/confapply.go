@@ -29,8 +29,8 @@ func liveConfCommands() []*cli.Command {
 		{
 			Name:      "apply",
 			Usage:     "apply a cluster file to the running cluster",
-			UsageText: "muster conf apply [--force] FILE",
-			Flags:     []cli.Flag{force},
+			UsageText: "muster conf apply [--force] FILE [--json]",
+			Flags:     []cli.Flag{force, cmdline.JSONFlag()},
 			Action:    confApply,
 		},
 		{
@@ -60,12 +60,17 @@ func confDiff(c *cli.Context) error {
 		return err
 	}
 	if c.Bool("json") {
-		return cmdline.PrintJSON(c, v1.ConfigDiff{
-			CurrentNumber: reply.Serial, Unchanged: reply.Unchanged, Changes: cmdline.List(reply.Changes), Effects: cmdline.List(reply.Effects),
-			RequiresForce: cmdline.List(reply.Displaced), Warnings: cmdline.List(reply.Warnings),
-		})
+		return cmdline.PrintJSON(c, describePreview(&reply))
 	}
 	return writePreview(c.App.Writer, &reply)
+}
+
+// describePreview returns the output of muster conf diff and apply with --json.
+func describePreview(r *api.ConfigureReply) v1.ConfigDiff {
+	return v1.ConfigDiff{
+		CurrentNumber: r.Serial, Changed: !r.Unchanged, Changes: cmdline.List(r.Changes), Effects: cmdline.List(r.Effects),
+		RequiresForce: cmdline.List(r.Displaced), Warnings: cmdline.List(r.Warnings),
+	}
 }
 
 func confApply(c *cli.Context) error {
@@ -95,11 +100,22 @@ func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
 // applyConfig prints a preview of the request and then commits it. The commit fails if the
 // configuration changed in between.
 func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
-	var preview, applied api.ConfigureReply
+	var preview api.ConfigureReply
 	if err := invoke(api.MethodConfigure, request, &preview); err != nil {
 		return err
 	}
-	if err := writePreview(c.App.Writer, &preview); err != nil || preview.Unchanged {
+	if !c.Bool("json") {
+		return commitConfig(c, c.App.Writer, request, &preview)
+	}
+	if err := commitConfig(c, c.App.ErrWriter, request, &preview); err != nil {
+		return err
+	}
+	return cmdline.PrintJSON(c, describePreview(&preview))
+}
+
+// commitConfig commits a request unless its preview is empty, and reports both to out.
+func commitConfig(c *cli.Context, out io.Writer, request *api.ConfigureRequest, preview *api.ConfigureReply) error {
+	if err := writePreview(out, preview); err != nil || preview.Unchanged {
 		return err
 	}
 	request.Commit = true
@@ -109,10 +125,11 @@ func applyConfig(c *cli.Context, request *api.ConfigureRequest) error {
 		request.RollbackTo = preview.RollbackTo
 		request.RollbackPrevious = false
 	}
+	var applied api.ConfigureReply
 	if err := invoke(api.MethodConfigure, request, &applied); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(c.App.Writer, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
+	_, err := fmt.Fprintf(out, "Applied as configuration %d. To roll back to configuration %d, run muster conf undo.\n", applied.Serial, preview.Serial)
 	return err
 }
 
@@ -132,19 +149,19 @@ func writePreview(out io.Writer, r *api.ConfigureReply) error {
 	if len(r.Changes) == 0 {
 		p.printf("Only comments or formatting differ from the current configuration (%d).", r.Serial)
 	}
-	for i, e := range r.Effects {
-		if i == 0 {
-			p.printf("Effects:")
-		}
-		p.printf("  %s", e)
-	}
-	for i, e := range r.Displaced {
-		if i == 0 {
-			p.printf("Requires --force:")
-		}
-		p.printf("  %s", e)
-	}
+	p.printList("Effects:", r.Effects)
+	p.printList("Requires --force:", r.Displaced)
 	return p.err
+}
+
+// printList prints indented lines under a heading, or nothing if there are none.
+func (p *linePrinter) printList(heading string, lines []string) {
+	if len(lines) > 0 {
+		p.printf("%s", heading)
+	}
+	for _, line := range lines {
+		p.printf("  %s", line)
+	}
 }
 
 func confHistory(c *cli.Context) error {

@@ -78,6 +78,7 @@ func commandGroups() []commandGroup {
 			joinCommand(),
 			tokenCommand(),
 			confCommand(),
+			accountsCommand(),
 			controllersCommand(),
 			upgradeCommand(),
 			certsCommand(),

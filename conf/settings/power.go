@@ -14,9 +14,6 @@ type Power struct {
 	ResumeRate        uint32                      `wire:"6" toml:"power.resume_rate" default:"300" doc:"Maximum number of nodes powered up per minute; 0 means no limit (ResumeRate)."`
 	Exclusions        partition.SuspendExclusions `wire:"7"`
 	IdleOnNodeSuspend bool                        `wire:"8" toml:"power.idle_on_node_suspend" default:"false" doc:"Return down and drained nodes to service when they are powered down (SlurmctldParameters=idle_on_node_suspend)."`
-
-	// ExclusionsChanged is set if scontrol update has replaced the Exclusions of cluster.toml.
-	ExclusionsChanged bool `wire:"9"`
 }
 
 // IsEnabled reports whether the cluster can power nodes up and down.

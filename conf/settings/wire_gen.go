@@ -209,7 +209,6 @@ func (p *Power) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &p.ResumeRate)
 	wire.Struct(coder, 7, &p.Exclusions)
 	coder.Bool(8, &p.IdleOnNodeSuspend)
-	coder.Bool(9, &p.ExclusionsChanged)
 }
 
 // Code implements wire.Message.

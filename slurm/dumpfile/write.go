@@ -5,6 +5,7 @@ package dumpfile
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -16,7 +17,7 @@ import (
 // Line is one record of a dump file.
 type Line struct {
 	Number  int    // 1-based line number; 0 if not parsed from a file
-	Kind    string // QOS, Cluster, Parent, Account, User, or Resource, which Lines omits as Slurm does
+	Kind    string // QOS, Cluster, Parent, Account, User, or Resource, which Slurm lacks
 	Name    string
 	Options []Option
 }
@@ -27,17 +28,22 @@ type Option struct {
 	quoted      bool
 }
 
-// Lines returns the dump of a registry, in file order.
+// Lines returns the dump of a registry, in file order. It holds all settings, including some that Slurm's
+// dumps omit: resources, users without associations, and the fields of the root account.
 func Lines(registry *accounting.Registry, cluster string) []Line {
 	var out []Line
 	for _, q := range registry.QOS {
 		out = append(out, Line{Kind: "QOS", Name: q.Name, Options: QOSOptions(q)})
 	}
+	for _, r := range registry.Resources {
+		out = append(out, Line{Kind: "Resource", Name: r.Name, Options: resourceOptions(r)})
+	}
 	root := registry.Assoc(accounting.RootAccount, "", "")
 	if root == nil {
 		return out
 	}
-	out = append(out, Line{Kind: "Cluster", Name: cluster, Options: AssociationOptions(root)})
+	out = append(out, Line{Kind: "Cluster", Name: cluster, Options: clusterOptions(registry.Account(root.Account), root)})
+	isAssociated := map[string]bool{}
 	children := registry.Tree()
 	coordinates := map[string][]string{}
 	for _, a := range registry.Accounts {
@@ -53,11 +59,19 @@ func Lines(registry *accounting.Registry, cluster string) []Line {
 		out = append(out, Line{Kind: "Parent", Name: level[0]})
 		for _, a := range list {
 			if a.User != "" {
+				isAssociated[a.User] = true
 				out = append(out, userLine(registry, a, coordinates[a.User]))
 				continue
 			}
 			out = append(out, accountLine(registry, a))
 			level = append(level, a.Account)
+		}
+	}
+	for _, u := range registry.Users {
+		if !isAssociated[u.Name] {
+			o := userOptions(u, coordinates[u.Name])
+			o.addQuoted("Association", "none")
+			out = append(out, Line{Kind: "User", Name: u.Name, Options: o})
 		}
 	}
 	return out
@@ -99,6 +113,9 @@ func (o *options) addQuoted(name, value string) {
 	}
 }
 
+// addEvenIfEmpty is for an option whose default is not empty.
+func (o *options) addEvenIfEmpty(name, value string) { *o = append(*o, Option{name, value, true}) }
+
 func (o *options) add(name, value string) {
 	if value != "" {
 		*o = append(*o, Option{name, value, false})
@@ -109,7 +126,7 @@ func (o *options) add(name, value string) {
 func QOSOptions(q *accounting.QOS) []Option {
 	var o options
 	l := &q.Limits
-	o.addQuoted("Description", q.Description)
+	o.addEvenIfEmpty("Description", q.Description)
 	o.addQuoted("Flags", q.Flags.String())
 	if q.GraceTime > 0 {
 		o.add("GraceTime", strconv.FormatUint(uint64(q.GraceTime), 10))
@@ -181,30 +198,62 @@ func AssociationOptions(a *accounting.Association) []Option {
 	return o
 }
 
-func accountLine(registry *accounting.Registry, a *accounting.Association) Line {
+// resourceOptions omits LastConsumed, which is a measurement.
+func resourceOptions(r *accounting.Resource) options {
 	var o options
-	if account := registry.Account(a.Account); account != nil {
-		o.addQuoted("Description", account.Description)
-		o.addQuoted("Organization", account.Organization)
-		if account.UsersAreCoords {
-			o.addQuoted("Flags", "UsersAreCoords")
-		}
+	o.addEvenIfEmpty("Server", r.Server)
+	o.addQuoted("ServerType", r.ServerType)
+	o.addQuoted("Description", r.Description)
+	o.add("Count", strconv.FormatUint(uint64(r.Count), 10))
+	o.add("Allowed", slurm.FormatBound(r.Allowed))
+	if r.Absolute {
+		o.addQuoted("Flags", "Absolute")
 	}
-	return Line{Kind: "Account", Name: a.Account, Options: append(o, AssociationOptions(a)...)}
+	return o
+}
+
+func clusterOptions(account *accounting.Account, root *accounting.Association) options {
+	defaults := accountOptions(accounting.NewRegistry().Account(accounting.RootAccount))
+	o := slices.DeleteFunc(accountOptions(account), func(x Option) bool { return slices.Contains(defaults, x) })
+	o = append(o, AssociationOptions(root)...)
+	if len(root.QOS) == 0 {
+		o.addEvenIfEmpty("QOS", "")
+	}
+	return o
+}
+
+func accountOptions(a *accounting.Account) options {
+	var o options
+	o.addEvenIfEmpty("Description", a.Description)
+	o.addEvenIfEmpty("Organization", a.Organization)
+	if a.UsersAreCoords {
+		o.addQuoted("Flags", "UsersAreCoords")
+	}
+	return o
+}
+
+func accountLine(registry *accounting.Registry, a *accounting.Association) Line {
+	return Line{Kind: "Account", Name: a.Account, Options: append(accountOptions(registry.Account(a.Account)), AssociationOptions(a)...)}
+}
+
+func userOptions(u *accounting.User, coordinates []string) options {
+	var o options
+	o.addEvenIfEmpty("DefaultAccount", u.DefaultAccount)
+	if len(u.WCKeys) > 0 {
+		o.addEvenIfEmpty("DefaultWCKey", u.DefaultWCKey)
+		o.addQuoted("WCKeys", strings.Join(u.WCKeys, ","))
+	}
+	if u.Admin != accounting.AdminNone {
+		o.addQuoted("AdminLevel", u.Admin.String())
+	}
+	o.addQuoted("Coordinator", strings.Join(coordinates, ","))
+	return o
 }
 
 func userLine(registry *accounting.Registry, a *accounting.Association, coordinates []string) Line {
 	var o options
 	o.addQuoted("Partition", a.Partition)
-	if u := registry.User(a.User); u != nil {
-		o.addQuoted("DefaultAccount", u.DefaultAccount)
-		o.addQuoted("DefaultWCKey", u.DefaultWCKey)
-		o.addQuoted("WCKeys", strings.Join(u.WCKeys, ","))
-		if u.Admin != accounting.AdminNone {
-			o.addQuoted("AdminLevel", u.Admin.String())
-		}
-		o.addQuoted("Coordinator", strings.Join(coordinates, ","))
-	}
+	o = append(o, userOptions(registry.User(a.User), coordinates)...)
 	return Line{Kind: "User", Name: a.User, Options: append(o, AssociationOptions(a)...)}
 }
 

@@ -137,6 +137,9 @@ func formatPartitionTime(m job.Minutes, isZero bool) string {
 	if isZero {
 		return "0"
 	}
+	if m == 0 {
+		return ""
+	}
 	return formatMinutes(m)
 }
 

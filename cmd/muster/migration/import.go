@@ -85,7 +85,7 @@ func (i *importer) importAccounts() error {
 	text, omitted := i.dump("associations")
 	req := &api.AccountingChange{Verb: "load", Entity: "tree", Names: []string{api.LoadReplace, "cluster=" + list.Cluster}, Text: text, Commit: true}
 	if i.clean {
-		req.Names = append(req.Names, "clean")
+		req.Names = append(req.Names, api.LoadCleanAll)
 	}
 	var reply api.AccountingChangeReply
 	if err := api.MethodAccountingChange.Invoke(i.client, req, &reply); err != nil {

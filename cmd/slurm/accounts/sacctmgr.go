@@ -46,6 +46,7 @@ func sacctmgrHelp() cli.Help {
 		{Term: "dump CLUSTER [file=FILE]", Description: "write all accounts, users and QOS to FILE (default CLUSTER.cfg)"},
 		{Term: "help", Description: "print this help"},
 		{Term: "load FILE [clean] [cluster=NAME]", Description: "load accounts, users and QOS from a file written by dump"},
+		{Term: "load FILE clean=KINDS [force]", Description: "also reset what the file omits of account, qos, resource and user"},
 		{Term: "modify ENTITY CONDITION... set FIELD=VALUE...", Description: "change accounts, users, QOS, resources, the cluster or finished jobs (also: update)"},
 		{Term: "ping", Description: "show whether each controller is up"},
 		{Term: "rollup", Description: "do nothing: reports are always up to date"},

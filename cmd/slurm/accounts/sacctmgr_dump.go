@@ -18,7 +18,7 @@ const maxDumpFileSize = api.MaxFrame - 64<<10
 
 // dumpFileHeader is the comment at the top of a dump file.
 const dumpFileHeader = `# The accounts, users and QOS of a cluster, written by sacctmgr dump and read by sacctmgr load.
-# Each line is KIND - 'NAME', followed by colon-separated options. Omitted options keep their current or default values.
+# Each line is KIND - 'NAME', followed by colon-separated options. sacctmgr load keeps what is omitted; muster accounts apply removes it.
 # QOS lines come first, then the Cluster line. Parent - 'ACCOUNT' sets the parent account of the lines that follow.
 # Account - 'NAME' creates an account, and User - 'NAME' adds a user to the parent account.
 `
@@ -86,9 +86,9 @@ func runLoad(in *cli.Invocation, list []string, o *tableOptions) int {
 		req.Names = []string{"cluster=" + strings.ToLower(cluster)}
 	}
 	for _, w := range others {
-		switch {
-		case strings.EqualFold(w, "clean"):
-			req.Names = append(req.Names, "clean")
+		switch word := strings.ToLower(w); {
+		case word == api.LoadClean, strings.HasPrefix(word, api.LoadClean+"="), word == api.LoadForce && file != "":
+			req.Names = append(req.Names, word)
 		case file == "":
 			file = w
 		default:

@@ -61,12 +61,17 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request, re
 		if err := tx.build(); err != nil {
 			return nil, err
 		}
-		tx.registry = snap.Registry() // load replaces tx.registry with one that has the file's QOS
 		if err := tx.validate(snap, r); err != nil {
 			return nil, err
 		}
 		tx.warnUnenforcedLimits(snap)
-		reply := &api.AccountingChangeReply{Text: tx.output.String(), NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
+		reply := &api.AccountingChangeReply{NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
+		if tx.load != nil {
+			if err := tx.previewLoad(snap, reply); err != nil {
+				return nil, err
+			}
+		}
+		reply.Text = tx.output.String()
 		reply.Warning = strings.Join(tx.warnings, "\n")
 		if len(tx.changes) == 0 || !req.Commit {
 			return reply, nil
@@ -89,7 +94,7 @@ func (tx *transaction) precheckAccess(snap *state.Snapshot, r *service.Request) 
 	coordinates := len(tx.registry.CoordinatedAccounts(r.Caller.User)) > 0
 	deletes := tx.req.Verb == "delete" && tx.req.Entity == "account" // as in Slurm, coordinators may only add accounts
 	addsCluster := tx.req.Verb == "add" && tx.req.Entity == "cluster"
-	operatorsOnly := tx.req.Entity == "resource" || slices.Contains(tx.req.Names, api.LoadReplace) && tx.req.Verb == "load"
+	operatorsOnly := tx.req.Entity == "resource" || tx.req.Verb == "load" && tx.loadNeedsOperator(snap, r)
 	if deletes || addsCluster || operatorsOnly || !coordinates && !tx.modifiesOnlyUser(r.Caller.User) {
 		return false, tx.deniedError()
 	}
@@ -129,7 +134,7 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 	if err := tx.checkGuarantees(snap, r.Caller.User, next); err != nil {
 		return err
 	}
-	if tx.req.Verb == "load" && slices.Contains(tx.req.Names, api.LoadReplace) {
+	if tx.load != nil && tx.load.replace {
 		return nil // Slurm's database can hold a default QOS that is not allowed
 	}
 	return tx.checkDefaultQOS(next)
@@ -168,6 +173,9 @@ func (tx *transaction) commit(ctx context.Context, core service.Core, r *service
 	text := result.Text
 	if result.Code == state.InUse {
 		text = api.CodeJobsActive.Text() + tx.listBlockingJobs(core.Snapshot())
+		if tx.load != nil {
+			text += "\n Keep their associations and QOS in the file until they have ended; MaxSubmitJobs=0 refuses new jobs"
+		}
 	}
 	return false, &api.Error{Kind: api.ErrState, Text: " Error with request: " + text}
 }
@@ -184,6 +192,7 @@ type transaction struct {
 	output     strings.Builder
 	warnings   []string              // about settings that cannot take effect
 	mixedCase  map[foldedName]string // see stored
+	load       *loadMode             // nil unless the changes come from a file
 	noopOK     bool                  // report success even if there are no changes
 }
 
@@ -465,9 +474,12 @@ func extractOption(list *[]api.Pair, name string, minLen int) (values []string, 
 }
 
 // splitNames splits a comma-separated list and converts it to lower case, as Slurm stores names.
-func splitNames(list string) []string {
+func splitNames(list string) []string { return splitList(strings.ToLower(list)) }
+
+// splitList splits a comma-separated list, and trims quotes and spaces from its items.
+func splitList(list string) []string {
 	var out []string
-	for n := range strings.SplitSeq(strings.ToLower(list), ",") {
+	for n := range strings.SplitSeq(list, ",") {
 		n = strings.Trim(n, `"' `)
 		if n != "" {
 			out = append(out, n)

@@ -27,6 +27,9 @@ func (tx *transaction) checkRootKept() error {
 
 // checkDefaultAccountKept rejects removing a user from their default account.
 func (tx *transaction) checkDefaultAccountKept() error {
+	if tx.load != nil {
+		return nil // it may leave an association for a partition, which Registry.With checks
+	}
 	var lines []string
 	for _, c := range tx.changes {
 		a := c.Assoc
@@ -75,8 +78,9 @@ func (tx *transaction) checkNotDefaultQOS(names []string) error {
 func (tx *transaction) listBlockingJobs(snap *state.Snapshot) string {
 	var out strings.Builder
 	n := 0
+	deletions := slices.DeleteFunc(slices.Clone(tx.changes), func(c accounting.Change) bool { return !c.Delete })
 	for j := range snap.Jobs() {
-		if j.AsPending().State.HasEnded() || !slices.ContainsFunc(tx.changes, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
+		if j.AsPending().State.HasEnded() || !slices.ContainsFunc(deletions, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
 			continue
 		}
 		n++

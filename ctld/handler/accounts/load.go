@@ -1,7 +1,10 @@
 package accounts
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,21 +14,31 @@ import (
 	"muster/slurm/dumpfile"
 )
 
-// loader computes the changes that make the registry contain everything in a dump file. The file
-// is applied atomically, whereas Slurm stops halfway at an invalid line.
+// loader computes the records that a dump file asks for. The file is applied atomically, whereas
+// Slurm stops halfway at an invalid line.
 type loader struct {
-	tx      *transaction
-	parent  string // account named by the last Parent line
-	seen    map[[3]string]bool
-	listed  map[string]bool // users, QOS and resources, by kind and name
-	replace bool            // see api.LoadReplace
-	// Records changed so far. Associations are keyed by account, user and partition.
-	accounts map[string]*accounting.Account
-	users    map[string]*accounting.User
-	assocs   map[[3]string]*accounting.Association
-	order    []func() accounting.Change // yields each change in file order, with its final value
+	tx        *transaction
+	mode      loadMode
+	parent    string // account named by the last Parent line
+	accounts  *records[accounting.Account]
+	users     *records[accounting.User]
+	assocs    *records[accounting.Association]
+	qos       *records[accounting.QOS]
+	resources *records[accounting.Resource]
 	// Coordinators named so far, resolved at the end of the file.
 	coordinators []coordinatorRef
+}
+
+func newLoader(tx *transaction, mode loadMode) *loader {
+	r := tx.registry
+	return &loader{
+		tx: tx, mode: mode,
+		accounts:  newRecords(r.Accounts, mode.clean, func(a *accounting.Account) recordKey { return recordKey{a.Name} }),
+		users:     newRecords(r.Users, mode.clean, func(u *accounting.User) recordKey { return recordKey{u.Name} }),
+		assocs:    newRecords(r.Assocs, mode.clean, func(a *accounting.Association) recordKey { return recordKey{a.Account, a.User, a.Partition} }),
+		qos:       newRecords(r.QOS, mode.cleanQOS, func(q *accounting.QOS) recordKey { return recordKey{q.Name} }),
+		resources: newRecords(r.Resources, mode.cleanResources, func(r *accounting.Resource) recordKey { return recordKey{r.LicenseName()} }),
+	}
 }
 
 // LoadDump returns the changes that sacctmgr load would make to registry for the text of a dump
@@ -56,92 +69,141 @@ func loadOffline(registry *accounting.Registry, text string, modes ...string) (*
 	return tx, next, err
 }
 
-// loadDump implements sacctmgr load. The request carries the file's text. Among its names,
-// cluster=NAME permits loading a file of another cluster, and "clean" deletes everything that the
-// file does not list.
+// loadDump implements sacctmgr load, muster accounts and the import from Slurm.
 func (tx *transaction) loadDump() error {
+	mode, err := parseLoadMode(tx.req.Names)
+	if err != nil {
+		return err
+	}
 	lines, err := dumpfile.Parse(tx.req.Text)
 	if err != nil {
 		return api.Invalid(" " + err.Error())
 	}
-	l := &loader{
-		tx:       tx,
-		listed:   map[string]bool{},
-		replace:  slices.Contains(tx.req.Names, api.LoadReplace),
-		seen:     map[[3]string]bool{},
-		accounts: map[string]*accounting.Account{},
-		users:    map[string]*accounting.User{},
-		assocs:   map[[3]string]*accounting.Association{},
-	}
-	lines, err = l.loadQOS(lines)
-	if err != nil {
+	l := newLoader(tx, mode)
+	if err := l.read(lines); err != nil {
 		return err
 	}
-	at := slices.IndexFunc(lines, func(x dumpfile.Line) bool { return x.Kind == "Cluster" })
-	if at != 0 {
-		return api.Invalid(" You need to specify a cluster name first with 'Cluster - $NAME' in your file")
+	if err := l.addChanges(); err != nil {
+		return err
 	}
-	if name := strings.ToLower(lines[0].Name); name != tx.cluster && !slices.Contains(tx.req.Names, "cluster="+tx.cluster) {
-		return api.Invalid(fmt.Sprintf(" The file is for cluster %s but this is %s; give cluster=%s to load it here", name, tx.cluster, tx.cluster))
-	}
-	tx.printf("For cluster %s\n", tx.cluster)
+	tx.load = &mode
+	tx.noopOK = true
+	return nil
+}
+
+// read processes a file. The QOS come first, because other lines refer to them.
+func (l *loader) read(lines []dumpfile.Line) error {
+	tx := l.tx
+	var tree []dumpfile.Line
 	for i := range lines {
-		if err := l.loadLine(&lines[i]); err != nil {
-			return api.Invalid(fmt.Sprintf("%s\n Problem with line(%d)", strings.TrimRight(err.Error(), "\n"), lines[i].Number))
+		var err error
+		switch x := &lines[i]; x.Kind {
+		case "QOS":
+			err = l.loadQOS(x)
+		case "Resource":
+			err = l.loadResource(x)
+		default:
+			tree = append(tree, *x)
+		}
+		if err != nil {
+			return lineError(&lines[i], err)
 		}
 	}
-	if err := l.applyCoordinators(); err != nil {
+	if len(tree) == 0 || tree[0].Kind != "Cluster" {
+		return api.Invalid(" You need to specify a cluster name first with 'Cluster - $NAME' in your file")
+	}
+	if name := cmp.Or(l.mode.cluster, tree[0].Name); !strings.EqualFold(name, tx.cluster) {
+		return api.Errorf(api.ErrInvalid, " The file is for cluster %s but this is %s; correct its Cluster line, or give cluster=%[2]s to sacctmgr load", name, tx.cluster)
+	}
+	// A file may rely on the QOS and the user that a new cluster has.
+	initial := accounting.NewRegistry()
+	normal := recordKey{accounting.DefaultQOS}
+	impliesNormal := l.mode.clean && l.qos.next[normal] == nil
+	if impliesNormal {
+		l.qos.next[normal] = initial.LookupQOS(accounting.DefaultQOS)
+	}
+	if err := l.readTree(tree); err != nil {
 		return err
 	}
-	for _, c := range l.order {
-		tx.addChange(c())
+	if impliesNormal && !l.refersToQOS(accounting.DefaultQOS) {
+		delete(l.qos.next, normal)
 	}
-	if slices.Contains(tx.req.Names, "clean") {
-		l.deleteUnlisted()
+	if root := (recordKey{"root"}); l.mode.clean && l.users.next[root] == nil {
+		l.users.next[root] = initial.User("root")
+		l.assocs.next[recordKey{accounting.RootAccount, "root"}] = initial.Assoc(accounting.RootAccount, "root", "")
 	}
-	tx.noopOK = true
-	if len(tx.changes) == 0 {
-		tx.printf(" Nothing new added.\n")
+	return l.applyCoordinators()
+}
+
+// readTree processes the Cluster line and those below it. Meanwhile, the transaction resolves the
+// names of QOS among those that the file leaves.
+func (l *loader) readTree(tree []dumpfile.Line) error {
+	tx := l.tx
+	current := tx.registry
+	defer func() { tx.registry = current }()
+	qos := slices.SortedFunc(maps.Values(l.qos.next), func(a, b *accounting.QOS) int { return strings.Compare(a.Name, b.Name) })
+	tx.registry = &accounting.Registry{Accounts: current.Accounts, Users: current.Users, QOS: qos}
+	tx.mixedCase = nil
+	for i := range tree {
+		if err := l.loadLine(&tree[i]); err != nil {
+			return lineError(&tree[i], err)
+		}
 	}
 	return nil
 }
 
-// loadQOS processes the QOS and Resource lines first, because other lines refer to QOS, and switches
-// the transaction to a registry that includes them. It returns the remaining lines.
-func (l *loader) loadQOS(lines []dumpfile.Line) (rest []dumpfile.Line, err error) {
-	tx := l.tx
-	for i := range lines {
-		switch x := &lines[i]; x.Kind {
-		case "QOS":
-			err = l.loadOneQOS(x)
-		case "Resource":
-			err = l.loadResource(x)
-		default:
-			rest = append(rest, *x)
-		}
-		if err != nil {
-			return nil, lineError(&lines[i], err)
+func (l *loader) refersToQOS(name string) bool {
+	isNamed := func(item string) bool { return strings.TrimLeft(item, "+-") == name }
+	for _, a := range l.assocs.next {
+		if a.DefaultQOS == name || slices.ContainsFunc(a.QOS, isNamed) {
+			return true
 		}
 	}
-	if tx.registry, err = tx.registry.With(tx.changes); err != nil {
-		return nil, api.Invalid(" Error with request: " + err.Error())
+	for _, q := range l.qos.next {
+		if slices.Contains(q.Preempt, name) {
+			return true
+		}
 	}
-	return rest, nil
+	return false
 }
 
-// loadOneQOS creates a QOS, or changes the fields that the line names.
-func (l *loader) loadOneQOS(x *dumpfile.Line) error {
-	name, err := l.name("a QOS", x.Name)
+// addChanges adds a change to the transaction for each record that differs from the registry's.
+func (l *loader) addChanges() error {
+	tx := l.tx
+	for q, isDeleted := range changed(l.qos) {
+		tx.addChange(accounting.Change{QOS: q, Delete: isDeleted})
+	}
+	for a, isDeleted := range changed(l.accounts) {
+		tx.addChange(accounting.Change{Account: a, Delete: isDeleted})
+	}
+	for u, isDeleted := range changed(l.users) {
+		tx.addChange(accounting.Change{User: u, Delete: isDeleted})
+	}
+	for a, isDeleted := range changed(l.assocs) {
+		tx.addChange(accounting.Change{Assoc: a, Delete: isDeleted})
+	}
+	for r, isDeleted := range changed(l.resources) {
+		if isDeleted {
+			tx.addChange(accounting.Change{Resource: r, Delete: true})
+		} else if err := tx.putResource(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// loadQOS processes a QOS line.
+func (l *loader) loadQOS(x *dumpfile.Line) error {
+	name, err := l.name(qosName, x.Name)
 	if err != nil {
 		return err
 	}
-	l.listed["QOS "+name] = true
 	q := accounting.QOS{Name: name, Description: name}
-	old := l.tx.registry.LookupQOS(name)
+	old := l.qos.old[recordKey{name}]
 	switch {
-	case l.replace:
+	case l.mode.replace:
 		q.Description = ""
-	case old != nil:
+	case old != nil && !l.mode.cleanQOS:
 		q = *old
 	}
 	err = l.setAll("QOS "+name, linePairs(x), func(p api.Pair) error {
@@ -158,44 +220,47 @@ func (l *loader) loadOneQOS(x *dumpfile.Line) error {
 	if err != nil {
 		return err
 	}
-	if old == nil {
-		l.tx.printf(" Adding QOS        %s\n", name)
-	} else {
-		before, after := dumpfile.QOSOptions(old), dumpfile.QOSOptions(&q)
-		if slices.Equal(before, after) {
-			return nil
-		}
-		l.printDiff(before, after, "QOS", name)
+	if old != nil && slices.Equal(dumpfile.QOSOptions(old), dumpfile.QOSOptions(&q)) {
+		q = *old // a usage factor of 1 may be stored or unset
 	}
-	l.tx.addChange(accounting.Change{QOS: &q})
-	return nil
+	return l.qos.define(recordKey{name}, &q)
 }
 
-// loadResource sets a resource to what its line says.
+// loadResource sets a resource to what its line says. What the license server last reported is kept.
 func (l *loader) loadResource(x *dumpfile.Line) error {
-	r := accounting.Resource{Name: x.Name}
-	if err := l.setAll("resource "+x.Name, linePairs(x), func(p api.Pair) error { return setResourceField(&r, p) }); err != nil {
+	r := accounting.Resource{Name: x.Name, Server: defaultResourceServer}
+	set := linePairs(x)
+	if err := l.setAll("resource "+x.Name, set, func(p api.Pair) error { return setResourceField(&r, p) }); err != nil {
 		return err
 	}
-	l.listed["Resource "+r.LicenseName()] = true
-	return l.tx.putResource(&r)
+	key := recordKey{r.LicenseName()}
+	if old := l.resources.old[key]; old != nil {
+		r.Deficit = old.Deficit
+		r.UpdatedAt = old.UpdatedAt
+		if !slices.ContainsFunc(set, func(p api.Pair) bool { return isField(p.Name, "lastconsumed", 8) }) {
+			r.LastConsumed = old.LastConsumed
+		}
+	} else if err := checkResourceName(&r); err != nil && !l.mode.replace {
+		return err
+	}
+	return l.resources.define(key, &r)
 }
 
-// name returns a name as the registry stores it. With replace it comes from Slurm's database, which
-// accepts more than sacctmgr does here.
-func (l *loader) name(kind, name string) (string, error) {
-	name = l.fold(name)
-	if l.replace && !strings.ContainsAny(name[:1], "+-") {
+// name returns a name as the registry stores it. Slurm's database accepts more than sacctmgr does
+// here, so names that are or were imported are not checked.
+func (l *loader) name(kind nameKind, name string) (string, error) {
+	name = l.fold(kind, name)
+	if l.tx.exists(kind, name) || l.mode.replace && !strings.ContainsAny(name[:1], "+-") {
 		return name, nil
 	}
-	return name, checkName(kind, name)
+	return name, checkName([...]string{accountName: "an account", userName: "a user", qosName: "a QOS"}[kind], name)
 }
 
-func (l *loader) fold(name string) string {
-	if l.replace {
+func (l *loader) fold(kind nameKind, name string) string {
+	if l.mode.replace || l.tx.exists(kind, name) {
 		return name
 	}
-	return strings.ToLower(name)
+	return l.tx.stored(kind, strings.ToLower(name))
 }
 
 // setAll calls set for each option of an object. With replace, an option or list item that set
@@ -205,7 +270,7 @@ func (l *loader) setAll(object string, options []api.Pair, set func(api.Pair) er
 		err := set(p)
 		switch {
 		case err == nil:
-		case !l.replace:
+		case !l.mode.replace:
 			return err
 		case strings.Contains(p.Value, ","):
 			var items []api.Pair
@@ -222,7 +287,11 @@ func (l *loader) setAll(object string, options []api.Pair, set func(api.Pair) er
 }
 
 func lineError(x *dumpfile.Line, err error) error {
-	return api.Invalid(fmt.Sprintf("%s\n Problem with line(%d)", strings.TrimRight(err.Error(), "\n"), x.Number))
+	text := err.Error()
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		text = e.Output + e.Text
+	}
+	return api.Invalid(fmt.Sprintf("%s\n Problem with line(%d)", strings.TrimRight(text, "\n"), x.Number))
 }
 
 // linePairs converts a line's options to the pairs that sacctmgr would send.
@@ -240,98 +309,71 @@ func linePairs(x *dumpfile.Line) []api.Pair {
 	return out
 }
 
-// loadLine processes one line other than a QOS line.
+// loadLine processes one line of the account tree.
 func (l *loader) loadLine(x *dumpfile.Line) error {
-	name := l.fold(x.Name)
 	switch x.Kind {
 	case "Cluster":
 		if l.parent != "" {
-			return fmt.Errorf(" Found a second cluster %s; a file may describe only one", name)
+			return fmt.Errorf(" Found a second cluster %s; a file may describe only one", x.Name)
 		}
 		l.parent = accounting.RootAccount
-		if l.replace {
-			return l.loadAccount(accounting.RootAccount, "", linePairs(x))
-		}
 		set, err := l.tx.dropClusterFields(linePairs(x))
 		if err != nil {
 			return err
 		}
-		return l.loadAssoc([3]string{accounting.RootAccount}, "", "Cluster", set)
-	case "Parent":
-		if l.lookupAssoc([3]string{name}) == nil {
-			return fmt.Errorf(" You need to add this parent (%s) as a child before you can add children to it.", name)
+		setsQOS := slices.ContainsFunc(set, func(p api.Pair) bool { return listOption(p.Name) == "qos" })
+		if l.mode.clean && !l.mode.replace && !setsQOS {
+			set = append(set, api.Pair{Name: "qos", Value: accounting.DefaultQOS})
 		}
-		l.parent = name
+		return l.loadAccount(*accounting.NewRegistry().Account(accounting.RootAccount), "", set)
+	case "Parent":
+		l.parent = l.fold(accountName, x.Name)
+		if l.assocs.next[recordKey{l.parent}] == nil {
+			return fmt.Errorf(" You need to add this parent (%s) as a child before you can add children to it.", l.parent)
+		}
 		return nil
 	case "Account":
-		return l.loadAccount(name, l.parent, linePairs(x))
+		name, err := l.name(accountName, x.Name)
+		if err != nil {
+			return err
+		}
+		return l.loadAccount(accounting.Account{Name: name, Description: name, Organization: orDefault(l.parent, name)}, l.parent, linePairs(x))
 	}
-	return l.loadUser(name, linePairs(x), x.Number)
+	return l.loadUser(x)
 }
 
-// loadAccount processes an Account line.
-func (l *loader) loadAccount(name, parent string, set []api.Pair) error {
-	if _, err := l.name("an account", name); err != nil {
-		return err
-	}
-	next := accounting.Account{Name: name, Description: name, Organization: orDefault(l.parent, name)}
-	old := l.lookupAccount(name)
-	if l.replace {
-		next = accounting.Account{Name: name}
-	} else if old != nil {
+// loadAccount defines an account and its association. next holds the defaults.
+func (l *loader) loadAccount(next accounting.Account, parent string, set []api.Pair) error {
+	key := recordKey{next.Name}
+	switch old := l.accounts.old[key]; {
+	case l.mode.replace:
+		next = accounting.Account{Name: next.Name}
+	case old != nil && !l.mode.cleanAccounts:
 		next = *old
 	}
 	set = slices.DeleteFunc(set, func(p api.Pair) bool { return setAccountField(&next, p) })
-	switch {
-	case old == nil:
-		l.tx.printf(" Adding Account    %s\n", name)
-	default:
-		l.printChange("description", old.Description, next.Description, "Account", name)
-		l.printChange("organization", old.Organization, next.Organization, "Account", name)
-	}
-	unchanged := old != nil &&
-		old.Description == next.Description &&
-		old.Organization == next.Organization &&
-		old.UsersAreCoords == next.UsersAreCoords &&
-		slices.Equal(old.Coordinators, next.Coordinators)
-	if !unchanged {
-		l.putAccount(&next)
-	}
-	return l.loadAssoc([3]string{name}, parent, "Account", set)
+	l.accounts.next[key] = &next
+	return l.loadAssoc(key, parent, set)
 }
 
-// lookupAccount returns an account including the changes so far, or nil.
-func (l *loader) lookupAccount(name string) *accounting.Account {
-	if a := l.accounts[name]; a != nil {
-		return a
-	}
-	return l.tx.registry.Account(name)
-}
-
-func (l *loader) putAccount(a *accounting.Account) {
-	name := a.Name
-	if l.accounts[name] == nil {
-		l.order = append(l.order, func() accounting.Change { return accounting.Change{Account: l.accounts[name]} })
-	}
-	l.accounts[name] = a
-}
-
-// applyCoordinators adds the coordinators that the file names. It runs last because Slurm's dumps
-// may refer to accounts defined further down.
+// applyCoordinators removes the coordinators that the mode does not keep, and adds those that the file
+// names. It runs last because Slurm's dumps may refer to accounts defined further down.
 func (l *loader) applyCoordinators() error {
+	isRemoved := func(user string) bool { return l.mode.cleanUsers || l.users.next[recordKey{user}] == nil }
+	for key, a := range l.accounts.next {
+		next := *a
+		next.Coordinators = slices.DeleteFunc(slices.Clone(a.Coordinators), isRemoved)
+		l.accounts.next[key] = &next
+	}
 	for _, c := range l.coordinators {
-		old := l.lookupAccount(c.account)
-		if old == nil {
+		a := l.accounts.next[recordKey{c.account}]
+		if a == nil {
 			return api.Invalid(fmt.Sprintf(" User %s is a coordinator of account %s, which does not exist\n Problem with line(%d)", c.user, c.account, c.line))
 		}
-		if slices.Contains(old.Coordinators, c.user) {
-			continue
+		if !slices.Contains(a.Coordinators, c.user) {
+			a.Coordinators = append(a.Coordinators, c.user)
+			slices.Sort(a.Coordinators)
 		}
-		next := *old
-		next.Coordinators = append(slices.Clone(old.Coordinators), c.user)
-		slices.Sort(next.Coordinators)
-		l.tx.printf(" Adding Coordinator %s of account %s\n", c.user, c.account)
-		l.putAccount(&next)
 	}
 	return nil
 }
@@ -342,44 +384,56 @@ type coordinatorRef struct {
 	line          int
 }
 
-// loadUser processes a User line, which defines the user and an association with the current
-// parent account.
-func (l *loader) loadUser(name string, set []api.Pair, line int) error {
-	if _, err := l.name("a user", name); err != nil {
-		return err
+// user returns the record to which all lines of a user add their options.
+func (l *loader) user(name string) *accounting.User {
+	key := recordKey{name}
+	old := l.users.old[key]
+	if l.users.isDefined(key) {
+		return l.users.next[key]
 	}
 	next := accounting.User{Name: name, DefaultAccount: l.parent}
-	old := l.users[name]
-	if old == nil {
-		old = l.tx.registry.User(name)
-	}
-	if old != nil && (!l.replace || l.listed["User "+name]) {
+	switch {
+	case old == nil || l.mode.replace || l.mode.cleanUsers:
+	case l.mode.clean: // in Slurm, the other fields belong to the cluster's associations
+		next.Admin = old.Admin
+	default:
 		next = *old
 	}
-	l.listed["User "+name] = true
+	l.users.next[key] = &next
+	return &next
+}
+
+// loadUser processes a User line, which defines the user and an association with the current
+// parent account.
+func (l *loader) loadUser(x *dumpfile.Line) error {
+	name, err := l.name(userName, x.Name)
+	if err != nil {
+		return err
+	}
+	u := l.user(name)
 	partition := ""
 	associated := true
+	hasDefaultWCKey := true
 	var rest []api.Pair
-	for _, p := range set {
-		var err error
+	for _, p := range linePairs(x) {
 		switch p.Name {
 		case "partition":
 			partition = p.Value
 		case "defaultaccount":
-			next.DefaultAccount = l.fold(p.Value)
+			u.DefaultAccount = l.fold(accountName, p.Value)
 		case "association": // none: a user who is only an operator or coordinator
-			if associated = p.Value != "none"; !associated {
-				next.DefaultAccount = ""
-			}
+			associated = p.Value != "none"
 		case "adminlevel":
-			err = setAdmin(&next, p)
+			err = setAdmin(u, p)
 		case "wckeys", "wckey":
-			next = *withWCKeys(next, l.list(p.Value), next.DefaultWCKey)
+			*u = *withWCKeys(*u, l.wckeys(name, p.Value), "")
 		case "defaultwckey":
-			next = *withWCKeys(next, l.list(p.Value), l.fold(p.Value))
+			keys := l.wckeys(name, p.Value)
+			hasDefaultWCKey = len(keys) > 0
+			*u = *withWCKeys(*u, keys, strings.Join(keys, ","))
 		case "coordinator":
 			for _, account := range l.list(p.Value) {
-				l.coordinators = append(l.coordinators, coordinatorRef{name, account, line})
+				l.coordinators = append(l.coordinators, coordinatorRef{name, l.fold(accountName, account), x.Number})
 			}
 		default:
 			rest = append(rest, p)
@@ -388,159 +442,49 @@ func (l *loader) loadUser(name string, set []api.Pair, line int) error {
 			return err
 		}
 	}
-	if old == nil {
-		l.tx.printf(" Adding User       %s\n", name)
-	} else {
-		l.printChange("default account", old.DefaultAccount, next.DefaultAccount, "User", name)
-		l.printChange("admin level", old.Admin.String(), next.Admin.String(), "User", name)
-		l.printChange("wckeys", strings.Join(old.WCKeys, ","), strings.Join(next.WCKeys, ","), "User", name)
-		l.printChange("default wckey", old.DefaultWCKey, next.DefaultWCKey, "User", name)
+	if !hasDefaultWCKey {
+		u.DefaultWCKey = ""
 	}
-	unchanged := old != nil &&
-		old.DefaultAccount == next.DefaultAccount &&
-		old.Admin == next.Admin &&
-		old.DefaultWCKey == next.DefaultWCKey &&
-		slices.Equal(old.WCKeys, next.WCKeys)
-	if !unchanged {
-		if l.users[name] == nil {
-			l.order = append(l.order, func() accounting.Change { return accounting.Change{User: l.users[name]} })
-		}
-		l.users[name] = &next
+	if associated {
+		return l.loadAssoc(recordKey{l.parent, name, partition}, "", rest)
 	}
-	if !associated {
-		return nil
-	}
-	return l.loadAssoc([3]string{l.parent, name, partition}, "", "User", rest)
+	u.DefaultAccount = ""
+	return l.setAll("user "+name, rest, unknownOptionError)
 }
 
 // list returns the names in the value of an option. With replace, the value is a single name.
 func (l *loader) list(value string) []string {
-	if l.replace {
+	if l.mode.replace {
 		return []string{value}
 	}
-	return splitNames(value)
+	return splitList(value)
 }
 
-// printChange reports a changed field of an existing record. It prints nothing if from equals to.
-func (l *loader) printChange(field, from, to, kind, name string) {
-	if from != to {
-		l.tx.printf(" Changed %-20s for %-7s %-10s %8s -> %s\n", field, kind, name, from, to)
+// wckeys returns the WCKeys in the value of an option. Only imported ones have capitals.
+func (l *loader) wckeys(user, value string) []string {
+	keys := l.list(value)
+	old := l.users.old[recordKey{user}]
+	for i, key := range keys {
+		if !l.mode.replace && (old == nil || !slices.Contains(old.WCKeys, key)) {
+			keys[i] = strings.ToLower(key)
+		}
 	}
+	return keys
 }
 
-// lookupAssoc returns an association including the changes so far, or nil.
-func (l *loader) lookupAssoc(key [3]string) *accounting.Association {
-	if a := l.assocs[key]; a != nil {
-		return a
-	}
-	return l.tx.registry.Assoc(key[0], key[1], key[2])
-}
-
-// loadAssoc sets the fields of an association, creating it if necessary.
-func (l *loader) loadAssoc(key [3]string, parent, kind string, set []api.Pair) error {
-	if l.seen[key] {
-		return fmt.Errorf(" %s appears twice in the file", strings.Trim(strings.Join(key[:], " "), " "))
-	}
-	l.seen[key] = true
-	next := accounting.Association{Account: key[0], User: key[1], Partition: key[2], Parent: parent, Shares: 1}
-	old := l.tx.registry.Assoc(key[0], key[1], key[2])
-	if old != nil && l.replace {
+// loadAssoc defines an association.
+func (l *loader) loadAssoc(key recordKey, parent string, set []api.Pair) error {
+	next := accounting.Association{Account: key[0], User: key[1], Partition: key[2], Shares: 1}
+	switch old := l.assocs.old[key]; {
+	case old == nil:
+	case l.mode.replace:
 		next.GuaranteedTRES = old.GuaranteedTRES // which Slurm lacks
-	} else if old != nil {
+	case !l.mode.clean:
 		next = *old
-		next.Parent = parent
 	}
-	setsQOS := slices.ContainsFunc(set, func(p api.Pair) bool { return listOption(p.Name) == "qos" })
-	if setsQOS && slices.Contains(l.tx.req.Names, "clean") {
-		next.QOS = nil // signed names then refer to the parent's list, as when the file was written
-	}
+	next.Parent = parent
 	if err := l.setAll(next.String(), set, func(p api.Pair) error { return l.tx.setAssoc(&next, p) }); err != nil {
 		return err
 	}
-	if old != nil {
-		before := dumpfile.AssociationOptions(old)
-		after := dumpfile.AssociationOptions(&next)
-		if old.Parent == next.Parent && slices.Equal(before, after) {
-			return nil
-		}
-		name := key[0]
-		if key[1] != "" {
-			name = key[1]
-		}
-		l.printChange("parent", old.Parent, next.Parent, kind, name)
-		l.printDiff(before, after, kind, name)
-	}
-	l.assocs[key] = &next
-	l.order = append(l.order, func() accounting.Change { return accounting.Change{Assoc: &next} })
-	return nil
-}
-
-// printDiff reports each option that differs between before and after.
-func (l *loader) printDiff(before, after []dumpfile.Option, kind, name string) {
-	value := func(list []dumpfile.Option, option string) string {
-		for _, o := range list {
-			if o.Name == option {
-				return o.Value
-			}
-		}
-		return ""
-	}
-	for _, o := range before {
-		l.printChange(strings.ToLower(o.Name), o.Value, value(after, o.Name), kind, name)
-	}
-	for _, o := range after {
-		if value(before, o.Name) == "" {
-			l.printChange(strings.ToLower(o.Name), "", o.Value, kind, name)
-		}
-	}
-}
-
-// deleteUnlisted deletes the accounts, users and associations that the file does not list, except
-// for root.
-func (l *loader) deleteUnlisted() {
-	tx, root := l.tx, accounting.RootAccount
-	l.listed["User "+root] = true
-	if l.replace {
-		l.deleteUnlistedQOS()
-	}
-	for _, a := range tx.registry.Assocs {
-		isRoot := a.Account == root && (a.User == "" || a.User == root)
-		if isRoot || l.seen[[3]string{a.Account, a.User, a.Partition}] {
-			continue
-		}
-		tx.printf(" Deleting          %s\n", a)
-		tx.addChange(accounting.Change{Delete: true, Assoc: a})
-		if a.User == "" {
-			tx.addChange(accounting.Change{Delete: true, Account: tx.registry.Account(a.Account)})
-		}
-	}
-	for _, u := range tx.registry.Users {
-		if !l.listed["User "+u.Name] {
-			tx.addChange(accounting.Change{Delete: true, User: u})
-		}
-	}
-	for _, a := range tx.registry.Accounts {
-		if !l.seen[[3]string{a.Name}] && a.Name != root {
-			continue
-		}
-		next := *l.lookupAccount(a.Name)
-		next.Coordinators = slices.DeleteFunc(slices.Clone(next.Coordinators), func(u string) bool { return !l.listed["User "+u] })
-		if len(next.Coordinators) < len(l.lookupAccount(a.Name).Coordinators) {
-			tx.addChange(accounting.Change{Account: &next})
-		}
-	}
-}
-
-// deleteUnlistedQOS deletes the QOS and resources that the file does not list.
-func (l *loader) deleteUnlistedQOS() {
-	for _, q := range l.tx.registry.QOS {
-		if !l.listed["QOS "+q.Name] {
-			l.tx.addChange(accounting.Change{Delete: true, QOS: q})
-		}
-	}
-	for _, r := range l.tx.registry.Resources {
-		if !l.listed["Resource "+r.LicenseName()] {
-			l.tx.addChange(accounting.Change{Delete: true, Resource: r})
-		}
-	}
+	return l.assocs.define(key, &next)
 }

@@ -23,12 +23,16 @@ func (tx *transaction) stored(kind nameKind, lower string) string {
 		tx.findMixedCase()
 	}
 	name, ok := tx.mixedCase[foldedName{kind, lower}]
-	r := tx.registry
-	isExact := kind == accountName && r.Account(lower) != nil || kind == userName && r.User(lower) != nil || kind == qosName && r.LookupQOS(lower) != nil
-	if !ok || isExact {
+	if !ok || tx.exists(kind, lower) {
 		return lower
 	}
 	return name
+}
+
+// exists reports whether the registry has a record with exactly this name.
+func (tx *transaction) exists(kind nameKind, name string) bool {
+	r := tx.registry
+	return kind == accountName && r.Account(name) != nil || kind == userName && r.User(name) != nil || kind == qosName && r.LookupQOS(name) != nil
 }
 
 // allStored applies stored to each name.

@@ -12,6 +12,16 @@ import (
 	"muster/api"
 )
 
+// defaultResourceServer is Slurm's server name for a resource that gives none.
+const defaultResourceServer = "slurmdb"
+
+func checkResourceName(r *accounting.Resource) error {
+	if strings.ContainsAny(r.LicenseName(), ":;*") {
+		return api.Invalid(fmt.Sprintf(" %q is not a valid name for a resource", r.LicenseName()))
+	}
+	return checkName("a resource", r.LicenseName())
+}
+
 // changeResources implements sacctmgr add, modify and delete resource.
 func (tx *transaction) changeResources() error {
 	options := tx.req.Where
@@ -55,7 +65,7 @@ func (tx *transaction) addResources(names []string, forCluster bool, set []api.P
 		return api.Invalid(" Need name of resource to add.")
 	}
 	for _, name := range names {
-		r := accounting.Resource{Name: name, Server: "slurmdb", Description: name}
+		r := accounting.Resource{Name: name, Server: defaultResourceServer, Description: name}
 		hasCount := false
 		for _, p := range set {
 			hasCount = hasCount || isField(p.Name, "count", 3)
@@ -63,10 +73,7 @@ func (tx *transaction) addResources(names []string, forCluster bool, set []api.P
 				return err
 			}
 		}
-		if strings.ContainsAny(r.LicenseName(), ":;*") {
-			return api.Invalid(fmt.Sprintf(" %q is not a valid name for a resource", r.LicenseName()))
-		}
-		if err := checkName("a resource", r.LicenseName()); err != nil {
+		if err := checkResourceName(&r); err != nil {
 			return err
 		}
 		allowed := cmp.Or(r.Allowed, accounting.AtMost(0))

@@ -20,6 +20,7 @@ import (
 	"muster/job"
 	"muster/slurm/opt"
 	"muster/state"
+	"muster/state/auditfields"
 )
 
 // Methods returns the RPC that changes the configuration.
@@ -70,14 +71,13 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	if req.Commit {
 		defer core.SubmitFilter().Stop() // so that the script reads its own files again
 	}
-	// As in Slurm, scontrol reconfigure reverts changes made with scontrol even if the file is the same.
-	if sameText && !(req.RejectStale && hasScontrolChanges(snap)) {
-		reply.Unchanged = true
-		return &reply, nil
-	}
 	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || matchesMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
 		return nil, api.Invalid(req.Name + ": " + err.Error())
+	}
+	if sameText && len(p.changes) == 0 {
+		reply.Unchanged = true
+		return &reply, nil
 	}
 	if req.RejectStale {
 		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
@@ -203,8 +203,8 @@ func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.Con
 		req.RollbackTo = list[len(list)-2].Serial
 	}
 	if req.RollbackTo == 0 {
-		if req.Source == "" {
-			return api.Invalid("the configuration file is empty")
+		if len(auditfields.Config(req.Source)) == 0 {
+			return api.Invalid("the configuration file is empty; start from the output of muster conf show")
 		}
 		return nil
 	}

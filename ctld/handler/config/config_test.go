@@ -8,6 +8,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/conf"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/service"
 	"muster/job"
@@ -46,14 +47,13 @@ func TestConfigure_Preview(t *testing.T) {
 	made := partition.Partition{Name: "made", NodeList: "n1"}
 	c.MustApply(t, &state.SetPartition{Value: made})
 	lines := func(s ...string) []string { return s }
-	always := lines("partition debug: changes made with scontrol will be reverted", "partition made: created with scontrol and will be removed", "node n1: weight, features, GRES and CpuBind changed with scontrol", "node n2: not responding")
+	drift := lines("~ node n1: Weight: 9 -> 1 (", "~ partition debug: MaxTime: 5 -> UNLIMITED (", "- partition made (")
 	for name, tt := range map[string]struct {
 		req           *api.ConfigureRequest
-		same          bool
 		changes, ends []string
-		effects       []string // expected before those in always
+		effects       []string
 	}{
-		"the same":     {req: edited(), same: true},
+		"the same":     {req: edited()},
 		"a comment":    {req: edited("[[node]]", "# hm\n[[node]]")},
 		"a node added": {req: edited("n[1-3]", "n[1-4]"), changes: lines("+ node n4:"), effects: lines("node n4: will receive jobs once")},
 		"a node gone":  {req: edited("n[1-3]", "n[1-2]"), changes: lines("- node n3"), ends: lines("node n3: removal revokes the certificate", "job 1 on n3: the node would be removed")},
@@ -71,16 +71,13 @@ func TestConfigure_Preview(t *testing.T) {
 			if err := c.Call(t, 0, api.MethodConfigure, tt.req, &got); err != nil {
 				t.Fatal(err)
 			}
-			effects := tt.effects
-			if !tt.same {
-				for _, l := range always {
-					if name != "no partition" || !strings.HasPrefix(l, "partition debug") {
-						effects = append(effects, l)
-					}
-				}
+			effects := append(tt.effects, "node n2: not responding")
+			changes := slices.Concat(tt.changes, drift)
+			if name == "no partition" {
+				changes = slices.DeleteFunc(changes, func(line string) bool { return strings.HasPrefix(line, "~ partition debug") })
 			}
-			if got.Unchanged != tt.same || !hasPrefixes(got.Changes, tt.changes) || !hasPrefixes(got.Displaced, tt.ends) || !hasPrefixes(got.Effects, effects) || got.Serial != 1 {
-				t.Errorf("got  %+v\nwant %q, %q, %q", got, tt.changes, effects, tt.ends)
+			if got.Unchanged || !hasPrefixes(got.Changes, changes) || !hasPrefixes(got.Displaced, tt.ends) || !hasPrefixes(got.Effects, effects) || got.Serial != 1 {
+				t.Errorf("got  %+v\nwant %q, %q, %q", got, changes, effects, tt.ends)
 			}
 		})
 	}
@@ -109,8 +106,8 @@ func TestConfigure_ExpandedNodeListIsNotReverted(t *testing.T) {
 	earlier.Partitions[0].NodeList = "n[1-3]"
 	c.MustApply(t, &state.Configure{Cluster: earlier})
 	var got api.ConfigureReply
-	if err := c.Call(t, 0, api.MethodConfigure, edited("[[node]]", "# hm\n[[node]]"), &got); err != nil || len(got.Effects) > 0 {
-		t.Errorf("effects %q (%v)", got.Effects, err)
+	if err := c.Call(t, 0, api.MethodConfigure, edited("[[node]]", "# hm\n[[node]]"), &got); err != nil || len(got.Changes) > 0 {
+		t.Errorf("changes %q (%v)", got.Changes, err)
 	}
 }
 
@@ -229,6 +226,25 @@ func TestConfigure_ControllersMustMatchMembers(t *testing.T) {
 	for table, ok := range map[string]bool{`"c1"`: true, `"c2"`: true, `"c3"`: false, "\"c2\"\nport = 7": false} {
 		if err := c.Call(t, 0, api.MethodConfigure, edited(`"c1"`, table), new(api.ConfigureReply)); (err == nil) != ok {
 			t.Errorf("controller %s: %v, want it accepted: %t", table, err, ok)
+		}
+	}
+}
+
+// A controller that joins edits the active text. That is no difference from the file, and reverts nothing.
+func TestConfigure_AfterControllerJoined(t *testing.T) {
+	c := handlertest.NewFromConfig(t, activeConfig, Methods())
+	c.MustApply(t, &state.SetSuspendExclusions{New: partition.SuspendExclusions{Nodes: "n1"}})
+	joined, err := conf.Parse("joined", []byte(conf.WithJoinedControllers(activeConfig, []conf.Daemon{{Name: "c2", Addresses: []string{"c2"}, Port: 6817}})))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.MustApply(t, &state.Configure{Cluster: joined.Cluster, ControllersOnly: true})
+	c.Members = []service.Controller{{Name: "c1", Address: "c1:6817", Voter: true}, {Name: "c2", Address: "c2:6817"}}
+	for _, want := range [][]string{{"~ power: SuspendExcNodes: n1 -> (none)"}, nil} {
+		var got api.ConfigureReply
+		err := c.Call(t, 0, api.MethodConfigure, &api.ConfigureRequest{Source: activeConfig, Commit: true}, &got)
+		if err != nil || !hasPrefixes(got.Changes, want) || got.Unchanged != (want == nil) || got.Serial != 3 {
+			t.Errorf("got %+v (%v), want configuration 3 and changes %q", got, err, want)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/internal/hostlist"
-	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -23,7 +21,7 @@ type preview struct {
 	// newControllers allows the [[controller]] tables to differ from the active ones.
 	newControllers bool
 
-	changes []string // differences between the files
+	changes []string // differences between the files, then those that scontrol has made
 	effects []string // side effects that the administrator should know about
 	ends    []string // jobs, reservations and certificates whose loss needs --force
 }
@@ -54,8 +52,8 @@ func (p *preview) compute() error {
 	if err := p.noteNodeTables(); err != nil {
 		return err
 	}
+	p.changes = append(p.changes, listDrift(p.snap, before, p.after)...)
 	p.noteRemovedPartitions()
-	p.noteRevertedChanges(before)
 	p.noteUnresponsiveNodes()
 	return nil
 }
@@ -168,38 +166,6 @@ func (p *preview) noteRemovedPartitions() {
 	}
 }
 
-// noteRevertedChanges reports changes made with scontrol that applying the file would revert.
-func (p *preview) noteRevertedChanges(before *conf.File) {
-	for current := range p.snap.Partitions() {
-		// Compare with the stored configuration rather than before: an earlier version may have
-		// parsed the same text differently.
-		old := partitionNamed(p.snap.Cluster(), current.Name)
-		next := partitionNamed(&p.after.Cluster, current.Name)
-		inBoth := old != nil && next != nil
-		switch {
-		case old == nil && next == nil:
-			p.addEffect("partition %s: created with scontrol and will be removed, because it is not in the file", current.Name)
-		case inBoth && !samePartition(current, old) && !samePartition(current, next):
-			p.addEffect("partition %s: changes made with scontrol will be reverted to the file's values", current.Name)
-		}
-	}
-	if power := &p.snap.Cluster().Power; power.ExclusionsChanged && !power.Exclusions.Equal(&p.after.Cluster.Power.Exclusions) {
-		p.addEffect("power: exclusions changed with scontrol will be reverted to the file's values")
-	}
-	var nodes []string
-	for current := range p.snap.Nodes() {
-		old := nodeNamed(before, current.Name)
-		next := nodeNamed(p.after, current.Name)
-		inBoth := old != nil && next != nil
-		if inBoth && !sameNode(current, old) && !sameNode(current, next) {
-			nodes = append(nodes, current.Name)
-		}
-	}
-	if len(nodes) > 0 {
-		p.addEffect("node %s: weight, features, GRES and CpuBind changed with scontrol will be reverted to the file's values", hostlist.Compress(nodes))
-	}
-}
-
 // noteUnresponsiveNodes reports nodes that cannot receive the new configuration now.
 func (p *preview) noteUnresponsiveNodes() {
 	var names []string
@@ -215,15 +181,6 @@ func (p *preview) noteUnresponsiveNodes() {
 	}
 }
 
-func partitionNamed(c *settings.Cluster, name string) *partition.Partition {
-	for i := range c.Partitions {
-		if p := &c.Partitions[i]; p.Name == name {
-			return p
-		}
-	}
-	return nil
-}
-
 func nodeNamed(f *conf.File, name string) *partition.Node {
 	for i := range f.Cluster.Nodes {
 		if n := &f.Cluster.Nodes[i]; n.Name == name {
@@ -231,43 +188,4 @@ func nodeNamed(f *conf.File, name string) *partition.Node {
 		}
 	}
 	return nil
-}
-
-// samePartition reports whether two partitions agree in all settings that cluster.toml can
-// express.
-func samePartition(a, b *partition.Partition) bool {
-	tt := *a
-	y := *b
-	tt.Nodes, y.Nodes = nil, nil
-	return bytes.Equal(wire.Encode(nil, &tt), wire.Encode(nil, &y))
-}
-
-// sameNode reports whether a node agrees with its definition in all settings that scontrol can
-// change and that applying a file resets.
-func sameNode(current, def *partition.Node) bool {
-	configured := *current
-	configured.Table = def.AsSpec()
-	spec := configured.Spec()
-	sameFeatures := slices.Equal(current.Features, spec.Features) && slices.Equal(current.ActiveFeatures(), spec.Features)
-	return sameFeatures && current.Weight == spec.Weight && current.GRESOverride == nil && current.CPUBind == ""
-}
-
-// hasScontrolChanges reports whether any node, partition or power exclusion differs from the active configuration.
-func hasScontrolChanges(snap *state.Snapshot) bool {
-	c := snap.Cluster()
-	if c.Power.ExclusionsChanged {
-		return true
-	}
-	for i := range c.Nodes {
-		if def := &c.Nodes[i]; !sameNode(snap.NodeByName(def.Name), def) {
-			return true
-		}
-	}
-	for i := range c.Partitions {
-		def := &c.Partitions[i]
-		if current := snap.Partition(def.Name); current == nil || !samePartition(current, def) {
-			return true
-		}
-	}
-	return len(slices.Collect(snap.Partitions())) != len(c.Partitions)
 }

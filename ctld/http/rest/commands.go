@@ -12,10 +12,13 @@ import (
 // document on each line.
 func commandDocuments() map[string]any {
 	return map[string]any{
+		"muster accounts apply":       v1.AccountsDiff{},
+		"muster accounts diff":        v1.AccountsDiff{},
 		"muster audit":                v1.AuditRecord{},
 		"muster cache list":           v1.List[v1.CacheEntry]{},
 		"muster cache prune":          v1.List[v1.CacheEntry]{},
 		"muster certs revoked":        v1.List[v1.Revocation]{},
+		"muster conf apply":           v1.ConfigDiff{},
 		"muster conf check":           v1.ConfigCheck{},
 		"muster conf diff":            v1.ConfigDiff{},
 		"muster conf history":         v1.ConfigRevisionList{},

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/api"
+	v1 "muster/api/v1"
+	"muster/cmd/muster/cmdline"
+)
+
+func accountsCommand() *cli.Command {
+	force := &cli.BoolFlag{Name: "force", Usage: "delete all accounts or most associations, or take a QOS or licenses from pending jobs or partitions"}
+	return &cli.Command{
+		Name:        "accounts",
+		Usage:       "keep accounts, users, QOS and quotas in a file",
+		Description: "The file has the format of sacctmgr dump. What it omits is deleted or reset.\nUsage, history, reservations and jobs are kept.",
+		Subcommands: []*cli.Command{
+			{
+				Name:      "diff",
+				Usage:     "list the differences between the running cluster and an accounts file",
+				UsageText: "muster accounts diff FILE [--json]",
+				Flags:     []cli.Flag{cmdline.JSONFlag()},
+				Action:    cmdline.WithArgs(1, 1, "the accounts file", func(c *cli.Context) error { return loadAccounts(c, false) }),
+			},
+			{
+				Name:      "apply",
+				Usage:     "make the running cluster equal to an accounts file",
+				UsageText: "muster accounts apply [--force] FILE [--json]",
+				Flags:     []cli.Flag{force, cmdline.JSONFlag()},
+				Action:    cmdline.WithArgs(1, 1, "the accounts file", func(c *cli.Context) error { return loadAccounts(c, true) }),
+			},
+		},
+	}
+}
+
+// loadAccounts prints the changes in an accounts file, which are made if commit is set.
+func loadAccounts(c *cli.Context, commit bool) error {
+	path := c.Args().First()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("read accounts file: %w", err)
+	}
+	request := &api.AccountingChange{Verb: "load", Entity: "tree", Names: []string{api.LoadCleanAll}, Text: string(text), Commit: commit}
+	if c.Bool("force") {
+		request.Names = append(request.Names, api.LoadForce)
+	}
+	var reply api.AccountingChangeReply
+	if err := invoke(api.MethodAccountingChange, request, &reply); err != nil {
+		if refusal, ok := errors.AsType[*api.Error](err); ok {
+			refusal.Text = strings.TrimSpace(refusal.Text) // sacctmgr indents its messages
+		}
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	warnings := strings.FieldsFunc(reply.Warning, func(r rune) bool { return r == '\n' })
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, v1.AccountsDiff{
+			Changed: !reply.UpToDate, Changes: cmdline.List(reply.Changes), RequiresForce: cmdline.List(reply.RequiresForce), Warnings: cmdline.List(warnings),
+		})
+	}
+	p := &linePrinter{out: c.App.Writer}
+	for _, line := range reply.Changes {
+		p.printf("%s", line)
+	}
+	p.printList("Warnings:", warnings)
+	switch {
+	case reply.UpToDate:
+		p.printf("No changes from the current accounts.")
+	case commit:
+		p.printf("Applied.")
+	default:
+		p.printList("Requires --force:", reply.RequiresForce)
+	}
+	return p.err
+}
