@@ -15,9 +15,9 @@ import (
 	"muster/partition"
 )
 
-// Configure replaces the cluster configuration. Declared nodes and partitions that the new one
-// does not list are removed, and the certificates of those nodes are revoked. Dynamic nodes are
-// kept, as are nodes that joined with a dynamic token and lose their table.
+// Configure replaces the cluster configuration. Nodes and partitions that the new one
+// does not list are removed, and the certificates of those nodes are revoked. KeepsWithoutTable
+// has the exceptions.
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
@@ -102,12 +102,18 @@ func (c *Configure) apply(m *Machine) Result {
 	return Result{}
 }
 
-// NodesRemovedBy returns the declared nodes that a new configuration no longer lists.
+// KeepsWithoutTable reports whether n survives a configuration that has no table for it: it joined with a dynamic
+// token, or scontrol created it and its host has joined.
+func (s *Snapshot) KeepsWithoutTable(n *partition.Node) bool {
+	return n.DefinesItself() || n.Dynamic != nil && s.HasJoined(n)
+}
+
+// NodesRemovedBy returns the nodes that a new configuration removes.
 func (s *Snapshot) NodesRemovedBy(next *settings.Cluster) []*partition.Node {
 	tables := next.NodeTables()
 	var removed []*partition.Node
 	for n := range s.Nodes() {
-		if n.Dynamic == nil && tables[n.Name] == nil {
+		if tables[n.Name] == nil && !s.KeepsWithoutTable(n) {
 			removed = append(removed, n)
 		}
 	}
@@ -185,7 +191,7 @@ func (m *Machine) configureNodes(c *settings.Cluster, conflicts []ConfigConflict
 	var dynamic []job.NodeID
 	for old := range m.work.Nodes() {
 		def := tables[old.Name]
-		if def == nil && old.Dynamic == nil {
+		if def == nil && !m.work.KeepsWithoutTable(old) {
 			continue
 		}
 		n, _ := ReconfigureNode(old, def, c) // see CheckNodeTables

@@ -100,7 +100,7 @@ func TestDynamicNode_Membership(t *testing.T) {
 
 	h.must(&Configure{Cluster: dynamicCluster(10, "n1", "n2")})
 	h.wantMembers("main", "n1,n2,x2,x10")
-	h.wantMembers("fast", "x2")
+	h.wantMembers("fast", "") // the update is reverted with or without a table
 
 	h.must(&SetPartition{Create: true, Value: partition.Partition{Name: "named", NodeList: "x2"}})
 	h.must(&DeleteNodes{Names: []string{"x2"}})

@@ -29,10 +29,7 @@ func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, 
 	removed := bitset.Of()
 	for n := range s.Nodes() {
 		def := next[n.Name]
-		if def == nil && n.IsDynamic() {
-			continue
-		}
-		isRemoved := def == nil && n.Dynamic == nil
+		isRemoved := def == nil && !s.KeepsWithoutTable(n)
 		if isRemoved {
 			removed.Add(int(n.ID))
 		}
@@ -64,7 +61,7 @@ func (s *Snapshot) checkNodeConflict(n, def *partition.Node, c *settings.Cluster
 	if u == nil || u.Jobs == 0 {
 		return ""
 	}
-	if def == nil && n.Dynamic == nil {
+	if def == nil && !s.KeepsWithoutTable(n) {
 		return "the node would be removed"
 	}
 	after, err := ReconfigureNode(n, def, c)

@@ -74,10 +74,20 @@ func isResized(before, after *partition.Node) bool {
 }
 
 // ReconfigureNode returns node old as applying the configuration c would leave it. def is its element of c.Nodes, or nil
-// if it has none. Changes made with scontrol update are reverted if the node has a table or loses it. ReconfigureNode
+// if it has none. Changes made with scontrol update are reverted. ReconfigureNode
 // fails if the table is impossible for the hardware that the node has reported.
 func ReconfigureNode(old, def *partition.Node, c *settings.Cluster) (partition.Node, error) {
 	n := *old
+	spec := old.Spec()
+	n.Weight = spec.Weight
+	n.Features = spec.Features
+	n.Active = spec.Features
+	n.CPUBind = ""
+	n.GRES = *old.FullGRES()
+	n.GRESOverride = nil
+	if !c.Power.IsEnabled() && n.Flags&partition.NodeCloud == 0 { // otherwise a resume program may have set it
+		n.OverrideAddress("")
+	}
 	var table *partition.NodeSpec
 	switch {
 	case def != nil:
@@ -96,13 +106,6 @@ func ReconfigureNode(old, def *partition.Node, c *settings.Cluster) (partition.N
 	n.GPUMonitor = def.GPUMonitor
 	n.SuspendTime = def.SuspendTime
 	n.ConfigureCloud(def)
-	spec := old.Spec()
-	n.Weight = spec.Weight
-	n.Features = spec.Features
-	n.Active = spec.Features
-	n.CPUBind = ""
-	n.GRES = *old.FullGRES()
-	n.GRESOverride = nil
 	return n.Define(table, n.Report)
 }
 
@@ -111,7 +114,7 @@ func (s *Snapshot) CheckNodeTables(c *settings.Cluster) error {
 	tables := c.NodeTables()
 	for n := range s.Nodes() {
 		def := tables[n.Name]
-		if def == nil && n.Dynamic == nil { // it is removed
+		if def == nil && !s.KeepsWithoutTable(n) { // it is removed
 			continue
 		}
 		if _, err := ReconfigureNode(n, def, c); err != nil {

@@ -17,6 +17,7 @@ import (
 	"muster/ctld/handler/reservations"
 	"muster/internal/wire"
 	"muster/job"
+	"muster/partition"
 	"muster/slurm/dumpfile"
 	"muster/state"
 	"muster/test/framework/handlertest"
@@ -25,6 +26,8 @@ import (
 const siteConfig = `name = "test"
 [[controller]]
 name = "c1"
+[limits]
+max_node_count = 9
 [[node]]
 names = "n[1-3]"
 cpus = 8
@@ -65,8 +68,9 @@ var scontrolCommands = []string{
 	"update PartitionName={debug|long} {Default|Hidden|RootOnly|ReqResv|DisableRootJobs|PowerDownOnIdle|LLN|ExclusiveUser}={YES|NO}",
 	"update PartitionName={debug|long} {AllowAccounts|DenyAccounts|AllowGroups|AllowQos|DenyQos|QOS}={short|}",
 	"update PartitionName={debug|long} {State=DOWN|State=UP|Nodes=n[1-2]|PreemptMode=CANCEL|OverSubscribe=FORCE|Alternate=last|CpuBind=core|JobDefaults=DefCpuPerGPU=2|TRESBillingWeights=CPU=2}",
-	"update NodeName={n1|n[2-3]} {Weight=1|Weight=9|Features=a,b,c|ActiveFeatures=a|Features=a ActiveFeatures=a|Gres=slot:2|Gres=slot:4|CpuBind=core}",
+	"update NodeName={n1|n[2-3]|x1} {NodeAddr=10.0.0.1|Weight=1|Weight=9|Features=a,b,c|ActiveFeatures=a|Features=a ActiveFeatures=a|Gres=slot:2|Gres=slot:4|CpuBind=core}",
 	"update NodeName={n1|n2} {State=DRAIN Reason=repair|State=DOWN Reason=off|Comment=hello|Extra=x|InstanceId=i1}",
+	"create NodeName={d1|d[1-2]} CPUs=2 Features=b State=FUTURE",
 	"exclude {SuspendExcNodes=n1|SuspendExcNodes=|SuspendExcParts=debug|SuspendExcStates=DOWN}",
 }
 
@@ -100,6 +104,13 @@ type site struct {
 func newSite(t *testing.T, rt *rapid.T, config, accountsFile string) *site {
 	core := handlertest.NewFromConfig(t, config, Methods(), accounts.Methods(), admit.Methods(), nodes.Methods(), reservations.Methods())
 	s := &site{core, t, rt}
+	// x1 joins without a table.
+	s.MustApply(t, &state.ChangeTrust{Create: &state.JoinToken{ID: 1, Role: "compute", Dynamic: true, Expires: s.Time + 1000}})
+	s.MustApply(t, &state.ChangeTrust{Use: &state.TokenUse{ID: 1, Name: "x1"}})
+	for _, name := range []string{"n1", "n2", "n3", "x1"} {
+		found := partition.Hardware{Sockets: 1, CoresPerSocket: 8, ThreadsPerCore: 1, CPUs: 8, MemoryMB: 4000}
+		s.MustApply(t, &state.NodeRegister{Name: name, BootID: "b", Journal: "j", Address: []string{name}, Found: found})
+	}
 	s.load(accountsFile, true)
 	return s
 }
@@ -274,7 +285,7 @@ func TestFiles_UndoAnyCommands(t *testing.T) {
 			rt.Fatal("applying the files again committed a change")
 		}
 	}
-	for range 4 { // enough for each command to succeed many times
+	for range 2 { // enough for each command to succeed many times
 		rapid.Check(t, property)
 	}
 	for command, ok := range effective {

@@ -19,7 +19,7 @@ func (p *preview) noteNodeTables() error {
 	var staying []string
 	dynamic := 0
 	for n := range p.snap.Nodes() {
-		if n.Dynamic == nil || tables[n.Name] != nil {
+		if !p.snap.KeepsWithoutTable(n) || tables[n.Name] != nil {
 			continue
 		}
 		dynamic++
