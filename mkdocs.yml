@@ -85,6 +85,7 @@ nav:
           - Configuration: docs/admin/configuration.md
           - Nodes: docs/admin/nodes.md
           - Join tokens: docs/admin/join-tokens.md
+          - Secrets: docs/admin/secrets.md
           - Backup: docs/admin/backup.md
           - Restore: docs/admin/restore.md
           - Upgrading: docs/admin/upgrading.md

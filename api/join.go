@@ -5,9 +5,33 @@ import "muster/job"
 // Frame kinds of the join exchange. The host sends its JoinRequest in a JoinFrame. The controller
 // responds with a JoinReply in a JoinFrame or with an Error in a JoinRefused frame.
 const (
-	JoinFrame   byte = 1
-	JoinRefused byte = 2
+	JoinFrame     byte = 1
+	JoinRefused   byte = 2
+	JoinNoCluster byte = 3 // holds a NoClusterError
 )
+
+// NoClusterError is the response of a host that is to be a controller, and has neither data nor a certificate.
+type NoClusterError struct {
+	Name      string `wire:"1"`
+	IsCreator bool   `wire:"2"` // it creates the cluster once all others have responded like this
+}
+
+// Error implements error.
+func (e *NoClusterError) Error() string { return e.Name + " has no cluster yet" }
+
+// SecretRecord describes the secret of a role, which is a join token that was generated offline and does not expire.
+type SecretRecord struct {
+	Role   string `wire:"1"`
+	ID     uint64 `wire:"2"`
+	Hash   []byte `wire:"3"`
+	Serial uint64 `wire:"4"` // positive, and higher than that of the secret which it replaces
+}
+
+// SecretSet describes the secrets of all roles. It reveals none of them.
+type SecretSet struct {
+	Authority []byte         `wire:"1"` // fingerprint of the CA key
+	Secrets   []SecretRecord `wire:"2"`
+}
 
 // MaxJoinFrame is the maximum length of a frame in the join exchange, in bytes.
 const MaxJoinFrame = 16 << 10
@@ -30,24 +54,27 @@ type JoinRequest struct {
 type JoinReply struct {
 	Certificate []byte   `wire:"1"` // DER
 	Role        string   `wire:"2"`
-	Controllers []string `wire:"4"`   // controller addresses
-	Port        uint16   `wire:"5"`   // a compute node's port from cluster.toml; 0 for any
-	Bind        string   `wire:"6"`   // address to listen on; "" for all
-	DataDir     string   `wire:"7"`   // a compute node's data directory
-	Dynamic     bool     `wire:"200"` // the host is a dynamic node, whose daemon needs --dynamic
+	Controllers []string `wire:"4"` // controller addresses
+	Port        uint16   `wire:"5"` // a compute node's port from cluster.toml; 0 for any
+	Bind        string   `wire:"6"` // address to listen on; "" for all
+	DataDir     string   `wire:"7"` // a compute node's data directory
 	// AuthorityKey is the CA's private key (SEC 1, DER). Only a controller receives it.
 	AuthorityKey []byte `wire:"235"`
 }
 
 // TokenRequest creates, lists or drops join tokens.
 type TokenRequest struct {
-	Verb     string   `wire:"1"` // create, list, revoke
+	Verb     string   `wire:"1"` // create, list, revoke, apply
 	Role     string   `wire:"2"`
 	Names    string   `wire:"3"`
 	Subnets  []string `wire:"4"`
 	Uses     uint32   `wire:"5"`
 	Lifetime uint32   `wire:"6"` // seconds
 	ID       uint64   `wire:"7"`
+
+	// For apply only.
+	Secrets SecretSet `wire:"8"`
+	DryRun  bool      `wire:"9"`
 
 	// Dynamic makes each host that joins a dynamic node. With LimitsFeatures, the nodes may claim only
 	// the listed Features.
@@ -64,7 +91,7 @@ type TokenRequest struct {
 // TokenReply holds either a newly created join token in text form or the list of all tokens.
 type TokenReply struct {
 	Token  string        `wire:"1"`
-	Tokens []TokenRecord `wire:"2"`
+	Tokens []TokenRecord `wire:"2"` // for create and apply, those that are new
 	// Controllers lists the addresses at which a host can present the new token.
 	Controllers []string `wire:"235"`
 
@@ -88,7 +115,7 @@ type TokenRecord struct {
 	Uses    uint32   `wire:"5"`
 	Used    uint32   `wire:"6"`
 	Created job.Time `wire:"7"`
-	Expires job.Time `wire:"8"`
+	Expires job.Time `wire:"8"` // 0 for a secret
 	By      string   `wire:"9"`
 
 	Origin job.Origin `wire:"90"`

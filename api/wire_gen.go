@@ -1149,7 +1149,6 @@ func (j *JoinReply) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &j.Port)
 	coder.String(6, &j.Bind)
 	coder.String(7, &j.DataDir)
-	coder.Bool(200, &j.Dynamic)
 	coder.Bytes(235, &j.AuthorityKey)
 }
 
@@ -1237,6 +1236,12 @@ func (n *NameList) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (n *NameQuery) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &n.Names)
+}
+
+// Code implements wire.Message.
+func (n *NoClusterError) Code(coder *wire.Coder) {
+	coder.String(1, &n.Name)
+	coder.Bool(2, &n.IsCreator)
 }
 
 // Code implements wire.Message.
@@ -1893,6 +1898,20 @@ func (s *ScriptRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SecretRecord) Code(coder *wire.Coder) {
+	coder.String(1, &s.Role)
+	coder.Uint64(2, &s.ID)
+	coder.Bytes(3, &s.Hash)
+	coder.Uint64(4, &s.Serial)
+}
+
+// Code implements wire.Message.
+func (s *SecretSet) Code(coder *wire.Coder) {
+	coder.Bytes(1, &s.Authority)
+	wire.Slice(coder, 2, &s.Secrets)
+}
+
+// Code implements wire.Message.
 func (s *ServiceKeyRecord) Code(coder *wire.Coder) {
 	coder.String(1, &s.Name)
 	wire.Int(coder, 2, &s.Created)
@@ -2436,6 +2455,8 @@ func (t *TokenRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 5, &t.Uses)
 	wire.Uint(coder, 6, &t.Lifetime)
 	coder.Uint64(7, &t.ID)
+	wire.Struct(coder, 8, &t.Secrets)
+	coder.Bool(9, &t.DryRun)
 	coder.String(170, &t.Portal)
 	wire.Texts(coder, 171, &t.Users)
 	coder.Bool(172, &t.Privileged)

@@ -13,6 +13,8 @@ package conf
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"strings"
 
@@ -57,10 +59,26 @@ const (
 	DefaultNodeDataDir       = "/var/lib/muster/noded"
 )
 
-// BootstrapMarker is the name of a file that muster init creates in a controller's data directory.
-// The controller then starts a new cluster with itself as the only member, even with --join, and
-// removes the file. Unlike a flag, the file cannot start a second cluster after a disk is lost.
-const BootstrapMarker = "bootstrap"
+// A controller does not start with an empty data directory, so muster up leaves one of these files in it. Unlike flags,
+// they are lost together with the data.
+const (
+	// BootstrapMarker makes the controller create a cluster with itself as the only member, and then remove the file. It
+	// holds an encoded api.SecretSet.
+	BootstrapMarker = "bootstrap"
+	// AdmissionMarker shows that a quorum has added the controller as a non-voter.
+	AdmissionMarker = "admitted"
+)
+
+// HasControllerData reports whether the data directory dir holds anything but a BootstrapMarker, or cannot be read.
+func HasControllerData(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !strings.Contains(e.Name(), BootstrapMarker) && e.Name() != "lost+found" // including its temporary file
+	})
+}
 
 // Node returns the daemon settings of the named node.
 func (f *File) Node(name string) (Daemon, bool) { return findDaemon(f.Nodes, name) }

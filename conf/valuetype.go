@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"muster/health"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 )
@@ -47,6 +48,7 @@ var valueTypes = map[string]valueType{
 	"exit codes":          newType("exit codes", parseExitCodes, formatValue),
 	"fault score":         newType("number", parseFaultScore, nil),
 	"health check states": textType(parseHealthCheckStates),
+	"hostlist":            textType(parseHostlist),
 	"measurement":         textType(optional(health.ParseMeasurement)),
 	"mirror":              textType(parseMirror),
 	"mount":               textType(func(text string) (job.ContainerMount, error) { return job.ParseContainerMount(text, "") }),
@@ -66,6 +68,13 @@ var valueTypes = map[string]valueType{
 	"time zone":           textType(parseTimeZone),
 	"TRES weight":         textType(parseTRESWeight),
 	"webhook":             textType(optional(parseWebhook)),
+}
+
+func parseHostlist(text string) (string, error) {
+	if _, err := hostlist.Expand(text); err != nil {
+		return "", fmt.Errorf("want a hostlist such as login[1-2]: %w", err)
+	}
+	return text, nil
 }
 
 // typeOf returns the syntax of a field, or the zero value if it has none.

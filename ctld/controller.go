@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strconv"
@@ -64,9 +62,10 @@ type Config struct {
 	// File is the path of cluster.toml. It lists the controllers and provides the
 	// initial configuration of a new cluster.
 	File string
-	// Join makes a controller with an empty data directory wait to be added to an
-	// existing cluster instead of bootstrapping a new one.
-	Join bool
+	// With an empty data directory, Bootstrap creates a cluster of the controllers in File, and Join waits to be added
+	// to an existing one. Without either, the controller does not start.
+	Bootstrap bool
+	Join      bool
 
 	// Cycles is the directory in which the leader records its last KeepCycles
 	// scheduling cycles. Empty disables recording.
@@ -99,6 +98,7 @@ type Controller struct {
 	clock     clock.Clock
 	id        *identity.Identity
 	file      *conf.File
+	creation  *api.SecretSet // from conf.BootstrapMarker; nil without that file
 	startedAt job.Time
 
 	store       *store.Store
@@ -163,6 +163,10 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if id.Role != identity.Controller || id.Name != cfg.Name {
 		return nil, nil, fmt.Errorf("the certificate in %s belongs to %s, not to controller %q", cfg.Certs, id, cfg.Name)
 	}
+	creation, err := readCreation(&cfg)
+	if err != nil {
+		return nil, nil, err
+	}
 	if cfg.Listen == "" {
 		cfg.Listen = net.JoinHostPort(self.Bind, strconv.Itoa(int(self.Port)))
 	}
@@ -172,7 +176,7 @@ func open(cfg Config) (*Controller, *rpc.Listener, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("controller %s: %w", cfg.Name, err)
 	}
-	c := &Controller{cfg: cfg, log: log, clock: cfg.Clock, id: id, file: file}
+	c := &Controller{cfg: cfg, log: log, clock: cfg.Clock, id: id, file: file, creation: creation}
 	if c.clock == nil {
 		c.clock = clock.System{}
 	}
@@ -210,10 +214,7 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 
 	routes := peers.NewRoutes(c.file)
 	initial := peers.InitialMembers(c.file)
-	marker := filepath.Join(c.cfg.Data, conf.BootstrapMarker)
-	_, err := os.Stat(marker)
-	bootstrapAlone := err == nil
-	if bootstrapAlone {
+	if c.creation != nil {
 		initial = slices.DeleteFunc(initial, func(m store.Member) bool { return m.Name != c.cfg.Name })
 	}
 	c.peers = peers.NewPool(transport, c.cfg.Name, routes)
@@ -225,6 +226,7 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 	if err := store.PrepareDir(c.cfg.Data, history.Files()...); err != nil {
 		return err
 	}
+	var err error
 	c.ledger, err = history.Open(history.Config{
 		Name:     c.cfg.Name,
 		Data:     c.cfg.Data,
@@ -248,7 +250,7 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 		Name:      c.cfg.Name,
 		Dir:       c.cfg.Data,
 		Members:   initial,
-		Join:      c.cfg.Join && !bootstrapAlone,
+		Join:      !c.cfg.Bootstrap && c.creation == nil,
 		Stream:    peers.RaftLayer{Listener: listener.Raft(), Transport: transport, Routes: routes},
 		Timing:    c.cfg.Timing,
 		Disk:      c.cfg.Disk,
@@ -268,11 +270,6 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 		return errors.Join(err, c.ledger.Close())
 	}
 	c.members.Store = c.store
-	if bootstrapAlone {
-		if err := os.Remove(marker); err != nil {
-			return errors.Join(err, c.store.Close(), c.ledger.Close())
-		}
-	}
 
 	c.authorizer = &authz.Authorizer{
 		Names:         c.names,

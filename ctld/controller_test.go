@@ -118,7 +118,7 @@ func (tc *testCluster) issue(role identity.Role, name string) *identity.Identity
 }
 
 func (tc *testCluster) config(name string) Config {
-	return Config{Name: name, Data: filepath.Join(tc.dir, name), Certs: filepath.Join(tc.dir, "controller-"+name),
+	return Config{Name: name, Bootstrap: true, Data: filepath.Join(tc.dir, name), Certs: filepath.Join(tc.dir, "controller-"+name),
 		Clock: tc.clocks[name], File: tc.file, RootFromAnywhere: tc.trustRoot, NameService: newTestDirectory(), Log: slog.New(slog.DiscardHandler)}
 }
 

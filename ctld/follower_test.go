@@ -55,6 +55,7 @@ func TestFollower_FollowsLeaderThatItsFileLacks(t *testing.T) {
 	tc.names = append(tc.names, "c2")
 	tc.issue(identity.Controller, "c2")
 	cfg := tc.config("c2")
+	cfg.Bootstrap = false
 	cfg.Join = true
 	cfg.File = filepath.Join(tc.dir, "old.toml")
 	text := fmt.Sprintf("name = \"test\"\n[[controller]]\nname = \"c2\"\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n", port)

@@ -187,12 +187,15 @@ func (c *Controller) bootstrapConfig(ctx context.Context) error {
 		if active.Source != conf.CopyJoinedControllers(c.file.Cluster.Source, active.Source) {
 			c.log.Warn("the cluster file differs from the active configuration and is not applied; compare them with muster conf diff", "file", c.cfg.File)
 		}
-		return nil
+		return c.endCreation()
 	}
 	if c.store.Snapshot().Version() < version.Newest { // a new cluster has nothing to roll back to
 		if _, _, err := c.store.Propose(ctx, c.internalEnvelope(&state.RaiseVersion{To: version.Newest})); err != nil {
 			return err
 		}
+	}
+	if err := c.commitFirstSecrets(ctx); err != nil {
+		return err
 	}
 	result, index, err := c.store.Propose(ctx, c.internalEnvelope(&state.Configure{Cluster: c.file.Cluster}))
 	if err != nil {
@@ -202,7 +205,7 @@ func (c *Controller) bootstrapConfig(ctx context.Context) error {
 		return fmt.Errorf("configuration rejected: %s", result.Text)
 	}
 	c.log.Info("applied the cluster file as the initial configuration", "file", c.cfg.File, "index", index)
-	return nil
+	return c.endCreation()
 }
 
 // announceControllers sends the controllers' current addresses to all nodes. It

@@ -117,13 +117,13 @@ func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 			"use a token from `muster token create --names %[1]s`", name)}
 	case old.Dynamic.TokenID != token.ID && token.Names == "":
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s joined with another token; "+
-			"choose another name, or first run `scontrol delete nodename=%[1]s`", name)}
+			"choose another name or, if it was reinstalled, use a token from `muster token create --names %[1]s`", name)}
 	case !isGone:
 		return Result{Code: InUse, Text: fmt.Sprintf("node %s is responding; "+
 			"choose another name, or first run `scontrol delete nodename=%[1]s`", name)}
-	case m.work.hasStartedJobs(old) && !slices.Contains(old.Address, address):
-		return Result{Code: InUse, Text: fmt.Sprintf("node %s has jobs, and had another address than %s; "+
-			"wait for node_timeout or, if the earlier host is off, run `scontrol update nodename=%[1]s state=down reason=replaced`", name, address)}
+	}
+	if result := m.work.checkJobsStopped(old, address); result.Code != OK {
+		return result
 	}
 	n := *old
 	n.Dynamic = grant

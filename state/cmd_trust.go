@@ -50,9 +50,14 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 			return result
 		}
 	}
-	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return m.work.now >= t.Expires })
+	next.Tokens = slices.DeleteFunc(next.Tokens, func(t JoinToken) bool { return t.HasExpired(m.work.now) })
 	switch {
 	case c.Create != nil:
+		if c.Create.IsSecret() {
+			if err := next.retireSecret(c.Create); err != nil {
+				return Result{Code: Invalid, Text: err.Error()}
+			}
+		}
 		at, found := next.findToken(c.Create.ID)
 		switch {
 		case found:
@@ -92,6 +97,9 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 				list = append(list, Revocation{Role: host.Role, Name: host.Name, Through: host.Issued})
 			}
 		}
+		for i := range list {
+			list[i].RefusesSecret = list[i].Role != job.RoleUser
+		}
 		next.revoke(list...)
 	}
 	m.setTrust(next)
@@ -99,15 +107,25 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 }
 
 // useToken records in next, a private copy, that a host has joined, and ends the host's earlier
-// certificates. Those of a controller stay valid, because it is a Raft member until it restarts.
+// certificates. Those of a controller stay valid, because it is a Raft member until it restarts,
+// unless it uses a secret, which it can only when it is down.
 func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 	token := next.Token(use.ID)
 	if reason := token.RejectReason(use.Hash, m.work.now); reason != "" {
 		return Result{Code: Invalid, Text: reason}
 	}
+	if token.IsSecret() {
+		if result := m.work.checkSecretUse(next, token.Role, use); result.Code != OK {
+			return result
+		}
+	}
+	if at, found := next.findRevocation(token.Role, use.Name); found && token.Names != "" && next.Revocations[at].RefusesSecret {
+		next.Revocations = slices.Clone(next.Revocations)
+		next.Revocations[at].RefusesSecret = false
+	}
 	token.Used++
 	role := token.Role
-	host := JoinedHost{Ancestors: next.lineage(token.Origin), Request: use.Request}
+	host := JoinedHost{Ancestors: next.lineage(token.Origin), Request: use.Request, Address: use.Address}
 	at, hasJoined := next.findHost(role, use.Name)
 	switch {
 	case len(host.Ancestors) > maxAncestors:
@@ -122,8 +140,8 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 		earlier = max(earlier, next.Hosts[at].Certificate.Issued)
 	}
 	switch {
-	case role == controllerRole:
-	case use.Renew:
+	case role == controllerRole && !token.IsSecret():
+	case role == controllerRole, use.Renew:
 		next.markRenewed(role, use.Name, earlier)
 	case hasJoined || isKnownNode:
 		next.revoke(Revocation{Role: role, Name: use.Name, Through: use.RevokeThrough})
@@ -185,6 +203,7 @@ func (t *Trust) revoke(list ...Revocation) {
 		if at, found := t.findRevocation(r.Role, r.Name); found {
 			t.Revocations[at].Through = max(t.Revocations[at].Through, r.Through)
 			t.Revocations[at].IsDisabled = t.Revocations[at].IsDisabled || r.IsDisabled
+			t.Revocations[at].RefusesSecret = t.Revocations[at].RefusesSecret || r.RefusesSecret
 		} else {
 			t.Revocations = slices.Insert(t.Revocations, at, r)
 		}

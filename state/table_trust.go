@@ -22,10 +22,12 @@ type Trust struct {
 	Hosts       []JoinedHost `wire:"90"`  // sorted by role and name
 	// Authority identifies the CA under which Tokens, Sessions and Hosts were created; see Under.
 	Authority string `wire:"91"`
+	// Secrets has the latest secret of each role, even if it has been deleted from Tokens.
+	Secrets []SecretSerial `wire:"3"`
 }
 
 func (t *Trust) isEmpty() bool {
-	return len(t.Tokens)+len(t.Revocations)+len(t.Sessions)+len(t.Hosts)+len(t.Authority) == 0
+	return len(t.Tokens)+len(t.Revocations)+len(t.Sessions)+len(t.Hosts)+len(t.Authority)+len(t.Secrets) == 0
 }
 
 // Under returns the part of t that is valid under the given CA. Whoever had the key of an earlier CA
@@ -67,6 +69,7 @@ type JoinedHost struct {
 	// ancestors. Their certificates may have been renewed since.
 	Ancestors job.Origin `wire:"2"`
 	Request   SecretHash `wire:"3"` // see TokenUse.Request
+	Address   string     `wire:"4"` // see TokenUse.Address
 }
 
 // Host returns the record of a host, or nil if it has not joined with a token.
@@ -121,6 +124,8 @@ type JoinToken struct {
 	Created   job.Time `wire:"8"`
 	Expires   job.Time `wire:"9"`
 	CreatedBy string   `wire:"10"` // user name
+	// Serial is positive for a secret, which does not expire and admits only declared names. See api.SecretRecord.
+	Serial uint64 `wire:"11"`
 
 	Origin job.Origin `wire:"90"` // the creator's host and the creator
 
@@ -142,6 +147,8 @@ type Revocation struct {
 	Renewed job.Time `wire:"4"`
 	// IsDisabled also invalidates a user's later credentials, and refuses the user's commands and new jobs.
 	IsDisabled bool `wire:"5"`
+	// RefusesSecret is set from an administrator's revocation until the host joins with a token that names it.
+	RefusesSecret bool `wire:"6"`
 }
 
 // RefusedThrough returns the issue time up to which the daemon's certificates cannot be used to connect.
@@ -196,6 +203,12 @@ func (t *Trust) findRevocation(role, name string) (at int, found bool) {
 	})
 }
 
+// IsSecret reports whether t is the secret of its role.
+func (t *JoinToken) IsSecret() bool { return t.Serial != 0 }
+
+// HasExpired reports whether t has expired at time now.
+func (t *JoinToken) HasExpired(now job.Time) bool { return !t.IsSecret() && now >= t.Expires }
+
 // RejectReason returns why the token cannot be used at time now with the given secret hash, or ""
 // if it can. A nil token is rejected as unknown.
 func (t *JoinToken) RejectReason(hash []byte, now job.Time) string {
@@ -204,7 +217,7 @@ func (t *JoinToken) RejectReason(hash []byte, now job.Time) string {
 		return "unknown token: it was deleted or has expired"
 	case !bytes.Equal(t.Hash, hash):
 		return "unknown token: the secret does not match"
-	case now >= t.Expires:
+	case t.HasExpired(now):
 		return "the token has expired"
 	case t.MaxUses > 0 && t.Used >= t.MaxUses:
 		return fmt.Sprintf("the token has reached its use limit of %d", t.Used)

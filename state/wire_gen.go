@@ -306,6 +306,7 @@ func (j *JoinToken) Code(coder *wire.Coder) {
 	wire.Int(coder, 8, &j.Created)
 	wire.Int(coder, 9, &j.Expires)
 	coder.String(10, &j.CreatedBy)
+	coder.Uint64(11, &j.Serial)
 	wire.Slice(coder, 90, (*[]job.Credential)(&j.Origin))
 	coder.String(170, &j.Portal)
 	wire.Texts(coder, 171, &j.Users)
@@ -319,6 +320,7 @@ func (j *JoinedHost) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &j.Certificate)
 	wire.Slice(coder, 2, (*[]job.Credential)(&j.Ancestors))
 	coder.Fixed(3, j.Request[:])
+	coder.String(4, &j.Address)
 }
 
 // Code implements wire.Message.
@@ -589,6 +591,7 @@ func (r *Revocation) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &r.Through)
 	wire.Int(coder, 4, &r.Renewed)
 	coder.Bool(5, &r.IsDisabled)
+	coder.Bool(6, &r.RefusesSecret)
 }
 
 // Code implements wire.Message.
@@ -603,6 +606,12 @@ func (s *Scale) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &s.Min)
 	wire.Uint(coder, 2, &s.Max)
 	wire.Uint(coder, 3, &s.Target)
+}
+
+// Code implements wire.Message.
+func (s *SecretSerial) Code(coder *wire.Coder) {
+	coder.String(1, &s.Role)
+	coder.Uint64(2, &s.Serial)
 }
 
 // Code implements wire.Message.
@@ -853,6 +862,7 @@ func (t *TokenUse) Code(coder *wire.Coder) {
 func (t *Trust) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Tokens)
 	wire.Slice(coder, 2, &t.Revocations)
+	wire.Slice(coder, 3, &t.Secrets)
 	wire.Slice(coder, 90, &t.Hosts)
 	coder.String(91, &t.Authority)
 	wire.Slice(coder, 170, &t.Sessions)

@@ -4,6 +4,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -38,14 +39,25 @@ type Authority struct {
 // NewAuthority creates the CA of a new cluster. The cluster name may contain letters, digits, '.',
 // '_' and '-'.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
-	if err := (Peer{Cluster: cluster, Role: Controller, Name: "x"}).validate(); err != nil {
-		return nil, err
-	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate CA key: %w", err)
 	}
-	template, err := newTemplate(pkix.Name{Organization: []string{cluster}, CommonName: cluster + " authority"}, now, authorityYears)
+	return selfSign(cluster, key, now)
+}
+
+// WithNewID returns a CA with a's key and name, and a new cluster ID. Join tokens fit both, because they pin only the
+// key. Neither accepts the other's certificates, because the ID is part of the issuer's name.
+func (a *Authority) WithNewID(now time.Time) (*Authority, error) {
+	return selfSign(a.cluster, a.key, now)
+}
+
+func selfSign(cluster string, key *ecdsa.PrivateKey, now time.Time) (*Authority, error) {
+	if err := CheckName(cluster); err != nil {
+		return nil, fmt.Errorf("cluster %w", err)
+	}
+	subject := pkix.Name{Organization: []string{cluster}, CommonName: cluster + " authority", SerialNumber: rand.Text()}
+	template, err := newTemplate(subject, now, authorityYears)
 	if err != nil {
 		return nil, err
 	}
@@ -130,6 +142,24 @@ func (a *Authority) Issue(dir string, role Role, name string, now time.Time, hos
 		return err
 	}
 	return Write(dir, a.cert.Raw, cert, key)
+}
+
+// IssueInMemory is like Issue, but writes nothing.
+func (a *Authority) IssueInMemory(role Role, name string, now time.Time) (*Identity, error) {
+	key, request, err := NewCertificateRequest()
+	if err != nil {
+		return nil, err
+	}
+	der, err := a.Certify(request, role, name, now)
+	if err != nil {
+		return nil, err
+	}
+	leaf, err := x509.ParseCertificate(der)
+	if err != nil {
+		return nil, err
+	}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
+	return newIdentity(ca, tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}, "")
 }
 
 // NewCertificateRequest generates a private key and a certificate request for it (PKCS #10, DER).

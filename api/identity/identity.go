@@ -77,6 +77,9 @@ func isInvalidNameRune(r rune) bool {
 // ErrRefused is wrapped by every error that rejects a peer's certificate.
 var ErrRefused = errors.New("peer refused")
 
+// ErrOtherClusterID is wrapped by the error for a certificate from another cluster that has the same CA key.
+var ErrOtherClusterID = errors.New("it belongs to another cluster that was created from the same secrets")
+
 // PeerFromCertificate returns the peer that c identifies. It does not verify c.
 func PeerFromCertificate(c *x509.Certificate) (Peer, error) {
 	if len(c.URIs) != 1 || c.URIs[0].Scheme != "muster" {
@@ -255,6 +258,10 @@ func (i *Identity) verifyCertificate(leaf *x509.Certificate, usage x509.ExtKeyUs
 
 // verifyChain checks that the cluster's CA issued leaf for the given key usage.
 func (i *Identity) verifyChain(leaf *x509.Certificate, usage x509.ExtKeyUsage) error {
+	theirs, ours := leaf.Issuer.SerialNumber, i.authority.Subject.SerialNumber
+	if theirs != ours && leaf.CheckSignatureFrom(i.authority) == nil {
+		return fmt.Errorf("%w: %w (its cluster ID is %s, and this host's is %s)", ErrRefused, ErrOtherClusterID, theirs, ours)
+	}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: i.pool, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}

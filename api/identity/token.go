@@ -31,7 +31,18 @@ const roleMask = 3
 var tokenRoles = [roleMask + 1]Role{Compute, Login, Remote, Controller}
 
 // NewToken generates a random join token for i's cluster and the given role.
-func (i *Identity) NewToken(role Role) (*Token, error) {
+func (i *Identity) NewToken(role Role) (*Token, error) { return newToken(i.authority, role) }
+
+// NewToken is like Identity.NewToken.
+func (a *Authority) NewToken(role Role) (*Token, error) { return newToken(a.cert, role) }
+
+// Fingerprint returns the Token.Authority of a's tokens.
+func (a *Authority) Fingerprint() [32]byte { return fingerprint(a.cert) }
+
+// AuthorityFingerprint returns the Token.Authority of the tokens for i's cluster.
+func (i *Identity) AuthorityFingerprint() [32]byte { return fingerprint(i.authority) }
+
+func newToken(ca *x509.Certificate, role Role) (*Token, error) {
 	index := slices.Index(tokenRoles[:], role)
 	if index < 0 {
 		return nil, fmt.Errorf("role %q: want one of %v", role, tokenRoles)
@@ -44,7 +55,7 @@ func (i *Identity) NewToken(role Role) (*Token, error) {
 	if _, err := rand.Read(t.Secret[:]); err != nil {
 		return nil, err
 	}
-	t.Authority = fingerprint(i.authority)
+	t.Authority = fingerprint(ca)
 	return t, nil
 }
 

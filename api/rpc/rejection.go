@@ -12,20 +12,35 @@ import (
 	"sync"
 	"time"
 
+	"muster/api/identity"
 	"muster/internal/retry"
 
 	"google.golang.org/grpc/credentials"
 )
 
-// errCertificateRejected is the error of a connection on which the server rejected this host's
+// ErrCertificateRejected is the error of a connection on which the server rejected this host's
 // certificate.
-var errCertificateRejected = errors.New("the server rejected this host's certificate")
+var ErrCertificateRejected = errors.New("the server rejected this host's certificate")
 
 // IsCertificateRejected reports whether an RPC failed because the server rejected this host's
 // certificate, usually because it is revoked.
 func IsCertificateRejected(err error) bool {
 	// gRPC keeps only the text of a connection's error.
-	return err != nil && strings.Contains(err.Error(), errCertificateRejected.Error())
+	return err != nil && strings.Contains(err.Error(), ErrCertificateRejected.Error())
+}
+
+// Handshake returns nil if this host and the controller at addr accept each other's certificates. Unlike that of an
+// RPC, its error wraps the cause, such as ErrCertificateRejected or identity.ErrOtherClusterID.
+func (t Transport) Handshake(ctx context.Context, addr string) error {
+	raw, err := t.Network.Dial(ctx, addr)
+	if err != nil {
+		return err
+	}
+	defer raw.Close()
+	config := t.Identity.ClientConfig([]string{protoGRPC}, identity.Controller)
+	confirmed := confirmedCredentials{credentials.NewTLS(config), new(rejectionBackoff), t.Identity.Certificate().Leaf}
+	_, _, err = confirmed.ClientHandshake(ctx, addr, raw)
+	return err
 }
 
 // Minimum and maximum backoff after a server has rejected the certificate. gRPC's own backoff is
@@ -43,12 +58,12 @@ type rejectionBackoff struct {
 	until time.Time
 }
 
-// check returns errCertificateRejected during the backoff after a rejection.
+// check returns ErrCertificateRejected during the backoff after a rejection.
 func (b *rejectionBackoff) check() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if time.Now().Before(b.until) {
-		return errCertificateRejected
+		return ErrCertificateRejected
 	}
 	return nil
 }
@@ -104,7 +119,7 @@ func (c confirmedCredentials) ClientHandshake(ctx context.Context, host string, 
 	isRejected := isAlert || err != nil && time.Now().After(c.own.NotAfter) // see withoutAlertForDates
 	c.backoff.record(isRejected)
 	if isRejected {
-		err = fmt.Errorf("%w: %w", errCertificateRejected, err)
+		err = fmt.Errorf("%w: %w", ErrCertificateRejected, err)
 	}
 	if err != nil {
 		conn.Close()

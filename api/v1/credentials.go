@@ -26,3 +26,19 @@ type Revocation struct {
 	RevokeTime Time   `json:"revoke_time" doc:"Everything that was issued until then is revoked."`
 	Disabled   bool   `json:"disabled" doc:"The user is locked out until muster certs enable."`
 }
+
+// SetupResult says what a command has changed on a host or in a cluster's secrets.
+type SetupResult struct {
+	Changed bool           `json:"changed" doc:"With --dry-run, whether it would change anything."`
+	Changes []string       `json:"changes" doc:"One line for each change, for people."`
+	Tokens  []CreatedToken `json:"tokens,omitempty" doc:"From muster init, if it has created the cluster."`
+}
+
+// CreatedToken is a new join token or portal token.
+type CreatedToken struct {
+	ID          string   `json:"id" doc:"16 hexadecimal digits."`
+	Role        string   `json:"role"`
+	Token       string   `json:"token" doc:"It cannot be shown again."`
+	ExpireTime  Time     `json:"expire_time"`
+	Controllers []string `json:"controllers" doc:"The addresses for muster join --controllers."`
+}

@@ -84,7 +84,7 @@ var notQueries = []string{
 	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
-	"init", "join", "manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token create", "token revoke", "upgrade drain", "upgrade finalize", "web",
+	"manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token revoke", "upgrade drain", "upgrade finalize", "web",
 }
 
 func TestEveryQueryHasJSON(t *testing.T) {

@@ -37,7 +37,7 @@ func doctorCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print the findings as JSON"},
 			&cli.StringFlag{Name: "bundle", Usage: "write the support bundle of a node to `FILE`"},
 			&cli.StringFlag{Name: "node", DefaultText: "this host", Usage: "with --bundle, the node `NAME`"},
-			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with muster init --dir or muster join --dir"},
+			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with --dir"},
 		},
 		Action: cmdline.NoArgs(runDoctor),
 	}

@@ -1,14 +1,8 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"math"
-	"os"
-	"path/filepath"
-	"syscall"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -23,7 +17,7 @@ func initCommand() *cli.Command {
 		UsageText: "muster init [--name NAME] [--conf FILE | --import /etc/slurm/slurm.conf] [--node | --lab]",
 		Description: "Run as root. It creates the certificate authority and /etc/muster/cluster.toml, starts the services, and\n" +
 			"prints the muster join commands for the other hosts. It keeps existing keys, data and configuration, so it is\n" +
-			"safe to run again.",
+			"safe to run again. For automation, use muster up.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "name", DefaultText: "cluster", Usage: "`NAME` of the cluster, which cannot be changed later"},
 			&cli.StringFlag{Name: "conf", Usage: "use a copy of this cluster `FILE` instead of generating one"},
@@ -41,14 +35,8 @@ func initCommand() *cli.Command {
 }
 
 func initCluster(c *cli.Context) error {
-	host, err := newSetupHost(c)
-	if err != nil {
-		return err
-	}
-	defer cmdline.CatchInterrupts(c)() // to stop between steps, with a whole set of certificates
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("wait"))
-	defer cancel()
-	return host.Init(ctx, setup.InitOptions{
+	o := setup.InitOptions{
+		Timeout:    setupTimeout(c),
 		Name:       c.String("name"),
 		Config:     c.String("conf"),
 		Import:     c.String("import"),
@@ -59,7 +47,8 @@ func initCluster(c *cli.Context) error {
 		HTTPPort:   uint16(c.Uint("http-port")),
 		Node:       c.Bool("node") || c.Bool("lab"),
 		Lab:        c.Bool("lab"),
-	})
+	}
+	return runSetup(c, func(host *setup.Host) error { return host.Init(c.Context, o) })
 }
 
 func portFlag(name, defaultText, usage string) cli.Flag {
@@ -70,38 +59,4 @@ func portFlag(name, defaultText, usage string) cli.Flag {
 		return nil
 	}
 	return &cli.UintFlag{Name: name, DefaultText: defaultText, Usage: usage, Action: validate}
-}
-
-// hostFlags returns the flags that muster init and muster join share.
-func hostFlags() []cli.Flag {
-	return []cli.Flag{
-		&cli.BoolFlag{Name: "no-start", Usage: "write the files, but do not enable or start the services"},
-		&cli.StringFlag{Name: "dir", Usage: "keep all files in `DIR` and print the daemons' commands instead of using systemd; needs no root"},
-		&cli.DurationFlag{Name: "wait", Value: time.Minute, Usage: "`TIME` to wait for the cluster and for this host's services"},
-	}
-}
-
-// newSetupHost describes this host according to hostFlags and the --certs flag of muster join.
-func newSetupHost(c *cli.Context) (*setup.Host, error) {
-	syscall.Umask(0o022) // the controller's user must be able to read cluster.toml
-	host := &setup.Host{Layout: setup.SystemLayout(), NoStart: c.Bool("no-start"), Out: c.App.Writer}
-	isRoot := os.Geteuid() == 0
-	certs := c.String("certs")
-	switch {
-	case c.String("dir") != "" && certs != "":
-		return nil, errors.New("--dir and --certs cannot be used together")
-	case c.String("dir") != "":
-		dir, err := filepath.Abs(c.String("dir"))
-		if err != nil {
-			return nil, err
-		}
-		host.Layout = setup.DirLayout(dir)
-	case certs != "":
-		host.Layout = setup.CertsLayout(certs, isRoot)
-	case !isRoot:
-		return nil, fmt.Errorf("only root can write to /etc/muster; run sudo %s, or add --dir DIR to set up an unprivileged host", c.Command.HelpName)
-	case setup.HasSystemd():
-		host.Services = setup.Systemd{}
-	}
-	return host, nil
 }

@@ -1,16 +1,13 @@
 package main
 
 import (
-	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
 	"muster/api/identity"
-	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/setup"
 )
 
@@ -20,20 +17,13 @@ func joinCommand() *cli.Command {
 		Usage:     "add this host to a cluster as a compute node, login host or controller",
 		UsageText: "muster join --controllers HOST[:PORT][,…] [--name NAME] [--features LIST] [--renew] [< TOKEN_FILE]",
 		Description: "Run as root. It obtains a certificate, starts the services for the token's role, and waits until the host is\n" +
-			"registered. It keeps an existing certificate, so it is safe to run again, such as at every boot.\n\n" +
-			"It asks for a token, which muster init and muster token create print, or reads it from standard input if that is\n" +
+			"registered. It keeps an existing certificate, so it is safe to run again. For automation, use muster up.\n\n" +
+			"If necessary, it asks for a token, which muster init and muster token create print, or reads it from standard input if that is\n" +
 			"not a terminal. The host's private key is generated locally and never leaves it.",
-		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "controllers", Required: true, Usage: "comma-separated `HOST[:PORT]` addresses of one or more controllers; the default port is 6817"},
-			&cli.StringFlag{Name: "name", DefaultText: "the short host name", Usage: "`NAME` of this host in the cluster"},
-			&cli.StringSliceFlag{Name: "features", Usage: "comma-separated `LIST` of a dynamic node's features"},
-			&cli.StringFlag{Name: "conf", Usage: "`PARAMETERS` of a dynamic node, such as \"RealMemory=500000 Weight=10\""},
-			&cli.StringFlag{Name: "address", DefaultText: "its name", Usage: "`HOST` name or IP address at which other hosts reach a new controller"},
-			portFlag("port", "as in cluster.toml, or 6818 for a dynamic node", "`PORT` on which this controller or node listens"),
-			portFlag("http-port", "that of the first controller", "`PORT` of a new controller's web interface"),
+		Flags: append(memberFlags(),
+			&cli.StringSliceFlag{Name: "role", DefaultText: "that of the token", Usage: "`ROLE` to add to a host that has already joined: controller, compute or login"},
 			&cli.BoolFlag{Name: "renew", Usage: "replace this host's key and certificate, keeping a copy of the old files, and restart its services"},
-			&cli.StringFlag{Name: "certs", Usage: "write only the certificate, to `DIR`, and print the daemon's command; needs no root"},
-		}, hostFlags()...),
+		),
 		Action: join,
 	}
 }
@@ -42,27 +32,10 @@ func join(c *cli.Context) error {
 	if c.Args().Present() {
 		return refuseJoinArguments(c.Args().Slice())
 	}
-	token, err := setup.ReadToken(c.App.Reader, c.App.ErrWriter)
-	if err != nil {
-		return err
-	}
-	host, err := newSetupHost(c)
-	if err != nil {
-		return err
-	}
-	defer cmdline.CatchInterrupts(c)() // to stop between steps, with a whole set of certificates
-	ctx, cancel := context.WithTimeout(c.Context, c.Duration("wait"))
-	defer cancel()
-	return host.Join(ctx, setup.JoinOptions{
-		Token:       token,
-		Controllers: strings.Split(c.String("controllers"), ","),
-		Name:        c.String("name"),
-		Renew:       c.Bool("renew"),
-		Port:        uint16(c.Uint("port")),
-		Address:     c.String("address"),
-		HTTPPort:    uint16(c.Uint("http-port")),
-		Features:    c.StringSlice("features"),
-		Conf:        c.String("conf"),
+	o := memberOptions(c)
+	o.Renew = c.Bool("renew")
+	return runSetup(c, func(host *setup.Host) error {
+		return host.Join(c.Context, o, c.App.Reader, c.App.ErrWriter)
 	})
 }
 

@@ -76,6 +76,8 @@ func commandGroups() []commandGroup {
 		{"For administrators", []*cli.Command{
 			initCommand(),
 			joinCommand(),
+			upCommand(),
+			secretsCommand(),
 			tokenCommand(),
 			confCommand(),
 			accountsCommand(),

@@ -17,7 +17,7 @@ func recoverCommand() *cli.Command {
 		UsageText: "muster controllers recover --data DIR [--conf FILE] [--next-job-id ID]\n\n" +
 			"Stop all controllers and pick the most up-to-date one (see muster controllers list, or compare file\n" +
 			"times). Run this command there and start it. Then move the data directories of the others\n" +
-			"away, and add them again with muster join.",
+			"away, and run muster up or muster join on them. Jobs and changes that only they hold are lost.",
 		Flags: []cli.Flag{
 			stoppedDataFlag(),
 			&cli.StringFlag{Name: "conf", Value: defaultConfigFile, Usage: "cluster configuration `FILE`"},
@@ -38,7 +38,8 @@ func recoverCommand() *cli.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s is now the only controller, with the state up to index %d. The next job gets ID %d.\nStart it, "+
-				"then move the data directories of the others away, and add them again with muster join.\n", r.Name, r.Index, r.NextJob)
+				"then move the data directories of the others away, and run muster up or muster join on them.\n"+
+				"Keep those directories: they may hold later jobs and changes.\n", r.Name, r.Index, r.NextJob)
 			return err
 		}),
 	}

@@ -100,7 +100,8 @@ func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) str
 	if opts.Data == "" {
 		fmt.Fprintf(&b, "    muster init --controller %s\n", opts.Name)
 		if len(r.Others) > 0 {
-			b.WriteString("- On each other controller, move the data directory away and run the join command that muster init prints.\n")
+			b.WriteString("- On each other controller, move the data directory away, and run muster up or muster join.\n" +
+				"  Keep that directory: it may hold jobs, accounts and history from after the backup.\n")
 		}
 	} else {
 		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --conf %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -40,6 +41,7 @@ func tokenCommand() *cli.Command {
 					&cli.UintFlag{Name: "uses", Value: 1, DefaultText: "1, or 0 with --dynamic", Usage: "allow `N` uses; 0 means unlimited, for diskless nodes that join at every boot"},
 					&cli.DurationFlag{Name: "lifetime", Value: time.Hour, DefaultText: "1h, or 90 days for a portal", Usage: "`TIME` until the token expires, at most 366 days"},
 					&cli.StringSliceFlag{Name: "subnet", Usage: "`CIDR` that hosts must connect from, as seen by the controller; repeatable"},
+					cmdline.JSONFlag(),
 				},
 				Action: cmdline.NoArgs(createToken),
 			},
@@ -77,6 +79,9 @@ func createToken(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	if c.Bool("json") {
+		return cmdline.PrintJSON(c, setup.DescribeToken(reply))
+	}
 	if _, err := fmt.Fprintln(c.App.Writer, reply.Token); err != nil || req.Role == api.PortalRole {
 		return err
 	}
@@ -100,6 +105,11 @@ func listTokens(c *cli.Context) error {
 			used = strconv.Itoa(int(t.Used))
 		}
 		names := orAny(t.Names)
+		expires := t.Expires.Std().Local().Format("2006-01-02T15:04:05")
+		if t.Expires == 0 { // a secret
+			expires = "never"
+			names = "declared"
+		}
 		if t.Dynamic {
 			t.Role = "dynamic"
 		}
@@ -110,7 +120,7 @@ func listTokens(c *cli.Context) error {
 			used = "-"
 			names = describePortal(&t)
 		}
-		w.Row(fmt.Sprintf("%016x", t.ID), t.Role, used, t.Expires.Std().Local().Format("2006-01-02T15:04:05"), t.By,
+		w.Row(fmt.Sprintf("%016x", t.ID), t.Role, used, expires, cmp.Or(t.By, "-"),
 			names, orAny(strings.Join(t.Subnets, ",")), printable(t.Origin.String()))
 	}
 	return w.Flush()

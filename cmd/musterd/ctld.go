@@ -51,7 +51,11 @@ func ctldCommand() *cli.Command {
 			},
 			&cli.BoolFlag{
 				Name: "join", Destination: &cfg.Join,
-				Usage: "with an empty data directory, wait for muster controllers add instead of starting a new cluster",
+				Usage: "with an empty data directory, wait for muster controllers add",
+			},
+			&cli.BoolFlag{
+				Name: "bootstrap", Destination: &cfg.Bootstrap,
+				Usage: "with an empty data directory, create a cluster of the controllers in cluster.toml; for the first start only",
 			},
 			&cli.StringFlag{
 				Name: "record-cycles", Destination: &cfg.Cycles, DefaultText: "disabled",

@@ -16,6 +16,8 @@ type Access struct {
 
 	SubmitOnNodes bool `wire:"8" toml:"access.submit_on_nodes" default:"false" doc:"Whether users may submit and manage their jobs from any compute node, as in a lab without a login host. Root on a node can then run jobs as any user but system accounts, operators and administrators. If false, a node acts only for the users that have a job on it."`
 
+	LoginHosts string `wire:"9" toml:"access.login_hosts" type:"hostlist" doc:"Hostlist of the login hosts that may join with login.secret. Removing a name does not revoke its certificate."`
+
 	MaxTokenLifespan uint32 `wire:"6" toml:"access.max_token_lifespan" type:"seconds" default:"0" doc:"Longest lifespan of the tokens from scontrol token, of service keys, and of the sessions from muster web, of users other than administrators. 0 allows the maximum of 366 days."`
 	KeepEnvironments uint32 `wire:"7" toml:"access.keep_environments" type:"seconds" default:"168h" doc:"How long the environment of a job is kept after its end, for sacct --env-vars and muster rerun (AccountingStoreFlags=job_env). With 0, it ends with the job."`
 }

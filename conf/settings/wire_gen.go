@@ -16,6 +16,7 @@ func (a *Access) Code(coder *wire.Coder) {
 	wire.Uint(coder, 6, &a.MaxTokenLifespan)
 	wire.Uint(coder, 7, &a.KeepEnvironments)
 	coder.Bool(8, &a.SubmitOnNodes)
+	coder.String(9, &a.LoginHosts)
 }
 
 // Code implements wire.Message.

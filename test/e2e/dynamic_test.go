@@ -76,7 +76,7 @@ func TestDynamicNodes(t *testing.T) {
 	}
 	token := strings.TrimSpace(s.MustRun(s.dir, "muster", "token", "create", "--dynamic"))
 	for name, want := range map[string]string{"c1": "name of a controller", "x2": "another token", "x3": "defined by an administrator"} {
-		out := s.Run(t.Context(), s.dir, token, "muster", "join", "--controllers", strings.Join(controllers, ","), "--name", name, "--certs", t.TempDir())
+		out := s.Run(t.Context(), s.dir, token, "muster", "join", "--controllers", strings.Join(controllers, ","), "--name", name, "--no-start", "--dir", t.TempDir())
 		s.checkContains("muster join as "+name, out.Stderr, want)
 	}
 }

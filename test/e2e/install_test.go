@@ -102,7 +102,7 @@ func TestInstall_ManualSetup(t *testing.T) {
 	i.run("", "muster", "certs", "init", "--cluster", "byhand", "--output", "ca")
 	i.run("", "muster", "certs", "issue", "--ca", "ca", "--role", "controller", "--name", "c1", "--output", "etc/c1-certs")
 	address := fmt.Sprintf("127.0.0.1:%d", port)
-	ctld := i.startDaemon("ctld", "ctld", "--name", "c1", "--conf", file, "--certs", "etc/c1-certs")
+	ctld := i.startDaemon("ctld", "ctld", "--bootstrap", "--name", "c1", "--conf", file, "--certs", "etc/c1-certs")
 	i.startDaemon("agent", "noded", "--login", "--name", "c1", "--certs", "etc/c1-certs", "--controllers", address, "--socket", i.socket, "--data", "agent-data")
 	poll.Until(i.t, "a leader is elected", func() bool {
 		return exec.Command("env", "MUSTER_SOCKET="+i.socket, filepath.Join(i.bin, "scontrol"), "ping").Run() == nil
@@ -111,12 +111,15 @@ func TestInstall_ManualSetup(t *testing.T) {
 		t.Errorf("controller's UIDs are not all %s: %v\n%s", controller, err, status)
 	}
 	token := i.run("", "muster", "token", "create", "--names", "n1")
-	if out := i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--certs", "n1-certs"); !strings.Contains(out, "musterd noded --steps 127.0.0.3:6818 --data n1-data --name n1 ") ||
-		!strings.Contains(out, ","+address) {
-		t.Errorf("muster join does not print the settings from cluster.toml:\n%s", out)
+	i.run(token, "muster", "join", "--controllers", address, "--name", "n1", "--no-start", "--dir", "n1")
+	saved, err := os.ReadFile(filepath.Join(dir, "n1/host.json"))
+	for _, want := range []string{`"127.0.0.3"`, "6818", `"n1-data"`, "[::1]", address} {
+		if !strings.Contains(string(saved), want) {
+			t.Errorf("muster join has not saved %s from cluster.toml: %v\n%s", want, err, saved)
+		}
 	}
 	i.t.Cleanup(i.killShepherd)
-	i.startDaemon("noded", "noded", "--name", "n1", "--certs", "n1-certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
+	i.startDaemon("noded", "noded", "--name", "n1", "--certs", "n1/certs", "--controllers", address, "--socket", filepath.Join(dir, "n1.sock"), "--data", "n1-data")
 	poll.Until(i.t, "n1 is idle", func() bool { return i.run("", "sinfo", "-h", "-N", "-o", "%N %T") == "n1 idle\n" })
 	out := i.run("", "srun", "-n1", "sh", "-c", "echo here: $SLURMD_NODENAME; \"$0\" -ho %o", filepath.Join(i.bin, "sinfo"))
 	if out != "here: n1\n127.0.0.2\n" {
@@ -155,9 +158,9 @@ func (i *install) killShepherd() {
 func (i *install) checkRemoteHost(address string) {
 	i.t.Helper()
 	token := i.run("", "muster", "token", "create", "--role", "remote", "--names", "laptop")
-	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--certs", "laptop-certs")
+	i.run(token, "muster", "join", "--controllers", address, "--name", "laptop", "--no-start", "--dir", "laptop")
 	socket := filepath.Join(i.dir, "laptop.sock")
-	i.startDaemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop-certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
+	i.startDaemon("laptop", "noded", "--login", "--name", "laptop", "--certs", "laptop/certs", "--controllers", address, "--socket", socket, "--data", "laptop-data")
 	poll.Until(i.t, "the remote host's agent listens", func() bool {
 		_, err := os.Stat(socket)
 		return err == nil

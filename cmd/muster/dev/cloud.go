@@ -58,7 +58,7 @@ func (c *Cluster) createMachine(ctx context.Context, d *Daemon) error {
 		return ca.Issue(certs, identity.Compute, d.Name, time.Now())
 	}
 	join := exec.CommandContext(ctx, filepath.Join(c.programs, "muster"), "join",
-		"--controllers", c.controllerAddresses(), "--name", d.Name, "--certs", certs, "--wait", "20s")
+		"--controllers", c.controllerAddresses(), "--name", d.Name, "--dir", c.daemonDir(d), "--no-start", "--timeout", "20s")
 	join.Stdin = strings.NewReader(token + "\n")
 	if output, err := join.CombinedOutput(); err != nil {
 		return fmt.Errorf("join: %w: %s", err, strings.TrimSpace(string(output)))

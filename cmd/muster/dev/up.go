@@ -77,7 +77,11 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 		if d.Cloud {
 			continue
 		}
-		if err := c.start(d); err != nil {
+		var extraArgs []string
+		if d.Kind == kindController {
+			extraArgs = []string{"--bootstrap"}
+		}
+		if err := c.start(d, extraArgs...); err != nil {
 			return nil, errors.Join(err, c.Down())
 		}
 	}

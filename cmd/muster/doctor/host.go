@@ -62,7 +62,7 @@ func (d *Doctor) checkService(ctx context.Context, r *Report, host string, unit 
 // judgeUnit reports the problems in the properties of a unit (systemd.exec(5), systemd.kill(5)).
 func judgeUnit(r *Report, host string, unit setup.Unit, properties map[string]string, readLog func() string) {
 	if properties["LoadState"] == "not-found" {
-		r.add(Error, checkServices, host, unit.Name+" is not installed", fmt.Sprintf("Install the package %s.", unit.Package))
+		r.add(Error, checkServices, host, unit.Name+" is not installed", "Install the package muster.")
 		return
 	}
 	if properties["LoadState"] == "masked" {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/conf"
@@ -24,7 +25,13 @@ const callTimeout = 10 * time.Second
 const (
 	initialBackoff = 50 * time.Millisecond
 	maxPollBackoff = time.Second
-	maxJoinBackoff = 15 * time.Second // thousands of nodes may boot at once
+	maxJoinBackoff = 5 * time.Second // thousands of nodes may boot at once
+)
+
+// When keepTrying first says what it waits for, and how often it repeats that.
+const (
+	firstNotice    = 8 * time.Second
+	noticeInterval = 30 * time.Second
 )
 
 // permanentError marks an error that retry returns at once.
@@ -32,8 +39,10 @@ type permanentError struct{ error }
 
 // keepTrying calls try until it succeeds, returns a permanentError or ctx ends. If ctx ends, it returns
 // the last error from before that point, if any, which is more informative than a timeout.
-func keepTrying(ctx context.Context, maxBackoff time.Duration, try func() error) error {
+// It says what it waits for, unless the wait is short.
+func (h *Host) keepTrying(ctx context.Context, maxBackoff time.Duration, try func() error) error {
 	var last error
+	nextNotice := time.Now().Add(firstNotice)
 	backoff := retry.Backoff{Min: initialBackoff, Max: maxBackoff}
 	for {
 		err := try()
@@ -43,13 +52,28 @@ func keepTrying(ctx context.Context, maxBackoff time.Duration, try func() error)
 		if permanent, ok := errors.AsType[permanentError](err); ok {
 			return permanent.error
 		}
-		if last == nil || ctx.Err() == nil {
+		deadline, hasDeadline := ctx.Deadline() // dials fail a moment before ctx does
+		isOver := ctx.Err() != nil || hasDeadline && !time.Now().Before(deadline)
+		if last == nil || !isOver {
 			last = err
+		}
+		if !isOver && time.Now().After(nextNotice) {
+			h.printf("Waiting: %v", err)
+			nextNotice = time.Now().Add(noticeInterval)
 		}
 		if !backoff.Wait(ctx) {
 			return last
 		}
 	}
+}
+
+// needsAdministrator marks an error as permanent, unless there is no timeout. The daemons may then be children of
+// this process, and must keep running for the repair.
+func needsAdministrator(ctx context.Context, err error) error {
+	if _, ok := ctx.Deadline(); ok {
+		return permanentError{err}
+	}
+	return err
 }
 
 // classify marks the rejections that a retry cannot fix as permanent.
@@ -66,6 +90,10 @@ func classify(err error) error {
 type controllerClient struct {
 	transport rpc.Transport
 	addresses []string
+}
+
+func newControllerClient(id *identity.Identity, addresses []string) *controllerClient {
+	return &controllerClient{transport: rpc.NewTransport(id), addresses: addresses}
 }
 
 // invoke sends one RPC to the first controller that accepts it.
@@ -119,45 +147,37 @@ func (c *controllerClient) awaitNames(ctx context.Context, addresses ...string) 
 	}
 }
 
-// probeTimeout bounds isRejected.
-const probeTimeout = 5 * time.Second
+// probeTimeout bounds a question to controllers that need not be running.
+const probeTimeout = 3 * time.Second
 
-// isRejected reports whether the controllers reject the certificate, because it is revoked or has
-// expired. It returns false if no controller can be reached.
-func (c *controllerClient) isRejected(ctx context.Context) bool {
+// handshake returns nil if any controller accepts the host's certificate, and otherwise the errors of all.
+func (c *controllerClient) handshake(ctx context.Context) error {
 	c.awaitNames(ctx, c.addresses...)
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	rejected := false
-	_ = keepTrying(ctx, maxPollBackoff, func() error {
-		err := invoke(ctx, c, api.MethodPing, nil, &api.PingReply{})
-		if _, isResponse := errors.AsType[*api.Error](err); err == nil || isResponse {
+	results := make(chan error, len(c.addresses))
+	for _, address := range c.addresses {
+		go func() { results <- c.transport.Handshake(ctx, address) }()
+	}
+	var failures []error
+	for range c.addresses {
+		err := <-results
+		if err == nil {
 			return nil
 		}
-		// gRPC reports a TLS alert only as text.
-		rejected = strings.Contains(err.Error(), "tls: bad certificate")
-		if rejected {
-			return nil
-		}
-		return err
-	})
-	return rejected
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
 }
 
-// activeConfig returns the cluster's configuration. It waits for a leader that has one.
+// activeConfig returns the cluster's configuration.
 func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error) {
 	var reply api.ConfigReply
-	err := keepTrying(ctx, maxPollBackoff, func() error {
-		if err := invoke(ctx, c, api.MethodConfig, nil, &reply); err != nil {
-			return classify(err)
-		}
-		if reply.Source == "" {
-			return errors.New("the cluster has no configuration yet, or this user is not among its administrators")
-		}
-		return nil
-	})
-	if err != nil {
+	if err := invoke(ctx, c, api.MethodConfig, nil, &reply); err != nil {
 		return nil, err
+	}
+	if reply.Source == "" {
+		return nil, errors.New("the cluster has no configuration yet, or this user is not among its administrators")
 	}
 	return conf.ParseAccepted("the active configuration", []byte(reply.Source))
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"muster/api/identity"
 	"muster/conf"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
@@ -20,13 +19,13 @@ import (
 )
 
 const (
-	// serviceUser is the system user that the controller package creates.
+	// serviceUser is the system user that the package creates.
 	serviceUser = "muster"
 	// defaultMaxNodeCount is the limit on dynamic nodes in a generated cluster file.
 	defaultMaxNodeCount = 10_000
 )
 
-// clusterFile returns the host's cluster file, and first creates it if it does not exist.
+// clusterFile returns the host's cluster file, or the one that the options describe if it has none.
 func (h *Host) clusterFile(o *InitOptions) (*conf.File, error) {
 	path := h.Layout.Config
 	existing, err := scriptfile.ReadClusterFile(path)
@@ -50,16 +49,9 @@ func (h *Host) clusterFile(o *InitOptions) (*conf.File, error) {
 			return nil, err
 		}
 	}
-	// The options cannot change the ports once the file is written.
-	if !exists && invalid == nil && !identity.HasCertificate(h.Layout.Certs) {
-		self, _ := o.findSelf(file)
-		if err := h.checkPortFree(self); err != nil {
-			return nil, fmt.Errorf("%w, or choose other ports, as in --port 7817 --node-port 7818", err)
-		}
-	}
 	// An invalid import is saved so that the administrator can repair it.
-	if !exists && (invalid == nil || o.Import != "") {
-		if err := writePublic(path, text); err != nil {
+	if !exists && invalid != nil && o.Import != "" {
+		if err := h.update(path, text); err != nil {
 			return nil, err
 		}
 		h.printf("Wrote %s.", path)
@@ -87,11 +79,8 @@ func (o *InitOptions) checkAgainst(file *conf.File, path string) error {
 		return fmt.Errorf("--lab changes only a generated file; use --node instead, and set submit_on_nodes = true under [access] in %s", path)
 	}
 	otherNodePort := o.NodePort != 0 && slices.ContainsFunc(file.Nodes, func(n conf.Daemon) bool { return n.Port != o.NodePort })
-	if otherNodePort || conflicts(self, &JoinOptions{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
+	if otherNodePort || conflicts(self, &Options{Address: o.Address, Port: o.Port, HTTPPort: o.HTTPPort}) {
 		return errConfigExists(path)
-	}
-	if file.User != "" && !userExists(file.User) {
-		return fmt.Errorf("%s runs the controllers as user %s, which does not exist; create the user or change the key", cmp.Or(o.Config, path), file.User)
 	}
 	return nil
 }

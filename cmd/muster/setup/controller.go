@@ -7,38 +7,69 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/api/rpc"
 	"muster/conf"
 	"muster/internal/english"
 )
 
-// checkNoOtherCluster returns an error if the host has the data of a controller whose CA is not the
-// token's, as after muster init on a host that should have joined. --renew skips the check, because a member
-// that has missed the replacement of the CA looks the same.
-func (h *Host) checkNoOtherCluster(o *JoinOptions) error {
-	id, err := identity.Load(h.Layout.Certs)
-	if o.Renew || err != nil || id.Role != identity.Controller || o.Token.SharesAuthority(id) {
-		return nil // loadOwnIdentity reports a damaged certificate
+// dataDir returns the data directory of this host's controller.
+func (h *Host) dataDir(o *Options) string {
+	local, _ := conf.Load(h.Layout.Config) // checkLocalConfig reports an invalid file
+	return h.Layout.controllerData(cmp.Or(local, o.File), o.Name)
+}
+
+func (h *Host) bootstrapMarker(o *Options) string {
+	return filepath.Join(h.dataDir(o), conf.BootstrapMarker)
+}
+
+// needsAdmission reports whether the controller has no data, and is not about to create the cluster.
+func (h *Host) needsAdmission(o *Options) bool {
+	return !exists(h.bootstrapMarker(o)) && !conf.HasControllerData(h.dataDir(o))
+}
+
+// describeData says what would be lost with a controller's data directory.
+func describeData(dir string) string {
+	if !conf.HasControllerData(dir) {
+		return dir + " is empty"
 	}
-	file, _ := conf.Load(h.Layout.Config) // checkLocalConfig reports an invalid file
-	data := h.Layout.controllerData(file, id.Name)
-	if !hasData(data) {
+	return dir + " holds the jobs, accounts and job history of a cluster, and may be their only copy"
+}
+
+// checkControllerFiles returns an error if the host's files or o.File keep it from being a controller.
+func (h *Host) checkControllerFiles(o *Options) error {
+	if err := h.checkLocalConfig(o.Name); err != nil {
+		return err
+	}
+	if identity.HasCertificate(h.Layout.Certs) && !h.mustMoveNode(identity.Controller) || o.Renew {
 		return nil
 	}
-	return fmt.Errorf("this host is a controller of another cluster, named %s; to discard that cluster, stop %s, move %s away, "+
-		"and run this command again; the token was not used", id.Cluster, ControllerUnit.Name, english.List([]string{h.Layout.Certs, h.Layout.Config, data}))
+	if data := h.dataDir(o); conf.HasControllerData(data) {
+		return fmt.Errorf("%s, but its certificates are not in %s; put them back or, if the other controllers have a quorum, move the data away", describeData(data), h.Layout.Certs)
+	}
+	if o.File == nil {
+		return nil
+	}
+	self, ok := o.File.Controller(o.Name)
+	switch {
+	case !ok:
+		return fmt.Errorf("the cluster file has no [[controller]] named %s; add it, or correct --name", o.Name)
+	case conflicts(self, o):
+		return fmt.Errorf("the cluster file has %s at %s; omit --address, --port and --http-port", o.Name, self.Endpoints()[0])
+	case o.File.User != "" && !userExists(o.File.User):
+		return fmt.Errorf("the cluster file runs the controllers as user %s, which does not exist; create the user or change the key", o.File.User)
+	}
+	return nil
 }
 
 // checkLocalConfig returns an error if the host has a cluster file with which the named controller
 // could not start.
 func (h *Host) checkLocalConfig(name string) error {
-	const remedy = "move it away, and muster join fetches the cluster's file"
+	const remedy = "move it away, and this command fetches the cluster's file"
 	file, err := conf.Load(h.Layout.Config)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -52,105 +83,139 @@ func (h *Host) checkLocalConfig(name string) error {
 	return nil
 }
 
-// joinController adds a host with a controller's certificate to the Raft group. The controller
-// starts as a non-voter, and the leader promotes it only after it has caught up.
-func (h *Host) joinController(ctx context.Context, m member, s settings, o *JoinOptions, newCertificate identity.Role) error {
-	client := &controllerClient{transport: rpc.NewTransport(m.id), addresses: s.Controllers}
-	endpoints, err := h.enroll(ctx, client, o)
-	if err != nil {
-		return fmt.Errorf("add controller %s: %w", o.Name, err)
-	}
-	// Commands on this host must find its own controller even if the others fail before the agent has
-	// learned the current members from them.
-	s.Controllers = distinct(slices.Concat(s.Controllers, endpoints))
-	if err := h.saveSettings(s); err != nil {
-		return err
-	}
-	if _, err := h.startServices(ctx, s, newCertificate); err != nil {
-		return err
-	}
-	if !h.managesServices() && !isListening(m.socket) {
-		h.printf("Then run this command again, to let %s vote.", o.Name)
-		return nil
-	}
-	var status api.PingReply
-	err = keepTrying(ctx, maxPollBackoff, func() error {
-		if err := invoke(ctx, client, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: o.Name}, &api.ChangeReply{}); err != nil {
-			return classify(err)
+// startController starts a controller that has its certificate. Without data, it starts only after a quorum has made
+// it a non-voter, and the leader promotes it only after it has caught up.
+func (h *Host) startController(ctx context.Context, o *Options, s *settings, m member, restart identity.Role) error {
+	client := newControllerClient(m.id, s.Controllers)
+	if h.needsAdmission(o) || !exists(h.Layout.Config) {
+		restart = identity.Controller
+		if err := h.awaitAdmission(ctx, client, o, s); err != nil {
+			return err
 		}
-		status = api.PingReply{}
-		return invoke(ctx, client, api.MethodPing, nil, &status)
+	} else if !exists(h.bootstrapMarker(o)) {
+		// Removed controllers must stay down, because they could form a quorum of their own. If no leader responds,
+		// the cluster may need this one to elect it.
+		probe, cancel := context.WithTimeout(ctx, probeTimeout)
+		_, err := h.enroll(probe, client, o)
+		cancel()
+		if errorKind(err) == api.ErrInvalid {
+			return err
+		}
+	}
+	if err := h.startServices(ctx, *s, restart); err != nil || h.Services == nil {
+		return err
+	}
+	if err := h.awaitLeader(ctx, m); err != nil {
+		return h.withLog(fmt.Errorf("the cluster does not respond: %w", err), ControllerUnit)
+	}
+	var voters []string
+	err := h.keepTrying(ctx, maxPollBackoff, func() (err error) {
+		voters, err = h.activate(ctx, client, o.Name)
+		return classify(err)
 	})
 	if err != nil {
 		return h.withLog(fmt.Errorf("controller %s has not caught up: %w; run this command again to keep waiting", o.Name, err), ControllerUnit)
 	}
-	if err := awaitLeader(ctx, m); err != nil {
-		return h.withLog(fmt.Errorf("%s does not reach the cluster: %w", LoginUnit.Name, err), LoginUnit)
-	}
-	h.printVoters(&status, o.Name)
+	h.printVoters(voters, m.id.Peer)
 	return nil
 }
 
-// enroll adds the controller to the cluster as a non-voter, and writes the cluster file if the host
-// has none. It returns the addresses of the controller.
-func (h *Host) enroll(ctx context.Context, client *controllerClient, o *JoinOptions) ([]string, error) {
+// activate has controllers promoted until the voters no longer change, because those that join together may choose the
+// same partner. It returns the voters.
+func (h *Host) activate(ctx context.Context, client *controllerClient, name string) ([]string, error) {
+	var before []string
+	for {
+		var status api.PingReply
+		if err := invoke(ctx, client, api.MethodPing, nil, &status); err != nil {
+			return nil, err
+		}
+		var voters []string
+		for _, c := range status.Controllers {
+			if c.Voter {
+				voters = append(voters, c.Name)
+			}
+		}
+		if before != nil {
+			if slices.Equal(before, voters) {
+				return voters, nil
+			}
+			h.record("The voters are now " + english.List(voters) + ".")
+		}
+		before = voters
+		if err := invoke(ctx, client, api.MethodControllers, &api.ControllersRequest{Verb: api.VerbActivate, Name: name}, &api.ChangeReply{}); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitAdmission waits until a quorum has enrolled the controller, and writes the files that it needs to start.
+func (h *Host) awaitAdmission(ctx context.Context, client *controllerClient, o *Options, s *settings) error {
+	var file *conf.File
+	err := h.keepTrying(ctx, maxPollBackoff, func() (err error) {
+		file, err = h.enroll(ctx, client, o)
+		if kind := errorKind(err); err == nil || kind != 0 && kind != api.ErrUnavailable {
+			return classify(err)
+		}
+		return fmt.Errorf("%s is empty or %s is missing, and no quorum responds; %s; %s; to start a new cluster without its jobs, accounts and history, "+
+			"move %s away, and run muster init or muster up --create:\n%w", h.dataDir(o), h.Layout.Config, quorumRemedy, restoreRemedy, filepath.Dir(h.Layout.Certs), err)
+	})
+	if err != nil {
+		return fmt.Errorf("add controller %s: %w", o.Name, err)
+	}
+	h.record("Added controller " + o.Name + ".")
+	if !exists(h.Layout.Config) {
+		if err := h.update(h.Layout.Config, []byte(file.Cluster.Source)); err != nil {
+			return err
+		}
+	}
+	// Commands on this host must find its own controller even if the others fail before the agent has
+	// learned the current members from them.
+	self, _ := file.Controller(o.Name)
+	s.Controllers = distinct(slices.Concat(s.Controllers, self.Endpoints()))
+	if err := h.saveSettings(*s); err != nil {
+		return err
+	}
+	return writeMarker(filepath.Join(h.dataDir(o), conf.AdmissionMarker), nil)
+}
+
+// enroll makes the controller a non-voter, unless it is a member and has data. It returns the resulting configuration.
+func (h *Host) enroll(ctx context.Context, client *controllerClient, o *Options) (*conf.File, error) {
 	file, err := client.activeConfig(ctx)
 	if err != nil {
 		return nil, err
 	}
-	declared, isDeclared := file.Controller(o.Name)
-	if isDeclared && conflicts(declared, o) {
-		return nil, fmt.Errorf("the cluster's configuration has it at %s; omit --address, --port and --http-port", declared.Endpoints()[0])
+	if declared, ok := file.Controller(o.Name); ok && conflicts(declared, o) {
+		return nil, api.Errorf(api.ErrInvalid, "the cluster's configuration has %s at %s; omit --address, --port and --http-port", o.Name, declared.Endpoints()[0])
 	}
+	local, _ := conf.Load(h.Layout.Config) // the daemon reads that one, if it exists
 	port := cmp.Or(o.Port, file.Controllers[0].Port)
 	request := &api.ControllersRequest{
 		Verb:     api.VerbEnroll,
 		Name:     o.Name,
 		Address:  net.JoinHostPort(cmp.Or(o.Address, o.Name), strconv.Itoa(int(port))),
 		HTTPPort: o.HTTPPort,
-		HasData:  hasData(h.Layout.controllerData(file, o.Name)),
+		HasData:  conf.HasControllerData(h.Layout.controllerData(cmp.Or(local, file), o.Name)),
 	}
-	err = keepTrying(ctx, maxPollBackoff, func() error { return classify(invoke(ctx, client, api.MethodControllers, request, &api.ChangeReply{})) })
-	if err != nil {
+	if err := invoke(ctx, client, api.MethodControllers, request, &api.ChangeReply{}); err != nil {
 		return nil, err
 	}
-	endpoints := []string{request.Address}
-	if isDeclared {
-		endpoints = declared.Endpoints()
-	}
-	if _, err := os.Lstat(h.Layout.Config); err == nil {
-		return endpoints, nil
-	}
-	file, err = client.activeConfig(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return endpoints, writePublic(h.Layout.Config, []byte(file.Cluster.Source))
+	return client.activeConfig(ctx)
 }
 
 // conflicts reports whether the options contradict a controller's table in the configuration.
-func conflicts(declared conf.Daemon, o *JoinOptions) bool {
+func conflicts(declared conf.Daemon, o *Options) bool {
 	otherAddress := o.Address != "" && !slices.Contains(declared.Addresses, o.Address)
 	otherPort := o.Port != 0 && o.Port != declared.Port
 	otherHTTPPort := o.HTTPPort != 0 && o.HTTPPort != declared.HTTPPort
 	return otherAddress || otherPort || otherHTTPPort
 }
 
-// hasData reports whether a controller has ever run in the data directory dir.
-func hasData(dir string) bool {
-	entries, _ := os.ReadDir(dir) // a missing directory is empty
-	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return e.Name() != conf.BootstrapMarker && e.Name() != "lost+found"
-	})
-}
-
 // printVoters reports the role of the named controller and the failures that the cluster tolerates.
-func (h *Host) printVoters(status *api.PingReply, name string) {
-	var voters []string
-	for _, c := range status.Controllers {
-		if c.Voter {
-			voters = append(voters, c.Name)
-		}
+func (h *Host) printVoters(voters []string, self identity.Peer) {
+	name := self.Name
+	if slices.Equal(voters, []string{name}) {
+		h.printf("Cluster %s is running.", self.Cluster)
+		return
 	}
 	if !slices.Contains(voters, name) {
 		h.printf("Controller %s replicates the state but does not vote yet, because the number of voters must be odd.", name)

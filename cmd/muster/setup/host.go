@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -13,21 +14,52 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
+	v1 "muster/api/v1"
 	"muster/conf"
 	"muster/internal/atomicfile"
 )
 
-// Host is the machine on which Init or Join runs.
+// Host is the machine on which Up runs. A value serves one run.
 type Host struct {
-	Layout Layout
-	// Services runs the daemons. If it is nil, the commands that start them are printed instead.
-	Services Services
-	// NoStart leaves the services stopped and disabled.
-	NoStart bool
-	Out     io.Writer // receives progress and instructions
+	Layout   Layout
+	Services Services       // runs the daemons; if it is nil, only the files are written
+	DryRun   bool           // Up only reports what it would change
+	Out      io.Writer      // receives progress and instructions
+	Result   v1.SetupResult // what has been changed
+
+	nodeStart time.Time // when this run started the node daemon, if it did
+}
+
+// record adds a change to the result.
+func (h *Host) record(change string) {
+	h.Result.Changed = true
+	h.Result.Changes = distinct(append(h.Result.Changes, change))
+}
+
+// announce records and prints a change.
+func (h *Host) announce(format string, args ...any) {
+	h.record(fmt.Sprintf(format, args...))
+	h.printf(format, args...)
+}
+
+// update writes a file that all users may read, unless it has that content.
+func (h *Host) update(path string, data []byte) error {
+	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	if h.DryRun {
+		h.announce("Would write %s.", path)
+		return nil
+	}
+	h.record("Wrote " + path + ".")
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return err
+	}
+	return atomicfile.WriteDurably(path, data, 0o644)
 }
 
 // settings holds the choices from which the daemons' flags are derived. It is stored as JSON, so that
@@ -41,9 +73,7 @@ type nodeSettings struct {
 	Bind     string   `json:"bind,omitempty"`
 	Port     uint16   `json:"port,omitempty"`
 	DataDir  string   `json:"data_dir,omitempty"`
-	Dynamic  bool     `json:"dynamic,omitempty"`
 	Features []string `json:"features,omitempty"`
-	Conf     string   `json:"conf,omitempty"`
 }
 
 // loadSettings returns the stored settings, or the zero value if there are none.
@@ -67,15 +97,7 @@ func (h *Host) saveSettings(s settings) error {
 	if err != nil {
 		return err
 	}
-	return writePublic(h.Layout.Settings, append(text, '\n'))
-}
-
-// writePublic replaces a file that all users may read.
-func writePublic(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return err
-	}
-	return atomicfile.WriteDurably(path, data, 0o644)
+	return h.update(h.Layout.Settings, append(text, '\n'))
 }
 
 // member is one role of the host.
@@ -91,7 +113,7 @@ func (h *Host) members() ([]member, error) {
 	l := &h.Layout
 	var found []member
 	for _, m := range []member{{certs: l.NodeCerts, socket: l.NodeSocket}, {certs: l.Certs, socket: l.Socket}} {
-		if m.certs == "" || !identity.HasCertificate(m.certs) {
+		if !identity.HasCertificate(m.certs) {
 			continue
 		}
 		var err error
@@ -118,8 +140,7 @@ func (h *Host) daemons(m member, s settings) []Daemon {
 	if m.id.Role != identity.Controller {
 		return []Daemon{agent}
 	}
-	// With --join, a controller that has lost its disk cannot start a second cluster.
-	flags := []string{"--conf", h.Layout.Config, "--join"}
+	flags := []string{"--conf", h.Layout.Config}
 	if h.Layout.ControllerData != "" {
 		flags = append(flags, "--data", h.Layout.ControllerData)
 	}
@@ -129,15 +150,8 @@ func (h *Host) daemons(m member, s settings) []Daemon {
 func (h *Host) nodeFlags(n nodeSettings) []string {
 	port := strconv.Itoa(int(cmp.Or(n.Port, conf.DefaultNodePort)))
 	flags := []string{"--steps", net.JoinHostPort(n.Bind, port), "--data", h.nodeData(n)}
-	if !n.Dynamic {
-		return flags
-	}
-	parameters := n.Conf
 	if len(n.Features) > 0 {
-		parameters = strings.TrimSpace(parameters + " Feature=" + strings.Join(n.Features, ","))
-	}
-	if parameters != "" {
-		flags = append(flags, "--conf", parameters)
+		flags = append(flags, "--conf", "Feature="+strings.Join(n.Features, ","))
 	}
 	return flags
 }

@@ -11,8 +11,8 @@ import (
 	"muster/conf"
 )
 
-func TestCreateController_DoesNotFollowSymlink(t *testing.T) {
-	h := &Host{Layout: DirLayout(t.TempDir()), NoStart: true, Out: io.Discard}
+func TestWriteMarker_DoesNotFollowSymlink(t *testing.T) {
+	h := &Host{Layout: DirLayout(t.TempDir()), Out: io.Discard}
 	victim := filepath.Join(t.TempDir(), "victim")
 	data := h.Layout.ControllerData
 	err := errors.Join(
@@ -22,9 +22,7 @@ func TestCreateController_DoesNotFollowSymlink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := new(conf.File)
-	file.Cluster.Name = "lab"
-	if _, err := h.createController(file, conf.Daemon{Name: "c1", Voter: true}); err != nil {
+	if err := writeMarker(filepath.Join(data, conf.BootstrapMarker), nil); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(victim); string(text) != "intact" {

@@ -5,18 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
-	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/identity"
-	"muster/api/rpc"
+	v1 "muster/api/v1"
 	"muster/conf"
-	"muster/internal/atomicfile"
 	"muster/internal/hostlist"
 )
 
@@ -31,178 +28,48 @@ type InitOptions struct {
 	Port     uint16
 	NodePort uint16
 	HTTPPort uint16
-	Node     bool // make this host a compute node too
-	Lab      bool // set [access] submit_on_nodes
+	Node     bool          // make this host a compute node too
+	Lab      bool          // set [access] submit_on_nodes
+	Timeout  time.Duration // 0 means none
 }
 
-// Init creates a cluster with this host as its only running controller, waits until it responds or
-// ctx ends, and prints the commands with which other hosts join.
+// Init is Up for a cluster with a new CA and this host as its only running controller. If it has created the cluster,
+// it prints the commands with which other hosts join.
 func (h *Host) Init(ctx context.Context, o InitOptions) error {
 	if o.Config != "" && o.Import != "" {
 		return errors.New("--conf and --import cannot be used together")
 	}
 	o.Controller = cmp.Or(o.Controller, ShortHostName())
-	if err := h.checkCanInit(ctx, o.Node); err != nil {
-		return err
+	if o.Node && h.Services == nil {
+		return errors.New("--node and --lab need a running controller; omit --no-start")
 	}
 	file, err := h.clusterFile(&o)
 	if err != nil {
 		return err
 	}
 	self, _ := o.findSelf(file)
-	s, err := h.createController(file, self)
-	if err != nil {
+	up := Options{Roles: []identity.Role{identity.Controller}, Controllers: self.Endpoints(), Name: self.Name, Timeout: o.Timeout, Create: true, File: file, isInit: true}
+	if o.Node {
+		up.Roles = append(up.Roles, identity.Compute)
+		up.NodePort = o.NodePort
+	}
+	isNew := !h.isController(self.Name) || exists(h.bootstrapMarker(&up))
+	if err := h.Up(ctx, up); err != nil || h.Services == nil {
 		return err
 	}
-	m := member{certs: h.Layout.Certs, socket: h.Layout.Socket}
-	m.id, err = identity.Load(m.certs)
-	if err != nil {
-		return err
-	}
-	if m.id.Cluster != file.Cluster.Name || m.id.Name != self.Name {
-		return fmt.Errorf("the certificate in %s belongs to %s, but %s describes controller %s of cluster %s", m.certs, m.id.Peer, h.Layout.Config, self.Name, file.Cluster.Name)
-	}
-	if _, err := h.startServices(ctx, s, ""); err != nil {
-		return err
-	}
-	if !h.managesServices() && !isListening(m.socket) {
-		h.printf("Then run this command again, to print the join commands for the other hosts.")
+	if !isNew {
+		h.printf("To add a host, run muster token create.")
 		return nil
 	}
-
-	client := &controllerClient{transport: rpc.NewTransport(m.id), addresses: distinct(slices.Concat([]string{localAddress(self)}, s.Controllers))}
-	active, err := client.activeConfig(ctx)
-	if err == nil {
-		err = awaitLeader(ctx, m)
-	}
+	id, err := identity.Load(h.Layout.Certs)
 	if err != nil {
-		return h.withLog(fmt.Errorf("the controller does not respond: %w", err), ControllerUnit)
+		return err
 	}
-	h.printf("Cluster %s is running.", active.Cluster.Name)
-	if o.Node {
-		if err := h.joinOwnNode(ctx, self, o.NodePort); err != nil {
-			return err
-		}
-	} else if h.managesServices() {
-		h.printCommandsNote() // a join prints it too
-	}
-	if err := h.printInvitations(ctx, client, active, o.NodePort); err != nil {
+	if err := h.printInvitations(ctx, newControllerClient(id, self.Endpoints()), file, o.NodePort); err != nil {
 		return err
 	}
 	h.printNextSteps(self, o.Node)
 	return nil
-}
-
-// checkCanInit returns an error if the host lacks a service or already has another role.
-func (h *Host) checkCanInit(ctx context.Context, withNode bool) error {
-	if err := h.checkInstalled(ctx, identity.Controller); err != nil {
-		return err
-	}
-	if withNode {
-		if err := h.checkInstalled(ctx, identity.Compute); err != nil {
-			return err
-		}
-	}
-	if peer, err := identity.ReadPeer(h.Layout.Certs); err == nil && peer.Role != identity.Controller {
-		return fmt.Errorf("this host is already a %s host of cluster %s; to leave it, stop its services and move %s away", peer.Role, peer.Cluster, h.Layout.Certs)
-	}
-	return nil
-}
-
-// createController creates the parts of a new cluster that are missing. The settings are saved last
-// and mark the creation as complete.
-func (h *Host) createController(file *conf.File, self conf.Daemon) (settings, error) {
-	certs := h.Layout.Certs
-	data := h.Layout.controllerData(file, self.Name)
-	marker := filepath.Join(data, conf.BootstrapMarker)
-	s, err := h.loadSettings()
-	if err != nil {
-		return s, err
-	}
-	isCreated := len(s.Controllers) > 0 && identity.HasCertificate(certs)
-	if isCreated {
-		if _, err := os.Stat(marker); err != nil && !hasData(data) {
-			return s, fmt.Errorf("this host was a controller of cluster %s, but its data directory %s is empty; "+
-				"rejoin the other controllers with muster join, restore a backup with muster restore, or move %s away to create a new cluster", file.Cluster.Name, data, certs)
-		}
-		return s, nil
-	}
-	if !hasData(data) {
-		if !self.Voter {
-			return s, fmt.Errorf("controller %s has votes = false; run muster init on a voting controller", self.Name)
-		}
-		if err := h.checkPortFree(self); err != nil {
-			return s, fmt.Errorf("%w, or change the ports in %s", err, h.Layout.Config)
-		}
-		if err := errors.Join(os.MkdirAll(filepath.Dir(data), 0o755), os.MkdirAll(data, 0o700)); err != nil {
-			return s, err
-		}
-		// The controller's user may own the directory, so root must not follow a symbolic link in it.
-		if err := atomicfile.WriteDurably(marker, nil, 0o600); err != nil {
-			return s, err
-		}
-	} else if !identity.HasAuthorityKey(certs) && !identity.HasCertificate(certs) {
-		return s, fmt.Errorf("%s holds the data of an earlier cluster, whose certificates are not in %s; restore them, or move the data away", data, certs)
-	}
-	if !identity.HasCertificate(certs) {
-		if err := h.issueFirstCertificate(file.Cluster.Name, self); err != nil {
-			return s, err
-		}
-	}
-	s.Controllers = self.Endpoints()
-	return s, h.saveSettings(s)
-}
-
-// checkPortFree returns an error if another program, typically slurmctld, uses the controller's port.
-func (h *Host) checkPortFree(self conf.Daemon) error {
-	if h.NoStart {
-		return nil
-	}
-	listener, err := net.Listen("tcp", net.JoinHostPort(self.Bind, strconv.Itoa(int(self.Port))))
-	if err != nil {
-		return fmt.Errorf("%w; stop the program that uses the port", err)
-	}
-	return listener.Close()
-}
-
-// issueFirstCertificate issues the controller's certificate, and first creates the CA if there is none.
-func (h *Host) issueFirstCertificate(cluster string, self conf.Daemon) error {
-	certs := h.Layout.Certs
-	now := time.Now()
-	if identity.HasKey(certs) {
-		if err := identity.Archive(certs, now); err != nil {
-			return err
-		}
-	}
-	if !identity.HasAuthorityKey(certs) {
-		authority, err := identity.NewAuthority(cluster, now)
-		if err != nil {
-			return err
-		}
-		if err := authority.Save(certs); err != nil {
-			return err
-		}
-		h.printf("Created the certificate authority in %s.", certs)
-	}
-	authority, err := identity.LoadAuthority(certs)
-	if err != nil {
-		return err
-	}
-	return authority.Issue(certs, identity.Controller, self.Name, now, httpsHosts(self.Addresses...)...)
-}
-
-// localAddress returns an address of this host's controller that needs no name resolution.
-func localAddress(self conf.Daemon) string {
-	return net.JoinHostPort(cmp.Or(self.Bind, "127.0.0.1"), strconv.Itoa(int(self.Port)))
-}
-
-// joinOwnNode makes the controller's host a compute node.
-func (h *Host) joinOwnNode(ctx context.Context, self conf.Daemon, port uint16) error {
-	token, err := h.createOwnNodeToken(ctx, self.Endpoints())
-	if err != nil {
-		return err
-	}
-	return h.join(ctx, JoinOptions{Token: token, Controllers: self.Endpoints(), Name: self.Name, Port: port})
 }
 
 // isController reports whether this host has the certificate of the named controller.
@@ -217,7 +84,7 @@ func (h *Host) createOwnNodeToken(ctx context.Context, controllers []string) (*i
 	if err != nil {
 		return nil, err
 	}
-	client := &controllerClient{transport: rpc.NewTransport(id), addresses: controllers}
+	client := newControllerClient(id, controllers)
 	active, err := client.activeConfig(ctx)
 	if err != nil {
 		return nil, err
@@ -262,7 +129,7 @@ func invitations(file *conf.File, nodePort uint16) []invitation {
 			request: api.TokenRequest{Role: string(identity.Compute), Dynamic: true, Lifetime: seconds(day)},
 		}
 		if nodePort != 0 {
-			dynamic.flags = []string{"--port", strconv.Itoa(int(nodePort))}
+			dynamic.flags = []string{"--node-port", strconv.Itoa(int(nodePort))}
 		}
 		list = append(list, dynamic)
 	}
@@ -278,15 +145,22 @@ func invitations(file *conf.File, nodePort uint16) []invitation {
 func seconds(d time.Duration) uint32 { return uint32(d / time.Second) }
 
 func (h *Host) printInvitations(ctx context.Context, client *controllerClient, active *conf.File, nodePort uint16) error {
-	h.printf("\nTo add a host, install its package, run the command on it as root, and paste the token when asked.")
+	h.printf("\nTo add a host, install the package, run the command on it as root, and paste the token when asked.")
 	for _, i := range invitations(active, nodePort) {
 		reply, err := client.createToken(ctx, &i.request)
 		if err != nil {
 			return fmt.Errorf("create a %s token: %w", i.request.Role, err)
 		}
+		h.Result.Tokens = append(h.Result.Tokens, DescribeToken(reply))
 		h.printf("\n%s\n  %s\n  %s%s", i.heading, JoinCommand(reply.Controllers, i.flags...), tokenLabel, reply.Token)
 	}
 	return nil
+}
+
+// DescribeToken converts the response to the creation of a token.
+func DescribeToken(reply *api.TokenReply) v1.CreatedToken {
+	t := reply.Tokens[0]
+	return v1.CreatedToken{ID: fmt.Sprintf("%016x", t.ID), Role: t.Role, Token: reply.Token, ExpireTime: convert.Time(t.Expires), Controllers: reply.Controllers}
 }
 
 func (h *Host) printNextSteps(self conf.Daemon, isNode bool) {

@@ -1,160 +1,55 @@
 package setup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/ecdsa"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/rpc"
-	"muster/conf"
 	"muster/internal/network"
 )
 
-// JoinOptions holds the arguments of muster join.
-type JoinOptions struct {
-	Token       *identity.Token
-	Controllers []string // HOST or HOST:PORT
-	Name        string   // "" means the short host name
-	Renew       bool     // replace an existing certificate
-	// Port is the port of a controller, or the step port of a node. 0 means the cluster's setting.
-	Port uint16
-
-	Address  string // controllers only: host name or IP address; "" means Name
-	HTTPPort uint16 // controllers only; 0 means the port of the first controller
-
-	Features []string // dynamic nodes only
-	Conf     string   // dynamic nodes only: node parameters as for slurmd --conf
-}
-
-// complete validates the options and fills in their defaults.
-func (o *JoinOptions) complete() error {
-	role := o.Token.Role()
-	switch {
-	case role != identity.Compute && (len(o.Features) > 0 || o.Conf != ""):
-		return fmt.Errorf("--features and --conf apply to compute nodes, but this is a %s token", role)
-	case role != identity.Controller && (o.Address != "" || o.HTTPPort != 0):
-		return fmt.Errorf("--address and --http-port apply to controllers, but this is a %s token", role)
-	case role != identity.Controller && role != identity.Compute && o.Port != 0:
-		return fmt.Errorf("--port applies to controllers and compute nodes, but this is a %s token", role)
-	case strings.ContainsAny(o.Conf+strings.Join(o.Features, ""), "\n\r"):
-		return errors.New("--features and --conf must not contain line breaks")
-	}
-	if err := conf.CheckNodeParameters(o.Conf); err != nil {
-		return fmt.Errorf("--conf: %w", err)
-	}
-	if err := conf.CheckFeatures(o.Features); err != nil {
-		return fmt.Errorf("--features: %w", err)
-	}
-	o.Name = cmp.Or(o.Name, ShortHostName())
-	o.Controllers = distinct(o.Controllers)
-	if len(o.Controllers) == 0 {
-		return errors.New("--controllers: want the address of a controller, such as c1 or c1:6817")
-	}
-	for i, address := range o.Controllers {
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			o.Controllers[i] = net.JoinHostPort(strings.Trim(address, "[]"), strconv.Itoa(conf.DefaultControllerPort))
+// Join is Up with a token from in. Without o.Roles, the host gets the role of that token. If in is a terminal, Join
+// prompts only if the host lacks a certificate.
+func (h *Host) Join(ctx context.Context, o Options, in io.Reader, prompt io.Writer) (err error) {
+	o.ask = func() (*identity.Token, error) { return readToken(in, prompt) }
+	members, _ := h.members() // Up reports a damaged certificate
+	needsToken := len(members) == 0 || o.Renew
+	if len(o.Roles) == 0 && o.Token == nil && (needsToken || !isTerminal(in)) {
+		o.Token, err = o.ask()
+		if err != nil && (needsToken || !errors.Is(err, errNoToken)) {
+			return err
 		}
 	}
-	return nil
-}
-
-// Join gives the host the role of the token, and waits until the role is operational or ctx ends.
-// If the host already has a valid certificate for that role, the token is not used.
-func (h *Host) Join(ctx context.Context, o JoinOptions) error {
-	err := h.join(ctx, o)
-	if err == nil && o.Token.Role() == identity.Compute {
+	switch {
+	case len(o.Roles) > 0:
+	case o.Token != nil:
+		o.Roles = []identity.Role{o.Token.Role()}
+	default:
+		for _, m := range members {
+			o.Roles = append(o.Roles, m.id.Role)
+		}
+		h.printf("This host has already joined. To add a role, use --role. To replace its certificate, use --renew.")
+	}
+	err = h.Up(ctx, o)
+	if err == nil && slices.Contains(o.Roles, identity.Compute) {
 		h.printf("To check that its jobs and GPUs work, run this on a controller: muster health test %s", cmp.Or(o.Name, ShortHostName()))
 	}
 	return err
-}
-
-func (h *Host) join(ctx context.Context, o JoinOptions) error {
-	if err := o.complete(); err != nil {
-		return err
-	}
-	role := o.Token.Role()
-	if err := h.checkInstalled(ctx, role); err != nil {
-		return fmt.Errorf("this is a %s token, and %w, or use a token for another role; the token was not used", role, err)
-	}
-	m := h.placeRole(role)
-	if role == identity.Controller {
-		if err := h.checkNoOtherCluster(&o); err != nil {
-			return err
-		}
-		if err := h.checkLocalConfig(o.Name); err != nil {
-			return err
-		}
-	}
-	s, err := h.loadSettings()
-	if err != nil {
-		return err
-	}
-	var newCertificate identity.Role
-	if h.needsCertificate(ctx, m.certs, &o) {
-		newCertificate = role
-		s, err = h.obtainCertificate(ctx, &o, m.certs, s)
-		if err != nil {
-			return err
-		}
-	}
-	m.id, err = loadOwnIdentity(m.certs, &o)
-	if err != nil {
-		return err
-	}
-	s = h.applyOptions(s, &o)
-	if err := h.saveSettings(s); err != nil {
-		return err
-	}
-	h.printf("%s is a %s host of cluster %s; its certificate is in %s.", o.Name, role, m.id.Cluster, m.certs)
-	if newCertificate == "" {
-		h.printf("Kept the existing certificate and did not use the token. To replace the certificate, add --renew.")
-	}
-	if role == identity.Controller {
-		return h.joinController(ctx, m, s, &o, newCertificate)
-	}
-	nodeStart, err := h.startServices(ctx, s, newCertificate)
-	if err != nil || !h.managesServices() {
-		return err
-	}
-	h.printCommandsNote()
-	if role == identity.Compute {
-		if h.Services.IsActive(ctx, SlurmdUnit) {
-			h.printf("Warning: %s. %s", SlurmdProblem, SlurmdFix)
-		}
-		return h.awaitNode(ctx, m, nodeStart)
-	}
-	if err := awaitLeader(ctx, m); err != nil {
-		return h.withLog(fmt.Errorf("%s does not reach the cluster: %w", LoginUnit.Name, err), LoginUnit)
-	}
-	h.printf("Commands on %s now reach the cluster.", o.Name)
-	return nil
-}
-
-// needsCertificate reports whether the token has to be used. That includes a cloud node that has kept
-// its disk, because its certificate is revoked when it powers down.
-func (h *Host) needsCertificate(ctx context.Context, dir string, o *JoinOptions) bool {
-	if o.Renew || !identity.HasCertificate(dir) || h.mustMoveNode(o.Token.Role()) {
-		return true
-	}
-	id, err := loadOwnIdentity(dir, o)
-	if err != nil || id.Role == identity.Controller {
-		return false
-	}
-	client := &controllerClient{transport: rpc.NewTransport(id), addresses: o.Controllers}
-	if !client.isRejected(ctx) {
-		return false
-	}
-	h.printf("The controllers reject the certificate in %s. Replacing it, and keeping a copy.", dir)
-	return true
 }
 
 // placeRole returns the paths for a role, without an identity. A host can be a compute node in
@@ -162,7 +57,7 @@ func (h *Host) needsCertificate(ctx context.Context, dir string, o *JoinOptions)
 func (h *Host) placeRole(role identity.Role) member {
 	l := &h.Layout
 	primary := member{certs: l.Certs, socket: l.Socket}
-	if role != identity.Compute || l.NodeCerts == "" {
+	if role != identity.Compute {
 		return primary
 	}
 	existing, err := identity.ReadPeer(l.Certs)
@@ -177,167 +72,186 @@ func (h *Host) placeRole(role identity.Role) member {
 // NodeCerts to make room for role.
 func (h *Host) mustMoveNode(role identity.Role) bool {
 	existing, err := identity.ReadPeer(h.Layout.Certs)
-	return err == nil && existing.Role == identity.Compute && role != identity.Compute && h.Layout.NodeCerts != ""
+	return err == nil && existing.Role == identity.Compute && role != identity.Compute
 }
 
-// loadOwnIdentity loads the certificate in dir, and checks that it matches the join.
-func loadOwnIdentity(dir string, o *JoinOptions) (*identity.Identity, error) {
-	const remedy = "add --renew to replace it, which keeps a copy"
-	id, err := identity.Load(dir)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("%w; repair the certificate, or %s", err, remedy)
-	case !o.Token.SharesAuthority(id):
-		return nil, fmt.Errorf("the certificate in %s (%s) is from another cluster or CA than the token; %s", dir, id.Peer, remedy)
-	case id.Name != o.Name || id.Role != o.Token.Role():
-		return nil, fmt.Errorf("the certificate in %s is for %s host %s, not for %s host %s; %s", dir, id.Role, id.Name, o.Token.Role(), o.Name, remedy)
+// obtainCertificate joins or creates the cluster, and adds the settings that the cluster sends to s.
+func (h *Host) obtainCertificate(ctx context.Context, o *Options, s *settings, role identity.Role, secret *Secret) error {
+	if o.isInit && role == identity.Controller {
+		return h.createAlone(ctx, o, s)
 	}
-	return id, nil
-}
-
-// applyOptions returns s with the options that the command line sets.
-func (h *Host) applyOptions(s settings, o *JoinOptions) settings {
-	s.Controllers = distinct(slices.Concat(s.Controllers, o.Controllers))
-	if o.Token.Role() != identity.Compute {
-		return s
-	}
-	s.Node.Port = cmp.Or(o.Port, s.Node.Port)
-	s.Node.Conf = cmp.Or(o.Conf, s.Node.Conf)
-	if len(o.Features) > 0 {
-		s.Node.Features = o.Features
-	}
-	if !s.Node.Dynamic && (len(o.Features) > 0 || o.Conf != "") {
-		h.printf("Warning: --features and --conf have no effect, because %s is not a dynamic node; edit its [[node]] table instead.", o.Name)
-	}
-	return s
-}
-
-// obtainCertificate uses the token, writes the certificate to dir, and returns s with the settings
-// that the cluster sent.
-func (h *Host) obtainCertificate(ctx context.Context, o *JoinOptions, dir string, s settings) (settings, error) {
-	role := o.Token.Role()
-	if err := h.checkSameCluster(o); err != nil {
-		return s, err
-	}
-	// Fail before the token is used if the files cannot be written.
-	if err := errors.Join(identity.CreateDir(dir), h.saveSettings(s)); err != nil {
-		return s, fmt.Errorf("%w; the token was not used", err)
+	dir := h.placeRole(role).certs
+	if err := errors.Join(checkWritable(dir), checkWritable(filepath.Dir(h.Layout.Settings))); err != nil {
+		return err
 	}
 	key, csr, err := identity.NewCertificateRequest()
 	if err != nil {
-		return s, err
+		return err
 	}
-	requestID := api.NewRequestID()
-	request := api.JoinRequest{Name: o.Name, Certificate: csr, RequestID: requestID[:], Renew: o.Renew}
+	request := api.JoinRequest{Name: o.Name, Certificate: csr, Renew: o.Renew}
 	if role == identity.Controller {
 		request.Hosts = httpsHosts(o.Address)
 	}
-	reply, authority, err := h.requestCertificate(ctx, o, request)
-	if apiErr, ok := errors.AsType[*api.Error](err); ok && apiErr.Kind == api.ErrDenied && h.isController(o.Name) && role == identity.Compute {
-		// A token that lists no names cannot claim a controller's name, but a controller can create
-		// a token that does.
-		h.printf("The token was refused (%s), so this controller creates a token for its own node.", apiErr.Text)
-		o.Token, err = h.createOwnNodeToken(ctx, o.Controllers)
-		if err != nil {
-			return s, err
+	var granted answer
+	if !o.isInit {
+		granted, err = h.requestCertificate(ctx, o, secret, request)
+	}
+	// A token that lists no names cannot claim a controller's name, but a controller can create a token that does.
+	isOwnNode := role == identity.Compute && h.isController(o.Name)
+	if o.isInit || isOwnNode && o.ask != nil && errorKind(err) == api.ErrDenied {
+		secret.Token, err = h.createOwnNodeToken(ctx, s.Controllers)
+		if err == nil {
+			granted, err = h.requestCertificate(ctx, o, secret, request)
 		}
-		reply, authority, err = h.requestCertificate(ctx, o, request)
+	}
+	if errors.Is(err, errAllEmpty) {
+		return h.create(o, s, secret)
 	}
 	if err != nil {
-		return s, err
+		return err
+	}
+	members, _ := h.members() // only Renew gets here with a damaged certificate
+	for _, m := range members {
+		if !o.Renew && !bytes.Equal(m.id.CA().Raw, granted.authority) {
+			return h.otherClusterError(o, m, recreatedProblem)
+		}
 	}
 
-	s.Controllers = reply.Controllers
+	reply := granted.reply
 	h.warnUnresolvable(ctx, reply.Controllers)
+	if len(members) == 0 || o.Renew { // otherwise running daemons would restart with new flags
+		s.Controllers = reply.Controllers
+	}
 	if role == identity.Compute {
 		s.Node.Bind = reply.Bind
 		s.Node.Port = cmp.Or(reply.Port, s.Node.Port)
 		s.Node.DataDir = reply.DataDir
-		s.Node.Dynamic = reply.Dynamic
 	}
-	if err := h.saveSettings(s); err != nil {
-		return s, err
+	s.apply(o)
+	if err := h.saveSettings(*s); err != nil {
+		return err
 	}
+	return h.saveCertificate(o, role, granted, key)
+}
+
+// saveCertificate writes the certificate of a role, and keeps a copy of the files that it replaces.
+func (h *Host) saveCertificate(o *Options, role identity.Role, granted answer, key *ecdsa.PrivateKey) error {
+	dir := h.placeRole(role).certs
 	if h.mustMoveNode(role) {
 		if err := os.Rename(dir, h.Layout.NodeCerts); err != nil {
-			return s, err
+			return err
 		}
 	}
 	if err := identity.Archive(dir, time.Now()); err != nil {
-		return s, err
+		return err
 	}
 	if role == identity.Controller {
-		ca, err := identity.ParseAuthority(authority, reply.AuthorityKey)
+		// After an interrupted creation, the marker would start a second Raft group with this certificate.
+		if err := os.RemoveAll(h.bootstrapMarker(o)); err != nil {
+			return err
+		}
+		ca, err := identity.ParseAuthority(granted.authority, granted.reply.AuthorityKey)
 		if err != nil {
-			return s, err
+			return err
 		}
 		if err := ca.Save(dir); err != nil {
-			return s, err
+			return err
 		}
 	}
-	return s, identity.Write(dir, authority, reply.Certificate, key)
-}
-
-// checkSameCluster returns an error if the host has a role in a cluster other than the token's.
-func (h *Host) checkSameCluster(o *JoinOptions) error {
-	if o.Renew {
-		return nil
+	if err := identity.Write(dir, granted.authority, granted.reply.Certificate, key); err != nil {
+		return err
 	}
-	members, err := h.members()
-	for _, m := range members {
-		if !o.Token.SharesAuthority(m.id) {
-			return fmt.Errorf("this host is %s, which has another CA than the token; to leave that cluster, stop its services and move %s away", m.id.Peer, m.certs)
-		}
+	peer, err := identity.ReadPeer(dir)
+	if err == nil {
+		h.announce("%s is a %s host of cluster %s; its certificate is in %s.", o.Name, role, peer.Cluster, dir)
 	}
 	return err
 }
 
-// rebootGrace is how long a join waits for the leader to notice that the previous daemon of a dynamic
-// node is gone. Until then, the node's name is in use.
-const rebootGrace = 8 * time.Second
-
-// requestCertificate tries the controllers in turn until one responds. It returns the response and
-// the CA certificate.
-func (h *Host) requestCertificate(ctx context.Context, o *JoinOptions, request api.JoinRequest) (reply *api.JoinReply, authority []byte, err error) {
-	start := time.Now()
-	announced := false
-	err = keepTrying(ctx, maxJoinBackoff, func() error {
-		var failures []error
-		for _, address := range o.Controllers {
-			reply, authority, err = rpc.Join(ctx, o.Token, address, request)
-			if err == nil {
-				return nil
-			}
-			apiErr, isResponse := errors.AsType[*api.Error](err)
-			if errors.Is(err, identity.ErrRefused) {
-				return permanentError{fmt.Errorf("%s: %w; check the address and this host's clock", address, err)}
-			}
-			if isResponse && apiErr.Kind == api.ErrState && time.Since(start) < rebootGrace {
-				return err
-			}
-			if isResponse && apiErr.Kind == api.ErrDenied {
-				return permanentError{fmt.Errorf("the cluster refused %s: %w; for another token, run this on a controller: %s", o.Name, err, tokenCommand(o.Token.Role()))}
-			}
-			if isResponse && apiErr.Kind != api.ErrUnavailable && apiErr.Kind != api.ErrBusy {
-				return permanentError{fmt.Errorf("the cluster refused %s: %w", o.Name, err)}
-			}
-			failures = append(failures, fmt.Errorf("%s: %w", address, err))
-		}
-		if !announced {
-			announced = true
-			h.printf("Waiting for a controller: %v", failures[0])
-		}
-		return fmt.Errorf("no controller accepted the request; check the address, that muster-ctld runs, and that no firewall blocks its port:\n%w", errors.Join(failures...))
-	})
-	return reply, authority, err
+// checkWritable returns an error if files cannot be created in dir, which need not exist. It changes nothing.
+func checkWritable(dir string) error {
+	for !exists(dir) {
+		dir = filepath.Dir(dir)
+	}
+	if err := unix.Access(dir, unix.W_OK); err != nil {
+		return fmt.Errorf("write to %s: %w; the token was not used", dir, err)
+	}
+	return nil
 }
 
-// tokenCommand returns the command that creates a join token for a role.
-func tokenCommand(role identity.Role) string {
-	if role == identity.Compute {
-		return "muster token create --dynamic (without --dynamic for a node in cluster.toml)"
+// answer is the outcome of one join request.
+type answer struct {
+	address   string
+	reply     *api.JoinReply
+	authority []byte // the CA certificate, if the server has one that fits the token
+	err       error
+}
+
+// errorKind returns the kind of a controller's error, or 0 for any other.
+func errorKind(err error) api.ErrorKind {
+	if apiErr, ok := errors.AsType[*api.Error](err); ok {
+		return apiErr.Kind
 	}
-	return "muster token create --role " + string(role)
+	return 0
+}
+
+// requestCertificate asks the controllers in turn until one grants or refuses the request. It returns errAllEmpty if
+// this host is to create the cluster.
+func (h *Host) requestCertificate(ctx context.Context, o *Options, secret *Secret, request api.JoinRequest) (last answer, err error) {
+	search := &clusterSearch{options: o}
+	stopAnswering := func() {}
+	maxBackoff := maxJoinBackoff
+	if secret.Authority != nil && !identity.HasCertificate(h.Layout.Certs) && !identity.HasCertificate(h.Layout.NodeCerts) {
+		maxBackoff = maxPollBackoff
+		search.isCreator = o.Create && firstVoter(o.File) == o.Name
+		stopAnswering, err = answerNoCluster(ctx, o, secret.Authority, search.isCreator)
+		if err != nil {
+			return last, err
+		}
+	}
+	defer stopAnswering()
+	requestID := api.NewRequestID()
+	err = h.keepTrying(ctx, maxBackoff, func() error {
+		var answers []answer
+		for _, address := range search.addresses() {
+			request.RequestID = requestID[:]
+			last = answer{address: address}
+			last.reply, last.authority, last.err = rpc.Join(ctx, secret.Token, address, request)
+			if search.observe(last) {
+				stopAnswering() // muster controllers recover would take this host for a running controller
+			}
+			switch kind := errorKind(last.err); {
+			case last.err == nil:
+				return nil
+			case kind == api.ErrState: // its predecessor does not count as gone yet
+				requestID = api.NewRequestID()
+				return last.err
+			case kind == api.ErrDenied:
+				return permanentError{refusalError(o, secret.Token.Role(), last.err)}
+			case kind != 0 && kind != api.ErrUnavailable && kind != api.ErrBusy:
+				return permanentError{fmt.Errorf("the cluster refused %s: %w", o.Name, last.err)}
+			}
+			answers = append(answers, last)
+		}
+		return search.conclude(answers)
+	})
+	return last, err
+}
+
+func refusalError(o *Options, role identity.Role, cause error) error {
+	remedy := "for another token"
+	if o.Secrets != "" {
+		remedy = "a secret must be the one from the latest muster secrets apply; for a token for muster join"
+	}
+	return fmt.Errorf("the cluster refused %s: %w; %s, run this on a controller: %s", o.Name, cause, remedy, tokenCommand(role, o.Name))
+}
+
+// tokenCommand returns the command that creates a join token for a host.
+func tokenCommand(role identity.Role, name string) string {
+	if role == identity.Compute {
+		return "muster token create --names " + name + " (with --dynamic if sinfo does not list the node)"
+	}
+	return fmt.Sprintf("muster token create --role %s --names %s", role, name)
 }
 
 // warnUnresolvable warns about controllers whose names this host cannot resolve. The host may have

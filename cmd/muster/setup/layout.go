@@ -1,7 +1,6 @@
-// Package setup turns a host into a member of a cluster. Init creates a cluster on its first
-// controller, and Join adds any other host. Both write the host's certificate and the flags of its
-// daemons, start the services and wait until they work. Both can be run again after a success or a
-// failure, and neither overwrites keys or data.
+// Package setup turns a host into a member of a cluster. Up writes the host's certificates and the flags of its
+// daemons, starts them and waits until they work. Init and Join are its interactive forms. All can be run again after a
+// success or a failure, and none overwrites keys or data.
 package setup
 
 import (
@@ -15,14 +14,14 @@ import (
 // Layout holds the paths of a host's files.
 type Layout struct {
 	Config      string // cluster.toml, on controllers
-	Environment string // flags of the daemons, for the systemd units; "" if none is written
+	Environment string // flags of the daemons, for the systemd units
 	Settings    string // settings from which the flags are derived
 	PublicCA    string // a copy of the CA certificate that users can read; "" if none is written
 	// Certs and Socket belong to the controller or login agent, or to the node daemon if the host has
 	// no other role. Otherwise the node daemon uses NodeCerts and NodeSocket.
 	Certs      string
 	Socket     string
-	NodeCerts  string // "" if the host can have only one role
+	NodeCerts  string
 	NodeSocket string
 	// ControllerData and NodeData override the data directories in cluster.toml if they are set.
 	ControllerData string
@@ -56,21 +55,6 @@ func DirLayout(dir string) Layout {
 		ControllerData: filepath.Join(dir, "ctld"),
 		NodeData:       filepath.Join(dir, "noded"),
 	}
-}
-
-// CertsLayout returns a layout that writes only to the certificate directory dir. The daemons keep
-// their default paths, except that only root can create the default socket.
-func CertsLayout(dir string, isRoot bool) Layout {
-	l := Layout{
-		Config:   filepath.Join(dir, "cluster.toml"),
-		Settings: filepath.Join(dir, "host.json"),
-		Certs:    dir,
-		Socket:   api.DefaultSocket,
-	}
-	if !isRoot {
-		l.Socket = filepath.Join(dir, "socket")
-	}
-	return l
 }
 
 // controllerData returns the data directory of the named controller. file may be nil.

@@ -17,24 +17,31 @@ import (
 // mistake, the label keeps the token out of the arguments of the program that handles unknown commands.
 const tokenLabel = "Token: "
 
-// ReadToken reads a join token from the first line of in. If in is a terminal, it prompts on out and does not echo.
-func ReadToken(in io.Reader, out io.Writer) (*identity.Token, error) {
+var errNoToken = errors.New("no token was given; paste it when asked in a terminal, or pass it on standard input")
+
+func isTerminal(in io.Reader) bool {
+	file, ok := in.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+// readToken reads a join token from the first line of in. If in is a terminal, it prompts on out and does not echo.
+func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
 	line, err := readSecretLine(in, out)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read the token: %w", err)
 	}
 	line = strings.TrimSpace(line)
 	if line == "" {
-		return nil, errors.New("no token was given; paste it when asked in a terminal, or pass it on standard input")
+		return nil, errNoToken
 	}
 	return identity.ParseToken(strings.TrimPrefix(line, tokenLabel))
 }
 
 func readSecretLine(in io.Reader, out io.Writer) (string, error) {
-	file, ok := in.(*os.File)
-	if !ok || !term.IsTerminal(int(file.Fd())) {
+	if !isTerminal(in) {
 		return bufio.NewReader(in).ReadString('\n')
 	}
+	file := in.(*os.File)
 	// In raw mode, Ctrl-C ends the input instead of the process, which would leave the echo off.
 	saved, err := term.MakeRaw(int(file.Fd()))
 	if err != nil {

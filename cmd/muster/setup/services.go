@@ -18,16 +18,16 @@ import (
 // Unit describes one of Muster's systemd services.
 type Unit struct {
 	Name     string
-	Package  string // package that installs it
 	Command  string // subcommand of musterd
 	Variable string // variable in the environment file that holds its flags
+	Options  string // variable that holds the administrator's further flags
 }
 
 // The services. They must match the units in packaging/systemd.
 var (
-	ControllerUnit = Unit{Name: "muster-ctld", Package: "muster-controller", Command: "ctld", Variable: "MUSTER_CTLD_FLAGS"}
-	LoginUnit      = Unit{Name: "muster-login", Package: "muster-common", Command: "noded", Variable: "MUSTER_LOGIN_FLAGS"}
-	NodeUnit       = Unit{Name: "muster-noded", Package: "muster-node", Command: "noded", Variable: "MUSTER_NODED_FLAGS"}
+	ControllerUnit = Unit{Name: "muster-ctld", Options: "CTLD_OPTIONS", Command: "ctld", Variable: "MUSTER_CTLD_FLAGS"}
+	LoginUnit      = Unit{Name: "muster-login", Options: "LOGIN_OPTIONS", Command: "noded", Variable: "MUSTER_LOGIN_FLAGS"}
+	NodeUnit       = Unit{Name: "muster-noded", Options: "NODED_OPTIONS", Command: "noded", Variable: "MUSTER_NODED_FLAGS"}
 )
 
 // SlurmdUnit is Slurm's node daemon. It has only a name.
@@ -49,11 +49,10 @@ func newDaemon(unit Unit, flags ...[]string) Daemon {
 	return Daemon{Unit: unit, Flags: slices.Concat(flags...)}
 }
 
-// Services runs daemons. Systemd is the implementation for real hosts.
+// Services runs daemons. Systemd and Foreground implement it.
 type Services interface {
-	IsInstalled(ctx context.Context, unit Unit) bool
 	IsActive(ctx context.Context, unit Unit) bool
-	// Start makes the daemon start at boot, and starts or restarts it now.
+	// Start starts or restarts the daemon, and keeps it running.
 	Start(ctx context.Context, d Daemon) error
 	// Log returns the last lines that the daemon logged, or "".
 	Log(ctx context.Context, unit Unit) string
@@ -66,11 +65,6 @@ type Systemd struct{}
 func HasSystemd() bool {
 	_, err := os.Stat("/run/systemd/system")
 	return err == nil
-}
-
-// IsInstalled implements Services.
-func (Systemd) IsInstalled(ctx context.Context, unit Unit) bool {
-	return systemctl(ctx, "cat", unit.Name) == nil
 }
 
 // IsActive implements Services.
@@ -116,67 +110,47 @@ func systemctl(ctx context.Context, args ...string) error {
 	return nil
 }
 
-// checkInstalled returns an error if a service of the role is missing.
-func (h *Host) checkInstalled(ctx context.Context, role identity.Role) error {
-	unit := LoginUnit
-	switch role {
-	case identity.Controller:
-		unit = ControllerUnit
-	case identity.Compute:
-		unit = NodeUnit
+// startServices writes the settings and the environment file, and starts or restarts each daemon that is stopped, has
+// new flags or has the role restart, which may be "".
+func (h *Host) startServices(ctx context.Context, s settings, restart identity.Role) error {
+	if err := h.saveSettings(s); err != nil {
+		return err
 	}
-	if h.Services == nil || h.Services.IsInstalled(ctx, unit) {
-		return nil
-	}
-	return fmt.Errorf("a %s host needs the service %s; install the package %s and run this command again", role, unit.Name, unit.Package)
-}
-
-// startServices writes the environment file and starts or restarts each daemon that is stopped, has
-// new flags or has the role newCertificate. newCertificate is "" if no certificate has changed. It
-// returns the time at which it started the node daemon, or the zero time if it did not.
-func (h *Host) startServices(ctx context.Context, s settings, newCertificate identity.Role) (nodeStart time.Time, err error) {
 	members, err := h.members()
 	if err != nil {
-		return nodeStart, err
+		return err
 	}
 	if h.Layout.PublicCA != "" && len(members) > 0 {
-		if err := writePublic(h.Layout.PublicCA, members[len(members)-1].id.AuthorityPEM()); err != nil {
-			return nodeStart, err
+		if err := h.update(h.Layout.PublicCA, members[len(members)-1].id.AuthorityPEM()); err != nil {
+			return err
 		}
 	}
 	for _, m := range members {
 		for _, d := range h.daemons(m, s) {
 			changed, err := h.writeFlags(d)
 			if err != nil {
-				return nodeStart, err
+				return err
 			}
-			if !h.managesServices() {
-				h.printStartCommand(d)
+			if h.Services == nil {
 				continue
 			}
-			if !changed && m.id.Role != newCertificate && h.Services.IsActive(ctx, d.Unit) {
+			if !changed && m.id.Role != restart && h.Services.IsActive(ctx, d.Unit) {
+				continue
+			}
+			if h.DryRun {
+				h.announce("Would start %s.", d.Unit.Name)
 				continue
 			}
 			if d.Unit == NodeUnit {
-				nodeStart = time.Now()
+				h.nodeStart = time.Now()
 			}
 			if err := h.Services.Start(ctx, d); err != nil {
-				return nodeStart, h.withLog(err, d.Unit)
+				return h.withLog(err, d.Unit)
 			}
-			h.printf("Started %s.", d.Unit.Name)
+			h.announce("Started %s.", d.Unit.Name)
 		}
 	}
-	return nodeStart, nil
-}
-
-func (h *Host) managesServices() bool { return h.Services != nil && !h.NoStart }
-
-func (h *Host) printStartCommand(d Daemon) {
-	if h.Services != nil {
-		h.printf("Start it with: systemctl enable --now %s", d.Unit.Name)
-		return
-	}
-	h.printf("Start it with: musterd %s %s", d.Unit.Command, quoteWords(d.Flags))
+	return nil
 }
 
 // queryTimeout bounds reading the log or the properties of a unit.
@@ -196,16 +170,13 @@ func (h *Host) withLog(err error, unit Unit) error {
 	return fmt.Errorf("%w\nThe log of %s ends with:\n  %s", err, unit.Name, strings.ReplaceAll(log, "\n", "\n  "))
 }
 
-const environmentHeader = `# muster init and muster join maintain the MUSTER_*_FLAGS lines and keep all others.
+const environmentHeader = `# muster up, init and join maintain the MUSTER_*_FLAGS lines and keep all others.
 # To add or override flags, set CTLD_OPTIONS, GATEWAY_OPTIONS, LOGIN_OPTIONS or NODED_OPTIONS.
 `
 
 // writeFlags stores a daemon's flags in the environment file, and reports whether they changed.
 func (h *Host) writeFlags(d Daemon) (changed bool, err error) {
 	path := h.Layout.Environment
-	if path == "" {
-		return false, nil
-	}
 	// Some flags come from the cluster. With a line break, they could set other variables.
 	for _, flag := range d.Flags {
 		if strings.ContainsAny(flag, "\n\r") {
@@ -226,7 +197,7 @@ func (h *Host) writeFlags(d Daemon) (changed bool, err error) {
 		return false, nil
 	}
 	lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, d.Unit.Variable+"=") })
-	return true, writePublic(path, []byte(strings.Join(append(lines, line), "\n")+"\n"))
+	return true, h.update(path, []byte(strings.Join(append(lines, line), "\n")+"\n"))
 }
 
 func quoteWords(words []string) string {

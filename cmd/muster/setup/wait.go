@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -15,19 +14,9 @@ import (
 	"muster/job"
 )
 
-// isListening reports whether an agent listens on socket.
-func isListening(socket string) bool {
-	conn, err := net.DialTimeout("unix", socket, time.Second)
-	if err != nil {
-		return false
-	}
-	conn.Close()
-	return true
-}
-
 // awaitLeader waits until the agent of m reaches a leader.
-func awaitLeader(ctx context.Context, m member) error {
-	return keepTrying(ctx, maxPollBackoff, func() error {
+func (h *Host) awaitLeader(ctx context.Context, m member) error {
+	return h.keepTrying(ctx, maxPollBackoff, func() error {
 		var status api.PingReply
 		err := invokeAgent(m.socket, api.MethodPing, nil, &status)
 		apiErr, isResponse := errors.AsType[*api.Error](err)
@@ -37,9 +26,9 @@ func awaitLeader(ctx context.Context, m member) error {
 		case err != nil:
 			return err
 		case status.Leader() == "" && status.ClockJump() != nil:
-			return permanentError{errors.New(status.Summary())}
+			return needsAdministrator(ctx, errors.New(status.Summary()))
 		case status.Leader() == "":
-			return errors.New(status.Summary())
+			return fmt.Errorf("%s; %s", status.Summary(), quorumRemedy)
 		}
 		return nil
 	})
@@ -55,7 +44,7 @@ func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
 	boot := time.Now().Add(-uptime)
 	earliest := max(job.NewTime(after), job.NewTime(boot))
 	var node api.NodeRecord
-	err = keepTrying(ctx, maxPollBackoff, func() error {
+	err = h.keepTrying(ctx, maxPollBackoff, func() error {
 		var list api.NodeList
 		if err := invokeAgent(m.socket, api.MethodNodes, &api.NodeQuery{Names: []string{m.id.Name}}, &list); err != nil {
 			return err
@@ -71,13 +60,13 @@ func (h *Host) awaitNode(ctx context.Context, m member, after time.Time) error {
 		if node.Flags&api.NodeConfigStale != 0 {
 			return errors.New("its daemon has not applied the configuration")
 		}
+		if node.Flags&api.NodeInvalid != 0 {
+			return needsAdministrator(ctx, fmt.Errorf("it has registered but cannot run jobs: %s; run muster doctor on this host", node.Reason))
+		}
 		return nil
 	})
-	switch {
-	case err != nil:
-		return h.withLog(fmt.Errorf("node %s has not registered: %w", m.id.Name, err), NodeUnit)
-	case node.Flags&api.NodeInvalid != 0:
-		return fmt.Errorf("node %s has registered but cannot run jobs: %s; run muster doctor on this host", node.Name, node.Reason)
+	if err != nil {
+		return h.withLog(fmt.Errorf("node %s is not ready: %w", m.id.Name, err), NodeUnit)
 	}
 	h.printf("Node %s has registered: %s.", node.Name, describeNode(&node))
 	if node.Reason != "" {

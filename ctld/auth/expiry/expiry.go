@@ -71,7 +71,7 @@ func listTokens(tokens []state.JoinToken, host string, now job.Time) []api.Expir
 	var list []api.Expiry
 	for _, token := range tokens {
 		isUsable := token.RejectReason(token.Hash, now) == ""
-		if !isUsable || token.Expires.Sub(token.Created) <= shortTokenLifetime {
+		if !isUsable || token.IsSecret() || token.Expires.Sub(token.Created) <= shortTokenLifetime {
 			continue
 		}
 		kind := api.ExpiryJoinToken

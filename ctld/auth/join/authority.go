@@ -22,6 +22,9 @@ var _ service.Authority = Authority{}
 // ID implements service.Authority.
 func (a Authority) ID() string { return a.Identity.AuthorityID() }
 
+// Fingerprint implements service.Authority.
+func (a Authority) Fingerprint() [32]byte { return a.Identity.AuthorityFingerprint() }
+
 // NewJoinToken implements service.Authority.
 func (a Authority) NewJoinToken(role string) (string, uint64, []byte, error) {
 	t, err := a.Identity.NewToken(identity.Role(role))

@@ -29,9 +29,8 @@ const maxCertificateHosts = 32
 // caller must already be able to read the CA key, so it must be root or the user that runs the
 // controllers. Write requests from root are accepted only from controller hosts.
 func checkControllerToken(r *service.Request, uses uint32, lifetime time.Duration) error {
-	isDaemonUser := r.Caller.Authority == api.AuthorityController && int(r.Caller.UID) == os.Geteuid()
 	switch {
-	case r.Caller.UID != 0 && !isDaemonUser:
+	case !canReadAuthorityKey(r):
 		return api.Denied("a controller token grants the CA key, so only root on a controller host may create it")
 	case uses == 0 || uses > maxControllerTokenUses:
 		return api.Invalid(fmt.Sprintf("a controller token must have 1 to %d uses", maxControllerTokenUses))
@@ -39,6 +38,11 @@ func checkControllerToken(r *service.Request, uses uint32, lifetime time.Duratio
 		return api.Invalid(fmt.Sprintf("the lifetime of a controller token must not exceed %s", maxControllerTokenLifetime))
 	}
 	return nil
+}
+
+func canReadAuthorityKey(r *service.Request) bool {
+	isDaemonUser := r.Caller.Authority == api.AuthorityController && int(r.Caller.UID) == os.Geteuid()
+	return r.Caller.UID == 0 || isDaemonUser
 }
 
 // controllerGrant holds the parts of a join that only a controller receives.
@@ -70,7 +74,8 @@ func enroll(ctx context.Context, core service.Core, r *service.Request, req *api
 	lostData := isMember && member.Voter && !req.HasData
 	switch {
 	case !isMember && req.HasData:
-		return api.Invalid(req.Name + " is not a member, but its data directory is not empty; stop muster-ctld and move the directory away")
+		return api.Invalid(req.Name + " is not a member, but its data directory is not empty: it holds the jobs, accounts and history from when it was one; " +
+			"if squeue and sacct show that the cluster has all that you need, stop muster-ctld and move the directory away")
 	case lostData && member.Up:
 		return api.Errorf(api.ErrState, "another controller named %s is running at %s; stop it, or choose another name with --name", req.Name, member.Address)
 	}

@@ -40,6 +40,8 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request, re
 	switch req.Verb {
 	case "create":
 		return createToken(ctx, core, r, req)
+	case "apply":
+		return applySecrets(ctx, core, r, req)
 	case "list":
 		return listTokens(core)
 	case "revoke":
@@ -49,7 +51,7 @@ func manageTokens(ctx context.Context, core service.Core, r *service.Request, re
 		}
 		return &api.TokenReply{}, nil
 	}
-	return nil, api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list or revoke", req.Verb))
+	return nil, api.Invalid(fmt.Sprintf("unknown token operation %q; use create, list, revoke or apply", req.Verb))
 }
 
 // currentTrust returns the credentials that are valid under the current CA.
@@ -139,14 +141,14 @@ func createToken(ctx context.Context, core service.Core, r *service.Request, req
 	if result.Duplicate { // the secret was only in the lost reply
 		return nil, api.Errorf(api.ErrUnavailable, "the token was created but the reply containing it was lost; revoke the newest token in `muster token list` and create another")
 	}
-	return &api.TokenReply{Token: text, Controllers: memberAddresses(core)}, nil
+	return &api.TokenReply{Token: text, Tokens: []api.TokenRecord{tokenRecord(token)}, Controllers: memberAddresses(core)}, nil
 }
 
 func listTokens(core service.Core) (*api.TokenReply, error) {
 	snap := core.Snapshot()
 	reply := &api.TokenReply{}
 	for _, t := range currentTrust(core, snap).Tokens {
-		if core.Now() < t.Expires {
+		if !t.HasExpired(core.Now()) {
 			reply.Tokens = append(reply.Tokens, tokenRecord(&t))
 		}
 	}
@@ -180,6 +182,9 @@ func join(ctx context.Context, core service.Core, r *service.Request, req *api.J
 	r.MatchRetriesOn(content)
 	use := &state.TokenUse{ID: req.ID, Hash: core.Authority().TokenHash(req.Secret), Name: req.Name, Request: sha256.Sum256(content), Renew: req.Renew, Address: req.From}
 	snap := core.Snapshot()
+	if cluster := snap.Cluster(); cluster == nil || cluster.Name == "" { // its secrets may be missing too
+		return nil, api.Errorf(api.ErrState, "the cluster is being created")
+	}
 	if findJoin(core, snap, use.Request) == nil {
 		token := currentTrust(core, snap).Token(req.ID)
 		if token == nil {
@@ -203,8 +208,6 @@ func join(ctx context.Context, core service.Core, r *service.Request, req *api.J
 	if err != nil {
 		return nil, err
 	}
-	n := snap.NodeByName(req.Name)
-	reply.Dynamic = reply.Role == roleCompute && n != nil && n.DefinesItself()
 	addHostSettings(reply, req.Name, snap.Cluster().Source, core.Controllers())
 	return reply, nil
 }
@@ -231,6 +234,11 @@ func useToken(ctx context.Context, core service.Core, r *service.Request, req *a
 	}
 	if reason == "" {
 		reason = hostMismatch(token, req)
+	}
+	if reason == "" && token.IsSecret() {
+		if err := checkSecretHost(ctx, core, token.Role, req.Name); err != nil {
+			return err
+		}
 	}
 	if reason == "" && token.Role == roleCompute {
 		reason = nodeNameMismatch(core, token, req.Name)

@@ -154,6 +154,8 @@ type Administration interface {
 type Authority interface {
 	// ID tells this CA from any that replaces it.
 	ID() string
+	// Fingerprint identifies the key of the CA, as join tokens do.
+	Fingerprint() [32]byte
 	// NewJoinToken generates a join token. It returns the text to hand to the joining host, the
 	// token's ID and the hash of its secret.
 	NewJoinToken(role string) (text string, id uint64, hash []byte, err error)

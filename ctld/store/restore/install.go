@@ -23,7 +23,8 @@ func (r *restorer) createStaging() error {
 	}
 	for _, e := range entries {
 		if e.Name() != "lost+found" {
-			return fmt.Errorf("data directory %s already exists and is not empty; stop the controller and move the directory away", data)
+			return fmt.Errorf("data directory %s already exists and is not empty: it may hold newer jobs, accounts and history than the backup; "+
+				"if it is intact, use muster controllers recover instead; otherwise stop the controller and move the directory away", data)
 		}
 	}
 	for dir := data; !exists(dir); dir = filepath.Dir(dir) {
@@ -79,7 +80,7 @@ func (r *restorer) installCerts() error {
 	r.result.Certs = true
 	dir := r.opts.Certs
 	if old, err := os.ReadFile(filepath.Join(dir, caCertFile)); err == nil && !bytes.Equal(old, r.authority[caCertFile]) {
-		return fmt.Errorf("%s belongs to a different certificate authority than the backup; move the directory away", dir)
+		return fmt.Errorf("%s belongs to a different certificate authority than the backup, and holds the keys of another cluster; if that one is not needed, move the directory away", dir)
 	}
 	existing, err := identity.Load(dir)
 	hasCert := err == nil

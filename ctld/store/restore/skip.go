@@ -25,7 +25,7 @@ func SkipEntry(w io.Writer, data string, opts SkipOptions, log *slog.Logger) (er
 	defer func() { err = errors.Join(err, l.Close()) }()
 	if opts.Index <= l.SnapshotIndex {
 		return fmt.Errorf("entry %d cannot be skipped: this controller has applied it and has a snapshot up to entry %d; "+
-			"keep its state with \"muster controllers recover\", or skip the entry on the others and give this one an empty data directory",
+			"keep its state with \"muster controllers recover\", or skip the entry on the others and move this one's data directory away, which drops the jobs and changes that only it holds",
 			opts.Index, l.SnapshotIndex)
 	}
 	if opts.Index > l.Last {

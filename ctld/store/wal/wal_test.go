@@ -156,7 +156,7 @@ func TestRecover_DetectsCorruption(t *testing.T) {
 			}
 			clear(m.store.logs) // flushed entries must not mask the damage
 			c.corrupt(m)
-			if _, err := m.boot(); err == nil || !strings.Contains(err.Error(), "empty data directory") {
+			if _, err := m.boot(); err == nil || !strings.Contains(err.Error(), "move its data directory away") {
 				t.Errorf("got error %v, want one with recovery instructions", err)
 			}
 		})

@@ -12,29 +12,11 @@ import (
 	"muster/test/framework/poll"
 )
 
-// Role names one of a host's daemons.
-type Role string
-
-// The roles of daemons.
-const (
-	Controller Role = "ctld"
-	Agent      Role = "agent"
-	Node       Role = "noded"
-)
-
-type daemon struct {
-	line    string
-	process *exec.Cmd // nil while it is stopped
-}
-
-// Init runs muster init --node with further options, starts the daemons that it names, and waits until the node has
-// registered. It returns what the command has printed.
+// Init runs muster init --node with further options, and waits until the node has registered. It returns what the
+// command has printed.
 func (h *Host) Init(options string) string {
 	h.t.Helper()
-	command := "muster init --node --dir " + Dir + " " + options
-	h.startNamed(h.Root(command))
-	poll.Until(h.t, "the agent's socket", func() bool { _, err := os.Stat(h.Path(Dir + "/agent.sock")); return err == nil })
-	return h.finishSetup(command)
+	return h.setUp("init --node "+options, "")
 }
 
 // Join is like Init for the command with which compute nodes join, as Init has printed it.
@@ -44,7 +26,7 @@ func (h *Host) Join(initOutput string) string {
 	if found == nil {
 		h.t.Fatalf("no join command for compute nodes in:\n%s", initOutput)
 	}
-	return h.finishSetup("echo " + found[2] + " | muster join --dir " + Dir + " " + found[1])
+	return h.setUp("join "+found[1], found[2])
 }
 
 // JoinAsLoginHost is like Join for the command with which login hosts join.
@@ -54,64 +36,43 @@ func (h *Host) JoinAsLoginHost(initOutput string) {
 	if found == nil {
 		h.t.Fatalf("no join command for login hosts in:\n%s", initOutput)
 	}
-	h.startNamed(h.Root("echo " + found[2] + " | muster join --dir " + Dir + " " + found[1]))
-	poll.Until(h.t, "the agent of "+h.Name, func() bool { return h.Try("root", "sinfo").Code == 0 })
+	h.setUp("join "+found[1], found[2])
 }
 
-func (h *Host) finishSetup(command string) string {
+// setUp leaves a muster command running in the foreground, and returns its output once the host has registered.
+func (h *Host) setUp(command, token string) string {
 	h.t.Helper()
-	out := h.Root(command)
-	h.startNamed(out)
-	poll.Until(h.t, "the registration of "+h.Name, func() bool {
-		return strings.Contains(h.Try("root", "scontrol show node "+h.Name).Stdout, "SlurmdStartTime=2")
+	h.supervisor = h.command(context.Background(), "root", "exec muster "+command+" --foreground --dir "+Dir+" >/run/setup.out 2>/run/daemons.log")
+	h.supervisor.Stdin = strings.NewReader(token)
+	h.check(h.supervisor.Start())
+	var out []byte
+	poll.Until(h.t, "the setup of "+h.Name, func() bool {
+		out, _ = os.ReadFile(h.Path("/run/setup.out")) // it may not exist yet
+		return regexp.MustCompile("The daemons run until|has registered but").Match(out)
 	})
-	return out
+	return string(out)
 }
 
-func (h *Host) startNamed(output string) {
+// RestartNode ends the node daemon, which then starts again. Jobs continue.
+func (h *Host) RestartNode() {
 	h.t.Helper()
-	for _, found := range regexp.MustCompile(`Start it with: (musterd (\w+).*)`).FindAllStringSubmatch(output, -1) {
-		role := Role(found[2])
-		if strings.Contains(found[1], "--login") {
-			role = Agent
-		}
-		if h.daemons[role] == nil {
-			h.daemons[role] = &daemon{line: found[1]}
-			h.Start(role)
-		}
-	}
+	h.check(exec.Command("pkill", "-P", strconv.Itoa(h.supervisor.Process.Pid), "-f", "musterd noded --steps").Run())
 }
 
-// Start starts a daemon again after Stop.
-func (h *Host) Start(role Role) {
-	h.t.Helper()
-	d := h.daemons[role]
-	d.process = h.command(context.Background(), "root", "exec "+d.line+" >>/run/"+string(role)+".log 2>&1")
-	h.check(d.process.Start())
-}
-
-// Stop ends a daemon, if it runs. Jobs continue.
-func (h *Host) Stop(role Role) {
-	if d := h.daemons[role]; d != nil && d.process != nil {
-		d.process.Process.Signal(os.Interrupt)
-		d.process.Wait()
-		d.process = nil
-	}
-}
-
-// Log returns what a daemon has logged.
-func (h *Host) Log(role Role) string {
-	text, _ := os.ReadFile(h.Path("/run/" + string(role) + ".log")) // it may never have run
+// Log returns what the daemons have logged.
+func (h *Host) Log() string {
+	text, _ := os.ReadFile(h.Path("/run/daemons.log")) // they may never have run
 	return string(text)
 }
 
 // powerOff stops the daemons, and kills whatever else runs on the host.
 func (h *Host) powerOff() {
-	for _, role := range []Role{Node, Agent, Controller} {
-		h.Stop(role)
-		if h.t.Failed() {
-			h.t.Logf("%s on %s:\n%s", role, h.Name, h.Log(role))
-		}
+	if h.supervisor != nil {
+		h.supervisor.Process.Signal(os.Interrupt)
+		h.supervisor.Wait()
+	}
+	if h.t.Failed() {
+		h.t.Logf("the daemons on %s:\n%s", h.Name, h.Log())
 	}
 	namespaceOf := func(pid string) string {
 		link, _ := os.Readlink("/proc/" + pid + "/ns/net") // the process may have ended

@@ -47,10 +47,10 @@ type Host struct {
 	Name string
 	Home string // the working directory of commands, which all users and hosts can write
 
-	t       testing.TB
-	pid     int // of the process that keeps the namespaces
-	bin     string
-	daemons map[Role]*daemon
+	t          testing.TB
+	pid        int // of the process that keeps the namespaces
+	bin        string
+	supervisor *exec.Cmd // runs the daemons; nil before the setup
 }
 
 // Boot starts a machine, on which nothing runs yet, until the test ends. It skips the test unless it runs as root.
@@ -64,7 +64,7 @@ func Boot(t testing.TB, name string, m *Machine) *Host {
 			t.Skip("needs the packages gcc and iproute2")
 		}
 	}
-	h := &Host{Name: name, Home: cluster.SharedDir(t), t: t, bin: cluster.BinDir(t), daemons: map[Role]*daemon{}}
+	h := &Host{Name: name, Home: cluster.SharedDir(t), t: t, bin: cluster.BinDir(t)}
 
 	holder := exec.Command("unshare", "--mount", "--net", "--uts", "sh", "-c", bootScript, "sh", name)
 	input, inputErr := holder.StdinPipe()

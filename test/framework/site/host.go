@@ -72,12 +72,12 @@ func (h *Host) ReleaseMount() error {
 	return err
 }
 
-// BootDiskless boots a compute node that is off from a clean image, in which muster-join.service is
+// BootDiskless boots a compute node that is off from a clean image, in which muster-up.service is
 // enabled. It does not wait for the boot or the join.
 func (h *Host) BootDiskless() error {
-	join := writeFile("/etc/muster/join.conf", `JOIN_OPTIONS="`+joinOptions+`"`) +
-		writeFile("/etc/muster/join-token", h.site.nodeToken) +
-		"chmod 600 /etc/muster/join-token\nsystemctl enable muster-join.service\n"
+	join := writeFile("/etc/muster/up.conf", `UP_OPTIONS="--role compute `+joinOptions+`"`) +
+		writeFile("/etc/muster/secrets/compute.secret", h.site.nodeToken) +
+		"chmod 600 /etc/muster/secrets/compute.secret\nsystemctl enable muster-up.service\n"
 	if err := h.ResetDisk(join + h.setup); err != nil {
 		return err
 	}

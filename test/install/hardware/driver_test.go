@@ -56,10 +56,9 @@ func holdFirstGPU(t *testing.T, h *machines.Host) (finish func()) {
 func restartNode(t *testing.T, h *machines.Host) {
 	t.Helper()
 	const configured = "applied new configuration"
-	h.Stop(machines.Node)
-	before := strings.Count(h.Log(machines.Node), configured)
-	h.Start(machines.Node)
-	poll.Until(t, "the registration", func() bool { return strings.Count(h.Log(machines.Node), configured) > before })
+	before := strings.Count(h.Log(), configured)
+	h.RestartNode()
+	poll.Until(t, "the registration", func() bool { return strings.Count(h.Log(), configured) > before })
 }
 
 func TestBrokenDriver_RequeuesJobsAndSparesRunningOnes(t *testing.T) {

@@ -1,3 +1,3 @@
-// Package setup tests muster init, muster join and muster doctor with real daemons in temporary
+// Package setup tests muster up, muster init, muster join and muster doctor with real daemons in temporary
 // directories. Child processes stand in for systemd.
 package setup

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,13 +26,13 @@ type host struct {
 	t       *testing.T
 	name    string
 	dir     string
-	missing setup.Unit // a service that is not installed
 	foreign setup.Unit // a service of another program that is running
 	daemons map[setup.Unit]*exec.Cmd
 }
 
 func newHost(t *testing.T, name string) *host {
 	t.Helper()
+	cluster.BinDir(t)                             // so that the build counts toward no timeout
 	dir, err := os.MkdirTemp("", "muster-setup-") // t.TempDir can be too long for a socket
 	if err != nil {
 		t.Fatal(err)
@@ -51,8 +52,6 @@ func newHost(t *testing.T, name string) *host {
 	})
 	return h
 }
-
-func (h *host) IsInstalled(_ context.Context, unit setup.Unit) bool { return unit != h.missing }
 
 func (h *host) IsActive(_ context.Context, unit setup.Unit) bool {
 	return h.daemons[unit] != nil || unit == h.foreign
@@ -143,12 +142,14 @@ func (h *host) init(o setup.InitOptions) string {
 	return out
 }
 
-func (h *host) tryJoin(o setup.JoinOptions) (string, error) {
+func (h *host) tryJoin(o setup.Options) (string, error) {
 	o.Name = h.name
-	return h.configure(func(ctx context.Context, s *setup.Host) error { return s.Join(ctx, o) })
+	return h.configure(func(ctx context.Context, s *setup.Host) error {
+		return s.Join(ctx, o, strings.NewReader(""), io.Discard)
+	})
 }
 
-func (h *host) join(o setup.JoinOptions) string {
+func (h *host) join(o setup.Options) string {
 	h.t.Helper()
 	out, err := h.tryJoin(o)
 	if err != nil {
@@ -176,7 +177,7 @@ func (h *host) run(program string, args ...string) string {
 }
 
 // invitation returns the options of the join command that follows heading in text.
-func invitation(t *testing.T, text, heading string) setup.JoinOptions {
+func invitation(t *testing.T, text, heading string) setup.Options {
 	t.Helper()
 	_, rest, _ := strings.Cut(text, heading)
 	match := regexp.MustCompile(`muster join --controllers (\S+)`).FindStringSubmatch(rest)
@@ -187,7 +188,7 @@ func invitation(t *testing.T, text, heading string) setup.JoinOptions {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return setup.JoinOptions{Token: token, Controllers: strings.Split(match[1], ",")}
+	return setup.Options{Token: token, Controllers: strings.Split(match[1], ",")}
 }
 
 func wantContains(t *testing.T, text string, parts ...string) {

@@ -25,7 +25,7 @@ func initOptions(t *testing.T) setup.InitOptions {
 }
 
 // asController completes an invitation for a controller that shares this machine with others.
-func asController(t *testing.T, o setup.JoinOptions) setup.JoinOptions {
+func asController(t *testing.T, o setup.Options) setup.Options {
 	o.Address = loopback
 	o.Port = uint16(ports.Reserve(t))
 	o.HTTPPort = uint16(ports.Reserve(t))
@@ -44,7 +44,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	printed := c1.init(initOptions(t))
 
 	node := invitation(t, printed, "Compute nodes")
-	node.Port = uint16(ports.Reserve(t))
+	node.NodePort = uint16(ports.Reserve(t))
 	node.Features = []string{"a", "b"}
 	wantContains(t, n1.join(node), "Node n1 has registered", "partition main")
 	wantContains(t, c1.run("sinfo", "-h", "-o", "%N %f"), "n1 a,b")
@@ -85,16 +85,14 @@ func TestGrowAndFailOver(t *testing.T) {
 		h.powerOff()
 	}
 	c1.powerOff()
-	wantContains(t, n1.join(node), "did not use the token", "Node n1 has registered")
+	wantContains(t, n1.join(node), "Node n1 has registered")
 	login.join(loginJoin)
 	wantContains(t, login.run("sinfo", "-h", "-o", "%N"), "n1")
 
 	if err := os.RemoveAll(c1.path("ctld")); err != nil {
 		t.Fatal(err)
 	}
-	_, err = c1.tryInit(setup.InitOptions{})
-	wantError(t, err, "is empty")
-	rejoin := invitation(t, c2.run("muster", "token", "create", "--role", "controller"), "")
+	rejoin := setup.Options{Controllers: []string{fmt.Sprintf("%s:%d", second.Address, second.Port)}} // it needs no token
 	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
 
 	c1.run("muster", "controllers", "delete", "c3")
@@ -112,24 +110,20 @@ func TestSingleHost(t *testing.T) {
 	keys := h.read("certs/key.pem") + h.read("certs/ca-key.pem")
 
 	node := invitation(t, printed, "Compute nodes")
-	node.Port = uint16(ports.Reserve(t))
-	h.missing = setup.NodeUnit
-	_, err := h.tryJoin(node)
-	wantError(t, err, "this is a compute token")
-	wantError(t, err, "install the package muster-node")
-	h.missing = setup.Unit{}
+	node.NodePort = uint16(ports.Reserve(t))
 	h.join(node)
 	wantContains(t, h.run("srun", "--mem=10", "printenv", "SLURMD_NODENAME"), "solo")
 
 	options.Node = true
+	tokens := h.run("muster", "token", "list")
 	nodeKey := h.read("node-certs/key.pem")
-	if out := h.init(options); strings.Contains(out, "Started") {
-		t.Errorf("repeating init restarted a service:\n%s", out)
+	if out := h.init(options); strings.Contains(out, "Started") || h.run("muster", "token", "list") != tokens {
+		t.Errorf("repeating init restarted a service or created a token:\n%s", out)
 	}
 	if h.read("certs/key.pem")+h.read("certs/ca-key.pem") != keys || h.read("node-certs/key.pem") != nodeKey {
 		t.Error("repeating init replaced a key")
 	}
-	_, err = h.tryInit(setup.InitOptions{Name: "other"})
+	_, err := h.tryInit(setup.InitOptions{Name: "other"})
 	wantError(t, err, "cannot be renamed")
 	_, err = h.tryInit(setup.InitOptions{Port: 1})
 	wantError(t, err, "exists and differs")
@@ -243,6 +237,7 @@ func TestJoin_AfterMistakenInit(t *testing.T) {
 	paths := []string{c2.path("certs"), c2.path("cluster.toml"), c2.path("ctld")}
 	_, err := c2.tryJoin(join)
 	wantError(t, err, "move "+english.List(paths)+" away")
+	wantError(t, err, "holds the jobs, accounts and job history")
 	c2.stop(setup.ControllerUnit)
 	for _, path := range paths {
 		if err := os.Rename(path, path+".old"); err != nil {

@@ -111,7 +111,7 @@ func disklessNodeRejoinsAfterCrash(t *testing.T, s *site.Site) {
 	// The node must also outlast a network that comes up late.
 	must(t, n1.Disconnect())
 	must(t, n1.BootDiskless())
-	n1.Await(t, "root", "journalctl --unit muster-join | grep c1:6817")
+	n1.Await(t, "root", "journalctl --unit muster-up | grep c1:6817")
 	must(t, n1.Reconnect())
 	awaitCompleted(t, s, id, 1)
 	expect(t, s, "cat starts", "started\nstarted")

@@ -125,7 +125,7 @@ func TestStolenCAKey(t *testing.T) {
 	token := muster("token", "create", "--names", "n[1-4]", "--uses", "4")
 	for i := range 4 {
 		name := fmt.Sprintf("n%d", i+1)
-		out := b.c.Run(t.Context(), b.dir, token, "muster", "join", "--renew", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--certs", filepath.Join(b.c.Dir, "noded", name, "certs"))
+		out := b.c.Run(t.Context(), b.dir, token, "muster", "join", "--renew", "--controllers", controllerAddress(t, b.c, "c1"), "--name", name, "--no-start", "--dir", filepath.Join(b.c.Dir, "noded", name))
 		if out.Code != 0 {
 			t.Fatalf("muster join as %s: %s", name, out.Stderr)
 		}

@@ -307,7 +307,7 @@ func (l *lab) startDaemon(host, name string) {
 	l.t.Helper()
 	data, addresses := " --data "+l.path(host, "disk/data"), " --controllers "+strings.Join(l.controllers, ":6817,")+":6817"
 	args := map[string]string{
-		"ctld":    "ctld --name " + host + " --conf " + l.path("cluster.toml") + data,
+		"ctld":    "ctld --bootstrap --name " + host + " --conf " + l.path("cluster.toml") + data,
 		"noded":   "noded --steps :6818" + addresses + data,
 		"login":   "noded --login" + addresses,
 		"gateway": "gateway" + addresses,

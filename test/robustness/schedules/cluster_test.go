@@ -144,7 +144,8 @@ func (c *cluster) start(name string) {
 
 func (c *cluster) newController(name string, d *daemon) func() error {
 	cfg := ctld.Config{
-		Name: name, Data: filepath.Join(c.dir, name), Certs: c.certs(name), File: filepath.Join(c.dir, "cluster.toml"),
+		Bootstrap: true,
+		Name:      name, Data: filepath.Join(c.dir, name), Certs: c.certs(name), File: filepath.Join(c.dir, "cluster.toml"),
 		NameService: c.users, Network: network.New(d.host), Log: c.log,
 		Disk: diskOfRun{c.disks[name], d.alive},
 	}

@@ -24,7 +24,7 @@ printf '[nfsd]\ngrace-time=10\nvers3=n\nthreads=2\n' >/etc/nfs.conf
 systemctl start nfs-server dbus systemd-logind systemd-user-sessions ssh
 mount --mkdir /nfs
 
-muster init --node --wait 10m
+muster init --node --timeout 10m
 
 # A failing command ends only the subshell. It would not if the subshell were a condition.
 set +e

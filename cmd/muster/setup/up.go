@@ -1,0 +1,269 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"muster/api/identity"
+	"muster/api/rpc"
+	"muster/conf"
+	"muster/internal/english"
+)
+
+// Options says what Up makes of a host.
+type Options struct {
+	Roles       []identity.Role
+	Controllers []string      // HOST or HOST:PORT
+	Name        string        // "" means the short host name
+	Timeout     time.Duration // 0 means none; a prompt does not count
+	Renew       bool          // replace existing certificates
+
+	// A role without a valid certificate needs Token or, if that is nil, its file in the directory Secrets.
+	Token   *identity.Token
+	Secrets string
+
+	// Create lets the first voter in File create the cluster, if all controllers report that they have none.
+	Create bool
+	File   *conf.File
+
+	// Controllers only. Zero values mean the cluster's settings, and Name as the address.
+	Address  string
+	Port     uint16
+	HTTPPort uint16
+
+	// Compute nodes only. Zero values keep the earlier settings.
+	NodePort uint16
+	Features []string
+
+	ask    func() (*identity.Token, error) // set by Join, in place of Secrets
+	isInit bool                            // set by Init, which needs no secrets
+}
+
+// complete validates the options and fills in their defaults.
+func (o *Options) complete() error {
+	has := func(role identity.Role) bool { return slices.Contains(o.Roles, role) }
+	known := []identity.Role{identity.Controller, identity.Login, identity.Remote, identity.Compute} // in the order of the setup
+	switch {
+	case len(o.Roles) == 0 || slices.ContainsFunc(o.Roles, func(r identity.Role) bool { return !slices.Contains(known, r) }):
+		return fmt.Errorf("--role %q: want controller, compute or login", o.Roles)
+	case has(identity.Remote) && len(o.Roles) > 1:
+		return errors.New("--role: a remote host can have no other role")
+	case !has(identity.Compute) && (len(o.Features) > 0 || o.NodePort != 0):
+		return errors.New("--features and --node-port apply only to compute nodes")
+	case !has(identity.Controller) && (o.Address != "" || o.Port != 0 || o.HTTPPort != 0):
+		return errors.New("--address, --port and --http-port apply only to controllers; a compute node has --node-port")
+	case !has(identity.Controller) && (o.Create || o.File != nil):
+		return errors.New("--create and --conf apply only to controllers")
+	case o.Create && o.File == nil:
+		return errors.New("--create needs the cluster file; add --conf FILE")
+	}
+	// A controller is a login host too.
+	o.Roles = slices.DeleteFunc(known, func(r identity.Role) bool { return !has(r) || r == identity.Login && has(identity.Controller) })
+	if err := conf.CheckFeatures(o.Features); err != nil {
+		return fmt.Errorf("--features: %w", err)
+	}
+	o.Name = cmp.Or(o.Name, ShortHostName())
+	o.Controllers = distinct(o.Controllers)
+	if len(o.Controllers) == 0 {
+		return errors.New("--controllers: want the address of a controller, such as c1 or c1:6817")
+	}
+	for i, address := range o.Controllers {
+		if _, _, err := net.SplitHostPort(address); err != nil {
+			o.Controllers[i] = net.JoinHostPort(strings.Trim(address, "[]"), strconv.Itoa(conf.DefaultControllerPort))
+		}
+	}
+	return nil
+}
+
+// Up gives the host its roles, and waits until they work. It keeps the host's other roles.
+func (h *Host) Up(ctx context.Context, o Options) error {
+	if err := o.complete(); err != nil {
+		return err
+	}
+	s, err := h.loadSettings()
+	if err != nil {
+		return err
+	}
+	s.apply(&o)
+	missing, err := h.missingCertificates(ctx, &o, s.Controllers)
+	if err != nil {
+		return err
+	}
+	if h.DryRun {
+		return h.preview(ctx, &o, s, missing)
+	}
+	secrets := map[identity.Role]*Secret{}
+	for _, role := range missing { // all before the first change
+		secrets[role], err = h.findSecret(&o, role)
+		if err != nil {
+			return err
+		}
+	}
+	if o.Timeout != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, o.Timeout)
+		defer cancel()
+	}
+	for _, role := range o.Roles {
+		var restart identity.Role
+		if secret := secrets[role]; secret != nil {
+			restart = role
+			if err := h.obtainCertificate(ctx, &o, &s, role, secret); err != nil {
+				return err
+			}
+		}
+		if err := h.startRole(ctx, &o, &s, role, restart); err != nil {
+			return err
+		}
+	}
+	if h.Services != nil && len(missing) > 0 {
+		h.printCommandsNote()
+	}
+	return nil
+}
+
+// apply adds the options that the command line sets.
+func (s *settings) apply(o *Options) {
+	s.Controllers = distinct(slices.Concat(s.Controllers, o.Controllers))
+	s.Node.Port = cmp.Or(o.NodePort, s.Node.Port)
+	if o.Features != nil {
+		s.Node.Features = distinct(o.Features)
+	}
+}
+
+// preview reports what Up would change.
+func (h *Host) preview(ctx context.Context, o *Options, s settings, missing []identity.Role) error {
+	for _, role := range missing {
+		h.announce("Would set up %s as a %s host.", o.Name, role)
+	}
+	if slices.Contains(o.Roles, identity.Controller) && h.isController(o.Name) && h.needsAdmission(o) {
+		h.announce("Would ask the other controllers to readmit %s, which has no data.", o.Name)
+	}
+	return h.startServices(ctx, s, "")
+}
+
+// missingCertificates returns the roles that need a new certificate. That includes a cloud node that has kept its disk,
+// because its certificate is revoked when it powers down. It fails if the host's files contradict the options.
+func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers []string) ([]identity.Role, error) {
+	const remedy = "replace it with muster join --renew, which keeps a copy"
+	if err := h.checkSameAuthority(o, o.Token); err != nil {
+		return nil, err
+	}
+	if slices.Contains(o.Roles, identity.Controller) {
+		if err := h.checkControllerFiles(o); err != nil {
+			return nil, err
+		}
+	}
+	if o.Renew {
+		return o.Roles, nil
+	}
+	members, err := h.members()
+	if err != nil {
+		return nil, fmt.Errorf("%w; repair the certificate, or %s", err, remedy)
+	}
+	missing := slices.Clone(o.Roles)
+	for _, m := range members {
+		for _, role := range o.Roles {
+			isInPlace := (role == identity.Compute) == (m.id.Role == identity.Compute)
+			if isInPlace && (m.id.Role != role || m.id.Name != o.Name) {
+				return nil, fmt.Errorf("the certificate in %s is for %s host %s, not for %s host %s; correct the options, or %s", m.certs, m.id.Role, m.id.Name, role, o.Name, remedy)
+			}
+		}
+		err := newControllerClient(m.id, controllers).handshake(ctx)
+		switch {
+		case errors.Is(err, identity.ErrOtherClusterID):
+			return nil, h.otherClusterError(o, m, recreatedProblem)
+		case errors.Is(err, rpc.ErrCertificateRejected):
+			h.printf("The controllers reject the certificate in %s.", m.certs)
+		default:
+			missing = slices.DeleteFunc(missing, func(r identity.Role) bool { return r == m.id.Role })
+		}
+	}
+	return missing, nil
+}
+
+// findSecret returns the secret with which the host obtains a role. For Init, it is empty.
+func (h *Host) findSecret(o *Options, role identity.Role) (secret *Secret, err error) {
+	secret = &Secret{Token: o.Token}
+	switch {
+	case o.isInit:
+		return secret, nil
+	case o.Token != nil:
+	case o.ask != nil:
+		secret.Token, err = o.ask()
+	default:
+		secret, err = ReadSecret(secretPath(o.Secrets, role), role)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case secret.Token.Role() != role:
+		return nil, fmt.Errorf("this is a %s token; run this on a controller: %s", secret.Token.Role(), tokenCommand(role, o.Name))
+	case role != identity.Controller:
+	case o.Create && secret.Authority == nil:
+		return nil, errors.New("--create needs the whole controller.secret from muster secrets generate, but this one holds only a token")
+	case o.File != nil && secret.Authority != nil && secret.Authority.Cluster() != o.File.Cluster.Name:
+		return nil, fmt.Errorf("the secret belongs to cluster %s, but the file describes %s; correct --secrets or --conf", secret.Authority.Cluster(), o.File.Cluster.Name)
+	}
+	return secret, h.checkSameAuthority(o, secret.Token)
+}
+
+// checkSameAuthority returns an error if the host has a role under another CA than that of token, which may be nil.
+// Renew skips the check, because a member that has missed the replacement of the CA looks the same.
+func (h *Host) checkSameAuthority(o *Options, token *identity.Token) error {
+	members, _ := h.members() // missingCertificates reports a damaged certificate
+	for _, m := range members {
+		if token != nil && !o.Renew && !token.SharesAuthority(m.id) {
+			return h.otherClusterError(o, m, "the token is from another cluster or CA, and was not used")
+		}
+	}
+	return nil
+}
+
+const recreatedProblem = "a controller has another cluster ID, so its cluster was created anew from the same secrets"
+
+// otherClusterError explains the choice between the cluster of m and another.
+func (h *Host) otherClusterError(o *Options, m member, problem string) error {
+	leave := "run muster join --renew with a token, which ends this host's jobs"
+	if h.isController(m.id.Name) {
+		data := h.dataDir(o)
+		paths := slices.DeleteFunc([]string{h.Layout.Certs, h.Layout.NodeCerts, h.Layout.Config, data}, func(path string) bool { return !exists(path) })
+		leave = fmt.Sprintf("stop its services, move %s away, and run this command again. %s", english.List(paths), describeData(data))
+	}
+	return fmt.Errorf("this host belongs to cluster %s (ID %s), but %s\n"+
+		"Compare squeue and sacct in both clusters. If the other one is a mistake, join its controller to this one, or run muster restore there.\n"+
+		"To make this host leave its cluster instead, %s", m.id.Cluster, m.id.CA().Subject.SerialNumber, problem, leave)
+}
+
+// startRole starts the host's daemons, and waits until a role works whose certificate exists.
+func (h *Host) startRole(ctx context.Context, o *Options, s *settings, role, restart identity.Role) (err error) {
+	m := h.placeRole(role)
+	m.id, err = identity.Load(m.certs)
+	if err != nil {
+		return err
+	}
+	if role == identity.Controller {
+		return h.startController(ctx, o, s, m, restart)
+	}
+	if err := h.startServices(ctx, *s, restart); err != nil || h.Services == nil {
+		return err
+	}
+	if role == identity.Compute {
+		if h.Services.IsActive(ctx, SlurmdUnit) {
+			h.printf("Warning: %s. %s", SlurmdProblem, SlurmdFix)
+		}
+		return h.awaitNode(ctx, m, h.nodeStart)
+	}
+	if err := h.awaitLeader(ctx, m); err != nil {
+		return h.withLog(fmt.Errorf("%s does not reach the cluster: %w", LoginUnit.Name, err), LoginUnit)
+	}
+	h.printf("Commands on %s now reach the cluster.", o.Name)
+	return nil
+}

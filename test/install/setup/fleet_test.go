@@ -1,0 +1,180 @@
+package setup
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	v1 "muster/api/v1"
+	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
+	"muster/test/framework/ports"
+)
+
+// fleet holds the files from which muster up builds a cluster with the node n1 and the login host login1.
+type fleet struct {
+	t           *testing.T
+	admin       *host // has the files, and runs no daemon
+	controllers string
+}
+
+func newFleet(t *testing.T, controllers int) *fleet {
+	me, err := user.Current()
+	must(t, err)
+	text := fmt.Sprintf("name = 'lab'\n[policy]\nadministrators = [%q]\n[access]\nlogin_hosts = 'login1'\n"+
+		"[[node]]\nnames = 'n1'\naddresses = ['127.0.0.1']\nport = %d\ncpus = 1\nmemory = '100M'\n"+
+		"[[partition]]\nname = 'main'\nnodes = 'n1'\ndefault = true\n", me.Username, ports.Reserve(t))
+	var addresses []string
+	for i := range controllers {
+		port := ports.Reserve(t)
+		text += fmt.Sprintf("[[controller]]\nname = 'c%d'\naddresses = ['127.0.0.1']\nport = %d\nhttp_port = %d\n", i+1, port, ports.Reserve(t))
+		addresses = append(addresses, fmt.Sprintf("%s:%d", loopback, port))
+	}
+	f := &fleet{t: t, admin: newHost(t, "admin"), controllers: strings.Join(addresses, ",")}
+	must(t, os.WriteFile(f.admin.path("cluster.toml"), []byte(text), 0o644))
+	f.admin.run("muster", "secrets", "generate", "--cluster", "lab", "secrets")
+	return f
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// upProcess is a run of muster up --foreground.
+type upProcess struct {
+	*host
+	cmd  *exec.Cmd
+	done chan struct{}
+	logs string
+}
+
+// arguments returns those of muster up for a host, whose name gives its role.
+func (f *fleet) arguments(h *host, extra ...string) []string {
+	role := map[byte]string{'c': "controller", 'n': "compute", 'l': "login"}[h.name[0]]
+	args := []string{"up", "--json", "--dir", h.dir, "--name", h.name, "--role", role, "--controllers", f.controllers, "--secrets", f.admin.path("secrets")}
+	if role == "controller" {
+		args = append(args, "--conf", f.admin.path("cluster.toml"))
+	}
+	return append(args, extra...)
+}
+
+// upNew runs muster up on an empty host.
+func (f *fleet) upNew(name string, extra ...string) *upProcess {
+	return f.up(newHost(f.t, name), extra...)
+}
+
+func (f *fleet) up(h *host, extra ...string) *upProcess {
+	p := &upProcess{host: h, done: make(chan struct{}), logs: filepath.Join(f.t.TempDir(), "log")}
+	log, err := os.Create(p.logs)
+	must(f.t, err)
+	defer log.Close()
+	p.cmd = exec.Command(filepath.Join(cluster.BinDir(f.t), "muster"), append(f.arguments(h, extra...), "--foreground")...)
+	p.cmd.Env = append(os.Environ(), "NODED_OPTIONS=--metrics none")
+	p.cmd.Stderr = log
+	must(f.t, p.cmd.Start())
+	go func() {
+		defer close(p.done)
+		p.cmd.Wait()
+	}()
+	f.t.Cleanup(func() {
+		p.terminate()
+		if f.t.Failed() {
+			f.t.Logf("muster up on %s:\n%s", h.name, p.log())
+		}
+	})
+	return p
+}
+
+func (p *upProcess) log() string {
+	text, err := os.ReadFile(p.logs)
+	must(p.t, err)
+	return string(text)
+}
+
+// await waits until the command or its daemons have printed text.
+func (p *upProcess) await(text string) *upProcess {
+	p.t.Helper()
+	poll.UntilWithin(p.t, patience, p.name+" prints "+text, func() bool {
+		select {
+		case <-p.done:
+			return true
+		default:
+			return strings.Contains(p.log(), text)
+		}
+	})
+	if !strings.Contains(p.log(), text) {
+		p.t.Fatalf("muster up on %s ended without printing %q", p.name, text)
+	}
+	return p
+}
+
+func (p *upProcess) ready() *upProcess {
+	p.t.Helper()
+	return p.await("The daemons run until")
+}
+
+// fails checks that the command fails with text, and leaves its host empty.
+func (p *upProcess) fails(text string) {
+	p.t.Helper()
+	<-p.await(text).done
+	if files, _ := os.ReadDir(p.dir); len(files) > 0 || p.cmd.ProcessState.Success() {
+		p.t.Errorf("muster up on %s: %v, with the files %v", p.name, p.cmd.ProcessState, files)
+	}
+}
+
+func (p *upProcess) terminate() {
+	p.cmd.Process.Signal(syscall.SIGTERM)
+	<-p.done
+}
+
+// controllerPID returns the process ID of the controller that the command runs.
+func (p *upProcess) controllerPID() int {
+	out, err := exec.Command("pgrep", "-P", strconv.Itoa(p.cmd.Process.Pid), "-f", "musterd ctld").Output()
+	must(p.t, err)
+	pid, err := strconv.Atoi(strings.TrimSpace(string(out)))
+	must(p.t, err)
+	return pid
+}
+
+// wantChanged runs a muster command that prints JSON.
+func (h *host) wantChanged(want bool, args ...string) {
+	h.t.Helper()
+	var result v1.SetupResult
+	out := h.run("muster", args...)
+	must(h.t, json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &result))
+	if result.Changed != want || result.Changes == nil || len(result.Changes) > 0 != want {
+		h.t.Errorf("muster %v: want changed = %t, got:\n%s", args, want, out)
+	}
+}
+
+// wantCluster checks that the cluster has three voters and the job "kept".
+func (h *host) wantCluster() {
+	h.t.Helper()
+	poll.UntilWithin(h.t, patience, "three voters", func() bool {
+		out, _ := h.try("muster", "controllers", "list")
+		return len(regexp.MustCompile(`(leader|follower) +yes`).FindAllString(out, -1)) == 3
+	})
+	wantContains(h.t, h.run("squeue", "-h", "-o", "%j"), "kept")
+}
+
+// startJob runs a job named "kept" until the test ends, and returns its process ID.
+func (h *host) startJob() (pid int) {
+	h.run("sbatch", "-J", "kept", "--mem=50", "--wrap", "echo $$ >pid; while test -e pid; do sleep 0.2; done")
+	poll.UntilWithin(h.t, patience, "the job starts", func() bool {
+		text, _ := os.ReadFile(h.path("pid"))
+		pid, _ = strconv.Atoi(strings.TrimSpace(string(text)))
+		return pid != 0
+	})
+	return pid
+}

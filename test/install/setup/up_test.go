@@ -1,0 +1,165 @@
+package setup
+
+import (
+	"errors"
+	"os"
+	"regexp"
+	"syscall"
+	"testing"
+
+	"muster/cmd/muster/setup"
+	"muster/test/framework/ports"
+)
+
+func TestUp_WipedControllersRejoin(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 3)
+	n1 := f.upNew("n1")
+	login := f.upNew("login1")
+	c2 := f.upNew("c2", "--create")
+	f.upNew("c1", "--create", "--timeout", "1s").fails("c3 has not")
+	c1 := f.upNew("c1", "--create")
+	c3 := f.upNew("c3", "--create")
+	for _, p := range []*upProcess{c1, c2, c3, n1, login} {
+		p.ready()
+	}
+	for _, p := range []*upProcess{c1, c2, c3, n1, login} {
+		p.wantChanged(false, f.arguments(p.host, "--no-start", "--secrets", "missing")...)
+	}
+	job := c2.startJob()
+	c2.wantCluster()
+
+	// The leader loses its whole disk, and its old certificate ends.
+	c2.run("muster", "controllers", "transfer", "c1")
+	c1.terminate()
+	old := c1.host
+	_, err := newHost(t, "c1").tryInit(setup.InitOptions{Config: f.admin.path("cluster.toml")})
+	wantError(t, err, "controller c2 answers on its port")
+	c1 = f.upNew("c1", "--create").ready()
+	c1.wantCluster()
+	wantContains(t, old.run("muster", f.arguments(old, "--dry-run")...), "reject the certificate")
+
+	// A daemon that restarts without its data stays out until it is readmitted.
+	pid := c3.controllerPID()
+	must(t, errors.Join(syscall.Kill(pid, syscall.SIGSTOP), os.Rename(c3.path("ctld"), c3.path("lost")), syscall.Kill(pid, syscall.SIGKILL)))
+	c3.await("readmit this one").terminate()
+	c3.wantChanged(true, f.arguments(c3.host, "--dry-run")...)
+	c3 = f.up(c3.host, "--secrets", "missing").ready()
+	c3.wantCluster()
+
+	// Two empty controllers wait for the survivor.
+	c1.terminate()
+	c3.terminate()
+	c1 = f.upNew("c1", "--create")
+	c3 = f.upNew("c3", "--create")
+	c1.await("muster controllers recover")
+	c3.await("muster controllers recover")
+	c2.terminate()
+	c2.run("muster", "controllers", "recover", "--data", "ctld", "--conf", "cluster.toml")
+	f.up(c2.host).ready()
+	c3.ready()
+	c1.ready().wantCluster()
+	must(t, syscall.Kill(job, 0))
+}
+
+func TestUp_NodesRefuseRecreatedCluster(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	c1 := f.upNew("c1", "--create").ready()
+	n1 := f.upNew("n1").ready()
+	job := c1.startJob()
+	c1.terminate()
+	must(t, os.RemoveAll(c1.path("ctld")))
+	f.up(c1.host, "--create", "--timeout", "1s").await("muster restore").terminate()
+	f.upNew("c1", "--timeout", "1s").await("muster restore").fails("--create")
+
+	f.upNew("c1", "--create").ready()
+	n1.await("created from the same secrets").terminate()
+	key := n1.read("certs/key.pem")
+	<-f.up(n1.host).await("another cluster ID").done
+	if n1.read("certs/key.pem") != key {
+		t.Error("the node has joined the new cluster")
+	}
+	must(t, syscall.Kill(job, 0))
+}
+
+func TestUp_ResumesInterruptedCreation(t *testing.T) {
+	t.Parallel()
+	written := []string{"host.json", "ctld/bootstrap", "certs/ca-key.pem", "certs/cert.pem", "environment"} // in this order
+	for i, name := range written {
+		t.Run("before "+name, func(t *testing.T) {
+			f := newFleet(t, 1)
+			c1 := newHost(t, "c1")
+			c1.wantChanged(true, f.arguments(c1, "--create", "--no-start")...)
+			for _, name := range written[i:] {
+				must(t, os.Remove(c1.path(name)))
+			}
+			f.up(c1, "--create").ready()
+			c1.wantChanged(false, "secrets", "apply", "--json", f.admin.path("secrets/controller.secret"))
+		})
+	}
+}
+
+func TestUp_LimitsOfSecrets(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	a := f.admin
+	a.run("muster", "secrets", "generate", "--cluster", "lab", "foreign")
+	a.run("muster", "secrets", "generate", "--cluster", "other", "other")
+	must(t, errors.Join(os.WriteFile(a.path("compute.secret"), nil, 0o600), os.CopyFS(a.path("old"), os.DirFS(a.path("secrets")))))
+	f.upNew("c1", "--create", "--secrets", a.path("other")).fails("belongs to cluster other")
+	f.upNew("c1", "--create", "--conf", a.path("compute.secret")).fails("correct")
+	c1 := f.upNew("c1", "--create").ready()
+	f.upNew("n1", "--secrets", a.dir).fails("is empty")
+	f.upNew("n1", "--secrets", a.path("foreign")).fails("secret is this cluster's")
+	f.upNew("n2").fails("[[node]]")
+	f.upNew("login2").fails("login_hosts")
+
+	n1 := f.upNew("n1").ready()
+	login := f.upNew("login1").ready()
+	c1.startJob()
+	f.upNew("n1", "--timeout", "2s").fails("is responding")
+	f.upNew("login1", "--timeout", "2s").fails("is responding")
+
+	a.wantChanged(false, "secrets", "generate", "--json", "--cluster", "lab", "secrets")
+	a.wantChanged(true, "secrets", "generate", "--json", "--cluster", "lab", "--replace", "login", "secrets")
+	c1.wantChanged(true, "secrets", "apply", "--json", "--dry-run", a.path("secrets/controller.secret"))
+	c1.wantChanged(true, "secrets", "apply", "--json", a.path("secrets/controller.secret"))
+	login.run("sinfo")
+	for dir, want := range map[string]string{"old": "replaced or revoked", "foreign": "another cluster"} {
+		out, _ := c1.try("muster", "secrets", "apply", a.path(dir+"/controller.secret"))
+		wantContains(t, out, want)
+	}
+
+	n1.terminate()
+	n1.powerOff()
+	must(t, os.Remove(c1.path("pid")))
+	c1.run("scancel", "1")
+	f.upNew("n1", "--timeout", "1m").ready()
+	c1.run("srun", "--immediate=60", "--mem=10", "true")
+	login.terminate()
+	f.upNew("login1", "--secrets", a.path("old")).fails("unknown token")
+	f.upNew("login1").ready().terminate()
+	c1.run("muster", "certs", "revoke", "--role", "login", "login1")
+	f.upNew("login1").fails("an administrator has revoked")
+	named := newHost(t, "login1")
+	named.join(invitation(t, c1.run("muster", "token", "create", "--role", "login", "--names", "login1"), ""))
+	named.powerOff()
+	f.upNew("login1").ready()
+}
+
+func TestSecrets_ForClusterFromInit(t *testing.T) {
+	t.Parallel()
+	c1 := newHost(t, "c1")
+	options := initOptions(t)
+	options.Node = true
+	options.NodePort = uint16(ports.Reserve(t))
+	c1.init(options)
+	c1.run("muster", "secrets", "generate", "--cluster", "lab", "--ca", "certs", "secrets")
+	c1.wantChanged(true, "secrets", "apply", "--json", "secrets/controller.secret")
+	id := regexp.MustCompile(`(\w+) +login +0 +never`).FindStringSubmatch(c1.run("muster", "token", "list"))[1]
+	c1.run("muster", "token", "revoke", id)
+	out, _ := c1.try("muster", "secrets", "apply", "secrets/controller.secret")
+	wantContains(t, out, "--replace login")
+	wantContains(t, c1.run("muster", "token", "create", "--json", "--role", "login"), `"token": "muster1-`)
+}
