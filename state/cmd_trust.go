@@ -134,6 +134,11 @@ func (m *Machine) useToken(use *TokenUse, next *Trust) Result {
 		return Result{Code: Invalid, Text: fmt.Sprintf("limit of %d distinct host names reached; reuse the name of a former host", maxJoinedHosts)}
 	}
 	node := m.work.NodeByName(use.Name)
+	if token.IsSecret() && role == computeRole && node != nil && node.DefinesItself() {
+		n := *node
+		n.Dynamic = nil // the features that its predecessor's token allowed
+		m.putNode(n)
+	}
 	isKnownNode := role == computeRole && node != nil && (node.BootID != "" || token.Dynamic)
 	earlier := use.RevokeThrough
 	if hasJoined { // its issue time may be ahead of the clock

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"muster/api"
@@ -158,7 +159,7 @@ func answerNoCluster(ctx context.Context, o *Options, ca *identity.Authority, is
 }
 
 // createAlone creates a cluster for Init. The other controllers cannot confirm anything under a new CA, so whatever
-// listens on their ports counts as a cluster.
+// listens on their ports counts as a cluster, and so does a host that does not answer.
 func (h *Host) createAlone(ctx context.Context, o *Options, s *settings) error {
 	if peer, err := identity.ReadPeer(h.Layout.Certs); err == nil {
 		return fmt.Errorf("this host is already a %s host of cluster %s; to make it a controller there, run muster join --role controller", peer.Role, peer.Cluster)
@@ -177,14 +178,16 @@ func (h *Host) createAlone(ctx context.Context, o *Options, s *settings) error {
 		if c.Name == o.Name {
 			continue
 		}
-		if conn, err := network.System().DialTimeout(ctx, strings.Join(c.Endpoints(), ","), probeTimeout); err == nil {
+		conn, err := network.System().DialTimeout(ctx, strings.Join(c.Endpoints(), ","), probeTimeout)
+		if err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+			return fmt.Errorf("controller %s cannot be reached, so the cluster may exist, and none was created; "+
+				"start that host and open its port, or leave it out of the file until it joins: %w", c.Name, err)
+		}
+		if err == nil {
 			conn.Close()
 			return fmt.Errorf("controller %s answers on its port, so the cluster may exist, and none was created; to rejoin it, run %s there, and then here: %s",
 				c.Name, tokenCommand(identity.Controller, o.Name), JoinCommand(c.Endpoints()))
 		}
-	}
-	if ctx.Err() != nil { // no controller seems to answer then
-		return context.Cause(ctx)
 	}
 	ca, err := identity.NewAuthority(o.File.Cluster.Name, time.Now())
 	if err != nil {

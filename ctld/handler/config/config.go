@@ -17,6 +17,7 @@ import (
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/ctld/handler/service"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm/opt"
 	"muster/state"
@@ -71,7 +72,7 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	if req.Commit {
 		defer core.SubmitFilter().Stop() // so that the script reads its own files again
 	}
-	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || matchesMembers(after, core.Controllers())}
+	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || listsMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
 		return nil, api.Invalid(req.Name + ": " + err.Error())
 	}
@@ -80,6 +81,9 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 		return &reply, nil
 	}
 	if req.RejectStale {
+		if err := checkKeepsCreatedNodes(snap, after); err != nil {
+			return nil, err
+		}
 		file := localFile{parsed: after, host: r.Caller.Host, modified: core.Now() - job.Time(req.FileAgeMS) - job.Time(r.AgeMS)}
 		if reason := file.staleReason(snap); reason != "" && !sameText {
 			return nil, staleFileError(req.Name, reason, reply.Serial, p.changes)
@@ -164,7 +168,7 @@ func checkSubmitScript(ctx context.Context, core service.Core, r *service.Reques
 // keepJoinedControllers returns file with the active configuration's joined controllers, or nil if
 // file needs no such change. muster join updates no other host's file, so most copies lack some.
 func keepJoinedControllers(snap *state.Snapshot, file *conf.File, members []service.Controller) *conf.File {
-	if matchesMembers(file, members) || file.Cluster.Source == snap.Cluster().Source {
+	if listsMembers(file, members) || file.Cluster.Source == snap.Cluster().Source {
 		return nil
 	}
 	source := conf.CopyJoinedControllers(file.Cluster.Source, snap.Cluster().Source)
@@ -178,10 +182,27 @@ func keepJoinedControllers(snap *state.Snapshot, file *conf.File, members []serv
 	return completed
 }
 
-// matchesMembers reports whether the controllers in file are exactly the current Raft members.
-// Applying a file never changes the membership, but the file must be updated after the membership
-// has changed.
-func matchesMembers(file *conf.File, members []service.Controller) bool {
+// checkKeepsCreatedNodes keeps scontrol reconfigure, which shows no preview, from removing the nodes of scontrol create.
+func checkKeepsCreatedNodes(snap *state.Snapshot, file *conf.File) error {
+	var names []string
+	for _, n := range snap.NodesRemovedBy(&file.Cluster) {
+		if n.IsDynamic() {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return &api.Error{
+		Kind: api.ErrState,
+		Text: "the file would remove " + hostlist.Compress(names) + ", from scontrol create",
+		Hint: "add a [[node]] table, or remove the nodes with muster conf apply",
+	}
+}
+
+// listsMembers reports whether file has the current Raft members as they are. Applying a file never changes the
+// membership, but it may declare further controllers, which the controller secret then admits.
+func listsMembers(file *conf.File, members []service.Controller) bool {
 	for _, m := range members {
 		d, ok := file.Controller(m.Name)
 		at := func(host string) bool { return net.JoinHostPort(host, strconv.Itoa(int(d.Port))) == m.Address }
@@ -189,7 +210,7 @@ func matchesMembers(file *conf.File, members []service.Controller) bool {
 			return false
 		}
 	}
-	return len(members) == len(file.Controllers)
+	return true
 }
 
 // resolveUndo replaces the request's text with that of an earlier configuration if the request is
@@ -222,5 +243,5 @@ func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.Con
 // Errors for settings that cannot be changed by applying a file.
 var (
 	errFixedName        = errors.New("the cluster name cannot be changed because all certificates contain it; restore the old name")
-	errFixedControllers = errors.New("controllers cannot be changed through cluster.toml; run muster controllers first, then make the [[controller]] tables match muster controllers list")
+	errFixedControllers = errors.New("controllers cannot be changed or removed through cluster.toml; run muster controllers first, then make the [[controller]] tables match muster controllers list")
 )

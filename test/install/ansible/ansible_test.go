@@ -150,7 +150,7 @@ const showLimits = "echo $(sinfo -h -o %l) $(sacctmgr -nP show assoc user=alice 
 func revertDrift(s *site) {
 	s.root("c1", "scontrol update PartitionName=main MaxTime=5 && sacctmgr -i modify account vision set MaxJobs=7")
 	preview := s.play("site.yml --check --diff")
-	s.expectWords(preview, "partition main", "max_time", "vision", "MaxJobs")
+	s.expectWords(preview, "partition main: MaxTime: 5 -> 2880", "account vision: MaxJobs: 7 -> (none)")
 	if strings.Contains(preview, "muster1-") {
 		s.t.Error("the preview shows a secret")
 	}

@@ -246,3 +246,14 @@ func TestJoin_AfterMistakenInit(t *testing.T) {
 	}
 	wantContains(t, c2.join(join), "does not vote yet")
 }
+
+func TestInit_RefusesWhileAListedControllerIsUnreachable(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "cluster.toml")
+	text, err := os.ReadFile(newFleet(t, 3).admin.path("cluster.toml"))
+	must(t, err)
+	unreachable := "\n[[controller]]\nname = \"c4\"\nvotes = false\naddresses = [\"c4.invalid\"]\n"
+	must(t, os.WriteFile(file, append(text, unreachable...), 0o644))
+	_, err = newHost(t, "c1").tryInit(setup.InitOptions{Config: file})
+	wantError(t, err, "controller c4 cannot be reached")
+}
