@@ -210,7 +210,7 @@ func listsMembers(file *conf.File, members []service.Controller) bool {
 			return false
 		}
 	}
-	return true
+	return len(members) > 0
 }
 
 // resolveUndo replaces the request's text with that of an earlier configuration if the request is

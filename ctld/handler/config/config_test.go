@@ -248,3 +248,15 @@ func TestConfigure_AfterControllerJoined(t *testing.T) {
 		}
 	}
 }
+
+func TestReconfigure_DoesNotRemoveCreatedNodesUnseen(t *testing.T) {
+	c := handlertest.NewFromConfig(t, activeConfig, Methods())
+	c.MustApply(t, &state.CreateNodes{Nodes: []partition.Node{{Name: "later", Dynamic: &partition.DynamicNode{}}}})
+	req := edited()
+	req.Commit = true
+	req.RejectStale = true
+	err := c.Call(t, 0, api.MethodConfigure, req, new(api.ConfigureReply))
+	if err == nil || !strings.Contains(err.Error(), "would remove later") || c.Snapshot().NodeByName("later") == nil {
+		t.Errorf("got %v, want a refusal that keeps the node", err)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -162,4 +163,22 @@ func TestSecrets_ForClusterFromInit(t *testing.T) {
 	out, _ := c1.try("muster", "secrets", "apply", "secrets/controller.secret")
 	wantContains(t, out, "--replace login")
 	wantContains(t, c1.run("muster", "token", "create", "--json", "--role", "login"), `"token": "muster1-`)
+}
+
+func TestUp_GrowsFromOneControllerToThree(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 3)
+	whole, err := os.ReadFile(f.admin.path("cluster.toml"))
+	must(t, err)
+	first, _, _ := strings.Cut(string(whole), "[[controller]]\nname = 'c2'")
+	must(t, os.WriteFile(f.admin.path("cluster.toml"), []byte(first), 0o644))
+	alone := *f
+	alone.controllers, _, _ = strings.Cut(f.controllers, ",")
+	c1 := alone.upNew("c1", "--create").ready()
+
+	must(t, os.WriteFile(f.admin.path("cluster.toml"), whole, 0o644))
+	c1.run("muster", "conf", "apply", f.admin.path("cluster.toml"))
+	f.upNew("c2").ready()
+	f.upNew("c3").await("The voters are c1, c2 and c3")
+	c1.wantChanged(false, "conf", "diff", "--json", f.admin.path("cluster.toml"))
 }
