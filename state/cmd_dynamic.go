@@ -94,6 +94,7 @@ func (m *Machine) addDynamicNodes(nodes []partition.Node) {
 // the new one must have its address: the registration counts as proof that those jobs have stopped.
 func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 	grant := &partition.DynamicNode{TokenID: token.ID, FeatureLimit: token.FeatureLimit}
+	isLimitedToFeatures := token.FeatureLimit.IsSet && token.Names == ""
 	old := m.work.NodeByName(name)
 	if old == nil {
 		if result := m.work.checkNewNodeName(name); result.Code != OK {
@@ -103,7 +104,7 @@ func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 			return result
 		}
 		// The name would get the host into a partition that its features could not.
-		if token.FeatureLimit.IsSet && token.Names == "" && m.work.isListedInPartition(name) {
+		if isLimitedToFeatures && m.work.isListedInPartition(name) {
 			return Result{Code: Exists, Text: fmt.Sprintf("a partition lists node %s, and the token is limited to features; "+
 				"use a token from `muster token create --dynamic --names %[1]s`", name)}
 		}
@@ -111,7 +112,10 @@ func (m *Machine) claimNodeName(token *JoinToken, name, address string) Result {
 		return Result{}
 	}
 	isGone := old.State == partition.NodeUnknown || old.Flags&partition.NodeNotResponding != 0 || old.IsOff()
+	// A table that leaves the hardware to its host may precede that host. It can select partitions, as a listed name does.
+	isVacant := old.AwaitsHardware() && old.Dynamic == nil && !m.work.HasJoined(old)
 	switch {
+	case isVacant && !isLimitedToFeatures:
 	case !old.DefinesItself():
 		return Result{Code: Exists, Text: fmt.Sprintf("node %s is defined by an administrator, so it cannot join with a dynamic token; "+
 			"use a token from `muster token create --names %[1]s`", name)}

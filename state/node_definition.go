@@ -129,8 +129,7 @@ func hasLostMemory(before, after *partition.Node) bool {
 	return after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100
 }
 
-// describeLostHardware lists a node's resources that have decreased, or returns "". A node that
-// reports no GPUs at all may not have detected them yet.
+// describeLostHardware lists a node's resources that have decreased, or returns "". Both must have a report.
 func describeLostHardware(before, after *partition.Node) string {
 	var list []string
 	if after.Declared.CPUs < before.Declared.CPUs {
@@ -139,9 +138,14 @@ func describeLostHardware(before, after *partition.Node) string {
 	if hasLostMemory(before, after) {
 		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
 	}
+	// A node that detects no GPUs keeps its declared ones, which may be of a kind that it cannot detect.
+	hasLostAll := before.Report.GRES.Totals().Count(gres.GPU) > 0 && after.Report.GRES.Totals().Count(gres.GPU) == 0
 	for _, name := range gres.AcceleratorNames() {
 		count := after.FullGRES().Totals().Count(name)
-		if earlier := before.FullGRES().Totals().Count(name); count > 0 && count < earlier && !hasGainedDevices(before, after) {
+		if hasLostAll {
+			count = 0
+		}
+		if earlier := before.FullGRES().Totals().Count(name); count < earlier && !hasGainedDevices(before, after) {
 			list = append(list, fmt.Sprintf("gres/%s %d of %d", name, count, earlier))
 		}
 	}

@@ -62,6 +62,48 @@ func TestNodeTable_WithOnlyNames(t *testing.T) {
 	h.mustFail(InUse, &Configure{Cluster: dynamicCluster(10, "n1")}) // only the table admits the host
 }
 
+func TestNodeTable_PrecedesHostWithDynamicToken(t *testing.T) {
+	h := newDynamicHarness(t, 10)
+	h.must(withTable(partition.KeyMemSpec, partition.Hardware{MemSpecMB: 500}))
+	limited := &JoinToken{ID: 4, Role: computeRole, Dynamic: true, FeatureLimit: partition.FeatureLimit{IsSet: true}, Expires: h.now + 1e9}
+	h.must(&ChangeTrust{Create: limited})
+	h.mustFail(Exists, h.joinCmd("x1", 4))
+	h.addDynamic("x1")
+	h.mustFail(Exists, h.joinCmd("x1", 2))
+	wantEqual(t, "memory for jobs", h.node("x1").Size().EffectiveMemoryMB(), uint64(7500))
+	h.must(&Configure{Cluster: dynamicCluster(10, "n1")})
+	h.wantMembers("main", "n1,x1")
+}
+
+func TestNodeTable_DynamicTokenDisplacesNoHost(t *testing.T) {
+	h := newDynamicHarness(t, 10)
+	h.must(withTable(0, partition.Hardware{}))
+	h.must(&ChangeTrust{Create: &JoinToken{ID: 4, Role: computeRole, Names: "x1", Expires: h.now + 1e9}})
+	h.must(h.joinCmd("x1", 4))
+	h.mustFail(Exists, h.joinCmd("x1", 1))
+}
+
+func TestNode_DrainsWhenAllGPUsDisappear(t *testing.T) {
+	gpus := []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}
+	for name, declared := range map[string][]gres.Device{"detected": nil, "declared": gpus} {
+		t.Run(name, func(t *testing.T) {
+			h := newDynamicHarness(t, 10)
+			c := withTable(0, partition.Hardware{})
+			c.Cluster.Nodes[1].GRES.Devices = declared
+			h.must(c)
+			for _, detected := range [][]gres.Device{nil, nil, gpus} {
+				registration := h.registerCmd("x1", 4)
+				registration.GRES.GRES.Devices = detected
+				h.must(registration)
+				wantEqual(t, "available", h.node("x1").Available(), true)
+			}
+			h.must(h.registerCmd("x1", 4))
+			wantEqual(t, "available, reason", []any{h.node("x1").Available(), h.node("x1").Reason},
+				[]any{false, "has fewer resources than before: gres/gpu 0 of 2"})
+		})
+	}
+}
+
 func TestNodeTable_ProvesImpossibleAtRegistration(t *testing.T) {
 	h := newDynamicHarness(t, 10)
 	impossible := withTable(partition.KeyCoreSpec, partition.Hardware{CoreSpec: 4})

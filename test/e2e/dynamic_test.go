@@ -113,6 +113,7 @@ func TestNodeTables(t *testing.T) {
 	apply(table+"restricted_cores_per_gpu = 1\nmem_spec = 500", 0)
 	s.checkContains("scontrol show node", showNode(), "CPUTot=4", "RealMemory=4000", "gpu:a100:2", "MemSpecLimit=500", "RestrictedCoresPerGPU=1")
 	s.MustRun(s.dir, "srun", "-G1", "true")
+	s.checkContains("conf apply", apply(table+"gres = ['scratch:4']", 1), "node gpu3: will offer no GPUs")
 	s.checkContains("conf apply", apply(table+"mem_spec = 5000", 1), "node gpu3: mem_spec: 5000 MB of 4000 MB")
 
 	s.checkContains("conf apply", apply("[[node]]\nnames = 'new1'\nfeatures = ['new']", 0), "node gpu3: stays in the cluster")
@@ -122,6 +123,8 @@ func TestNodeTables(t *testing.T) {
 	s.checkContains("scontrol show job", s.MustRun(s.dir, "scontrol", "show", "job", running), "JobState=RUNNING", "Restarts=0")
 
 	s.checkContains("sinfo", s.MustRun(s.dir, "sinfo", "-h", "-N", "-o", "%N %R %t"), "new1 main unk")
+	oversized := s.Run(t.Context(), s.dir, "", "sbatch", "--mem=9T", "--wrap", "true")
+	s.checkContains("sbatch", oversized.Stderr, "have at most", "waits for further nodes")
 	waiting := s.submit("-C", "new", "--wrap", "true")
 	s.await("the job to say what it waits for", func() bool {
 		return strings.Contains(s.MustRun(s.dir, "muster", "why", waiting), "not reported their hardware yet: new1")

@@ -108,7 +108,8 @@ func (s *submission) findObstacle(req *job.Request, p *partition.Partition, requ
 	o = s.explainInfeasible(trial)
 	o.isHardware = !o.isLimit
 	if o.isHardware && s.snap.ExpectsNodes(p) {
-		o.rejection = o.rejection.WithHint(fmt.Sprintf("partition %s waits for nodes to report their hardware", p.Name))
+		cause := cmp.Or(o.rejection.Hint, "no node has the requested features and resources")
+		o.rejection = o.rejection.WithHint(fmt.Sprintf("%s; partition %s waits for further nodes to report their hardware", cause, p.Name))
 		return cmp.Or(access, o), true
 	}
 	if o.isLimit && isLenient || o.isHardware && s.held {

@@ -68,6 +68,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 		req.Source = completed.Cluster.Source
 		reply.Warnings = append(reply.Warnings, req.Name+": note: using the current list of controllers added by muster join")
 	}
+	for _, d := range after.Controllers {
+		if !slices.ContainsFunc(core.Controllers(), func(m service.Controller) bool { return m.Name == d.Name }) {
+			reply.Warnings = append(reply.Warnings, fmt.Sprintf("%s: note: controller %s has not joined or was deleted; set up its host, or remove its table", req.Name, d.Name))
+		}
+	}
 	sameText := req.Source == snap.Cluster().Source
 	if req.Commit {
 		defer core.SubmitFilter().Stop() // so that the script reads its own files again

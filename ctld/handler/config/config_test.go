@@ -71,7 +71,7 @@ func TestConfigure_Preview(t *testing.T) {
 			if err := c.Call(t, 0, api.MethodConfigure, tt.req, &got); err != nil {
 				t.Fatal(err)
 			}
-			effects := append(tt.effects, "node n2: not responding")
+			effects := append(tt.effects, "node n2: not responding", "muster conf undo does not bring back")
 			changes := slices.Concat(tt.changes, drift)
 			if name == "no partition" {
 				changes = slices.DeleteFunc(changes, func(line string) bool { return strings.HasPrefix(line, "~ partition debug") })
@@ -145,6 +145,7 @@ func TestConfigure_Rejects(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := handlertest.NewFromConfig(t, activeConfig, Methods(), admit.Methods())
 			c.RunJob(t, "n3")
+			c.Members = []service.Controller{{Name: "c1", Address: "c1:6817", Voter: true}}
 			c.SetAdminLevel(t, "bob", accounting.Operator)
 			err := c.Call(t, tt.uid, api.MethodConfigure, commit(tt.req), &api.ConfigureReply{})
 			var e *api.Error
@@ -227,6 +228,19 @@ func TestConfigure_ControllersMustMatchMembers(t *testing.T) {
 		if err := c.Call(t, 0, api.MethodConfigure, edited(`"c1"`, table), new(api.ConfigureReply)); (err == nil) != ok {
 			t.Errorf("controller %s: %v, want it accepted: %t", table, err, ok)
 		}
+	}
+}
+
+func TestConfigure_NotesDeletedController(t *testing.T) {
+	req := edited("[[node]]", "[[controller]]\nname = 'c2'\nvotes = false\n[[node]]")
+	c := handlertest.NewFromConfig(t, req.Source, Methods())
+	c.Members = []service.Controller{{Name: "c1", Address: "c1:6817", Voter: true}}
+	var got api.ConfigureReply
+	if err := c.Call(t, 0, api.MethodConfigure, req, &got); err != nil {
+		t.Fatal(err)
+	}
+	if !got.Unchanged || !hasPrefixes(got.Warnings, []string{"new.toml: note: controller c2 "}) {
+		t.Errorf("got %+v, want no changes and a note about c2", got)
 	}
 }
 

@@ -3,6 +3,7 @@ package config
 import (
 	"slices"
 
+	"muster/gres"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 )
@@ -35,4 +36,20 @@ func (p *preview) noteNodeTables() error {
 		p.addEffect("the cluster keeps its %s, but exceeds max_node_count, so no more can join", english.Count(dynamic, "dynamic node"))
 	}
 	return p.snap.CheckNodeTables(next)
+}
+
+// noteHiddenGPUs reports nodes that lose their detected GPUs to a gres key that lists only other GRES.
+func (p *preview) noteHiddenGPUs() {
+	isAccelerator := func(d gres.Device) bool { return gres.IsAccelerator(d.Name) }
+	var names []string
+	for def := range p.after.Cluster.DeclaredNodes() {
+		n := p.snap.NodeByName(def.Name)
+		offersDetected := n != nil && n.GRES.Detected && slices.ContainsFunc(n.GRES.Devices, isAccelerator)
+		if offersDetected && def.GRES.IsDeclared() && !slices.ContainsFunc(def.GRES.Devices, isAccelerator) {
+			names = append(names, n.Name)
+		}
+	}
+	if len(names) > 0 {
+		p.addEffect("node %s: will offer no GPUs; to keep them, list them in gres", hostlist.Compress(names))
+	}
 }

@@ -52,9 +52,13 @@ func (p *preview) compute() error {
 	if err := p.noteNodeTables(); err != nil {
 		return err
 	}
-	p.changes = append(p.changes, listDrift(p.snap, before, p.after)...)
+	p.noteHiddenGPUs()
 	p.noteRemovedPartitions()
 	p.noteUnresponsiveNodes()
+	if drift := listDrift(p.snap, before, p.after); len(drift) > 0 {
+		p.changes = append(p.changes, drift...)
+		p.addEffect("muster conf undo does not bring back changes that were made with scontrol")
+	}
 	return nil
 }
 
