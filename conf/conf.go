@@ -17,6 +17,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/BurntSushi/toml"
 
@@ -67,6 +68,8 @@ const (
 	BootstrapMarker = "bootstrap"
 	// AdmissionMarker shows that a quorum has added the controller as a non-voter.
 	AdmissionMarker = "admitted"
+	// RestoreDir is where a restore builds the data. It is inside the data directory, which may be a mount point.
+	RestoreDir = "restoring"
 )
 
 // HasControllerData reports whether the data directory dir holds anything but a BootstrapMarker, or cannot be read.
@@ -78,6 +81,34 @@ func HasControllerData(dir string) bool {
 	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return !strings.Contains(e.Name(), BootstrapMarker) && e.Name() != "lost+found" // including its temporary file
 	})
+}
+
+// DescribeControllerData says what would be lost with the data directory dir. It opens no file, so the controller may be running.
+func DescribeControllerData(dir string) string {
+	if !HasControllerData(dir) {
+		return dir + " holds no jobs, accounts or history"
+	}
+	var size int64
+	var changed time.Time
+	err := fs.WalkDir(os.DirFS(dir), ".", func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := entry.Info()
+		if err != nil {
+			return err
+		}
+		size += info.Size()
+		if info.ModTime().After(changed) {
+			changed = info.ModTime()
+		}
+		return nil
+	})
+	figures := fmt.Sprintf("%.1f MB, last changed %s", float64(size)/(1<<20), changed.Format(time.DateTime))
+	if err != nil {
+		figures = "size unknown: " + err.Error()
+	}
+	return fmt.Sprintf("%s holds the jobs, accounts and job history of a cluster (%s), and may be their only copy", dir, figures)
 }
 
 // Node returns the daemon settings of the named node.

@@ -18,6 +18,9 @@ import (
 // readCreation returns the content of conf.BootstrapMarker, or nil if there is none. It fails for a controller that has
 // lost its data: the others may still count it as a voter, so it must not even acknowledge a heartbeat.
 func readCreation(cfg *Config) (*api.SecretSet, error) {
+	if _, err := os.Lstat(filepath.Join(cfg.Data, conf.RestoreDir)); err == nil {
+		return nil, fmt.Errorf("muster restore has not finished writing %s; if it was interrupted, move the directory away, and run it again", cfg.Data)
+	}
 	data, err := os.ReadFile(filepath.Join(cfg.Data, conf.BootstrapMarker))
 	switch {
 	case cfg.Bootstrap && cfg.Join:

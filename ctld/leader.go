@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"muster/api"
 	"muster/api/identity"
@@ -43,6 +44,7 @@ import (
 type leader struct {
 	ctx        context.Context // canceled when leadership is lost
 	term       uint64
+	since      time.Time
 	dispatcher *dispatch.Dispatcher
 	history    *history.Leader
 	gateways   replicas.Gateways
@@ -66,8 +68,9 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		return env.Propose(ctx, purpose, cmds...) == task.Applied
 	}
 	l := &leader{
-		ctx:  ctx,
-		term: term,
+		ctx:   ctx,
+		term:  term,
+		since: c.clock.Now(),
 		dispatcher: dispatch.New(dispatch.Config{
 			Term:        term,
 			Core:        dispatchCore{c.store, c.guard},
@@ -94,6 +97,15 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	detachNodes()
 	tasks.Wait()
 	c.log.Info("no longer the leader", "term", term)
+}
+
+// TimeAsLeader implements service.Core.
+func (c *Controller) TimeAsLeader() time.Duration {
+	l := c.leader.Load()
+	if l == nil {
+		return 0
+	}
+	return c.clock.Now().Sub(l.since)
 }
 
 // HostMonitor implements service.Core.

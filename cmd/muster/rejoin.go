@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/conf"
 	"muster/ctld/store/restore"
 	"muster/job"
 )
@@ -42,8 +43,8 @@ func (m *membership) checkOtherCopies(cluster, name string) error {
 	}
 	isMember := slices.ContainsFunc(status.Controllers, func(r api.ControllerRecord) bool { return r.Name == name })
 	if status.Cluster != cluster || !isMember {
-		return fmt.Errorf("it is not a member of cluster %s, and its data directory may hold the only copy of other jobs, accounts and history; "+
-			"to join anyway, move that away, and use muster join", status.Cluster)
+		return fmt.Errorf("it is not a member of cluster %s, and %s; "+
+			"to join anyway, move that away, and use muster join", status.Cluster, conf.DescribeControllerData(m.c.String("data")))
 	}
 	// An entry may have been committed on this controller's word.
 	index := slices.MaxFunc(status.Controllers, func(a, b api.ControllerRecord) int { return cmp.Compare(a.Index, b.Index) }).Index

@@ -39,7 +39,6 @@ func upCommand() *cli.Command {
 
 func bringUp(c *cli.Context) (err error) {
 	o := memberOptions(c)
-	o.Secrets = c.String("secrets")
 	o.Create = c.Bool("create")
 	if c.IsSet("conf") {
 		o.File, err = conf.Load(c.String("conf"))
@@ -69,6 +68,7 @@ func memberOptions(c *cli.Context) setup.Options {
 		Controllers: strings.Split(c.String("controllers"), ","),
 		Name:        c.String("name"),
 		Timeout:     setupTimeout(c),
+		Secrets:     c.String("secrets"),
 		Address:     c.String("address"),
 		Port:        uint16(c.Uint("port")),
 		NodePort:    uint16(c.Uint("node-port")),
@@ -128,6 +128,9 @@ func runSetup(c *cli.Context, converge func(*setup.Host) error) error {
 	}
 	if err == nil && isForeground && !host.DryRun {
 		fmt.Fprintln(host.Out, "The daemons run until this command is stopped.")
+		if o := memberOptions(c); o.Secrets != "" { // a token is not used again
+			host.KeepUp(c.Context, o)
+		}
 		<-c.Context.Done()
 	}
 	return err

@@ -32,14 +32,6 @@ func (h *Host) needsAdmission(o *Options) bool {
 	return !exists(h.bootstrapMarker(o)) && !conf.HasControllerData(h.dataDir(o))
 }
 
-// describeData says what would be lost with a controller's data directory.
-func describeData(dir string) string {
-	if !conf.HasControllerData(dir) {
-		return dir + " is empty"
-	}
-	return dir + " holds the jobs, accounts and job history of a cluster, and may be their only copy"
-}
-
 // checkControllerFiles returns an error if the host's files or o.File keep it from being a controller.
 func (h *Host) checkControllerFiles(o *Options) error {
 	if err := h.checkLocalConfig(o.Name); err != nil {
@@ -49,7 +41,7 @@ func (h *Host) checkControllerFiles(o *Options) error {
 		return nil
 	}
 	if data := h.dataDir(o); conf.HasControllerData(data) {
-		return fmt.Errorf("%s, but its certificates are not in %s; put them back or, if the other controllers have a quorum, move the data away", describeData(data), h.Layout.Certs)
+		return fmt.Errorf("%s, but its certificates are not in %s; put them back or, if the other controllers have a quorum, move the data away", conf.DescribeControllerData(data), h.Layout.Certs)
 	}
 	if o.File == nil {
 		return nil
@@ -99,7 +91,7 @@ func (h *Host) startController(ctx context.Context, o *Options, s *settings, m m
 		_, err := h.enroll(probe, client, o)
 		cancel()
 		if errorKind(err) == api.ErrInvalid {
-			return err
+			return fmt.Errorf("%w\n%s", err, conf.DescribeControllerData(h.dataDir(o)))
 		}
 	}
 	if err := h.startServices(ctx, *s, restart); err != nil || h.Services == nil {

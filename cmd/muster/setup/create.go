@@ -33,6 +33,8 @@ const (
 // errAllEmpty ends the search of the controller that may create the cluster.
 var errAllEmpty = errors.New("no controller has a cluster")
 
+var errSetUpMeanwhile = errors.New("another command has set up or restored this host in the meantime; run this one again")
+
 // clusterSearch decides what a host does while no controller grants its join request.
 type clusterSearch struct {
 	options   *Options
@@ -200,7 +202,7 @@ func (h *Host) createAlone(ctx context.Context, o *Options, s *settings) error {
 // begins again.
 func (h *Host) create(o *Options, s *settings, secret *Secret) error {
 	if conf.HasControllerData(h.dataDir(o)) || identity.HasCertificate(h.Layout.Certs) {
-		return errors.New("another command has set up or restored this host in the meantime; run this one again")
+		return errSetUpMeanwhile
 	}
 	now := time.Now()
 	self := o.ownTable()

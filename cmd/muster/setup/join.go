@@ -201,7 +201,8 @@ func (h *Host) requestCertificate(ctx context.Context, o *Options, secret *Secre
 	search := &clusterSearch{options: o}
 	stopAnswering := func() {}
 	maxBackoff := maxJoinBackoff
-	if secret.Authority != nil && !identity.HasCertificate(h.Layout.Certs) && !identity.HasCertificate(h.Layout.NodeCerts) {
+	isEmptyController := secret.Authority != nil && !identity.HasCertificate(h.Layout.Certs) && !identity.HasCertificate(h.Layout.NodeCerts)
+	if isEmptyController {
 		maxBackoff = maxPollBackoff
 		search.isCreator = o.Create && firstVoter(o.File) == o.Name
 		stopAnswering, err = answerNoCluster(ctx, o, secret.Authority, search.isCreator)
@@ -212,6 +213,9 @@ func (h *Host) requestCertificate(ctx context.Context, o *Options, secret *Secre
 	defer stopAnswering()
 	requestID := api.NewRequestID()
 	err = h.keepTrying(ctx, maxBackoff, func() error {
+		if isEmptyController && identity.HasCertificate(h.Layout.Certs) { // it has a cluster now, whose daemon needs the port
+			return permanentError{errSetUpMeanwhile}
+		}
 		var answers []answer
 		for _, address := range search.addresses() {
 			request.RequestID = requestID[:]

@@ -54,6 +54,20 @@ func ReadSecret(path string, role identity.Role) (*Secret, error) {
 	return s, nil
 }
 
+// warnReadableSecrets warns about secrets in dir, which may be "", that all users can read. That is no error, because
+// container runtimes mount secrets that way.
+func (h *Host) warnReadableSecrets(dir string) {
+	if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 == 0 {
+		return
+	}
+	for _, role := range secretRoles {
+		path := secretPath(dir, role)
+		if info, err := os.Stat(path); err == nil && info.Mode()&0o004 != 0 {
+			h.printf("Warning: all users can read %s, and join as a %s host with it; delete it after joining, or give it mode 0600.", path, role)
+		}
+	}
+}
+
 func parseSecret(text []byte) (s *Secret, ok bool) {
 	line, rest, hasBlocks := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
 	token, err := identity.ParseToken(string(line))

@@ -126,6 +126,7 @@ func (h *Host) startServices(ctx context.Context, s settings, restart identity.R
 		}
 	}
 	for _, m := range members {
+		mustRestart := m.id.Role == restart
 		for _, d := range h.daemons(m, s) {
 			changed, err := h.writeFlags(d)
 			if err != nil {
@@ -134,9 +135,10 @@ func (h *Host) startServices(ctx context.Context, s settings, restart identity.R
 			if h.Services == nil {
 				continue
 			}
-			if !changed && m.id.Role != restart && h.Services.IsActive(ctx, d.Unit) {
+			if !changed && !mustRestart && h.Services.IsActive(ctx, d.Unit) {
 				continue
 			}
+			mustRestart = true // a controller's agent shares its certificate, which a restore may have replaced
 			if h.DryRun {
 				h.announce("Would start %s.", d.Unit.Name)
 				continue

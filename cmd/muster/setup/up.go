@@ -92,6 +92,7 @@ func (h *Host) Up(ctx context.Context, o Options) error {
 		return err
 	}
 	s.apply(&o)
+	h.warnReadableSecrets(o.Secrets)
 	missing, err := h.missingCertificates(ctx, &o, s.Controllers)
 	if err != nil {
 		return err
@@ -119,7 +120,13 @@ func (h *Host) Up(ctx context.Context, o Options) error {
 				return err
 			}
 		}
-		if err := h.startRole(ctx, &o, &s, role, restart); err != nil {
+		watched, stop := h.watchCertificate(ctx, &o, role)
+		err := h.startRole(watched, &o, &s, role, restart)
+		stop()
+		if errors.Is(context.Cause(watched), rpc.ErrCertificateRejected) { // no controller had responded at first
+			return h.Up(ctx, o)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -219,6 +226,10 @@ func (h *Host) findSecret(o *Options, role identity.Role) (secret *Secret, err e
 // Renew skips the check, because a member that has missed the replacement of the CA looks the same.
 func (h *Host) checkSameAuthority(o *Options, token *identity.Token) error {
 	members, _ := h.members() // missingCertificates reports a damaged certificate
+	if len(members) == 2 && !o.Renew && h.isController(o.Name) && !members[0].id.CA().Equal(members[1].id.CA()) {
+		return fmt.Errorf("this host's node belongs to another cluster or CA than its controller; move only %s away, "+
+			"and run muster init --node or muster up --role controller,compute, which ends the node's jobs from another cluster", h.Layout.NodeCerts)
+	}
 	for _, m := range members {
 		if token != nil && !o.Renew && !token.SharesAuthority(m.id) {
 			return h.otherClusterError(o, m, "the token is from another cluster or CA, and was not used")
@@ -235,7 +246,7 @@ func (h *Host) otherClusterError(o *Options, m member, problem string) error {
 	if h.isController(m.id.Name) {
 		data := h.dataDir(o)
 		paths := slices.DeleteFunc([]string{h.Layout.Certs, h.Layout.NodeCerts, h.Layout.Config, data}, func(path string) bool { return !exists(path) })
-		leave = fmt.Sprintf("stop its services, move %s away, and run this command again. %s", english.List(paths), describeData(data))
+		leave = fmt.Sprintf("stop its services, move %s away, and run this command again. %s", english.List(paths), conf.DescribeControllerData(data))
 	}
 	return fmt.Errorf("this host belongs to cluster %s (ID %s), but %s\n"+
 		"Compare squeue and sacct in both clusters. If the other one is a mistake, join its controller to this one, or run muster restore there.\n"+

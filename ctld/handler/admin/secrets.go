@@ -85,11 +85,18 @@ func checkSecretHost(ctx context.Context, core service.Core, role, name string) 
 	if !isDeclared {
 		return api.Invalid(fmt.Sprintf("a secret admits only the hosts that cluster.toml declares; add %q to %s, and run muster conf apply", name, place))
 	}
+	isNewLeader := core.TimeAsLeader() < reconnectTime
 	if isConnected(ctx, core, role, name) {
 		return api.Errorf(api.ErrState, "%s host %s is responding; stop it, or choose another name", role, name)
 	}
+	if isNewLeader && currentTrust(core, core.Snapshot()).Host(role, name) != nil {
+		return api.Errorf(api.ErrState, "the leader has just started, and the earlier %s host %s may still reconnect", role, name)
+	}
 	return nil
 }
+
+// reconnectTime is how long running daemons may take to find a new leader.
+const reconnectTime = 5 * time.Second
 
 // pingTimeout is how long a node has to show that it is running.
 const pingTimeout = 2 * time.Second

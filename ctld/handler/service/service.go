@@ -114,6 +114,8 @@ type Scheduler interface {
 type Administration interface {
 	// Controllers lists the Raft members and marks the leader.
 	Controllers() []Controller
+	// TimeAsLeader returns how long this controller has been the leader, or 0 if it is not.
+	TimeAsLeader() time.Duration
 	// ChangeMember changes the Raft membership or transfers leadership, and returns when a quorum
 	// has committed the change. Leader only.
 	ChangeMember(ctx context.Context, change MemberChange) error

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/api/identity"
+	"muster/conf"
 	"muster/internal/atomicfile"
 	"muster/internal/sharedpath"
 )
@@ -23,8 +24,8 @@ func (r *restorer) createStaging() error {
 	}
 	for _, e := range entries {
 		if e.Name() != "lost+found" {
-			return fmt.Errorf("data directory %s already exists and is not empty: it may hold newer jobs, accounts and history than the backup; "+
-				"if it is intact, use muster controllers recover instead; otherwise stop the controller and move the directory away", data)
+			return fmt.Errorf("the data directory already exists and is not empty: %s; "+
+				"if it is intact, use muster controllers recover instead; otherwise stop the controller and move the directory away", conf.DescribeControllerData(data))
 		}
 	}
 	for dir := data; !exists(dir); dir = filepath.Dir(dir) {
@@ -33,7 +34,7 @@ func (r *restorer) createStaging() error {
 	if err := sharedpath.MkdirAll(filepath.Dir(data), 0o755); err != nil { // a non-root controller must be able to traverse it
 		return err
 	}
-	r.staging = filepath.Join(data, stagingDir)
+	r.staging = filepath.Join(data, conf.RestoreDir)
 	return sharedpath.MkdirAll(r.staging, 0o700)
 }
 

@@ -98,10 +98,6 @@ type restorer struct {
 	state     *os.File // temporary file that collects the state snapshot
 }
 
-// stagingDir is the name of the directory in which the data is built. It is inside the data
-// directory, which may be a mount point.
-const stagingDir = "restoring"
-
 func (r *restorer) restorePart(p *api.BackupPart) error {
 	if r.file == nil && p.Kind != api.BackupHead {
 		return errors.New("backup does not begin with a header")

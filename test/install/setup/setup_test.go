@@ -238,6 +238,7 @@ func TestJoin_AfterMistakenInit(t *testing.T) {
 	_, err := c2.tryJoin(join)
 	wantError(t, err, "move "+english.List(paths)+" away")
 	wantError(t, err, "holds the jobs, accounts and job history")
+	wantError(t, err, " MB, last changed 2")
 	c2.stop(setup.ControllerUnit)
 	for _, path := range paths {
 		if err := os.Rename(path, path+".old"); err != nil {

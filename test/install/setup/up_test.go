@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"muster/cmd/muster/setup"
 	"muster/test/framework/ports"
@@ -181,4 +182,93 @@ func TestUp_GrowsFromOneControllerToThree(t *testing.T) {
 	f.upNew("c2").ready()
 	f.upNew("c3").await("The voters are c1, c2 and c3")
 	c1.wantChanged(false, "conf", "diff", "--json", f.admin.path("cluster.toml"))
+}
+
+func TestUp_ForegroundReplacesRejectedCertificate(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	c1 := f.upNew("c1", "--create").ready()
+	n1 := f.upNew("n1").ready()
+	must(t, os.WriteFile(c1.path("renamed.toml"), []byte(strings.ReplaceAll(f.admin.read("cluster.toml"), "'n1'", "'n2'")), 0o644))
+	removeAndAdd := func() {
+		c1.run("muster", "conf", "apply", "--force", "renamed.toml")
+		c1.run("muster", "conf", "apply", "--force", "cluster.toml")
+	}
+	removeAndAdd()
+	n1.await("The controllers reject")
+	c1.run("srun", "--immediate=60", "--mem=10", "true")
+
+	// The node starts before any controller can reject it.
+	n1.terminate()
+	removeAndAdd()
+	c1.terminate()
+	n1 = f.up(n1.host).await("Started muster-noded")
+	f.up(c1.host).ready()
+	n1.ready()
+}
+
+func TestUp_NewLeaderLetsHostsReconnect(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	c1 := f.upNew("c1", "--create").ready()
+	f.upNew("login1").ready().terminate()
+	c1.terminate()
+	start := time.Now()
+	f.up(c1.host).ready()
+	f.upNew("login1").ready()
+	if elapsed := time.Since(start); elapsed < 5*time.Second {
+		t.Errorf("login1 was replaced %v after the controller started", elapsed)
+	}
+}
+
+func TestUp_StopsWaitingAfterRestore(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	old := f.upNew("c1", "--create").ready()
+	old.run("muster", "backup", "--certs", "certs", "backup")
+	old.terminate()
+	c1 := f.upNew("c1").await("muster restore")
+	c1.run("muster", "restore", "--name", "c1", "--dir", ".", old.path("backup"))
+	<-c1.await("restored this host").done
+}
+
+func TestInit_RestoreAfterMistakenCreation(t *testing.T) {
+	t.Parallel()
+	options := initOptions(t)
+	options.Node = true
+	options.NodePort = uint16(ports.Reserve(t))
+	old := newHost(t, "c1")
+	old.init(options)
+	old.run("muster", "backup", "--certs", "certs", "backup")
+	old.powerOff()
+
+	c1 := newHost(t, "c1")
+	c1.init(options)
+	c1.stop(setup.ControllerUnit)
+	must(t, errors.Join(os.RemoveAll(c1.path("ctld")), os.RemoveAll(c1.path("certs"))))
+	c1.run("muster", "restore", "--name", "c1", "--dir", ".", old.path("backup"))
+	must(t, os.Rename(c1.path("data"), c1.path("ctld")))
+	_, err := c1.tryInit(options)
+	wantError(t, err, "move only "+c1.path("node-certs"))
+	must(t, os.RemoveAll(c1.path("node-certs")))
+	wantContains(t, c1.init(options), "Node c1 has registered")
+}
+
+func TestUp_WarnsAboutReadableSecret(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	must(t, errors.Join(os.Chmod(f.admin.path("secrets"), 0o755), os.Chmod(f.admin.path("secrets/login.secret"), 0o644)))
+	out := f.admin.run("muster", f.arguments(newHost(t, "n1"), "--dry-run")...)
+	if strings.Count(out, "all users can read") != 1 {
+		t.Errorf("want one warning, got:\n%s", out)
+	}
+}
+
+func TestUp_ControllerAwaitsEndOfRestore(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	c1 := newHost(t, "c1")
+	c1.run("muster", f.arguments(c1, "--create", "--no-start")...)
+	must(t, errors.Join(os.RemoveAll(c1.path("ctld")), os.MkdirAll(c1.path("ctld/restoring"), 0o700)))
+	f.up(c1).await("muster restore has not finished")
 }

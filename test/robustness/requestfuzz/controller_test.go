@@ -203,6 +203,8 @@ func (*controller) CheckController(context.Context, string, *api.HostCheck) (*ap
 
 func (*controller) ConfirmTime(context.Context) {}
 
+func (*controller) TimeAsLeader() time.Duration { return time.Hour }
+
 // SendCommand answers as a node that has nothing to report.
 func (*controller) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
 	return &pb.NodeCommandResult{}, nil

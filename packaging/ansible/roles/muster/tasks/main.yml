@@ -15,6 +15,7 @@
         src: "{{ item.src }}"
         dest: "{{ muster_stage }}/"
         mode: "0600"
+      vars: {ansible_remote_tmp: /dev/shm} # by default they pass through the home directory, which other hosts may mount
       loop:
         - {role: controller, src: "{{ muster_config }}"}
         - {role: controller, src: "{{ muster_accounts }}", optional: true}
