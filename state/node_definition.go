@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,6 +16,11 @@ import (
 // impossible, or if its jobs would not fit, in which case putReported returns why.
 func (m *Machine) putReported(n partition.Node, report *partition.NodeReport) (conflict string) {
 	next, err := n.Define(n.Table, report)
+	// Lost hardware is more often a fault than intended. A cloud node is another machine each time.
+	isComparable := n.Report != nil && n.Flags&partition.NodeCloud == 0 && claimText(&n) == claimText(&next)
+	if err == nil && isComparable && hasLostAllGPUs(&n, report) { // no drain, because their driver may only be late
+		err = errors.New("it detects none of its GPUs; load their driver or, if they were removed, declare gres = [] and restart noded")
+	}
 	if err != nil {
 		n.SetProblem(err.Error(), m.work.now)
 	} else if isResized(&n, &next) {
@@ -32,8 +38,6 @@ func (m *Machine) putReported(n partition.Node, report *partition.NodeReport) (c
 		}
 		next.SetReason(claim.Reason, partition.ControllerUser, m.work.now)
 	}
-	// Lost hardware is more often a fault than intended. A cloud node is another machine each time.
-	isComparable := n.Report != nil && n.Flags&partition.NodeCloud == 0 && claimText(&n) == claimText(&next)
 	if isComparable && !next.HasLastingDrain() {
 		if lost := describeLostHardware(&n, &next); lost != "" {
 			next.Drain()
@@ -124,12 +128,21 @@ func (s *Snapshot) CheckNodeTables(c *settings.Cluster) error {
 	return nil
 }
 
+// hasLostAllGPUs reports whether n offers accelerators and had detected some, but report has none. Declared ones that were
+// never detected may be of a kind that Muster cannot detect.
+func hasLostAllGPUs(n *partition.Node, report *partition.NodeReport) bool {
+	hasAny := func(inventory *gres.Inventory) bool {
+		return slices.ContainsFunc(inventory.Devices, func(d gres.Device) bool { return gres.IsAccelerator(d.Name) })
+	}
+	return hasAny(n.FullGRES()) && hasAny(&n.Report.GRES) && !hasAny(&report.GRES)
+}
+
 // hasLostMemory reports whether a node's memory has decreased by more than the tolerance.
 func hasLostMemory(before, after *partition.Node) bool {
 	return after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100
 }
 
-// describeLostHardware lists a node's resources that have decreased, or returns "". Both must have a report.
+// describeLostHardware lists a node's resources that have decreased, or returns "".
 func describeLostHardware(before, after *partition.Node) string {
 	var list []string
 	if after.Declared.CPUs < before.Declared.CPUs {
@@ -138,13 +151,8 @@ func describeLostHardware(before, after *partition.Node) string {
 	if hasLostMemory(before, after) {
 		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
 	}
-	// A node that detects no GPUs keeps its declared ones, which may be of a kind that it cannot detect.
-	hasLostAll := before.Report.GRES.Totals().Count(gres.GPU) > 0 && after.Report.GRES.Totals().Count(gres.GPU) == 0
 	for _, name := range gres.AcceleratorNames() {
 		count := after.FullGRES().Totals().Count(name)
-		if hasLostAll {
-			count = 0
-		}
 		if earlier := before.FullGRES().Totals().Count(name); count < earlier && !hasGainedDevices(before, after) {
 			list = append(list, fmt.Sprintf("gres/%s %d of %d", name, count, earlier))
 		}

@@ -83,7 +83,7 @@ func TestNodeTable_DynamicTokenDisplacesNoHost(t *testing.T) {
 	h.mustFail(Exists, h.joinCmd("x1", 1))
 }
 
-func TestNode_DrainsWhenAllGPUsDisappear(t *testing.T) {
+func TestNode_IsOutOfServiceWhileAllGPUsAreGone(t *testing.T) {
 	gpus := []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}
 	for name, declared := range map[string][]gres.Device{"detected": nil, "declared": gpus} {
 		t.Run(name, func(t *testing.T) {
@@ -91,15 +91,14 @@ func TestNode_DrainsWhenAllGPUsDisappear(t *testing.T) {
 			c := withTable(0, partition.Hardware{})
 			c.Cluster.Nodes[1].GRES.Devices = declared
 			h.must(c)
-			for _, detected := range [][]gres.Device{nil, nil, gpus} {
+			var available []bool
+			for _, detected := range [][]gres.Device{nil, gpus, nil, nil, gpus} {
 				registration := h.registerCmd("x1", 4)
 				registration.GRES.GRES.Devices = detected
 				h.must(registration)
-				wantEqual(t, "available", h.node("x1").Available(), true)
+				available = append(available, h.node("x1").Available())
 			}
-			h.must(h.registerCmd("x1", 4))
-			wantEqual(t, "available, reason", []any{h.node("x1").Available(), h.node("x1").Reason},
-				[]any{false, "has fewer resources than before: gres/gpu 0 of 2"})
+			wantEqual(t, "available", available, []bool{true, true, false, false, true})
 		})
 	}
 }
