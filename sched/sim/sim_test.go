@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand"
 	"slices"
+	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -359,5 +360,13 @@ func TestRun_DuplicateEndEvent(t *testing.T) {
 	}
 	if r := p.finish(); len(r.Spans) != 1 || r.Unstarted != 0 {
 		t.Errorf("%d attempts, %d jobs that never ran; want 1 and none", len(r.Spans), r.Unstarted)
+	}
+}
+
+func TestRun_RefusesNodesWithoutDeclaredHardware(t *testing.T) {
+	c := gpuCluster()
+	c.Nodes[1] = partition.Node{Name: "n2", Omitted: partition.AllNodeKeys}
+	if _, err := Run(&Setup{Cluster: c, Budget: Budget()}); err == nil || !strings.Contains(err.Error(), "node n2") {
+		t.Errorf("got %v, want an error about n2", err)
 	}
 }

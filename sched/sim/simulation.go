@@ -68,6 +68,9 @@ func newSimulation(setup *Setup) (*simulation, error) {
 	s.updateView()
 	s.result.Spans = make([]Span, 0, len(setup.Tasks)) // most jobs run once
 	for n := range s.machine.Current().Nodes() {
+		if n.AwaitsHardware() && (setup.Live == nil || setup.Live.snap.NodeByName(n.Name) == nil) {
+			return nil, fmt.Errorf("node %s: a simulated node detects no hardware; give its [[node]] table cpus, memory and any gres", n.Name)
+		}
 		size := Resources{CPUs: n.Size().CPUs}
 		for _, d := range n.GRES.Devices {
 			if d.Name == gres.GPU {

@@ -62,7 +62,7 @@ func TestGRES_AnyAcceleratorIsChosenByLinks(t *testing.T) {
 		}
 		tc := newTwoNodeCluster(t, acceleratorNodeConfig+`gres = ["`+name+`:3"]`)
 		c := &state.NodeRegister{Name: "g1", BootID: "b", Journal: "j"}
-		c.GRES.GRES = m.Relabel(tc.Snapshot().NodeByName("g1").GRES.Devices)
+		c.GRES.GRES = m.Inventory
 		tc.MustApply(t, c)
 		if got := tc.sbatch("gres=" + name + ":2").Alloc.Nodes[0].GRES[0].Index; got.Has(1) {
 			t.Errorf("got %s %v, want the two on the same PCIe switch", name, got.Slice())
