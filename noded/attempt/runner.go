@@ -261,6 +261,7 @@ func (a *runner) killScript() {
 // the exit.
 func (a *runner) killAll() {
 	a.kills.wholeJob.Store(true)
+	a.set.Steps.NoteSignal(a.key, nil, unix.SIGKILL)
 	if a.script != nil && a.script.abortTeardown != nil {
 		a.script.abortTeardown()
 	}

@@ -39,7 +39,7 @@ func (t *task) noteEnd(e *shepherd.Event) {
 		t.end.at = e.Exited.Time()
 	}
 	// The exit time has a resolution of a millisecond, and a task can die of the signal sooner.
-	isTerminated := e.Exited != nil && (e.Exited.Signal == uint32(unix.SIGTERM) || e.Exited.Signal == uint32(unix.SIGKILL) && t.step.killed)
+	isTerminated := e.Exited != nil && (e.Exited.Signal == uint32(unix.SIGTERM) || e.Exited.Signal == uint32(unix.SIGKILL) && (t.step.killed || t.step.killedAtOnce))
 	if stopped := t.step.stoppedAt; !stopped.IsZero() && (isTerminated || stopped.Before(t.end.at)) {
 		t.end.at = stopped
 		t.end.isStopped = true
@@ -50,19 +50,20 @@ func (t *task) noteEnd(e *shepherd.Event) {
 // NoteSignal is called before a signal is sent to one step or, if only is nil, to all steps of an attempt. Tasks that
 // end after they were asked to have not failed.
 func (r *Runner) NoteSignal(attempt shepherd.Key, only *uint32, sig unix.Signal) {
-	if sig != unix.SIGTERM && sig != unix.SIGINT && sig != unix.SIGHUP {
+	if sig != unix.SIGTERM && sig != unix.SIGINT && sig != unix.SIGHUP && sig != unix.SIGKILL {
 		return
 	}
 	for _, st := range r.steps.byAttempt(attempt) {
 		if matchesStep(st.taskKey(0), attempt, only) {
-			st.markStopped()
+			st.markStopped(sig)
 		}
 	}
 }
 
-func (st *step) markStopped() {
+func (st *step) markStopped(sig unix.Signal) {
 	if st.stoppedAt.IsZero() {
 		st.stoppedAt = time.Now()
+		st.killedAtOnce = sig == unix.SIGKILL
 	}
 }
 

@@ -32,7 +32,7 @@ func TestDescribeEnd_TaskThatExitsAheadOfSIGKILLCountsAsKilled(t *testing.T) {
 	} {
 		task := &task{step: &step{}}
 		if afterSIGTERM {
-			task.step.markStopped()
+			task.step.markStopped(unix.SIGTERM)
 		}
 		task.step.markKilled()
 		task.step.stoppedAt = task.step.stoppedAt.Add(-time.Second) // before the rounded exit time
@@ -41,5 +41,17 @@ func TestDescribeEnd_TaskThatExitsAheadOfSIGKILLCountsAsKilled(t *testing.T) {
 		if got := task.describeEnd().Exit; got != want {
 			t.Errorf("afterSIGTERM = %v: got %+v, want %+v", afterSIGTERM, got, want)
 		}
+	}
+}
+
+// A frozen job is ended by killing its whole cgroup, not its steps.
+func TestNoteSignal_TaskThatIsKilledWithItsJobHasNotFailed(t *testing.T) {
+	r := &Runner{steps: newStepTable()}
+	task := &task{step: &step{runner: r, grant: &api.Grant{Job: 1}}}
+	r.steps.add(task.step)
+	r.NoteSignal(task.step.attemptKey(), nil, unix.SIGKILL)
+	task.noteEnd(&shepherd.Event{Exited: &shepherd.Exit{Signal: uint32(unix.SIGKILL), EndMS: clock.MonotonicMS() - 2}})
+	if !task.end.isStopped || !task.end.isKilled {
+		t.Errorf("got %+v, want a task that was stopped with SIGKILL", task.end)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api"
 	"muster/job/failure"
 	"muster/noded/hook"
@@ -91,10 +93,7 @@ func (st *step) tearDownHooks(ctx context.Context, last *api.TaskExit) {
 // runs on the event loop.
 func (st *step) markKilled() {
 	st.killed = true
-	if st.stoppedAt.IsZero() {
-		st.killedAtOnce = true
-	}
-	st.markStopped()
+	st.markStopped(unix.SIGKILL)
 	if st.abortTeardown != nil {
 		st.abortTeardown()
 	}
