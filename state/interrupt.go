@@ -103,6 +103,10 @@ func (m *Machine) terminate(r *jobRow, c *job.Cancel, e lifecycle.Event) {
 
 // requestAction changes what follows an attempt that has ended. The caller stores the row.
 func (m *Machine) requestAction(r *jobRow, cause job.Cause, action job.Action) {
+	if r.WasRejected() && !r.IsTerminal() {
+		// The request replaces the cause, without which NODE_FAIL would say that a node failed under a running job.
+		r.setOutcome(job.Cancelled, job.ReasonNone)
+	}
 	m.interrupt(r, lifecycle.Event{Why: job.Interruption{Cause: cause}, Requested: action})
 }
 

@@ -180,3 +180,21 @@ func TestInconclusiveFailure_WaitsOnlyForNodesThatMayMatch(t *testing.T) {
 		}
 	}
 }
+
+func TestRejection_OvertakenByRequestIsNoNodeFailure(t *testing.T) {
+	for name, request := range map[string]func([]Target) Command{
+		"requeue":  func(targets []Target) Command { return &Requeue{Targets: targets, Hold: job.HeldByAdmin} },
+		"deadline": func(targets []Target) Command { return &Terminate{Targets: targets, FinalState: job.Deadline} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHarness(t)
+			id := h.submit(func(n *NewJob) { n.Request.Requeue = true })
+			h.start(id, "n1", "n2")
+			h.reject(id, "n1") // n2 has yet to release the job
+			h.must(request([]Target{{Job: id}}))
+			if got := h.job(id).Attempt.Outcome; got != job.Cancelled {
+				t.Errorf("the attempt ended as %s, want %s", got, job.Cancelled)
+			}
+		})
+	}
+}
