@@ -442,7 +442,16 @@ func (g *generator) checkIncidents() {
 			continue // it has ended with its leader, which has the incident
 		}
 		endedAttempt := func(i job.Incident) bool { return i.Attempt == j.Attempt.Number && i.Outcome != job.OutcomeContinued }
-		if !slices.ContainsFunc(g.h.incidents(j.ID), endedAttempt) {
+		incidents := g.h.incidents(j.ID)
+		// One failure is one incident, which belongs to the component that held the node.
+		for _, id := range g.h.m.Snapshot().otherComponents(j) {
+			for _, i := range g.h.incidents(id) {
+				if i.Node == j.Attempt.Result.FailedNode {
+					incidents = append(incidents, i)
+				}
+			}
+		}
+		if !slices.ContainsFunc(incidents, endedAttempt) {
 			g.Fatalf("attempt %d of job %d ended as %s without an incident", j.Attempt.Number, j.ID, j.State)
 		}
 	}
