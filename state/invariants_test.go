@@ -160,14 +160,15 @@ func checkInvariants(t tester, r *Snapshot) {
 }
 
 // checkConfiguring checks that a job is CONFIGURING exactly while it is active and waits for a
-// node to boot or stage in.
+// node to power up, reboot or stage in.
 func checkConfiguring(t tester, r *Snapshot, j *job.Job) {
 	t.Helper()
 	waits := slices.ContainsFunc(j.Alloc.Nodes, func(s job.Share) bool {
 		if s.Released || s.Leaving {
 			return false
 		}
-		return s.Staging || j.IsBooting() && r.Node(s.Node).Flags&partition.NodeRebootIssued != 0
+		n := r.Node(s.Node)
+		return s.Staging || j.IsBooting() && (n.Flags&partition.NodeRebootIssued != 0 || j.Alloc.AwaitsPower && n.IsOff())
 	})
 	if is := j.Flags&job.Configuring != 0; is && !j.State.IsActive() || j.State.IsActive() && is != waits {
 		t.Fatalf("job %d is %s, and waits for a node: %t", j.ID, job.StateName(j.State, j.Flags, false), waits)

@@ -19,6 +19,8 @@ import (
 // generator draws random commands that are mostly valid for the current state.
 type generator struct {
 	*rapid.T
+	endedTogether []*job.Job // records of array tasks that ended before they had their own IDs
+
 	h     *harness
 	boots int
 	ends  map[[2]uint64]int // number of outbox records per job and attempt
@@ -421,6 +423,9 @@ func (g *generator) checkEnds() {
 		}
 		k := [2]uint64{uint64(j.ID), uint64(j.Attempt.Number)}
 		g.ends[k]++
+		if j.Array.Pending != nil {
+			g.endedTogether = append(g.endedTogether, j)
+		}
 		if g.ends[k] > 1 {
 			g.Fatalf("attempt %d of job %d ended twice", j.Attempt.Number, j.ID)
 		}
@@ -465,11 +470,22 @@ func (g *generator) checkTerminal() {
 			over++
 		}
 		for a := range over {
-			if g.ends[[2]uint64{uint64(j.ID), uint64(a)}] != 1 {
+			if g.ends[[2]uint64{uint64(j.ID), uint64(a)}] != 1 && !g.endedWithOtherTasks(j, a) {
 				g.Fatalf("attempt %d of job %d finished but was not recorded: %+v", a, j.ID, j)
 			}
 		}
 	}
+}
+
+// endedWithOtherTasks reports whether an attempt of an array task is in a record that several tasks share.
+func (g *generator) endedWithOtherTasks(j *job.Job, attempt uint32) bool {
+	task := int(j.Array.Task)
+	if j.Array.Pending != nil {
+		task = j.Array.Pending.Max()
+	}
+	return slices.ContainsFunc(g.endedTogether, func(record *job.Job) bool {
+		return record.Array.JobID == j.Array.JobID && record.Attempt.Number == attempt && record.Array.Pending.Has(task)
+	})
 }
 
 // replay applies the log to a new machine, restoring it from a snapshot file at random points, and
