@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"muster/gres"
 	"muster/job"
 )
 
@@ -229,6 +230,36 @@ func (r *Rules) CheckBeside(components InUseSource, req *LimitRequest) Refusal {
 	c := r.newLimitCheck(components, req)
 	c.isolated = true
 	return c.checkFeasible()
+}
+
+// ExceedsPartOfGPUs reports whether a job takes a larger part of a limit on the CPUs, memory or billing of several jobs than
+// of their GPUs. Enough such jobs would reach that limit before the one on GPUs. If a level does not limit GPUs, the
+// lowest limit of the others counts.
+func (r *Rules) ExceedsPartOfGPUs(req *LimitRequest) bool {
+	var limits []TRESList
+	for l := range r.Levels(req) {
+		limits = append(limits, l.Limits.GrpTRES)
+		if q := l.QOS; q != nil {
+			limits = append(limits, q.PerUser.TRES, q.PerAccount.TRES)
+		}
+	}
+	var fewest uint64
+	for _, list := range limits {
+		if n, _ := list.Get(gres.GPUTRES); n > 0 && (fewest == 0 || n < fewest) {
+			fewest = n
+		}
+	}
+	own := req.Want.Get(gres.GPUTRES)
+	for _, list := range limits {
+		gpus, _ := list.Get(gres.GPUTRES)
+		gpus = cmp.Or(gpus, fewest)
+		for _, name := range [...]string{"cpu", "mem", "billing"} {
+			if limit, ok := list.Get(name); ok && gpus > own && own > 0 && req.Want.Get(name) > own*(limit/gpus) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // DefaultTimeLimit returns the time limit for a job that specifies none in a partition without a

@@ -69,7 +69,7 @@ func register(n *partition.Node, text string, found partition.Hardware, detected
 	}
 	table := n.Table
 	n.Table = nil
-	return n.Define(table, &partition.NodeReport{Hardware: found, GRES: *detected, Claim: claim})
+	return n.Define(table, &partition.NodeReport{Hardware: found, GRES: *detected, Claim: claim}, &partition.Policy{})
 }
 
 func TestNodeTable_OverridesOnlyItsKeys(t *testing.T) {

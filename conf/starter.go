@@ -20,8 +20,8 @@ type Starter struct {
 	MaxNodeCount uint32
 	User         string // user that the controllers switch to; "" omits the key
 	Order        string // value of [policy] order; "" omits the key
-	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, and def_share_per_gpu, for a file to which an
-	// administrator will add them.
+	// ExpectGPUs writes a billing weight for GPUs even if Nodes has none, and the settings by which a real cluster
+	// shares its GPU nodes.
 	ExpectGPUs    bool
 	SubmitOnNodes bool // value of [access] submit_on_nodes
 	// Administrators lists the users with administrator rights besides root.
@@ -73,9 +73,9 @@ func Init(w io.Writer, s Starter) error {
 	if s.SubmitOnNodes {
 		b.WriteString("\n[access]\n# Users log in to the nodes, and submit there.\nsubmit_on_nodes = true\n")
 	}
-	writePolicy(&b, s.Nodes, s.Order, s.Administrators)
+	writePolicy(&b, s)
 	if s.ExpectGPUs {
-		b.WriteString("# A job with GPUs that names no CPUs or memory gets its GPUs' share of the node.\ndef_share_per_gpu = true\n")
+		fmt.Fprintf(&b, gpuPolicy, memSpecPercent)
 	}
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
@@ -83,6 +83,23 @@ func Init(w io.Writer, s Starter) error {
 	_, err := io.WriteString(w, b.String())
 	return err
 }
+
+// memSpecPercent is the mem_spec_percent of a new cluster.
+const memSpecPercent = 5
+
+// gpuPolicy continues the [policy] table. It takes memSpecPercent.
+const gpuPolicy = `# A job with GPUs that names no CPUs or memory gets its GPUs' share of the node.
+def_share_per_gpu = true
+# An idle GPU keeps enough cores and memory to start a job, and the GPUs' shares
+# leave room for a small job.
+gpu_node_reserves = true
+# The part of each node's memory that stays with the system and login shells.
+mem_spec_percent = %d
+
+[gres]
+# A job that names only GPUs stays on one node if one is large enough.
+one_node = true
+`
 
 func writeController(b *strings.Builder, c Daemon) {
 	b.WriteString("\n[[controller]]\n")
@@ -136,14 +153,18 @@ tres_billing_weights = ["cpu=1"%s]
 // has this much for each CPU.
 const defaultMemoryPerCPU = 1000
 
-func writePolicy(b *strings.Builder, nodes []StarterNodes, order string, admins []string) {
+func writePolicy(b *strings.Builder, s Starter) {
 	share := uint64(0)
-	for _, n := range nodes {
-		if s := n.MemoryMB / n.cpus(); share == 0 || s < share {
-			share = s
+	for _, n := range s.Nodes {
+		mb := n.MemoryMB
+		if s.ExpectGPUs {
+			mb -= mb * memSpecPercent / 100
+		}
+		if perCPU := mb / n.cpus(); share == 0 || perCPU < share {
+			share = perCPU
 		}
 	}
-	if len(nodes) == 0 {
+	if len(s.Nodes) == 0 {
 		share = defaultMemoryPerCPU
 	}
 	fmt.Fprintf(b, `
@@ -156,14 +177,14 @@ def_mem_per_cpu = "%dM"
 # usually too low for InfiniBand and GPU libraries.
 propagate_except = ["MEMLOCK"]
 `, max(share, 1))
-	if len(admins) > 0 {
+	if len(s.Administrators) > 0 {
 		b.WriteString("# Users besides root who may change accounts and the configuration.\n")
-		writeList(b, "administrators", admins)
+		writeList(b, "administrators", s.Administrators)
 	}
-	if order != "" {
+	if s.Order != "" {
 		b.WriteString("# Start short jobs first, without starving long ones. Use \"slurm\" to order\n" +
 			"# jobs only by priority and submit time.\n")
-		writeString(b, "order", order)
+		writeString(b, "order", s.Order)
 	}
 }
 

@@ -209,6 +209,8 @@ type GRESRequest struct {
 	// MaxShare is set by the controller to the most that def_share_per_gpu gives the job for each GPU. The zero value means no
 	// bound; otherwise 0 CPUs means only those that its tasks need.
 	MaxShare GPUDefaults `wire:"11"`
+	// FitsOneNode is set by the controller if gres.one_node keeps the job on a single node.
+	FitsOneNode bool `wire:"12"`
 }
 
 // HasCounts reports whether g requests any GRES.

@@ -394,6 +394,7 @@ func (g *GRESRequest) Code(coder *wire.Coder) {
 	coder.String(9, &g.NodeText)
 	coder.String(10, &g.TaskText)
 	wire.Struct(coder, 11, &g.MaxShare)
+	coder.Bool(12, &g.FitsOneNode)
 	coder.Bool(80, &g.Implied)
 }
 

@@ -147,11 +147,11 @@ func (n *Node) IsExpected() bool {
 
 // Define returns n as defined by a table and a report, either of which may be nil: what the node has detected,
 // overridden by what it claims, overridden by the keys of the table. A change made with scontrol update is kept unless
-// the definition of the same attribute changes.
+// the definition of the same attribute changes. pol supplies the default of mem_spec.
 //
 // If no node can have the resulting hardware, Define returns n unchanged, and an error. It does not check that
 // declared hardware is present.
-func (n *Node) Define(table *NodeSpec, report *NodeReport) (Node, error) {
+func (n *Node) Define(table *NodeSpec, report *NodeReport, pol *Policy) (Node, error) {
 	next := *n
 	next.Table = table
 	next.Report = withSteadyMemory(report, n.Report)
@@ -160,6 +160,9 @@ func (n *Node) Define(table *NodeSpec, report *NodeReport) (Node, error) {
 	next.Declared, err = spec.hardware(next.Report)
 	if err != nil {
 		return *n, err
+	}
+	if !spec.Has(KeyMemSpec) {
+		next.Declared.MemSpecMB = next.Declared.MemoryMB * uint64(pol.MemSpecPercent) / 100
 	}
 	if !slices.Equal(before.Features, spec.Features) {
 		next.Features = spec.Features

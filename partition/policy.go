@@ -34,7 +34,10 @@ type Policy struct {
 	DefMemory   job.Memory      `wire:"10"`
 	MaxMemory   job.Memory      `wire:"11"`
 	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
-	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and by up to half to other jobs on the node. muster init writes true."`
+	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and in part to other jobs on the node. muster init writes true."`
+
+	GPUNodeReserves bool   `wire:"25" toml:"policy.gpu_node_reserves" default:"false" subject:"Memory and CPUs of jobs" doc:"Keep a quarter of its cores and half of its memory for each idle GPU, and leave room for a small job beside the shares of def_share_per_gpu. A job that needs more than the rest of a node may take from the reserve. muster init writes true."`
+	MemSpecPercent  uint32 `wire:"26" toml:"policy.mem_spec_percent" default:"0" max:"50" subject:"Memory and CPUs of jobs" doc:"Percentage of a node's memory that is reserved for the system, unless the node has mem_spec. muster init writes 5."`
 
 	Requeueing  RequeuePolicy `wire:"2" subject:"Requeueing"`
 	Tasks       TaskPolicy    `wire:"6" subject:"Tasks"`
@@ -131,6 +134,7 @@ type Tariff struct {
 type GRESPolicy struct {
 	Unconstrained bool     `wire:"1" toml:"gres.constrain" type:"negated" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
 	MixTypes      bool     `wire:"2" toml:"gres.one_type" type:"negated" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
+	OneNode       bool     `wire:"86" toml:"gres.one_node" default:"false" doc:"Keep a job that has --gpus, but names neither nodes nor tasks, on one node if one is large enough. If false, its GPUs may be on several nodes, as in Slurm. muster init writes true."`
 	UntypedSlices bool     `wire:"85" toml:"gres.untyped_slices" default:"false" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
 	IMEXChannels  uint32   `wire:"230" toml:"gres.imex_channel_count" default:"2048" max:"65535" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`
 	NICVariables  []string `wire:"3" toml:"gres.nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`

@@ -47,6 +47,7 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 	coder.Bool(2, &g.MixTypes)
 	wire.Texts(coder, 3, &g.NICVariables)
 	coder.Bool(85, &g.UntypedSlices)
+	coder.Bool(86, &g.OneNode)
 	wire.Uint(coder, 230, &g.IMEXChannels)
 }
 
@@ -264,6 +265,8 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Struct(coder, 16, &p.Preempt)
 	coder.Bool(23, &p.ConfigOverrides)
 	coder.Bool(24, &p.OneTaskPerCore)
+	coder.Bool(25, &p.GPUNodeReserves)
+	wire.Uint(coder, 26, &p.MemSpecPercent)
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	wire.Uint(coder, 151, &p.ReservationDepth)
 	coder.Bool(248, &p.KillInvalidDepend)

@@ -235,7 +235,7 @@ func (m *Machine) addNode(n partition.Node) job.NodeID {
 		n.Omitted = 0
 	}
 	n.Weight = n.Spec().Weight
-	n, _ = n.Define(n.Table, nil) // only a report can make it fail
+	n, _ = n.Define(n.Table, nil, &m.work.cluster.Policy) // only a report can make it fail
 	n.ID = m.work.counters.Node
 	m.work.counters.Node++
 	n.SetReason(n.Reason, partition.ControllerUser, m.work.now)

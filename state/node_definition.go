@@ -15,7 +15,7 @@ import (
 // putReported stores a registering node as its report defines it. The node keeps its definition if the new one is
 // impossible, or if its jobs would not fit, in which case putReported returns why.
 func (m *Machine) putReported(n partition.Node, report *partition.NodeReport) (conflict string) {
-	next, err := n.Define(n.Table, report)
+	next, err := n.Define(n.Table, report, &m.work.cluster.Policy)
 	// Lost hardware is more often a fault than intended. A cloud node is another machine each time.
 	isComparable := n.Report != nil && n.Flags&partition.NodeCloud == 0 && claimText(&n) == claimText(&next)
 	if err == nil && isComparable && hasLostAllGPUs(&n, report) { // no drain, because their driver may only be late
@@ -98,7 +98,7 @@ func ReconfigureNode(old, def *partition.Node, c *settings.Cluster) (partition.N
 		table = def.AsSpec()
 	case old.IsDynamic():
 		n.Scratch = c.Scratch.Base
-		return n, nil
+		return n.Define(n.Table, n.Report, &c.Policy)
 	default:
 		def = &partition.Node{Scratch: c.Scratch.Base}
 	}
@@ -110,7 +110,7 @@ func ReconfigureNode(old, def *partition.Node, c *settings.Cluster) (partition.N
 	n.GPUMonitor = def.GPUMonitor
 	n.SuspendTime = def.SuspendTime
 	n.ConfigureCloud(def)
-	return n.Define(table, n.Report)
+	return n.Define(table, n.Report, &c.Policy)
 }
 
 // CheckNodeTables returns an error if the configuration c is impossible for the hardware that a node has reported.

@@ -71,10 +71,14 @@ func (req *Requirements) RestrictedAllowance(h *Host, share *NodeShare) int {
 	if req.WholeNodes || req.WantsShards() {
 		return h.total.RestrictedCores
 	}
-	// The GPUs of --gpus are divided after the tasks, so assume an equal part.
+	return req.expectedGPUs(h, share) * int(h.Size.RestrictedCoresPerGPU)
+}
+
+// expectedGPUs returns the GPUs of a share. Those of --gpus are divided after the tasks, so until then it assumes an
+// equal part.
+func (req *Requirements) expectedGPUs(h *Host, share *NodeShare) int {
 	equalPart := (min(req.GRES.Job.Count(gres.GPU), 1<<30) + uint64(req.MinNodes) - 1) / uint64(req.MinNodes)
-	gpus := max(int(h.CountGPUs(&share.Resources)), int(equalPart))
-	return gpus * int(h.Size.RestrictedCoresPerGPU)
+	return max(int(h.CountGPUs(&share.Resources)), int(equalPart))
 }
 
 // UsableCores returns how many of the free cores a share may have.

@@ -10,8 +10,8 @@ import (
 
 // GPUShare says which resources a job gets in proportion to its GPUs (def_share_per_gpu).
 //
-// The user has not asked for them, so a job fits wherever half of its share is free, and is enlarged once its nodes are
-// chosen. Whether it fits thus depends on fixed amounts, which the scheduler's searches rely on.
+// The user has not asked for them, so a job fits wherever half of its share, or the reserve of its GPUs, is free, and is
+// enlarged once its nodes are chosen. Whether it fits thus depends on fixed amounts, which the scheduler's searches rely on.
 type GPUShare struct {
 	Cores, Memory bool            // see partition.Policy.GPUShareFor
 	Max           job.GPUDefaults // see job.GRESRequest.MaxShare
@@ -22,6 +22,9 @@ type GPUShare struct {
 func (h *Host) InstalledGPUs() (count int64) {
 	for _, k := range h.GPUs {
 		count += int64(h.Kinds[k].Total)
+		if h.IsDegraded() {
+			count += int64(h.blocked[k].Len())
+		}
 	}
 	return count
 }
@@ -45,10 +48,19 @@ func (req *Requirements) coresOfGPUs(h *Host, share *NodeShare) int {
 	return cores
 }
 
+// leastCoresOfGPUs returns the part of coresOfGPUs without which the job does not start.
+func (req *Requirements) leastCoresOfGPUs(h *Host, share *NodeShare) int {
+	cores := req.coresOfGPUs(h, share) / 2
+	if reserve := req.GPUReserve(h); reserve.Cores > 0 {
+		return min(cores, reserve.Times(h.CountGPUs(&share.Resources)).Cores)
+	}
+	return cores
+}
+
 // memoryOfGPUs is like coresOfGPUs for memory, in MB.
 func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
 	gpus := h.CountGPUs(&share.Resources)
-	mb := h.total.MemoryMB * gpus / max(1, h.InstalledGPUs())
+	mb := h.MemoryForGPUs(req.HasReserves && !req.WholeNodes) * gpus / max(1, h.InstalledGPUs())
 	return min(mb, cmp.Or(gpus*int64(req.Share.Max.MemoryMB), mb), cmp.Or(req.MaxMemory, req.MaxMemoryPerCPU*int64(share.CPUs), mb))
 }
 
@@ -59,8 +71,12 @@ func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
 	partOf := func(free int64) int64 {
 		return min(free, free*h.CountGPUs(&share.Resources)/max(1, h.CountGPUs(&c.Free)))
 	}
+	unreserved := req.unreservedFor(h, &c.Free, share)
+	if req.HasReserves && !req.Isolated {
+		unreserved.Cores -= h.roomForSmallJob().Cores
+	}
 	if req.Share.Cores {
-		cores := min(req.coresOfGPUs(h, share), int(partOf(int64(c.Free.Cores))), req.UsableCores(h, &c.Free, share))
+		cores := min(req.coresOfGPUs(h, share), int(partOf(int64(c.Free.Cores))), req.UsableCores(h, &c.Free, share), unreserved.Cores)
 		for ; cores*h.Threads > share.CPUs; cores-- {
 			larger := *share
 			larger.CPUs = cores * h.Threads
@@ -73,7 +89,7 @@ func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
 	if req.Share.Memory {
 		mb := req.memoryOfGPUs(h, share)
 		if req.TrackMemory {
-			mb = min(mb, partOf(c.Free.MemoryMB))
+			mb = min(mb, partOf(c.Free.MemoryMB), unreserved.MemoryMB)
 		}
 		share.MemoryMB = max(share.MemoryMB, mb)
 	}

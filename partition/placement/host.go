@@ -29,6 +29,7 @@ type Host struct {
 	idleSockets  *SocketResources
 	Restricted   *bitset.Set   // cores that only jobs with GPUs may use; nil if there are none
 	blocked      []*bitset.Set // devices out of service, indexed like Kinds; nil if there are none
+	gpuReserve   Reserve       // see findGPUReserve
 	total        Resources
 	key          string
 }
@@ -69,6 +70,7 @@ func (h *Host) complete() {
 	}
 	h.Restricted = h.findRestrictedCores()
 	h.total.RestrictedCores = h.Restricted.Len()
+	h.gpuReserve = h.findGPUReserve()
 	h.Sockets = h.findSockets()
 	if h.Sockets != nil {
 		h.idleSockets = h.FreeBySocket(nil, h.NewDeviceSets())
@@ -192,6 +194,9 @@ type Resources struct {
 	Sockets *SocketResources
 	// RestrictedCores counts those of a node's free Cores that are in Host.Restricted.
 	RestrictedCores int
+	// Reserved is what a node's idle GPUs keep of its free Cores and MemoryMB. It may exceed those. It is zero for an idle
+	// node, on which it restricts no job.
+	Reserved Reserve
 }
 
 // BlockedCores returns the cores that a job's share makes unavailable to other jobs. The caller

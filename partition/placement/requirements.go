@@ -53,6 +53,7 @@ type Requirements struct {
 	TasksBound                     bool // set by BindTasks
 	IsHealthTest                   bool // the job runs a site-defined test
 	MixTypes                       bool // a request without a GPU type may get several types
+	HasReserves                    bool // see Reserve
 }
 
 // WantsShards reports whether the job requests GPU shards.
@@ -94,6 +95,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	}
 	req.SetTask(task)
 	req.Share.Max = r.GRES.MaxShare
+	req.HasReserves = pol.GPUNodeReserves
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
 	req.setGRES(&r.GRES, s)
@@ -108,6 +110,9 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 		req.TasksPerNode = maxOccurrences(r.Placement.Nodes)
 	}
 	req.setNodeCounts(s, len(r.Placement.Nodes))
+	if r.GRES.FitsOneNode {
+		req.MaxNodes = req.MinNodes
+	}
 	req.setMinCPUs(s)
 	req.limitMemory(pol.MaxMemoryFor(p), cpusForMemory)
 	// On a single node, per-job GRES equal per-node GRES, which are much faster to place.
@@ -326,7 +331,7 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 	usable := task.UsableThreads(h.Threads)
 	needed := cpus
 	if req.Share.Cores && !req.Share.AcceptsFewer {
-		cpus = max(cpus, req.coresOfGPUs(h, share)/2*usable)
+		cpus = max(cpus, req.leastCoresOfGPUs(h, share)*usable)
 	}
 	share.Cores = task.Cores(counted, cpus, h.Threads)
 	share.CPUs = cpus
@@ -358,7 +363,8 @@ func (req *Requirements) ComputeShare(h *Host, free *Resources, tasks int, extra
 	if req.Share.Memory {
 		share.MemoryMB = max(req.memoryMB(h, needed, gpus), req.memoryOfGPUs(h, share)/2)
 	}
-	return share.MemoryMB <= h.total.MemoryMB && (req.MaxMemory == 0 || share.MemoryMB <= req.MaxMemory)
+	isAllowed := share.MemoryMB <= h.total.MemoryMB && (req.MaxMemory == 0 || share.MemoryMB <= req.MaxMemory)
+	return isAllowed && req.LeavesReserve(h, free, share)
 }
 
 func (req *Requirements) computeGRES(h *Host, free *Resources, tasks int, extra []int64, share *NodeShare) bool {

@@ -177,7 +177,7 @@ func (d *demand) describeShortage(v *view.View) string {
 	}
 	roomy := d.nodesWithRoom(v)
 	if d.place(v, roomy, func(i int) placement.Resources { return freeNow(&v.Nodes[i]) }) != nil {
-		return ""
+		return d.describeReserve(v, roomy)
 	}
 	if d.need.Contiguous && len(roomy) >= d.minNodes {
 		return fmt.Sprintf("%d nodes have room, but too few of them are consecutive (--contiguous)", len(roomy))
@@ -203,6 +203,22 @@ func (d *demand) describeShortage(v *view.View) string {
 		return onlyNodes(len(roomy), "has", "have") + " all of that free at once"
 	}
 	return fmt.Sprintf("the %s with room cannot hold all of it", english.Count(len(roomy), "node"))
+}
+
+// describeReserve returns what idle GPUs keep of the nodes that have room for the job, or "" if they leave it enough.
+func (d *demand) describeReserve(v *view.View, roomy []int) string {
+	var gpus int64
+	withReserve := func(i int) placement.Resources {
+		h := v.Nodes[i].Host
+		free := freeNow(&v.Nodes[i])
+		free.Reserved = d.need.GPUReserve(h).Times(h.CountGPUs(&free))
+		gpus += max(0, h.CountGPUs(&free))
+		return free
+	}
+	if d.place(v, roomy, withReserve) != nil {
+		return ""
+	}
+	return fmt.Sprintf("too few CPUs or too little memory would be left for %s on %s (gpu_node_reserves)", english.Count(gpus, "idle GPU"), v.FormatNodes(roomy))
 }
 
 // describeLack returns how the free amount of one resource falls short, or "" if it suffices.

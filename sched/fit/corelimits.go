@@ -44,6 +44,39 @@ func (f *Finder) limitCores(q *Query, node int, from, to job.Time, free *placeme
 	free.RestrictedCores = max(0, free.Cores-max(0, unrestricted))
 }
 
+// markReserved sets free.Reserved to what a node's idle GPUs keep during [from, to). It counts the planned jobs, so that
+// a backfilled job cannot leave them only reserved resources. The cores of an advance reservation are its jobs' own.
+func (f *Finder) markReserved(q *Query, node int, from, to job.Time, free *placement.Resources) {
+	free.Reserved = placement.Reserve{}
+	if !q.needsReserve || q.extraCores != nil || f.poolOf(q).hasCores() {
+		return
+	}
+	h := f.host(node)
+	perGPU := q.Need.GPUReserve(h)
+	unreserved := f.profile.Node(node).MinUnreserved(from, to, perGPU, h.GPUs)
+	if perGPU.Cores > 0 {
+		free.Reserved.Cores = max(0, free.Cores-unreserved.Cores)
+	}
+	if perGPU.MemoryMB > 0 {
+		free.Reserved.MemoryMB = max(0, free.MemoryMB-unreserved.MemoryMB)
+	}
+}
+
+// mayNeedReserve reports whether idle GPUs can keep the query's job off free resources; see placement.Reserve.
+func (q *Query) mayNeedReserve(share *placement.NodeShare) bool {
+	need := q.Need
+	isFixed := len(need.GRES.Job) == 0 && (need.Tasks == 0 || need.MaxNodes == 1) && !need.Share.Cores && !need.Share.Memory
+	for h := range q.set.hosts {
+		total := h.Total()
+		switch {
+		case need.GPUReserve(h) == placement.Reserve{}:
+		case !isFixed, !need.ComputeShare(h, &total, need.MinTasksPerNode(), nil, share), need.MayNeedReserve(h, share):
+			return true
+		}
+	}
+	return false
+}
+
 // restrictedAmongFree returns how many of the cores that a node has free throughout [from, to) must count as
 // restricted. Planned jobs are assumed to take ordinary cores, or else backfilled jobs would take those from them.
 func (f *Finder) restrictedAmongFree(node int, from, to job.Time) int {

@@ -18,18 +18,19 @@ const maxBounds = 96
 
 // size is a request reduced to comparable quantities.
 type size struct {
-	perNode     profile.Amount
-	gpuType     string
-	takesSlices bool
-	wholeNodes  bool
-	nodes       int
-	duration    job.Time
+	perNode      profile.Amount
+	gpuType      string
+	takesSlices  bool
+	wholeNodes   bool
+	needsReserve bool // more GPUs may then make a job fit, since they bring their reserve
+	nodes        int
+	duration     job.Time
 }
 
 // within reports whether s needs no more of anything than o.
 func (s *size) within(o *size) bool {
 	perNode := s.perNode.Cores <= o.perNode.Cores && s.perNode.MemoryMB <= o.perNode.MemoryMB && s.perNode.GPUs <= o.perNode.GPUs
-	if !perNode || s.nodes > o.nodes || s.duration > o.duration {
+	if !perNode || s.nodes > o.nodes || s.duration > o.duration || s.needsReserve && s.perNode.GPUs != o.perNode.GPUs {
 		return false
 	}
 	// A request without a type accepts every GPU but MIG slices.
@@ -47,7 +48,7 @@ func (q *Query) size() (size, bool) {
 	if q.uneven || !q.interchangeable || derived || ownNodes || splitsTasks || otherResources {
 		return size{}, false
 	}
-	s := size{perNode: q.perNode, wholeNodes: need.WholeNodes || need.Isolated, nodes: q.MinNodes, duration: view.Duration(q.Limit)}
+	s := size{perNode: q.perNode, wholeNodes: need.WholeNodes || need.Isolated, needsReserve: q.needsReserve, nodes: q.MinNodes, duration: view.Duration(q.Limit)}
 	for _, item := range need.GRES.Node {
 		if item.Name != gres.GPU {
 			return size{}, false

@@ -225,6 +225,7 @@ func (f *Finder) addCandidate(q *Query, node int, required bool, from, to job.Ti
 		free.Cores = f.coresIncludingShared(node, q.extraCores(node), to)
 	}
 	f.limitCores(q, node, from, to, free)
+	f.markReserved(q, node, from, to, free)
 	return c
 }
 

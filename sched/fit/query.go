@@ -60,6 +60,7 @@ type Query struct {
 	interchangeable bool // whether the job fits depends on what nodes have free, not on which they are
 	firstFit        bool // the first nodes that suffice are the best
 	uniform         bool // see takesUniformShares
+	needsReserve    bool // see mayNeedReserve
 
 	// Set only in derived queries.
 	until      job.Time                    // when the job ends whatever its start; 0 if it is not running
@@ -118,6 +119,7 @@ func (f *Finder) NewQuery(t Target) *Query {
 	}
 	q.setTotals(&f.share)
 	q.setPerNode(&f.share)
+	q.needsReserve = q.mayNeedReserve(&f.share)
 	f.setBlockSize(q)
 
 	q.interchangeable = q.hasInterchangeableNodes()
@@ -371,15 +373,16 @@ func countsUpTo(counts []uint32, limit int) []uint32 {
 // demand returns the conditions by which the profile narrows a search for the query.
 func (q *Query) demand() *profile.Demand {
 	d := &profile.Demand{
-		Nodes:    q.Nodes,
-		MinNodes: q.MinNodes,
-		Totals:   q.totals,
-		Limit:    q.Limit,
-		Need:     q.Need,
-		Licenses: &q.Target.Class.Licenses,
-		Access:   q.access(),
-		Filter:   q.filter,
-		FirstFit: q.firstFit && (q.Need.MaxNodes == 1 || q.Need.Tasks <= 1),
+		Nodes:        q.Nodes,
+		MinNodes:     q.MinNodes,
+		Totals:       q.totals,
+		Limit:        q.Limit,
+		Need:         q.Need,
+		Licenses:     &q.Target.Class.Licenses,
+		Access:       q.access(),
+		NeedsReserve: q.needsReserve,
+		Filter:       q.filter,
+		FirstFit:     q.firstFit && !q.needsReserve && (q.Need.MaxNodes == 1 || q.Need.Tasks <= 1),
 	}
 	if q.filter != nil {
 		d.Locality = q.locality()

@@ -17,7 +17,7 @@ func (q *Query) takesUniformShares() bool {
 	need := q.Need
 	byTopology := q.interchangeable && q.spansNetwork() && !q.usesBlocks()
 	fixedShare := !q.uneven && need.Tasks == 0 && !need.Overcommit && !need.WholeNodes && !need.Isolated
-	if !byTopology || !fixedShare || q.LimitsCores() || len(need.GRES.Task) > 0 {
+	if !byTopology || !fixedShare || q.LimitsCores() || q.needsReserve || len(need.GRES.Task) > 0 {
 		return false
 	}
 	if len(need.GRES.Node) == 0 {

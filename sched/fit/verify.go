@@ -68,7 +68,7 @@ func (q *Query) ExceedsSwitches(s *Slot) bool {
 // IsFree reports whether all resources of a slot are free for the query's job. It counts no steps,
 // because its work depends on which timelines earlier cycles left shared.
 func (f *Finder) IsFree(q *Query, s *Slot) bool {
-	onlyAmountsMatter := !f.cluster.hasShards && !q.Need.SocketBound() && !q.LimitsCores()
+	onlyAmountsMatter := !f.cluster.hasShards && !q.Need.SocketBound() && !q.LimitsCores() && !q.needsReserve
 	for i := range s.Nodes {
 		a := &s.Nodes[i]
 		if onlyAmountsMatter && i > 0 {
@@ -104,6 +104,10 @@ func (f *Finder) isShareFree(q *Query, s *Slot, a *placement.Assignment) bool {
 		return false
 	}
 	if q.Need.SocketBound() && !q.Need.FitsSockets(h, f.freeBySocket(q, node, s.Start), &a.NodeShare) {
+		return false
+	}
+	f.markReserved(q, node, s.Start, s.End, &c.Free)
+	if !q.Need.LeavesReserve(h, &c.Free, &a.NodeShare) {
 		return false
 	}
 	if s.Start > f.now || !q.LimitsCores() {

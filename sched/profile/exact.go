@@ -154,6 +154,12 @@ func (s *exactSearch) growsUntil(start job.Time) job.Time {
 		for seg := range s.timelines(d) {
 			decrease = seg.nextDecrease(end, decrease)
 		}
+		if d.NeedsReserve { // a GPU that becomes idle may keep more than its job frees
+			for _, node := range d.Nodes.List {
+				h := s.profile.view.Nodes[node].Host
+				decrease = s.profile.nodes[node].seg.nextDecreaseOfUnreserved(end, decrease, d.Need.GPUReserve(h), h.GPUs)
+			}
+		}
 		for begin := range s.blockedIntervals(d, end) {
 			decrease = min(decrease, max(begin, end))
 		}

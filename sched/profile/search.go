@@ -22,6 +22,8 @@ type Demand struct {
 	Need     *placement.Requirements
 	Licenses *partition.LicenseRequest
 	Access   Access
+	// NeedsReserve is set if idle GPUs can keep the job off free resources; see placement.Reserve.
+	NeedsReserve bool
 
 	// Filter, if not nil, selects the search on the grid, to which the remaining fields apply.
 	Filter *Filter

@@ -2,6 +2,7 @@ package profile
 
 import (
 	"iter"
+	"math"
 	"slices"
 
 	"muster/job"
@@ -40,6 +41,12 @@ func (v vector) sumDevices(kinds []int) int64 {
 		sum += v[2+k]
 	}
 	return sum
+}
+
+// unreserved returns the cores and memory that are free besides a reserve for each free GPU.
+func (v vector) unreserved(perGPU placement.Reserve, gpuKinds []int) placement.Reserve {
+	reserved := perGPU.Times(v.sumDevices(gpuKinds))
+	return placement.Reserve{Cores: int(v.cores()) - reserved.Cores, MemoryMB: v.memory() - reserved.MemoryMB}
 }
 
 func (v vector) copyTo(out *placement.Resources) {
@@ -82,6 +89,19 @@ func (t *Timeline) MinFree(from, to job.Time, out *placement.Resources) {
 			out.Devices[k] = min(out.Devices[k], n)
 		}
 	}
+}
+
+// MinUnreserved returns the least cores and memory that are free during [from, to), besides a reserve for each free GPU.
+// The amounts may be negative.
+func (t *Timeline) MinUnreserved(from, to job.Time, perGPU placement.Reserve, gpuKinds []int) placement.Reserve {
+	s := t.seg
+	least := placement.Reserve{Cores: math.MaxInt, MemoryMB: math.MaxInt64}
+	first := s.find(from)
+	for i := first; i == first || i < len(s.starts) && s.starts[i] < to; i++ {
+		r := s.at(i).unreserved(perGPU, gpuKinds)
+		least = placement.Reserve{Cores: min(least.Cores, r.Cores), MemoryMB: min(least.MemoryMB, r.MemoryMB)}
+	}
+	return least
 }
 
 // MinCores returns the number of cores that are free throughout [from, to), at least 0.
@@ -259,6 +279,17 @@ func (s *segments) nextDecrease(from, before job.Time) job.Time {
 			if n < previous[k] {
 				return s.starts[i]
 			}
+		}
+	}
+	return before
+}
+
+// nextDecreaseOfUnreserved is like nextDecrease for the result of vector.unreserved.
+func (s *segments) nextDecreaseOfUnreserved(from, before job.Time, perGPU placement.Reserve, gpuKinds []int) job.Time {
+	for i := s.find(from-1) + 1; i < len(s.starts) && s.starts[i] < before; i++ {
+		previous, r := s.at(i-1).unreserved(perGPU, gpuKinds), s.at(i).unreserved(perGPU, gpuKinds)
+		if r.Cores < previous.Cores || r.MemoryMB < previous.MemoryMB {
+			return s.starts[i]
 		}
 	}
 	return before

@@ -276,6 +276,9 @@ func (tx *transaction) addQOS() error {
 		}
 		qos := q
 		qos.Name = name
+		if err := checkPreemptLoop(&qos); err != nil {
+			return err
+		}
 		qos.Description = orDefault(q.Description, name)
 		if len(tx.changes) == 0 {
 			tx.printf(" Adding QOS(s)\n")

@@ -53,6 +53,11 @@ func setPreemptList(q *accounting.QOS, p api.Pair) error {
 		return err
 	}
 	q.Preempt = edit.apply(q.Preempt)
+	return checkPreemptLoop(q)
+}
+
+// checkPreemptLoop rejects a QOS that preempts itself.
+func checkPreemptLoop(q *accounting.QOS) error {
 	if slices.Contains(q.Preempt, q.Name) {
 		return api.Invalid("sacctmgr: error: QOS Preemption loop detected\n Error with request: QOS Preemption loop detected")
 	}

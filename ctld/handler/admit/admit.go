@@ -60,6 +60,7 @@ func (s *submission) admit(req *job.Request) error {
 		{s.hasNewAssociation, s.resolveAssociation},
 		{s.hasNewAssociation || req.WCKey != s.old.Request.WCKey, s.resolveWCKey},
 		{s.hasNewAssociation || req.Reservation != s.old.Request.Reservation, s.checkQOSFlags},
+		{hasNewTerms, s.forgetOneNode},
 		{hasNewTerms, s.checkReservation},
 		{hasNewTerms, s.checkPartitions},
 		{hasNewTerms, s.defaultTimeLimit},
@@ -68,6 +69,7 @@ func (s *submission) admit(req *job.Request) error {
 		{true, s.unlessFailedBefore(s.checkCheckpointSignal, checkBatchOnly)},
 		{isNew, s.completeNewJob},
 		{hasNewTerms, s.defaultGPUShare},
+		{hasNewTerms, s.preferOneNode},
 		{hasNewTerms, s.checkLimits},
 		{!isNew && hasNewTerms || s.hasNewOptions, s.checkUpdatedComponent},
 	} {

@@ -183,6 +183,9 @@ func (s *submission) nodeConfigError(need *placement.Requirements, hosts []place
 	case int64(minNodeMemory(need)) > memory:
 		prefix = "Memory specification can not be satisfied\n"
 		hint = fmt.Sprintf(tooLarge, describeNodeMemory(need), english.Megabytes(memory))
+		if slices.ContainsFunc(hosts, func(h placement.Candidate) bool { return h.Host.Size.MemoryMB >= minNodeMemory(need) }) {
+			hint += " for jobs, and keep the rest for the system (MemSpecLimit); request less, or all of that with --mem=0"
+		}
 	case neededCPUs > cpus:
 		prefix = "CPU count per node can not be satisfied\n"
 		hint = fmt.Sprintf(tooLarge, english.Count(neededCPUs, "CPU"), cpus)

@@ -65,3 +65,25 @@ func newShareCore(t *testing.T) *handlertest.Core {
 	c.MustApply(t, &state.Configure{Cluster: cluster})
 	return c
 }
+
+// Jobs with default shares reach a limit on GPUs before those on the CPUs and memory that they did not ask for.
+func TestSubmit_GPUSharesDivideLimits(t *testing.T) {
+	for _, limits := range [][]string{
+		{"qos normal set maxtresperuser=cpu=4,gres/gpu=4"},
+		{"account phys set grptres=mem=2000,gres/gpu=4"},
+		{"qos normal set maxtresperuser=gres/gpu=4", "user alice set grptres=cpu=4"},
+	} {
+		c := newShareCore(t)
+		for _, limit := range limits {
+			if _, err := c.Sacctmgr(t, 0, "modify "+limit); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for range 5 {
+			mustSubmit(t, c, func(j *api.SubmitJob) { j.Request.GRES.PerJob = gpus(1) })
+		}
+		if starts := sched.Schedule(feed.New().Update(c.Snapshot()), c.Now(), sched.Budget{}).Starts; len(starts) != 4 {
+			t.Errorf("%q: %d jobs started, want 4", limits, len(starts))
+		}
+	}
+}

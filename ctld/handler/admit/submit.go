@@ -266,6 +266,7 @@ func (s *submission) admitNew(ctx context.Context, j *api.SubmitJob, out *state.
 	req.Recovery.IsSignalImplied = false
 	req.HealthTest = nil
 	req.GRES.MaxShare = job.GPUDefaults{}
+	req.GRES.FitsOneNode = false
 	if e := req.Endpoint; e != nil {
 		req.Endpoint = &job.Endpoint{ReadyPath: e.ReadyPath}
 	}

@@ -42,7 +42,7 @@ func (s *Session) define(snap *state.Snapshot, n *partition.Node) (partition.Nod
 	if err != nil {
 		return partition.Node{}, fmt.Errorf("invalid --conf: %w", err)
 	}
-	return n.Define(n.Table, report)
+	return n.Define(n.Table, report, &snap.Cluster().Policy)
 }
 
 // nodeClaim returns what the session's hello claims about node n. With an error, it returns the node's previous claim, on

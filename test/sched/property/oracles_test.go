@@ -99,6 +99,7 @@ func (s *simulation) hasRoom(node job.NodeID, list []booking, at job.Time, cpus,
 	n := s.Snapshot().Node(node)
 	// Only the shares of GPUs can exhaust the memory.
 	hasShares := s.Snapshot().Cluster().Policy.SharePerGPU
+	hasReserves := s.Snapshot().Cluster().Policy.GPUNodeReserves && cpus > 0
 	memoryMB := max(100*cpus, int(n.Size().MemoryMB)*gpus/len(n.GRES.Devices)/2)
 	for _, x := range list {
 		if x.from <= at && at < x.to {
@@ -111,6 +112,10 @@ func (s *simulation) hasRoom(node job.NodeID, list []booking, at job.Time, cpus,
 		if d.Name == "gpu" {
 			gpus--
 		}
+	}
+	if all, idle := len(n.GRES.Devices), max(0, -gpus); hasReserves { // some jobs may take from them, so this is cautious
+		cpus += idle * max(1, int(n.Size().CPUs)/all/4)
+		memoryMB += idle * int(n.Size().MemoryMB) / all / 2
 	}
 	return cpus <= int(n.Size().CPUs) && gpus <= 0 && (!hasShares || memoryMB <= int(n.Size().MemoryMB))
 }

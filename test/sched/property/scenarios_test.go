@@ -6,6 +6,7 @@ func scenarios() map[string]scenario {
 		preempt  = "preempt = \"qos\"\n"
 		balanced = "order = \"balanced\"\n"
 		share    = "def_share_per_gpu = true\n"
+		reserves = share + "gpu_node_reserves = true\n"
 		weighted = "[priority]\nqos = 1000\n"
 		aging    = "[priority]\nage = 1000\nmax_age = \"10m\"\njob_size = 1000\n"
 		tiered   = aging + "qos_tier = true\n"
@@ -96,6 +97,8 @@ func scenarios() map[string]scenario {
 		"share-preempt":    {conf: share + preempt + weighted, sacctmgr: defaultQOS, options: ranked},
 		"share-limit":      {conf: share, limit: "account phys set grptres=cpu=16", options: []string{"account=bio", "nodes=2"}},
 		"share-cores":      {conf: share, reservations: []string{half + "CoreCnt=CORES"}, options: []string{"", "reservation=r0 nodes=1 cpus-per-task=2"}},
+		"reserves":         {conf: reserves},
+		"reserves-preempt": {conf: reserves + preempt + weighted, sacctmgr: defaultQOS, options: ranked},
 		"sockets":          {options: boundGPUs},
 		"limit-cpus":       {limit: "account phys set grptres=cpu=16", options: []string{"account=bio", "nodes=2"}},
 		"limit-balanced":   {conf: balanced, limit: "account phys set grpjobs=2", options: []string{"account=bio", ""}},
@@ -126,6 +129,7 @@ func regressionRuns() map[string][]runParams {
 		"preempt-throttle": {{4, 24, 0}},
 		"preempt-tier":     {{4, 24, 1}},
 		"replace":          {{4, 24, 46}},
+		"reserves":         {{4, 24, 26}},
 		"share-limit":      {{4, 24, 18}},
 		"sockets":          {{8, 72, 4}, {8, 72, 11}, {8, 72, 17}},
 		"suspend":          {{4, 24, 36}, {8, 72, 44}},

@@ -1,0 +1,96 @@
+package placement
+
+// With gpu_node_reserves, jobs with and without GPUs leave each other room on a node. Each idle GPU keeps the least
+// with which a job that names only GPUs starts, and the default shares of the GPUs leave room for a small job.
+
+// Reserve is an amount of a node's cores and memory.
+type Reserve struct {
+	Cores    int
+	MemoryMB int64
+}
+
+// smallJobFraction is the inverse of the part of a node that the default shares leave. It is at least one core.
+const smallJobFraction = 32
+
+// roomForSmallJob returns what the default shares of a host's GPUs leave to other jobs.
+func (h *Host) roomForSmallJob() Reserve {
+	if int64(h.Cores) <= h.InstalledGPUs() {
+		return Reserve{}
+	}
+	cores := max(1, h.Cores/smallJobFraction)
+	return Reserve{Cores: cores, MemoryMB: h.total.MemoryMB / int64(max(h.Cores/cores, smallJobFraction/2))}
+}
+
+// MemoryForGPUs returns the memory in MB that the default shares of the host's GPUs divide.
+func (h *Host) MemoryForGPUs(hasReserves bool) int64 {
+	if hasReserves {
+		return h.total.MemoryMB - h.roomForSmallJob().MemoryMB
+	}
+	return h.total.MemoryMB
+}
+
+// findGPUReserve returns what each idle GPU keeps: a quarter of its cores, and half of its memory. Too few cores only
+// slow a job down, whereas too little memory kills it. RestrictedCoresPerGPU replaces the cores.
+func (h *Host) findGPUReserve() (r Reserve) {
+	gpus := h.InstalledGPUs()
+	if gpus == 0 {
+		return r
+	}
+	if perGPU := h.Cores / int(gpus); perGPU > 0 && h.Restricted == nil {
+		r.Cores = max(1, perGPU/4)
+	}
+	r.MemoryMB = (h.MemoryForGPUs(true) + 2*gpus - 1) / (2 * gpus)
+	return r
+}
+
+// GPUReserve returns what the job must leave to each idle GPU of a host. It is zero if nothing.
+func (req *Requirements) GPUReserve(h *Host) Reserve {
+	if !req.HasReserves || req.WholeNodes || req.Isolated || req.IsHealthTest || req.WantsShards() {
+		return Reserve{}
+	}
+	r := h.gpuReserve
+	if !req.TrackMemory {
+		r.MemoryMB = 0
+	}
+	return r
+}
+
+// Times returns the reserve of a number of GPUs.
+func (r Reserve) Times(gpus int64) Reserve {
+	gpus = max(0, gpus)
+	return Reserve{Cores: r.Cores * int(gpus), MemoryMB: r.MemoryMB * gpus}
+}
+
+// MayNeedReserve reports whether the idle GPUs of a host can keep a share off resources that are free.
+func (req *Requirements) MayNeedReserve(h *Host, share *NodeShare) bool {
+	each := req.GPUReserve(h)
+	gpus := h.CountGPUs(&share.Resources)
+	own := each.Times(gpus)
+	exceeds := each.Cores > 0 && share.Cores > own.Cores || each.MemoryMB > 0 && share.MemoryMB > own.MemoryMB
+	return exceeds && gpus < h.CountGPUs(&h.total)
+}
+
+// LeavesReserve reports whether a share leaves free.Reserved to the GPUs that stay idle. A share that is larger than
+// what the reserve leaves of the idle node may take from the reserve, once all the rest is free. So every job that fits
+// on the idle node can start, and a larger job never fits where a smaller one with as many GPUs does not.
+func (req *Requirements) LeavesReserve(h *Host, free *Resources, share *NodeShare) bool {
+	if free.Reserved == (Reserve{}) {
+		return true
+	}
+	each := req.GPUReserve(h)
+	own, all := each.Times(int64(req.expectedGPUs(h, share))), each.Times(h.CountGPUs(&h.total))
+	leaves := func(want, own, free, reserved, unreserved int64) bool {
+		return reserved == 0 || want <= own || min(want-own, unreserved) <= free-reserved
+	}
+	return leaves(int64(share.Cores), int64(own.Cores), int64(free.Cores), int64(free.Reserved.Cores), int64(h.Cores-all.Cores)) &&
+		leaves(share.MemoryMB, own.MemoryMB, free.MemoryMB, free.Reserved.MemoryMB, h.total.MemoryMB-all.MemoryMB)
+}
+
+// unreservedFor returns how much of the free resources a share can have without taking from the reserve of other GPUs.
+func (req *Requirements) unreservedFor(h *Host, free *Resources, share *NodeShare) Reserve {
+	own := req.GPUReserve(h).Times(h.CountGPUs(&share.Resources))
+	return Reserve{
+		Cores:    free.Cores - max(0, free.Reserved.Cores-own.Cores),
+		MemoryMB: free.MemoryMB - max(0, free.Reserved.MemoryMB-own.MemoryMB),
+	}
+}
