@@ -2,6 +2,7 @@ package sched
 
 import (
 	"cmp"
+	"slices"
 
 	"muster/internal/bitset"
 	"muster/job"
@@ -170,6 +171,9 @@ func (bf *backfiller) reserve(j *cycle.Candidate, slots []fit.Slot) {
 			Preempted: preempted,
 			Tentative: j.Tentative,
 		}
+		if b.Kept {
+			keepPromisedShares(q, &b.Slot, j.PromisedTask(i))
+		}
 		c.Finder.Reserve(&b.Slot)
 		c.Finder.ClaimSockets(b.Job.Summary.ID, q, &b.Slot)
 		c.Timetable.Add(b)
@@ -183,6 +187,20 @@ func (bf *backfiller) reserve(j *cycle.Candidate, slots []fit.Slot) {
 	bf.countTowardDepth(j, bookings[0])
 	c.Groups.Add(j.Classes[0], j.Queries[0])
 	c.Limits.KeepPlace(j)
+}
+
+// keepPromisedShares undoes the growth of default shares in a slot with the promised start and nodes. They would take
+// what was freed for a job behind, which would then preempt again.
+func keepPromisedShares(q *fit.Query, s *fit.Slot, p *view.Promise) {
+	if !q.Need.Share.Cores && !q.Need.Share.Memory || q.Fingerprint() != p.Fingerprint {
+		return
+	}
+	for i := range s.Nodes {
+		a, old := &s.Nodes[i], &p.Nodes[i]
+		if a.Tasks == old.Tasks && slices.Equal(a.Devices, old.Devices) && fit.Covers(&a.Resources, &old.Resources, true) {
+			a.CPUs, a.Cores, a.MemoryMB = old.CPUs, old.Cores, old.MemoryMB
+		}
+	}
 }
 
 // cancelReservation undoes reserve for a job that has one reservation, and returns its slots.

@@ -131,6 +131,7 @@ func regressionRuns() map[string][]runParams {
 		"replace":          {{4, 24, 46}},
 		"reserves":         {{4, 24, 26}},
 		"share-limit":      {{4, 24, 18}},
+		"share-preempt":    {{4, 36, 79}},
 		"sockets":          {{8, 72, 4}, {8, 72, 11}, {8, 72, 17}},
 		"suspend":          {{4, 24, 36}, {8, 72, 44}},
 		"switches-hetero":  {{8, 48, 18}},
