@@ -113,6 +113,74 @@ type GPUReading struct {
 	Watts         *uint32 `wire:"11"`
 
 	Activity job.GPUActivity `wire:"225"`
+
+	// GRES and Indexes identify the devices that the GPU provides: one, or several MIG slices.
+	GRES    string   `wire:"12"`
+	Indexes []uint32 `wire:"13"`
+	// Obstacle is set by the controller. Cause describes it, unless there is no more to say or that is private.
+	Obstacle GPUObstacle `wire:"14"`
+	Cause    string      `wire:"15"`
+}
+
+// GPUObstacle is what keeps new jobs off a GPU, apart from the jobs that hold it. It is 0 if nothing does.
+type GPUObstacle uint8
+
+// Obstacles. Of several, the highest counts.
+const (
+	GPUReserved     GPUObstacle = iota + 1 // for a reservation, a spare pool, or a pending job's planned start
+	GPUUsedOutside                         // by processes that belong to no job
+	GPUOutOfService                        // faulty, or on a node that accepts no new jobs
+)
+
+// String returns the obstacle's name in /api/v1, or "" for 0.
+func (o GPUObstacle) String() string {
+	return map[GPUObstacle]string{GPUReserved: "reserved", GPUUsedOutside: "used_outside", GPUOutOfService: "out_of_service"}[o]
+}
+
+// GPUCount divides the GPUs of one type by their use. The counts are in units of gres.WholeDevice, because a shard is a
+// fraction of a GPU. A MIG slice counts as a GPU. What a job holds is allocated, whatever its obstacle.
+type GPUCount struct {
+	GRES         string `wire:"1"` // such as gpu or npu
+	Type         string `wire:"2"` // "" if they have none
+	Free         uint64 `wire:"3"`
+	Allocated    uint64 `wire:"4"`
+	Reserved     uint64 `wire:"5"`
+	UsedOutside  uint64 `wire:"6"`
+	OutOfService uint64 `wire:"7"`
+}
+
+// Unavailable returns the part that is neither free nor allocated.
+func (c *GPUCount) Unavailable() uint64 { return c.Reserved + c.UsedOutside + c.OutOfService }
+
+// Total returns the sum of all parts.
+func (c *GPUCount) Total() uint64 { return c.Free + c.Allocated + c.Unavailable() }
+
+// AddGPUCounts adds more to counts, which it keeps sorted by GRES and type, and returns the result.
+func AddGPUCounts(counts []GPUCount, more ...GPUCount) []GPUCount {
+	for _, c := range more {
+		at, found := slices.BinarySearchFunc(counts, c, func(a, b GPUCount) int {
+			return cmp.Or(cmp.Compare(a.GRES, b.GRES), cmp.Compare(a.Type, b.Type))
+		})
+		if !found {
+			counts = slices.Insert(counts, at, c)
+			continue
+		}
+		sum := &counts[at]
+		sum.Free += c.Free
+		sum.Allocated += c.Allocated
+		sum.Reserved += c.Reserved
+		sum.UsedOutside += c.UsedOutside
+		sum.OutOfService += c.OutOfService
+	}
+	return counts
+}
+
+// OutsideUse is a GPU that takes no new jobs, because processes outside any job use it.
+type OutsideUse struct {
+	Node string `wire:"1"`
+	GPU  string `wire:"2"` // such as "gpu3"
+	// By is printable text, such as `process 812 ("python") of alice`. It is "" if that is private.
+	By string `wire:"3"`
 }
 
 // GPUReadings is a node's response to a request for its GPU readings.
@@ -177,6 +245,9 @@ type TopNode struct {
 	RSSKB         uint64    `wire:"8"` // memory in use by jobs
 	GPUs          GPUTotals `wire:"9"`
 	Off           bool      `wire:"230"` // powering down, powered down or powering up
+
+	GPUTypes    []GPUCount   `wire:"10"`
+	OutsideUses []OutsideUse `wire:"11"`
 }
 
 // TopJob is the current use of a running job, summed over its nodes.

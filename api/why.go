@@ -76,6 +76,10 @@ type WhyReply struct {
 	Trouble *WhySummary `wire:"187"`
 	// FailedTasks has a line for each cause for which tasks of an unfinished array have failed.
 	FailedTasks []string `wire:"186"`
+	// OutsideUses lists some of the GPUs that are used outside Muster: those that a pending job could otherwise get, or
+	// that a running job holds. MoreOutsideUses counts the rest, which are too many or private.
+	OutsideUses     []OutsideUse `wire:"22"`
+	MoreOutsideUses uint32       `wire:"23"`
 	// Endpoint is set for a replica of a service and a job with --expose.
 	Endpoint *JobEndpoint `wire:"275"`
 }

@@ -75,6 +75,9 @@ func (c *Condition) isEnforced() bool {
 // AwaitsDevice reports whether the condition keeps jobs off a device that is merely not ready yet.
 func (c *Condition) AwaitsDevice() bool { return c.Blocks() && c.Finding.Response().Basis == Expected }
 
+// IsOutsideUse reports whether the condition keeps jobs off a GPU that works, but is used outside Muster.
+func (c *Condition) IsOutsideUse() bool { return c.Blocks() && c.Finding.Check == CheckLeftover }
+
 // IsLasting reports whether the condition blocks and is not expected to pass by itself.
 func (c *Condition) IsLasting() bool { return c.Blocks() && c.IsConfirmed() }
 

@@ -38,7 +38,8 @@ const (
 	CheckMountHang   Check = "mount-hang"   // a mounted file system does not respond
 	CheckDiskSpace   Check = "disk-space"   // a local file system is nearly full
 	CheckClockOffset Check = "clock-offset" // the node's clock differs from the leader's
-	CheckLeftover    Check = "leftover"     // a process outside any job holds a GPU
+	CheckLeftover    Check = "leftover"     // a GPU is used outside Muster; Evidence names the processes
+	CheckOpenLogins  Check = "open-logins"  // the GPUs should be closed to login sessions, and are not
 	CheckContainer   Check = "container"    // containers cannot start; only jobs that use them are affected
 	CheckProbeHang   Check = "probe-hang"   // a probe missed its deadline; Device names the probe
 )
@@ -126,8 +127,12 @@ func (f *Finding) ConcernsAllGPUs() bool {
 	return len(f.Indexes) == 0 && slices.Contains([]Check{CheckXid, CheckSXid, CheckAMDGPU, CheckNVLinkFabric, CheckGPURecovery}, f.Check)
 }
 
-// SameEffect reports whether two findings with the same key call for the same response.
+// SameEffect reports whether two findings with the same key call for the same response. That includes whom to ask
+// for a GPU that is used outside Muster.
 func (f *Finding) SameEffect(other *Finding) bool {
+	if f.Check == CheckLeftover && f.Evidence != other.Evidence {
+		return false
+	}
 	sameDevices := f.GRES == other.GRES && slices.Equal(f.Indexes, other.Indexes)
 	return sameDevices && f.Severity == other.Severity && f.NeedsReboot == other.NeedsReboot
 }

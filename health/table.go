@@ -148,7 +148,8 @@ var responses = []Response{
 	{CheckNVLinkFabric, codes{CodeFabricUnhealthy}, degraded, ActionRepair, Transient, afterCollective, 0, "The fabric has an unhealthy route or an incorrect configuration, or the driver calls it unhealthy."},
 	{CheckNVLinkFabric, codes{CodeFabricSlow}, degraded, ActionDrain, Transient, 0, 0, "The fabric's bandwidth is degraded."},
 	{CheckNVLinkFabric, codes{CodeFabricRecovering}, degraded, ActionDrain, Timeout, afterCollective, 0, "The fabric is recovering a route, or from an access timeout."},
-	{CheckLeftover, nil, degraded, ActionDrain, Heuristic, 0, 0, "A user's process outside any job has held a GPU for 10 seconds."},
+	{CheckLeftover, nil, degraded, ActionDrain, Heuristic, 0, 0, "Processes outside any job have used much of a GPU's memory for 10 seconds."},
+	{CheckOpenLogins, nil, info, ActionRecord, Heuristic, 0, 0, "The node cannot enforce `gres.close_to_logins`."},
 
 	{CheckIBDown, codes{CodeUnlikePeers}, degraded, ActionDrain, Heuristic, 0, 0, "A port has never been up, unlike the other rails of the fabric."},
 	{CheckIBDown, codes{CodeUnlikePeers}, info, ActionRecord, Heuristic, 0, 0, "A port has never been up, unlike most identical ports. It may have no cable on purpose."},

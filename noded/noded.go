@@ -347,7 +347,7 @@ func (n *Node) wireHealth(inv *inventory.Inventory) (err error) {
 	n.checks = nodehealth.OpenChecks(nodehealth.ChecksConfig{
 		Host:    healthcheck.Host{Node: cfg.Name, Socket: cfg.Socket, HostName: cfg.jobHostName()},
 		DataDir: cfg.DataDir, BootID: cfg.BootID, HostRoot: cfg.HostRoot, Sampler: n.machine.Sampler, Inventory: n.machine.Inventory,
-		AwaitDevices: n.machine.AwaitDevices, RecheckDevices: n.machine.Recheck,
+		AwaitDevices: n.machine.AwaitDevices, RecheckDevices: n.machine.Recheck, JobMap: n.machine.JobMap, Names: cfg.Names,
 		LeaderNow: n.leaderClock.Now, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		JobPIDs: func(ctx context.Context) (map[int]bool, error) { return n.attempts.PIDs(ctx) },
 	})
@@ -464,6 +464,9 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.endpoints.Run)
 	start(n.shepherd.Run)
 	start(n.checks.Run)
+	start(func(ctx context.Context) {
+		n.machine.GuardLogins(ctx, func(f []health.Finding) { n.checks.Reporter.Set(string(health.CheckOpenLogins), f) })
+	})
 	loops.Go(func() {
 		n.prober.Start(ctx) // so that the node registers with its faults
 		n.machine.StartChecks(ctx)

@@ -13,14 +13,14 @@ import (
 const HealthUser = "muster"
 
 // BlockedByHealth reports whether the node's health keeps all new jobs off it, because a condition
-// concerns the whole node or because conditions cover all of its GPUs.
+// concerns the whole node or because faults cover all of its GPUs.
 func (n *Node) BlockedByHealth() bool {
 	return n.Health.BlocksNode() || n.hasOnlyBlockedGPUs()
 }
 
 // hasOnlyBlockedGPUs reports whether the node has GPUs, and faults cover all of them.
 func (n *Node) hasOnlyBlockedGPUs() bool {
-	if n.Health == nil || n.Health.Any((*health.Condition).AwaitsDevice) {
+	if n.Health == nil || n.Health.Any((*health.Condition).AwaitsDevice) || n.Health.Any((*health.Condition).IsOutsideUse) {
 		return false
 	}
 	blocked := false

@@ -130,6 +130,7 @@ type Tariff struct {
 // leader has sent its settings, confines jobs.
 type GRESPolicy struct {
 	Unconstrained bool     `wire:"1" toml:"gres.constrain" type:"negated" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
+	CloseToLogins bool     `wire:"4" toml:"gres.close_to_logins" default:"false" doc:"Keep login sessions, including root's, from opening the GPUs that a node offers to jobs, and tell users at login to use srun. Jobs and system services are not affected. It needs systemd-logind."`
 	MixTypes      bool     `wire:"2" toml:"gres.one_type" type:"negated" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
 	UntypedSlices bool     `wire:"85" toml:"gres.untyped_slices" default:"false" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
 	IMEXChannels  uint32   `wire:"230" toml:"gres.imex_channel_count" default:"2048" max:"65535" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`

@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
+	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -84,8 +85,13 @@ func Telemetry(r *api.TopReply, tables TelemetryTables, onlyIdle bool) *v1.Telem
 func newTelemetrySummary(r *api.TopReply) *v1.TelemetrySummary {
 	s := &v1.TelemetrySummary{NodeCount: len(r.Nodes), JobCount: len(r.Jobs)}
 	var sum api.GPUTotals
+	var types []api.GPUCount
 	for i := range r.Nodes {
 		sum.Add(&r.Nodes[i].GPUs)
+		types = api.AddGPUCounts(types, r.Nodes[i].GPUTypes...)
+		for _, use := range r.Nodes[i].OutsideUses {
+			s.OutsideUses = append(s.OutsideUses, v1.OutsideUse(use))
+		}
 		if r.Nodes[i].Reporting {
 			s.ReportingNodeCount++
 		} else if r.Nodes[i].Off {
@@ -94,7 +100,21 @@ func newTelemetrySummary(r *api.TopReply) *v1.TelemetrySummary {
 	}
 	s.TotalGPUs = sum.Total
 	s.GPUs = newTelemetryGPUSet(sum.Allocated, &sum.Load)
+	s.GPUTypes = GPUCounts(types)
 	return s
+}
+
+// GPUCounts converts the counts of GPUs by type.
+func GPUCounts(counts []api.GPUCount) []v1.GPUCount {
+	gpus := func(count uint64) float64 { return float64(count) / gres.WholeDevice }
+	var out []v1.GPUCount
+	for _, c := range counts {
+		out = append(out, v1.GPUCount{
+			GRES: c.GRES, Type: c.Type, Total: gpus(c.Total()), Free: gpus(c.Free), Allocated: gpus(c.Allocated),
+			Reserved: gpus(c.Reserved), UsedOutside: gpus(c.UsedOutside), OutOfService: gpus(c.OutOfService),
+		})
+	}
+	return out
 }
 
 // valueIfMeasured returns a pointer to value if it was measured, and nil otherwise.
@@ -149,6 +169,7 @@ func TelemetryNode(n *api.TopNode) v1.TelemetryNode {
 		MemoryUsed:    valueIfMeasured(n.Reporting, v1.Bytes(n.RSSKB)*v1.KiB),
 		TotalGPUs:     n.GPUs.Total,
 		GPUs:          newTelemetryGPUSet(n.GPUs.Allocated, &n.GPUs.Load),
+		GPUTypes:      GPUCounts(n.GPUTypes),
 	}
 }
 
@@ -186,6 +207,8 @@ func TelemetryGPU(g *api.GPUReading) v1.TelemetryGPU {
 		Unused:      v1.Seconds(g.UnusedSeconds),
 		Idle:        g.UnusedSeconds >= job.GPUIdleTime/1000,
 		Error:       g.Error,
+		Obstacle:    g.Obstacle.String(),
+		Cause:       g.Cause,
 		Activity:    GPUActivity(&g.Activity),
 	}
 }

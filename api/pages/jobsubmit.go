@@ -10,6 +10,7 @@ type SubmitChoices struct {
 	Accounts       []string          `json:"accounts"`
 	DefaultAccount string            `json:"default_account,omitempty"`
 	Partitions     []SubmitPartition `json:"partitions" doc:"Empty if partitions are private."`
+	GPUTypes       []v1.GPUCount     `json:"gpu_types,omitempty" doc:"Of the whole cluster. Omitted if nodes are private."`
 
 	Templates       []v1.JobTemplate `json:"templates"`
 	TemplateProblem string           `json:"template_problem,omitempty" doc:"Why no browser could reach a template's job, and what to do. Omitted if one can."`

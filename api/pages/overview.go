@@ -27,6 +27,8 @@ type ClusterLoad struct {
 	GPUs ResourceLoad `json:"gpus"`
 	CPUs ResourceLoad `json:"cpus"`
 
+	GPUTypes []v1.GPUCount `json:"gpu_types,omitempty"`
+
 	IdleGPUs              uint32   `json:"idle_gpus" doc:"Allocated GPUs that their job has not used for a minute."`
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the allocated GPUs that were measured."`
 }
@@ -35,7 +37,7 @@ type ClusterLoad struct {
 type ResourceLoad struct {
 	Total       float64  `json:"total"`
 	Allocated   float64  `json:"allocated"`
-	Unavailable float64  `json:"unavailable" doc:"Not allocated, and unhealthy or on a node that accepts no new jobs."`
+	Unavailable float64  `json:"unavailable" doc:"Neither allocated nor free: out of service or, for GPUs, reserved or used outside Muster."`
 	Busy        *float64 `json:"busy,omitempty" doc:"GPUs with a utilization above 0, or the CPU time that jobs use per second. Omitted if no node has measured it."`
 }
 

@@ -42,7 +42,7 @@ type NodeSummary struct {
 	JobCount       int      `json:"job_count"`
 	GPUs           int      `json:"gpus_total" doc:"MIG slices count individually."`
 	AllocatedGPUs  int      `json:"gpus_allocated"`
-	GPUStates      []string `json:"gpu_states" enum:"free,allocated,blocked" doc:"One element for each GPU. A health condition keeps new jobs off a blocked GPU."`
+	GPUStates      []string `json:"gpu_states" enum:"free,allocated,reserved,used_outside,out_of_service" doc:"One element for each GPU; see GPUCount. A GPU that a job holds can be out of service."`
 	CPUs           int      `json:"cpus_total"`
 	AllocatedCPUs  int      `json:"cpus_allocated"`
 	Reporting      bool     `json:"reporting" doc:"The node has sent a recent heartbeat."`

@@ -20,6 +20,28 @@ type TelemetrySummary struct {
 	JobCount           int             `json:"job_count"`
 	TotalGPUs          uint64          `json:"gpus_total"`
 	GPUs               TelemetryGPUSet `json:"gpus"`
+
+	GPUTypes    []GPUCount   `json:"gpu_types,omitempty"`
+	OutsideUses []OutsideUse `json:"outside_uses,omitempty"`
+}
+
+// GPUCount divides the GPUs of one type by their use. A shard is a fraction of a GPU, and a MIG slice counts as a GPU.
+type GPUCount struct {
+	GRES         string  `json:"gres" doc:"Such as gpu or npu."`
+	Type         string  `json:"type,omitempty" doc:"Such as h100. Omitted for GPUs without a type."`
+	Total        float64 `json:"total" doc:"The sum of the other counts."`
+	Free         float64 `json:"free"`
+	Allocated    float64 `json:"allocated"`
+	Reserved     float64 `json:"reserved" doc:"Kept for a reservation, a spare pool, or the planned start of a pending job."`
+	UsedOutside  float64 `json:"used_outside" doc:"Used by processes that belong to no job."`
+	OutOfService float64 `json:"out_of_service" doc:"Faulty, or on a node that accepts no new jobs."`
+}
+
+// OutsideUse is a GPU that takes no new jobs, because processes outside any job use it.
+type OutsideUse struct {
+	Node string `json:"node"`
+	GPU  string `json:"gpu"`
+	By   string `json:"by,omitempty" doc:"The processes and their users. Untrusted. Omitted if jobs are private."`
 }
 
 // TelemetryGPUSet is the use of the GPUs of a node, a job or the cluster.
@@ -60,6 +82,7 @@ type TelemetryNode struct {
 	MemoryUsed    *Bytes          `json:"memory_used_bytes,omitempty"`
 	TotalGPUs     uint64          `json:"gpus_total"`
 	GPUs          TelemetryGPUSet `json:"gpus"`
+	GPUTypes      []GPUCount      `json:"gpu_types,omitempty"`
 }
 
 // TelemetryJob is the use of one running job on its reporting nodes.
@@ -93,6 +116,8 @@ type TelemetryGPU struct {
 	Unused      Seconds  `json:"unused_seconds" doc:"While allocated."`
 	Idle        bool     `json:"idle"`
 	Error       string   `json:"error,omitempty"`
+	Obstacle    string   `json:"obstacle,omitempty" enum:"reserved,used_outside,out_of_service" doc:"What keeps new jobs off it, apart from the jobs that hold it."`
+	Cause       string   `json:"cause,omitempty" doc:"Of the obstacle, such as a fault or the processes outside any job. Untrusted."`
 
 	Activity GPUActivity `json:"activity"`
 }

@@ -1,9 +1,11 @@
 package why
 
 import (
+	"fmt"
 	"slices"
 
 	"muster/api"
+	"muster/internal/english"
 	"muster/job"
 )
 
@@ -32,10 +34,33 @@ func Summarize(r *api.WhyReply) Summary {
 		s.NextSteps = slices.Concat(t.NextSteps, s.NextSteps)
 		s.Output = t.Output
 	}
+	noteOutsideUses(&s, r)
 	for _, line := range r.FailedTasks {
 		s.Evidence = append(s.Evidence, "Failed so far: "+line)
 	}
 	return s
+}
+
+// noteOutsideUses names the GPUs that a job waits for, or shares, because they are used outside Muster.
+func noteOutsideUses(s *Summary, r *api.WhyReply) {
+	if len(r.OutsideUses)+int(r.MoreOutsideUses) == 0 {
+		return
+	}
+	subject, step := "Its %s on %s is also", "If it is slow or short of GPU memory, ask the users of the processes outside Muster to end them."
+	if r.State == job.Pending {
+		subject, step = "It cannot have %s on %s, which is", "A GPU that is used outside Muster returns when those processes end. Ask their users, or an administrator."
+	}
+	for _, use := range r.OutsideUses {
+		line := fmt.Sprintf(subject+" used outside Muster", use.GPU, use.Node)
+		if use.By != "" {
+			line += " by " + use.By
+		}
+		s.Evidence = append(s.Evidence, english.Printable(line)+".")
+	}
+	if more := r.MoreOutsideUses; more > 0 {
+		s.Evidence = append(s.Evidence, fmt.Sprintf("%s of its kind, not named here, %s used outside Muster.", english.Count(more, "GPU"), english.Choose(more, "is", "are")))
+	}
+	s.NextSteps = append(s.NextSteps, step)
 }
 
 // printFindings prints the sentence and the evidence of a summary. Every line of quoted output is indented, so that

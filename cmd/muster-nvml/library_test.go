@@ -94,7 +94,7 @@ func TestLibrary_ReadingsAndFaults(t *testing.T) {
 	checkJSON(t, sample, `{"index":2,"uuid":"GPU-2","bus_id":"0000:30:00.0","model":"NVIDIA H100 80GB HBM3",`+
 		`"driver_version":"570.86.15","firmware_version":"96.00.74.00.01","resets":0,`+
 		`"utilization_percent":92,"memory_utilization_percent":40,"memory_used_bytes":32212254720,"memory_total_bytes":85899345920,`+
-		`"pids":[4002],"sm_activity_percent":2,"sm_occupancy_percent":3,"tensor_activity_percent":5,`+
+		`"processes":[{"pid":4002}],"sm_activity_percent":2,"sm_occupancy_percent":3,"tensor_activity_percent":5,`+
 		`"pcie_receive_bytes_per_second":22020096,"pcie_send_bytes_per_second":20971520,`+
 		`"link_receive_bytes_per_second":62914560,"link_send_bytes_per_second":63963136,`+
 		`"temperature_celsius":61,"memory_temperature_celsius":70,"slowdown_temperature_celsius":89,`+

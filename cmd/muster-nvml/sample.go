@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/binary"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ type features func(function string) bool
 // prefix nvmlDeviceGet is omitted.
 var optionalFunctions = []string{
 	"ClockInfo", "ComputeRunningProcesses", "ComputeRunningProcesses_v2", "ComputeRunningProcesses_v3",
+	"GraphicsRunningProcesses", "GraphicsRunningProcesses_v2", "GraphicsRunningProcesses_v3",
 	"CurrPcieLinkWidth", "CurrentClocksEventReasons", "CurrentClocksThrottleReasons", "FieldValues",
 	"GpuFabricInfo", "MaxPcieLinkWidth", "MemoryInfo", "MemoryInfo_v2", "MigMode", "NvLinkRemoteDeviceType",
 	"NvLinkState", "PcieReplayCounter", "PowerUsage", "RemappedRows", "Temperature", "TemperatureThreshold",
@@ -153,13 +155,34 @@ func (g *gpu) readUsage(r *reading) {
 			s.MemoryTotal = &memory.Total
 		}
 	}
-	if g.has("ComputeRunningProcesses") || g.has("ComputeRunningProcesses_v2") || g.has("ComputeRunningProcesses_v3") {
-		if processes, result := d.GetComputeRunningProcesses(); r.ok(result) {
-			for _, p := range processes {
-				s.PIDs = append(s.PIDs, int(p.Pid))
-			}
+	// A process that both renders and computes is in both lists, with the same memory.
+	for _, list := range []struct {
+		function string
+		get      func() ([]nvml.ProcessInfo, nvml.Return)
+	}{{graphicsProcesses, d.GetGraphicsRunningProcesses}, {"ComputeRunningProcesses", d.GetComputeRunningProcesses}} {
+		if !g.has(list.function) && !g.has(list.function+"_v2") && !g.has(list.function+"_v3") {
+			continue
+		}
+		if processes, result := list.get(); r.ok(result) {
+			s.Processes = addProcesses(s.Processes, processes, list.function == graphicsProcesses)
 		}
 	}
+}
+
+const graphicsProcesses = "GraphicsRunningProcesses"
+
+// addProcesses appends the processes that are not listed yet.
+func addProcesses(listed []gpumon.Process, processes []nvml.ProcessInfo, isGraphics bool) []gpumon.Process {
+	for _, info := range processes {
+		p := gpumon.Process{PID: int(info.Pid), IsGraphics: isGraphics}
+		if info.UsedGpuMemory != math.MaxUint64 { // NVML_VALUE_NOT_AVAILABLE
+			p.MemoryUsed = info.UsedGpuMemory
+		}
+		if !slices.ContainsFunc(listed, func(other gpumon.Process) bool { return other.PID == p.PID }) {
+			listed = append(listed, p)
+		}
+	}
+	return listed
 }
 
 func (g *gpu) readSensors(r *reading) {

@@ -75,7 +75,8 @@ type Sample struct {
 	MemoryUtilization *uint64 `json:"memory_utilization_percent,omitempty"` // time spent reading or writing
 	MemoryUsed        *uint64 `json:"memory_used_bytes,omitempty"`
 	MemoryTotal       *uint64 `json:"memory_total_bytes,omitempty"`
-	PIDs              []int   `json:"pids,omitempty"` // processes that use the GPU
+
+	Processes []Process `json:"processes,omitempty"`
 
 	// The following are means since the previous sample. The rates are seen from the GPU.
 	SMActivity      *uint64 `json:"sm_activity_percent,omitempty"`     // share of the compute units that had work
@@ -130,6 +131,13 @@ type Sample struct {
 
 // Failure returns why the sample has no readings, or "" if the GPU has responded.
 func (s *Sample) Failure() string { return cmp.Or(s.Lost, s.Unresponsive, s.Unmonitored) }
+
+// Process is a process that uses a GPU.
+type Process struct {
+	PID        int    `json:"pid"`
+	MemoryUsed uint64 `json:"memory_used_bytes,omitempty"` // on this GPU; 0 if it was not measured
+	IsGraphics bool   `json:"graphics,omitempty"`          // it renders, as a display server does
+}
 
 // Fault is a state of a GPU that lasts for as long as its samples list it.
 type Fault struct {

@@ -17,6 +17,8 @@ func judgeHealth(r *Report, list *api.HealthList) {
 			case c.Finding.Check == health.CheckUnmonitored:
 				r.add(Warning, checkHealth, n.Name, c.Finding.String(),
 					"Install the vendor's tool, or set gpu_monitor. If the tool works, report the problem with muster doctor --bundle.")
+			case c.Finding.Check == health.CheckOpenLogins:
+				r.add(Warning, checkHealth, n.Name, c.Finding.String(), "Correct that, or remove close_to_logins from cluster.toml.")
 			case c.Blocks():
 				severity := Warning
 				if c.Finding.Severity == health.SeverityBroken {

@@ -138,10 +138,59 @@ func (v *Top) writeSummary(w io.Writer) {
 		} else {
 			fmt.Fprintln(w, ", utilization not measured")
 		}
+		writeAvailability(w, s)
 	}
 	if v.UnreachableNodes != "" {
 		fmt.Fprintf(w, "No GPU readings from %s\n", v.UnreachableNodes)
 	}
+}
+
+// writeAvailability says which GPUs a job can get now, and who uses GPUs outside Muster.
+func writeAvailability(w io.Writer, s *v1.TelemetrySummary) {
+	const maxListed = 5
+	for i := range s.GPUTypes {
+		fmt.Fprintf(w, "  %s\n", describeCount(&s.GPUTypes[i]))
+	}
+	for _, use := range s.OutsideUses[:min(len(s.OutsideUses), maxListed)] {
+		fmt.Fprintln(w, english.Printable(fmt.Sprintf("%s on %s is %s", use.GPU, use.Node, describeOutsideUse(use.By))))
+	}
+	if more := len(s.OutsideUses) - maxListed; more > 0 {
+		fmt.Fprintf(w, "%s used outside Muster; see --by gpu\n", english.Count(more, "more GPU"))
+	}
+}
+
+// describeCount returns a phrase such as "h100: 7 free of 12, 5 out of service".
+func describeCount(c *v1.GPUCount) string {
+	text := fmt.Sprintf("%s: %s free of %s", typeName(c), formatGPUs(c.Free), formatGPUs(c.Total))
+	for _, part := range []struct {
+		count float64
+		use   string
+	}{{c.Allocated, "allocated"}, {c.Reserved, "reserved"}, {c.UsedOutside, "used outside Muster"}, {c.OutOfService, "out of service"}} {
+		if part.count > 0 {
+			text += ", " + formatGPUs(part.count) + " " + part.use
+		}
+	}
+	return text
+}
+
+func typeName(c *v1.GPUCount) string { return english.Printable(cmp.Or(c.Type, c.GRES)) }
+
+func formatGPUs(count float64) string { return strconv.FormatFloat(count, 'f', -1, 64) }
+
+// freeCell returns a node's free GPUs by type, such as "h100:3,a100:0".
+func freeCell(counts []v1.GPUCount) string {
+	var parts []string
+	for i := range counts {
+		parts = append(parts, typeName(&counts[i])+":"+formatGPUs(counts[i].Free))
+	}
+	return cmp.Or(strings.Join(parts, ","), notMeasured)
+}
+
+func describeOutsideUse(by string) string {
+	if by == "" {
+		return "used outside Muster"
+	}
+	return "used outside Muster by " + by
 }
 
 // gpuColumns returns the headers of the cells that gpuCells returns.
@@ -162,13 +211,13 @@ func (v *Top) nodeTable() *section {
 	hasGPUs := slices.ContainsFunc(v.Nodes, func(n v1.TelemetryNode) bool { return n.TotalGPUs > 0 })
 	t := &section{noun: "node", keys: 1, header: []string{"NODE", "JOBS", "CPUS", "MEM"}}
 	if hasGPUs {
-		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
+		t.header = slices.Concat(t.header, []string{"GPUS", "FREE"}, gpuColumns())
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		row := []string{n.Name, fmt.Sprint(n.JobCount), formatCPUs(n.CPUsUsed, n.AllocatedCPUs), formatMemory(n.MemoryUsed, &n.Memory)}
 		if hasGPUs {
-			row = append(row, fmt.Sprintf("%d/%d", n.GPUs.Allocated, n.TotalGPUs))
+			row = append(row, fmt.Sprintf("%d/%d", n.GPUs.Allocated, n.TotalGPUs), freeCell(n.GPUTypes))
 			row = append(row, gpuCells(&n.GPUs)...)
 		}
 		t.rows = append(t.rows, row)
@@ -223,7 +272,7 @@ func (v *Top) gpuTable() *section {
 			formatMemory(g.MemoryUsed, g.MemoryTotal),
 			formatNumber(g.Celsius, "C"),
 			formatNumber(g.Watts, "W"),
-			gpuStatus(g),
+			english.Printable(gpuStatus(g)),
 		})
 	}
 	t.insertActivity(len(t.header)-1, func(row int) *v1.GPUActivity { return &v.GPUs[row].Activity })
@@ -232,9 +281,16 @@ func (v *Top) gpuTable() *section {
 
 func gpuStatus(g *v1.TelemetryGPU) string {
 	unused := g.Unused.Duration()
+	isHeld := len(g.JobIDs) > 0 // then its use says more than the state of its node
 	switch {
+	case g.Obstacle == api.GPUUsedOutside.String():
+		return describeOutsideUse(g.Cause)
+	case g.Obstacle == api.GPUOutOfService.String() && !isHeld:
+		return strings.TrimSuffix("out of service: "+cmp.Or(g.Cause, g.Error), ": ")
 	case g.Error != "":
-		return english.Printable(g.Error)
+		return g.Error
+	case g.Obstacle == api.GPUReserved.String() && !isHeld:
+		return "reserved"
 	case g.Utilization == nil:
 		return notMeasured
 	case *g.Utilization > 0:

@@ -56,10 +56,10 @@ func TestTopWriteText(t *testing.T) {
 		want     string
 	}{
 		{"nodes", convert.TelemetryTables{Nodes: true}, false, `
-NODE JOBS CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
-n3 1 0.0/1 0M/4000M 1/2 0 1 0% - - -
-n2 1 3.5/4 2M/4000M 2/2 2 0 91% 120G/160G 70C 1200W
-n1 0 -/0 -/4000M 0/2 - - - - - -`},
+NODE JOBS CPUS MEM GPUS FREE BUSY IDLE UTIL GPU_MEM TEMP POWER
+n3 1 0.0/1 0M/4000M 1/2 - 0 1 0% - - -
+n2 1 3.5/4 2M/4000M 2/2 - 2 0 91% 120G/160G 70C 1200W
+n1 0 -/0 -/4000M 0/2 - - - - - - -`},
 		{"jobs", convert.TelemetryTables{Jobs: true}, false, `
 JOBID USER NAME NODES CPUS MEM GPUS BUSY IDLE UTIL GPU_MEM TEMP POWER
 9 bob shell 1 0.0/1 0M 1 0 1 0% - - -
@@ -80,6 +80,40 @@ n3 gpu0 9 0% - - - idle for 1m30s`},
 				t.Errorf("got:\n%s\nwant:\n%s", got, summary+tt.want)
 			}
 		})
+	}
+}
+
+func TestTopWriteText_SaysWhichGPUsAreFree(t *testing.T) {
+	const by = "process 7 (\"a\x1b[2J\") of ann"
+	r := &api.TopReply{
+		Nodes: []api.TopNode{
+			{Name: "n1", GPUs: api.GPUTotals{Total: 2}, GPUTypes: []api.GPUCount{{GRES: "gpu", Type: "h100", OutOfService: 1000, UsedOutside: 1000}},
+				OutsideUses: []api.OutsideUse{{Node: "n1", GPU: "gpu1", By: by}}},
+			{Name: "n2", GPUs: api.GPUTotals{Total: 3}, GPUTypes: []api.GPUCount{
+				{GRES: "gpu", Type: "a100", Reserved: 1000}, {GRES: "gpu", Type: "h100", Free: 1500, Allocated: 500},
+			}},
+		},
+		GPUs: []api.GPUReading{
+			{Node: "n1", Name: "gpu0", Utilization: new(uint32), Obstacle: api.GPUOutOfService, Cause: "Xid 79"},
+			{Node: "n1", Name: "gpu1", Utilization: new(uint32), Obstacle: api.GPUUsedOutside, Cause: by},
+			{Node: "n2", Name: "gpu0", Utilization: new(uint32), Obstacle: api.GPUReserved},
+		},
+	}
+	const want = `GPUs: 0 of 5 allocated, utilization not measured
+a100: 0 free of 1, 1 reserved
+h100: 1.5 free of 4, 0.5 allocated, 1 used outside Muster, 1 out of service
+gpu1 on n1 is used outside Muster by process 7 ("a [2J") of ann
+
+NODE JOBS CPUS MEM GPUS FREE BUSY IDLE UTIL GPU_MEM TEMP POWER
+n1 0 -/0 - 0/2 h100:0 - - - - - -
+n2 0 -/0 - 0/3 a100:0,h100:1.5 - - - - - -
+
+NODE GPU JOBS UTIL GPU_MEM TEMP POWER STATUS
+n1 gpu0 - 0% - - - out of service: Xid 79
+n1 gpu1 - 0% - - - used outside Muster by process 7 ("a [2J") of ann
+n2 gpu0 - 0% - - - reserved`
+	if got := render(t, NewTop(r, convert.TelemetryTables{Nodes: true, GPUs: true}, false), 0); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
 

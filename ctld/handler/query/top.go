@@ -46,12 +46,16 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request, q *ap
 	names := setof.List(q.Nodes)
 	var nodeRows []api.TopNode
 	var gpuNodes []string
+	gpus := readmodel.NewGPUs(snap, core.Now())
 	for n := range snap.Nodes() {
 		if !setof.EmptyOrContains(names, n.Name) || onlyJobs && !jobNodes[n.ID] {
 			continue
 		}
 		if !nodesHidden {
-			nodeRows = append(nodeRows, v.Node(n))
+			row := v.Node(n)
+			row.GPUTypes = readmodel.CountByType(gpus.States(n))
+			row.OutsideUses = readmodel.OutsideUses(snap, r, n, nil)
+			nodeRows = append(nodeRows, row)
 		}
 		if readmodel.CountAccelerators(n) > 0 {
 			gpuNodes = append(gpuNodes, n.Name)
@@ -61,6 +65,7 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request, q *ap
 	var readings []api.GPUReading
 	if len(gpuNodes) > 0 && head.GPUNodes <= min(q.MaxReadingNodes, api.MaxReadingNodes) {
 		for i, reply := range nodecmd.ReadGPUs().SendAll(ctx, core, gpuNodes) {
+			gpus.Annotate(r, snap.NodeByName(gpuNodes[i]), reply.Result)
 			readings = append(readings, reply.Result...)
 			if reply.Err != nil {
 				head.Unreachable = append(head.Unreachable, gpuNodes[i])

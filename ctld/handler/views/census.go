@@ -62,6 +62,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 	}
 	counts := readmodel.SharedGPUCounts(core, snap)
 	c.load.GPUs = pages.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated, Unavailable: counts.Unavailable}
+	c.load.GPUTypes = convert.GPUCounts(counts.Types)
 	c.load.IdleGPUs = gpus.Load.Idle
 	if gpus.Load.Measured > 0 {
 		c.load.GPUs.Busy = new(float64(gpus.Load.Busy))

@@ -10,6 +10,7 @@ import (
 	"muster/conf/settings"
 	"muster/conf/templates"
 	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/english"
 	"muster/internal/nss"
 	"muster/job"
@@ -37,6 +38,9 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 		choices.Templates = append(choices.Templates, v1.JobTemplate{Name: t.Name, Description: description, Script: t.Script})
 	}
 	choices.TemplateProblem = templateProblem(&snap.Cluster().Gateway)
+	if !r.IsPrivate(snap, "nodes") {
+		choices.GPUTypes = convert.GPUCounts(readmodel.SharedGPUCounts(core, snap).Types)
+	}
 	if r.IsPrivate(snap, "partitions") {
 		return choices, nil
 	}

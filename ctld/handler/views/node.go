@@ -65,7 +65,9 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 		HistoryHidden:   r.HidesNodeHistory(snap),
 	}
 	d.Group = newNodeGrouper(snap, hidePartitions).groupOf(&d.NodeSummary)
-	d.GPUStates = gpuStates(snap, n)
+	gpus := readmodel.NewGPUs(snap, core.Now())
+	d.GPUStates = gpuStates(gpus, n)
+	d.Usage.GPUTypes = convert.GPUCounts(readmodel.CountByType(gpus.States(n)))
 	if r.IsOperator(snap) {
 		d.Actions = nodeActions(n)
 	}
@@ -91,7 +93,14 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 	if load.Reporting && load.GPUs.Total > 0 { // a silent node would only delay the response
 		readings, _ = nodecmd.ReadGPUs().Send(ctx, core, n.Name)
 	}
-	d.Devices = describeDevices(snap, n, readings)
+	if len(readings) == 0 {
+		readings = readingsFromState(snap, n)
+	}
+	gpus.Annotate(r, n, readings)
+	d.Devices = []v1.NodeDevice{}
+	for i := range readings {
+		d.Devices = append(d.Devices, describeDevice(n, &readings[i]))
+	}
 	redactDevices(snap, r, d.Devices)
 
 	if d.HistoryHidden {
@@ -166,34 +175,31 @@ func networkPath(topology *partition.Topology, node string) []string {
 	return []string{}
 }
 
-// describeDevices returns a device for each reading or, without readings, for each allocatable GPU.
-func describeDevices(snap *state.Snapshot, n *partition.Node, readings []api.GPUReading) []v1.NodeDevice {
-	devices := []v1.NodeDevice{}
-	for i := range readings {
-		isAffected := func(f *health.Finding) bool { return f.Device == readings[i].Name }
-		devices = append(devices, describeDevice(n, &readings[i], isAffected))
-	}
-	if len(readings) > 0 {
-		return devices
-	}
+// readingsFromState returns a reading without measurements for each allocatable GPU.
+func readingsFromState(snap *state.Snapshot, n *partition.Node) (readings []api.GPUReading) {
 	for _, d := range n.GRES.Devices {
 		if !gres.IsAccelerator(d.Name) {
 			continue
 		}
-		reading := &api.GPUReading{Node: n.Name, Name: deviceName(d.Name, d.Index), Model: d.Type}
+		reading := api.GPUReading{Node: n.Name, Name: deviceName(d.Name, d.Index), Model: d.Type, GRES: d.Name, Indexes: []uint32{uint32(d.Index)}}
 		isDevice := func(g job.GRESShare) bool { return g.Name == d.Name && g.Index.Has(d.Index) }
 		for j := range snap.JobsOnNode(n.ID) {
 			if slices.ContainsFunc(j.Alloc.Nodes[j.Alloc.ShareIndex(n.ID)].GRES, isDevice) {
 				reading.Jobs = append(reading.Jobs, j.ID)
 			}
 		}
-		isAffected := func(f *health.Finding) bool { return f.GRES == d.Name && slices.Contains(f.Indexes, uint32(d.Index)) }
-		devices = append(devices, describeDevice(n, reading, isAffected))
+		readings = append(readings, reading)
 	}
-	return devices
+	return readings
 }
 
-func describeDevice(n *partition.Node, reading *api.GPUReading, isAffected func(*health.Finding) bool) v1.NodeDevice {
+func describeDevice(n *partition.Node, reading *api.GPUReading) v1.NodeDevice {
+	isAffected := func(f *health.Finding) bool {
+		if len(f.Indexes) == 0 || len(reading.Indexes) == 0 {
+			return f.Device == reading.Name
+		}
+		return f.GRES == reading.GRES && slices.Contains(f.Indexes, reading.Indexes[0])
+	}
 	device := v1.NodeDevice{Reading: convert.TelemetryGPU(reading), Allocated: len(reading.Jobs) > 0}
 	if n.Health == nil {
 		return device

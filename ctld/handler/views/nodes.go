@@ -18,6 +18,7 @@ import (
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
+	"muster/job"
 	"muster/partition"
 	"muster/slurm/format"
 	"muster/state"
@@ -124,24 +125,17 @@ func summarizeNode(records *readmodel.Nodes, loads *readmodel.Loads, n *partitio
 }
 
 // gpuStates returns NodeSummary.GPUStates. n is nil if the node was removed after it was summarized.
-func gpuStates(snap *state.Snapshot, n *partition.Node) []string {
+func gpuStates(gpus *readmodel.GPUs, n *partition.Node) []string {
 	states := []string{}
 	if n == nil {
 		return states
 	}
-	var held []state.GRESUse
-	if use := snap.NodeUse(n.ID); use != nil {
-		held = use.GRES
-	}
-	for _, d := range n.GRES.Devices {
-		switch {
-		case !gres.IsAccelerator(d.Name):
-		case n.Health.BlocksDevice(d.Name, d.Index):
-			states = append(states, "blocked")
-		case slices.ContainsFunc(held, func(u state.GRESUse) bool { return u.Name == d.Name && u.Index.Has(d.Index) }):
+	for _, s := range gpus.States(n) {
+		isFaulty := s.Obstacle == api.GPUOutOfService && n.Health.BlocksDevice(s.Name, s.Index)
+		if s.Unallocated < gres.WholeDevice && !isFaulty {
 			states = append(states, "allocated")
-		default:
-			states = append(states, "free")
+		} else {
+			states = append(states, cmp.Or(s.Obstacle.String(), "free"))
 		}
 	}
 	return states
@@ -237,12 +231,13 @@ func (l *nodeLister) selectNodes(core service.Core, r *service.Request, snap *st
 }
 
 // page returns complete copies of at most limit summaries.
-func (s *nodeSelection) page(snap *state.Snapshot, offset, limit int) []v1.NodeSummary {
+func (s *nodeSelection) page(snap *state.Snapshot, now job.Time, offset, limit int) []v1.NodeSummary {
 	rest := s.nodes[min(offset, len(s.nodes)):]
 	page := make([]v1.NodeSummary, min(limit, len(rest)))
+	gpus := readmodel.NewGPUs(snap, now)
 	for i := range page {
 		page[i] = *rest[i]
-		page[i].GPUStates = gpuStates(snap, snap.NodeByName(rest[i].Name))
+		page[i].GPUStates = gpuStates(gpus, snap.NodeByName(rest[i].Name))
 	}
 	return page
 }
@@ -265,7 +260,7 @@ func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Reque
 		return nil, err
 	}
 	offset := sort.Search(len(selected.nodes), func(i int) bool { return hostlist.Compare(selected.nodes[i].Name, after) > 0 })
-	list := v1.NewList(selected.page(snap, offset, limit))
+	list := v1.NewList(selected.page(snap, core.Now(), offset, limit))
 	if offset+limit < len(selected.nodes) {
 		list.NextCursor = nodeCursor.encode(list.Items[limit-1].Name)
 	}
@@ -295,7 +290,7 @@ func (l *nodeLister) nodeMap(_ context.Context, core service.Core, r *service.Re
 	if err := sortNodes(selected.nodes, q.Sort); err != nil {
 		return nil, err
 	}
-	m.Nodes = selected.page(snap, q.Offset, q.Limit)
+	m.Nodes = selected.page(snap, core.Now(), q.Offset, q.Limit)
 	return m, nil
 }
 

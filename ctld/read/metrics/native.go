@@ -274,7 +274,7 @@ func collectGPUs(f *families, gpus readmodel.GPUCounts) {
 		add(gpus.Allocated)
 	f.gauge("muster_gpus_free", "GPUs that a new job can get.").
 		add(gpus.Free)
-	f.gauge("muster_gpus_unavailable", "Unallocated GPUs that are unhealthy or on a node that accepts no new jobs.").
+	f.gauge("muster_gpus_unavailable", "Unallocated GPUs that are out of service, reserved or used outside Muster.").
 		add(gpus.Unavailable)
 	f.gauge("muster_gpus_fragmented", "Free GPUs that the next job is expected to be unable to use, averaged over pending and running jobs.").
 		add(gpus.Fragmented)

@@ -3,6 +3,7 @@ package readmodel
 import (
 	"iter"
 
+	"muster/api"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -17,14 +18,15 @@ const mixJobs = 5_000
 // Fragmentation estimates how much of a node's free GPU capacity typical jobs cannot use.
 type Fragmentation struct {
 	snap  *state.Snapshot
+	gpus  *GPUs
 	mix   *gres.Mix
 	fleet *demand.Fleet // nil if no node has GPUs
 }
 
 // NewFragmentation returns a model that assumes future requests resemble those of the pending
 // and running jobs.
-func NewFragmentation(snap *state.Snapshot) *Fragmentation {
-	f := &Fragmentation{snap: snap, fleet: demand.NewFleet(snap.Nodes())}
+func NewFragmentation(snap *state.Snapshot, now job.Time) *Fragmentation {
+	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, now), fleet: demand.NewFleet(snap.Nodes())}
 	if f.fleet != nil {
 		f.mix = f.fleet.Mix(f.requests)
 	}
@@ -46,61 +48,34 @@ func (f *Fragmentation) requests(yield func(*job.Request) bool) {
 	}
 }
 
-// freeResources returns a node's free CPUs, memory and GPU fractions. Unallocated GPUs that new jobs
-// cannot get are not free; they are summed up in unavailable, in thousandths of a GPU.
-func (f *Fragmentation) freeResources(n *partition.Node) (r gres.NodeFree, unavailable int64) {
-	if f.fleet == nil {
-		return gres.NodeFree{}, 0
-	}
-	size := n.Size()
-	r = gres.NodeFree{CPUs: int64(size.CPUs), Memory: int64(size.MemoryMB), Type: f.fleet.Type(n)}
-	use := f.snap.NodeUse(n.ID)
-	if use != nil {
-		r.CPUs -= int64(use.BusyCPUs(&size))
-		r.Memory -= int64(use.MemoryMB)
-	}
-	shards := n.GRES.Shards()
-	for i := range n.GRES.Devices {
-		d := &n.GRES.Devices[i]
-		if !d.IsLinked() {
-			continue
-		}
-		free := int32(gres.WholeDevice)
-		if use != nil {
-			for _, u := range use.GRES {
-				if u.Name == d.Name && u.Index.Has(d.Index) {
-					free = 0
-				}
-				if gres.IsShard(u.Name) {
-					free -= int32(shards.CountOnGPU(d.Index, u.Index) * gres.WholeDevice / max(1, shards.PerGPU))
-				}
-			}
-		}
-		if !n.Available() || n.Health.BlocksDevice(d.Name, d.Index) {
-			unavailable += int64(free)
-			free = 0
-		}
-		r.Free = append(r.Free, free)
-	}
-	return r, unavailable
-}
-
 // ForNode returns how much of a node's free GPU capacity the next job is expected to be unable to
 // use, and the total free capacity, in thousandths of a GPU.
 func (f *Fragmentation) ForNode(n *partition.Node) (frag, free int64) {
-	r, _ := f.freeResources(n)
-	return f.evaluate(&r)
+	return f.evaluate(n, f.gpus.States(n))
 }
 
-// evaluate is like ForNode for a node with the free resources r.
-func (f *Fragmentation) evaluate(r *gres.NodeFree) (frag, free int64) {
-	if len(r.Free) == 0 {
+// evaluate is like ForNode for a node whose GPUs have the given states.
+func (f *Fragmentation) evaluate(n *partition.Node, states []GPUState) (frag, free int64) {
+	var r gres.NodeFree
+	for _, s := range states {
+		if s.Obstacle != 0 {
+			s.Unallocated = 0
+		}
+		if s.IsLinked() {
+			r.Free = append(r.Free, int32(s.Unallocated))
+			free += int64(s.Unallocated)
+		}
+	}
+	if f.fleet == nil || len(r.Free) == 0 {
 		return 0, 0
 	}
-	for _, x := range r.Free {
-		free += int64(x)
+	size := n.Size()
+	r.CPUs, r.Memory, r.Type = int64(size.CPUs), int64(size.MemoryMB), f.fleet.Type(n)
+	if use := f.snap.NodeUse(n.ID); use != nil {
+		r.CPUs -= int64(use.BusyCPUs(&size))
+		r.Memory -= int64(use.MemoryMB)
 	}
-	return f.mix.Fragmentation(r), free
+	return f.mix.Fragmentation(&r), free
 }
 
 // GPUCounts divides the cluster's GPUs by their use. A GPU whose shards are partly allocated counts
@@ -109,28 +84,35 @@ type GPUCounts struct {
 	Total       float64
 	Allocated   float64
 	Free        float64
-	Unavailable float64 // not allocated, but unhealthy or on a node that accepts no new jobs
+	Unavailable float64 // not allocated, but out of service, reserved or used outside Muster
 	Fragmented  float64 // the part of Free that the next job is expected to be unable to use
+	Types       []api.GPUCount
 }
 
-// CountGPUs counts the GPUs of all nodes.
-func CountGPUs(snap *state.Snapshot) GPUCounts {
-	f := NewFragmentation(snap)
-	var total, free, unavailable, fragmented int64
+// CountGPUs counts the GPUs of all nodes at time now.
+func CountGPUs(snap *state.Snapshot, now job.Time) GPUCounts {
+	f := NewFragmentation(snap, now)
+	var types []api.GPUCount
+	var fragmented int64
 	for n := range snap.Nodes() {
-		r, nodeUnavailable := f.freeResources(n)
-		nodeFragmented, nodeFree := f.evaluate(&r)
-		total += int64(len(r.Free)) * gres.WholeDevice
-		free += nodeFree
-		unavailable += nodeUnavailable
+		states := f.gpus.States(n)
+		types = api.AddGPUCounts(types, CountByType(states)...)
+		nodeFragmented, _ := f.evaluate(n, states)
 		fragmented += nodeFragmented
 	}
-	gpus := func(thousandths int64) float64 { return float64(thousandths) / gres.WholeDevice }
+	var free, allocated, unavailable uint64
+	for _, c := range types {
+		free += c.Free
+		allocated += c.Allocated
+		unavailable += c.Unavailable()
+	}
+	gpus := func(thousandths uint64) float64 { return float64(thousandths) / gres.WholeDevice }
 	return GPUCounts{
-		Total:       gpus(total),
-		Allocated:   gpus(total - free - unavailable),
+		Total:       gpus(allocated + free + unavailable),
+		Allocated:   gpus(allocated),
 		Free:        gpus(free),
 		Unavailable: gpus(unavailable),
-		Fragmented:  gpus(fragmented),
+		Fragmented:  gpus(uint64(fragmented)),
+		Types:       types,
 	}
 }

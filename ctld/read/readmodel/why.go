@@ -60,6 +60,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
+		v.fillWhySharedGPUs(r, &reply, j)
 		if unfinished.Failures, err = v.fillActivity(ctx, r, &reply, j); err != nil {
 			return nil, err
 		}
@@ -105,6 +106,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		}
 		reply.Reasons = append(reply.Reasons, api.WhyReason{Reason: w.Reason, Detail: w.Detail})
 	}
+	v.fillWhyWithheldGPUs(r, &reply, j)
 	reply.Never = x.Never
 	reply.AwaitsReservations = x.AwaitsReservations
 	for _, resv := range x.Reservations {

@@ -39,8 +39,12 @@ type Config struct {
 	Snapshot func() *telemetry.Snapshot
 	// JobPIDs returns the processes of all jobs on the node.
 	JobPIDs func(context.Context) (map[int]bool, error)
-	Log     *slog.Logger
-	Panics  *panics.Guard
+	// Assignments returns the GPUs that jobs hold.
+	Assignments func() []telemetry.Assignment
+	// UserName returns the name of a user, or an error if that is not known before the context ends.
+	UserName func(ctx context.Context, uid uint32) (string, error)
+	Log      *slog.Logger
+	Panics   *panics.Guard
 }
 
 // Monitor runs the health checks of a node.

@@ -78,12 +78,13 @@ func (h *host) open(bootID string) {
 		}
 	})
 	h.Monitor = NewMonitor(Config{
-		HostRoot: h.root,
-		Reporter: report.Open(report.Config{Path: filepath.Join(h.root, "health.json"), BootID: bootID, LeaderNow: time.Now, Log: log}),
-		Snapshot: func() *telemetry.Snapshot { return &h.snapshot },
-		JobPIDs:  func(context.Context) (map[int]bool, error) { return map[int]bool{100: true}, nil },
-		Log:      log,
-		Panics:   guard,
+		HostRoot:    h.root,
+		Reporter:    report.Open(report.Config{Path: filepath.Join(h.root, "health.json"), BootID: bootID, LeaderNow: time.Now, Log: log}),
+		Snapshot:    func() *telemetry.Snapshot { return &h.snapshot },
+		JobPIDs:     func(context.Context) (map[int]bool, error) { return map[int]bool{100: true}, nil },
+		Assignments: func() []telemetry.Assignment { return nil },
+		Log:         log,
+		Panics:      guard,
 	})
 }
 
@@ -535,21 +536,6 @@ func TestCheckFreeSpace(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestProbeLeftovers(t *testing.T) {
-	h := newHost(t)
-	for pid, uid := range map[int]int{100: 1000, 101: 0, 102: 120, 103: 1000} {
-		h.write(fmt.Sprintf("proc/%d/status", pid), fmt.Sprintf("Name:\tprogram\nUid:\t%[1]d\t%[1]d\t%[1]d\t%[1]d\n", uid))
-	}
-	h.snapshot.GPUs[0].Sample.PIDs = []int{100, 101, 102, 999} // a job, two services, and one that has exited
-	h.snapshot.GPUs[1].Sample.PIDs = []int{103}
-	s := h.newSource()
-	probe := func(p *poll) { probeLeftovers(t.Context(), p, &h.cfg) }
-	s.run(h.now, probe)
-	h.want()
-	s.run(h.now.Add(leftoverDelay), probe)
-	h.want("leftover gpu1 degraded")
 }
 
 func TestProbeCounters(t *testing.T) {

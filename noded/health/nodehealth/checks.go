@@ -15,6 +15,7 @@ import (
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/health"
+	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/wire"
 	"muster/noded/attempt/launch"
@@ -50,6 +51,8 @@ type ChecksConfig struct {
 	RecheckDevices func(context.Context)
 	// JobPIDs returns the processes of all jobs.
 	JobPIDs   func(context.Context) (map[int]bool, error)
+	JobMap    *telemetry.JobMap
+	Names     *nss.Resolver
 	LeaderNow func() time.Time
 	// Send sends a message to the leader, if the node is connected.
 	Send   func(*pb.FromNode)
@@ -82,12 +85,17 @@ type Checks struct {
 func OpenChecks(cfg ChecksConfig) *Checks {
 	reporter := report.Open(report.Config{Path: filepath.Join(cfg.DataDir, "health.json"), BootID: cfg.BootID, LeaderNow: cfg.LeaderNow, Log: cfg.Log})
 	monitor := checks.NewMonitor(checks.Config{
-		HostRoot: cfg.HostRoot,
-		Reporter: reporter,
-		Snapshot: cfg.Sampler.Latest,
-		JobPIDs:  cfg.JobPIDs,
-		Log:      cfg.Log,
-		Panics:   cfg.Panics,
+		HostRoot:    cfg.HostRoot,
+		Reporter:    reporter,
+		Snapshot:    cfg.Sampler.Latest,
+		JobPIDs:     cfg.JobPIDs,
+		Assignments: cfg.JobMap.Assignments,
+		UserName: func(ctx context.Context, uid uint32) (string, error) {
+			user, err := cfg.Names.User(ctx, uid)
+			return user.Name, err
+		},
+		Log:    cfg.Log,
+		Panics: cfg.Panics,
 	})
 	cfg.Sampler.IgnorePorts(func(port string) bool {
 		config := reporter.Config()

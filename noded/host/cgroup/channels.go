@@ -57,20 +57,21 @@ func denyChannelsV1(dir string, c Channels) error {
 	return nil
 }
 
+// Offsets in struct bpf_cgroup_dev_ctx. The lower half of access_type is the type of the device.
+const accessTypeOffset, majorOffset, minorOffset = 0, 4, 8
+
 // denyChannelsV2 adds a device program to a cgroup's others, all of which must allow an access. The cgroups library
 // follows the rules of v1, and would need instructions for every minor number.
 func denyChannelsV2(dir string, c Channels) error {
-	// Offsets in struct bpf_cgroup_dev_ctx. The lower half of access_type is the type of the device.
-	const accessType, major, minor = 0, 4, 8
 	code := asm.Instructions{
-		asm.LoadMem(asm.R2, asm.R1, accessType, asm.Word),
+		asm.LoadMem(asm.R2, asm.R1, accessTypeOffset, asm.Word),
 		asm.And.Imm32(asm.R2, 0xffff),
 		asm.JNE.Imm(asm.R2, unix.BPF_DEVCG_DEV_CHAR, "allow"),
-		asm.LoadMem(asm.R2, asm.R1, major, asm.Word),
+		asm.LoadMem(asm.R2, asm.R1, majorOffset, asm.Word),
 		asm.JNE.Imm(asm.R2, int32(c.Major), "allow"),
 	}
 	if c.Allowed != 0 {
-		code = append(code, asm.LoadMem(asm.R2, asm.R1, minor, asm.Word), asm.JEq.Imm(asm.R2, int32(c.Allowed), "allow"))
+		code = append(code, asm.LoadMem(asm.R2, asm.R1, minorOffset, asm.Word), asm.JEq.Imm(asm.R2, int32(c.Allowed), "allow"))
 	}
 	code = append(code,
 		asm.Mov.Imm32(asm.R0, 0),
@@ -78,7 +79,12 @@ func denyChannelsV2(dir string, c Channels) error {
 		asm.Mov.Imm32(asm.R0, 1).WithSymbol("allow"),
 		asm.Return(),
 	)
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Type: ebpf.CGroupDevice, Instructions: code})
+	return attachDeviceProgram(dir, "", code)
+}
+
+// attachDeviceProgram adds a device program to those of a v2 cgroup.
+func attachDeviceProgram(dir, name string, code asm.Instructions) error {
+	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: name, Type: ebpf.CGroupDevice, Instructions: code})
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package hardware
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"muster/gres/topo"
 	"muster/internal/refresh"
 	"muster/internal/retry"
+	"muster/noded/host/inventory"
 	"muster/noded/telemetry"
 )
 
@@ -21,6 +23,8 @@ const (
 	checkInterval = time.Minute
 	minRetry      = time.Second
 	maxRetry      = 15 * time.Second
+	// partitionInterval replaces checkInterval while no job holds a GPU and some are partitioned, which can change at any time.
+	partitionInterval = 10 * time.Second
 	// probeWait is how long a registration or a launch waits for a slow probe.
 	probeWait = 10 * time.Second
 )
@@ -86,11 +90,18 @@ func (m *Machine) StartChecks(ctx context.Context) {
 	first := m.discovery.checks.Request()
 	backoff := retry.Backoff{Min: minRetry, Max: maxRetry}
 	interval := func() time.Duration {
-		var isFaulty bool
-		if m.cfg.Loop.Call(ctx, func() { isFaulty = m.awaitsDriver() }) && isFaulty {
+		var isFaulty, mayChange bool
+		isKnown := m.cfg.Loop.Call(ctx, func() {
+			isFaulty = m.awaitsDriver()
+			mayChange = !m.hasGPUJobs() && slices.ContainsFunc(m.physicalGPUs(), isPartitioned)
+		})
+		if isKnown && isFaulty {
 			return backoff.Next()
 		}
 		backoff.Reset()
+		if isKnown && mayChange {
+			return retry.Jitter(partitionInterval)
+		}
 		return retry.Jitter(checkInterval)
 	}
 	// A probe can block in the driver forever, so nothing waits for this goroutine.
@@ -256,9 +267,41 @@ func (m *Machine) AwaitDevices(ctx context.Context, l *pb.Launch) error {
 		if err := m.Sampler.AwaitGPUs(ctx); err != nil {
 			return err
 		}
+		if err := m.checkPartitions(ctx, held); err != nil {
+			return err
+		}
 	}
 	if m.cfg.IsDeclared {
 		return nil
 	}
 	return errors.Join(checkFiles(m.Inventory()), m.Inventory().CheckAllocated(held))
+}
+
+func isPartitioned(gpu inventory.GPU) bool {
+	return len(gpu.Devices) > 1 || gpu.Devices[0].Parent != ""
+}
+
+// checkPartitions lists the devices again if held includes a part of a GPU, and fails if that GPU is now divided otherwise than
+// the inventory says. The driver lets an administrator replace idle MIG instances at any time, and tells nobody.
+func (m *Machine) checkPartitions(ctx context.Context, held []*pb.AllocatedGres) error {
+	gpus := slices.DeleteFunc(m.physicalGPUs(), func(gpu inventory.GPU) bool {
+		return !isPartitioned(gpu) || len(telemetry.Assign(0, held, []inventory.GPU{gpu})) == 0
+	})
+	if len(gpus) == 0 || m.cfg.IsDeclared {
+		return nil
+	}
+	probing, cancel := context.WithTimeout(ctx, probeWait)
+	defer cancel()
+	m.Recheck(probing)
+	changed := -1
+	isKnown := m.cfg.Loop.Call(ctx, func() {
+		changed = slices.IndexFunc(gpus, func(gpu inventory.GPU) bool { return m.discovery.isReconfigured(gpu.BusID) })
+	})
+	switch {
+	case !isKnown:
+		return errors.New("failed to check the partitions of the GPUs")
+	case changed >= 0:
+		return fmt.Errorf("%s has been reconfigured since it was allocated", gpus[changed].Name())
+	}
+	return nil
 }

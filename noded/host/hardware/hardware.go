@@ -135,6 +135,7 @@ func (m *Machine) Configure(w *settings.Node) {
 	}
 	subset := &settings.Node{Devices: w.Devices, GPUMonitor: w.GPUMonitor, PrivateJobs: w.PrivateJobs, Access: w.Access, Size: w.Size}
 	subset.Health.Checks.SampleIntervalMS = w.Health.Checks.SampleIntervalMS
+	subset.GRES.CloseToLogins = w.GRES.CloseToLogins
 	subset.Timers.KillWait = w.Timers.KillWait
 	subset.SignalChildren = w.SignalChildren
 	subset.SendUserSignal = w.SendUserSignal

@@ -64,6 +64,21 @@ func (inv *Inventory) GPUs() []GPU {
 	return gpus
 }
 
+// GPUFiles returns the device files that give access to GPUs, and the names of the GPUs that have none.
+func (inv *Inventory) GPUFiles() (files, without []string) {
+	for _, gpu := range inv.GPUs() {
+		before := len(files)
+		for _, d := range gpu.Devices {
+			files = append(files, inv.filesOf(&Device{File: cmp.Or(d.Parent, d.File)})...) // a MIG slice is useless without its GPU
+		}
+		if len(files) == before {
+			without = append(without, gpu.Name())
+		}
+	}
+	slices.Sort(files)
+	return slices.Compact(files), without
+}
+
 // numberDetectedGPUs returns the number of the physical GPU of each detected accelerator, by its
 // position among the detected devices, and the count of physical GPUs.
 func (inv *Inventory) numberDetectedGPUs() (numbers map[int]int, count int) {

@@ -111,7 +111,7 @@ func (r *Recorder) Readings(s *telemetry.Snapshot, jobs []Job) []api.GPUReading 
 	var readings []api.GPUReading
 	for i := range s.GPUs {
 		g := &s.GPUs[i]
-		reading := api.GPUReading{Name: g.Name, Model: shorten(g.Sample.Model), Error: shorten(s.Failure(g))}
+		reading := api.GPUReading{Name: g.Name, Model: shorten(g.Sample.Model), Error: shorten(s.Failure(g)), GRES: g.GRES, Indexes: g.Indexes}
 		for k := range jobs {
 			if holds(jobs[k].Devices, g, false) {
 				reading.Jobs = append(reading.Jobs, job.ID(jobs[k].Key.Job))

@@ -234,7 +234,7 @@ func TestTaskUsage_FollowsProcesses(t *testing.T) {
 	f.addTask(os.Getpid(), 0)
 	f.now = f.now.Add(time.Second)
 	s := f.snapshot(90)
-	s.GPUs[0].Sample.PIDs = []int{worker.Process.Pid}
+	s.GPUs[0].Sample.Processes = []gpumon.Process{{PID: worker.Process.Pid}}
 	f.record(s)
 	if got := f.peaks(f.job.Tasks); got != "[0 0 90]" {
 		t.Errorf("got %s, want all usage in the second task", got)

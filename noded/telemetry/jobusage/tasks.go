@@ -43,7 +43,9 @@ func findOwners(s *telemetry.Snapshot, jobs []Job) map[int]shepherd.Key {
 			leaders[t.PID] = t.Key
 		}
 		for _, g := range exclusiveGPUs(s, j.Devices) {
-			pids = append(pids, g.Sample.PIDs...)
+			for _, p := range g.Sample.Processes {
+				pids = append(pids, p.PID)
+			}
 		}
 	}
 	slices.Sort(pids)
@@ -111,8 +113,8 @@ func (r *gpuRecord) attribute(gpus []*telemetry.GPU, j *Job, owners map[int]shep
 // take precedence over tasks that were only assigned it. An unassigned GPU counts for the batch script.
 func (r *gpuRecord) usersOf(g *telemetry.GPU, j *Job, owners map[int]shepherd.Key) []shepherd.Key {
 	var active, assigned []shepherd.Key
-	for _, pid := range g.Sample.PIDs {
-		if owner, ok := owners[pid]; ok && owner.AttemptKey() == j.Key && !slices.Contains(active, owner) {
+	for _, p := range g.Sample.Processes {
+		if owner, ok := owners[p.PID]; ok && owner.AttemptKey() == j.Key && !slices.Contains(active, owner) {
 			active = append(active, owner)
 		}
 	}

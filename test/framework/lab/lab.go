@@ -120,3 +120,8 @@ func Join(server *hosts.Host, printed string) error {
 
 // Close kills the servers and removes all their files.
 func (l *Lab) Close() error { return errors.Join(l.Group.Close(), os.RemoveAll(l.hardware)) }
+
+// UseGPU is machines.UseGPU for the GPU of a server that has the given number, from 0.
+func UseGPU(gpu, mebibytes int, t machines.ProcessType) string {
+	return machines.UseGPU(fmt.Sprintf("0000:%02x:00.0", gpu+1), mebibytes, t)
+}

@@ -22,6 +22,9 @@ func (m *Machine) Install(root string) error {
 	var errs []error
 	for name, text := range m.Files {
 		errs = append(errs, makeWay(root+name), executable.Write(root+name, []byte(text)))
+		if filepath.Base(name) == "processes" { // see UseGPU
+			errs = append(errs, os.Chmod(root+name, 0o666))
+		}
 	}
 	for name, target := range m.Links {
 		errs = append(errs, makeWay(root+name), os.Symlink(target, root+name))

@@ -79,9 +79,28 @@ func (m *Machine) AddNVIDIA(d PCIDevice, model string, minor uint32) {
 	m.Files[NVIDIAVersionFile] = "NVRM version: NVIDIA UNIX x86_64 Kernel Module  570.86.15\n"
 	m.Files["/proc/driver/nvidia/gpus/"+d.Bus+"/information"] = fmt.Sprintf(
 		"Model: \t\t %s\nGPU UUID: \t GPU-%08x-0000-0000-0000-000000000000\nBus Location: \t %s\nDevice Minor: \t %d\n", model, minor, d.Bus, minor)
+	m.Files[processesFile(d.Bus)] = ""
 	m.Devices[fmt.Sprintf("/dev/nvidia%d", minor)] = Device{Major: nvidiaMajor, Minor: minor}
 	m.Devices["/dev/nvidiactl"] = Device{Major: nvidiaMajor, Minor: 255}
 }
+
+// ProcessType is the list of NVML in which a process appears.
+type ProcessType string
+
+// Types of processes.
+const (
+	Compute  ProcessType = "C"
+	Graphics ProcessType = "G"
+	Unlisted ProcessType = "U" // only its memory shows
+)
+
+// UseGPU returns a shell command after which the shell's process, and whatever it executes, holds memory of the NVIDIA
+// GPU at a PCI address until it ends. Any user can run it.
+func UseGPU(bus string, mebibytes int, t ProcessType) string {
+	return fmt.Sprintf("read -r pid _ </proc/self/stat; echo $pid %d %s >>%s", mebibytes, t, processesFile(bus)) // systemd would expand $$
+}
+
+func processesFile(bus string) string { return "/proc/driver/nvidia/gpus/" + bus + "/processes" }
 
 // SetMIG puts an NVIDIA GPU into MIG mode, with an instance for each profile. The capabilities are numbered as in NVIDIA's MIG user guide.
 func (m *Machine) SetMIG(bus string, minor uint32, profiles ...string) *Machine {

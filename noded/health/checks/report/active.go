@@ -127,14 +127,14 @@ func (s activeSet) raise(source string, f health.Finding, now time.Time) bool {
 }
 
 // isRevisedBy reports whether f differs enough from the raised finding to replace it. A difference
-// in the evidence never does.
+// in the evidence does only if SameEffect says so.
 func (e *activeEntry) isRevisedBy(f *health.Finding, now time.Time) bool {
 	old := &e.finding
 	moved := f.GRES != old.GRES || !slices.Equal(f.Indexes, old.Indexes)
 	if moved || isWorse(f, old) {
 		return true
 	}
-	differs := isWorse(old, f) || f.Summary != old.Summary
+	differs := !f.SameEffect(old) || f.Summary != old.Summary
 	return differs && now.Sub(e.changedAt) >= reviseInterval
 }
 

@@ -1,8 +1,9 @@
 // A stand-in for libnvidia-ml.so.1 and libcuda.so.1. Like the real ones, it lists the GPUs in /proc/driver/nvidia whose
-// device files the process may open, in the order of the bus. The files mig, nvlinks and cuda there are our own.
+// device files the process may open, in the order of the bus. The files mig, nvlinks, processes and cuda there are our own.
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +14,7 @@
 
 typedef unsigned int u32;
 typedef unsigned long long u64;
-enum { SUCCESS = 0, NOT_SUPPORTED = 3, NOT_FOUND = 6, DRIVER_NOT_LOADED = 9, TIMEOUT = 10, VERSION_MISMATCH = 18 };
+enum { SUCCESS = 0, NOT_SUPPORTED = 3, NOT_FOUND = 6, INSUFFICIENT_SIZE = 7, DRIVER_NOT_LOADED = 9, TIMEOUT = 10, VERSION_MISMATCH = 18 };
 enum { CUDA_NO_DEVICE = 100, CUDA_DRIVER_MISMATCH = 803 };
 
 typedef struct { char model[96], uuid[96]; u32 domain, bus, device, minor, links, mig, slices, instance; } gpu;
@@ -51,6 +52,24 @@ static void read_slices(gpu *g) {
 		snprintf(s->model, sizeof s->model, "%.64s MIG %s", g->model, profile);
 		snprintf(s->uuid, sizeof s->uuid, "MIG-%u-%s", capability, profile);
 	}
+}
+
+typedef struct { u32 pid; u64 memory; u32 instance, compute_instance; } process;
+
+// Each line of the file processes is "PID MiB TYPE", and counts while that process exists. list_processes stores up to *n of
+// those of a type, sets *n to their number, and returns the memory of all types.
+static u64 list_processes(gpu *g, char type, u32 *n, process *list) {
+	char text[4096], its_type;
+	u32 room = *n, pid;
+	u64 mebibytes, sum = 0;
+	read_setting(g, "processes", text, sizeof text);
+	*n = 0;
+	for (int at = 0, length; sscanf(text + at, "%u %llu %c%n", &pid, &mebibytes, &its_type, &length) == 3; at += length) {
+		if (kill(pid, 0) < 0 && errno == ESRCH) continue;
+		sum += mebibytes << 20;
+		if (its_type == type && (*n)++ < room) list[*n - 1] = (process){.pid = pid, .memory = mebibytes << 20};
+	}
+	return sum;
 }
 
 int nvmlInit_v2(void) {
@@ -92,7 +111,9 @@ QUERY(UUID, snprintf(text, size, "%s", g->uuid), char *text, u32 size)
 QUERY(Name, snprintf(text, size, "%s", g->model), char *text, u32 size)
 QUERY(MinorNumber, *v = g->minor, u32 *v)
 QUERY(UtilizationRates, v[0] = v[1] = 0, u32 *v)
-QUERY(MemoryInfo, v[0] = v[1] = 24ULL << 30; v[2] = 0, u64 *v)
+QUERY(MemoryInfo, u32 n = 0; v[0] = 24ULL << 30; v[2] = list_processes(g, 0, &n, NULL); v[1] = v[0] - v[2], u64 *v)
+QUERY(ComputeRunningProcesses_v3, u32 room = *n; list_processes(g, 'C', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
+QUERY(GraphicsRunningProcesses_v3, u32 room = *n; list_processes(g, 'G', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
 QUERY(Temperature, *v = 40, int sensor, u32 *v)
 QUERY(NvLinkState, if (link >= g->links) return NOT_SUPPORTED; *up = !g->mig, u32 link, u32 *up)
 QUERY(NvLinkRemoteDeviceType, *v = 2 /* a switch */, u32 link, u32 *v)

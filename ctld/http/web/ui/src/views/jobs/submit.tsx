@@ -7,6 +7,7 @@ import { useLocation } from "preact-iso/router";
 import { useRef, useState } from "preact/hooks";
 import { request, send, useResource, type ApiError, type Schemas } from "../../api";
 import { toast } from "../../components/actions";
+import { describeFree, gpuTypeName, type GPUCount } from "../../components/gpus";
 import { Card, Page, Segmented } from "../../components/layout";
 import { ErrorNotice, Load, Notice } from "../../components/states";
 import { formatDuration, formatTime, formatUpcoming } from "../../format";
@@ -63,18 +64,21 @@ function readSubmission(form: HTMLFormElement): Submission {
   const value = (name: string) => (form.elements.namedItem(name) as HTMLInputElement).value;
   const text = (name: string) => value(name).trim() || undefined;
   const count = (name: string) => (text(name) ? Number(text(name)) : undefined);
+  // The value of a type is its option without the number. Choosing one without a number asks for one GPU.
+  const gpuType = form.elements.namedItem("gpu_type") ? text("gpu_type") : undefined;
+  const typedGPUs = gpuType ? [`${gpuType}:${count("gpus_per_node") ?? 1}`] : [];
   return {
     script: value("script"),
     name: text("name"),
     partition: text("partition"),
     account: text("account"),
     node_count: count("node_count"),
-    gpus_per_node: count("gpus_per_node"),
+    gpus_per_node: gpuType ? undefined : count("gpus_per_node"),
     cpus_per_task: count("cpus_per_task"),
     working_directory: text("working_directory"),
     container_image: text("container_image"),
     // These fields have the syntax of sbatch, which the server parses.
-    options: ["mem", "time"].filter(text).map((name) => `--${name}=${text(name)}`),
+    options: [...typedGPUs, ...["mem", "time"].filter(text).map((name) => `--${name}=${text(name)}`)],
   };
 }
 
@@ -173,6 +177,16 @@ function Settings({ choices, name }: { choices: Choices; name: string }) {
       <Field label="GPUs per node">
         <input name="gpus_per_node" type="number" min={0} placeholder="0" />
       </Field>
+      {choices.gpu_types && (
+        <Field label="GPU type" help={choices.gpu_types.map((count) => `${gpuTypeName(count)}: ${describeFree(count)}`).join(" · ")} wide>
+          <select name="gpu_type">
+            <option value="">Any</option>
+            {choices.gpu_types.filter((count) => count.type || count.gres !== "gpu").map((count) => (
+              <option value={gpuOption(count)}>{gpuTypeName(count)}</option>
+            ))}
+          </select>
+        </Field>
+      )}
       <Field label="CPUs per task">
         <input name="cpus_per_task" type="number" min={1} placeholder="1" />
       </Field>
@@ -190,6 +204,11 @@ function Settings({ choices, name }: { choices: Choices; name: string }) {
       </Field>
     </div>
   );
+}
+
+/** Returns the option of sbatch that requests GPUs of a type, up to the colon before their number. */
+function gpuOption({ gres, type }: GPUCount): string {
+  return gres === "gpu" ? `--gpus-per-node=${type}` : `--gres=${gres}${type ? `:${type}` : ""}`;
 }
 
 function Field({ label, help, wide, children }: { label: string; help?: string; wide?: boolean; children: ComponentChildren }) {

@@ -80,8 +80,8 @@ function GPUStates({ node }: { node: NodeSummary }) {
   return (
     <div class="gpu-squares" aria-hidden="true">
       {node.gpu_states.map((state, index) => (
-        <span class={state} title={`GPU ${index}: ${state}`}>
-          {state === "blocked" ? <X size={15} /> : index}
+        <span class={state} title={`GPU ${index}: ${state.replaceAll("_", " ")}`}>
+          {state === "out_of_service" ? <X size={15} /> : index}
         </span>
       ))}
     </div>

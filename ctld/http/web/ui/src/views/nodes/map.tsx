@@ -200,8 +200,9 @@ function gpuLegend({ nodes }: NodeList): LegendEntry[] {
   const count = (state: string) => nodes.flatMap((n) => n.gpu_states).filter((s) => s === state).length;
   return [
     { label: "Allocated GPUs", color: "--accent-fill", count: count("allocated") },
-    { label: "Not allocated", color: "--node-idle", count: count("free") },
-    { label: "Out of service", color: "--bad", count: count("blocked") },
+    { label: "Free", color: "--node-idle", count: count("free") },
+    { label: "Reserved or used outside Muster", color: "--warn-fill", count: count("reserved") + count("used_outside") },
+    { label: "Out of service", color: "--bad", count: count("out_of_service") },
   ];
 }
 

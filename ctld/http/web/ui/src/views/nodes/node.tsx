@@ -113,8 +113,14 @@ function formatWatts(watts?: number): string {
 }
 
 function deviceStatus({ reading, allocated, blocked, condition }: Device): [text: string, tone: Tone] {
+  if (reading.obstacle === "used_outside") {
+    return ["Used outside Muster", "warn"];
+  }
   if (blocked) {
     return ["Faulty", "bad"];
+  }
+  if (reading.obstacle && !allocated) {
+    return reading.obstacle === "reserved" ? ["Reserved", "warn"] : ["Out of service", "bad"];
   }
   if (reading.error) {
     return ["Unmonitored", "warn"];
@@ -132,7 +138,7 @@ function DeviceStatus({ device }: { device: Device }) {
   const [text, tone] = deviceStatus(device);
   const { error, unused_seconds } = device.reading;
   return (
-    <span title={device.condition || error || undefined}>
+    <span title={device.reading.cause || device.condition || error || undefined}>
       <Badge tone={tone}>{text === "Idle" ? `Idle for ${formatDuration(unused_seconds)}` : text}</Badge>
     </span>
   );

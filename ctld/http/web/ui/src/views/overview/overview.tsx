@@ -5,6 +5,7 @@ import { Load } from "../../components/states";
 import { useQuery } from "../../query";
 import { ControllerNotice, Controllers } from "./controllers";
 import { Events } from "./events";
+import { GPUTypes } from "./gpus";
 import { OwnJobs, Partitions, Queue } from "./jobs";
 import { Headlines, LoadChart, parseRange, rangeSeconds } from "./load";
 import { Health, NodeStates } from "./nodes";
@@ -38,6 +39,7 @@ function Dashboard({ overview }: { overview: Schemas["Overview"] }) {
   return (
     <>
       <Headlines overview={overview} />
+      {load?.gpu_types && <GPUTypes counts={load.gpu_types} />}
       <div class="overview-grid">
         {load && history && <LoadChart load={load} history={history} now={overview.time} />}
         <Queue queue={queue} />
