@@ -683,6 +683,17 @@ func (f *FoundJobs) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (g *GPUCount) Code(coder *wire.Coder) {
+	coder.String(1, &g.GRES)
+	coder.String(2, &g.Type)
+	coder.Uint64(3, &g.Free)
+	coder.Uint64(4, &g.Allocated)
+	coder.Uint64(5, &g.Reserved)
+	coder.Uint64(6, &g.UsedOutside)
+	coder.Uint64(7, &g.OutOfService)
+}
+
+// Code implements wire.Message.
 func (g *GPULoad) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &g.Measured)
 	wire.Uint(coder, 2, &g.Busy)
@@ -708,6 +719,10 @@ func (g *GPUReading) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 9, &g.MemoryTotalMB)
 	wire.OptUint(coder, 10, &g.Celsius)
 	wire.OptUint(coder, 11, &g.Watts)
+	coder.String(12, &g.GRES)
+	wire.Ints(coder, 13, &g.Indexes)
+	wire.Uint(coder, 14, &g.Obstacle)
+	coder.String(15, &g.Cause)
 	wire.Struct(coder, 225, &g.Activity)
 }
 
@@ -1449,6 +1464,13 @@ func (o *Output) Code(coder *wire.Coder) {
 	coder.Bytes(3, &o.Data)
 	coder.Uint64(4, &o.End)
 	coder.Bool(5, &o.EOF)
+}
+
+// Code implements wire.Message.
+func (o *OutsideUse) Code(coder *wire.Coder) {
+	coder.String(1, &o.Node)
+	coder.String(2, &o.GPU)
+	coder.String(3, &o.By)
 }
 
 // Code implements wire.Message.
@@ -2489,6 +2511,8 @@ func (t *TopNode) Code(coder *wire.Coder) {
 	coder.Uint64(7, &t.MemoryMB)
 	coder.Uint64(8, &t.RSSKB)
 	wire.Struct(coder, 9, &t.GPUs)
+	wire.Slice(coder, 10, &t.GPUTypes)
+	wire.Slice(coder, 11, &t.OutsideUses)
 	coder.Bool(230, &t.Off)
 }
 
@@ -2861,6 +2885,8 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 19, &w.Victims)
 	wire.Uint(coder, 20, &w.MoreVictims)
 	coder.Bool(21, &w.IsPartial)
+	wire.Slice(coder, 22, &w.OutsideUses)
+	wire.Uint(coder, 23, &w.MoreOutsideUses)
 	coder.String(70, &w.Degraded)
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)

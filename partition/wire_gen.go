@@ -46,6 +46,7 @@ func (g *GRESPolicy) Code(coder *wire.Coder) {
 	coder.Bool(1, &g.Unconstrained)
 	coder.Bool(2, &g.MixTypes)
 	wire.Texts(coder, 3, &g.NICVariables)
+	coder.Bool(4, &g.CloseToLogins)
 	coder.Bool(85, &g.UntypedSlices)
 	wire.Uint(coder, 230, &g.IMEXChannels)
 }
