@@ -37,7 +37,7 @@ type ClusterLoad struct {
 type ResourceLoad struct {
 	Total       float64  `json:"total"`
 	Allocated   float64  `json:"allocated"`
-	Unavailable float64  `json:"unavailable" doc:"Neither allocated nor free: out of service or, for GPUs, reserved or used outside Muster."`
+	Unavailable float64  `json:"unavailable" doc:"Not allocated, and unhealthy or on a node that accepts no new jobs."`
 	Busy        *float64 `json:"busy,omitempty" doc:"GPUs with a utilization above 0, or the CPU time that jobs use per second. Omitted if no node has measured it."`
 }
 

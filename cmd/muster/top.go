@@ -34,8 +34,10 @@ func topCommand() *cli.Command {
 		Description: `Refreshes on a terminal until you press Ctrl-C, and prints once otherwise.
 Nodes report their use with each heartbeat. If you name nodes or jobs that span
 at most 16 nodes, their GPUs are also listed one by one, fetched from the nodes.
+The summary says how many GPUs of each type are free, and who uses GPUs outside Muster.
 
 GPUS      allocated GPUs (of a node: allocated/total)
+FREE      GPUs that are not allocated, reserved, used outside Muster or out of service
 BUSY      GPUs with a utilization above 0 (of a node: also those shared as shards)
 IDLE      allocated GPUs that have not been used for a minute
 UTIL      mean utilization

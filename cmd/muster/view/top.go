@@ -280,17 +280,27 @@ func (v *Top) gpuTable() *section {
 }
 
 func gpuStatus(g *v1.TelemetryGPU) string {
-	unused := g.Unused.Duration()
-	isHeld := len(g.JobIDs) > 0 // then its use says more than the state of its node
+	isHeld := len(g.JobIDs) > 0
 	switch {
 	case g.Obstacle == api.GPUUsedOutside.String():
 		return describeOutsideUse(g.Cause)
-	case g.Obstacle == api.GPUOutOfService.String() && !isHeld:
-		return strings.TrimSuffix("out of service: "+cmp.Or(g.Cause, g.Error), ": ")
+	case g.Obstacle == api.GPUOutOfService.String():
+		status := strings.TrimSuffix("out of service: "+cmp.Or(g.Cause, g.Error), ": ")
+		if isHeld && g.Error == "" { // a drain lets its job continue
+			return gpuUse(g) + "; " + status
+		}
+		return status
+	case g.Obstacle == api.GPUReserved.String() && !isHeld && g.Error == "":
+		return "reserved"
+	}
+	return gpuUse(g)
+}
+
+func gpuUse(g *v1.TelemetryGPU) string {
+	unused := g.Unused.Duration()
+	switch {
 	case g.Error != "":
 		return g.Error
-	case g.Obstacle == api.GPUReserved.String() && !isHeld:
-		return "reserved"
 	case g.Utilization == nil:
 		return notMeasured
 	case *g.Utilization > 0:

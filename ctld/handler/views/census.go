@@ -61,8 +61,11 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 		c.load.CPUs.Busy = new(float64(cpuHundredths) / 100)
 	}
 	counts := readmodel.SharedGPUCounts(core, snap)
-	c.load.GPUs = pages.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated, Unavailable: counts.Unavailable}
+	c.load.GPUs = pages.ResourceLoad{Total: counts.Total, Allocated: counts.Allocated}
 	c.load.GPUTypes = convert.GPUCounts(counts.Types)
+	for _, count := range c.load.GPUTypes {
+		c.load.GPUs.Unavailable += count.OutOfService
+	}
 	c.load.IdleGPUs = gpus.Load.Idle
 	if gpus.Load.Measured > 0 {
 		c.load.GPUs.Busy = new(float64(gpus.Load.Busy))

@@ -23,7 +23,7 @@ const (
 	checkInterval = time.Minute
 	minRetry      = time.Second
 	maxRetry      = 15 * time.Second
-	// partitionInterval replaces checkInterval while no job holds a GPU and some are partitioned, which can change at any time.
+	// partitionInterval replaces checkInterval while GPUs are partitioned, which can change at any time.
 	partitionInterval = 10 * time.Second
 	// probeWait is how long a registration or a launch waits for a slow probe.
 	probeWait = 10 * time.Second
@@ -93,7 +93,7 @@ func (m *Machine) StartChecks(ctx context.Context) {
 		var isFaulty, mayChange bool
 		isKnown := m.cfg.Loop.Call(ctx, func() {
 			isFaulty = m.awaitsDriver()
-			mayChange = !m.hasGPUJobs() && slices.ContainsFunc(m.physicalGPUs(), isPartitioned)
+			mayChange = slices.ContainsFunc(m.physicalGPUs(), isPartitioned)
 		})
 		if isKnown && isFaulty {
 			return backoff.Next()

@@ -72,6 +72,28 @@ func TestJob_FromSubmissionToCancellation(t *testing.T) {
 	p.waitForStatus("Cancelled")
 }
 
+func TestGPUTypes_AreCountedAndCanBeChosen(t *testing.T) {
+	s := newSite(t, "1", "")
+	p := s.signIn(t, s.admin)
+	p.waitForText("GPUs by type")
+	p.waitForText("12 free of 12")
+	s.RunAs(t, s.admin, s.dir, "scontrol", "update", "nodename=n1", "state=drain", "reason=fan")
+	p.waitForText("8 free of 12")
+	p.saveAs("gpu-types")
+
+	p.visit("/jobs/new")
+	p.waitForText("h100: 8 free of 12")
+	p.fill("script", "#!/bin/sh\n#SBATCH --hold\ntrue\n")
+	p.fill("gpus_per_node", "2")
+	evaluate[bool](p, `document.getElementsByName("gpu_type")[0].selectedIndex = 1, true`)
+	p.saveAs("submit-gpu-type")
+	p.click("Submit job")
+	p.waitForStatus("Pending")
+	if got := s.RunAs(t, s.admin, s.dir, "squeue", "-h", "-o%b"); got != "gres/gpu:h100:2" {
+		t.Errorf("the job asks for %s", got)
+	}
+}
+
 // interceptSubmissions is a script that records the idempotency keys. While window.failure is set, the controller still gets each
 // submission, but the page gets the result of that function.
 const interceptSubmissions = `{

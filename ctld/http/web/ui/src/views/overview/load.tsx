@@ -39,7 +39,8 @@ export function Headlines({ overview: { load, queue, nodes } }: { overview: Sche
 function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
   const hasGPUs = load.gpus.total > 0;
   const unit = hasGPUs ? "GPUs" : "CPUs";
-  const { total, allocated, unavailable, busy } = hasGPUs ? load.gpus : load.cpus;
+  const { total, allocated, unavailable: outOfService, busy } = hasGPUs ? load.gpus : load.cpus;
+  const unavailable = (load.gpu_types ?? []).reduce((sum, count) => sum + count.reserved + count.used_outside, outOfService);
   const free = total - allocated - unavailable;
   const share = `${formatPercent((100 * allocated) / total)} of ${formatCount(total)}`;
   const unavailableText = unavailable > 0 ? ` · ${formatAmount(unavailable)} unavailable` : "";
@@ -56,7 +57,7 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
         detail={
           <>
             {share} · {formatAmount(free)} free{unavailableText}
-            <Meter label={share} total={total} parts={[[allocated, "accent"], [unavailable, "bad"]]} />
+            <Meter label={share} total={total} parts={[[allocated, "accent"], [outOfService, "bad"], [unavailable - outOfService, "warn"]]} />
           </>
         }
       />
