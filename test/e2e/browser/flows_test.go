@@ -73,11 +73,11 @@ func TestJob_FromSubmissionToCancellation(t *testing.T) {
 }
 
 func TestGPUTypes_AreCountedAndCanBeChosen(t *testing.T) {
-	s := newSite(t, "1", "")
+	s := newSite(t, "1", "[[node]]\nnames = \"h[1-3]\"\ncpus = 4\nmemory = 4000\ngres = [\"gpu:h100:4\"]\n")
 	p := s.signIn(t, s.admin)
 	p.waitForText("GPUs by type")
 	p.waitForText("12 free of 12")
-	s.RunAs(t, s.admin, s.dir, "scontrol", "update", "nodename=n1", "state=drain", "reason=fan")
+	s.RunAs(t, s.admin, s.dir, "scontrol", "update", "nodename=h1", "state=drain", "reason=fan")
 	p.waitForText("8 free of 12")
 	p.saveAs("gpu-types")
 
