@@ -25,22 +25,20 @@ const loginSlice = "user.slice"
 const loginProgramPrefix = "muster_"
 
 // DenyToLogins keeps login sessions from opening the device files in files, and lifts that for those in lifted. It
-// outlasts the process. Repeat it periodically: on cgroup v1, systemd resets the rules when it reloads its units.
+// outlasts the process. Repeat it periodically: with only cgroup v1, systemd resets the rules when it reloads its units.
 func (t *Tree) DenyToLogins(files, lifted []string) error {
 	dir, own := filepath.Join(fs2.UnifiedMountpoint, "devices", loginSlice), t.v1["devices"]
-	if t.unified {
-		dir, own = filepath.Join(fs2.UnifiedMountpoint, loginSlice), t.v2
+	if t.v2 != "" { // also on a hybrid host, where systemd may leave logins out of the v1 hierarchy
+		dir, own = filepath.Join(v2MountPoint(), loginSlice), t.v2
 	}
 	switch exists := cgroups.PathExists(dir); {
 	case len(files) == 0 && !exists:
 		return nil
-	case t.deviceRulesErr != nil:
-		return t.deviceRulesErr
 	case !exists:
-		return fmt.Errorf("the cgroup %s does not exist; start systemd-logind", dir)
+		return fmt.Errorf("the cgroup %s does not exist; start systemd-logind, or boot with cgroup v2", dir)
 	case len(files) > 0 && strings.HasPrefix(own, dir+"/"):
 		return errors.New("the node daemon runs in a login session, so its jobs would lose the GPUs too; run it as a service")
-	case t.unified:
+	case t.v2 != "":
 		return replaceLoginProgram(dir, denyRules(files))
 	}
 	return setLoginRulesV1(dir, denyRules(files), denyRules(lifted))
