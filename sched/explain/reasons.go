@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/gres"
+	"muster/health"
 	"muster/internal/bitset"
 	"muster/internal/english"
 	"muster/internal/wire"
@@ -44,6 +45,8 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 			add(r.Reason.Withf("it needs nodes that are down, drained or unable to start containers: %s; sinfo -R says why", r.Detail))
 		case r.Unavailable > 0 && len(oldNodes) > 0:
 			add(r.Reason.Withf("it needs nodes that are down, drained or still on an older cluster version: %s", r.Detail))
+		case r.Unavailable > 0 && hasOutsideUse(c, demands):
+			add(r.Reason.Withf("it needs nodes that are down or drained, or whose GPUs are used outside Muster: %s", r.Detail))
 		case r.Unavailable > 0:
 			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail))
 		default:
@@ -65,6 +68,12 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		add(describePower(c, d)...)
 	}
 	return reasons
+}
+
+// hasOutsideUse reports whether a GPU in one of the job's partitions is used outside Muster.
+func hasOutsideUse(c *Cycle, demands []*demand) bool {
+	isUsed := func(i int) bool { return c.View.Nodes[i].Host.Node.Health.Any((*health.Condition).IsOutsideUse) }
+	return slices.ContainsFunc(demands, func(d *demand) bool { return slices.ContainsFunc(d.partition.Nodes, isUsed) })
 }
 
 // describeContainerFaults names the nodes that a waiting job avoids because they cannot start containers.

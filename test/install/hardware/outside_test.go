@@ -28,6 +28,7 @@ func TestGPUUsedOutside_TakesNoJobsAndSparesTheRunningOne(t *testing.T) {
 	wantOpens(t, h, "--gpus=1"+small, gpuFiles, "/dev/nvidia1")
 	id := h.User("sbatch --parsable --gpus=2" + small + "--wrap 'echo ran >out'")
 	awaitOutput(t, h, "muster why "+id, "It cannot have gpu0 on lab, which is "+by)
+	wantText(t, h.User("muster why "+id), "whose GPUs are used outside Muster: lab")
 
 	unlisted := useGPU(h, secondBus, 20000, machines.Unlisted)
 	awaitOutput(t, h, "muster top lab", "used outside Muster by processes that the node cannot name")
