@@ -27,6 +27,8 @@ type ClusterLoad struct {
 	GPUs ResourceLoad `json:"gpus"`
 	CPUs ResourceLoad `json:"cpus"`
 
+	GPUTypes []v1.GPUCount `json:"gpu_types,omitempty"`
+
 	IdleGPUs              uint32   `json:"idle_gpus" doc:"Allocated GPUs that their job has not used for a minute."`
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the allocated GPUs that were measured."`
 }
