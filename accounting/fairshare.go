@@ -32,11 +32,15 @@ type Share struct {
 	// Rank is a user's Fair Tree rank. The best rank equals Users, the number of user
 	// associations.
 	Rank, Users uint32
+	// Turn is one more than the number of users who have a better Rank and a job that is eligible to start. Only
+	// ComputeTurns sets it, for users.
+	Turn uint32
 
-	parent      *Share   // nearest ancestor that has shares of its own
-	children    []*Share // shares whose parent is this one
-	childShares int64    // sum of the children's shares
-	position    int      // in tree order
+	load        TRESSeconds // by which it is ranked; see ComputeTurns
+	parent      *Share      // nearest ancestor that has shares of its own
+	children    []*Share    // shares whose parent is this one
+	childShares int64       // sum of the children's shares
+	position    int         // in tree order
 }
 
 // UsageSource provides the past usage of an association or a QOS.
@@ -54,7 +58,7 @@ type UsageTotals interface {
 // ComputeShares returns the fair shares of all associations in tree order: an account, its users,
 // then its sub-accounts. It follows Slurm's fair_tree and classic_fair_share documents.
 func ComputeShares(reg *Registry, used UsageSource, p *partition.Priority) []*Share {
-	t := newShareTree(reg, used)
+	t := newShareTree(reg, used, nil)
 	if len(t.all) == 0 {
 		return nil
 	}
@@ -72,11 +76,13 @@ func ComputeShares(reg *Registry, used UsageSource, p *partition.Priority) []*Sh
 type shareTree struct {
 	all   []*Share // in tree order
 	users uint32
+
+	implicit []*Association // further users of the root account
 }
 
 // newShareTree returns the shares of all associations with their usage, but without ratios or ranks.
-func newShareTree(reg *Registry, used UsageSource) *shareTree {
-	t := &shareTree{}
+func newShareTree(reg *Registry, used UsageSource, implicit []*Association) *shareTree {
+	t := &shareTree{implicit: implicit, users: uint32(len(implicit))}
 	for _, a := range reg.Assocs {
 		if a.User != "" {
 			t.users++
@@ -94,6 +100,7 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 	t.all = append(t.all, s)
 	if a.User != "" {
 		s.Usage = *used.Usage(a.Account, a.User, a.Partition, "")
+		s.load = s.Usage.Raw
 		return s
 	}
 	s.Usage.Add(used.Usage(a.Account, "", "", "")) // of deleted associations
@@ -101,7 +108,12 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 	if a.Shares == SharesOfParent && parent != nil {
 		next = parent
 	}
-	for _, c := range children[a.Account] {
+	below := children[a.Account]
+	if parent == nil {
+		below = slices.Concat(below, t.implicit)
+		slices.SortStableFunc(below, func(a, b *Association) int { return accountsLast(a) - accountsLast(b) })
+	}
+	for _, c := range below {
 		child := t.build(c, next, depth+1, children, used)
 		next.children = append(next.children, child)
 		if c.Shares != SharesOfParent {
@@ -109,6 +121,7 @@ func (t *shareTree) build(a *Association, parent *Share, depth int, children map
 		}
 		s.Usage.Add(&child.Usage)
 	}
+	s.load = s.Usage.Raw
 	return s
 }
 
@@ -127,7 +140,7 @@ func (t *shareTree) normalize(top *Share) {
 			s.NormShares.SetFrac64(int64(s.Assoc.Shares), s.parent.childShares)
 		}
 		s.NormUsage = divOrZero(s.Usage.Raw.rat(), all)
-		s.EffectiveUsage = divOrZero(s.Usage.Raw.rat(), s.parent.Usage.Raw.rat())
+		s.EffectiveUsage = divOrZero(s.load.rat(), s.parent.load.rat())
 	}
 }
 
@@ -177,7 +190,7 @@ type ranking struct{ rank, next uint32 }
 // same numbers.
 func (r *ranking) rankSiblings(list []*Share, tied bool) {
 	slices.SortFunc(list, func(a, b *Share) int {
-		return cmp.Or(compareLevelFS(b, a), accountsLast(a)-accountsLast(b), a.position-b.position)
+		return cmp.Or(compareLevelFS(b, a), accountsLast(a.Assoc)-accountsLast(b.Assoc), a.position-b.position)
 	})
 	for i, s := range list {
 		if i > 0 {
@@ -197,8 +210,8 @@ func (r *ranking) rankSiblings(list []*Share, tied bool) {
 }
 
 // accountsLast is a sort key that puts users before accounts.
-func accountsLast(s *Share) int {
-	if s.Assoc.User == "" {
+func accountsLast(a *Association) int {
+	if a.User == "" {
 		return 1
 	}
 	return 0
@@ -224,7 +237,7 @@ func compareLevelFS(a, b *Share) int {
 		return int(x - y)
 	}
 	// Siblings are normalized by the same totals, so shares/usage decides.
-	return b.Usage.Raw.Mul(uint64(a.Assoc.Shares)).Compare(a.Usage.Raw.Mul(uint64(b.Assoc.Shares)))
+	return b.load.Mul(uint64(a.Assoc.Shares)).Compare(a.load.Mul(uint64(b.Assoc.Shares)))
 }
 
 // levelClass is the range of a LevelFS.
@@ -243,7 +256,7 @@ func (s *Share) levelClass() levelClass {
 		return levelZero
 	case s.Assoc.Shares == SharesOfParent && s.Assoc.User == "":
 		return levelOfParent
-	case s.Assoc.Shares == SharesOfParent || s.Usage.Raw.IsZero():
+	case s.Assoc.Shares == SharesOfParent || s.load.IsZero():
 		return levelInfinite
 	}
 	return levelFinite

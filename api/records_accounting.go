@@ -214,6 +214,8 @@ type PriorityRecord struct {
 	TRESFactors     []TRESFactor   `wire:"15"`
 	// ShortnessFactor is not part of Priority; the scheduler adds it when it orders the queue.
 	ShortnessFactor PriorityFactor `wire:"16"`
+	// Turn is the place of the job's user among the waiting users, from 1. It is 0 unless users take turns.
+	Turn uint32 `wire:"17"`
 }
 
 // PriorityFactor is one term of a priority.

@@ -37,11 +37,13 @@ type WhyReply struct {
 	// Tentative is set if Planned is only a forecast, because the job is beyond the reservation depth.
 	Tentative bool `wire:"151"`
 	// IsPartial is set if the scheduler's analysis has not finished. The reply then has the reasons and the start from
-	// the last plan, but not Ahead, Never, Likely, Claim, Shortness, blockers, victims, reservations or suggestions.
+	// the last plan, but not Ahead, Never, Likely, Claim, Shortness, Turn, blockers, victims, reservations or suggestions.
 	IsPartial bool `wire:"21"`
 	// Shortness is the job's points for shortness, out of MaxShortness. That is 0 if the factor does not apply.
 	Shortness    uint32 `wire:"152"`
 	MaxShortness uint32 `wire:"153"`
+	// Turn is the place of the job's user among the waiting users, from 1. It is 0 unless users take turns.
+	Turn uint32 `wire:"154"`
 	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
 	Booting string `wire:"230"`
 	// Likely is the wait from Now that is predicted from past run times. It ends by Latest.
@@ -162,9 +164,9 @@ type NodeWaits struct {
 	InPlace bool   `wire:"5"` // the job replaces failed nodes
 }
 
-// Latest returns Planned if it is the job's latest start, and 0 if it is a forecast or shorter jobs may go first.
+// Latest returns Planned if it is the job's latest start, and 0 if it is a forecast or shorter jobs or other users may go first.
 func (r *WhyReply) Latest() job.Time {
-	if r.Tentative || r.IsPartial || r.Shortness < r.MaxShortness {
+	if r.Tentative || r.IsPartial || r.Shortness < r.MaxShortness || r.Turn > 0 {
 		return 0
 	}
 	return r.Planned

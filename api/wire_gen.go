@@ -1614,6 +1614,7 @@ func (p *PriorityRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 14, &p.QOSFactor)
 	wire.Slice(coder, 15, &p.TRESFactors)
 	wire.Struct(coder, 16, &p.ShortnessFactor)
+	wire.Uint(coder, 17, &p.Turn)
 }
 
 // Code implements wire.Message.
@@ -2870,6 +2871,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.Bool(151, &w.Tentative)
 	wire.Uint(coder, 152, &w.Shortness)
 	wire.Uint(coder, 153, &w.MaxShortness)
+	wire.Uint(coder, 154, &w.Turn)
 	wire.Pointer(coder, 160, &w.Staging)
 	wire.Slice(coder, 180, &w.Reservations)
 	coder.Bool(181, &w.AwaitsReservations)

@@ -77,6 +77,7 @@ func Init(w io.Writer, s Starter) error {
 	if s.ExpectGPUs {
 		b.WriteString("# A job with GPUs that names no CPUs or memory gets its GPUs' share of the node.\ndef_share_per_gpu = true\n")
 	}
+	writeTurns(&b, s)
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
 	}
@@ -165,6 +166,21 @@ propagate_except = ["MEMLOCK"]
 			"# jobs only by priority and submit time.\n")
 		writeString(b, "order", order)
 	}
+}
+
+// writeTurns ends the [policy] table, and writes the [priority] table. A cluster that keeps Slurm's order gets neither setting.
+func writeTurns(b *strings.Builder, s Starter) {
+	if s.Order == "" {
+		return
+	}
+	b.WriteString(`# Send a preempted job the signal that it asked for with --signal, so that it saves.
+send_user_signal = true
+
+[priority]
+# Users take turns: whoever holds and has lately used least goes next. No accounts
+# are needed, and no running job is stopped.
+take_turns = true
+`)
 }
 
 // writeString writes a key with a string value, unless the value is empty.

@@ -152,6 +152,8 @@ type Priority struct {
 	QOSTier     bool   `wire:"17" toml:"priority.qos_tier" default:"false" doc:"Within a priority_tier, schedule jobs with a higher QOS priority first, regardless of job priority. Jobs with a lower QOS priority can still be backfilled."`
 	UserTop     bool   `wire:"18" toml:"priority.user_top" default:"false" doc:"Let users reorder their own pending jobs with scontrol top. Otherwise only operators can (SchedulerParameters=enable_user_top)."`
 
+	TakeTurns bool `wire:"19" toml:"priority.take_turns" default:"false" doc:"Let users take turns by fair share, counting what their jobs hold now. Users need no association. It replaces the fair_share weight; age, job_size, tres and shortness then only order the jobs of one user. muster init writes true."`
+
 	HalfLife        uint32           `wire:"10" toml:"priority.half_life" type:"seconds" default:"7d" doc:"Half-life of past usage; 0 disables decay (PriorityDecayHalfLife)."`
 	Classic         bool             `wire:"13" toml:"priority.fair_share_rule" default:"fair_tree" values:"fair_tree,classic" doc:"Fair-share algorithm: fair_tree or classic."`
 	DampeningFactor uint32           `wire:"14" toml:"priority.fair_share_damping" default:"1" doc:"Dampening factor of the classic algorithm (FairShareDampeningFactor)."`

@@ -316,6 +316,7 @@ func (p *Priority) Code(coder *wire.Coder) {
 	wire.Uint(coder, 16, &p.Billing)
 	coder.Bool(17, &p.QOSTier)
 	coder.Bool(18, &p.UserTop)
+	coder.Bool(19, &p.TakeTurns)
 	wire.Uint(coder, 151, &p.Shortness)
 }
 

@@ -26,7 +26,7 @@ func (bf *backfiller) noteShortages(j *cycle.Candidate) {
 // a partition waits for Resources, and the others for Priority.
 func (bf *backfiller) resourceReasons(j *cycle.Candidate) []job.PendingReason {
 	c := bf.cycle
-	if c.Budget.SkipReasons || j.HasLaterTasks() {
+	if c.Budget.SkipReasons {
 		return nil
 	}
 	q := j.Queries[j.Stuck]
@@ -38,7 +38,10 @@ func (bf *backfiller) resourceReasons(j *cycle.Candidate) []job.PendingReason {
 	}
 	reasons := c.Finder.Shortages(q)
 	if reasons[0].Reason == job.ReasonResources {
-		if bf.contended.Has(q.Target.Partition) {
+		if j.HasLaterTasks() && !bf.contended.Has(q.Target.Partition) {
+			j.Progress.WaitsFirst = true
+		}
+		if bf.contended.Has(q.Target.Partition) && (j.Progress == nil || !j.Progress.WaitsFirst) {
 			reasons = behindOthers
 		}
 		bf.contended.Add(q.Target.Partition)

@@ -55,10 +55,10 @@ func (s *SimMachine) ApplyWithEnds(now job.Time, ends []AttemptEnd, list []Comma
 	return results
 }
 
-// syncInUseTracking maintains the in-use counts only while accounting rules are enforced.
+// syncInUseTracking maintains the in-use counts only while accounting rules are enforced or users take turns.
 func (s *SimMachine) syncInUseTracking() {
 	wasSkipped := s.m.skipInUse
-	s.m.skipInUse = !s.m.work.EnforcesAccounting()
+	s.m.skipInUse = !s.m.work.EnforcesAccounting() && !s.m.work.takesTurns()
 	if wasSkipped && !s.m.skipInUse {
 		s.m.rebuildInUse()
 	}

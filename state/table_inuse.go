@@ -51,6 +51,15 @@ func (s *Snapshot) SubtreeInUse(account string) accounting.InUse {
 	return sum
 }
 
+// UsersInUse implements accounting.TurnSource. The caller must not modify the counts.
+func (s *Snapshot) UsersInUse() iter.Seq2[accounting.UsageKey, *accounting.InUse] {
+	return func(yield func(accounting.UsageKey, *accounting.InUse) bool) {
+		btreeOf(s.inUse).Ascend(&inUseRow{key: accounting.UsageKey{Kind: accounting.HeldByPartition}}, func(row *inUseRow) bool {
+			return row.key.Kind == accounting.HeldByPartition && yield(row.key, &row.use)
+		})
+	}
+}
+
 // limitScope identifies the associations and QOS that a job counts against.
 type limitScope struct {
 	account, user, qos string

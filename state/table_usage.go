@@ -29,6 +29,10 @@ func usageKeyOf(u *accounting.Usage) usageKey {
 	return usageKey{u.Account, u.User, u.Partition, u.QOS, u.Imported}
 }
 
+func holderKey(h accounting.Holder) usageKey {
+	return usageKey{account: h.Account, user: h.User, partition: h.Partition}
+}
+
 func (k usageKey) usage() accounting.Usage {
 	return accounting.Usage{Account: k.account, User: k.user, Partition: k.partition, QOS: k.qos, Imported: k.imported}
 }
@@ -53,6 +57,16 @@ func (s *Snapshot) Usages() iter.Seq[*accounting.Usage] {
 		btreeOf(s.usage).Scan(func(row *usageRow) bool { return yield(&row.Usage) })
 	}
 }
+
+// Shares returns the fair-share tree by the cluster's rule, in the order of accounting.ComputeShares.
+func (s *Snapshot) Shares() []*accounting.Share {
+	if s.takesTurns() {
+		return accounting.ComputeTurns(s.registry, s, &s.cluster.Policy.Priority)
+	}
+	return accounting.ComputeShares(s.registry, s, &s.cluster.Policy.Priority)
+}
+
+func (s *Snapshot) takesTurns() bool { return s.cluster.Policy.Priority.TakeTurns }
 
 // UsageAt returns the time up to which running jobs have been charged, or 0 before the first
 // DecayUsage.
@@ -127,7 +141,7 @@ func (t *tables) chargeEnd(old, updated *jobRow) {
 // isCharged reports whether the job has an association or QOS to charge its usage to.
 func (t *tables) isCharged(j *job.Job, partition string) bool {
 	registry := t.work.registry
-	return registry.AssocForJob(j.Account, j.Owner.User, partition) != nil || registry.LookupQOS(j.QOS) != nil || registry.LookupQOS(t.work.QOSFor(partition)) != nil
+	return t.work.takesTurns() || registry.AssocForJob(j.Account, j.Owner.User, partition) != nil || registry.LookupQOS(j.QOS) != nil || registry.LookupQOS(t.work.QOSFor(partition)) != nil
 }
 
 // usageBatch accumulates usage changes so that each row is written only once.
@@ -208,6 +222,8 @@ func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.U
 		charge(usageKey{account: assoc.Account, user: assoc.User, partition: assoc.Partition}, decayed)
 	} else if b.imported && registry.Account(j.Account) != nil { // the user has left the account
 		charge(usageKey{account: j.Account}, decayed)
+	} else if b.tables.work.takesTurns() && !b.imported {
+		charge(holderKey(registry.HolderFor(j.Account, j.Owner.User, partition)), decayed)
 	}
 	names := [2]string{j.QOS}
 	if p := b.tables.work.Partition(partition); p != nil && p.QOS != j.QOS {
@@ -264,10 +280,11 @@ func (t *tables) inheritUsage(a *accounting.Association, oldUser string) {
 }
 
 // pruneUsage deletes the usage of associations and QOS that no longer exist. As in Slurm, that of an
-// association stays with the accounts above it, which old still knows.
+// association stays with the accounts above it, which old still knows. The usage of an implicit
+// association goes to its user's first real one.
 func (t *tables) pruneUsage(old *accounting.Registry) {
 	registry := t.work.registry
-	parents := &usageBatch{tables: t, sums: map[usageKey]*accounting.Usage{}}
+	heirs := &usageBatch{tables: t, sums: map[usageKey]*accounting.Usage{}}
 	t.deleteUsage(func(row *usageRow) bool {
 		if row.QOS != "" {
 			return registry.LookupQOS(row.QOS) == nil
@@ -275,13 +292,20 @@ func (t *tables) pruneUsage(old *accounting.Registry) {
 		if registry.Assoc(row.Account, row.User, row.Partition) != nil {
 			return false
 		}
+		if holder := (accounting.Holder{Account: row.Account, User: row.User, Partition: row.Partition}); old.IsImplicit(holder) {
+			heir := registry.HolderFor("", row.User, "")
+			if heir != holder {
+				heirs.get(holderKey(heir)).Add(&row.Usage)
+			}
+			return heir != holder
+		}
 		for a := old.Assoc(row.Account, "", ""); a != nil; a = old.ParentAssoc(a) {
 			if registry.Account(a.Account) != nil {
-				parents.get(usageKey{account: a.Account, imported: row.Imported}).Add(&row.Usage)
+				heirs.get(usageKey{account: a.Account, imported: row.Imported}).Add(&row.Usage)
 				break
 			}
 		}
 		return true
 	})
-	parents.flush()
+	heirs.flush()
 }

@@ -126,12 +126,13 @@ type JobWhy struct {
 	Output       []string         `json:"output,omitempty" doc:"The relevant lines of the failed process's output, without control characters. Only for the job's owner and root."`
 
 	Time            Time               `json:"time" doc:"When the explanation was requested. The analysis may be up to a minute older."`
-	Partial         bool               `json:"partial,omitempty" doc:"The analysis has not finished; ask again. The reasons and the start come from the last plan. jobs_ahead, never, shortness, likely_wait, claim, blockers, victims and suggestions are not known, and cause may become more specific."`
+	Partial         bool               `json:"partial,omitempty" doc:"The analysis has not finished; ask again. The reasons and the start come from the last plan. jobs_ahead, never, shortness, turn, likely_wait, claim, blockers, victims and suggestions are not known, and cause may become more specific."`
 	Pending         bool               `json:"pending"`
 	Reasons         []JobWhyReason     `json:"reasons" doc:"The decisive reason comes first."`
 	JobsAhead       uint32             `json:"jobs_ahead"`
 	Shortness       uint32             `json:"shortness,omitempty" doc:"Priority points for a short time limit and for waiting, in the balanced order."`
 	MaxShortness    uint32             `json:"max_shortness,omitempty" doc:"The weight of shortness. Until a job has that many points, shorter jobs may overtake it."`
+	Turn            uint32             `json:"turn,omitempty" doc:"If users take turns, the place of the job's user among the waiting users, from 1. Other users may then overtake the job."`
 	Tentative       bool               `json:"tentative,omitempty" doc:"The job is beyond the reservation depth, so latest_start_time is only a forecast."`
 	Never           bool               `json:"never" doc:"The job cannot start unless its request or the configuration changes."`
 	LikelyWait      *JobWhyWait        `json:"likely_wait,omitempty" doc:"How much longer the job is likely to wait, predicted from past run times."`

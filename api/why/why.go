@@ -44,6 +44,7 @@ func (p *printer) printPending(r *api.WhyReply) {
 	p.printClaim(r.Claim)
 	p.printBlockers(r.Blockers, r.MoreBlockers)
 	p.printVictims(r.Victims, r.MoreVictims)
+	p.printTurn(r)
 	p.printStart(r)
 	if r.Likely.IsKnown() {
 		p.line("It is likely to start %s.", describeWait(r.Likely))
@@ -89,6 +90,7 @@ func Notes(r *api.WhyReply) []string {
 	}
 	p.printClaim(r.Claim)
 	p.printVictims(r.Victims, r.MoreVictims)
+	p.printTurn(r)
 	switch {
 	case r.Booting != "":
 		p.line("%s", describeBoot(r))
@@ -246,7 +248,23 @@ func (p *printer) printCaveats(r *api.WhyReply) {
 		p.line("It has no backfill reservation yet, so jobs that fit sooner may delay it.")
 	}
 	if r.Shortness < r.MaxShortness {
-		p.line("It has %d of %d priority points for shortness, and gains the rest as it waits. Jobs with more may go first.", r.Shortness, r.MaxShortness)
+		others := "Jobs"
+		if r.Turn > 0 {
+			others = "Its user's jobs"
+		}
+		p.line("It has %d of %d priority points for shortness, and gains the rest as it waits. %s with more may go first.", r.Shortness, r.MaxShortness, others)
+	}
+}
+
+// printTurn says where a job's user stands among the waiting users.
+func (p *printer) printTurn(r *api.WhyReply) {
+	const rule = "Users take turns: whoever holds and has lately used least goes first (see sshare -a)."
+	switch {
+	case r.Turn == 0 || r.Ahead == 0:
+	case r.Turn == 1:
+		p.line("%s This job's user is next.", rule)
+	default:
+		p.line("%s This job's user is behind %s.", rule, english.Count(int(r.Turn-1), "other user"))
 	}
 }
 

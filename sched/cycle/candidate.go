@@ -173,6 +173,7 @@ type JobProgress struct {
 	Partitions    int  // number of partitions that the job names
 	Evaluated     int  // partitions evaluated so far
 	Started       bool // nothing of the job remains pending
+	WaitsFirst    bool // an entry for part of the array is the first that waits for resources in its partition
 	startedTasks  int
 	ReservedTasks int    // by entries that stand for part of an array
 	lastTask      uint32 // the last array index that either counts

@@ -104,6 +104,10 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	f.updateRunning(snap)
 	f.view.Limits = nil
 	f.view.Registry = snap.Registry()
+	f.view.Usage = nil
+	if f.cluster.Policy.Priority.TakeTurns {
+		f.view.Usage = snap
+	}
 	if !snap.Registry().HasGuarantees() {
 		f.view.Capacity = nil
 	} else if f.view.Capacity == nil || len(changes.Nodes) > 0 {

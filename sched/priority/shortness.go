@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"muster/accounting"
+	"muster/gres"
 	"muster/job"
 	"muster/partition"
 )
@@ -89,6 +90,19 @@ func NewSizer(policy *partition.Policy, p *partition.Partition, nodes []*partiti
 // Shape returns the shape of a request. It ignores --time-min, because the job may get its full limit.
 func (s *Sizer) Shape(r *job.Request) Shape {
 	return Shape{initial: initialLevel(s.partition.TimeLimitFor(r)), size: uint32(s.dominantShare(r) / (One / unit))}
+}
+
+// Billing estimates the billing of a request once it runs on average nodes of the partition.
+func (s *Sizer) Billing(r *job.Request) uint64 {
+	want := accounting.MinRequested(r, s.partition, s.policy)
+	total := &s.size.total
+	if getsCores, _ := s.policy.GPUShareFor(r, s.partition); getsCores {
+		want.CPUs = max(want.CPUs, mulDiv(total.CPUs, want.Get(gres.GPUTRES), total.Get(gres.GPUTRES)))
+	}
+	if s.partition.AllocatesWholeNodes(r) {
+		want.CPUs = max(want.CPUs, mulDiv(total.CPUs, want.Nodes, total.Nodes))
+	}
+	return want.BilledIn(s.partition, s.policy).Billing
 }
 
 // dominantShare returns the largest share that a request takes of the partition's CPUs, memory, GRES

@@ -23,11 +23,12 @@ type balancer struct {
 	sorter    sorter[int32]
 }
 
-// classShape caches the shape of a class in one partition, and links to those in its others.
+// classShape caches the shape and billing of a class in one partition, and links to those in its others.
 type classShape struct {
 	class     *view.Class
 	partition int16
 	shape     priority.Shape
+	billing   uint64
 	next      *classShape
 }
 
@@ -61,12 +62,7 @@ func (b *balancer) sort(v *view.View, now job.Time, entries []Entry) {
 func (b *balancer) score(v *view.View, now job.Time, entries []Entry) []scoredEntry {
 	weight := v.Policy.ShortnessWeight()
 	common := commonPriority(v)
-	hasPreempted := map[job.ID]bool{}
-	for i := range v.Promises {
-		if v.Promises[i].HasPreempted {
-			hasPreempted[v.Promises[i].Job] = true
-		}
-	}
+	hasPreempted := preemptors(v)
 
 	b.isAging = false
 	b.scored = slices.Grow(b.scored[:0], len(entries))
@@ -88,6 +84,17 @@ func (b *balancer) score(v *view.View, now job.Time, entries []Entry) []scoredEn
 		b.scored = append(b.scored, scoredEntry{entry: e, score: uint64(base) + points})
 	}
 	return b.scored
+}
+
+// preemptors returns the pending jobs for which others have been preempted.
+func preemptors(v *view.View) map[job.ID]bool {
+	jobs := map[job.ID]bool{}
+	for i := range v.Promises {
+		if v.Promises[i].HasPreempted {
+			jobs[v.Promises[i].Job] = true
+		}
+	}
+	return jobs
 }
 
 // sortTier sorts the positions in scored of one tier's entries.
@@ -128,17 +135,27 @@ func capScores(scored []scoredEntry, positions []int32) {
 }
 
 func (b *balancer) jobShape(v *view.View, p *view.PendingJob, part int16) priority.Shape {
-	shape := b.classShape(v, p, part)
+	shape := b.classShape(v, p, part).shape
 	for i := range p.Components {
 		component := &p.Components[i]
-		shape = shape.With(b.classShape(v, component, partitionsOf(v, component.Class.Request)[0]))
+		shape = shape.With(b.classShape(v, component, partitionsOf(v, component.Class.Request)[0]).shape)
 	}
 	return shape
 }
 
-func (b *balancer) classShape(v *view.View, p *view.PendingJob, part int16) priority.Shape {
+// billing estimates the billing of a job, or of one task of an array. It is at least 1.
+func (b *balancer) billing(v *view.View, p *view.PendingJob, part int16) uint64 {
+	sum := b.classShape(v, p, part).billing
+	for i := 1; i < len(p.Components); i++ {
+		component := &p.Components[i]
+		sum += b.classShape(v, component, partitionsOf(v, component.Class.Request)[0]).billing
+	}
+	return max(1, sum)
+}
+
+func (b *balancer) classShape(v *view.View, p *view.PendingJob, part int16) *classShape {
 	if part < 0 {
-		return priority.Shape{}
+		return &classShape{}
 	}
 	number := int(p.ClassNumber) // all unnumbered classes take turns in element 0
 	for number >= len(b.classes) {
@@ -147,15 +164,19 @@ func (b *balancer) classShape(v *view.View, p *view.PendingJob, part int16) prio
 	cached := &b.classes[number]
 	for cached.class == p.Class {
 		if cached.partition == part {
-			return cached.shape
+			return cached
 		}
 		if cached.next == nil {
 			cached.next = &classShape{}
 		}
 		cached = cached.next
 	}
-	*cached = classShape{class: p.Class, partition: part, shape: b.sizer(v, part).Shape(p.Class.Request)}
-	return cached.shape
+	sizer := b.sizer(v, part)
+	*cached = classShape{class: p.Class, partition: part, shape: sizer.Shape(p.Class.Request)}
+	if v.Policy.Priority.TakeTurns {
+		cached.billing = sizer.Billing(p.Class.Request)
+	}
+	return cached
 }
 
 func (b *balancer) sizer(v *view.View, part int16) *priority.Sizer {

@@ -7,8 +7,9 @@
 //  3. jobs in advance reservations;
 //  4. the partition's tier;
 //  5. jobs that were requeued with --requeue=expedite after a node failure;
-//  6. the job's priority, to which the balanced order adds points for shortness;
-//  7. the order of submission.
+//  6. with take_turns, the points that the site gives the job, and then its user's turn;
+//  7. the job's priority, to which the balanced order adds points for shortness;
+//  8. the order of submission.
 package queue
 
 import (
@@ -57,6 +58,7 @@ type Entry struct {
 type Builder struct {
 	balancer  balancer
 	standings standings
+	turnTaker turnTaker
 	classes   []classInfo // by Class.Number
 	entries   []Entry
 	sorter    sorter[Entry]
@@ -83,6 +85,9 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 		b.balancer.sort(v, now, entries)
 	} else {
 		b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
+	}
+	if v.Policy.Priority.TakeTurns {
+		entries = b.takeTurns(v, entries)
 	}
 	b.moveExpeditedFirst(v, entries)
 

@@ -19,7 +19,7 @@ func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
 	isAttracted := attractionTest(v, now)
 	var attracted []int
 	for i := range entries {
-		if isAttracted(&entries[i]) {
+		if entries[i].Tasks == 0 && isAttracted(&entries[i]) { // once for a split array
 			attracted = append(attracted, i)
 		}
 	}

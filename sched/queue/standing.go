@@ -74,6 +74,14 @@ func (s *standings) of(e *Entry) standing {
 	return standing(min(points-math.MinInt32, math.MaxUint32))<<32 | standing(subject.qosPriority)
 }
 
+// points returns the part of a standing that is made of priority points. It has 32 bits.
+func (s *standings) points(of standing) uint64 {
+	if s.byPriority {
+		return uint64(of)
+	}
+	return uint64(of) >> 32
+}
+
 func (s *standings) subjectOf(e *Entry) subjectStanding {
 	p := &s.view.Pending[e.Index]
 	number := int(p.Summary.Subject) // all unnumbered subjects take turns in element 0

@@ -85,7 +85,7 @@ func (e *estimator) onPlan(snap *state.Snapshot, v *view.View, now job.Time, pla
 // upperBound returns a job's planned start if muster why calls it the latest, or else 0.
 func upperBound(snap *state.Snapshot, now job.Time, plan *sched.Plan, id job.ID) job.Time {
 	i := slices.IndexFunc(plan.Diagnoses, func(d sched.Diagnosis) bool { return d.Job == id })
-	if i < 0 || plan.Diagnoses[i].Tentative {
+	if i < 0 || plan.Diagnoses[i].Tentative || snap.Cluster().Policy.Priority.TakeTurns {
 		return 0
 	}
 	j := snap.Job(id)

@@ -29,11 +29,12 @@ type View struct {
 	Topologies    []*partition.Topology
 	Licenses      []partition.License
 	LicenseAllocs []LicenseAlloc
-	Pending       []PendingJob         // by descending priority, then ascending ID
-	Needs         []Need               // recoveries by age, moves under way before other moves, and otherwise by ID
-	Promises      []Promise            // at most one per job
-	Limits        *limits.Accounts     // nil if accounting is not enforced
-	Registry      *accounting.Registry // accounts and QOS; may be nil
+	Pending       []PendingJob          // by descending priority, then ascending ID
+	Needs         []Need                // recoveries by age, moves under way before other moves, and otherwise by ID
+	Promises      []Promise             // at most one per job
+	Limits        *limits.Accounts      // nil if accounting is not enforced
+	Registry      *accounting.Registry  // accounts and QOS; may be nil
+	Usage         accounting.TurnSource // nil unless users take turns
 
 	// Capacity holds the TRES that are in service. It is nil if no account has a guarantee.
 	Capacity accounting.TRESList

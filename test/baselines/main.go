@@ -36,7 +36,8 @@ func newApp() *cli.App {
 				&cli.StringFlag{Name: "data", Required: true, Usage: "`DIR` that holds the traces, which may be compressed"},
 				&cli.StringFlag{Name: "workload", Usage: "run only the workload `NAME` (default: all)"},
 				&cli.StringFlag{Name: "policy", Usage: "run only the policy `NAME` (default: all)"},
-				&cli.StringFlag{Name: "variant", Usage: "run only the variant `NAME` of the orders table: " + strings.Join(orderVariants, ", ")},
+				&cli.StringFlag{Name: "variant", Usage: "run only the variant `NAME` of the orders table: " + strings.Join(orderVariants, ", ") +
+					"; or of the turns table: " + strings.Join(turnVariants, ", ")},
 				&cli.IntFlag{Name: "seeds", DefaultText: "10, as published", Usage: "average the fgd table over `N` seeds"},
 				&cli.StringFlag{Name: "format", Value: "table", Usage: "output `FORMAT`: table, csv, json"},
 			},

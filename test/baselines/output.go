@@ -54,6 +54,8 @@ func columnNames(table string) []string {
 		return []string{"workload", "policy", "GPUs", "jobs", "utilization", "lost", "reclaimed", "resizes", "mean wait", "p95 wait", "max wait", "multi-node turnaround"}
 	case "rlscheduler":
 		return []string{"workload", "policy", "backfill", "bsld", "utilization", "max wait"}
+	case "turns":
+		return []string{"workload", "variant", "policy", "jobs", "user wait h", "mean wait h", "max wait h", "utilization"}
 	case "orders":
 		return []string{"workload", "variant", "policy", "jobs", "bsld", "utilization", "mean wait", "max wait", "wide mean", "wide max"}
 	default:
@@ -89,6 +91,11 @@ func formatRow(table string, r *Row) []string {
 			backfill = "yes"
 		}
 		return []string{r.Workload, r.Policy, backfill, fixed(r.MeanSlowdown, 2), fixed(r.Utilization, 3), fixed(r.MaxWait, 0)}
+	case "turns":
+		return []string{
+			r.Workload, r.Variant, r.Policy, strconv.Itoa(r.Jobs),
+			fixed(r.UserWait/hourSeconds, 1), fixed(r.MeanWait/hourSeconds, 1), fixed(r.MaxWait/hourSeconds, 0), fixed(r.Utilization, 3),
+		}
 	case "orders":
 		return []string{
 			r.Workload, r.Variant, r.Policy, strconv.Itoa(r.Jobs),

@@ -14,7 +14,9 @@ import (
 )
 
 // Tables returns the names of the available tables.
-func Tables() []string { return []string{"rlscheduler", "sc15-kth", "fgd", "orders", "quotas"} }
+func Tables() []string {
+	return []string{"rlscheduler", "sc15-kth", "fgd", "orders", "quotas", "turns"}
+}
 
 // Describe returns a one-line description of a table, or "" for an unknown name.
 func Describe(name string) string {
@@ -29,6 +31,8 @@ func Describe(name string) string {
 		return "Muster's scheduler with each of its queue orders"
 	case "quotas":
 		return "hard quotas against borrowing, on the Philly trace with its virtual clusters as teams"
+	case "turns":
+		return "a new cluster's defaults without and with take_turns, on samples of the Philly trace"
 	}
 	return ""
 }
@@ -38,7 +42,7 @@ type Options struct {
 	Data     string // directory of the traces, which may be compressed
 	Workload string // "" means all
 	Policy   string // "" means all
-	Variant  string // of the orders table's workloads; "" means all
+	Variant  string // of the workloads of the orders and turns tables; "" means all
 	Seeds    int    // number of fgd seeds; 0 means ten, as in the paper
 }
 
@@ -53,6 +57,7 @@ type Row struct {
 	RMSSlowdown    float64            `json:"rms_bounded_slowdown,omitempty"`
 	MaxSlowdown    float64            `json:"max_bounded_slowdown,omitempty"`
 	MeanWait       float64            `json:"mean_wait_s,omitempty"`
+	UserWait       float64            `json:"user_wait_s,omitempty"`      // median of the users' mean waits
 	MaxWait        float64            `json:"max_wait_s,omitempty"`       // mean over the windows, if any
 	WideMeanWait   float64            `json:"wide_mean_wait_s,omitempty"` // see widestWaits
 	WideMaxWait    float64            `json:"wide_max_wait_s,omitempty"`
@@ -69,8 +74,8 @@ type Row struct {
 // files.
 func Table(name string, o Options) ([]Row, error) {
 	o.Workload = workloadName(o.Workload)
-	if o.Variant != "" && name != "orders" {
-		return nil, fmt.Errorf("table %s has no variants; only orders has", name)
+	if o.Variant != "" && name != "orders" && name != "turns" {
+		return nil, fmt.Errorf("table %s has no variants; only orders and turns have", name)
 	}
 	switch name {
 	case "rlscheduler":
@@ -83,6 +88,8 @@ func Table(name string, o Options) ([]Row, error) {
 		return ordersTable(o)
 	case "quotas":
 		return quotasTable(o)
+	case "turns":
+		return turnsTable(o)
 	}
 	return nil, fmt.Errorf("unknown table %q; want one of %s", name, strings.Join(Tables(), ", "))
 }

@@ -29,7 +29,7 @@ func PriorityColumns() []PriorityColumn {
 		{'A', "AGE"}, {'B', "ASSOC"}, {'F', "FAIRSHARE"}, {'J', "JOBSIZE"}, {'P', "PARTITION"}, {'n', "QOSNAME"},
 		{'Q', "QOS"}, {'N', "NICE"}, {'a', "AGE"}, {'b', "ASSOC"}, {'f', "FAIRSHARE"}, {'j', "JOBSIZE"},
 		{'p', "PARTITION"}, {'q', "QOS"}, {'T', "TRES"}, {'t', "TRES"}, {'c', "CLUSTER"}, {'s', "SLUID"},
-		{'y', "PRIORITY"}, {'H', "SHORTNESS"}, {'h', "SHORTNESS"},
+		{'y', "PRIORITY"}, {'H', "SHORTNESS"}, {'h', "SHORTNESS"}, {'U', "TURN"},
 	}
 }
 
@@ -70,6 +70,8 @@ func priorityNumber(r *api.PriorityRecord, letter byte) (x float64, decimals int
 		return float64(r.Site), 0, true
 	case letter == 'N':
 		return float64(r.Nice), 0, true
+	case letter == 'U':
+		return float64(r.Turn), 0, true
 	}
 	return 0, 0, false
 }
@@ -235,9 +237,10 @@ func Sprio(in *cli.Invocation) int {
 	switch o.help {
 	case "help", "usage":
 		return cli.PrintHelpOrUsage(in, o.help, cli.Help{
-			Usage:   "[OPTIONS...]",
-			Summary: "Show the factors that make up the priority of pending jobs. In the balanced order, the queue is sorted by PRIORITY plus SHORTNESS (%H, or normalized %h).",
-			Flags:   SprioFlags(),
+			Usage: "[OPTIONS...]",
+			Summary: "Show the factors that make up the priority of pending jobs. In the balanced order, the queue is sorted by PRIORITY plus SHORTNESS (%H, or normalized %h). " +
+				"Where users take turns, TURN (%U) comes before both: it is the place of the job's user among the waiting users.",
+			Flags: SprioFlags(),
 		})
 	case "helpformat":
 		for _, c := range PriorityColumns() {
@@ -340,6 +343,9 @@ func weightedFactorFormat(w *partition.Priority, norm bool) string {
 	}
 	if w.Shortness != 0 { // last, so that Slurm's columns keep their positions
 		b.WriteString(map[bool]string{false: " %.10H", true: " %10h"}[norm])
+	}
+	if w.TakeTurns {
+		b.WriteString(" %.5U")
 	}
 	return b.String()
 }

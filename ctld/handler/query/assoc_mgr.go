@@ -25,8 +25,8 @@ func (t *registryLister) assocManager() {
 			RawUsage:    used.Raw.Seconds(), WallSeconds: used.Wall.Seconds(),
 		}
 	}
-	for _, s := range t.computeShares() {
-		if a := s.Assoc; isVisible(a.Account, a.User) {
+	for _, s := range t.snap.Shares() {
+		if a := s.Assoc; isVisible(a.Account, a.User) && !t.registry.IsImplicit(a.Holder()) {
 			out.Associations = append(out.Associations, api.AssociationUse{
 				Association: t.association(t.registry.Effective(a), s.Depth), Share: t.shareRecord(s),
 				LevelShares: t.levelShares(a), Use: describe("", t.inUse(a), &s.Usage),

@@ -372,6 +372,7 @@ func (t *registryLister) priorities() {
 	now := max(t.core.Now(), t.snap.Now())
 	visibility := t.request.Visibility(t.snap, "jobs")
 	shortness := feed.NewShortness(t.snap)
+	turns := feed.NewTurns(t.snap)
 	for j := range t.snap.PendingJobs() {
 		eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
 		if !visibility.CanSeeJob(j) || j.Hold.IsHeld() || !eligible {
@@ -382,6 +383,7 @@ func (t *registryLister) priorities() {
 			if factor, ok := shortness.Factor(j, name, now); ok {
 				record.ShortnessFactor = priorityTerm(factor, t.snap.Cluster().Policy.ShortnessWeight())
 			}
+			record.Turn = turns.Of(j, name)
 			t.out.Priorities = append(t.out.Priorities, record)
 		}
 	}

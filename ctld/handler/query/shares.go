@@ -21,7 +21,7 @@ func (t *registryLister) shares() {
 	}
 	left := t.remainingUsage()
 	isVisible := t.visible("usage")
-	for _, s := range t.computeShares() {
+	for _, s := range t.snap.Shares() {
 		a := s.Assoc
 		if !isVisible(a.Account, a.User) {
 			continue
@@ -37,10 +37,6 @@ func (t *registryLister) shares() {
 		}
 		t.out.Shares = append(t.out.Shares, record)
 	}
-}
-
-func (t *registryLister) computeShares() []*accounting.Share {
-	return accounting.ComputeShares(t.registry, t.snap, &t.snap.Cluster().Policy.Priority)
 }
 
 // shareRecord returns the record of s without its lists.

@@ -29,7 +29,7 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request, q *v
 		Reasons: []v1.JobWhyReason{}, Blockers: []v1.JobWhyBlocker{}, MoreBlockers: reply.MoreBlockers,
 		Suggestions: []v1.JobWhySuggestion{}, Notes: why.Notes(reply), Text: why.Format(reply),
 		Claim: describeClaim(reply.Claim), Standing: convert.JobStanding(reply.Standing),
-		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Tentative: reply.Tentative, Partial: reply.IsPartial,
+		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Turn: reply.Turn, Tentative: reply.Tentative, Partial: reply.IsPartial,
 	}
 	fillSummary(document, reply)
 	if reply.Likely.IsKnown() {

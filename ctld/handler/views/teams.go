@@ -166,11 +166,11 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 
 	sums := sumTeamUsage(snap, loads, tres, days)
 	listed := map[member]bool{}
-	for _, share := range accounting.ComputeShares(registry, snap, &snap.Cluster().Policy.Priority) {
+	for _, share := range snap.Shares() {
 		a := share.Assoc
 		key := member{a.Account, a.User}
-		if listed[key] {
-			continue // a user's further association, for another partition
+		if listed[key] || registry.IsImplicit(a.Holder()) {
+			continue // a user's further association, for another partition, or a user who is in no team
 		}
 		listed[key] = true
 		usage := *sums.of(key)

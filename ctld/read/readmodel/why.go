@@ -94,6 +94,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 	v.fillWhyStart(&reply, j, x)
 	if !reply.IsPartial { // it reads all nodes of the partition
 		v.fillWhyShortness(&reply, j)
+		reply.Turn = feed.NewTurns(v.snap).Of(j, j.Request.Partitions[0])
 	}
 	for _, w := range x.Reasons {
 		w.Detail = RedactReason(snap, r, w)

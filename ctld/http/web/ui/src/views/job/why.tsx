@@ -133,7 +133,7 @@ function describeWait({ min_seconds, max_seconds }: Schemas["JobWhyWait"]): stri
 
 function startLabel(why: Why) {
   if (why.tentative) return "Forecast start";
-  return why.partial || (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
+  return why.partial || why.turn || (why.shortness ?? 0) < (why.max_shortness ?? 0) ? "Planned start" : "Latest start";
 }
 
 function Forecast({ why }: { why: Why }) {

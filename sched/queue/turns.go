@@ -1,0 +1,187 @@
+package queue
+
+import (
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+	"muster/sched/view"
+)
+
+const (
+	// turnGrowth keeps the number of a user's turns logarithmic: a turn has as many tasks as this fraction, as a
+	// divisor, of those before it, and at least one.
+	turnGrowth = 8
+	// maxSplits bounds the entries that turns add to a queue. A cycle plans no more tasks than that.
+	maxSplits = 1000
+)
+
+// turnTaker implements priority.take_turns. It interleaves the users' jobs by fair share, and counts each job
+// as running for the turns behind it, so that users share whatever one cycle has to give.
+type turnTaker struct {
+	view     *view.View
+	measures *balancer
+	turns    *accounting.Turns
+	splits   int // that remain
+
+	hasPreempted map[job.ID]bool
+
+	// Buffers.
+	lines    []line        // by Contender.Number
+	subjects []subjectUser // by limits.Subject.Number
+	ordered  []Entry
+}
+
+// line is a user's part of the queue.
+type line struct {
+	positions []int32 // of its entries among their peers
+	next      int     // index in positions
+	begun     int     // tasks of that entry that have had their turn
+	served    int     // all tasks that have had their turn
+}
+
+// subjectUser caches the contender of a subject in one partition.
+type subjectUser struct {
+	partition int16
+	user      *accounting.Contender
+}
+
+// takeTurns orders entries by tier, then by the points of their standing, and then by turns. The jobs of one user
+// keep their order. An array gets an entry for each of its turns.
+func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
+	points := func(e *Entry) uint64 { return b.standings.points(e.standing) }
+	tier := func(e *Entry) uint64 { return uint64(v.Tier(int(e.Partition))) }
+	if slices.ContainsFunc(entries, func(e Entry) bool { return points(&e) != points(&entries[0]) }) {
+		b.sorter.sort(entries, func(e *Entry) uint64 { return ^(tier(e)<<32 | points(e)) })
+	}
+	if !slices.ContainsFunc(entries, func(e Entry) bool {
+		subject := v.Pending[e.Index].Summary.Subject
+		return subject == 0 || subject != v.Pending[entries[0].Index].Summary.Subject
+	}) {
+		return entries // a lone user
+	}
+
+	t := &b.turnTaker
+	clear(t.subjects)
+	*t = turnTaker{
+		view: v, measures: &b.balancer, turns: accounting.NewTurns(v.Registry, v.Usage, &v.Policy.Priority),
+		hasPreempted: preemptors(v), lines: t.lines[:0], subjects: t.subjects, ordered: t.ordered[:0],
+	}
+	if !v.HasGuarantees() { // the order of the guarantees splits arrays itself
+		t.splits = maxSplits
+	}
+	for rest := entries; len(rest) > 0; {
+		end := 1
+		for end < len(rest) && points(&rest[end]) == points(&rest[0]) && tier(&rest[end]) == tier(&rest[0]) && !rest[0].fixedPriority {
+			end++
+		}
+		t.interleave(rest[:end])
+		rest = rest[end:]
+	}
+	ordered := t.ordered
+	t.ordered = entries
+	return ordered
+}
+
+// interleave appends peers to t.ordered.
+func (t *turnTaker) interleave(peers []Entry) {
+	for i := range peers {
+		if t.hasPreempted[t.view.Pending[peers[i].Index].Summary.ID] { // or another user would take what its victims leave
+			t.ordered = append(t.ordered, peers[i])
+			continue
+		}
+		user := t.userOf(&peers[i])
+		l := &t.lines[user.Number]
+		if len(l.positions) == 0 {
+			t.turns.Join(user, i)
+		}
+		l.positions = append(l.positions, int32(i))
+	}
+	for user := t.turns.Next(); user != nil; user = t.turns.Next() {
+		l := &t.lines[user.Number]
+		billing := t.serve(l, peers)
+		if l.next < len(l.positions) {
+			t.turns.Take(billing, int(l.positions[l.next]))
+			continue
+		}
+		t.turns.Take(billing, accounting.NoPosition)
+		l.positions, l.next = l.positions[:0], 0
+	}
+}
+
+func (t *turnTaker) userOf(e *Entry) *accounting.Contender {
+	p := &t.view.Pending[e.Index]
+	number := int(p.Summary.Subject) // all unnumbered subjects take turns in element 0
+	for number >= len(t.subjects) {
+		t.subjects = append(t.subjects, subjectUser{})
+	}
+	cached := &t.subjects[number]
+	if cached.user != nil && cached.partition == e.Partition && number != 0 {
+		return cached.user
+	}
+	var partition string
+	if e.Partition >= 0 {
+		partition = t.view.Partitions[e.Partition].Name
+	}
+	*cached = subjectUser{partition: e.Partition, user: t.turns.User(p.Info.Subject.Account, p.Info.Subject.User, partition)}
+	for cached.user.Number >= len(t.lines) {
+		t.lines = append(t.lines, line{})
+	}
+	return cached.user
+}
+
+// serve appends the entries of one turn to t.ordered, and returns their billing.
+func (t *turnTaker) serve(l *line, peers []Entry) (billing uint64) {
+	for goal := l.served + max(1, l.served/turnGrowth); l.served < goal && l.next < len(l.positions); {
+		e := peers[l.positions[l.next]]
+		tasks := t.startable(&e) - l.begun
+		if l.next > 0 && peers[l.positions[l.next-1]].Index == e.Index {
+			tasks = 0 // the job has been counted in another partition
+		}
+		isContinued := l.begun > 0
+		if !e.Repeated && t.splits > 0 && tasks > goal-l.served {
+			tasks = goal - l.served
+			e.Tasks = int32(tasks)
+			l.begun += tasks
+		} else {
+			l.begun = 0
+			l.next++
+		}
+		t.emit(e, isContinued)
+		l.served += tasks
+		billing += uint64(tasks) * t.measures.billing(t.view, &t.view.Pending[e.Index], e.Partition)
+	}
+	return billing
+}
+
+// emit adds an entry to t.ordered. isContinued means that earlier tasks of its array have had their turn. If those
+// are directly ahead, they share their entry.
+func (t *turnTaker) emit(e Entry, isContinued bool) {
+	if !isContinued || t.ordered[len(t.ordered)-1].Index != e.Index {
+		e.Repeated = e.Repeated || isContinued || e.Tasks > 0
+		t.ordered = append(t.ordered, e)
+		if isContinued {
+			t.splits--
+		}
+		return
+	}
+	last := &t.ordered[len(t.ordered)-1]
+	last.Tasks += e.Tasks
+	if e.Tasks == 0 {
+		last.Tasks = 0
+	}
+}
+
+// startable returns how many tasks of an entry's job could start if there were room.
+func (t *turnTaker) startable(e *Entry) int {
+	p := &t.view.Pending[e.Index]
+	switch {
+	case !e.isReady:
+		return 0
+	case !p.Summary.InArray:
+		return 1
+	case p.Summary.Throttle > 0:
+		return min(p.Job.TaskCount(), max(0, int(p.Summary.Throttle)-int(p.ActiveTasks)))
+	}
+	return p.Job.TaskCount()
+}
