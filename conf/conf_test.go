@@ -108,6 +108,7 @@ func TestOrder(t *testing.T) {
 		{`order = "balanced"`, "balanced", ""},
 		{`order = "fair"`, "", "order"},
 		{"[priority]\nshortness = 5", "", "shortness requires order"},
+		{"[priority]\ntake_turns = true\nfair_share = 5", "", "take_turns orders users by fair share itself"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
 		switch {
@@ -469,6 +470,18 @@ func TestInit(t *testing.T) {
 	}
 	if z := HostZone(); !zoneExists(z) {
 		t.Errorf("HostZone() = %q, which is not a valid zone", z)
+	}
+}
+
+func TestInit_TakesTurnsUnlessTheOrderIsSlurms(t *testing.T) {
+	for order, want := range map[string]bool{"balanced": true, "": false} {
+		var b strings.Builder
+		if err := Init(&b, Starter{Order: order, Controllers: []Daemon{{Name: "c1"}}, Nodes: []StarterNodes{{Names: "n1", MemoryMB: 64000}}}); err != nil {
+			t.Fatal(err)
+		}
+		if p := parse(t, b.String()).Cluster.Policy; p.Priority.TakeTurns != want || p.Preempt.SendUserSignal != want || p.Preempt.Type != "" {
+			t.Errorf("order %q: want take_turns and send_user_signal to be %t, without preemption:\n%s", order, want, b.String())
+		}
 	}
 }
 

@@ -39,7 +39,8 @@ func (s *simulation) updatePriorities() {
 	if s.now >= r.due {
 		jobs = snap.PendingJobs()
 		r.due = s.now + job.Time(max(1, weights.CalcPeriod))*1000
-		r.timeDependent = weights.Age > 0 || weights.FairShare > 0 || weights.TakeTurns
+		// Turns change mainly when jobs start and end, so their usage waits for the next event.
+		r.timeDependent = weights.Age > 0 || weights.FairShare > 0
 		if weights.FairShare > 0 || weights.TakeTurns {
 			s.machine.Apply(s.now, []state.Command{&state.DecayUsage{}})
 		}
