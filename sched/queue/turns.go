@@ -27,17 +27,25 @@ type turnTaker struct {
 	hasPreempted map[job.ID]bool
 
 	// Buffers.
-	lines    []line        // by Contender.Number
+	lines    []line        // by Contender.Number; all are empty between two sets of peers
 	subjects []subjectUser // by limits.Subject.Number
 	ordered  []Entry
 }
 
 // line is a user's part of the queue.
 type line struct {
-	positions []int32 // of its entries among their peers
-	next      int     // index in positions
-	begun     int     // tasks of that entry that have had their turn
-	served    int     // all tasks that have had their turn
+	waiting []waitingEntry
+	next    int // index in waiting
+	begun   int // tasks of that entry that have had their turn
+	served  int // all tasks that have had their turn
+}
+
+// waitingEntry holds what a turn needs to know, because reading jobs in the order of the turns misses the CPU's cache.
+type waitingEntry struct {
+	entry    Entry
+	position int32  // among its peers
+	tasks    int32  // that could start if there were room
+	billing  uint64 // of one task
 }
 
 // subjectUser caches the contender of a subject in one partition.
@@ -65,7 +73,7 @@ func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
 	clear(t.subjects)
 	*t = turnTaker{
 		view: v, measures: &b.balancer, turns: accounting.NewTurns(v.Registry, v.Usage, &v.Policy.Priority),
-		hasPreempted: preemptors(v), lines: t.lines[:0], subjects: t.subjects, ordered: t.ordered[:0],
+		hasPreempted: preemptors(v), lines: t.lines, subjects: t.subjects, ordered: t.ordered[:0],
 	}
 	if !v.HasGuarantees() { // the order of the guarantees splits arrays itself
 		t.splits = maxSplits
@@ -86,26 +94,31 @@ func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
 // interleave appends peers to t.ordered.
 func (t *turnTaker) interleave(peers []Entry) {
 	for i := range peers {
-		if t.hasPreempted[t.view.Pending[peers[i].Index].Summary.ID] { // or another user would take what its victims leave
-			t.ordered = append(t.ordered, peers[i])
+		e := &peers[i]
+		p := &t.view.Pending[e.Index]
+		if t.hasPreempted[p.Summary.ID] { // or another user would take what its victims leave
+			t.ordered = append(t.ordered, *e)
 			continue
 		}
-		user := t.userOf(&peers[i])
+		user := t.userOf(e)
 		l := &t.lines[user.Number]
-		if len(l.positions) == 0 {
+		w := waitingEntry{entry: *e, position: int32(i), tasks: int32(startable(e, p)), billing: t.measures.billing(t.view, p, e.Partition)}
+		if len(l.waiting) == 0 {
 			t.turns.Join(user, i)
+		} else if e.Repeated && l.waiting[len(l.waiting)-1].entry.Index == e.Index {
+			w.tasks = 0 // the job has been counted in another partition
 		}
-		l.positions = append(l.positions, int32(i))
+		l.waiting = append(l.waiting, w)
 	}
 	for user := t.turns.Next(); user != nil; user = t.turns.Next() {
 		l := &t.lines[user.Number]
-		billing := t.serve(l, peers)
-		if l.next < len(l.positions) {
-			t.turns.Take(billing, int(l.positions[l.next]))
+		billing := t.serve(l)
+		if l.next < len(l.waiting) {
+			t.turns.Take(billing, int(l.waiting[l.next].position))
 			continue
 		}
 		t.turns.Take(billing, accounting.NoPosition)
-		l.positions, l.next = l.positions[:0], 0
+		*l = line{waiting: l.waiting[:0]}
 	}
 }
 
@@ -131,13 +144,11 @@ func (t *turnTaker) userOf(e *Entry) *accounting.Contender {
 }
 
 // serve appends the entries of one turn to t.ordered, and returns their billing.
-func (t *turnTaker) serve(l *line, peers []Entry) (billing uint64) {
-	for goal := l.served + max(1, l.served/turnGrowth); l.served < goal && l.next < len(l.positions); {
-		e := peers[l.positions[l.next]]
-		tasks := t.startable(&e) - l.begun
-		if l.next > 0 && peers[l.positions[l.next-1]].Index == e.Index {
-			tasks = 0 // the job has been counted in another partition
-		}
+func (t *turnTaker) serve(l *line) (billing uint64) {
+	for goal := l.served + max(1, l.served/turnGrowth); l.served < goal && l.next < len(l.waiting); {
+		w := &l.waiting[l.next]
+		e := w.entry
+		tasks := int(w.tasks) - l.begun
 		isContinued := l.begun > 0
 		if !e.Repeated && t.splits > 0 && tasks > goal-l.served {
 			tasks = goal - l.served
@@ -149,7 +160,7 @@ func (t *turnTaker) serve(l *line, peers []Entry) (billing uint64) {
 		}
 		t.emit(e, isContinued)
 		l.served += tasks
-		billing += uint64(tasks) * t.measures.billing(t.view, &t.view.Pending[e.Index], e.Partition)
+		billing += uint64(tasks) * w.billing
 	}
 	return billing
 }
@@ -173,8 +184,7 @@ func (t *turnTaker) emit(e Entry, isContinued bool) {
 }
 
 // startable returns how many tasks of an entry's job could start if there were room.
-func (t *turnTaker) startable(e *Entry) int {
-	p := &t.view.Pending[e.Index]
+func startable(e *Entry, p *view.PendingJob) int {
 	switch {
 	case !e.isReady:
 		return 0

@@ -9,6 +9,8 @@ func scenarios() map[string]scenario {
 		weighted = "[priority]\nqos = 1000\n"
 		aging    = "[priority]\nage = 1000\nmax_age = \"10m\"\njob_size = 1000\n"
 		tiered   = aging + "qos_tier = true\n"
+		turns    = balanced + "[priority]\ntake_turns = true\n"
+		teams    = "account phys set grpjobs=100"
 		halves   = "[[partition]]\nname = \"left\"\nnodes = \"LEFT\"\n[[partition]]\nname = \"right\"\nnodes = \"RIGHT\"\n"
 		half     = "Nodes=n[1-HALF] Duration=40 "
 	)
@@ -21,6 +23,7 @@ func scenarios() map[string]scenario {
 	shards := []string{"gres=shard:1", "gres=shard:2 cpus-per-task=1", "gres=shard:3 cpus-per-task=1"}
 	boundGPUs := []string{"gres=gpu:1 cpus-per-task=3" + enforceBinding, "gres=gpu:2" + enforceBinding}
 	multiPartition := []string{"partition=left,right nodes=1", "partition=right,left nodes=2", "partition=left,main nodes=1", "partition=right nodes=1"}
+	sweeps := []string{"account=bio", "array=1-4", "account=bio array=1-6", "account=bio array=1-5%2"}
 	segments := []string{"nodes=2", "nodes=3", "nodes=4 segment=2", "nodes=2 segment=1"}
 	switchOptions := []string{"nodes=2 switches=1@5", "nodes=3 switches=1@3", "nodes=2 switches=1@20", "nodes=2 switches=1@4 array=1-2"}
 	return map[string]scenario{
@@ -56,6 +59,11 @@ func scenarios() map[string]scenario {
 		"depth-slurm":      {conf: "reservation_depth = 2\n" + weighted, sacctmgr: defaultQOS, options: ranked},
 		"depth-arrays":     {conf: balanced, options: []string{"array=1-4", "array=1-5%2"}},
 		"depth-partitions": {conf: balanced + halves, options: append([]string{"partition=left,right nodes=1 array=1-3"}, multiPartition...)},
+		"turns-arrays":     {conf: turns, limit: teams, options: sweeps},
+		"turns-hetero":     {hetero: true, conf: turns, limit: teams, options: sweeps[:1]},
+		"turns-limit":      {conf: turns, limit: "account phys set grpjobs=2", options: sweeps},
+		"turns-magnetic":   {conf: turns + halves, limit: teams, reservations: []string{half + "Flags=MAGNETIC"}, options: append(sweeps, multiPartition...)},
+		"turns-preempt":    {conf: preempt + turns, limit: teams, sacctmgr: defaultQOS, options: append(sweeps, ranked...)},
 		"aging":            {conf: aging},
 		"tier":             {conf: tiered, sacctmgr: defaultQOS, options: ranked},
 		"tier-balanced":    {conf: balanced + "[priority]\nqos_tier = true", sacctmgr: defaultQOS, options: ranked},

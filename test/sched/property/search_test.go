@@ -416,7 +416,9 @@ func (tc *testCluster) queuePositions() map[job.ID]int {
 	v := tc.feed.Update(tc.Snapshot())
 	positions := map[job.ID]int{}
 	for i, e := range slices.Backward(queue.NewBuilder(v).Build(v, tc.Time)) {
-		positions[v.Pending[e.Index].Summary.ID] = i
+		if !e.Magnetic {
+			positions[v.Pending[e.Index].Summary.ID] = i
+		}
 	}
 	return positions
 }
