@@ -114,7 +114,7 @@ func ComputeTurns(reg *Registry, src TurnSource, p *partition.Priority) []*Share
 // implicitAssocs returns the implicit associations that have usage or jobs, by name.
 func implicitAssocs(reg *Registry, src TurnSource, held *holdings) []*Association {
 	var list []*Association
-	for h := range held.waiting { // sorted below
+	for h := range held.waiting { // order does not matter: the list is sorted below
 		if reg.IsImplicit(h) {
 			list = append(list, implicitAssoc(h.User))
 		}
