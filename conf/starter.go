@@ -77,6 +77,10 @@ func Init(w io.Writer, s Starter) error {
 	if s.ExpectGPUs {
 		fmt.Fprintf(&b, gpuPolicy, memSpecPercent)
 	}
+	writeTurns(&b, s)
+	if s.ExpectGPUs {
+		b.WriteString(gresTable)
+	}
 	if _, err := Parse("new cluster file", []byte(b.String())); err != nil {
 		return err
 	}
@@ -95,10 +99,14 @@ def_share_per_gpu = true
 gpu_node_reserves = true
 # The part of each node's memory that stays with the system and login shells.
 mem_spec_percent = %d
+`
 
+const gresTable = `
 [gres]
 # A job that names only GPUs stays on one node if one is large enough.
 one_node = true
+# Set this to keep programs that are started without srun or sbatch off the GPUs.
+close_to_logins = false
 `
 
 func writeController(b *strings.Builder, c Daemon) {
@@ -186,6 +194,21 @@ propagate_except = ["MEMLOCK"]
 			"# jobs only by priority and submit time.\n")
 		writeString(b, "order", s.Order)
 	}
+}
+
+// writeTurns ends the [policy] table, and writes the [priority] table. A cluster that keeps Slurm's order gets neither setting.
+func writeTurns(b *strings.Builder, s Starter) {
+	if s.Order == "" {
+		return
+	}
+	b.WriteString(`# Send a preempted job the signal that it asked for with --signal, so that it saves.
+send_user_signal = true
+
+[priority]
+# Users take turns: whoever holds and has lately used least goes next. No accounts
+# are needed, and no running job is stopped.
+take_turns = true
+`)
 }
 
 // writeString writes a key with a string value, unless the value is empty.
