@@ -93,10 +93,28 @@ func (bf *backfiller) leavePending(j *cycle.Candidate, reasons []job.PendingReas
 	}
 	if !c.Budget.SkipReasons {
 		d.Reasons = reasons
+		d.Kept = bf.keptAtHorizon(j)
 	} else if d.Planned == 0 || c.Budget.Quick {
 		return
 	}
 	bf.plan.Diagnoses = append(bf.plan.Diagnoses, d)
+}
+
+// keptAtHorizon returns the devices of a job's open-ended reservation.
+func (bf *backfiller) keptAtHorizon(j *cycle.Candidate) (kept []KeptDevices) {
+	for _, b := range bf.cycle.Timetable.OpenEnded() {
+		if b.Entry.Index != j.Entry.Index {
+			continue
+		}
+		for _, a := range b.Slot.Nodes {
+			for k, count := range a.Devices {
+				if count > 0 {
+					kept = append(kept, KeptDevices{Node: bf.cycle.View.Nodes[a.Candidate].Host.Node.ID, Kind: uint32(k), Count: uint64(count)})
+				}
+			}
+		}
+	}
+	return kept
 }
 
 func (bf *backfiller) partitionName(j *cycle.Candidate) string {
@@ -122,7 +140,8 @@ func (bf *backfiller) firstReservation(j *cycle.Candidate) []*cycle.Booking {
 
 // Equal reports whether two diagnoses say the same.
 func (d *Diagnosis) Equal(o *Diagnosis) bool {
-	return d.Job == o.Job && d.Planned == o.Planned && d.Tentative == o.Tentative && slices.Equal(d.Reasons, o.Reasons) && slices.Equal(d.Nodes, o.Nodes)
+	return d.Job == o.Job && d.Planned == o.Planned && d.Tentative == o.Tentative &&
+		slices.Equal(d.Reasons, o.Reasons) && slices.Equal(d.Nodes, o.Nodes) && slices.Equal(d.Kept, o.Kept)
 }
 
 // Differences returns the diagnoses in current that old does not have, and the jobs that only old

@@ -61,6 +61,15 @@ type Diagnosis struct {
 	Nodes   []job.NodeID        // planned nodes
 
 	Tentative bool // Planned is a forecast; see view.Promise.Tentative
+	// Kept holds the devices that are kept for a job without a planned start, from jobs without a time limit.
+	Kept []KeptDevices
+}
+
+// KeptDevices is a number of one kind of a node's GRES.
+type KeptDevices struct {
+	Node  job.NodeID
+	Kind  uint32 // index in gres.Inventory.Kinds
+	Count uint64
 }
 
 // Cache makes successive cycles for one cluster faster. The zero value is ready to use, by one cycle at a time.

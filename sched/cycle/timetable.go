@@ -98,6 +98,9 @@ func sameScope(a, b *fit.Query) bool {
 	return a.Target.Partition == b.Target.Partition && a.Target.Reservation == b.Target.Reservation
 }
 
+// OpenEnded returns the open-ended reservations, of which there are few. The caller must not modify them.
+func (t *Timetable) OpenEnded() []*Booking { return t.openEnded }
+
 // HasOpenEndedFor reports whether an open-ended reservation already protects a query's jobs.
 func (t *Timetable) HasOpenEndedFor(q *fit.Query) bool {
 	return slices.ContainsFunc(t.openEnded, func(b *Booking) bool {

@@ -27,7 +27,7 @@ func listNodes(ctx context.Context, core service.Core, r *service.Request, q *ap
 	}
 	var frag *readmodel.Fragmentation
 	if q.WithFrag {
-		frag = readmodel.NewFragmentation(snap, core.Now())
+		frag = readmodel.NewFragmentation(snap, core)
 	}
 	list := api.NodeList{Now: core.Now(), Cluster: snap.Cluster().Name}
 	for p := range snap.Partitions() {

@@ -596,13 +596,13 @@ func TestReason_PartitionDown(t *testing.T) {
 
 func TestCountGPUs_ExcludesUnavailableNodes(t *testing.T) {
 	c := newCore(t)
-	if got := readmodel.CountGPUs(c.Snapshot(), c.Now()); got.Total != 16 || got.Free != 16 {
+	if got := readmodel.CountGPUs(c.Snapshot(), c); got.Total != 16 || got.Free != 16 {
 		t.Fatalf("got %+v, want 16 free GPUs", got)
 	}
 	reason := "test"
 	c.mustApply(t, &state.UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: &reason})
 	c.mustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DOWN", Reason: &reason})
-	if got := readmodel.CountGPUs(c.Snapshot(), c.Now()); got.Free != 8 || got.Unavailable != 8 || got.Allocated != 0 {
+	if got := readmodel.CountGPUs(c.Snapshot(), c); got.Free != 8 || got.Unavailable != 8 || got.Allocated != 0 {
 		t.Errorf("got %+v, want 8 free and 8 unavailable GPUs", got)
 	}
 }

@@ -46,7 +46,7 @@ func reportTop(ctx context.Context, core service.Core, r *service.Request, q *ap
 	names := setof.List(q.Nodes)
 	var nodeRows []api.TopNode
 	var gpuNodes []string
-	gpus := readmodel.NewGPUs(snap, core.Now())
+	gpus := readmodel.NewGPUs(snap, core)
 	for n := range snap.Nodes() {
 		if !setof.EmptyOrContains(names, n.Name) || onlyJobs && !jobNodes[n.ID] {
 			continue

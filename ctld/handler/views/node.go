@@ -65,7 +65,7 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 		HistoryHidden:   r.HidesNodeHistory(snap),
 	}
 	d.Group = newNodeGrouper(snap, hidePartitions).groupOf(&d.NodeSummary)
-	gpus := readmodel.NewGPUs(snap, core.Now())
+	gpus := readmodel.NewGPUs(snap, core)
 	d.GPUStates = gpuStates(gpus, n)
 	d.Usage.GPUTypes = convert.GPUCounts(readmodel.CountByType(gpus.States(n)))
 	if r.IsOperator(snap) {

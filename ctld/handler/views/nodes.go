@@ -18,7 +18,6 @@ import (
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
-	"muster/job"
 	"muster/partition"
 	"muster/slurm/format"
 	"muster/state"
@@ -231,10 +230,10 @@ func (l *nodeLister) selectNodes(core service.Core, r *service.Request, snap *st
 }
 
 // page returns complete copies of at most limit summaries.
-func (s *nodeSelection) page(snap *state.Snapshot, now job.Time, offset, limit int) []v1.NodeSummary {
+func (s *nodeSelection) page(snap *state.Snapshot, plan readmodel.Planner, offset, limit int) []v1.NodeSummary {
 	rest := s.nodes[min(offset, len(s.nodes)):]
 	page := make([]v1.NodeSummary, min(limit, len(rest)))
-	gpus := readmodel.NewGPUs(snap, now)
+	gpus := readmodel.NewGPUs(snap, plan)
 	for i := range page {
 		page[i] = *rest[i]
 		page[i].GPUStates = gpuStates(gpus, snap.NodeByName(rest[i].Name))
@@ -260,7 +259,7 @@ func (l *nodeLister) list(_ context.Context, core service.Core, r *service.Reque
 		return nil, err
 	}
 	offset := sort.Search(len(selected.nodes), func(i int) bool { return hostlist.Compare(selected.nodes[i].Name, after) > 0 })
-	list := v1.NewList(selected.page(snap, core.Now(), offset, limit))
+	list := v1.NewList(selected.page(snap, core, offset, limit))
 	if offset+limit < len(selected.nodes) {
 		list.NextCursor = nodeCursor.encode(list.Items[limit-1].Name)
 	}
@@ -290,7 +289,7 @@ func (l *nodeLister) nodeMap(_ context.Context, core service.Core, r *service.Re
 	if err := sortNodes(selected.nodes, q.Sort); err != nil {
 		return nil, err
 	}
-	m.Nodes = selected.page(snap, core.Now(), q.Offset, q.Limit)
+	m.Nodes = selected.page(snap, core, q.Offset, q.Limit)
 	return m, nil
 }
 

@@ -21,6 +21,20 @@ func (d *wireDiagnosis) Code(c *wire.Coder) {
 	wire.Int(c, 3, &d.Planned)
 	wire.Ints(c, 4, &d.Nodes)
 	c.Bool(5, &d.Tentative)
+	var kept []wireKept
+	for _, k := range d.Kept {
+		kept = append(kept, wireKept(k))
+	}
+	wire.Slice(c, 6, &kept)
+	for i := 0; c.Decoding() && i < len(kept); i++ {
+		d.Kept = append(d.Kept, sched.KeptDevices(kept[i]))
+	}
+}
+
+type wireKept struct {
+	Node  job.NodeID `wire:"1"`
+	Kind  uint32     `wire:"2"`
+	Count uint64     `wire:"3"`
 }
 
 // codeReasons encodes or decodes reasons as the given field, by way of wireReason.

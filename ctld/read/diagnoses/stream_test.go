@@ -19,6 +19,7 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 	table := map[job.ID]sched.Diagnosis{}
 	for id := range job.ID(pending) {
 		table[id+1] = sched.Diagnosis{
+			Kept:    []sched.KeptDevices{{Node: 2, Kind: 1, Count: 4}},
 			Job:     id + 1,
 			Reasons: []job.PendingReason{{Reason: job.ReasonReqNodeNotAvail, Unavailable: 2, Detail: fmt.Sprint(id)}},
 			Planned: 5,

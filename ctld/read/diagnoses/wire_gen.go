@@ -7,6 +7,13 @@ import (
 )
 
 // Code implements wire.Message.
+func (w *wireKept) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.Node)
+	wire.Uint(coder, 2, &w.Kind)
+	coder.Uint64(3, &w.Count)
+}
+
+// Code implements wire.Message.
 func (w *wireList) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &w.Diagnoses)
 }

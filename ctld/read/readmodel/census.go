@@ -21,7 +21,7 @@ func Shared[T any](core service.Core, snap *state.Snapshot, build func() T) T {
 
 // SharedGPUCounts is like CountGPUs, but on a large cluster the result may be a few seconds older than snap.
 func SharedGPUCounts(core service.Core, snap *state.Snapshot) GPUCounts {
-	return Shared(core, snap, func() GPUCounts { return CountGPUs(snap, core.Now()) })
+	return Shared(core, snap, func() GPUCounts { return CountGPUs(snap, core) })
 }
 
 // JobCensus holds the sums over the unfinished jobs for the metrics and the web UI. It is immutable.

@@ -25,8 +25,8 @@ type Fragmentation struct {
 
 // NewFragmentation returns a model that assumes future requests resemble those of the pending
 // and running jobs.
-func NewFragmentation(snap *state.Snapshot, now job.Time) *Fragmentation {
-	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, now), fleet: demand.NewFleet(snap.Nodes())}
+func NewFragmentation(snap *state.Snapshot, plan Planner) *Fragmentation {
+	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, plan), fleet: demand.NewFleet(snap.Nodes())}
 	if f.fleet != nil {
 		f.mix = f.fleet.Mix(f.requests)
 	}
@@ -89,9 +89,9 @@ type GPUCounts struct {
 	Types       []api.GPUCount
 }
 
-// CountGPUs counts the GPUs of all nodes at time now.
-func CountGPUs(snap *state.Snapshot, now job.Time) GPUCounts {
-	f := NewFragmentation(snap, now)
+// CountGPUs counts the GPUs of all nodes.
+func CountGPUs(snap *state.Snapshot, plan Planner) GPUCounts {
+	f := NewFragmentation(snap, plan)
 	var types []api.GPUCount
 	var fragmented int64
 	for n := range snap.Nodes() {

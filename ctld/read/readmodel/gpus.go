@@ -10,6 +10,8 @@ import (
 	"muster/health"
 	"muster/job"
 	"muster/partition"
+	"muster/sched"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -22,8 +24,9 @@ type GPUs struct {
 
 // promisedShare is what a pending job will take of a node.
 type promisedShare struct {
-	start  job.Time
-	counts []uint64 // by the node's GRES kinds
+	start job.Time
+	kind  int // index in gres.Inventory.Kinds
+	count int
 }
 
 // GPUState is the state of one GPU, MIG slice or other accelerator.
@@ -33,11 +36,17 @@ type GPUState struct {
 	Obstacle    api.GPUObstacle
 }
 
-// NewGPUs returns the GPUs of snap at time now.
-func NewGPUs(snap *state.Snapshot, now job.Time) *GPUs {
+// Planner is the part of service.Core that knows the scheduler's plan.
+type Planner interface {
+	Now() job.Time
+	Diagnosis(job.ID) (sched.Diagnosis, bool)
+}
+
+// NewGPUs returns the GPUs of snap.
+func NewGPUs(snap *state.Snapshot, plan Planner) *GPUs {
 	g := &GPUs{snap: snap, reservations: map[job.NodeID][]*partition.Reservation{}, promises: map[job.NodeID][]promisedShare{}}
 	for resv := range snap.Reservations() {
-		if resv.Active(now) {
+		if resv.Active(plan.Now()) {
 			for _, id := range resv.Nodes {
 				g.reservations[id] = append(g.reservations[id], resv)
 			}
@@ -46,8 +55,16 @@ func NewGPUs(snap *state.Snapshot, now job.Time) *GPUs {
 	for _, p := range snap.Promises() {
 		if !p.Tentative {
 			for _, share := range p.Nodes {
-				g.promises[share.Node] = append(g.promises[share.Node], promisedShare{p.Start, share.GRES})
+				for k, count := range share.GRES {
+					g.promises[share.Node] = append(g.promises[share.Node], promisedShare{p.Start, k, int(count)})
+				}
 			}
+		}
+	}
+	for j := range snap.PendingJobs() {
+		d, _ := plan.Diagnosis(j.ID) // without one, nothing is kept for the job
+		for _, kept := range d.Kept {
+			g.promises[kept.Node] = append(g.promises[kept.Node], promisedShare{view.Never, int(kept.Kind), int(kept.Count)})
 		}
 	}
 	return g
@@ -134,9 +151,9 @@ func (g *GPUs) reserveByCount(n *partition.Node, states []GPUState) {
 		it := gres.Item{Name: kind.Name, Type: cmp.Or(kind.Type, gres.NoType)}
 		lacking := 0 // beyond the GPUs that jobs will have returned by then
 		for _, p := range g.promises[n.ID] {
-			if k < len(p.counts) && int(p.counts[k]) > lacking {
+			if p.kind == k && p.count > lacking {
 				endsInTime := func(j *job.Job) bool { return j.Times.LimitEnd != 0 && j.Times.LimitEnd <= p.start }
-				lacking = max(lacking, int(p.counts[k])-g.countHeld(n, it, endsInTime))
+				lacking = max(lacking, p.count-g.countHeld(n, it, endsInTime))
 			}
 		}
 		reserve(it, lacking)

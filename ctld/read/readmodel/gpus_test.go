@@ -37,19 +37,19 @@ func TestGPUs_CountsOnlyWhatAJobCanGetAsFree(t *testing.T) {
 		"reserved cores":        {reservation: &partition.Reservation{Cores: []uint32{1}}, want: counts{Free: 4}},
 		"reserved GPU":          {reservation: oneGPU, want: counts{Free: 3, Reserved: 1}},
 		"planned start":         {reservation: oneGPU, promised: []uint64{2}, want: counts{Free: 1, Reserved: 3}},
-		"planned start of CPUs": {promised: []uint64{}, want: counts{Free: 4}},
+		"planned start of CPUs": {promised: []uint64{0}, want: counts{Free: 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := &partition.Node{ID: 1, State: partition.NodeUp, Flags: c.flags, Health: &health.Status{Conditions: c.conditions}}
 			for i := range 4 {
 				n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "h100", Index: i})
 			}
-			g := NewGPUs(state.New().Snapshot(), 0)
+			g := NewGPUs(state.New().Snapshot(), nil)
 			if c.reservation != nil {
 				g.reservations = map[job.NodeID][]*partition.Reservation{1: {c.reservation}}
 			}
-			if c.promised != nil {
-				g.promises[1] = []promisedShare{{start: 1, counts: c.promised}}
+			for kind, count := range c.promised {
+				g.promises[1] = append(g.promises[1], promisedShare{start: 1, kind: kind, count: int(count)})
 			}
 			const whole = gres.WholeDevice
 			want := counts{
