@@ -53,6 +53,7 @@ type LimitRequest struct {
 	Now                           job.Time    // reference time for limits on remaining run minutes
 	AfterHalfLife                 bool        // count decaying past usage at half its value
 	QOSGranted                    bool        // an operator assigned the QOS, so the user needs no access to it
+	IsHealthTest                  bool        // the controller has created the job, so it needs no association
 }
 
 // EnforcedUse returns the part of u that counts against limits. CPUs are exempt if an operator set
@@ -99,7 +100,7 @@ func (r Refusal) Refused() bool { return r.Reason != job.ReasonNone }
 
 // CheckAccess checks that the job has an association and may use its QOS.
 func (r *Rules) CheckAccess(req *LimitRequest) Refusal {
-	if !r.Associations {
+	if !r.Associations || req.IsHealthTest {
 		return Refusal{}
 	}
 	a := r.Registry.AssocForJob(req.Account, req.User, req.Partition)

@@ -137,7 +137,8 @@ type ServiceKeyRecord struct {
 type JobEndpoint struct {
 	Service  string `wire:"1"` // "" for --expose, or if the service was deleted
 	Revision uint32 `wire:"2"` // 0 for --expose
-	URL      string `wire:"3"`
+	URL      string `wire:"3"` // "" without a gateway
 	IsReady  bool   `wire:"4"`
 	Status   string `wire:"5"` // "ready", or why it is not
+	HasEnded bool   `wire:"6"` // unlike the job's state, this tells that it will not be requeued
 }

@@ -24,7 +24,7 @@ const (
 	BuiltinDriver    Builtin = "builtin.driver"    // there, the vendor's libraries start and see exactly that GPU
 	BuiltinContainer Builtin = "builtin.container"
 	BuiltinPMIx      Builtin = "builtin.pmix"
-	BuiltinNetwork   Builtin = "builtin.network" // two nodes start steps on each other
+	BuiltinNetwork   Builtin = "builtin.network" // two nodes start steps on each other, and resolve their names
 	BuiltinDCGM      Builtin = "builtin.dcgm"
 	BuiltinNCCL      Builtin = "builtin.nccl"
 )

@@ -9,6 +9,9 @@ const (
 	// SecretVariable holds the bearer token that the gateway presents to the job. Other users of the node can connect
 	// to the port, so the job should require it.
 	SecretVariable = "MUSTER_SECRET"
+	// SocketVariable holds the path of a Unix socket on which the job may listen instead of its port. Only the job's user can
+	// enter its directory, so it does not depend on the packet filter.
+	SocketVariable = "MUSTER_HTTP_SOCKET"
 )
 
 // The range of PortVariable. It is below the kernel's ephemeral range, so that no outgoing connection takes a port while
@@ -21,7 +24,7 @@ const (
 // ServiceID identifies a service for all time. 0 is no service.
 type ServiceID uint64
 
-// Endpoint says that a job serves HTTP through the gateway: as a replica of a service, or by sbatch --expose.
+// Endpoint says that a job serves HTTP: as a replica of a service, or by sbatch --expose.
 type Endpoint struct {
 	// Service and Revision identify the template of a replica. Only the controller sets them.
 	Service  ServiceID `wire:"1"`

@@ -15,6 +15,7 @@ import (
 	"muster/noded/hook/imex"
 	"muster/noded/hook/lease"
 	"muster/noded/hook/nodelist"
+	"muster/noded/hook/ownname"
 	"muster/noded/hook/profile"
 	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
@@ -50,6 +51,7 @@ func (n *Node) wireHooks() {
 		Node: cfg.Name, Dir: inventory.IMEXDir(cfg.HostRoot), Major: func() uint32 { return n.machine.Fabric().IMEX.Major }, Log: cfg.Log,
 	}
 	n.endpoints = endpoint.NewProvider(n.loop.Context(), n.spool.Path, portfilter.TableOf(cfg.DataDir), cfg.Log)
+	n.ownName = &ownname.Provider{Node: cfg.Name, Address: ownname.NetworkAddress(cfg.Addresses), Spool: n.spool, Log: cfg.Log}
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&scratch.PrivateDirs{
@@ -89,6 +91,7 @@ func (n *Node) wireHooks() {
 		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},
 		n.hangs,
 		n.endpoints,
+		n.ownName,
 		profiles,
 		&nodelist.Provider{Spool: n.spool, Log: cfg.Log},
 		n.leases,

@@ -49,6 +49,7 @@ import (
 	"muster/noded/hook/hang"
 	"muster/noded/hook/imex"
 	"muster/noded/hook/lease"
+	"muster/noded/hook/ownname"
 	"muster/noded/hook/scratch"
 	"muster/noded/host/cgroup"
 	"muster/noded/host/hardware"
@@ -190,6 +191,7 @@ type Node struct {
 	leases    *lease.Provider // one of hooks
 	hangs     *hang.Provider  // one of hooks
 	endpoints *endpoint.Provider
+	ownName   *ownname.Provider
 	scratch   *scratch.Provider // one of hooks
 	channels  *imex.Provider    // one of hooks
 	examiner  *postmortem.Examiner
@@ -410,7 +412,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
 		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
 		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
-		DiagnosePorts: n.endpoints.Diagnose,
+		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose,
 	}
 	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
 	return nil

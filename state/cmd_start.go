@@ -415,7 +415,7 @@ func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
 	}
 	rules := m.work.Rules()
 	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, QOSGranted: r.Request.QOSByAdmin,
-		Want: accounting.EnforcedUse(r.Request, accounting.AllocationInUse(&c.Alloc)), Wall: c.Limit, Now: m.work.now}
+		Want: accounting.EnforcedUse(r.Request, accounting.AllocationInUse(&c.Alloc)), Wall: c.Limit, Now: m.work.now, IsHealthTest: r.Request.HealthTest != nil}
 	if r.Request.Timing.ByAdmin {
 		req.Wall = 0
 	}

@@ -33,6 +33,7 @@ const (
 	CheckBoot         = "boot"
 	CheckLogins       = "logins"
 	CheckNames        = "names"
+	CheckOwnName      = "hostname"
 )
 
 const (

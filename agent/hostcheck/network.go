@@ -14,6 +14,7 @@ import (
 
 	"muster/api"
 	"muster/internal/english"
+	"muster/internal/hostsfile"
 	"muster/internal/network"
 )
 
@@ -119,4 +120,35 @@ func checkControllers(ctx context.Context, controllers []api.ControllerEndpoint)
 		}
 	}
 	return unreachable, found
+}
+
+// DescribeOwnName returns the problem of a node whose hosts file gives its own name a loopback address, given why jobs cannot
+// have a corrected copy. It returns nil if there is no such line, or no obstacle.
+func DescribeOwnName(node string, obstacle error) []api.HostProblem {
+	text, _ := os.ReadFile(hostsfile.Path) // without it, there is no such line
+	host, _ := os.Hostname()
+	line := hostsfile.LoopbackLine(string(text), node, host)
+	if line == "" || obstacle == nil {
+		return nil
+	}
+	return []api.HostProblem{{
+		Check: CheckOwnName,
+		Text:  fmt.Sprintf("the line %q of /etc/hosts breaks multi-node jobs such as PyTorch's, and Muster cannot hide it from them: %v", line, obstacle),
+		Fix:   "In /etc/hosts, give the host's name its network address instead; hostname -I lists those.",
+	}}
+}
+
+// CheckNodeName returns a problem if this host, which is called from, is told that a node's name does not exist. Dial finds
+// name servers that fail.
+func CheckNodeName(ctx context.Context, node, from string) []api.HostProblem {
+	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
+	defer cancel()
+	if _, err := network.System().Resolve(ctx, net.JoinHostPort(node, "0")); err == nil || isUnanswered(err) {
+		return nil
+	}
+	return []api.HostProblem{{
+		Check: CheckNames,
+		Text:  "the node's name does not resolve on " + from + ", and multi-node jobs such as PyTorch's connect to it by that name",
+		Fix:   "Add the name to DNS, or to /etc/hosts on every node. A node keeps its name when its host is renamed.",
+	}}
 }

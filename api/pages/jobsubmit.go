@@ -12,7 +12,7 @@ type SubmitChoices struct {
 	Partitions     []SubmitPartition `json:"partitions" doc:"Empty if partitions are private."`
 
 	Templates       []v1.JobTemplate `json:"templates"`
-	TemplateProblem string           `json:"template_problem,omitempty" doc:"Why no browser could reach a template's job, and what to do. Omitted if one can."`
+	TemplateProblem string           `json:"template_problem,omitempty" doc:"Why no gateway would lead a browser to a template's job, and what to do. Omitted if one would."`
 }
 
 // SubmitPartition is a partition that accepts the caller's jobs.

@@ -53,3 +53,11 @@ type TCPTarget struct {
 	Origin     string
 	OriginPort uint32
 }
+
+// EndpointRequest is the global request (RFC 4254, section 4) whose reply is an Endpoint. It fails if the job has none on the node.
+const EndpointRequest = "endpoint@muster"
+
+// Endpoint holds the values of job.PortVariable, job.SocketVariable and job.SecretVariable.
+type Endpoint struct {
+	Port, Socket, Secret string
+}

@@ -60,6 +60,7 @@ type JobTemplate struct {
 
 // ReadyJob is the job of a JobTemplate, once it accepts requests.
 type ReadyJob struct {
-	ID  string `json:"id"`
-	URL string `json:"url" doc:"Of its web application."`
+	ID         string `json:"id"`
+	URL        string `json:"url" doc:"Of its web application."`
+	SSHCommand string `json:"ssh_command,omitempty" doc:"Makes the URL work on another computer. Omitted if a gateway serves the job."`
 }

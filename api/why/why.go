@@ -64,6 +64,8 @@ func (p *printer) printEndpoint(e *api.JobEndpoint) {
 		p.line("It is a replica of service %s (revision %d)%s, and is %s.", e.Service, e.Revision, where, e.Status)
 	case e.Revision != 0:
 		p.line("It was a replica of a service that has been deleted.")
+	case e.URL == "" && e.IsReady:
+		p.line("It is exposed, and is ready. Its owner reaches it with muster port-forward.")
 	default:
 		p.line("It is exposed%s, and is %s.", where, e.Status)
 	}

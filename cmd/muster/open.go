@@ -20,6 +20,7 @@ import (
 	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/tunnel"
 	"muster/conf"
 	"muster/internal/english"
 	"muster/internal/table"
@@ -36,7 +37,9 @@ func openCommand() *cli.Command {
 		Description: "Submits the batch script TEMPLATE, shows why the job waits, and prints its link once it is ready, as in\n" +
 			"muster open jupyter --gpus=1 -t 2:00:00. Without TEMPLATE, it lists the templates.\n\n" +
 			"Until then, Ctrl-C cancels the new job. Afterwards, the job runs until scancel or its time limit.\n" +
-			"If you already have that job, the command prints its link again; use --job-name to start another.",
+			"If you already have that job, the command prints its link again; use --job-name to start another.\n\n" +
+			"On a cluster without a gateway, the link works while the command keeps running, as with muster port-forward.\n" +
+			"It then also prints the ssh command that makes the link work on your own computer.",
 		Flags:           []cli.Flag{&cli.BoolFlag{Name: "print", Usage: "print the template's script instead of submitting it"}, cmdline.JSONFlag()},
 		SkipFlagParsing: true,
 		Action:          openTemplate,
@@ -110,14 +113,16 @@ func openTemplate(c *cli.Context) error {
 	case args.isPrint:
 		_, err := io.WriteString(c.App.Writer, choices.Templates[i].Script)
 		return err
-	case choices.TemplateProblem != "":
-		return errors.New(choices.TemplateProblem)
 	}
+	hasGateway := choices.TemplateProblem == ""
 	ready, err := args.start(c, &choices.Templates[i])
 	if err != nil {
 		return err
 	}
-	return printReadyJob(c, ready, args.asJSON)
+	if hasGateway {
+		return printReadyJob(c, ready, args.asJSON)
+	}
+	return forwardApplication(c, &tunnel.Target{Job: ready, Socket: client.Socket()}, args.asJSON)
 }
 
 func listTemplates(c *cli.Context, templates []v1.JobTemplate, asJSON bool) error {
@@ -193,8 +198,8 @@ func findExposedJob(want *job.Request) (*api.JobRecord, error) {
 	}
 	r := &list.Jobs[i]
 	if !satisfies(r.Request, want) {
-		return nil, fmt.Errorf("you already have job %d named %s at %s, which was started differently; end it with scancel %[1]d, or start another with --job-name",
-			r.ID, english.Printable(r.Name), r.Endpoint.URL)
+		return nil, fmt.Errorf("you already have job %d named %s, which was started differently; end it with scancel %[1]d, or start another with --job-name",
+			r.ID, english.Printable(r.Name))
 	}
 	return r, nil
 }
@@ -232,7 +237,7 @@ func awaitReady(ctx context.Context, progress io.Writer, id job.ID) (*api.JobRec
 		switch {
 		case r.Endpoint.IsReady:
 			return &r, nil
-		case r.Endpoint.URL == "": // unlike its state, this tells that the job will not be requeued
+		case r.Endpoint.HasEnded:
 			return nil, errors.Join(printWhy(progress, ref), fmt.Errorf("job %d ended before it was ready", id))
 		case r.State == job.Pending && r.Reason != last.Reason:
 			if err := printWhy(progress, ref); err != nil {

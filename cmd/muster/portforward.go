@@ -4,13 +4,17 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/crypto/ssh"
 
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/tunnel"
 	"muster/internal/loopback"
@@ -19,13 +23,15 @@ import (
 func portForwardCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "port-forward",
-		Usage:     "reach a port of one of your jobs from this host",
-		UsageText: "muster port-forward [OPTIONS] JOB [LOCAL:]PORT",
+		Usage:     "reach a port or the web application of one of your jobs from this host",
+		UsageText: "muster port-forward [OPTIONS] JOB [[LOCAL:]PORT]",
 		Description: "Listens on the port LOCAL of localhost, and carries connections to PORT in a running job, until you\n" +
 			"interrupt it or the job ends. JOB is an ID or a name. LOCAL defaults to PORT, and 0 selects a free port.\n\n" +
-			"Only your own programs can connect, and only if a process of the job listens on PORT.",
+			"Only your own programs can connect, and only if a process of the job listens on PORT.\n\n" +
+			"Without PORT, it leads to the web application of a job with --expose. It prints a link, and the ssh\n" +
+			"command that makes the link work on your own computer.",
 		Flags:  targetFlags(),
-		Action: cmdline.WithArgs(2, 2, "a job's ID or name, and a port", forwardPort),
+		Action: cmdline.WithArgs(1, 2, "a job's ID or name, and usually a port", forwardPort),
 	}
 }
 
@@ -44,6 +50,13 @@ func parsePorts(text string) (local, remote uint16, err error) {
 }
 
 func forwardPort(c *cli.Context) error {
+	if c.NArg() == 1 {
+		target, err := findTarget(c, c.Args().First())
+		if err != nil {
+			return err
+		}
+		return forwardApplication(c, target, false)
+	}
 	local, port, err := parsePorts(c.Args().Get(1))
 	if err != nil {
 		return err
@@ -61,16 +74,77 @@ func forwardPort(c *cli.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; choose another local port, or 0:%d for a free one", err, port)
 	}
-	for _, listener := range listeners {
-		defer listener.Close()
+	return holdTunnel(c, target, listeners, func(client *ssh.Client, own []tunnel.OwnListener) error {
+		for _, listener := range own {
+			go listener.Forward(client, port)
+		}
+		_, err := fmt.Fprintf(c.App.Writer, "Forwarding localhost:%d to port %d of job %d\n", portOf(listeners), port, target.Job.ID)
+		return err
+	})
+}
+
+func portOf(listeners []*net.TCPListener) int { return listeners[0].Addr().(*net.TCPAddr).Port }
+
+// The local ports of web applications. A job's link stays the same while its port is free.
+const (
+	firstApplicationPort = 18000
+	applicationPorts     = 1000
+)
+
+// forwardApplication prints the link to a job with --expose, and serves it like holdTunnel.
+func forwardApplication(c *cli.Context, target *tunnel.Target, asJSON bool) error {
+	id := target.Job.ID
+	if target.Job.Endpoint == nil {
+		return fmt.Errorf("job %d was not submitted with --expose; name the port to forward", id)
 	}
-	defer cmdline.CatchInterrupts(c)() // to end the step
-	client, hangUp, err := target.Dial(c.Context)
+	host, err := os.Hostname()
 	if err != nil {
 		return err
 	}
-	defer hangUp()
-	defer context.AfterFunc(c.Context, func() { client.Close() })()
+	socket, err := tunnel.ListenPrivately(id)
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	listeners, err := loopback.Listen(firstApplicationPort + int(id%applicationPorts))
+	if err != nil {
+		if listeners, err = loopback.Listen(0); err != nil {
+			return err
+		}
+	}
+	return holdTunnel(c, target, listeners, func(client *ssh.Client, own []tunnel.OwnListener) error {
+		proxy, err := tunnel.NewWebProxy(client, id)
+		if err != nil {
+			return err
+		}
+		go http.Serve(socket, proxy)
+		for _, listener := range own {
+			go http.Serve(listener, proxy)
+		}
+		port := portOf(listeners)
+		command := fmt.Sprintf("ssh -N -L %d:%s %s@%s", port, socket.Path, target.Job.Owner.User, host)
+		if asJSON {
+			return cmdline.PrintJSON(c, v1.ReadyJob{ID: id.String(), URL: proxy.Link(port), SSHCommand: command})
+		}
+		fmt.Fprintf(c.App.ErrWriter, applicationHelp, id, command, host)
+		_, err = fmt.Fprintln(c.App.Writer, proxy.Link(port))
+		return err
+	})
+}
+
+// applicationHelp takes the job, the ssh command and this host.
+const applicationHelp = `Job %d keeps running if you press Ctrl-C or lose the connection. Repeat this command to return to it.
+When you are done, end it with scancel %[1]d.
+
+If your browser is on another computer, run this there, with the name by which you log in to %[3]s:
+  %[2]s
+
+Leave this command running, and open:
+`
+
+// holdTunnel connects to a job, lets start put the listeners to work, and returns when the user interrupts it or the
+// connection ends. It closes the listeners.
+func holdTunnel(c *cli.Context, target *tunnel.Target, listeners []*net.TCPListener, start func(*ssh.Client, []tunnel.OwnListener) error) error {
 	var mu sync.Mutex
 	var reportedAt time.Time
 	report := func(err error) { // other users must not be able to flood the terminal
@@ -81,10 +155,21 @@ func forwardPort(c *cli.Context) error {
 			fmt.Fprintln(c.App.ErrWriter, "muster:", err)
 		}
 	}
+	var own []tunnel.OwnListener
 	for _, listener := range listeners {
-		go tunnel.Forward(listener, client, port, report)
+		defer listener.Close()
+		own = append(own, tunnel.OwnListener{TCPListener: listener, Report: report})
 	}
-	fmt.Fprintf(c.App.Writer, "Forwarding localhost:%d to port %d of job %d\n", listeners[0].Addr().(*net.TCPAddr).Port, port, target.Job.ID)
+	defer cmdline.CatchInterrupts(c)() // to end the step
+	client, hangUp, err := target.Dial(c.Context)
+	if err != nil {
+		return err
+	}
+	defer hangUp()
+	defer context.AfterFunc(c.Context, func() { client.Close() })()
+	if err := start(client, own); err != nil {
+		return err
+	}
 	client.Wait()
 	if c.Context.Err() != nil {
 		return nil

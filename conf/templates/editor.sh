@@ -8,6 +8,8 @@ if ! command -v code-server >/dev/null; then
 	echo "code-server: command not found; install it with 'conda install -c conda-forge code-server', and put it on your PATH" >&2
 	exit 127
 fi
+# End after two hours without a browser. Older releases ignore the variable, whereas they would refuse the option.
+export CODE_SERVER_IDLE_TIMEOUT_SECONDS=${CODE_SERVER_IDLE_TIMEOUT_SECONDS-7200}
 # code-server runs without a password, so it listens where no other user can connect.
 exec code-server --auth none --socket "${MUSTER_HTTP_SOCKET:?the job needs --expose}" \
 	--disable-telemetry --disable-update-check --ignore-last-opened "${@:-.}"

@@ -12,6 +12,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
+	"muster/internal/httpserver"
 	"muster/internal/nss"
 	"muster/job"
 )
@@ -98,7 +99,7 @@ func (a *authenticator) authenticate(r *http.Request, to *target) (*caller, *ref
 		case refused != nil && refused.status != http.StatusUnauthorized:
 			return nil, refused
 		case refused != nil || c.grant.Label != to.label || a.table.hasEnded(c, time.Now()):
-		case isCrossOrigin(r, to):
+		case httpserver.IsCrossOrigin(r, to.origin):
 			return nil, refuse(http.StatusForbidden, "a page of another origin may not use this service's cookie")
 		default:
 			return c, nil

@@ -134,23 +134,6 @@ func readFlow(r *http.Request, to *target) (verifier, next string) {
 	return verifier, string(path)
 }
 
-// isCrossOrigin reports whether a page of another origin has caused r, other than by a link. Other users' services are on
-// the same site, so SameSite does not keep the cookie from their requests, frames and WebSockets.
-func isCrossOrigin(r *http.Request, to *target) bool {
-	if origin := r.Header.Get("Origin"); origin != "" && origin != to.origin {
-		// A form of a page with Referrer-Policy: no-referrer has the origin "null".
-		return origin != "null" || r.Header.Get("Sec-Fetch-Site") != "same-origin"
-	}
-	switch r.Header.Get("Sec-Fetch-Site") {
-	case "", "none", "same-origin":
-		return false
-	}
-	// A service worker that passes a page load on to the network does not keep its destination.
-	destination := r.Header.Get("Sec-Fetch-Dest")
-	isLink := r.Header.Get("Sec-Fetch-Mode") == "navigate" && (destination == "document" || destination == "empty")
-	return r.Method != http.MethodGet || !isLink
-}
-
 // cookieName adds the __Host- prefix, which keeps the pages of other services from setting the cookie.
 func cookieName(to *target, name string) string {
 	if to.isHTTPS {

@@ -117,6 +117,17 @@ var builtin = []Signature{
 		pattern: `(?i)address already in use|EADDRINUSE`,
 	},
 	{
+		Name: "loopback_address", Title: "Rank at a loopback address", Phrase: "tried to reach another rank at 127.0.1.1",
+		Advice: "A node's /etc/hosts has the line \"127.0.1.1 ITS-NAME\". Ask an administrator to put the node's network address there; " +
+			"muster doctor names the nodes.",
+		pattern: `Connection refused, remote=\[127\.0\.1\.1\]`, trailer: 8,
+	},
+	{
+		Name: "unknown_host", Title: "Unknown node name", Phrase: "could not resolve the name of another node",
+		Advice:  "Check the address of the rendezvous. If it is a node's name, ask an administrator to add it to DNS or /etc/hosts; see muster doctor.",
+		pattern: `network addresses of \(.*\) cannot be retrieved \(gai error`, trailer: 8,
+	},
+	{
 		Name: "collective_timeout", Title: "Timed out waiting for a rank", Phrase: "timed out waiting for another rank",
 		Advice:      "Look for a rank that is stuck, slow or skips a collective call. With --hang-timeout, Muster saves the state of all ranks.",
 		pattern:     `(?i)collective (operation )?time(d )?out|Timed out waiting \d+ms for|DistStoreError|RendezvousTimeoutError|client socket has timed out|\b(NCCL|HCCL|gloo)\b.*\b(timed out|timeout\b[^_=])`,

@@ -70,7 +70,7 @@ func (a *runner) handleReportDurable(r *pb.Report) {
 	if a.launch.Batch {
 		s.cfg.Shepherd.Ack(a.key)
 	}
-	if len(a.hooks.MountNamespace.Mounts) > 0 {
+	if !a.hooks.MountNamespace.IsEmpty() {
 		s.cfg.Shepherd.Release(a.key)
 	}
 	s.guard(a.key, func() { a.hooks.Observe(hook.Removed) })

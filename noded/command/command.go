@@ -59,6 +59,8 @@ type Executor struct {
 	LogBuffer *logbuf.Log    // nil if no log is kept
 
 	DiagnosePorts func() []api.HostProblem
+	// DiagnoseName returns the problems with the host's own name.
+	DiagnoseName func() []api.HostProblem
 
 	recordingBundle sync.Mutex
 	lastRebootMS    int64 // leader time (Unix ms) of the last reboot request acted on
@@ -305,6 +307,7 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault 
 	}
 	report.Problems = append(report.Problems, x.Checks.Containers.Diagnose(ctx)...)
 	report.Problems = append(report.Problems, x.DiagnosePorts()...)
+	report.Problems = append(report.Problems, x.DiagnoseName()...)
 	if err := x.Attempts.Steps.CheckPMIx(ctx, pmixIsDefault); err != nil {
 		report.Problems = append(report.Problems, api.HostProblem{
 			Check: hostcheck.CheckPrograms, IsError: pmixIsDefault, Text: "srun --mpi=pmix cannot start: " + err.Error(),

@@ -297,7 +297,12 @@ type MountNamespace struct {
 	// Keep lists directories of noded that must stay visible even if one of the mounts covers
 	// them.
 	Keep []string `wire:"2"`
+	// HostsFile, if it exists, replaces /etc/hosts. noded decides that after it has described the namespace.
+	HostsFile string `wire:"3"`
 }
+
+// IsEmpty reports whether the attempt is certain to use the node's namespace.
+func (ns *MountNamespace) IsEmpty() bool { return len(ns.Mounts) == 0 && ns.HostsFile == "" }
 
 // Mount describes one private directory.
 type Mount struct {

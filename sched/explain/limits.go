@@ -33,7 +33,7 @@ func checkLimits(c *Cycle, demands []*demand) limitStatus {
 	j := d.job
 	subject := limits.SubjectOf(j)
 	req := accounting.LimitRequest{
-		Account: subject.Account, User: subject.User, QOS: subject.QOS, QOSGranted: subject.Granted,
+		Account: subject.Account, User: subject.User, QOS: subject.QOS, QOSGranted: subject.Granted, IsHealthTest: subject.IsHealthTest,
 		Partition: d.partition.Name, Want: d.usage, Now: c.Now,
 	}
 	if !j.Request.Timing.ByAdmin {

@@ -9,7 +9,7 @@ import (
 // subjectKey identifies the jobs to which the same limits apply.
 type subjectKey struct {
 	account, user, qos, partition string
-	granted                       bool
+	granted, isHealthTest         bool
 }
 
 // checkCache holds the results of limit checks for one subject during a cycle, so that most jobs

@@ -116,7 +116,7 @@ func (c *subjectLimits) onlyLimits() bool { return !c.threshold && !c.noAssociat
 // limitsForRequest returns the compiled limits that apply to a request, compiling them on first
 // use.
 func (l *Tracker) limitsForRequest(k *accounting.LimitRequest) *subjectLimits {
-	key := subjectKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.QOSGranted}
+	key := subjectKey{account: k.Account, user: k.User, qos: k.QOS, granted: k.QOSGranted, isHealthTest: k.IsHealthTest}
 	if l.ScopeOf(k.Partition) != 0 {
 		key.partition = k.Partition
 	}

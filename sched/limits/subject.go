@@ -10,11 +10,12 @@ type Subject struct {
 	Number             int // unique among a view's shared subjects, from 1; 0 if not numbered
 	Account, User, QOS string
 	Granted            bool // an operator assigned the QOS
+	IsHealthTest       bool
 }
 
 // SubjectOf returns the Subject of a job.
 func SubjectOf(j *job.Job) Subject {
-	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin}
+	return Subject{Account: j.Account, User: j.User(), QOS: j.QOS, Granted: j.Request.QOSByAdmin, IsHealthTest: j.Request.HealthTest != nil}
 }
 
 // MinimumUsage returns a lower bound on a job's usage. Resources that depend on the placement are

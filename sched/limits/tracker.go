@@ -137,7 +137,7 @@ func (l *Tracker) CheckMinimum(p *Subject, usage *accounting.InUse, partition st
 }
 
 func (l *Tracker) subjectRequest(p *Subject, partition string) accounting.LimitRequest {
-	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, QOSGranted: p.Granted, Partition: partition, Now: l.now}
+	return accounting.LimitRequest{Account: p.Account, User: p.User, QOS: p.QOS, QOSGranted: p.Granted, IsHealthTest: p.IsHealthTest, Partition: partition, Now: l.now}
 }
 
 // CheckStart returns why a job may not start with an allocation, or a zero Refusal.
@@ -208,7 +208,8 @@ func (l *Tracker) jobRequest(j *job.Job, partition string, limit job.Minutes) ac
 	if j.Request.Timing.ByAdmin {
 		limit = 0 // an administrator's time limit is exempt from MaxWall
 	}
-	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, QOSGranted: j.Request.QOSByAdmin, Wall: limit, Now: l.now}
+	return accounting.LimitRequest{Account: j.Account, User: j.User(), Partition: partition, QOS: j.QOS, QOSGranted: j.Request.QOSByAdmin,
+		IsHealthTest: j.Request.HealthTest != nil, Wall: limit, Now: l.now}
 }
 
 // partitionQOS returns the QOS of a partition, or "" if it has none.

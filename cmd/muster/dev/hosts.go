@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-)
 
-const systemHosts = "/etc/hosts"
+	"muster/internal/hostsfile"
+)
 
 // writeHosts writes the hosts file that node processes see: the system's entries plus all node
 // names, which multi-node programs use to reach each other.
 func (c *Cluster) writeHosts() error {
-	text, err := os.ReadFile(systemHosts)
+	text, err := os.ReadFile(hostsfile.Path)
 	if err != nil && !os.IsNotExist(err) {
 		return err
 	}
@@ -32,7 +32,7 @@ func (c *Cluster) writeHosts() error {
 // replaces /etc/hosts. Child processes see the system's file instead if the namespace cannot be
 // created (without root, or in some containers), or if it would not receive later mounts.
 func (c *Cluster) withHostsFile(start func() error) error {
-	if !rootIsShared() {
+	if !hostsfile.RootIsShared() {
 		return start()
 	}
 	done := make(chan error)
@@ -40,25 +40,9 @@ func (c *Cluster) withHostsFile(start func() error) error {
 		runtime.LockOSThread() // never unlocked, so the thread exits with this goroutine
 		if unix.Unshare(unix.CLONE_NEWNS) == nil && unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "") == nil {
 			// This fails if /etc/hosts does not exist; node names then do not resolve.
-			_ = unix.Mount(c.path("hosts"), systemHosts, "", unix.MS_BIND, "")
+			_ = unix.Mount(c.path("hosts"), hostsfile.Path, "", unix.MS_BIND, "")
 		}
 		done <- start()
 	}()
 	return <-done
-}
-
-// rootIsShared reports whether / has shared propagation, so that later mounts appear in namespaces
-// created from this thread's (mount_namespaces(7)). This is the case under systemd.
-func rootIsShared() bool {
-	text, err := os.ReadFile("/proc/thread-self/mountinfo")
-	if err != nil {
-		return false
-	}
-	shared := false
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 6 && f[4] == "/" { // the last mount hides earlier ones
-			shared = strings.HasPrefix(f[6], "shared:")
-		}
-	}
-	return shared
 }

@@ -46,10 +46,16 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	}
 
 	var nodes api.NodeList
+	var hasPeers bool // jobs can span hosts
 	if err := api.MethodNodes.Invoke(d.Client, &api.NodeQuery{WithAddresses: true}, &nodes); err != nil {
 		r.fail(checkNodes, status.Leader(), "the state and ports of the nodes", err)
 	} else {
-		checkNodePorts(ctx, r, judgeNodes(r, nodes.Nodes))
+		running := judgeNodes(r, nodes.Nodes)
+		checkNodePorts(ctx, r, running)
+		if peers := onNetwork(running); len(peers) > 1 {
+			hasPeers = true
+			checkNodeNames(ctx, r, peers)
+		}
 		judgeClones(r, &nodes)
 		judgeRollback(r, &nodes, status.Leader())
 	}
@@ -60,7 +66,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	} else {
 		judgeHealth(r, &conditions)
 	}
-	d.checkOtherHosts(ctx, r, status.Leader())
+	d.checkOtherHosts(ctx, r, status.Leader(), hasPeers)
 }
 
 // judgeQuorum reports controllers that are not healthy, and voter counts that tolerate fewer failures than
@@ -187,7 +193,7 @@ func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
 }
 
 // checkOtherHosts asks the daemons to check their hosts, and compares the results.
-func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) {
+func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string, hasPeers bool) {
 	request := &api.HostCheck{Users: d.Users}
 	if len(request.Users) == 0 {
 		request.Users = selectUsers()
@@ -217,7 +223,9 @@ func (d *Doctor) checkOtherHosts(ctx context.Context, r *Report, leader string) 
 	}
 	var reference *api.HostReport
 	for i := range reports.Hosts {
-		if host := &reports.Hosts[i]; host.IsController && host.Name == leader && host.Error == "" {
+		host := &reports.Hosts[i]
+		host.Problems = slices.DeleteFunc(host.Problems, func(p api.HostProblem) bool { return p.Check == hostcheck.CheckOwnName && !hasPeers })
+		if host.IsController && host.Name == leader && host.Error == "" {
 			reference = host
 			local.SkewMS = -hostcheck.Skew(host, sent, arrived).Milliseconds()
 		}

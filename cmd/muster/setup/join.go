@@ -17,9 +17,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/rpc"
+	"muster/internal/hostsfile"
 	"muster/internal/network"
 )
 
@@ -47,9 +49,21 @@ func (h *Host) Join(ctx context.Context, o Options, in io.Reader, prompt io.Writ
 	}
 	err = h.Up(ctx, o)
 	if err == nil && slices.Contains(o.Roles, identity.Compute) {
-		h.printf("To check that its jobs and GPUs work, run this on a controller: muster health test %s", cmp.Or(o.Name, ShortHostName()))
+		node := cmp.Or(o.Name, ShortHostName())
+		h.warnOfNodeName(ctx, node)
+		h.printf("To check that its jobs and GPUs work, run this on a controller: muster health test %s", node)
 	}
 	return err
+}
+
+// warnOfNodeName warns if the jobs of other nodes will not find this one.
+func (h *Host) warnOfNodeName(ctx context.Context, node string) {
+	if h.Services == nil { // the daemon may run elsewhere, or as another user
+		return
+	}
+	for _, p := range append(hostcheck.DescribeOwnName(node, hostsfile.CheckReplaceable()), hostcheck.CheckNodeName(ctx, node, "this host")...) {
+		h.printf("Warning: %s. %s To check the other nodes, run muster doctor on a controller.", p.Text, p.Fix)
+	}
 }
 
 // placeRole returns the paths for a role, without an identity. A host can be a compute node in

@@ -14,24 +14,40 @@ import (
 	"muster/internal/portowner"
 )
 
-// Forward carries the caller's own connections to a port of the job, until the listener is closed. It passes the
-// reason for each refused connection to report, possibly from several goroutines at once.
-func Forward(listener *net.TCPListener, client *ssh.Client, port uint16, report func(error)) {
+// OwnListener accepts only the connections of the caller's own programs on this host.
+type OwnListener struct {
+	*net.TCPListener
+	Report func(error) // gets the reason for each refusal
+}
+
+// Accept implements net.Listener. It fails only when the listener is closed.
+func (l OwnListener) Accept() (net.Conn, error) {
 	for {
-		conn, err := listener.AcceptTCP()
+		conn, err := l.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) {
-			return
+			return nil, err
 		}
 		if err != nil { // the process is out of descriptors until a connection ends
-			report(err)
+			l.Report(err)
 			time.Sleep(time.Second)
 			continue
 		}
-		// The check precedes the next Accept, so that other users cannot hold descriptors.
-		if err := checkOwner(conn); err != nil {
-			conn.Close()
-			report(err)
-			continue
+		// The check precedes the next AcceptTCP, so that other users cannot hold descriptors.
+		if err = checkOwner(conn); err == nil {
+			return conn, nil
+		}
+		conn.Close()
+		l.Report(err)
+	}
+}
+
+// Forward carries connections to a port of the job, until the listener is closed. It reports those that the job refuses,
+// possibly from several goroutines at once.
+func (l OwnListener) Forward(client *ssh.Client, port uint16) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
 		}
 		go func() {
 			channel, requests, err := client.OpenChannel("direct-tcpip", ssh.Marshal(remote.TCPTarget{Host: "localhost", Port: uint32(port)}))
@@ -40,10 +56,10 @@ func Forward(listener *net.TCPListener, client *ssh.Client, port uint16, report 
 			}
 			if err != nil {
 				conn.Close()
-				report(err)
+				l.Report(err)
 				return
 			}
-			duplex.JoinChannel(channel, requests, conn)
+			duplex.JoinChannel(channel, requests, conn.(*net.TCPConn))
 		}()
 	}
 }

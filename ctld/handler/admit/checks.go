@@ -450,9 +450,6 @@ func (s *submission) checkEndpoint(req *job.Request) error {
 	if req.Interactive {
 		return api.Invalid("--expose needs a batch script; use muster port-forward for an interactive job")
 	}
-	if s.cluster.Gateway.URL == "" {
-		return api.Invalid("--expose needs a gateway, and this cluster has none (url in the [gateway] section of cluster.toml); use muster port-forward")
-	}
 	if err := job.CheckReadyPath(req.Endpoint.ReadyPath); err != nil {
 		return api.Invalid(err.Error())
 	}

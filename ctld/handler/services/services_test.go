@@ -127,11 +127,13 @@ func TestExpose(t *testing.T) {
 	req := handlertest.MinimalSubmit()
 	req.Jobs[0].Request.Endpoint = &job.Endpoint{Service: 1, Revision: 1}
 	var reply api.SubmitReply
-	wantError(t, c.Call(t, alice, api.MethodSubmit, req, &reply), "needs a gateway")
+	if err := c.Call(t, alice, api.MethodSubmit, req, &reply); err != nil || !strings.Contains(strings.Join(reply.Messages, " "), "muster port-forward 1") {
+		t.Fatalf("without a gateway: got %+v, %v", reply, err)
+	}
 	cluster := *c.Snapshot().Cluster()
 	cluster.Gateway.URL = "https://*.example.org"
 	c.MustApply(t, &state.Configure{Cluster: cluster})
-	if err := c.Call(t, alice, api.MethodSubmit, req, &reply); err != nil || !strings.Contains(strings.Join(reply.Messages, " "), "https://1-1000.example.org") {
+	if err := c.Call(t, alice, api.MethodSubmit, req, &reply); err != nil || !strings.Contains(strings.Join(reply.Messages, " "), "https://2-1000.example.org") {
 		t.Fatalf("got %+v, %v", reply, err)
 	}
 	if c.Snapshot().Job(1).Request.IsReplica() {

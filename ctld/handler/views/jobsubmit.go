@@ -53,10 +53,10 @@ func listSubmitChoices(ctx context.Context, core service.Core, r *service.Reques
 	return choices, nil
 }
 
-// templateProblem says why browsers cannot reach exposed jobs, or returns "".
+// templateProblem says why no gateway leads browsers to exposed jobs, or returns "".
 func templateProblem(gateway *settings.Gateway) string {
-	const remedy = "; ask an administrator to set gateway.url to an address such as https://*.example.org (docs/admin/gateway.md), " +
-		"or run the program in a job of your own and use muster port-forward"
+	const remedy = "; log in with ssh and run muster open, as in muster open jupyter, which needs no gateway. " +
+		"For this form, ask an administrator to set gateway.url to an address such as https://*.example.org (docs/admin/gateway.md)"
 	switch {
 	case gateway.URL == "":
 		return "this cluster has no gateway through which a browser could reach the job" + remedy

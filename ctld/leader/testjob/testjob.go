@@ -93,10 +93,7 @@ func (b *Builder) checkPartition(p *partition.Partition) string {
 	if p.StateReason() != job.ReasonNone {
 		return "partition " + p.Name + " is not starting jobs"
 	}
-	account, qos, err := b.accountIn(p.Name)
-	if err != nil {
-		return err.Error()
-	}
+	account, qos := b.accountIn(p.Name)
 	request := b.newRequest()
 	request.Timing.Limit = b.limitIn(p)
 	_, detail := p.CheckJob(&request, &partition.Requester{UID: b.owner.UID, User: b.owner.User, Account: account, QOS: qos, Accounts: b.snap.Registry()})
@@ -111,21 +108,14 @@ func (b *Builder) limitIn(p *partition.Partition) job.Minutes {
 	return b.test.Limit
 }
 
-// accountIn returns the default account and QOS of the test's user in a partition.
-func (b *Builder) accountIn(partitionName string) (account, qos string, err error) {
+// accountIn returns the default account and QOS of the test's user in a partition. The user need not have an account.
+func (b *Builder) accountIn(partitionName string) (account, qos string) {
 	registry := b.snap.Registry()
 	if u := registry.User(b.owner.User); u != nil {
 		account = u.DefaultAccount
 	}
 	assoc := registry.AssocForJob(account, b.owner.User, partitionName)
-	if assoc == nil && b.snap.Rules().Associations {
-		return "", "", fmt.Errorf("user %s has no account; add one with sacctmgr", b.owner.User)
-	}
-	qos = registry.DefaultQOSFor(assoc)
-	if qos == "" {
-		qos = accounting.DefaultQOS
-	}
-	return account, qos, nil
+	return account, cmp.Or(registry.DefaultQOSFor(assoc), accounting.DefaultQOS)
 }
 
 // assignReservations gives each reserved node the active reservation that takes precedence there.
@@ -197,10 +187,7 @@ func (b *Builder) Build(nodes []*partition.Node, suspect string, trigger job.Tes
 	request.Reservation = location.Reservation
 	request.HealthTest = &job.HealthTest{Name: b.test.Name, Trigger: trigger, Suspect: suspect}
 
-	account, qos, err := b.accountIn(location.Partition)
-	if err != nil {
-		return nil, err
-	}
+	account, qos := b.accountIn(location.Partition)
 	newJob := state.NewJob{Owner: b.owner, Request: request, Account: account, QOS: qos, Priority: lowPriority, FixedPriority: true}
 	if trigger == job.TriggerRepair {
 		newJob.Priority = repairPriority

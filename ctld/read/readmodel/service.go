@@ -135,7 +135,7 @@ func Endpoint(snap *state.Snapshot, j *job.Job) *api.JobEndpoint {
 	if e == nil {
 		return nil
 	}
-	record := &api.JobEndpoint{Revision: e.Revision, IsReady: snap.IsRoutable(j), Status: english.Printable(snap.Readiness(j))}
+	record := &api.JobEndpoint{Revision: e.Revision, IsReady: snap.IsRoutable(j), Status: english.Printable(snap.Readiness(j)), HasEnded: j.IsTerminal()}
 	gateway := &snap.Cluster().Gateway
 	if v := snap.Service(e.Service); v != nil {
 		record.Service = v.Name

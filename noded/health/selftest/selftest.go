@@ -64,7 +64,9 @@ func run(name, nodeJSON string) (found string, err error) {
 	case health.BuiltinPMIx:
 		return checkPMIx()
 	case health.BuiltinNetwork:
-		return checkNetwork()
+		return checkNetwork(nodeJSON)
+	case namesTask:
+		return resolveNames()
 	case health.BuiltinDCGM:
 		return "", becomeExample(examples.DCGM, "1", "dcgmi", "jq")
 	case health.BuiltinNCCL:
@@ -163,10 +165,19 @@ func checkPMIx() (string, error) {
 	return "a step starts with a PMIx server", err
 }
 
-func checkNetwork() (string, error) {
+// jobNodes returns the two nodes of the job.
+func jobNodes() ([]string, error) {
 	nodes, err := hostlist.Expand(os.Getenv("SLURM_JOB_NODELIST"))
 	if err != nil || len(nodes) != 2 {
-		return "", fmt.Errorf("SLURM_JOB_NODELIST is %q, want two nodes", os.Getenv("SLURM_JOB_NODELIST"))
+		return nil, fmt.Errorf("SLURM_JOB_NODELIST is %q, want two nodes", os.Getenv("SLURM_JOB_NODELIST"))
+	}
+	return nodes, nil
+}
+
+func checkNetwork(nodeJSON string) (string, error) {
+	nodes, err := jobNodes()
+	if err != nil {
+		return "", err
 	}
 	from, to := nodes[0], nodes[1]
 	if to == os.Getenv("SLURMD_NODENAME") {
@@ -180,7 +191,7 @@ func checkNetwork() (string, error) {
 		}
 		from, to = to, from
 	}
-	return "each node starts a step on the other", nil
+	return "each node starts a step on the other", checkNames(nodeJSON)
 }
 
 // becomeExample replaces the process with a shell script that needs some programs.

@@ -62,7 +62,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 		e.Secret = rand.Text()
 	}
 	socket := filepath.Join(p.spool, fmt.Sprintf("http%d.%d", a.Key().Job, a.Key().Attempt), "socket")
-	a.ProcessEnv = append(a.ProcessEnv, fmt.Sprintf("%s=%d", job.PortVariable, e.Port), job.SecretVariable+"="+e.Secret, socketVariable+"="+socket)
+	a.ProcessEnv = append(a.ProcessEnv, fmt.Sprintf("%s=%d", job.PortVariable, e.Port), job.SecretVariable+"="+e.Secret, job.SocketVariable+"="+socket)
 	return &server{provider: p, attempt: a, socket: socket}
 }
 
@@ -136,7 +136,7 @@ func (s *server) Setup(context.Context) error {
 	l := s.attempt.Launch
 	// An attempt that was never launched may have left the directory.
 	if err := errors.Join(owneddir.Ensure(s.provider.spool), owneddir.Remove(dir), owneddir.CreateFor(dir, l.Uid, l.Gid)); err != nil {
-		return fmt.Errorf("create the directory of $%s: %w", socketVariable, err)
+		return fmt.Errorf("create the directory of $%s: %w", job.SocketVariable, err)
 	}
 	return nil
 }

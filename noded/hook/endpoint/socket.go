@@ -10,11 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/portowner"
+	"muster/job"
 )
-
-// socketVariable holds the path of a Unix socket on which a job may listen instead of its port. Only the job's user can
-// enter its directory, so it does not depend on the packet filter.
-const socketVariable = "MUSTER_HTTP_SOCKET"
 
 // jobConn is a connection to a job's socket or port.
 type jobConn interface {
@@ -37,7 +34,7 @@ func (d *dialer) Dial(ctx context.Context) (jobConn, error) {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ECONNREFUSED):
 		return d.port.Dial(ctx)
 	case err != nil:
-		return nil, fmt.Errorf("$%s: %w", socketVariable, err)
+		return nil, fmt.Errorf("$%s: %w", job.SocketVariable, err)
 	}
 	return conn, nil
 }

@@ -55,7 +55,7 @@ func openCurrentNamespace() (int, error) {
 // the node's namespace on return.
 func (nt *namespaceTable) open(s *shepherd.Spec) (int, error) {
 	spec := &s.MountNamespace
-	if len(spec.Mounts) == 0 {
+	if len(spec.Mounts) == 0 && (nt.host < 0 || !hasHostsFile(spec)) {
 		return -1, nil
 	}
 	if nt.host < 0 {
@@ -83,6 +83,21 @@ func (nt *namespaceTable) open(s *shepherd.Spec) (int, error) {
 		return -1, fmt.Errorf("duplicate mount namespace descriptor: %w", err)
 	}
 	return fd, nil
+}
+
+func hasHostsFile(ns *shepherd.MountNamespace) bool {
+	return ns.HostsFile != "" && unix.Access(ns.HostsFile, unix.F_OK) == nil
+}
+
+// mountHostsFile replaces the system's hosts file, if the attempt has its own.
+func mountHostsFile(ns *shepherd.MountNamespace) error {
+	if !hasHostsFile(ns) {
+		return nil
+	}
+	if err := owneddir.CheckPath(filepath.Dir(ns.HostsFile)); err != nil {
+		return err
+	}
+	return unix.Mount(ns.HostsFile, "/etc/hosts", "", unix.MS_BIND, "")
 }
 
 // leave returns the calling thread to the node's mount namespace.
@@ -123,6 +138,9 @@ func createNamespace(ns *shepherd.MountNamespace, uid, gid int) (int, error) {
 	// Later mounts on the node propagate into the namespace, but not the other way.
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return -1, fmt.Errorf("set mount propagation: %w", err)
+	}
+	if err := mountHostsFile(ns); err != nil {
+		return -1, fmt.Errorf("mount /etc/hosts: %w", err)
 	}
 	dirs, err := openSources(ns) // open all first, since one mount may cover another source
 	defer dirs.close()

@@ -19,6 +19,7 @@ import (
 	"muster/api/remote"
 	"muster/internal/duplex"
 	"muster/internal/portowner"
+	"muster/job"
 )
 
 // server is the state of a connection.
@@ -68,7 +69,7 @@ func (s *server) serve(ctx context.Context, in *bufio.Reader, out io.WriteCloser
 	if err != nil {
 		return fmt.Errorf("SSH handshake: %w", err)
 	}
-	go ssh.DiscardRequests(requests) // this refuses ssh -R, whose port would be open to all users of the node
+	go answerRequests(requests)
 	s.env = append(sessionEnvironment(os.Environ()), "SLURM_JOB_NAME="+setup.JobName)
 	s.conn = conn
 	for request := range channels {
@@ -84,6 +85,18 @@ func (s *server) serve(ctx context.Context, in *bufio.Reader, out io.WriteCloser
 		}
 	}
 	return nil
+}
+
+// answerRequests serves the global requests of a connection. It refuses ssh -R, whose port would be open to all users of the node.
+func answerRequests(requests <-chan *ssh.Request) {
+	e := remote.Endpoint{Port: os.Getenv(job.PortVariable), Socket: os.Getenv(job.SocketVariable), Secret: os.Getenv(job.SecretVariable)}
+	for request := range requests {
+		if request.Type == remote.EndpointRequest && e.Secret != "" {
+			request.Reply(true, ssh.Marshal(e))
+		} else {
+			request.Reply(false, nil)
+		}
+	}
 }
 
 // sessionEnvironment removes the variables that echo the options of the server's own step, which an srun in a

@@ -2,9 +2,11 @@ package services
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -121,11 +123,58 @@ func TestOpen_SaysWhatIsMissing(t *testing.T) {
 	s.wantOpenToFail("(?s)pip install jupyterlab.*job 1 ended before it was ready", "jupyter", "--export=ALL,PATH=/nowhere")
 	s.wantOpenToFail("no template named", "rstudio")
 	s.wantOpenToFail("one job", "app", "--array=1-2")
-	s.reconfigure(func(text string) string { return strings.Replace(text, "*.localhost", "localhost", 1) })
-	s.wantOpenToFail("no wildcard.*gateway.url", "app")
-	s.reconfigure(func(text string) string { return regexp.MustCompile(`\[gateway\]\nurl.*`).ReplaceAllString(text, "") })
-	s.wantOpenToFail("no gateway.*gateway.url", "app")
 	if got := s.asOwner("squeue", "-h", "-t", "all", "-o", "%i"); got != "1" {
 		t.Errorf("got the jobs %q, want none after the first", got)
 	}
+}
+
+// forward starts a command that leads to a web application, and returns the link that it prints.
+func (s *site) forward(args ...string) string {
+	s.t.Helper()
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.Bin, "muster"), args...)
+	cmd.Dir = s.dir
+	cmd.Env = s.Env()
+	cmd.Stderr = s.t.Output()
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	stdout, err := cmd.StdoutPipe()
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { cmd.Wait() })
+	link, err := bufio.NewReader(stdout).ReadString('\n')
+	if err != nil {
+		s.t.Fatalf("muster %v has printed no link: %v", args, err)
+	}
+	return strings.TrimSpace(link)
+}
+
+func TestOpen_ForwardsWithoutGateway(t *testing.T) {
+	s := newTemplateSite(t)
+	const server = `import http.server, os, socketserver
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200 if self.headers["Authorization"] == "Bearer " + os.environ["MUSTER_SECRET"] else 401)
+        self.end_headers()
+    def log_message(*_): pass
+socketserver.`
+	const script = "#!/bin/sh\n#SBATCH --expose=/ --mem=500\nexec python3 -c '" + server + "%s, Handler).serve_forever()'\n"
+	s.addTemplates(map[string]string{
+		"port":   fmt.Sprintf(script, `TCPServer(("127.0.0.1", int(os.environ["MUSTER_PORT"]))`),
+		"socket": fmt.Sprintf(script, `UnixStreamServer(os.environ["MUSTER_HTTP_SOCKET"]`),
+	})
+	wantAnswer := func(args ...string) {
+		t.Helper()
+		jar, _ := cookiejar.New(nil) // it cannot fail without options
+		response, err := (&http.Client{Jar: jar}).Get(s.forward(args...))
+		if err != nil || response.Body.Close() != nil || response.StatusCode != http.StatusOK {
+			t.Errorf("muster %v: got %v, %v", args, response, err)
+		}
+	}
+	s.reconfigure(func(text string) string { return strings.Replace(text, "*.localhost", "localhost", 1) })
+	wantAnswer("open", "port")
+	s.reconfigure(func(text string) string { return regexp.MustCompile(`\[gateway\]\nurl.*`).ReplaceAllString(text, "") })
+	wantAnswer("open", "socket")
+	wantAnswer("open", "socket") // while the first command still has the port
+	wantAnswer("port-forward", "socket")
+	s.wantOpenToFail("job 3 ended before it was ready", "jupyter", "--export=ALL,PATH=/nowhere")
 }

@@ -17,6 +17,12 @@ for dir in /sys/bus /sys/devices /proc/driver; do
 done
 for dir in system virtual; do mount --mkdir --bind -o ro /run/uncovered/sys/devices/$dir /sys/devices/$dir; done
 cp -a /opt/hardware/dev/* /dev
+online=/sys/devices/system/cpu/online
+if [ -f /opt/hardware$online ]; then
+	# A cpuset refuses CPUs that do not exist.
+	[ "$(cut -d- -f2 /opt/hardware$online)" -lt "$(nproc)" ] || umount /sys/fs/cgroup/cpuset
+	mount --bind /opt/hardware$online $online
+fi
 END
 cat >/etc/systemd/system/imitate-hardware.service <<'END'
 [Unit]

@@ -32,6 +32,8 @@ var imageSetup string
 type Config struct {
 	Servers int // 0 means 2
 	GPUs    int // of each server; 0 means 2
+	// Cores is the number of CPUs that each server shows; 0 means those of this machine. If it has fewer, no cpuset confines jobs.
+	Cores int
 	// NoCluster leaves Init and Join to the caller.
 	NoCluster bool
 	// Mounts and WritableMounts are as in hosts.Config. Boot needs the packages at hosts.PackageDir.
@@ -67,6 +69,9 @@ func Boot(cfg Config) (*Lab, error) {
 
 func (l *Lab) bootServers(cfg Config) (err error) {
 	machine := machines.Workstation(cmp.Or(cfg.GPUs, 2))
+	if cfg.Cores > 0 {
+		machine.Files["/sys/devices/system/cpu/online"] = fmt.Sprintf("0-%d\n", cfg.Cores-1)
+	}
 	if err := errors.Join(machine.Install(l.hardware), machines.BuildLibraries(l.hardware)); err != nil {
 		return err
 	}
@@ -97,7 +102,7 @@ func (l *Lab) CreateCluster() error {
 		return err
 	}
 	for _, server := range l.Servers[1:] {
-		if err := Join(server, printed); err != nil {
+		if _, err := Join(server, printed); err != nil {
 			return err
 		}
 	}
@@ -108,14 +113,13 @@ func (l *Lab) CreateCluster() error {
 // Init runs muster init --lab on the first server, and returns what it has printed.
 func (l *Lab) Init() (printed string, err error) { return l.Servers[0].Run("muster init --lab") }
 
-// Join does on a server what Init has printed.
-func Join(server *hosts.Host, printed string) error {
+// Join does on a server what Init has printed, and returns the output.
+func Join(server *hosts.Host, printed string) (string, error) {
 	command := regexp.MustCompile(`muster join --.*`).FindString(printed)
 	if command == "" {
-		return fmt.Errorf("no join command in:\n%s", printed)
+		return "", fmt.Errorf("no join command in:\n%s", printed)
 	}
-	_, err := server.RunWithInput("root", command, regexp.MustCompile(`muster1-\S+`).FindString(printed))
-	return err
+	return server.RunWithInput("root", command, regexp.MustCompile(`muster1-\S+`).FindString(printed))
 }
 
 // Close kills the servers and removes all their files.

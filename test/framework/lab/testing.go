@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"runtime"
 	"syscall"
 	"testing"
 
@@ -32,6 +33,9 @@ func Main(m *testing.M) {
 func Start(t testing.TB, cfg Config) *Lab {
 	t.Helper()
 	hosts.SkipIfUnavailable(t)
+	if _, err := os.Stat("/sys/fs/cgroup/cpuset"); err != nil && cfg.Cores > runtime.NumCPU() {
+		t.Skipf("needs %d CPUs, or a v1 hierarchy to imitate them", cfg.Cores)
+	}
 	mounts := map[string]string{hosts.PackageDir: packageDir(t)}
 	maps.Copy(mounts, cfg.Mounts)
 	cfg.Mounts = mounts

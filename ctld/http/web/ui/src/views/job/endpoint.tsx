@@ -8,8 +8,9 @@ import { Address, capitalize, servicePath } from "../services/status";
 export function EndpointCard({ endpoint, job }: { endpoint: Schemas["JobEndpoint"]; job: Schemas["JobSummary"] }) {
   const { service, revision, url, ready, status } = endpoint;
   const hasAddress = revision ? !!service : ready;
+  const address = url ? <Address url={url} /> : <span>This cluster has no gateway. Log in with ssh, and run <code>muster port-forward {job.id}</code>.</span>;
   const isOwner = useSession().user === job.user;
-  const open = !revision && ready && isOwner && (
+  const open = !revision && ready && isOwner && !!url && (
     <a class="button primary" href={url} target="_blank" rel="noopener noreferrer">
       Open <ExternalLink size={15} />
     </a>
@@ -18,7 +19,7 @@ export function EndpointCard({ endpoint, job }: { endpoint: Schemas["JobEndpoint
     <Card title={revision ? "Replica of a service" : "Application"} actions={open}>
       <Facts
         items={[
-          ["Address", hasAddress ? <Address url={url} /> : !revision && !job.end_time && "The link appears here when the application is ready."],
+          ["Address", hasAddress ? address : !revision && !job.end_time && "The link appears here when the application is ready."],
           ["Service", service ? <a href={servicePath({ name: service, user: job.user })}>{service}</a> : !!revision && "Deleted"],
           ["Revision", revision],
           ["Readiness", capitalize(status)],

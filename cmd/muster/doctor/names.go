@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"muster/agent/hostcheck"
+	"muster/api"
+	"muster/internal/loopback"
+)
+
+// Limits for the lookups of node names. They are few at a time, to spare the name server.
+const (
+	nameBudget        = 3 * time.Second
+	concurrentLookups = 16
+)
+
+// onNetwork returns the nodes that other hosts can reach, which those of a development cluster are not.
+func onNetwork(nodes []*api.NodeRecord) []*api.NodeRecord {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *api.NodeRecord) bool { return slices.ContainsFunc(n.Addresses, loopback.IsHost) })
+}
+
+// checkNodeNames reports the nodes whose names do not resolve here. Muster uses their addresses, but jobs use the names.
+func checkNodeNames(ctx context.Context, r *Report, nodes []*api.NodeRecord) {
+	ctx, cancel := context.WithTimeout(ctx, nameBudget)
+	defer cancel()
+	problems := make([][]api.HostProblem, len(nodes))
+	slots := make(chan struct{}, concurrentLookups)
+	var wg sync.WaitGroup
+	for i, n := range nodes {
+		slots <- struct{}{}
+		if ctx.Err() != nil {
+			r.skip("the names of %d nodes, because time ran out", len(nodes)-i)
+			break
+		}
+		wg.Go(func() {
+			problems[i] = hostcheck.CheckNodeName(ctx, n.Name, r.Host)
+			<-slots
+		})
+	}
+	wg.Wait()
+	for i, n := range nodes {
+		r.addProblems(n.Name, problems[i])
+	}
+}

@@ -1,0 +1,71 @@
+package tunnel
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"testing"
+)
+
+func TestWebProxy_AdmitsOnlyTheBrowserWithTheLink(t *testing.T) {
+	application := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, r.Host+" "+r.Header.Get("Authorization"))
+	}))
+	defer application.Close()
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		return net.Dial("tcp", application.Listener.Addr().String())
+	}
+	get := func(url string, header http.Header) *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil)
+		r.Header = header
+		newWebProxy(7, "secret", dial).ServeHTTP(w, r) // a new one, as after a lost connection
+		return w
+	}
+	const home = "http://localhost:18007/"
+	admitted := get(newWebProxy(7, "secret", dial).Link(18007), http.Header{})
+	if got := admitted.Header().Get("Location"); got != home {
+		t.Fatalf("the link leads to %q, want %s", got, home)
+	}
+	cookie := []string{"muster_job_7=" + admitted.Result().Cookies()[0].Value}
+	if got := get(home, http.Header{"Cookie": cookie}).Body.String(); got != "localhost:18007 Bearer secret" {
+		t.Errorf("the job got %q", got)
+	}
+	for name, w := range map[string]*httptest.ResponseRecorder{
+		"no key":                 get(home, http.Header{}),
+		"another job's link":     get(newWebProxy(7, "other", dial).Link(18007), http.Header{}),
+		"a wrong cookie":         get(home, http.Header{"Cookie": {"muster_job_7=guess"}}),
+		"a page on another port": get(home, http.Header{"Cookie": cookie, "Origin": {"http://localhost:8080"}}),
+	} {
+		if w.Code != http.StatusForbidden {
+			t.Errorf("%s: got status %d", name, w.Code)
+		}
+	}
+}
+
+func TestListenPrivately_TakesOverFromAnEarlierCommand(t *testing.T) {
+	dir, err := os.MkdirTemp("", "") // t.TempDir is too long for a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	t.Setenv("XDG_RUNTIME_DIR", dir)
+	var sockets [2]*PrivateSocket
+	for i := range sockets {
+		if sockets[i], err = ListenPrivately(7); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sockets[0].Close()
+	conn, err := net.Dial("unix", sockets[0].Path)
+	if err != nil {
+		t.Fatalf("after the earlier command has ended: %v", err)
+	}
+	conn.Close()
+	sockets[1].Close()
+	if _, err := os.Stat(sockets[1].Path); err == nil {
+		t.Error("the socket remains")
+	}
+}
