@@ -991,6 +991,7 @@ func (j *JobEndpoint) Code(coder *wire.Coder) {
 	coder.String(3, &j.URL)
 	coder.Bool(4, &j.IsReady)
 	coder.String(5, &j.Status)
+	coder.Bool(6, &j.HasEnded)
 }
 
 // Code implements wire.Message.

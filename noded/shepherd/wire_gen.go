@@ -114,6 +114,7 @@ func (m *Mount) Code(coder *wire.Coder) {
 func (m *MountNamespace) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &m.Mounts)
 	wire.Texts(coder, 2, &m.Keep)
+	coder.String(3, &m.HostsFile)
 }
 
 // Code implements wire.Message.
