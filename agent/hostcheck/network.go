@@ -138,12 +138,13 @@ func DescribeOwnName(node string, obstacle error) []api.HostProblem {
 	}}
 }
 
-// CheckNodeName returns a problem if this host, which is called from, is told that a node's name does not exist. Dial finds
-// name servers that fail.
+// CheckNodeName returns a problem if this host, which is called from, cannot resolve a node's name. It leaves
+// slow name servers to Dial.
 func CheckNodeName(ctx context.Context, node, from string) []api.HostProblem {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	if _, err := network.System().Resolve(ctx, net.JoinHostPort(node, "0")); err == nil || isUnanswered(err) {
+	_, err := network.System().Resolve(ctx, net.JoinHostPort(node, "0"))
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); !ok || dnsErr.IsTimeout {
 		return nil
 	}
 	return []api.HostProblem{{

@@ -27,7 +27,7 @@ func TestOwnName_ResolvesToTheNetworkInJobs(t *testing.T) {
 	// The test's user has no account.
 	first.MustRun(t, "root", `muster conf show | sed -e '/^enforce /d' -e '/^\[policy\]/a enforce = ["associations", "limits", "qos"]' >new.toml
 		muster conf apply new.toml`)
-	wantFailure(t, first, "nobody", "sbatch -D / --wrap true", "Invalid account")
+	wantFailure(t, first, "bob", "sbatch --wrap true", "Invalid account")
 	wantText(t, first.MustRun(t, "root", networkTest), "passed")
 
 	// The second server is renamed, in all files.

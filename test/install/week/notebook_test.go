@@ -137,13 +137,19 @@ func (w *week) wantClosedToOthers(t *testing.T, c *connection) {
 // runCell types code into the last cell of the notebook, runs it, and waits for its result.
 func runCell(t *testing.T, tab *browser.Tab, code, result string) {
 	t.Helper()
-	must(t, tab.WaitFor(element("#jp-main-statusbar", "(ipykernel) | Idle"))) // without a kernel, the cell would be skipped
+	await(t, tab, "#jp-main-statusbar", "(ipykernel) | Idle") // without a kernel, the cell would be skipped
 	click(t, tab, ".jp-Cell.jp-mod-active .cm-content", "")
 	must(t, tab.Do(chromedp.KeyEvent(code)))
 	click(t, tab, `[data-command="notebook:run-cell-and-select-next"]`, "")
-	if err := tab.WaitFor(element(".jp-OutputArea-output", result)); err != nil {
-		text, _ := browser.Evaluate[string](tab, "document.body.innerText")
-		t.Fatalf("%v; the page shows:\n%s", err, text)
+	await(t, tab, ".jp-OutputArea-output", result)
+}
+
+// await waits for an element.
+func await(t *testing.T, tab *browser.Tab, selector, text string) {
+	t.Helper()
+	if err := tab.WaitFor(element(selector, text)); err != nil {
+		page, _ := browser.Evaluate[string](tab, "document.body.innerText")
+		t.Fatalf("%v; the page shows:\n%s\n%s", err, page, tab.Problems())
 	}
 }
 
@@ -154,7 +160,7 @@ func element(selector, text string) string {
 
 func click(t *testing.T, tab *browser.Tab, selector, text string) {
 	t.Helper()
-	must(t, tab.WaitFor(element(selector, text)))
+	await(t, tab, selector, text)
 	must(t, tab.Do(chromedp.Click(chromedp.JSPath(element(selector, text)))))
 }
 

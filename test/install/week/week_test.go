@@ -67,7 +67,7 @@ func (w *week) emptyQueue(t *testing.T) {
 // writeFile creates an executable file in a user's home directory, which the servers share.
 func (w *week) writeFile(t *testing.T, user, name, text string) {
 	t.Helper()
-	if _, err := w.gpu1.RunWithInput(user, "install -D /dev/stdin "+name, text); err != nil {
+	if _, err := w.gpu1.RunWithInput(user, "install -D /dev/null "+name+" && cat >"+name, text); err != nil {
 		t.Fatal(err)
 	}
 }
