@@ -42,3 +42,12 @@ func TestBuiltin_WithoutPasswordListensOnSocket(t *testing.T) {
 		}
 	}
 }
+
+func TestEditor_EndsWhenIdleUnlessTheUserDeclines(t *testing.T) {
+	script := strings.Replace(editor, "exec code-server", `exec code-server "idle=$CODE_SERVER_IDLE_TIMEOUT_SECONDS;"`, 1)
+	for variable, want := range map[string]string{"OTHER=": "idle=7200;", "CODE_SERVER_IDLE_TIMEOUT_SECONDS=": "idle=;"} {
+		if out, _ := run(t, script, "code-server", "MUSTER_HTTP_SOCKET=/socket", variable); !strings.Contains(out, want) {
+			t.Errorf("%s: got %q, want %s", variable, out, want)
+		}
+	}
+}

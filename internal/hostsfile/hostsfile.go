@@ -85,7 +85,7 @@ func Correct(text string, address netip.Addr, names ...string) string {
 	first, qualified := fmt.Sprint(address, " ", names[0]), ""
 	for i, name := range own {
 		switch {
-		case slices.Index(own, name) < i || firstLabel(name) == "localhost":
+		case i == 0 || slices.Index(own, name) < i || firstLabel(name) == "localhost":
 		case strings.Contains(name, "."):
 			qualified += fmt.Sprintln(address, name)
 		default:

@@ -47,6 +47,10 @@ func TestAnalyze(t *testing.T) {
 			"Exception raised from checkTimeout at ProcessGroupNCCL.cpp:629 (most recent call first):\n" + strings.Repeat("frame #0: c10::Error::Error() + 0x96\n", 200), "collective_timeout"},
 		{"NCCL", Exit{Code: 1}, frames + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled system error\n" +
 			"ncclSystemError: System call (e.g. socket, malloc) or external library call failed or device error.\nLast error:\nCall to ibv_reg_mr failed\n", "nccl_error"},
+		{"Gloo with Debian's hosts file", Exit{Code: 1}, frames + "RuntimeError: Gloo connectFullMesh failed with [pair.cc:152] timed out connecting: " +
+			"SO_ERROR: Connection refused, remote=[127.0.1.1]:4999$3\n", "loopback_address"},
+		{"a node name that does not resolve", Exit{Code: 1}, frames +
+			"torch.distributed.DistNetworkError: The client socket has timed out after 60000ms while trying to connect to (gpu1, 20002).\n", "rendezvous_unreachable"},
 		{"Lmod", Exit{Code: 1}, "Lmod has detected the following error: The following module(s) are unknown: \"cuda/99\"\n\n" +
 			"Please check the spelling or version number. Also try \"module spider ...\"\nIt is also possible your cache file is out-of-date; it may help to try:\n" +
 			"  $ module --ignore_cache load \"cuda/99\"\n\nAlso make sure that all modulefiles written in TCL start with the string #%Module\n", "missing_module"},

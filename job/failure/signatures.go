@@ -123,9 +123,11 @@ var builtin = []Signature{
 		pattern: `Connection refused, remote=\[127\.0\.1\.1\]`, trailer: 8,
 	},
 	{
-		Name: "unknown_host", Title: "Unknown node name", Phrase: "could not resolve the name of another node",
-		Advice:  "Check the address of the rendezvous. If it is a node's name, ask an administrator to add it to DNS or /etc/hosts; see muster doctor.",
-		pattern: `network addresses of \(.*\) cannot be retrieved \(gai error`, trailer: 8,
+		Name: "rendezvous_unreachable", Title: "Rendezvous unreachable", Phrase: "could not reach the rendezvous",
+		Advice: "Check that its rank started. If it did, this node may be unable to resolve that node's name, or to reach its port; " +
+			"an administrator can check the names with muster health test.",
+		pattern:     `client socket has timed out after \S+ while trying to connect to`,
+		isSecondary: true,
 	},
 	{
 		Name: "collective_timeout", Title: "Timed out waiting for a rank", Phrase: "timed out waiting for another rank",

@@ -143,7 +143,7 @@ func announceAddress(snap *state.Snapshot, r *service.Request, req *api.SubmitRe
 	case len(req.Jobs) == 0 || len(ids) == 0 || req.Jobs[0].Request.Endpoint == nil:
 		return nil
 	case snap.Cluster().Gateway.URL == "":
-		return []string{fmt.Sprintf("this cluster has no gateway; muster port-forward %d reaches the job once it is ready", ids[0])}
+		return []string{fmt.Sprintf("this cluster has no gateway, so job %d is reached through muster open or muster port-forward", ids[0])}
 	case req.Jobs[0].Array != "":
 		return []string{"each task gets an address when it starts; scontrol show job prints it"}
 	}

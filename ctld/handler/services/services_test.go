@@ -127,7 +127,7 @@ func TestExpose(t *testing.T) {
 	req := handlertest.MinimalSubmit()
 	req.Jobs[0].Request.Endpoint = &job.Endpoint{Service: 1, Revision: 1}
 	var reply api.SubmitReply
-	if err := c.Call(t, alice, api.MethodSubmit, req, &reply); err != nil || !strings.Contains(strings.Join(reply.Messages, " "), "muster port-forward 1") {
+	if err := c.Call(t, alice, api.MethodSubmit, req, &reply); err != nil || !strings.Contains(strings.Join(reply.Messages, " "), "muster port-forward") {
 		t.Fatalf("without a gateway: got %+v, %v", reply, err)
 	}
 	cluster := *c.Snapshot().Cluster()

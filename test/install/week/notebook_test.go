@@ -83,27 +83,34 @@ func (c *connection) isListening() bool {
 	return err == nil && conn.Close() == nil
 }
 
-func (w *week) useNotebook(t *testing.T) {
+// openLink starts a new browser.
+func (c *connection) openLink(t *testing.T) *browser.Tab {
+	t.Helper()
 	tab, err := browser.Open(t.Context())
 	if errors.Is(err, browser.ErrNotInstalled) {
 		t.Skip("needs the package chromium, which make test-full installs as root")
 	}
 	must(t, err)
-	defer tab.Close()
+	t.Cleanup(tab.Close)
+	must(t, tab.Do(chromedp.Navigate(c.link.String())))
+	return tab
+}
 
+func (w *week) useNotebook(t *testing.T) {
 	first := w.openNotebook(t)
-	must(t, tab.Do(chromedp.Navigate(first.link.String())))
-	must(t, tab.WaitFor(element(".jp-LauncherCard", "Python")+` && !document.getElementById("jupyterlab-splash")`))
+	tab := first.openLink(t)
 	click(t, tab, ".jp-LauncherCard[data-category=Notebook]", "Python")
 	runCell(t, tab, "import os; answer = 6*7; os.environ['SLURMD_NODENAME'] + ' says ' + str(answer)", "gpu1 says 42")
+	wantText(t, w.gpu2.MustRun(t, "bob", "muster logs jupyter"), "Will shut down after 3600 seconds", "Culling kernels with idle durations > 7200")
 	w.wantClosedToOthers(t, first)
 
 	first.lose()
+	tab.Close()
 	poll.Until(t, "ssh -L has ended", func() bool { return !first.isListening() })
 	w.gpu2.Await(t, "root", "! pgrep -u bob -x muster")
 	second := w.openNotebook(t)
 	wantText(t, second.printed, "You already have job", first.link.String())
-	runCell(t, tab, "answer * 101", "4242") // in the same tab, and the same kernel
+	runCell(t, second.openLink(t), "answer * 101", "4242") // only the same kernel knows it
 }
 
 // wantClosedToOthers lets carol try every way in, even with the link.
@@ -134,7 +141,7 @@ func (w *week) wantClosedToOthers(t *testing.T, c *connection) {
 	}
 }
 
-// runCell types code into the last cell of the notebook, runs it, and waits for its result.
+// runCell types code into the active cell of the notebook, runs it, and waits for its result.
 func runCell(t *testing.T, tab *browser.Tab, code, result string) {
 	t.Helper()
 	await(t, tab, "#jp-main-statusbar", "(ipykernel) | Idle") // without a kernel, the cell would be skipped
@@ -161,6 +168,7 @@ func element(selector, text string) string {
 func click(t *testing.T, tab *browser.Tab, selector, text string) {
 	t.Helper()
 	await(t, tab, selector, text)
+	must(t, tab.WaitFor(`!document.getElementById("jupyterlab-splash")`))
 	must(t, tab.Do(chromedp.Click(chromedp.JSPath(element(selector, text)))))
 }
 
