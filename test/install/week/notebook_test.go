@@ -144,8 +144,8 @@ func (w *week) wantClosedToOthers(t *testing.T, c *connection) {
 // runCell types code into the active cell of the notebook, runs it, and waits for its result.
 func runCell(t *testing.T, tab *browser.Tab, code, result string) {
 	t.Helper()
-	await(t, tab, "#jp-main-statusbar", "(ipykernel) | Idle") // without a kernel, the cell would be skipped
 	click(t, tab, ".jp-Cell.jp-mod-active .cm-content", "")
+	await(t, tab, "#jp-main-statusbar", "(ipykernel) | Idle") // without a kernel, the cell would be skipped
 	must(t, tab.Do(chromedp.KeyEvent(code)))
 	click(t, tab, `[data-command="notebook:run-cell-and-select-next"]`, "")
 	await(t, tab, ".jp-OutputArea-output", result)
