@@ -13,7 +13,7 @@ type SubmitChoices struct {
 	GPUTypes       []v1.GPUCount     `json:"gpu_types,omitempty" doc:"Of the whole cluster. Omitted if nodes are private."`
 
 	Templates       []v1.JobTemplate `json:"templates"`
-	TemplateProblem string           `json:"template_problem,omitempty" doc:"Why no browser could reach a template's job, and what to do. Omitted if one can."`
+	TemplateProblem string           `json:"template_problem,omitempty" doc:"Why no gateway would lead a browser to a template's job, and what to do. Omitted if one would."`
 }
 
 // SubmitPartition is a partition that accepts the caller's jobs.

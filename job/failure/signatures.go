@@ -117,6 +117,19 @@ var builtin = []Signature{
 		pattern: `(?i)address already in use|EADDRINUSE`,
 	},
 	{
+		Name: "loopback_address", Title: "Rank at a loopback address", Phrase: "tried to reach another rank at 127.0.1.1",
+		Advice: "A node's /etc/hosts has the line \"127.0.1.1 ITS-NAME\". Ask an administrator to put the node's network address there; " +
+			"muster doctor names the nodes.",
+		pattern: `Connection refused, remote=\[127\.0\.1\.1\]`, trailer: 8,
+	},
+	{
+		Name: "rendezvous_unreachable", Title: "Rendezvous unreachable", Phrase: "could not reach the rendezvous",
+		Advice: "Check that its rank started. If it did, this node may be unable to resolve that node's name, or to reach its port; " +
+			"an administrator can check the names with muster health test.",
+		pattern:     `client socket has timed out after \S+ while trying to connect to`,
+		isSecondary: true,
+	},
+	{
 		Name: "collective_timeout", Title: "Timed out waiting for a rank", Phrase: "timed out waiting for another rank",
 		Advice:      "Look for a rank that is stuck, slow or skips a collective call. With --hang-timeout, Muster saves the state of all ranks.",
 		pattern:     `(?i)collective (operation )?time(d )?out|Timed out waiting \d+ms for|DistStoreError|RendezvousTimeoutError|client socket has timed out|\b(NCCL|HCCL|gloo)\b.*\b(timed out|timeout\b[^_=])`,
