@@ -39,8 +39,13 @@ func TestLab_FirstWeek(t *testing.T) {
 		name string
 		play func(*testing.T)
 	}{
+		{"sweep, single job and whole server", w.shareDuringSweep},
+		{"CPU array", w.useGPUsDuringCPUArray},
+		{"foreign process", w.avoidForeignProcess},
 		{"two-node PyTorch", w.trainOnTwoNodes},
 		{"notebook through ssh", w.useNotebook},
+		{"reboot of the first server", w.rebootFirstServer},
+		{"report from cron", w.reportFromCron},
 	} {
 		t.Run(event.name, func(t *testing.T) {
 			defer w.emptyQueue(t)
