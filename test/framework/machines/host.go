@@ -39,6 +39,7 @@ cd /run/real/sys
 cp --parents devices/system/cpu/online devices/system/cpu/cpu*/topology/* /sys
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc/upper,workdir=/run/etc/work overlay /etc
 printf '127.0.0.1 localhost\n127.0.1.1 %s\n' "$1" >/etc/hosts
+mount --make-rshared / # as systemd does
 echo ready
 read -r _`
 
