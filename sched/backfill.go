@@ -304,6 +304,7 @@ func (bf *backfiller) reserveAtHorizon(j *cycle.Candidate) {
 		if q.Target.Reservation.ConfinesJobs() {
 			b.Slot.Nodes = nil
 		} else {
+			c.Finder.SpareGPUReserve(q, &b.Slot)
 			c.Finder.Reserve(&b.Slot)
 		}
 		c.Timetable.Add(b)

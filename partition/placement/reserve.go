@@ -86,6 +86,19 @@ func (req *Requirements) LeavesReserve(h *Host, free *Resources, share *NodeShar
 		leaves(share.MemoryMB, own.MemoryMB, free.MemoryMB, free.Reserved.MemoryMB, h.total.MemoryMB-all.MemoryMB)
 }
 
+// LimitToUnreserved lowers a share to what is unreserved on a host, plus the reserve of its own GPUs. It leaves the
+// amounts that LeavesReserve lets take from the reserve of others.
+func (req *Requirements) LimitToUnreserved(h *Host, unreserved Reserve, share *NodeShare) {
+	each := req.GPUReserve(h)
+	own, all := each.Times(h.CountGPUs(&share.Resources)), each.Times(h.CountGPUs(&h.total))
+	if each.Cores > 0 && share.Cores-own.Cores <= h.Cores-all.Cores {
+		share.Cores = min(share.Cores, own.Cores+max(0, unreserved.Cores))
+	}
+	if each.MemoryMB > 0 && share.MemoryMB-own.MemoryMB <= h.total.MemoryMB-all.MemoryMB {
+		share.MemoryMB = min(share.MemoryMB, own.MemoryMB+max(0, unreserved.MemoryMB))
+	}
+}
+
 // unreservedFor returns how much of the free resources a share can have without taking from the reserve of other GPUs.
 func (req *Requirements) unreservedFor(h *Host, free *Resources, share *NodeShare) Reserve {
 	own := req.GPUReserve(h).Times(h.CountGPUs(&share.Resources))

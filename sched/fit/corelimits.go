@@ -1,6 +1,8 @@
 package fit
 
 import (
+	"slices"
+
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/partition/placement"
@@ -59,6 +61,20 @@ func (f *Finder) markReserved(q *Query, node int, from, to job.Time, free *place
 	}
 	if perGPU.MemoryMB > 0 {
 		free.Reserved.MemoryMB = max(0, free.MemoryMB-unreserved.MemoryMB)
+	}
+}
+
+// SpareGPUReserve lowers the amounts of a slot at the horizon, which overlaps running jobs, so that they leave the idle
+// GPUs their reserve. The job will not get that anyway, unless it is too large to do without.
+func (f *Finder) SpareGPUReserve(q *Query, s *Slot) {
+	if !q.needsReserve {
+		return
+	}
+	s.Nodes = slices.Clone(s.Nodes)
+	for i := range s.Nodes {
+		a := &s.Nodes[i]
+		h := f.host(a.Candidate)
+		q.Need.LimitToUnreserved(h, f.profile.Node(a.Candidate).MinUnreserved(s.Start, s.End, q.Need.GPUReserve(h), h.GPUs), &a.NodeShare)
 	}
 }
 

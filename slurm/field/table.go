@@ -207,7 +207,7 @@ var All = []Field{
 	{Value: Formatted{formatExpose, parseExpose},
 		Update: "Expose", REST: "expose", Lua: "expose",
 		Option: Option{Name: "expose", Arg: "PATH", Bare: exposed, BatchOnly: true, Extension: true,
-			Help: "give the job a URL on the gateway; it must listen on $MUSTER_PORT, and is ready once PATH answers"}},
+			Help: "make the job reachable through the gateway or muster port-forward; it must listen on $MUSTER_PORT, and is ready once PATH answers"}},
 
 	// Each interface parses these in its own way.
 	{Update: "Partition", Abbrev: 2, Rules: Delegated | Running, Value: Custom(func(q *job.Request) any { return q.Partitions })},

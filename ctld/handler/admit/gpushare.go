@@ -92,7 +92,7 @@ func (s *submission) forgetOneNode(req *job.Request) error {
 // first node.
 func (s *submission) preferOneNode(req *job.Request) error {
 	z, p := &req.Size, &req.Placement
-	namesNodes := z.MinNodes > 0 || z.MaxNodes > 0 || len(z.NodeCounts) > 0 || len(p.Nodes) > 1 || p.Spread
+	namesNodes := z.MinNodes > 1 || z.MaxNodes > 0 || len(z.NodeCounts) > 0 || len(p.Nodes) > 1 || p.Spread
 	namesTasks := z.Tasks > 0 || z.TasksPerNode > 0 || z.TasksPerGPU > 0 || len(req.GRES.PerTask) > 0
 	if !s.cluster.Policy.GRES.OneNode || namesNodes || namesTasks || req.GRES.PerJob.Count(gres.GPU) < 2 {
 		return nil

@@ -59,7 +59,7 @@ func (w *week) shareDuringSweep(t *testing.T) {
 	w.awaitRunning(t, "carol", 1)
 	wantText(t, w.gpu2.MustRun(t, "carol", "squeue -h -o %N -j "+large), emptied)
 	wantText(t, w.gpu2.MustRun(t, "alice", "squeue --me -h -t PD -o %i"), "_[9-100]")
-	if ends := w.gpu2.MustRun(t, "alice", "sacct -nX -o State | sort -u | xargs"); ends != "COMPLETED PENDING RUNNING" {
+	if ends := w.gpu2.MustRun(t, "alice", "sacct -nXP -o State | sort -u | xargs"); ends != "COMPLETED PENDING RUNNING" {
 		t.Errorf("the sweep's tasks are %s", ends)
 	}
 }
