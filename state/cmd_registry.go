@@ -1,6 +1,12 @@
 package state
 
-import "muster/accounting"
+import (
+	"cmp"
+	"slices"
+
+	"muster/accounting"
+	"muster/job"
+)
 
 // UpdateRegistry changes accounts, users, associations and QOS, as sacctmgr(1) does.
 type UpdateRegistry struct {
@@ -41,8 +47,51 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 			m.resetUsageFor(&c.Changes[i])
 		}
 	}
+	if slices.ContainsFunc(c.Changes, func(c accounting.Change) bool { return c.User != nil && c.User.DefaultAccount != "" }) {
+		m.adoptPendingJobs()
+	}
 	m.invalidateFairShares()
 	return Result{}
+}
+
+// adoptPendingJobs calls adoptDefaultAccount for all pending jobs.
+func (m *Machine) adoptPendingJobs() {
+	var ids []job.ID
+	for j := range m.work.PendingJobs() {
+		if m.lacksDefaultAccount(j) {
+			ids = append(ids, j.ID)
+		}
+	}
+	for _, id := range ids {
+		if r := m.edit(id); r.State == job.Pending && m.lacksDefaultAccount(&r.Job) { // an earlier one may have ended it
+			m.adoptDefaultAccount(r)
+			m.recheckAccrual(r)
+			m.putPending(r)
+		}
+	}
+}
+
+// lacksDefaultAccount reports whether a job has no account, although its user has a default one.
+func (m *Machine) lacksDefaultAccount(j *job.Job) bool {
+	if j.Account != "" {
+		return false
+	}
+	u := m.work.registry.User(j.Owner.User)
+	return u != nil && u.DefaultAccount != ""
+}
+
+// adoptDefaultAccount gives a pending job that was submitted before its user had an account the account and QOS that
+// it would get now. Otherwise it would escape the account's limits, or never start if associations are enforced.
+func (m *Machine) adoptDefaultAccount(r *jobRow) {
+	if !m.lacksDefaultAccount(&r.Job) {
+		return
+	}
+	registry := m.work.registry
+	r.Account = registry.User(r.Owner.User).DefaultAccount
+	if r.QOS == accounting.DefaultQOS && r.Request.QOS == "" {
+		r.QOS = cmp.Or(registry.DefaultQOSFor(registry.Assoc(r.Account, r.Owner.User, "")), r.QOS)
+	}
+	r.Revision++
 }
 
 // checkDeletable returns an error text if changes delete an association or QOS that still has

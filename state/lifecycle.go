@@ -67,6 +67,7 @@ func releaseShare(a *job.Allocation, at int) *job.Allocation {
 // putPending updates the eligible time and pending reason of a row and stores it. If the job's
 // dependencies can never be satisfied and it has --kill-on-invalid-dep, it is cancelled instead.
 func (m *Machine) putPending(r *jobRow) {
+	m.adoptDefaultAccount(r)
 	outcome := dependencyOutcome(&r.Job)
 	if outcome == job.DependFailed && m.work.cluster.Policy.KillsOnInvalidDep(r.Request) {
 		if old := m.work.jobs.Get(uint64(r.ID)); old == nil || old.State != job.Pending {

@@ -40,6 +40,9 @@ func checkLimits(c *Cycle, demands []*demand) limitStatus {
 		req.Wall = cmp.Or(j.Request.Timing.MinLimit, d.limit)
 	}
 	if refusal := checkAlone(c, req); refusal.Refused() {
+		if isDueToShare(c, d, req) {
+			refusal.Detail += "; it got its default share of CPUs and memory before that limit was set, so submit it again"
+		}
 		// Another partition may have other limits.
 		return limitStatus{reason: refusal.Reason.With(refusal.Detail), exceedsAlone: len(j.Request.Partitions) == 1}
 	}
@@ -57,6 +60,18 @@ func checkLimits(c *Cycle, demands []*demand) limitStatus {
 		}
 	}
 	return status
+}
+
+// isDueToShare reports whether a job with a default share would be within its limits with one CPU on each node and
+// hardly any memory.
+func isDueToShare(c *Cycle, d *demand, req accounting.LimitRequest) bool {
+	if d.need.Share.Cores {
+		req.Want.CPUs = min(req.Want.CPUs, uint64(d.need.TotalTasks(d.minNodes)))
+	}
+	if d.need.Share.Memory {
+		req.Want.MemoryMB = min(req.Want.MemoryMB, 1)
+	}
+	return (d.need.Share.Cores || d.need.Share.Memory) && !c.View.Limits.Rules.CheckAlone(&req).Refused()
 }
 
 // checkAlone returns the limit that the job would exceed even if no other job ran. Its usage on idle

@@ -65,6 +65,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request, re
 			return nil, err
 		}
 		tx.warnUnenforcedLimits(snap)
+		tx.warnOfUnknownGRES(snap)
 		reply := &api.AccountingChangeReply{NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		if tx.load != nil {
 			if err := tx.previewLoad(snap, reply); err != nil {

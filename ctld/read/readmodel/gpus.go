@@ -10,6 +10,7 @@ import (
 	"muster/health"
 	"muster/job"
 	"muster/partition"
+	"muster/partition/placement"
 	"muster/sched"
 	"muster/sched/view"
 	"muster/state"
@@ -90,7 +91,32 @@ func (g *GPUs) States(n *partition.Node) []GPUState {
 	if len(g.reservations[n.ID])+len(g.promises[n.ID]) > 0 {
 		g.reserveByCount(n, states)
 	}
+	g.reserveStarved(n, states)
 	return states
+}
+
+// reserveStarved marks the idle GPUs whose reserve of cores or memory a large job has taken; see placement.Reserve.
+func (g *GPUs) reserveStarved(n *partition.Node, states []GPUState) {
+	use, policy := g.snap.NodeUse(n.ID), &g.snap.Cluster().Policy
+	isIdle := func(s GPUState) bool {
+		return s.Name == gres.GPU && s.Obstacle == 0 && s.Unallocated == gres.WholeDevice
+	}
+	if use == nil || !policy.GPUNodeReserves || !slices.ContainsFunc(states, isIdle) {
+		return
+	}
+	h := placement.NewHost(n)
+	each := (&placement.Requirements{HasReserves: true, TrackMemory: policy.TrackMemory}).GPUReserve(h)
+	left := placement.Reserve{Cores: h.Cores - use.Cores.Len(), MemoryMB: h.Total().MemoryMB - int64(use.MemoryMB)}
+	for i := range states {
+		if !isIdle(states[i]) {
+			continue
+		}
+		left.Cores -= each.Cores
+		left.MemoryMB -= each.MemoryMB
+		if left.Cores < 0 || each.MemoryMB > 0 && left.MemoryMB < 0 {
+			states[i].Obstacle = api.GPUReserved
+		}
+	}
 }
 
 // unallocated returns the part of a device that no job holds. use may be nil.

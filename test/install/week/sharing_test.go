@@ -70,6 +70,10 @@ func (w *week) useGPUsDuringCPUArray(t *testing.T) {
 	wantText(t, w.gpu2.MustRun(t, "alice", "muster why "+array), "idle GPUs")
 	w.submit(t, "bob", "--array=1-8 --gpus=1")
 	w.awaitRunning(t, "bob", 2*gpusPerServer)
+
+	w.emptyQueue(t)
+	w.submit(t, "alice", "--mem=0")
+	w.gpu2.Await(t, "bob", "muster top | grep '4 free of 8, 4 reserved'")
 }
 
 func (w *week) avoidForeignProcess(t *testing.T) {
