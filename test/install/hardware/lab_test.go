@@ -1,6 +1,7 @@
 package hardware
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -102,15 +103,21 @@ func TestNewCluster_GivesAJobTheShareOfItsGPUs(t *testing.T) {
 	t.Parallel()
 	h := machines.Boot(t, "lab", machines.Workstation(2))
 	h.Init("")
-	if got, want := h.User("srun --gpus=2 nproc"), h.User("sinfo -h -o %c"); got != want {
-		t.Errorf("a job with all GPUs runs on %s of %s CPUs", got, want)
-	}
-	total, err := strconv.Atoi(h.User("sinfo -h -o %m"))
-	if err != nil {
+	var cpus, cores, memoryMB int
+	if _, err := fmt.Sscan(h.User("sinfo -h -o '%c %m'; lscpu -p=socket,core | grep -v '#' | sort -u | wc -l"), &cpus, &memoryMB, &cores); err != nil {
 		t.Fatal(err)
 	}
+	memoryMB -= memoryMB * 5 / 100 // for the system
+	// For a small job, unless the machine has no more cores than GPUs.
+	if kept := max(1, cores/32); cores > 2 {
+		cpus -= kept * cpus / cores
+		memoryMB -= memoryMB / max(16, cores/kept)
+	}
+	if got := h.User("srun --gpus=2 nproc"); got != strconv.Itoa(cpus) {
+		t.Errorf("a job with all GPUs runs on %s CPUs, want %d", got, cpus)
+	}
 	out := h.User(`sbatch -Q --wait --gpus=1 -o out --wrap 'srun -c1 scontrol -d show job $SLURM_JOB_ID; srun -c1 dd if=/dev/zero of=/dev/null bs=1200M count=1'; cat out`)
-	wantText(t, out, " Mem="+strconv.Itoa(total/2)+" ", "1+0 records out")
+	wantText(t, out, " Mem="+strconv.Itoa(memoryMB/2)+" ", "1+0 records out")
 	if strings.Contains(out, "MinMemoryCPU") {
 		t.Errorf("the job shows the default per CPU:\n%s", out)
 	}
