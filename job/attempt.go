@@ -25,6 +25,8 @@ type Attempt struct {
 	StepBytes uint32 `wire:"12"`
 	// Drains is nil unless the attempt has been warned to leave some nodes.
 	Drains *DrainWarning `wire:"13"`
+	// Delivery is the best outcome of a checkpoint signal on any of its nodes.
+	Delivery Delivery `wire:"22"`
 	// WaitTimes breaks down the wait for the allocation. It is nil if there was none, or the reasons are unknown.
 	WaitTimes *WaitTimes `wire:"14"`
 	// Postmortem is nil unless something has failed.

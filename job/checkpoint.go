@@ -10,6 +10,23 @@ const ExitSaved = 75
 // the latest checkpoint warning. The file does not exist before the first warning.
 const CheckpointFileVariable = "MUSTER_CHECKPOINT_FILE"
 
+// Delivery is what has become of a checkpoint signal. Greater values are better. None of them shows that a checkpoint
+// was saved. The values are persisted.
+type Delivery uint8
+
+// The outcomes of a checkpoint signal.
+const (
+	DeliveryNone      Delivery = iota // no signal was due, or no node has reported
+	DeliveryUnhandled                 // no process had a handler, so nothing was sent
+	DeliveryGuessed                   // it went only to Go programs, whose handlers cannot be seen
+	DeliveryTrapped                   // it went only to shells with a trap
+	DeliveryHandled                   // it went to a program with a handler
+)
+
+// UnhandledRemedy tells a user what to do about DeliveryUnhandled.
+const UnhandledRemedy = "Handle that signal in the program, or name the one that it handles in --checkpoint-signal, " +
+	"or none if it saves periodically or watches $" + CheckpointFileVariable + "."
+
 // DrainWarning records that an attempt has been asked to save and leave some nodes. It is immutable.
 type DrainWarning struct {
 	Nodes []NodeID `wire:"1"` // not empty; in the order of the warnings

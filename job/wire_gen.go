@@ -97,6 +97,7 @@ func (a *Attempt) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 19, &a.Record)
 	wire.Pointer(coder, 20, &a.Earlier)
 	coder.Bool(21, &a.HasOwnRecord)
+	wire.Uint(coder, 22, &a.Delivery)
 }
 
 // Code implements wire.Message.

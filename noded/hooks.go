@@ -88,7 +88,7 @@ func (n *Node) wireHooks() {
 			Context: n.loop.Context(), Shepherd: cfg.Shepherd, Names: cfg.Names, Cache: n.cache, SubmittedEnv: n.preparer.SubmittedEnv, Log: cfg.Log,
 		},
 		n.channels,
-		&checkpoint.Provider{Spool: n.spool, Log: cfg.Log},
+		&checkpoint.Provider{Node: cfg.Name, Spool: n.spool, Log: cfg.Log},
 		n.hangs,
 		n.endpoints,
 		n.ownName,

@@ -63,8 +63,11 @@ type AttemptReport struct {
 	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
-	// SignalUnheard qualifies Ended: the node has warned, but no checkpoint signal has reached a process there.
-	SignalUnheard bool `wire:"136"`
+	// SignalHeard qualifies Ended: whether a checkpoint signal has reached a process on the node. It is job.Default if the
+	// node has given no warning.
+	SignalHeard job.TriState `wire:"136"`
+	// Delivery is set if the report only says what has become of a checkpoint signal on the node.
+	Delivery job.Delivery `wire:"137"`
 	// Parked is like Released, but the node keeps the scratch directory for a restart in place.
 	Parked bool `wire:"75"`
 	// LeaseHeld is set if the report only says that the node now enforces the attempt's lease.
@@ -91,6 +94,7 @@ type reportEvent uint8
 
 const (
 	reportListener reportEvent = iota
+	reportDelivery
 	reportLeaseHeld
 	reportThawed
 	reportParked
@@ -108,6 +112,8 @@ func (c *AttemptReport) event() reportEvent {
 	switch {
 	case c.Listener != nil:
 		return reportListener
+	case c.Delivery != job.DeliveryNone:
+		return reportDelivery
 	case c.LeaseHeld:
 		return reportLeaseHeld
 	case c.FrozenSince != 0 && !c.Ended:
@@ -157,6 +163,12 @@ func (c *AttemptReport) apply(m *Machine) Result {
 	switch c.event() {
 	case reportListener:
 		return m.applyListener(r, *c.Listener, at)
+	case reportDelivery:
+		if c.Delivery <= r.Attempt.Delivery {
+			return Result{}
+		}
+		r.Attempt.Delivery = c.Delivery
+		m.put(r)
 	case reportLeaseHeld:
 		r.editAlloc().Nodes[at].ConfirmLease()
 		m.put(r)

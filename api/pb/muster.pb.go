@@ -2452,41 +2452,42 @@ func (x *Usage) GetGpu() []byte {
 // Report announces a change in an attempt's state on a node. The node keeps the report
 // until the leader acknowledges its number.
 type Report struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Number            uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"` // sequence number in the node's journal
-	Attempt           *Attempt               `protobuf:"bytes,2,opt,name=attempt" json:"attempt,omitempty"`
-	Ended             bool                   `protobuf:"varint,3,opt,name=ended" json:"ended,omitempty"` // the batch script has exited
-	ExitCode          uint32                 `protobuf:"varint,4,opt,name=exit_code,json=exitCode" json:"exit_code,omitempty"`
-	ExitSignal        uint32                 `protobuf:"varint,5,opt,name=exit_signal,json=exitSignal" json:"exit_signal,omitempty"`
-	Oom               bool                   `protobuf:"varint,6,opt,name=oom" json:"oom,omitempty"`
-	Usage             *Usage                 `protobuf:"bytes,7,opt,name=usage" json:"usage,omitempty"`
-	Released          bool                   `protobuf:"varint,8,opt,name=released" json:"released,omitempty"` // the attempt is fully cleaned up on this node
-	Failed            bool                   `protobuf:"varint,9,opt,name=failed" json:"failed,omitempty"`     // the attempt could not be launched
-	Detail            string                 `protobuf:"bytes,10,opt,name=detail" json:"detail,omitempty"`
-	AtMs              int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                                             // on the attempt clock (see Launch.clock_lag_ms); 0 if not known
-	TimedOut          bool                   `protobuf:"varint,12,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"`                                 // the node terminated the attempt at its time limit
-	DrainReason       string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"`                         // asks to drain the node because its prolog or epilog failed
-	Staged            bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                                                     // stage-in has finished on this node
-	Joules            uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                                                     // with released: node energy used during the attempt; 0 if not measured
-	NodeFault         bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
-	ConfirmsMs        int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
-	GpuUsage          []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
-	Parked            bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
-	MissingResults    []uint32               `protobuf:"varint,162,rep,packed,name=missing_results,json=missingResults" json:"missing_results,omitempty"`       // with the success of a script: the indexes in Staging.out that this node lacks
-	SignalUnheard     bool                   `protobuf:"varint,136,opt,name=signal_unheard,json=signalUnheard" json:"signal_unheard,omitempty"`                 // with ended: the node has warned, but no checkpoint signal has reached a process there
-	LeaseHeld         bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
-	OverLimit         bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
-	Rejected          bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
-	Inconclusive      bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
-	Unkillable        bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
-	WarnedOfTimeLimit bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
-	FrozenSinceMs     int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
-	Profile           []byte                 `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                                   // with released: wire-encoded job.Profile; empty for a short attempt
-	Unsaved           *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
-	Failure           []byte                 `protobuf:"bytes,185,opt,name=failure" json:"failure,omitempty"`                                                   // with ended: wire-encoded job.Failure, if the script ran and failed
-	Listener          *ListenerReport        `protobuf:"bytes,270,opt,name=listener" json:"listener,omitempty"`                                                 // if set, the report says nothing else
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Number             uint64                 `protobuf:"varint,1,opt,name=number" json:"number,omitempty"` // sequence number in the node's journal
+	Attempt            *Attempt               `protobuf:"bytes,2,opt,name=attempt" json:"attempt,omitempty"`
+	Ended              bool                   `protobuf:"varint,3,opt,name=ended" json:"ended,omitempty"` // the batch script has exited
+	ExitCode           uint32                 `protobuf:"varint,4,opt,name=exit_code,json=exitCode" json:"exit_code,omitempty"`
+	ExitSignal         uint32                 `protobuf:"varint,5,opt,name=exit_signal,json=exitSignal" json:"exit_signal,omitempty"`
+	Oom                bool                   `protobuf:"varint,6,opt,name=oom" json:"oom,omitempty"`
+	Usage              *Usage                 `protobuf:"bytes,7,opt,name=usage" json:"usage,omitempty"`
+	Released           bool                   `protobuf:"varint,8,opt,name=released" json:"released,omitempty"` // the attempt is fully cleaned up on this node
+	Failed             bool                   `protobuf:"varint,9,opt,name=failed" json:"failed,omitempty"`     // the attempt could not be launched
+	Detail             string                 `protobuf:"bytes,10,opt,name=detail" json:"detail,omitempty"`
+	AtMs               int64                  `protobuf:"varint,11,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                                             // on the attempt clock (see Launch.clock_lag_ms); 0 if not known
+	TimedOut           bool                   `protobuf:"varint,12,opt,name=timed_out,json=timedOut" json:"timed_out,omitempty"`                                 // the node terminated the attempt at its time limit
+	DrainReason        string                 `protobuf:"bytes,13,opt,name=drain_reason,json=drainReason" json:"drain_reason,omitempty"`                         // asks to drain the node because its prolog or epilog failed
+	Staged             bool                   `protobuf:"varint,14,opt,name=staged" json:"staged,omitempty"`                                                     // stage-in has finished on this node
+	Joules             uint64                 `protobuf:"varint,15,opt,name=joules" json:"joules,omitempty"`                                                     // with released: node energy used during the attempt; 0 if not measured
+	NodeFault          bool                   `protobuf:"varint,16,opt,name=node_fault,json=nodeFault" json:"node_fault,omitempty"`                              // the node, not the job, caused the attempt to end; see detail
+	ConfirmsMs         int64                  `protobuf:"varint,17,opt,name=confirms_ms,json=confirmsMs" json:"confirms_ms,omitempty"`                           // the attempt is still running; echoes TimeLimit.confirm_ms
+	GpuUsage           []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
+	Parked             bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
+	MissingResults     []uint32               `protobuf:"varint,162,rep,packed,name=missing_results,json=missingResults" json:"missing_results,omitempty"`       // with the success of a script: the indexes in Staging.out that this node lacks
+	SignalHeard        uint32                 `protobuf:"varint,136,opt,name=signal_heard,json=signalHeard" json:"signal_heard,omitempty"`                       // with ended: a job.TriState; whether a checkpoint signal has reached a process, if the node has warned
+	CheckpointDelivery uint32                 `protobuf:"varint,137,opt,name=checkpoint_delivery,json=checkpointDelivery" json:"checkpoint_delivery,omitempty"`  // a job.Delivery; if set, the report says nothing else
+	LeaseHeld          bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
+	OverLimit          bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
+	Rejected           bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
+	Inconclusive       bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
+	Unkillable         bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
+	WarnedOfTimeLimit  bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
+	FrozenSinceMs      int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
+	Profile            []byte                 `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                                   // with released: wire-encoded job.Profile; empty for a short attempt
+	Unsaved            *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
+	Failure            []byte                 `protobuf:"bytes,185,opt,name=failure" json:"failure,omitempty"`                                                   // with ended: wire-encoded job.Failure, if the script ran and failed
+	Listener           *ListenerReport        `protobuf:"bytes,270,opt,name=listener" json:"listener,omitempty"`                                                 // if set, the report says nothing else
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
@@ -2659,11 +2660,18 @@ func (x *Report) GetMissingResults() []uint32 {
 	return nil
 }
 
-func (x *Report) GetSignalUnheard() bool {
+func (x *Report) GetSignalHeard() uint32 {
 	if x != nil {
-		return x.SignalUnheard
+		return x.SignalHeard
 	}
-	return false
+	return 0
+}
+
+func (x *Report) GetCheckpointDelivery() uint32 {
+	if x != nil {
+		return x.CheckpointDelivery
+	}
+	return 0
 }
 
 func (x *Report) GetLeaseHeld() bool {
@@ -8104,7 +8112,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\x85\b\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb3\b\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -8129,8 +8137,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
 	"\x06parked\x18K \x01(\bR\x06parked\x12(\n" +
-	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12&\n" +
-	"\x0esignal_unheard\x18\x88\x01 \x01(\bR\rsignalUnheard\x12\x1d\n" +
+	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12\"\n" +
+	"\fsignal_heard\x18\x88\x01 \x01(\rR\vsignalHeard\x120\n" +
+	"\x13checkpoint_delivery\x18\x89\x01 \x01(\rR\x12checkpointDelivery\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +
 	"\n" +

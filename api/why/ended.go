@@ -69,6 +69,7 @@ func Ended(j *job.Job, reader *Reader) *Summary {
 	if hasWaited {
 		e.noteUnusedNodes("had")
 	}
+	e.noteDelivery("Its", j)
 	e.addRecord()
 	return &e.Summary
 }
@@ -237,7 +238,7 @@ func (e *ending) explainTimeout() {
 	switch {
 	case j.IsRequeuing():
 	case j.Request.WantsCheckpointWarnings():
-		e.advise("Submit it again to continue from its checkpoint. To need fewer restarts, raise --time.")
+		e.advise("Submit it again. It continues only if it has saved a checkpoint and reads it. To need fewer restarts, raise --time.")
 	default:
 		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")
 	}
@@ -249,7 +250,11 @@ func (e *ending) explainPreemption() {
 		clause = e.job.Preemption.Cause.Clause()
 	}
 	e.conclude("preempted", "Preempted", "was preempted for %s%s", cmp.Or(e.reader.Preemptor, "another job"), clause)
-	if !e.job.IsRequeuing() {
+	switch {
+	case e.job.IsRequeuing():
+	case e.job.Request.WantsCheckpointWarnings():
+		e.advise("Submit it again.")
+	default:
 		e.advise("Submit it again. To keep its work next time, save checkpoints with --checkpoint-signal.")
 	}
 }

@@ -32,6 +32,7 @@ func Trouble(u *Unfinished, reader *Reader) *Summary {
 		e.noteUnusedNodes("has")
 	}
 	e.noteInterruptions(u.Earlier)
+	e.noteLatestDelivery(u)
 	e.Evidence = append(e.Evidence, EarlierUnsaved(u.Job, u.Earlier)...)
 	return &e.Summary
 }

@@ -109,15 +109,24 @@ func (h hookRunner) LoadState(name string, state wire.Message) error {
 	return nil
 }
 
-func (h hookRunner) IsHeard(r lifecycle.Route, sig unix.Signal) bool {
-	hears := func(pid int) bool { return h.a.set.Settings.SignalChildren || !procs.Ignores(pid, sig) }
-	if r == lifecycle.RouteWarningBatch {
-		return hears(h.a.pid)
+func (h hookRunner) InspectProcesses() ([]procs.Details, error) {
+	pids, err := h.Processes()
+	return slices.DeleteFunc(procs.Inspect(pids), func(p procs.Details) bool { return p.UID != h.a.launch.Uid }), err
+}
+
+func (h hookRunner) Roots() (script int, tasks []int) { return h.a.pid, h.a.taskPIDs() }
+
+func (h hookRunner) SignalProcesses(pids []int, sig unix.Signal) {
+	if slices.ContainsFunc(pids, func(pid int) bool { return pid != h.a.pid }) {
+		h.a.set.Steps.NoteSignal(h.a.key, nil, sig)
 	}
-	for _, step := range h.a.set.Steps.RunningSteps(h.a.key, nil) {
-		if len(step.TaskPIDs) == 0 || slices.ContainsFunc(step.TaskPIDs, hears) { // tasks that are starting may get it too
-			return true
-		}
+	h.a.signalPIDs(slices.Clone(pids), sig)
+}
+
+func (h hookRunner) Notify(text string) {
+	if h.a.phase == lifecycle.Running {
+		h.a.writeOutput(text)
+	} else {
+		h.a.set.Steps.WriteOnce(h.a.key, text)
 	}
-	return false
 }

@@ -10,6 +10,7 @@ import (
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/noded/attempt/lifecycle"
+	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 
@@ -78,8 +79,14 @@ type Runner interface {
 	ExternCgroups() ([]string, error)
 	// Signal sends sig to the recipients of a route.
 	Signal(r lifecycle.Route, sig unix.Signal)
-	// IsHeard reports whether a signal on a warning route may now reach a process that does not ignore it.
-	IsHeard(r lifecycle.Route, sig unix.Signal) bool
+	// InspectProcesses describes those of Processes that belong to the job's user. It is called like Processes.
+	InspectProcesses() ([]procs.Details, error)
+	// Roots returns the PIDs of the batch script, or 0 if it is not running here, and of the tasks.
+	Roots() (script int, tasks []int)
+	// SignalProcesses sends sig to processes that InspectProcesses has just returned.
+	SignalProcesses(pids []int, sig unix.Signal)
+	// Notify is like WriteOutput on the batch host. Elsewhere it writes to a step that has its first task here.
+	Notify(text string)
 	// WriteOutput appends text to the standard error of the batch script, if that is running here.
 	WriteOutput(text string)
 	// EndOverLimit terminates the job as FAILED for exceeding a limit, and tells its user the reason.

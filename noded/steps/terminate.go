@@ -73,6 +73,16 @@ func (r *Runner) WriteError(attempt shepherd.Key, err error) {
 	}
 }
 
+// WriteOnce writes text to the output of one step of the attempt that has this node as its first, if there is one.
+func (r *Runner) WriteOnce(attempt shepherd.Key, text string) {
+	for k, t := range r.tasks {
+		if k.AttemptKey() == attempt && t.step.nodeIndex == 0 {
+			go t.step.writeStderr(text) // srun may be slow to accept it
+			return
+		}
+	}
+}
+
 // AnnounceStepEnd tells the srun of one step that the step is being terminated. reason is one of
 // the Reason constants.
 func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string) {

@@ -177,7 +177,7 @@ var All = []Field{
 	{Value: Signal{At: func(q *job.Request) *job.Signal { return &q.Recovery.CheckpointSignal }, IsWarning: true},
 		Update: "CheckpointSignal", Rules: Delegated, REST: "checkpoint_signal", Lua: "checkpoint_signal",
 		Option: Option{Name: "checkpoint-signal", Arg: "SPEC", BatchOnly: true, Extension: true,
-			Help: "warn before a time limit, preemption or drain, and resume the job if it exits with 75: {[B:]SIGNAL|none}[@SECONDS] (default 60 seconds)",
+			Help: "signal the processes that have a handler before a time limit, preemption or drain, and resume the job when it stops; USR1 is safest: {[B:]SIGNAL|none}[@SECONDS] (default 60 seconds)",
 			Note: "a Muster extension; see [Fault-tolerant training](../user/fault-tolerant-training.md)"}},
 	{Value: Signal{At: func(q *job.Request) *job.Signal { return &q.Recovery.NodeChangeSignal }},
 		Update: "NodeChangeSignal", Rules: Delegated, REST: "node_change_signal", Lua: "node_change_signal",

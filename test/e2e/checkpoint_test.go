@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -255,4 +256,69 @@ memory = 1000
 	if got := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-j", owner, "-o", "%T")); got != "RUNNING" {
 		t.Errorf("the owner's job is %q, want RUNNING", got)
 	}
+}
+
+// handlingProgram logs each SIGUSR1, and saves once the file "gate" exists. It installs its
+// handler when the file "ready" exists, and finishes at once in a later attempt.
+const handlingProgram = `#!/usr/bin/perl
+exit if $ENV{SLURM_RESTART_COUNT};
+sub await { select(undef, undef, undef, 0.05) until -e $_[0] }
+sub append { open(my $f, ">>", $_[0]); print $f $_[1] }
+append("started", "");
+await("ready");
+$SIG{USR1} = sub { append("signals.0", "USR1\n") };
+await("signals.0");
+await("gate");
+append("events", "saved\n");
+`
+
+func TestCheckpoint_ReachesProgram(t *testing.T) {
+	t.Parallel()
+	if _, err := os.Stat("/usr/bin/perl"); err != nil {
+		t.Skip("needs Perl")
+	}
+	const trap = `trap 'echo trap >>events; kill -USR1 $! 2>/dev/null' USR1; `
+	tests := []struct{ name, script, events string }{
+		{"without srun", "./program | tee log", "saved\n"},
+		{"below a shell", "srun bash -c 'trap true EXIT; ./program; true'", "saved\n"},
+		{"trap that ends the script", trap + "./program & wait", "saved\ntrap\n"},
+		{"trap above srun", trap + "srun ./program & wait", "saved\ntrap\n"},
+	}
+	c := cluster.Up(t, "--controllers", "1", "--conf", (&session{t: t, dir: t.TempDir()}).script("cluster.toml", withAdmin(t, `
+[policy]
+[[node]]
+names = "n[1-5]"
+cpus = 1
+memory = 1000
+`)))
+	start := func(t *testing.T, node, script string) (*session, string) {
+		t.Parallel()
+		s := &session{Cluster: c, t: t, dir: t.TempDir()}
+		s.script("program", handlingProgram)
+		id := s.submit("-w", node, "--time=1", "--checkpoint-signal=USR1@57", "--output=out", s.script("job", "#!/bin/bash\n"+script+"\n"))
+		s.await("the program runs", func() bool { return s.exists("started") })
+		return s, id
+	}
+	finish := func(s *session, id, events string) {
+		s.script("ready", "")
+		s.await("the output names the program", func() bool { return strings.Contains(s.read("out"), "sent SIGUSR1 to program (PID") })
+		s.script("gate", "")
+		s.wantAttempts(id, "REQUEUED COMPLETED")
+		s.wantSignals("0", "USR1\n")
+		if got := s.read("events"); got != events {
+			s.t.Errorf("got the events %q, want %q", got, events)
+		}
+	}
+	for i, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s, id := start(t, fmt.Sprint("n", i+1), tt.script)
+			finish(s, id, tt.events)
+		})
+	}
+	t.Run("late handler", func(t *testing.T) {
+		s, id := start(t, "n5", "./program")
+		s.await("the output complains", func() bool { return strings.Contains(s.read("out"), "no process on n5 has a handler for SIGUSR1") })
+		s.await("muster why complains", func() bool { return strings.Contains(s.MustRun(s.dir, "muster", "why", id), "warning reached nobody") })
+		finish(s, id, "saved\n")
+	})
 }

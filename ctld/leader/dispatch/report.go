@@ -215,7 +215,8 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	out.MissingResults = clipResults(r.MissingResults)
-	out.SignalUnheard = r.SignalUnheard
+	out.SignalHeard = job.TriState(min(r.SignalHeard, uint32(job.Yes)))
+	out.Delivery = job.Delivery(min(r.CheckpointDelivery, uint32(job.DeliveryHandled)))
 	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)

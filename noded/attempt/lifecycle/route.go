@@ -10,7 +10,7 @@ const (
 	RouteScancelBatch              // scancel --batch
 	RouteScancelFull               // scancel --full
 	RouteSrun                      // forwarded by srun
-	RouteWarning                   // --signal and --checkpoint-signal
+	RouteWarning                   // --signal
 	RouteWarningBatch              // the same with B:
 	RouteGraceTime                 // start of the grace time of a preempted job
 	RouteStepEnd                   // step time limit, failed task, or end of the batch script
@@ -51,7 +51,7 @@ var routes = [...]struct {
 // Recipients returns the processes that the route reaches, and whether they get SIGCONT first.
 func (r Route) Recipients() (to Recipients, continues bool) { return routes[r].to, routes[r].continues }
 
-// WarningRoute returns the route of a --signal or --checkpoint-signal.
+// WarningRoute returns the route of a --signal.
 func WarningRoute(s *pb.WarningSignal) Route {
 	if s.Shell {
 		return RouteWarningBatch

@@ -1,5 +1,5 @@
 // Package checkpoint is the hook for --checkpoint-signal. Before a time limit, a preemption, a resize or the drain of
-// one of its nodes, it writes the attempt's $MUSTER_CHECKPOINT_FILE and sends the signal.
+// one of its nodes, it writes the attempt's $MUSTER_CHECKPOINT_FILE and sends the signal to the processes that handle it.
 package checkpoint
 
 import (
@@ -11,11 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/api/pb"
 	"muster/job"
-	"muster/noded/attempt/lifecycle"
 	"muster/noded/attempt/spool"
 	"muster/noded/hook"
 )
@@ -29,6 +26,7 @@ const (
 
 // Provider provides checkpoint warnings.
 type Provider struct {
+	Node  string // this node's name
 	Spool *spool.Dir
 	Log   *slog.Logger
 
@@ -65,6 +63,9 @@ type warner struct {
 	given    warnings
 	desired  *pb.DesiredAttempt // the latest with a warning; nil if there is none
 	timer    *time.Timer        // fires when a warning or its signal may be due; nil before the first
+
+	isSearching bool  // the attempt's processes are being examined
+	searchedMS  int64 // when that was last done, on the attempt clock
 }
 
 var _ interface {
@@ -84,7 +85,7 @@ type warnings struct {
 	NearLimit     bool         `wire:"3"` // the warning for the current time limit was given
 	WarnedOfLimit bool         `wire:"4"` // a warning for this or an earlier time limit was given
 	Heard         job.TriState `wire:"7"` // whether any signal has reached a process; job.Default before the first warning
-	SignalPending bool         `wire:"5"` // the signal of the latest warning has not been sent
+	Signal        signaling    `wire:"5"`
 }
 
 // notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/reference/interruptions.md defines it.
@@ -135,13 +136,14 @@ func (w *warner) WarnOfPreemption(isReclaim bool) {
 	}
 	s := w.runner.Status()
 	w.warn(s, notice{Reason: reason}, s.Deadlines.GraceEndMS)
-	w.runner.SaveState(stateName, &w.given, nil)
 }
+
+func (w *warner) save() { w.runner.SaveState(stateName, &w.given, nil) }
 
 // DescribeEnd implements hook.Reporter.
 func (w *warner) DescribeEnd(r *pb.Report) {
 	r.WarnedOfTimeLimit = w.given.WarnedOfLimit
-	r.SignalUnheard = w.given.Heard == job.No
+	r.SignalHeard = uint32(w.given.Heard)
 }
 
 // schedule runs deliver after d, in place of any earlier schedule. The call is asynchronous even if d is 0,
@@ -157,30 +159,33 @@ func (w *warner) stopTimer() {
 	}
 }
 
+func isRunning(s hook.Status) bool { return s.Phase.IsActive() && s.Deadlines.Ending == nil }
+
+// isFrozen reports whether the SIGCONT that comes with a signal could thaw the attempt.
+func isFrozen(s hook.Status) bool { return s.Deadlines.Suspended || s.Fenced }
+
 // deliver sends the warnings that are due, and schedules its next run.
 func (w *warner) deliver() {
 	s := w.runner.Status()
-	if !s.Phase.IsActive() || s.Deadlines.Ending != nil {
+	if !isRunning(s) || w.isSearching { // the end of a search schedules another run
 		return
 	}
-	if s.Deadlines.Suspended || s.Fenced { // the SIGCONT before the signal could thaw it
+	if isFrozen(s) {
 		w.schedule(frozenRetryInterval)
 		return
 	}
-	before := w.given
 	var wait time.Duration
 	if s.Deadlines.GraceEndMS == 0 { // a preemption supersedes all other warnings
 		wait = w.warnOfTimeLimit(s)
 		w.passOn(s, job.CauseDrain, w.desired.GetDrain(), &w.given.Drains)
 		w.passOn(s, job.CauseResize, w.desired.GetResize(), &w.given.Resizes)
 	}
-	if delay := w.sendSignal(s); delay > 0 && (wait == 0 || delay < wait) {
-		wait = delay
-	}
-	if w.given != before {
-		w.runner.SaveState(stateName, &w.given, nil)
-	}
-	if wait > 0 {
+	switch delay, isNeeded := w.untilSearch(s); {
+	case isNeeded && delay <= 0:
+		w.search()
+	case isNeeded && (wait == 0 || delay < wait):
+		w.schedule(delay)
+	case wait > 0:
 		w.schedule(wait)
 	}
 }
@@ -189,15 +194,15 @@ func (w *warner) deliver() {
 // warning is outstanding.
 func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
 	endMS := s.Deadlines.EndMS
-	if endMS == 0 {
-		w.given.NearLimit = false
-		return 0
+	var wait time.Duration
+	if endMS != 0 {
+		wait = s.Until(endMS) - time.Duration(w.attempt.Launch.CheckpointSignal.BeforeS)*time.Second
 	}
-	wait := s.Until(endMS) - time.Duration(w.attempt.Launch.CheckpointSignal.BeforeS)*time.Second
-	switch {
-	case wait > limitSlack:
-		w.given.NearLimit = false // the limit may have been raised
-	case wait <= 0 && !w.given.NearLimit:
+	switch isFar := endMS == 0 || wait > limitSlack; {
+	case isFar && w.given.NearLimit: // the limit has been raised
+		w.given.NearLimit = false
+		w.save()
+	case !isFar && wait <= 0 && !w.given.NearLimit:
 		if s.NowMS < s.EarliestWarningMS {
 			return s.Until(s.EarliestWarningMS)
 		}
@@ -239,29 +244,8 @@ func (w *warner) warn(s hook.Status, n notice, deadlineMS int64) {
 		w.provider.Log.Error("failed to write checkpoint file", "job", l.Attempt.Job, "err", err)
 	}
 	w.runner.WriteOutput(fmt.Sprintf("slurmstepd: job %d should save a checkpoint: %s\n", l.Attempt.Job, detail))
-	w.given.SignalPending = l.CheckpointSignal.Number != 0
+	w.given.Signal = signaling{IsPending: l.CheckpointSignal.Number != 0, Held: w.given.Signal.Held}
 	w.given.DeadlineMS = deadlineMS
 	w.given.Heard = cmp.Or(w.given.Heard, job.No)
-}
-
-// sendSignal sends the pending signal, if any. If the attempt has only just started and may not have
-// installed its handler, it returns the time to wait instead.
-func (w *warner) sendSignal(s hook.Status) time.Duration {
-	if !w.given.SignalPending {
-		return 0
-	}
-	delay := lifecycle.HandlerSetupTime - s.Age
-	if w.given.DeadlineMS != 0 { // leave at least half of the attempt's life for saving
-		delay = min(delay, (s.Until(w.given.DeadlineMS)-s.Age)/2)
-	}
-	if delay > 0 {
-		return delay
-	}
-	w.given.SignalPending = false
-	signal := w.attempt.Launch.CheckpointSignal
-	if w.runner.IsHeard(lifecycle.WarningRoute(signal), unix.Signal(signal.Number)) {
-		w.given.Heard = job.Yes
-	}
-	w.runner.Signal(lifecycle.WarningRoute(signal), unix.Signal(signal.Number))
-	return 0
+	w.save()
 }

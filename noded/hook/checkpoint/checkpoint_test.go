@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/job"
 	"muster/noded/attempt/spool"
 	"muster/noded/hook"
 	"muster/test/framework/hooktest"
@@ -16,13 +17,20 @@ import (
 
 const prefix = "slurmstepd: job 7 should save a checkpoint: "
 
+// signaled returns the calls that deliver a signal to a script that is the program itself, after the given ones.
+func signaled(before ...string) []string {
+	return append(before, "slurmstepd: sent SIGUSR1 to python (PID 1) on n1\n", "report", "SIGCONT [1]", "SIGUSR1 [1]")
+}
+
 // start returns an attempt with --checkpoint-signal=USR1@60 and a time limit of 100 seconds.
 func start(t *testing.T) (*Provider, *hooktest.Runner) {
-	p := &Provider{Spool: &spool.Dir{Path: t.TempDir()}}
+	p := &Provider{Node: "n1", Spool: &spool.Dir{Path: t.TempDir()}}
 	r := hooktest.Attach(t, p, &pb.Launch{
 		Attempt: &pb.Attempt{Job: 7}, Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid()),
 		CheckpointSignal: &pb.WarningSignal{Number: uint32(unix.SIGUSR1), BeforeS: 60},
 	})
+	r.Script = 1
+	r.Tree, _ = parseTree("python handler")
 	r.State.Deadlines.EndMS = hooktest.StartMS + 100_000
 	r.Hooks.Observe(hook.LimitSet)
 	return p, r
@@ -33,7 +41,7 @@ func TestTimeLimit_WarnsOnceAcrossRestart(t *testing.T) {
 	r.Advance(39 * time.Second)
 	r.Want()
 	r.Advance(time.Second)
-	r.Want(prefix+"time_limit in 1m0s\n", unix.SIGUSR1.String())
+	r.Want(signaled(prefix+"time_limit in 1m0s\n")...)
 	r.Restart(p, r.Hooks.Launch)
 	r.Hooks.Observe(hook.LimitSet)
 	r.Advance(10 * time.Second)
@@ -70,7 +78,7 @@ func TestTimeLimit_WarningWaitsForLeaderAfterRestart(t *testing.T) {
 		if isRaised {
 			r.Want()
 		} else {
-			r.Want(prefix+"time_limit in 25s\n", unix.SIGUSR1.String())
+			r.Want(signaled(prefix+"time_limit in 25s\n")...)
 		}
 	}
 }
@@ -84,7 +92,7 @@ func TestDrain_WaitsWhileFrozen(t *testing.T) {
 	r.Want()
 	r.State.Fenced = false
 	r.Advance(time.Second)
-	r.Want(prefix+"drain of node n2\n", unix.SIGUSR1.String())
+	r.Want(signaled(prefix+"drain of node n2\n")...)
 	p.Reconcile(drain)
 	r.Advance(time.Second)
 	r.Want()
@@ -98,5 +106,74 @@ func TestPreemption_WaitsForHandlerAndSupersedesLimit(t *testing.T) {
 	r.Advance(4 * time.Second)
 	r.Want(prefix + "preemption in 1m30s\n")
 	r.Advance(80 * time.Second)
-	r.Want(unix.SIGUSR1.String())
+	r.Want(signaled()...)
+}
+
+const (
+	limitWarning = prefix + "time_limit in 1m0s\n"
+	nextStage    = `slurmstepd: if the program stops early, any later commands of the script run on unfinished work. ` +
+		`To skip them: [ ! -e "$MUSTER_CHECKPOINT_FILE" ] || exit 75` + "\n"
+)
+
+func wantHeard(t *testing.T, r *hooktest.Runner, want job.TriState) {
+	t.Helper()
+	var end pb.Report
+	if r.Hooks.DescribeEnd(&end); end.SignalHeard != uint32(want) {
+		t.Errorf("SignalHeard = %d, want %d", end.SignalHeard, want)
+	}
+}
+
+func TestSignal_ComplainsOnceAndWaitsForHandler(t *testing.T) {
+	_, r := start(t)
+	r.Tree, _ = parseTree("bash wait; .python")
+	r.Advance(60 * time.Second)
+	r.Want(limitWarning, "slurmstepd: warning: no process on n1 has a handler for SIGUSR1, so the job has not been told to save. "+job.UnhandledRemedy+"\n", "report")
+	wantHeard(t, r, job.No)
+	r.Tree, _ = parseTree("bash wait; .python handler")
+	r.Advance(3 * time.Second)
+	r.Want("slurmstepd: sent SIGUSR1 to python (PID 2) on n1\n"+nextStage, "report", "SIGCONT [2]", "SIGUSR1 [2]")
+	wantHeard(t, r, job.Yes)
+	r.Advance(30 * time.Second)
+	r.Want()
+}
+
+func TestSignal_NoneDrawsNoComplaint(t *testing.T) {
+	_, r := start(t)
+	r.Hooks.Launch.CheckpointSignal.Number = 0
+	r.Tree, _ = parseTree("bash wait; .python")
+	r.Advance(90 * time.Second)
+	r.Want(limitWarning)
+}
+
+func TestSignal_BatchShellOnly(t *testing.T) {
+	for tree, want := range map[string][]string{
+		"bash exit-trap; .python handler": {limitWarning, "slurmstepd: sent SIGUSR1 to bash (PID 1) on n1\n", "report", "SIGCONT [1]", "SIGUSR1 [1]"},
+		"bash; .python handler": {limitWarning, "slurmstepd: warning: the batch script has no trap for SIGUSR1, so the job has not been told to save. " +
+			"Add one, or remove B: from --checkpoint-signal.\n", "report"},
+	} {
+		_, r := start(t)
+		r.Hooks.Launch.CheckpointSignal.Shell = true
+		r.Tree, _ = parseTree(tree)
+		r.Advance(90 * time.Second)
+		r.Want(want...)
+	}
+}
+
+func TestSignal_TrapWaitsForProgramAcrossRestart(t *testing.T) {
+	for _, exits := range []bool{true, false} {
+		p, r := start(t)
+		r.Tree, _ = parseTree("bash trap wait; .python handler")
+		r.Advance(45 * time.Second)
+		r.Want(limitWarning, "slurmstepd: sent SIGUSR1 to python (PID 2) and bash (PID 1) on n1\n"+nextStage, "report", "SIGCONT [2 1]", "SIGSTOP [1]", "SIGUSR1 [2]")
+		r.Restart(p, r.Hooks.Launch)
+		r.Hooks.Observe(hook.LimitSet)
+		if exits {
+			r.Tree = r.Tree[:1]
+		} else {
+			r.Advance(49 * time.Second)
+			r.Want()
+		}
+		r.Advance(time.Second + holdInterval)
+		r.Want("SIGUSR1 [1]", "SIGCONT [1]")
+	}
 }

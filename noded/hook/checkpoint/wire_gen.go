@@ -7,12 +7,27 @@ import (
 )
 
 // Code implements wire.Message.
+func (h *heldShell) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &h.PID)
+	wire.Ints(coder, 2, &h.Awaited)
+}
+
+// Code implements wire.Message.
+func (s *signaling) Code(coder *wire.Coder) {
+	coder.Bool(1, &s.IsPending)
+	coder.Int64(2, &s.SinceMS)
+	wire.Uint(coder, 3, &s.Outcome)
+	wire.Slice(coder, 4, &s.Held)
+	coder.Int64(5, &s.HeldUntilMS)
+}
+
+// Code implements wire.Message.
 func (w *warnings) Code(coder *wire.Coder) {
 	coder.Int64(1, &w.DeadlineMS)
 	wire.Uint(coder, 2, &w.Drains)
 	coder.Bool(3, &w.NearLimit)
 	coder.Bool(4, &w.WarnedOfLimit)
-	coder.Bool(5, &w.SignalPending)
+	wire.Struct(coder, 5, &w.Signal)
 	wire.Uint(coder, 6, &w.Resizes)
 	wire.Uint(coder, 7, &w.Heard)
 }

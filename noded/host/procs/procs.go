@@ -38,6 +38,7 @@ type Scanner struct {
 type Process struct {
 	PID, ppid, Session int
 	start              uint64 // start time in clock ticks since boot; guards against PID reuse
+	isFork             bool
 	rssKB              uint64
 	cpu                cpuTime
 	Job                uint32 // from the marker or environment; 0 if not a job of this node
@@ -149,12 +150,14 @@ func readStat(pid int) (Process, bool) {
 	}
 	ppid, _ := strconv.Atoi(string(f[1]))
 	session, _ := strconv.Atoi(string(f[3]))
+	flags, _ := strconv.ParseUint(string(f[6]), 10, 64)
 	start, _ := strconv.ParseUint(string(f[19]), 10, 64)
 	pages, _ := strconv.ParseUint(string(f[21]), 10, 64)
 	user, _ := strconv.ParseUint(string(f[11]), 10, 64)
 	system, _ := strconv.ParseUint(string(f[12]), 10, 64)
-	const tickUS = 10_000 // USER_HZ is 100
-	return Process{PID: pid, ppid: ppid, Session: session, start: start,
+	const tickUS = 10_000          // USER_HZ is 100
+	const forkedWithoutExec = 0x40 // PF_FORKNOEXEC
+	return Process{PID: pid, ppid: ppid, Session: session, start: start, isFork: flags&forkedWithoutExec != 0,
 		rssKB: pages * uint64(os.Getpagesize()) / 1024, cpu: cpuTime{user * tickUS, system * tickUS}}, true
 }
 

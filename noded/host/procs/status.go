@@ -2,6 +2,7 @@ package procs
 
 import (
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -9,32 +10,94 @@ import (
 )
 
 // IsStopped reports whether a signal has stopped the process.
-func IsStopped(pid int) bool { return strings.HasPrefix(statusField(pid, "State"), "T") }
+func IsStopped(pid int) bool { return strings.HasPrefix(readStatus(pid).field("State"), "T") }
 
 // Name returns the name of the process (proc_pid_comm(5)), or "" if it has exited.
-func Name(pid int) string { return statusField(pid, "Name") }
+func Name(pid int) string { return readStatus(pid).field("Name") }
 
 // Catches reports whether the process has a handler for sig.
-func Catches(pid int, sig unix.Signal) bool { return maskHas(pid, "SigCgt", sig) }
+func Catches(pid int, sig unix.Signal) bool { return readStatus(pid).signals("SigCgt").Has(sig) }
 
-// Ignores reports whether sig has no effect on the process.
-func Ignores(pid int, sig unix.Signal) bool {
-	return maskHas(pid, "SigIgn", sig) && !maskHas(pid, "SigBlk", sig)
+// SignalSet is a set of signals, with signal n in bit n-1.
+type SignalSet uint64
+
+// Has reports whether sig is in the set.
+func (s SignalSet) Has(sig unix.Signal) bool { return s&(1<<(sig-1)) != 0 }
+
+// Wait is what the main thread of a process sleeps for.
+type Wait uint8
+
+// The kinds of Wait.
+const (
+	WaitOther  Wait = iota // also if it is running, or the kernel does not tell
+	WaitChild              // wait(2)
+	WaitPoll               // poll(2) or select(2)
+	WaitSignal             // sigwait(3)
+)
+
+// Details describes how a process would take a signal.
+type Details struct {
+	PID, Parent int
+	UID         uint32 // the real one
+	Name        string // proc_pid_comm(5), which for a script is the script's name
+	Executable  string // without its directory; "" if it cannot be read
+	IsFork      bool   // it has not called execve(2)
+	Caught      SignalSet
+	Blocked     SignalSet // by the main thread
+	Wait        Wait
 }
 
-func maskHas(pid int, field string, sig unix.Signal) bool {
-	mask, err := strconv.ParseUint(statusField(pid, field), 16, 64)
-	return err == nil && mask&(1<<(sig-1)) != 0
-}
-
-// statusField returns a field of /proc/PID/status (proc_pid_status(5)), or "" if the process has
-// exited.
-func statusField(pid int, name string) string {
-	status, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
-	if err != nil {
-		return ""
+// Inspect describes those of the processes that are alive. It never reads their memory, which could block.
+func Inspect(pids []int) []Details {
+	var list []Details
+	for _, pid := range pids {
+		stat, isAlive := readStat(pid)
+		s := readStatus(pid)
+		realUID, _, _ := strings.Cut(s.field("Uid"), "\t")
+		uid, err := strconv.ParseUint(realUID, 10, 32)
+		if !isAlive || err != nil {
+			continue
+		}
+		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork,
+			Caught: s.signals("SigCgt"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
+		if path, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe"); err == nil {
+			d.Executable = filepath.Base(strings.TrimSuffix(path, " (deleted)"))
+		}
+		list = append(list, d)
 	}
-	_, rest, _ := strings.Cut("\n"+string(status), "\n"+name+":\t")
+	return list
+}
+
+// readWait classifies the kernel function in which a process sleeps (proc_pid_wchan(5)).
+func readWait(pid int) Wait {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/wchan") // an error means WaitOther
+	// Compilers add suffixes such as ".constprop.0", and inline some of these functions into others.
+	switch name, _, _ := strings.Cut(string(text), "."); name {
+	case "do_wait":
+		return WaitChild
+	case "poll_schedule_timeout", "do_poll", "do_sys_poll", "do_select":
+		return WaitPoll
+	case "do_sigtimedwait":
+		return WaitSignal
+	}
+	return WaitOther
+}
+
+// status is the text of /proc/PID/status (proc_pid_status(5)). It is empty if the process has exited.
+type status string
+
+func readStatus(pid int) status {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
+	return status(text)
+}
+
+func (s status) field(name string) string {
+	_, rest, _ := strings.Cut("\n"+string(s), "\n"+name+":\t")
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
+}
+
+func (s status) signals(field string) SignalSet {
+	mask, _ := strconv.ParseUint(s.field(field), 16, 64) // a process that has exited has none
+	return SignalSet(mask)
 }

@@ -9,11 +9,13 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
+	"muster/noded/host/procs"
 )
 
 // StartMS is the time at which a Runner's clock starts.
@@ -21,8 +23,13 @@ const StartMS = 1_000_000
 
 // Runner implements hook.Runner. It does background work at once, and logs what the hooks ask for.
 type Runner struct {
-	State hook.Status // the test changes it freely
-	PIDs  []int       // likewise
+	// The test changes these freely.
+	State  hook.Status
+	PIDs   []int
+	Tree   []procs.Details
+	Script int
+	Tasks  []int
+
 	Hooks *hook.Attempt
 
 	t      testing.TB
@@ -115,8 +122,21 @@ func (r *Runner) ExternCgroups() ([]string, error) { return nil, nil }
 // Signal implements hook.Runner.
 func (r *Runner) Signal(_ lifecycle.Route, sig syscall.Signal) { r.Logf("%s", sig) }
 
-// IsHeard implements hook.Runner.
-func (r *Runner) IsHeard(lifecycle.Route, syscall.Signal) bool { return true }
+// InspectProcesses implements hook.Runner.
+func (r *Runner) InspectProcesses() ([]procs.Details, error) { return slices.Clone(r.Tree), nil }
+
+// Roots implements hook.Runner.
+func (r *Runner) Roots() (script int, tasks []int) { return r.Script, r.Tasks }
+
+// SignalProcesses implements hook.Runner.
+func (r *Runner) SignalProcesses(pids []int, sig syscall.Signal) {
+	if len(pids) > 0 {
+		r.Logf("%s %v", unix.SignalName(sig), pids)
+	}
+}
+
+// Notify implements hook.Runner.
+func (r *Runner) Notify(text string) { r.Logf("%s", text) }
 
 // WriteOutput implements hook.Runner.
 func (r *Runner) WriteOutput(text string) { r.Logf("%s", text) }
