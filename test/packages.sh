@@ -24,7 +24,16 @@ if [ -z "${MUSTER_RAY:-}" ] && [ ! -x "$ray/bin/ray" ]; then
 		echo "could not install Ray (installing needs micromamba); tests that need it are skipped"
 fi
 
-# So does Apptainer, unless the host has it. test/e2e/containers looks for it in the same places.
+# So do the programs that start or accompany a trainer. test/e2e/training looks for them in the same directory.
+launchers=${XDG_CACHE_HOME:-$HOME/.cache}/muster/launchers
+if [ ! -x "$launchers/bin/pixi" ]; then
+	echo "installing conda, micromamba, uv, pixi and TensorBoard in $launchers"
+	micromamba create --yes --quiet --prefix "$launchers" --override-channels --channel conda-forge \
+		conda micromamba uv pixi tensorboard 'setuptools<81' || # TensorBoard imports pkg_resources
+		echo "could not install them (installing needs micromamba); tests that need them are skipped"
+fi
+
+# So does Apptainer, unless the host has it. test/framework/cluster looks for it in the same places.
 apptainer=${XDG_CACHE_HOME:-$HOME/.cache}/muster/apptainer
 [ "$(id -u)" != 0 ] || apptainer=/var/cache/muster-tests/apptainer # root's tests run it as an ordinary user
 if [ -z "${MUSTER_APPTAINER:-}" ] && ! command -v apptainer >/dev/null && [ ! -x "$apptainer/bin/apptainer" ]; then
@@ -60,7 +69,7 @@ if [ ! -x "$gradio/bin/gradio" ]; then
 fi
 
 missing=
-for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace \
+for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \
 	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
 	systemd-container mmdebstrap lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do

@@ -4,30 +4,12 @@ package containers
 
 import (
 	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 
+	"muster/test/framework/cluster"
 	"muster/test/framework/images"
 	"muster/test/framework/poll"
 )
-
-// findApptainer returns the program that test/packages.sh found or installed, or skips the test.
-func findApptainer(t *testing.T) string {
-	t.Helper()
-	installed := "/var/cache/muster-tests"
-	if os.Getuid() != 0 {
-		cache, _ := os.UserCacheDir()
-		installed = filepath.Join(cache, "muster")
-	}
-	for _, name := range []string{os.Getenv("MUSTER_APPTAINER"), "apptainer", filepath.Join(installed, "apptainer/bin/apptainer")} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skip("requires Apptainer; install micromamba and run test/packages.sh")
-	return ""
-}
 
 // apptainerCases are scripts and their output. $EXEC runs a command in a sandbox directory.
 var apptainerCases = []struct{ name, script, want string }{
@@ -38,7 +20,7 @@ var apptainerCases = []struct{ name, script, want string }{
 }
 
 func TestApptainer(t *testing.T) {
-	apptainer := findApptainer(t)
+	apptainer := cluster.FindApptainer(t)
 	// Jobs with a private /tmp must be able to see the sandbox and their working directory.
 	t.Setenv("TMPDIR", "/var/tmp")
 	sandbox := sharedTempDir(t)

@@ -154,9 +154,11 @@ func (j *trainingJob) await(event string, hasHappened func() bool) {
 	}
 }
 
+func (j *trainingJob) hasEnded() bool { return j.command("squeue", "-h", "-j", j.id) == "" }
+
 func (j *trainingJob) awaitEnd() {
 	j.t.Helper()
-	j.await("the end of the job", func() bool { return j.command("squeue", "-h", "-j", j.id) == "" })
+	j.await("the end of the job", j.hasEnded)
 }
 
 // duringRecovery breaks a GPU of n2, and calls disturb after the recovery has begun and before it can

@@ -55,18 +55,23 @@ func TestPyTorch_SurvivesFaults(t *testing.T) {
 	runPyTorchScenarios(t, pyTorchTrainer(torchrun))
 }
 
-// The batch script and its steps run in containers. PyTorch is mounted rather than copied into the image,
-// and only the image has a working torchrun command.
-func TestPyTorch_SurvivesFaultsInContainer(t *testing.T) {
-	torchrun, observer := observedTorchrun(t)
-	environment := filepath.Dir(filepath.Dir(cluster.FindPyTorch(t)))
+// pyTorchLibraries returns the parts of the host's C library that PyTorch needs beyond those of a shell.
+func pyTorchLibraries() []string {
 	var glibc []string
 	for _, name := range []string{"libdl.so.2", "libm.so.6", "libmvec.so.1", "libpthread.so.0", "libresolv.so.2", "librt.so.1", "libutil.so.1"} {
 		paths, _ := filepath.Glob("/usr/lib/*-linux-gnu/" + name) // the pattern is valid
 		glibc = append(glibc, paths...)
 	}
+	return glibc
+}
+
+// The batch script and its steps run in containers. PyTorch is mounted rather than copied into the image,
+// and only the image has a working torchrun command.
+func TestPyTorch_SurvivesFaultsInContainer(t *testing.T) {
+	torchrun, observer := observedTorchrun(t)
+	environment := filepath.Dir(filepath.Dir(cluster.FindPyTorch(t)))
 	// Without getent, the script prints an error. That counts as progress, and ends the startup timeout before PyTorch has loaded.
-	files := images.HostFiles(t, append(glibc, "getent")...)
+	files := images.HostFiles(t, append(pyTorchLibraries(), "getent")...)
 	files["/usr/bin/torchrun"] = images.File{Data: torchrun}
 	image := images.NewRegistry(t).Push(t, "pytorch:1", images.New(t, images.Config{}, images.Layer(t, files)))
 
