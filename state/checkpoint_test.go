@@ -41,6 +41,13 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 		case "near-limit":
 			exit.WarnedOfTimeLimit = true
 			h.now = h.job(id).Times.LimitEnd - 60_000
+		case "signaled":
+			exit.SignalHeard = job.Yes
+		case "unhandled":
+			exit.SignalHeard = job.No
+		case "local-step-0":
+			step := h.must(&StepCreate{Job: id, Attempt: exit.Attempt, Step: stepOn(h, "n1", 0), EvenInGrace: true}).Step
+			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, At: h.now})
 		case "later":
 			h.now += 180_000
 		case "limit":
@@ -89,6 +96,11 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		{"saved at the time limit", "near-limit exit-75", "TIMEOUT PENDING"},
 		{"saved before SIGKILL", "near-limit limit exit-75", "TIMEOUT PENDING"},
 		{"finished after the warning", "near-limit exit-0", "COMPLETED"},
+		{"a program without srun saves and exits with 0", "near-limit signaled exit-0", "TIMEOUT PENDING"},
+		{"the same in the grace time", "preempt signaled exit-0", "PREEMPTED PENDING"},
+		{"a task without a handler finishes", "near-limit unhandled local-step-0 exit-0", "COMPLETED"},
+		{"a task elsewhere may have a handler", "near-limit unhandled step-0 exit-0", "TIMEOUT PENDING"},
+		{"a program without a handler is resumed", "near-limit unhandled limit exit-1", "TIMEOUT PENDING"},
 		{"died from the warning", "near-limit exit-1", "TIMEOUT PENDING"},
 		{"dying is bounded like saving", "near-limit exit-1 start near-limit exit-1", "TIMEOUT TIMEOUT"},
 		{"dying gains nothing that the site forbids", "forbid near-limit exit-1", "TIMEOUT"},
@@ -129,6 +141,19 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
+	}
+}
+
+func TestCheckpoint_AttemptKeepsBestDelivery(t *testing.T) {
+	h, id := newCheckpointHarness(t, job.NodeFailDefault)
+	h.must(&AttemptReport{Job: id, Node: "n2", Delivery: job.DeliveryHandled})
+	h.must(&AttemptReport{Job: id, Node: "n1", Delivery: job.DeliveryUnhandled})
+	if got := h.job(id).Attempt.Delivery; got != job.DeliveryHandled {
+		t.Errorf("got delivery %d, want %d", got, job.DeliveryHandled)
+	}
+	h.applyCheckpointEvents(id, "near-limit exit-75 start")
+	if got := h.job(id).Attempt.Delivery; got != job.DeliveryNone {
+		t.Errorf("the next attempt has delivery %d", got)
 	}
 }
 

@@ -195,8 +195,7 @@ finish() { trap '' USR1; note finished; exec dd if=/dev/zero of=/dev/null bs=400
 	{name: "ignores-warning", options: checkpointOption, has: checkpointTraits, expect: func(j *check.Job) { j.OnWarning = check.Ignores },
 		script: `on_warning() { :; }; trap '' TERM`},
 	{name: "dies-from-warning", options: checkpointOption, has: checkpointTraits, expect: func(j *check.Job) { j.OnWarning = check.Dies },
-		// Only the tasks of a step get the signal, so a batch script must watch the file.
-		script: `[ $step = batch ] || unset MUSTER_CHECKPOINT_FILE; on_warning() { note warned; trap - USR1; kill -USR1 $$; }`},
+		script: `unset MUSTER_CHECKPOINT_FILE; on_warning() { note warned; trap - USR1; kill -USR1 $$; }`},
 }
 
 // The dimensions of a job, as indexes of a combination.
