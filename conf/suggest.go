@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"muster/internal/english"
 )
 
 // suggest returns an error message suffix that proposes the entry of known closest to wrong. If
@@ -12,7 +14,7 @@ func suggest(wrong string, known []string) string {
 	best := ""
 	bestDistance := 1 + max(2, len(wrong)/3)
 	for _, k := range known {
-		if n := editDistance(wrong, k); n < bestDistance {
+		if n := english.EditDistance(wrong, k); n < bestDistance {
 			best = k
 			bestDistance = n
 		}
@@ -40,31 +42,10 @@ func suggestKey(wrong string, known []string) string {
 			locations = append(locations, "in "+t.header())
 		}
 	}
-	if len(locations) == 0 || slices.ContainsFunc(known, func(k string) bool { return editDistance(wrong, k) == 1 }) {
+	if len(locations) == 0 || slices.ContainsFunc(known, func(k string) bool { return english.EditDistance(wrong, k) == 1 }) {
 		return suggest(wrong, known)
 	}
 	return "; it belongs " + strings.Join(locations, " or ")
-}
-
-// editDistance returns the Levenshtein distance between a and b, in bytes.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // tableName converts a path to its TOML header: "node#0" becomes "[[node]]".

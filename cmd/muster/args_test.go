@@ -36,7 +36,6 @@ func TestHoistFlags(t *testing.T) {
 		{"sim replay a --verbose -- -b --verbose", "sim replay --verbose -- a -b --verbose"},
 		{"report usage --period", "report --period"},
 		{"why 12 --help", "why --help"},
-		{"report usage - --generate-bash-completion", "report usage - --generate-bash-completion"},
 	} {
 		got := cmdline.HoistFlags(newApp().Commands, strings.Fields("muster "+c.args))
 		if want := strings.Fields("muster " + c.want); !slices.Equal(got, want) {

@@ -20,12 +20,12 @@ func auditCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "audit",
 		Usage:     "show the audit log: who changed what, when and from where, with old and new values",
-		UsageText: "muster audit [--since TIME] [--until TIME] [--user NAME] [--job ID] [--node NAME] [--json]",
+		UsageText: "muster audit [--since TIME] [--until TIME] [--user NAME] [--job JOB] [--node NAME] [--json]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "since", Usage: "show changes from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours"},
 			&cli.StringFlag{Name: "until", Usage: "show changes before `TIME`"},
 			&cli.StringFlag{Name: "user", Usage: "show changes made by this user `NAME` or uid"},
-			&cli.StringFlag{Name: "job", Usage: "show changes to job or array `ID`, or to one array task (ID_INDEX)"},
+			&cli.StringFlag{Name: "job", Usage: "show changes to `JOB`: the name of one of your jobs, or the ID of a job, array or task (ID_INDEX)"},
 			&cli.StringFlag{Name: "node", Usage: "show changes to node `NAME`"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per line"},
 		},
@@ -34,7 +34,13 @@ func auditCommand() *cli.Command {
 }
 
 func audit(c *cli.Context) error {
-	q := &api.AuditQuery{User: c.String("user"), Job: c.String("job"), Node: c.String("node")}
+	q := &api.AuditQuery{User: c.String("user"), Node: c.String("node")}
+	if c.String("job") != "" {
+		var err error
+		if q.Job, err = resolveJob(c, c.String("job"), toRead); err != nil {
+			return fmt.Errorf("--job: %w", err)
+		}
+	}
 	for name, at := range map[string]*job.Time{"since": &q.From, "until": &q.To} {
 		if !c.IsSet(name) {
 			continue

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -32,7 +33,7 @@ func eventsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "events",
 		Usage:     "show job, node, health and controller events, and follow new ones",
-		UsageText: "muster events [--follow] [--json] [--type TYPES] [--job IDS] [--node NODES] [--since TIME] [--after CURSOR]",
+		UsageText: "muster events [--follow] [--json] [--type TYPES] [--job JOBS] [--node NODES] [--since TIME] [--after CURSOR]",
 		Description: "Prints the recent events, oldest first. Each has a cursor that is valid on every controller.\n" +
 			"--follow continues through failovers and restarts without skipping or repeating an event;\n" +
 			"add --since now to see only new events. If events are no longer retained, a line of type\n" +
@@ -41,7 +42,7 @@ func eventsCommand() *cli.Command {
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "keep printing events as they happen"},
 			&cli.BoolFlag{Name: "json", Usage: "print one JSON object per line"},
 			&cli.StringSliceFlag{Name: "type", Usage: "show these comma-separated `TYPES`, such as job.ended, or categories: job, node, health, controller"},
-			&cli.StringFlag{Name: "job", Usage: "show events of these comma-separated job or array `IDS`, or array tasks (ID_INDEX)"},
+			&cli.StringFlag{Name: "job", Usage: "show events of these comma-separated `JOBS`: names, or the IDs of jobs, arrays or tasks (ID_INDEX)"},
 			&cli.StringFlag{Name: "node", Usage: "show events of these `NODES`, such as n[1-4], and of the jobs on them"},
 			&cli.StringFlag{Name: "since", Usage: "show events from `TIME` on, in local time and sacct -S format: 2026-10-31T14:00, 14:00, today, now-2hours, now"},
 			&cli.Uint64Flag{Name: "after", Usage: "show events after the one with this `CURSOR`"},
@@ -83,7 +84,11 @@ func parseEventFilter(c *cli.Context) (event.Filter, error) {
 		filter.Since = job.NewTime(since)
 	}
 	if c.IsSet("job") {
-		jobs, err := eventformat.ParseJobs(c.String("job"))
+		ids, err := resolveJobFlag(c, toRead)
+		if err != nil {
+			return filter, err
+		}
+		jobs, err := eventformat.ParseJobs(strings.Join(ids, ","))
 		if err != nil {
 			return filter, fmt.Errorf("--job %w", err)
 		}

@@ -66,6 +66,18 @@ func resolveJob(c *cli.Context, text string, use jobUse) (string, error) {
 	return first.ID.String(), nil
 }
 
+// resolveJobFlag applies resolveJob to each item of the comma-separated list in --job.
+func resolveJobFlag(c *cli.Context, use jobUse) ([]string, error) {
+	ids := splitCommas(c.String("job"))
+	for i, text := range ids {
+		var err error
+		if ids[i], err = resolveJob(c, text, use); err != nil {
+			return nil, fmt.Errorf("--job: %w", err)
+		}
+	}
+	return ids, nil
+}
+
 // checkMatches returns an error unless the name stands for the first of the jobs.
 func checkMatches(found *api.FoundJobs, name string, use jobUse) error {
 	candidates := slices.DeleteFunc(slices.Clone(found.Jobs), func(j api.FoundJob) bool {

@@ -39,7 +39,15 @@ func main() {
 
 // run executes a command line, accepting flags before or after arguments.
 func run(ctx context.Context, app *cli.App, args []string) error {
-	return app.RunContext(ctx, cmdline.HoistFlags(app.Commands, args))
+	if len(args) > 1 && args[1] == completeCommand {
+		return printCompletions(app, args[2:])
+	}
+	var errUnknown error
+	app.CommandNotFound = func(c *cli.Context, name string) { errUnknown = unknownCommand(c, name) }
+	if err := app.RunContext(ctx, cmdline.HoistFlags(app.Commands, args)); err != nil {
+		return err
+	}
+	return errUnknown
 }
 
 // commandGroup holds the commands for one audience.
@@ -102,13 +110,14 @@ scancel, sinfo, sacct and scontrol.`
 
 func newApp() *cli.App {
 	app := &cli.App{
-		Name:                 "muster",
-		Usage:                "explain jobs, and observe and administer a Muster cluster",
-		Description:          appDescription,
-		EnableBashCompletion: true,
-		Suggest:              true,
-		Version:              version.String(),
-		ExitErrHandler:       func(*cli.Context, error) {}, // main prints the error
+		Name:           "muster",
+		Usage:          "explain jobs, and observe and administer a Muster cluster",
+		Description:    appDescription,
+		HelpName:       "muster",
+		Writer:         os.Stdout,
+		Suggest:        true,
+		Version:        version.String(),
+		ExitErrHandler: func(*cli.Context, error) {}, // main prints the error
 	}
 	groups := commandGroups()
 	for _, group := range groups {

@@ -49,7 +49,7 @@ NODES     nodes of a job, as reporting/allocated if some are not reporting
 A dash marks a value that was not measured. Low utilization never triggers an action.`,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "show only the jobs of these comma-separated `USERS`, and their nodes"},
-			&cli.StringFlag{Name: "job", Aliases: []string{"j"}, Usage: "show only these comma-separated `JOBS`, and their nodes"},
+			&cli.StringFlag{Name: "job", Aliases: []string{"j"}, Usage: "show only these comma-separated `JOBS`, by ID or name, and their nodes"},
 			&cli.StringFlag{Name: "by", Usage: "comma-separated `TABLES` to show: node, job, gpu"},
 			&cli.BoolFlag{Name: "idle", Usage: "show only idle GPUs, and the nodes and jobs that have some"},
 			&cli.BoolFlag{Name: "once", Usage: "print once and exit, even on a terminal"},
@@ -76,10 +76,14 @@ func parseTopRequest(c *cli.Context) (*topRequest, error) {
 		return nil, err
 	}
 	r.query.Users = splitCommas(c.String("user"))
-	for _, id := range splitCommas(c.String("job")) {
+	ids, err := resolveJobFlag(c, toEnter)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
 		refs, err := slurm.ParseJobRefs(id)
 		if err != nil || slices.ContainsFunc(refs, func(ref api.JobRef) bool { return ref.HasStep }) {
-			return nil, fmt.Errorf("--job %s: want a job ID such as 12 or 12_3; for steps, use sstat", id)
+			return nil, fmt.Errorf("--job %s: want a job's name or an ID such as 12 or 12_3; for steps, use sstat", id)
 		}
 		r.query.Jobs = append(r.query.Jobs, refs...)
 	}

@@ -21,21 +21,30 @@ func webCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "web",
 		Usage:     "print a one-time link that signs you in to the web interface",
-		UsageText: "muster web [--url URL] [JOBID | PAGE]",
+		UsageText: "muster web [--url URL] [JOB | PAGE]",
 		Description: "The link works once, within 5 minutes. Anyone who opens it acts as you, so do not share it.\n" +
-			"It leads to the overview, to a job, or to a page such as nodes or nodes/gpu017.",
+			"It leads to the overview, to a job by its ID or name, or to a page such as nodes or nodes/gpu017.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{
 				Name: "url", Usage: "`URL` at which your browser reaches a controller, such as through an SSH tunnel",
 				DefaultText: "$MUSTER_URL, web.url in cluster.toml, or a running controller",
 			},
 		},
-		Action: cmdline.WithArgs(0, 1, "a job ID or a page", printWebLink),
+		Action: cmdline.WithArgs(0, 1, "a job's ID or name, or a page", printWebLink),
 	}
 }
 
-func printWebLink(c *cli.Context) error {
-	link, err := newWebLink(c.String("url"), c.Args().First())
+// webPages are the top-level pages of the web interface. They take precedence over the names of jobs.
+var webPages = []string{"jobs", "services", "schedule", "nodes", "teams", "usage", "incidents"}
+
+func printWebLink(c *cli.Context) (err error) {
+	page := c.Args().First()
+	if page != "" && !strings.ContainsAny(page, "/?") && !slices.Contains(webPages, page) {
+		if page, err = resolveJob(c, page, toRead); err != nil {
+			return err
+		}
+	}
+	link, err := newWebLink(c.String("url"), page)
 	if err != nil {
 		return err
 	}

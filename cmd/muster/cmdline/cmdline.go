@@ -25,7 +25,7 @@ const CommandArgs = "[COMMAND...]"
 // is the program name.
 func HoistFlags(commands []*cli.Command, args []string) []string {
 	command, rest := findLeafCommand(commands, args[1:])
-	if command == nil || command.SkipFlagParsing || slices.Contains(rest, "--generate-bash-completion") {
+	if command == nil || command.SkipFlagParsing {
 		return args
 	}
 
@@ -46,7 +46,7 @@ func HoistFlags(commands []*cli.Command, args []string) []string {
 			positional = append(positional, arg)
 		case slices.Contains(cli.HelpFlag.Names(), name):
 			return append(out, arg) // arguments would be taken for help topics
-		case !takesValue(command, name):
+		case ValueFlag(command, name) == nil:
 			out = append(out, arg)
 		case len(rest) == 0:
 			return append(out, arg) // let the parser report the missing value
@@ -80,15 +80,14 @@ func findLeafCommand(commands []*cli.Command, args []string) (*cli.Command, []st
 	return nil, nil
 }
 
-// takesValue reports whether command has a flag with this name that consumes the next argument.
-func takesValue(command *cli.Command, name string) bool {
+// ValueFlag returns the command's flag with this name if it consumes the next argument, and otherwise nil.
+func ValueFlag(command *cli.Command, name string) cli.Flag {
 	for _, flag := range command.Flags {
-		if slices.Contains(flag.Names(), name) {
-			described, ok := flag.(cli.DocGenerationFlag)
-			return ok && described.TakesValue()
+		if described, ok := flag.(cli.DocGenerationFlag); ok && described.TakesValue() && slices.Contains(flag.Names(), name) {
+			return flag
 		}
 	}
-	return false
+	return nil
 }
 
 // WithArgs returns an action that calls run if CheckArgs accepts the arguments.

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/urfave/cli/v2"
+
+	"muster/internal/english"
+)
+
+// slurmEquivalents lists what users of other systems try after "muster", and the command that does it.
+var slurmEquivalents = []struct {
+	guesses []string
+	advice  string
+}{
+	{[]string{"submit", "batch", "sbatch"}, "to submit a job, use sbatch"},
+	{[]string{"run", "exec", "launch", "srun"}, "to run a command on a node, use srun"},
+	{[]string{"alloc", "shell", "interactive", "salloc"}, "for an interactive job, use salloc; to enter a running one, muster ssh"},
+	{[]string{"queue", "status", "jobs", "job", "ps", "list", "ls", "squeue"}, "to list jobs, use squeue; muster why explains one"},
+	{[]string{"cancel", "kill", "stop", "delete", "rm", "scancel"}, "to cancel a job, use scancel"},
+	{[]string{"nodes", "node", "partitions", "info", "sinfo"}, "to list nodes and partitions, use sinfo"},
+	{[]string{"gpus", "gpu"}, "to see which GPUs are free, use muster top"},
+	{[]string{"history", "sacct"}, "to list past jobs, use sacct"},
+	{[]string{"show", "describe", "hold", "release", "requeue", "drain", "resume", "scontrol"}, "to show or change a job or node, use scontrol"},
+}
+
+// unknownCommand returns the error for a name that is not a subcommand of c's command.
+func unknownCommand(c *cli.Context, name string) error {
+	return fmt.Errorf("unknown command %q; %s", name, adviseCommand(c, name))
+}
+
+func adviseCommand(c *cli.Context, name string) string {
+	for _, e := range slurmEquivalents {
+		if c.Command.Name == c.App.Name && slices.Contains(e.guesses, name) {
+			return e.advice
+		}
+	}
+	names := commandNames(c.Command.Subcommands)
+	slices.SortStableFunc(names, func(a, b string) int { return english.EditDistance(name, a) - english.EditDistance(name, b) })
+	if len(names) > 0 && english.EditDistance(name, names[0]) <= min(2, len(name)/2) {
+		return fmt.Sprintf("did you mean %s %s?", c.Command.HelpName, names[0])
+	}
+	return fmt.Sprintf("see %s --help", c.Command.HelpName)
+}
+
+func commandNames(commands []*cli.Command) []string {
+	var names []string
+	for _, command := range commands {
+		if !command.Hidden {
+			names = append(names, command.Name)
+		}
+	}
+	return names
+}
