@@ -70,7 +70,8 @@ type JobWhyQuery struct {
 // JobTelemetryQuery selects the usage of a job.
 type JobTelemetryQuery struct {
 	JobQuery
-	Node string `json:"node" query:"node" maxLength:"255" doc:"Show only this node of the job."`
+	Node    string `json:"node" query:"node" maxLength:"255" doc:"Show only this node of the job."`
+	Attempt uint32 `json:"attempt" query:"attempt" doc:"The number of an attempt, starting at 1. The default is the latest."`
 }
 
 // IncidentQuery selects a page of incidents.

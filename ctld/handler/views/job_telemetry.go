@@ -59,7 +59,14 @@ func (t *telemetryReader) read(ctx context.Context, core service.Core, r *servic
 	if err != nil {
 		return nil, err
 	}
-	j := found.latest()
+	attempts := found.attempts
+	if q.Attempt != 0 {
+		attempts = slices.DeleteFunc(attempts, func(j *job.Job) bool { return j.Attempt.Number != q.Attempt-1 })
+		if len(attempts) == 0 {
+			return nil, api.Errorf(api.ErrInvalid, "job %s has no attempt %d", q.ID, q.Attempt)
+		}
+	}
+	j := attempts[len(attempts)-1]
 	document := &v1.JobTelemetry{
 		Private:   !r.Visibility(found.snap, "usage").CanSeeJob(j),
 		NodeNames: []string{}, Points: []v1.JobUsagePoint{},

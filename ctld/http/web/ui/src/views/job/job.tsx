@@ -11,7 +11,7 @@ import { OutputCard } from "./output";
 import { FailuresCard, ScriptCard } from "./script";
 import { ArrayCard, IncidentsCard, MembersTable, StepsCard } from "./tables";
 import { TimelineCard } from "./timeline";
-import { Usage } from "./usage";
+import { startedAttempts, Usage } from "./usage";
 import { WhyCard } from "./why";
 import "./job.css";
 
@@ -82,9 +82,12 @@ function Headline({ job }: { job: Job }) {
   const limit = job.time_limit_seconds;
   const utilization = job.gpu_utilization_percent;
   const waited = job.attempts.reduce((sum, a) => sum + (a.start_time ? Math.max(secondsBetween(a.queued_time, a.start_time), 0) : 0), 0);
+  const runs = job.attempts.flatMap((a) => (a.start_time ? [secondsBetween(a.start_time, a.end_time ?? job.time)] : []));
+  const isRestarted = startedAttempts(job.attempts).length > 1;
+  const used = (limit: number) => (isRestarted ? `Used ${formatDuration(job.elapsed_seconds)} of its last ${formatDuration(limit)} limit` : `of a ${formatDuration(limit)} limit`);
   const runTime = limit ? (
     <span class="job-limit">
-      {job.end_time ? `of a ${formatDuration(limit)} limit` : `${formatDuration(Math.max(limit - job.elapsed_seconds, 0))} left of ${formatDuration(limit)}`}
+      {job.end_time ? used(limit) : `${formatDuration(Math.max(limit - job.elapsed_seconds, 0))} left of ${formatDuration(limit)}`}
       <Meter label="Share of the time limit that is used" total={limit} parts={[[Math.min(job.elapsed_seconds, limit), job.elapsed_seconds > 0.9 * limit ? "warn" : "accent"]]} />
     </span>
   ) : (
@@ -94,15 +97,22 @@ function Headline({ job }: { job: Job }) {
   return (
     <div class="stats">
       {job.end_time ? <Result job={job} /> : null}
-      <Stat label="Run time" value={formatDuration(job.elapsed_seconds)} detail={runTime} />
+      <Stat label={isRestarted ? `Run time of ${countAttempts(job)}` : "Run time"}
+        value={formatDuration(isRestarted ? runs.reduce((sum, seconds) => sum + seconds) : job.elapsed_seconds)} detail={runTime} />
       <Stat label="Allocation" value={job.gpus > 0 ? pluralize(job.gpus, "GPU") : pluralize(job.cpus, "CPU")} detail={size.filter(Boolean).join(" · ")} />
       {job.gpus > 0 && (
         <Stat label="GPU utilization" value={formatPercent(utilization)} tone={utilization !== undefined && utilization < 10 ? "warn" : undefined}
-          detail={utilization === undefined ? "Not measured" : job.end_time ? "Mean of the run" : "Mean of its GPUs, now"} />
+          detail={utilization === undefined ? "Not measured" : job.end_time ? `Mean of the ${isRestarted ? "last attempt" : "run"}` : "Mean of its GPUs, now"} />
       )}
       <Stat label="Time in the queue" value={waited < 1 ? "< 1s" : formatDuration(waited)} detail={job.restarts > 0 ? pluralize(job.restarts, "restart") : `Started at ${formatTime(job.start_time)}`} />
     </div>
   );
+}
+
+/** Counts the attempts that ran. The server lists only the latest, and may split one in which the job was resized. */
+function countAttempts({ attempts }: Job): string {
+  const count = pluralize(startedAttempts(attempts).length, "attempt");
+  return attempts[0].number > 1 ? `the last ${count}` : count;
 }
 
 function Result({ job }: { job: Job }) {

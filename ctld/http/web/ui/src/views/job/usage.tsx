@@ -12,14 +12,21 @@ import { formatBytes, formatDuration, formatPercent, GiB, MiB, pluralize } from 
 import { useQuery } from "../../query";
 
 type Telemetry = Schemas["JobTelemetry"];
-type Job = Schemas["JobSummary"];
+type Job = Schemas["Job"];
+/** Known only for the latest attempt. Earlier ones may have had another size. */
+type Size = Pick<Job, "cpus" | "gpus">;
 type NodeUsage = Schemas["JobNodeUsage"];
 type Point = Schemas["JobUsagePoint"];
+
+/** Returns the numbers of the attempts that have started, in order. */
+export function startedAttempts(attempts: Job["attempts"]): number[] {
+  return [...new Set(attempts.filter((a) => a.start_time).map((a) => a.number))];
+}
 
 export function Usage({ path, job }: { path: string; job: Job }) {
   const [query, setQuery] = useQuery();
   const isFinal = !!job.end_time && job.state !== "COMPLETING";
-  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node }), { live: !isFinal });
+  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node, attempt: query.attempt }), { live: !isFinal });
   const nodes = resource.data?.node_names ?? [];
   const node = resource.data?.node;
   const activity = resource.data?.gpu_activity;
@@ -32,6 +39,15 @@ export function Usage({ path, job }: { path: string; job: Job }) {
       ))}
     </select>
   );
+  const attempts = startedAttempts(job.attempts);
+  const attemptPicker = (attempts.length > 1 || query.attempt) && (
+    <select aria-label="Attempt" value={query.attempt ?? ""} onChange={(event) => setQuery({ attempt: event.currentTarget.value, node: undefined })}>
+      {attempts.map((number, i) => (
+        <option key={number} value={i === attempts.length - 1 ? "" : number}>Attempt {number} of {attempts[attempts.length - 1]}</option>
+      ))}
+    </select>
+  );
+  const nodePicker = !resource.data?.totals && picker;
   return (
     <>
       {node?.topology && node.gpus.length > 0 && (
@@ -42,11 +58,11 @@ export function Usage({ path, job }: { path: string; job: Job }) {
           </p>
         </Card>
       )}
-      <Card title="Utilization" actions={!resource.data?.totals && picker}>
-        <Load resource={resource}>{(telemetry) => <Utilization telemetry={telemetry} job={job} />}</Load>
+      <Card title="Utilization" actions={(attemptPicker || nodePicker) && <>{attemptPicker}{nodePicker}</>}>
+        <Load resource={resource}>{(telemetry) => <Utilization telemetry={telemetry} size={query.attempt ? undefined : job} />}</Load>
       </Card>
       {activity && (
-        <Card title="GPU activity" actions={<span class="small muted">Means per GPU since the job started</span>}>
+        <Card title="GPU activity" actions={<span class="small muted">Means per GPU {attempts.length > 1 ? "in this attempt" : "since the job started"}</span>}>
           <Facts items={measuredActivity([activity]).map(({ label, format }) => [label, format(activity)])} />
         </Card>
       )}
@@ -61,7 +77,7 @@ function markGPU({ utilization_percent: percent, memory_bytes, memory_total_byte
   return { tone: percent === 0 ? "warn" : "accent", label: formatPercent(percent), percent, detail: memory_total_bytes ? formatBytes(memory_bytes ?? 0) : undefined };
 }
 
-function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
+function Utilization({ telemetry, size }: { telemetry: Telemetry; size?: Size }) {
   const { points, totals, node, unreachable_nodes } = telemetry;
   if (telemetry.private) {
     return <Empty icon={Lock} title="The usage of this job is private" />;
@@ -69,7 +85,7 @@ function Utilization({ telemetry, job }: { telemetry: Telemetry; job: Job }) {
   if (totals) {
     return (
       <div class="stack">
-        <Totals totals={totals} job={job} />
+        <Totals totals={totals} size={size} />
         {node && points.length > 1 && <Curves telemetry={telemetry} node={node} />}
       </div>
     );
@@ -125,12 +141,12 @@ function Curves({ telemetry, node }: { telemetry: Telemetry; node: NodeUsage }) 
   );
 }
 
-function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }) {
+function Totals({ totals, size }: { totals: Schemas["JobUsageTotals"]; size?: Size }) {
   const { gpu, cpu_seconds, allocated_cpu_seconds, memory_peak_bytes, memory_allocated_bytes } = totals;
   const cpuPercent = (100 * cpu_seconds) / allocated_cpu_seconds;
   return (
     <div class="stack">
-      {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {pluralize(job.gpus, "GPU")}.</Notice>}
+      {gpu && gpu.unused > 0 && <Notice tone="warn">The job never used {gpu.unused} of its {size ? pluralize(size.gpus, "GPU") : "GPUs"}.</Notice>}
       <div class="job-charts">
         {gpu && (
           <Total label="Mean GPU utilization" value={formatPercent(gpu.mean_utilization_percent)} percent={gpu.mean_utilization_percent}>
@@ -143,7 +159,7 @@ function Totals({ totals, job }: { totals: Schemas["JobUsageTotals"]; job: Job }
           </Total>
         )}
         <Total label="CPU efficiency" value={allocated_cpu_seconds > 0 ? formatPercent(cpuPercent) : "Not measured"} percent={allocated_cpu_seconds > 0 ? Math.min(cpuPercent, 100) : 0}>
-          {formatDuration(cpu_seconds)} of CPU time on {pluralize(job.cpus, "CPU")}
+          {formatDuration(cpu_seconds)} of CPU time{size && ` on ${pluralize(size.cpus, "CPU")}`}
         </Total>
         {memory_peak_bytes > 0 && memory_allocated_bytes > 0 && (
           <Total label="Peak memory" value={formatBytes(memory_peak_bytes)} percent={(100 * memory_peak_bytes) / memory_allocated_bytes}>

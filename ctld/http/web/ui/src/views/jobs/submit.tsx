@@ -119,9 +119,18 @@ function SubmitForm({ choices }: { choices: Choices }) {
     event.preventDefault();
     run(submit);
   };
+  const script = (
+    <>
+      <textarea class="mono" name="script" aria-label="Script" required spellcheck={false} autocapitalize="off" wrap="off"
+        value={drafts.get(kind) ?? template?.script ?? exampleScript} onInput={(event) => setDrafts(new Map(drafts).set(kind, event.currentTarget.value))} />
+      <p class="small muted">
+        <code>#SBATCH</code> lines apply as with sbatch. A field that you fill in overrides them.
+      </p>
+    </>
+  );
 
   return (
-    <form ref={form} class="job-form" onSubmit={onSubmit} onInput={() => outcome.estimate && setOutcome({})}>
+    <form ref={form} class={template ? "job-form from-template" : "job-form"} onSubmit={onSubmit} onInput={() => outcome.estimate && setOutcome({})}>
       <div class="row job-form-header">
         <Segmented label="What to run" options={kinds} value={kind} onChange={choose} />
         <span class="muted">{template?.description}</span>
@@ -131,16 +140,16 @@ function SubmitForm({ choices }: { choices: Choices }) {
           <Notice tone="warn">{capitalize(problem)}.</Notice>
         </div>
       )}
-      <Card title="Script">
-        <textarea class="mono" name="script" aria-label="Script" required spellcheck={false} autocapitalize="off" wrap="off"
-          value={drafts.get(kind) ?? template?.script ?? exampleScript} onInput={(event) => setDrafts(new Map(drafts).set(kind, event.currentTarget.value))} />
-        <p class="small muted">
-          <code>#SBATCH</code> lines apply as with sbatch. A field that you fill in overrides them.
-        </p>
-      </Card>
+      {!template && <Card title="Script">{script}</Card>}
       <Card title="Settings">
         <Settings choices={choices} name={kind} />
       </Card>
+      {template && (
+        <details class="card" onInvalidCapture={(event) => (event.currentTarget.open = true)}>
+          <summary>Edit the script</summary>
+          {script}
+        </details>
+      )}
       <div class="stack job-form-footer">
         {outcome.error && <ErrorNotice error={outcome.error} />}
         <div role="status">{outcome.estimate && <EstimateNotice estimate={outcome.estimate} />}</div>
