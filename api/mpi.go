@@ -35,7 +35,8 @@ type Fence struct {
 	Seq uint64 `wire:"7"`
 	Ack uint64 `wire:"8"`
 
-	Client *PMIClient `wire:"9"` // if set, this is only a report about a process
+	// Client names the process that has asked for Abort. Without Abort, this is only a report about that process.
+	Client *PMIClient `wire:"9"`
 }
 
 // PMIClient reports that a process has initialized or finalized PMI. Reports are repeated, in order, after a

@@ -99,6 +99,8 @@ type WhySummary struct {
 	// the caller may read them.
 	FirstFailure *WhyFailure `wire:"7"`
 	Output       []string    `wire:"8"`
+	// IsExample is set if FirstFailure and Output are those of one task of an array.
+	IsExample bool `wire:"9"`
 }
 
 // WhyFailure identifies the first process of a job to fail.

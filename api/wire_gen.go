@@ -2961,6 +2961,7 @@ func (w *WhySummary) Code(coder *wire.Coder) {
 	wire.Texts(coder, 6, &w.NextSteps)
 	wire.Pointer(coder, 7, &w.FirstFailure)
 	wire.Texts(coder, 8, &w.Output)
+	coder.Bool(9, &w.IsExample)
 }
 
 // Code implements wire.Message.

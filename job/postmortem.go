@@ -113,7 +113,7 @@ func (t *Tally) Survivor() (rank uint32, ok bool) {
 type Finding struct {
 	// Signature names the recognized error; see package job/failure. It is "" if there is none.
 	Signature string `wire:"1"`
-	// IsLikely is set if the exit status or later output leaves doubt that this error ended the process.
+	// IsLikely is set unless Muster has seen the error itself, or it is an exception that has ended the process.
 	IsLikely bool `wire:"2"`
 	// IsSecondary is set if the error only reports that another process has failed or stalled.
 	IsSecondary bool `wire:"3"`
@@ -131,17 +131,19 @@ type Finding struct {
 	// IsWrapper is set if the error only reports the failure of a child process, whose own error was not found.
 	IsWrapper   bool `wire:"11"`
 	IsException bool `wire:"12"` // Line begins with the type of a Python exception
+	// IsAbort is set if the process has told the PMI server or mpirun to abort the MPI program.
+	IsAbort bool `wire:"16"`
+	// IsRedirected is set if the batch script sends the errors of some command to a file, which is not read.
+	IsRedirected bool   `wire:"17"`
+	Errors       uint32 `wire:"18"` // the number of lines in Excerpt that sound like an error
 
 	// The remaining fields quote the job's output. Only those who may read that may see them.
 
 	Line     string `wire:"7"`  // the error message
 	Location string `wire:"13"` // the innermost frame in the user's code, as "file:line"; may be ""
-	// Before is an error that the process had printed before Line, or else the one that Earlier names. After is the last
-	// error that followed Line. Either may be "".
-	Before string `wire:"14"`
-	After  string `wire:"15"`
-	// Excerpt holds the lines around the error, or else the last ones.
+	// Excerpt is the folded output from the message that most likely explains the end, and Context what preceded that.
 	Excerpt []string `wire:"8"`
+	Context []string `wire:"14"`
 }
 
 // Kind returns a key that is equal for errors which differ only in their details. It consists of the signature and the
@@ -172,10 +174,10 @@ type Worker struct {
 
 // Bounds on the text of a Finding.
 const (
-	MaxExcerptLines = 12
-	maxLineBytes    = 240
+	maxExcerptLines = 48   // each of Excerpt and Context
+	maxExcerptBytes = 3000 // both together
 	maxMessageBytes = 400
-	maxExcerptBytes = 1200
+	maxPathBytes    = 240
 	maxNameBytes    = 64
 )
 
@@ -193,33 +195,40 @@ func (f *Failure) Bounded() *Failure {
 	return &bounded
 }
 
-// Bounded is like Failure.Bounded. It keeps the end of the excerpt.
+// Bounded is like Failure.Bounded. It shortens the longest lines of output rather than dropping any.
 func (f Finding) Bounded() Finding {
 	f.Signature = boundedText(f.Signature, maxNameBytes)
 	f.Earlier = boundedText(f.Earlier, maxNameBytes)
 	f.Line = boundedText(f.Line, maxMessageBytes)
-	f.Location = boundedText(f.Location, maxLineBytes)
-	f.Before = boundedText(f.Before, maxLineBytes)
-	f.After = boundedText(f.After, maxLineBytes)
+	f.Location = boundedText(f.Location, maxPathBytes)
 	if f.Worker != nil {
 		w := *f.Worker
 		w.Launcher = boundedText(w.Launcher, maxNameBytes)
 		w.Host = boundedText(w.Host, maxNameBytes)
 		f.Worker = &w
 	}
-	var excerpt []string
-	size := 0
-	for _, line := range slices.Backward(f.Excerpt) {
-		line = boundedText(line, maxLineBytes)
-		size += len(line)
-		if size > maxExcerptBytes || len(excerpt) == MaxExcerptLines {
-			break
+	excerpt, context := f.Excerpt[:min(len(f.Excerpt), maxExcerptLines)], f.Context[max(len(f.Context)-maxExcerptLines, 0):]
+	const messageLines = 2 // they keep their width
+	for width := maxMessageBytes; ; width = width * 4 / 5 {
+		f.Excerpt, f.Context = nil, nil
+		size := 0
+		for i, line := range slices.Concat(excerpt, context) {
+			limit := width
+			if i < messageLines {
+				limit = maxMessageBytes
+			}
+			line = english.Abridge(english.Printable(english.Abridge(line, limit)), limit)
+			size += len(line)
+			if i < len(excerpt) {
+				f.Excerpt = append(f.Excerpt, line)
+			} else {
+				f.Context = append(f.Context, line)
+			}
 		}
-		excerpt = append(excerpt, line)
+		if size <= maxExcerptBytes {
+			return f
+		}
 	}
-	slices.Reverse(excerpt)
-	f.Excerpt = excerpt
-	return f
 }
 
 func boundedText(s string, maxBytes int) string {
@@ -319,7 +328,7 @@ func (f *Failure) Culprit() *Failure {
 		return f
 	}
 	endsAlike := odd.Status() == f.Status() && odd.weight() == f.weight() && odd.At.Sub(f.At) <= exitLag
-	differs := f.Alike > 0 && odd.Finding.errors() > 0 || odd.Finding.errors() > f.Finding.errors()
+	differs := f.Alike > 0 && odd.Finding.Errors > 0 || odd.Finding.Errors > f.Finding.Errors
 	if !endsAlike || !differs {
 		return f
 	}
@@ -327,16 +336,6 @@ func (f *Failure) Culprit() *Failure {
 	odd.Other = f.asOther()
 	odd.Finding.IsLikely = true
 	return odd
-}
-
-// errors counts the errors that a finding quotes.
-func (f *Finding) errors() (count int) {
-	for _, message := range []string{f.Before, f.Line, f.After} {
-		if message != "" {
-			count++
-		}
-	}
-	return count
 }
 
 // WithStep returns the postmortem after the end of step s, which ran on nodes of alloc and whose first failure is

@@ -345,8 +345,10 @@ func (f *Finding) Code(coder *wire.Coder) {
 	coder.Bool(11, &f.IsWrapper)
 	coder.Bool(12, &f.IsException)
 	coder.String(13, &f.Location)
-	coder.String(14, &f.Before)
-	coder.String(15, &f.After)
+	wire.Texts(coder, 14, &f.Context)
+	coder.Bool(16, &f.IsAbort)
+	coder.Bool(17, &f.IsRedirected)
+	wire.Uint(coder, 18, &f.Errors)
 }
 
 // Code implements wire.Message.

@@ -103,6 +103,7 @@ func EndedArray(tasks []*job.Job, example *Summary, mayQuote, isOwn bool) *Summa
 		}
 	}
 	s := *example
+	s.IsExample = true
 	s.Sentence = fmt.Sprintf("Array %d has ended: %d of %s failed", id, failed, english.Count(total, "task"))
 	if cancelled > 0 {
 		s.Sentence += fmt.Sprintf(", and %d %s canceled", cancelled, english.Choose(cancelled, "was", "were"))

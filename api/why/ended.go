@@ -13,7 +13,7 @@ import (
 	"muster/job/failure"
 )
 
-// CauseUnknown is the cause of a failure that Muster cannot explain.
+// CauseUnknown is the cause of a failure of which Muster knows only the exit code.
 const CauseUnknown = "unknown"
 
 // Reader holds what the explanation of an ended job needs besides the job's record.
@@ -25,12 +25,13 @@ type Reader struct {
 	Signatures    []failure.SiteSignature
 	// Preemptor names the job for which this one was preempted, such as "job 12". It is "" if that is private.
 	Preemptor string
-	// FinalException is the exception with which the script's output ends, if that has been read just now.
-	FinalException *job.Finding
+	// Output is the finding in the script's output, if that has been read just now.
+	Output *job.Finding
 }
 
-// WantsFinalException reports whether the script of an attempt that has ended may have hidden a failure.
-func WantsFinalException(j *job.Job) bool {
+// WantsOutput reports whether no node has examined the script of an attempt that has ended, although it may have hidden
+// a failure.
+func WantsOutput(j *job.Job) bool {
 	isExamined := j.Attempt.Postmortem != nil && j.Attempt.Postmortem.Script != nil
 	return j.State == job.Completed || !isExamined && (j.State == job.Cancelled || j.Attempt.Ending.Cause == job.CauseHang)
 }
@@ -64,7 +65,7 @@ func Ended(j *job.Job, reader *Reader) *Summary {
 	if !strings.HasSuffix(e.Sentence, ".") {
 		e.Sentence += "."
 	}
-	e.noteFinalException()
+	e.showUnexplainedOutput()
 	hasWaited := e.isWaiting || slices.Contains([]job.State{job.Completed, job.Cancelled, job.Timeout}, j.State) || j.Attempt.Ending.Cause == job.CauseHang
 	if hasWaited {
 		e.noteUnusedNodes("had")
@@ -81,6 +82,7 @@ type ending struct {
 	reader       *Reader
 	format       *printer
 	kind         string // the job.Finding.Kind of the error that Title quotes, or ""
+	unsaid       string // see culprit.unsaid
 	isWaiting    bool   // the process at fault has waited in vain for another
 	quotedSystem bool   // Result.SystemComment is part of the sentence
 }
@@ -315,7 +317,11 @@ func (e *ending) addRecord() {
 		return
 	}
 	elapsed := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)
-	e.note("It ended as %s at %s, after %s on %s.", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(j.NodeList(), 200))
+	times := fmt.Sprintf("It ended as %s at %s, after %s on %s", j.State, e.format.date(j.Times.End), elapsed, english.Truncate(j.NodeList(), 200))
+	if f := e.FirstFailure; f != nil && j.Times.End.Sub(f.At) > promptExit {
+		times += "; the failure was at " + e.format.date(f.At)
+	}
+	e.note("%s.", times)
 	if j.Attempt.Number > 0 {
 		e.note("This was attempt %d. sacct -D -j %s lists the others.", j.Attempt.Number+1, e.reader.JobID)
 	}

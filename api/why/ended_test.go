@@ -63,9 +63,9 @@ func TestEnded(t *testing.T) {
 		{job.Failed, afterStep(1, 0, false), "disk_full", "failed: " + fullDisk},
 		{job.Failed, afterStep(1, 600, false), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterStep(9, 1, false), "disk_full", "failed, probably because " + fullDisk},
-		{job.Failed, afterStep(9, 600, false), "unknown", "failed for an unknown reason: its script on n1 exited with code 9."},
+		{job.Failed, afterStep(9, 600, false), "unknown", "failed: its script on n1 exited with code 9."},
 		{job.Failed, afterStep(1, 1, true), "disk_full", "failed, probably because " + fullDisk},
-		{job.Failed, afterStep(1, 600, true), "unknown", "failed for an unknown reason: its script on n1 exited with code 1."},
+		{job.Failed, afterStep(1, 600, true), "unknown", "failed: its script on n1 exited with code 1."},
 		{job.Failed, afterTwoSteps(5, "python_exception"), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterTwoSteps(600, "missing_file"), "disk_full", "failed, probably because " + fullDisk},
 		{job.Failed, afterTwoSteps(600, "python_exception"), "python_exception", "failed: task 0 of step 1 on n1 raised a Python exception."},
@@ -121,6 +121,38 @@ func TestEnded_QuotesOutputOnlyToItsReaders(t *testing.T) {
 		s := Ended(endedJob(job.Failed, afterStep(1, 0, false)), &Reader{MayReadOutput: mayRead})
 		if text := Format(&api.WhyReply{Ended: s}); strings.Contains(text, "secret") != mayRead {
 			t.Errorf("may read: %t, got\n%s", mayRead, text)
+		}
+	}
+}
+
+func TestEnded_ShowsOutputFirst(t *testing.T) {
+	const times = "  It ended as FAILED at 2023-11-14T22:13:20, after 1m0s on n1.\n"
+	guess := job.Finding{Signature: "missing_file", IsLikely: true, Line: "rm: no lock", Excerpt: []string{"rm: no lock"}, Errors: 1}
+	redirected := guess
+	redirected.IsRedirected = true
+	step := func(f job.Finding) *job.FailedStep {
+		return &job.FailedStep{State: job.Failed, End: endTime, Status: 1, First: &job.Failure{Task: 1, Node: "n1", At: endTime, Signal: 11, Finding: f}}
+	}
+	for name, c := range map[string]struct {
+		code   uint32
+		script job.Finding
+		step   *job.FailedStep
+		want   string
+	}{
+		"a message is no verdict": {1, guess, nil, "its script on n1 exited with code 1.\n  | rm: no lock\n" + times + "What to do:\n  If it could not find a file: "},
+		"errors are redirected": {1, redirected, nil, "its script on n1 exited with code 1.\n  | rm: no lock\n" +
+			"  The script redirects errors to a file, which Muster does not read. Look for the cause there.\n" + times + "What to do:\n  Read its output"},
+		"a shell's code for a signal": {141, job.Finding{}, nil, "its script on n1 exited with code 141, as a shell does when a command is killed by SIGPIPE.\n"},
+		"an abort outweighs the crash after it": {1, job.Finding{Excerpt: []string{"1: truncated"}, Context: []string{"no module"}},
+			step(job.Finding{Signature: "mpi_abort", IsAbort: true, Excerpt: []string{"truncated"}}),
+			"task 1 of step 0 on n1 aborted the MPI program.\n  | truncated\n  | [elsewhere in the job's output:]\n  | no module\n" + times},
+		"another task has printed the error": {1, job.Finding{Excerpt: []string{"no grid"}, Errors: 1}, step(job.Finding{Excerpt: []string{"ready"}}),
+			"task 1 of step 0 on n1 crashed with a segmentation fault.\n  | no grid\n  | [from that task:]\n  | ready\n"},
+	} {
+		j := endedJob(job.Failed, nil)
+		j.Attempt.Postmortem = &job.Postmortem{Step: c.step, Script: &job.Failure{Node: "n1", At: endTime, ExitCode: c.code, Finding: c.script}}
+		if got := Format(&api.WhyReply{Ended: Ended(j, &Reader{JobID: "7", MayReadOutput: true})}); !strings.HasPrefix(got, "Job 7 failed: "+c.want) {
+			t.Errorf("%s: got\n%s", name, got)
 		}
 	}
 }

@@ -24,16 +24,32 @@ type culprit struct {
 	cause, title string
 	subject      string // such as "task 3 of step 0 on n1"
 	phrase       string // such as "ran out of GPU memory"
-	isLikely     bool
-	isQuoted     bool // title and phrase have the error message
-	advice       string
+	isLikely     bool   // phrase is not certain
+	// isGuessed is set if cause, title and advice come from a line of the output that may be unrelated. phrase then says
+	// only how the process ended.
+	isGuessed bool
+	isQuoted  bool // title has the error message
+	advice    string
 }
 
 func (c *culprit) clause() string {
-	if c.isLikely && c.cause != CauseUnknown && !c.isQuoted {
+	if c.isLikely && !c.isQuoted {
 		return c.subject + " probably " + c.phrase
 	}
 	return c.subject + " " + c.phrase
+}
+
+// mention is the clause for a culprit whose output is not shown.
+func (c *culprit) mention() string {
+	return c.clause() + c.unsaid()
+}
+
+// unsaid returns the error that the clause leaves to the output, as a parenthesis, or "".
+func (c *culprit) unsaid() string {
+	if !c.isGuessed {
+		return ""
+	}
+	return " (" + c.title + ")"
 }
 
 func (c *culprit) set(cause, title, phrase, advice string) {
@@ -111,7 +127,7 @@ func isSameError(script *job.Finding, first *job.Failure) bool {
 	step := &first.Finding
 	// A failed launch is not recognized in output, so the script's copy of its lines may look like any other error.
 	isRelayed := func(line string) bool { return script.Line != "" && strings.Contains(line, script.Line) }
-	if step.Signature == failure.LaunchFailed && (isRelayed(step.Line) || slices.ContainsFunc(step.Excerpt, isRelayed)) {
+	if step.Signature == failure.LaunchFailed && slices.ContainsFunc(slices.Concat([]string{step.Line}, step.Excerpt, step.Context), isRelayed) {
 		return true
 	}
 	isFromMPI := script.Worker != nil && script.Worker.Launcher == failure.MPIRun
@@ -138,14 +154,13 @@ func (e *ending) explainProgramFailure() {
 			signalName(signal.Number), c.clause())
 		e.IsLikely = true
 		e.advise("Raise --time, or make the handler of the signal save its work and exit with 0.")
-	case c.cause == CauseUnknown:
-		e.conclude(c.cause, c.title, "failed for an unknown reason: %s", c.clause())
 	case link == plausible, c.isLikely:
 		c.isLikely = false
 		e.conclude(c.cause, c.title, "failed, probably because %s", c.clause())
 		e.IsLikely = true
 	default:
 		e.conclude(c.cause, c.title, "failed: %s", c.clause())
+		e.IsLikely = c.isGuessed
 	}
 	if c.isQuoted {
 		e.kind = c.failure.Finding.Kind()
@@ -167,7 +182,7 @@ func (e *ending) explainProgramFailure() {
 }
 
 func (e *ending) noteStep(when string, step *job.FailedStep) {
-	e.note("%s, at %s, %s.", when, e.format.date(step.End), e.describeStep(step).clause())
+	e.note("%s, at %s, %s.", when, e.format.date(step.End), e.describeStep(step).mention())
 }
 
 // followsOwnSignal reports whether the job ended after its --signal was due.
@@ -210,7 +225,7 @@ func (e *ending) describeStep(step *job.FailedStep) *culprit {
 	case step.First == nil && step.Status > 128:
 		e.describeSignal(c, uint8(step.Status-128))
 	case step.First == nil:
-		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", step.Status), fmt.Sprintf("ended with exit code %d", step.Status), "")
+		c.set(CauseUnknown, fmt.Sprintf("Exit code %d", step.Status), fmt.Sprintf("ended with exit code %d", step.Status), "")
 	default:
 		return e.describeFailure(step.First.Culprit(), step)
 	}
@@ -220,55 +235,80 @@ func (e *ending) describeStep(step *job.FailedStep) *culprit {
 // describeFailure describes the first failure of a step, or that of the script if step is nil.
 func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit {
 	c := &culprit{step: step, failure: f, subject: e.nameProcess(f, step)}
+	finding := &f.Finding
+	e.describeEnd(c, f)
+	if finding.Signature == "" || f.Signal == job.OOMSignal {
+		return c
+	}
+	s := failure.Lookup(finding.Signature, e.reader.Signatures)
+	mayQuote := e.reader.MayReadOutput && finding.Line != ""
+	switch {
+	case finding.IsException, !finding.IsLikely:
+		c.phrase = s.Phrase
+		c.isLikely, c.isGuessed = finding.IsLikely || finding.IsShared, false
+		if mayQuote && finding.IsException && !finding.IsSecondary {
+			c.phrase = "raised " + e.quote(finding)
+		} else if mayQuote {
+			c.phrase += ": " + e.quote(finding)
+		}
+	case f.IsStopped:
+		c.phrase = "had printed an error"
+		fallthrough
+	default:
+		c.isGuessed = !finding.IsAbort
+		if finding.IsRedirected && c.cause == CauseUnknown && c.isGuessed { // the error that matters is probably elsewhere
+			c.isGuessed = false
+			return c
+		}
+	}
+	c.cause, c.title, c.advice = s.Name, s.Title, s.Advice
+	if c.isQuoted = mayQuote; mayQuote {
+		c.title = english.Truncate(finding.Line, maxTitleBytes)
+	}
+	if finding.IsSecondary && step == nil && finding.Worker == nil && e.job.Attempt.StepSeq == 0 {
+		c.advice = "The job started no step. If the program expects Muster to start its ranks, put srun before it."
+	}
+	if rank, ok := suspectOf(f); ok {
+		c.phrase += fmt.Sprintf("; task %d is the only one that reported no such error", rank)
+	}
+	return c
+}
+
+// describeEnd describes what Muster or a launcher has seen of a process's end, without regard to its output.
+func (e *ending) describeEnd(c *culprit, f *job.Failure) {
+	const timeoutStatus, maxShellStatus = 124, 128 + 31
 	code, signal := exitOf(f)
 	crash, isCrash := failure.OfSignal(signal)
-	switch finding := &f.Finding; {
+	c.set(CauseUnknown, fmt.Sprintf("Exit code %d", code), describeExit(code, 0), "")
+	switch {
 	case f.Signal == job.OOMSignal:
 		c.set("out_of_memory", "Out of memory", "exceeded "+e.describeMemoryLimit(f), "Raise --mem, or use less memory. seff "+e.reader.JobID+" shows the usage.")
-	case finding.Signature != "":
-		s := failure.Lookup(finding.Signature, e.reader.Signatures)
-		c.set(s.Name, s.Title, s.Phrase, s.Advice)
-		c.isLikely = finding.IsLikely || finding.IsShared
-		if c.isQuoted = e.reader.MayReadOutput && finding.Line != ""; c.isQuoted {
-			c.title = english.Truncate(shorten(finding.Line), maxTitleBytes)
-			c.phrase += ": " + e.quote(finding)
-			if finding.IsException && !finding.IsSecondary {
-				c.phrase = "raised " + e.quote(finding)
-			}
-		}
-		if finding.IsSecondary && step == nil && finding.Worker == nil && e.job.Attempt.StepSeq == 0 {
-			c.advice = "The job started no step. If the program expects Muster to start its ranks, put srun before it."
-		}
-		if rank, ok := suspectOf(f); ok {
-			c.phrase += fmt.Sprintf("; task %d is the only one that reported no such error", rank)
-		}
+	case f.Finding.IsAbort:
+		c.phrase = "aborted the MPI program"
 	case isCrash:
 		c.set(crash.Name, crash.Title, crash.Phrase, crash.Advice)
 	case signal != 0:
 		e.describeSignal(c, signal)
-	default:
-		c.set(CauseUnknown, fmt.Sprintf("Exit code %d, cause unknown", code), describeExit(code, 0), "")
+	case code == timeoutStatus:
+		c.phrase += ", as the timeout command does when the time is up"
+	case code > 128 && code <= maxShellStatus:
+		c.phrase += ", as a shell does when a command is killed by " + signalName(uint8(code-128))
+		if crash, isCrash = failure.OfSignal(uint8(code - 128)); isCrash {
+			c.set(crash.Name, crash.Title, c.phrase, crash.Advice)
+			c.isGuessed = true
+		}
 	}
-	return c
 }
 
 const maxTitleBytes = 120
 
 // quote returns an error message with its place in the user's code, and without a final period.
 func (e *ending) quote(f *job.Finding) string {
-	message := strings.TrimSuffix(shorten(f.Line), ".")
+	message := strings.TrimSuffix(f.Line, ".")
 	if f.Location == "" {
 		return message
 	}
 	return message + " (" + strings.TrimPrefix(f.Location, e.job.Request.Batch.WorkDir+"/") + ")"
-}
-
-// shorten removes the path of the script's copy from an error of the shell.
-func shorten(message string) string {
-	if file, rest, ok := strings.Cut(message, "/slurm_script: "); ok && !strings.Contains(file, " ") {
-		return rest
-	}
-	return message
 }
 
 // suspectOf returns the task that has stalled or left early, if all others have failed for want of it.
@@ -364,7 +404,11 @@ func (e *ending) describeMemoryLimit(f *job.Failure) string {
 
 // show adds the evidence and the advice for a culprit.
 func (e *ending) show(c *culprit) {
-	if c.advice != "" {
+	switch {
+	case c.advice == "":
+	case c.isGuessed:
+		e.advise("If it %s: %s", failure.Lookup(c.cause, e.reader.Signatures).Phrase, c.advice)
+	default:
 		e.advise("%s", c.advice)
 	}
 	f := c.failure
@@ -381,44 +425,24 @@ func (e *ending) show(c *culprit) {
 		e.FirstFailure.Launcher = w.Launcher
 		e.FirstFailure.Rank = new(w.Rank)
 	}
+	e.unsaid = c.unsaid()
 	e.isWaiting = f.Finding.IsSecondary
 	e.showOtherErrors(c)
-	if f.IsStopped {
-		e.note("%s had reported that error before it was stopped.", capitalize(c.subject))
-	} else {
-		e.note("%s %s at %s.", capitalize(c.subject), describeExit(code, signal), e.format.date(f.At))
-	}
-	const timeoutStatus, maxShellStatus = 124, 128 + 31
-	switch {
-	case c.cause != CauseUnknown:
-	case code == timeoutStatus:
-		e.note("The timeout command gives that code when the time is up.")
-	case code > 128 && code <= maxShellStatus:
-		e.note("A shell gives that code for a command that was killed by %s.", signalName(uint8(code-128)))
-	}
 	e.showOtherTasks(f)
 	e.showOutput(c)
 }
 
-func capitalize(s string) string { return strings.ToUpper(s[:1]) + s[1:] }
-
-// showOtherErrors quotes what else could be the cause, right below the sentence.
+// showOtherErrors names what else could be the cause, and the errors of an output that the reader cannot see.
 func (e *ending) showOtherErrors(c *culprit) {
-	finding := &c.failure.Finding
-	switch {
-	case !e.reader.MayReadOutput && finding.Earlier != "":
+	switch finding := &c.failure.Finding; {
+	case e.reader.MayReadOutput:
+	case c.isGuessed && finding.Signature != "":
+		e.note("Its output suggests that it %s.", failure.Lookup(finding.Signature, e.reader.Signatures).Phrase)
+	case finding.Earlier != "":
 		e.note("Its output has an earlier error, which may be unrelated: %s.", failure.Lookup(finding.Earlier, nil).Title)
-	case !e.reader.MayReadOutput:
-	case finding.After != "":
-		e.note("That was followed by: %s", shorten(finding.After))
-	case finding.Before != "":
-		e.note("Its output has an earlier error, which may be unrelated: %s", shorten(finding.Before))
-	}
-	if e.reader.MayReadOutput && c.cause == CauseUnknown && len(finding.Excerpt) > 0 {
-		e.note("Its last output was: %s", strings.TrimSpace(finding.Excerpt[len(finding.Excerpt)-1]))
 	}
 	if other := c.failure.Other.Failure(); other != nil && other.Finding.Line != "" && !other.Finding.IsSecondary {
-		e.note("Also, %s.", e.describeFailure(other, c.step).clause())
+		e.note("Also, %s.", e.describeFailure(other, c.step).mention())
 	}
 }
 
@@ -454,16 +478,54 @@ func (e *ending) showOutput(c *culprit) {
 	if finding.IsShared {
 		e.note("Other tasks or jobs write to the same file, so the error may be theirs.")
 	}
+	script := &e.script().Finding
 	switch {
 	case finding.IsUnread:
 		e.note("Its output could not be read when it failed.")
-	case len(finding.Excerpt) == 0:
-	case e.reader.MayReadOutput:
-		e.Output = finding.Excerpt
-	default:
-		e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
+	case c.cause != CauseUnknown, c.step != nil && len(finding.Excerpt) > 0:
+	case script.IsRedirected:
+		e.note("The script redirects errors to a file, which Muster does not read. Look for the cause there.")
+	case len(finding.Excerpt) == 0 && !e.job.Request.Interactive:
+		e.note("It printed nothing. Muster does not read output that is redirected to a file.")
+	}
+	if c.step == nil {
+		e.quoteOutput(finding, nil)
+	} else {
+		e.quoteOutput(finding, script)
 	}
 	if !e.job.Request.Interactive {
 		e.advise("Read its output: muster logs %s", e.reader.JobID)
+	}
+}
+
+// quoteOutput sets Summary.Output to the excerpt of a process. script, which may be nil, adds what the script and the
+// other tasks have printed last. That comes first if only it has an error.
+func (e *ending) quoteOutput(own, script *job.Finding) {
+	if !e.reader.MayReadOutput {
+		if len(own.Excerpt) > 0 {
+			e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
+		}
+		return
+	}
+	e.Output = nil
+	add := func(heading string, lines []string) {
+		// srun --label puts the task before each line.
+		lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
+			return slices.ContainsFunc(e.Output, func(shown string) bool {
+				return strings.TrimLeft(line, "0123456789: ") == strings.TrimLeft(shown, "0123456789: ")
+			})
+		})
+		if len(lines) > 0 && len(e.Output) > 0 {
+			e.Output = append(e.Output, heading)
+		}
+		e.Output = append(e.Output, lines...)
+	}
+	if script != nil && own.Errors == 0 && script.Errors > 0 && !script.IsSecondary && own.Signature != failure.LaunchFailed {
+		add("", script.Excerpt)
+	}
+	add("[from that task:]", own.Excerpt)
+	add("[before that:]", own.Context)
+	if script != nil {
+		add("[elsewhere in the job's output:]", slices.Concat(script.Context, script.Excerpt))
 	}
 }

@@ -25,13 +25,14 @@ func Summarize(r *api.WhyReply) Summary {
 	}
 	switch t := r.Trouble; {
 	case t == nil:
-	case t.Sentence != "": // it explains any idle GPUs
+	case t.Cause != "": // it explains any idle GPUs
 		evidence := s.Evidence
 		s = *t
 		s.Evidence = slices.Concat(t.Evidence, evidence)
 	default:
 		s.Evidence = slices.Concat(t.Evidence, s.Evidence)
 		s.NextSteps = slices.Concat(t.NextSteps, s.NextSteps)
+		s.Sentence += t.Sentence
 		s.Output = t.Output
 	}
 	noteOutsideUses(&s, r)
@@ -63,18 +64,22 @@ func noteOutsideUses(s *Summary, r *api.WhyReply) {
 	s.NextSteps = append(s.NextSteps, step)
 }
 
-// printFindings prints the sentence and the evidence of a summary. Every line of quoted output is indented, so that
+// printFindings prints the sentence, the output and the evidence of a summary. Every line of quoted output is indented, so that
 // it cannot pass for one of ours, or for a command of a mail program.
 func (p *printer) printFindings(s *Summary) {
 	p.line("%s", s.Sentence)
-	for _, line := range s.Evidence {
-		p.line("  %s", line)
+	if !s.IsExample {
+		p.printIndented("  | ", s.Output)
 	}
-	if len(s.Output) > 0 {
-		p.line("From its output:")
+	p.printIndented("  ", s.Evidence)
+	if s.IsExample {
+		p.printIndented("  | ", s.Output)
 	}
-	for _, line := range s.Output {
-		p.line("  | %s", line)
+}
+
+func (p *printer) printIndented(prefix string, lines []string) {
+	for _, line := range lines {
+		p.line("%s%s", prefix, line)
 	}
 }
 
@@ -82,7 +87,5 @@ func (p *printer) printNextSteps(s *Summary) {
 	if len(s.NextSteps) > 0 {
 		p.line("What to do:")
 	}
-	for _, line := range s.NextSteps {
-		p.line("  %s", line)
-	}
+	p.printIndented("  ", s.NextSteps)
 }

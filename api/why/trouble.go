@@ -1,6 +1,7 @@
 package why
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -19,8 +20,8 @@ type Unfinished struct {
 	Failures []api.StepFailure
 }
 
-// Trouble returns what has gone wrong so far. The summary has a cause and a sentence only if tasks of a running step
-// have failed.
+// Trouble returns what has gone wrong so far. The summary has a cause only if tasks of a running step
+// have failed. Otherwise a sentence continues that of the job.
 func Trouble(u *Unfinished, reader *Reader) *Summary {
 	e := newEnding(u.Job, reader)
 	if u.Job.State == job.Running && u.Job.Attempt.Phase == job.PhaseRunning && u.Job.Attempt.Cancel == nil {
@@ -28,7 +29,7 @@ func Trouble(u *Unfinished, reader *Reader) *Summary {
 		if step := e.postmortem.Step; step != nil && step.First != nil {
 			e.noteStep("Earlier", step)
 		}
-		e.noteFinalException()
+		e.showUnexplainedOutput()
 		e.noteUnusedNodes("has")
 	}
 	e.noteInterruptions(u.Earlier)
@@ -61,33 +62,41 @@ func (e *ending) explainDeadTasks(failures []api.StepFailure) {
 		}
 		c := e.describeStep(&job.FailedStep{ID: step.ID, First: f})
 		if e.Cause != "" {
-			e.note("Also, %s.", c.clause())
+			e.note("Also, %s.", c.mention())
 			continue
 		}
 		e.conclude("dead_task", "A task has failed", "Job %s is running, but %s.", e.reader.JobID, c.clause())
 		e.advise("If the other tasks need it, cancel the job with scancel %s. With --kill-on-bad-exit, srun ends such a step.", e.reader.JobID)
 		e.show(c)
+		e.note("It failed at %s.", e.format.date(f.At))
 	}
 }
 
-// noteFinalException quotes Reader.FinalException, unless it is explained already. It is no verdict, because the
-// traceback of a handled exception can look the same.
-func (e *ending) noteFinalException() {
-	f := e.reader.FinalException
+// showUnexplainedOutput shows the end of the script's output if no process is at fault, and either it has an error or the
+// job was stuck. It is no verdict, because an error that the program has handled can look the same.
+func (e *ending) showUnexplainedOutput() {
+	f := cmp.Or(e.reader.Output, &e.script().Finding)
 	step := e.postmortem.Step
+	isNoted := !e.job.HasOutcome() && step != nil && step.First != nil && f.Line != "" && step.First.Finding.Line == f.Line
 	switch {
-	case f == nil, e.FirstFailure != nil:
+	case e.FirstFailure != nil, isNoted, !e.reader.MayReadOutput:
 	case f.IsUnread:
-		e.note("Its output could not be read just now.")
-	case e.job.HasOutcome() || step == nil || step.First == nil || step.First.Finding.Line != f.Line:
-		e.note("Its output ends in a traceback: %s.", e.quote(f))
+		e.note("Its output could not be read.")
+	case f.Errors > 0 || f.Signature != "":
+		if f.IsException {
+			e.Sentence += " Its output ends in a traceback: " + e.quote(f) + "."
+		} else {
+			e.Sentence += " Its output ends in what looks like an error."
+		}
 		if f.IsShared {
 			e.note("If other jobs write to the same file, the error may be theirs.")
 		}
-		e.Output = f.Excerpt
 		if e.job.State == job.Completed {
 			e.advise("Unless the program has handled that, begin the script with set -eo pipefail, so that its status reflects it.")
 		}
+		e.quoteOutput(f, nil)
+	case e.job.State.IsFailure():
+		e.quoteOutput(f, nil)
 	}
 }
 
@@ -160,5 +169,5 @@ func (e *ending) describeInterruption(j *job.Job) string {
 	default:
 		attempt.decide()
 	}
-	return attempt.Sentence
+	return attempt.Sentence + attempt.unsaid
 }

@@ -179,8 +179,9 @@ func musterReportClient(proc *C.pmix_proc_t, finalized C.bool) {
 //export musterAbort
 func musterAbort(proc *C.pmix_proc_t, status C.int, done C.pmix_op_cbfunc_t, object unsafe.Pointer) C.pmix_status_t {
 	reason := fmt.Sprintf("rank %d: process aborted the MPI program with exit code %d", uint32(proc.rank), int(status))
+	client := &api.PMIClient{Rank: uint32(proc.rank)}
 	go func() {
-		activeServer.send(api.Fence{Abort: reason})
+		activeServer.send(api.Fence{Abort: reason, Client: client})
 		C.musterDone(done, object)
 	}()
 	return C.PMIX_SUCCESS

@@ -71,6 +71,18 @@ func Truncate(s string, maxBytes int) string {
 	return s[:end] + "..."
 }
 
+// Abridge is like Truncate, but removes the middle, because a long message often ends with its reason.
+func Abridge(s string, maxBytes int) string {
+	if len(s) <= maxBytes {
+		return s
+	}
+	end := len(s) - maxBytes/2
+	for end < len(s) && !utf8.RuneStart(s[end]) {
+		end++
+	}
+	return Truncate(s, maxBytes-maxBytes/2) + s[end:]
+}
+
 // Clip returns the valid UTF-8 in the first maxBytes of s. Unlike Truncate, it leaves no mark.
 func Clip(s string, maxBytes int) string { return strings.ToValidUTF8(s[:min(len(s), maxBytes)], "") }
 

@@ -1,19 +1,17 @@
 package failure
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"muster/job"
 )
 
-// Process is a task or a batch script that has ended.
+// Process is a task or a batch script.
 type Process struct {
 	Exit
 	IsScript bool
@@ -22,7 +20,7 @@ type Process struct {
 	Streams  []Stream // standard error first
 }
 
-// Exit is how a process ended.
+// Exit is how a process ended. It is zero if the process has succeeded or still runs.
 type Exit struct {
 	Code   uint32
 	Signal uint8
@@ -65,22 +63,13 @@ func NewAnalyzer(site []SiteSignature) (*Analyzer, error) {
 	return a, nil
 }
 
-var builtinAnalyzer = sync.OnceValue(func() *Analyzer {
-	a, _ := NewAnalyzer(nil) // only a site's pattern can be invalid
-	return a
-})
-
 const (
 	// A stream whose last write is older than that of the other by laggedStream was followed by further output, and
 	// by staleStream by so much that its errors are past.
 	laggedStream = 100 * time.Millisecond
 	staleStream  = pythonExit
-	// longSilence is the time after an error from which it is doubtful that the exit is its result. A shell, which has
-	// nothing to clean up, exits within shellExit of an error of its own.
-	// Python may take pythonExit to shut down its libraries.
-	longSilence = 3 * time.Second
-	pythonExit  = 30 * time.Second
-	shellExit   = 200 * time.Millisecond
+	// pythonExit is the time that Python may take to shut down its libraries after an exception.
+	pythonExit = 30 * time.Second
 	// stopSlack allows for the coarse clock of file times.
 	stopSlack = 10 * time.Millisecond
 
@@ -95,55 +84,61 @@ const (
 	lateBytes = 16 << 10
 )
 
-// Analyze returns what the output of a process says about its failure.
+// finding is a job.Finding without its excerpt.
+type finding struct {
+	job.Finding
+	focus *line // has the error; nil if none is recognized
+}
+
+// Analyze returns the end of a process's output, and the error there that has ended the process or one of its commands.
 func (a *Analyzer) Analyze(p *Process) job.Finding {
-	var streams []window
-	var report *launcherReport
-	for i := range p.Streams {
-		w := newWindow(p, &p.Streams[i])
-		if !p.IsScript { // srun writes to a task's file if that is the script's too
-			w.lines = slices.DeleteFunc(w.lines, func(l line) bool { return strings.HasPrefix(l.body, "srun: ") })
+	windows := make([]window, len(p.Streams))
+	var streams [][]line // the one that was written to last comes last
+	for i, count := 0, 0; i < len(windows); i++ {
+		windows[i] = newWindow(p, &p.Streams[i], count)
+		count += len(p.Streams[i].Tail)
+		if windows[0].following > 0 {
+			streams = append(streams, windows[i].lines)
+		} else {
+			streams = slices.Insert(streams, 0, windows[i].lines)
 		}
-		stepExit := lastIndex(w.lines, isStepExit)
-		if r := findReport(w, stepExit, p.IsScript); r != nil && report == nil && !a.hasErrorAfter(w, r.end) {
+	}
+	f, stepExit := a.recognize(p, windows)
+	if f.IsWrapper {
+		f.focus = nil
+	}
+	x := newExcerpt(streams, f.focus)
+	if f.Signature == "" && x.report != nil && x.report.number > stepExit && !p.IsStopped && (p.Signal == 0 || p.Signal == sigAbrt) {
+		f.Signature, f.Line, f.IsLikely = ProgramError, strings.TrimSpace(x.report.body+x.report.rest), true
+	}
+	f.Line = withoutScriptPath(f.Line)
+	f.Excerpt, f.Context, f.Errors = x.lines, x.context, x.errors
+	f.IsShared = p.IsShared && f.Signature != ""
+	return f.Bounded()
+}
+
+// recognize looks for a known error. stepExit is the number of the last line that belongs to a step, or -1.
+func (a *Analyzer) recognize(p *Process, windows []window) (f finding, stepExit int) {
+	var own []window
+	var report *launcherReport
+	stepExit = -1
+	for _, w := range windows {
+		at := lastIndex(w.lines, isStepExit)
+		if r := findReport(w, at, p.IsScript); r != nil && report == nil && !a.hasErrorAfter(w, r.end) {
 			report = r
 			continue
 		}
-		w.lines = w.lines[stepExit+1:] // the step's own analysis covers the rest
-		streams = append(streams, w)
-		if stepExit >= 0 {
-			break // the other stream has the step's output too, without a mark at its end
+		own = append(own, w)
+		if at >= 0 { // the step's own analysis covers the rest, which the other stream has too, without a mark at its end
+			own[len(own)-1].lines = w.lines[at+1:]
+			stepExit = w.lines[at].number
+			break
 		}
 	}
-	var finding job.Finding
 	if report != nil {
-		finding = a.explainReport(report, streams)
-	} else {
-		finding = a.scanAll(streams, p.Exit)
+		return a.explainReport(report, own), stepExit
 	}
-	finding.IsShared = p.IsShared && finding.Signature != ""
-	return finding.Bounded()
-}
-
-// FinalException returns the Python exception with which the output of a batch script ends, although the script has not
-// failed. It returns nil if there is none, or if the program has evidently handled it.
-func FinalException(s Stream, hasExited bool) *job.Finding {
-	if !bytes.Contains(s.Tail, []byte(`", line `)) && !bytes.Contains(s.Tail, []byte(tracebackHeader)) {
-		return nil
-	}
-	a := builtinAnalyzer()
-	p := &Process{Exit: Exit{IsStopped: true}, IsScript: true}
-	w := newWindow(p, &s)
-	m, _ := a.lastError(w, 1)
-	if m == nil || !m.traceback.isOutermost {
-		return nil
-	}
-	isHandled := m.hasProgress || m.traceback.isLogged() || isRecovery(m.traceback.introduction) || lastIndex(w.lines[m.at+1:], isRecovery) >= 0
-	if isHandled && (!m.traceback.isUncaught || !hasExited) {
-		return nil
-	}
-	o := a.findOrigin(w, m, 1)
-	return new(o.finding(w).Bounded())
+	return a.scanAll(own, p.Exit), stepExit
 }
 
 func isStepExit(body string) bool {
@@ -161,12 +156,15 @@ type window struct {
 	isScript   bool
 }
 
-func newWindow(p *Process, s *Stream) window {
-	w := window{lines: splitLines(s), isScript: p.IsScript}
+func newWindow(p *Process, s *Stream, firstNumber int) window {
+	w := window{lines: splitLines(s, firstNumber), isScript: p.IsScript}
+	if !p.IsScript { // srun writes to a task's file if that is the script's too
+		w.lines = slices.DeleteFunc(w.lines, func(l line) bool { return strings.HasPrefix(l.body, "srun: ") })
+	}
 	if !p.IsStopped {
 		w.silence = s.Idle
 	}
-	if p.IsStopped && p.IsScript { // Muster has written to the stream, so its time says nothing
+	if p.IsScript && (p.IsStopped || p.Exit == Exit{}) { // Muster may have written to the stream, so its time says nothing
 		isCancellation := func(l line) bool {
 			return strings.Contains(l.body, "***") && grammar().cancellation.MatchString(l.body)
 		}
@@ -193,21 +191,16 @@ func (a *Analyzer) hasErrorAfter(w window, from int) bool {
 	return a.scan(w, Exit{Code: 1}).Line != ""
 }
 
-// scanAll returns the finding of the first stream that has an error, or else the end of the first that has any lines.
-func (a *Analyzer) scanAll(streams []window, exit Exit) job.Finding {
-	var fallback job.Finding
+// scanAll returns the finding of the first stream that has an error.
+func (a *Analyzer) scanAll(streams []window, exit Exit) (f finding) {
 	for _, w := range streams {
-		finding := a.scan(w, exit)
-		if finding.Line != "" {
-			return finding
+		found := a.scan(w, exit)
+		if found.Line != "" {
+			return found
 		}
-		fallback.Earlier = cmp.Or(fallback.Earlier, finding.Earlier)
-		fallback.Before = cmp.Or(fallback.Before, finding.Before)
-		if len(fallback.Excerpt) == 0 || w.following == 0 && streams[0].following > 1 {
-			fallback.Excerpt = finding.Excerpt
-		}
+		f.Earlier = cmp.Or(f.Earlier, found.Earlier)
 	}
-	return fallback
+	return f
 }
 
 // match is a line that reports an error.
@@ -232,54 +225,30 @@ func (m *match) isEffect() bool {
 }
 
 // scan looks for the error that ended a process.
-func (a *Analyzer) scan(w window, exit Exit) job.Finding {
+func (a *Analyzer) scan(w window, exit Exit) finding {
 	status := job.ShellStatus(exit.Code, exit.Signal)
-	m, unknown := a.lastError(w, status)
-	if unknown != nil && (unknown.following > maxAfterError || exit.IsStopped || exit.Signal != 0 && exit.Signal != sigAbrt) {
-		unknown = nil
-	}
-	finding := job.Finding{Excerpt: excerpt(w.lines, len(w.lines)-1, job.MaxExcerptLines)}
-	if unknown != nil {
-		finding.Signature = ProgramError
-		finding.Line = unknown.message
-		finding.IsLikely = unknown.following > 0 || w.silence > longSilence || m != nil
-	}
+	m, hasLaterError := a.lastError(w, status)
 	if n := len(w.lines); m == nil && n > 0 && !exit.IsStopped && strings.HasPrefix(w.lines[n-1].body, "srun: error: ") {
 		// It may also be about a step that has run, whose own failure then counts.
-		return job.Finding{Signature: stepRefused, IsWrapper: true, Line: w.lines[n-1].body, Excerpt: finding.Excerpt}
+		return finding{Finding: job.Finding{Signature: stepRefused, IsWrapper: true, IsLikely: true, Line: w.lines[n-1].body}}
 	}
 	if m == nil {
-		return finding
+		return finding{}
 	}
 	isCause, isCertain := judge(m, w, exit)
-	isPassed := unknown != nil && m.following > m.signature.trailer && !(m.traceback.isOutermost && exit.Signal == sigAbrt)
+	isPassed := hasLaterError && status != 0 && !exit.IsStopped && m.following > m.signature.trailer && !(m.traceback.isOutermost && exit.Signal != 0)
 	o := a.findOrigin(w, m, status)
 	if !isCause || isPassed {
-		finding.Earlier = o.signature.Name
-		finding.Before = o.message
-		return finding
+		return finding{Finding: job.Finding{Earlier: o.signature.Name}}
 	}
-	patience := longSilence
-	switch {
-	case m.traceback.isOutermost && status == 1:
-		patience = pythonExit
-	case status == 1 && grammar().shellError.MatchString(m.body):
-		patience = shellExit
-	}
-	finding = o.finding(w)
-	if m.traceback.isLogged() && (m.following > 0 || isRecovery(m.traceback.introduction)) {
-		isCertain = false
-		if last := &w.lines[len(w.lines)-1]; last.role == ordinary {
-			finding.After = cmp.Or(finding.After, last.body)
-		}
-	}
-	finding.IsLikely = finding.IsLikely || !isCertain || o.role != exception && o.before != nil || w.silence > patience
-	return finding
+	f := o.finding()
+	isHandled := m.traceback.isLogged() && (m.following > 0 || isRecovery(m.traceback.introduction))
+	f.IsLikely = f.IsLikely || !isCertain || isHandled || w.silence > pythonExit
+	return f
 }
 
-// lastError returns the last line with a specific signature, and the last one after it that only looks like an error.
-// Either may be nil.
-func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
+// lastError returns the last line with a specific signature, or nil, and whether an unknown error is among the last lines.
+func (a *Analyzer) lastError(w window, status uint32) (known *match, hasLaterError bool) {
 	g := grammar()
 	following := w.following
 	progress := repetitions{}
@@ -307,17 +276,15 @@ func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
 		case isKnown && m.signature.signal == sigAbrt && known == nil: // the shell's report, which follows the reason
 			known = m
 		case isKnown && (known == nil || following-known.following <= m.signature.trailer):
-			return m, unknown
+			return m, hasLaterError
 		case isKnown:
-			return known, unknown
+			return known, hasLaterError
 		case l.role == indented:
 			continuations++
 			continue
-		case l.role == boxed || g.aftermath.MatchString(l.body):
+		case l.role == boxed || l.role == boilerplate || g.aftermath.MatchString(l.body):
 		default:
-			if unknown == nil && known == nil {
-				unknown = m
-			}
+			hasLaterError = hasLaterError || m != nil && known == nil && following <= maxAfterError
 			for k := i; k <= i+continuations && m == nil; k++ {
 				hasProgress = progress.add(&w.lines[k]) || hasProgress
 			}
@@ -332,7 +299,7 @@ func (a *Analyzer) lastError(w window, status uint32) (known, unknown *match) {
 			known.hasProgress = true
 		}
 	}
-	return known, unknown
+	return known, hasLaterError
 }
 
 // matchAt returns the error that the line with the given index reports, or nil.
@@ -349,10 +316,11 @@ func (a *Analyzer) matchAt(w window, at, following int, status uint32) *match {
 	for i := range a.signatures {
 		m.signature = &a.signatures[i]
 		switch s := m.signature; {
-		case s.Name == PythonException && l.role == exception:
+		case s.Name == PythonException && l.role == exception,
+			s.Name == ProgramError && l.role != indented && toneOf(l, text) == errorReport:
 			return m
 		case a.patterns[i] == nil, s.needsStatus && !slices.Contains(s.statuses, status):
-		case a.patterns[i].MatchString(text) && (s.Name != ProgramError || !grammar().failedCommand.MatchString(text)):
+		case a.patterns[i].MatchString(text):
 			return m
 		}
 	}
@@ -395,11 +363,11 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	isLast := m.following <= s.trailer
 	switch {
 	case exit.IsStopped:
-		// An MPI abort kills every rank, including the one that caused it. A process cannot react to SIGKILL,
-		// so its error message preceded the signal.
-		isAbort := s.Name == mpiAbort || s.Name == mpiError && exit.Signal == sigKill
-		return isLast && (!w.isReaction || isAbort), true
-	case m.role == boxed: // mpirun has statuses of its own
+		return isLast && !w.isReaction, true
+	case status == 0: // the script has gone on after a command that may have failed
+		isHandled := m.traceback.isLogged() || isRecovery(m.traceback.introduction) || lastIndex(w.lines[m.at+1:], isRecovery) >= 0
+		return m.traceback.isUncaught || !isHandled && (isFatal || m.role != exception && m.following <= slack), false
+	case m.role == boxed, m.role == boilerplate: // mpirun has statuses of its own
 		return isLast, true
 	case s.isSecondary && isLast: // Lightning then kills itself
 		return true, true
@@ -416,23 +384,4 @@ func judge(m *match, w window, exit Exit) (isCause, isCertain bool) {
 	}
 	// A script may turn any status into 1, and a program may print its exception and then choose a status.
 	return isLast && (status == 1 || m.role == exception), false
-}
-
-// excerpt returns the line at the given index with up to before lines that precede it, and a few that follow.
-func excerpt(lines []line, at, before int) []string {
-	const after = 3
-	isShown := func(l *line) bool { return l.role != ignored && strings.Trim(l.body, " ^~-") != "" }
-	var shown []string
-	for i := at; i >= 0 && len(shown) <= before; i-- {
-		if isShown(&lines[i]) {
-			shown = append(shown, lines[i].text)
-		}
-	}
-	slices.Reverse(shown)
-	for i := at + 1; i < min(at+1+after, len(lines)) && lines[i].role != frame; i++ {
-		if isShown(&lines[i]) {
-			shown = append(shown, lines[i].text)
-		}
-	}
-	return shown
 }

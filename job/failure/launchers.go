@@ -1,6 +1,7 @@
 package failure
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -56,7 +57,9 @@ func isAbortOfStep(lines []line, stepExit int) bool {
 	return abort >= 0 && abort < stepExit && !slices.ContainsFunc(lines[stepExit:], isMPIMessage)
 }
 
-func isMPIMessage(l line) bool { return l.role == boxed || strings.Contains(l.body, "] *** ") }
+func isMPIMessage(l line) bool {
+	return l.role == boxed || l.role == boilerplate || strings.Contains(l.body, "] *** ")
+}
 
 // findTorchrunReport reads the summary of a ChildFailedError (torch/distributed/elastic/multiprocessing/errors).
 func findTorchrunReport(lines []line) *launcherReport {
@@ -168,7 +171,7 @@ func findMPIRunReport(lines []line) *launcherReport {
 
 // explainReport finds the worker at fault. A launcher names the first that it saw exit, which may be a victim.
 // others are the remaining streams of the launcher.
-func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding {
+func (a *Analyzer) explainReport(r *launcherReport, others []window) finding {
 	byRank := map[int][]line{}
 	for _, l := range r.output.lines {
 		byRank[l.rank] = append(byRank[l.rank], l)
@@ -181,26 +184,38 @@ func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding
 		}
 	}
 	var first *job.Failure
+	var focus *line
 	for i, w := range workers {
 		f := &job.Failure{At: job.Time(i), ExitCode: w.ExitCode, Signal: w.Signal, IsStopped: i > 0 && (w.Signal == sigTerm || w.Signal == sigKill && r.hasKilled)}
-		f.Finding = a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
+		found := a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
+		f.Finding = found.Finding
 		if f.IsStopped {
 			w.Signal = 0
 		}
 		f.Finding.Worker = &w
 		if isInnocent := f.IsStopped && f.Finding.Signature == ""; !isInnocent && (first == nil || f.Precedes(first)) {
-			first = f
+			first, focus = f, found.focus
 		}
 	}
-	finding := first.Finding
-	if finding.Line == "" { // only torch.distributed labels what it prints
+	f := finding{first.Finding, focus}
+	if f.Line == "" { // only torch.distributed labels what it prints
 		unlabeled := append([]window{{lines: byRank[noRank]}}, others...)
-		finding = a.scanAll(unlabeled, Exit{Code: first.ExitCode, Signal: first.Signal})
-		finding.Worker = first.Finding.Worker
+		f = a.scanAll(unlabeled, Exit{Code: max(first.ExitCode, 1), Signal: first.Signal})
+		f.Worker = first.Finding.Worker
 	}
-	if r.signature != "" && finding.Signature == "" {
-		finding.Signature = r.signature
+	f.Signature = cmp.Or(f.Signature, r.signature)
+	if r.signature == mpiAbort || r.signature == mpiError {
+		f.Finding = WithAbort(f.Finding)
 	}
-	finding.IsLikely = finding.IsLikely || r.isLikely
-	return finding
+	f.IsLikely = f.IsLikely || r.isLikely
+	return f
+}
+
+// WithAbort returns the finding for a process that has aborted its MPI program.
+func WithAbort(f job.Finding) job.Finding {
+	f.IsAbort = true
+	if f.Signature == "" || f.Signature == ProgramError {
+		f.Signature = mpiAbort
+	}
+	return f
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"muster/internal/english"
 	"muster/job"
 )
 
@@ -21,7 +20,6 @@ type origin struct {
 	*match
 	isGuessed bool     // only its position connects it with the last error
 	outer     string   // the location of a wrapper that was printed before it
-	before    *match   // an error just before it that may be unrelated, or nil
 	after     []*match // the errors from it to the last one, the latest first
 }
 
@@ -36,7 +34,6 @@ func (a *Analyzer) findOrigin(w window, last *match, status uint32) origin {
 		isOrigin, isGuessed := false, false
 		switch {
 		case isChained && later.traceback.chaining == fromContext && isProbe(m) && !isInternal(m, later) && !o.isEffect():
-			o.before = m
 			o.isGuessed = true
 			return o
 		case isChained:
@@ -54,17 +51,10 @@ func (a *Analyzer) findOrigin(w window, last *match, status uint32) origin {
 			isOrigin = m.traceback.isOutermost || slices.Equal(m.signature.statuses, []uint32{128 + sigAbrt}) // either ends a process
 			isGuessed = !m.traceback.isUncaught
 		case m.role != exception:
-			isAnnouncement := strings.Contains(strings.ToLower(m.body), "exception") // by the logger of the traceback
-			if isAdjacent && o.role == exception && o.before == nil && !isAnnouncement {
-				o.before = m
-			}
 		case m.traceback.isOfChild && isAdjacent,
 			o.role != exception && status == 1 && m.following-later.following <= maxAfterTraceback:
 			isOrigin = true
 			isGuessed = m.signature.Name != o.signature.Name || m.traceback.isOfChild
-		case m.following-later.following <= maxAfterTraceback:
-			o.before = m
-			return o
 		default:
 			return o
 		}
@@ -117,21 +107,12 @@ func (a *Analyzer) errorsBefore(w window, last *match, status uint32) (found []*
 	return found
 }
 
-func (o *origin) finding(w window) job.Finding {
-	f := job.Finding{
-		Signature: o.signature.Name, IsSecondary: o.signature.isSecondary, IsLikely: o.isGuessed,
-		IsDisconnect: grammar().disconnect.MatchString(o.body), IsWrapper: o.isWrapper(),
-		IsException: o.role == exception && grammar().exception.MatchString(o.body),
-		Line:        o.message, Location: o.location(), After: o.consequence(), Excerpt: o.excerpt(w.lines),
-	}
-	if o.before != nil {
-		f.Before = o.before.message
-	}
-	if o.role == exception && f.Before == "" && strings.Contains(o.message, " above") { // it refers to a report before the traceback
-		header := max(lastIndex(w.lines[:o.at], isTracebackHeader), 0)
-		f.Excerpt = append(excerpt(w.lines[:header], header-1, 4), f.Excerpt...)
-	}
-	return f
+func (o *origin) finding() finding {
+	return finding{focus: o.line, Finding: job.Finding{
+		Signature: o.signature.Name, IsSecondary: o.signature.isSecondary, IsLikely: o.isGuessed || o.role != exception,
+		IsDisconnect: grammar().disconnect.MatchString(o.body), IsWrapper: o.isWrapper(), IsException: o.role == exception,
+		Line: o.message, Location: o.location(),
+	}}
 }
 
 // location returns the innermost frame in the user's code. That of a child which ran only a library is in its parent.
@@ -141,42 +122,4 @@ func (o *origin) location() string {
 		location = cmp.Or(location, m.traceback.location)
 	}
 	return cmp.Or(location, o.outer)
-}
-
-// consequence returns the last message that adds something to the origin's, or "".
-func (o *origin) consequence() string {
-	for _, m := range o.after {
-		if m.message != o.message && (o.isGuessed || !m.isEffect()) {
-			return m.message
-		}
-	}
-	return ""
-}
-
-// excerpt returns the origin with its innermost frames in the user's code, and the errors that followed.
-func (o *origin) excerpt(lines []line) []string {
-	const maxFrames, maxLater, maxLaterBytes = 2, 3, 160
-	shown := excerpt(lines, o.at, 3)
-	if o.role == exception {
-		shown = excerpt(lines, o.at, 0)
-	}
-	for i, frames, count := o.at-1, 0, 0; i >= 0 && frames < o.traceback.frames && count < maxFrames; i-- {
-		if lines[i].label != o.label || !grammar().frame.MatchString(lines[i].body) {
-			continue
-		}
-		frames++
-		if lines[i].role == userFrame || o.traceback.location == "" {
-			count++
-			if source := &lines[i+1]; source.role == frame && source.label == o.label && strings.HasPrefix(source.body, "    ") {
-				shown = slices.Insert(shown, 0, source.text)
-			}
-			shown = slices.Insert(shown, 0, lines[i].text)
-		}
-	}
-	for _, m := range slices.Backward(o.after[:min(len(o.after), maxLater)]) {
-		if !slices.Contains(shown, m.text) {
-			shown = append(shown, english.Truncate(m.text, maxLaterBytes))
-		}
-	}
-	return shown
 }

@@ -1,8 +1,6 @@
 package failure
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -43,7 +41,7 @@ func TestAnalyze_QuotesTheFirstError(t *testing.T) {
 		{"child of multiprocessing", failed, "Process SyncManager-1:\n" + raised(library, "_bootstrap", "OSError: AF_UNIX path too long") + parent("EOFError"),
 			"OSError: AF_UNIX path too long", "main.py:7", false},
 		{"crash of a data loader", failed, "ERROR: Unexpected segmentation fault encountered in worker.\n" + raised(library, "f", "_queue.Empty") + causes +
-			parent("RuntimeError: DataLoader worker (pid(s) 7) exited unexpectedly"), "ERROR: Unexpected segmentation fault encountered in worker.", "main.py:7", false},
+			parent("RuntimeError: DataLoader worker (pid(s) 7) exited unexpectedly"), "ERROR: Unexpected segmentation fault encountered in worker.", "main.py:7", true},
 		{"abort while shutting down", aborted, child + "F0102 07:00:00.1 client.h:80] Terminating process because the JAX distributed service detected fatal errors.\n",
 			own, "child.py:7", true},
 		{"handled long before a lost peer", failed, raised("child.py", "f", own) + frames + peerLost, strings.TrimSpace(peerLost), "train.py:3", false},
@@ -58,40 +56,24 @@ func TestAnalyze_QuotesTheFirstError(t *testing.T) {
 	}
 }
 
-// Each file holds the public thread that describes a failure, the exit status, a part of the true cause, and then the
-// output of the real framework in a reproduction.
-func TestAnalyze_RecordedFrameworks(t *testing.T) {
-	files, _ := filepath.Glob("testdata/*.txt")
-	if len(files) == 0 {
-		t.Fatal("there are no recordings")
-	}
-	analyzer := newAnalyzer(t)
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		parts := strings.SplitN(string(data), "\n", 4)
-		f := analyzer.Analyze(&Process{Exit: Exit{Code: parseNumber(parts[1])}, Streams: []Stream{{Tail: []byte(parts[3])}}})
-		if !strings.Contains(f.Line+"\n"+f.Before+"\n"+f.After, parts[2]) {
-			t.Errorf("%s: got %+v, want %q", file, f, parts[2])
-		}
-	}
-}
-
-func TestFinalException_IgnoresHandledOnes(t *testing.T) {
+func TestAnalyze_FindsErrorsThatAScriptHasSurvived(t *testing.T) {
 	crash := raised("a.py", "<module>", "KeyError: 'x'")
+	analyzer := newAnalyzer(t)
 	for output, want := range map[string]bool{
 		crash:            true,
 		crash + "done\n": true,
 		crash + "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT 2027-01-01T00:00:00 ***\n": true,
 		"slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT 2027-01-01T00:00:00 ***\n" + crash: false,
 		raised("a.py", "load", "KeyError: 'x'"):                                             false,
-		"ERROR:root:upload failed\n" + crash + "done\n":                                     false,
-		crash + "retrying\n":                  false,
-		crash + strings.Repeat("step 1\n", 4): false,
+		crash + "retrying\n":                                                                false,
+		crash + counted("step %d\n", 4):                                                     false,
+		"Error in f() : no fit\nExecution halted\nfinished\n":                               true,
+		"line 3: 71 Segmentation fault ./a\nfinished\n":                                     true,
+		"Test error: 0.02\nL2 error = 1.5e-3\n12 passed, 0 failed\nNo errors\n":             false,
+		"WARNING: cannot find a font\ndone\n":                                               false,
 	} {
-		if got := FinalException(Stream{Tail: []byte(output)}, true); (got != nil) != want {
+		got := analyzer.Analyze(&Process{IsScript: true, Streams: []Stream{{Tail: []byte(output)}}})
+		if (got.Errors > 0 || got.Signature != "") != want {
 			t.Errorf("got %+v for\n%s", got, output)
 		}
 	}

@@ -83,7 +83,7 @@ func (p *tracebackParser) classify(l *line) role {
 		return p.chain(fromContext)
 	case strings.HasPrefix(l.body, "Error executing job with overrides"): // Hydra removes the outer frames
 		p.upcoming.isOutermost = true
-		return ignored
+		return frame
 	case strings.Contains(l.body, tracebackHeader):
 		p.begin(false)
 		return frame
@@ -133,7 +133,7 @@ func (p *tracebackParser) classifyIndented(l *line) role {
 func (p *tracebackParser) chain(c chaining) role {
 	p.upcoming.chaining = c
 	p.upcoming.isHarmless = p.current != nil && p.current.isHarmless
-	return ignored
+	return frame
 }
 
 func (p *tracebackParser) begin(isHeadless bool) {
@@ -155,23 +155,4 @@ func (p *tracebackParser) end(l *line) role {
 	l.traceback.isUncaught = l.traceback.isUncaught || strings.Contains(l.label, "[rank")
 	l.traceback.isOutermost = l.traceback.isOutermost || l.traceback.isUncaught
 	return exception
-}
-
-// markHydraError finds the error that Hydra has printed without a traceback, given the lines before its footer.
-func markHydraError(lines []line) {
-	lines = lines[max(len(lines)-maxScannedLines, 0):]
-	start := -1
-	for i := len(lines) - 1; i >= 0 && lines[i].role != exception && lines[i].role != detail; i-- {
-		if grammar().hydraError.MatchString(lines[i].body) {
-			start = i
-		}
-	}
-	if start < 0 {
-		return
-	}
-	lines[start].role = exception
-	lines[start].traceback.isOutermost = true
-	for i := start + 1; i < len(lines); i++ {
-		lines[i].role = detail
-	}
 }

@@ -1,7 +1,7 @@
-// Package failure recognizes why a program failed, from its exit status and the end of its output.
+// Package failure chooses the output that shows why a program has failed, and recognizes some errors in it.
 //
-// A wrong answer costs the user more than none. An error therefore counts only if it is the last thing that the
-// program said and agrees with its exit status. Programs also log the errors that they survive.
+// A wrong answer costs the user more than none. Only an exception that has ended the program is certain. Any other error
+// gets a name and advice only if it is the last thing that the program said, and agrees with its exit status.
 package failure
 
 import (
@@ -60,6 +60,7 @@ const (
 	sigFpe  = 8
 	sigKill = 9
 	sigSegv = 11
+	sigPipe = 13
 	sigTerm = 15
 	sigXCPU = 24
 	sigXFsz = 25
@@ -246,14 +247,14 @@ var builtin = []Signature{
 		pattern: `There are not enough slots available`,
 	},
 	{
-		Name: mpiAbort, Title: "MPI_Abort", Phrase: "called MPI_Abort",
+		Name: mpiAbort, Title: "MPI_Abort", Phrase: "aborted the MPI program",
 		Advice:  "The program stopped itself. Its output before the abort should say why.",
 		pattern: `MPI_ABORT was invoked on rank|application called MPI_Abort`,
 	},
 	{
 		Name: mpiError, Title: "MPI error", Phrase: "had an error in an MPI call",
 		Advice:  "Check the arguments of the call that the message names. For MPI_Init, check srun --mpi.",
-		pattern: `An error occurred in MPI_|Fatal error in P?MPI_`,
+		pattern: `An error occurred in MPI_|Fatal error in (P?MPI|internal)_`,
 	},
 	{
 		Name: mpiEarlyExit, Title: "Exited without MPI_Finalize", Phrase: "exited without calling MPI_Finalize",
@@ -276,7 +277,6 @@ var builtin = []Signature{
 	},
 	{
 		Name: PythonException, Title: "Python exception", Phrase: "raised a Python exception",
-		Advice: "Correct the error that it reports.",
 	},
 	{
 		Name: killed, Title: "Killed by SIGKILL", Phrase: "had a command killed by SIGKILL",
@@ -293,14 +293,14 @@ var builtin = []Signature{
 		"Look for an integer division by zero."),
 	crash(sigAbrt, "aborted", "Aborted", "aborted", "Aborted",
 		"The program stopped itself. Its output should say why."),
+	crash(sigPipe, "broken_pipe", "Broken pipe", "was killed by SIGPIPE, because it wrote to a closed pipe", "Broken pipe",
+		"A command such as head or grep -q has stopped reading. With set -o pipefail, that fails the pipeline; add || true."),
 	crash(sigXCPU, "cpu_time_limit", "CPU time limit", "exceeded its limit on CPU time", "CPU time limit exceeded",
 		"Raise ulimit -t. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
 	crash(sigXFsz, "file_size_limit", "File size limit", "exceeded its limit on the size of a file", "File size limit exceeded",
 		"Raise ulimit -f. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
 	{
 		Name: ProgramError, Title: "Error of the program", Phrase: "reported an error",
-		Advice:  "Correct the error that it reports.",
-		pattern: `(?i:^(\S+: )?(error|fatal|panic)\b)|^[\w.]*(Error|Exception)\b.*:|\b(ERROR|FATAL|CRITICAL)\b|^F\d{4} `,
 	},
 }
 

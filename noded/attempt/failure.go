@@ -30,7 +30,7 @@ func (a *runner) examineScript(e *shepherd.Exit, timedOut bool) []byte {
 	if request.HealthTest != nil {
 		return nil
 	}
-	p := postmortem.Process{EndedAt: e.Time()}
+	p := postmortem.Process{EndedAt: e.Time(), Script: []byte(cfg.Preparer.ScriptPath(l))}
 	p.IsScript = true
 	p.Exit = failure.Exit{Code: e.Status, Signal: uint8(e.Signal), IsStopped: timedOut}
 	stdout, stderr := launch.OutputPaths(cfg.Node, l, &request.Batch)

@@ -24,7 +24,6 @@ type taskEnd struct {
 	// at is when it exited or, if isStopped, when the step was told to end. The event loop sets these.
 	at        time.Time
 	isStopped bool
-	isKilled  bool // it was stopped with SIGKILL alone, even if it exited before the signal arrived
 
 	exit         *api.TaskExit
 	outputFrom   shepherd.Offsets
@@ -43,7 +42,6 @@ func (t *task) noteEnd(e *shepherd.Event) {
 	if stopped := t.step.stoppedAt; !stopped.IsZero() && (isTerminated || stopped.Before(t.end.at)) {
 		t.end.at = stopped
 		t.end.isStopped = true
-		t.end.isKilled = t.step.killedAtOnce
 	}
 }
 
@@ -69,7 +67,7 @@ func (st *step) markStopped(sig unix.Signal) {
 
 // launchFinding describes why a task could not be launched.
 func launchFinding(f *shepherd.Failure) job.Finding {
-	finding := job.Finding{Signature: failure.LaunchFailed, Line: f.Text, Excerpt: []string{f.Text}}
+	finding := job.Finding{Signature: failure.LaunchFailed, Line: f.Text}
 	switch errno := syscall.Errno(f.Errno); {
 	case f.Fault == shepherd.FaultAborted:
 		return job.Finding{}
@@ -176,12 +174,18 @@ func (st *step) findFirstFailure(ctx context.Context, ended []*task) *job.Failur
 	return first
 }
 
+// hasAborted reports whether the PMI server has seen the task abort the MPI program.
+func (t *task) hasAborted() bool {
+	by := t.step.abortedBy.Load()
+	return by != nil && by.Rank == t.step.start.TaskOffset+t.rank
+}
+
 // describeEnd gathers the output of a task that has run.
 func (t *task) describeEnd() postmortem.Process {
 	p := postmortem.Process{EndedAt: t.end.at}
 	p.Exit = failure.Exit{Code: t.end.exit.Status, Signal: t.end.exit.Signal, IsStopped: t.end.isStopped}
-	if t.end.isKilled && p.Signal == 0 { // its last output is no reaction to the signal, as for a task that died of it
-		p.Exit = failure.Exit{Signal: uint8(unix.SIGKILL), IsStopped: true}
+	if t.hasAborted() { // it is then killed with the others, or crashes, so its status means nothing
+		p.Exit = failure.Exit{Code: 1}
 	}
 	if t.pid == 0 {
 		return p
@@ -211,8 +215,11 @@ func (t *task) newFailure(finding job.Finding) *job.Failure {
 	if t.end.finding.Signature != "" {
 		finding = t.end.finding
 	}
+	if t.hasAborted() {
+		finding = failure.WithAbort(finding)
+	}
 	exit := t.end.exit
-	isStopped := t.end.isStopped && exit.Signal != job.OOMSignal
+	isStopped := t.end.isStopped && !finding.IsAbort && exit.Signal != job.OOMSignal
 	if isStopped && (finding.Signature == "" || finding.IsSecondary) {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/internal/clock"
-	"muster/job/failure"
+	"muster/job"
 	"muster/noded/shepherd"
 )
 
@@ -24,22 +24,14 @@ func TestNoteEnd_TaskThatDiesOfSignalAtOnceIsStopped(t *testing.T) {
 	}
 }
 
-// A rank that aborts an MPI program exits while srun's SIGKILL is on its way, and either may come first.
-func TestDescribeEnd_TaskThatExitsAheadOfSIGKILLCountsAsKilled(t *testing.T) {
-	for afterSIGTERM, want := range map[bool]failure.Exit{
-		false: {Signal: uint8(unix.SIGKILL), IsStopped: true},
-		true:  {Code: 6, IsStopped: true},
-	} {
-		task := &task{step: &step{}}
-		if afterSIGTERM {
-			task.step.markStopped(unix.SIGTERM)
-		}
-		task.step.markKilled()
-		task.step.stoppedAt = task.step.stoppedAt.Add(-time.Second) // before the rounded exit time
-		task.noteEnd(&shepherd.Event{Exited: &shepherd.Exit{Status: 6, EndMS: clock.MonotonicMS()}})
-		task.end.exit = &api.TaskExit{Status: 6}
-		if got := task.describeEnd().Exit; got != want {
-			t.Errorf("afterSIGTERM = %v: got %+v, want %+v", afterSIGTERM, got, want)
+// A rank that aborts an MPI program is killed with the others, or crashes.
+func TestNewFailure_BlamesTheTaskThatAborted(t *testing.T) {
+	st := &step{runner: &Runner{cfg: Config{LeaderNow: time.Now}}, start: &api.StepStart{TaskOffset: 2}, grant: &api.Grant{}, nodeGrant: &api.GrantNode{}}
+	st.abortedBy.Store(&api.PMIClient{Rank: 3})
+	for rank, want := range []bool{false, true} {
+		task := &task{step: st, rank: uint32(rank), end: taskEnd{isStopped: true, exit: &api.TaskExit{Signal: uint8(unix.SIGSEGV)}}}
+		if f := task.newFailure(job.Finding{}); (f != nil) != want || want && (!f.Finding.IsAbort || f.IsStopped || f.Task != 3) {
+			t.Errorf("rank %d: got %+v", rank, f)
 		}
 	}
 }
@@ -51,7 +43,7 @@ func TestNoteSignal_TaskThatIsKilledWithItsJobHasNotFailed(t *testing.T) {
 	r.steps.add(task.step)
 	r.NoteSignal(task.step.attemptKey(), nil, unix.SIGKILL)
 	task.noteEnd(&shepherd.Event{Exited: &shepherd.Exit{Signal: uint32(unix.SIGKILL), EndMS: clock.MonotonicMS() - 2}})
-	if !task.end.isStopped || !task.end.isKilled {
-		t.Errorf("got %+v, want a task that was stopped with SIGKILL", task.end)
+	if !task.end.isStopped {
+		t.Errorf("got %+v, want a task that was stopped", task.end)
 	}
 }

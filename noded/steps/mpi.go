@@ -135,6 +135,7 @@ func rankToNode(w *api.World) ([]int, error) {
 func (st *step) sendFence(m *api.Fence) {
 	if m.Abort != "" {
 		st.runner.cfg.Log.Info("aborting MPI program", "job", st.grant.Job, "step", st.grant.Step, "reason", m.Abort)
+		st.abortedBy.CompareAndSwap(nil, m.Client)
 	}
 	st.send(&api.StepEvent{Fence: m})
 }

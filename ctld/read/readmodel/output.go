@@ -98,9 +98,9 @@ const (
 	lateOutput = 5 * time.Second
 )
 
-// finalException reads the exception with which the output of a script ends, or returns nil. Nodes examine only the
+// examineOutput analyzes the end of the output of a script, or returns nil if the caller may not read it. Nodes examine only the
 // scripts that fail, so that the others cost nothing until their owner asks. It needs the leader.
-func (v *Jobs) finalException(ctx context.Context, r *service.Request, j *job.Job) (*job.Finding, error) {
+func (v *Jobs) examineOutput(ctx context.Context, r *service.Request, j *job.Job) (*job.Finding, error) {
 	record := NewJobs(v.core, v.snap, api.JobRequest|api.JobAllocated).Record(j)
 	if !MayQuoteOutput(v.snap, r, j) || j.Request.Interactive || j.Imported || j.Het.Offset > 0 || record.BatchHost == "" {
 		return nil, nil
@@ -123,11 +123,15 @@ func (v *Jobs) finalException(ctx context.Context, r *service.Request, j *job.Jo
 	if written.Add(time.Second) < j.Times.AttemptStart() || j.HasOutcome() && written > j.Times.End.Add(lateOutput) { // by another run
 		return nil, nil
 	}
-	finding := failure.FinalException(failure.Stream{Tail: chunk.Data, IsPartial: chunk.Offset > 0}, j.HasOutcome())
-	if pattern := cmp.Or(j.Request.Batch.Stderr, j.Request.Batch.Stdout); finding != nil && pattern != "" {
-		finding.IsShared = !env.PatternNamesJob(pattern)
+	analyzer, err := failure.NewAnalyzer(v.snap.Cluster().FailureSignatures)
+	if err != nil {
+		return nil, err
 	}
-	return finding, nil
+	pattern := cmp.Or(j.Request.Batch.Stderr, j.Request.Batch.Stdout)
+	return new(analyzer.Analyze(&failure.Process{
+		IsScript: true, IsShared: pattern != "" && !env.PatternNamesJob(pattern),
+		Streams: []failure.Stream{{Tail: chunk.Data, IsPartial: chunk.Offset > 0}},
+	})), nil
 }
 
 // MayQuoteOutput reports whether an explanation may quote the output of j. Only the owner and root see that, because a

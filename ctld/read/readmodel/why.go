@@ -33,8 +33,8 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 	j := unfinishedRecord(found)
 	if j == nil {
 		var final *job.Finding
-		if j := why.Decisive(found); why.WantsFinalException(j) && (j.Array.JobID == 0 || len(found) == 1) {
-			if final, err = v.finalException(ctx, r, j); err != nil {
+		if j := why.Decisive(found); why.WantsOutput(j) && (j.Array.JobID == 0 || len(found) == 1) {
+			if final, err = v.examineOutput(ctx, r, j); err != nil {
 				return nil, err
 			}
 		}

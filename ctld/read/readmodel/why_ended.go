@@ -75,7 +75,7 @@ func (v *Jobs) fillTrouble(ctx context.Context, r *service.Request, reply *api.W
 		reply.FailedTasks = why.DescribeFailures(LatestAttempts(attempts), reader.MayReadOutput)
 	}
 	if a := reply.Activity; a != nil && a.Activity == api.ActivityRunning && a.Unreachable == "" {
-		if reader.FinalException, err = v.finalException(ctx, r, j); err != nil {
+		if reader.Output, err = v.examineOutput(ctx, r, j); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func ExplainToOwner(ctx context.Context, core service.Core, e *job.MailEvent) (s
 }
 
 // explainEnded explains a job whose records, one for each task or component, have all ended. For final, see
-// why.Reader.FinalException.
+// why.Reader.Output.
 func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string, final *job.Finding) *api.WhyReply {
 	j := why.Decisive(records)
 	isArray := j.Array.JobID != 0 && len(records) > 1
@@ -140,7 +140,7 @@ func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string,
 		j = cmp.Or(why.TypicalFailure(records, MayQuoteOutput(v.snap, r, j)), j)
 	}
 	reader := newReader(v.snap, r, j, zone)
-	reader.FinalException = final
+	reader.Output = final
 	reply := &api.WhyReply{
 		Job: displayID(j), State: j.State, Zone: zone, Ended: why.Ended(j, reader),
 		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j),

@@ -264,3 +264,8 @@ func (p *Preparer) scriptSpec(a *hook.Attempt, req *job.Request, script string, 
 func ShepherdLease(l *pb.Launch, tracker Tracker) shepherd.Lease {
 	return shepherd.Lease{Duration: time.Duration(l.LeaseS) * time.Second, FreezerFile: tracker.FreezerFile()}
 }
+
+// ScriptPath returns the path of the copy of a batch script that an attempt runs.
+func (p *Preparer) ScriptPath(l *pb.Launch) string {
+	return p.cfg.Spool.ScriptPath(hook.KeyOf(l.Attempt))
+}

@@ -140,8 +140,11 @@ func (d *Dir) WriteScript(k shepherd.Key, script []byte, uid, gid uint32) (strin
 	if err := owneddir.CreateFileFor(dir, scriptName, script, 0o500, uid, gid); err != nil {
 		return "", fmt.Errorf("write script of job %s: %w", k, err)
 	}
-	return filepath.Join(d.JobDir(k), scriptName), nil
+	return d.ScriptPath(k), nil
 }
+
+// ScriptPath returns the path of an attempt's batch script.
+func (d *Dir) ScriptPath(k shepherd.Key) string { return filepath.Join(d.JobDir(k), scriptName) }
 
 // createJobDir returns a handle to a new, empty job directory.
 func (d *Dir) createJobDir(k shepherd.Key) (*os.Root, error) {

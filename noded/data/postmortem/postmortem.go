@@ -31,7 +31,7 @@ const (
 	// maxHelpersPerUser counts the helpers that have not exited, which a stalled file server can delay forever.
 	maxHelpersPerUser = 4
 	// maxFindingBytes exceeds the JSON of a job.Finding.
-	maxFindingBytes = 16 << 10
+	maxFindingBytes = 32 << 10
 )
 
 // User is the identity with which output is read.
@@ -44,6 +44,7 @@ type User struct {
 type Process struct {
 	failure.Process // its Streams are those that noded has relayed
 	Files           []File
+	Script          []byte // the path of the batch script, if this is one
 	// EndedAt is when it exited or, if it was stopped, when that began.
 	EndedAt time.Time
 }
@@ -161,5 +162,5 @@ func WithWrapperError(examined job.Finding, wrapperError string) job.Finding {
 	if wrapperError == "" {
 		return examined
 	}
-	return job.Finding{Signature: failure.LaunchFailed, Line: wrapperError, Excerpt: examined.Excerpt}.Bounded()
+	return job.Finding{Signature: failure.LaunchFailed, Line: wrapperError, Excerpt: examined.Excerpt, Context: examined.Context}.Bounded()
 }

@@ -26,3 +26,19 @@ func TestExamine_GivesUpOnStuckHelper(t *testing.T) {
 		t.Errorf("got %+v after %s, want only the first to be unread", findings, elapsed)
 	}
 }
+
+func TestRedirectsErrors(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "script")
+	for script, want := range map[string]bool{
+		"train > train.log 2>&1": true, "train 2>> /data/$ID.err": true, "train &> log": true, "train >& log": true,
+		"train > train.log": false, "train 2>&1 | tee log": false, "rm x 2> /dev/null": false, "rm x >/dev/null 2>&1": false,
+		"# train 2> log": false, "echo x >&2": false, "exec 2> >(tee log)": false,
+	} {
+		if err := os.WriteFile(path, []byte("#!/bin/bash\n"+script+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := redirectsErrors([]byte(path)); got != want {
+			t.Errorf("%s: got %t", script, got)
+		}
+	}
+}

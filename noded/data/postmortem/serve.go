@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"regexp"
 	"slices"
 	"time"
 
@@ -51,8 +52,17 @@ func Serve(in io.Reader, out io.Writer) error {
 		}
 		findings[i] = analyzer.Analyze(&p.Process)
 		findings[i].IsUnread = hasFailed && len(findings[i].Excerpt) == 0
+		findings[i].IsRedirected = len(p.Script) > 0 && redirectsErrors(p.Script)
 	}
 	return json.NewEncoder(out).Encode(findings)
+}
+
+// redirectsErrors reports whether a command of a shell script writes its standard error to a file. That only qualifies
+// the answer, so a script that cannot be read counts as one that does not.
+func redirectsErrors(path []byte) bool {
+	script, err := readFile(&File{Path: path, MaxBytes: MaxTailBytes}, time.Time{})
+	const file = `\s*([^\s&>(/]|/[^d]|/d[^e])` // not a descriptor, a process or a device
+	return err == nil && regexp.MustCompile(`(?m)^[^#\n]*((\s2|&)>>?`+file+`|>&\s*[^\s\d-]|>`+file+`.*\s2>&1)`).Match(script.Tail)
 }
 
 func readFile(file *File, endedAt time.Time) (failure.Stream, error) {

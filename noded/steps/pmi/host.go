@@ -74,7 +74,7 @@ type HostMessage struct {
 	Fence *Fence `wire:"1"`
 	Abort string `wire:"2"` // if set, the reason to terminate the program
 	Acked uint64 `wire:"3"` // Fence.Number of the last result received
-	// Client reports that a process has initialized or finalized PMI.
+	// Client reports that a process has initialized or finalized PMI or, with Abort, that it has asked for that.
 	Client *Client `wire:"4"`
 }
 
@@ -141,16 +141,16 @@ func (h *host) serveTask(l *net.UnixListener, rank int) {
 		return // the task never started
 	}
 	if err := h.server.Serve(c, rank, nil); errors.Is(err, ErrAborted) {
-		h.abort(err)
+		h.abort(err, &Client{Rank: uint32(rank)})
 		// Keep the connection open, or the process would continue after the abort.
 		return
 	}
 	c.Close()
 }
 
-// abort asks noded to terminate the program.
-func (h *host) abort(reason error) {
-	h.conn.Send("", encodeMessage(HostMessage{Abort: reason.Error()}))
+// abort asks noded to terminate the program. by is the process that wants that, or nil.
+func (h *host) abort(reason error, by *Client) {
+	h.conn.Send("", encodeMessage(HostMessage{Abort: reason.Error(), Client: by}))
 }
 
 // encodeMessage returns a function that encodes msg with the current acknowledgment number.
@@ -173,6 +173,6 @@ func (h *host) handleFenceResult(result *Fence) {
 		return
 	}
 	if err := h.server.CompleteFence(name, result.Pairs); err != nil {
-		h.abort(err)
+		h.abort(err, nil)
 	}
 }
