@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"muster/api"
@@ -243,6 +244,8 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 	s := failure.Lookup(finding.Signature, e.reader.Signatures)
 	mayQuote := e.reader.MayReadOutput && finding.Line != ""
 	switch {
+	case finding.Signature == failure.ProgramError && c.cause != CauseUnknown: // the signal says more
+		return c
 	case finding.IsException, !finding.IsLikely:
 		c.phrase = s.Phrase
 		c.isLikely, c.isGuessed = finding.IsLikely || finding.IsShared, false
@@ -296,6 +299,8 @@ func (e *ending) describeEnd(c *culprit, f *job.Failure) {
 		if crash, isCrash = failure.OfSignal(uint8(code - 128)); isCrash {
 			c.set(crash.Name, crash.Title, c.phrase, crash.Advice)
 			c.isGuessed = true
+		} else if code == 128+uint32(syscall.SIGKILL) {
+			c.advice = "No limit of the job was reached. Look for a program that sends SIGKILL, such as timeout or a launcher."
 		}
 	}
 }

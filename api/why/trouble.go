@@ -86,7 +86,7 @@ func (e *ending) showUnexplainedOutput() {
 		if f.IsException {
 			e.Sentence += " Its output ends in a traceback: " + e.quote(f) + "."
 		} else {
-			e.Sentence += " Its output ends in what looks like an error."
+			e.Sentence += " The end of its output has what looks like an error."
 		}
 		if f.IsShared {
 			e.note("If other jobs write to the same file, the error may be theirs.")

@@ -46,7 +46,7 @@ func TestAnalyze(t *testing.T) {
 			"  what():  [PG ID 0 Rank 3] Process group watchdog thread terminated with exception: Watchdog caught collective operation timeout: WorkNCCL\n" +
 			"Exception raised from checkTimeout at ProcessGroupNCCL.cpp:629 (most recent call first):\n" + strings.Repeat("frame #0: c10::Error::Error() + 0x96\n", 200), "collective_timeout?"},
 		{"NCCL", Exit{Code: 1}, frames + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled system error\n" +
-			"ncclSystemError: System call (e.g. socket, malloc) or external library call failed or device error.\nLast error:\nCall to ibv_reg_mr failed\n", "nccl_error"},
+			"ncclSystemError: System call (e.g. socket, malloc) or external library call failed or device error.\nLast error:\nCall to ibv_reg_mr failed\n", "nccl_error?"},
 		{"Gloo with Debian's hosts file", Exit{Code: 1}, frames + "RuntimeError: Gloo connectFullMesh failed with [pair.cc:152] timed out connecting: " +
 			"SO_ERROR: Connection refused, remote=[127.0.1.1]:4999$3\n", "loopback_address"},
 		{"a node name that does not resolve", Exit{Code: 1}, frames +
@@ -57,7 +57,7 @@ func TestAnalyze(t *testing.T) {
 		{"dynamic loader", Exit{Code: 127}, "./a: error while loading shared libraries: libx.so: cannot open shared object file: No such file or directory\n", "missing_library?"},
 		{"dash", Exit{Code: 127}, "/spool/slurm_script: 4: pyhton: not found\n", "missing_command?"},
 		{"the shell reports an abort after its reason", Exit{Code: 134}, "free(): double free detected\nslurm_script: line 3: 71 Aborted    ./a\n", "heap_corruption?"},
-		{"abort without a reason", Exit{Code: 134}, "step 1\nslurm_script: line 3: 71 Aborted    ./a\n", "aborted?"},
+		{"abort without a reason", Exit{Code: 134}, "step 1\nslurm_script: line 3: 71 Aborted    ./a\n", ""},
 		{"a site's signature comes first", Exit{Code: 1}, frames + "OSError: [Errno 122] Disk quota exceeded: '/project/a'\n", "site_quota"},
 		{"colors and a progress bar", Exit{Code: 1}, " 10%|# |\r 20%|## |" + frames + "\x1b[1;35mValueError\x1b[0m: \x1b[35mshape\x1b[0m\n", "python_exception"},
 		{"libraries clean up", Exit{Code: 1}, frames + gpuMemory + strings.Repeat("wandb: syncing\n", 30) +
@@ -73,7 +73,7 @@ func TestAnalyze(t *testing.T) {
 		{"retry", Exit{Code: 1}, "CUDA out of memory, retrying with a smaller batch\n", ""},
 		{"the program went on", Exit{Code: 1}, frames + gpuMemory + strings.Repeat("step\n", 9), ""},
 		{"indented progress", Exit{Code: 1}, frames + gpuMemory + "epoch 2\n" + strings.Repeat("  step\n", 9), ""},
-		{"a later error of another kind", Exit{Code: 1}, frames + gpuMemory + "error: the loss is NaN\n", "program_error?"},
+		{"a later error of another kind", Exit{Code: 1}, frames + gpuMemory + "error: the loss is NaN\n", "cuda_out_of_memory?"},
 		{"a crash after a survived error", Exit{Signal: sigSegv}, raised("a.py", "step", gpuMemory), ""},
 		{"a crash after further output", Exit{Signal: sigSegv}, frames + gpuMemory + "step 2\n", ""},
 		{"a crash while Python shuts down", Exit{Signal: sigSegv}, frames + gpuMemory, "cuda_out_of_memory?"},

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"muster/internal/english"
 )
 
 // This file chooses the output to show. It knows no language: it folds away what cannot be a message, and judges the rest
@@ -12,17 +14,13 @@ import (
 
 // Bounds on the excerpt, in lines.
 const (
-	tailLines    = 20  // of each stream, which are always shown, unless they are folded
-	messageLines = 6   // shown from the message on, however long ago that was
-	contextLines = 2   // shown before the message
-	maxEntries   = 150 // examined in each stream, after folding
-)
-
-// The most ordinary lines that may separate an error or a complaint from the end, and from the next one of the same failure.
-const (
-	errorReach     = 30
-	complaintReach = 6
-	errorGap       = 2
+	tailLines      = 20  // of each stream, which are always shown, unless they are folded
+	messageLines   = 6   // shown from the message on, however long ago that was
+	contextLines   = 2   // shown before the message
+	maxEntries     = 150 // examined in each stream, after folding
+	errorReach     = 30  // ordinary lines that may separate an error from the end
+	complaintReach = 6   // the same for a complaint
+	errorGap       = 2   // ordinary lines between two errors of one failure
 )
 
 // tone is how much a line sounds like the reason for a failure.
@@ -43,24 +41,26 @@ var complaintWords = strings.Split("error|exception| fatal| panic| critical| fai
 	" not found | no such | not exist| doesn t | invalid | illegal | denied | refused | missing | unknown | unrecogni| undefined | unexpected|"+
 	" unsupported | not supported | not allowed | not permitted | not installed | not enough | insufficient | too many | too large | too small |"+
 	" exceed| out of memory | out of range | out of bounds | no space | must | mismatch| incompatible | corrupt| truncated | bad | nan | diverg|"+
-	" not converge| timed out | abort| died | killed | assertion | unbound | fault | violation | stopping ", "|")
+	" not converge| timed out | abort| died | killed | assertion | unbound | fault | violation | stopping | double free | already in use | attempt to | overflow ", "|")
 
 func toneOf(l *line, text string) tone {
 	g := grammar()
+	text = english.Abridge(text, maxWordingBytes)
 	words := " " + strings.Join(strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) }), " ") + " "
-	isComplaint := slices.ContainsFunc(complaintWords, func(word string) bool { return strings.Contains(words, word) }) && !g.measure.MatchString(text)
+	isMeasure := g.measure.MatchString(text)
+	isComplaint := slices.ContainsFunc(complaintWords, func(word string) bool { return strings.Contains(words, word) }) && !isMeasure
 	report := g.errorReport.FindStringIndex(text)
-	isWarning := l.role == ignored || isRecovery(text) || g.warning.MatchString(text[:append(report, len(text))[0]])
+	isWarning := l.role == harmless || g.recovery.MatchString(text) || g.warning.MatchString(text[:append(report, len(text))[0]])
 	switch {
-	case g.consequence.MatchString(text):
+	case l.role == exception && (g.wrapper.MatchString(text) || g.disconnect.MatchString(text)), l.role != exception && g.consequence.MatchString(text):
 		return consequence
 	case l.role == exception && l.traceback.isOutermost && !l.traceback.isLogged():
 		return errorReport
 	case l.role == exception, isWarning && isComplaint:
 		return warning
-	case isWarning, l.role == frame, l.role == userFrame, g.hint.MatchString(text):
+	case isWarning, g.hint.MatchString(text):
 		return aside
-	case report != nil && !g.measure.MatchString(text):
+	case report != nil && !isMeasure:
 		return errorReport
 	case isComplaint:
 		return complaint
@@ -80,31 +80,20 @@ type entry struct {
 
 func (e *entry) indent() int { return len(e.body) - len(strings.TrimLeft(e.body, " ")) }
 
-// fold returns the last lines of a stream without frames, the noise of launchers, rules and repetitions. Of the traceback
-// of focus, which may be nil, it keeps the innermost frame in the user's code.
-func fold(lines []line, focus *line) []entry {
+// fold returns the last lines of a stream without frames, the noise of launchers, rules and repetitions.
+func fold(lines []line) []entry {
 	var entries []entry // the latest first
-	wantsFrame := false
 	for i := len(lines) - 1; i >= 0 && len(entries) < maxEntries; i-- {
 		l := &lines[i]
+		if l.role == frame || l.role == userFrame || l.role == boilerplate || grammar().launcher.MatchString(l.body) ||
+			!strings.ContainsFunc(l.body, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
+			continue
+		}
 		e := entry{line: l, pattern: patternOf(l.body), isRecent: len(lines)-i <= tailLines}
-		n := len(entries)
-		switch {
-		case focus != nil && l.number == focus.number:
-			wantsFrame = focus.traceback.location != ""
-		case wantsFrame && l.role == userFrame && l.label == focus.label:
-			wantsFrame = false
-			if source := &lines[i+1]; source.role == frame && source.label == l.label && strings.HasPrefix(source.body, "    ") {
-				entries = append(entries, entry{line: source})
-			}
-		case l.role == frame, l.role == userFrame, l.role == boilerplate, grammar().launcher.MatchString(l.body),
-			!strings.ContainsFunc(l.body, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }):
-			continue
-		case n == 0 || focus != nil && entries[n-1].number == focus.number:
-		case entries[n-1].body == l.body && entries[n-1].similar == 0:
-			continue
-		case n > 1 && entries[n-1].pattern == e.pattern && entries[n-2].pattern == e.pattern: // keep the last two, and count the rest
-			entries[n-1].similar++
+		switch n := len(entries); {
+		case n == 0 || entries[n-1].role == exception:
+		case l.role != exception && entries[n-1].pattern == e.pattern && (entries[n-1].body == l.body || n > 1 && entries[n-2].pattern == e.pattern):
+			entries[n-1].similar++ // the last two of a run remain
 			continue
 		case announces(l, &entries[n-1]):
 			e.rest = " " + strings.TrimSpace(entries[n-1].body) + entries[n-1].rest
@@ -155,10 +144,12 @@ func setTones(entries []entry) {
 			e.tone = consequence
 		case isUsage && (e.indent() > 0 || e.tone != errorReport), i > 0 && e.indent() > 1 && e.tone == plain && entries[i-1].tone == aside:
 			e.tone = aside
-		case e.tone == plain && recurrences[e.pattern] > 3 && strings.ContainsAny(e.body, "0123456789"):
+		case e.tone == plain && recurrences[e.pattern] > 3:
 			e.tone = progress
 		case e.tone == errorReport:
 			isUsage = false
+		case e.tone == consequence && i > 0 && entries[i-1].tone == complaint: // that confirms it
+			entries[i-1].tone = errorReport
 		}
 	}
 }
@@ -167,25 +158,13 @@ func setTones(entries []entry) {
 // reports whether they show that the program went on.
 func distance(entries []entry, from int) (lines int, hasProgress bool) {
 	for _, e := range entries[from+1:] {
-		if e.indent() <= entries[from].indent() && (e.tone == plain || e.tone == progress) {
+		isBelow := e.role == detail || e.role == boxed || e.indent() > entries[from].indent() && entries[from].role != exception
+		if !isBelow && (e.tone == plain || e.tone == progress) {
 			lines++
 			hasProgress = hasProgress || e.tone == progress
 		}
 	}
 	return lines, hasProgress
-}
-
-// lastMessage returns the index of the last error or complaint that is close to the end, or -1.
-func lastMessage(entries []entry) int {
-	for i, e := range slices.Backward(entries) {
-		if e.tone < complaint {
-			continue
-		}
-		if lines, hasProgress := distance(entries, i); !hasProgress && (lines <= complaintReach || e.tone == errorReport && lines <= errorReach) {
-			return i
-		}
-	}
-	return -1
 }
 
 // firstMessage goes back from an error or complaint to the first of the same failure, which usually causes the others.
@@ -199,7 +178,7 @@ func firstMessage(entries []entry, last, reach int) int {
 		gap, hasProgress := distance(entries[:first], i)
 		switch earlier, later := entries[i].tone, entries[first].tone; {
 		case hasProgress:
-		case earlier == errorReport && gap <= reach, earlier == complaint && later == complaint && gap <= errorGap:
+		case earlier == errorReport && gap <= reach, earlier == complaint && (later == complaint || entries[first].role == exception) && gap <= errorGap:
 			first = i
 			if earlier == errorReport {
 				reach = errorGap
@@ -207,109 +186,112 @@ func firstMessage(entries []entry, last, reach int) int {
 			if strings.HasPrefix(entries[last].body, "Caused by") { // such a chain ends with its origin
 				return first
 			}
-		case i == first-1 && later == errorReport && entries[first].role != exception: // pip warns of the reason, and then gives up
+		case later == errorReport && entries[first].role != exception && (i == first-1 || earlier == complaint && gap == 0): // pip warns, then gives up
 			return i
 		}
 	}
 	return first
 }
 
-// findStart returns the index at which the excerpt begins, and that of the message, which is -1 if nothing sounds like one.
-// focus is an error that has been recognized as the cause, or nil.
+func isContent(e entry) bool { return e.tone != aside && e.tone != consequence && e.tone != warning }
+
+// findStart returns the index at which the excerpt begins, and that of the message, which is -1 if nothing near the end
+// sounds like one. focus is an error that has been recognized as the cause, or nil.
 func findStart(entries []entry, focus *line) (start, message int) {
-	isContent := func(e entry) bool { return e.tone != aside && e.tone != consequence && e.tone != warning }
 	message = slices.IndexFunc(entries, func(e entry) bool { return focus != nil && e.number == focus.number && e.tone != consequence })
-	if message < 0 {
-		message = lastMessage(entries)
+	for i := len(entries) - 1; i >= 0 && message < 0; i-- {
+		if tone := entries[i].tone; tone >= complaint {
+			if lines, hasProgress := distance(entries, i); !hasProgress && (lines <= complaintReach || tone == errorReport && lines <= errorReach) {
+				message = i
+			}
+		}
 	}
 	switch {
-	case message >= 0 && entries[message].role == exception && slices.ContainsFunc(entries[message+1:], isContent):
-		return message, message // the headline has its first line
-	case message >= 0 && entries[message].role == exception:
-		start = firstMessage(entries, message, tailLines)
-	case message >= 0 && entries[message].tone == errorReport:
-		start = firstMessage(entries, message, errorGap)
-	case message >= 0:
-		start = firstMessage(entries, message, complaintReach)
+	case message < 0:
+	case entries[message].role == exception && slices.ContainsFunc(entries[message+1:], isContent):
+		return message, message // the headline has only its first line
+	case entries[message].role == exception:
+		return firstMessage(entries, message, tailLines), message
+	case entries[message].tone == errorReport:
+		return firstMessage(entries, message, errorGap), message
 	default:
-		start = lastEntry(entries, isContent)
-		// Buffered progress may be written after the error, when the program exits.
-		if report := lastEntry(entries, func(e entry) bool { return e.tone == errorReport }); report >= 0 && (start == report || entries[start].tone == progress) {
-			return report, -1
-		}
+		return firstMessage(entries, message, complaintReach), message
 	}
-	if start < 0 {
-		return max(len(entries)-2, 0), -1
+	// Progress may follow the error if it was buffered, or comes from another rank or from cleaning up.
+	last := lastOf(entries, isContent)
+	earlier := lastOf(entries, func(e entry) bool { return e.tone == errorReport || e.tone == complaint && e.isRecent })
+	if earlier >= 0 && slices.ContainsFunc(entries[earlier:], func(e entry) bool { return e.tone == progress && firstWord(e.body) == firstWord(entries[last].body) }) {
+		return firstMessage(entries, earlier, errorGap), -1
 	}
-	// A message of one line leaves room for what it is about, such as its frame.
-	isAlone := !slices.ContainsFunc(entries[start+1:], func(e entry) bool { return isContent(e) || e.tone == warning })
-	if isAlone && start > 0 {
-		start--
-		if start > 0 && entries[start].role == frame {
-			start--
-		}
+	if end := lastOf(entries, func(e entry) bool { return e.tone == consequence && e.indent() == 0 }); end > 0 && len(entries)-end < errorReach && entries[max(last, 0)].tone != progress {
+		last = lastOf(entries[:end], isContent) // what follows is a summary, or cleans up
 	}
-	return start, message
+	return max(last, 0), -1
 }
 
-// lastEntry returns the index of the last entry that matches, or -1.
-func lastEntry(entries []entry, match func(entry) bool) int {
-	i := len(entries) - 1
-	for i >= 0 && !match(entries[i]) {
+func firstWord(body string) string {
+	word, _, _ := strings.Cut(strings.TrimSpace(body), " ")
+	return patternOf(word)
+}
+
+// lastOf returns the index of the last element that matches, or -1.
+func lastOf[T any](list []T, match func(T) bool) int {
+	i := len(list) - 1
+	for i >= 0 && !match(list[i]) {
 		i--
 	}
 	return i
 }
 
-// excerpt is the output to show. See job.Finding for lines and context.
-type excerpt struct {
-	lines, context []string
-	errors         uint32
-	report         *entry // the first line of the failure that calls itself an error, or nil
-}
-
-// newExcerpt takes the streams in the order in which they were last written to.
-func newExcerpt(streams [][]line, focus *line) (x excerpt) {
-	var entries []entry
-	for _, lines := range streams {
-		entries = append(entries, fold(lines, focus)...)
+// addExcerpt sets Excerpt, Context and Errors.
+func (f *finding) addExcerpt(entries []entry) {
+	start, message := findStart(entries, f.focus)
+	var source []string
+	if f.focus != nil && f.IsException {
+		source = f.focus.traceback.source
 	}
-	start, message := findStart(entries, focus)
+	// A message of one line leaves room for what it is about.
+	switch {
+	case len(entries) == 0, slices.ContainsFunc(entries[start+1:], func(e entry) bool { return isContent(e) || e.tone == warning }):
+	case source != nil && start == message:
+		f.Excerpt, source = slices.Clone(source), nil
+	case start > 0 && (message < 0 || entries[start-1].tone != aside && entries[start-1].tone != progress):
+		start--
+	}
+	const omission = "[...]"
 	isShown := map[string]bool{} // several ranks may have printed a line
 	show := func(shown []string, e *entry) []string {
-		text := withoutScriptPath(e.text) + e.rest
-		if e.similar > 0 {
-			text += fmt.Sprintf("  [and %d more like this]", e.similar)
-		}
 		if isShown[e.body+e.rest] {
 			return shown
 		}
 		isShown[e.body+e.rest] = true
-		return append(shown, text)
+		if e.similar > 0 {
+			return append(shown, fmt.Sprintf("%s%s  [and %d more like this]", withoutScriptPath(e.text), e.rest, e.similar))
+		}
+		return append(shown, withoutScriptPath(e.text)+e.rest)
 	}
 	for i := start; i < len(entries); i++ {
 		e := &entries[i]
-		if message >= 0 && (e.tone >= complaint || i == message) {
-			x.errors++
-		}
-		if message >= 0 && e.tone == errorReport && x.report == nil {
-			x.report = e
+		if i == message || e.tone >= complaint && message >= 0 || e.tone == errorReport && e.isRecent {
+			f.Errors++
 		}
 		if i < start+messageLines || i == message || e.isRecent {
-			x.lines = show(x.lines, e)
-		} else if last := len(x.lines) - 1; x.lines[last] != omission {
-			x.lines = append(x.lines, omission)
+			f.Excerpt = show(f.Excerpt, e)
+		} else if f.Excerpt[len(f.Excerpt)-1] != omission {
+			f.Excerpt = append(f.Excerpt, omission)
 		}
 	}
+	if at := slices.IndexFunc(entries[start:], func(e entry) bool { return e.role != exception && e.traceback.source != nil }); at >= 0 {
+		f.Excerpt = append(f.Excerpt, entries[start+at].traceback.source...)
+	}
+	earlier := lastOf(entries[:start], func(e entry) bool { return e.tone == errorReport })
 	for i := range start {
-		if entries[i].isRecent || i >= start-contextLines {
-			x.context = show(x.context, &entries[i])
+		if entries[i].isRecent || i >= start-contextLines || i == earlier {
+			f.Context = show(f.Context, &entries[i])
 		}
 	}
-	return x
+	f.Context = append(f.Context, source...)
 }
-
-const omission = "[...]"
 
 // withoutScriptPath removes the path of the batch script's copy from an error of the shell.
 func withoutScriptPath(message string) string {

@@ -50,9 +50,6 @@ func TestAnalyze_RecordedPrograms(t *testing.T) {
 		parts := strings.SplitN(string(data), "\n", 4)
 		code := parseNumber(parts[1])
 		f := analyzer.Analyze(&Process{Exit: Exit{Code: code}, IsScript: code == 0, Streams: []Stream{{Tail: []byte(parts[3])}}})
-		if os.Getenv("DUMP") != "" { // DUMP
-			fmt.Printf("== %s %s likely=%t errors=%d\n%s\n--\n%s\n", file, f.Signature, f.IsLikely, f.Errors, strings.Join(f.Excerpt, "\n"), strings.Join(f.Context, "\n")) // DUMP
-		} // DUMP
 		if !strings.Contains(firstLines(&f), parts[2]) || code == 0 && f.Signature == "" {
 			t.Errorf("%s: want %q first, got %s:\n%s", file, parts[2], f.Signature, shownLines(&f))
 		}
@@ -68,13 +65,13 @@ func TestAnalyze_BeginsWithTheMessage(t *testing.T) {
 			counted(" [%d] macro expansion\n   @ ./loading.jl:23%[1]d [inlined]\n", 14) + "in expression starting at /w/a.jl:1\n", "ArgParse not found", "macro"},
 		{"Go", "panic: runtime error: index out of range [5]\n\n" + counted("goroutine %d [select]:\nmain.work(0x1)\n\t/w/main.go:9 +0x1d\ncreated by main.main\n\t/w/main.go:4 +0x2\n\n", 300) +
 			"exit status 2\n", "index out of range", "main.work"},
-		{"Ruby", steps + "a.rb:2:in `/': divided by 0 (ZeroDivisionError)\n" + counted("\tfrom a.rb:%d:in `f'\n", 30), "divided by 0", "from a.rb"},
+		{"Ruby", steps + "a.rb:2:in `/': divided by 0 (ZeroDivisionError)\n" + counted("\tfrom a.rb:%d:in `f'\n", 30), "divided by 0", "from a.rb:2"},
 		{"Octave", "error: 'x' undefined\nerror: called from\n    f at line 2 column 3\n    run at line 9 column 1\n", "'x' undefined", "column"},
 		{"Java", "Exception in thread \"main\" a.AException: one\n\tat a.A.f(A.java:1)\nCaused by: a.BException: two\n\t... 1 more\nCaused by: a.CException: three\n" +
-			"\tat a.A.g(A.java:2)\nCaused by: java.io.IOException: no index\n\t... 3 more\n", "no index", "A.java"},
+			"\tat a.A.g(A.java:2)\nCaused by: java.io.IOException: no index\n\t... 3 more\n", "no index", "more"},
 		{"a sanitizer", "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x6020\nREAD of size 4 at 0x6020 thread T0\n    #0 0x55d1a in main a.c:5\n" +
 			"freed by thread T0 here:\n    #0 0x7f12a in free\nSUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes around the buggy address:\n" +
-			counted("  0x0c04%d: 00 00 fa\n", 9) + "Shadow byte legend:\n  Addressable: 00\n  Container overflow: fc\n==7==ABORTING\n", "use-after-free", "#0"},
+			counted("  0x0c04%d: 00 00 fa\n", 9) + "Shadow byte legend:\n  Addressable: 00\n  Container overflow: fc\n==7==ABORTING\n", "use-after-free", "in free"},
 		{"a compiler", "a.c: In function 'f':\na.c:1:10: error: 'n' undeclared\n    1 | n++;\n      | ^\na.c:1:10: note: reported only once\na.c:7:1: error: expected ';'\n" +
 			"a.c:9:1: error: expected '}'\nmake: *** [Makefile:2: a.o] Error 1\n", "'n' undeclared", "^\n"},
 		{"a banner", steps + " %%%%%%%%%%%%\n     Error in routine readpp (1):\n     file Si.upf not found\n %%%%%%%%%%%%\n\n     stopping ...\n" + rule +
@@ -87,6 +84,10 @@ func TestAnalyze_BeginsWithTheMessage(t *testing.T) {
 		{"progress is flushed after the error", "ERROR: negative density\n" + steps, "negative density", "step 20 "},
 		{"the next paragraph", frames + "ValueError: Exception encountered when calling Sequential.call().\n\n\x1b[1mInput 0 is incompatible: expected 8\x1b[0m\n\n" +
 			"Arguments received by Sequential.call():\n  • inputs=tf.Tensor(shape=(None, 5))\n", "expected 8", "Traceback"},
+		{"a data loader", "ERROR: Unexpected segmentation fault encountered in worker.\n" + raised(library, "f", "_queue.Empty") + causes +
+			raised("main.py", "<module>", "RuntimeError: DataLoader worker (pid(s) 7) exited unexpectedly"), "segmentation fault", "Traceback"},
+		{"a place is no frame", "Stopped at solver.c:12\n at step 5 (dt too low)\n", "solver.c:12\n at step 5", "\x00"},
+		{"statistics after the end", "The mesh has a hole\nCommand exited with non-zero status 1\n\tUser time: 0.1\n\tSwaps: 0\n\tExit status: 1\n", "has a hole", "\x00"},
 		{"MPICH", "Abort(205612046) on node 1 (rank 1 in comm 0): Fatal error in internal_Recv: Message truncated, error stack:\n" +
 			"internal_Recv(127): MPI_Recv(buf=0x7ffe, count=10) failed\nMPIDIG_recv(77): 400 bytes received but buffer size is 40\n", "Message truncated", "\x00"},
 		{"a rank's own message", "FATAL: cannot read grid.nc\nAbort(1) on node 1 (rank 1 in comm 0): application called MPI_Abort(MPI_COMM_WORLD, 1) - process 1\n", "grid.nc", "\x00"},
@@ -96,6 +97,14 @@ func TestAnalyze_BeginsWithTheMessage(t *testing.T) {
 		if !strings.Contains(firstLines(&f), c.first) || strings.Contains(shownLines(&f), c.folded) || f.Signature != "" && !f.IsLikely && !f.IsException {
 			t.Errorf("%s: got %s, likely: %t:\n%s", c.name, f.Signature, f.IsLikely, shownLines(&f))
 		}
+	}
+}
+
+func TestAnalyze_KeepsTheInnermostFrameOfTheUser(t *testing.T) {
+	const output = "Error: no module\n    at load (node:internal/loader:12:15)\n    at f (/w/a.js:1:15)\n    at g (/w/a.js:9:1)\n"
+	f := newAnalyzer(t).Analyze(&Process{Exit: Exit{Code: 1}, Streams: []Stream{{Tail: []byte(output)}}})
+	if want := []string{"Error: no module", "    at f (/w/a.js:1:15)"}; !slices.Equal(f.Excerpt, want) {
+		t.Errorf("got %q", f.Excerpt)
 	}
 }
 

@@ -35,13 +35,8 @@ func findReport(w window, stepExit int, isScript bool) *launcherReport {
 	if r == nil {
 		return nil
 	}
-	following := w.following
-	for _, l := range w.lines[r.end:] {
-		if l.role == ordinary && !grammar().aftermath.MatchString(l.body) && !grammar().warning.MatchString(l.body) {
-			following++
-		}
-	}
-	if following > maxAfterTraceback || following > 0 && stepExit >= r.end {
+	following := len(slices.DeleteFunc(fold(w.lines[r.end:]), func(e entry) bool { return e.tone == aside || e.tone == warning }))
+	if w.isStale || following > maxAfterTraceback || following > 0 && stepExit >= r.end {
 		return nil
 	}
 	r.isLikely = following > maxAfterError
@@ -99,7 +94,7 @@ func findTorchrunReport(lines []line) *launcherReport {
 	isRoundEnd := func(body string) bool { return strings.Contains(body, "failed (exitcode: ") }
 	end := lastIndex(lines[:header], isRoundEnd)
 	if end < 0 {
-		end = max(lastIndex(lines[:header], isTracebackHeader), 0)
+		end = max(lastIndex(lines[:header], func(body string) bool { return strings.Contains(body, tracebackHeader) }), 0)
 	}
 	r.output.lines = lines[lastIndex(lines[:end], isRoundEnd)+1 : end]
 	r.hasKilled = lastIndex(r.output.lines, func(body string) bool { return strings.Contains(body, "Unable to shutdown process") }) >= 0
@@ -132,20 +127,12 @@ var mpirunMessages = []struct{ pattern, signature string }{
 
 // findMPIRunReport reads the last run of Open MPI's messages.
 func findMPIRunReport(lines []line) *launcherReport {
-	end := len(lines)
-	for end > 0 && !isMPIMessage(lines[end-1]) {
-		end--
-	}
-	start := end
+	end := lastOf(lines, isMPIMessage) + 1
+	start := lastOf(lines[:end], func(l line) bool { return !isMPIMessage(l) }) + 1
 	var words []string
-	for start > 0 && isMPIMessage(lines[start-1]) {
-		start--
-	}
-	for _, l := range lines[max(start, end-maxScannedLines):end] {
+	const maxLines = 60
+	for _, l := range lines[max(start, end-maxLines):end] {
 		words = append(words, strings.Fields(l.body)...)
-	}
-	if len(words) == 0 {
-		return nil
 	}
 	text := strings.Join(words, " ")
 	for _, message := range mpirunMessages {

@@ -22,7 +22,7 @@ const (
 	frame            // any other line of a stack, in any language
 	boxed            // part of a message of Open MPI, between two rules
 	boilerplate      // part of such a message that only says how a rank has ended
-	ignored          // neither an error nor a sign that the program went on
+	harmless         // announces or ends a traceback that does not end the program
 )
 
 // noRank is the rank of a line without a label.
@@ -44,31 +44,16 @@ func (l *line) isIndented() bool {
 	return isInBox || l.body[0] == ' ' && !strings.Contains(l.body, "%|")       // not a progress bar
 }
 
-// isNoise reports whether a line is neither an error nor a sign that the program went on.
-func (l *line) isNoise() bool {
-	return l.role != exception && (grammar().warning.MatchString(l.body) || grammar().aftermath.MatchString(l.body))
-}
-
-// repetitions counts lines by their letters.
-type repetitions map[string]int
-
-// add reports whether lines like l recur, as those of a program that makes progress do, unlike those of a long message.
-func (r repetitions) add(l *line) bool {
-	letters := patternOf(l.body)
-	r[letters]++
-	return r[letters] > 3 && strings.IndexAny(l.body, "|+") != 0 // not a table, as of nvidia-smi
-}
-
-// maxLineBytes bounds the part of a line that is examined.
-const maxLineBytes = 1024
+// maxLineBytes bounds the part of a line that is kept, and maxWordingBytes the part whose shape and wording are examined.
+const maxLineBytes, maxWordingBytes = 1024, 240
 
 // grammar holds the expressions for the structure of output. They are compiled on first use, because most programs
 // that link this package never analyze any.
 var grammar = sync.OnceValue(func() (g struct {
-	escape, label, exception, groupMember, errorType, disconnect, warning *regexp.Regexp
-	frame, library, wrapper, stackHeader, stackFrame, stackPlace          *regexp.Regexp
-	aftermath, stepExit, cancellation, launcher, boilerplate              *regexp.Regexp
-	errorReport, consequence, hint, measure                               *regexp.Regexp
+	escape, label, exception, groupMember, errorType, disconnect, probe, warning *regexp.Regexp
+	frame, library, wrapper, stackHeader, stackFrame, stackPlace, place          *regexp.Regexp
+	stepExit, launcher, boilerplate                                              *regexp.Regexp
+	errorReport, consequence, recovery, hint, measure                            *regexp.Regexp
 }) {
 	g.escape = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)?|.)`)
 	// The labels of srun, torchrun --tee, mpirun --tag-output, Ray, vLLM and torch.distributed, and then vLLM's logger.
@@ -76,7 +61,9 @@ var grammar = sync.OnceValue(func() (g struct {
 		`(?:\((?:.{0,80}pid=\d|raylet|autoscaler)[^()]*\) ?)*(?:\[rank(\d+)\]: ?)?)` +
 		`(?:ERROR [\d :-]+\[\S+:\d+\] ?)?`)
 	g.frame = regexp.MustCompile(`^[ |]+File "(.+)", line (\d+)(?:, in (.+))?$|^│ (\S+):(\d+) (?:in )?(\S*)`)
-	g.library = regexp.MustCompile(`/(site|dist)-packages/|/lib(64)?/python\d|^<|/bin/[^/.]+$|\.(pyx|pxi)$`)
+	g.library = regexp.MustCompile(`/(site|dist)-packages/|/lib(64)?/python\d|^<|/bin/[^/.]+$|\.(pyx|pxi)$|` +
+		`node:|/rustc/|/src/runtime/|java\.base/|@ (Base|Core|\./)|/libgfortran/|/sysdeps/|\.(cpp|h):\d+.*\.so\)`)
+	g.place = regexp.MustCompile(`\w\.\w+:\d+`)
 	g.exception = regexp.MustCompile(`^(([\w<>]+\.)*_?[A-Z]\w*(\(\w+\))?(:.*)?$|\w+(\.\w+)+:)`)
 	g.errorType = regexp.MustCompile(`^[\w.<>]*(Error|Exception|\.[A-Z]\w*|[a-z][A-Z]\w*)(\(\w+\))?(:|$)`)
 	// An exception by which a parent reports the failure of a child.
@@ -84,33 +71,31 @@ var grammar = sync.OnceValue(func() (g struct {
 		`: Caught \w+ in |(?i:\b((sub)?process|worker|child|actor|engine|trial|job)e?s?\b[^.]{0,60}\b(died|exited|killed|crashed|failed|terminated|did not complete))`)
 	g.groupMember = regexp.MustCompile(`^ +\| ((\w+\.)*_?[A-Z]\w*(:.*)?)$`) // of an ExceptionGroup
 	g.disconnect = regexp.MustCompile(`^(Connection(Reset|Aborted)|BrokenPipe|EOF)Error\b`)
+	g.recovery = regexp.MustCompile(`(?i)retrying|will retry|ignoring|ignored|skipping|falling back|recovered|continuing`)
+	g.probe = regexp.MustCompile(`^(Import|ModuleNotFound|FileNotFound|Key|Attribute)Error\b`) // often caught to take another way
 	g.warning = regexp.MustCompile(`(?i:\bwarn(ing)?\b)|[a-z]Warning: |^\[?W\d* ?\d{2}`)
-	// What libraries, launchers and Muster print after an error.
-	g.aftermath = regexp.MustCompile(`^(wandb:|srun: |slurmstepd: |\[[\w.-]+:\d+\] |\*\*\* |[-=*]{10,}$|Exception raised from |` +
-		`CUDA kernel errors might|For debugging consider|Compile with .TORCH_USE|Search for .cuda|Last error:|terminate called |` +
-		`Set the environment variable HYDRA|full_key: |For simplicity, JAX|I\d{4} |"""$|Process \S+:$|\[[\d:T.-]+\] error: )`)
 	// The indented lines after a header are a stack. Elsewhere, a frame has an address or the shape "at f (file:1)". A
 	// place on a line of its own belongs to the function on the line before.
-	g.stackHeader = regexp.MustCompile(`(?i)^\W*((stack ?|back|stack back|stack trace)?trace(back)?|call stack|stack)( for this error| \(most recent call \w+\))?:$|` +
+	g.stackHeader = regexp.MustCompile(`(?i)^(error termination. |\W*)((stack ?|back|stack back|stack trace)?trace(back)?|call stack|stack)( for this error| \(most recent call \w+\))?:$|` +
 		`^goroutine \d+ .*:$|^error: called from$|^Calls: .* -> |^(Current t|T)hread 0x.*:$|^Image +PC +Routine`)
-	g.stackFrame = regexp.MustCompile(`^ +(at|from) \S.*(:\d+|\)$| line \d+)|^ +\.\.\. \d+ (more|common)|^ .* called at .* line \d+$|^ *(frame )?#\d+:? .*(0x[0-9a-f]{4}| at |\):)|` +
-		`\[0x[0-9a-f]+\]$|^\S+ +[0-9A-F]{16} |^ +@ +0x[0-9a-f]+ |^ +\[\d+\] [^\d" -]|^ *\w+ at \S+(:\d+( \[inlined\])?| \(unknown line\))$`)
+	g.stackFrame = regexp.MustCompile(`^ +at (new |async )?\S+(( \[as \S+)? ?\(.*\)( in \S+:line \d+| ~?\[.*\])?|:\d+)( \{)?$|^ +from \S+:\d+:in |^ +\.\.\. \d+ (more|common)|` +
+		`^ .* called at .* line \d+$|^ *(frame )?#\d+:? .*(0x[0-9a-f]{2}| at \S+:\d|\d\):)|[\w)] ?\[0x[0-9a-f]{6,}\]$|^\S+ +[0-9A-F]{16} |^ +@ +0x[0-9a-f]+ |` +
+		`^\S+ at \S+(:\d+ \[inlined\]| \(unknown line\))$`)
 	g.stackPlace = regexp.MustCompile(`^ +(@ .*|/\S+\.\w+):\d+( \+0x.*| fp=.*| \[inlined\])?$`)
 	g.errorReport = regexp.MustCompile(`(?i:^\W*(error|fatal|panic|critical)\b|\b(error|fatal|panic|exception)( \w+)? ?[:!\[#]|: (error|fatal)\b|\[(error|fatal|critical)\])|` +
 		`\b(ERROR|FATAL|CRITICAL|SEVERE)\b|\w(Error|Exception)(:|$|\)$| \[)|^Exception in | panicked at |^F\d{4} |^\[E::|^terminate called after`)
-	g.measure = regexp.MustCompile(`(?i)\berrors?( rate| norm| estimate|\W*[ :=]-?\d+\.\d)|\b(0|no|without) (error|fail)|\b(errors|failed|failures)\W+0\b`)
+	g.measure = regexp.MustCompile(`(?i)\berrors?( rate| norm| estimate|\W*[ :=]-?\d+\.\d)|\b(0|no|without) (error|fail)|\b(errors|failed|failures)\W+0\b|error handl|standard error|std\.? error`)
 	// What a script, a shell, make or a runtime says when a command has failed.
 	g.consequence = regexp.MustCompile(`(?i)^(\S+ ){0,3}failed[.!]?$|\bfailed (with (exit|status|code)|at line|on line|\(exit)|\bexit(ed with|\s+(code|status))|non-zero exit|` +
-		`\*\*\* .*(Error \d+|signal \*\*\*|message \*\*\*)$|(^|: +\d+ )(Aborted|Killed|Segmentation fault)\b|MPI_Abort|^\W*(error )?stop( \d+)?$|error termination|` +
-		`(execution|compilation) (halted|terminated|aborted|failed)|^\W*(aborting|exiting|stopping)\W*$|exiting (because|now|due)|\d+ errors? generated|errors occurred|` +
+		`\*\*\* .*(Error \d+|signal \*\*\*|message \*\*\*)$|MPI_Abort|^\W*(error )?stop( \d+)?$|error termination|` +
+		`(execution|compilation) (halted|terminated|aborted|failed)|^\W*(aborting|exiting|stopping)\W*$|exiting (because|now|due)|\d+ errors? generated|errors occurred|is not recoverable|` +
 		`^error in rule |did not complete successfully|^\[\S+:\d+\] (Signal|Failing)`)
-	g.hint = regexp.MustCompile(`(?i)%\||^\++ |^\W*(note|hint|tip|help|wandb):|^(see|try|please|for more|for debugging|set the env|for simplicity)\b|^make\S*: (enter|leav)|^[EI]\d{4} |^\S+ \S+: [EIW] `)
+	g.hint = regexp.MustCompile(`(?i)%\||^\++ |^\W*(note|hint|tip|help|wandb):|^srun: [^ef]|^(cuda kernel errors|compile with|search for|exception raised from|see|try|please (check|see|report|refer)|for more|for debugging|set the env|for simplicity)\b|^make\S*: (enter|leav)|^[EI]\d{4} |^\S+ \S+: [EIW] `)
 	// What srun, Muster and torchrun say about the end of a task, which the answer has in its own words.
 	g.launcher = regexp.MustCompile(`^srun: (error: \S+: tasks? [\d,-]+: |error: rank \d+: process aborted|Terminating |Job step aborted|Force Term)|error: \*\*\* (JOB|STEP) .* CANCELLED AT |` +
 		`^  (time|host|rank|exitcode|error_file|traceback) *: |^(\[\d+\]:|Failures:|Root Cause \(first.*|  <NO_OTHER_FAILURES>|\S+\.py FAILED|\S+\.ChildFailedError:)$|Sending process \d+ closing signal`)
 	g.boilerplate = regexp.MustCompile(`^(MPI_ABORT was invoked|Primary job +terminated|\w+(\.\w+)? (detected that one or more|noticed that process|has exited due to))`)
 	g.stepExit = regexp.MustCompile(`^srun: error: (\S+: tasks? [\d,-]+: |task \d+ launch failed)`)
-	g.cancellation = regexp.MustCompile(`error: \*\*\* (JOB|STEP) .* CANCELLED AT `)
 	return g
 })
 
@@ -126,19 +111,32 @@ func splitLines(s *Stream, first int) []line {
 		}
 	}
 	var lines []line
+	owner := 0 // the last line that is no frame
 	structure := structure{parsers: map[string]*tracebackParser{}}
 	for raw := range strings.Lines(text) {
 		if l, ok := newLine(raw); ok {
 			l.number = first + len(lines)
 			l.role = structure.next(&l)
-			if n := len(lines); l.role == frame && n > 0 && lines[n-1].role <= indented && grammar().stackPlace.MatchString(l.body) &&
-				!grammar().errorReport.MatchString(lines[n-1].body) {
-				lines[n-1].role = frame
+			if l.role == frame && len(lines) > 0 {
+				noteFrame(&l, &lines[len(lines)-1], &lines[owner])
+			} else if l.role != userFrame {
+				owner = len(lines)
 			}
 			lines = append(lines, l)
 		}
 	}
 	return lines
+}
+
+// noteFrame joins a place to the function on the previous line, and keeps the first in the user's code with the stack's owner.
+func noteFrame(l, previous, owner *line) {
+	g := grammar()
+	if previous.role <= indented && g.stackPlace.MatchString(l.body) && !g.errorReport.MatchString(previous.body) {
+		previous.role = frame
+	}
+	if owner.role <= indented && owner.traceback.source == nil && g.place.MatchString(l.body) && !g.library.MatchString(l.body) {
+		owner.traceback.source = []string{l.text}
+	}
 }
 
 // newLine returns false for a line that is blank or binary.
@@ -172,18 +170,13 @@ func newLine(raw string) (line, bool) {
 
 // structure follows the messages that span several lines. Those of different ranks may be interleaved.
 type structure struct {
-	box       role // of the lines up to the next rule; ordinary outside a message of Open MPI
-	isInStack bool
-	parsers   map[string]*tracebackParser // by label
+	isBoxed, isBoilerplate, isInStack bool
+	parsers                           map[string]*tracebackParser // by label
 }
 
 func (s *structure) next(l *line) role {
 	if len(l.body) == openMPIRule && strings.Trim(l.body, "-") == "" {
-		if s.box == ordinary {
-			s.box = boxed
-		} else {
-			s.box = ordinary
-		}
+		s.isBoxed, s.isBoilerplate = !s.isBoxed, false
 		return boxed
 	}
 	if s.parsers[l.label] == nil {
@@ -191,15 +184,15 @@ func (s *structure) next(l *line) role {
 	}
 	switch role := s.parsers[l.label].next(l); {
 	case role != ordinary:
-		s.box = ordinary // in case the rule was the program's own
+		s.isBoxed = false // in case the rule was the program's own
 		return role
 	case s.isFrame(l):
 		return frame
-	case s.box != ordinary:
-		if grammar().boilerplate.MatchString(l.body) {
-			s.box = boilerplate
-		}
-		return s.box
+	case s.isBoxed && (s.isBoilerplate || grammar().boilerplate.MatchString(l.body)):
+		s.isBoilerplate = true
+		return boilerplate
+	case s.isBoxed:
+		return boxed
 	case l.isIndented():
 		return indented
 	}
@@ -209,21 +202,16 @@ func (s *structure) next(l *line) role {
 // isFrame reports whether a line belongs to a stack that is not a Python traceback.
 func (s *structure) isFrame(l *line) bool {
 	g := grammar()
-	if g.stackHeader.MatchString(l.body) {
-		s.isInStack = true
-		return true
-	}
-	// The number of a frame may look like srun's label.
-	s.isInStack = s.isInStack && (l.body[0] == ' ' || strings.HasPrefix(l.text, "  ")) && !g.errorReport.MatchString(l.body)
-	return s.isInStack || g.stackFrame.MatchString(l.body) || g.stackPlace.MatchString(l.body)
+	body := english.Abridge(l.body, maxWordingBytes)
+	isIndented := body[0] == ' ' || strings.HasPrefix(l.text, "  ") // the number of a frame may look like srun's label
+	isHeader := g.stackHeader.MatchString(body)
+	isFrame := s.isInStack && isIndented || g.stackFrame.MatchString(body) || g.stackPlace.MatchString(body)
+	isFrame = isFrame && (strings.HasPrefix(body, "frame #") || !g.errorReport.MatchString(body))
+	s.isInStack = isHeader || s.isInStack && isFrame
+	return isHeader || isFrame
 }
 
-// lastIndex returns the index of the last line that matches, or -1.
+// lastIndex returns the index of the last line whose body matches, or -1.
 func lastIndex(lines []line, match func(body string) bool) int {
-	for i := len(lines) - 1; i >= 0; i-- {
-		if match(lines[i].body) {
-			return i
-		}
-	}
-	return -1
+	return lastOf(lines, func(l line) bool { return match(l.body) })
 }

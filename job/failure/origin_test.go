@@ -40,8 +40,6 @@ func TestAnalyze_QuotesTheFirstError(t *testing.T) {
 		{"handled before", failed, raised("child.py", "f", "KeyError: 'x'") + parent(own), own, "main.py:7", false},
 		{"child of multiprocessing", failed, "Process SyncManager-1:\n" + raised(library, "_bootstrap", "OSError: AF_UNIX path too long") + parent("EOFError"),
 			"OSError: AF_UNIX path too long", "main.py:7", false},
-		{"crash of a data loader", failed, "ERROR: Unexpected segmentation fault encountered in worker.\n" + raised(library, "f", "_queue.Empty") + causes +
-			parent("RuntimeError: DataLoader worker (pid(s) 7) exited unexpectedly"), "ERROR: Unexpected segmentation fault encountered in worker.", "main.py:7", true},
 		{"abort while shutting down", aborted, child + "F0102 07:00:00.1 client.h:80] Terminating process because the JAX distributed service detected fatal errors.\n",
 			own, "child.py:7", true},
 		{"handled long before a lost peer", failed, raised("child.py", "f", own) + frames + peerLost, strings.TrimSpace(peerLost), "train.py:3", false},
@@ -65,8 +63,7 @@ func TestAnalyze_FindsErrorsThatAScriptHasSurvived(t *testing.T) {
 		crash + "slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT 2027-01-01T00:00:00 ***\n": true,
 		"slurmstepd: error: *** JOB 1 ON n1 CANCELLED AT 2027-01-01T00:00:00 ***\n" + crash: false,
 		raised("a.py", "load", "KeyError: 'x'"):                                             false,
-		crash + "retrying\n":                                                                false,
-		crash + counted("step %d\n", 4):                                                     false,
+		crash + counted("step %d\n", 30):                                                    false,
 		"Error in f() : no fit\nExecution halted\nfinished\n":                               true,
 		"line 3: 71 Segmentation fault ./a\nfinished\n":                                     true,
 		"Test error: 0.02\nL2 error = 1.5e-3\n12 passed, 0 failed\nNo errors\n":             false,

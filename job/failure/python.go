@@ -1,12 +1,11 @@
 package failure
 
 import (
+	"slices"
 	"strings"
 )
 
 const tracebackHeader = "Traceback (most recent call last)"
-
-func isTracebackHeader(body string) bool { return strings.Contains(body, tracebackHeader) }
 
 // chaining is how Python has linked a traceback to the one before it.
 type chaining uint8
@@ -21,13 +20,13 @@ const (
 type traceback struct {
 	chaining chaining
 	frames   int
-	location string // of the innermost frame in the user's code, as "file:line"
+	location string   // of the innermost frame in the user's code, as "file:line"
+	source   []string // the lines of that frame
 	// isOutermost is set if the exception has risen to the top of a process. A traceback begins in the function that
 	// has caught its exception, so one without this was handled.
 	isOutermost  bool
 	isUncaught   bool   // certainly so: it has left python -m, or torch.distributed has labeled it in its sys.excepthook
 	introduction string // the ordinary line just before it, which may be that of logging.exception
-	isOfChild    bool   // the process was started by multiprocessing
 	isHarmless   bool   // it belongs to a thread or a destructor, so the program continues
 }
 
@@ -38,11 +37,10 @@ func (t *traceback) isLogged() bool {
 
 func (t *traceback) addFrame(file, number, function string) (isUsers bool) {
 	if t.frames == 0 {
-		t.isOfChild = function == "_bootstrap"
+		t.isOutermost = t.isOutermost || slices.Contains([]string{"<module>", "", "_bootstrap"}, function) // the last is multiprocessing's
 		t.isUncaught = function == "_run_module_as_main"
 	}
 	t.frames++
-	t.isOutermost = t.isOutermost || t.isOfChild || t.frames == 1 && (function == "<module>" || function == "")
 	if grammar().library.MatchString(file) {
 		return false
 	}
@@ -76,7 +74,7 @@ func (p *tracebackParser) classify(l *line) role {
 	switch {
 	case strings.HasPrefix(l.body, "Exception ignored "), strings.HasPrefix(l.body, "Exception in thread Thread-"):
 		p.upcoming.isHarmless = true
-		return ignored
+		return harmless
 	case strings.HasPrefix(l.body, "The above exception was the direct cause"):
 		return p.chain(fromCause)
 	case strings.HasPrefix(l.body, "During handling of the above exception"):
@@ -114,6 +112,7 @@ func (p *tracebackParser) classifyIndented(l *line) role {
 			p.begin(true)
 		}
 		if p.current.addFrame(m[1]+m[4], m[2]+m[5], m[3]+m[6]) {
+			p.current.source = []string{l.text}
 			return userFrame
 		}
 		return frame
@@ -122,6 +121,9 @@ func (p *tracebackParser) classifyIndented(l *line) role {
 	case p.open > 0 && grammar().groupMember.MatchString(l.body):
 		l.body = strings.TrimLeft(l.body, " |")
 		return p.end(l)
+	case p.open > 0 && p.previous == userFrame && strings.HasPrefix(l.body, "    "):
+		p.current.source = append(p.current.source, l.text)
+		return frame
 	case p.open > 0, strings.Contains(l.body, "+-----"): // the end of a group
 		return frame
 	case p.previous == exception, p.previous == detail:
@@ -149,7 +151,7 @@ func (p *tracebackParser) begin(isHeadless bool) {
 func (p *tracebackParser) end(l *line) role {
 	p.open--
 	if p.current.isHarmless {
-		return ignored
+		return harmless
 	}
 	l.traceback = *p.current
 	l.traceback.isUncaught = l.traceback.isUncaught || strings.Contains(l.label, "[rank")

@@ -5,6 +5,7 @@
 package failure
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,13 +19,12 @@ type Signature struct {
 	Phrase string // continues a sentence such as "task 3 on n1 ..."
 	Advice string // one or two sentences
 
-	pattern string // RE2 expression for one line of output; "" if the error is recognized otherwise
+	pattern  string         // RE2 expression for one line of output; "" if the error is recognized otherwise
+	compiled *regexp.Regexp // set by NewAnalyzer
 	// statuses are the exit statuses with which programs report this error, or nil if any is plausible.
 	statuses []uint32
 	// needsStatus is set if the pattern means something else with another status.
 	needsStatus bool
-	// trailer is the number of further lines that may belong to the message.
-	trailer     int
 	isSecondary bool  // see job.Finding
 	signal      uint8 // the signal that means this error
 }
@@ -40,7 +40,6 @@ const (
 	TeardownFailed   = "teardown_failed"
 	ProgramError     = "program_error"
 	stepRefused      = "step_refused"
-	killed           = "killed"
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
 	mpiEarlyExit     = "mpi_early_exit"
@@ -69,12 +68,9 @@ const (
 // errnoStatuses are the exit statuses of tools that print an errno message, and of those that abort with one.
 var errnoStatuses = []uint32{1, 2, 128 + sigAbrt}
 
-// crash returns the signature of a fatal signal, which a shell reports for its child with the given words.
-func crash(signal uint8, name, title, phrase, shellWords, advice string) Signature {
-	return Signature{
-		Name: name, Title: title, Phrase: phrase, Advice: advice, signal: signal,
-		pattern: `(^|: +\d+ )` + shellWords, statuses: []uint32{128 + uint32(signal)}, needsStatus: true,
-	}
+// crash returns the signature of a fatal signal.
+func crash(signal uint8, name, title, phrase, advice string) Signature {
+	return Signature{Name: name, Title: title, Phrase: phrase, Advice: advice, signal: signal}
 }
 
 // builtin lists the specific signatures before the general ones, because the first that matches a line applies.
@@ -121,7 +117,7 @@ var builtin = []Signature{
 		Name: "loopback_address", Title: "Rank at a loopback address", Phrase: "tried to reach another rank at 127.0.1.1",
 		Advice: "A node's /etc/hosts has the line \"127.0.1.1 ITS-NAME\". Ask an administrator to put the node's network address there; " +
 			"muster doctor names the nodes.",
-		pattern: `Connection refused, remote=\[127\.0\.1\.1\]`, trailer: 8,
+		pattern: `Connection refused, remote=\[127\.0\.1\.1\]`,
 	},
 	{
 		Name: "rendezvous_unreachable", Title: "Rendezvous unreachable", Phrase: "could not reach the rendezvous",
@@ -140,13 +136,13 @@ var builtin = []Signature{
 		Name: "peer_lost", Title: "Lost another rank", Phrase: "lost its connection to another rank",
 		Advice: "The rank that left first is at fault. Look for one that exited early or was killed.",
 		pattern: `(?i)\b(gloo|NCCL|c10d|TCPStore)\b.*(closed by peer|reset by peer|broken pipe|connection refused|remote process exited)|ncclRemoteError|DistNetworkError|RendezvousC(onnection|losed)Error|SignalException: Process \d+ got signal|` +
-			`Forcefully terminating all other processes|JAX distributed service detected fatal errors`, trailer: 8,
+			`Forcefully terminating all other processes|JAX distributed service detected fatal errors`,
 		isSecondary: true,
 	},
 	{
 		Name: "nccl_error", Title: "NCCL error", Phrase: "had an NCCL error",
 		Advice:  "Run it with NCCL_DEBUG=INFO to see the cause. If it recurs only on certain nodes, tell an administrator.",
-		pattern: `NCCL error|nccl(System|Internal|UnhandledCuda)Error|ncclInvalid(Usage|Argument)`, trailer: 2,
+		pattern: `NCCL error|nccl(System|Internal|UnhandledCuda)Error|ncclInvalid(Usage|Argument)`,
 	},
 	{
 		Name: "shared_memory", Title: "Out of shared memory", Phrase: "ran out of shared memory",
@@ -171,17 +167,17 @@ var builtin = []Signature{
 	{
 		Name: "library_mismatch", Title: "Incompatible shared library", Phrase: "loaded an incompatible shared library",
 		Advice:  "Run it with the modules that it was built with, or build it on a compute node.",
-		pattern: "version `[^']+' not found|undefined symbol: ", statuses: []uint32{1, 127}, trailer: 3,
+		pattern: "version `[^']+' not found|undefined symbol: ", statuses: []uint32{1, 127},
 	},
 	{
 		Name: "missing_module", Title: "Missing environment module", Phrase: "could not load an environment module",
 		Advice:  "Find the module's name and prerequisites with module spider or module avail.",
-		pattern: `Lmod has detected the following error|Unable to locate a modulefile`, statuses: []uint32{1}, trailer: 8,
+		pattern: `Lmod has detected the following error|Unable to locate a modulefile`, statuses: []uint32{1},
 	},
 	{
 		Name: "conda_environment", Title: "Conda environment not activated", Phrase: "could not activate a conda environment",
 		Advice:  `Check the environment's name, and run eval "$(conda shell.bash hook)" before conda activate.`,
-		pattern: `Environment(Name|Location)NotFound|Run 'conda init' before|not been properly configured to use 'conda activate'`, statuses: []uint32{1}, trailer: 1,
+		pattern: `Environment(Name|Location)NotFound|Run 'conda init' before|not been properly configured to use 'conda activate'`, statuses: []uint32{1},
 	},
 	{
 		Name: NotExecutable, Title: "Program cannot be executed", Phrase: "could not execute a program",
@@ -193,9 +189,7 @@ var builtin = []Signature{
 		Advice:  "Check the command's name, and load its module or environment in the script.",
 		pattern: `: command not found|: \d+: .*: not found$|execve\(\): .*: No such file|unable to (find the specified executable|launch the specified application)`, statuses: []uint32{127},
 	},
-	{
-		Name: MissingCommand, pattern: `: No such file or directory$`, statuses: []uint32{127}, needsStatus: true,
-	},
+	{Name: MissingCommand, pattern: `: No such file or directory$`, statuses: []uint32{127}, needsStatus: true},
 	{
 		Name: "disk_quota", Title: "Disk quota exceeded", Phrase: "exceeded a disk quota",
 		Advice:  "Delete files, or write to another file system. A quota may also limit the number of files.",
@@ -229,17 +223,12 @@ var builtin = []Signature{
 	{
 		Name: "shell_error", Title: "Error in a shell script", Phrase: "has an error in a shell script",
 		Advice:  "Correct the line that the message names. bash -n checks a script's syntax.",
-		pattern: `: (line )?\d+: .*([Ss]yntax error|unbound variable|parameter (null or )?not set|[Bb]ad substitution|unexpected EOF)`, statuses: []uint32{1, 2, 127}, trailer: 1,
-	},
-	{
-		Name: "invalid_arguments", Title: "Invalid arguments", Phrase: "was given invalid arguments",
-		Advice:  "Correct the program's command line.",
-		pattern: `^\S+: error: (unrecognized arguments|the following arguments are required|argument \S+: )`, statuses: []uint32{2},
+		pattern: `: (line )?\d+: .*([Ss]yntax error|unbound variable|parameter (null or )?not set|[Bb]ad substitution|unexpected EOF)`, statuses: []uint32{1, 2, 127},
 	},
 	{
 		Name: stepRefused, Title: "Step could not start", Phrase: "could not start a step",
 		Advice:  "Correct the options of srun. A step cannot use more than its job was allocated.",
-		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open)|unrecognized option|invalid option|fatal: )`, trailer: 1,
+		pattern: `^srun: (error: (Unable to (create step|allocate)|Invalid |Only allocated|Could not open)|unrecognized option|invalid option|fatal: )`,
 	},
 	{
 		Name: "mpi_slots", Title: "Too few MPI slots", Phrase: "asked mpirun for more processes than the job has tasks",
@@ -261,47 +250,28 @@ var builtin = []Signature{
 		Advice: "Make every rank call MPI_Finalize before it exits.",
 	},
 	{
-		Name: "assertion_failed", Title: "Assertion failed", Phrase: "failed an assertion",
-		Advice:  "Look at the condition that the message quotes.",
-		pattern: "Assertion `.*' failed", statuses: []uint32{128 + sigAbrt},
-	},
-	{
 		Name: "heap_corruption", Title: "Memory corruption", Phrase: "corrupted its memory",
 		Advice:  "Run it under valgrind, or build it with -fsanitize=address.",
 		pattern: `double free|^(free|malloc|munmap_chunk)\(\): |stack smashing detected|buffer overflow detected`, statuses: []uint32{128 + sigAbrt},
 	},
-	{
-		Name: "cpp_exception", Title: "C++ exception", Phrase: "threw a C++ exception that nothing caught",
-		Advice:  "Look at the exception in its output.",
-		pattern: `^\s*what\(\): |^terminate called after throwing`, statuses: []uint32{128 + sigAbrt},
-	},
-	{
-		Name: PythonException, Title: "Python exception", Phrase: "raised a Python exception",
-	},
-	{
-		Name: killed, Title: "Killed by SIGKILL", Phrase: "had a command killed by SIGKILL",
-		Advice:  "No limit of the job was reached. Look for a program that sends the signal, such as timeout or a launcher.",
-		pattern: `(^|: +\d+ )Killed\b`, statuses: []uint32{128 + sigKill}, needsStatus: true,
-	},
-	crash(sigSegv, "segmentation_fault", "Segmentation fault", "crashed with a segmentation fault", "Segmentation fault",
+	{Name: PythonException, Title: "Python exception", Phrase: "raised a Python exception"},
+	crash(sigSegv, "segmentation_fault", "Segmentation fault", "crashed with a segmentation fault",
 		"Run it in a debugger or, for Python, with PYTHONFAULTHANDLER=1. Deep recursion may need a larger ulimit -s."),
-	crash(sigBus, "bus_error", "Bus error", "crashed with a bus error", "Bus error",
+	crash(sigBus, "bus_error", "Bus error", "crashed with a bus error",
 		"Check whether /dev/shm was full, or a mapped file or the program itself was changed while it ran."),
-	crash(sigIll, "illegal_instruction", "Illegal instruction", "executed an illegal instruction", "Illegal instruction",
+	crash(sigIll, "illegal_instruction", "Illegal instruction", "executed an illegal instruction",
 		"Build it for this node's processor, or select other nodes with --constraint."),
-	crash(sigFpe, "arithmetic_error", "Arithmetic error", "crashed with an arithmetic error", "Floating point exception",
+	crash(sigFpe, "arithmetic_error", "Arithmetic error", "crashed with an arithmetic error",
 		"Look for an integer division by zero."),
-	crash(sigAbrt, "aborted", "Aborted", "aborted", "Aborted",
+	crash(sigAbrt, "aborted", "Aborted", "aborted",
 		"The program stopped itself. Its output should say why."),
-	crash(sigPipe, "broken_pipe", "Broken pipe", "was killed by SIGPIPE, because it wrote to a closed pipe", "Broken pipe",
+	crash(sigPipe, "broken_pipe", "Broken pipe", "was killed by SIGPIPE, because it wrote to a closed pipe",
 		"A command such as head or grep -q has stopped reading. With set -o pipefail, that fails the pipeline; add || true."),
-	crash(sigXCPU, "cpu_time_limit", "CPU time limit", "exceeded its limit on CPU time", "CPU time limit exceeded",
+	crash(sigXCPU, "cpu_time_limit", "CPU time limit", "exceeded its limit on CPU time",
 		"Raise ulimit -t. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
-	crash(sigXFsz, "file_size_limit", "File size limit", "exceeded its limit on the size of a file", "File size limit exceeded",
+	crash(sigXFsz, "file_size_limit", "File size limit", "exceeded its limit on the size of a file",
 		"Raise ulimit -f. Jobs inherit it from the shell that submits them, unless they have --propagate=NONE."),
-	{
-		Name: ProgramError, Title: "Error of the program", Phrase: "reported an error",
-	},
+	{Name: ProgramError, Title: "Error of the program", Phrase: "reported an error"},
 }
 
 // SiteSignature is a [[failure_signature]] of cluster.toml. Those of a site are tried before the built-in ones.
@@ -330,7 +300,6 @@ func Lookup(name string, site []SiteSignature) Signature {
 	if i := slices.IndexFunc(site, func(s SiteSignature) bool { return s.Name == name }); i >= 0 {
 		s.Advice = site[i].Advice
 		s.pattern = site[i].Pattern
-		s.trailer = 2
 	}
 	return s
 }

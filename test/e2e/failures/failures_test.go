@@ -43,6 +43,13 @@ var shellKinds = []kind{
 	{name: "unbound variable", script: "set -u; echo $NOT_SET", cause: "shell_error", text: "NOT_SET"},
 	{name: "segmentation fault", options: "-n2", script: `ulimit -c 0; srun bash -c '[ $SLURM_PROCID = 0 ] || kill -SEGV $$'`,
 		cause: "segmentation_fault", culprit: "task 1"},
+	{name: "closed pipe", script: "set -eo pipefail; seq 10000000 | head -5", cause: "broken_pipe", culprit: "SIGPIPE"},
+	{name: "rank crashes after its abort", options: "-N2", cause: "mpi_abort", culprit: "task 1 of step 0 on n2 aborted", text: ".\n  | FATAL: no grid",
+		script: `ulimit -c 0; srun --mpi=pmi2 bash -c '[ $PMI_RANK = 1 ] || exec sleep 60; echo "FATAL: no grid" >&2
+echo "cmd=init pmi_version=1 pmi_subversion=1" >&$PMI_FD; read -u $PMI_FD; echo cmd=abort >&$PMI_FD; sleep 1; kill -SEGV $$'`},
+	{name: "another rank prints the reason", options: "-n2", cause: "unknown", culprit: "task 1", text: ".\n  | cannot read the grid",
+		script: `srun -K bash -c '[ $SLURM_PROCID = 1 ] || { echo "cannot read the grid"; exec sleep 60; }; until grep -q grid slurm-$SLURM_JOB_ID.out; do sleep 0.1; done; exit 3'`},
+	{name: "hidden by the script", script: "printf 'Error in f() : no fit\\nExecution halted\\n'; echo finished", cause: "completed", text: "an error.\n  | Error in f()"},
 	{name: "killed from outside", script: `srun bash -c 'kill -KILL $$'`, cause: "signal", culprit: "task 0", text: "SIGKILL"},
 	{name: "step too large", script: "srun -n500 true", cause: "step_refused"},
 	{name: "step canceled", script: `srun bash -c 'scancel $SLURM_JOB_ID.0; exec sleep 60'`, cause: "step_canceled", text: "was canceled by"},
@@ -56,8 +63,10 @@ var shellKinds = []kind{
 srun -n1 --overlap cp /etc/passwd /dev/full; status=$?; scancel $SLURM_JOB_ID.0; wait; exit $status`},
 
 	// Muster must not be misled.
+	{name: "redirected errors", script: "rm old.lock; (exit 1) > train.log 2>&1", cause: "unknown", text: "redirects errors to a file"},
+	{name: "a message is no verdict", script: "rm old.lock; exit 1", cause: "missing_file", culprit: "exited with code 1.", text: ".\n  | rm: cannot", isDoubtful: true},
 	{name: "silent exit", script: "exit 3", cause: "unknown", text: "exited with code 3"},
-	{name: "survived error", script: "echo 'CUDA out of memory'; seq 20; exit 3", cause: "unknown", text: "earlier error"},
+	{name: "survived error", script: "echo 'CUDA out of memory'; seq 20; exit 3", cause: "unknown", text: "CUDA out of memory"},
 	{name: "survived missing command", script: "nosuchcommand; exit 3", cause: "unknown"},
 	{name: "tolerated step", script: "srun nosuchcommand; cat /nonexistent", cause: "missing_file", culprit: "its script"},
 	{name: "other status than the step", script: "srun nosuchcommand; exit 9", cause: "missing_command", isDoubtful: true},
@@ -146,7 +155,7 @@ func TestFailedJobs(t *testing.T) {
 				t.Errorf("%v shows the output:\n%s", command, got)
 			}
 		}
-		if got := decode(t, s.RunAs(t, stranger, dir, "muster", "why", "--json", id)); got.Cause != why.Cause || !strings.HasSuffix(got.Sentence, "could not find a file.") {
+		if got := decode(t, s.RunAs(t, stranger, dir, "muster", "why", "--json", id)); got.Cause != why.Cause || !strings.Contains(got.Text, "suggests that it could not find a file.") {
 			t.Errorf("got %s: %q", got.Cause, got.Sentence)
 		}
 	})

@@ -33,7 +33,7 @@ func TestPython(t *testing.T) {
 		{name: "quota", script: python("import errno, os\nraise OSError(errno.EDQUOT, os.strerror(errno.EDQUOT))") + runPython, cause: "disk_quota"},
 		{name: "open files", script: "ulimit -n 50\n" + python("[open('/dev/null') for _ in range(99)]") + runPython, cause: "too_many_files"},
 		{name: "port in use", script: python("import socket\na = socket.create_server(('127.0.0.1', 0))\nsocket.create_server(a.getsockname())") + runPython, cause: "port_in_use"},
-		{name: "arguments", script: python("import argparse\nargparse.ArgumentParser().parse_args(['--lr'])") + runPython, cause: "invalid_arguments"},
+		{name: "arguments", script: python("import argparse\nargparse.ArgumentParser().parse_args(['--lr'])") + runPython, cause: "program_error", text: "unrecognized arguments"},
 		{name: "allocation", script: python("bytearray(1 << 60)") + runPython, cause: "allocation_failed"},
 		{name: "segmentation fault", script: "ulimit -c 0\n" + python("import ctypes\nctypes.string_at(0)") + runPython, cause: "segmentation_fault"},
 		{name: "memory limit of a step", options: "--mem=100M", script: `srun python3 -c "import time; x = bytearray(400 << 20); time.sleep(90)"`,
@@ -100,7 +100,7 @@ func TestOpenMPI(t *testing.T) {
 	s.check(t, 1, []kind{
 		{name: "mpirun/abort", options: "-n3", script: mpirun + "./solver 2 abort", cause: "mpi_abort", culprit: "rank 2 of mpirun", text: "negative density"},
 		{name: "mpirun/segmentation fault", options: "-N2 -n3", script: mpirun + "./solver 2 segv", cause: "segmentation_fault", culprit: "rank 2 of mpirun"},
-		{name: "mpirun/assertion", options: "-n3", script: mpirun + "./solver 1 assert", cause: "assertion_failed", culprit: "rank 1 of mpirun"},
+		{name: "mpirun/assertion", options: "-n3", script: mpirun + "./solver 1 assert", cause: "aborted", culprit: "rank 1 of mpirun", text: "Assertion"},
 		{name: "mpirun/silent exit", options: "-N2 -n3", script: mpirun + "./solver 2 exit", cause: "unknown", culprit: "rank 2 of mpirun"},
 		{name: "mpirun/no finalize", options: "-n3", script: mpirun + "./solver 1 leave", cause: "mpi_early_exit", culprit: "rank 1 of mpirun"},
 		{name: "mpirun/invalid call", options: "-n3", script: mpirun + "./solver 1 send", cause: "mpi_error", culprit: "rank 1 of mpirun"},

@@ -156,10 +156,10 @@ var options = []*entry{
 
 var programs = []*entry{
 	{name: "succeeds"},
-	{name: "bug", cause: `^Job \S+ failed for an unknown reason: .* exited with code 3\.`,
+	{name: "bug", cause: `^Job \S+ failed: .* exited with code 3\.`,
 		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; exit 3; }`},
-	{name: "exceeds-gpu-memory", cause: `^Job \S+ failed[:,] .* ran out of GPU memory`,
+	{name: "exceeds-gpu-memory", cause: `^Job \S+ failed[:,] (?s:.*) ran out of GPU memory`,
 		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; echo 'torch.OutOfMemoryError: CUDA out of memory.' >&2; exit 1; }`},
 	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,

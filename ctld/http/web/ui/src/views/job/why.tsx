@@ -40,17 +40,17 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
   );
   return (
     <Card title={title} actions={actions} flush>
-      <Load resource={resource}>{(why) => <Explanation why={why} />}</Load>
+      <Load resource={resource}>{(why) => <Explanation why={why} isArray={isArray} />}</Load>
     </Card>
   );
 }
 
-function Explanation({ why }: { why: Why }) {
+function Explanation({ why, isArray }: { why: Why; isArray: boolean }) {
   const others = why.reasons.slice(why.pending ? 1 : 0);
   return (
     <div class="why">
       <section class="stack">
-        <Summary why={why} />
+        <Summary why={why} isArray={isArray} />
         {why.latest_start_time || why.likely_wait ? <Forecast why={why} /> : null}
         {why.partial && <Notice tone="neutral">This is from the scheduler's last plan. The search for what is in the job's way has not finished.</Notice>}
         {why.notes.length > 0 && (
@@ -86,9 +86,10 @@ function Explanation({ why }: { why: Why }) {
   );
 }
 
-function Summary({ why }: { why: Why }) {
+function Summary({ why, isArray }: { why: Why; isArray: boolean }) {
   const [decisive] = why.pending ? why.reasons : [];
   const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state) && why.cause !== "dead_task";
+  const output = why.output && <pre class="why-output" aria-label="From its output">{why.output.join("\n")}</pre>;
   return (
     <>
       <div class={`why-reason tone-${isCalm ? "neutral" : why.pending && !why.never ? "warn" : "bad"}`}>
@@ -99,8 +100,9 @@ function Summary({ why }: { why: Why }) {
         </div>
         <p>{why.sentence}</p>
       </div>
+      {!isArray && output}
       {why.evidence.length > 0 && <Sentences items={why.evidence} />}
-      {why.output && <pre class="why-output" aria-label="From its output">{why.output.join("\n")}</pre>}
+      {isArray && output}
     </>
   );
 }
