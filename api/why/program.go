@@ -493,44 +493,50 @@ func (e *ending) showOutput(c *culprit) {
 	case len(finding.Excerpt) == 0 && !e.job.Request.Interactive:
 		e.note("It printed nothing. Muster does not read output that is redirected to a file.")
 	}
-	if c.step == nil {
-		e.quoteOutput(finding, nil)
-	} else {
-		e.quoteOutput(finding, script)
+	// A command before the step, or another task, may have printed the reason. An exception is in the sentence anyway.
+	saysMore := script.Errors > finding.Errors && (finding.Errors == 0 || finding.IsException && c.failure.Other == nil)
+	switch {
+	case c.step == nil:
+		e.quoteOutput(finding)
+	case saysMore && !script.IsSecondary && finding.Signature != failure.LaunchFailed:
+		e.quoteOutput(script)
+		e.addOutput("[from that task:]", slices.Concat(finding.Context, finding.Excerpt))
+	default:
+		e.quoteOutput(finding)
+		e.addOutput("[elsewhere in the job's output:]", slices.Concat(script.Context, script.Excerpt))
 	}
 	if !e.job.Request.Interactive {
 		e.advise("Read its output: muster logs %s", e.reader.JobID)
 	}
 }
 
-// quoteOutput sets Summary.Output to the excerpt of a process. script, which may be nil, adds what the script and the
-// other tasks have printed last. That comes first if only it has an error.
-func (e *ending) quoteOutput(own, script *job.Finding) {
-	if !e.reader.MayReadOutput {
-		if len(own.Excerpt) > 0 {
-			e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
-		}
-		return
+// quoteOutput begins Summary.Output with the output of a process.
+func (e *ending) quoteOutput(f *job.Finding) {
+	if !e.reader.MayReadOutput && len(f.Excerpt) > 0 {
+		e.note("Only %s can see its output here.", cmp.Or(e.job.User(), "its owner"))
 	}
 	e.Output = nil
-	add := func(heading string, lines []string) {
-		// srun --label puts the task before each line.
-		lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
-			return slices.ContainsFunc(e.Output, func(shown string) bool {
-				return strings.TrimLeft(line, "0123456789: ") == strings.TrimLeft(shown, "0123456789: ")
-			})
-		})
-		if len(lines) > 0 && len(e.Output) > 0 {
-			e.Output = append(e.Output, heading)
+	e.addOutput("", f.Excerpt)
+	e.addOutput("[before that:]", f.Context)
+}
+
+// addOutput adds the lines that Summary.Output lacks, if the reader may see them.
+func (e *ending) addOutput(heading string, lines []string) {
+	if !e.reader.MayReadOutput {
+		return
+	}
+	core := func(line string) string { // without the label of srun, and the count of repetitions
+		line, _, _ = strings.Cut(line, "  [and ")
+		if task, rest, ok := strings.Cut(line, ": "); ok && strings.Trim(task, "0123456789 ") == "" {
+			return rest
 		}
-		e.Output = append(e.Output, lines...)
+		return line
 	}
-	if script != nil && own.Errors == 0 && script.Errors > 0 && !script.IsSecondary && own.Signature != failure.LaunchFailed {
-		add("", script.Excerpt)
+	lines = slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
+		return slices.ContainsFunc(e.Output, func(shown string) bool { return core(shown) == core(line) })
+	})
+	if len(lines) > 0 && len(e.Output) > 0 {
+		e.Output = append(e.Output, heading)
 	}
-	add("[from that task:]", own.Excerpt)
-	add("[before that:]", own.Context)
-	if script != nil {
-		add("[elsewhere in the job's output:]", slices.Concat(script.Context, script.Excerpt))
-	}
+	e.Output = append(e.Output, lines...)
 }

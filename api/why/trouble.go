@@ -94,9 +94,9 @@ func (e *ending) showUnexplainedOutput() {
 		if e.job.State == job.Completed {
 			e.advise("Unless the program has handled that, begin the script with set -eo pipefail, so that its status reflects it.")
 		}
-		e.quoteOutput(f, nil)
+		e.quoteOutput(f)
 	case e.job.State.IsFailure():
-		e.quoteOutput(f, nil)
+		e.quoteOutput(f)
 	}
 }
 

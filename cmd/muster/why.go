@@ -27,7 +27,7 @@ func whyCommand() *cli.Command {
 			"JOB is an ID or a name, and defaults to your latest job. A step stands for its job, and a list of\n" +
 			"array tasks for the first of them.\n\n" +
 			"For a job that has failed, it names the first task or rank to fail, with its node and, for the job's\n" +
-			"owner, its error message. A cause that Muster does not recognize is called unknown.\n\n" +
+			"owner, the end of its output, beginning with the most likely error message.\n\n" +
 			"For a pending job, it lists what the job lacks, the jobs that it is waiting for, and changes to its\n" +
 			"request that would help. The planned start assumes that all jobs use their full time limits, so it\n" +
 			"is the latest; the likely start is a range predicted from past run times. For a job that is recovering\n" +

@@ -136,8 +136,8 @@ func newWindow(p *Process, s *Stream, firstNumber int) window {
 	if !p.IsStopped {
 		w.silence = s.Idle
 	}
-	if p.IsScript && (p.IsStopped || p.Exit == Exit{}) { // Muster may have written to the stream, so its time says nothing
-		if at := slices.IndexFunc(w.lines, func(l line) bool { return strings.Contains(l.body, " CANCELLED AT ") }); at >= 0 {
+	if p.IsScript && p.IsStopped { // Muster has written to the stream, so its time says nothing
+		if at := lastIndex(w.lines, func(body string) bool { return strings.Contains(body, "error: *** JOB ") }); at >= 0 {
 			w.lines = w.lines[:at]
 		}
 		return w

@@ -87,13 +87,13 @@ var grammar = sync.OnceValue(func() (g struct {
 	g.measure = regexp.MustCompile(`(?i)\berrors?( rate| norm| estimate|\W*[ :=]-?\d+\.\d)|\b(0|no|without) (error|fail)|\b(errors|failed|failures)\W+0\b|error handl|standard error|std\.? error`)
 	// What a script, a shell, make or a runtime says when a command has failed.
 	g.consequence = regexp.MustCompile(`(?i)^(\S+ ){0,3}failed[.!]?$|\bfailed (with (exit|status|code)|at line|on line|\(exit)|\bexit(ed with|\s+(code|status))|non-zero exit|` +
-		`\*\*\* .*(Error \d+|signal \*\*\*|message \*\*\*)$|MPI_Abort|^\W*(error )?stop( \d+)?$|error termination|` +
+		`\*\*\* .*Error \d+$|MPI_Abort|^\W*(error )?stop( \d+)?$|error termination|` +
 		`(execution|compilation) (halted|terminated|aborted|failed)|^\W*(aborting|exiting|stopping)\W*$|exiting (because|now|due)|\d+ errors? generated|errors occurred|is not recoverable|` +
 		`^error in rule |did not complete successfully|^\[\S+:\d+\] (Signal|Failing)`)
 	g.hint = regexp.MustCompile(`(?i)%\||^\++ |^\W*(note|hint|tip|help|wandb):|^srun: [^ef]|^(cuda kernel errors|compile with|search for|exception raised from|see|try|please (check|see|report|refer)|for more|for debugging|set the env|for simplicity)\b|^make\S*: (enter|leav)|^[EI]\d{4} |^\S+ \S+: [EIW] `)
 	// What srun, Muster and torchrun say about the end of a task, which the answer has in its own words.
 	g.launcher = regexp.MustCompile(`^srun: (error: \S+: tasks? [\d,-]+: |error: rank \d+: process aborted|Terminating |Job step aborted|Force Term)|error: \*\*\* (JOB|STEP) .* CANCELLED AT |` +
-		`^  (time|host|rank|exitcode|error_file|traceback) *: |^(\[\d+\]:|Failures:|Root Cause \(first.*|  <NO_OTHER_FAILURES>|\S+\.py FAILED|\S+\.ChildFailedError:)$|Sending process \d+ closing signal`)
+		`^  (time|host|rank|exitcode|error_file|traceback) *: |^(\[\d+\]:|Failures:|Root Cause \(first.*|  <NO_OTHER_FAILURES>|\S+\.py FAILED|\S+\.ChildFailedError:)$|Sending process \d+ closing signal|\] (\*\*\* (Process received signal|End of error message) |Signal code:  \(-)`)
 	g.boilerplate = regexp.MustCompile(`^(MPI_ABORT was invoked|Primary job +terminated|\w+(\.\w+)? (detected that one or more|noticed that process|has exited due to))`)
 	g.stepExit = regexp.MustCompile(`^srun: error: (\S+: tasks? [\d,-]+: |task \d+ launch failed)`)
 	return g
@@ -204,8 +204,10 @@ func (s *structure) isFrame(l *line) bool {
 	g := grammar()
 	body := english.Abridge(l.body, maxWordingBytes)
 	isIndented := body[0] == ' ' || strings.HasPrefix(l.text, "  ") // the number of a frame may look like srun's label
-	isHeader := g.stackHeader.MatchString(body)
-	isFrame := s.isInStack && isIndented || g.stackFrame.MatchString(body) || g.stackPlace.MatchString(body)
+	// The plain comparisons only spare most lines the expressions, which are slow.
+	isHeader := (strings.HasSuffix(body, ":") || strings.IndexAny(body, "CIe") == 0) && g.stackHeader.MatchString(body)
+	mayBeFrame := len(body) > 8 && (isIndented || strings.ContainsAny(body, "#@") || strings.Contains(body, "0x") || strings.Contains(body, " 0000") || strings.Contains(body, " at "))
+	isFrame := s.isInStack && isIndented || mayBeFrame && (g.stackFrame.MatchString(body) || g.stackPlace.MatchString(body))
 	isFrame = isFrame && (strings.HasPrefix(body, "frame #") || !g.errorReport.MatchString(body))
 	s.isInStack = isHeader || s.isInStack && isFrame
 	return isHeader || isFrame

@@ -69,7 +69,7 @@ func TestAnalyze_FindsErrorsThatAScriptHasSurvived(t *testing.T) {
 		"Test error: 0.02\nL2 error = 1.5e-3\n12 passed, 0 failed\nNo errors\n":             false,
 		"WARNING: cannot find a font\ndone\n":                                               false,
 	} {
-		got := analyzer.Analyze(&Process{IsScript: true, Streams: []Stream{{Tail: []byte(output)}}})
+		got := analyzer.Analyze(&Process{Exit: Exit{IsStopped: strings.Contains(output, "CANCELLED")}, IsScript: true, Streams: []Stream{{Tail: []byte(output)}}})
 		if (got.Errors > 0 || got.Signature != "") != want {
 			t.Errorf("got %+v for\n%s", got, output)
 		}

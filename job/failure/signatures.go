@@ -151,7 +151,7 @@ var builtin = []Signature{
 	},
 	{
 		Name: "allocation_failed", Title: "Could not allocate memory", Phrase: "could not allocate memory",
-		Advice:  "Check the size that it asked for, and ulimit -v in the script.",
+		Advice:  "Check the size that it asked for, and ulimit -v in the script. Java has its own limit, -Xmx.",
 		pattern: `^[\w.]*\b_?(Array)?MemoryError\b|std::bad_alloc|[Cc]an(not|'t) allocate memory|java\.lang\.OutOfMemoryError`,
 	},
 	{

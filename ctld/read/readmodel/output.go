@@ -129,6 +129,7 @@ func (v *Jobs) examineOutput(ctx context.Context, r *service.Request, j *job.Job
 	}
 	pattern := cmp.Or(j.Request.Batch.Stderr, j.Request.Batch.Stdout)
 	return new(analyzer.Analyze(&failure.Process{
+		Exit:     failure.Exit{IsStopped: j.HasOutcome() && j.State != job.Completed},
 		IsScript: true, IsShared: pattern != "" && !env.PatternNamesJob(pattern),
 		Streams: []failure.Stream{{Tail: chunk.Data, IsPartial: chunk.Offset > 0}},
 	})), nil

@@ -49,6 +49,8 @@ var shellKinds = []kind{
 echo "cmd=init pmi_version=1 pmi_subversion=1" >&$PMI_FD; read -u $PMI_FD; echo cmd=abort >&$PMI_FD; sleep 1; kill -SEGV $$'`},
 	{name: "another rank prints the reason", options: "-n2", cause: "unknown", culprit: "task 1", text: ".\n  | cannot read the grid",
 		script: `srun -K bash -c '[ $SLURM_PROCID = 1 ] || { echo "cannot read the grid"; exec sleep 60; }; until grep -q grid slurm-$SLURM_JOB_ID.out; do sleep 0.1; done; exit 3'`},
+	{name: "setup fails before a step", cause: "missing_python_module", text: ".\n  | line 5: activate: command not found",
+		script: raise + `activate; srun bash -c 'raise "ModuleNotFoundError: No module named x"'`},
 	{name: "hidden by the script", script: "printf 'Error in f() : no fit\\nExecution halted\\n'; echo finished", cause: "completed", text: "an error.\n  | Error in f()"},
 	{name: "killed from outside", script: `srun bash -c 'kill -KILL $$'`, cause: "signal", culprit: "task 0", text: "SIGKILL"},
 	{name: "step too large", script: "srun -n500 true", cause: "step_refused"},
