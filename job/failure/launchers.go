@@ -1,6 +1,7 @@
 package failure
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -34,13 +35,8 @@ func findReport(w window, stepExit int, isScript bool) *launcherReport {
 	if r == nil {
 		return nil
 	}
-	following := w.following
-	for _, l := range w.lines[r.end:] {
-		if l.role == ordinary && !grammar().aftermath.MatchString(l.body) && !grammar().warning.MatchString(l.body) {
-			following++
-		}
-	}
-	if following > maxAfterTraceback || following > 0 && stepExit >= r.end {
+	following := len(slices.DeleteFunc(fold(w.lines[r.end:]), func(e entry) bool { return e.tone == aside || e.tone == warning }))
+	if w.isStale || following > maxAfterTraceback || following > 0 && stepExit >= r.end {
 		return nil
 	}
 	r.isLikely = following > maxAfterError
@@ -56,7 +52,9 @@ func isAbortOfStep(lines []line, stepExit int) bool {
 	return abort >= 0 && abort < stepExit && !slices.ContainsFunc(lines[stepExit:], isMPIMessage)
 }
 
-func isMPIMessage(l line) bool { return l.role == boxed || strings.Contains(l.body, "] *** ") }
+func isMPIMessage(l line) bool {
+	return l.role == boxed || l.role == boilerplate || strings.Contains(l.body, "] *** ")
+}
 
 // findTorchrunReport reads the summary of a ChildFailedError (torch/distributed/elastic/multiprocessing/errors).
 func findTorchrunReport(lines []line) *launcherReport {
@@ -96,7 +94,7 @@ func findTorchrunReport(lines []line) *launcherReport {
 	isRoundEnd := func(body string) bool { return strings.Contains(body, "failed (exitcode: ") }
 	end := lastIndex(lines[:header], isRoundEnd)
 	if end < 0 {
-		end = max(lastIndex(lines[:header], isTracebackHeader), 0)
+		end = max(lastIndex(lines[:header], func(body string) bool { return strings.Contains(body, tracebackHeader) }), 0)
 	}
 	r.output.lines = lines[lastIndex(lines[:end], isRoundEnd)+1 : end]
 	r.hasKilled = lastIndex(r.output.lines, func(body string) bool { return strings.Contains(body, "Unable to shutdown process") }) >= 0
@@ -129,20 +127,12 @@ var mpirunMessages = []struct{ pattern, signature string }{
 
 // findMPIRunReport reads the last run of Open MPI's messages.
 func findMPIRunReport(lines []line) *launcherReport {
-	end := len(lines)
-	for end > 0 && !isMPIMessage(lines[end-1]) {
-		end--
-	}
-	start := end
+	end := lastOf(lines, isMPIMessage) + 1
+	start := lastOf(lines[:end], func(l line) bool { return !isMPIMessage(l) }) + 1
 	var words []string
-	for start > 0 && isMPIMessage(lines[start-1]) {
-		start--
-	}
-	for _, l := range lines[max(start, end-maxScannedLines):end] {
+	const maxLines = 60
+	for _, l := range lines[max(start, end-maxLines):end] {
 		words = append(words, strings.Fields(l.body)...)
-	}
-	if len(words) == 0 {
-		return nil
 	}
 	text := strings.Join(words, " ")
 	for _, message := range mpirunMessages {
@@ -168,7 +158,7 @@ func findMPIRunReport(lines []line) *launcherReport {
 
 // explainReport finds the worker at fault. A launcher names the first that it saw exit, which may be a victim.
 // others are the remaining streams of the launcher.
-func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding {
+func (a *Analyzer) explainReport(r *launcherReport, others []window) finding {
 	byRank := map[int][]line{}
 	for _, l := range r.output.lines {
 		byRank[l.rank] = append(byRank[l.rank], l)
@@ -181,26 +171,38 @@ func (a *Analyzer) explainReport(r *launcherReport, others []window) job.Finding
 		}
 	}
 	var first *job.Failure
+	var focus *line
 	for i, w := range workers {
 		f := &job.Failure{At: job.Time(i), ExitCode: w.ExitCode, Signal: w.Signal, IsStopped: i > 0 && (w.Signal == sigTerm || w.Signal == sigKill && r.hasKilled)}
-		f.Finding = a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
+		found := a.scan(window{lines: byRank[int(w.Rank)]}, Exit{Code: w.ExitCode, Signal: w.Signal, IsStopped: f.IsStopped})
+		f.Finding = found.Finding
 		if f.IsStopped {
 			w.Signal = 0
 		}
 		f.Finding.Worker = &w
 		if isInnocent := f.IsStopped && f.Finding.Signature == ""; !isInnocent && (first == nil || f.Precedes(first)) {
-			first = f
+			first, focus = f, found.focus
 		}
 	}
-	finding := first.Finding
-	if finding.Line == "" { // only torch.distributed labels what it prints
+	f := finding{first.Finding, focus}
+	if f.Line == "" { // only torch.distributed labels what it prints
 		unlabeled := append([]window{{lines: byRank[noRank]}}, others...)
-		finding = a.scanAll(unlabeled, Exit{Code: first.ExitCode, Signal: first.Signal})
-		finding.Worker = first.Finding.Worker
+		f = a.scanAll(unlabeled, Exit{Code: max(first.ExitCode, 1), Signal: first.Signal})
+		f.Worker = first.Finding.Worker
 	}
-	if r.signature != "" && finding.Signature == "" {
-		finding.Signature = r.signature
+	f.Signature = cmp.Or(f.Signature, r.signature)
+	if r.signature == mpiAbort || r.signature == mpiError {
+		f.Finding = WithAbort(f.Finding)
 	}
-	finding.IsLikely = finding.IsLikely || r.isLikely
-	return finding
+	f.IsLikely = f.IsLikely || r.isLikely
+	return f
+}
+
+// WithAbort returns the finding for a process that has aborted its MPI program.
+func WithAbort(f job.Finding) job.Finding {
+	f.IsAbort = true
+	if f.Signature == "" || f.Signature == ProgramError {
+		f.Signature = mpiAbort
+	}
+	return f
 }
