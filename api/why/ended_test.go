@@ -146,8 +146,8 @@ func TestEnded_ShowsOutputFirst(t *testing.T) {
 		"an abort outweighs the crash after it": {1, job.Finding{Excerpt: []string{"1: truncated"}, Context: []string{"no module"}},
 			step(job.Finding{Signature: "mpi_abort", IsAbort: true, Excerpt: []string{"truncated"}}),
 			"task 1 of step 0 on n1 aborted the MPI program.\n  | truncated\n  | [elsewhere in the job's output:]\n  | no module\n" + times},
-		"another task has printed the error": {1, job.Finding{Excerpt: []string{"no grid"}, Errors: 1}, step(job.Finding{Excerpt: []string{"ready"}}),
-			"task 1 of step 0 on n1 crashed with a segmentation fault.\n  | no grid\n  | [from that task:]\n  | ready\n"},
+		"another task has printed the error": {1, job.Finding{Excerpt: []string{"no grid"}, Errors: 1}, step(job.Finding{IsAbort: true, Excerpt: []string{"ready"}}),
+			"task 1 of step 0 on n1 aborted the MPI program.\n  | no grid\n  | [from that task:]\n  | ready\n"},
 	} {
 		j := endedJob(job.Failed, nil)
 		j.Attempt.Postmortem = &job.Postmortem{Step: c.step, Script: &job.Failure{Node: "n1", At: endTime, ExitCode: c.code, Finding: c.script}}

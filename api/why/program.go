@@ -494,7 +494,10 @@ func (e *ending) showOutput(c *culprit) {
 		e.note("It printed nothing. Muster does not read output that is redirected to a file.")
 	}
 	// A command before the step, or another task, may have printed the reason. An exception is in the sentence anyway.
-	saysMore := script.Errors > finding.Errors && (finding.Errors == 0 || finding.IsException && c.failure.Other == nil)
+	// After a crash, the other tasks only miss the one that has crashed.
+	_, isCrash := failure.OfSignal(c.failure.Signal)
+	isSilent := finding.Errors == 0 && (!isCrash || finding.IsAbort)
+	saysMore := script.Errors > finding.Errors && (isSilent || finding.IsException && c.failure.Other == nil)
 	switch {
 	case c.step == nil:
 		e.quoteOutput(finding)

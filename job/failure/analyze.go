@@ -186,6 +186,9 @@ func (a *Analyzer) scan(w window, exit Exit) (f finding) {
 			continue
 		}
 		found := job.Finding{Signature: ProgramError, IsLikely: true, Earlier: f.Earlier, Line: strings.TrimSpace(e.body + e.rest)}
+		if e.role == boxed { // mpirun has statuses of its own
+			status = 1
+		}
 		if s := a.match(found.Line, status); s != nil {
 			found.Signature, found.IsSecondary = s.Name, s.isSecondary
 			return finding{found, e.line}

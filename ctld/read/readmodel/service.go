@@ -100,7 +100,11 @@ func (v *Jobs) problem(ctx context.Context, r *service.Request, status state.Tem
 		status.Failure += fmt.Sprintf(", and its record cannot be read: %v", err)
 	} else {
 		j := attempts[len(attempts)-1]
-		status.Failure = strings.TrimSuffix(why.Ended(j, newReader(v.snap, r, j, v.cluster.TimeZone)).Sentence, ".")
+		summary := why.Ended(j, newReader(v.snap, r, j, v.cluster.TimeZone))
+		status.Failure = strings.TrimSuffix(summary.Sentence, ".")
+		if summary.IsLikely { // the sentence may leave the error to the output
+			status.Failure += " (" + summary.Title + ")"
+		}
 	}
 	return status.Problem()
 }

@@ -15,7 +15,7 @@ echo "Watchdog caught collective operation timeout" >&2; seq -f "frame #%g: watc
 	p := s.signIn(t, s.admin, "jobs?state=failed")
 	p.waitForText("RuntimeError: CUDA out of memory")
 	p.click(id)
-	p.waitForText("task 6 of step 0 on n2 ran out of GPU memory")
+	p.waitForText("task 6 of step 0 on n2 exited with code 1")
 	p.waitForText("7 other tasks then failed because of it")
 	p.waitForText("Reduce the batch size")
 	p.check(p.WaitFor(`document.querySelector(".why-output").innerText.includes("CUDA out of memory. <img")`))
