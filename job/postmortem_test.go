@@ -115,7 +115,7 @@ func TestCulprit_IsTheTaskThatDiffers(t *testing.T) {
 	} {
 		var first *Failure
 		for task, line := range slices.Backward(c.lines) {
-			first = FirstFailure(first, &Failure{Task: uint32(task), At: Time(task), Signal: 6, Finding: Finding{Line: line}, Tally: Tally{Failed: 1}})
+			first = FirstFailure(first, &Failure{Task: uint32(task), At: Time(task), Signal: 6, Finding: Finding{Line: line, Errors: uint32(min(len(line), 1))}, Tally: Tally{Failed: 1}})
 		}
 		if got := first.Culprit(); got.Task != c.want || got.Finding.IsLikely != (c.want != 0) {
 			t.Errorf("%s: got %+v, want task %d", c.name, got, c.want)
