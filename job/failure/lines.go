@@ -80,7 +80,7 @@ var grammar = sync.OnceValue(func() (g struct {
 		`^goroutine \d+ .*:$|^error: called from$|^Calls: .* -> |^(Current t|T)hread 0x.*:$|^Image +PC +Routine`)
 	g.stackFrame = regexp.MustCompile(`^ +at (new |async )?\S+(( \[as \S+)? ?\(.*\)( in \S+:line \d+| ~?\[.*\])?|:\d+)( \{)?$|^ +from \S+:\d+:in |^ +\.\.\. \d+ (more|common)|` +
 		`^ .* called at .* line \d+$|^ *(frame )?#\d+:? .*(0x[0-9a-f]{2}| at \S+:\d|\d\):)|[\w)] ?\[0x[0-9a-f]{6,}\]$|^\S+ +[0-9A-F]{16} |^ +@ +0x[0-9a-f]+ |` +
-		`^\S+ at \S+(:\d+ \[inlined\]| \(unknown line\))$`)
+		`^0x[0-9a-f]{6,} .*\]$|^\S+ at \S+(:\d+ \[inlined\]| \(unknown line\))$`)
 	g.stackPlace = regexp.MustCompile(`^ +(@ .*|/\S+\.\w+):\d+( \+0x.*| fp=.*| \[inlined\])?$`)
 	g.errorReport = regexp.MustCompile(`(?i:^\W*(error|fatal|panic|critical)\b|\b(error|fatal|panic|exception)( \w+)? ?[:!\[#]|: (error|fatal)\b|\[(error|fatal|critical)\])|` +
 		`\b(ERROR|FATAL|CRITICAL|SEVERE)\b|\w(Error|Exception)(:|$|\)$| \[)|^Exception in | panicked at |^F\d{4} |^\[E::|^terminate called after`)

@@ -54,6 +54,7 @@ type tracebackParser struct {
 	current  *traceback
 	upcoming traceback
 	previous role
+	margin   string // the indentation of the header, as where pip quotes a child's output
 	wrapped  string // the beginning of a path that rich continues on the next line
 	// isHeadless is set if frames have come without a header, as for a syntax error or a task of Ray. They may also be a
 	// mere stack.
@@ -62,6 +63,9 @@ type tracebackParser struct {
 
 // next returns the role of a line, or ordinary if it is not part of a traceback.
 func (p *tracebackParser) next(l *line) role {
+	if p.open > 0 {
+		l.body = strings.TrimPrefix(l.body, p.margin)
+	}
 	p.previous = p.classify(l)
 	if p.previous == ordinary && p.open == 0 {
 		p.upcoming.introduction = l.body
@@ -84,6 +88,9 @@ func (p *tracebackParser) classify(l *line) role {
 		return frame
 	case strings.Contains(l.body, tracebackHeader):
 		p.begin(false)
+		if before, _, _ := strings.Cut(l.body, tracebackHeader); strings.TrimSpace(before) == "" {
+			p.margin = before
+		}
 		return frame
 	case l.isIndented():
 		return p.classifyIndented(l)
@@ -143,7 +150,7 @@ func (p *tracebackParser) begin(isHeadless bool) {
 		p.open = 0
 	}
 	p.open++
-	p.isHeadless = isHeadless
+	p.isHeadless, p.margin = isHeadless, ""
 	p.current = new(p.upcoming)
 	p.upcoming = traceback{}
 }
