@@ -34,7 +34,7 @@ func (e *ending) noteDelivery(its string, j *job.Job) {
 			e.advise("Add a trap for %s to the script, or remove B: from --checkpoint-signal.", signal)
 			return
 		}
-		e.note("%s checkpoint warning reached nobody, because no process had a handler for %s. Work since its own last save is lost at a restart.", its, signal)
+		e.note("%s checkpoint warning reached nobody, because Muster found no handler for %s. Work since its own last save is lost at a restart.", its, signal)
 		e.advise("%s", job.UnhandledRemedy)
 	case job.DeliveryGuessed:
 		e.note("%s checkpoint warning found no handler for %s, and went to a Go program, which may have ignored it.", its, signal)

@@ -233,6 +233,9 @@ func (e *ending) explainTimeout() {
 		return
 	}
 	e.conclude("time_limit", "Reached its time limit", "reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
+	if j.Request.WantsCheckpointWarnings() && j.Times.End < j.Times.LimitEnd {
+		e.note("It stopped before the limit, but after the checkpoint warning, so it counts as unfinished.")
+	}
 	if c := e.quoteEarlierFailure(); c != nil && c.step != nil && c.failure != nil && !c.failure.IsStopped {
 		e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
 		return

@@ -222,7 +222,7 @@ func judge(entries []entry, at int, w window, exit Exit) (isCause, isCertain boo
 	hasLaterError := slices.ContainsFunc(entries[at+1:], func(e entry) bool { return e.tone >= complaint && e.role != detail })
 	isLast := following == 0 && !hasLaterError && !w.isFollowed
 	isRecovery := grammar().recovery.MatchString
-	isHandled := isRecovery(t.introduction) || slices.ContainsFunc(entries[at+1:], func(e entry) bool { return isRecovery(e.body) })
+	isHandled := isRecovery(t.introduction) || slices.ContainsFunc(entries[at+1:], func(e entry) bool { return e.role != harmless && isRecovery(e.body) })
 	// The lines after such an exception are the rest of its message, or come from the shutdown that it has begun.
 	isFatal := t.isOutermost && (!hasProgress || t.isUncaught) && !w.isStale
 	switch status := job.ShellStatus(exit.Code, exit.Signal); {
@@ -232,7 +232,7 @@ func judge(entries []entry, at int, w window, exit Exit) (isCause, isCertain boo
 		return t.isUncaught || isFatal && !isHandled && !t.isLogged(), false
 	case isFatal && status == 1:
 		isRest := !hasProgress && (t.isUncaught || !w.isScript && !w.isFollowed && !t.isLogged())
-		return true, isRest || isLast && !(t.isLogged() && isHandled)
+		return true, isRest || isLast && !(isHandled && (t.isLogged() || w.isScript))
 	case isFatal && !hasProgress && (status == 128+sigAbrt || t.isUncaught || status == 128+sigSegv && following == 0 && w.silence < pythonExit):
 		return true, t.isUncaught && exit.Signal != sigKill
 	case exit.Signal != 0 && exit.Signal != sigAbrt, w.isStale: // no program ends itself with these

@@ -63,6 +63,7 @@ func TestAnalyze(t *testing.T) {
 		{"libraries clean up", Exit{Code: 1}, frames + gpuMemory + strings.Repeat("wandb: syncing\n", 30) +
 			"[rank0]:[W1229 15:52:29.1 ProcessGroupNCCL.cpp:1496] Warning: destroy_process_group() was not called\n" +
 			"Exception ignored in: <function Loader.__del__>\n" + frames + "AttributeError: 'NoneType'\n", "cuda_out_of_memory"},
+		{"an optional command", Exit{Code: 1}, frames + "ValueError: x\nthat is optional, continuing\n", "python_exception?"},
 		{"exception group", Exit{Code: 1}, "  + Exception Group Traceback (most recent call last):\n  |   File \"a.py\", line 1, in <module>\n" +
 			"  | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)\n  +-+---------------- 1 ----------------\n" +
 			"    | Traceback (most recent call last):\n    |   File \"a.py\", line 5, in step\n    | " + gpuMemory + "    +------------------------------------\n", "cuda_out_of_memory"},

@@ -269,6 +269,7 @@ await("ready");
 $SIG{USR1} = sub { append("signals.0", "USR1\n") };
 await("signals.0");
 await("gate");
+print "x" x 100, "\n" for 1 .. $ARGV[0];
 append("events", "saved\n");
 `
 
@@ -282,12 +283,13 @@ func TestCheckpoint_ReachesProgram(t *testing.T) {
 		{"without srun", "./program | tee log", "saved\n"},
 		{"below a shell", "srun bash -c 'trap true EXIT; ./program; true'", "saved\n"},
 		{"trap that ends the script", trap + "./program & wait", "saved\ntrap\n"},
+		{"trap in a shell that reads the output", "trap : USR1; while read -r _; do :; done < <(./program 2000)", "saved\n"},
 		{"trap above srun", trap + "srun ./program & wait", "saved\ntrap\n"},
 	}
 	c := cluster.Up(t, "--controllers", "1", "--conf", (&session{t: t, dir: t.TempDir()}).script("cluster.toml", withAdmin(t, `
 [policy]
 [[node]]
-names = "n[1-5]"
+names = "n[1-6]"
 cpus = 1
 memory = 1000
 `)))
@@ -316,8 +318,8 @@ memory = 1000
 		})
 	}
 	t.Run("late handler", func(t *testing.T) {
-		s, id := start(t, "n5", "./program")
-		s.await("the output complains", func() bool { return strings.Contains(s.read("out"), "no process on n5 has a handler for SIGUSR1") })
+		s, id := start(t, "n6", "./program")
+		s.await("the output complains", func() bool { return strings.Contains(s.read("out"), "no process on n6 has a handler for SIGUSR1") })
 		s.await("muster why complains", func() bool { return strings.Contains(s.MustRun(s.dir, "muster", "why", id), "warning reached nobody") })
 		finish(s, id, "saved\n")
 	})

@@ -12,6 +12,7 @@ import (
 	"muster/job"
 	"muster/noded/attempt/spool"
 	"muster/noded/hook"
+	"muster/noded/host/procs"
 	"muster/test/framework/hooktest"
 )
 
@@ -41,7 +42,7 @@ func TestTimeLimit_WarnsOnceAcrossRestart(t *testing.T) {
 	r.Advance(39 * time.Second)
 	r.Want()
 	r.Advance(time.Second)
-	r.Want(signaled(prefix+"time_limit in 1m0s\n")...)
+	r.Want(signaled(prefix + "time_limit in 1m0s\n")...)
 	r.Restart(p, r.Hooks.Launch)
 	r.Hooks.Observe(hook.LimitSet)
 	r.Advance(10 * time.Second)
@@ -78,7 +79,7 @@ func TestTimeLimit_WarningWaitsForLeaderAfterRestart(t *testing.T) {
 		if isRaised {
 			r.Want()
 		} else {
-			r.Want(signaled(prefix+"time_limit in 25s\n")...)
+			r.Want(signaled(prefix + "time_limit in 25s\n")...)
 		}
 	}
 }
@@ -92,7 +93,7 @@ func TestDrain_WaitsWhileFrozen(t *testing.T) {
 	r.Want()
 	r.State.Fenced = false
 	r.Advance(time.Second)
-	r.Want(signaled(prefix+"drain of node n2\n")...)
+	r.Want(signaled(prefix + "drain of node n2\n")...)
 	p.Reconcile(drain)
 	r.Advance(time.Second)
 	r.Want()
@@ -160,20 +161,28 @@ func TestSignal_BatchShellOnly(t *testing.T) {
 }
 
 func TestSignal_TrapWaitsForProgramAcrossRestart(t *testing.T) {
-	for _, exits := range []bool{true, false} {
-		p, r := start(t)
-		r.Tree, _ = parseTree("bash trap wait; .python handler")
-		r.Advance(45 * time.Second)
-		r.Want(limitWarning, "slurmstepd: sent SIGUSR1 to python (PID 2) and bash (PID 1) on n1\n"+nextStage, "report", "SIGCONT [2 1]", "SIGSTOP [1]", "SIGUSR1 [2]")
-		r.Restart(p, r.Hooks.Launch)
-		r.Hooks.Observe(hook.LimitSet)
-		if exits {
-			r.Tree = r.Tree[:1]
-		} else {
-			r.Advance(49 * time.Second)
+	for name, end := range map[string]func(*hooktest.Runner){
+		"program exits":   func(r *hooktest.Runner) { r.Tree = r.Tree[:1] },
+		"pipe is full":    func(r *hooktest.Runner) { r.Tree[1].Wait = procs.WaitReader },
+		"program runs on": func(r *hooktest.Runner) { r.Advance(10 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			p, r := start(t)
+			r.Tree, _ = parseTree("bash trap wait; .python handler")
+			r.Advance(40 * time.Second)
+			r.Want(limitWarning, "slurmstepd: sent SIGUSR1 to python (PID 2) and bash (PID 1) on n1\n"+
+				"slurmstepd: a shell's trap runs once its program has exited, or after 40s\n"+nextStage,
+				"report", "SIGCONT [2 1]", "SIGSTOP [1]", "SIGUSR1 [2]")
+			r.Advance(holdInterval)
+			r.Want("SIGSTOP [1]") // something has resumed it
+			r.Tree[0].IsStopped = true
+			r.Restart(p, r.Hooks.Launch)
+			r.Hooks.Observe(hook.LimitSet)
+			r.Advance(30 * time.Second)
 			r.Want()
-		}
-		r.Advance(time.Second + holdInterval)
-		r.Want("SIGUSR1 [1]", "SIGCONT [1]")
+			end(r)
+			r.Advance(holdInterval)
+			r.Want("SIGUSR1 [1]", "SIGCONT [1]")
+		})
 	}
 }

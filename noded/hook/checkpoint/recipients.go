@@ -33,9 +33,10 @@ const (
 	roleGoProgram             // it catches all signals, like Go's runtime, whether or not it handles them
 )
 
+func isNodeJS(p *procs.Details) bool { return p.Executable == "node" || p.Executable == "nodejs" }
+
 func roleOf(p *procs.Details, sig unix.Signal) role {
 	isShell := slices.Contains(shells, p.Executable)
-	isNodeJS := p.Executable == "node" || p.Executable == "nodejs"
 	taken := p.Caught
 	if !isShell { // a program may block a signal in order to read it
 		taken |= p.Blocked
@@ -47,7 +48,7 @@ func roleOf(p *procs.Details, sig unix.Signal) role {
 		return roleNone
 	case slices.Contains(bystanders, p.Name), slices.Contains(bystanders, p.Executable):
 		return roleNone
-	case isNodeJS && sig == unix.SIGUSR1: // it would open a debugger port to all users of the node
+	case isNodeJS(p) && sig == unix.SIGUSR1: // it would open a debugger port to all users of the node
 		return roleNone
 	case isShell && takesAll:
 		return roleExitTrap
@@ -67,7 +68,8 @@ type recipients struct {
 	shells   []trappingShell
 	// guesses are Go programs that a script is waiting for. They are tried if nothing else has a handler.
 	guesses      []procs.Details
-	exitTraps    int  // shells whose traps cannot be seen
+	exitTraps    int // shells whose traps cannot be seen
+	hasNodeJS    bool
 	hasCommands  bool // the script is not the program itself, and so may go on to another command
 	isDelegating bool // the node has no task, and an srun runs them elsewhere
 }
@@ -120,6 +122,7 @@ func findRecipients(processes []procs.Details, script int, tasks []int, sig unix
 // everything above p is waiting for its children.
 func (s *search) visit(p *procs.Details, isAwaited bool) (awaited []int) {
 	role := roleOf(p, s.sig)
+	s.hasNodeJS = s.hasNodeJS || isNodeJS(p)
 	for _, child := range s.children[p.PID] {
 		// A program's children are its helpers, and may have inherited its handler, unless it only waits for them. A parent
 		// also polls its data loaders, so that counts only for new programs, like the ranks of multiprocessing's spawn.

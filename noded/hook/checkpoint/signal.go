@@ -22,8 +22,6 @@ const (
 	maxSearchInterval = 30 * time.Second
 	// holdInterval is how often the node checks whether a held shell can continue.
 	holdInterval = 200 * time.Millisecond
-	// trapTime is what a held shell is left of the time to save.
-	trapTime = 5 * time.Second
 	// maxNamed bounds the recipients that the output names.
 	maxNamed = 4
 )
@@ -110,7 +108,7 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 	}
 	progress.Outcome = outcome
 	progress.IsPending = outcome < job.DeliveryTrapped
-	w.runner.Notify(w.describe(&found, outcome, targets))
+	w.runner.Notify(w.describe(s, &found, outcome, targets))
 	w.runner.Report(&pb.Report{CheckpointDelivery: uint32(outcome)})
 	if len(targets) > 0 {
 		w.given.Heard = job.Yes
@@ -138,6 +136,15 @@ func (r *recipients) choose() (job.Delivery, []procs.Details) {
 	return job.DeliveryUnhandled, nil
 }
 
+// holdTime returns how long a shell may be held. A program that saves and goes on must leave the trap some time too.
+func (w *warner) holdTime(s hook.Status) time.Duration {
+	timeToSave := time.Duration(w.attempt.Launch.CheckpointSignal.BeforeS) * time.Second
+	if w.given.DeadlineMS != 0 {
+		timeToSave = s.Until(w.given.DeadlineMS)
+	}
+	return (timeToSave * 2 / 3).Truncate(time.Second)
+}
+
 // signal sends sig to the targets, and holds those of the shells that have processes to await.
 func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details, shells []trappingShell) {
 	var all, held []int
@@ -146,10 +153,7 @@ func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details,
 	}
 	progress := &w.given.Signal
 	progress.Held = nil // those of an earlier warning are among the targets
-	progress.HeldUntilMS = s.NowMS + int64(w.attempt.Launch.CheckpointSignal.BeforeS)*1000
-	if deadline := w.given.DeadlineMS; deadline != 0 {
-		progress.HeldUntilMS = deadline - min(trapTime, s.Until(deadline)/4).Milliseconds()
-	}
+	progress.HeldUntilMS = s.NowMS + w.holdTime(s).Milliseconds()
 	for _, shell := range shells {
 		if len(shell.awaited) == 0 {
 			continue
@@ -166,31 +170,41 @@ func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details,
 	w.runner.SignalProcesses(slices.DeleteFunc(all, func(pid int) bool { return slices.Contains(held, pid) }), sig)
 }
 
-// releaseShells gives the signal to the held shells whose programs have exited, or to all once the time is up.
+// releaseShells gives the signal to the held shells whose programs have exited. All get it once the time is up, or a
+// process is stuck on a pipe, which a shell may be reading.
 func (w *warner) releaseShells(s hook.Status, processes []procs.Details) {
-	isAlive := make(map[uint32]bool, len(processes))
-	for _, p := range processes {
-		isAlive[uint32(p.PID)] = true
-	}
 	progress := &w.given.Signal
-	before := len(progress.Held)
-	var released []int
-	progress.Held = slices.DeleteFunc(progress.Held, func(h heldShell) bool {
-		isDue := s.NowMS >= progress.HeldUntilMS || !slices.ContainsFunc(h.Awaited, func(pid uint32) bool { return isAlive[pid] })
-		if isDue && isAlive[h.PID] {
-			released = append(released, int(h.PID))
+	mustEnd := s.NowMS >= progress.HeldUntilMS
+	alive := make(map[uint32]*procs.Details, len(processes))
+	for i, p := range processes {
+		alive[uint32(p.PID)] = &processes[i]
+		mustEnd = mustEnd || p.Wait == procs.WaitReader
+	}
+	var kept []heldShell
+	var released, resumed []int
+	for _, h := range progress.Held {
+		switch shell := alive[h.PID]; {
+		case shell == nil:
+		case mustEnd || !slices.ContainsFunc(h.Awaited, func(pid uint32) bool { return alive[pid] != nil }):
+			released = append(released, shell.PID)
+		case !shell.IsStopped: // the job has been suspended and resumed
+			resumed = append(resumed, shell.PID)
+			fallthrough
+		default:
+			kept = append(kept, h)
 		}
-		return isDue
-	})
+	}
+	w.runner.SignalProcesses(resumed, unix.SIGSTOP)
 	w.runner.SignalProcesses(released, unix.Signal(w.attempt.Launch.CheckpointSignal.Number))
 	w.runner.SignalProcesses(released, unix.SIGCONT)
-	if len(progress.Held) != before {
+	if len(kept) != len(progress.Held) {
+		progress.Held = kept
 		w.save()
 	}
 }
 
 // describe returns the lines that tell the user where the signal has gone.
-func (w *warner) describe(found *recipients, outcome job.Delivery, targets []procs.Details) string {
+func (w *warner) describe(s hook.Status, found *recipients, outcome job.Delivery, targets []procs.Details) string {
 	option := w.attempt.Launch.CheckpointSignal
 	signal := "SIG" + slurm.SignalName(uint8(option.Number))
 	line := func(format string, args ...any) string { return "slurmstepd: " + fmt.Sprintf(format, args...) + "\n" }
@@ -203,9 +217,15 @@ func (w *warner) describe(found *recipients, outcome job.Delivery, targets []pro
 		if found.exitTraps > 0 {
 			text += line("a shell's EXIT trap hides its other traps. To signal the batch script regardless, put B: before the signal.")
 		}
+		if found.hasNodeJS && unix.Signal(option.Number) == unix.SIGUSR1 {
+			text += line("Node.js never gets SIGUSR1, which opens its debugger port. Use USR2 for a program in Node.js.")
+		}
 	}
 	if len(targets) > 0 {
 		text += line("sent %s to %s on %s", signal, nameProcesses(targets), w.provider.Node)
+	}
+	if slices.ContainsFunc(found.shells, func(shell trappingShell) bool { return len(shell.awaited) > 0 }) {
+		text += line("a shell's trap runs once its program has exited, or after %s", w.holdTime(s))
 	}
 	switch {
 	case outcome == job.DeliveryGuessed:

@@ -10,7 +10,7 @@ import (
 )
 
 // IsStopped reports whether a signal has stopped the process.
-func IsStopped(pid int) bool { return strings.HasPrefix(readStatus(pid).field("State"), "T") }
+func IsStopped(pid int) bool { return readStatus(pid).isStopped() }
 
 // Name returns the name of the process (proc_pid_comm(5)), or "" if it has exited.
 func Name(pid int) string { return readStatus(pid).field("Name") }
@@ -33,6 +33,7 @@ const (
 	WaitChild              // wait(2)
 	WaitPoll               // poll(2) or select(2)
 	WaitSignal             // sigwait(3)
+	WaitReader             // write(2) to a full pipe
 )
 
 // Details describes how a process would take a signal.
@@ -42,6 +43,7 @@ type Details struct {
 	Name        string // proc_pid_comm(5), which for a script is the script's name
 	Executable  string // without its directory; "" if it cannot be read
 	IsFork      bool   // it has not called execve(2)
+	IsStopped   bool
 	Caught      SignalSet
 	Blocked     SignalSet // by the main thread
 	Wait        Wait
@@ -58,7 +60,7 @@ func Inspect(pids []int) []Details {
 		if !isAlive || err != nil {
 			continue
 		}
-		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork,
+		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork, IsStopped: s.isStopped(),
 			Caught: s.signals("SigCgt"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
 		if path, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe"); err == nil {
 			d.Executable = filepath.Base(strings.TrimSuffix(path, " (deleted)"))
@@ -79,6 +81,8 @@ func readWait(pid int) Wait {
 		return WaitPoll
 	case "do_sigtimedwait":
 		return WaitSignal
+	case "pipe_write", "anon_pipe_write":
+		return WaitReader
 	}
 	return WaitOther
 }
@@ -96,6 +100,8 @@ func (s status) field(name string) string {
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
 }
+
+func (s status) isStopped() bool { return strings.HasPrefix(s.field("State"), "T") }
 
 func (s status) signals(field string) SignalSet {
 	mask, _ := strconv.ParseUint(s.field(field), 16, 64) // a process that has exited has none
