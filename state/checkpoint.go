@@ -188,14 +188,14 @@ func (r *jobRow) limitWarningTime() job.Time {
 // commands of the script must not hide an unfinished step either.
 func (r *jobRow) hasFinished(c *AttemptReport, warnedAt job.Time) bool {
 	signal := r.Request.Recovery.CheckpointSignal
-	if c.OOM || c.Result.ExitCode != 0 || c.Result.Signal != 0 || c.SignalHeard == job.Yes && signal.Number != 0 {
+	if c.OOM || c.Result.ExitCode != 0 || c.Result.Signal != 0 || signal.Number != 0 && !c.SignalUnheard {
 		return false
 	}
 	last := r.lastEndedStep()
 	return !slices.ContainsFunc(r.allSteps(), func(s job.Step) bool {
 		wasWarned := s.IsActive() || s.End >= warnedAt-eventClockSlack
 		// The report speaks for other nodes only if the step has run on its node too, and began after the warning.
-		wasSpared := c.SignalHeard == job.No && slices.Contains(s.Nodes, r.Alloc.BatchNode) && (len(s.Nodes) == 1 || s.Start > warnedAt+eventClockSlack)
+		wasSpared := c.SignalUnheard && slices.Contains(s.Nodes, r.Alloc.BatchNode) && (len(s.Nodes) == 1 || s.Start > warnedAt+eventClockSlack)
 		wasSignaled := signal.Number != 0 && !signal.Shell && !wasSpared
 		hasFailedLast := last != nil && s.ID == last.ID && s.State != job.Completed
 		return s.ExitCode == job.ExitSaved || wasWarned && (wasSignaled || hasFailedLast)

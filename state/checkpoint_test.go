@@ -41,10 +41,8 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 		case "near-limit":
 			exit.WarnedOfTimeLimit = true
 			h.now = h.job(id).Times.LimitEnd - 60_000
-		case "signaled":
-			exit.SignalHeard = job.Yes
 		case "unhandled":
-			exit.SignalHeard = job.No
+			exit.SignalUnheard = true
 		case "local-step-0":
 			step := h.must(&StepCreate{Job: id, Attempt: exit.Attempt, Step: stepOn(h, "n1", 0), EvenInGrace: true}).Step
 			h.must(&StepEnd{Job: id, Attempt: exit.Attempt, Step: step, At: h.now})
@@ -95,32 +93,31 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		{"no warning", "exit-75", "FAILED"},
 		{"saved at the time limit", "near-limit exit-75", "TIMEOUT PENDING"},
 		{"saved before SIGKILL", "near-limit limit exit-75", "TIMEOUT PENDING"},
-		{"finished after the warning", "near-limit exit-0", "COMPLETED"},
-		{"a program without srun saves and exits with 0", "near-limit signaled exit-0", "TIMEOUT PENDING"},
-		{"the same in the grace time", "preempt signaled exit-0", "PREEMPTED PENDING"},
+		{"finished after the warning", "near-limit unhandled exit-0", "COMPLETED"},
+		{"a program without srun saves and exits with 0", "near-limit exit-0", "TIMEOUT PENDING"},
+		{"the same in the grace time", "preempt exit-0", "PREEMPTED PENDING"},
 		{"a task without a handler finishes", "near-limit unhandled local-step-0 exit-0", "COMPLETED"},
-		{"a task elsewhere may have a handler", "near-limit unhandled step-0 exit-0", "TIMEOUT PENDING"},
 		{"a program without a handler is resumed", "near-limit unhandled limit exit-1", "TIMEOUT PENDING"},
 		{"died from the warning", "near-limit exit-1", "TIMEOUT PENDING"},
 		{"dying is bounded like saving", "near-limit exit-1 start near-limit exit-1", "TIMEOUT TIMEOUT"},
 		{"dying gains nothing that the site forbids", "forbid near-limit exit-1", "TIMEOUT"},
 		{"ignored the warning", "near-limit limit exit-1", "TIMEOUT PENDING"},
-		{"a signaled task exits with 0", "near-limit step-0 exit-0", "TIMEOUT PENDING"},
-		{"the tasks had ended before the signal", "step-0 near-limit exit-0", "COMPLETED"},
+		{"a signaled task exits with 0", "near-limit step-0 unhandled exit-0", "TIMEOUT PENDING"},
+		{"the tasks had ended before the signal", "step-0 near-limit unhandled exit-0", "COMPLETED"},
 		{"died from a drain warning", "drain warn exit-1", "CANCELLED PENDING"},
-		{"last line hides the death", "drain warn step-1 later exit-0", "CANCELLED PENDING"},
-		{"a later step hides the death", "drain warn step-killed later step-0 exit-0", "CANCELLED PENDING"},
-		{"a later step hides the death in the grace time", "preempt step-killed step-0 exit-0", "PREEMPTED PENDING"},
+		{"last line hides the death", "drain warn step-1 later unhandled exit-0", "CANCELLED PENDING"},
+		{"a later step hides the death", "drain warn step-killed later step-0 unhandled exit-0", "CANCELLED PENDING"},
+		{"a later step hides the death in the grace time", "preempt step-killed step-0 unhandled exit-0", "PREEMPTED PENDING"},
 		{"failed long after a drain warning", "drain warn later exit-1", "CANCELLED PENDING"},
-		{"a step failed before the warning", "step-1 later drain warn exit-0", "COMPLETED"},
-		{"last line hides the status", "near-limit step-75 exit-0", "TIMEOUT PENDING"},
-		{"a later step hides the status", "near-limit step-75 step-0 exit-0", "TIMEOUT PENDING"},
+		{"a step failed before the warning", "step-1 later drain warn unhandled exit-0", "COMPLETED"},
+		{"last line hides the status", "near-limit step-75 unhandled exit-0", "TIMEOUT PENDING"},
+		{"a later step hides the status", "near-limit step-75 step-0 unhandled exit-0", "TIMEOUT PENDING"},
 		{"restart limit", "near-limit exit-75 start exit-75", "TIMEOUT TIMEOUT"},
 		{"forbidden by the site", "forbid near-limit exit-75", "TIMEOUT"},
 		{"canceled while saving", "near-limit cancel exit-75", "CANCELLED"},
 		{"saved for a preemptor", "preempt exit-75", "PREEMPTED PENDING"},
-		{"finished in the grace time", "preempt exit-0", "COMPLETED"},
-		{"step failed in the grace time", "preempt step-1 exit-0", "PREEMPTED PENDING"},
+		{"finished in the grace time", "preempt unhandled exit-0", "COMPLETED"},
+		{"step failed in the grace time", "preempt step-1 unhandled exit-0", "PREEMPTED PENDING"},
 		{"exit after the grace time", "preempt limit exit-0", "PREEMPTED PENDING"},
 		{"saved for a drain", "drain warn exit-75", "CANCELLED PENDING"},
 		{"drain without a warning", "drain exit-75", "FAILED"},

@@ -63,9 +63,8 @@ type AttemptReport struct {
 	Unkillable bool `wire:"110"`
 	// WarnedOfTimeLimit qualifies Ended: the node had given the checkpoint warning for the time limit.
 	WarnedOfTimeLimit bool `wire:"135"`
-	// SignalHeard qualifies Ended: whether a checkpoint signal has reached a process on the node. It is job.Default if the
-	// node has given no warning.
-	SignalHeard job.TriState `wire:"136"`
+	// SignalUnheard qualifies Ended: the node has warned, but no checkpoint signal has reached a process there.
+	SignalUnheard bool `wire:"136"`
 	// Delivery is set if the report only says what has become of a checkpoint signal on the node.
 	Delivery job.Delivery `wire:"137"`
 	// Parked is like Released, but the node keeps the scratch directory for a restart in place.

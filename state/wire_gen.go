@@ -94,7 +94,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(110, &a.Unkillable)
 	coder.Bool(120, &a.LeaseHeld)
 	coder.Bool(135, &a.WarnedOfTimeLimit)
-	wire.Uint(coder, 136, &a.SignalHeard)
+	coder.Bool(136, &a.SignalUnheard)
 	wire.Uint(coder, 137, &a.Delivery)
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)

@@ -2473,7 +2473,7 @@ type Report struct {
 	GpuUsage           []byte                 `protobuf:"bytes,61,opt,name=gpu_usage,json=gpuUsage" json:"gpu_usage,omitempty"`                                  // with released: wire-encoded job.GPUUsage; empty if not measured
 	Parked             bool                   `protobuf:"varint,75,opt,name=parked" json:"parked,omitempty"`                                                     // like released, but the node keeps the job's data; see Termination.keep_data
 	MissingResults     []uint32               `protobuf:"varint,162,rep,packed,name=missing_results,json=missingResults" json:"missing_results,omitempty"`       // with the success of a script: the indexes in Staging.out that this node lacks
-	SignalHeard        uint32                 `protobuf:"varint,136,opt,name=signal_heard,json=signalHeard" json:"signal_heard,omitempty"`                       // with ended: a job.TriState; whether a checkpoint signal has reached a process, if the node has warned
+	SignalUnheard      bool                   `protobuf:"varint,136,opt,name=signal_unheard,json=signalUnheard" json:"signal_unheard,omitempty"`                 // with ended: the node has warned, but no checkpoint signal has reached a process there
 	CheckpointDelivery uint32                 `protobuf:"varint,137,opt,name=checkpoint_delivery,json=checkpointDelivery" json:"checkpoint_delivery,omitempty"`  // a job.Delivery; if set, the report says nothing else
 	LeaseHeld          bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
 	OverLimit          bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
@@ -2660,11 +2660,11 @@ func (x *Report) GetMissingResults() []uint32 {
 	return nil
 }
 
-func (x *Report) GetSignalHeard() uint32 {
+func (x *Report) GetSignalUnheard() bool {
 	if x != nil {
-		return x.SignalHeard
+		return x.SignalUnheard
 	}
-	return 0
+	return false
 }
 
 func (x *Report) GetCheckpointDelivery() uint32 {
@@ -8112,7 +8112,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb3\b\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb7\b\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -8137,8 +8137,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"confirmsMs\x12\x1b\n" +
 	"\tgpu_usage\x18= \x01(\fR\bgpuUsage\x12\x16\n" +
 	"\x06parked\x18K \x01(\bR\x06parked\x12(\n" +
-	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12\"\n" +
-	"\fsignal_heard\x18\x88\x01 \x01(\rR\vsignalHeard\x120\n" +
+	"\x0fmissing_results\x18\xa2\x01 \x03(\rR\x0emissingResults\x12&\n" +
+	"\x0esignal_unheard\x18\x88\x01 \x01(\bR\rsignalUnheard\x120\n" +
 	"\x13checkpoint_delivery\x18\x89\x01 \x01(\rR\x12checkpointDelivery\x12\x1d\n" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +

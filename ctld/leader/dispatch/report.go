@@ -215,7 +215,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
 	out.MissingResults = clipResults(r.MissingResults)
-	out.SignalHeard = job.TriState(min(r.SignalHeard, uint32(job.Yes)))
+	out.SignalUnheard = r.SignalUnheard
 	out.Delivery = job.Delivery(min(r.CheckpointDelivery, uint32(job.DeliveryHandled)))
 	out.Parked = r.Parked
 	out.LeaseHeld = r.LeaseHeld

@@ -143,7 +143,7 @@ func (w *warner) save() { w.runner.SaveState(stateName, &w.given, nil) }
 // DescribeEnd implements hook.Reporter.
 func (w *warner) DescribeEnd(r *pb.Report) {
 	r.WarnedOfTimeLimit = w.given.WarnedOfLimit
-	r.SignalHeard = uint32(w.given.Heard)
+	r.SignalUnheard = w.given.Heard == job.No
 }
 
 // schedule runs deliver after d, in place of any earlier schedule. The call is asynchronous even if d is 0,

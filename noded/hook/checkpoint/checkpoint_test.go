@@ -116,11 +116,11 @@ const (
 		`To skip them: [ ! -e "$MUSTER_CHECKPOINT_FILE" ] || exit 75` + "\n"
 )
 
-func wantHeard(t *testing.T, r *hooktest.Runner, want job.TriState) {
+func wantHeard(t *testing.T, r *hooktest.Runner, want bool) {
 	t.Helper()
 	var end pb.Report
-	if r.Hooks.DescribeEnd(&end); end.SignalHeard != uint32(want) {
-		t.Errorf("SignalHeard = %d, want %d", end.SignalHeard, want)
+	if r.Hooks.DescribeEnd(&end); end.SignalUnheard == want {
+		t.Errorf("SignalUnheard = %t", end.SignalUnheard)
 	}
 }
 
@@ -129,11 +129,11 @@ func TestSignal_ComplainsOnceAndWaitsForHandler(t *testing.T) {
 	r.Tree, _ = parseTree("bash wait; .python")
 	r.Advance(60 * time.Second)
 	r.Want(limitWarning, "slurmstepd: warning: no process on n1 has a handler for SIGUSR1, so the job has not been told to save. "+job.UnhandledRemedy+"\n", "report")
-	wantHeard(t, r, job.No)
+	wantHeard(t, r, false)
 	r.Tree, _ = parseTree("bash wait; .python handler")
 	r.Advance(3 * time.Second)
 	r.Want("slurmstepd: sent SIGUSR1 to python (PID 2) on n1\n"+nextStage, "report", "SIGCONT [2]", "SIGUSR1 [2]")
-	wantHeard(t, r, job.Yes)
+	wantHeard(t, r, true)
 	r.Advance(30 * time.Second)
 	r.Want()
 }
