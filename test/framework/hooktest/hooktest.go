@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
 	"muster/internal/wire"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
 	"muster/noded/host/procs"
+	"muster/slurm"
 )
 
 // StartMS is the time at which a Runner's clock starts.
@@ -131,7 +131,7 @@ func (r *Runner) Roots() (script int, tasks []int) { return r.Script, r.Tasks }
 // SignalProcesses implements hook.Runner.
 func (r *Runner) SignalProcesses(pids []int, sig syscall.Signal) {
 	if len(pids) > 0 {
-		r.Logf("%s %v", unix.SignalName(sig), pids)
+		r.Logf("SIG%s %v", slurm.SignalName(uint8(sig)), pids)
 	}
 }
 
