@@ -21,6 +21,14 @@ import (
 )
 
 func main() {
+	if os.Getpid() == 1 {
+		status, err := cmdline.RunAsInit()
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "muster:", err)
+			status = 1
+		}
+		os.Exit(status)
+	}
 	if err := run(context.Background(), newApp(), os.Args); err != nil {
 		if text := err.Error(); text != "" { // muster ssh only passes on a command's status
 			fmt.Fprintln(os.Stderr, "muster:", text)

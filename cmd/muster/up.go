@@ -92,6 +92,7 @@ func toRoles(names []string) []identity.Role {
 func hostFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "foreground", Usage: "run the daemons as child processes until SIGTERM, instead of using systemd"},
+		&cli.DurationFlag{Name: "grace", Value: 20 * time.Second, Usage: "`TIME` that jobs get to save after SIGTERM, in a container with --foreground; allow 10s more before SIGKILL"},
 		&cli.BoolFlag{Name: "no-start", Usage: "write the files, but start no daemon"},
 		&cli.StringFlag{Name: "dir", Usage: "keep all files in `DIR`, with --foreground or --no-start; needs no root"},
 		&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, DefaultText: "2m, or 0 with --foreground", Usage: "`TIME` to wait until this host works; 0 means no limit"},
