@@ -29,12 +29,19 @@ const UnhandledRemedy = "Handle that signal in the program, or name the one that
 
 // DrainWarning records that an attempt has been asked to save and leave some nodes. It is immutable.
 type DrainWarning struct {
-	Nodes []NodeID `wire:"1"` // not empty; in the order of the warnings
+	Nodes []NodeID `wire:"1"` // not empty; in the order of the warnings, which may repeat a node
 	Since Time     `wire:"2"` // the first warning
+	// Deadline is when the first of the nodes stops, or 0 if they all wait for the job.
+	Deadline Time `wire:"3"`
 }
 
 // Covers reports whether the attempt has been warned of a node. w may be nil.
 func (w *DrainWarning) Covers(id NodeID) bool { return w != nil && slices.Contains(w.Nodes, id) }
+
+// Announces reports whether the attempt has been told to leave by the given time. w may be nil.
+func (w *DrainWarning) Announces(deadline Time) bool {
+	return w != nil && w.Deadline != 0 && w.Deadline <= deadline
+}
 
 // WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
 func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }

@@ -29,6 +29,7 @@ const (
 	CauseComponent
 	CauseRequeue
 	CauseCancel
+	CauseNodeStop
 )
 
 // causeNames maps each cause to its name in command output, metric labels and the checkpoint file.
@@ -57,6 +58,7 @@ var causeNames = [...]string{
 	CauseComponent:        "component",
 	CauseRequeue:          "requeue",
 	CauseCancel:           "cancel",
+	CauseNodeStop:         "node_stop",
 }
 
 // String returns the name of the cause, such as "not_responding".
@@ -67,8 +69,10 @@ func (c Cause) String() string {
 	return causeNames[c]
 }
 
-// IsNodeFailure reports whether the cause is the failure of one node.
-func (c Cause) IsNodeFailure() bool { return c >= CauseHealthCheck && c <= CauseNodeFault }
+// IsNodeFailure reports whether the cause is the failure or the loss of one node.
+func (c Cause) IsNodeFailure() bool {
+	return c >= CauseHealthCheck && c <= CauseNodeFault || c == CauseNodeStop
+}
 
 // IsPlanned reports whether a checkpoint warning announces the cause.
 func (c Cause) IsPlanned() bool { return c >= CauseDrain && c <= CausePreemption }

@@ -269,6 +269,7 @@ func (d *Dependency) Code(coder *wire.Coder) {
 func (d *DrainWarning) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &d.Nodes)
 	wire.Int(coder, 2, &d.Since)
+	wire.Int(coder, 3, &d.Deadline)
 }
 
 // Code implements wire.Message.

@@ -32,7 +32,7 @@ const (
 func (n *Node) announceAbsence(timeout time.Duration) int64 {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	hello := &pb.Hello{Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, SentNs: shepherd.SinceBoot(), AnnouncesAbsence: true}
+	hello := n.absenceHello()
 	granted, err := n.link.AnnounceAbsence(ctx, hello)
 	if granted <= 0 {
 		n.cfg.Log.Warn("no leader has agreed to wait for this daemon; leases are not extended", "err", err)
@@ -40,6 +40,10 @@ func (n *Node) announceAbsence(timeout time.Duration) int64 {
 	}
 	n.cfg.Log.Info("the leader waits for this daemon", "timeout", granted.Round(time.Second))
 	return hello.SentNs + int64(granted)
+}
+
+func (n *Node) absenceHello() *pb.Hello {
+	return &pb.Hello{Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, SentNs: shepherd.SinceBoot(), AnnouncesAbsence: true}
 }
 
 // extendLeases passes a result of announceAbsence to the shepherd, to which the node must not be connected.

@@ -36,7 +36,10 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 	}
 	inv := n.machine.Inventory()
 	system, arch := inventory.System()
-	if inv.Machine == nil { // the only node-supplied free text in scontrol show node
+	switch { // the only node-supplied free text in scontrol show node
+	case inv.HasOnlyQuota():
+		system += " (CPU quota: jobs get no cpuset)"
+	case inv.Machine == nil:
 		system += " (declared CPUs: jobs get no cpuset)"
 	}
 	h := &pb.Hello{
@@ -51,6 +54,9 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 	fabric := n.machine.Fabric()
 	h.Inventory.Domain = fabric.Domain
 	h.Inventory.ImexChannels = fabric.IMEX.HighestChannel()
+	if !n.stopAt.IsZero() {
+		h.StopAtMs = n.stopAt.UnixMilli()
+	}
 	if n.exporter != nil {
 		h.MetricsPort = uint32(n.exporter.Port())
 	}
@@ -72,7 +78,7 @@ func (n *Node) heartbeat(seq uint64) *pb.Heartbeat {
 	h := &pb.Heartbeat{
 		Seq:            seq,
 		LoadHundredths: inventory.LoadAverage(),
-		FreeMemoryMb:   inventory.FreeMemoryMB(),
+		FreeMemoryMb:   min(inventory.FreeMemoryMB(), n.machine.Inventory().Allowance.FreeMemoryMB()),
 		Load:           wire.Encode(nil, load),
 		ConfigSerial:   n.applied.configSerial,
 		SentNs:         n.leases.Timestamp(),

@@ -103,6 +103,11 @@ type Config struct {
 	Addresses []string
 	Port      uint32
 
+	// InContainer means that the daemon's cgroup is that of a container, which it may rearrange; see cgroup.Claim.
+	InContainer bool
+	// Grace is how long jobs may take to leave; see ErrShutdown.
+	Grace time.Duration
+
 	MaxPIDs uint64 // process limit per job; 0 uses launch.DefaultMaxPIDs
 	// Steps accepts step connections from agents. If it is nil, no steps are served.
 	Steps net.Listener
@@ -174,6 +179,7 @@ type Node struct {
 	link        *link.Link
 	leaderClock link.LeaderClock
 	applied     applied
+	stopAt      time.Time                  // on the leader's clock; zero unless the node is shutting down. Owned by the event loop.
 	history     atomic.Pointer[pb.History] // of the latest desired state; nil if there is none
 	shepherd    *shepherdlink.Link
 	canMount    atomic.Bool // the shepherd can create mount namespaces
@@ -202,7 +208,8 @@ type Node struct {
 	scratchBase atomic.Pointer[string] // the parent of the scratch directories; nil until it is known
 }
 
-// Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns.
+// Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns, except
+// after ErrShutdown.
 func Run(ctx context.Context, cfg Config) error {
 	n, err := open(cfg)
 	if err != nil {
@@ -237,7 +244,7 @@ func open(cfg Config) (*Node, error) {
 		Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
 	})
 	n.announceStart()
-	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
+	inv, err := cfg.detectInventory()
 	if err != nil {
 		n.journal.Close()
 		n.close()
@@ -255,6 +262,19 @@ func open(cfg Config) (*Node, error) {
 		return nil, err
 	}
 	return n, nil
+}
+
+// detectInventory returns the hardware that the node may use. The limits of a systemd service do not apply to its jobs.
+func (cfg *Config) detectInventory() (*inventory.Inventory, error) {
+	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
+	if err != nil || cfg.InventoryFile != "" || !cfg.InContainer && (cfg.CgroupParent != "" || hostcheck.HasSystemd("/")) {
+		return inv, err
+	}
+	allowance, err := cgroup.OwnAllowance()
+	if err != nil {
+		return nil, err
+	}
+	return inv.Within(allowance)
 }
 
 func (n *Node) close() {
@@ -478,8 +498,10 @@ func (n *Node) serve(stopCtx context.Context) error {
 		}
 		defer n.loop.Stop()
 		n.endExtension(stopCtx)
-		n.link.Run(stopCtx)
-		absentUntil.Store(n.announceStop())
+		n.runLink(stopCtx)
+		if !isShutdown(stopCtx) {
+			absentUntil.Store(n.announceStop())
+		}
 	})
 	start(n.attempts.MonitorUsage)
 	start(n.recordGPUUsage)
@@ -499,6 +521,9 @@ func (n *Node) serve(stopCtx context.Context) error {
 		start(n.serveSteps)
 	}
 	n.loop.Run()
+	if isShutdown(stopCtx) {
+		n.completeShutdown()
+	}
 	if n.cfg.OnStop != nil {
 		n.cfg.OnStop()
 	}

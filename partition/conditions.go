@@ -37,10 +37,16 @@ func (n *Node) hasOnlyBlockedGPUs() bool {
 	return blocked
 }
 
-// WithHealth returns the node as commands and accounting show it: drained if it is BlockedByHealth,
-// and with the cause as its reason unless it is out of service for a reason of its own. The result
-// is n itself if its health blocks nothing. It must not be stored.
+// WithHealth returns the node as commands and accounting show it: drained if it is BlockedByHealth or
+// IsStopping, and with the cause as its reason unless it is out of service for a reason of its own. The result
+// is n itself if nothing of that applies. It must not be stored.
 func (n *Node) WithHealth() *Node {
+	if n.IsStopping() && !n.IsDisabled() {
+		shown := *n
+		shown.Flags |= NodeDrain
+		shown.SetReason(ReasonStopping, ControllerUser, n.Stop.Since)
+		return &shown
+	}
 	reason, since := n.healthReason()
 	if reason == "" {
 		return n

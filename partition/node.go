@@ -72,6 +72,8 @@ type Node struct {
 	LastSilence Silence `wire:"103"`
 	// Absence is nil unless the daemon has announced its silence.
 	Absence *Absence `wire:"77"`
+	// Stop is nil unless the node is shutting down with its jobs, or has done so.
+	Stop *Stop `wire:"78"`
 	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
 	LastHeartbeat job.Time `wire:"140"`
 	// Clones lists the latest machines that were refused as this node.
@@ -239,7 +241,7 @@ const unavailableFlags = NodeDrain | NodeFail | NodeNotResponding | NodeMaint | 
 // Available reports whether the node is in service, so that new jobs may use it. It may have to change
 // its power state first; see IsReady and IsPoweringDown.
 func (n *Node) Available() bool {
-	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.IsAbsent() && !n.HealthCheckPending && !n.BlockedByHealth()
+	return n.State == NodeUp && n.Flags&unavailableFlags == 0 && !n.IsAbsent() && n.Stop == nil && !n.HealthCheckPending && !n.BlockedByHealth()
 }
 
 // AvailableFor reports whether a job with the given request may start on the node. Unlike other
@@ -264,7 +266,7 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 		flags &^= NodeDrain | NodeFail | NodeMaint
 	}
 	// Only a test that an operator requested powers up a node.
-	if n.IsPoweringDown() || n.IsOff() && trigger != job.TriggerRequest {
+	if n.IsPoweringDown() || n.Stop != nil || n.IsOff() && trigger != job.TriggerRequest {
 		return false
 	}
 	return n.State == NodeUp && flags == 0 && !n.IsAbsent() && !n.HealthCheckPending && !n.Health.BlocksTests() && !n.hasOnlyBlockedGPUs()

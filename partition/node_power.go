@@ -80,6 +80,7 @@ func (n *Node) CompletePowerDown(now job.Time) {
 	if n.Flags&NodeCloud == 0 {
 		return
 	}
+	n.Stop = nil
 	if n.Flags&NodeLost != 0 { // the next machine has not stopped responding
 		n.MarkResponding(now)
 	}

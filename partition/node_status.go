@@ -11,7 +11,7 @@ const (
 	StatusDown
 	StatusNotResponding
 	StatusInvalid // reports a problem, or runs an outdated configuration
-	StatusDrained // by an administrator or after a failed prolog; it may still have jobs
+	StatusDrained // by an administrator, after a failed prolog or in order to stop; it may still have jobs
 	StatusUnhealthy
 	StatusMaintenance // includes the wait for the first run of the HealthCheckProgram
 
@@ -38,7 +38,7 @@ func (n *Node) Status() NodeStatus {
 		return StatusNotResponding
 	case n.Flags&(NodeInvalidReg|NodeConfigStale) != 0:
 		return StatusInvalid
-	case n.IsDrained():
+	case n.IsDrained(), n.IsStopping():
 		return StatusDrained
 	case n.BlockedByHealth():
 		return StatusUnhealthy

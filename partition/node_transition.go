@@ -113,7 +113,11 @@ func (n *Node) MarkLost(now job.Time) bool {
 	}
 	n.State = NodeDown
 	n.Flags |= NodeLost
-	n.setDefaultReason(CauseNotResponding, "Not responding", ControllerUser, now)
+	reason := "Not responding"
+	if n.Stop != nil {
+		reason = ReasonStopped
+	}
+	n.setDefaultReason(CauseNotResponding, reason, ControllerUser, now)
 	return true
 }
 

@@ -126,6 +126,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 60, &n.Health)
 	wire.Int(coder, 76, &n.UnresponsiveSince)
 	wire.Pointer(coder, 77, &n.Absence)
+	wire.Pointer(coder, 78, &n.Stop)
 	wire.Struct(coder, 103, &n.LastSilence)
 	wire.Pointer(coder, 105, &n.GRESOverride)
 	coder.String(106, &n.CPUBind)
@@ -382,6 +383,13 @@ func (r *ReservedGRES) Code(coder *wire.Coder) {
 func (s *Silence) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &s.From)
 	wire.Int(coder, 2, &s.To)
+}
+
+// Code implements wire.Message.
+func (s *Stop) Code(coder *wire.Coder) {
+	wire.Int(coder, 1, &s.Since)
+	wire.Int(coder, 2, &s.Deadline)
+	coder.Bool(3, &s.IsOver)
 }
 
 // Code implements wire.Message.

@@ -47,17 +47,32 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 			r.MoveDeadline = moveDeadline(j, m.work.now)
 		}
 		earlier := cmp.Or(r.Attempt.Drains, &job.DrainWarning{Since: m.work.now})
-		r.Attempt.Drains = &job.DrainWarning{Nodes: slices.Concat(earlier.Nodes, nodes), Since: earlier.Since}
+		r.Attempt.Drains = &job.DrainWarning{
+			Nodes: slices.Concat(earlier.Nodes, nodes), Since: earlier.Since, Deadline: m.work.firstStop(nodes, earlier.Deadline),
+		}
 		m.put(r)
 		res.Jobs = append(res.Jobs, id)
 	}
 	return res
 }
 
+// firstStop returns the earliest of deadline and the times at which some of the nodes stop. 0 stands for never.
+func (s *Snapshot) firstStop(nodes []job.NodeID, deadline job.Time) job.Time {
+	for _, id := range nodes {
+		if stop := s.Node(id).Stop; stop != nil {
+			deadline = min(cmp.Or(deadline, stop.Deadline), stop.Deadline)
+		}
+	}
+	return deadline
+}
+
 // drainGrace returns the seconds for which an elastic job that does not restart keeps its draining nodes. Nothing can take
 // a node sooner once it is returning, so the job does not choose that time if healthy nodes have to leave too.
 func (s *Snapshot) drainGrace(j *job.Job, nodes []job.NodeID) uint32 {
 	grace := min(uint32(j.Request.Recovery.CheckpointSignal.Before), uint32(maxMoveTime/time.Second))
+	if deadline := s.firstStop(nodes, 0); deadline != 0 {
+		grace = min(grace, uint32(max(deadline.Sub(s.now)/time.Second, 1)))
+	}
 	if len(j.SharesToReturn(nodes)) > len(nodes) {
 		return min(grace, s.cluster.Policy.Preempt.ReclaimGraceTime)
 	}
@@ -67,15 +82,25 @@ func (s *Snapshot) drainGrace(j *job.Job, nodes []job.NodeID) uint32 {
 // NewDrains returns the draining nodes of a job for which it has not been warned yet. Nodes that are merely
 // degraded count only if the job has a place to go to.
 func (s *Snapshot) NewDrains(j *job.Job, now job.Time, hasPlace bool) []job.NodeID {
-	if !s.acceptsDrainWarnings(j) {
+	if !j.Request.WantsCheckpointWarnings() || !j.IsUndisturbed() {
 		return nil
 	}
+	canResume := s.acceptsDrainWarnings(j)
 	var nodes []job.NodeID
 	for i := range j.Alloc.Nodes {
 		share := &j.Alloc.Nodes[i]
 		cause, isDegraded := s.outOfServiceCause(j, share, now)
 		shouldLeave := cause != "" && share.IsWorking() && !share.IsReturning() && (hasPlace || !isDegraded)
-		if shouldLeave && !j.Attempt.Drains.Covers(share.Node) {
+		if !shouldLeave {
+			continue
+		}
+		isNew := !j.Attempt.Drains.Covers(share.Node)
+		if n := s.Node(share.Node); n.IsStopping() { // a job that cannot be resumed has nothing to lose by saving now
+			isNew = isNew || !j.Attempt.Drains.Announces(n.Stop.Deadline)
+		} else if !canResume {
+			continue
+		}
+		if isNew {
 			nodes = append(nodes, share.Node)
 		}
 	}
@@ -102,6 +127,9 @@ func (s *Snapshot) outOfServiceCause(j *job.Job, share *job.Share, now job.Time)
 	n := s.Node(share.Node)
 	if n == nil {
 		return "", false
+	}
+	if n.Stop != nil {
+		return stopEvidence, false
 	}
 	if n.IsDrained() {
 		return cmp.Or(n.Reason, "drained"), false

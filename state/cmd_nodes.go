@@ -38,6 +38,7 @@ type NodeRegister struct {
 	Health        *health.Report `wire:"16"` // sanitized; nil if the node sent none
 	RunsPreflight bool           `wire:"43"`
 	SentNS        int64          `wire:"75"` // nanoseconds since the node booted
+	StopAt        job.Time       `wire:"76"` // see partition.Stop.Deadline; 0 if the node is not shutting down
 	// Claim is nil if the node claims nothing. The leader has checked it against the node's token.
 	Claim *partition.NodeClaim `wire:"200"`
 
@@ -82,7 +83,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	lostState := booted || n.BootID != "" && n.Journal != c.Journal
 	isNewDaemon := n.BootID != c.BootID || n.Started != c.Started
 	switch {
-	case !booted && n.Absence != nil && c.SentNS <= n.Absence.SentNS:
+	case !booted && n.Absence != nil && c.SentNS <= n.Absence.SentNS, !isNewDaemon && n.IsStopped():
 		// A controller has replayed the hello of a dead stream. The node's leases are still extended.
 		return Result{Code: Stale, Text: "its daemon has stopped since it sent this registration"}
 	case !isNewDaemon && n.Flags&(partition.NodePoweringDown|partition.NodePoweredDown) != 0:
@@ -114,6 +115,12 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	}
 	n.ForgetClone(c.BootID, c.Journal)
 	n.Absence = nil
+	if isNewDaemon {
+		n.Stop = nil
+	}
+	if c.StopAt != 0 {
+		n.BeginStop(c.StopAt, m.work.now)
+	}
 	n.BootID = c.BootID
 	n.Journal = c.Journal
 	n.BootTime = c.BootTime
@@ -270,6 +277,9 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		if n.IsOff() {
 			continue
 		}
+		if c.Responding && n.IsStopped() { // its last heartbeat is recent
+			continue
+		}
 		if c.Responding {
 			n.MarkResponding(m.work.now)
 			m.putNode(n)
@@ -277,7 +287,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		}
 		n.MarkNotResponding()
 		wasDown := n.State == partition.NodeDown
-		if c.Down && n.MarkLost(m.work.now) {
+		if c.Down && n.MarkLost(m.work.now) && n.Stop == nil {
 			m.raiseFaultScore(&n)
 		}
 		n.LastSeen = m.work.now

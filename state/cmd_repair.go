@@ -56,7 +56,7 @@ func (s *Snapshot) PlanRepairs(c *AdvanceRepair, now job.Time) health.RepairPlan
 		Config:    &s.cluster.Health.Repair,
 		Now:       now,
 		BootID:    n.BootID,
-		MayStart:  c.MayStart && !n.IsOff() && n.Flags&administratorFlags == 0 && (n.State == partition.NodeUp || isLost),
+		MayStart:  c.MayStart && !n.IsOff() && n.Stop == nil && n.Flags&administratorFlags == 0 && (n.State == partition.NodeUp || isLost),
 		Reachable: !isLost && n.IsResponsive(),
 		CanReboot: !isLost && s.cluster.Programs.Reboot != "",
 		IsIdle:    func(r *health.Repair) bool { return s.isIdleForRepair(n, r) },

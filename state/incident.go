@@ -365,6 +365,8 @@ func describeIncidents(list []job.Incident) string {
 		text = "a " + strings.ReplaceAll(cause.String(), "_", " ")
 	case cause == job.CauseDrain:
 		text = "the drain of " + hostlist.Compress(nodes)
+	case cause == job.CauseNodeStop:
+		text = "the stop of " + hostlist.Compress(nodes)
 	default:
 		text = "the failure of " + hostlist.Compress(nodes)
 	}
@@ -407,8 +409,14 @@ func removalInterruption(n *partition.Node) job.Interruption {
 	return job.Interruption{Cause: job.CauseNodeDown, Node: n.Name, Evidence: "the node was removed from the cluster"}
 }
 
+// stopEvidence is the evidence of all interruptions by a partition.Stop, whether or not the job has left in time.
+const stopEvidence = "the node was stopped"
+
 // silenceInterruption describes the interruption that the silence of node n causes.
 func (s *Snapshot) silenceInterruption(n *partition.Node) job.Interruption {
+	if n.Stop != nil { // also if it was killed before it could report its end
+		return job.Interruption{Cause: job.CauseNodeStop, Node: n.Name, Evidence: stopEvidence, FaultAt: min(n.Stop.Deadline, s.now)}
+	}
 	why := job.Interruption{Cause: job.CauseNotResponding, Node: n.Name, Evidence: "no heartbeat", FaultAt: n.LastHeartbeat, DetectedAt: n.UnresponsiveSince}
 	if why.FaultAt == 0 && n.UnresponsiveSince != 0 {
 		why.FaultAt = n.UnresponsiveSince - job.Time(s.cluster.Timers.NotRespondingTimeout)*1000
@@ -420,6 +428,9 @@ func (s *Snapshot) silenceInterruption(n *partition.Node) job.Interruption {
 // before the registration.
 func (s *Snapshot) rebootInterruption(n *partition.Node, bootTime job.Time) job.Interruption {
 	why := s.silenceInterruption(n)
+	if n.Stop != nil {
+		return why
+	}
 	why.Cause = job.CauseReboot
 	why.Evidence = "the node restarted without the job"
 	if why.FaultAt == 0 && bootTime > n.BootTime {

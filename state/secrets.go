@@ -44,10 +44,11 @@ func (s *Snapshot) checkSecretUse(trust *Trust, role string, use *TokenUse) Resu
 	}
 	earlier := trust.Host(role, use.Name)
 	isSameAddress := earlier != nil && earlier.Address == use.Address
-	if earlier != nil && !isSameAddress && s.now < earlier.Certificate.Issued.Add(firstStartTime) {
+	n := s.NodeByName(use.Name)
+	hasStopped := earlier != nil && role == computeRole && n != nil && n.IsStopped() && n.LastSeen >= earlier.Certificate.Issued
+	if earlier != nil && !isSameAddress && !hasStopped && s.now < earlier.Certificate.Issued.Add(firstStartTime) {
 		return Result{Code: InUse, Text: fmt.Sprintf("another host has just joined as %s, from %s", use.Name, earlier.Address)}
 	}
-	n := s.NodeByName(use.Name)
 	switch {
 	case role != computeRole || n == nil:
 	case n.State == partition.NodeUp && !n.IsOff() && n.Flags&(partition.NodeNotResponding|partition.NodeRebootIssued) == 0:

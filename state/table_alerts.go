@@ -77,7 +77,7 @@ func (t *tables) queueNodeAlert(name event.AlertName, node string, before, after
 
 // lostSince returns when n was set down for not responding, or 0. n may be nil.
 func lostSince(n *partition.Node) job.Time {
-	if n == nil || n.Flags&partition.NodeLost == 0 {
+	if n == nil || n.Flags&partition.NodeLost == 0 || n.IsStopped() {
 		return 0
 	}
 	return n.Since

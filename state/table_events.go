@@ -44,7 +44,7 @@ func (t *tables) trackUnresponsive(old, updated *partition.Node) {
 	updated.UnresponsiveSince = old.UnresponsiveSince
 	updated.LastSilence = old.LastSilence
 	switch {
-	case updated.Flags&partition.NodeNotResponding == 0, updated.IsAbsent():
+	case updated.Flags&partition.NodeNotResponding == 0, updated.IsAbsent(), updated.IsStopped():
 		if old.UnresponsiveSince != 0 {
 			updated.LastSilence = partition.Silence{From: old.UnresponsiveSince, To: t.work.now}
 		}

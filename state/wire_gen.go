@@ -59,6 +59,7 @@ func (a *AnnounceAbsence) Code(coder *wire.Coder) {
 	coder.String(2, &a.BootID)
 	coder.Int64(3, &a.SentNS)
 	wire.Uint(coder, 4, &a.Seconds)
+	coder.Bool(5, &a.HasStopped)
 }
 
 // Code implements wire.Message.
@@ -371,6 +372,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Bool(43, &n.RunsPreflight)
 	coder.Bool(44, &n.Starting)
 	coder.Int64(75, &n.SentNS)
+	wire.Int(coder, 76, &n.StopAt)
 	wire.Pointer(coder, 200, &n.Claim)
 	wire.Text(coder, 230, &n.Domain)
 	wire.Uint(coder, 231, &n.IMEXChannels)

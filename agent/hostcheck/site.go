@@ -21,7 +21,7 @@ func (p *problems) checkSite(root string) {
 	if err := nss.CheckDaemons(root); err != nil {
 		p.addError(CheckUsers, "Start the daemon, and enable it.", "the node takes no jobs: %v", err)
 	}
-	if exists(filepath.Join(root, "run/systemd/system")) {
+	if HasSystemd(root) {
 		p.checkBootOrder(root)
 		p.checkLogins(root)
 	}
@@ -115,3 +115,6 @@ func withoutComments(text string) string {
 	}
 	return b.String()
 }
+
+// HasSystemd reports whether systemd manages the host with the given root directory (sd_booted(3)).
+func HasSystemd(root string) bool { return exists(filepath.Join(root, "run/systemd/system")) }

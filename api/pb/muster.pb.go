@@ -1530,9 +1530,12 @@ type Hello struct {
 	SentNs        int64                  `protobuf:"varint,75,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`                      // nanoseconds since the node booted
 	// The stream only announces that the daemon will be silent while its jobs keep running, and is answered
 	// with ToNode.absence. Only name, boot_id, journal_id and sent_ns are set.
-	AnnouncesAbsence bool     `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
-	NodeParameters   string   `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // the daemon's --conf option
-	History          *History `protobuf:"bytes,20,opt,name=history" json:"history,omitempty"`                                      // absent if no leader has sent it a desired state
+	AnnouncesAbsence bool `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
+	HasStopped       bool `protobuf:"varint,77,opt,name=has_stopped,json=hasStopped" json:"has_stopped,omitempty"` // with announces_absence: the jobs have ended instead, and this boot is over
+	// When, on the leader's clock, the node will shut down and end its jobs; 0 if it is not shutting down.
+	StopAtMs       int64    `protobuf:"varint,78,opt,name=stop_at_ms,json=stopAtMs" json:"stop_at_ms,omitempty"`
+	NodeParameters string   `protobuf:"bytes,201,opt,name=node_parameters,json=nodeParameters" json:"node_parameters,omitempty"` // the daemon's --conf option
+	History        *History `protobuf:"bytes,20,opt,name=history" json:"history,omitempty"`                                      // absent if no leader has sent it a desired state
 	// The controller that holds the stream sets these.
 	Source        string `protobuf:"bytes,21,opt,name=source" json:"source,omitempty"`                      // the IP address from which the node has connected
 	Replayed      bool   `protobuf:"varint,22,opt,name=replayed" json:"replayed,omitempty"`                 // the stream is older than this leader's term, and may be dead
@@ -1730,6 +1733,20 @@ func (x *Hello) GetAnnouncesAbsence() bool {
 		return x.AnnouncesAbsence
 	}
 	return false
+}
+
+func (x *Hello) GetHasStopped() bool {
+	if x != nil {
+		return x.HasStopped
+	}
+	return false
+}
+
+func (x *Hello) GetStopAtMs() int64 {
+	if x != nil {
+		return x.StopAtMs
+	}
+	return 0
 }
 
 func (x *Hello) GetNodeParameters() string {
@@ -8017,7 +8034,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\xf5\x06\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\xb4\a\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8047,7 +8064,11 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12\x16\n" +
 	"\x06health\x18\x13 \x01(\fR\x06health\x12\x17\n" +
 	"\asent_ns\x18K \x01(\x03R\x06sentNs\x12+\n" +
-	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12(\n" +
+	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12\x1f\n" +
+	"\vhas_stopped\x18M \x01(\bR\n" +
+	"hasStopped\x12\x1c\n" +
+	"\n" +
+	"stop_at_ms\x18N \x01(\x03R\bstopAtMs\x12(\n" +
 	"\x0fnode_parameters\x18\xc9\x01 \x01(\tR\x0enodeParameters\x12)\n" +
 	"\ahistory\x18\x14 \x01(\v2\x0f.muster.HistoryR\ahistory\x12\x16\n" +
 	"\x06source\x18\x15 \x01(\tR\x06source\x12\x1a\n" +

@@ -35,7 +35,7 @@ type Incident struct {
 	UID     uint32 `json:"uid"`
 	Account string `json:"account,omitempty"`
 
-	Cause      string `json:"cause" doc:"health_check, not_responding, reboot, node_down, node_fault, freeze, node_change, hang, crash or drain."`
+	Cause      string `json:"cause" doc:"health_check, not_responding, reboot, node_down, node_fault, freeze, node_change, hang, crash, drain or node_stop."`
 	Node       string `json:"node,omitempty" doc:"Omitted if no node is to blame."`
 	OtherNodes string `json:"other_nodes,omitempty" doc:"A hostlist."`
 	Evidence   string `json:"evidence"`

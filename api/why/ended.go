@@ -263,9 +263,13 @@ func (e *ending) explainPreemption() {
 
 func (e *ending) explainNodeFailure(i *job.Interruption) {
 	node := cmp.Or(e.job.Attempt.Result.FailedNode, "one of its nodes")
-	if i == nil {
+	isStop := e.job.Attempt.Ending.Cause == job.CauseNodeStop
+	switch {
+	case isStop:
+		e.conclude("node_failure", "Node stopped", "was ended because %s was stopped", node)
+	case i == nil:
 		e.conclude("node_failure", "Node failure", "was ended by the failure of %s", node)
-	} else {
+	default:
 		e.conclude("node_failure", "Node failure", "was ended by the failure of %s", cmp.Or(i.Node, node))
 		if i.Evidence != "" {
 			e.Sentence += ": " + english.Printable(i.Evidence)
@@ -274,7 +278,7 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 	}
 	switch {
 	case e.job.IsRequeuing():
-	case e.job.Restarts() > 0:
+	case e.job.Restarts() > 0 && !isStop:
 		e.advise("Check with muster incidents %s whether the job breaks its nodes, and submit it again.", e.reader.JobID)
 	default:
 		e.advise("Submit it again; the job is not at fault. With --requeue or --on-node-fail, it recovers by itself.")

@@ -158,6 +158,9 @@ func (e *ending) describeInterruption(j *job.Job) string {
 	case cause == job.CauseTimeLimit:
 		return fmt.Sprintf("reached its time limit of %s", english.Minutes(uint32(j.Times.Limit)))
 	case cause == job.CauseDrain:
+		if i := j.FinalInterruption(); i != nil && i.Node != "" && i.Evidence != "" {
+			return "was moved off " + i.Node + ", which had to be drained: " + english.Printable(i.Evidence)
+		}
 		return "was moved off a node that had to be drained"
 	case cause == job.CauseRequeue:
 		return "was requeued"

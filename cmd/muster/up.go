@@ -88,11 +88,14 @@ func toRoles(names []string) []identity.Role {
 	return roles
 }
 
+// defaultGrace fits into the 10 seconds for which docker stop waits.
+const defaultGrace = 5 * time.Second
+
 // hostFlags returns the flags that muster up, init and join share.
 func hostFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "foreground", Usage: "run the daemons as child processes until SIGTERM, instead of using systemd"},
-		&cli.DurationFlag{Name: "grace", Value: 20 * time.Second, Usage: "`TIME` that jobs get to save after SIGTERM, in a container with --foreground; allow 10s more before SIGKILL"},
+		&cli.DurationFlag{Name: "grace", Value: defaultGrace, Usage: "with --foreground in a container, the `TIME` that jobs get to leave after SIGTERM; allow 10s more before SIGKILL"},
 		&cli.BoolFlag{Name: "no-start", Usage: "write the files, but start no daemon"},
 		&cli.StringFlag{Name: "dir", Usage: "keep all files in `DIR`, with --foreground or --no-start; needs no root"},
 		&cli.DurationFlag{Name: "timeout", Value: 2 * time.Minute, DefaultText: "2m, or 0 with --foreground", Usage: "`TIME` to wait until this host works; 0 means no limit"},
@@ -156,6 +159,8 @@ func newSetupHost(c *cli.Context) (*setup.Host, error) {
 	switch {
 	case c.Bool("foreground") && c.Bool("no-start"):
 		return nil, errors.New("--foreground and --no-start cannot be used together")
+	case c.IsSet("grace") && (!c.Bool("foreground") || c.Duration("grace") < 0):
+		return nil, errors.New("--grace needs --foreground and a time that is not negative, such as 2m")
 	case c.Bool("foreground"):
 		self, err := os.Executable()
 		if err != nil {
@@ -165,7 +170,11 @@ func newSetupHost(c *cli.Context) (*setup.Host, error) {
 		if err != nil {
 			return nil, err
 		}
-		host.Services = setup.NewForeground(program)
+		children := setup.NewForeground(program)
+		if c.IsSet("grace") || setup.LeadsContainer() { // a container with the host's PIDs cannot be recognized
+			children.EndWithContainer(c.Duration("grace"))
+		}
+		host.Services = children
 	case c.Bool("no-start"):
 	case setup.HasSystemd() && !c.IsSet("dir"):
 		host.Services = setup.Systemd{}

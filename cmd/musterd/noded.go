@@ -7,11 +7,13 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -118,6 +120,14 @@ func nodedCommand() *cli.Command {
 				Name: "boot-id", Destination: &opts.node.BootID,
 				Usage: "boot `ID` to report; jobs do not survive a change of it", DefaultText: "the kernel's",
 			},
+			&cli.BoolFlag{
+				Name: "container", Destination: &opts.node.InContainer,
+				Usage: "take over the cgroup of the container in which the daemon runs, and offer only that container's resources",
+			},
+			&cli.DurationFlag{
+				Name: "grace", Destination: &opts.node.Grace,
+				Usage: "`TIME` that jobs get to leave after SIGPWR, which ends them with the daemon; they outlive a SIGTERM",
+			},
 			&cli.StringFlag{
 				Name: "steps", Value: ":0", Destination: &opts.steps,
 				Usage: "`HOST:PORT` on which to accept steps from srun; port 0 picks a free port",
@@ -133,9 +143,19 @@ func nodedCommand() *cli.Command {
 				return err
 			}
 			gctune.SetPercent(nodedGCPercent)
-			return runNoded(c.Context, &opts)
+			ctx, stop := notifyShutdown(c.Context)
+			defer stop()
+			return runNoded(ctx, &opts)
 		},
 	}
+}
+
+// notifyShutdown returns a context that SIGPWR ends with the cause noded.ErrShutdown. The caller must call stop.
+func notifyShutdown(parent context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(parent)
+	signaled, stopSignal := signal.NotifyContext(context.Background(), syscall.SIGPWR)
+	context.AfterFunc(signaled, func() { cancel(noded.ErrShutdown) })
+	return ctx, stopSignal
 }
 
 // complete validates the flags and derives the rest of the configuration from them.

@@ -36,6 +36,8 @@ type Node struct {
 	NICRoles     []gres.NIC    `wire:"14"` // as declared
 	// HugePageSizes lists the page sizes, in bytes, for which jobs are limited to their allocation.
 	HugePageSizes []uint64 `wire:"15"`
+	// HugePageCounts holds the number of pages that the node declares for each of HugePageSizes.
+	HugePageCounts []uint64 `wire:"115"`
 	// TopologyAddress is the node's path from the top of the network topology, and TopologyPattern the
 	// kind of each element (SLURM_TOPOLOGY_ADDR and SLURM_TOPOLOGY_ADDR_PATTERN).
 	TopologyAddress string `wire:"16"`
@@ -70,6 +72,7 @@ func (c *Cluster) ForNode(n *partition.Node, declared []gres.Device, topology *p
 	for _, item := range n.GRES.Counts {
 		if size, ok := gres.ParsePageSize(item.Type); ok && item.Name == gres.HugePages {
 			s.HugePageSizes = append(s.HugePageSizes, size)
+			s.HugePageCounts = append(s.HugePageCounts, item.Count)
 		}
 	}
 	return s

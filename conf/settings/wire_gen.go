@@ -179,6 +179,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	coder.String(17, &n.TopologyPattern)
 	wire.Struct(coder, 18, &n.Containers)
 	wire.Struct(coder, 19, &n.Size)
+	wire.Ints(coder, 115, &n.HugePageCounts)
 	wire.Slice(coder, 185, &n.FailureSignatures)
 	wire.Uint(coder, 260, &n.ShardsPerGPU)
 }

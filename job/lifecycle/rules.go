@@ -106,6 +106,11 @@ var rules = [...]Rule{
 	job.CauseNotResponding: faultRule(maxLosses, "A node stops sending heartbeats."),
 	job.CauseReboot:        faultRule(maxLosses, "A node restarts, or loses its state."),
 	job.CauseNodeDown:      faultRule(0, "An administrator sets a node down, or removes it."),
+	job.CauseNodeStop: {
+		rank: rankFault, Outcome: job.NodeFail, Reason: job.ReasonNodeDown, InPlace: true, Requeue: IfAllowed,
+		Budget: Neutral, KeepsPlace: true, IsIncident: true,
+		Text: "A node in a container is stopped, as when its pod is evicted, before the job has left.",
+	},
 
 	job.CauseRejection: {
 		rank: rankLaunch, Outcome: job.NodeFail, Reason: job.ReasonNodeDown, InPlace: true, Requeue: IfUnrun, KeepsPlace: true,

@@ -30,7 +30,7 @@ func (st *step) bindTasks() error {
 			Bind: requested, Tasks: len(sets), Task: st.grant.Task, Dist: s.Dist,
 		})
 	} else if requested.Kind != "" && requested.Kind != "none" {
-		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " lacks the step's CPUs, or only simulates them; tasks are not bound"}
+		warnings = []string{"--cpu-bind: node " + st.runner.cfg.Node + " lacks the step's CPUs, or only simulates or shares them; tasks are not bound"}
 	}
 	st.bindings = make([]binding, len(sets))
 	for i, set := range sets {

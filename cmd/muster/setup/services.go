@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/agent/hostcheck"
 	"muster/api/identity"
 )
 
@@ -62,10 +63,7 @@ type Services interface {
 type Systemd struct{}
 
 // HasSystemd reports whether systemd manages this host (sd_booted(3)).
-func HasSystemd() bool {
-	_, err := os.Stat("/run/systemd/system")
-	return err == nil
-}
+func HasSystemd() bool { return hostcheck.HasSystemd("/") }
 
 // IsActive implements Services.
 func (Systemd) IsActive(ctx context.Context, unit Unit) bool {

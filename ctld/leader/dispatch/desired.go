@@ -80,6 +80,9 @@ func desiredOn(snap *state.Snapshot, j *job.Job, i int, sent *desired, now job.T
 	}
 	if w := j.Attempt.Drains; w != nil {
 		d.drain = warning{count: uint32(len(w.Nodes)), node: w.Nodes[len(w.Nodes)-1]}
+		if w.Deadline != 0 {
+			d.drain.deadlineMS = int64(w.Deadline - j.Alloc.ClockLag)
+		}
 	}
 	if w := j.Alloc.Resize; w != nil && j.NodeFailAction() != job.NodeFailContinue {
 		d.resize.count = w.Warnings

@@ -131,7 +131,7 @@ func (s *Session) grantAbsence() {
 		s.out.Send(&pb.ToNode{Term: d.cfg.Term, Absence: &pb.Absence{}})
 		return
 	}
-	command := &state.AnnounceAbsence{Node: s.name, BootID: sanitize(s.hello.BootId), SentNS: s.hello.SentNs}
+	command := &state.AnnounceAbsence{Node: s.name, BootID: sanitize(s.hello.BootId), SentNS: s.hello.SentNs, HasStopped: s.hello.HasStopped}
 	if c := d.cfg.Core.Snapshot().Cluster(); c != nil {
 		command.Seconds = min(c.Timers.NodeTimeout, partition.MaxAbsenceSeconds)
 	}

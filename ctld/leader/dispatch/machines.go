@@ -57,7 +57,7 @@ func (d *Dispatcher) judge(s *Session, hasRival bool) verdict {
 		return verdictClone
 	case s.findClone(n) != nil && snap.NodeUse(n.ID) != nil:
 		return verdictClone // the jobs get the full timeout to outlast a silence
-	case current == nil && (n.IsOff() || n.Flags&partition.NodeRebootIssued != 0):
+	case current == nil && (n.IsOff() || n.IsStopped() || n.Flags&partition.NodeRebootIssued != 0):
 	case d.cfg.Clock.Now().Sub(d.silentSince(s, n)) < takeoverSilence, d.mayOverlapLease(s, snap, n):
 		return verdictPending
 	}

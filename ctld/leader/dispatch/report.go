@@ -258,6 +258,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 		Problem: sanitize(problem), Starting: h.Starting, Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
 	}
 	r.SentNS = h.SentNs
+	r.StopAt = job.Time(h.StopAtMs)
 	r.OldestVersion, r.NewestVersion = h.Build.Versions()
 	r.MetricsPort = uint16(min(h.MetricsPort, 65_535))
 	for _, a := range h.Addresses[:min(len(h.Addresses), maxAddresses)] {

@@ -197,7 +197,7 @@ func (d *Dispatcher) install(s *Session, snap *state.Snapshot) verdict {
 // node has merely reconnected.
 func (s *Session) isRegistered(snap *state.Snapshot) bool {
 	n := snap.NodeByName(s.name)
-	if n == nil || n.State != partition.NodeUp || n.Absence != nil || s.isAhead(snap) {
+	if n == nil || n.State != partition.NodeUp || n.Absence != nil || s.isAhead(snap) || n.Stop == nil && s.hello.StopAtMs != 0 {
 		return false
 	}
 	h := s.hello

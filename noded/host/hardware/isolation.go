@@ -21,7 +21,7 @@ func (m *Machine) CheckDevices() error {
 	inv := m.Inventory()
 	var errs []error
 	if !m.cfg.IsDeclared { // a development cluster also runs without privileges
-		errs = append(errs, inv.CheckDeclaration(m.config.Devices))
+		errs = append(errs, inv.CheckDeclaration(m.config.Devices), inv.CheckHugePages(m.config.HugePageSizes, m.config.HugePageCounts))
 		if !inv.Unrestricted {
 			errs = append(errs, m.checkRenderNodes(), m.checkDeviceRules())
 		}

@@ -14,13 +14,15 @@ import (
 	"muster/conf"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/noded/host/cgroup"
 	"muster/noded/host/processors"
 )
 
 // Inventory describes a node's hardware. It must not be modified once it is shared.
 type Inventory struct {
 	Shape     processors.Shape   // as reported to the controllers
-	Machine   processors.Machine // nil if the declared CPUs are not real
+	Machine   processors.Machine // nil if the declared CPUs are not real, or HasOnlyQuota
+	Allowance cgroup.Allowance   // see Within
 	Layout    processors.Layout  // of the cores that the controllers allocate; nil if Machine is
 	LayoutErr error              // set if cluster.toml declares the CPUs ambiguously
 

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"muster/noded/host/cgroup"
 	"muster/noded/host/processors"
 )
 
@@ -29,6 +31,47 @@ func detectMachine() (*Inventory, error) {
 	inv.Layout, inv.LayoutErr = machine.Map(inv.Shape)
 	inv.TmpDiskMB, _ = DiskMB(TmpDir) // 0 if unknown
 	return inv, nil
+}
+
+// Within returns a copy of a detected inventory with only the CPUs and the memory that a cgroup allows.
+//
+// A quota below the number of CPUs names none of them, and other containers of the host would make the same choice. The
+// node then has as many CPUs as the quota, and its jobs are not pinned.
+func (inv *Inventory) Within(a cgroup.Allowance) (*Inventory, error) {
+	out := *inv
+	out.Allowance = a
+	out.MemoryMB = min(inv.MemoryMB, cmp.Or(a.MemoryMB, inv.MemoryMB))
+	if a.CPUs != nil {
+		out.Machine = inv.Machine.Only(a.CPUs)
+	}
+	switch {
+	case len(out.Machine) == 0:
+		return nil, errors.New("the daemon's cpuset has none of the CPUs that sysfs lists as online")
+	case a.Quota != 0 && a.Quota < len(out.Machine):
+		out.Shape = processors.Shape{Sockets: 1, Cores: a.Quota, Threads: 1}
+		out.Machine, out.Layout, out.LayoutErr = nil, nil, nil
+	default:
+		out.Shape = out.Machine.Shape()
+		out.Layout, out.LayoutErr = out.Machine.Map(out.Shape)
+	}
+	return &out, nil
+}
+
+// HasOnlyQuota reports whether the node has a share of the time of its host's CPUs, instead of particular ones.
+func (inv *Inventory) HasOnlyQuota() bool { return inv.Machine == nil && inv.Allowance.Quota != 0 }
+
+// CheckHugePages returns an error if the node declares more pages of some sizes, in bytes, than its cgroup allows.
+func (inv *Inventory) CheckHugePages(sizes, counts []uint64) error {
+	for i, count := range counts[:min(len(counts), len(sizes))] {
+		allowed, err := inv.Allowance.HugePages(sizes[i])
+		if err != nil {
+			return err
+		}
+		if allowed < count {
+			return fmt.Errorf("the node declares %d huge pages of %d KiB, but its cgroup allows %d; raise that limit, or correct its gres", count, sizes[i]>>10, allowed)
+		}
+	}
+	return nil
 }
 
 func readProc[T any](read func(procfs.FS) (T, error)) (value T, err error) {

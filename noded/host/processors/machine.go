@@ -92,6 +92,22 @@ func (r *listReader) takeSiblings(from *bitset.Set, list string, fallback *bitse
 	return siblings
 }
 
+// Only returns the machine with just the numbered CPUs, and its cores and sockets counted anew.
+func (m Machine) Only(cpus *bitset.Set) Machine {
+	kept := Machine(slices.DeleteFunc(slices.Clone(m), func(c CPU) bool { return !cpus.Has(c.ID) }))
+	var out Machine
+	core := 0
+	for socket, inSocket := range kept.sockets() {
+		for _, inCore := range inSocket.cores() {
+			for _, c := range inCore {
+				out = append(out, CPU{ID: c.ID, NUMA: c.NUMA, Core: core, Socket: socket})
+			}
+			core++
+		}
+	}
+	return out
+}
+
 // Shape returns a shape with exactly the machine's CPUs, of which there must be some. If the cores differ in size,
 // each CPU counts as a core. If the sockets do, they count as one.
 func (m Machine) Shape() Shape {

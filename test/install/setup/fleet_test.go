@@ -8,6 +8,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -75,11 +76,16 @@ func (f *fleet) upNew(name string, extra ...string) *upProcess {
 }
 
 func (f *fleet) up(h *host, extra ...string) *upProcess {
+	return f.start(h, extra, func(args []string) *exec.Cmd { return exec.Command(args[0], args[1:]...) })
+}
+
+// start runs muster up through the command that wrap makes of its command line.
+func (f *fleet) start(h *host, extra []string, wrap func(args []string) *exec.Cmd) *upProcess {
 	p := &upProcess{host: h, done: make(chan struct{}), logs: filepath.Join(f.t.TempDir(), "log")}
 	log, err := os.Create(p.logs)
 	must(f.t, err)
 	defer log.Close()
-	p.cmd = exec.Command(filepath.Join(cluster.BinDir(f.t), "muster"), append(f.arguments(h, extra...), "--foreground")...)
+	p.cmd = wrap(slices.Concat([]string{filepath.Join(cluster.BinDir(f.t), "muster")}, f.arguments(h, extra...), []string{"--foreground"}))
 	p.cmd.Env = append(os.Environ(), "NODED_OPTIONS=--metrics none")
 	p.cmd.Stderr = log
 	must(f.t, p.cmd.Start())
