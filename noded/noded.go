@@ -103,7 +103,8 @@ type Config struct {
 	Addresses []string
 	Port      uint32
 
-	// InContainer means that the daemon's cgroup is that of a container, which it may rearrange; see cgroup.Claim.
+	// InContainer means that the daemon's cgroup is that of a container, which it may rearrange; see cgroup.OpenInContainer.
+	// The node offers only the devices that the container was given.
 	InContainer bool
 	// Grace is how long jobs may take to leave; see ErrShutdown.
 	Grace time.Duration
@@ -261,6 +262,9 @@ func open(cfg Config) (*Node, error) {
 		n.close()
 		return nil, err
 	}
+	for _, p := range n.diagnoseIsolation() {
+		cfg.Log.Warn("jobs are not fully isolated", "problem", p.Text, "fix", p.Fix)
+	}
 	return n, nil
 }
 
@@ -297,15 +301,19 @@ func (n *Node) openCgroups() {
 	if !strings.Contains(string(saved), name) { // the file is a copy, and those cgroups may hold the original's jobs
 		saved = nil
 	}
-	n.tree, n.treeErr = cgroup.Open(n.cfg.CgroupParent, name, strings.Split(strings.TrimSpace(string(saved)), "\n"))
+	dirs := strings.Split(strings.TrimSpace(string(saved)), "\n")
+	if n.cfg.InContainer && n.cfg.CgroupParent == "" {
+		n.tree, n.treeErr = cgroup.OpenInContainer(name, dirs)
+	} else {
+		n.tree, n.treeErr = cgroup.Open(n.cfg.CgroupParent, name, dirs)
+	}
 	if n.treeErr != nil {
 		n.tree = nil
-		log.Warn("cgroups unavailable; tracking jobs by process group and polling their memory", "err", n.treeErr)
+		log.Info("cgroups unavailable; tracking jobs by process group and polling their memory")
 		return
 	}
 	if !n.tree.HasCpusets() {
 		n.treeErr = errors.New("the cpuset controller is not mounted")
-		log.Error("jobs can use CPUs they were not allocated", "err", n.treeErr)
 	}
 	if err := n.tree.DeviceRulesError(); err != nil {
 		log.Warn("cannot confine jobs to their devices", "err", err)
@@ -313,14 +321,6 @@ func (n *Node) openCgroups() {
 	if err := atomicfile.Write(file, []byte(strings.Join(n.tree.BaseDirs(), "\n")+"\n"), 0o600); err != nil {
 		log.Warn("failed to save cgroup paths", "err", err)
 	}
-}
-
-// jobHostName returns the host name of the jobs' own UTS namespace, or "" if they have none.
-func (cfg *Config) jobHostName() string {
-	if os.Geteuid() != 0 {
-		return ""
-	}
-	return cfg.HostName
 }
 
 // wireShepherd creates the connection to the shepherd.
@@ -355,7 +355,7 @@ func (n *Node) wireHealth(inv *inventory.Inventory) (err error) {
 	cfg := &n.cfg
 	n.machine, err = hardware.New(hardware.Config{
 		DataDir: cfg.DataDir, JobMapDir: cfg.JobMapDir, HostRoot: cfg.HostRoot, NVML: cfg.NVML, GPUMonitor: cfg.GPUMonitor,
-		BootID: cfg.BootID, IsDeclared: cfg.InventoryFile != "", Tree: n.tree, Loop: n.loop, Save: n.loop.Save, Log: cfg.Log,
+		BootID: cfg.BootID, IsDeclared: cfg.InventoryFile != "", InContainer: cfg.InContainer, Tree: n.tree, Loop: n.loop, Save: n.loop.Save, Log: cfg.Log,
 		Launches: func() []*pb.Launch { return n.attempts.Launches() },
 		OnChange: n.link.Reconnect,
 		OnDevices: func(findings []health.Finding) {
@@ -430,9 +430,9 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.commands = &command.Executor{
 		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
-		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), CgroupErr: n.treeErr, Level: cfg.Level, LogBuffer: cfg.LogBuffer,
+		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer,
 		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
-		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose,
+		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose, DiagnoseIsolation: n.diagnoseIsolation,
 	}
 	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
 	return nil

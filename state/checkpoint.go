@@ -301,6 +301,9 @@ func (m *Machine) stopForWarning(r *jobRow, cause job.Cause, at job.Time) {
 				isLeaving = true
 				e.Why = job.Interruption{Node: share.Name, Evidence: evidence}
 				e.Lost = share.Node
+				if m.work.Node(share.Node).Stop != nil {
+					e.Comment = "stopped after the checkpoint warning, because " + stopEvidence
+				}
 				m.terminate(r, &job.Cancel{Cause: cause}, e)
 			}
 		}

@@ -30,7 +30,11 @@ func (s *Snapshot) staysInPlace(j *job.Job, e lifecycle.Event) bool {
 
 // lossOf returns the event in which a job loses one node while its script runs.
 func lossOf(node job.NodeID, why job.Interruption) lifecycle.Event {
-	return lifecycle.Event{Why: why, Lost: node, SparesScript: true}
+	e := lifecycle.Event{Why: why, Lost: node, SparesScript: true}
+	if why.Cause == job.CauseNodeStop { // Slurm has no state for it but NODE_FAIL
+		e.Comment = why.Evidence
+	}
+	return e
 }
 
 // SurvivesLossOf reports whether a job would recover in place if it lost the share at the given index.

@@ -50,6 +50,8 @@ type Host struct {
 	// kernel and drivers are checked.
 	Root string
 	NVML string // path of muster-nvml
+	// ForeignGPUs are the PCI addresses of the GPUs that the node's container was not given.
+	ForeignGPUs []string
 }
 
 // Run checks the host. It fails if that takes longer than timeout, as when a file system hangs.
@@ -88,9 +90,10 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 		}
 	}
 	if h.Root != "" {
-		found.checkGPUs(h.Root, h.NVML)
+		found.checkGPUs(h.Root, h.NVML, h.ForeignGPUs...)
 		found.checkUserNamespaces(h.Root)
 		found.checkSystemCalls(hasSystemCall)
+		found.checkRestrictions(h.Root)
 		found.checkSite(h.Root)
 	}
 	users := found.lookUpUsers(ctx, request.Users)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -11,10 +12,11 @@ import (
 	"muster/api"
 	"muster/gres"
 	"muster/gres/topo"
+	"muster/internal/process"
 )
 
 // checkGPUs reports GPUs on the PCI bus that lack their driver.
-func (p *problems) checkGPUs(root, nvml string) {
+func (p *problems) checkGPUs(root, nvml string, foreign ...string) {
 	host, err := topo.Scan(os.DirFS(root))
 	if err != nil {
 		p.addError(CheckGPUs, "Check that /sys is mounted.", "%v", err)
@@ -22,6 +24,9 @@ func (p *problems) checkGPUs(root, nvml string) {
 	}
 	var hasNVIDIA, hasAMD bool
 	for _, c := range host.Cards(nil, nil) {
+		if slices.Contains(foreign, c.Slot.BusID) {
+			continue
+		}
 		if c.Use == topo.Unclaimed {
 			p.addWarning(CheckGPUs, "Unless it only drives a screen, install a driver that supports it.",
 				"jobs do not get the %s card at %s, because no compute driver has taken it", c.Vendor, c.Slot.BusID)
@@ -101,6 +106,27 @@ func (p *problems) checkSystemCalls(has func(number uintptr) bool) {
 	}
 }
 
+// checkRestrictions reports what a node that runs as root loses in a container.
+func (p *problems) checkRestrictions(root string) {
+	if unix.Unshare(0) == unix.EPERM {
+		p.addWarning(CheckKernel, "Allow that call; in a container, the capability SYS_ADMIN does.",
+			"a seccomp filter forbids unshare, so jobs are launched one at a time, and a stalled file can block the others")
+	}
+	if os.Geteuid() != 0 || root != "/" {
+		return
+	}
+	if log, err := os.Open("/dev/kmsg"); err != nil {
+		p.addWarning(CheckKernel, "Give the container that device and the capability SYSLOG, or watch the log on its host.",
+			"the health checks miss the errors in the kernel's log: %v", err)
+	} else {
+		log.Close()
+	}
+	if !process.HasCapability(unix.CAP_SYS_PTRACE) {
+		p.addWarning(CheckKernel, "Give the node daemon the capability SYS_PTRACE.",
+			"SSH logins cannot enter jobs with private directories, and a stalled file server can block the launches of other jobs")
+	}
+}
+
 // hasSystemCall makes a call with arguments that each of those in checkSystemCalls rejects.
 func hasSystemCall(number uintptr) bool {
 	const invalid = 1<<32 - 1
@@ -114,6 +140,6 @@ func CgroupProblem(cause error) api.HostProblem {
 		Check: CheckCgroups,
 		Text:  "jobs can use more than they were allocated: " + cause.Error(),
 		Fix: "Run muster-noded as root with Delegate=yes, on a host where /sys/fs/cgroup is writable and " +
-			"has the cpu, cpuset, memory and pids controllers; then restart it.",
+			"has the cpu, cpuset, memory and pids controllers; then restart it. A container needs the capability SYS_ADMIN.",
 	}
 }

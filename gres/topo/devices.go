@@ -36,7 +36,7 @@ func (h *Host) Machine(cards []Card) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	m.PrimaryNodes = h.primaryNodes(cards)
+	m.PrimaryNodes = h.primaryNodes()
 	m.Withheld = h.withheldFiles(cards)
 	for _, gpu := range t.gpus {
 		m.BusIDs = append(m.BusIDs, gpu.bus)

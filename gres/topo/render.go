@@ -132,10 +132,10 @@ func (h *Host) drmFile(dir, kind string) string {
 }
 
 // primaryNodes returns Machine.PrimaryNodes.
-func (h *Host) primaryNodes(cards []Card) map[string]string {
+func (h *Host) primaryNodes() map[string]string {
 	dirs := h.partitionDirs()
-	for _, c := range cards {
-		dirs = append(dirs, pciDevices+c.Slot.BusID)
+	for _, f := range h.functions { // including those of other containers, whose files are denied
+		dirs = append(dirs, pciDevices+f.busID)
 	}
 	nodes := map[string]string{}
 	for _, dir := range dirs {

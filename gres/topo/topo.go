@@ -31,6 +31,8 @@ type Machine struct {
 	// Withheld lists further device files through which the GPUs' library would find a device, now or after a card is
 	// partitioned. A job may open one only if it holds that device.
 	Withheld []string
+	// Foreign lists the files of devices that belong to other containers; see Grant.Exposed. No job may open them.
+	Foreign []string
 	// PrimaryNodes maps render nodes to the other DRM file of the same device, such as /dev/dri/card1.
 	PrimaryNodes map[string]string
 }

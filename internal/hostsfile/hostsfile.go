@@ -12,6 +12,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"muster/internal/process"
 )
 
 // Path is the system's hosts file.
@@ -110,6 +114,8 @@ func CheckReplaceable() error {
 	switch {
 	case os.Geteuid() != 0:
 		return errors.New("the node daemon does not run as root")
+	case !process.HasCapability(unix.CAP_SYS_ADMIN):
+		return errors.New("the node daemon lacks the capability SYS_ADMIN")
 	case !RootIsShared():
 		return errors.New("/ is not a shared mount")
 	case nscdErr == nil && cachesHosts.Match(nscd):

@@ -36,3 +36,11 @@ func Raise(sig unix.Signal) {
 	unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig), uintptr(unsafe.Pointer(&defaultAction)), 0, sigsetBytes, 0, 0)
 	unix.Tgkill(os.Getpid(), unix.Gettid(), sig)
 }
+
+// HasCapability reports whether the calling thread may use a capability, such as unix.CAP_SYS_ADMIN. Root in a
+// container lacks most of them.
+func HasCapability(capability int) bool {
+	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
+	var sets [2]unix.CapUserData
+	return unix.Capget(&header, &sets[0]) == nil && sets[capability/32].Effective&(1<<(capability%32)) != 0
+}

@@ -54,11 +54,11 @@ type Executor struct {
 	Outputs   *joboutput.Reader
 	Progress  func(*pb.ProgressQuery) *pb.ProgressStatus
 	Host      hostcheck.Host
-	CgroupErr error          // why cgroups or cpusets are unavailable; nil if they are not
 	Level     *slog.LevelVar // nil if the level cannot be changed
 	LogBuffer *logbuf.Log    // nil if no log is kept
 
-	DiagnosePorts func() []api.HostProblem
+	DiagnoseIsolation func() []api.HostProblem
+	DiagnosePorts     func() []api.HostProblem
 	// DiagnoseName returns the problems with the host's own name.
 	DiagnoseName func() []api.HostProblem
 
@@ -301,7 +301,9 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault 
 	if err := wire.Decode(encoded, &request); err != nil {
 		return nil, err
 	}
-	report, err := x.Host.Run(ctx, &request)
+	host := x.Host
+	host.ForeignGPUs = x.Machine.Sampler.Latest().ForeignGPUs
+	report, err := host.Run(ctx, &request)
 	if err != nil {
 		return nil, err
 	}
@@ -314,8 +316,6 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault 
 			Fix: "Install PMIx 4.1 or later (deb: libpmix2, rpm: pmix). If muster-pmix is missing, build Muster with libpmix-dev.",
 		})
 	}
-	if x.CgroupErr != nil {
-		report.Problems = append(report.Problems, hostcheck.CgroupProblem(x.CgroupErr))
-	}
+	report.Problems = append(report.Problems, x.DiagnoseIsolation()...)
 	return wire.Encode(nil, report), nil
 }

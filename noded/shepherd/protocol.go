@@ -265,7 +265,7 @@ type Welcome struct {
 	Exits                   []Exit    `wire:"4"`
 	Failures                []Failure `wire:"5"`
 	LastRenewal             int64     `wire:"6"` // time of the last lease renewal (SinceBoot); 0 if none
-	SupportsMountNamespaces bool      `wire:"8"` // false without root
+	SupportsMountNamespaces bool      `wire:"8"` // false without root and CAP_SYS_ADMIN
 
 	// A shepherd outlives upgrades of noded.
 	Release       string          `wire:"7"`

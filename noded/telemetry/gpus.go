@@ -21,6 +21,7 @@ const noIndex = -1
 type gpuTable struct {
 	expected     []inventory.GPU // those that the monitor must report
 	unmonitored  []inventory.GPU
+	foreign      []string             // see Snapshot.ForeignGPUs
 	isTurnedOff  bool                 // the site has turned monitoring off
 	pci          map[string]*PCIState // by address
 	samples      []gpumon.Sample
@@ -164,7 +165,7 @@ func (t *gpuTable) list() []GPU {
 		gpus = append(gpus, t.newGPU(&t.unmonitored[i], gpumon.Sample{Index: noIndex, Unmonitored: t.whyUnmonitored(&t.unmonitored[i])}))
 	}
 	for k, sample := range t.samples {
-		if !slices.Contains(positions, k) {
+		if !slices.Contains(positions, k) && !slices.Contains(t.foreign, sample.BusID) {
 			gpus = append(gpus, t.unexpectedGPU(sample, gpus))
 		}
 	}
@@ -178,6 +179,11 @@ func (t *gpuTable) unexpectedGPU(sample gpumon.Sample, known []GPU) GPU {
 		number++
 	}
 	return GPU{Name: "gpu" + strconv.Itoa(number), Number: number, Sample: sample, LastXid: t.history(sample.Index).lastXid}
+}
+
+// isForeign reports whether the GPU with an index of the monitor belongs to another container.
+func (t *gpuTable) isForeign(index int) bool {
+	return slices.ContainsFunc(t.samples, func(s gpumon.Sample) bool { return s.Index == index && slices.Contains(t.foreign, s.BusID) })
 }
 
 // recordEvent returns the GPU that an event concerns.

@@ -82,6 +82,13 @@ func (s *Sampler) Configure(gpus []inventory.GPU, command []string) {
 	}
 }
 
+// IgnoreGPUs makes the Sampler drop the samples and events of the GPUs at some PCI addresses; see Snapshot.ForeignGPUs.
+func (s *Sampler) IgnoreGPUs(busIDs []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.gpus.foreign = busIDs
+}
+
 // IgnorePorts makes the Sampler skip the ports for which ignores returns true at the time. Call it before Run.
 func (s *Sampler) IgnorePorts(ignores func(port string) bool) { s.ignores = ignores }
 
@@ -235,6 +242,9 @@ func (s *Sampler) handleMonitorError(monitorError string) {
 func (s *Sampler) handleEvent(event gpumon.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.gpus.isForeign(event.Index) {
+		return
+	}
 	gpu := s.gpus.recordEvent(event)
 	for _, f := range s.onEvent {
 		f(gpu, event)
@@ -287,6 +297,7 @@ func (s *Sampler) publish() {
 		At:           time.Now(),
 		GPUs:         gpus.list(),
 		GPUsAt:       gpus.sampledAt,
+		ForeignGPUs:  s.gpus.foreign,
 		IsPaused:     s.isPaused.Load(),
 		MonitorError: s.gpus.monitorError,
 		Ports:        s.ports,

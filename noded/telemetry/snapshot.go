@@ -15,6 +15,8 @@ type Snapshot struct {
 	// has reported, and if none covers them, their samples hold only identifiers.
 	GPUs   []GPU
 	GPUsAt time.Time // when the GPUs were sampled; zero if never
+	// ForeignGPUs are the PCI addresses of the host's GPUs that belong to other containers. Their faults are not the node's.
+	ForeignGPUs []string
 	// MonitorError explains why GPUs is missing or out of date. It is empty if the GPU monitor
 	// works or the node needs none.
 	MonitorError string

@@ -73,6 +73,9 @@ func (k *kernelLog) handleRecord(record kmsg.Record) {
 		o.Finding.Summary += " (before the daemon started)"
 	}
 	snapshot := k.cfg.Snapshot()
+	if snapshot != nil && slices.ContainsFunc(snapshot.ForeignGPUs, func(bus string) bool { return trimFunction(bus) == m.gpuBus }) {
+		return
+	}
 	if m.gpuBus != "" {
 		o.Finding = onGPU(gpuAt(snapshot, m.gpuBus), o.Finding)
 	}

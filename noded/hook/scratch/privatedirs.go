@@ -16,7 +16,7 @@ import (
 // memoryDir is the private directory that is backed by memory instead of the scratch disk.
 const memoryDir = "/dev/shm"
 
-var errCannotMount = errors.New("cannot give jobs private directories: the node daemon is not running as root, or the shepherd is too old (reboot the node to replace it)")
+var errCannotMount = errors.New("cannot give jobs private directories: the node daemon is not root with the capability SYS_ADMIN, or the shepherd is too old (reboot the node to replace it)")
 
 // PrivateDirs provides the hook that replaces directories such as /tmp and /dev/shm with empty ones that only the
 // job sees. It must follow Provider, whose directory holds their contents.

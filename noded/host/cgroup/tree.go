@@ -158,7 +158,7 @@ func (t *Tree) delegate(parent, name string, pids []int) (err error) {
 		return err
 	}
 	if len(pids) > 0 {
-		t.leaf = filepath.Join(parent, name+"_daemon")
+		t.leaf = filepath.Join(parent, leafName(name))
 		if err := os.Mkdir(t.leaf, 0o755); err != nil && !errors.Is(err, os.ErrExist) {
 			return fmt.Errorf("create cgroup: %w", err)
 		}
@@ -181,6 +181,8 @@ func (t *Tree) delegate(parent, name string, pids []int) (err error) {
 	return nil
 }
 
+func leafName(name string) string { return name + "_daemon" }
+
 // undoDelegate reverts a failed delegate.
 func (t *Tree) undoDelegate(parent string, pids []int) {
 	unix.Rmdir(t.v2)
@@ -194,7 +196,7 @@ func (t *Tree) undoDelegate(parent string, pids []int) {
 
 func moveProcesses(dir string, pids []int) error {
 	for _, pid := range pids {
-		if err := cgroups.WriteCgroupProc(dir, pid); err != nil {
+		if err := cgroups.WriteCgroupProc(dir, pid); err != nil && !errors.Is(err, unix.ESRCH) {
 			return err
 		}
 	}

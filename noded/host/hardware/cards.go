@@ -10,6 +10,8 @@ import (
 	"reflect"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"muster/gres"
 	"muster/gres/gpumon"
 	"muster/gres/topo"
@@ -27,6 +29,11 @@ type savedCards struct {
 
 func (m *Machine) hostDir(name string) fs.FS {
 	return os.DirFS(filepath.Join(cmp.Or(m.cfg.HostRoot, "/"), name))
+}
+
+// canOpen implements topo.Container.CanOpen. access(2) asks the cgroup but not the driver, which could block.
+func (m *Machine) canOpen(file string) bool {
+	return file != "" && unix.Access(filepath.Join(cmp.Or(m.cfg.HostRoot, "/"), file), unix.R_OK|unix.W_OK) == nil
 }
 
 // restoreCards sets the first devices. Within a boot they are those of the previous daemon, because its jobs may hold them.
@@ -73,9 +80,21 @@ func (m *Machine) rescan(monitored []gpumon.Device, isBusy bool) bool {
 // adopt makes the cards that were last found the node's devices.
 func (m *Machine) adopt(host *topo.Host) error {
 	d := &m.discovery
-	machine, err := host.Machine(d.found)
+	grant := topo.Grant{Cards: d.found}
+	if m.cfg.InContainer {
+		container := topo.Container{Getenv: os.Getenv, CanOpen: m.canOpen}
+		grant = host.Grant(d.found, container)
+		host.HideForeignNICs(container)
+	}
+	machine, err := host.Machine(grant.Cards)
 	if err != nil {
 		return err
+	}
+	machine.Foreign = grant.Exposed
+	d.grantErr = grant.Err
+	m.Sampler.IgnoreGPUs(grant.Foreign)
+	if grant.Foreign != nil {
+		m.cfg.Log.Info("some GPUs of the host are not the container's", "gpus", grant.Foreign)
 	}
 	d.adopted = d.found
 	encoded, err := json.Marshal(savedCards{m.cfg.BootID, d.adopted})

@@ -39,6 +39,7 @@ type discovery struct {
 	adopted     []topo.Card // the source of the inventory
 	found       []topo.Card // as last listed
 	driverError string      // of the last probe
+	grantErr    error       // see topo.Grant.Err
 
 	isDrained   bool
 	isReleased  bool               // the node leaves the GPUs to an administrator, who may unload or reconfigure their driver
@@ -122,7 +123,7 @@ func (m *Machine) Recheck(ctx context.Context) {
 
 // awaitsDriver reports whether a check could bring devices into service.
 func (m *Machine) awaitsDriver() bool {
-	return m.discovery.findings(m.physicalGPUs()) != nil || withoutRenderNode(m.Inventory().Devices) != nil
+	return m.discovery.grantErr != nil || m.discovery.findings(m.physicalGPUs()) != nil || withoutRenderNode(m.Inventory().Devices) != nil
 }
 
 // check lists the devices. NVIDIA's need a probe in a new process, because the monitor keeps the libraries with which it

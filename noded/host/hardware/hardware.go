@@ -34,15 +34,16 @@ const gpuConfigFile = "gpu-config"
 
 // Config configures a Machine.
 type Config struct {
-	DataDir    string
-	BootID     string
-	JobMapDir  string       // see telemetry.JobMap
-	HostRoot   string       // see telemetry.Config
-	NVML       string       // path of muster-nvml
-	GPUMonitor []string     // command line of the GPU monitor, unless the leader names one
-	IsDeclared bool         // the inventory comes from a file, so no GPU monitor adds to it
-	Tree       *cgroup.Tree // nil if cgroups are unavailable
-	Loop       *loop.Loop
+	DataDir     string
+	BootID      string
+	JobMapDir   string       // see telemetry.JobMap
+	HostRoot    string       // see telemetry.Config
+	NVML        string       // path of muster-nvml
+	GPUMonitor  []string     // command line of the GPU monitor, unless the leader names one
+	IsDeclared  bool         // the inventory comes from a file, so no GPU monitor adds to it
+	InContainer bool         // the node offers only the devices that its container was given
+	Tree        *cgroup.Tree // nil if cgroups are unavailable
+	Loop        *loop.Loop
 	// Save, if set, runs the writes to DataDir in the background; see loop.Loop.Save.
 	Save func(write func())
 	Log  *slog.Logger

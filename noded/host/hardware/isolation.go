@@ -13,10 +13,11 @@ import (
 )
 
 // CheckDevices returns an error if a device file is missing, if the declared GPUs are ambiguous, or if the node is configured to
-// confine jobs to their devices and cannot. It returns nil until Configure has been called.
+// confine jobs to their devices and cannot. Until Configure has been called, it only checks that a container's
+// devices are known.
 func (m *Machine) CheckDevices() error {
-	if m.config == nil {
-		return nil
+	if m.config == nil || m.discovery.grantErr != nil {
+		return m.discovery.grantErr
 	}
 	inv := m.Inventory()
 	var errs []error

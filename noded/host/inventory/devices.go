@@ -68,7 +68,7 @@ func (inv *Inventory) VisibleEnv(held []*pb.AllocatedGres, given func(name strin
 			Type:      d.Type,
 			Index:     int(host.Index),
 			UUID:      d.UUID,
-			ByUUID:    hasSlices || len(inv.withheld) > 0,
+			ByUUID:    hasSlices || len(inv.withheld)+len(inv.foreign) > 0,
 			File:      d.File,
 			BusID:     busID,
 			Variables: d.Visible,
@@ -198,6 +198,7 @@ func (inv *Inventory) WithDevices(sys fs.FS, m *topo.Machine) *Inventory {
 	out.TmpDiskMB = inv.TmpDiskMB
 	out.rdmaFiles = detectRDMAFiles(sys, rdmaDeviceDir)
 	out.withheld = m.Withheld
+	out.foreign = m.Foreign
 	out.primaryNodes = m.PrimaryNodes
 	out.Devices = nil
 	for i, d := range m.Devices {
@@ -290,10 +291,14 @@ func (inv *Inventory) HostDevices() []Device {
 // DeniedToJob returns the device files that a job with the given allocation may not open: the files of
 // other GRES devices. Other NICs stay open, because libfabric gives up on EFA if it cannot open them all.
 func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
-	if inv.Unrestricted {
-		return nil
+	var denied []string
+	for _, file := range inv.foreign { // the node's configuration cannot give away those of other containers
+		denied = append(denied, inv.filesOf(&Device{File: file})...)
 	}
-	denied := inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })
+	if inv.Unrestricted {
+		return denied
+	}
+	denied = append(denied, inv.unneededFiles(allocation.GetDevices(), func(*Device) bool { return true })...)
 	further := slices.Clone(inv.withheld)
 	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
 		further = append(further, instanceFiles(d)...)

@@ -42,6 +42,7 @@ type Inventory struct {
 
 	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
 	withheld      []string            // see topo.Machine.Withheld
+	foreign       []string            // see topo.Machine.Foreign
 	primaryNodes  map[string]string   // see topo.Machine.PrimaryNodes
 	detected      *Inventory          // the inventory before WithConfig; nil if this is it
 	configured    int                 // number of leading Devices that cluster.toml declares
@@ -138,7 +139,7 @@ func (inv *Inventory) addDeclared(g conf.DeclaredGRES) {
 
 // HasDeviceFiles reports whether any device has a file whose access could be restricted.
 func (inv *Inventory) HasDeviceFiles() bool {
-	return slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
+	return len(inv.foreign) > 0 || slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
 }
 
 // CPUList returns the cpuset list of an allocation, or "" if it needs no cpuset or the node's CPUs are not real.

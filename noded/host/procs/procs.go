@@ -6,6 +6,7 @@ package procs
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -116,8 +117,11 @@ func (s *Scanner) read(pid int) (Process, bool) {
 	if err == unix.EPERM && os.Geteuid() != 0 { // its environment would be denied too, at several times the cost
 		return Process{}, false
 	}
+	if err == unix.EPERM { // root in a container lacks CAP_SYS_RESOURCE
+		mark.Cur, err = readLocksLimit(pid)
+	}
 	marked := err == nil && mark.Cur>>32 == s.nodeMarker()
-	env, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	env, err := readEnviron(pid)
 	if err != nil && !marked { // some processes, such as ssh-agent, hide it from their own user
 		return Process{}, false
 	}
@@ -134,6 +138,35 @@ func (s *Scanner) read(pid int) (Process, bool) {
 		proc.Job = uint32(mark.Cur)
 	}
 	return proc, ok
+}
+
+// readLocksLimit returns the soft RLIMIT_LOCKS of a process from a file that anybody may read.
+func readLocksLimit(pid int) (limit uint64, err error) {
+	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/limits")
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := bytes.Cut(text, []byte("Max file locks"))
+	_, err = fmt.Sscan(string(rest), &limit)
+	return limit, err
+}
+
+// readEnviron returns the environment of a process. Without CAP_SYS_PTRACE, as in a container, root has to read it with
+// the file system IDs of its owner.
+func readEnviron(pid int) ([]byte, error) {
+	name := "/proc/" + strconv.Itoa(pid) + "/environ"
+	env, err := os.ReadFile(name)
+	var owner unix.Stat_t
+	if !errors.Is(err, os.ErrPermission) || os.Geteuid() != 0 || unix.Stat(name, &owner) != nil || owner.Uid == 0 {
+		return env, err
+	}
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	unix.Setfsgid(int(owner.Gid)) // if these fail, so does the read
+	unix.Setfsuid(int(owner.Uid))
+	defer unix.Setfsgid(os.Getegid())
+	defer unix.Setfsuid(0)
+	return os.ReadFile(name)
 }
 
 // readStat parses /proc/PID/stat (proc_pid_stat(5)). It returns false if the process has exited or

@@ -31,9 +31,6 @@ type child struct {
 // fork it calls proceed; if that returns false, nothing is started and both results are nil. From
 // the fork onward, h refers to the process.
 func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed func() bool) (*child, *shepherd.Failure) {
-	if t == nil {
-		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: errThreadSetup.Error()}
-	}
 	nsFD, err := t.pool.namespaces.open(s)
 	if err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: namespaceFault(err), Text: err.Error()}

@@ -23,10 +23,6 @@ func (s *Server) joinNamespace(e *shepherd.JoinRequest) {
 		s.sendLocked(&shepherd.Event{Joined: done})
 	}
 	join := func(t *thread) {
-		if t == nil {
-			respond(errThreadSetup)
-			return
-		}
 		nsFD, err := t.pool.namespaces.open(&shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, MountNamespace: e.MountNamespace})
 		if err == nil && nsFD >= 0 {
 			defer unix.Close(nsFD)

@@ -54,9 +54,6 @@ func (f *messageFile) release() {
 
 // write appends text to the file with its owner's permissions.
 func (f *messageFile) write(t *thread, text string) error {
-	if t == nil {
-		return errThreadSetup
-	}
 	defer t.resetIdentity()
 	if err := t.impersonate(&f.owner); err != nil {
 		return err

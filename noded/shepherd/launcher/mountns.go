@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/owneddir"
+	"muster/internal/process"
 	"muster/noded/shepherd"
 )
 
@@ -30,7 +31,7 @@ type namespace struct {
 
 func newNamespaceTable() (*namespaceTable, error) {
 	nt := &namespaceTable{host: -1, all: map[shepherd.Key]*namespace{}}
-	if unix.Geteuid() != 0 {
+	if unix.Geteuid() != 0 || !process.HasCapability(unix.CAP_SYS_ADMIN) {
 		return nt, nil
 	}
 	var err error
@@ -59,7 +60,7 @@ func (nt *namespaceTable) open(s *shepherd.Spec) (int, error) {
 		return -1, nil
 	}
 	if nt.host < 0 {
-		return -1, fmt.Errorf("a private %s requires the node daemon to run as root", spec.Mounts[0].Target)
+		return -1, fmt.Errorf("a private %s requires the node daemon to run as root with the capability SYS_ADMIN", spec.Mounts[0].Target)
 	}
 	nt.mu.Lock()
 	ns := nt.all[s.Key.AttemptKey()]

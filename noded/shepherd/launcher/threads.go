@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -42,6 +41,8 @@ const stuckThreshold = 2 * time.Millisecond
 // behind it: waking another thread costs more than the rest of a launch, and forks are serialized
 // anyway.
 type threadPool struct {
+	directory sync.Mutex // held by a thread that has to use the working directory and umask of the process
+
 	mu         sync.Mutex
 	live       int
 	idle       []*thread
@@ -57,7 +58,7 @@ type threadPool struct {
 type work struct {
 	uid     uint32
 	attempt shepherd.Key
-	run     func(*thread) // receives nil if the thread could not be initialized
+	run     func(*thread)
 
 	// Guarded by threadPool.mu.
 	tid      int // ID of the thread while run is executing, otherwise 0
@@ -78,9 +79,6 @@ func (u *userShare) hasRoom(attempt shepherd.Key) bool {
 	}
 	return u.jobs[attempt] < shepherd.MaxJobThreads && u.admitted < maxUserParallelThreads
 }
-
-// errThreadSetup is reported when a launch thread could not be initialized.
-var errThreadSetup = errors.New("failed to give the launch thread its own working directory (unshare CLONE_FS)")
 
 // thread is a goroutine locked to an OS thread that has its own working directory and umask.
 type thread struct {
@@ -247,19 +245,22 @@ func (p *threadPool) popLocked() *work {
 // locked, which also terminates the OS thread.
 func (t *thread) loop() {
 	runtime.LockOSThread()
-	unshareErr := unix.Unshare(unix.CLONE_FS)
+	// Docker's seccomp filter forbids this. The threads then take turns with the working directory and the umask.
+	sharesDirectory := unix.Unshare(unix.CLONE_FS) != nil
 	// Jobs get the default timer slack, not the daemon's. The call cannot fail (prctl(2)).
 	_ = process.SetTimerSlack(process.DefaultTimerSlack)
-	self := t
-	if unshareErr != nil {
-		self = nil
-	}
 	for w := range t.work {
 		for w != nil {
+			if sharesDirectory {
+				t.pool.directory.Lock()
+			}
 			if t.pool.begin(w) {
-				w.run(self)
+				w.run(t)
 			}
 			t.pool.end(w)
+			if sharesDirectory {
+				t.pool.directory.Unlock()
+			}
 			var stay bool
 			w, stay = t.pool.next(t)
 			if !stay {
