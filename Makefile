@@ -11,6 +11,8 @@
 
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make tar             the same for an archive of the files that make install copies
+# make image           build the container image IMAGE (default: muster) on BASE, with docker or podman
+# make image-files     only prepare dist/image, which the Dockerfile copies
 # make release         build complete packages and archives for both architectures, with checksums, in dist/VERSION
 # make test-race       run the unit tests with the race detector
 # make test-full-PART  run one part of make test-full: core, e2e, compat, robustness, vm, sched, install or race
@@ -90,6 +92,10 @@ INSTALL_FROM = $(BIN)
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+IMAGE = muster
+CONTAINER_ENGINE ?= $(if $(shell command -v docker),docker,podman)
+# Further options of its build command.
+IMAGE_FLAGS =
 GOVULNCHECK_VERSION := v1.11.0
 NFPM_VERSION := v2.48.0
 NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
@@ -137,7 +143,7 @@ SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testi
 INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: help build build-static build-cgo install programs deb rpm tar release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
+.PHONY: help build build-static build-cgo install programs deb rpm tar image image-files release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
         bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
 
 build: build-cgo build-static
@@ -195,10 +201,16 @@ programs: build $(SYSROOT)
 	$(if $(CROSS)$(SYSROOT),$(CROSS) $(if $(SYSROOT),$(SYSROOT_FLAGS)) $(MAKE) build-cgo BIN=$(PROGRAMS))
 
 deb rpm: $(NFPM)
-deb rpm tar: programs
+deb rpm tar image-files: programs
 	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
 		OLDEST_GLIBC=$(OLDEST_GLIBC) STRICT=$(STRICT) GO=$(GO) NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" \
 		PROGRAMS="$(abspath $(PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+
+# Podman's default format has no HEALTHCHECK.
+image: image-files
+	BUILDAH_FORMAT=docker $(CONTAINER_ENGINE) build --file Dockerfile --tag $(IMAGE) $(if $(CROSS),--platform linux/$(ARCH)) \
+		$(if $(BASE),--build-arg BASE=$(BASE)) --build-arg FILES=. --build-arg VERSION=$(VERSION) \
+		--build-arg REVISION=$$(git rev-parse HEAD 2>/dev/null) $(IMAGE_FLAGS) $(DIST)/image
 
 release:
 	@HOST_ARCH=$(HOST_ARCH) CACHE="$(CACHE)" DIST="$(abspath $(DIST))/$(VERSION)" MAKE="$(MAKE)" packaging/release.sh

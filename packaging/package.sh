@@ -1,6 +1,7 @@
 #!/bin/sh
-# Builds the packages in one format, or an archive: package.sh deb|rpm|tar. The make targets of those names
-# run it from the top of the repository and set its variables.
+# Builds the packages in one format, an archive, or the files of the container image:
+# package.sh deb|rpm|tar|image-files. The make targets of those names run it from the top of the repository
+# and set its variables.
 set -eu
 umask 022
 format=$1
@@ -127,16 +128,27 @@ add_notices() {
 	END
 }
 
+# stage_prefix replaces a directory with the files that belong in /usr/local.
+stage_prefix() {
+	MAKEFLAGS= make --silent install BIN="$BIN" INSTALL_FROM="$PROGRAMS" DESTDIR="$work" PREFIX=/usr/local
+	install -D -m 644 -t "$work/usr/local/share/doc/muster" CHANGELOG.md LICENSE "$licenses"
+	rm -rf "$1"
+	mv "$work/usr/local" "$1"
+}
+
 # nfpm also uses this for the times of files.
 : "${SOURCE_DATE_EPOCH:=$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
 export SOURCE_DATE_EPOCH
 
 mkdir -p "$DIST"
+if [ "$format" = image-files ]; then
+	stage_prefix "$DIST/image"
+	rm -r "$DIST/image/lib" # systemd's files
+	exit
+fi
 if [ "$format" = tar ]; then
 	name=muster-$VERSION-linux-$ARCH
-	MAKEFLAGS= make --silent install BIN="$BIN" INSTALL_FROM="$PROGRAMS" DESTDIR="$work" PREFIX=/usr/local
-	mv "$work/usr/local" "$work/$name"
-	install -D -m 644 -t "$work/$name/share/doc/muster" CHANGELOG.md LICENSE "$licenses"
+	stage_prefix "$work/$name"
 	tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$DIST/$name.tar.gz" "$name"
 	echo "created archive: $DIST/$name.tar.gz"
 	exit

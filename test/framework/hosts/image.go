@@ -46,12 +46,17 @@ func CheckPrerequisites() error {
 // DebianImage returns the directory of a root file system with this machine's Debian release and
 // the extra Debian packages. The first call builds it. The caller must not change it.
 func DebianImage(extra ...string) (string, error) {
-	packages := strings.Join(append([]string{imagePackages}, extra...), ",")
+	return Bootstrap(strings.Join(append([]string{imagePackages}, extra...), ","), imageSetup)
+}
+
+// Bootstrap is like DebianImage, but the root file system has only apt and the comma-separated packages. setup is a
+// shell command without double quotes that runs in it once.
+func Bootstrap(packages, setup string) (string, error) {
 	release, err := exec.Command("sh", "-c", `. /etc/os-release && printf %s "$VERSION_CODENAME"`).Output()
 	if err != nil {
 		return "", fmt.Errorf("read /etc/os-release: %w", err)
 	}
-	recipe := sha256.Sum256([]byte(packages + imageSetup))
+	recipe := sha256.Sum256([]byte(packages + setup))
 	image := filepath.Join(cacheDir, fmt.Sprintf("%s-%x", release, recipe[:4]))
 	if err := os.MkdirAll(cacheDir, 0o755); err != nil {
 		return "", err
@@ -67,10 +72,10 @@ func DebianImage(extra ...string) (string, error) {
 	if _, err := os.Stat(image); err == nil {
 		return image, nil
 	}
-	return image, buildImage(image, string(release), packages)
+	return image, buildImage(image, string(release), packages, setup)
 }
 
-func buildImage(image, release, packages string) error {
+func buildImage(image, release, packages, setup string) error {
 	sources, err := aptSources(release)
 	if err != nil {
 		return err
@@ -83,7 +88,7 @@ func buildImage(image, release, packages string) error {
 	args := []string{
 		"--mount", "mmdebstrap", "--variant=apt", "--include=" + packages,
 		"--aptopt=Acquire::Check-Valid-Until false", // snapshots and caching mirrors serve expired indexes
-		`--customize-hook=chroot "$1" sh -c "` + imageSetup + `"`,
+		`--customize-hook=chroot "$1" sh -c "` + setup + `"`,
 		release, partial,
 	}
 	if err := run("unshare", append(args, sources...)...); err != nil {
