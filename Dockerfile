@@ -53,5 +53,5 @@ ENV MUSTER_DEV_DIR=/var/tmp/muster
 WORKDIR /work
 EXPOSE 8080
 HEALTHCHECK --interval=5s --timeout=15s --start-period=30s CMD ["muster", "dev", "wait", "--timeout", "10s"]
-ENTRYPOINT ["muster", "dev", "run", "--web", ":8080"]
+ENTRYPOINT ["muster", "dev", "run", "--edit-hosts", "--web", ":8080"]
 CMD []

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -16,8 +17,11 @@ import (
 	"muster/gres"
 )
 
+// devDirEnv names the variable that holds the default of --dir.
+const devDirEnv = "MUSTER_DEV_DIR"
+
 func devCommand() *cli.Command {
-	dir := &cli.StringFlag{Name: "dir", Usage: "`DIR` that holds the development cluster", Required: true}
+	dir := &cli.StringFlag{Name: "dir", Usage: "`DIR` that holds the development cluster", EnvVars: []string{devDirEnv}, Required: true}
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a disposable development cluster on this host, with real daemons and jobs",
@@ -32,22 +36,11 @@ func devCommand() *cli.Command {
 				Name:      "up",
 				Usage:     "create and start a cluster, and wait until it accepts jobs",
 				UsageText: "muster dev up --dir DIR [--controllers 3] [--nodes 4] [--cpus N] [--mem MB] [--gres gpu:a100:8] [--conf cluster.toml]",
-				Flags: []cli.Flag{
-					dir,
-					&cli.IntFlag{Name: "controllers", Usage: "start `N` controllers", DefaultText: "3, or as in the --conf file"},
-					&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...; with 0, add dynamic nodes with muster dev start --dynamic", DefaultText: "4"},
-					&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "this host's CPU count"},
-					&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of this host's memory"},
-					&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
-					&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
-					&cli.IntFlag{Name: "nvlink-domain-size", Usage: "simulate racks of `N` nodes whose GPUs share an NVLink domain", DefaultText: "none"},
-					&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
-					&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each, and the gateway the next one", DefaultText: "free ports at random"},
-					&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
-					&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
-				},
-				Action: cmdline.NoArgs(devUp),
+				Flags:     append([]cli.Flag{dir}, devClusterFlags()...),
+				Action:    cmdline.NoArgs(devUp),
 			},
+			devRunCommand(),
+			devWaitCommand(dir),
 			{
 				Name:      "env",
 				Usage:     "print shell commands that select the cluster: eval \"$(muster dev env --dir DIR)\"",
@@ -97,25 +90,43 @@ func devCommand() *cli.Command {
 	}
 }
 
-func devUp(c *cli.Context) error {
+// devClusterFlags returns the flags that describe a new cluster.
+func devClusterFlags() []cli.Flag {
+	return []cli.Flag{
+		&cli.IntFlag{Name: "controllers", Usage: "start `N` controllers", DefaultText: "3, or as in the --conf file"},
+		&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...; with 0, add dynamic nodes with muster dev start --dynamic", DefaultText: "4"},
+		&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "this host's CPU count"},
+		&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of this host's memory"},
+		&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
+		&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
+		&cli.IntFlag{Name: "nvlink-domain-size", Usage: "simulate racks of `N` nodes whose GPUs share an NVLink domain", DefaultText: "none"},
+		&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
+		&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each, and the gateway the next one", DefaultText: "free ports at random"},
+		&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
+		&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
+	}
+}
+
+// devOptions reads --dir and devClusterFlags.
+func devOptions(c *cli.Context) (dev.Options, error) {
 	for _, name := range []string{"controllers", "cpus", "port"} {
 		if c.IsSet(name) && c.Int(name) < 1 {
-			return fmt.Errorf("--%s %d: want 1 or more", name, c.Int(name))
+			return dev.Options{}, fmt.Errorf("--%s %d: want 1 or more", name, c.Int(name))
 		}
 	}
 	if c.Int("nodes") < 0 {
-		return fmt.Errorf("--nodes %d: want 0 or more", c.Int("nodes"))
+		return dev.Options{}, fmt.Errorf("--nodes %d: want 0 or more", c.Int("nodes"))
 	}
 	programs, err := programDir()
 	if err != nil {
-		return err
+		return dev.Options{}, err
 	}
-	devices, err := gresForTopology(c.String("topology"), c.StringSlice("gres"), c.String("conf") != "")
+	requested := slices.DeleteFunc(c.StringSlice("gres"), func(item string) bool { return item == "" })
+	devices, err := gresForTopology(c.String("topology"), requested, c.String("conf") != "")
 	if err != nil {
-		return err
+		return dev.Options{}, err
 	}
-	defer cmdline.CatchInterrupts(c)() // to stop the daemons
-	cluster, err := dev.Up(c.Context, dev.Options{
+	return dev.Options{
 		Dir: c.String("dir"), Programs: programs, Conf: c.String("conf"), Controllers: c.Int("controllers"),
 		Nodes: c.Int("nodes"), CPUs: c.Int("cpus"), MemoryMB: c.Uint64("mem"), GRES: devices,
 		Empty:      c.IsSet("nodes") && c.Int("nodes") == 0,
@@ -124,12 +135,21 @@ func devUp(c *cli.Context) error {
 		FirstPort:  c.Int("port"),
 		Ctld:       c.StringSlice("ctld"),
 		IsDefault:  c.Bool("default-socket"),
-	})
+	}, nil
+}
+
+func devUp(c *cli.Context) error {
+	o, err := devOptions(c)
+	if err != nil {
+		return err
+	}
+	defer cmdline.CatchInterrupts(c)() // to stop the daemons
+	cluster, err := dev.Up(c.Context, o)
 	if err != nil {
 		return err
 	}
 	fmt.Printf("cluster %s is ready; to use it in a shell, run:\n  eval \"$(%s dev env --dir %s)\"\n",
-		cluster.Name, setup.ShellQuote(filepath.Join(programs, "muster")), setup.ShellQuote(cluster.Dir))
+		cluster.Name, setup.ShellQuote(filepath.Join(o.Programs, "muster")), setup.ShellQuote(cluster.Dir))
 	fmt.Printf("its web interface is at %s (muster web prints a sign-in link), and its metrics at %[1]s/metrics\n", cluster.URL())
 	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", setup.ShellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil

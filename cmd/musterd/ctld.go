@@ -137,6 +137,8 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 		return err
 	}
 
+	cfg.NameService = nameService(ctx)
+
 	// These goroutines run until the process exits.
 	go profileOnSignal(ctx, cfg.Data, cfg.Log)
 	go adjustMaxProcs(ctx)

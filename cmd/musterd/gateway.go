@@ -70,7 +70,7 @@ func runGateway(c *cli.Context) error {
 	if err := leaveRoot(c.String("user")); err != nil {
 		return err
 	}
-	names := nss.NewResolver(nss.System{}, time.Now)
+	names := nss.NewResolver(nameService(c.Context), time.Now)
 	defer names.Close()
 	cfg.LookUpUser = names.UserByName
 	gctune.SetPercent(gatewayGCPercent)

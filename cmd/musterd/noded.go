@@ -206,7 +206,7 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 			return err
 		}
 	}
-	cfg.Names = nss.NewResolver(nss.System{}, time.Now)
+	cfg.Names = nss.NewResolver(nameService(ctx), time.Now)
 	defer cfg.Names.Close()
 	opts.node.Names = cfg.Names // a user whose job has started can then run srun during an outage of the directory
 	cfg.ControllersFile = filepath.Join(opts.certs, controllersFile)

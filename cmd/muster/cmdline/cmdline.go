@@ -16,7 +16,7 @@ import (
 )
 
 // CommandArgs in the ArgsUsage of a command stands for another program's command line that follows the first
-// argument. HoistFlags leaves it unchanged.
+// argument or, if it is the whole ArgsUsage, begins with it. HoistFlags leaves it unchanged.
 const CommandArgs = "[COMMAND...]"
 
 // HoistFlags rewrites a command line so that the flags of the selected subcommand precede its
@@ -39,7 +39,7 @@ func HoistFlags(commands []*cli.Command, args []string) []string {
 		case arg == "--":
 			positional = append(positional, rest...)
 			rest = nil
-		case len(positional) > 0 && !strings.HasPrefix(arg, "-") && strings.Contains(command.ArgsUsage, CommandArgs):
+		case !strings.HasPrefix(arg, "-") && (command.ArgsUsage == CommandArgs || len(positional) > 0 && strings.Contains(command.ArgsUsage, CommandArgs)):
 			positional = slices.Concat(positional, []string{arg}, rest)
 			rest = nil
 		case arg == "-" || !strings.HasPrefix(arg, "-"):

@@ -31,6 +31,10 @@ type Cluster struct {
 	Link    string // symlink at the default socket path to the login agent, or ""
 	Boot    string // host boot ID; after a reboot, the recorded PIDs are stale
 	Daemons []*Daemon
+	// Created is the fingerprint of the cluster's options, or "" until Up has finished.
+	Created string
+	// EditsHosts adds the names of nodes to the system's hosts file, if that is writable.
+	EditsHosts bool
 
 	programs string // directory that holds musterd
 	lock     *os.File
@@ -83,9 +87,12 @@ func Open(dir, programs string) (*Cluster, error) {
 	return c, nil
 }
 
+// ErrNoCluster is wrapped by the error for a directory that holds no cluster.
+var ErrNoCluster = errors.New("no cluster")
+
 func noCluster(dir string, err error) error {
 	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("no cluster in %s; create one with muster dev up --dir %s", dir, dir)
+		return fmt.Errorf("%w in %s; create one with muster dev up --dir %s", ErrNoCluster, dir, dir)
 	}
 	return err
 }
@@ -172,6 +179,15 @@ func (c *Cluster) daemonDir(d *Daemon) string {
 		return c.path(kindLogin)
 	}
 	return c.path(d.Kind, d.Name)
+}
+
+// NodeNames returns the names of the cluster's nodes.
+func (c *Cluster) NodeNames() []string {
+	var names []string
+	for _, d := range c.daemonsOfKind(kindNode) {
+		names = append(names, d.Name)
+	}
+	return names
 }
 
 func (c *Cluster) daemonsOfKind(kind string) []*Daemon {

@@ -306,10 +306,15 @@ func newBootID() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
+// Halt cuts the power of the nodes, and stops the other daemons.
+func (c *Cluster) Halt() error {
+	others := slices.Concat(c.daemonsOfKind(kindGateway), c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin))
+	return errors.Join(os.RemoveAll(c.path(readyLink)), c.cutPower(c.daemonsOfKind(kindNode)...), c.stop(others, 3*time.Second))
+}
+
 // Down stops the cluster and its jobs, and removes everything it created except the logs.
 func (c *Cluster) Down() error {
-	errs := []error{c.cutPower(c.daemonsOfKind(kindNode)...)}
-	errs = append(errs, c.stop(slices.Concat(c.daemonsOfKind(kindGateway), c.daemonsOfKind(kindController), c.daemonsOfKind(kindLogin)), 3*time.Second))
+	errs := []error{c.Halt()}
 	if target, err := os.Readlink(c.Link); err == nil && target == c.LoginSocket() {
 		errs = append(errs, os.Remove(c.Link))
 	}

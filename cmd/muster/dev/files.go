@@ -49,8 +49,11 @@ func generateConfig(o Options) ([]byte, error) {
 // administrators returns the current user as the cluster's administrator, or nil for root.
 func administrators() []string {
 	me, err := nss.System{}.CurrentUser(context.Background())
-	if err != nil || me.UID == 0 {
+	switch {
+	case os.Getuid() == 0:
 		return nil
+	case err != nil: // the daemons name their own user by its number
+		return []string{strconv.Itoa(os.Getuid())}
 	}
 	return []string{me.Name}
 }
@@ -231,7 +234,7 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
 		GRES: devices, Topology: topology, Real: realCPUs,
 	}
-	if os.Geteuid() == 0 {
+	if os.Geteuid() == 0 && canSetHostName() {
 		d.HostName = n.Name
 	}
 	text, err := json.MarshalIndent(&d, "", "\t")

@@ -1,9 +1,9 @@
 package dev
 
 import (
-	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -14,18 +14,42 @@ import (
 // writeHosts writes the hosts file that node processes see: the system's entries plus all node
 // names, which multi-node programs use to reach each other.
 func (c *Cluster) writeHosts() error {
-	text, err := os.ReadFile(hostsfile.Path)
-	if err != nil && !os.IsNotExist(err) {
+	text, err := readHosts()
+	if err != nil {
 		return err
 	}
-	b := strings.Builder{}
-	b.Write(text)
-	b.WriteByte('\n')
-	for _, n := range c.daemonsOfKind(kindNode) {
-		fmt.Fprintf(&b, "127.0.0.1 %s\n", n.Name)
+	var added string
+	for _, name := range unlistedNames(text, c.NodeNames()) {
+		added += "127.0.0.1 " + name + "\n"
 	}
-	// Write in place, because running nodes have this inode bind-mounted.
-	return os.WriteFile(c.path("hosts"), []byte(b.String()), 0o644)
+	if added != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	// Write in place, because running nodes have the first inode bind-mounted, and a container the second.
+	err = os.WriteFile(c.path("hosts"), []byte(text+added), 0o644)
+	if err == nil && c.EditsHosts && added != "" && unix.Access(hostsfile.Path, unix.W_OK) == nil {
+		err = os.WriteFile(hostsfile.Path, []byte(text+added), 0o644)
+	}
+	return err
+}
+
+// UnlistedNodes returns the nodes that the system's hosts file does not resolve to this host.
+func (c *Cluster) UnlistedNodes() ([]string, error) {
+	text, err := readHosts()
+	return unlistedNames(text, c.NodeNames()), err
+}
+
+func unlistedNames(hosts string, names []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return hostsfile.LoopbackLine(hosts, name) != "" })
+}
+
+// readHosts returns the system's hosts file, or "" if there is none.
+func readHosts() (string, error) {
+	text, err := os.ReadFile(hostsfile.Path)
+	if os.IsNotExist(err) {
+		return "", nil
+	}
+	return string(text), err
 }
 
 // withHostsFile calls start on a thread in a new mount namespace where the cluster's hosts file
@@ -43,6 +67,16 @@ func (c *Cluster) withHostsFile(start func() error) error {
 			_ = unix.Mount(c.path("hosts"), hostsfile.Path, "", unix.MS_BIND, "")
 		}
 		done <- start()
+	}()
+	return <-done
+}
+
+// canSetHostName reports whether daemons may create UTS namespaces. Root in an ordinary container may not.
+func canSetHostName() bool {
+	done := make(chan bool)
+	go func() {
+		runtime.LockOSThread() // never unlocked, so the thread exits with this goroutine
+		done <- unix.Unshare(unix.CLONE_NEWUTS) == nil
 	}()
 	return <-done
 }

@@ -41,6 +41,8 @@ type Options struct {
 	Ctld        []string // extra arguments for musterd ctld
 	// IsDefault makes the cluster the one that all users of the host reach without MUSTER_SOCKET.
 	IsDefault bool
+	WebURL    string // web.url of the cluster file; optional
+	EditHosts bool   // see Cluster.EditsHosts
 }
 
 // Up creates and starts a cluster, and returns when it accepts jobs. On error it removes
@@ -69,7 +71,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if _, err := os.Stat(filepath.Join(dir, stateFile)); err == nil {
 		return nil, fmt.Errorf("a cluster already exists in %s; restart it with muster dev start --dir %s, or remove it with muster dev down", dir, dir)
 	}
-	c := &Cluster{Dir: dir, programs: o.Programs, started: map[*Daemon]bool{}}
+	c := &Cluster{Dir: dir, EditsHosts: o.EditHosts, programs: o.Programs, started: map[*Daemon]bool{}}
 	if err := c.create(o); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
@@ -96,7 +98,11 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 			return nil, errors.Join(fmt.Errorf("--default-socket needs root, and a host without another cluster: %w", err), c.Down())
 		}
 	}
-	return c, c.save()
+	c.Created = o.fingerprint()
+	if err := errors.Join(c.save(), c.markReady()); err != nil {
+		return nil, errors.Join(err, c.Down())
+	}
+	return c, nil
 }
 
 // create writes the configuration, certificates and directories that the daemons need.
@@ -306,6 +312,9 @@ func (c *Cluster) writeClusterFile(o Options) (*conf.File, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if o.WebURL != "" {
+		text = []byte(withWebURL(string(text), o.WebURL))
 	}
 	path := c.File()
 	if err := os.WriteFile(path, text, 0o644); err != nil {
