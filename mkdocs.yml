@@ -71,6 +71,7 @@ nav:
   - Administrators:
       - Set up:
           - Quick start: docs/admin/quick-start.md
+          - Container image: docs/admin/container-image.md
           - Planning: docs/admin/planning.md
           - Installation: docs/admin/installation.md
           - Ansible and Git: docs/admin/ansible.md

@@ -68,6 +68,14 @@ if [ ! -x "$gradio/bin/gradio" ]; then
 		echo "could not install Gradio (installing needs micromamba); tests that need it are skipped"
 fi
 
+# test/install/container mounts this directory in containers.
+submitit=/var/cache/muster-tests/submitit
+if [ "$(id -u)" = 0 ] && [ ! -x "$submitit/bin/python" ]; then
+	echo "installing submitit in $submitit"
+	micromamba create --yes --quiet --prefix "$submitit" --override-channels --channel conda-forge submitit ||
+		echo "could not install submitit (installing needs micromamba); tests that need it are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \

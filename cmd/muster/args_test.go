@@ -33,6 +33,7 @@ func TestHoistFlags(t *testing.T) {
 		{"join - --controllers c1", "join --controllers c1 -- -"},
 		{"dev up --ctld --web --dir d", "dev up --ctld --web --dir d"},
 		{"conf apply -- --force", "conf apply -- --force"},
+		{"dev run --nodes 2 sbatch --nodes 1 job.sh", "dev run --nodes 2 -- sbatch --nodes 1 job.sh"},
 		{"sim replay a --verbose -- -b --verbose", "sim replay --verbose -- a -b --verbose"},
 		{"report usage --period", "report --period"},
 		{"why 12 --help", "why --help"},

@@ -19,6 +19,7 @@ import (
 	"muster/internal/atomicfile"
 	"muster/internal/hostlist"
 	"muster/internal/sharedpath"
+	"muster/job"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,6 +40,7 @@ type Cluster struct {
 	programs string // directory that holds musterd
 	lock     *os.File
 	started  map[*Daemon]bool // daemons started by this invocation
+	resumed  job.Time         // when Resume began; earlier registrations of nodes are stale
 }
 
 // Values of Daemon.Kind.

@@ -80,7 +80,7 @@ func (c *Cluster) unregisteredNodes(known []api.NodeRecord) []string {
 		return !ok
 	}
 	for _, n := range known {
-		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0
+		up[n.Name] = n.Base != api.NodeUnknown && n.Flags&api.NodeNoResponse == 0 && n.Started >= c.resumed
 		powerFlags[n.Name] = n.Flags & api.NodeOff
 	}
 	var names []string

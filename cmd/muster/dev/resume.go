@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"muster/job"
 )
 
 // readyLink is the name of a link to the login socket. It appears when the cluster first accepts jobs after Up or
@@ -42,6 +44,7 @@ func Resume(ctx context.Context, o Options) (*Cluster, error) {
 	if err := errors.Join(c.Halt(), c.writeHosts()); err != nil { // a container's runtime rewrites /etc/hosts
 		return nil, err
 	}
+	c.resumed = job.Time(time.Now().UnixMilli())
 	if err := c.Start(ctx, ""); err != nil {
 		return nil, errors.Join(err, c.Halt())
 	}

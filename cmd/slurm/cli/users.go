@@ -16,8 +16,9 @@ import (
 
 // UserExists reports whether the host may know a user by that name or numeric ID. While the name service is
 // unavailable, every name passes. Inside a job, so does the job's user, because a container may lack the entry.
+// For the same reason, the ID of this process always passes.
 func UserExists(name string) bool {
-	if name != "" && (name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")) {
+	if name == strconv.Itoa(os.Getuid()) || name != "" && (name == os.Getenv("SLURM_JOB_USER") || name == os.Getenv("SLURM_JOB_UID")) {
 		return true
 	}
 	_, err := nss.System{}.User(context.Background(), name)
