@@ -64,7 +64,7 @@ func importRules() []importRule {
 			"the shepherd outlives noded, runs as root and must stay small"},
 
 		{"cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
-		{"cmd/muster/...", control + " cmd/muster/... gres/... agent/hostcheck ctld/store/restore ctld/handler/accounts slurm/...", "the admin tool runs the daemons as separate programs"},
+		{"cmd/muster/...", control + " cmd/muster/... gres/... agent/hostcheck ctld/store/restore ctld/handler/accounts noded/host/cgroup slurm/...", "the admin tool runs the daemons as separate programs"},
 		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon health noded/health/selftest noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},

@@ -95,8 +95,8 @@ func devClusterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.IntFlag{Name: "controllers", Usage: "start `N` controllers", DefaultText: "3, or as in the --conf file"},
 		&cli.IntFlag{Name: "nodes", Usage: "start `N` nodes, named n1, n2, ...; with 0, add dynamic nodes with muster dev start --dynamic", DefaultText: "4"},
-		&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "this host's CPU count"},
-		&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of this host's memory"},
+		&cli.IntFlag{Name: "cpus", Usage: "`N` CPUs per node", DefaultText: "the CPU count of this host or container"},
+		&cli.Uint64Flag{Name: "mem", Usage: "memory per node, in `MB`", DefaultText: "an equal share of the memory of this host or container"},
 		&cli.StringSliceFlag{Name: "gres", Usage: "`GRES` of each node, such as gpu:a100:8; fake device files are created under DIR"},
 		&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
 		&cli.IntFlag{Name: "nvlink-domain-size", Usage: "simulate racks of `N` nodes whose GPUs share an NVLink domain", DefaultText: "none"},

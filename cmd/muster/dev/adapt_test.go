@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/conf"
+	"muster/noded/host/cgroup"
 )
 
 // A file imported from Slurm often has two controllers and the user of another host.
@@ -31,5 +32,23 @@ votes = false
 	}
 	if file.User != "" || len(file.Controllers) != 2 || file.Controllers[1].Voter {
 		t.Errorf("want no user and a non-voting second controller:\n%s", adapted)
+	}
+}
+
+func TestNodeSize_FitsLimits(t *testing.T) {
+	for _, c := range []struct {
+		nodes     int
+		allowance cgroup.Allowance
+		cpus      int
+		memoryMB  uint64
+	}{
+		{4, cgroup.Allowance{}, 8, 4000},
+		{64, cgroup.Allowance{}, 8, 1000},
+		{4, cgroup.Allowance{Quota: 2, MemoryMB: 1024}, 2, 256},
+		{4, cgroup.Allowance{Quota: 16, MemoryMB: 64000}, 8, 4000},
+	} {
+		if cpus, memoryMB := nodeSize(c.nodes, 8, 16000, c.allowance); cpus != c.cpus || memoryMB != c.memoryMB {
+			t.Errorf("%+v: got %d CPUs and %d MB", c, cpus, memoryMB)
+		}
 	}
 }

@@ -76,7 +76,9 @@ func (c *Cluster) StartDynamic(ctx context.Context, target string, node DynamicN
 // define validates the node's options and returns its hardware.
 func (n DynamicNode) define(name string) (*partition.Node, error) {
 	size := Options{CPUs: n.CPUs, MemoryMB: n.MemoryMB}
-	size.setDefaults()
+	if err := size.setDefaults(); err != nil {
+		return nil, err
+	}
 	definer, err := conf.NewNodeDefiner("")
 	if err != nil {
 		return nil, err

@@ -25,7 +25,9 @@ import (
 
 // generateConfig returns a cluster file with identical nodes of the size given in o.
 func generateConfig(o Options) ([]byte, error) {
-	o.setDefaults()
+	if err := o.setDefaults(); err != nil {
+		return nil, err
+	}
 	controllers, gatewayPort, err := newControllers(o.Controllers, nil, o.FirstPort)
 	if err != nil {
 		return nil, err
@@ -226,7 +228,9 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 		return fmt.Errorf("create devices of node %s: %w", n.Name, err)
 	}
 	var size Options // for what the node's table omits
-	size.setDefaults()
+	if err := size.setDefaults(); err != nil {
+		return err
+	}
 	n.Declared.CoresPerSocket = cmp.Or(n.Declared.CoresPerSocket, uint16(size.CPUs))
 	n.Declared.MemoryMB = cmp.Or(n.Declared.MemoryMB, size.MemoryMB)
 	d := conf.Declaration{

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"muster/conf"
 	"muster/internal/sharedpath"
 	"muster/job"
+	"muster/noded/host/cgroup"
 	"muster/partition"
 )
 
@@ -288,20 +290,28 @@ func hostMemoryMB() uint64 {
 	return uint64(info.Totalram) * uint64(info.Unit) >> 20
 }
 
-// setDefaults fills in unset options with nodes that share the host's CPUs and memory.
-func (o *Options) setDefaults() {
-	if o.Nodes == 0 {
-		o.Nodes = 4
+// setDefaults fills in unset options with nodes that share what this process may use of the host.
+func (o *Options) setDefaults() error {
+	allowance, err := cgroup.OwnAllowance()
+	if err != nil {
+		return err
 	}
-	if o.CPUs == 0 {
-		o.CPUs = runtime.NumCPU()
+	o.Nodes = cmp.Or(o.Nodes, 4)
+	o.Controllers = cmp.Or(o.Controllers, 3)
+	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), hostMemoryMB(), allowance)
+	o.CPUs = cmp.Or(o.CPUs, cpus)
+	o.MemoryMB = cmp.Or(o.MemoryMB, memoryMB)
+	return nil
+}
+
+// nodeSize gives each of some nodes all of the CPUs and an equal share of the memory. Many nodes may overcommit a host's
+// memory, to stay useful, but not a container's.
+func nodeSize(nodes, hostCPUs int, hostMB uint64, allowance cgroup.Allowance) (cpus int, memoryMB uint64) {
+	cpus = min(hostCPUs, cmp.Or(allowance.Quota, hostCPUs))
+	if allowance.MemoryMB != 0 && allowance.MemoryMB < hostMB {
+		return cpus, max(allowance.MemoryMB/uint64(nodes), 1)
 	}
-	if o.MemoryMB == 0 {
-		o.MemoryMB = max(hostMemoryMB()/uint64(o.Nodes), 1000)
-	}
-	if o.Controllers == 0 {
-		o.Controllers = 3
-	}
+	return cpus, max(hostMB/uint64(nodes), 1000)
 }
 
 // writeClusterFile writes cluster.toml and returns it parsed.
