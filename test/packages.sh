@@ -68,11 +68,19 @@ if [ ! -x "$gradio/bin/gradio" ]; then
 		echo "could not install Gradio (installing needs micromamba); tests that need it are skipped"
 fi
 
+# test/install/container mounts this directory in containers.
+submitit=/var/cache/muster-tests/submitit
+if [ "$(id -u)" = 0 ] && [ ! -x "$submitit/bin/python" ]; then
+	echo "installing submitit in $submitit"
+	micromamba create --yes --quiet --prefix "$submitit" --override-channels --channel conda-forge submitit ||
+		echo "could not install submitit (installing needs micromamba); tests that need it are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \
 	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
-	systemd-container mmdebstrap lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
+	systemd-container mmdebstrap podman containernetworking-plugins iptables lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done
 # test/compat/migration starts Slurm's daemons itself, and test/e2e/containers a registry, so installing them must not.

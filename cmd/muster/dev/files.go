@@ -25,7 +25,9 @@ import (
 
 // generateConfig returns a cluster file with identical nodes of the size given in o.
 func generateConfig(o Options) ([]byte, error) {
-	o.setDefaults()
+	if err := o.setDefaults(); err != nil {
+		return nil, err
+	}
 	controllers, gatewayPort, err := newControllers(o.Controllers, nil, o.FirstPort)
 	if err != nil {
 		return nil, err
@@ -49,8 +51,11 @@ func generateConfig(o Options) ([]byte, error) {
 // administrators returns the current user as the cluster's administrator, or nil for root.
 func administrators() []string {
 	me, err := nss.System{}.CurrentUser(context.Background())
-	if err != nil || me.UID == 0 {
+	switch {
+	case os.Getuid() == 0:
 		return nil
+	case err != nil: // the daemons name their own user by its number
+		return []string{strconv.Itoa(os.Getuid())}
 	}
 	return []string{me.Name}
 }
@@ -223,7 +228,9 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 		return fmt.Errorf("create devices of node %s: %w", n.Name, err)
 	}
 	var size Options // for what the node's table omits
-	size.setDefaults()
+	if err := size.setDefaults(); err != nil {
+		return err
+	}
 	n.Declared.CoresPerSocket = cmp.Or(n.Declared.CoresPerSocket, uint16(size.CPUs))
 	n.Declared.MemoryMB = cmp.Or(n.Declared.MemoryMB, size.MemoryMB)
 	d := conf.Declaration{
@@ -231,7 +238,7 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
 		GRES: devices, Topology: topology, Real: realCPUs,
 	}
-	if os.Geteuid() == 0 {
+	if os.Geteuid() == 0 && canSetHostName() {
 		d.HostName = n.Name
 	}
 	text, err := json.MarshalIndent(&d, "", "\t")
