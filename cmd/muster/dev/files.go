@@ -20,6 +20,7 @@ import (
 	"muster/conf"
 	"muster/internal/hostlist"
 	"muster/internal/nss"
+	proc "muster/internal/process"
 	"muster/partition"
 )
 
@@ -238,7 +239,7 @@ func (c *Cluster) writeDeclaration(n partition.Node, topology string, realCPUs b
 		Threads: uint32(n.Declared.ThreadsPerCore), MemoryMB: n.Declared.MemoryMB, TmpDiskMB: n.Declared.TmpDiskMB,
 		GRES: devices, Topology: topology, Real: realCPUs,
 	}
-	if os.Geteuid() == 0 && canSetHostName() {
+	if proc.HasCapability(unix.CAP_SYS_ADMIN) { // for a UTS namespace
 		d.HostName = n.Name
 	}
 	text, err := json.MarshalIndent(&d, "", "\t")

@@ -70,13 +70,3 @@ func (c *Cluster) withHostsFile(start func() error) error {
 	}()
 	return <-done
 }
-
-// canSetHostName reports whether daemons may create UTS namespaces. Root in an ordinary container may not.
-func canSetHostName() bool {
-	done := make(chan bool)
-	go func() {
-		runtime.LockOSThread() // never unlocked, so the thread exits with this goroutine
-		done <- unix.Unshare(unix.CLONE_NEWUTS) == nil
-	}()
-	return <-done
-}
