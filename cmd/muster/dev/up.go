@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"muster/conf"
 	"muster/internal/sharedpath"
 	"muster/job"
+	"muster/noded/host/cgroup"
 	"muster/partition"
 )
 
@@ -41,6 +43,8 @@ type Options struct {
 	Ctld        []string // extra arguments for musterd ctld
 	// IsDefault makes the cluster the one that all users of the host reach without MUSTER_SOCKET.
 	IsDefault bool
+	WebURL    string // web.url of the cluster file; optional
+	EditHosts bool   // see Cluster.EditsHosts
 }
 
 // Up creates and starts a cluster, and returns when it accepts jobs. On error it removes
@@ -69,7 +73,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if _, err := os.Stat(filepath.Join(dir, stateFile)); err == nil {
 		return nil, fmt.Errorf("a cluster already exists in %s; restart it with muster dev start --dir %s, or remove it with muster dev down", dir, dir)
 	}
-	c := &Cluster{Dir: dir, programs: o.Programs, started: map[*Daemon]bool{}}
+	c := &Cluster{Dir: dir, EditsHosts: o.EditHosts, programs: o.Programs, started: map[*Daemon]bool{}}
 	if err := c.create(o); err != nil {
 		return nil, errors.Join(err, c.Down())
 	}
@@ -96,7 +100,11 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 			return nil, errors.Join(fmt.Errorf("--default-socket needs root, and a host without another cluster: %w", err), c.Down())
 		}
 	}
-	return c, c.save()
+	c.Created = o.fingerprint()
+	if err := errors.Join(c.save(), c.markReady()); err != nil {
+		return nil, errors.Join(err, c.Down())
+	}
+	return c, nil
 }
 
 // create writes the configuration, certificates and directories that the daemons need.
@@ -282,20 +290,28 @@ func hostMemoryMB() uint64 {
 	return uint64(info.Totalram) * uint64(info.Unit) >> 20
 }
 
-// setDefaults fills in unset options with nodes that share the host's CPUs and memory.
-func (o *Options) setDefaults() {
-	if o.Nodes == 0 {
-		o.Nodes = 4
+// setDefaults fills in unset options with nodes that share what this process may use of the host.
+func (o *Options) setDefaults() error {
+	allowance, err := cgroup.OwnAllowance()
+	if err != nil {
+		return err
 	}
-	if o.CPUs == 0 {
-		o.CPUs = runtime.NumCPU()
+	o.Nodes = cmp.Or(o.Nodes, 4)
+	o.Controllers = cmp.Or(o.Controllers, 3)
+	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), hostMemoryMB(), allowance)
+	o.CPUs = cmp.Or(o.CPUs, cpus)
+	o.MemoryMB = cmp.Or(o.MemoryMB, memoryMB)
+	return nil
+}
+
+// nodeSize gives each of some nodes all of the CPUs and an equal share of the memory. Many nodes may overcommit a host's
+// memory, to stay useful, but not a container's.
+func nodeSize(nodes, hostCPUs int, hostMB uint64, allowance cgroup.Allowance) (cpus int, memoryMB uint64) {
+	cpus = min(hostCPUs, cmp.Or(allowance.Quota, hostCPUs))
+	if allowance.MemoryMB != 0 && allowance.MemoryMB < hostMB {
+		return cpus, max(allowance.MemoryMB/uint64(nodes), 1)
 	}
-	if o.MemoryMB == 0 {
-		o.MemoryMB = max(hostMemoryMB()/uint64(o.Nodes), 1000)
-	}
-	if o.Controllers == 0 {
-		o.Controllers = 3
-	}
+	return cpus, max(hostMB/uint64(nodes), 1000)
 }
 
 // writeClusterFile writes cluster.toml and returns it parsed.
@@ -306,6 +322,9 @@ func (c *Cluster) writeClusterFile(o Options) (*conf.File, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if o.WebURL != "" {
+		text = []byte(withWebURL(string(text), o.WebURL))
 	}
 	path := c.File()
 	if err := os.WriteFile(path, text, 0o644); err != nil {

@@ -14,13 +14,15 @@ import (
 	"muster/conf"
 	"muster/gres"
 	"muster/internal/bitset"
+	"muster/noded/host/cgroup"
 	"muster/noded/host/processors"
 )
 
 // Inventory describes a node's hardware. It must not be modified once it is shared.
 type Inventory struct {
 	Shape     processors.Shape   // as reported to the controllers
-	Machine   processors.Machine // nil if the declared CPUs are not real
+	Machine   processors.Machine // nil if the declared CPUs are not real, or HasOnlyQuota
+	Allowance cgroup.Allowance   // see Within
 	Layout    processors.Layout  // of the cores that the controllers allocate; nil if Machine is
 	LayoutErr error              // set if cluster.toml declares the CPUs ambiguously
 
@@ -40,6 +42,7 @@ type Inventory struct {
 
 	rdmaFiles     map[string][]string // device files of each RDMA NIC; see detectRDMAFiles
 	withheld      []string            // see topo.Machine.Withheld
+	foreign       []string            // see topo.Machine.Foreign
 	primaryNodes  map[string]string   // see topo.Machine.PrimaryNodes
 	detected      *Inventory          // the inventory before WithConfig; nil if this is it
 	configured    int                 // number of leading Devices that cluster.toml declares
@@ -136,7 +139,7 @@ func (inv *Inventory) addDeclared(g conf.DeclaredGRES) {
 
 // HasDeviceFiles reports whether any device has a file whose access could be restricted.
 func (inv *Inventory) HasDeviceFiles() bool {
-	return slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
+	return len(inv.foreign) > 0 || slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File != "" })
 }
 
 // CPUList returns the cpuset list of an allocation, or "" if it needs no cpuset or the node's CPUs are not real.
