@@ -6,7 +6,6 @@ package procs
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -18,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/process"
 	"muster/job"
 	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
@@ -121,7 +121,7 @@ func (s *Scanner) read(pid int) (Process, bool) {
 		mark.Cur, err = readLocksLimit(pid)
 	}
 	marked := err == nil && mark.Cur>>32 == s.nodeMarker()
-	env, err := readEnviron(pid)
+	env, err := readPrivate(pid, "environ", os.ReadFile)
 	if err != nil && !marked { // some processes, such as ssh-agent, hide it from their own user
 		return Process{}, false
 	}
@@ -151,14 +151,13 @@ func readLocksLimit(pid int) (limit uint64, err error) {
 	return limit, err
 }
 
-// readEnviron returns the environment of a process. Without CAP_SYS_PTRACE, as in a container, root has to read it with
-// the file system IDs of its owner.
-func readEnviron(pid int) ([]byte, error) {
-	name := "/proc/" + strconv.Itoa(pid) + "/environ"
-	env, err := os.ReadFile(name)
+// readPrivate applies read to a file in /proc/PID that only a tracer of the process may read. Without CAP_SYS_PTRACE, as
+// in a container, root has to do that with the file system IDs of the owner.
+func readPrivate[T any](pid int, file string, read func(name string) (T, error)) (T, error) {
+	name := "/proc/" + strconv.Itoa(pid) + "/" + file
 	var owner unix.Stat_t
-	if !errors.Is(err, os.ErrPermission) || os.Geteuid() != 0 || unix.Stat(name, &owner) != nil || owner.Uid == 0 {
-		return env, err
+	if os.Geteuid() != 0 || process.HasCapability(unix.CAP_SYS_PTRACE) || unix.Lstat(name, &owner) != nil || owner.Uid == 0 {
+		return read(name)
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -166,7 +165,7 @@ func readEnviron(pid int) ([]byte, error) {
 	unix.Setfsuid(int(owner.Uid))
 	defer unix.Setfsgid(os.Getegid())
 	defer unix.Setfsuid(0)
-	return os.ReadFile(name)
+	return read(name)
 }
 
 // readStat parses /proc/PID/stat (proc_pid_stat(5)). It returns false if the process has exited or

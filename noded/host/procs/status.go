@@ -62,7 +62,7 @@ func Inspect(pids []int) []Details {
 		}
 		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork, IsStopped: s.isStopped(),
 			Caught: s.signals("SigCgt"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
-		if path, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/exe"); err == nil {
+		if path, err := readPrivate(pid, "exe", os.Readlink); err == nil {
 			d.Executable = filepath.Base(strings.TrimSuffix(path, " (deleted)"))
 		}
 		list = append(list, d)
@@ -72,7 +72,7 @@ func Inspect(pids []int) []Details {
 
 // readWait classifies the kernel function in which a process sleeps (proc_pid_wchan(5)).
 func readWait(pid int) Wait {
-	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/wchan") // an error means WaitOther
+	text, _ := readPrivate(pid, "wchan", os.ReadFile) // an error means WaitOther
 	// Compilers add suffixes such as ".constprop.0", and inline some of these functions into others.
 	switch name, _, _ := strings.Cut(string(text), "."); name {
 	case "do_wait":
