@@ -123,6 +123,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	ending := r.Attempt.Ending
 	isResize := ending.Cause == job.CauseResize
 	ranks := rankCount(r.Alloc)
+	why := r.FinalInterruption()
 	m.markIncidentsRecovered(r, next)
 	isDropped := func(s job.Share) bool { return s.IsPlaceholder() }
 	for _, s := range next.Nodes {
@@ -153,7 +154,7 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 		} else if isResize {
 			comment = "restarted to grow, but the nodes were no longer idle"
 		}
-		m.recordStoppedAttempt(r, comment)
+		m.recordStoppedAttempt(r, why, comment)
 		prepareRestart(&r.Job, next)
 		next.Departed = nil
 		next.DroppedNodes = 0
@@ -179,10 +180,13 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 
 // recordStoppedAttempt writes the accounting record of an attempt that is followed by a restart in
 // place, and moves the attempt's steps from the row into that record. The next record begins now.
-// comment, if not empty, becomes the record's SystemComment.
-func (m *Machine) recordStoppedAttempt(r *jobRow, comment string) {
+// why may be nil. comment, if not empty, becomes the record's SystemComment.
+func (m *Machine) recordStoppedAttempt(r *jobRow, why *job.Interruption, comment string) {
 	stopped := &jobRow{Job: *r.AsStopped(), endedSteps: r.endedSteps}
 	stopped.Attempt.Result.SystemComment = cmp.Or(comment, stopped.Attempt.Result.SystemComment)
+	if why != nil { // the record gets no incidents
+		stopped.editPostmortem().Interruption = why
+	}
 	stopped.Times.End = r.ConfirmedUntil(m.work.now)
 	for i := range stopped.editAlloc().Nodes {
 		stopped.Alloc.Nodes[i].DropData() // the data belongs to the next attempt

@@ -59,11 +59,13 @@ func (s *Snapshot) checkSecretUse(trust *Trust, role string, use *TokenUse) Resu
 	return Result{}
 }
 
-// checkJobsStopped fails if n has jobs that may still run although a new host at address takes its name.
+// checkJobsStopped fails if n has jobs that may still run although a new host at address takes its name. A fenced job
+// ends only when its node returns, so an administrator can vouch for a silent one by setting it down.
 func (s *Snapshot) checkJobsStopped(n *partition.Node, address string) Result {
-	if !s.hasStartedJobs(n) || slices.Contains(n.Address, address) {
+	isDeclaredOff := n.State == partition.NodeDown && n.Flags&(partition.NodeLost|partition.NodeNotResponding) == partition.NodeNotResponding
+	if isDeclaredOff || !s.hasStartedJobs(n) || slices.Contains(n.Address, address) {
 		return Result{}
 	}
 	return Result{Code: InUse, Text: fmt.Sprintf("node %s has jobs, and had another address than %s; "+
-		"wait for node_timeout or, if the earlier host is off, run `scontrol update nodename=%[1]s state=down reason=replaced`", n.Name, address)}
+		"wait for the fence of their partition or, if the earlier host is off, run `scontrol update nodename=%[1]s state=down reason=replaced`", n.Name, address)}
 }

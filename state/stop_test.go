@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/conf/settings"
 	"muster/job"
 	"muster/partition"
 )
@@ -81,5 +82,20 @@ func TestStop_OnlyItsEndLiftsTheFence(t *testing.T) {
 	trust.Hosts[0].Certificate.Issued = h.now + 1
 	if join() != InUse {
 		t.Error("a third host displaces the second while that starts")
+	}
+}
+
+func TestReplacement_OfFencedNodeNeedsAnAdministrator(t *testing.T) {
+	h := newHarness(t)
+	h.reconfigure(func(c *settings.Cluster) { c.Partitions[0].Fence = partition.FenceProof })
+	id := h.startForIncidents(func(*job.Request) {}, "n1")
+	join := func() Code { return h.m.Snapshot().checkJobsStopped(h.node("n1"), "10.0.0.2").Code }
+	h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node("n1").ID}, Down: true})
+	if join() != InUse {
+		t.Error("a timeout counts as proof")
+	}
+	h.setNodeState("n1", "DOWN")
+	if join() != OK || h.job(id).Alloc == nil {
+		t.Error("the next host cannot join, or the job was released without it")
 	}
 }

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,7 +33,12 @@ func OpenInContainer(name string, saved []string) (*Tree, error) {
 	}
 	// As the parent, it has all its processes moved to a leaf, including the first. When runc and crun cannot add the
 	// process of kubectl exec to the container's cgroup, they add it to that of the first process.
-	return Open(containerCgroup(own[""], name), name, saved)
+	const maxTries = 5 // a probe may start a process there meanwhile
+	for try := 1; ; try++ {
+		if t, err := Open(containerCgroup(own[""], name), name, saved); !errors.Is(err, unix.EBUSY) || try == maxTries {
+			return t, err
+		}
+	}
 }
 
 // containerCgroup returns the container's v2 cgroup, given the daemon's, which is the leaf after a restart.
