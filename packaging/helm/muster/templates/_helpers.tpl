@@ -1,0 +1,131 @@
+{{- define "muster.fullname" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{- define "muster.secretName" -}}
+{{ .Values.existingSecret | default (printf "%s-secrets" (include "muster.fullname" .)) }}
+{{- end }}
+
+{{- define "muster.selectorLabels" -}}
+app.kubernetes.io/name: {{ .Chart.Name }}
+app.kubernetes.io/instance: {{ .Release.Name }}
+{{- end }}
+
+{{- define "muster.labels" -}}
+{{ include "muster.selectorLabels" . }}
+app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- end }}
+
+{{/* The controllers' names, separated by commas. */}}
+{{- define "muster.controllers" -}}
+{{- $name := include "muster.fullname" . -}}
+{{ $name }}-controller-0,{{ $name }}-controller-1,{{ $name }}-controller-2
+{{- end }}
+
+{{/* The pools with their defaults, as YAML. */}}
+{{- define "muster.pools" -}}
+{{- $pools := dict }}
+{{- range $name, $own := .Values.pools }}
+  {{- if has $name (list "controller" "login" "all") }}
+    {{- fail (printf "pools.%s: the name is reserved; choose another" $name) }}
+  {{- end }}
+  {{- if gt (len (printf "%s-%s" (include "muster.fullname" $) $name)) 52 }}
+    {{- fail (printf "pools.%s: with the release's name, it exceeds the 52 characters of a StatefulSet; shorten it" $name) }}
+  {{- end }}
+  {{- $pool := deepCopy $.Values.poolDefaults }}
+  {{- range $key, $value := $own }}
+    {{- $_ := set $pool $key $value }}
+  {{- end }}
+  {{- $_ := set $pools $name $pool }}
+{{- end }}
+{{- toYaml $pools }}
+{{- end }}
+
+{{/* A container's image. Takes the root context and the keys that override .Values.image. */}}
+{{- define "muster.image" -}}
+{{- $root := first . }}
+{{- $image := merge (deepCopy (last . | default dict)) $root.Values.image -}}
+image: {{ printf "%s:%s" $image.repository ($image.tag | default $root.Chart.AppVersion) | quote }}
+imagePullPolicy: {{ $image.pullPolicy }}
+{{- end }}
+
+{{/* The fields that all pods have. Takes the root context and the pod's values. */}}
+{{- define "muster.podSpec" -}}
+{{- $root := first . -}}
+enableServiceLinks: false {{- /* their variables would begin with MUSTER_ */}}
+dnsConfig:
+  searches: [{{ include "muster.fullname" $root }}-hosts.{{ $root.Release.Namespace }}.svc.{{ $root.Values.clusterDomain }}]
+{{- with $root.Values.imagePullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- range $key, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" "runtimeClassName" }}
+{{- if $value }}
+{{ dict $key $value | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The security context of a pod that runs as a user of muster.systemPasswd. Takes its ID. */}}
+{{- define "muster.unprivilegedPod" -}}
+runAsNonRoot: true
+runAsUser: {{ . }}
+runAsGroup: {{ . }}
+fsGroup: {{ . }}
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "muster.unprivilegedContainer" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The volume with some files of the Secret. Takes the root context and their names. */}}
+{{- define "muster.secretVolume" -}}
+- name: secrets
+  secret:
+    secretName: {{ include "muster.secretName" (first .) }}
+    defaultMode: 0400
+    items:
+      {{- range rest . }}
+      - {key: {{ . }}, path: {{ . }}}
+      {{- end }}
+{{- end }}
+
+{{/* The volumes of the pods in which users work. */}}
+{{- define "muster.hostVolumes" -}}
+- name: chart
+  configMap: {name: {{ include "muster.fullname" . }}}
+{{- /* These let a restarted container continue as the same host. */}}
+- {name: etc, emptyDir: {}}
+- {name: state, emptyDir: {}}
+- {name: shm, emptyDir: {medium: Memory}}
+{{- range $name, $volume := .Values.sharedVolumes }}
+- name: shared-{{ $name }}
+  persistentVolumeClaim:
+    claimName: {{ $volume.existingClaim | default (printf "%s-%s" (include "muster.fullname" $) $name) }}
+{{- end }}
+{{- end }}
+
+{{- define "muster.hostVolumeMounts" -}}
+- {name: chart, mountPath: /etc/muster-chart}
+- {name: secrets, mountPath: /etc/muster-secrets}
+- {name: etc, mountPath: /etc/muster}
+- {name: state, mountPath: /var/lib/muster}
+- {name: shm, mountPath: /dev/shm}
+{{- range $name, $volume := .Values.sharedVolumes }}
+- {name: shared-{{ $name }}, mountPath: {{ quote $volume.mountPath }}}
+{{- end }}
+{{- end }}
+
+{{/* A pod's annotations. Takes the root context, the pod's values and its port for metrics. */}}
+{{- define "muster.podAnnotations" -}}
+{{- $annotations := deepCopy (index . 1).podAnnotations }}
+{{- if (first .).Values.metrics.annotations }}
+  {{- $_ := merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (last .)) }}
+{{- end }}
+{{- toYaml $annotations }}
+{{- end }}

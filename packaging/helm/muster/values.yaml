@@ -1,0 +1,156 @@
+# See docs/admin/kubernetes.md.
+
+# The image from Muster's Dockerfile. Pools and login pods may have their own.
+image:
+  repository: "" # required
+  tag: "" # defaults to the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Prefix of all objects and host names. Defaults to the release's name. It cannot change after the installation.
+fullnameOverride: ""
+# DNS domain of the Kubernetes cluster.
+clusterDomain: cluster.local
+
+# A Secret with the three files from muster secrets generate, and ssh_host_ed25519_key.
+# If empty, the first installation generates one, which helm uninstall keeps.
+existingSecret: ""
+
+# Users, who have the same IDs in all pods. Each has a group with the user's name and ID.
+users: {}
+#  alice:
+#    uid: 2000
+#    admin: true # administers Muster, but is not root
+#    shell: /bin/bash
+#    sshKeys: [ssh-ed25519 AAAA...]
+
+# Further groups.
+groups: {}
+#  vision: {gid: 3000, members: [alice]}
+
+# ReadWriteMany volumes that all nodes and login pods mount. helm uninstall keeps them.
+# Each has either a size and optionally a storageClass, or an existingClaim.
+sharedVolumes:
+  home:
+    mountPath: /home
+    size: 100Gi
+#  data: {mountPath: /data, existingClaim: datasets}
+
+# Pools of nodes. The nodes of the pool gpu are RELEASE-gpu-0, RELEASE-gpu-1 and so on.
+# They have the feature gpu, and a partition can list them as gpu.
+pools: {}
+#  gpu:
+#    replicas: 4
+#    image: {repository: registry.example.org/muster-cuda}
+#    nodeSelector: {nvidia.com/gpu.present: "true"}
+#    tolerations: [{key: nvidia.com/gpu, operator: Exists}]
+#    resources:
+#      limits: {cpu: 96, memory: 900Gi, nvidia.com/gpu: 8, rdma/hca: 1, hugepages-2Mi: 4Gi}
+
+# The keys of a pool. One that the pool sets replaces its default as a whole.
+poolDefaults:
+  replicas: 1
+  image: {}
+  # A node offers the CPUs and memory of its limits, or else those of its host. /dev/shm counts as memory.
+  resources: {}
+  # Time that jobs have to save after their node's pod is evicted or deleted.
+  graceSeconds: 120
+  # Keys of the pool's [[node]] table in cluster.toml, such as weight or features.
+  node: {}
+  # The node daemon needs SYS_ADMIN and mount(2) to confine jobs. Jobs get no capabilities.
+  securityContext:
+    allowPrivilegeEscalation: false
+    appArmorProfile: {type: Unconfined}
+    seccompProfile: {type: RuntimeDefault}
+    capabilities:
+      add: [SYS_ADMIN]
+      drop: [MKNOD, NET_RAW]
+  runtimeClassName: ""
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  podAnnotations: {}
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# The tables and keys of cluster.toml (docs/reference/cluster-toml.md). The defaults are those of muster init.
+# The chart adds the controllers, pools, login hosts and administrators.
+config:
+  name: cluster # cannot change after the installation
+  time_zone: UTC
+  partition:
+    - name: main
+      nodes: ALL
+      default: true
+      tres_billing_weights: [cpu=1, gres/gpu=8]
+  limits:
+    max_node_count: 10000
+  policy:
+    def_mem_per_cpu: 1000M
+    propagate_except: [MEMLOCK]
+    order: balanced
+    def_share_per_gpu: true
+    gpu_node_reserves: true
+    mem_spec_percent: 5
+    send_user_signal: true
+  priority:
+    take_turns: true
+  gres:
+    one_node: true
+    close_to_logins: false
+
+# TOML that is appended to cluster.toml, for tables that config does not have.
+extraConfig: ""
+
+# The three controllers. The chart's Jobs use their nodeSelector and tolerations too.
+controller:
+  # required puts each on another host. preferred also works with fewer than three hosts.
+  antiAffinity: required
+  # Each has a volume, which helm uninstall keeps.
+  storage:
+    size: 20Gi
+    storageClass: ""
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  podAnnotations: {}
+  # For example, for the files that config.web names.
+  extraVolumes: []
+  extraVolumeMounts: []
+
+login:
+  replicas: 1
+  image: {}
+  # The Service for SSH.
+  service:
+    type: ClusterIP
+    port: 22
+    annotations: {}
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  podAnnotations: {}
+  extraVolumes: []
+  extraVolumeMounts: []
+
+web:
+  # The Service for the web interface and the REST API, which use HTTPS.
+  service:
+    type: ClusterIP
+    port: 6820
+    annotations: {}
+
+metrics:
+  # Give controllers and nodes the prometheus.io annotations.
+  annotations: true
+  # Create a PodMonitor for the Prometheus Operator.
+  podMonitor:
+    enabled: false
+    labels: {}
