@@ -39,8 +39,8 @@ func cgroupDirs(name string) ([]string, error) {
 	return dirs, nil
 }
 
-// createCgroups creates the cgroups called name and moves a process into them.
-func createCgroups(name string, pid int) error {
+// CreateCgroups creates the cgroups called name and moves a process into them.
+func CreateCgroups(name string, pid int) error {
 	dirs, err := cgroupDirs(name)
 	if err != nil {
 		return err
@@ -64,8 +64,8 @@ func createCgroups(name string, pid int) error {
 	return nil
 }
 
-// removeCgroups removes the cgroups called name, waiting for their processes to exit.
-func removeCgroups(name string) error {
+// RemoveCgroups removes the cgroups called name, waiting for their processes to exit.
+func RemoveCgroups(name string) error {
 	dirs, err := cgroupDirs(name)
 	if err != nil {
 		return err

@@ -70,7 +70,7 @@ func (d disk) run(id, script string) error {
 	if err := startInCgroups(cmd, id); err != nil {
 		return err
 	}
-	if err := errors.Join(cmd.Wait(), removeCgroups(id)); err != nil {
+	if err := errors.Join(cmd.Wait(), RemoveCgroups(id)); err != nil {
 		return fmt.Errorf("set up %s: %w\n%s", id, err, &out)
 	}
 	return nil
@@ -87,10 +87,10 @@ func startInCgroups(cmd *exec.Cmd, name string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	if err := createCgroups(name, cmd.Process.Pid); err != nil {
+	if err := CreateCgroups(name, cmd.Process.Pid); err != nil {
 		cmd.Process.Kill()
 		cmd.Wait()
-		return errors.Join(err, removeCgroups(name))
+		return errors.Join(err, RemoveCgroups(name))
 	}
 	return nil
 }

@@ -203,7 +203,7 @@ func (h *Host) Reboot() error {
 func (h *Host) awaitExit() error {
 	h.nspawn.Wait()
 	h.nspawn = nil
-	return removeCgroups(h.id)
+	return RemoveCgroups(h.id)
 }
 
 // Disconnect makes the network drop all packets from and to the host. Its link stays up.
