@@ -75,6 +75,7 @@ nav:
           - Planning: docs/admin/planning.md
           - Installation: docs/admin/installation.md
           - Ansible and Git: docs/admin/ansible.md
+          - Kubernetes: docs/admin/kubernetes.md
           - A lab: docs/admin/lab.md
           - Packages: docs/admin/packages.md
           - Directories, file systems and booting: docs/admin/site.md

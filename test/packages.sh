@@ -76,16 +76,26 @@ if [ "$(id -u)" = 0 ] && [ ! -x "$submitit/bin/python" ]; then
 		echo "could not install submitit (installing needs micromamba); tests that need it are skipped"
 fi
 
+# So do Kubernetes and Helm. test/framework/kubernetes looks for them in the same directory.
+kubernetes=${XDG_CACHE_HOME:-$HOME/.cache}/muster/kubernetes
+if [ ! -x "$kubernetes/bin/helm" ]; then
+	echo "installing Kubernetes, Helm, etcd and CoreDNS in $kubernetes"
+	micromamba create --yes --quiet --prefix "$kubernetes" --override-channels --channel conda-forge \
+		kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 kubernetes-helm=4 etcd coredns ||
+		echo "could not install them (installing needs micromamba); tests that need them are skipped"
+fi
+
 missing=
 for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \
 	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
-	systemd-container mmdebstrap podman containernetworking-plugins iptables lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
+	systemd-container mmdebstrap podman containernetworking-plugins iptables busybox-static openssl lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done
-# test/compat/migration starts Slurm's daemons itself, and test/e2e/containers a registry, so installing them must not.
+# test/compat/migration starts Slurm's daemons itself, test/e2e/containers a registry, and test/install/kubernetes containerd,
+# so installing them must not.
 daemons=
-for package in slurmctld slurmd slurmdbd slurm-client munge mariadb-server docker-registry; do
+for package in slurmctld slurmd slurmdbd slurm-client munge mariadb-server docker-registry containerd; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || daemons="$daemons $package"
 done
 if [ -n "$daemons" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

@@ -12,8 +12,10 @@ final=/etc/muster-chart/cluster.toml
 export MUSTER_SOCKET=/tmp/host/agent.sock
 
 join_cluster() {
+	local timeout=2m
+	[ "$step" = prepare ] || timeout=10m # new controllers may wait for volumes and images
 	muster up --role login --name "$PREFIX-$step" --controllers "$CONTROLLERS" --secrets /etc/muster-secrets \
-		--dir /tmp/host --foreground --timeout 4m 2>&1 | tee /tmp/log | grep --line-buffered '^Waiting' &
+		--dir /tmp/host --foreground --timeout "$timeout" 2>&1 | tee /tmp/log | grep --line-buffered '^Waiting' &
 	until [ -S $MUSTER_SOCKET ]; do
 		if ! kill -0 $! 2>/dev/null; then
 			cat /tmp/log
@@ -73,5 +75,9 @@ while :; do
 	sleep 2
 done
 check_reservations
+if [ "$(muster conf show)" != "$(<cluster.toml)" ]; then
+	echo "The configuration has changed in the meantime, so $leaving stay. The next helm upgrade removes them."
+	exit 1
+fi
 # The file differs from the applied one only in drained nodes without jobs, so this only revokes their certificates.
 muster conf apply --force $final

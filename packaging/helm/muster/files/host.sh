@@ -19,6 +19,7 @@ update_users() {
 	merge_accounts group && merge_accounts passwd || status=1
 	[ "$role" = login ] || return $status
 	while IFS=: read -r name _ uid gid _ home _; do
+		[ -e "$chart/keys.$name" ] || continue # a system account
 		[ -e "$home" ] || { cp -rT /etc/skel "$home" && chmod 700 "$home" && chown -R "$uid:$gid" "$home"; } || status=1
 		install -D -m 644 "$chart/keys.$name" "/etc/ssh/keys/$name" || status=1
 	done <$chart/passwd

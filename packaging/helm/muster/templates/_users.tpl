@@ -1,6 +1,8 @@
-{{/* The lines that the values add to /etc/passwd. */}}
+{{/* The lines that the chart adds to /etc/passwd. muster runs the controllers, and muster-helm the Jobs. */}}
 {{- define "muster.passwd" -}}
-{{- $names := dict }}
+muster:*:681:681::/tmp:/usr/sbin/nologin
+muster-helm:*:682:682::/tmp:/usr/sbin/nologin
+{{ $names := dict }}
 {{- range $name, $user := .Values.users }}
 {{- $uid := int64 $user.uid | toString }}
 {{- if has $name (list "root" "nobody" "sshd" "muster" "muster-helm") }}
@@ -14,9 +16,11 @@
 {{ end }}
 {{- end }}
 
-{{/* The lines that the values add to /etc/group. */}}
+{{/* The lines that the chart adds to /etc/group. */}}
 {{- define "muster.group" -}}
-{{- $names := dict }}
+muster:x:681:
+muster-helm:x:682:
+{{ $names := dict }}
 {{- range $name, $user := .Values.users }}
 {{- $_ := set $names (int64 $user.uid | toString) $name -}}
 {{ $name }}:x:{{ int64 $user.uid }}:
@@ -40,14 +44,10 @@
 {{- define "muster.systemPasswd" -}}
 system-passwd: |
   root:*:0:0::/root:/usr/sbin/nologin
-  muster:*:681:681::/tmp:/bin/bash
-  muster-helm:*:682:682::/tmp:/usr/sbin/nologin
   nobody:*:65534:65534::/nonexistent:/usr/sbin/nologin
   {{- include "muster.passwd" . | trim | nindent 2 }}
 system-group: |
   root:x:0:
-  muster:x:681:
-  muster-helm:x:682:
   nogroup:x:65534:
   {{- include "muster.group" . | trim | nindent 2 }}
 {{- end }}

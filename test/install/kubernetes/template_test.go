@@ -1,0 +1,247 @@
+package kubernetes
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/BurntSushi/toml"
+	"go.yaml.in/yaml/v3"
+
+	"muster/conf"
+	"muster/internal/version"
+	"muster/test/framework/checkout"
+	"muster/test/framework/cluster"
+	"muster/test/framework/kubernetes"
+	"muster/test/install/docs"
+)
+
+const chartDir = "packaging/helm/muster"
+
+func readGuide(t *testing.T) []docs.Step {
+	t.Helper()
+	source, err := os.ReadFile(filepath.Join(checkout.Root(t), "docs/admin/kubernetes.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	steps, err := docs.Parse(source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return steps
+}
+
+// guideValues returns the guide's file with that name.
+func guideValues(t *testing.T, name string) string {
+	t.Helper()
+	steps := readGuide(t)
+	i := slices.IndexFunc(steps, func(s docs.Step) bool { return s.Path == name })
+	if i < 0 {
+		t.Fatalf("the guide has no file %s", name)
+	}
+	return steps[i].Text
+}
+
+// helm runs helm lint or helm template with the guide's values, and more.
+func helm(t *testing.T, verb, values string) (string, error) {
+	t.Helper()
+	base := filepath.Join(t.TempDir(), "values.yaml")
+	if err := os.WriteFile(base, []byte(guideValues(t, "values.yaml")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(kubernetes.Program(t, "helm"), verb, filepath.Join(checkout.Root(t), chartDir), "-f", base, "-f", "-")
+	cmd.Stdin = strings.NewReader(values)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// object holds the fields of Kubernetes objects that the tests examine.
+type object struct {
+	Kind     string
+	Metadata struct{ Name string }
+	Data     map[string]string
+	Spec     struct {
+		Template struct {
+			Spec struct {
+				HasToken *bool `yaml:"automountServiceAccountToken"`
+				Volumes  []struct {
+					Secret struct{ Items []struct{ Key string } }
+				}
+			}
+		}
+	}
+}
+
+func render(t *testing.T, values string) []object {
+	t.Helper()
+	out, err := helm(t, "template", values)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	var objects []object
+	for decoder := yaml.NewDecoder(strings.NewReader(out)); ; {
+		var o object
+		err := decoder.Decode(&o)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		objects = append(objects, o)
+	}
+}
+
+// renderConfig returns the chart's cluster.toml, which must be valid.
+func renderConfig(t *testing.T, values string) map[string]any {
+	t.Helper()
+	objects := render(t, values)
+	text := objects[slices.IndexFunc(objects, func(o object) bool { return o.Data["cluster.toml"] != "" })].Data["cluster.toml"]
+	if _, err := conf.Parse("cluster.toml", []byte(text)); err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return decodeTOML(t, text)
+}
+
+func decodeTOML(t *testing.T, text string) (tables map[string]any) {
+	t.Helper()
+	if _, err := toml.Decode(text, &tables); err != nil {
+		t.Fatal(err)
+	}
+	return tables
+}
+
+func TestChart_PassesLint(t *testing.T) {
+	if out, err := helm(t, "lint", guideValues(t, "gpus.yaml")+"metrics: {podMonitor: {enabled: true}}"); err != nil || strings.Contains(out, "[WARNING]") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestChart_HasThisRelease(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(checkout.Root(t), chartDir, "Chart.yaml"))
+	if want := fmt.Sprintf("\nversion: %s\nappVersion: %[1]s\n", version.Number); err != nil || !strings.Contains(string(text), want) {
+		t.Errorf("Chart.yaml lacks %q: %v", want, err)
+	}
+}
+
+func TestChart_RejectsBadValues(t *testing.T) {
+	for values, want := range map[string]string{
+		`image: {repository: ""}`:                      "/image/repository",
+		`pool: {}`:                                     "'pool' not allowed",
+		`pools: {cpu: {replica: 3}}`:                   "'replica' not allowed",
+		`pools: {cpu: {replicas: -1}}`:                 "/pools/cpu/replicas",
+		`pools: {Big_One: {}}`:                         "Big_One",
+		`pools: {login: {}}`:                           "pools.login: the name is reserved",
+		`users: {bob: {uid: 0}}`:                       "/users/bob/uid",
+		`users: {bob: {uid: 2000}}`:                    "users.bob: alice has the uid 2000 too",
+		`users: {root: {uid: 2001}}`:                   "users.root: the name belongs to a system account",
+		`users: {"a:b": {uid: 2001}}`:                  "a:b",
+		`users: {bob: {uid: 2001, sshKeys: [secret]}}`: "/users/bob/sshKeys/0",
+		`groups: {g: {gid: 2000}}`:                     "groups.g: a user or another group has its name or gid",
+		`groups: {g: {gid: 3000, members: [bob]}}`:     "groups.g: the member bob is not among the users",
+		`sharedVolumes: {data: {mountPath: /data}}`:    "/sharedVolumes/data",
+		`config: {controller: [{name: c1}]}`:           "/config/controller",
+	} {
+		if out, err := helm(t, "template", values); err == nil || !strings.Contains(out, want) {
+			t.Errorf("%s: got %v, want an error with %q:\n%.500s", values, err, want, out)
+		}
+	}
+}
+
+func TestChart_DefaultsAreThoseOfInit(t *testing.T) {
+	got := renderConfig(t, "")
+	dir := t.TempDir()
+	if out, err := exec.Command(filepath.Join(cluster.BinDir(t), "muster"), "init", "--dir", dir, "--no-start").CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	text, err := os.ReadFile(filepath.Join(dir, "cluster.toml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := decodeTOML(t, string(text))
+	for _, tables := range []map[string]any{got, want} {
+		for _, ofHosts := range []string{"time_zone", "user", "controller", "node", "nodeset", "access"} {
+			delete(tables, ofHosts)
+		}
+		delete(tables["policy"].(map[string]any), "administrators")
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the chart's defaults are\n%v\nbut muster init writes\n%v", got, want)
+	}
+}
+
+func TestChart_WritesValuesAsTOML(t *testing.T) {
+	renderConfig(t, guideValues(t, "gpus.yaml"))
+	got := renderConfig(t, `
+users: {bob: {uid: 20000000, admin: true}}
+pools:
+  cpu: {replicas: 0}
+  gpu: {node: {features: [h100], weight: 2000000, gres: ["gpu:8"], devices: {gpu: "/dev/nvidia[0-7]"}}}
+config:
+  policy: {administrators: [carol]}
+  access: {login_hosts: desk}
+extraConfig: |
+  [timers]
+  node_timeout = "1m"
+`)
+	want := decodeTOML(t, `
+[[node]]
+names = "release-name-gpu-[0-0]"
+features = ["gpu", "h100"]
+weight = 2000000
+gres = ["gpu:8"]
+devices = {gpu = "/dev/nvidia[0-7]"}
+[access]
+login_hosts = "release-name-login-[0-0],release-name-prepare,release-name-finish,desk"
+[timers]
+node_timeout = "1m"
+`)
+	for key := range want {
+		if !reflect.DeepEqual(got[key], want[key]) {
+			t.Errorf("%s = %v, want %v", key, got[key], want[key])
+		}
+	}
+	if got := fmt.Sprint(got["policy"].(map[string]any)["administrators"]); got != "[muster-helm carol bob]" {
+		t.Errorf("the administrators are %s", got)
+	}
+}
+
+func TestChart_GivesPodsOnlyTheirCredentials(t *testing.T) {
+	for values, ofInstall := range map[string][]string{"": {"token"}, "existingSecret: mine": nil} {
+		got := map[string][]string{}
+		for _, o := range render(t, values) {
+			if o.Kind != "StatefulSet" && o.Kind != "Job" {
+				continue
+			}
+			var credentials []string
+			pod := o.Spec.Template.Spec
+			if pod.HasToken == nil || *pod.HasToken {
+				credentials = append(credentials, "token")
+			}
+			for _, volume := range pod.Volumes {
+				for _, item := range volume.Secret.Items {
+					credentials = append(credentials, item.Key)
+				}
+			}
+			got[strings.TrimPrefix(o.Metadata.Name, "release-name-")] = credentials
+		}
+		want := map[string][]string{
+			"controller": {"controller.secret"},
+			"cpu":        {"compute.secret"},
+			"login":      {"login.secret", "ssh_host_ed25519_key"},
+			"install":    ofInstall,
+			"prepare":    {"login.secret"},
+			"finish":     {"login.secret"},
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("with the values %q, the pods have %v, want %v", values, got, want)
+		}
+	}
+}
