@@ -9,7 +9,7 @@ import (
 )
 
 // TestRelease_SurvivesKubernetesRoutine follows one release from its installation to its deletion. Each part begins and
-// ends with the guide's values and idle nodes.
+// ends with two idle nodes, so -run can select any of them after install.
 func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 	s := startSite(t)
 	for _, part := range []struct {
@@ -73,7 +73,7 @@ func checkHTTP(s *site) {
 	s.run(`address=$(kubectl get service muster-web -o jsonpath={.spec.clusterIP})
 		curl -fsS --insecure -H 'Authorization: Bearer ` + token + `' https://$address:6820/api/v1/session | grep alice`)
 	s.expect(`kubectl get pods -o jsonpath='{range .items[*]}{.status.podIP}:{.metadata.annotations.prometheus\.io/port}{"\n"}{end}' |
-		grep -v ':$' | while read -r target; do curl -fsS http://$target/metrics | grep -c ^muster_ >/dev/null && echo $target; done | wc -l`, "5")
+		grep -v ':$' | while read -r target; do curl -fsS -o /dev/null -w %{http_code}, http://$target/metrics; done`, strings.Repeat("200,", 5))
 }
 
 func deleteControllers(s *site) {
@@ -166,7 +166,7 @@ func upgradeAndRollBack(s *site) {
 	s.run("ctr --namespace k8s.io images tag registry.example.org/muster:0.1.0 registry.example.org/muster:next")
 	s.run(s.upgrade(`--set image.tag=next --set config.timers.node_timeout=7m ` +
 		`--set users.bob.uid=2001 --set users.bob.admin=true --set "users.bob.sshKeys={$(cat key.pub)}"`))
-	s.run(alice("muster conf show | grep 'node_timeout = .7m'"))
+	s.run(alice("scontrol show config | grep 'SlurmdTimeout *= 420'"))
 
 	// Every submission during the controllers' restarts succeeds, and is kept.
 	s.run("kubectl rollout status statefulset/muster-controller >/dev/null &\nwhile kill -0 $! 2>/dev/null; do\n" +
@@ -180,22 +180,25 @@ func upgradeAndRollBack(s *site) {
 	s.run(as("bob", "scontrol update nodename=muster-cpu-1 comment=administered"))
 
 	s.run("helm rollback muster " + revision)
-	s.expect(alice("muster conf show | grep -cE 'node_timeout|bob' || true"), "0")
+	s.run(alice("scontrol show config | grep 'SlurmdTimeout *= 300'"))
 	s.awaitControllers()
 	s.expect(pods, before)
 	check()
 }
 
 func replacePods(s *site) {
+	s.run(s.upgrade("--set pools.cpu.resources.limits.memory=1500Mi"))
 	s.run(s.command("state=drain"))
 	s.run("kubectl delete pod muster-login-0")
 	s.awaitNodes(bothNodes) // with the same host key
-	s.run(alice("srun -N2 true"))
+	s.expect(alice("srun -N2 true; sinfo -hN -o %m"), "1500\n2048")
 }
 
 func reinstall(s *site) {
 	const history = "sacct -nX -S now-1days -s COMPLETED -E now -o jobid,jobname,end"
 	held := s.run(alice("sbatch --parsable --hold --nodes=2 --wrap 'srun true'"))
+	running := s.run(alice("rm -f train.out\n" + training + "--wrap 'srun bash train.sh'"))
+	s.await(alice("grep 'attempt 0 from step 0' train.out"))
 	before := s.run(alice(history))
 	if !strings.Contains(before, "first") {
 		s.t.Fatalf("the history lacks the first job:\n%s", before)
@@ -204,8 +207,9 @@ func reinstall(s *site) {
 	s.install()
 	s.awaitNodes(bothNodes)
 	s.expect(alice(history), before)
-	s.run(alice("test -e train.sh; scontrol release " + held))
-	s.await(alice("sacct -nX -j " + held + " -o state | grep COMPLETED"))
+	s.await(alice("grep 'attempt 1 from' train.out"))
+	s.run(alice("touch finish; scontrol release " + held))
+	s.await(alice("sacct -nX -j " + held + "," + running + " -o state | grep -c COMPLETED | grep -x 2"))
 }
 
 func loseVolumes(s *site) {
