@@ -10,7 +10,6 @@ RUN set -eu; \
     missing=; \
     command -v bash >/dev/null || missing="$missing bash"; \
     command -v curl >/dev/null || missing="$missing curl"; \
-    command -v mount >/dev/null || missing="$missing mount"; \
     [ -x /usr/sbin/sshd ] || missing="$missing openssh-server"; \
     [ -e /usr/share/zoneinfo/UTC ] || missing="$missing tzdata"; \
     [ -s /etc/ssl/certs/ca-certificates.crt ] || [ -s /etc/pki/tls/certs/ca-bundle.crt ] || missing="$missing ca-certificates"; \

@@ -46,6 +46,7 @@ pools: {}
 #    tolerations: [{key: nvidia.com/gpu, operator: Exists}]
 #    resources:
 #      limits: {cpu: 96, memory: 900Gi, nvidia.com/gpu: 8, rdma/hca: 1, hugepages-2Mi: 4Gi}
+#    node: {gres: ["gpu:8", "hugepages:2MB:2048"]} # only for huge pages, which are not detected
 
 # The keys of a pool. One that the pool sets replaces its default as a whole.
 poolDefaults:
@@ -53,6 +54,8 @@ poolDefaults:
   image: {}
   # A node offers the CPUs and memory of its limits, or else those of its host. /dev/shm counts as memory.
   resources: {}
+  # GPUs per pod. Needed only if the device plugin's resource has an unusual name; 0 takes the number from the limits.
+  gpus: 0
   # Time that jobs have to save after their node's pod is evicted or deleted.
   graceSeconds: 120
   # Keys of the pool's [[node]] table in cluster.toml, such as weight or features.

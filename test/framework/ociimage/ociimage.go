@@ -16,7 +16,7 @@ import (
 
 const (
 	// basePackages are those that the Dockerfile would download, and the tools with which tests inspect a container.
-	basePackages = "curl,ca-certificates,openssh-server,tzdata,mount,procps,iproute2"
+	basePackages = "curl,ca-certificates,openssh-server,tzdata,procps,iproute2"
 	baseSetup    = "rm -f /etc/ssh/ssh_host_*"
 )
 

@@ -25,6 +25,7 @@ func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 		{"invalid upgrade", upgradeBadly},
 		{"upgrade and rollback", upgradeAndRollBack},
 		{"replaced pods", replacePods},
+		{"forced deletion", deleteByForce},
 		{"reinstall", reinstall},
 		{"lost controller volumes", loseVolumes},
 	} {
@@ -101,7 +102,7 @@ trap '[ $SLURM_PROCID != 0 ] || echo $step >saved; exit' USR1
 [ $SLURM_PROCID != 0 ] || echo "attempt ${SLURM_RESTART_COUNT:-0} from step $step"
 until [ -e finish ]; do sleep 0.2; step=$((step + 1)); done
 EOF
-rm -f saved finish
+rm -f saved finish train.out
 sbatch --parsable --output=train.out --open-mode=append --checkpoint-signal=USR1@60 --on-node-fail=restart-job `
 
 func evictTraining(s *site) {
@@ -126,7 +127,7 @@ func scalePools(s *site) {
 	s.awaitNodes("muster-cpu-[0-2],muster-old-0")
 
 	// One upgrade shrinks a pool under a job, removes a second, and adds a third, to which the job moves.
-	id := s.run(alice("rm train.out\n" + training + "--exclude=muster-cpu-[0-1] --constraint=cpu --wrap 'srun bash train.sh'"))
+	id := s.run(alice(training + "--exclude=muster-cpu-[0-1] --constraint=cpu --wrap 'srun bash train.sh'"))
 	s.await(alice("grep 'attempt 0 from step 0' train.out"))
 	s.run(s.upgrade("--set pools.new.replicas=1 --set 'pools.new.node.features={cpu}'"))
 	s.expect(alice("sinfo -h -o %N"), "muster-cpu-[0-1],muster-new-0")
@@ -194,10 +195,29 @@ func replacePods(s *site) {
 	s.expect(alice("srun -N2 true; sinfo -hN -o %m"), "1500\n2048")
 }
 
+// shortFence keeps the wait for jobs on lost nodes short.
+const shortFence = "config: {timers: {node_timeout: 30s}}"
+
+func deleteByForce(s *site) {
+	s.write("fence.yaml", shortFence)
+	s.run(s.upgrade("-f fence.yaml"))
+	id := s.run(alice(training + "--nodes=2 --wrap 'srun bash train.sh'"))
+	s.await(alice("grep 'attempt 0 from step 0' train.out"))
+	// With its daemon stopped, the node can say nothing, like one whose host is lost.
+	s.run("kubectl exec muster-cpu-1 -- pkill -STOP -x musterd; kubectl delete pod muster-cpu-1 --force --grace-period=0")
+	s.await(alice("grep 'attempt 1 from' train.out"))
+	s.run(alice("touch finish"))
+	s.await(alice("sacct -nX -j " + id + " -o state | grep COMPLETED"))
+	s.awaitNodes(bothNodes)
+}
+
 func reinstall(s *site) {
+	s.write("values.yaml", strings.Replace(s.run("cat values.yaml"), "replicas: 2", "replicas: 2\n    graceSeconds: 5", 1)+"\n"+shortFence)
+	s.run(s.upgrade("") + "\nkubectl delete pod muster-cpu-1")
+	s.awaitNodes(bothNodes)
 	const history = "sacct -nX -S now-1days -s COMPLETED -E now -o jobid,jobname,end"
 	held := s.run(alice("sbatch --parsable --hold --nodes=2 --wrap 'srun true'"))
-	running := s.run(alice("rm -f train.out\n" + training + "--wrap 'srun bash train.sh'"))
+	running := s.run(alice(training + "--nodelist=muster-cpu-1 --wrap 'srun bash train.sh'"))
 	s.await(alice("grep 'attempt 0 from step 0' train.out"))
 	before := s.run(alice(history))
 	if !strings.Contains(before, "first") {

@@ -245,3 +245,17 @@ func TestChart_GivesPodsOnlyTheirCredentials(t *testing.T) {
 		}
 	}
 }
+
+func TestChart_CountsRequestedGPUs(t *testing.T) {
+	for pool, want := range map[string]int{
+		`{}`: 0,
+		`{resources: {limits: {nvidia.com/gpu: 8, nvidia.com/hostdev: 4}}}`:               8,
+		`{resources: {limits: {nvidia.com/mig-1g.10gb: "2", nvidia.com/mig-2g.20gb: 1}}}`: 3,
+		`{resources: {limits: {example.org/npu: 4}}, gpus: 4}`:                            4,
+	} {
+		out, err := helm(t, "template", "pools: {cpu: "+pool+"}")
+		if line := fmt.Sprintf(`MUSTER_GPU_COUNT, value: "%d"`, want); err != nil || !strings.Contains(out, line) {
+			t.Errorf("the pool %s lacks %s: %v", pool, line, err)
+		}
+	}
+}

@@ -46,10 +46,5 @@ if [ "$role" = login ]; then
 	sshd=$(command -v sshd)
 	"$sshd" -t -f $chart/sshd_config
 	while :; do "$sshd" -D -e -f $chart/sshd_config || sleep 1; done &
-else
-	# The runtime mounts the container's cgroups read-only. Without SYS_ADMIN they stay so, which the node reports.
-	awk '$3 ~ /^cgroup2?$/ { print $2 }' /proc/mounts | while read -r dir; do
-		mount -o remount,bind,rw "$dir" || true
-	done
 fi
 exec muster up --role "$role" --secrets /etc/muster-secrets --foreground "$@"

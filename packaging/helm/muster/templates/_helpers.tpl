@@ -43,6 +43,17 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- toYaml $pools }}
 {{- end }}
 
+{{/* The number of accelerators that each pod of a pool requests. */}}
+{{- define "muster.gpuCount" -}}
+{{- $count := 0 }}
+{{- range $name, $limit := .resources.limits }}
+  {{- if regexMatch "^(nvidia.com/(gpu|mig-).*|amd.com/gpu|huawei.com/Ascend.*|hygon.com/dcu|cambricon.com/mlu.*)$" $name }}
+    {{- $count = add $count $limit }}
+  {{- end }}
+{{- end }}
+{{- .gpus | default $count }}
+{{- end }}
+
 {{/* A container's image. Takes the root context and the keys that override .Values.image. */}}
 {{- define "muster.image" -}}
 {{- $root := first . }}

@@ -38,10 +38,8 @@ spec:
           command: [bash, /etc/muster-chart/host.sh, compute]
           args: [--controllers, {{ include "muster.controllers" $ | quote }}, --grace, {{ int $pool.graceSeconds }}s]
           env:
-            {{- if not (keys ($pool.resources.limits | default dict) | join " " | contains "nvidia.com/") }}
-            # CUDA images ask NVIDIA's runtime for all GPUs of the host.
-            - {name: NVIDIA_VISIBLE_DEVICES, value: void}
-            {{- end }}
+            # A privileged pod could not tell its own GPUs from the host's otherwise.
+            - {name: MUSTER_GPU_COUNT, value: {{ include "muster.gpuCount" $pool | quote }}}
             {{- with $pool.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
