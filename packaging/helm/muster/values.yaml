@@ -13,7 +13,7 @@ fullnameOverride: ""
 clusterDomain: cluster.local
 
 # A Secret with the three files from muster secrets generate, and ssh_host_ed25519_key.
-# If empty, the first installation generates one, which helm uninstall keeps.
+# Create that with ssh-keygen -t ed25519. If empty, the first installation generates one, which helm uninstall keeps.
 existingSecret: ""
 
 # Users, who have the same IDs in all pods. Each has a group with the user's name and ID.
@@ -22,7 +22,7 @@ users: {}
 #    uid: 2000
 #    admin: true # administers Muster, but is not root
 #    shell: /bin/bash
-#    sshKeys: [ssh-ed25519 AAAA...]
+#    sshKeys: [ssh-ed25519 AAAA...] # the only keys that the login pods accept
 
 # Further groups.
 groups: {}

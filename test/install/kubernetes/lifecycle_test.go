@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"muster/test/framework/cluster"
 )
 
-// TestRelease_SurvivesKubernetesRoutine follows one release from its installation to its deletion. Each part begins and
-// ends with two idle nodes, so -run can select any of them after install.
+// TestRelease_SurvivesKubernetesRoutine follows one release from its installation to its deletion. The parts between
+// install and the last two begin and end with two idle nodes, so -run can leave them out.
 func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 	s := startSite(t)
 	for _, part := range []struct {
@@ -28,6 +30,7 @@ func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 		{"forced deletion", deleteByForce},
 		{"reinstall", reinstall},
 		{"lost controller volumes", loseVolumes},
+		{"own secret and names", installWithOwnSecret},
 	} {
 		if !t.Run(part.name, func(t *testing.T) { part.run(&site{t: t, kube: s.kube, guide: s.guide}) }) {
 			return
@@ -56,6 +59,7 @@ func install(s *site) {
 }
 
 func checkConfinement(s *site) {
+	s.expect(`kubectl exec muster-controller-0 -- grep -E '^(Uid|CapBnd)' /proc/1/status | cut -f2`, "681\n0000000000000000")
 	s.expect(alice("sinfo -h -o '%c %m'"), "1 2048")
 	s.run(alice("srun grep job_ /proc/self/cgroup"))
 	s.expect(alice(`srun grep -E '^(CapPrm|CapAmb|NoNewPrivs)' /proc/self/status | tr -d '\t\n'`), "CapPrm:0000000000000000CapAmb:0000000000000000NoNewPrivs:1")
@@ -78,6 +82,7 @@ func checkHTTP(s *site) {
 }
 
 func deleteControllers(s *site) {
+	s.await("kubectl get poddisruptionbudget muster-controller -o jsonpath={..disruptionsAllowed} | grep -x 1")
 	check := s.startJob("muster-cpu-0")
 	for _, pods := range []string{
 		`$(kubectl exec muster-controller-0 -- muster controllers list | awk '$3 == "leader" { print $1 }')`,
@@ -242,4 +247,16 @@ func loseVolumes(s *site) {
 
 	s.run(s.command("helm uninstall") + "\n" + s.command("kubectl delete pvc"))
 	s.expect("kubectl get pvc,secret,configmap,job,role,rolebinding -o name", "configmap/kube-root-ca.crt")
+}
+
+func installWithOwnSecret(s *site) {
+	s.run(cluster.BinDir(s.t) + `/muster secrets generate --cluster mine secrets
+		ssh-keygen -q -t ed25519 -N '' -f secrets/ssh_host_ed25519_key
+		kubectl create namespace hpc
+		kubectl --namespace hpc create secret generic mine --from-file secrets
+		helm install lab packaging/helm/muster --namespace hpc -f values.yaml --set existingSecret=mine,config.name=mine
+		kubectl --namespace hpc get service lab-login -o jsonpath={.spec.clusterIP} >login-address
+		echo "muster $(cat secrets/ssh_host_ed25519_key.pub)" >known_hosts`)
+	s.awaitNodes("lab-cpu-[0-1]")
+	s.await(alice("srun -N2 getent hosts lab-cpu-0 lab-cpu-1"))
 }

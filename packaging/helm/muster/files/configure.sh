@@ -44,10 +44,14 @@ for pool in $POOLS; do
 done
 nodes=$(scontrol --oneliner show nodes)
 leaving=
-while read -r first _; do
-	if [[ $first =~ ^NodeName=($PREFIX-(.+)-([0-9]+))$ ]] && ((BASH_REMATCH[3] >= ${replicas[${BASH_REMATCH[2]}]:-0})); then
-		leaving+=${leaving:+,}${BASH_REMATCH[1]}
-		keep_node "${BASH_REMATCH[1]}" "${BASH_REMATCH[2]}"
+pattern="^NodeName=($PREFIX-([^ ]+)-([0-9]+)) .* AvailableFeatures=([^ ]*)"
+while read -r line; do
+	[[ $line =~ $pattern ]] || continue
+	node=${BASH_REMATCH[1]} pool=${BASH_REMATCH[2]} ordinal=${BASH_REMATCH[3]} features=${BASH_REMATCH[4]}
+	# A machine outside of Kubernetes may have such a name, but lacks the pool's feature.
+	if [[ ,$features, == *,$pool,* ]] && ((10#$ordinal >= ${replicas[$pool]:-0})); then
+		leaving+=${leaving:+,}$node
+		keep_node "$node" "$pool"
 	fi
 done <<<"$nodes"
 

@@ -1,10 +1,10 @@
 #!/bin/bash
-# Validates cluster.toml, and creates the Secret $SECRET for the cluster $CLUSTER, unless it exists or $SECRET is empty.
+# Validates cluster.toml, and creates the Secret $NAME for the cluster $CLUSTER, unless it exists or $NAME is empty.
 # $LABELS holds its labels as JSON.
 set -euo pipefail
 cd /etc/muster-chart
 muster conf check cluster.toml
-[ -n "$SECRET" ] || exit 0
+[ -n "$NAME" ] || exit 0
 
 muster secrets generate --cluster "$CLUSTER" /tmp/secrets >/dev/null
 cd /tmp/secrets
@@ -20,12 +20,12 @@ host=$KUBERNETES_SERVICE_HOST
 status=$(curl --silent --show-error --retry 5 --retry-connrefused --cacert $account/ca.crt --output /tmp/response --write-out '%{http_code}' \
 	--header @<(echo "Authorization: Bearer $(<$account/token)") --header 'Content-Type: application/json' --data-binary @- \
 	"https://$host:$KUBERNETES_SERVICE_PORT/api/v1/namespaces/$(<$account/namespace)/secrets" \
-	<<<"{\"metadata\": {\"name\": \"$SECRET\", \"labels\": $LABELS}, \"data\": {$data}}")
+	<<<"{\"metadata\": {\"name\": \"$NAME\", \"labels\": $LABELS}, \"data\": {$data}}")
 case $status in
-201) echo "Created the Secret $SECRET." ;;
-409) echo "Keeping the Secret $SECRET." ;;
+201) echo "Created the Secret $NAME." ;;
+409) echo "Keeping the Secret $NAME." ;;
 *)
-	echo "Could not create the Secret $SECRET; create one yourself, and set existingSecret: $(</tmp/response)" >&2
+	echo "Could not create the Secret $NAME; create one yourself, and set existingSecret: $(</tmp/response)" >&2
 	exit 1
 	;;
 esac

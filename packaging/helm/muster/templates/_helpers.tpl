@@ -78,7 +78,7 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* The security context of a pod that runs as a user of muster.systemPasswd. Takes its ID. */}}
+{{/* The security context of a pod that runs as a system account of muster.passwd. Takes its ID. */}}
 {{- define "muster.unprivilegedPod" -}}
 runAsNonRoot: true
 runAsUser: {{ . }}

@@ -56,7 +56,7 @@ spec:
           command: [bash, /etc/muster-chart/install.sh]
           env:
             - {name: CLUSTER, value: {{ quote $.Values.config.name }}}
-            - {name: SECRET, value: {{ ternary (include "muster.secretName" $) "" $createsSecret | quote }}}
+            - {name: NAME, value: {{ ternary (include "muster.secretName" $) "" $createsSecret | quote }}}
             - {name: LABELS, value: {{ include "muster.selectorLabels" $ | fromYaml | toJson | quote }}}
           {{- else }}
           command: [bash, /etc/muster-chart/configure.sh, {{ $job }}]
