@@ -143,6 +143,7 @@ start_dns() {
 create_volumes() {
 	for name in volume-{1..12}; do
 		mkdir -p "volumes/$name"
+		chmod 777 "volumes/$name" # as common provisioners do
 		cat <<-END
 			---
 			apiVersion: v1

@@ -63,7 +63,7 @@ func checkConfinement(s *site) {
 	s.expect(alice("sinfo -h -o '%c %m'"), "1 2048")
 	s.run(alice("srun grep job_ /proc/self/cgroup"))
 	s.expect(alice(`srun grep -E '^(CapPrm|CapAmb|NoNewPrivs)' /proc/self/status | tr -d '\t\n'`), "CapPrm:0000000000000000CapAmb:0000000000000000NoNewPrivs:1")
-	for _, command := range []string{"cat /etc/muster-secrets/login.secret", "srun cat /etc/muster-secrets/compute.secret", "srun cat /etc/muster/certs/key.pem", "srun touch /var/lib/muster/x"} {
+	for _, command := range []string{"cat /etc/muster-secrets/login.secret", "srun cat /etc/muster-secrets/compute.secret", "srun cat /etc/muster/certs/key.pem", "srun touch /var/lib/muster/x", "mkdir /home/bob"} {
 		s.expectFailure(alice(command), "Permission denied")
 	}
 	s.expectFailure(alice("scontrol update nodename=muster-cpu-0 state=drain reason=mine"), "Invalid user")

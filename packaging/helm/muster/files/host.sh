@@ -18,9 +18,20 @@ update_users() {
 	local status=0 name uid gid home
 	merge_accounts group && merge_accounts passwd || status=1
 	[ "$role" = login ] || return $status
+	# Provisioners make new volumes writable by all. One user could then replace the home of another, and act as them.
+	if [ -n "$(find /home -maxdepth 0 -perm /go+w)" ] && ! chmod go-w /home; then
+		echo "Nobody can log in until only root can write to /home." >&2
+		return 1
+	fi
 	while IFS=: read -r name _ uid gid _ home _; do
 		[ -e "$chart/keys.$name" ] || continue # a system account
 		[ -e "$home" ] || { cp -rT /etc/skel "$home" && chmod 700 "$home" && chown -R "$uid:$gid" "$home"; } || status=1
+		if [ "$(stat -Lc %u "$home")" != "$uid" ]; then
+			echo "$name cannot log in until $home belongs to the UID $uid." >&2
+			rm -f "/etc/ssh/keys/$name"
+			status=1
+			continue
+		fi
 		install -D -m 644 "$chart/keys.$name" "/etc/ssh/keys/$name" || status=1
 	done <$chart/passwd
 	return $status

@@ -1,5 +1,9 @@
 {{- define "muster.fullname" -}}
-{{ .Values.fullnameOverride | default .Release.Name }}
+{{- $name := .Values.fullnameOverride | default .Release.Name }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,39}[a-z0-9])?$" $name) }}
+  {{- fail (printf "%s cannot begin the names of hosts; set fullnameOverride to a letter and at most 40 letters, digits and dashes" $name) }}
+{{- end }}
+{{- $name }}
 {{- end }}
 
 {{- define "muster.secretName" -}}

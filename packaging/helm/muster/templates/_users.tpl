@@ -1,3 +1,5 @@
+{{- define "muster.systemAccounts" }}root nobody nogroup sshd muster muster-helm muster-policy{{ end }}
+
 {{/* The lines that the chart adds to /etc/passwd. muster runs the controllers, and muster-helm the Jobs. */}}
 {{- define "muster.passwd" -}}
 muster:*:681:681::/tmp:/usr/sbin/nologin
@@ -5,7 +7,7 @@ muster-helm:*:682:682::/tmp:/usr/sbin/nologin
 {{ $names := dict }}
 {{- range $name, $user := .Values.users }}
 {{- $uid := int64 $user.uid | toString }}
-{{- if has $name (list "root" "nobody" "sshd" "muster" "muster-helm") }}
+{{- if has $name (include "muster.systemAccounts" . | splitList " ") }}
   {{- fail (printf "users.%s: the name belongs to a system account; choose another" $name) }}
 {{- end }}
 {{- if hasKey $names $uid }}
@@ -27,7 +29,7 @@ muster-helm:x:682:
 {{ end }}
 {{- range $name, $group := .Values.groups }}
 {{- $gid := int64 $group.gid | toString }}
-{{- if or (hasKey $names $gid) (hasKey $.Values.users $name) }}
+{{- if or (hasKey $names $gid) (hasKey $.Values.users $name) (has $name (include "muster.systemAccounts" . | splitList " ")) }}
   {{- fail (printf "groups.%s: a user or another group has its name or gid; choose another" $name) }}
 {{- end }}
 {{- range $group.members }}

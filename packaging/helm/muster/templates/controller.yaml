@@ -55,7 +55,9 @@ spec:
           command: [bash, /etc/muster-chart/controller.sh]
           args: [--controllers, {{ include "muster.controllers" . | quote }}]
           env:
-            - {name: MUSTER_SOCKET, value: /var/lib/muster/controller/agent.sock}
+            # The agent refuses a directory that all may write to, as they may to many new volumes.
+            - {name: MUSTER_SOCKET, value: /tmp/muster/agent.sock}
+            - {name: LOGIN_OPTIONS, value: --socket=/tmp/muster/agent.sock}
           ports:
             - {name: rpc, containerPort: 6817}
             - {name: http, containerPort: 6820}
@@ -83,7 +85,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        - {name: tmp, emptyDir: {}}
+        - {name: tmp, emptyDir: {medium: Memory}} # unlike the default, it has the sticky bit
         - name: chart
           configMap: {name: {{ $name }}}
         - name: created

@@ -35,6 +35,9 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  {{- if eq $job "prepare" }}
+  activeDeadlineSeconds: 280 # within Helm's default timeout, after which it must not apply anything
+  {{- end }}
   template:
     metadata:
       labels:
