@@ -31,6 +31,7 @@ spec:
         {{- include "muster.labels" . | nindent 8 }}
         app.kubernetes.io/component: controller
       annotations:
+        kubectl.kubernetes.io/default-container: controller
         {{- /* Without root, a controller cannot change its /etc/passwd. */}}
         {{- $users := dict "checksum/users" (include "muster.systemPasswd" . | sha256sum) }}
         {{- include "muster.podAnnotations" (list . .Values.controller "6820") | fromYaml | merge $users | toYaml | nindent 8 }}
@@ -49,15 +50,22 @@ spec:
             - weight: 100
               podAffinityTerm: {{- toYaml $term | nindent 16 }}
           {{- end }}
+      initContainers:
+        # Muster refuses a path that all may write to, as they may to the root of many new volumes.
+        - name: create-directory
+          {{- include "muster.image" (list . dict) | nindent 10 }}
+          command: [mkdir, -p, /volume/controller]
+          securityContext: {{- include "muster.unprivilegedContainer" . | nindent 12 }}
+          resources: {{- toYaml .Values.controller.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: /volume}
       containers:
         - name: controller
           {{- include "muster.image" (list . dict) | nindent 10 }}
           command: [bash, /etc/muster-chart/controller.sh]
           args: [--controllers, {{ include "muster.controllers" . | quote }}]
           env:
-            # The agent refuses a directory that all may write to, as they may to many new volumes.
-            - {name: MUSTER_SOCKET, value: /tmp/muster/agent.sock}
-            - {name: LOGIN_OPTIONS, value: --socket=/tmp/muster/agent.sock}
+            - {name: MUSTER_SOCKET, value: /var/lib/muster/controller/agent.sock}
           ports:
             - {name: rpc, containerPort: 6817}
             - {name: http, containerPort: 6820}
@@ -75,7 +83,7 @@ spec:
           securityContext: {{- include "muster.unprivilegedContainer" . | nindent 12 }}
           resources: {{- toYaml .Values.controller.resources | nindent 12 }}
           volumeMounts:
-            - {name: data, mountPath: /var/lib/muster}
+            - {name: data, mountPath: /var/lib/muster/controller, subPath: controller}
             - {name: tmp, mountPath: /tmp}
             - {name: chart, mountPath: /etc/muster-chart}
             - {name: created, mountPath: /etc/muster-created}
@@ -85,7 +93,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        - {name: tmp, emptyDir: {medium: Memory}} # unlike the default, it has the sticky bit
+        - {name: tmp, emptyDir: {}}
         - name: chart
           configMap: {name: {{ $name }}}
         - name: created
