@@ -268,10 +268,10 @@ func open(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// detectInventory returns the hardware that the node may use. The limits of a systemd service do not apply to its jobs.
+// detectInventory returns the hardware that the node may use. Outside a container, that is the whole machine.
 func (cfg *Config) detectInventory() (*inventory.Inventory, error) {
 	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
-	if err != nil || cfg.InventoryFile != "" || !cfg.InContainer && (cfg.CgroupParent != "" || hostcheck.HasSystemd("/")) {
+	if err != nil || cfg.InventoryFile != "" || !cfg.InContainer {
 		return inv, err
 	}
 	allowance, err := cgroup.OwnAllowance()
