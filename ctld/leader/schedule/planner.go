@@ -1,8 +1,6 @@
 package schedule
 
 import (
-	"time"
-
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
@@ -57,51 +55,4 @@ func (p *incrementalPlanner) view(snap *state.Snapshot) *view.View { return p.fe
 // cycleBudget returns the limits for one scheduling cycle.
 func cycleBudget(quick bool) sched.Budget {
 	return sched.Budget{Steps: maxStepsPerCycle, Planned: state.MaxPromises, Quick: quick}
-}
-
-const (
-	// cheapCycle is the duration below which every cycle is a full one.
-	cheapCycle = 2 * time.Millisecond
-	// fullCycleDelayFactor is the delay before the next full cycle, as a multiple of the last
-	// one's duration. It keeps the cost of starting a job low when the queue is long.
-	fullCycleDelayFactor = 50
-	// targetStartLatency is the longest that a job should wait for a full cycle to start it. In the
-	// worst case its resources are freed just after a cycle has begun, so the wait is that cycle,
-	// the delay and the next cycle. The rest of one second is left for Raft and the nodes.
-	targetStartLatency = 600 * time.Millisecond
-	// minDelayDivisor keeps the delay at half of the last full cycle's duration even if that misses
-	// the target, so that full cycles take at most two thirds of one CPU.
-	minDelayDivisor = 2
-)
-
-// fullCyclePacer decides when a full scheduling cycle is due. The cycles in between are quick
-// ones, which only start jobs from the head of the queue.
-type fullCyclePacer struct {
-	lastEnd      time.Time     // end of the last full cycle
-	lastDuration time.Duration // duration of the last full cycle
-}
-
-// untilDue returns the time until the next full cycle, or 0 if it is due.
-func (p *fullCyclePacer) untilDue(now time.Time) time.Duration {
-	if p.lastDuration < cheapCycle {
-		return 0
-	}
-	delay := min(fullCycleDelayFactor*p.lastDuration, targetStartLatency-2*p.lastDuration)
-	delay = max(delay, p.lastDuration/minDelayDivisor)
-	return max(0, delay-now.Sub(p.lastEnd))
-}
-
-// limitPause shortens a pause so that it does not postpone the next full cycle. Cheap cycles are
-// always due, and keep their pause.
-func (p *fullCyclePacer) limitPause(pause time.Duration, now time.Time) time.Duration {
-	if p.lastDuration < cheapCycle {
-		return pause
-	}
-	return min(pause, p.untilDue(now))
-}
-
-// record notes the start and end of a full cycle.
-func (p *fullCyclePacer) record(start, end time.Time) {
-	p.lastEnd = end
-	p.lastDuration = end.Sub(start)
 }

@@ -22,15 +22,6 @@ import (
 )
 
 const (
-	// pauseFactor is the pause after a cycle as a multiple of its duration, and at most maxPause.
-	// It leaves CPU time for requests while the state keeps changing.
-	pauseFactor = 1
-	maxPause    = 250 * time.Millisecond
-	// idlePauseFactor is the pause after a quick cycle that started nothing, as a multiple of its
-	// CPU time and at most maxIdlePause. It avoids scanning a long queue once for each of many
-	// submissions that cannot start.
-	idlePauseFactor = 20
-	maxIdlePause    = 100 * time.Millisecond
 	// debounceDelay is the minimum time between a state change and the cycle that it triggers. It
 	// lets the client get its response before a job start takes the CPU, and batches changes that
 	// follow closely.
@@ -76,15 +67,17 @@ type Scheduler struct {
 	KeepCycles int
 
 	newPlanner func(exclude func(*job.Job) bool) planner // replaced by tests
+	cpuTime    func(f func()) time.Duration              // replaced by tests
 	quarantine quarantine
 	// arraysPaused is set while the job table has no room for the records of more array tasks.
 	arraysPaused bool
 	planner      planner
 	promises     promiseThrottle
-	fullCycles   fullCyclePacer
-	waits        waitTracker
-	recoveries   recoveries
-	held         map[job.NodeID]job.ID // sched.Plan.Held of the last cycle
+	// A cycle is a full one whenever fullCycles allows it. The quick cycles in between only start jobs.
+	fullCycles, quickCycles pacer
+	waits                   waitTracker
+	recoveries              recoveries
+	held                    map[job.NodeID]job.ID // sched.Plan.Held of the last cycle
 	// offReplacements holds sched.Plan.PowerUp for NeededNodes. It may be nil.
 	offReplacements atomic.Pointer[[]job.NodeID]
 	// withoutPools is the last configuration that had neither spare pools nor pool members. refillPools
@@ -98,12 +91,14 @@ func (s *Scheduler) Run(ctx context.Context) {
 	if s.newPlanner == nil {
 		s.newPlanner = newPlanner
 	}
+	if s.cpuTime == nil {
+		s.cpuTime = cpuTime
+	}
 	s.Guard.Restart(ctx, "scheduling cycle", func(ctx context.Context) {
 		if isRestart := s.planner != nil; isRestart {
 			s.quarantineCulprit(ctx)
 		}
 		s.promises = promiseThrottle{}
-		s.fullCycles = fullCyclePacer{}
 		s.waits = waitTracker{}
 		s.recoveries = recoveries{}
 		s.resetPlanner()
@@ -126,75 +121,81 @@ func (s *Scheduler) loop(ctx context.Context) {
 		if s.updateSkipped(snap) {
 			s.resetPlanner()
 		}
-		pause, timeout := s.runCycle(ctx, snap)
-		end := s.Clock.Now()
-		pause = s.fullCycles.limitPause(pause, end)
-		timeout = min(timeout, recoveryDue.Sub(end))
+		timeout := s.runCycle(ctx, snap)
+		timeout = min(timeout, recoveryDue.Sub(s.Clock.Now()))
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.Core.Changed(before):
 		case <-s.Clock.After(timeout):
 		}
-		if !s.pause(ctx, max(pause-s.Clock.Now().Sub(end), debounceDelay)) {
+		now := s.Clock.Now()
+		if !s.pause(ctx, max(debounceDelay, min(s.fullCycles.untilDue(now), s.quickCycles.untilDue(now)))) {
 			return
 		}
 	}
 }
 
-// runCycle runs one scheduling cycle and commits its starts and promises. The next cycle must wait at
-// least pause, and is due after timeout even if nothing changes.
-func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (pause, timeout time.Duration) {
+// runCycle runs one scheduling cycle and commits its starts and promises. The next cycle is due after
+// timeout even if nothing changes.
+func (s *Scheduler) runCycle(ctx context.Context, snap *state.Snapshot) (timeout time.Duration) {
 	start := s.Clock.Now()
 	quick := s.fullCycles.untilDue(start) > 0
-	now := s.Core.Now()
 	var plan *sched.Plan
-	cpu := cpuTime(func() { plan = s.planner.plan(snap, now, quick) })
-	s.OnCPUTime(cpu)
+	var list []state.Command
+	cpu := s.cpuTime(func() { plan, list, timeout = s.decide(snap, quick) })
 	end := s.Clock.Now()
+	if quick {
+		s.quickCycles.record(end, cpu)
+		timeout = min(timeout, s.fullCycles.untilDue(end))
+	} else {
+		s.fullCycles.record(end, cpu)
+	}
+	s.OnCPUTime(cpu)
+	s.OnCycle(end, end.Sub(start), plan)
+
+	for _, batch := range batchCommands(list, snap) {
+		if !s.Propose(ctx, "job starts", batch...) {
+			return maxCycleInterval
+		}
+	}
+	s.replaceAllocatedNodes(ctx, list)
+	return timeout
+}
+
+// decide plans one cycle and publishes its diagnoses. It returns the commands to commit, and the time after which
+// the plan calls for another cycle.
+func (s *Scheduler) decide(snap *state.Snapshot, quick bool) (plan *sched.Plan, list []state.Command, timeout time.Duration) {
+	now := s.Core.Now()
+	plan = s.planner.plan(snap, now, quick)
 	unconnected := s.findHeld(plan, snap)
 	plan = unconnected.filterPlan(plan)
-	list := feed.Commands(plan, snap)
+	list = feed.Commands(plan, snap)
 	s.held = plan.Held
 	s.waits.annotateStarts(list, now)
-	pause = min(end.Sub(start)*pauseFactor, maxPause)
 	timeout = maxCycleInterval
 	if !unconnected.isEmpty() {
 		timeout = connectPollInterval
 	}
-	if plan.Quick {
-		timeout = min(timeout, s.fullCycles.untilDue(end))
-		if len(list) == 0 {
-			pause = max(pause, min(idlePauseFactor*cpu, maxIdlePause))
-		}
-	} else {
-		s.fullCycles.record(start, end)
-		if s.fullCycles.untilDue(end) > 0 {
-			pause = 0 // what has changed during this cycle has waited long enough, and the next one is quick
-		}
-		s.offReplacements.Store(new(plan.PowerUp))
-		promised, wait := s.promises.commands(plan, snap, start)
-		promised = unconnected.keepPromises(promised)
-		list = append(list, promised...)
-		s.Publish(s.withSkipReasons(plan, snap))
-		s.waits.update(plan, snap, now)
-		s.logDelays(plan, promised)
-		if wait > 0 {
-			timeout = min(timeout, wait)
-		}
+	if quick {
+		return plan, list, timeout
+	}
+
+	s.offReplacements.Store(new(plan.PowerUp))
+	promised, wait := s.promises.commands(plan, snap, s.Clock.Now())
+	promised = unconnected.keepPromises(promised)
+	list = append(list, promised...)
+	s.Publish(s.withSkipReasons(plan, snap))
+	s.waits.update(plan, snap, now)
+	s.logDelays(plan, promised)
+	if wait > 0 {
+		timeout = min(timeout, wait)
 	}
 	if plan.Wake != 0 {
 		left := min(int64(plan.Wake-s.Core.Now()), maxCycleInterval.Milliseconds()) // clamp first: a distant time would overflow Duration
 		timeout = min(timeout, time.Duration(left)*time.Millisecond)
 	}
-	s.OnCycle(end, end.Sub(start), plan)
-	for _, batch := range batchCommands(list, snap) {
-		if !s.Propose(ctx, "job starts", batch...) {
-			return pause, maxCycleInterval
-		}
-	}
-	s.replaceAllocatedNodes(ctx, list)
-	return pause, timeout
+	return plan, list, timeout
 }
 
 // logDelays logs the promises that plan postpones, if they are being committed.
