@@ -12,9 +12,14 @@ import (
 	"muster/sched/view"
 )
 
-// maxListedPerNode bounds the total size of the cached candidate sets, per node. Requests that
-// name nodes each have their own set.
-const maxListedPerNode = 200
+const (
+	// maxListedPerNode bounds the total size of the cached candidate sets, per node. Requests that
+	// name or exclude nodes each have their own set.
+	maxListedPerNode = 200
+	// minCachedCycles is how long a cache is kept even if it is over that bound. The queue itself may
+	// need that many sets, and would otherwise have everything computed again in each cycle.
+	minCachedCycles = 100
+)
 
 // cluster caches the data that follows from the nodes, partitions and topologies alone.
 type cluster struct {
@@ -96,7 +101,7 @@ func newCluster(v *view.View) *cluster {
 func (c *cluster) matches(v *view.View) bool {
 	samePartitions := len(c.partitions) == len(v.Partitions) && (len(v.Partitions) == 0 || &c.partitions[0] == &v.Partitions[0])
 	sameConfig := samePartitions && c.policy == v.Policy && slices.Equal(c.topologies, v.Topologies)
-	if !sameConfig || len(c.hosts) != len(v.Nodes) || c.listed > maxListedPerNode*len(v.Nodes) {
+	if !sameConfig || len(c.hosts) != len(v.Nodes) {
 		return false
 	}
 	for i, old := range c.hosts {

@@ -64,7 +64,8 @@ func NewFinder(v *view.View, useGrid bool) *Finder {
 
 // Matches reports whether the Finder can be used for v.
 func (f *Finder) Matches(v *view.View, useGrid bool) bool {
-	return f.profile.HasGrid() == useGrid && f.cluster.matches(v)
+	isOvergrown := f.cycle >= minCachedCycles && f.cluster.listed > maxListedPerNode*len(v.Nodes)
+	return !isOvergrown && f.profile.HasGrid() == useGrid && f.cluster.matches(v)
 }
 
 // Begin starts a cycle, with the resources that running jobs and advance reservations leave free.
