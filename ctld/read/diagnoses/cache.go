@@ -14,18 +14,18 @@ import (
 	"muster/sched"
 )
 
-// maxHistory is the number of past versions for which the changed jobs are
-// remembered. Followers are updated at least twice a second.
-const maxHistory = 16
-
 // Cache holds the latest diagnosis of each pending job. The zero value is an empty
 // cache. It is safe for concurrent use.
 type Cache struct {
+	// writer is held during a whole update, and mu only while it changes the fields. Readers thus
+	// do not wait while a long queue is compared.
+	writer  sync.Mutex
 	mu      sync.RWMutex
 	byJob   map[job.ID]sched.Diagnosis
 	ordered []sched.Diagnosis // in queue order; nil if the contents came from another controller
 	version uint64            // incremented on every change
 	history [][]job.ID        // jobs changed by each recent version, oldest first
+	changes int               // total length of history
 }
 
 // Get returns the diagnosis of a job, or false if it has none.
@@ -38,11 +38,12 @@ func (c *Cache) Get(id job.ID) (sched.Diagnosis, bool) {
 
 // Publish updates the cache from a plan computed on this controller.
 func (c *Cache) Publish(plan *sched.Plan) {
+	c.writer.Lock()
+	defer c.writer.Unlock()
+	updated, removed := sched.Differences(c.listLocked(), plan.Diagnoses)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.listLocked()
 	c.ordered = plan.Diagnoses
-	updated, removed := sched.Differences(old, c.ordered)
 	if len(updated)+len(removed) == 0 {
 		return
 	}
@@ -57,28 +58,35 @@ func (c *Cache) Publish(plan *sched.Plan) {
 	}
 	c.releaseIfEmptyLocked()
 	c.history = append(c.history, changed)
-	if len(c.history) > maxHistory {
-		c.history = slices.Delete(c.history, 0, 1)
+	c.changes += len(changed)
+	for c.changes > len(c.byJob) { // then the whole table is cheaper to send
+		c.changes -= len(c.history[0])
+		c.history[0] = nil
+		c.history = c.history[1:]
 	}
 }
 
 // replace sets the contents to a full table received from the leader.
 func (c *Cache) replace(table map[job.ID]sched.Diagnosis) {
+	c.writer.Lock()
+	defer c.writer.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.byJob = table
 	c.ordered = nil
-	c.history = nil
+	c.history, c.changes = nil, 0
 	c.version++
 }
 
 // patch applies changes received from the leader.
 func (c *Cache) patch(updated []wireDiagnosis, removed []uint32) {
+	c.writer.Lock()
+	defer c.writer.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nextVersionLocked()
 	c.ordered = nil
-	c.history = nil
+	c.history, c.changes = nil, 0
 	for _, d := range updated {
 		c.byJob[d.Job] = d.Diagnosis
 	}
@@ -88,7 +96,7 @@ func (c *Cache) patch(updated []wireDiagnosis, removed []uint32) {
 	c.releaseIfEmptyLocked()
 }
 
-// listLocked returns all diagnoses. The result must not be modified.
+// listLocked returns all diagnoses. Either mutex suffices. The result must not be modified.
 func (c *Cache) listLocked() []sched.Diagnosis {
 	if c.ordered != nil {
 		return c.ordered

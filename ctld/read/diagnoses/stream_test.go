@@ -81,10 +81,15 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 	if n := replicate(next); n != 1 {
 		t.Errorf("job 7 changed twice: sent %d diagnoses, want 1", n)
 	}
-	for range maxHistory {
+	for range 20 {
 		publish(table)
 		publish(next)
 	}
+	if n := replicate(next); n != 1 {
+		t.Errorf("many cycles with small changes: sent %d diagnoses, want 1", n)
+	}
+	publish(nil)
+	publish(table)
 	if n := replicate(next); n != len(next) {
 		t.Errorf("follower behind the history: sent %d diagnoses, want all %d", n, len(next))
 	}
