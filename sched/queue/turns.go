@@ -25,11 +25,11 @@ type turnTaker struct {
 	splits   int // that remain
 
 	hasPreempted map[job.ID]bool
+	users        map[subjectInPartition]*accounting.Contender
 
 	// Buffers.
-	lines    []line        // by Contender.Number; all are empty between two sets of peers
-	subjects []subjectUser // by limits.Subject.Number
-	ordered  []Entry
+	lines   []line // by Contender.Number; all are empty between two sets of peers
+	ordered []Entry
 }
 
 // line is a user's part of the queue.
@@ -48,10 +48,10 @@ type waitingEntry struct {
 	billing  uint64 // of one task
 }
 
-// subjectUser caches the contender of a subject in one partition.
-type subjectUser struct {
-	partition int16
-	user      *accounting.Contender
+// subjectInPartition determines the contender of a job.
+type subjectInPartition struct {
+	subject   uint32 // limits.Subject.Number
+	partition int32
 }
 
 // takeTurns orders entries by tier, then by the points of their standing, and then by turns. The jobs of one user
@@ -70,10 +70,9 @@ func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
 	}
 
 	t := &b.turnTaker
-	clear(t.subjects)
 	*t = turnTaker{
 		view: v, measures: &b.balancer, turns: accounting.NewTurns(v.Registry, v.Usage, &v.Policy.Priority),
-		hasPreempted: preemptors(v), lines: t.lines, subjects: t.subjects, ordered: t.ordered[:0],
+		hasPreempted: preemptors(v), users: map[subjectInPartition]*accounting.Contender{}, lines: t.lines, ordered: t.ordered[:0],
 	}
 	if !v.HasGuarantees() { // the order of the guarantees splits arrays itself
 		t.splits = maxSplits
@@ -124,23 +123,20 @@ func (t *turnTaker) interleave(peers []Entry) {
 
 func (t *turnTaker) userOf(e *Entry) *accounting.Contender {
 	p := &t.view.Pending[e.Index]
-	number := int(p.Summary.Subject) // all unnumbered subjects take turns in element 0
-	for number >= len(t.subjects) {
-		t.subjects = append(t.subjects, subjectUser{})
-	}
-	cached := &t.subjects[number]
-	if cached.user != nil && cached.partition == e.Partition && number != 0 {
-		return cached.user
+	key := subjectInPartition{p.Summary.Subject, int32(e.Partition)}
+	if user := t.users[key]; user != nil && key.subject != 0 { // 0 stands for all unnumbered subjects
+		return user
 	}
 	var partition string
 	if e.Partition >= 0 {
 		partition = t.view.Partitions[e.Partition].Name
 	}
-	*cached = subjectUser{partition: e.Partition, user: t.turns.User(p.Info.Subject.Account, p.Info.Subject.User, partition)}
-	for cached.user.Number >= len(t.lines) {
+	user := t.turns.User(p.Info.Subject.Account, p.Info.Subject.User, partition)
+	t.users[key] = user
+	for user.Number >= len(t.lines) {
 		t.lines = append(t.lines, line{})
 	}
-	return cached.user
+	return user
 }
 
 // serve appends the entries of one turn to t.ordered, and returns their billing.
