@@ -18,8 +18,7 @@ import (
 	"muster/internal/queue"
 )
 
-// maxCallsPerMessage bounds the requests batched in one message. gRPC allocates and zeroes 1 MiB
-// for every message larger than 32 KiB.
+// maxCallsPerMessage bounds the requests batched in one message, and so the buffers that it takes on both sides.
 const maxCallsPerMessage = 4
 
 // canMultiplex reports whether a request uses the multiplexed stream.

@@ -17,14 +17,24 @@ import (
 // empty element takes two bytes on the wire but a whole struct once decoded.
 const maxFields = 1 << 18
 
-// boundedCodec wraps gRPC's protobuf codec and enforces maxFields before decoding a large message
+// serverCodec wraps gRPC's protobuf codec and enforces maxFields before decoding a large message
 // from a host.
-type boundedCodec struct{ encoding.CodecV2 }
+type serverCodec struct{ encoding.CodecV2 }
 
-func newBoundedCodec() boundedCodec { return boundedCodec{encoding.GetCodecV2(protocodec.Name)} }
+func newServerCodec() serverCodec { return serverCodec{encoding.GetCodecV2(protocodec.Name)} }
+
+// Marshal implements encoding.CodecV2. The event of a *pb.StepStreamReply, which a node retains anyway, is sent without a
+// copy, and must not be modified afterwards.
+func (c serverCodec) Marshal(v any) (mem.BufferSlice, error) {
+	const eventField protowire.Number = 1
+	if m, ok := v.(*pb.StepStreamReply); ok {
+		return appendShared(nil, eventField, m.Event), nil
+	}
+	return c.CodecV2.Marshal(v)
+}
 
 // Unmarshal implements encoding.CodecV2.
-func (c boundedCodec) Unmarshal(data mem.BufferSlice, v any) error {
+func (c serverCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	switch v.(type) {
 	case *pb.FromNode, *pb.CallBatch:
 		if data.Len() > 2*maxFields && countFields(data.Materialize(), v.(proto.Message).ProtoReflect().Descriptor()) > maxFields {

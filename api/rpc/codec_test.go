@@ -20,3 +20,18 @@ func FuzzCountFields(f *testing.F) {
 		}
 	})
 }
+
+func TestServerCodec_DoesNotCopyStepEvent(t *testing.T) {
+	m := &pb.StepStreamReply{Event: []byte("shared")}
+	parts, err := newServerCodec().Marshal(m)
+	got := new(pb.StepStreamReply)
+	if err != nil || proto.Unmarshal(parts.Materialize(), got) != nil || !proto.Equal(got, m) {
+		t.Fatalf("%v was decoded as %v; error %v", m, got, err)
+	}
+	if &parts[len(parts)-1].ReadOnlyData()[0] != &m.Event[0] {
+		t.Error("the event was copied")
+	}
+	if fields := m.ProtoReflect().Descriptor().Fields().Len(); fields != 1 {
+		t.Errorf("the reply has %d fields; add the new ones to serverCodec", fields)
+	}
+}

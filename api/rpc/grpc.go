@@ -66,7 +66,7 @@ const streamWorkers = 64
 func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
 		grpc.Creds(listenerCredentials{}),
-		grpc.ForceServerCodecV2(newBoundedCodec()),
+		grpc.ForceServerCodecV2(newServerCodec()),
 		grpc.MaxRecvMsgSize(maxMessageSize),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.MaxSendMsgSize(MaxControllerMessage),

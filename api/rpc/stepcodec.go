@@ -30,7 +30,12 @@ func (sharingCodec) Marshal(v any) (mem.BufferSlice, error) {
 		field, shared = startField, m.Start
 	}
 	head, err := proto.Marshal(&pb.StepStreamRequest{Node: m.Node, Resume: m.Resume, FenceSeq: m.FenceSeq})
+	return appendShared(head, field, shared), err
+}
+
+// appendShared returns the encoded fields in head, followed by a field that refers to shared.
+func appendShared(head []byte, field protowire.Number, shared []byte) mem.BufferSlice {
 	head = protowire.AppendTag(head, field, protowire.BytesType)
 	head = protowire.AppendVarint(head, uint64(len(shared)))
-	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(shared)}, err
+	return mem.BufferSlice{mem.SliceBuffer(head), mem.SliceBuffer(shared)}
 }
