@@ -23,26 +23,10 @@ func (s *stepRunner) handleOutput(o *api.Output) {
 	if s.taskFilter[stream] >= 0 && s.taskFilter[stream] != int64(o.Task) {
 		return
 	}
-	if !s.cmd.opts.Step.Label {
+	if s.cmd.opts.Step.Label {
+		s.writeLabeledLines(k, data)
+	} else {
 		s.writeLines(k, data)
-		return
-	}
-	for {
-		end := bytes.IndexByte(data, '\n')
-		if end < 0 {
-			break
-		}
-		s.writeLabeled(k, append(s.partial[k], data[:end+1]...))
-		s.partial[k] = s.partial[k][:0]
-		data = data[end+1:]
-	}
-	s.partial[k] = append(s.partial[k], data...)
-	if s.isUnbuffered() { // as in Slurm, each piece becomes a line with its own label
-		s.flushPartialLine(k)
-	}
-	if len(s.partial[k]) > 1<<20 { // too long to keep buffering: print it without a newline
-		s.writeLabeled(k, s.partial[k])
-		s.partial[k] = nil
 	}
 }
 
@@ -59,12 +43,32 @@ func (s *stepRunner) writeLines(k streamKey, data []byte) {
 	if buffered := s.partial[k]; len(buffered) > 0 {
 		data = append(buffered, data...)
 	}
-	end := bytes.LastIndexByte(data, '\n') + 1
+	end := completeLength(data)
 	if len(data)-end >= maxPartialLine || s.isUnbuffered() {
 		end = len(data)
 	}
 	s.writeRaw(k, data[:end])
 	s.partial[k] = append(s.partial[k][:0], data[end:]...)
+}
+
+// maxPartialLabeledLine is like maxPartialLine with --label, where the rest of the line gets another label.
+const maxPartialLabeledLine = 1 << 20
+
+// writeLabeledLines is like writeLines with --label.
+func (s *stepRunner) writeLabeledLines(k streamKey, data []byte) {
+	if end := completeLength(data); end > 0 {
+		s.writeLabeled(k, append(s.partial[k], data[:end]...))
+		s.partial[k] = s.partial[k][:0]
+		data = data[end:]
+	}
+	s.partial[k] = append(s.partial[k], data...)
+	if s.isUnbuffered() { // as in Slurm, each piece becomes a line with its own label
+		s.flushPartialLine(k)
+	}
+	if len(s.partial[k]) > maxPartialLabeledLine {
+		s.writeLabeled(k, s.partial[k])
+		s.partial[k] = nil
+	}
 }
 
 // flushPartialLine prints the incomplete last line of a stream that has ended.
@@ -89,9 +93,31 @@ func (s *stepRunner) dropDuplicate(k streamKey, o *api.Output) []byte {
 	return o.Data[uint64(len(o.Data))-rest:]
 }
 
-// writeLabeled prints a line prefixed with its task's rank.
+// completeLength returns the length of the complete lines at the start of data.
+func completeLength(data []byte) int {
+	if bytes.IndexByte(data, '\n') < 0 { // vectorized, unlike LastIndexByte
+		return 0
+	}
+	return bytes.LastIndexByte(data, '\n') + 1
+}
+
+// maxAtomicWrite is PIPE_BUF: the output of other processes cannot split a write of up to this many bytes. See pipe(7).
+const maxAtomicWrite = 4096
+
+// writeLabeled prints each line of text prefixed with its task's rank. Lines share a write as long as it stays atomic,
+// because several commands may print to one pipe.
 func (s *stepRunner) writeLabeled(k streamKey, text []byte) {
-	s.writeRaw(k, fmt.Appendf(nil, "%*d: %s", s.labelWidth, s.start.TaskOffset+k.task, text))
+	label := fmt.Sprintf("%*d: ", s.labelWidth, s.start.TaskOffset+k.task)
+	batch := make([]byte, 0, maxAtomicWrite)
+	for line := range bytes.Lines(text) {
+		if len(batch)+len(label)+len(line) > maxAtomicWrite {
+			s.writeRaw(k, batch)
+			batch = batch[:0]
+		}
+		batch = append(batch, label...)
+		batch = append(batch, line...)
+	}
+	s.writeRaw(k, batch)
 }
 
 func (s *stepRunner) writeRaw(k streamKey, data []byte) {

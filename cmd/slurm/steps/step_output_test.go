@@ -42,3 +42,33 @@ func TestHandleOutput_KeepsLinesWhole(t *testing.T) {
 		}
 	}
 }
+
+// writeLog records each write separately.
+type writeLog []string
+
+func (l *writeLog) Write(b []byte) (int, error) {
+	*l = append(*l, string(b))
+	return len(b), nil
+}
+
+func TestHandleOutput_LabeledLinesShareAtomicWrites(t *testing.T) {
+	const lines = 10000
+	var writes writeLog
+	s := &stepRunner{cmd: &StepCommand{opts: &opt.Options{Step: opt.StepOptions{Label: true}}}, start: &api.StepStart{}, stdout: &writes,
+		taskFilter: [2]int64{-1, -1}, partial: map[streamKey][]byte{}, labelWidth: 2}
+	long := strings.Repeat("x", maxAtomicWrite) + "\n"
+	s.handleOutput(&api.Output{Task: 7, Data: []byte("li")})
+	s.handleOutput(&api.Output{Task: 7, Data: []byte("ne\n" + long + strings.Repeat("line\n", lines) + "rest")})
+	want := " 7: line\n 7: " + long + strings.Repeat(" 7: line\n", lines)
+	if got := strings.Join(writes, ""); got != want {
+		t.Fatalf("got %d bytes that begin with %.20q, want %d", len(got), got, len(want))
+	}
+	if limit := len(want)/maxAtomicWrite + 3; len(writes) > limit {
+		t.Errorf("%d writes, want at most %d", len(writes), limit)
+	}
+	for i, w := range writes {
+		if !strings.HasSuffix(w, "\n") || len(w) > maxAtomicWrite && strings.Count(w, "\n") > 1 {
+			t.Fatalf("write %d has %d bytes and ends with %q; want whole lines that cannot be split", i, len(w), w[len(w)-1])
+		}
+	}
+}
