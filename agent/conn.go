@@ -337,6 +337,16 @@ func (c *conn) writeChunk(b []byte, now bool) error {
 	return c.flush()
 }
 
+// writeMessage is like writeChunk for the encoding of m.
+func (c *conn) writeMessage(m wire.Message, now bool) error {
+	var err error
+	c.out, err = api.AppendMessage(c.out, api.FrameChunk, m)
+	if err != nil || len(c.out) < flushThreshold && !now {
+		return err
+	}
+	return c.flush()
+}
+
 // writeKeepalive tells the client that the response is still being prepared.
 func (c *conn) writeKeepalive() error {
 	var err error

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"muster/api"
-	"muster/internal/wire"
 )
 
 // locateContainers handles container.store.
@@ -15,7 +14,7 @@ func (c *conn) locateContainers() error {
 			return c.writeEnd(&api.End{Err: err})
 		}
 	}
-	if err := c.writeChunk(wire.Encode(nil, store), false); err != nil {
+	if err := c.writeMessage(store, false); err != nil {
 		return err
 	}
 	return c.writeEnd(&api.End{})

@@ -29,7 +29,7 @@ func (c *conn) adopt(ctx context.Context, payload []byte) error {
 	if err != nil {
 		return c.writeEnd(&api.End{Err: api.Errorf(api.ErrDenied, "%v", err)})
 	}
-	if err := c.writeChunk(wire.Encode(nil, &api.AdoptReply{Job: id, Node: c.agent.config.Host}), false); err != nil {
+	if err := c.writeMessage(&api.AdoptReply{Job: id, Node: c.agent.config.Host}, false); err != nil {
 		return err
 	}
 	return c.writeEnd(&api.End{})

@@ -200,7 +200,7 @@ func (c *conn) ping(ctx context.Context, r *pb.CallRequest) error {
 	if apiErr != nil {
 		return c.writeEnd(&api.End{Err: apiErr})
 	}
-	if err := c.writeChunk(wire.Encode(nil, status), false); err != nil {
+	if err := c.writeMessage(status, false); err != nil {
 		return err
 	}
 	return c.writeEnd(&api.End{})

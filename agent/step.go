@@ -331,7 +331,7 @@ func (r *stepRun) forwardEvent(i int, e *api.StepEvent) {
 	}
 	isPMIReport := e.Fence != nil && e.Fence.Name == "" && e.Fence.Abort == ""
 	canDefer := e.Started != nil || e.Exit != nil || e.Done || isPMIReport
-	if r.c.writeChunk(wire.Encode(nil, e), !canDefer) != nil {
+	if r.c.writeMessage(e, !canDefer) != nil {
 		go r.leave()
 	}
 	if canDefer && r.flushTimer == nil {

@@ -22,6 +22,8 @@ const (
 	stepReserveBytes = 4 << 10
 	// deliveryBytes is charged for each destination of a message, which itself is charged once.
 	deliveryBytes = 128
+	// maxUnchargedBytes is the largest message that is no longer charged once gRPC holds it.
+	maxUnchargedBytes = 64 << 10
 )
 
 // delivery is an input on its way to one node.
@@ -94,7 +96,7 @@ func (q *sendQueue) sendTo(ctx context.Context, stream pb.Node_StepClient) {
 		for i, d := range taken {
 			taken[i] = delivery{}
 			stream.Send(&pb.StepStreamRequest{Input: d.input, FenceSeq: d.fenceSeq})
-			if len(d.input) > smallFrameBytes {
+			if len(d.input) > maxUnchargedBytes {
 				// Send returns once gRPC holds a message, but blocks until the one before it has left.
 				stream.Send(&pb.StepStreamRequest{})
 			}
@@ -118,7 +120,8 @@ func (r *stepRun) forwardFrame() bool {
 	if err != nil {
 		return false
 	}
-	if binary.BigEndian.Uint32(length) > smallFrameBytes {
+	size := binary.BigEndian.Uint32(length)
+	if size > smallFrameBytes {
 		select {
 		case r.c.user.largeInput <- struct{}{}:
 			defer func() { <-r.c.user.largeInput }()
@@ -126,7 +129,7 @@ func (r *stepRun) forwardFrame() bool {
 			return false
 		}
 	}
-	kind, payload, err := api.ReadFrame(r.c.in, nil)
+	kind, payload, err := api.ReadFrame(r.c.in, make([]byte, 0, min(size, smallFrameBytes)))
 	if err != nil || kind != api.FrameInput {
 		return false
 	}

@@ -31,7 +31,7 @@ const (
 )
 
 // smallFrameBytes is the size up to which the input of a running step need not wait for its turn.
-const smallFrameBytes = 64 << 10
+const smallFrameBytes = api.InputWindow
 
 // slotTimeout is how long a request waits for the user's other requests to make room.
 const slotTimeout = 5 * time.Second

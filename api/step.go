@@ -424,7 +424,7 @@ type Program struct {
 
 // StepInput is a message from srun to the nodes of a step.
 type StepInput struct {
-	Data       []byte `wire:"1"`
+	Data       []byte `wire:"1,nocopy"`
 	EOF        bool   `wire:"2"` // standard input ends after Data
 	Signal     uint8  `wire:"3"` // signal to send to all tasks
 	Rows       uint16 `wire:"4"`
@@ -516,7 +516,7 @@ type TaskUsage struct {
 type Output struct {
 	Task   uint32 `wire:"1"`
 	Stderr bool   `wire:"2"` // Data is from standard error
-	Data   []byte `wire:"3"`
+	Data   []byte `wire:"3,nocopy"`
 	// End is the stream offset just past Data, or 0 for a message from the node itself. A
 	// restarted noded resends output that srun may have missed, so srun uses End to drop
 	// duplicates.

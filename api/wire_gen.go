@@ -1462,7 +1462,7 @@ func (o *OriginalRequest) Code(coder *wire.Coder) {
 func (o *Output) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &o.Task)
 	coder.Bool(2, &o.Stderr)
-	coder.Bytes(3, &o.Data)
+	coder.BytesNoCopy(3, &o.Data)
 	coder.Uint64(4, &o.End)
 	coder.Bool(5, &o.EOF)
 }
@@ -2172,7 +2172,7 @@ func (s *StepFailure) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *StepInput) Code(coder *wire.Coder) {
-	coder.Bytes(1, &s.Data)
+	coder.BytesNoCopy(1, &s.Data)
 	coder.Bool(2, &s.EOF)
 	wire.Uint(coder, 3, &s.Signal)
 	wire.Uint(coder, 4, &s.Rows)

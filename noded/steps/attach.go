@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 
 	"muster/api"
 	"muster/api/pb"
@@ -75,13 +77,32 @@ func (t *stepTable) byAttempt(k shepherd.Key) []*step {
 }
 
 // maxViewerLag is how many events a viewer may fall behind before it is disconnected, so that it
-// never slows down the step.
+// never slows down the step. They may take up to viewerBytes.
 const maxViewerLag = 1024
+
+// viewer is the queue of one sattach client.
+type viewer struct {
+	events chan []byte  // encoded; closed when the viewer is disconnected
+	bytes  atomic.Int64 // total size of events; the receiver subtracts what it takes
+}
+
+// offer queues an event, unless the viewer has fallen too far behind.
+func (w *viewer) offer(encoded []byte) bool {
+	if w.bytes.Add(int64(len(encoded))) > viewerBytes {
+		return false
+	}
+	select {
+	case w.events <- encoded:
+		return true
+	default:
+		return false
+	}
+}
 
 // viewers broadcasts a step's output and task exits to sattach clients.
 type viewers struct {
 	mu    sync.Mutex
-	list  []chan []byte   // encoded events, one channel per viewer
+	list  []*viewer
 	exits []api.StepEvent // replayed to viewers that join later
 	ended bool
 
@@ -113,33 +134,25 @@ func (v *viewers) remember(e *api.StepEvent) {
 	}
 }
 
-func (v *viewers) join() chan []byte {
+func (v *viewers) join() *viewer {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	ch := make(chan []byte, maxViewerLag+len(v.recent)+len(v.exits))
-	for i := range v.recent {
-		ch <- wire.Encode(nil, &v.recent[i])
-	}
-	for i := range v.exits {
-		ch <- wire.Encode(nil, &v.exits[i])
+	w := &viewer{events: make(chan []byte, maxViewerLag+len(v.recent)+len(v.exits))}
+	for _, e := range slices.Concat(v.recent, v.exits) {
+		w.offer(wire.Encode(nil, &e))
 	}
 	if v.ended {
-		close(ch)
-		return ch
+		close(w.events)
+		return w
 	}
-	v.list = append(v.list, ch)
-	return ch
+	v.list = append(v.list, w)
+	return w
 }
 
-func (v *viewers) leave(ch chan []byte) {
+func (v *viewers) leave(w *viewer) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for i, c := range v.list {
-		if c == ch {
-			v.list = append(v.list[:i], v.list[i+1:]...)
-			return
-		}
-	}
+	v.list = slices.DeleteFunc(v.list, func(other *viewer) bool { return other == w })
 }
 
 // broadcast sends output and exit events to the viewers and ignores all other events.
@@ -160,12 +173,11 @@ func (v *viewers) broadcast(e *api.StepEvent) {
 	}
 	encoded := wire.Encode(nil, e)
 	remaining := v.list[:0]
-	for _, ch := range v.list {
-		select {
-		case ch <- encoded:
-			remaining = append(remaining, ch)
-		default:
-			close(ch)
+	for _, w := range v.list {
+		if w.offer(encoded) {
+			remaining = append(remaining, w)
+		} else {
+			close(w.events)
 		}
 	}
 	v.list = remaining
@@ -175,8 +187,8 @@ func (v *viewers) end() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.ended = true
-	for _, ch := range v.list {
-		close(ch)
+	for _, w := range v.list {
+		close(w.events)
 	}
 	v.list = nil
 }
@@ -188,8 +200,8 @@ func (s *server) attach(stream pb.Node_StepServer, g *api.Grant, start *api.Step
 	if st == nil || st.job.Launch.Uid != g.UID {
 		return refuse(stream, fmt.Errorf("step %d.%d is not running on node %s", g.Job, g.Step, s.runner.cfg.Node))
 	}
-	events := st.viewers.join()
-	defer st.viewers.leave(events)
+	queue := st.viewers.join()
+	defer st.viewers.leave(queue)
 	input := newViewerInput(st, start)
 	defer input.queue.close()
 	ctx, cancel := context.WithCancel(stream.Context())
@@ -205,10 +217,11 @@ func (s *server) attach(stream pb.Node_StepServer, g *api.Grant, start *api.Step
 			if err := stream.Send(&pb.StepStreamReply{Event: wire.Encode(nil, e)}); err != nil {
 				return err
 			}
-		case encoded, ok := <-events:
+		case encoded, ok := <-queue.events:
 			if !ok {
 				return stream.Send(done)
 			}
+			queue.bytes.Add(-int64(len(encoded)))
 			if err := stream.Send(&pb.StepStreamReply{Event: encoded}); err != nil {
 				return err
 			}

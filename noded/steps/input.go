@@ -119,10 +119,7 @@ func (in *input) init() error {
 	if in.offsets != nil {
 		return nil
 	}
-	const pipeSize = 1 << 20
-	if c, err := in.pipe.SyscallConn(); err == nil {
-		c.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, pipeSize) }) // best effort
-	}
+	growPipe(in.pipe, 1<<20)
 	return in.openOffsets(os.O_CREATE)
 }
 
@@ -134,7 +131,7 @@ func (in *input) deliver(data []byte, from uint64) error {
 	}
 	data = data[min(uint64(len(data)), in.delivered-min(in.delivered, from)):]
 	for len(data) > 0 {
-		chunk := data[:min(len(data), chunkBytes)]
+		chunk := data[:min(len(data), inputBlockBytes)]
 		// The staging pipe is empty, so the write accepts at least part of the chunk.
 		err := in.withStagingFD(func(fd int) (err error) {
 			in.staged, err = unix.Write(fd, chunk)

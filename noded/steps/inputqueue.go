@@ -11,12 +11,15 @@ import (
 // inputBudget is the memory, in bytes, that all steps on a node may use for wide input windows.
 const inputBudget = 8 * api.WideInputWindow
 
+// inputBlockBytes is the most input that a task gets at once. It is the default capacity of a pipe.
+const inputBlockBytes = 64 << 10
+
 // inputQueue buffers a step's stdin until every task on the node has consumed it. Each task reads
 // at its own pace. Offsets count from the start of the input. It is safe for concurrent use.
 type inputQueue struct {
 	mu       sync.Mutex
 	changed  *sync.Cond
-	blocks   [][]byte // all but the last hold chunkBytes bytes
+	blocks   [][]byte // all but the last hold inputBlockBytes bytes
 	start    uint64   // offset of the first block
 	end      uint64   // offset after the last byte
 	eof      bool
@@ -52,11 +55,11 @@ func (q *inputQueue) put(in *api.StepInput) {
 		return
 	}
 	for data := in.Data[min(uint64(len(in.Data)), q.end-in.Offset):]; len(data) > 0; {
-		if (q.end-q.start)%chunkBytes == 0 {
-			q.blocks = append(q.blocks, nil)
+		if (q.end-q.start)%inputBlockBytes == 0 {
+			q.blocks = append(q.blocks, make([]byte, 0, inputBlockBytes))
 		}
 		last := &q.blocks[len(q.blocks)-1]
-		n := min(len(data), chunkBytes-len(*last))
+		n := min(len(data), inputBlockBytes-len(*last))
 		*last = append(*last, data[:n]...)
 		data = data[n:]
 		q.end += uint64(n)
@@ -100,7 +103,7 @@ func (q *inputQueue) next(task uint32) (data []byte, from uint64, ok bool) {
 		return nil, from, !q.closed
 	}
 	at := from - q.start
-	return q.blocks[at/chunkBytes][at%chunkBytes:], from, true
+	return q.blocks[at/inputBlockBytes][at%inputBlockBytes:], from, true
 }
 
 // advance records that a task has consumed the input up to offset to.
@@ -121,10 +124,10 @@ func (q *inputQueue) trimLocked() {
 	for _, offset := range q.readers {
 		q.consumed = min(q.consumed, offset)
 	}
-	for len(q.blocks) > 0 && q.consumed-q.start >= chunkBytes {
+	for len(q.blocks) > 0 && q.consumed-q.start >= inputBlockBytes {
 		q.blocks[0] = nil
 		q.blocks = q.blocks[1:]
-		q.start += chunkBytes
+		q.start += inputBlockBytes
 	}
 }
 

@@ -37,6 +37,19 @@ type output struct {
 	trimmed uint64     // offset up to which the spool file has been freed
 }
 
+// Output is sent in chunks of up to minChunkBytes, until a task fills one. Every chunk wakes the agent and srun, so
+// such a task then gets larger ones. A chunk is never held back to fill it.
+const (
+	minChunkBytes = 32 << 10
+	maxChunkBytes = 256 << 10
+)
+
+// bulkChunkBytes returns the size of the larger chunks. It is a task's share of the node's buffer, because each
+// stream can exceed that buffer by one chunk.
+func (st *step) bulkChunkBytes() int {
+	return min(max(maxUnackedBytes/len(st.tasks), minChunkBytes), maxChunkBytes)
+}
+
 // minTrimBytes is how much acknowledged data accumulates before it is freed from the spool file.
 const minTrimBytes = 64 << 10
 
@@ -96,7 +109,7 @@ func (o *output) relay() {
 	}
 	var buf []byte
 	if err == nil {
-		buf = make([]byte, chunkBytes)
+		buf = make([]byte, minChunkBytes)
 		err = o.resendSpooled(buf)
 	}
 	for n := 0; err == nil; {
@@ -106,6 +119,10 @@ func (o *output) relay() {
 			watcher.RecordOutput(buf[:n])
 		}
 		o.send(buf[:n], o.end)
+		if size := o.task.step.bulkChunkBytes(); n == len(buf) && n < size {
+			buf = make([]byte, size)
+			growPipe(o.pipe, 2*size)
+		}
 		if o.overdue {
 			o.tail += n
 		}

@@ -69,7 +69,7 @@ const (
 	// and the shepherd.
 	copies = 2
 	// viewerBytes is the output that one sattach client can hold.
-	viewerBytes = maxViewerLag * chunkBytes
+	viewerBytes = 32 << 20
 	// maxExecBytes bounds the environment and arguments of a step, and the data specific to one
 	// task. execve(2) never accepts more.
 	maxExecBytes = 6 << 20

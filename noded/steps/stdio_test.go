@@ -2,6 +2,7 @@ package steps
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"os"
 	"testing"
@@ -128,5 +129,24 @@ func TestOutput_IsRelayedWithoutSpoolFile(t *testing.T) {
 	must(t, os.Mkdir(task.pipePath("out")+spoolSuffix, 0o700))
 	if _, chunks := relayed(t, task, []byte("line\n")); len(chunks) != 1 || string(chunks[0].Data) != "line\n" || chunks[0].End != 0 {
 		t.Errorf("got %+v, want the line without a stream offset", chunks)
+	}
+}
+
+func TestOutput_ChunksGrowToShareOfTask(t *testing.T) {
+	for tasks, want := range map[int]int{1: maxChunkBytes, 8: maxUnackedBytes / 8, 64: minChunkBytes} {
+		task := newTestStep(t, make([]uint32, tasks)...).tasks[0]
+		o, err := task.openOutput("out")
+		must(t, err)
+		t.Cleanup(o.closeSpool)
+		t.Cleanup(o.closePipe)
+		// All output waits in the pipe, so that the sizes do not depend on timing.
+		stdout := hold(t, o.path, os.O_WRONLY)
+		growPipe(stdout, 2*maxChunkBytes)
+		_, err = stdout.Write(make([]byte, minChunkBytes+maxChunkBytes+1))
+		must(t, errors.Join(err, stdout.Close()))
+		o.relay()
+		if sent := task.step.events.unacked; sent[0].end != minChunkBytes || sent[1].end != uint64(minChunkBytes+want) {
+			t.Errorf("%d tasks: the first chunks end at %d and %d, want %d and %d bytes more", tasks, sent[0].end, sent[1].end, minChunkBytes, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package steps
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -45,9 +46,6 @@ type task struct {
 	end            taskEnd
 }
 
-// chunkBytes is the maximum size of a chunk of input or output.
-const chunkBytes = 32 << 10
-
 // pipePath returns the path of one of the task's pipes.
 func (t *task) pipePath(kind string) string {
 	return filepath.Join(t.step.dir, kind+strconv.FormatUint(uint64(t.rank), 10))
@@ -81,6 +79,13 @@ func (t *task) createFIFO(name string) error {
 		return fmt.Errorf("create pipe %s: %w", name, err)
 	}
 	return t.step.chownToUser(name)
+}
+
+// growPipe asks for a pipe to hold size bytes. The kernel may refuse, which only costs speed.
+func growPipe(pipe *os.File, size int) {
+	if c, err := pipe.SyscallConn(); err == nil {
+		c.Control(func(fd uintptr) { unix.FcntlInt(fd, unix.F_SETPIPE_SZ, size) })
+	}
 }
 
 // receivesStdin reports whether srun's stdin is directed to this task.

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"bytes"
 	"io"
 	"math"
 	"os"
@@ -28,11 +29,11 @@ func newSharedInput(r io.Reader) *sharedInput {
 	in := &sharedInput{chunks: make(chan []byte)}
 	go func() {
 		defer close(in.chunks)
+		buf := make([]byte, maxInputChunk)
 		for {
-			chunk := make([]byte, maxInputChunk)
-			n, err := r.Read(chunk)
+			n, err := r.Read(buf)
 			if n > 0 {
-				in.chunks <- chunk[:n]
+				in.chunks <- bytes.Clone(buf[:n])
 			}
 			if err != nil {
 				return

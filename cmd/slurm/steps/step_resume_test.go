@@ -62,7 +62,9 @@ func TestInputBuffer_SendsEachNodeWhatItLacks(t *testing.T) {
 			t.Fatalf("%s: sent %v bytes and %v EOFs, want %v and %v", when, got, eofs, wantBytes, wantEOFs)
 		}
 	}
-	const size = copyWindow + maxInputChunk
+	// A window is exceeded by the chunk that fills it.
+	const size = (copyWindow/maxInputChunk + 1) * maxInputChunk
+	const narrowSize = (api.InputWindow/maxInputChunk + 1) * maxInputChunk
 	in.update(&api.StepEvent{Node: 0, Widened: true})
 	in.readAhead()
 	for in.waitForRoom(0) {
@@ -70,7 +72,7 @@ func TestInputBuffer_SendsEachNodeWhatItLacks(t *testing.T) {
 	}
 	in.update(&api.StepEvent{Node: 0, InputConsumed: size - 5})
 	in.push(nil)
-	check("node 1 is silent", [3]int{size, api.InputWindow + maxInputChunk}, [3]int{1})
+	check("node 1 is silent", [3]int{size, narrowSize}, [3]int{1})
 	in.update(&api.StepEvent{Node: 1, Widened: true, InputConsumed: maxInputChunk})
 	check("node 1 is back", [3]int{size, size}, [3]int{1, 1})
 	in.update(&api.StepEvent{Node: 0, Reconnected: true})

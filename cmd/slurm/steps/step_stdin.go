@@ -8,8 +8,9 @@ import (
 	"muster/api"
 )
 
-// maxInputChunk is the largest number of input bytes in one message.
-const maxInputChunk = 32 << 10
+// maxInputChunk is the largest number of input bytes in one message. It leaves room for the destinations and other fields:
+// a node rejects a message that exceeds api.InputWindow, and the agent makes it wait for its turn.
+const maxInputChunk = api.InputWindow - 32<<10
 
 // copyWindow is how much of a file sbcast keeps in flight. It is the size of Slurm's blocks.
 const copyWindow = 8 << 20
