@@ -26,7 +26,7 @@
 # make cover           report statement coverage, including the end-to-end tests
 # make conformance     run the black-box Slurm conformance suite (needs root)
 # make bench           benchmark a cluster of three controllers and four nodes
-# make bench-slurm     run that benchmark alternately with a private Slurm, and compare them (needs root and Slurm)
+# make bench-slurm     run all of its workloads alternately with a private Slurm, and compare them (needs root and Slurm)
 # make bench-compare   the same with the build of commit BASE
 # make bench-live      benchmark scheduling on 10,000 simulated nodes with 100,000 pending jobs
 # make bench-wide      benchmark the life of one job on up to 2,048 simulated nodes

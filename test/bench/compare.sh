@@ -1,6 +1,7 @@
 #!/bin/sh
 # Compares the build in BIN with Slurm or with another commit. The two run alternately, each time on
-# a new cluster with 256 declared CPUs, because a host's speed drifts.
+# a new cluster with 256 declared CPUs, because a host's speed drifts. All workloads run,
+# unless -workloads names some.
 #
 #   compare.sh slurm|COMMIT [arguments of test/bench]
 #
@@ -21,6 +22,7 @@ if [ "$other" != slurm ]; then
 fi
 
 export BENCH_CPUS=64
+set -- -workloads all "$@"
 for _ in $(seq "${ROUNDS:-3}"); do
 	"$here/run.sh" -record "$dir/results" -system Muster "$@"
 	if [ "$other" = slurm ]; then

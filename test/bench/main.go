@@ -1,4 +1,4 @@
-// Command bench measures latency, throughput and the daemons' CPU time per job. It uses only the
+// Command bench measures latency, throughput and the daemons' CPU time. It uses only the
 // Slurm commands found on PATH, so it measures Slurm in the same way as Muster.
 //
 // run.sh runs it on a temporary Muster cluster, slurm.sh on a temporary Slurm cluster, and
@@ -20,6 +20,7 @@ func main() {
 	flag.IntVar(&b.pending, "pending", 2000, "length of the queue on which squeue and scancel are measured")
 	flag.StringVar(&b.binDir, "programs", "", "directory of the daemon binaries, used to find their processes")
 	flag.StringVar(&b.system, "system", "", "name of the measured system in the file of -record")
+	names := flag.String("workloads", shortWorkloads, "workloads to run: all, or some of "+workloadNames())
 	pids := flag.String("pids", "", "additional daemons to measure, as name:pid,name:pid")
 	record := flag.String("record", "", "append the results to this file")
 	compare := flag.String("compare", "", "measure nothing, and compare the two systems recorded in this file")
@@ -28,7 +29,7 @@ func main() {
 	if *compare != "" {
 		err = printComparison(*compare)
 	} else {
-		err = run(b, *pids, *record)
+		err = run(b, *names, *pids, *record)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -36,9 +37,13 @@ func main() {
 	}
 }
 
-func run(b *bench, pids, record string) (err error) {
+func run(b *bench, names, pids, record string) (err error) {
 	if b.jobs < clients || b.pending < clients {
 		return fmt.Errorf("-jobs and -pending must be at least %d", clients)
+	}
+	selected, err := selectWorkloads(names)
+	if err != nil {
+		return err
 	}
 	if b.extraDaemons, err = daemons.Parse(pids); err != nil {
 		return err
@@ -47,7 +52,7 @@ func run(b *bench, pids, record string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
-	if err := b.measureAll(); err != nil || record == "" {
+	if err := b.measureAll(selected); err != nil || record == "" {
 		return err
 	}
 	return appendResults(record, b.results)

@@ -1,9 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -31,19 +31,70 @@ type bench struct {
 	extraDaemons []daemons.Daemon
 	dir          string // temporary directory for scripts and their output
 	script       string // path of a job script that does nothing
+	nodes        []string
+	nodeCPUs     int
 	results      []result
 }
 
-func (b *bench) measureAll() (err error) {
+// workload is a group of measurements that begins and ends with an empty queue.
+type workload struct {
+	name    string
+	measure func(*bench) error
+}
+
+// workloads begins with idle, which the cleanup after other workloads would disturb.
+var workloads = []workload{
+	{"idle", (*bench).measureIdle},
+	{"latency", (*bench).measureLatency},
+	{"jobs", (*bench).measureJobs},
+	{"array", (*bench).measureArray},
+	{"queue", (*bench).measureQueue},
+	{"chain", (*bench).measureChain},
+	{"steps", (*bench).measureManySteps},
+	{"data", (*bench).measureData},
+	{"backlog", (*bench).measureBacklog},
+}
+
+// shortWorkloads are those that run by default.
+const shortWorkloads = "latency,jobs,array,queue"
+
+// selectWorkloads returns the workloads in a comma-separated list of names, or all for "all".
+func selectWorkloads(names string) ([]workload, error) {
+	if names == "all" {
+		return workloads, nil
+	}
+	var selected []workload
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(workloads, func(w workload) bool { return w.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("unknown workload %q: choose from %s", name, workloadNames())
+		}
+		selected = append(selected, workloads[i])
+	}
+	return selected, nil
+}
+
+func workloadNames() string {
+	var names []string
+	for _, w := range workloads {
+		names = append(names, w.name)
+	}
+	return strings.Join(names, ",")
+}
+
+func (b *bench) measureAll(selected []workload) (err error) {
 	if err := os.Chmod(b.dir, 0o755); err != nil {
 		return err
 	}
 	if b.script, err = b.writeScript("true", "true"); err != nil {
 		return err
 	}
-	for _, measure := range []func() error{b.measureBaseline, b.measureLatency, b.measureSteps, b.measureJobs, b.measureArray, b.measureQueue} {
-		if err := measure(); err != nil {
-			return err
+	if err := cmp.Or(b.readNodes(), b.measureBaseline()); err != nil {
+		return err
+	}
+	for _, w := range selected {
+		if err := w.measure(b); err != nil {
+			return fmt.Errorf("workload %s: %w", w.name, err)
 		}
 	}
 	return nil
@@ -57,8 +108,10 @@ func (b *bench) report(name string, value float64, u unit) {
 
 // reportLatency reports the median of samples.
 func (b *bench) reportLatency(name string, samples ...time.Duration) {
-	b.report(name, median(samples).Seconds()*1000, milliseconds)
+	b.report(name, toMillis(median(samples)), milliseconds)
 }
+
+func toMillis(d time.Duration) float64 { return d.Seconds() * 1000 }
 
 // writeScript writes an executable shell script and returns its path.
 func (b *bench) writeScript(name, body string) (string, error) {
@@ -77,7 +130,7 @@ func (b *bench) measureBaseline() error {
 }
 
 // measureLatency submits single jobs to an idle cluster. It measures how long sbatch takes, and
-// the time from its return until the script's first line runs.
+// the time from its return until the script's first line runs. It then measures srun.
 func (b *bench) measureLatency() error {
 	out := filepath.Join(b.dir, "started")
 	script, err := b.writeScript("first", "date +%s%N >"+out)
@@ -100,7 +153,7 @@ func (b *bench) measureLatency() error {
 	}
 	b.reportLatency("sbatch on an idle cluster", submit...)
 	b.reportLatency("from its return to the start of the script", start...)
-	return nil
+	return b.measureSteps()
 }
 
 // measureSteps measures srun true, as a step of a job and as a job of its own.
@@ -147,21 +200,21 @@ func (b *bench) measureArray() error {
 	})
 }
 
-// measureThroughput calls submit, which must submit b.jobs jobs with the given name, and waits for
+// measureThroughput calls start, which must submit b.jobs jobs with the given name, and waits for
 // them to end. It reports their rate and the daemons' CPU time for each.
-func (b *bench) measureThroughput(name string, submit func() (time.Duration, error)) error {
-	before := b.cpuByDaemon()
+func (b *bench) measureThroughput(name string, start func() (time.Duration, error)) error {
+	before := b.readCPU()
 	begin := time.Now()
-	if _, err := submit(); err != nil {
+	if _, err := start(); err != nil {
 		return err
 	}
 	if err := waitForJobs(name); err != nil {
 		return err
 	}
 	b.report(name+" completed", float64(b.jobs)/time.Since(begin).Seconds(), perSecond)
-	after := b.cpuByDaemon()
-	for _, kind := range slices.Sorted(maps.Keys(after)) {
-		b.report(name+": CPU time each in "+kind, float64(after[kind]-before[kind])/float64(b.jobs), milliseconds)
+	used := b.cpuSince(before)
+	for _, kind := range slices.Sorted(maps.Keys(used)) {
+		b.report(name+": CPU time each in "+kind, toMillis(used[kind])/float64(b.jobs), milliseconds)
 	}
 	return nil
 }
@@ -178,27 +231,34 @@ func (b *bench) measureQueue() error {
 		return err
 	}
 	begin := time.Now()
-	if _, err := timeCommand("scancel", "-n", name); err != nil {
-		return err
-	}
-	if err := waitForJobs(name); err != nil {
+	if err := cancelJobs(name); err != nil {
 		return err
 	}
 	b.reportLatency("canceling that queue", time.Since(begin))
 	return nil
 }
 
-// cpuByDaemon returns the cumulative CPU time in milliseconds for each kind of daemon.
-func (b *bench) cpuByDaemon() map[string]int {
+// readCPU returns the cumulative CPU time of each running daemon.
+func (b *bench) readCPU() map[daemons.Daemon]time.Duration {
 	list := b.extraDaemons
 	if b.binDir != "" {
 		list = append(slices.Clip(list), daemons.Find(b.binDir)...)
 	}
-	sum := map[string]int{}
+	times := map[daemons.Daemon]time.Duration{}
 	for _, d := range list {
-		sum[d.Name] += d.CPUMillis()
+		times[d] = d.CPUTime()
 	}
-	return sum
+	return times
+}
+
+// cpuSince returns the CPU time that each kind of daemon has used since readCPU returned before. It
+// omits the processes that have exited.
+func (b *bench) cpuSince(before map[daemons.Daemon]time.Duration) map[string]time.Duration {
+	used := map[string]time.Duration{}
+	for d, total := range b.readCPU() {
+		used[d.Name] += max(total-before[d], 0)
+	}
+	return used
 }
 
 // sbatch returns the command that submits a job with the given name and discards its output.
@@ -206,11 +266,28 @@ func sbatch(name string, args ...string) []string {
 	return append([]string{"sbatch", "-J", name, "-o", "/dev/null"}, args...)
 }
 
+// submit submits a job like sbatch, and returns its ID.
+func submit(name string, args ...string) (string, error) {
+	return output(sbatch(name, append([]string{"--parsable"}, args...)...)...)
+}
+
+// output runs a command and returns its output, without surrounding space.
+func output(argv ...string) (string, error) {
+	var out strings.Builder
+	_, err := timeStreams(nil, &out, argv...)
+	return strings.TrimSpace(out.String()), err
+}
+
 // timeCommand runs a command, discards its output and returns how long it took.
 func timeCommand(argv ...string) (time.Duration, error) {
+	return timeStreams(nil, nil, argv...)
+}
+
+// timeStreams is timeCommand with standard input and output, either of which may be nil.
+func timeStreams(stdin io.Reader, stdout io.Writer, argv ...string) (time.Duration, error) {
 	var stderr strings.Builder
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stderr = &stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
 	begin := time.Now()
 	if err := cmd.Run(); err != nil {
 		return 0, fmt.Errorf("%s: %w: %s", argv[0], err, strings.TrimSpace(stderr.String()))
@@ -220,13 +297,18 @@ func timeCommand(argv ...string) (time.Duration, error) {
 
 // repeat runs a command n times from concurrent clients, and returns how long that took.
 func repeat(n int, argv ...string) (time.Duration, error) {
+	return runAll(slices.Repeat([][]string{argv}, n))
+}
+
+// runAll runs commands from concurrent clients, and returns how long that took.
+func runAll(commands [][]string) (time.Duration, error) {
 	begin := time.Now()
 	var errs [clients]error
 	var wg sync.WaitGroup
 	for client := range clients {
 		wg.Go(func() {
-			for i := client; i < n && errs[client] == nil; i += clients {
-				_, errs[client] = timeCommand(argv...)
+			for i := client; i < len(commands) && errs[client] == nil; i += clients {
+				_, errs[client] = timeCommand(commands[i]...)
 			}
 		})
 	}
@@ -234,20 +316,33 @@ func repeat(n int, argv ...string) (time.Duration, error) {
 	return time.Since(begin), cmp.Or(errs[:]...)
 }
 
-// waitForJobs polls squeue, as user scripts do, until no job with the given name is pending or
-// running.
-func waitForJobs(name string) error {
+// cancelJobs cancels the jobs with the given name, and waits for them to end.
+func cancelJobs(name string) error {
+	if _, err := timeCommand("scancel", "-n", name); err != nil {
+		return err
+	}
+	return waitForJobs(name)
+}
+
+// waitForJobs waits until no job with the given name is pending or running.
+func waitForJobs(name string) error { return waitForCount(name, "PD,R,CG,CF", 0) }
+
+// waitForCount polls squeue, as user scripts do, until n jobs with the given name are in the given
+// states.
+func waitForCount(name, states string, n int) error {
 	const pollInterval, timeout = 100 * time.Millisecond, 10 * time.Minute
 	for begin := time.Now(); time.Since(begin) < timeout; time.Sleep(pollInterval) {
-		out, err := exec.Command("squeue", "-h", "-n", name, "-t", "PD,R,CG,CF", "-o", "%i").Output()
-		if err != nil {
-			return fmt.Errorf("squeue: %w", err)
-		}
-		if len(bytes.TrimSpace(out)) == 0 {
-			return nil
+		if ids, err := listJobs(name, states); err != nil || len(ids) == n {
+			return err
 		}
 	}
-	return fmt.Errorf("jobs named %s did not finish within %v", name, timeout)
+	return fmt.Errorf("the number of jobs named %s in the states %s did not reach %d within %v", name, states, n, timeout)
+}
+
+// listJobs returns the IDs of the jobs with the given name that are in the given states.
+func listJobs(name, states string) ([]string, error) {
+	out, err := output("squeue", "-h", "-n", name, "-t", states, "-o", "%i")
+	return strings.Fields(out), err
 }
 
 // takeNumbers returns the n integers that a job has written to a file, and removes the file.

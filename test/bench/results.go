@@ -14,9 +14,12 @@ import (
 
 type unit string
 
+// Less is better in every unit but perSecond.
 const (
-	perSecond    unit = "/s" // more is better
-	milliseconds unit = "ms" // less is better
+	perSecond             unit = "/s"
+	milliseconds          unit = "ms"
+	millisecondsPerSecond unit = "ms/s"
+	lineCount             unit = "lines"
 )
 
 // result is one measurement of one run.
@@ -93,11 +96,8 @@ func compare(results []result) (string, error) {
 		if first == nil || second == nil {
 			continue
 		}
-		ratio := median(first) / median(second)
-		if m.unit == milliseconds {
-			ratio = 1 / ratio
-		}
-		fmt.Fprintf(&table, "| %s (%s) | %s | %s | %.2f |\n", m.name, m.unit, formatRuns(first), formatRuns(second), ratio)
+		fmt.Fprintf(&table, "| %s (%s) | %s | %s | %s |\n", m.name, m.unit, formatRuns(first), formatRuns(second),
+			formatRatio(median(first), median(second), m.unit))
 	}
 	return table.String(), nil
 }
@@ -106,6 +106,17 @@ func compare(results []result) (string, error) {
 func median[T ~int64 | ~float64](values []T) T {
 	sorted := slices.Sorted(slices.Values(values))
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}
+
+// formatRatio formats how many times better first is than second. It is empty if either is zero.
+func formatRatio(first, second float64, u unit) string {
+	if first == 0 || second == 0 {
+		return ""
+	}
+	if u != perSecond {
+		first, second = second, first
+	}
+	return fmt.Sprintf("%.2f", first/second)
 }
 
 func formatRuns(values []float64) string {

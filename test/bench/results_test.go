@@ -7,11 +7,13 @@ func TestCompare(t *testing.T) {
 		{"new", "jobs", 300, perSecond}, {"new", "sbatch", 4, milliseconds}, {"new", "shepherds", 1, milliseconds},
 		{"old", "jobs", 100, perSecond}, {"old", "sbatch", 2, milliseconds},
 		{"new", "jobs", 90, perSecond}, {"new", "jobs", 200, perSecond},
+		{"new", "lost", 0, lineCount}, {"old", "lost", 20, lineCount},
 	}
 	want := `| Measurement | new | old | Times better |
 |---|---|---|---|
 | jobs (/s) | 200 (90 to 300) | 100 (100 to 100) | 2.00 |
 | sbatch (ms) | 4.0 (4.0 to 4.0) | 2.0 (2.0 to 2.0) | 0.50 |
+| lost (lines) | 0.00 (0.00 to 0.00) | 20 (20 to 20) |  |
 `
 	if got, err := compare(results); got != want || err != nil {
 		t.Errorf("got %s%v\nwant %s", got, err, want)

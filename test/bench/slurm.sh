@@ -3,7 +3,8 @@
 # slurmctld on PATH, or else Debian's, and needs root and munged.
 #
 # Slurm is tuned as its High Throughput Computing Administration Guide advises, and has no accounting
-# database. It confines jobs with cgroups, as Muster does.
+# database. It confines jobs with cgroups, as Muster does. It has one node, because several on
+# one host need a build with --enable-multiple-slurmd.
 #
 # Arguments are passed to test/bench, for example: -jobs 10000
 set -eu
@@ -51,7 +52,7 @@ MpiDefault=none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_Core_Memory
 DefMemPerCPU=500
-SchedulerParameters=defer,sched_min_interval=100000,sched_interval=1,batch_sched_delay=0,default_queue_depth=10000,bf_interval=1,bf_max_job_test=1000,bf_continue
+SchedulerParameters=defer,sched_min_interval=100000,sched_interval=1,batch_sched_delay=0,default_queue_depth=10000,bf_interval=1,bf_max_job_test=10000,bf_continue
 PriorityType=priority/basic
 JobAcctGatherType=jobacct_gather/none
 MinJobAge=2
@@ -77,11 +78,11 @@ wait_for() {
 	timeout 60 sh -c "until $1; do sleep 0.2; done" 2>/dev/null || { echo "$0: timed out waiting for $1" >&2 && exit 1; }
 }
 start munged --foreground --force --num-threads=4 --key-file="$dir/munge.key" --socket="$dir/munge" --pid-file="$dir/munge.pid" --seed-file="$dir/munge.seed"
+munged=$!
 wait_for "test -S $dir/munge"
 start slurmctld -D
-controller=$!
 start slurmd -D -N bench
 wait_for 'sinfo -h -o %T | grep -qx idle'
 
 echo "$(sinfo --version), load before: $(cut -d' ' -f1-3 /proc/loadavg)"
-"$dir/bench" -pids "ctld:$controller" "$@"
+"$dir/bench" -programs "$prefix/sbin" -pids "munged:$munged" "$@"

@@ -134,7 +134,7 @@ func daemonUsage(binDir string) (cpu, memory map[string]int) {
 	cpu = map[string]int{}
 	memory = map[string]int{}
 	for _, d := range daemons.Find(binDir) {
-		cpu[d.Name] += d.CPUMillis()
+		cpu[d.Name] += int(d.CPUTime().Milliseconds())
 		memory[d.Name] += d.ResidentMB()
 	}
 	return cpu, memory

@@ -1,5 +1,5 @@
 // Package daemons finds the daemon processes of a running cluster and reads their CPU and memory
-// usage from /proc. The benchmark and load tools use it to report the cost per job.
+// usage. The benchmark and load tools use it to report the cost per job.
 package daemons
 
 import (
@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Daemon is a daemon process. Name identifies the kind of daemon, so several processes may share
@@ -35,7 +38,7 @@ func Parse(list string) ([]Daemon, error) {
 	return out, nil
 }
 
-// Find returns the running musterd and muster-shepherd processes whose executable is in binDir.
+// Find returns the running daemons of Muster or Slurm whose executable is in binDir.
 func Find(binDir string) []Daemon {
 	var list []Daemon
 	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is well-formed
@@ -57,24 +60,24 @@ func Find(binDir string) []Daemon {
 			list = append(list, Daemon{"login agent", pid})
 		case name == "musterd":
 			list = append(list, Daemon{args[1], pid})
+		case name == "slurmctld":
+			list = append(list, Daemon{"ctld", pid})
+		case name == "slurmd" || name == "slurmstepd":
+			list = append(list, Daemon{name, pid})
 		}
 	}
 	return list
 }
 
-// CPUMillis returns the user plus system CPU time of the process in milliseconds, or 0 if it has
-// exited.
-func (d Daemon) CPUMillis() int {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(d.PID) + "/stat")
-	if err != nil {
+// CPUTime returns the user plus system CPU time of the process, or 0 if it has exited. Unlike the
+// times in /proc, it is not rounded to clock ticks.
+func (d Daemon) CPUTime() time.Duration {
+	const schedulerClock = 2 // CPUCLOCK_SCHED; the ID is that of clock_getcpuclockid(3)
+	var t unix.Timespec
+	if unix.ClockGettime(int32(^d.PID<<3|schedulerClock), &t) != nil {
 		return 0
 	}
-	// proc(5): utime and stime are fields 14 and 15, in hundredths of a second. Field 2, the
-	// command name, may contain spaces and parentheses.
-	f := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	user, _ := strconv.Atoi(f[11])
-	system, _ := strconv.Atoi(f[12])
-	return 10 * (user + system)
+	return time.Duration(t.Nano())
 }
 
 // ResidentMB returns the resident set size of the process in MiB, or 0 if it has exited.
