@@ -3,7 +3,9 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -23,10 +25,19 @@ func (b *bench) measureIdle() error {
 	const name = "sleeping"
 	b.measureIdleCPU("without jobs")
 	jobs := min(200, len(b.nodes)*b.nodeCPUs)
-	if _, err := timeCommand(sbatch(name, "--mem=10", fmt.Sprint("--array=1-", jobs), "--wrap=sleep 3000")...); err != nil {
+	started := filepath.Join(b.dir, name)
+	if _, err := submit(name, "--mem=10", fmt.Sprint("--array=1-", jobs), "--wrap=echo >>"+started+"; exec sleep 3000"); err != nil {
 		return err
 	}
-	if err := waitForCount(name, "R", jobs); err != nil {
+	// A job is listed as running before its node has launched it.
+	err := waitUntil("the jobs have started", func() (bool, error) {
+		info, err := os.Stat(started)
+		if errors.Is(err, fs.ErrNotExist) {
+			return false, nil
+		}
+		return err == nil && info.Size() == int64(jobs), err
+	})
+	if err != nil {
 		return err
 	}
 	b.measureIdleCPU(fmt.Sprintf("with %d sleeping jobs", jobs))

@@ -330,13 +330,21 @@ func waitForJobs(name string) error { return waitForCount(name, "PD,R,CG,CF", 0)
 // waitForCount polls squeue, as user scripts do, until n jobs with the given name are in the given
 // states.
 func waitForCount(name, states string, n int) error {
+	return waitUntil(fmt.Sprintf("%d jobs named %s are in the states %s", n, name, states), func() (bool, error) {
+		ids, err := listJobs(name, states)
+		return len(ids) == n, err
+	})
+}
+
+// waitUntil polls isMet until it returns true or an error.
+func waitUntil(condition string, isMet func() (bool, error)) error {
 	const pollInterval, timeout = 100 * time.Millisecond, 10 * time.Minute
 	for begin := time.Now(); time.Since(begin) < timeout; time.Sleep(pollInterval) {
-		if ids, err := listJobs(name, states); err != nil || len(ids) == n {
+		if ok, err := isMet(); ok || err != nil {
 			return err
 		}
 	}
-	return fmt.Errorf("the number of jobs named %s in the states %s did not reach %d within %v", name, states, n, timeout)
+	return fmt.Errorf("waited %v in vain until %s", timeout, condition)
 }
 
 // listJobs returns the IDs of the jobs with the given name that are in the given states.
