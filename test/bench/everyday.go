@@ -115,13 +115,13 @@ func (b *bench) measureBacklog() error {
 	if err := waitForCount(name, "R", len(b.nodes)); err != nil {
 		return err
 	}
-	if err := b.measureBackfill("with an empty queue"); err != nil {
+	if err := b.measureBackfill(0); err != nil {
 		return err
 	}
 	if _, err := runAll(b.unlikeJobs(name, shallow)); err != nil {
 		return err
 	}
-	if err := b.measureBackfill(fmt.Sprintf("behind %d jobs", shallow)); err != nil {
+	if err := b.measureBackfill(shallow); err != nil {
 		return err
 	}
 	elapsed, err := runAll(b.unlikeJobs(name, deep-shallow))
@@ -130,7 +130,7 @@ func (b *bench) measureBacklog() error {
 	}
 	b.report("unlike jobs submitted", (deep-shallow)/elapsed.Seconds(), perSecond)
 	b.measureIdleCPU(fmt.Sprintf("with %d pending jobs", deep))
-	if err := b.measureBackfill(fmt.Sprintf("behind %d jobs", deep)); err != nil {
+	if err := b.measureBackfill(deep); err != nil {
 		return err
 	}
 	if err := b.measureQueries(name, deep); err != nil {
@@ -155,9 +155,13 @@ func (b *bench) unlikeJobs(name string, n int) [][]string {
 	return commands
 }
 
-// measureBackfill measures short jobs of one CPU.
-func (b *bench) measureBackfill(condition string) error {
+// measureBackfill measures short jobs of one CPU, behind the given number of pending jobs.
+func (b *bench) measureBackfill(pending int) error {
 	const name, runs, tasks = "short", 5, 96
+	if b.backfillDepth != 0 && pending > b.backfillDepth {
+		return nil
+	}
+	condition := fmt.Sprintf("behind %d jobs", pending)
 	time.Sleep(settleTime)
 	if err := b.measureCommand("backfilled srun true "+condition, runs, "srun", "-t1", "--mem=20", "true"); err != nil {
 		return err

@@ -18,6 +18,7 @@ func main() {
 	b := &bench{}
 	flag.IntVar(&b.jobs, "jobs", 1000, "number of jobs per measurement")
 	flag.IntVar(&b.pending, "pending", 2000, "length of the queue on which squeue and scancel are measured")
+	flag.IntVar(&b.backfillDepth, "backfill-depth", 0, "length of the queue beyond which the system does not backfill, or 0 for no limit")
 	flag.StringVar(&b.binDir, "programs", "", "directory of the daemon binaries, used to find their processes")
 	flag.StringVar(&b.system, "system", "", "name of the measured system in the file of -record")
 	names := flag.String("workloads", shortWorkloads, "workloads to run: all, or some of "+workloadNames())

@@ -24,16 +24,17 @@ const (
 
 // bench holds the settings, files and results of a benchmark run.
 type bench struct {
-	jobs         int
-	pending      int
-	system       string
-	binDir       string
-	extraDaemons []daemons.Daemon
-	dir          string // temporary directory for scripts and their output
-	script       string // path of a job script that does nothing
-	nodes        []string
-	nodeCPUs     int
-	results      []result
+	jobs          int
+	pending       int
+	backfillDepth int
+	system        string
+	binDir        string
+	extraDaemons  []daemons.Daemon
+	dir           string // temporary directory for scripts and their output
+	script        string // path of a job script that does nothing
+	nodes         []string
+	nodeCPUs      int
+	results       []result
 }
 
 // workload is a group of measurements that begins and ends with an empty queue.

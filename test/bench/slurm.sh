@@ -34,6 +34,7 @@ trap finish EXIT INT TERM
 
 # Muster's commands have the same names, and may come first on PATH.
 export PATH="$prefix/bin:$prefix/sbin:$PATH" SLURM_CONF="$dir/slurm.conf"
+backfill_depth=1000
 port=$(shuf -i 20000-30000 -n 1)
 cat >"$SLURM_CONF" <<END
 ClusterName=bench
@@ -52,7 +53,7 @@ MpiDefault=none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_Core_Memory
 DefMemPerCPU=500
-SchedulerParameters=defer,sched_min_interval=100000,sched_interval=1,batch_sched_delay=0,default_queue_depth=10000,bf_interval=1,bf_max_job_test=10000,bf_continue
+SchedulerParameters=defer,sched_min_interval=100000,sched_interval=1,batch_sched_delay=0,default_queue_depth=10000,bf_interval=1,bf_max_job_test=$backfill_depth,bf_continue
 PriorityType=priority/basic
 JobAcctGatherType=jobacct_gather/none
 MinJobAge=2
@@ -85,4 +86,4 @@ start slurmd -D -N bench
 wait_for 'sinfo -h -o %T | grep -qx idle'
 
 echo "$(sinfo --version), load before: $(cut -d' ' -f1-3 /proc/loadavg)"
-"$dir/bench" -programs "$prefix/sbin" -pids "munged:$munged" "$@"
+"$dir/bench" -backfill-depth "$backfill_depth" -programs "$prefix/sbin" -pids "munged:$munged" "$@"
