@@ -34,7 +34,12 @@ func (s *Snapshot) UnrecordedJobs() iter.Seq[*job.Job] {
 }
 
 // Terms returns the terms of a job. Until they are fixed, they follow the configuration.
-func (s *Snapshot) Terms(j *job.Job) job.Terms {
+func (s *Snapshot) Terms(j *job.Job) job.Terms { return s.terms(j, true) }
+
+// BasicTerms is like Terms, but may leave out all except Memory, Sharing and Limit, which makes it much cheaper.
+func (s *Snapshot) BasicTerms(j *job.Job) job.Terms { return s.terms(j, false) }
+
+func (s *Snapshot) terms(j *job.Job, isComplete bool) job.Terms {
 	switch {
 	case j.Attempt.Record != nil:
 		return j.Attempt.Record.Terms
@@ -55,8 +60,10 @@ func (s *Snapshot) Terms(j *job.Job) job.Terms {
 	} else if q.Memory.Per == job.MemoryUnset {
 		terms.Memory = s.cluster.Policy.MemoryFor(q, p)
 	}
-	terms.Requested = s.requestedResources(q.WithSpares(), terms.Memory, p)
-	s.setBillingTerms(&terms, j)
+	if isComplete {
+		terms.Requested = s.requestedResources(q.WithSpares(), terms.Memory, p)
+		s.setBillingTerms(&terms, j)
+	}
 	return terms
 }
 

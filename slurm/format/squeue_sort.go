@@ -1,8 +1,10 @@
 package format
 
 import (
-	"cmp"
+	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -21,8 +23,11 @@ type Order struct {
 
 type orderKey struct {
 	reverse bool
-	compare func(x *Context, a, b *api.JobRecord) int
+	append  keyFunc
 }
+
+// keyFunc appends bytes that sort as a field of r does. No result is a prefix of another.
+type keyFunc func(dst []byte, x *Context, r *api.JobRecord) []byte
 
 // defaultOrder sorts by partition, state and descending priority.
 const defaultOrder = "P,t,-p"
@@ -51,12 +56,12 @@ func ParseJobOrder(text string) (*Order, error) {
 			i += 6 // there is only one cluster
 			continue
 		}
-		compare := jobComparator(c)
-		if compare == nil {
+		key := jobKey(c)
+		if key == nil {
 			bad = c // Slurm reports the last invalid letter
 			continue
 		}
-		o.keys = append(o.keys, orderKey{reverse, compare})
+		o.keys = append(o.keys, orderKey{reverse, key})
 		reverse = false
 		if f := fieldByLetter(JobFields(), c); f != nil {
 			o.Needs |= f.Needs
@@ -68,96 +73,115 @@ func ParseJobOrder(text string) (*Order, error) {
 	return o, nil
 }
 
-// Sort sorts jobs in place. As in squeue, ties are ordered by descending start time; jobs without
-// one come last, by descending ID.
-func (o *Order) Sort(jobs []*api.JobRecord, x *Context) {
-	slices.SortStableFunc(jobs, func(a, b *api.JobRecord) int {
-		for i := range o.keys {
-			k := &o.keys[i]
-			if d := k.compare(x, a, b); d != 0 {
-				if k.reverse {
-					return -d
-				}
-				return d
+// AppendKey appends bytes that sort as r does, so that a listing need not keep its records. As in squeue, ties are
+// ordered by descending start time; jobs without one come last, by descending ID.
+func (o *Order) AppendKey(dst []byte, x *Context, r *api.JobRecord) []byte {
+	for _, k := range o.keys {
+		start := len(dst)
+		dst = k.append(dst, x, r)
+		if k.reverse {
+			for i := start; i < len(dst); i++ {
+				dst[i] = ^dst[i]
 			}
 		}
-		if StartTime(a) == 0 && StartTime(b) == 0 {
-			return cmp.Or(cmp.Compare(baseID(b), baseID(a)), cmp.Compare(b.Het.Offset, a.Het.Offset))
-		}
-		return compareStart(b, a, true)
-	})
-}
-
-// compareStart compares start times. Jobs without one sort last, even if reversed says that the
-// caller has swapped the arguments.
-func compareStart(a, b *api.JobRecord, reversed bool) int {
-	s := StartTime(a)
-	t := StartTime(b)
-	if s == 0 || t == 0 {
-		d := cmp.Compare(boolInt(s == 0), boolInt(t == 0))
-		if reversed {
-			return -d
-		}
-		return d
 	}
-	return cmp.Compare(s/1000, t/1000) // Slurm compares whole seconds
-}
-
-func boolInt(b bool) int {
-	if b {
-		return 1
+	if StartTime(r) == 0 {
+		return appendNumbers(dst, noStart, ^uint64(baseID(r)), ^uint64(r.Het.Offset))
 	}
-	return 0
+	return appendNumbers(dst, noStart-1-startSecond(r))
 }
 
-// compareBy returns a comparison of the values that get extracts.
-func compareBy[N cmp.Ordered](get func(*api.JobRecord) N) func(*Context, *api.JobRecord, *api.JobRecord) int {
-	return func(_ *Context, a, b *api.JobRecord) int { return cmp.Compare(get(a), get(b)) }
+// Sort sorts jobs in place, and keeps the order of equal ones.
+func (o *Order) Sort(jobs []*api.JobRecord, x *Context) {
+	keys := make(map[*api.JobRecord][]byte, len(jobs))
+	for _, r := range jobs {
+		keys[r] = o.AppendKey(nil, x, r)
+	}
+	slices.SortStableFunc(jobs, func(a, b *api.JobRecord) int { return bytes.Compare(keys[a], keys[b]) })
 }
 
-// jobComparator returns the comparison for a field letter, or nil if the field is not sortable.
-func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
+// noStart sorts after every start time.
+const noStart = math.MaxUint64
+
+// startSecond returns the start time in whole seconds, which is what Slurm compares, or noStart.
+func startSecond(r *api.JobRecord) uint64 {
+	if start := StartTime(r); start != 0 {
+		return uint64(start / 1000)
+	}
+	return noStart
+}
+
+func appendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.BigEndian.AppendUint64(dst, n)
+	}
+	return dst
+}
+
+// unsigned maps signed numbers to unsigned ones in the same order.
+func unsigned(n int64) uint64 { return uint64(n) ^ 1<<63 }
+
+// numberKey returns the key of a number that is not negative.
+func numberKey[N ~uint16 | ~uint32 | ~uint64 | ~int64](get func(*api.JobRecord) N) keyFunc {
+	return func(dst []byte, _ *Context, r *api.JobRecord) []byte { return appendNumbers(dst, uint64(get(r))) }
+}
+
+// stringKey returns the key of a string without NUL bytes.
+func stringKey(get func(*api.JobRecord) string) keyFunc {
+	return func(dst []byte, _ *Context, r *api.JobRecord) []byte { return append(append(dst, get(r)...), 0) }
+}
+
+// textKey returns the key of the formatted value of a field.
+func textKey(letter byte) keyFunc {
+	f := fieldByLetter(JobFields(), letter)
+	return func(dst []byte, x *Context, r *api.JobRecord) []byte { return append(f.Text(dst, x, r), 0) }
+}
+
+// jobKey returns the sort key for a field letter, or nil if the field is not sortable.
+func jobKey(letter byte) keyFunc {
 	switch letter {
 	case 'i':
-		return func(_ *Context, a, b *api.JobRecord) int { return compareID(a, b) }
+		return idKey
 	case 'c':
-		return compareBy(func(r *api.JobRecord) uint32 { return MinCPUs(request(r)) })
+		return numberKey(func(r *api.JobRecord) uint32 { return MinCPUs(request(r)) })
 	case 'C':
-		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.CPUs })
+		return numberKey(func(r *api.JobRecord) uint32 { return r.Count.CPUs })
 	case 'D':
-		return compareBy(func(r *api.JobRecord) uint32 { return r.Count.Nodes })
+		return numberKey(func(r *api.JobRecord) uint32 { return r.Count.Nodes })
 	case 'e':
-		return compareBy(EndTime)
+		return numberKey(EndTime)
 	case 'G':
-		return compareBy(func(r *api.JobRecord) uint32 { return r.Owner.GID })
+		return numberKey(func(r *api.JobRecord) uint32 { return r.Owner.GID })
 	case 'U':
-		return compareBy(func(r *api.JobRecord) uint32 { return r.Owner.UID })
+		return numberKey(func(r *api.JobRecord) uint32 { return r.Owner.UID })
 	case 'l':
-		return compareBy(func(r *api.JobRecord) job.Minutes { return r.Times.Limit })
+		return numberKey(func(r *api.JobRecord) job.Minutes { return r.Times.Limit })
 	case 'L':
-		return func(x *Context, a, b *api.JobRecord) int { return cmp.Compare(timeLeft(a, x.Now), timeLeft(b, x.Now)) }
+		return func(dst []byte, x *Context, r *api.JobRecord) []byte {
+			return appendNumbers(dst, unsigned(timeLeft(r, x.Now)))
+		}
 	case 'm':
-		return compareBy(func(r *api.JobRecord) uint64 { return r.Memory.MB })
+		return numberKey(func(r *api.JobRecord) uint64 { return r.Memory.MB })
 	case 'M':
-		return func(x *Context, a, b *api.JobRecord) int {
-			return cmp.Compare(a.Times.RunSeconds(a.State, x.Now), b.Times.RunSeconds(b.State, x.Now))
+		return func(dst []byte, x *Context, r *api.JobRecord) []byte {
+			return appendNumbers(dst, unsigned(r.Times.RunSeconds(r.State, x.Now)))
 		}
 	case 'P':
-		return compareBy(func(r *api.JobRecord) string { return r.Partition })
+		return stringKey(func(r *api.JobRecord) string { return r.Partition })
 	case 't', 'T':
-		return compareBy(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, letter == 't') })
+		return stringKey(func(r *api.JobRecord) string { return job.StateName(r.State, r.Flags, letter == 't') })
 	case 'u':
-		return compareBy(func(r *api.JobRecord) string { return r.Owner.User })
+		return stringKey(func(r *api.JobRecord) string { return r.Owner.User })
 	case 'p', 'Q':
-		return compareBy(func(r *api.JobRecord) uint64 { return uint64(priorityTier(r))<<32 | uint64(r.Priority) })
+		return numberKey(func(r *api.JobRecord) uint64 { return uint64(priorityTier(r))<<32 | uint64(r.Priority) })
 	case 'S':
-		return func(_ *Context, a, b *api.JobRecord) int { return compareStart(a, b, false) }
+		return numberKey(startSecond)
 	case 'V':
-		return compareBy(func(r *api.JobRecord) job.Time { return r.Times.Submit })
+		return numberKey(func(r *api.JobRecord) job.Time { return r.Times.Submit })
 	case 'n', 'O':
-		return func(*Context, *api.JobRecord, *api.JobRecord) int { return 0 } // as in Slurm
+		return func(dst []byte, _ *Context, _ *api.JobRecord) []byte { return dst } // as in Slurm
 	case 'b', 'B', 'g', 'h', 'j', 'N', 'v', 'z':
-		return compareByText(letter)
+		return textKey(letter)
 	}
 	i := slices.IndexFunc(field.All, func(f field.Field) bool { return f.Column.Sorts && f.Column.Letter == letter })
 	if i < 0 {
@@ -165,35 +189,24 @@ func jobComparator(letter byte) func(x *Context, a, b *api.JobRecord) int {
 	}
 	switch at := field.All[i].Value.(type) {
 	case field.Count:
-		return compareBy(func(r *api.JobRecord) uint16 { return *at(request(r)) })
+		return numberKey(func(r *api.JobRecord) uint16 { return *at(request(r)) })
 	case field.Megabytes:
-		return compareBy(func(r *api.JobRecord) uint64 { return *at(request(r)) })
+		return numberKey(func(r *api.JobRecord) uint64 { return *at(request(r)) })
 	}
-	return compareByText(letter)
-}
-
-// compareByText returns a comparison of the formatted values of a field.
-func compareByText(letter byte) func(x *Context, a, b *api.JobRecord) int {
-	f := fieldByLetter(JobFields(), letter)
-	return func(x *Context, a, b *api.JobRecord) int {
-		return strings.Compare(string(f.Text(nil, x, a)), string(f.Text(nil, x, b)))
-	}
+	return textKey(letter)
 }
 
 func timeLeft(r *api.JobRecord, now job.Time) int64 {
 	return int64(r.Times.Limit)*60 - r.Times.RunSeconds(r.State, now)
 }
 
-// compareID orders jobs by ID, heterogeneous components by offset and array tasks by index.
-func compareID(a, b *api.JobRecord) int {
-	if d := cmp.Compare(baseID(a), baseID(b)); d != 0 {
-		return d
-	}
-	if d := cmp.Compare(a.Het.Offset, b.Het.Offset); d != 0 {
-		return d
-	}
-	return cmp.Compare(taskSortKey(a), taskSortKey(b))
+// idKey orders jobs by ID, heterogeneous components by offset and array tasks by index.
+func idKey(dst []byte, _ *Context, r *api.JobRecord) []byte {
+	return appendNumbers(dst, uint64(baseID(r)), uint64(r.Het.Offset), uint64(taskSortKey(r)))
 }
+
+// compareID compares the results of idKey.
+func compareID(a, b *api.JobRecord) int { return bytes.Compare(idKey(nil, nil, a), idKey(nil, nil, b)) }
 
 // baseID returns the ID of the array or heterogeneous job that r belongs to, or else its own.
 func baseID(r *api.JobRecord) job.ID {

@@ -49,49 +49,48 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 	if order == "" && o.start {
 		order = "S"
 	}
-	less, err := format.ParseJobOrder(order)
+	keys, err := format.ParseJobOrder(order)
 	if err != nil {
 		code, _ := failf(in, "%v", err)
 		return code
 	}
-	o.query.Fields |= api.JobFields(less.Needs)
+	o.query.Fields |= api.JobFields(keys.Needs)
 	if o.priority {
 		o.query.Fields |= api.JobRanked
 	}
-	list, code := o.fetchJobs(in)
+	chunks, code := o.fetchChunks(in)
 	if code != 0 {
 		return code
 	}
-	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
-	x.Expand = o.expand
-	jobs := o.selectRows(list, x)
-	less.Sort(jobs, x)
-	if !o.noHeader {
-		o.clusters.PrintHeader(in, list.Cluster)
+	rows := newJobRows(o, t, keys, len(chunks)*api.RecordsPerChunk(o.query.Fields))
+	if err := rows.addChunks(in, chunks); err != nil {
+		return in.ReportRPCError("slurm_load_jobs", err)
 	}
-	buf := o.appendPreamble(nil, in, list)
+	if !o.clusters.Check(in, rows.context.Cluster) {
+		return 1
+	}
+	if !o.noHeader {
+		o.clusters.PrintHeader(in, rows.context.Cluster)
+	}
+	buf := o.appendPreamble(nil, in, rows.context.Now, rows.records)
 	if !o.noHeader {
 		buf = t.AppendHeader(buf)
 	}
-	for _, r := range jobs {
-		buf = t.AppendRow(buf, x, r)
-		if len(buf) > 32<<10 {
-			in.Stdout.Write(buf)
-			buf = buf[:0]
-		}
-	}
 	in.Stdout.Write(buf)
+	for _, row := range rows.sorted() {
+		in.Stdout.WriteString(row.text)
+	}
 	return 0
 }
 
 // appendPreamble appends the lines that some options put before the table: the current time and,
 // with --verbose, the number of job records received.
-func (o *squeueOptions) appendPreamble(buf []byte, in *cli.Invocation, list *api.JobList) []byte {
+func (o *squeueOptions) appendPreamble(buf []byte, in *cli.Invocation, now job.Time, records int) []byte {
 	if (o.longTable || o.interval > 0 || o.verbose > 0) && !o.noHeader {
 		buf = append(in.Now().AppendFormat(buf, "Mon Jan 02 15:04:05 2006"), '\n')
 	}
 	if o.verbose > 0 {
-		buf = fmt.Appendf(buf, "last_update_time=%d records=%d\n", list.Now.Std().Unix(), len(list.Jobs))
+		buf = fmt.Appendf(buf, "last_update_time=%d records=%d\n", now.Std().Unix(), records)
 	}
 	return buf
 }
@@ -162,29 +161,12 @@ func (o *squeueOptions) selectsStep(r *api.JobRecord, id job.StepID) bool {
 	return !named
 }
 
-// selectRows applies the client-side filters on run time, and splits or joins arrays and
-// multi-partition jobs into one record per output line.
-func (o *squeueOptions) selectRows(list *api.JobList, x *format.Context) []*api.JobRecord {
-	jobs := make([]*api.JobRecord, 0, len(list.Jobs))
-	for i := range list.Jobs {
-		r := &list.Jobs[i]
-		run := r.Times.RunSeconds(r.State, x.Now)
-		tooShort := o.runningOver > 0 && run <= o.runningOver
-		notUnder := o.runningUnder > 0 && (run >= o.runningUnder || r.State != job.Running)
-		if tooShort || notUnder {
-			continue
-		}
-		jobs = append(jobs, r)
-	}
-	if o.arrays {
-		jobs = format.SplitArrays(jobs)
-	} else {
-		jobs = format.JoinArrays(jobs)
-	}
-	if o.priority {
-		jobs = format.SplitPartitions(jobs, o.query.Partitions)
-	}
-	return jobs
+// selectsRunTime applies the client-side filters on run time.
+func (o *squeueOptions) selectsRunTime(r *api.JobRecord, now job.Time) bool {
+	run := r.Times.RunSeconds(r.State, now)
+	tooShort := o.runningOver > 0 && run <= o.runningOver
+	notUnder := o.runningUnder > 0 && (run >= o.runningUnder || r.State != job.Running)
+	return !tooShort && !notUnder
 }
 
 // listSteps implements --steps: it lists running steps.
@@ -213,7 +195,12 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 		return code
 	}
 	x := in.FormatContext(list.Now, list.Cluster, o.keepUnits)
-	jobs := o.selectRows(list, x)
+	var jobs []*api.JobRecord
+	for i := range list.Jobs {
+		if r := &list.Jobs[i]; o.selectsRunTime(r, x.Now) {
+			jobs = append(jobs, r)
+		}
+	}
 	order.Sort(jobs, x)
 	if o.json || o.yaml {
 		selected := &api.JobList{Now: list.Now, Cluster: list.Cluster}
@@ -234,7 +221,7 @@ func (o *squeueOptions) listSteps(in *cli.Invocation) int {
 	if skipped != "" && o.sort != in.Env("SQUEUE_SORT") { // the variable is usually meant for jobs
 		fmt.Fprintf(in.Stderr, "%s: warning: steps cannot be sorted by %q\n", in.Name, skipped)
 	}
-	buf := o.appendPreamble(nil, in, list)
+	buf := o.appendPreamble(nil, in, list.Now, len(list.Jobs))
 	if !o.noHeader {
 		buf = t.AppendHeader(buf)
 	}

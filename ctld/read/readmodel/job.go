@@ -95,7 +95,7 @@ func (v *Jobs) Fill(r *api.JobRecord, j *job.Job) {
 	r.Recovery = v.recovery(j)
 	r.HasETTR = j.Incidents != nil || j.HasRecoveryOptions()
 	p := v.snap.Partition(firstItem(r.Partition))
-	terms := v.snap.Terms(j)
+	terms := v.snap.BasicTerms(j)
 	r.Memory = terms.Memory
 	r.GPUDefaults = v.cluster.Policy.GPUDefaultsOf(j, p)
 	r.Times.Limit = timeLimit(j, &terms)
@@ -128,7 +128,7 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
 	}
 	if v.wants(api.JobResources) {
-		r.Requested = terms.Requested
+		r.Requested = v.snap.Terms(j).Requested
 		if j.State != job.Pending && j.Alloc != nil {
 			r.Used = j.Alloc.Resources()
 		}
