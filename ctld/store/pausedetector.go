@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"muster/internal/clock"
 )
 
 // pauseDetector detects that this process was recently paused: stopped, starved of CPU, or
@@ -46,16 +48,16 @@ func newSuspendAwareClock() func() time.Duration {
 
 // run checks the clock often enough that only a real pause leaves a gap, until ctx is done.
 func (d *pauseDetector) run(ctx context.Context) {
-	tick := time.NewTicker(d.maxGap / 4)
-	defer tick.Stop()
-	for {
+	for range clock.Every(ctx, d.maxGap/2) {
 		d.recentlyPaused()
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
+}
+
+// reset forgets the time before the call, during which run was not running.
+func (d *pauseDetector) reset() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.last = d.now()
 }
 
 // recentlyPaused reports whether the process was paused within distrustPeriod. The first call

@@ -97,8 +97,9 @@ func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
 	if err != nil {
 		return fmt.Errorf("create Raft log cache for %s: %w", s.cfg.Dir, err)
 	}
+	logs := throttleLiftingLog{monitoredLog{cached, &s.disk}, s.idle}
 	err = s.guardLoad(func() (err error) {
-		s.raft, err = raft.NewRaft(c, s.fsm, monitoredLog{cached, &s.disk}, monitoredStable{s.bolt, &s.disk}, snaps, transport{s.catchUp, s})
+		s.raft, err = raft.NewRaft(c, s.fsm, logs, monitoredStable{s.bolt, &s.disk}, snaps, transport{s.catchUp, s})
 		return err
 	})
 	if err != nil {
@@ -179,6 +180,8 @@ func (s *Store) startLeading(ctx context.Context) (end func()) {
 // lead waits until everything that earlier leaders acknowledged is applied, adjusts state
 // time, opens the batcher and runs Config.Lead.
 func (s *Store) lead(ctx context.Context) {
+	s.pauses.reset() // the barrier covers earlier pauses
+	s.tasks.Go(func() { s.pauses.run(ctx) })
 	if err := s.awaitAsLeader(s.barrier); err != nil {
 		s.cfg.Log.Warn("lost leadership before the initial barrier completed", "err", err)
 		return

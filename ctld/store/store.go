@@ -73,7 +73,7 @@ type Timing struct {
 
 // The defaults elect a new leader within about a second. A follower withholds its vote while it
 // still believes in the old leader, so two followers must time out, and a rejected candidate waits
-// another round. A leader that gets no CPU for a third of a second keeps its leadership.
+// another round. A leader that gets no CPU for 0.3 s keeps its leadership.
 const (
 	defaultHeartbeat        = 400 * time.Millisecond
 	defaultElection         = 400 * time.Millisecond
@@ -115,6 +115,7 @@ type Store struct {
 	batch         *batcher
 	verify        coalesce.Group[struct{}]
 	pauses        *pauseDetector
+	idle          *idleThrottle
 	disk          diskMonitor
 	prober        *prober
 	resignation   *resignation
@@ -172,6 +173,7 @@ func Open(cfg Config) (*Store, error) {
 		blobs:         files,
 		time:          newStateTime(cfg.Name, cfg.Clock),
 		pauses:        newPauseDetector(cfg.Timing.Lease),
+		idle:          newIdleThrottle(cfg.Timing.Lease, ctx.Done()),
 		notify:        make(chan bool, 16),
 		leaderChanged: make(chan struct{}, 1),
 		failed:        make(chan struct{}),
@@ -190,7 +192,6 @@ func Open(cfg Config) (*Store, error) {
 	s.batch = newBatcher(s)
 	s.tasks.Go(func() { s.batch.run(ctx) })
 	s.tasks.Go(s.batch.deliverResults)
-	s.tasks.Go(func() { s.pauses.run(ctx) })
 	s.tasks.Go(func() { s.watchLeadership(ctx) })
 	s.tasks.Go(func() { s.prober.run(ctx, s.Members) })
 	s.tasks.Go(func() { s.watchProgress(ctx) })
@@ -320,6 +321,7 @@ func (s *Store) Verify(ctx context.Context) error {
 // pauseDetector), so it commits a barrier entry instead, which stale responses cannot satisfy.
 func (s *Store) confirmLeadership() (struct{}, error) {
 	if !s.pauses.recentlyPaused() {
+		s.idle.noteWork()
 		if err := s.awaitAsLeader(s.raft.VerifyLeader); err != nil || !s.pauses.recentlyPaused() {
 			return struct{}{}, err
 		}

@@ -14,7 +14,7 @@ var (
 	errRaftBusy = errors.New("the controller has not been able to record the new term")
 )
 
-// transport is Raft's transport. It carries out a resignation, and answers probes.
+// transport is Raft's transport. It carries out a resignation, throttles an idle leader, and answers probes.
 type transport struct {
 	*catchUpTransport
 	store *Store
@@ -35,6 +35,9 @@ func (t transport) withhold(term uint64) error {
 
 // AppendEntries implements raft.Transport.
 func (t transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if isHeartbeat(args) {
+		t.store.idle.delayHeartbeat(id)
+	}
 	if err := t.withhold(args.Term); err != nil {
 		return err
 	}
@@ -55,7 +58,8 @@ func (t transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAdd
 	if err != nil {
 		return nil, err
 	}
-	return timeoutPipeline{resigningPipeline{p, t.store.resignation}, transportTimeout}, nil
+	p = timeoutPipeline{resigningPipeline{p, t.store.resignation}, transportTimeout}
+	return &throttledPipeline{AppendPipeline: p, throttle: t.store.idle}, nil
 }
 
 // resigningPipeline is a pipeline that breaks when the leader gives way.
