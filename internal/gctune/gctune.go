@@ -23,24 +23,27 @@ func SetPercent(percent int) (restore func()) {
 const (
 	// idleBytesPerSecond is the allocation rate below which a process counts as idle.
 	idleBytesPerSecond = 2 << 20
+	// minReleaseBytes is how much must have been allocated since the last release for another to be worth its scan.
+	minReleaseBytes = 8 << 20
 	// scanBytesPerSecond bounds the cost of releases, each of which scans the live heap: after one,
 	// the next waits a second for every scanBytesPerSecond of live heap.
 	scanBytesPerSecond = 10 << 20
-	// pageOutEvery is the number of releases per eviction of mapped files, after which queries have
+	// pageOutEvery is the number of idle intervals per eviction of mapped files, after which queries have
 	// to read from disk again.
 	pageOutEvery = 6
 )
 
 // ReleaseWhenIdle collects garbage and returns the free heap to the operating system after each
-// interval in which the process was idle, until ctx is canceled. On its own, the runtime collects
-// an idle heap every two minutes and keeps room for it to double. Less often, ReleaseWhenIdle
-// also evicts the pages of mapped databases. With GOGC=off, it returns at once.
+// interval in which the process was idle, until ctx is canceled, unless there is hardly any. On its own,
+// the runtime collects an idle heap every two minutes and keeps room for it to double. Less often,
+// ReleaseWhenIdle also evicts the pages of mapped databases. With GOGC=off, it returns at once.
 func ReleaseWhenIdle(ctx context.Context, interval time.Duration) {
 	if os.Getenv("GOGC") == "off" {
 		return
 	}
 	pause := interval
-	releases := 0
+	idleIntervals := 0
+	var allocatedAtRelease uint64
 	for {
 		before := allocatedBytes()
 		select {
@@ -53,11 +56,15 @@ func ReleaseWhenIdle(ctx context.Context, interval time.Duration) {
 		if rate >= idleBytesPerSecond {
 			continue
 		}
-		debug.FreeOSMemory()
-		releases++
-		if releases%pageOutEvery == 0 {
+		idleIntervals++
+		if idleIntervals%pageOutEvery == 0 {
 			pageOutMappedFiles()
 		}
+		if allocatedBytes()-allocatedAtRelease < minReleaseBytes {
+			continue
+		}
+		debug.FreeOSMemory()
+		allocatedAtRelease = allocatedBytes()
 		pause = max(interval, time.Duration(readMetric("/gc/heap/live:bytes")/scanBytesPerSecond)*time.Second)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"muster/test/framework/poll"
@@ -55,6 +56,19 @@ func TestReleaseWhenIdle_ReturnsFreeHeap(t *testing.T) {
 		t.Fatalf("the process retains only %d bytes", retained())
 	}
 	releaseUntil(t, "the heap is released", func() bool { return retained() < 32<<20 })
+}
+
+func TestReleaseWhenIdle_SkipsHeapWithoutNewGarbage(t *testing.T) {
+	t.Setenv("GOGC", "")
+	before := readMetric("/gc/cycles/forced:gc-cycles")
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		ReleaseWhenIdle(ctx, 10*time.Second)
+	})
+	if n := readMetric("/gc/cycles/forced:gc-cycles") - before; n > 1 {
+		t.Errorf("an idle process collected %d times in a minute, want at most once", n)
+	}
 }
 
 func TestPageOutMappedFiles(t *testing.T) {
