@@ -20,6 +20,7 @@ import (
 	"muster/api/rpc"
 	"muster/ctld/nodes/nodeconn"
 	"muster/ctld/read/diagnoses"
+	"muster/internal/clock"
 	"muster/job"
 )
 
@@ -194,8 +195,6 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 	}
 	stop, release := s.stopWithLeader(l)
 	defer release()
-	ticker := time.NewTicker(progressInterval)
-	defer ticker.Stop()
 	sender := diagnoses.NewSender(&s.c.diagnoses, stream.Send)
 	for {
 		if err := sender.SendChanges(); err != nil {
@@ -206,7 +205,7 @@ func (s *server) Plans(_ *pb.PlansRequest, stream grpc.ServerStreamingServer[pb.
 			return err
 		}
 		select {
-		case <-ticker.C:
+		case <-clock.Tick(progressInterval):
 		case <-s.flushPlans(follower):
 		case <-stream.Context().Done():
 			return stream.Context().Err()

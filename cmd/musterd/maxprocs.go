@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/clock"
 )
 
 // With GOMAXPROCS=1 a controller stalls while it syncs the log, because the runtime takes a
@@ -24,13 +26,11 @@ func adjustMaxProcs(ctx context.Context) {
 	if runtime.GOMAXPROCS(0) > 1 {
 		return
 	}
-	tick := time.NewTicker(cpuSampleInterval)
-	defer tick.Stop()
 	for last := cpuTime(); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-clock.Tick(cpuSampleInterval):
 		}
 		now := cpuTime()
 		runtime.GOMAXPROCS(nextMaxProcs(runtime.GOMAXPROCS(0), now-last))

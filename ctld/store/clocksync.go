@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"muster/internal/clock"
 	"muster/internal/retry"
 )
 
@@ -116,7 +117,7 @@ func (s *Store) watchClocks(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.cfg.Clock.After(clockCheckInterval):
+		case <-s.cfg.Clock.After(clock.UntilTick(s.cfg.Clock.Now(), clockCheckInterval)):
 		}
 		if s.LeaderTerm() == 0 {
 			continue

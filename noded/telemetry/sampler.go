@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/gres/gpumon"
+	"muster/internal/clock"
 	"muster/internal/refresh"
 	"muster/noded/host/hostio"
 	"muster/noded/host/inventory"
@@ -265,7 +266,7 @@ func (s *Sampler) RefreshPorts(ctx context.Context) { s.portLoop.Refresh(ctx) }
 func (s *Sampler) pollPorts(ctx context.Context) {
 	host := hostio.Local(s.cfg.HostRoot)
 	reader := newPortReader(host, s.ignores)
-	s.portLoop.Run(ctx, func() time.Duration { return pollInterval }, func(requested bool) {
+	s.portLoop.Run(ctx, func() time.Duration { return clock.UntilTick(time.Now(), pollInterval) }, func(requested bool) {
 		if requested {
 			reader.expireCounters()
 		}

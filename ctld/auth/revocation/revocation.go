@@ -17,6 +17,7 @@ import (
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
+	"muster/internal/clock"
 	"muster/job"
 	"muster/state"
 )
@@ -51,20 +52,13 @@ func NewList() *List {
 // Run keeps the list in sync with the latest snapshot and controller addresses until ctx is
 // canceled.
 func (l *List) Run(ctx context.Context, snapshot func() *state.Snapshot, controllers func() []string) {
-	ticker := time.NewTicker(pollInterval)
-	defer ticker.Stop()
 	var last *state.Trust
-	for {
+	for range clock.Every(ctx, pollInterval) {
 		if trust := snapshot().Trust(); trust != last {
 			l.update(trust)
 			last = trust
 		}
 		l.setControllers(controllers())
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
 	}
 }
 

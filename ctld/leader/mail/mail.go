@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"muster/ctld/leader/task"
+	"muster/internal/clock"
 	"muster/job"
 	"muster/state"
 )
@@ -82,7 +83,7 @@ type queuedMail struct {
 func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan uint64) {
 	inProgress := map[uint64]bool{} // being sent, or sent but still in the state
 	watcher := limitWatcher{}
-	limitCheck := s.Env.Clock.After(limitCheckInterval)
+	limitCheck := s.Env.Clock.After(clock.UntilTick(s.Env.Clock.Now(), limitCheckInterval))
 	for {
 		snap := s.Env.Core.Snapshot()
 		s.logDropped(snap)
@@ -106,7 +107,7 @@ func (s *Sender) loop(ctx context.Context, work chan<- queuedMail, done <-chan u
 					s.Env.Propose(ctx, "time limit mails", &state.QueueLimitMail{List: list})
 				}
 			})
-			limitCheck = s.Env.Clock.After(limitCheckInterval)
+			limitCheck = s.Env.Clock.After(clock.UntilTick(s.Env.Clock.Now(), limitCheckInterval))
 		case <-s.changedIfIdle(snap, out != nil):
 		}
 	}

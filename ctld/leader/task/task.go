@@ -91,13 +91,22 @@ func (e *Env) Measure(ctx context.Context, pass func()) {
 // Pass is one pass of a task. previous is the snapshot of the pass before, or nil for the first.
 type Pass func(snap, previous *state.Snapshot)
 
-// Every calls pass after each interval until ctx is canceled. It skips the passes before the cluster
-// has a configuration.
+// Every calls pass at each tick of interval until ctx is canceled; see clock.UntilTick. It skips the passes
+// before the cluster has a configuration.
 func (e *Env) Every(ctx context.Context, interval time.Duration, pass Pass) {
 	var previous *state.Snapshot
-	for e.Sleep(ctx, interval) {
+	for took := time.Duration(0); e.awaitTick(ctx, interval, took); {
+		start := time.Now()
 		previous = e.runPass(ctx, e.Core.Snapshot(), previous, pass)
+		took = time.Since(start)
 	}
+}
+
+// awaitTick rests for as long as the last pass took, up to interval, and then waits for the next tick. It returns
+// false as soon as ctx is canceled.
+func (e *Env) awaitTick(ctx context.Context, interval, took time.Duration) bool {
+	rest := min(took, interval)
+	return e.Sleep(ctx, rest+clock.UntilTick(e.Clock.Now().Add(rest), interval))
 }
 
 // runPass calls pass if the cluster is configured, and returns the next pass's previous snapshot.

@@ -45,9 +45,14 @@ func NewWorkers[K comparable](env *Env, unit string) *Workers[K] {
 
 // Every is like Env.Every. Before it returns, it cancels the workers and waits for them.
 func (w *Workers[K]) Every(ctx context.Context, interval time.Duration, pass Pass) {
-	if w.env.Sleep(ctx, interval) {
-		w.run(ctx, pass, func(*state.Snapshot) { w.env.Sleep(w.ctx, interval) })
+	if !w.env.awaitTick(ctx, interval, 0) {
+		return
 	}
+	start := time.Now()
+	w.run(ctx, pass, func(*state.Snapshot) {
+		w.env.awaitTick(w.ctx, interval, time.Since(start))
+		start = time.Now()
+	})
 }
 
 // OnChange calls pass at once, and again whenever the state has changed or a key has become free,

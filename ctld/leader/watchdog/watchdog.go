@@ -11,6 +11,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
 	"muster/event"
+	"muster/internal/clock"
 	"muster/job"
 	"muster/state"
 )
@@ -32,7 +33,7 @@ type Watchdog struct {
 // Run keeps the alerts up to date until ctx is canceled.
 func (w *Watchdog) Run(ctx context.Context) {
 	var unhealthySince map[string]job.Time
-	for w.Env.Sleep(ctx, checkInterval) {
+	for w.Env.Sleep(ctx, clock.UntilTick(w.Env.Clock.Now(), checkInterval)) {
 		w.Env.Measure(ctx, func() {
 			snap := w.Env.Core.Snapshot()
 			var alerts []event.DaemonAlert

@@ -18,7 +18,6 @@ import (
 	"muster/ctld/store"
 	"muster/ctld/store/peers"
 	"muster/internal/clock"
-	"muster/internal/retry"
 	"muster/state"
 )
 
@@ -41,7 +40,7 @@ func (c *Checker) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-c.Clock.After(retry.Jitter(checkInterval)):
+		case <-c.Clock.After(clock.UntilTick(c.Clock.Now(), checkInterval)):
 		}
 		marks := c.Store.SampleHashes()
 		if len(c.Members.Pool.Names()) == 0 || len(marks) == 0 {

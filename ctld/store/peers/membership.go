@@ -25,7 +25,7 @@ const (
 	// another controller's clock. The sample's error is up to that long.
 	maxClockSampleRTT = 500 * time.Millisecond
 	// memberPollInterval is how often the member list is read. The read is local.
-	memberPollInterval = 200 * time.Millisecond
+	memberPollInterval = 250 * time.Millisecond
 	// maxPromotionLag is how many Raft entries a controller may trail the leader by
 	// and still be promoted to voter.
 	maxPromotionLag = 1000
@@ -110,7 +110,7 @@ func (m *Membership) Watch(ctx context.Context, onChange func()) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.Clock.After(memberPollInterval):
+		case <-m.Clock.After(clock.UntilTick(m.Clock.Now(), memberPollInterval)):
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"muster/api/pb"
+	"muster/internal/clock"
 	"muster/internal/retry"
 )
 
@@ -134,8 +135,6 @@ const (
 // queued, and closes the journal.
 func (j *Journal) Run(ctx context.Context) {
 	defer j.log.close()
-	tick := time.NewTicker(deleteFlushInterval)
-	defer tick.Stop()
 	var last time.Time // end of the last write
 	for {
 		select {
@@ -146,7 +145,7 @@ func (j *Journal) Run(ctx context.Context) {
 				case <-j.flush:
 				}
 			}
-		case <-tick.C:
+		case <-clock.Tick(deleteFlushInterval):
 		case <-ctx.Done():
 			j.commit(ctx, j.takePending())
 			return

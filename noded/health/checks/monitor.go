@@ -15,6 +15,7 @@ import (
 
 	"muster/gres/gpumon"
 	"muster/health"
+	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/internal/refresh"
 	"muster/noded/health/checks/report"
@@ -144,7 +145,9 @@ type periodicProbe struct {
 
 func (m *Monitor) periodicProbes() []*periodicProbe {
 	cfg := &m.cfg
-	every := func(d time.Duration) func() time.Duration { return func() time.Duration { return d } }
+	every := func(d time.Duration) func() time.Duration {
+		return func() time.Duration { return clock.UntilTick(time.Now(), d) }
+	}
 	mountInterval := func() time.Duration {
 		return cfg.Reporter.Config().Checks.MountInterval()
 	}
@@ -224,13 +227,11 @@ func (m *Monitor) Recheck(ctx context.Context) {
 // watch reports the probes that hang, and checks the clock, until ctx is canceled.
 func (m *Monitor) watch(ctx context.Context, probes []*periodicProbe) {
 	watchdog := &source{name: "watchdog", reporter: m.cfg.Reporter}
-	clock := &source{name: "clock", reporter: m.cfg.Reporter}
+	wallClock := &source{name: "clock", reporter: m.cfg.Reporter}
 	started := time.Now()
-	tick := time.NewTicker(watchdogInterval)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-clock.Tick(watchdogInterval):
 		case <-ctx.Done():
 			return
 		}
@@ -249,7 +250,7 @@ func (m *Monitor) watch(ctx context.Context, probes []*periodicProbe) {
 				p.keepAll()
 			}
 		})
-		clock.run(time.Now(), m.clock.probe)
+		wallClock.run(time.Now(), m.clock.probe)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/health"
+	"muster/internal/clock"
 	"muster/noded/health/healthcheck"
 )
 
@@ -94,13 +95,11 @@ func (c *preflightChecker) Check(ctx context.Context, job *preflightJob, req *he
 // Run repeats failed checks, so that their findings clear, until ctx is canceled.
 func (c *preflightChecker) Run(ctx context.Context) {
 	c.update(func() {}) // drops the findings of the previous daemon
-	tick := time.NewTicker(recheckInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-clock.Tick(recheckInterval):
 			c.recheck(ctx, time.Now())
 		}
 	}

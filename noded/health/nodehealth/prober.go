@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api/pb"
+	"muster/internal/clock"
 	"muster/internal/nss"
 	"muster/noded/attempt/launch"
 	"muster/noded/loop"
@@ -184,11 +185,9 @@ func (p *Prober) RequestProbe(l *pb.Launch) {
 
 // Run repeats the checks and starts the probes that are due, until ctx is canceled.
 func (p *Prober) Run(ctx context.Context) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-clock.Tick(checkInterval):
 		case <-ctx.Done():
 			return
 		}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/clock"
 	"muster/internal/dirtree"
 	"muster/internal/owneddir"
 	"muster/internal/progress"
@@ -133,7 +134,7 @@ func (p *Provider) EnforceLimits(ctx context.Context) {
 	var took time.Duration
 	for {
 		select {
-		case <-time.After(max(checkInterval, measureBackoff*took)):
+		case <-time.After(max(clock.UntilTick(time.Now(), checkInterval), measureBackoff*took)):
 		case <-ctx.Done():
 			return
 		}

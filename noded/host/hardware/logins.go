@@ -15,6 +15,7 @@ import (
 
 	"muster/health"
 	"muster/internal/atomicfile"
+	"muster/internal/clock"
 	"muster/internal/hostlist"
 	"muster/noded/host/cgroup"
 )
@@ -33,9 +34,7 @@ const (
 // GuardLogins enforces gres.close_to_logins until ctx is canceled, and passes report the findings each time. The GPUs stay
 // closed afterwards. It runs outside the event loop.
 func (m *Machine) GuardLogins(ctx context.Context, report func([]health.Finding)) {
-	tick := time.NewTicker(loginInterval)
-	defer tick.Stop()
-	for {
+	for range clock.Every(ctx, loginInterval) {
 		apply, failure := m.openToLogins, "cannot open the GPUs to logins again: "
 		if m.saved.Load().GRES.CloseToLogins {
 			apply, failure = m.closeToLogins, "cannot close the GPUs to logins: "
@@ -45,11 +44,6 @@ func (m *Machine) GuardLogins(ctx context.Context, report func([]health.Finding)
 			findings = []health.Finding{{Check: health.CheckOpenLogins, Severity: health.SeverityInfo, Summary: failure + err.Error()}}
 		}
 		report(findings)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 
