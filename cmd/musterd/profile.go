@@ -26,8 +26,8 @@ const (
 )
 
 // profileOnSignal writes profiles for `go tool pprof` to dir each time the process receives
-// SIGUSR2, until ctx is canceled. cpu.pprof, block.pprof and mutex.pprof cover the ten seconds
-// after the signal; heap.pprof and goroutine.pprof are taken at the end.
+// SIGUSR2, until ctx is canceled. heap.pprof is taken at once, after a garbage collection. cpu.pprof,
+// block.pprof and mutex.pprof cover the next ten seconds, and goroutine.pprof is taken at the end.
 func profileOnSignal(ctx context.Context, dir string, log *slog.Logger) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGUSR2)
@@ -38,6 +38,8 @@ func profileOnSignal(ctx context.Context, dir string, log *slog.Logger) {
 			return
 		case <-signals:
 		}
+		runtime.GC() // the profile describes the heap as of the last collection
+		heapErr := writeProfile(filepath.Join(dir, "heap.pprof"), func(f *os.File) error { return pprof.WriteHeapProfile(f) })
 		err := writeProfile(filepath.Join(dir, "cpu.pprof"), func(f *os.File) error {
 			if err := pprof.StartCPUProfile(f); err != nil {
 				return err
@@ -52,12 +54,12 @@ func profileOnSignal(ctx context.Context, dir string, log *slog.Logger) {
 			}
 			return nil
 		})
-		for _, name := range []string{"block", "mutex", "heap", "goroutine"} {
+		for _, name := range []string{"block", "mutex", "goroutine"} {
 			err = errors.Join(err, writeProfile(filepath.Join(dir, name+".pprof"), func(f *os.File) error {
 				return pprof.Lookup(name).WriteTo(f, 0)
 			}))
 		}
-		if err != nil {
+		if err := errors.Join(heapErr, err); err != nil {
 			log.Warn("failed to write profiles", "err", err)
 			continue
 		}

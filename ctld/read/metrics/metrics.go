@@ -8,6 +8,7 @@ package metrics
 import (
 	"maps"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,7 +50,9 @@ type Recorder struct {
 // recovered, and counts the events of the cluster from the time since.
 func New(guard *panics.Guard, since job.Time) *Recorder {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	liveHeap := collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)}
+	registry.MustRegister(collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(liveHeap)))
+	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	factory := promauto.With(registry)
 	buckets := prometheus.ExponentialBuckets(0.0001, 4, 9)
 	r := &Recorder{
