@@ -33,7 +33,7 @@ const (
 )
 
 const (
-	submitters      = 64              // concurrent submissions
+	submitters      = 256             // concurrent submissions
 	maxJoining      = 200             // nodes that register at once
 	jobsPerShape    = 5               // as in schedbench.FullSize
 	quietPeriod     = 5 * time.Second // without a launch, after which the cluster counts as full
@@ -153,27 +153,31 @@ func (b *benchmark) submitMany(ctx context.Context, n int, probe bool) error {
 	return cmp.Or(errs...)
 }
 
-// fillQueue submits jobs until no more start and the requested number is pending.
-func (b *benchmark) fillQueue(ctx context.Context) error {
+// fillQueue submits jobs until no more start and the given number is pending.
+func (b *benchmark) fillQueue(ctx context.Context, size int) error {
 	begin := time.Now()
-	if err := b.submitMany(ctx, probeNodes+probeBacklog, true); err != nil {
-		return fmt.Errorf("submit probe jobs: %w", err)
+	if running, _ := b.recorder.progress(); running == 0 {
+		if err := b.submitMany(ctx, probeNodes+probeBacklog, true); err != nil {
+			return fmt.Errorf("submit probe jobs: %w", err)
+		}
 	}
 	lastSubmit := time.Now()
 	for {
-		pending, err := b.cluster.pendingJobs()
+		var stats api.StatsReply
+		err := invoke(b.cluster, api.MethodStats, &stats)
 		if err != nil {
 			return err
 		}
 		running, lastLaunch := b.recorder.progress()
-		switch missing := b.settings.pending - len(pending); {
+		quiet := min(time.Since(lastLaunch), time.Since(lastSubmit))
+		switch missing := size - int(stats.Jobs.Pending); {
 		case missing > 0:
 			err = b.submitMany(ctx, missing, false)
 			lastSubmit = time.Now()
-		case min(time.Since(lastLaunch), time.Since(lastSubmit)) < quietPeriod:
-			err = sleep(ctx, quietPeriod)
+		case quiet < quietPeriod:
+			err = sleep(ctx, min(quietPeriod-quiet, time.Second))
 		default:
-			fmt.Printf("%d jobs running and %d pending after %.0f s\n", running, len(pending), time.Since(begin).Seconds())
+			fmt.Printf("%d jobs running and %d pending after %.0f s\n", running, stats.Jobs.Pending, time.Since(begin).Seconds())
 			return nil
 		}
 		if err != nil {

@@ -32,6 +32,8 @@ const initialConfig = `[policy]
 order = %q
 def_mem_per_cpu = 2000
 enforce = ["associations", "limits", "qos"]
+[limits]
+max_jobs = 10_000_000
 [priority]
 qos = 1000
 fair_share = 1000
@@ -48,7 +50,7 @@ type cluster struct {
 	dir    string
 	socket string           // of the login agent
 	url    string           // of a controller's HTTP server
-	conn   *grpc.ClientConn // to a controller, as a login host
+	conn   *grpc.ClientConn // to the leader, as a login host
 }
 
 // startCluster starts a development cluster in a temporary directory.
@@ -90,8 +92,8 @@ func (c *cluster) start(s settings) error {
 	return c.dial()
 }
 
-// dial connects to a controller with a login host's certificate. That allows submitting jobs for
-// users who do not exist on this host.
+// dial connects to the leader with a login host's certificate, in place of any earlier connection. That allows
+// submitting jobs for users who do not exist on this host.
 func (c *cluster) dial() error {
 	ca, err := identity.LoadAuthority(filepath.Join(c.dir, "ca"))
 	if err != nil {
@@ -105,12 +107,40 @@ func (c *cluster) dial() error {
 	if err != nil {
 		return err
 	}
-	file, err := conf.Load(filepath.Join(c.dir, "cluster.toml"))
+	leader, err := c.leader()
 	if err != nil {
 		return err
 	}
-	c.conn, err = rpc.NewTransport(id).Dial("127.0.0.1:" + strconv.Itoa(int(file.Controllers[0].Port)))
+	if c.conn != nil {
+		c.conn.Close()
+	}
+	c.conn, err = rpc.NewTransport(id).Dial("127.0.0.1:" + strconv.Itoa(int(leader.Port)))
 	return err
+}
+
+// leader returns the controller that leads.
+func (c *cluster) leader() (conf.Daemon, error) {
+	var ping api.PingReply
+	if err := invoke(c, api.MethodPing, &ping); err != nil {
+		return conf.Daemon{}, err
+	}
+	file, err := conf.Load(filepath.Join(c.dir, "cluster.toml"))
+	if err != nil {
+		return conf.Daemon{}, err
+	}
+	for _, controller := range file.Controllers {
+		if controller.Name == ping.Leader() {
+			return controller, nil
+		}
+	}
+	return conf.Daemon{}, fmt.Errorf("no leader: %s", ping.Summary())
+}
+
+// invoke calls a method without arguments through the login agent.
+func invoke[Reply wire.Message](c *cluster, method api.Method[*api.Empty, Reply], reply Reply) error {
+	client := api.New(c.socket)
+	defer client.Close()
+	return method.Invoke(client, nil, reply)
 }
 
 // stop stops the cluster and removes its files.

@@ -27,14 +27,14 @@ func (b *benchmark) measureHealth(ctx context.Context) error {
 	if err := sleep(ctx, quietPeriod); err != nil {
 		return err
 	}
-	start, _, err := b.cluster.scrape(ctx)
+	start, _, err := scrape(ctx, b.cluster.url)
 	if err != nil {
 		return err
 	}
 	if err := sleep(ctx, healthyPeriod); err != nil {
 		return err
 	}
-	before, _, err := b.cluster.scrape(ctx)
+	before, _, err := scrape(ctx, b.cluster.url)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (b *benchmark) measureHealth(ctx context.Context) error {
 	if err := sleep(ctx, quietPeriod); err != nil { // an election may lag behind its cause
 		return err
 	}
-	after, took, err := b.cluster.scrape(ctx)
+	after, took, err := scrape(ctx, b.cluster.url)
 	if err != nil {
 		return err
 	}
@@ -69,10 +69,10 @@ func (b *benchmark) measureHealth(ctx context.Context) error {
 	return nil
 }
 
-// scrape fetches the metrics of a controller. It returns the sum of each metric over its labels, and
+// scrape fetches the metrics of the controller at url. It returns the sum of each metric over its labels, and
 // the time that the request took.
-func (c *cluster) scrape(ctx context.Context) (map[string]float64, time.Duration, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url+"/metrics", nil)
+func scrape(ctx context.Context, url string) (map[string]float64, time.Duration, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url+"/metrics", nil)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -7,6 +7,7 @@
 // and the run time of muster why.
 // With -faults, it measures the cost of health monitoring and the response to a storm of faults.
 // With -web, it measures the web UI and its effect on scheduling.
+// With -curve, it measures how commands, memory, snapshots and outages grow with the queue.
 //
 // docs/internals/benchmarks.md defines the measurements. Run it with make bench-live.
 package main
@@ -19,6 +20,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -30,6 +32,7 @@ type settings struct {
 	controllers int
 	nodes       int
 	pending     int
+	curve       []int // ascending numbers of pending jobs
 	endsPerSec  float64
 	duration    time.Duration
 	order       string
@@ -47,6 +50,7 @@ func main() {
 	flag.IntVar(&s.controllers, "controllers", 1, "number of controllers")
 	flag.IntVar(&s.nodes, "nodes", 10_000, "number of simulated nodes, a multiple of 100")
 	flag.IntVar(&s.pending, "pending", 100_000, "number of pending jobs")
+	flag.Func("curve", "instead of -pending, grow the queue through these comma-separated sizes, and print a table row for each", s.setCurve)
 	flag.Float64Var(&s.endsPerSec, "ends", 20, "jobs that end per second, half of them probe jobs")
 	flag.DurationVar(&s.duration, "for", 2*time.Minute, "how long to measure starts")
 	flag.StringVar(&s.order, "order", "balanced", "queue order: balanced or slurm")
@@ -65,9 +69,28 @@ func main() {
 	}
 }
 
+// setCurve parses the value of -curve.
+func (s *settings) setCurve(list string) error {
+	for item := range strings.SplitSeq(list, ",") {
+		size, err := strconv.Atoi(item)
+		if err != nil {
+			return err
+		}
+		s.curve = append(s.curve, size)
+	}
+	slices.Sort(s.curve)
+	return nil
+}
+
 func run(ctx context.Context, s settings) (err error) {
 	if s.nodes < 100 || s.nodes%100 != 0 {
 		return fmt.Errorf("-nodes %d: want a multiple of 100", s.nodes)
+	}
+	if len(s.curve) > 0 {
+		if os.Getuid() != 0 {
+			return errors.New("-curve needs root, who submits jobs and takes backups")
+		}
+		s.pending = slices.Max(s.curve)
 	}
 	if s.pending < 1 || s.endsPerSec <= 0 {
 		return errors.New("-pending and -ends must be positive")
@@ -91,7 +114,11 @@ func run(ctx context.Context, s settings) (err error) {
 	if s.faults > 0 {
 		return b.measureHealth(ctx)
 	}
-	if err := b.fillQueue(ctx); err != nil {
+	if len(s.curve) > 0 {
+		defer printLoad("after")
+		return b.measureCurve(ctx)
+	}
+	if err := b.fillQueue(ctx, s.pending); err != nil {
 		return err
 	}
 	if s.web {
@@ -140,9 +167,13 @@ func summarize(samples []time.Duration) string {
 	if len(samples) == 0 {
 		return "no samples"
 	}
-	sorted := slices.Sorted(slices.Values(samples))
-	percentile := func(p int) int64 { return sorted[(len(sorted)*p+99)/100-1].Milliseconds() }
-	return fmt.Sprintf("%d samples, p50 %d ms, p99 %d ms, max %d ms", len(sorted), percentile(50), percentile(99), percentile(100))
+	ms := func(p int) int64 { return percentile(samples, p).Milliseconds() }
+	return fmt.Sprintf("%d samples, p50 %d ms, p99 %d ms, max %d ms", len(samples), ms(50), ms(99), ms(100))
+}
+
+// percentile returns the smallest sample that p percent of them do not exceed. There must be at least one.
+func percentile(samples []time.Duration, p int) time.Duration {
+	return slices.Sorted(slices.Values(samples))[(len(samples)*p+99)/100-1]
 }
 
 // sleep waits for d, or returns ctx's error if it is canceled first.

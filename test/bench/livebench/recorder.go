@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -101,6 +102,16 @@ func (r *recorder) waits(now time.Time) (probes, others []time.Duration) {
 		others = append(others, wait)
 	}
 	return probes, others
+}
+
+// checkProbesRun returns an error while a probe node waits for its next job.
+func (r *recorder) checkProbesRun() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if idle := probeNodes - len(r.probes); idle > 0 {
+		return fmt.Errorf("%d probe nodes have no job", idle)
+	}
+	return nil
 }
 
 // resetWaits forgets the waits that have been recorded or have begun.

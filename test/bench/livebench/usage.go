@@ -45,7 +45,7 @@ func newUsageMeter(dir string) (*usageMeter, error) {
 		}
 		m.controllers = append(m.controllers, meteredController{
 			name:     args[nameAt],
-			dataDir:  filepath.Join(dir, "ctld", args[nameAt]),
+			dataDir:  args[slices.Index(args, "--data")+1],
 			process:  process,
 			startCPU: stat.CPUTime(),
 		})
