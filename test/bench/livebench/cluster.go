@@ -140,6 +140,7 @@ func (c *cluster) leader() (conf.Daemon, error) {
 func invoke[Reply wire.Message](c *cluster, method api.Method[*api.Empty, Reply], reply Reply) error {
 	client := api.New(c.socket)
 	defer client.Close()
+	client.SetTimeout(eventTimeout)
 	return method.Invoke(client, nil, reply)
 }
 
