@@ -44,6 +44,9 @@ type AccountingListQuery struct {
 	To        job.Time `wire:"3"`
 	Deleted   bool     `wire:"4"` // include deleted accounts, users, associations and QOS
 	OwnLimits bool     `wire:"5"` // associations have only the settings that they do not inherit
+	// Jobs and Users, which has names, select the jobs of ListPriorities. An empty list selects all.
+	Jobs  []JobRef `wire:"6"`
+	Users []string `wire:"7"`
 }
 
 // AccountingList holds the requested parts of the accounting data, all from one snapshot and
@@ -62,7 +65,8 @@ type AccountingList struct {
 	Shares        []ShareRecord       `wire:"11"` // in tree order
 	Quotas        []QuotaRecord       `wire:"12"` // in tree order, then by TRES
 	QuotaJobs     []QuotaJobRecord    `wire:"30"` // in tree order, then by ID
-	Priorities    []PriorityRecord    `wire:"13"`
+	Priorities    []PriorityRecord    `wire:"13"` // by descending priority of the job
+	HasPriorities bool                `wire:"31"` // whether there would be any without the query's Jobs and Users
 	Weights       partition.Priority  `wire:"14"`
 	Manager       AssocManager        `wire:"15"`
 	Transactions  []TransactionRecord `wire:"16"` // oldest first

@@ -72,6 +72,7 @@ func (a *AccountingList) Code(coder *wire.Coder) {
 	wire.Slice(coder, 17, &a.Events)
 	wire.Slice(coder, 18, &a.Reservations)
 	wire.Slice(coder, 30, &a.QuotaJobs)
+	coder.Bool(31, &a.HasPriorities)
 	wire.Slice(coder, 255, &a.Resources)
 	wire.Slice(coder, 256, &a.ImportedUsage)
 	wire.Int(coder, 257, &a.UsageAt)
@@ -85,6 +86,8 @@ func (a *AccountingListQuery) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &a.To)
 	coder.Bool(4, &a.Deleted)
 	coder.Bool(5, &a.OwnLimits)
+	wire.Slice(coder, 6, &a.Jobs)
+	wire.Texts(coder, 7, &a.Users)
 }
 
 // Code implements wire.Message.

@@ -224,11 +224,14 @@ func Sprio(in *cli.Invocation) int {
 			in.Errorf("Invalid user: %s\n", u)
 		}
 	}
+	var jobs []api.JobRef
 	for _, j := range o.jobs {
-		if _, err := slurm.ParseJobRefs(j); err != nil {
+		refs, err := slurm.ParseJobRefs(j)
+		if err != nil {
 			in.Errorf("%v", err)
 			return 1
 		}
+		jobs = append(jobs, refs...)
 	}
 	if len(rest) > 0 {
 		in.Errorf("Unrecognized option: %s", rest[0])
@@ -257,12 +260,12 @@ func Sprio(in *cli.Invocation) int {
 	if o.verbose > 0 {
 		printSettings(in, o.settings())
 	}
-	return o.list(in)
+	return o.list(in, jobs)
 }
 
 // list prints the factor weights or the pending jobs and returns the exit code.
-func (o *sprioOptions) list(in *cli.Invocation) int {
-	q := api.AccountingListQuery{Kinds: api.ListWeights}
+func (o *sprioOptions) list(in *cli.Invocation, jobs []api.JobRef) int {
+	q := api.AccountingListQuery{Kinds: api.ListWeights, Jobs: jobs, Users: resolveUserNames(o.users)}
 	if !o.weights {
 		q.Kinds |= api.ListPriorities
 	}
@@ -286,38 +289,16 @@ func (o *sprioOptions) list(in *cli.Invocation) int {
 	if o.weights {
 		return printPriorities(in, text, o.noHeader, 1, func(_ int, letter byte) string { return weightText(&list.Weights, letter) })
 	}
-	if len(o.jobs) > 0 && len(list.Priorities) == 0 {
+	if len(o.jobs) > 0 && !list.HasPriorities {
 		fmt.Fprintln(in.Stdout, "Unable to find jobs matching user/id(s) specified")
 		return 0
 	}
-	users := resolveUserNames(o.users)
-	records := slices.DeleteFunc(filterPriorityJobs(list.Priorities, o.jobs), func(r api.PriorityRecord) bool {
-		return !cli.Selects(users, r.User) || !cli.Selects(o.partitions, r.Partition)
-	})
+	records := slices.DeleteFunc(list.Priorities, func(r api.PriorityRecord) bool { return !cli.Selects(o.partitions, r.Partition) })
 	if bad, ok := sortPriorities(records, o.sort); !ok {
 		in.Errorf("Invalid sort specification: %c", bad)
 		return 1
 	}
 	return printPriorities(in, text, o.noHeader, len(records), func(i int, letter byte) string { return priorityText(&records[i], list.Cluster, letter) })
-}
-
-// filterPriorityJobs keeps the records of the given jobs, arrays, tasks and SLUIDs, or all if jobs
-// is empty.
-func filterPriorityJobs(records []api.PriorityRecord, jobs []string) []api.PriorityRecord {
-	if len(jobs) == 0 {
-		return records
-	}
-	wanted := map[api.JobRef]bool{}
-	for _, text := range jobs {
-		refs, _ := slurm.ParseJobRefs(text) // Sprio has validated the list
-		for _, ref := range refs {
-			wanted[ref] = true
-		}
-	}
-	return slices.DeleteFunc(records, func(r api.PriorityRecord) bool {
-		j := r.Job
-		return !wanted[api.JobRef{ID: j.ID}] && !wanted[api.JobRef{ID: j.ID, HasTask: j.HasTask, Task: j.Task}] && !wanted[api.JobRef{SLUID: j.SLUID}]
-	})
 }
 
 // resolveUserNames returns users with numeric IDs replaced by login names.

@@ -13,10 +13,6 @@ import (
 	"muster/ctld/read/readmodel"
 	"muster/gres"
 	"muster/internal/hostlist"
-	"muster/job"
-	"muster/partition"
-	"muster/sched/feed"
-	"muster/sched/priority"
 	"muster/slurm"
 	"muster/slurm/dumpfile"
 	"muster/state"
@@ -53,10 +49,15 @@ func listAccountingRecords(ctx context.Context, core service.Core, r *service.Re
 	if err := t.history(ctx); err != nil {
 		return err
 	}
-	transactions, jobs := t.out.Transactions, t.out.QuotaJobs
-	t.out.Transactions, t.out.QuotaJobs = nil, nil
+	transactions, jobs, priorities := t.out.Transactions, t.out.QuotaJobs, t.out.Priorities
+	t.out.Transactions, t.out.QuotaJobs, t.out.Priorities = nil, nil, nil
 	if err := send(&t.out); err != nil {
 		return err
+	}
+	for part := range slices.Chunk(priorities, priorityChunk) {
+		if err := send(&api.AccountingList{Priorities: part}); err != nil {
+			return err
+		}
 	}
 	for part := range slices.Chunk(jobs, api.RecordsPerChunk(api.JobStanding)) {
 		if err := send(&api.AccountingList{QuotaJobs: part}); err != nil {
@@ -360,54 +361,6 @@ func nonzeroTRES(names []string, amount func(name string) uint64) (list accounti
 		}
 	}
 	return list
-}
-
-// priorities lists the priority factors of the eligible pending jobs that the caller may see, one
-// record per job and partition.
-func (t *registryLister) priorities() {
-	ranker := service.NewRanker(t.snap)
-	if ranker == nil {
-		return
-	}
-	now := max(t.core.Now(), t.snap.Now())
-	visibility := t.request.Visibility(t.snap, "jobs")
-	shortness := feed.NewShortness(t.snap)
-	turns := feed.NewTurns(t.snap)
-	for j := range t.snap.PendingJobs() {
-		eligible := j.Times.Eligible != 0 && j.Times.Eligible <= now
-		if !visibility.CanSeeJob(j) || j.Hold.IsHeld() || !eligible {
-			continue
-		}
-		for _, name := range j.Request.Partitions {
-			record := priorityRecord(j, name, ranker.Breakdown(j, name, t.snap.UsageAt()), ranker.Weights)
-			if factor, ok := shortness.Factor(j, name, now); ok {
-				record.ShortnessFactor = priorityTerm(factor, t.snap.Cluster().Policy.ShortnessWeight())
-			}
-			record.Turn = turns.Of(j, name)
-			t.out.Priorities = append(t.out.Priorities, record)
-		}
-	}
-}
-
-func priorityRecord(j *job.Job, partitionName string, rank priority.Rank, w *partition.Priority) api.PriorityRecord {
-	f := rank.Factors
-	record := api.PriorityRecord{
-		Job: api.JobRef{ID: j.ID, SLUID: j.SLUID}, Partition: partitionName, User: j.Owner.User, Account: j.Account, QOS: j.QOS,
-		Priority: rank.Priority, Site: j.Request.SitePriority, Nice: j.Request.Nice,
-		AgeFactor: priorityTerm(f.Age, w.Age), AssocFactor: priorityTerm(f.Assoc, w.Assoc), FairShareFactor: priorityTerm(f.FairShare, w.FairShare),
-		JobSizeFactor: priorityTerm(f.JobSize, w.JobSize), PartitionFactor: priorityTerm(f.Partition, w.Partition), QOSFactor: priorityTerm(f.QOS, w.QOS),
-	}
-	if j.Array.JobID != 0 && j.Array.Task != job.NoTask {
-		record.Job = api.JobRef{ID: j.Array.JobID, HasTask: true, Task: j.Array.Task, SLUID: j.SLUID}
-	}
-	for _, p := range rank.TRES {
-		record.TRESFactors = append(record.TRESFactors, api.TRESFactor{Name: p.Name, Points: (p.Thousandths() + 500) / 1000, Hundredths: p.Hundredths()})
-	}
-	return record
-}
-
-func priorityTerm(factor uint64, weight uint32) api.PriorityFactor {
-	return api.PriorityFactor{Points: priority.Points(factor, weight), Normalized: api.NewRatio(float64(factor) / float64(priority.One))}
 }
 
 func (t *registryLister) weights() {
