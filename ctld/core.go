@@ -67,6 +67,9 @@ func (c *Controller) Ledger() service.Ledger { return c.ledger }
 // Diagnosis implements service.Core.
 func (c *Controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
 
+// JobsKeepingDevices implements service.Core.
+func (c *Controller) JobsKeepingDevices() []job.ID { return c.diagnoses.KeepingDevices() }
+
 // Explain implements service.Core.
 func (c *Controller) Explain(ctx context.Context, asker uint32, id job.ID) (*explain.Explanation, bool, error) {
 	defer flowcontrol.Yield(ctx)()

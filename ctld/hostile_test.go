@@ -276,6 +276,7 @@ func TestHostile_WaitingRPCsAreChargedToTheirUser(t *testing.T) {
 type idleCore struct{ *handlertest.Core }
 
 func (idleCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (idleCore) JobsKeepingDevices() []job.ID             { return nil }
 func (idleCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
 
 func TestHostile_MaxTaskIndexUsesLittleMemory(t *testing.T) {

@@ -1,38 +1,21 @@
 package state
 
-import (
-	"testing"
-	"time"
+import "testing"
 
-	"muster/job"
-)
-
-// Looking up thousands of SLUIDs takes two scans of the job table, not one per lookup.
-func TestSLUIDFinder_ManyLookups(t *testing.T) {
-	if testing.Short() {
-		t.Skip("measures time, which the race detector distorts")
-	}
+func TestJobBySLUID_ScansNothing(t *testing.T) {
 	h := newHarness(t)
-	const jobs, rounds = 5_000, 50
-	ids := map[uint64]job.ID{}
-	for range jobs {
-		id := h.submit(func(n *NewJob) { n.Hold = job.HeldByUser })
-		ids[h.job(id).SLUID] = id
-	}
-	snap := h.m.Snapshot()
-	begun := time.Now()
-	var s SLUIDFinder
-	for range rounds {
-		for sluid, id := range ids {
-			if j := s.Job(snap, sluid); j == nil || j.ID != id {
-				t.Fatalf("SLUID %d resolved to %v, want job %d", sluid, j, id)
-			}
+	h.submit(nil)
+	id := h.submit(nil)
+	for _, snap := range []*Snapshot{h.m.Snapshot(), restoredCopy(t, h.m.Snapshot()).Snapshot()} {
+		before := snap.ScannedRecords()
+		if j := snap.JobBySLUID(h.job(id).SLUID); j == nil || j.ID != id {
+			t.Errorf("found %v, want job %d", j, id)
 		}
-	}
-	if j := s.Job(snap, 1<<60); j != nil {
-		t.Errorf("unknown SLUID resolved to job %d", j.ID)
-	}
-	if took := time.Since(begun); took > 2*time.Second {
-		t.Errorf("%d lookups among %d jobs took %s", rounds*jobs, jobs, took)
+		if j := snap.JobBySLUID(1 << 60); j != nil {
+			t.Errorf("an unknown SLUID names job %d", j.ID)
+		}
+		if scanned := snap.ScannedRecords() - before; scanned != 0 {
+			t.Errorf("scanned %d records", scanned)
+		}
 	}
 }

@@ -94,39 +94,17 @@ func (s *Snapshot) Job(id job.ID) *job.Job {
 	return nil
 }
 
-// SLUIDFinder looks up jobs by SLUID for the duration of one RPC. There is no SLUID index: the
-// first lookup scans the job table and the second builds a map, so any number of lookups costs at
-// most two scans. The zero value is ready to use.
-type SLUIDFinder struct {
-	scanned bool
-	all     map[uint64]*job.Job // built on the second lookup
+// JobBySLUID returns the job that has the given SLUID or RecordSLUID, or nil if there is none.
+func (s *Snapshot) JobBySLUID(sluid uint64) *job.Job {
+	for k := range s.keysEqual(bySLUID, sluid) {
+		return s.Job(k.jobID())
+	}
+	return nil
 }
 
-// Job returns the job with the given SLUID, or nil if there is none. Every call must pass the same
-// snapshot.
-func (f *SLUIDFinder) Job(r *Snapshot, id uint64) *job.Job {
-	if !f.scanned {
-		f.scanned = true
-		for j := range r.Jobs() {
-			if j.SLUID == id || j.RecordSLUID() == id {
-				return j
-			}
-		}
-		return nil
-	}
-	if f.all == nil {
-		f.all = map[uint64]*job.Job{}
-		for j := range r.Jobs() {
-			f.all[j.SLUID] = j
-			f.all[j.RecordSLUID()] = j
-		}
-	}
-	return f.all[id]
-}
-
-// ScannedRecords returns the total length of the lists that were requested from Jobs, PendingJobs, AllocatedJobs
-// and Nodes, and from DiffJobs and DiffNodes without an old snapshot, by any reader of any snapshot of this Machine. It
-// measures work that grows with the cluster, and is not part of the state.
+// ScannedRecords returns the total length of the lists that were requested from Jobs, Candidates, JobsByUser,
+// PendingJobs, AllocatedJobs and Nodes, and from DiffJobs and DiffNodes without an old snapshot, by any reader of any snapshot of
+// this Machine. It measures work that grows with the cluster, and is not part of the state.
 func (s *Snapshot) ScannedRecords() uint64 { return s.scanned.Load() }
 
 func (s *Snapshot) countScan(records int) { s.scanned.Add(uint64(records)) }
@@ -244,7 +222,8 @@ func (s *Snapshot) SearchWork(id job.ID, tasks *taskset.Set) int {
 
 // JobsByUser yields a user's job records in ascending ID order.
 func (s *Snapshot) JobsByUser(uid uint32) iter.Seq[*job.Job] {
-	return s.jobsForKeys(s.keysEqual(byUser, uint64(uid)))
+	ids, _ := s.lookUpIDs([]indexLookup{{byUser, uint64(uid)}}, s.JobCount())
+	return s.jobsWithIDs(ids)
 }
 
 // JobsByName yields the job records of all users that have the given name, unfinished jobs first.
@@ -258,6 +237,11 @@ func (s *Snapshot) JobsByName(name string) iter.Seq[*job.Job] {
 			}
 		}
 	}
+}
+
+// JobsWithIncidents yields the jobs that have CurrentIncidents, in ascending ID order.
+func (s *Snapshot) JobsWithIncidents() iter.Seq[*job.Job] {
+	return s.jobsForKeys(s.keysEqual(byIncident, 0))
 }
 
 // PendingJobs yields the pending jobs by descending priority, then ascending ID.

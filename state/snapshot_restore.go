@@ -148,7 +148,7 @@ func (s *restorer) loadHeader(b []byte) error {
 	w.hash = s.head.hash
 	w.counters = s.head.counts
 	w.order = s.head.order
-	for _, k := range [...]indexKind{byUser, byName, byFinish} { // these indices contain most jobs
+	for _, k := range [...]indexKind{byUser, byUserName, byName, bySLUID, byFinish} { // these indices contain most jobs
 		s.entries[k] = make([]indexKey, 0, min(s.head.jobs, maxPreallocKeys))
 	}
 	return nil

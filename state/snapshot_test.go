@@ -156,7 +156,9 @@ func TestSnapshot_IsImmutable(t *testing.T) {
 	if !bytes.Equal(before, encodeSnapshot(t, old)) {
 		t.Error("published snapshot was modified")
 	}
-	checkSameSnapshots(t, mustRestore(t, before).Snapshot(), old)
+	restored := mustRestore(t, before).Snapshot()
+	restored.quotas = old.quotas // by design, these follow the last command
+	checkSameSnapshots(t, restored, old)
 }
 
 // checkSameSnapshots compares the stored and the derived data of two snapshots.

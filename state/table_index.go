@@ -29,17 +29,21 @@ func (k indexKey) compare(o indexKey) int {
 type indexKind int
 
 const (
-	byUser      indexKind = iota // a: UID; b: job ID
-	byName                       // a: name hash, with the lowest bit set if terminal; b: UID, job ID
-	byArray                      // a: array ID; b: task index, job ID
-	byQueue                      // pending jobs; a: inverted priority; b: job ID
-	byNode                       // unreleased shares; a: node ID; b: job ID
-	byAllocated                  // active jobs and jobs with unreleased shares; a: job ID
-	byLimit                      // jobs whose time limit runs; a: its end; b: job ID
-	byFinish                     // purgeable jobs; a: end time; b: job ID
-	byDepend                     // a: slotKey or singletonKey; b: ID of the dependent job
-	byDue                        // pending jobs; a: nextDueTime; b: job ID
-	byRecovery                   // recovering jobs; a: start of the recovery; b: job ID
+	byUser       indexKind = iota // a: UID; b: job ID
+	byName                        // a: name hash, with the lowest bit set if terminal; b: UID, job ID
+	byArray                       // a: array ID; b: task index, job ID
+	byQueue                       // pending jobs; a: inverted priority; b: job ID
+	byNode                        // unreleased shares; a: node ID; b: job ID
+	byAllocated                   // active jobs and jobs with unreleased shares; a: job ID
+	byLimit                       // jobs whose time limit runs; a: its end; b: job ID
+	byFinish                      // purgeable jobs; a: end time; b: job ID
+	byDepend                      // a: slotKey or singletonKey; b: ID of the dependent job
+	byDue                         // pending jobs; a: nextDueTime; b: job ID
+	byRecovery                    // recovering jobs; a: start of the recovery; b: job ID
+	byUserName                    // a: hash of the owner's name; b: job ID
+	bySLUID                       // a: SLUID or ResizedSLUID; b: job ID
+	byNotPending                  // jobs in any other state; b: job ID
+	byIncident                    // jobs with current incidents; b: job ID
 	indexCount
 )
 
@@ -176,6 +180,17 @@ func appendEntries(dst []indexEntry, j *job.Job) []indexEntry {
 	if j.IsRecovering() {
 		add(byRecovery, uint64(j.DisturbedAt()), id)
 	}
+	add(byUserName, stringHash(j.Owner.User), id)
+	add(bySLUID, j.SLUID, id)
+	if j.ResizedSLUID != 0 { // it was assigned later, so it is greater
+		add(bySLUID, j.ResizedSLUID, id)
+	}
+	if j.State != job.Pending {
+		add(byNotPending, 0, id)
+	}
+	if len(j.CurrentIncidents()) > 0 {
+		add(byIncident, 0, id)
+	}
 	return dst
 }
 
@@ -215,14 +230,18 @@ func sortEntries(list []indexEntry) {
 	}
 }
 
-// nameHash returns the FNV-1a hash of a job name, with the lowest bit replaced by terminal.
-// Callers resolve collisions by comparing the names in the records.
-func nameHash(name string, terminal bool) uint64 {
+// stringHash returns the FNV-1a hash of s. Callers resolve collisions by comparing the strings in the records.
+func stringHash(s string) uint64 {
 	h := uint64(14695981039346656037)
-	for i := range len(name) {
-		h = (h ^ uint64(name[i])) * 1099511628211
+	for i := range len(s) {
+		h = (h ^ uint64(s[i])) * 1099511628211
 	}
-	h &^= 1
+	return h
+}
+
+// nameHash returns the hash of a job name, with the lowest bit replaced by terminal.
+func nameHash(name string, terminal bool) uint64 {
+	h := stringHash(name) &^ 1
 	if terminal {
 		h |= 1
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // smallItemBytes is the size up to which an owner, a request or a blob is not charged to a quota.
-// limits.max_jobs bounds the total of such items, and ordinary jobs then cost no bookkeeping.
+// limits.max_jobs bounds the total of such items, and ordinary jobs then need only be counted.
 const smallItemBytes = 2 << 10
 
 // isLarge reports whether an owner, a request or a blob of the given size is charged to a quota.
@@ -19,11 +19,13 @@ func isLarge(size int) bool { return size > smallItemBytes }
 type quotaUsage struct {
 	records int64 // owners, requests and steps; see limits.max_user_records
 	blobs   int64 // scripts and environments; see limits.max_user_scripts
+	rows    int64 // not bytes, but the number of job table and outbox rows; see StoresMoreThan
 }
 
 func (u *quotaUsage) add(other quotaUsage, sign int64) {
 	u.records += sign * other.records
 	u.blobs += sign * other.blobs
+	u.rows += sign * other.rows
 }
 
 // quotaItem is a large owner, request or blob of one user. It is charged once, however many of the
@@ -64,7 +66,7 @@ func appendItems(dst []quotaItem, o *ownerRow, q *requestRow) []quotaItem {
 
 // addRow charges a row to its owner if sign is 1, and refunds it if sign is -1.
 func (t *quotaTable) addRow(r *jobRow, sign int) {
-	t.addSteps(r.owner.UID, int64(sign)*int64(r.Attempt.StepBytes))
+	t.charge(r.owner.UID, quotaUsage{records: int64(r.Attempt.StepBytes), rows: 1}, int64(sign))
 	var buf [4]quotaItem
 	for _, item := range appendItems(buf[:0], r.owner, r.request) {
 		t.addItem(item, sign)
@@ -88,12 +90,15 @@ func (t *quotaTable) addItem(item quotaItem, sign int) {
 
 // addSteps charges a user for steps. A negative number of bytes is a refund.
 func (t *quotaTable) addSteps(uid uint32, bytes int64) {
-	if bytes == 0 {
-		return
+	if bytes != 0 {
+		t.charge(uid, quotaUsage{records: bytes}, 1)
 	}
+}
+
+func (t *quotaTable) charge(uid uint32, cost quotaUsage, sign int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.chargeLocked(uid, quotaUsage{records: bytes}, 1)
+	t.chargeLocked(uid, cost, sign)
 }
 
 func (t *quotaTable) chargeLocked(uid uint32, cost quotaUsage, sign int64) {
@@ -160,7 +165,7 @@ const endedDivisor = 4
 func (s *Snapshot) StoresMoreThan(uid uint32, bytes int64) bool {
 	used := s.quotas.usage(uid)
 	total := used.records + used.blobs
-	if total+int64(s.JobCount())*smallItemBytes <= bytes {
+	if total+used.rows*smallItemBytes <= bytes {
 		return false
 	}
 	var ended int64

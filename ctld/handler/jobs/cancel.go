@@ -71,7 +71,9 @@ func (target cancelTarget) isRunning() bool {
 func (c *canceller) selectTargets() error {
 	f := c.r.NewJobFinder(c.snap)
 	if len(c.req.Jobs) == 0 {
-		for j := range c.snap.Jobs() {
+		sparesPending := len(c.req.Nodes) > 0 || len(c.req.States) > 0 && !c.filter.states[job.Pending]
+		scope := state.JobScope{Users: c.req.Users, Names: c.req.Names, NotPending: sparesPending}
+		for j := range f.Visibility.Candidates(c.snap, scope) {
 			j = j.AsPending()
 			if !j.HasOutcome() && f.Visibility.CanSeeJob(j) && c.filter.matches(j) {
 				c.add(service.JobTarget{Name: service.JobDisplayID(j), Records: []*job.Job{j}, State: service.TargetOfRecord(j)}, nil)

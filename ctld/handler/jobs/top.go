@@ -63,26 +63,18 @@ func (c *controlCall) buildTop() (*state.Reprioritize, *api.Error) {
 	}
 	snap := c.finder.Snapshot
 	groups := map[peerKey][]rankedJob{}
+	owners := map[uint32]bool{}
 	for id := range positions {
 		groups[peerKeyFor(snap.Job(id))] = nil
+		owners[snap.Job(id).Owner.UID] = true
 	}
 	rank := c.rankFunc()
-	add := func(j *job.Job) {
-		if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == nil {
-			groups[peerKeyFor(j)] = append(group, rank(j))
-		}
-	}
-	for j := range snap.PendingJobs() {
-		add(j)
-	}
-	for j := range snap.AllocatedJobs() {
-		if j.IsRequeuing() && positions[j.ID] == 0 {
-			add(j.AsPending())
-		}
-	}
-	for id := range positions { // a requeuing job may have released its nodes already
-		if j := snap.Job(id); j.IsRequeuing() {
-			add(j.AsPending())
+	for uid := range owners {
+		for j := range snap.JobsByUser(uid) {
+			j = j.AsPending()
+			if group, ok := groups[peerKeyFor(j)]; ok && immovableReason(j) == nil {
+				groups[peerKeyFor(j)] = append(group, rank(j))
+			}
 		}
 	}
 	cmd := &state.Reprioritize{}

@@ -25,7 +25,7 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request, q *api
 	if len(q.Jobs) > 0 {
 		return sendByID(snap, s, f, q)
 	}
-	for j := range candidates(snap, q) {
+	for j := range f.CandidatesInState(snap) {
 		if !f.InState(j) || !f.Match(j) {
 			continue
 		}
@@ -34,15 +34,6 @@ func listJobs(ctx context.Context, core service.Core, r *service.Request, q *api
 		}
 	}
 	return s.close()
-}
-
-// candidates returns the jobs to filter for a query without job IDs, using the name index if
-// possible.
-func candidates(snap *state.Snapshot, q *api.JobQuery) func(func(*job.Job) bool) {
-	if len(q.Names) == 1 {
-		return snap.JobsByName(q.Names[0])
-	}
-	return snap.Jobs()
 }
 
 // sendByID serves a query for specific job IDs. As in Slurm, a single unknown ID is an error,

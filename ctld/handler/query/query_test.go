@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -58,6 +59,7 @@ func (c *fakeCore) Counters() service.Counters                             { ret
 func (c *fakeCore) Controllers() []service.Controller {
 	return []service.Controller{{Name: "c1", Leader: true, Up: true}}
 }
+func (c *fakeCore) JobsKeepingDevices() []job.ID { return slices.Sorted(maps.Keys(c.diagnoses)) }
 func (c *fakeCore) Diagnosis(id job.ID) (v sched.Diagnosis, ok bool) {
 	v, ok = c.diagnoses[id]
 	return

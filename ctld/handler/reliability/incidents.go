@@ -122,7 +122,7 @@ func loadIncidents(ctx context.Context, ledger service.Ledger, snap *state.Snaps
 	if err := ledger.Incidents(ctx, since, add); err != nil {
 		return nil, err
 	}
-	for j := range snap.Jobs() {
+	for j := range snap.JobsWithIncidents() {
 		current := j.CurrentIncidents()
 		for i := range current {
 			add(&current[i])

@@ -98,6 +98,8 @@ var ErrUnfinished = errors.New("the analysis of the job has not finished")
 type Scheduler interface {
 	// Diagnosis returns the scheduler's latest pending reason for a job, if it has one.
 	Diagnosis(id job.ID) (sched.Diagnosis, bool)
+	// JobsKeepingDevices returns the jobs whose diagnosis has Kept, in ascending ID order.
+	JobsKeepingDevices() []job.ID
 	// Explain reports why a job is pending and what would let it start, or false if the job is not
 	// pending. asker is the caller's UID. The result is shared. If the analysis takes too long, Explain returns
 	// ErrUnfinished, and a later call gets the result.

@@ -44,7 +44,6 @@ type JobFinder struct {
 	Work     int
 	// Visibility hides jobs, which are then treated as if they did not exist.
 	Visibility Visibility
-	sluids     state.SLUIDFinder
 }
 
 // charge adds to Work and returns ErrTooMuchWork if that exceeds the limit.
@@ -217,7 +216,7 @@ func (f *JobFinder) Find(text string) (JobTarget, error) {
 	t := JobTarget{Name: text, State: state.Target{Job: n.ID, Tasks: n.Tasks}, named: n.Tasks}
 	switch {
 	case n.SLUID != 0:
-		if j := f.sluids.Job(snap, n.SLUID); j != nil {
+		if j := snap.JobBySLUID(n.SLUID); j != nil {
 			t.Records = []*job.Job{j}
 			t.State = TargetOfRecord(j)
 		}

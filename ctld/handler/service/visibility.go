@@ -1,6 +1,7 @@
 package service
 
 import (
+	"iter"
 	"slices"
 
 	"muster/job"
@@ -64,6 +65,14 @@ func (v Visibility) CanSeeJob(j *job.Job) bool {
 // CanSeeJobOf reports whether a job of the given user in the given account is visible.
 func (v Visibility) CanSeeJobOf(uid uint32, account string) bool {
 	return !v.private || uid == v.uid || v.accounts[account]
+}
+
+// Candidates is like snap.Candidates, and may also leave out the jobs that are hidden.
+func (v Visibility) Candidates(snap *state.Snapshot, scope state.JobScope) iter.Seq[*job.Job] {
+	if seesOnlyOwn := v.private && v.accounts == nil && v.node == nil; seesOnlyOwn {
+		scope.Users = state.UserScope(v.uid).Users
+	}
+	return snap.Candidates(scope)
 }
 
 // CanSeeJobs reports whether all the given records are visible.

@@ -204,10 +204,11 @@ func liveCandidates(snap *state.Snapshot, filter *jobFilter) iter.Seq[*job.Job] 
 	if array := filter.listedArray(); array != 0 {
 		return snap.ArrayJobs(array)
 	}
-	if filter.isOwnOnly {
-		return snap.JobsByUser(filter.callerUID)
+	scope := state.JobScope{NotPending: filter.search.Node != "" || filter.search.Idle}
+	if user := filter.onlyUser(); user != "" {
+		scope.Users = []string{user}
 	}
-	return snap.Jobs()
+	return snap.Candidates(scope)
 }
 
 // withoutLive takes the tasks that a record of the state supersedes out of a row of the history. It reports

@@ -180,8 +180,8 @@ func (f *jobFilter) listedArray() job.ID {
 	return job.ID(f.search.Array)
 }
 
-// historyUser returns the name or UID of the only user whose jobs can match, or "".
-func (f *jobFilter) historyUser() string {
+// onlyUser returns the name or UID of the only user whose jobs can match, or "".
+func (f *jobFilter) onlyUser() string {
 	if f.isOwnOnly {
 		return strconv.FormatUint(uint64(f.callerUID), 10)
 	}

@@ -53,7 +53,7 @@ func (h *jobHistory) read(ctx context.Context, core service.Core, filter *jobFil
 		return historyRows{}, nil
 	}
 	key := historyKey{node: search.Node, mergesTasks: filter.listedArray() == 0}
-	key.scan = service.HistoryScan{From: filter.since, To: filter.until, User: filter.historyUser(), After: position, Limit: h.window}
+	key.scan = service.HistoryScan{From: filter.since, To: filter.until, User: filter.onlyUser(), After: position, Limit: h.window}
 	if key.mergesTasks {
 		key.scan.MoreTasks = tasksPerWindow * h.window
 	}

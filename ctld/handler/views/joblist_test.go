@@ -402,3 +402,14 @@ func BenchmarkJobSearch_100000Jobs(b *testing.B) {
 		}
 	})
 }
+
+func TestSearch_VisitsOnlyTheJobsOfItsUserOrNode(t *testing.T) {
+	c := newSearchFixture(t, 100)
+	for _, search := range []v1.JobSearch{{User: "bob"}, {Mine: true}, {Node: "n1"}} {
+		before := c.Snapshot().ScannedRecords()
+		c.search(t, "alice", search)
+		if scanned := c.Snapshot().ScannedRecords() - before; scanned >= uint64(c.Snapshot().JobCount()) {
+			t.Errorf("%+v: scanned %d records", search, scanned)
+		}
+	}
+}

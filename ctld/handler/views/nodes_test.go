@@ -51,6 +51,7 @@ func (c *nodeCore) Live(name string) (api.NodeLive, bool) {
 }
 
 func (c *nodeCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (*nodeCore) JobsKeepingDevices() []job.ID               { return nil }
 
 func (*nodeCore) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
 	encoded := wire.Encode(nil, &api.GPUReadings{GPUs: []api.GPUReading{{Name: "gpu0", Jobs: []job.ID{1}}, {Name: "gpu1"}}})

@@ -30,6 +30,7 @@ import (
 type overviewCore struct{ *handlertest.Core }
 
 func (overviewCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return sched.Diagnosis{}, false }
+func (overviewCore) JobsKeepingDevices() []job.ID             { return nil }
 func (overviewCore) Usage(job.ID) (job.Usage, bool)           { return job.Usage{}, false }
 
 func (c overviewCore) Live(node string) (api.NodeLive, bool) {

@@ -16,9 +16,11 @@ func sharesErrorFile(snap *state.Snapshot, j *job.Job) bool {
 		return false
 	}
 	own := errorFile(j)
-	for other := range snap.JobsByUser(j.Owner.UID) {
+	scope := state.UserScope(j.Owner.UID)
+	scope.NotPending = true
+	for other := range snap.Candidates(scope) {
 		overlaps := other.Alloc != nil && (other.State.IsActive() || other.Times.End > j.Times.Start)
-		if overlaps && other.ID != j.ID && other.Het.Offset == 0 && errorFile(other) == own {
+		if overlaps && other.Owner.UID == j.Owner.UID && other.ID != j.ID && other.Het.Offset == 0 && errorFile(other) == own {
 			return true
 		}
 	}

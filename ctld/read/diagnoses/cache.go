@@ -21,8 +21,13 @@ const maxHistory = 16
 // Cache holds the latest diagnosis of each pending job. The zero value is an empty
 // cache. It is safe for concurrent use.
 type Cache struct {
+	// writing serializes the changes, so that Publish can compare two whole queues without blocking readers. The
+	// fields below are written with both locks held, and may be read with either.
+	writing sync.Mutex
+
 	mu      sync.RWMutex
 	byJob   map[job.ID]sched.Diagnosis
+	keeping map[job.ID]bool   // jobs whose diagnosis has Kept
 	ordered []sched.Diagnosis // in queue order; nil if the contents came from another controller
 	version uint64            // incremented on every change
 	history [][]job.ID        // jobs changed by each recent version, oldest first
@@ -36,23 +41,31 @@ func (c *Cache) Get(id job.ID) (sched.Diagnosis, bool) {
 	return d, ok
 }
 
+// KeepingDevices returns the jobs whose diagnosis has Kept, in ascending ID order.
+func (c *Cache) KeepingDevices() []job.ID {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return slices.Sorted(maps.Keys(c.keeping))
+}
+
 // Publish updates the cache from a plan computed on this controller.
 func (c *Cache) Publish(plan *sched.Plan) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	updated, removed := sched.Differences(c.listLocked(), plan.Diagnoses)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	old := c.listLocked()
 	c.ordered = plan.Diagnoses
-	updated, removed := sched.Differences(old, c.ordered)
 	if len(updated)+len(removed) == 0 {
 		return
 	}
 	c.nextVersionLocked()
 	for _, id := range removed {
-		delete(c.byJob, id)
+		c.deleteLocked(id)
 	}
 	changed := removed
 	for _, d := range updated {
-		c.byJob[d.Job] = *d
+		c.setLocked(d)
 		changed = append(changed, d.Job)
 	}
 	c.releaseIfEmptyLocked()
@@ -64,9 +77,18 @@ func (c *Cache) Publish(plan *sched.Plan) {
 
 // replace sets the contents to a full table received from the leader.
 func (c *Cache) replace(table map[job.ID]sched.Diagnosis) {
+	keeping := map[job.ID]bool{}
+	for id, d := range table {
+		if len(d.Kept) > 0 {
+			keeping[id] = true
+		}
+	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.byJob = table
+	c.keeping = keeping
 	c.ordered = nil
 	c.history = nil
 	c.version++
@@ -74,18 +96,34 @@ func (c *Cache) replace(table map[job.ID]sched.Diagnosis) {
 
 // patch applies changes received from the leader.
 func (c *Cache) patch(updated []wireDiagnosis, removed []uint32) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.nextVersionLocked()
 	c.ordered = nil
 	c.history = nil
 	for _, d := range updated {
-		c.byJob[d.Job] = d.Diagnosis
+		c.setLocked(&d.Diagnosis)
 	}
 	for _, id := range removed {
-		delete(c.byJob, job.ID(id))
+		c.deleteLocked(job.ID(id))
 	}
 	c.releaseIfEmptyLocked()
+}
+
+func (c *Cache) setLocked(d *sched.Diagnosis) {
+	c.byJob[d.Job] = *d
+	if len(d.Kept) > 0 {
+		c.keeping[d.Job] = true
+	} else {
+		delete(c.keeping, d.Job)
+	}
+}
+
+func (c *Cache) deleteLocked(id job.ID) {
+	delete(c.byJob, id)
+	delete(c.keeping, id)
 }
 
 // listLocked returns all diagnoses. The result must not be modified.
@@ -96,10 +134,11 @@ func (c *Cache) listLocked() []sched.Diagnosis {
 	return slices.Collect(maps.Values(c.byJob))
 }
 
-// nextVersionLocked increments the version and prepares byJob for writing.
+// nextVersionLocked increments the version and prepares the maps for writing.
 func (c *Cache) nextVersionLocked() {
 	if c.byJob == nil {
 		c.byJob = map[job.ID]sched.Diagnosis{}
+		c.keeping = map[job.ID]bool{}
 	}
 	c.version++
 }

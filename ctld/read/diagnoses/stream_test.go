@@ -56,6 +56,11 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 		if !maps.EqualFunc(follower.byJob, want, func(a, b sched.Diagnosis) bool { return a.Equal(&b) }) {
 			t.Errorf("the follower's %d diagnoses differ from the leader's %d", len(follower.byJob), len(want))
 		}
+		keeping := slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(id job.ID) bool { return want[id].Kept == nil })
+		if !slices.Equal(leader.KeepingDevices(), keeping) || !slices.Equal(follower.KeepingDevices(), keeping) {
+			t.Errorf("%d jobs keep devices on the leader and %d on the follower, want %d",
+				len(leader.KeepingDevices()), len(follower.KeepingDevices()), len(keeping))
+		}
 		return sent
 	}
 
@@ -67,6 +72,7 @@ func TestSender_SendsOnlyChanges(t *testing.T) {
 	delete(next, 1) // job 1 has started
 	delayed := next[7]
 	delayed.Planned = 6
+	delayed.Kept = nil
 	next[7] = delayed
 	if n := replicate(next); n != 1 {
 		t.Errorf("one change: sent %d diagnoses, want 1", n)

@@ -32,6 +32,7 @@ func (c worldCore) Aggregates() *service.Aggregates          { return &service.A
 func (c worldCore) Now() job.Time                            { return c.world.Now() }
 func (c worldCore) Live(string) (api.NodeLive, bool)         { return api.NodeLive{FreeMemory: 1000}, true }
 func (c worldCore) Diagnosis(job.ID) (sched.Diagnosis, bool) { return priorityDiagnosis, true }
+func (worldCore) JobsKeepingDevices() []job.ID               { return nil }
 
 // BenchmarkScrape measures computing and compressing each endpoint for 10,000 full nodes and
 // 100,000 pending jobs. It leaves out the constant-time metrics of Raft and the leader's live figures.

@@ -1,6 +1,7 @@
 package readmodel
 
 import (
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"muster/ctld/handler/service"
 	"muster/internal/setof"
 	"muster/job"
+	"muster/state"
 )
 
 // Filter selects the jobs that match a query. It holds the query's lists as sets, so that the cost
@@ -98,6 +100,28 @@ func (f *Filter) Match(j *job.Job) bool {
 		return false
 	}
 	return len(f.nodes) == 0 || f.onNode(j)
+}
+
+// Candidates yields the jobs of snap that may pass Match, in ascending ID order.
+func (f *Filter) Candidates(snap *state.Snapshot) iter.Seq[*job.Job] {
+	return f.visibility.Candidates(snap, f.scope())
+}
+
+// CandidatesInState is like Candidates for the jobs that may pass InState too.
+func (f *Filter) CandidatesInState(snap *state.Snapshot) iter.Seq[*job.Job] {
+	scope := f.scope()
+	// A pending job may have flags, but is never completing.
+	wantsPending := f.q.AnyState || f.q.States&(1<<job.Pending) != 0 || f.q.Flags&^job.Completing != 0
+	scope.NotPending = scope.NotPending || !wantsPending
+	return f.visibility.Candidates(snap, scope)
+}
+
+func (f *Filter) scope() state.JobScope {
+	scope := state.JobScope{Names: f.q.Names, NotPending: len(f.nodes) > 0}
+	if !f.q.NotUser {
+		scope.Users = f.q.Users
+	}
+	return scope
 }
 
 // InState reports whether the job is in one of the requested states.

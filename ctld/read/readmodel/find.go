@@ -21,7 +21,7 @@ func ErrNoJob() error { return api.Reject(api.ErrNotFound, api.CodeNoSuchJob) }
 func (v *Jobs) Find(ref *api.JobRef) []*job.Job {
 	snap := v.snap
 	if ref.SLUID != 0 {
-		if j := v.sluids.Job(snap, ref.SLUID); j != nil {
+		if j := snap.JobBySLUID(ref.SLUID); j != nil {
 			return []*job.Job{j}
 		}
 		return nil

@@ -18,7 +18,7 @@ func TestFragmentation_ForNode(t *testing.T) {
 	n.GRES.Devices = []gres.Device{{Name: "gpu", Type: "h100"}, {Name: "gpu", Type: "h100", Index: 1}, {Name: "tpu", Cores: bitset.Of(1)}}
 	other := &partition.Node{GRES: gres.Inventory{Devices: []gres.Device{{Name: "gpu", Type: "a100"}}}}
 	snap := state.New().Snapshot()
-	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, nil), fleet: demand.NewFleet(slices.Values([]*partition.Node{other, n}))}
+	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, noPlan{}), fleet: demand.NewFleet(slices.Values([]*partition.Node{other, n}))}
 	wantsTwo := &job.Request{GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
 	f.mix = f.fleet.Mix(slices.Values([]*job.Request{wantsTwo}))
 	if frag, free := f.ForNode(n); frag != 0 || free != 2*gres.WholeDevice {

@@ -41,6 +41,7 @@ type GPUState struct {
 type Planner interface {
 	Now() job.Time
 	Diagnosis(job.ID) (sched.Diagnosis, bool)
+	JobsKeepingDevices() []job.ID
 }
 
 // NewGPUs returns the GPUs of snap.
@@ -62,8 +63,11 @@ func NewGPUs(snap *state.Snapshot, plan Planner) *GPUs {
 			}
 		}
 	}
-	for j := range snap.PendingJobs() {
-		d, _ := plan.Diagnosis(j.ID) // without one, nothing is kept for the job
+	for _, id := range plan.JobsKeepingDevices() {
+		if !snap.IsPending(id) {
+			continue
+		}
+		d, _ := plan.Diagnosis(id) // without one, nothing is kept for the job
 		for _, kept := range d.Kept {
 			g.promises[kept.Node] = append(g.promises[kept.Node], promisedShare{view.Never, int(kept.Kind), int(kept.Count)})
 		}

@@ -44,7 +44,7 @@ func TestGPUs_CountsOnlyWhatAJobCanGetAsFree(t *testing.T) {
 			for i := range 4 {
 				n.GRES.Devices = append(n.GRES.Devices, gres.Device{Name: "gpu", Type: "h100", Index: i})
 			}
-			g := NewGPUs(state.New().Snapshot(), nil)
+			g := NewGPUs(state.New().Snapshot(), noPlan{})
 			if c.reservation != nil {
 				g.reservations = map[job.NodeID][]*partition.Reservation{1: {c.reservation}}
 			}
@@ -62,3 +62,8 @@ func TestGPUs_CountsOnlyWhatAJobCanGetAsFree(t *testing.T) {
 		})
 	}
 }
+
+// noPlan is a Planner that keeps no devices.
+type noPlan struct{ Planner }
+
+func (noPlan) JobsKeepingDevices() []job.ID { return nil }

@@ -25,8 +25,7 @@ type Jobs struct {
 	reader     *service.Request // see For
 	now        job.Time
 	maxCPUs    map[string]uint32 // by partition name; computed on first use
-	sluids     state.SLUIDFinder
-	guarantees *quota.Report // fetched on first use
+	guarantees *quota.Report     // fetched on first use
 }
 
 // NewJobs returns records of the jobs in snap and in the ledger, with the given optional fields.

@@ -84,6 +84,9 @@ func (c *Core) Forecast(_ context.Context, snap *state.Snapshot, n *state.NewJob
 	return feed.Forecast(snap, c.Time, sched.Budget{}, n), nil
 }
 
+// JobsKeepingDevices implements service.Core. There is no plan.
+func (c *Core) JobsKeepingDevices() []job.ID { return nil }
+
 // Sign implements service.Core.
 func (c *Core) Sign([]byte) (signature, certificate []byte, err error) { return nil, nil, nil }
 

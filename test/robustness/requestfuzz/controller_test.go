@@ -211,6 +211,7 @@ func (*controller) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.No
 }
 
 func (c *controller) Diagnosis(id job.ID) (sched.Diagnosis, bool) { return c.diagnoses.Get(id) }
+func (c *controller) JobsKeepingDevices() []job.ID                { return c.diagnoses.KeepingDevices() }
 func (c *controller) Ledger() service.Ledger                      { return c.ledger }
 func (*controller) Signal(_ context.Context, signals ...service.Signal) []error {
 	return make([]error, len(signals))
