@@ -164,13 +164,14 @@ func (c *cluster) command(name string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-// extendConfig appends tables to the cluster file and applies it.
+// extendConfig applies the cluster file with further tables. It leaves the file itself as it is, or muster dev start would
+// start a daemon for each simulated node.
 func (c *cluster) extendConfig(tables string) error {
-	path := filepath.Join(c.dir, "cluster.toml")
-	text, err := os.ReadFile(path)
+	text, err := os.ReadFile(filepath.Join(c.dir, "cluster.toml"))
 	if err != nil {
 		return err
 	}
+	path := filepath.Join(c.dir, "extended.toml")
 	if err := os.WriteFile(path, append(text, tables...), 0o644); err != nil {
 		return err
 	}
