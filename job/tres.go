@@ -43,11 +43,13 @@ func (g *GRESRequest) BindText() string {
 	return ""
 }
 
+var separatorsToCommas = strings.NewReplacer(":", ",", "=", ",")
+
 // PerTaskText returns the per-task TRES request in Slurm's order: cpu=N from --cpus-per-task,
 // gres/gpu=N from --gpus-per-task, then --tres-per-task as typed.
 func (q *Request) PerTaskText() string {
 	typed := q.GRES.TaskText
-	names := "," + strings.NewReplacer(":", ",", "=", ",").Replace(strings.ToLower(typed)) + ","
+	names := "," + separatorsToCommas.Replace(strings.ToLower(typed)) + ","
 	var parts []string
 	if q.Size.CPUsPerTask > 0 && !strings.Contains(names, ",cpu,") {
 		parts = append(parts, "cpu="+strconv.Itoa(int(q.Size.CPUsPerTask)))
