@@ -49,7 +49,7 @@ func TestJob_ShowsAllAttempts(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := s.sbatch(t, "--gpus=1", "--time=60", "--checkpoint-signal=B:TERM", script)
-	poll.UntilWithin(t, waitTimeout, "the first attempt", func() bool { 
+	poll.UntilWithin(t, waitTimeout, "the first attempt", func() bool {
 		_, err := os.Stat(filepath.Join(s.dir, "ran"))
 		return err == nil
 	})
