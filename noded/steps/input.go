@@ -114,12 +114,13 @@ func (in *input) writeOffset(at int64, n uint64) error {
 }
 
 // init creates the offsets file before the first chunk. It also enlarges the task's pipe, because
-// every spliced chunk occupies its own pipe buffer, however short it is.
+// every spliced chunk occupies its own pipe buffer, however short it is, and the staging pipe to a whole block.
 func (in *input) init() error {
 	if in.offsets != nil {
 		return nil
 	}
 	growPipe(in.pipe, 1<<20)
+	growPipe(in.staging, inputBlockBytes)
 	return in.openOffsets(os.O_CREATE)
 }
 

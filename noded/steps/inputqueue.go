@@ -11,8 +11,8 @@ import (
 // inputBudget is the memory, in bytes, that all steps on a node may use for wide input windows.
 const inputBudget = 8 * api.WideInputWindow
 
-// inputBlockBytes is the most input that a task gets at once. It is the default capacity of a pipe.
-const inputBlockBytes = 64 << 10
+// inputBlockBytes is the most input that a task gets at once. Each block costs several system calls and an acknowledgment.
+const inputBlockBytes = 256 << 10
 
 // inputQueue buffers a step's stdin until every task on the node has consumed it. Each task reads
 // at its own pace. Offsets count from the start of the input. It is safe for concurrent use.
