@@ -22,8 +22,6 @@ const (
 	stepReserveBytes = 4 << 10
 	// deliveryBytes is charged for each destination of a message, which itself is charged once.
 	deliveryBytes = 128
-	// maxUnchargedBytes is the largest message that is no longer charged once gRPC holds it.
-	maxUnchargedBytes = 64 << 10
 )
 
 // delivery is an input on its way to one node.
@@ -96,7 +94,7 @@ func (q *sendQueue) sendTo(ctx context.Context, stream pb.Node_StepClient) {
 		for i, d := range taken {
 			taken[i] = delivery{}
 			stream.Send(&pb.StepStreamRequest{Input: d.input, FenceSeq: d.fenceSeq})
-			if len(d.input) > maxUnchargedBytes {
+			if len(d.input) > smallFrameBytes {
 				// Send returns once gRPC holds a message, but blocks until the one before it has left.
 				stream.Send(&pb.StepStreamRequest{})
 			}
@@ -120,16 +118,14 @@ func (r *stepRun) forwardFrame() bool {
 	if err != nil {
 		return false
 	}
-	size := binary.BigEndian.Uint32(length)
+	size := int64(min(binary.BigEndian.Uint32(length), api.MaxFrame))
 	if size > smallFrameBytes {
-		select {
-		case r.c.user.largeInput <- struct{}{}:
-			defer func() { <-r.c.user.largeInput }()
-		case <-r.ctx.Done():
+		if r.c.user.largeInput.Acquire(r.ctx, size) != nil {
 			return false
 		}
+		defer r.c.user.largeInput.Release(size)
 	}
-	kind, payload, err := api.ReadFrame(r.c.in, make([]byte, 0, min(size, smallFrameBytes)))
+	kind, payload, err := api.ReadFrame(r.c.in, make([]byte, 0, size))
 	if err != nil || kind != api.FrameInput {
 		return false
 	}

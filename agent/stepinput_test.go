@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"testing"
 
@@ -49,5 +51,22 @@ func TestEnqueue_BoundsWhatNodesLeaveUnread(t *testing.T) {
 	}
 	if err := r.enqueue(wire.Encode(nil, &api.AddressedInput{Input: wire.Encode(nil, &api.StepInput{Signal: 9})})); err != nil {
 		t.Errorf("a signal waits for the user's other steps: %v", err)
+	}
+}
+
+func TestForwardFrame_ReadsLargeInputOnlyWithinTheUsersBudget(t *testing.T) {
+	r := newIdleStep(t, 1)
+	if !r.c.user.largeInput.TryAcquire(maxUserInputBytes) {
+		t.Fatal("an idle step holds some of the budget")
+	}
+	for size, want := range map[int]bool{100: true, api.InputWindow / 2: false} {
+		frame, err := api.AppendMessage(nil, api.FrameInput, &api.AddressedInput{Input: make([]byte, size)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.c.in = bufio.NewReader(bytes.NewReader(frame))
+		if got := r.forwardFrame(); got != want {
+			t.Errorf("with the budget used up, forwardFrame of %d bytes = %t, want %t", size, got, want)
+		}
 	}
 }

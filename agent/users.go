@@ -30,8 +30,12 @@ const (
 	maxUserMediumBytes = maxStepConnections * (64 << 10)
 )
 
-// smallFrameBytes is the size up to which the input of a running step need not wait for its turn.
-const smallFrameBytes = api.InputWindow
+// The input messages of a user's running steps that exceed smallFrameBytes may take maxUserInputBytes together
+// until they are queued.
+const (
+	smallFrameBytes   = 64 << 10
+	maxUserInputBytes = maxUserLargeCalls * api.MaxFrame
+)
 
 // slotTimeout is how long a request waits for the user's other requests to make room.
 const slotTimeout = 5 * time.Second
@@ -64,7 +68,7 @@ const leaderReadWindow = 100 * time.Millisecond
 // user holds one UID's request semaphores and the Raft index of its last write.
 type user struct {
 	calls, large chan struct{}
-	largeInput   chan struct{} // messages of running steps that exceed smallFrameBytes
+	largeInput   *semaphore.Weighted // see maxUserInputBytes
 	mediumBytes  *semaphore.Weighted
 	queuedInput  *semaphore.Weighted // see maxUserQueuedBytes
 	decodeMu     sync.Mutex          // held while a step's start message is in decoded form, which can be far larger
@@ -93,7 +97,7 @@ func (t *userTable) connect(uid uint32) *user {
 	if usr == nil {
 		t.evictIdle()
 		usr = &user{calls: make(chan struct{}, maxUserCalls), large: make(chan struct{}, maxUserLargeCalls),
-			largeInput: make(chan struct{}, maxUserLargeCalls), mediumBytes: semaphore.NewWeighted(maxUserMediumBytes)}
+			largeInput: semaphore.NewWeighted(maxUserInputBytes), mediumBytes: semaphore.NewWeighted(maxUserMediumBytes)}
 		usr.queuedInput = semaphore.NewWeighted(maxUserQueuedBytes)
 		t.all[uid] = usr
 	}
