@@ -8,6 +8,7 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/service"
+	"muster/ctld/read/readmodel"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
@@ -75,7 +76,11 @@ func containsJob(jobs iter.Seq[*job.Job], matches func(*job.Job) bool) bool {
 // Tasks that share a record cannot be named.
 func namedForPriorities(snap *state.Snapshot, refs []api.JobRef) iter.Seq[*job.Job] {
 	found := map[*job.Job]bool{}
-	for ref := range setof.List(refs) {
+	distinct := map[api.JobRef]bool{} // each may name a large array
+	for _, ref := range refs {
+		distinct[readmodel.CanonicalRef(ref)] = true
+	}
+	for ref := range distinct {
 		var records []*job.Job
 		switch {
 		case ref.SLUID != 0:

@@ -53,3 +53,18 @@ func TestPriorities_ListsTheSelectedJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestPriorities_LooksUpAnArrayOnce(t *testing.T) {
+	c := newCore(t)
+	array := c.submit(t, func(n *state.NewJob) { n.Tasks = taskset.Range(0, 3) })
+	allocations := func(spellings int) float64 {
+		var refs []api.JobRef
+		for step := range spellings {
+			refs = append(refs, api.JobRef{ID: array, HasStep: true, Step: job.StepID(step)})
+		}
+		return testing.AllocsPerRun(10, func() { namedForPriorities(c.Snapshot(), refs) })
+	}
+	if one, many := allocations(1), allocations(1000); many > 2*one {
+		t.Errorf("1000 references to one array take %.0f allocations, and one takes %.0f", many, one)
+	}
+}
