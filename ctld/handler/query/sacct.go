@@ -95,7 +95,7 @@ func (a *sacctQuery) each(ctx context.Context, f func(*job.Job) bool) error {
 // liveJobs returns the jobs of the state that may match.
 func (a *sacctQuery) liveJobs(ctx context.Context) (live []*job.Job, err error) {
 	if len(a.q.Filter.Jobs) == 0 {
-		for j := range a.filter.Candidates(a.snap) {
+		for j := range a.filter.CandidatesAsRun(a.snap) {
 			live = append(live, j.AsRun().AsAccounted())
 		}
 		return live, nil

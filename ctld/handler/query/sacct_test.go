@@ -189,3 +189,20 @@ func TestSacct_TimeWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestSacct_FindsARequeuingJobByTheNameUnderWhichItRan(t *testing.T) {
+	c := newCore(t)
+	id := c.submit(t, func(n *state.NewJob) { n.Request.Requeue = true })
+	c.start(t, id, job.NoTask, "n1")
+	c.mustApply(t, &state.Requeue{Targets: []state.Target{{Job: id}}})
+	renamed := *c.Snapshot().Job(id).Request
+	renamed.Name = "renamed"
+	c.mustApply(t, &state.Update{Target: state.Target{Job: id}, Request: &renamed})
+
+	q := &api.AcctQuery{Filter: api.JobQuery{Names: []string{"job"}}}
+	a := &sacctQuery{snap: c.Snapshot(), q: q, filter: readmodel.NewFilter(&q.Filter, service.Visibility{})}
+	live, err := a.liveJobs(t.Context())
+	if err != nil || len(live) != 1 || live[0].Request.Name != "job" {
+		t.Errorf("liveJobs = %v, %v; want the job under its old name", live, err)
+	}
+}

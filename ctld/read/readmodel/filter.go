@@ -102,12 +102,14 @@ func (f *Filter) Match(j *job.Job) bool {
 	return len(f.nodes) == 0 || f.onNode(j)
 }
 
-// Candidates yields the jobs of snap that may pass Match, in ascending ID order.
-func (f *Filter) Candidates(snap *state.Snapshot) iter.Seq[*job.Job] {
-	return f.visibility.Candidates(snap, f.scope())
+// CandidatesAsRun yields the jobs of snap that may pass Match in the view of job.Job.AsRun, in ascending ID order.
+func (f *Filter) CandidatesAsRun(snap *state.Snapshot) iter.Seq[*job.Job] {
+	scope := f.scope()
+	scope.Names = nil // a job may have been renamed since it ran
+	return f.visibility.Candidates(snap, scope)
 }
 
-// CandidatesInState is like Candidates for the jobs that may pass InState too.
+// CandidatesInState yields the jobs of snap that may pass Match and InState, in ascending ID order.
 func (f *Filter) CandidatesInState(snap *state.Snapshot) iter.Seq[*job.Job] {
 	scope := f.scope()
 	// A pending job may have flags, but is never completing.
