@@ -25,6 +25,7 @@ func (st *step) reportExit(ctx context.Context, exit *api.TaskExit) {
 		st.tearDownHooks(ctx, exit)
 	}
 	if ctx.Err() == nil { // otherwise the next noded process finishes the teardown and sends the exit
+		st.awaitAnnouncements()
 		st.sendLazily(&api.StepEvent{Exit: exit})
 	}
 }

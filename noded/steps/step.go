@@ -66,8 +66,9 @@ type step struct {
 	reservedBytes     int64         // acquired from Runner.memoryQuota
 	inputConsumed     atomic.Uint64 // input bytes that all tasks have consumed
 
-	wait      atomic.Pointer[api.StepWait]  // the latest from srun, or nil
-	abortedBy atomic.Pointer[api.PMIClient] // the first process on this node to abort the MPI program, or nil
+	lastAnnouncement atomic.Pointer[chan struct{}] // the result of the latest announce, or nil
+	wait             atomic.Pointer[api.StepWait]  // the latest from srun, or nil
+	abortedBy        atomic.Pointer[api.PMIClient] // the first process on this node to abort the MPI program, or nil
 }
 
 // send sends an event to srun and to attached viewers. It reports whether srun was connected.

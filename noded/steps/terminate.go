@@ -13,19 +13,36 @@ import (
 // announceTimeout is how long a signal is delayed so that its reason reaches srun first.
 const announceTimeout = 200 * time.Millisecond
 
+// announce calls send in the background, because srun may be slow to accept events, and closes the returned channel
+// afterwards. Announcements are sent in order, and before the exit of a task that ends later.
+func (st *step) announce(send func()) <-chan struct{} {
+	sent := make(chan struct{})
+	previous := st.lastAnnouncement.Swap(&sent)
+	go func() { // exits when the connection does, at the latest
+		defer close(sent)
+		if previous != nil {
+			<-*previous
+		}
+		send()
+	}()
+	return sent
+}
+
+// awaitAnnouncements waits until all that was passed to announce has been sent.
+func (st *step) awaitAnnouncements() {
+	if sent := st.lastAnnouncement.Load(); sent != nil {
+		<-*sent
+	}
+}
+
 // announceKill calls writeKillReason but waits at most announceTimeout: an srun whose output is
 // blocked accepts no events, and the tasks must still get the signal.
 func (st *step) announceKill(cause uint8) {
 	if cause == 0 {
 		return
 	}
-	sent := make(chan struct{})
-	go func() { // exits when the connection does, at the latest
-		defer close(sent)
-		st.writeKillReason(cause)
-	}()
 	select {
-	case <-sent:
+	case <-st.announce(func() { st.writeKillReason(cause) }):
 	case <-time.After(announceTimeout):
 	}
 }
@@ -68,7 +85,7 @@ func (r *Runner) WriteError(attempt shepherd.Key, err error) {
 	for k, t := range r.tasks {
 		if k.AttemptKey() == attempt && !written[t.step] {
 			written[t.step] = true
-			go t.step.writeStderr(ErrorLine(err)) // srun may be slow to accept it
+			t.step.announce(func() { t.step.writeStderr(ErrorLine(err)) })
 		}
 	}
 }
@@ -77,7 +94,7 @@ func (r *Runner) WriteError(attempt shepherd.Key, err error) {
 func (r *Runner) WriteOnce(attempt shepherd.Key, text string) {
 	for k, t := range r.tasks {
 		if k.AttemptKey() == attempt && t.step.nodeIndex == 0 {
-			go t.step.writeStderr(text) // srun may be slow to accept it
+			t.step.announce(func() { t.step.writeStderr(text) })
 			return
 		}
 	}
@@ -88,7 +105,7 @@ func (r *Runner) WriteOnce(attempt shepherd.Key, text string) {
 func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string) {
 	for k, t := range r.tasks {
 		if k.AttemptKey() == attempt && k.Step == uint64(id)+1 {
-			go t.step.announceTermination(reason)
+			t.step.announce(func() { t.step.announceTermination(reason) })
 			return
 		}
 	}
@@ -99,7 +116,7 @@ func (r *Runner) AnnounceStepEnd(attempt shepherd.Key, id uint32, reason string)
 func (r *Runner) AnnounceSIGTERM(attempt shepherd.Key, only *uint32, reason string) {
 	for k, t := range r.tasks {
 		if matchesStep(k, attempt, only) && t.step.nodeIndex == 0 {
-			go t.step.writeCancelLine(reason) // srun may be slow to accept it
+			t.step.announce(func() { t.step.writeCancelLine(reason) })
 		}
 	}
 }
@@ -121,7 +138,7 @@ func (r *Runner) AnnounceJobEnd(attempt shepherd.Key, e *pb.Termination) {
 			continue
 		}
 		announced[st] = true
-		go st.announceJobEnd(e) // srun may be slow to accept events, and the event loop must not wait
+		st.announce(func() { st.announceJobEnd(e) })
 	}
 	for k, o := range r.orphans {
 		if k.AttemptKey() == attempt && o.last.Started != nil {
