@@ -31,9 +31,11 @@ func TestLab_JobsAndLinksGainNothing(t *testing.T) {
 	t.Run("jobs share no keyring", func(t *testing.T) {
 		// A stock host has Perl but not keyctl. A job sees the keys that it owns or possesses in /proc/keys.
 		add := fmt.Sprintf(`perl -e '@a = qw(user of-alice x); syscall(%d, @a, 1, %d) > 0 or die $!'`, unix.SYS_ADD_KEY, unix.KEY_SPEC_SESSION_KEYRING)
-		first.MustRun(t, "alice", "sbatch -w gpu1 --mem=100 -o keys <<'END'\n#!/bin/sh\n"+add+"; cat /proc/keys; sleep 300\nEND")
+		// Both jobs take a GPU, because on a small host the CPUs are reserved for jobs that do.
+		first.MustRun(t, "alice", "sbatch -w gpu1 -G1 -c1 --mem=100 -o keys <<'END'\n#!/bin/sh\n"+add+"; cat /proc/keys; sleep 300\nEND")
 		first.Await(t, "alice", "grep of-alice keys")
-		keys := first.MustRun(t, "bob", "srun -w gpu1 --mem=100 cat /proc/keys")
+		keys := first.MustRun(t, "bob", "srun -w gpu1 -G1 -c1 --mem=100 cat /proc/keys")
+		wantText(t, first.MustRun(t, "alice", "squeue --me -h -o %T; scancel --me"), "RUNNING")
 		if strings.Contains(keys, "of-alice") || strings.Contains(keys, "invocation_id") {
 			t.Errorf("bob's job has keys of alice or of the daemon:\n%s", keys)
 		}
