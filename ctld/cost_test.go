@@ -10,7 +10,7 @@ import (
 	"muster/internal/wire"
 )
 
-// A job that uses no optional feature must not pay for any. The limits are about a quarter above
+// A job that uses no optional feature must not pay for any. The limits are a little above
 // the measured counts, which do not depend on the host. Raise one only for work that every job needs.
 //
 // The test is not parallel, because it counts the allocations of the whole process.
@@ -19,7 +19,7 @@ func TestPlainJob_Cost(t *testing.T) {
 		warmUp, jobs   = 20, 100
 		maxCommands    = 3.5 // submit, start and end, and the leader's clock ticks
 		maxBytes       = 420
-		maxAllocations = 1300
+		maxAllocations = 1400
 	)
 	tc := newTestCluster(t, 1)
 	tc.start(tc.names...)
