@@ -92,7 +92,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/urfave/cli":                   "cmd/muster/... cmd/musterd internal/manpage/climan test/baselines",
 		"github.com/golang-jwt/jwt":               "api/identity",
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
-		"golang.org/x/sys":                        "agent noded/... internal/... agent/hostcheck cmd/muster/... cmd/musterd ctld/store ctld/leader/schedule test/framework/machines test/robustness/vm/init test/robustness/requestfuzz/flood",
+		"golang.org/x/sys":                        "agent noded/... internal/... agent/hostcheck cmd/muster/... cmd/musterd ctld/store ctld/leader/schedule test/framework/daemons test/framework/machines test/robustness/vm/init test/robustness/requestfuzz/flood",
 		"golang.org/x/crypto":                     "cmd/muster cmd/muster/tunnel noded/steps/sshserver internal/duplex",
 		"golang.org/x/text":                       "internal/table",
 		"golang.org/x/term":                       "cmd/muster/setup cmd/muster/tunnel",
