@@ -10,7 +10,7 @@ import (
 	"muster/noded/attempt"
 )
 
-// ErrShutdown, as the cause of the end of Run's context, means that the node's jobs are about to end too, as in a
+// ErrShutdown is the cause of the end of Run's context when the node's jobs are about to end too, as in a
 // container. They get Config.Grace to leave, and the leader is told that the others have ended.
 var ErrShutdown = errors.New("the node is shutting down")
 
