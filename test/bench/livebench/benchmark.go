@@ -78,11 +78,25 @@ func newBenchmark(ctx context.Context, c *cluster, s settings) (*benchmark, erro
 	}
 	b.nodes = nodes
 	nodes.ReportLoad = s.web
+	nodes.AwaitTurn = limitJoining()
 	if err := connectNodes(ctx, nodes, len(specs)); err != nil {
 		return nil, err
 	}
 	fmt.Printf("%d nodes and %d probe nodes registered after %.0f s; controllers: %d\n", s.nodes, probeNodes, time.Since(begin).Seconds(), s.controllers)
 	return b, nil
+}
+
+// limitJoining lets maxJoining nodes connect at a time, and probe nodes at once. The nodes share this process's CPUs, so after
+// an outage, thousands of concurrent handshakes would all time out on their side.
+func limitJoining() func(node string) (done func()) {
+	slots := make(chan struct{}, maxJoining)
+	return func(node string) func() {
+		if isProbeNode(node) {
+			return func() {}
+		}
+		slots <- struct{}{}
+		return func() { <-slots }
+	}
 }
 
 // connectNodes runs the simulated nodes until ctx is canceled, and returns once count of them have

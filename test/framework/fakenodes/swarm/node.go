@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -29,6 +30,7 @@ type node struct {
 	port      uint32 // for steps
 	loop      *loop.Loop
 	link      *link.Link
+	turn      atomic.Pointer[func()] // from Swarm.AwaitTurn, until it is called
 
 	// The remaining fields are owned by the loop.
 	running    map[uint32]*runningAttempt // by job ID
@@ -55,11 +57,37 @@ type runningAttempt struct {
 func (n *node) connect() {
 	n.link = link.New(link.Config{
 		Controllers: n.swarm.controllers, Loop: n.loop, Log: n.swarm.log, Hello: n.hello, Heartbeat: n.heartbeat, Receive: n.handleMessage,
-		Dial: func(addr string) (pb.ControllerClient, io.Closer, error) {
-			conn, err := n.transport.Dial(addr)
-			return pb.NewControllerClient(conn), conn, err
-		},
+		Dial: n.dial,
 	})
+}
+
+func (n *node) dial(addr string) (pb.ControllerClient, io.Closer, error) {
+	if n.swarm.AwaitTurn != nil {
+		n.turn.Store(new(n.swarm.AwaitTurn(n.name)))
+	}
+	conn, err := n.transport.Dial(addr)
+	if err != nil {
+		n.endTurn()
+		return nil, nil, err
+	}
+	return pb.NewControllerClient(conn), turnCloser{n, conn}, nil
+}
+
+func (n *node) endTurn() {
+	if done := n.turn.Swap(nil); done != nil {
+		(*done)()
+	}
+}
+
+// turnCloser closes a node's connection and ends its turn.
+type turnCloser struct {
+	node *node
+	conn io.Closer
+}
+
+func (c turnCloser) Close() error {
+	c.node.endTurn()
+	return c.conn.Close()
 }
 
 func (n *node) hello() (*pb.Hello, []*pb.Report) {
@@ -119,6 +147,7 @@ func (n *node) renew(from time.Time) {
 
 // handleMessage applies a message from the leader.
 func (n *node) handleMessage(m *pb.ToNode) {
+	n.endTurn()
 	if m.Config != nil {
 		n.configure(m.Config)
 	}

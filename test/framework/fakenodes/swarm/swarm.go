@@ -46,6 +46,9 @@ type Stats struct {
 type Swarm struct {
 	// ReportLoad adds GPU readings to the heartbeats. It must be set before Run.
 	ReportLoad bool
+	// AwaitTurn, if set before Run, is called before each try of a node to connect. It returns a function that is called
+	// once a leader has answered, or the try has failed.
+	AwaitTurn func(node string) (done func())
 	// runsSteps is set by ServeSteps.
 	runsSteps bool
 
