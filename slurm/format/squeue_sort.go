@@ -126,7 +126,7 @@ func numberKey[N ~uint16 | ~uint32 | ~uint64 | ~int64](get func(*api.JobRecord) 
 	return func(dst []byte, _ *Context, r *api.JobRecord) []byte { return appendNumbers(dst, uint64(get(r))) }
 }
 
-// stringKey returns the key of a string without NUL bytes.
+// stringKey returns a keyFunc that sorts jobs by the text that get returns. The text must not contain NUL, which ends the key.
 func stringKey(get func(*api.JobRecord) string) keyFunc {
 	return func(dst []byte, _ *Context, r *api.JobRecord) []byte { return append(append(dst, get(r)...), 0) }
 }
