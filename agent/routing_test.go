@@ -36,7 +36,9 @@ func newFakeTrio(t *testing.T) *fakeTrio {
 	for i, name := range names {
 		f.controllerName = name
 		f.controllers[i] = f.startController("", func(call *api.Call, _ *api.Caller, s grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-			f.calls[i].Add(1)
+			if call.Method != api.MethodPing.Name { // the agent sends these itself while a request waits
+				f.calls[i].Add(1)
+			}
 			if f.silent[i].Load() {
 				<-s.Context().Done()
 				return nil
@@ -79,6 +81,7 @@ func (f *fakeTrio) read(level api.ReadLevel, count int) (calls [3]int32) {
 func TestAgent_SpreadsReads(t *testing.T) {
 	t.Parallel()
 	f := newFakeTrio(t)
+	f.agent.upstream.spreadTimeout = responseTimeout // a stall of this host must not look like a silent controller
 	if got, want := f.read(api.ReadLinearizable, 9), [3]int32{3, 3, 3}; got != want {
 		t.Errorf("linearizable reads by controller = %v, want %v", got, want)
 	}

@@ -66,6 +66,8 @@ type upstream struct {
 	transport rpc.Transport
 	log       *slog.Logger
 
+	spreadTimeout time.Duration // the constant of that name, except in tests
+
 	sharedPing coalesce.Group[*api.PingReply] // shared by all requests that wait during an outage
 
 	mu     sync.Mutex
@@ -115,7 +117,7 @@ func (c *controller) call(ctx context.Context, r *pb.CallRequest, method api.Met
 }
 
 func newUpstream(transport rpc.Transport, addrs []string, log *slog.Logger) (*upstream, error) {
-	u := &upstream{transport: transport, log: log}
+	u := &upstream{transport: transport, log: log, spreadTimeout: spreadTimeout}
 	// Spread agents over the controllers by a stable hash of their name.
 	h := fnv.New32a()
 	h.Write([]byte(transport.Identity.Name))
@@ -239,7 +241,7 @@ func (u *upstream) pickInTurn(now time.Time) *controller {
 func (u *upstream) pickForAttempt(target routing, failed *controller) (*controller, time.Duration) {
 	if target == toNextInTurn && failed == nil {
 		if c := u.pickInTurn(time.Now()); c != nil {
-			return c, spreadTimeout
+			return c, u.spreadTimeout
 		}
 	}
 	return u.pick(target != toLastUsed, failed), responseTimeout
@@ -282,7 +284,7 @@ func (u *upstream) markFailed(c *controller, elapsed time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	penalty := failurePenalty
-	if elapsed >= spreadTimeout {
+	if elapsed >= u.spreadTimeout {
 		penalty = silentPenalty
 	}
 	c.penalizedUntil = time.Now().Add(penalty)
