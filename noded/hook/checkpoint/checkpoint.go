@@ -207,8 +207,11 @@ func (w *warner) warnOfTimeLimit(s hook.Status) time.Duration {
 			return s.Until(s.EarliestWarningMS)
 		}
 		w.given.NearLimit = true
-		w.given.WarnedOfLimit = true
-		w.warn(s, notice{Reason: job.CauseTimeLimit.String()}, endMS)
+		// The limit can pass while the attempt is frozen or noded is stalled. A save that began then would be cut short.
+		if deadlineMS := max(endMS, s.EarliestLimitMS); s.NowMS < deadlineMS {
+			w.given.WarnedOfLimit = true
+			w.warn(s, notice{Reason: job.CauseTimeLimit.String()}, deadlineMS)
+		}
 	}
 	return max(wait, 0)
 }

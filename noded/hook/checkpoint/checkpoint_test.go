@@ -84,6 +84,26 @@ func TestTimeLimit_WarningWaitsForLeaderAfterRestart(t *testing.T) {
 	}
 }
 
+func TestTimeLimit_NoWarningOnceItHasPassed(t *testing.T) {
+	_, r := start(t)
+	r.State.Fenced = true
+	r.Advance(101 * time.Second)
+	r.State.Fenced = false
+	r.Advance(time.Second)
+	r.Want()
+}
+
+func TestTimeLimit_WarningNamesTheLimitThatARestartPostponed(t *testing.T) {
+	p, r := start(t)
+	r.Restart(p, r.Hooks.Launch)
+	r.State.Deadlines.EndMS = hooktest.StartMS - 30_000
+	r.State.EarliestWarningMS = hooktest.StartMS + 5000
+	r.State.EarliestLimitMS = hooktest.StartMS + 10_000
+	r.Hooks.Observe(hook.LimitSet)
+	r.Advance(5 * time.Second)
+	r.Want(signaled(prefix + "time_limit in 5s\n")...)
+}
+
 func TestDrain_WaitsWhileFrozen(t *testing.T) {
 	p, r := start(t)
 	r.State.Fenced = true
