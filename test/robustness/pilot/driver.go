@@ -187,6 +187,8 @@ func (d *driver) runRound(r round) error {
 func (d *driver) disturb(r round) error {
 	kind := r.disturbance
 	e := check.Event{Name: kind.name, Effect: kind.effect, Suspect: kind.suspect, Delays: kind.delays, Restarts: kind.restarts, Silences: kind.silences, Causes: kind.causes}
+	_, onSite := d.backend.(Site)
+	e.StopsNoded = kind.silences && !onSite
 	aims, err := d.running(kind.aimsAt)
 	if err != nil {
 		return err

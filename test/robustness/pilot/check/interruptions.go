@@ -118,6 +118,7 @@ func (c *judge) causes(s stop) []cause {
 	add(c.isRetried(s), "REQUEUED", "crash")
 	add(c.failedAfterFreeze(s), "REQUEUED", "freeze")
 	add(s.job.Checkpoints && s.isNearLimit(s.when.To, WarningTime) && s.launch.noted(Warned), "REQUEUED")
+	add(s.job.Checkpoints && s.isNearLimit(s.when.To, 0) && c.couldNotBeWarned(s), "REQUEUED")
 	add(s.state() == "PREEMPTED" && c.wasEvicted(s), "PREEMPTED")
 	add(s.state() == "RESIZING" && c.wasResized(s), "RESIZING")
 	return causes
@@ -164,6 +165,16 @@ func (c *judge) isRetried(s stop) bool {
 func (c *judge) failedAfterFreeze(s stop) bool {
 	return s.job.InPlace && s.failedByItself() && c.happens(s.when.widen(freezeDoubt+reconnectTime, 0), func(e *Event) bool {
 		return e.ExpiresLeases && e.hits(s.attempt, s.launch)
+	})
+}
+
+// couldNotBeWarned reports whether a program was frozen, or its node's daemon stopped, from the warning to the time limit.
+func (c *judge) couldNotBeWarned(s stop) bool {
+	timeToSave := around(s.allocatedAt().Add(s.job.TimeLimit), WarningTime, 0)
+	return c.happens(timeToSave, func(e *Event) bool {
+		lasted := e.widen(signalDelay, signalDelay)
+		return (e.freezes(s.job) || e.StopsNoded) && e.hits(s.attempt, s.launch) &&
+			lasted.contains(timeToSave.From) && lasted.contains(timeToSave.To)
 	})
 }
 

@@ -157,6 +157,8 @@ type Event struct {
 	GPUs     []string // the indexes of the GPUs that it hits; nil for the whole node
 	// ExpiresLeases means that no node reaches a leader for longer than a lease, and Leaderless that no command does either.
 	ExpiresLeases, Leaderless bool
+	// StopsNoded means that its nodes' daemons do not run, which is how a development cluster imitates a lost network.
+	StopsNoded bool
 
 	Span             // until all nodes were in service again
 	Undone time.Time // when the driver had ended the disturbance; Muster needed the rest of Span

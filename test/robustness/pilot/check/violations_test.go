@@ -117,6 +117,15 @@ func pauseInOutage(r *Run, hasLease bool) {
 	r.process("endless", 0).Pauses = []Span{{at(636), at(645)}}
 }
 
+// requeueUnwarned requeues "endless" at its time limit without a warning, during an outage that began at the given second.
+func requeueUnwarned(r *Run, hasLease bool, from float64) {
+	j := r.Job("endless")
+	j.Checkpoints, j.InPlace, j.State = true, hasLease, "COMPLETED"
+	r.record("endless", 0).State = "REQUEUED"
+	r.ran("endless", 0, 671, 680, "COMPLETED", Finished, "n1")
+	r.Events = append(r.Events, Event{Name: "controller-outage", Delays: true, ExpiresLeases: true, Leaderless: true, Span: Span{at(from), at(670)}, Undone: at(670)})
+}
+
 // blameFreeze records a freeze of "endless" after an outage.
 func blameFreeze(r *Run, hasLease bool, times int) {
 	stopControllers(r)
@@ -259,6 +268,9 @@ func TestViolations(t *testing.T) {
 		{"fault at an earlier time", func(r *Run) { e := r.event("xid"); e.Span, e.Reported = Span{at(50), at(60)}, time.Time{} }, []Symptom{NeedlessKill, WrongIncident}},
 		{"one rank killed", func(r *Run) { r.process("spared", 0).Last = at(352) }, []Symptom{NeedlessKill}},
 		{"paused", func(r *Run) { r.process("train", 0).Pauses = []Span{{at(40), at(50)}} }, []Symptom{NeedlessPause}},
+		{"frozen from the warning to the limit", func(r *Run) { requeueUnwarned(r, true, 640) }, nil},
+		{"frozen only after the warning was due", func(r *Run) { requeueUnwarned(r, true, 658) }, []Symptom{NeedlessKill}},
+		{"not warned in an outage without a lease", func(r *Run) { requeueUnwarned(r, false, 640) }, []Symptom{NeedlessKill}},
 		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, []Symptom{NeedlessPause}},
 		{"paused by an outage without a lease", func(r *Run) { pauseInOutage(r, false) }, []Symptom{NeedlessPause}},
 		{"frozen in an outage", func(r *Run) { pauseInOutage(r, true) }, nil},
