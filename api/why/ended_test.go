@@ -142,7 +142,8 @@ func TestEnded_ShowsOutputFirst(t *testing.T) {
 		"a message is no verdict": {1, guess, nil, "its script on n1 exited with code 1.\n  | rm: no lock\n" + times + "What to do:\n  If it could not find a file: "},
 		"errors are redirected": {1, redirected, nil, "its script on n1 exited with code 1.\n  | rm: no lock\n" +
 			"  The script redirects errors to a file, which Muster does not read. Look for the cause there.\n" + times + "What to do:\n  Read its output"},
-		"a shell's code for a signal": {141, job.Finding{}, nil, "its script on n1 exited with code 141, as a shell does when a command is killed by SIGPIPE.\n"},
+		"a shell's code for a signal":         {141, job.Finding{}, nil, "its script on n1 exited with code 141, as a shell does when a command is killed by SIGPIPE.\n"},
+		"mpirun's code for a missing program": {132, job.Finding{Signature: "missing_command", IsLikely: true}, nil, "its script on n1 exited with code 132.\n"},
 		"an abort outweighs the crash after it": {1, job.Finding{Excerpt: []string{"1: truncated"}, Context: []string{"no module"}},
 			step(job.Finding{Signature: "mpi_abort", IsAbort: true, Excerpt: []string{"truncated"}}),
 			"task 1 of step 0 on n1 aborted the MPI program.\n  | truncated\n  | [elsewhere in the job's output:]\n  | no module\n" + times},

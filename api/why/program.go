@@ -259,6 +259,9 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 		fallthrough
 	default:
 		c.isGuessed = !finding.IsAbort
+		if finding.Signature == failure.MissingCommand && !f.IsStopped { // mpirun's statuses for that look like those of signals
+			c.phrase = describeExit(exitOf(f))
+		}
 		if finding.IsRedirected && c.cause == CauseUnknown && c.isGuessed { // the error that matters is probably elsewhere
 			c.isGuessed = false
 			return c

@@ -76,6 +76,7 @@ type entry struct {
 	similar  int    // the number of such lines that have been folded into it
 	tone     tone
 	isRecent bool // among the last tailLines
+	isOdd    bool // recent, and not to be folded into its neighbors
 }
 
 func (e *entry) indent() int { return len(e.body) - len(strings.TrimLeft(e.body, " ")) }
@@ -90,8 +91,9 @@ func fold(lines []line) []entry {
 			continue
 		}
 		e := entry{line: l, pattern: patternOf(l.body), isRecent: len(lines)-i <= tailLines}
+		e.isOdd = e.isRecent && i > 0 && i+1 < len(lines) && standsOut(lines[i-1].body, l.body, lines[i+1].body)
 		switch n := len(entries); {
-		case n == 0 || entries[n-1].role == exception:
+		case n == 0 || entries[n-1].role == exception || e.isOdd || entries[n-1].isOdd:
 		case l.role != exception && entries[n-1].pattern == e.pattern && (entries[n-1].body == l.body || n > 1 && entries[n-2].pattern == e.pattern):
 			entries[n-1].similar++ // the last two of a run remain
 			continue
@@ -105,6 +107,20 @@ func fold(lines []line) []entry {
 	slices.Reverse(entries)
 	setTones(entries)
 	return entries
+}
+
+// standsOut reports whether a line differs in a word on which the lines around it agree, as a status of 403 among those of 200.
+func standsOut(before, line, after string) bool {
+	a, b, c := strings.Fields(before), strings.Fields(line), strings.Fields(after)
+	if len(a) != len(b) || len(b) != len(c) || patternOf(before) != patternOf(line) {
+		return false
+	}
+	for i := range b {
+		if a[i] == c[i] && a[i] != b[i] {
+			return true
+		}
+	}
+	return false
 }
 
 // announces reports whether a line ends in a colon, and next is what it introduces.

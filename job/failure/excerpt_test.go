@@ -129,6 +129,14 @@ func TestAnalyze_ShowsWhatTailShows(t *testing.T) {
 	}
 }
 
+func TestAnalyze_ShowsANumberThatStandsOut(t *testing.T) {
+	output := counted("GET shard-%d 200\n", 30) + "GET shard-31 403\n" + counted("GET shard-4%d 200\n", 9)
+	f := newAnalyzer(t).Analyze(&Process{Exit: Exit{Code: 1}, Streams: []Stream{{Tail: []byte(output)}}})
+	if shown := shownLines(&f) + "\n"; !strings.Contains(shown, "GET shard-31 403\n") || strings.Contains(shown, "shard-44") {
+		t.Errorf("want the 403 on a line of its own, and the rest folded, got:\n%s", shown)
+	}
+}
+
 func BenchmarkAnalyze_HostileOutput(b *testing.B) {
 	analyzer := newAnalyzer(b)
 	for name, line := range map[string]string{"short": " %d\n", "long": " at %c error " + strings.Repeat("x: ", 300) + "\n"} {
