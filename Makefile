@@ -13,10 +13,14 @@
 # make tar             the same for an archive of the files that make install copies
 # make image           build the container image IMAGE (default: muster) on BASE, with docker or podman
 # make image-files     only prepare dist/image, which the Dockerfile copies
-# make release         build complete packages and archives for both architectures, with checksums, in dist/VERSION
+# make release         build the packages, archives and chart of a release, with bills of materials and checksums, in dist/VERSION
+# make publish         build the image from those archives with podman, and push it and the chart to REPOSITORY
+# make release-notes   print this version's section of the changelog
+# make check-tag       check that TAG names this version, and that the changelog has its date
 # make test-race       run the unit tests with the race detector
 # make test-full-PART  run one part of make test-full: core, e2e, compat, robustness, vm, sched, install or race
 # make test-slowest    list the slowest tests of the last run
+# make test-skipped    list the tests that the last run skipped, and why
 # make docs-test       run the commands in the documentation against the packages (needs root)
 # make test-site       test the packages at a site with LDAP, network mounts, logind and Lmod (needs root)
 # make pilot           run jobs that combine features on that site for 25 minutes, with noise, faults and administration (needs root)
@@ -96,6 +100,16 @@ IMAGE = muster
 CONTAINER_ENGINE ?= $(if $(shell command -v docker),docker,podman)
 # Further options of its build command.
 IMAGE_FLAGS =
+IMAGE_OPTIONS = --file Dockerfile $(if $(BASE),--build-arg BASE=$(BASE)) --build-arg FILES=. --build-arg VERSION=$(VERSION) \
+                --build-arg REVISION=$(shell git rev-parse HEAD 2>/dev/null) $(IMAGE_FLAGS)
+# The name of a release's image, without a tag. It becomes the chart's default, and the chart is pushed below it.
+REPOSITORY =
+# Further options of helm push.
+HELM_FLAGS =
+HELM_VERSION := 4.2.0
+SYFT_VERSION := 1.44.0
+RELEASE_TOOLS = $(CACHE)/helm-$(HELM_VERSION)-syft-$(SYFT_VERSION)
+RELEASE_ENV = VERSION=$(VERSION) DIST="$(abspath $(DIST))/$(VERSION)" REPOSITORY='$(REPOSITORY)' TOOLS="$(RELEASE_TOOLS)/bin"
 GOVULNCHECK_VERSION := v1.11.0
 NFPM_VERSION := v2.48.0
 NFPM = $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
@@ -119,8 +133,8 @@ COMMANDS := sacct sacctmgr salloc sattach sbatch sbcast scancel scontrol scronta
 
 # The results of the last test run, as go test -json prints them.
 TEST_LOG = .test-log.json
-GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --jsonfile $(TEST_LOG) -- \
-          -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
+GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hide-empty-pkg --hide-summary skipped \
+          --jsonfile $(TEST_LOG) -- -vet=off -p $(TEST_JOBS) -parallel $(TEST_PARALLEL)
 WITH_BIN = MUSTER_BIN="$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
             $(GO_TEST) -tags 'full,$(PMIX)' -timeout 3h
@@ -143,7 +157,7 @@ SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testi
 INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: help build build-static build-cgo install programs deb rpm tar image image-files release demo test test-integration test-race test-slowest test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
+.PHONY: help build build-static build-cgo install programs deb rpm tar image image-files release publish release-notes check-tag demo test test-integration test-race test-slowest test-skipped test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
         bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
 
 build: build-cgo build-static
@@ -208,12 +222,25 @@ deb rpm tar image-files: programs
 
 # Podman's default format has no HEALTHCHECK.
 image: image-files
-	BUILDAH_FORMAT=docker $(CONTAINER_ENGINE) build --file Dockerfile --tag $(IMAGE) $(if $(CROSS),--platform linux/$(ARCH)) \
-		$(if $(BASE),--build-arg BASE=$(BASE)) --build-arg FILES=. --build-arg VERSION=$(VERSION) \
-		--build-arg REVISION=$$(git rev-parse HEAD 2>/dev/null) $(IMAGE_FLAGS) $(DIST)/image
+	BUILDAH_FORMAT=docker $(CONTAINER_ENGINE) build --tag $(IMAGE) $(if $(CROSS),--platform linux/$(ARCH)) $(IMAGE_OPTIONS) $(DIST)/image
 
-release:
-	@HOST_ARCH=$(HOST_ARCH) CACHE="$(CACHE)" DIST="$(abspath $(DIST))/$(VERSION)" MAKE="$(MAKE)" packaging/release.sh
+# Without micromamba, the script says what to install.
+release: $(if $(shell command -v micromamba),$(RELEASE_TOOLS)/bin/helm)
+	@$(RELEASE_ENV) HOST_ARCH=$(HOST_ARCH) CACHE="$(CACHE)" MAKE="$(MAKE)" packaging/release.sh
+
+publish: $(RELEASE_TOOLS)/bin/helm
+	@$(RELEASE_ENV) IMAGE_OPTIONS='$(IMAGE_OPTIONS)' HELM_FLAGS='$(HELM_FLAGS)' packaging/publish.sh
+
+release-notes:
+	@awk '/^## / { wanted = ($$2 == "$(VERSION)"); next } wanted' CHANGELOG.md
+
+check-tag:
+	@test '$(TAG)' = 'v$(VERSION)' || { echo "the tag is '$(TAG)', but internal/version says v$(VERSION)" >&2; exit 1; }
+	@grep -qxE '## $(VERSION) - [0-9]{4}-[0-9]{2}-[0-9]{2}' CHANGELOG.md || { echo "CHANGELOG.md has no date for $(VERSION)" >&2; exit 1; }
+
+$(RELEASE_TOOLS)/bin/helm:
+	micromamba create --yes --quiet --prefix $(RELEASE_TOOLS) --override-channels --channel conda-forge \
+		kubernetes-helm=$(HELM_VERSION) syft=$(SYFT_VERSION)
 
 $(SYSROOT_ENV)/%/sysroot:
 	micromamba create --yes --quiet --prefix $(SYSROOT_ENV) --override-channels --channel conda-forge \
@@ -236,6 +263,9 @@ test-race:
 
 test-slowest:
 	@$(GO) tool gotestsum tool slowest --jsonfile $(TEST_LOG) --num 30
+
+test-skipped:
+	@$(GO) tool gotestsum --format standard-quiet --hide-summary failed,errors --raw-command -- cat $(TEST_LOG) | sed -n '/^=== Skipped/,$$p'
 
 # The race detector runs even if another test has failed.
 test-full:

@@ -5,6 +5,7 @@ package packaging
 import (
 	"debug/buildinfo"
 	"debug/elf"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,8 @@ import (
 	"muster/test/framework/checkout"
 	"muster/test/framework/cluster"
 	"muster/test/framework/hosts"
+	"muster/test/framework/images"
+	"muster/test/framework/ociimage"
 )
 
 // architectures has the names of each architecture of a release, by Go's name.
@@ -53,24 +56,22 @@ func shell(t *testing.T, dir, script string, args ...string) string {
 	return string(out)
 }
 
-// release returns the directory with the release under test: $MUSTER_RELEASE, or else a new one.
-func release(t *testing.T) string {
+// release builds a release whose image is repository, and returns its directory.
+func release(t *testing.T, repository string) string {
 	t.Helper()
-	if dir := os.Getenv("MUSTER_RELEASE"); dir != "" {
-		return dir
-	}
-	for _, tool := range []string{"aarch64-linux-gnu-gcc", "x86_64-linux-gnu-gcc", "micromamba", "rpm"} {
+	for _, tool := range []string{"aarch64-linux-gnu-gcc", "x86_64-linux-gnu-gcc", "micromamba", "rpm", "jq"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skip("needs " + tool)
 		}
 	}
 	dir := t.TempDir()
-	shell(t, checkout.Root(t), `make release BIN="$1/bin" DIST="$1"`, dir)
+	shell(t, checkout.Root(t), `make release BIN="$1/bin" DIST="$1" REPOSITORY="$2"`, dir, repository)
 	return filepath.Join(dir, version.Number)
 }
 
 func TestRelease(t *testing.T) {
-	dir := release(t)
+	repository := images.NewRegistry(t).Host + "/example/muster"
+	dir := release(t, repository)
 	checksummed := shell(t, dir, `sha256sum --check --quiet SHA256SUMS; awk '{print $2}' SHA256SUMS | sort`)
 	if diff := cmp.Diff(shell(t, dir, "ls | grep -vx SHA256SUMS | sort"), checksummed); diff != "" {
 		t.Errorf("files in SHA256SUMS (-want +got):\n%s", diff)
@@ -84,7 +85,16 @@ func TestRelease(t *testing.T) {
 		h.Await(t, "root", "scontrol ping")
 		finishJob()
 	})
+	t.Run("publish", func(t *testing.T) { publish(t, dir, repository) })
 	for arch, names := range architectures {
+		t.Run("bill of materials "+arch, func(t *testing.T) {
+			listed := strings.Fields(shell(t, dir, `jq -r '.packages[].name' "muster-$1-linux-$2.spdx.json"`, version.Number, arch))
+			for _, name := range []string{"stdlib", "github.com/hashicorp/raft", "github.com/NVIDIA/go-nvml", "preact"} {
+				if !slices.Contains(listed, name) {
+					t.Errorf("%s is missing", name)
+				}
+			}
+		})
 		t.Run("deb "+arch, func(t *testing.T) {
 			root := t.TempDir()
 			shell(t, dir, `dpkg-deb --extract muster_*_$1.deb "$2"`, arch, root)
@@ -107,6 +117,34 @@ func TestRelease(t *testing.T) {
 				t.Errorf("the job printed %q", got)
 			}
 		})
+	}
+}
+
+// publish runs make publish for the native architecture, which needs no emulator, and uses what it has pushed.
+func publish(t *testing.T, dir, repository string) {
+	dist := t.TempDir()
+	host, _, _ := strings.Cut(repository, "/")
+	conf := filepath.Join(dist, "registries.conf")
+	if err := os.WriteFile(conf, fmt.Appendf(nil, "[[registry]]\nlocation = %q\ninsecure = true\n", host), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("CONTAINERS_REGISTRIES_CONF", conf)
+	shell(t, dir, `mkdir "$1" && cp SHA256SUMS muster-*.tgz muster-*-linux-$2.tar.gz "$1"`, filepath.Join(dist, version.Number), runtime.GOARCH)
+	shell(t, checkout.Root(t), `make publish DIST="$1" REPOSITORY="$2" BASE="$3" HELM_FLAGS=--plain-http IMAGE_FLAGS='--pull=never --network=none --layers=false'`,
+		dist, repository, ociimage.Base(t))
+
+	digest := func(name string) string {
+		return strings.TrimSpace(shell(t, dist, `sed -n "s/^$2=//p" "$1.digests"`, version.Number, name))
+	}
+	const runImage = `trap 'podman rmi "$1" >&2' EXIT
+podman run --rm --quiet --network=none --health-interval=disable --ulimit nofile=4096 --ulimit nproc=4096 "$1" srun --quiet --nodes=2 echo ran`
+	if got := shell(t, dist, runImage, repository+"@"+digest("image")); got != "ran\nran\n" {
+		t.Errorf("the job in the image printed %q", got)
+	}
+	const showChart = `curl -fsS "$1/blobs/$(curl -fsS "$1/manifests/$2" | jq -r '.layers[0].digest')" | tar -xzO muster/values.yaml`
+	values := shell(t, dist, showChart, "http://"+host+"/v2/example/muster/charts/muster", digest("chart"))
+	if !strings.Contains(values, "\n  repository: "+repository+"\n") {
+		t.Errorf("the chart does not name the image:\n%s", values)
 	}
 }
 
