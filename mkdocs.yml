@@ -69,50 +69,54 @@ nav:
           - Third-party tools: docs/user/tools.md
           - Examples: examples/README.md
   - Administrators:
-      - Set up:
+      - Try it:
           - Quick start: docs/admin/quick-start.md
           - Container image: docs/admin/container-image.md
+      - Install:
+          - A lab: docs/admin/lab.md
           - Planning: docs/admin/planning.md
+          - Packages: docs/admin/packages.md
           - Installation: docs/admin/installation.md
           - Ansible and Git: docs/admin/ansible.md
+          - Secrets: docs/admin/secrets.md
           - Kubernetes: docs/admin/kubernetes.md
-          - A lab: docs/admin/lab.md
-          - Packages: docs/admin/packages.md
-          - Directories, file systems and booting: docs/admin/site.md
           - Migrating from Slurm: docs/admin/migrating.md
+          - Directories, file systems and booting: docs/admin/site.md
+      - Secure:
           - Security: docs/admin/security.md
           - SSH access to nodes: docs/admin/ssh.md
+          - Join tokens: docs/admin/join-tokens.md
           - Issuing certificates: docs/admin/certificates.md
-      - Operate:
+      - Share the cluster:
+          - Partitions: docs/admin/partitions.md
+          - Accounts and limits: docs/admin/accounts.md
+          - Queue order and fair share: docs/admin/queue-order.md
+          - Team quotas: docs/admin/quotas.md
+          - Reservations: docs/admin/reservations.md
+          - Job submit policy: docs/admin/job-submit-policy.md
+          - Simulator: docs/admin/simulator.md
+      - Change the cluster:
           - Configuration: docs/admin/configuration.md
           - Nodes: docs/admin/nodes.md
-          - Join tokens: docs/admin/join-tokens.md
-          - Secrets: docs/admin/secrets.md
-          - Backup: docs/admin/backup.md
-          - Restore: docs/admin/restore.md
+          - Controllers: docs/admin/controllers.md
           - Upgrading: docs/admin/upgrading.md
-          - Managing controllers: docs/admin/controllers.md
-          - Repairing controllers: docs/admin/controller-repair.md
-          - Replacing a compromised key: docs/admin/compromised-keys.md
-          - Troubleshooting: docs/admin/troubleshooting.md
+      - Watch it:
           - Monitoring: docs/admin/monitoring.md
           - Logs: docs/admin/logs.md
           - Events and notifications: docs/admin/events.md
           - Reports: docs/admin/reports.md
-      - Share the cluster:
-          - Partitions: docs/admin/partitions.md
-          - Accounts and limits: docs/admin/accounts.md
-          - Reservations: docs/admin/reservations.md
-          - Team quotas: docs/admin/quotas.md
-          - Queue order and fair share: docs/admin/queue-order.md
-          - Job submit policy: docs/admin/job-submit-policy.md
-          - Simulator: docs/admin/simulator.md
-      - Handle faults:
+      - Prepare for faults:
+          - Backup: docs/admin/backup.md
           - Node health: docs/admin/health.md
           - Accelerators: docs/admin/accelerators.md
           - Node tests and probation: docs/admin/node-tests.md
           - Job recovery: docs/admin/recovery.md
           - NVLink domains: docs/admin/nvlink-domains.md
+      - Repair:
+          - Troubleshooting: docs/admin/troubleshooting.md
+          - Repairing controllers: docs/admin/controller-repair.md
+          - Restore: docs/admin/restore.md
+          - Replacing a compromised key: docs/admin/compromised-keys.md
       - Add features:
           - Containers: docs/admin/containers.md
           - REST API and web interface: docs/admin/web.md
