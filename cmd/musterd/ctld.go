@@ -13,7 +13,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"muster/conf"
 	"muster/ctld"
 	"muster/ctld/handler/flowcontrol"
 	"muster/internal/gctune"
@@ -109,7 +108,7 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 	cfg.Lines = logbuf.New(os.Stderr)
 	cfg.Log = cfg.Lines.Logger(cfg.Level)
 
-	file, err := conf.Load(cfg.File)
+	file, err := loadClusterFile(&cfg)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 		r.add(Error, checkServices, r.Host, err.Error(), "Repair the file, and run muster init or muster join again.")
 	}
 	if installation.ConfigError != nil {
-		r.add(Error, checkServices, r.Host, "muster-ctld cannot restart, because its cluster file is invalid: "+installation.ConfigError.Error(),
+		r.add(Error, checkServices, r.Host, "the cluster file is invalid, so muster-ctld can restart only from an earlier copy: "+installation.ConfigError.Error(),
 			"Correct the file. muster conf show prints the active configuration.")
 	}
 	if len(installation.Daemons) == 0 {

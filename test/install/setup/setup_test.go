@@ -171,7 +171,7 @@ func checkDoctor(t *testing.T, h *host) {
 	if err := os.WriteFile(h.path("cluster.toml"), []byte("typo = 1\n"+broken), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	wantContains(t, findErrors(), "muster-ctld cannot restart", "unknown key typo")
+	wantContains(t, findErrors(), "the cluster file is invalid", "unknown key typo")
 
 	h.stop(setup.ControllerUnit)
 	wantContains(t, findErrors(), "no controller responds", "refuses connections")
