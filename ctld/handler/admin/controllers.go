@@ -32,7 +32,7 @@ func parseMemberOp(verb string) service.MemberOp {
 // leadership.
 func changeControllers(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest) (*api.ChangeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
+		return nil, service.ErrNotAdministrator()
 	}
 	return nil, applyControllerVerb(ctx, core, r, req)
 }

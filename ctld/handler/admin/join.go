@@ -35,7 +35,7 @@ const (
 // root.
 func manageTokens(ctx context.Context, core service.Core, r *service.Request, req *api.TokenRequest) (*api.TokenReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
+		return nil, service.ErrNotAdministrator()
 	}
 	switch req.Verb {
 	case "create":

@@ -27,7 +27,7 @@ const maxUserName = 255 // bytes
 // tokens of a user, together with the credentials that came from them.
 func revoke(ctx context.Context, core service.Core, r *service.Request, req *api.RevokeRequest) (*api.RevokeReply, error) {
 	if !r.IsAdministrator(core.Snapshot()) {
-		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
+		return nil, service.ErrNotAdministrator()
 	}
 	if err := checkDisabling(core.Snapshot(), r, req); err != nil {
 		return nil, err

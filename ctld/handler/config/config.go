@@ -45,7 +45,7 @@ func describeRequest(q *api.ConfigureRequest) string {
 func configure(ctx context.Context, core service.Core, r *service.Request, req *api.ConfigureRequest) (*api.ConfigureReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
+		return nil, service.ErrNotAdministrator()
 	}
 	if req.Commit && r.Caller.Authority < api.AuthorityLogin { // the configuration names administrators, and programs that run as root
 		return nil, api.Denied("a token can preview a configuration but not apply it; unset SLURM_JWT and run the command on a cluster host")

@@ -26,7 +26,7 @@ func listConfigHistory(_ context.Context, core service.Core, r *service.Request,
 		}
 	}
 	if q.Serial != 0 && !r.IsAdministrator(snap) {
-		return nil, api.Reject(api.ErrDenied, api.CodeInvalidUser)
+		return nil, service.ErrNotAdministrator()
 	}
 	if !found {
 		return nil, api.Errorf(api.ErrNotFound, "configuration %d is not in the history", q.Serial)

@@ -102,6 +102,11 @@ func (r *Request) IsAdministrator(snap *state.Snapshot) bool {
 	return r.AdminLevel(snap) >= accounting.Administrator
 }
 
+// ErrNotAdministrator returns the error for a request that needs IsAdministrator.
+func ErrNotAdministrator() error {
+	return api.Reject(api.ErrDenied, api.CodeInvalidUser).WithHint("only administrators may do this; run the command as root on a controller host, such as a lab's first server")
+}
+
 // IsCoordinator reports whether the caller is a coordinator of account and so may act on its jobs.
 func (r *Request) IsCoordinator(snap *state.Snapshot, account string) bool {
 	return r.Caller.HasRole() && snap.Registry().IsCoordinator(r.Caller.User, account)
