@@ -23,6 +23,7 @@ const (
 	JobStanding                         // Standing; not included in JobAll
 	JobPeriod                           // Period, and the steps that have ended; always set for an AcctQuery
 	JobShaped                           // Shape; not included in JobAll
+	JobPlaced                           // Place; not included in JobAll
 	JobAll        = JobRequest | JobAllocated | JobSteps | JobResources | JobPlanned | JobEnding
 	JobAccounting = JobRequest | JobAllocated | JobSteps | JobEnding | JobPeriod
 )

@@ -57,6 +57,9 @@ type JobRecord struct {
 	Endpoint          *JobEndpoint    `wire:"275"` // with JobRequest; nil unless the job serves HTTP
 	Period            *job.Period     `wire:"36"`
 	Shape             *JobShape       `wire:"37"`
+	// Place orders pending jobs of equal priority, the lowest first, by their users' turns and then by shortness. It is 0
+	// where neither applies.
+	Place uint64 `wire:"38"`
 }
 
 // JobShape is what a job's environment says about its allocation. It does not grow with the number of equal nodes.

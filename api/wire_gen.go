@@ -1112,6 +1112,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 35, &j.Standing)
 	wire.Pointer(coder, 36, &j.Period)
 	wire.Pointer(coder, 37, &j.Shape)
+	coder.Uint64(38, &j.Place)
 	coder.String(42, &j.Faults)
 	wire.Pointer(coder, 75, &j.Preemption)
 	coder.Uint64(100, &j.ResizedSLUID)

@@ -74,7 +74,8 @@ func ParseJobOrder(text string) (*Order, error) {
 }
 
 // AppendKey appends bytes that sort as r does, so that a listing need not keep its records. As in squeue, ties are
-// ordered by descending start time; jobs without one come last, by descending ID.
+// ordered by descending start time; jobs without one come last, by descending ID. Before that, jobs with a Place are
+// ordered by it, and then by ascending ID.
 func (o *Order) AppendKey(dst []byte, x *Context, r *api.JobRecord) []byte {
 	for _, k := range o.keys {
 		start := len(dst)
@@ -84,6 +85,11 @@ func (o *Order) AppendKey(dst []byte, x *Context, r *api.JobRecord) []byte {
 				dst[i] = ^dst[i]
 			}
 		}
+	}
+	if r.Place == 0 {
+		dst = append(dst, 0)
+	} else {
+		dst = appendNumbers(append(dst, 1), r.Place, uint64(baseID(r)))
 	}
 	if StartTime(r) == 0 {
 		return appendNumbers(dst, noStart, ^uint64(baseID(r)), ^uint64(r.Het.Offset))

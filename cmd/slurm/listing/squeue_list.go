@@ -55,6 +55,9 @@ func (o *squeueOptions) list(in *cli.Invocation) int {
 		return code
 	}
 	o.query.Fields |= api.JobFields(keys.Needs)
+	if len(o.query.Jobs) != 1 { // tools poll single jobs, and the turns cost a pass over all users
+		o.query.Fields |= api.JobPlaced
+	}
 	if o.priority {
 		o.query.Fields |= api.JobRanked
 	}

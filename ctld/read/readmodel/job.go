@@ -11,6 +11,7 @@ import (
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
+	"muster/sched/feed"
 	"muster/sched/quota"
 	"muster/slurm"
 	"muster/state"
@@ -26,6 +27,7 @@ type Jobs struct {
 	now        job.Time
 	maxCPUs    map[string]uint32 // by partition name; computed on first use
 	guarantees *quota.Report     // fetched on first use
+	places     *feed.Places      // computed on first use
 }
 
 // NewJobs returns records of the jobs in snap and in the ledger, with the given optional fields.
@@ -137,6 +139,12 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 	}
 	if v.wants(api.JobRanked) {
 		r.Ranks = v.ranks(r, j)
+	}
+	if v.wants(api.JobPlaced) && j.State == job.Pending {
+		if v.places == nil {
+			v.places = feed.NewPlaces(v.snap)
+		}
+		r.Place = v.places.Of(j, firstItem(r.Partition), v.now)
 	}
 	if v.wants(api.JobEnding) {
 		r.End = v.result(j)
