@@ -619,9 +619,15 @@ func (s *stepRunner) obtainGrant(id job.ID, environ []string) error {
 	return nil
 }
 
-// stepWaitWarningDelay is how long srun waits for resources within its job before it prints a
-// message. Slurm 26.05 waits for the controller's timeout plus a few seconds.
-const stepWaitWarningDelay = 2 * time.Minute
+// stepWaitWarningDelay returns how long srun waits for resources within its job before it prints a message. Slurm 26.05
+// waits for the controller's timeout plus a few seconds. But an srun that a step has started, as in the shell of
+// srun --pty, usually waits for that very step, and so forever.
+func (s *stepRunner) stepWaitWarningDelay() time.Duration {
+	if _, err := strconv.ParseUint(s.cmd.In.Env("SLURM_STEP_ID"), 10, 31); err == nil { // not the batch or interactive step
+		return 2 * time.Second
+	}
+	return 2 * time.Minute
+}
 
 // requestStep requests the step. If other steps hold the resources, it waits unless --immediate
 // forbids that, and reports a long wait.
@@ -638,7 +644,7 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 		return err
 	}
 	if !s.cmd.opts.Client.Quiet {
-		defer time.AfterFunc(stepWaitWarningDelay, func() {
+		defer time.AfterFunc(s.stepWaitWarningDelay(), func() {
 			s.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
 			if busy.Hint != "" {
 				s.infof("%s", busy.Hint)
