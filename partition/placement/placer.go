@@ -385,7 +385,31 @@ func (pl *Placer) distribute(req *Requirements, cands []Candidate) ([]Assignment
 	if shares != nil && req.SplitsGRES() {
 		pl.limitTasksByGPUs(req, shares)
 	}
+	if shares == nil && req.HasReserves && len(pl.picks) > 1 {
+		pl.limitTasksByReserves(req, cands)
+	}
 	return pl.distributeTasks(req, cands, shares)
+}
+
+// limitTasksByReserves lowers pl.pickedCapacity to what the reserves of idle GPUs leave, provided that all tasks still fit.
+func (pl *Placer) limitTasksByReserves(req *Requirements, cands []Candidate) {
+	limited := slices.Clone(pl.pickedCapacity)
+	sum := 0
+	for k, i := range pl.picks {
+		if free := cands[i].Free; free.Reserved != (Reserve{}) {
+			free.Cores = max(0, free.Cores-free.Reserved.Cores)
+			free.MemoryMB = max(0, free.MemoryMB-free.Reserved.MemoryMB)
+			free.Reserved = Reserve{}
+			limited[k] = req.Capacity(cands[i].Host, &free, limited[k], &pl.scratch)
+		}
+		if limited[k] == 0 {
+			return
+		}
+		sum += limited[k]
+	}
+	if req.Tasks > 0 && sum >= req.Tasks {
+		copy(pl.pickedCapacity, limited)
+	}
 }
 
 // limitTasksByGPUs lowers pl.pickedCapacity so that tasks are divided in proportion to the GPUs in

@@ -207,16 +207,22 @@ func (d *demand) describeShortage(v *view.View) string {
 
 // describeReserve returns what idle GPUs keep of the nodes that have room for the job, or "" if they leave it enough.
 func (d *demand) describeReserve(v *view.View, roomy []int) string {
-	var gpus int64
 	withReserve := func(i int) placement.Resources {
 		h := v.Nodes[i].Host
 		free := freeNow(&v.Nodes[i])
 		free.Reserved = d.need.GPUReserve(h).Times(h.CountGPUs(&free))
-		gpus += max(0, h.CountGPUs(&free))
 		return free
 	}
 	if d.place(v, roomy, withReserve) != nil {
 		return ""
+	}
+	required := slices.DeleteFunc(slices.Clone(roomy), func(i int) bool { return !d.isRequired(v.Nodes[i].Host.Node) })
+	if len(required) >= d.minNodes {
+		roomy = required
+	}
+	var gpus int64
+	for _, i := range roomy {
+		gpus += max(0, v.Nodes[i].Host.CountGPUs(new(freeNow(&v.Nodes[i]))))
 	}
 	return fmt.Sprintf("too few CPUs or too little memory would be left for %s on %s (gpu_node_reserves)", english.Count(gpus, "idle GPU"), v.FormatNodes(roomy))
 }
