@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"muster/accounting"
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/wire"
@@ -580,5 +581,23 @@ func TestDecode_NewKeyCountsEvenWithItsDefault(t *testing.T) {
 		if d.need != want || d.problems != nil {
 			t.Errorf("the key %s needs %+v, want %+v; problems: %v", key, d.need, want, d.problems)
 		}
+	}
+}
+
+func TestInit_BillsAllMemoryLikeTheGPUsThatItBlocks(t *testing.T) {
+	var b strings.Builder
+	if err := Init(&b, Starter{Order: "balanced", ExpectGPUs: true, MaxNodeCount: 10, Controllers: []Daemon{{Name: "c1"}}}); err != nil {
+		t.Fatal(err)
+	}
+	file, err := Parse("new", []byte(b.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	bill := func(cpus uint32, memoryMB uint64) uint64 {
+		r := &job.Resources{CPUs: cpus, MemoryMB: memoryMB}
+		return accounting.Billing(r, file.Cluster.Partitions[0].Billing, file.Cluster.Policy.Priority.Billing).Seconds()
+	}
+	if memory, both := bill(1, 512<<10), bill(64, 512<<10); memory != 8*defaultCPUsPerGPU || both != memory {
+		t.Errorf("the memory of a node with 8 GPUs is billed %d, and %d with its CPUs; want 64 for both", memory, both)
 	}
 }

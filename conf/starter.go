@@ -134,6 +134,10 @@ func writeNodes(b *strings.Builder, n StarterNodes) {
 // with 64 CPUs and 8 GPUs.
 const defaultCPUsPerGPU = 8
 
+// billsLargestShare reports whether a job is billed for the largest of its CPUs, memory and GPUs. One that takes all of
+// a node's memory then pays about as much as for the GPUs that it blocks. The weight of memory suits 8 GB for each CPU.
+func (s Starter) billsLargestShare() bool { return s.ExpectGPUs && s.Order != "" }
+
 // writeBillingWeights bills an accelerator like the CPUs that come with it, on the node type that has most.
 func writeBillingWeights(b *strings.Builder, s Starter) {
 	var weights string
@@ -150,6 +154,9 @@ func writeBillingWeights(b *strings.Builder, s Starter) {
 	}
 	if weights == "" {
 		return
+	}
+	if s.billsLargestShare() {
+		weights = `, "mem=0.125G"` + weights
 	}
 	fmt.Fprintf(b, `# What jobs are charged for in fair share. Without weights only CPUs count, and
 # GPUs are free. Weigh a GPU like the number of CPUs per GPU of your GPU nodes.
@@ -209,6 +216,9 @@ send_user_signal = true
 # are needed, and no running job is stopped.
 take_turns = true
 `)
+	if s.billsLargestShare() {
+		b.WriteString("# A job is charged for the largest of its weighted CPUs, memory and GPUs.\nbilling = \"MAX_TRES\"\n")
+	}
 }
 
 // writeString writes a key with a string value, unless the value is empty.
