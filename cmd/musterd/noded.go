@@ -352,7 +352,7 @@ func ownAddresses(ctx context.Context, hosts *network.Network, controllers []str
 			errs = errors.Join(errs, err)
 			continue
 		}
-		switch ip, err := sourceAddress(targets...); {
+		switch ip, err := network.SourceAddress(targets...); {
 		case err != nil:
 			errs = errors.Join(errs, err)
 		case ip.IsLoopback(): // Debian and Ubuntu resolve a host's own name to 127.0.1.1
@@ -364,7 +364,7 @@ func ownAddresses(ctx context.Context, hosts *network.Network, controllers []str
 	if self == "" {
 		return nil, errs
 	}
-	switch ip := primaryAddress(); {
+	switch ip := network.PrimaryAddress(); {
 	case ip == nil:
 		return []string{self}, nil
 	case loopback.IsHost(self):
@@ -372,31 +372,4 @@ func ownAddresses(ctx context.Context, hosts *network.Network, controllers []str
 	default: // the cluster may be on another network than ip, but its hosts reach the controller
 		return []string{ip.String(), self}, nil
 	}
-}
-
-// sourceAddress returns the local IP address of connections to the first IP:PORT that has a route. It sends no packets.
-func sourceAddress(targets ...string) (net.IP, error) {
-	var errs error
-	for _, target := range targets {
-		conn, err := net.Dial("udp", target)
-		if err == nil {
-			return conn.LocalAddr().(*net.UDPAddr).IP, conn.Close()
-		}
-		errs = errors.Join(errs, err)
-	}
-	return nil, errs
-}
-
-// primaryAddress returns the address of the default route, or else the host's first routable one, or nil.
-func primaryAddress() net.IP {
-	if ip, err := sourceAddress("192.0.2.1:9"); err == nil { // reserved for documentation, so it has no route of its own
-		return ip
-	}
-	addresses, _ := net.InterfaceAddrs() // the caller has a fallback
-	for _, a := range addresses {
-		if network, ok := a.(*net.IPNet); ok && network.IP.IsGlobalUnicast() {
-			return network.IP
-		}
-	}
-	return nil
 }

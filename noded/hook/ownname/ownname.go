@@ -15,6 +15,7 @@ import (
 	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/internal/hostsfile"
+	"muster/internal/network"
 	"muster/noded/attempt/spool"
 	"muster/noded/hook"
 )
@@ -55,22 +56,29 @@ func (p *Provider) Diagnose() []api.HostProblem {
 	if !p.Address.IsValid() {
 		return nil
 	}
-	return hostcheck.DescribeOwnName(p.Node, p.checkCorrectable())
+	_, err := p.currentAddress()
+	return hostcheck.DescribeOwnName(p.Node, err)
 }
 
-func (p *Provider) checkCorrectable() error {
+// currentAddress returns Address or, if the host no longer has that, as after a new DHCP lease, its primary one. It fails if
+// the hosts file cannot be corrected.
+func (p *Provider) currentAddress() (netip.Addr, error) {
 	own, err := net.InterfaceAddrs()
-	isAssigned := slices.ContainsFunc(own, func(a net.Addr) bool {
-		network, ok := a.(*net.IPNet)
-		return ok && network.IP.Equal(p.Address.AsSlice())
-	})
-	switch {
-	case err != nil:
-		return err
-	case !isAssigned:
-		return errors.New("the host no longer has the address with which muster-noded started")
+	if err != nil {
+		return netip.Addr{}, err
 	}
-	return hostsfile.CheckReplaceable()
+	isAssigned := slices.ContainsFunc(own, func(a net.Addr) bool {
+		subnet, ok := a.(*net.IPNet)
+		return ok && subnet.IP.Equal(p.Address.AsSlice())
+	})
+	address := p.Address
+	if !isAssigned {
+		address, _ = netip.AddrFromSlice(network.PrimaryAddress())
+	}
+	if !address.IsValid() {
+		return address, errors.New("the host has no network address")
+	}
+	return address.Unmap(), hostsfile.CheckReplaceable()
 }
 
 // hostsFile is the hook for one attempt.
@@ -98,10 +106,11 @@ func (h *hostsFile) write() error {
 	if err := errors.Join(readErr, nameErr); err != nil || hostsfile.LoopbackLine(string(text), p.Node, host) == "" {
 		return err
 	}
-	if err := p.checkCorrectable(); err != nil {
+	address, err := p.currentAddress()
+	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(h.path(), []byte(hostsfile.Correct(string(text), p.Address, p.Node, host)), 0o644); err != nil {
+	if err := os.WriteFile(h.path(), []byte(hostsfile.Correct(string(text), address, p.Node, host)), 0o644); err != nil {
 		return err
 	}
 	return os.Chmod(h.path(), 0o644) // whatever the umask

@@ -67,3 +67,12 @@ func TestOwnName_IsReportedWhereJobsCannotHaveAnother(t *testing.T) {
 	}
 	wantText(t, first.MustRun(t, "root", networkTest), "passed")
 }
+
+func TestOwnName_FollowsANewAddress(t *testing.T) {
+	t.Parallel()
+	first, second := startLab(t)
+	moved := second.Address + "0"
+	second.MustRun(t, "root", "ip address del "+second.Address+"/24 dev eth0 && ip address add "+moved+"/24 dev eth0")
+	first.MustRun(t, "root", "sed -i s/"+second.Address+"/"+moved+"/ /etc/hosts")
+	wantText(t, first.MustRun(t, "bob", ownAddresses), first.Address+" "+moved)
+}
