@@ -99,6 +99,9 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 		first.Bounds = original.Array.Bounds
 	}
 	warnings = slices.Concat(warnings, exportWarnings, RerunNotes(original))
+	if first.Hold {
+		warnings = append(warnings, "the new job is held, because it has the option --hold; start it with scontrol release")
+	}
 	if r.Failed && original.Unfinished > 0 {
 		warnings = append(warnings, fmt.Sprintf("array %s has %s, which the new array does not include", original.Job, english.Count(original.Unfinished, "unfinished task")))
 	}

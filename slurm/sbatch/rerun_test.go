@@ -172,3 +172,11 @@ func TestRerun_SelectsOnlyTasksOfTheArray(t *testing.T) {
 		t.Errorf("got the error %v", err)
 	}
 }
+
+func TestRerun_SaysThatTheNewJobIsHeld(t *testing.T) {
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--hold"})
+	_, warnings, err := new(Rerun).Request(original)
+	if err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "scontrol release") {
+		t.Errorf("got the error %v and %q, want a warning about the hold", err, warnings)
+	}
+}
