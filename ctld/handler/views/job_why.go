@@ -16,7 +16,9 @@ import (
 
 func explainJob(ctx context.Context, core service.Core, r *service.Request, q *viewrpc.JobWhyQuery) (*v1.JobWhy, error) {
 	ref, err := slurm.ParseOneJobRef(q.ID)
-	if err != nil {
+	if spec, specErr := slurm.ParseJobSpec(q.ID); specErr == nil && spec.SLUID != 0 {
+		ref = api.JobRef{SLUID: spec.SLUID}
+	} else if err != nil {
 		return nil, err
 	}
 	reply, err := readmodel.Why(ctx, core, r, &api.WhyRequest{Job: ref, Zone: q.Zone})
