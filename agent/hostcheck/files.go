@@ -61,6 +61,9 @@ func DescribeExpiry(e api.Expiry, now time.Time) api.HostProblem {
 	case api.ExpiryJoinToken, api.ExpiryPortalToken:
 		subject = fmt.Sprintf("the token %016x", e.Token)
 		p.Fix = fmt.Sprintf("Find it in muster token list. If hosts or a portal still use it, give them a new one from muster token create. Then run muster token revoke %016x.", e.Token)
+		if p.IsError {
+			p.Fix = "If hosts or a portal have used it, give them a new one from muster token create. This finding ends then, or after a week."
+		}
 	}
 	verb := "expires"
 	if p.IsError {

@@ -18,6 +18,10 @@ import (
 // shortTokenLifetime is the longest lifetime of a token that is taken to be meant to run out.
 const shortTokenLifetime = 7 * 24 * time.Hour
 
+// expiredTokenNotice is how long an expired token stays listed, so that its alert does not end just when it matters.
+// Creating its successor deletes it earlier.
+const expiredTokenNotice = 7 * 24 * time.Hour
+
 // Tracker lists the credentials that one controller knows. It is safe for concurrent use.
 type Tracker struct {
 	id  *identity.Identity
@@ -46,7 +50,7 @@ func (t *Tracker) Track(kind api.ExpiryKind, host string, validity api.Validity)
 }
 
 // List returns the controller's certificates, the tracked ones and the long-lived tokens that can be
-// used at now, the first to expire first.
+// used at now or have just expired, the first to expire first.
 func (t *Tracker) List(trust *state.Trust, now job.Time) []api.Expiry {
 	self := t.id.Name
 	list := append(listTokens(trust.Under(t.id.AuthorityID()).Tokens, self, now),
@@ -70,8 +74,8 @@ func (t *Tracker) List(trust *state.Trust, now job.Time) []api.Expiry {
 func listTokens(tokens []state.JoinToken, host string, now job.Time) []api.Expiry {
 	var list []api.Expiry
 	for _, token := range tokens {
-		isUsable := token.RejectReason(token.Hash, now) == ""
-		if !isUsable || token.IsSecret() || token.Expires.Sub(token.Created) <= shortTokenLifetime {
+		wasUsable := token.RejectReason(token.Hash, now.Add(-expiredTokenNotice)) == ""
+		if !wasUsable || token.IsSecret() || token.Expires.Sub(token.Created) <= shortTokenLifetime {
 			continue
 		}
 		kind := api.ExpiryJoinToken
