@@ -87,7 +87,7 @@ config:
     - name: main
       nodes: ALL
       default: true
-      tres_billing_weights: [cpu=1, gres/gpu=8]
+      tres_billing_weights: [cpu=1, mem=0.125G, gres/gpu=8]
   limits:
     max_node_count: 10000
   policy:
@@ -100,6 +100,7 @@ config:
     send_user_signal: true
   priority:
     take_turns: true
+    billing: MAX_TRES
   gres:
     one_node: true
     close_to_logins: false
