@@ -57,6 +57,8 @@ func TestAnalyze(t *testing.T) {
 		{"dynamic loader", Exit{Code: 127}, "./a: error while loading shared libraries: libx.so: cannot open shared object file: No such file or directory\n", "missing_library?"},
 		{"mpirun's status is no signal", Exit{Code: 132}, strings.Repeat("-", 74) + "\nmpirun was unable to launch the specified application as it could not access\n" +
 			"or execute an executable:\n\nExecutable: ./missing\nNode: n1\n\nwhile attempting to start process rank 0.\n" + strings.Repeat("-", 74) + "\n", "missing_command?"},
+		{"conda activate has failed before an import", Exit{Code: 1}, "\nCondaError: Run 'conda init' before 'conda activate'\n\n" + frames +
+			"ModuleNotFoundError: No module named 'torch'\n", "conda_environment"},
 		{"dash", Exit{Code: 127}, "/spool/slurm_script: 4: pyhton: not found\n", "missing_command?"},
 		{"the shell reports an abort after its reason", Exit{Code: 134}, "free(): double free detected\nslurm_script: line 3: 71 Aborted    ./a\n", "heap_corruption?"},
 		{"abort without a reason", Exit{Code: 134}, "step 1\nslurm_script: line 3: 71 Aborted    ./a\n", ""},

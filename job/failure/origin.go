@@ -75,10 +75,25 @@ search:
 		}
 		later = r.traceback
 	}
+	signature := origin.signature.Name
+	if signature == missingImport {
+		signature = cmp.Or(a.findSetupError(entries[:last]), signature)
+	}
 	return finding{focus: origin.line, Finding: job.Finding{
-		Signature: origin.signature.Name, IsSecondary: origin.signature.isSecondary, IsLikely: isGuessed, IsException: true,
+		Signature: signature, IsSecondary: origin.signature.isSecondary, IsLikely: isGuessed, IsException: true,
 		IsDisconnect: grammar().disconnect.MatchString(origin.body), IsWrapper: origin.isWrapper(), Line: origin.message, Location: location,
 	}}
+}
+
+// findSetupError returns the signature of a conda activate or module load that has just failed, or "". A script goes on
+// after these, with the wrong Python.
+func (a *Analyzer) findSetupError(entries []entry) string {
+	for _, e := range entries[max(0, len(entries)-tailLines):] {
+		if s := a.match(e.body+e.rest, 1); s != nil && (s.Name == condaEnvironment || s.Name == missingModule) {
+			return s.Name
+		}
+	}
+	return ""
 }
 
 func lastException(entries []entry) int {

@@ -43,6 +43,9 @@ const (
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
 	mpiEarlyExit     = "mpi_early_exit"
+	missingImport    = "missing_python_module"
+	missingModule    = "missing_module"
+	condaEnvironment = "conda_environment"
 )
 
 // Launchers whose reports are understood.
@@ -155,7 +158,7 @@ var builtin = []Signature{
 		pattern: `^[\w.]*\b_?(Array)?MemoryError\b|std::bad_alloc|[Cc]an(not|'t) allocate memory|java\.lang\.OutOfMemoryError`,
 	},
 	{
-		Name: "missing_python_module", Title: "Missing Python module", Phrase: "could not import a Python module",
+		Name: missingImport, Title: "Missing Python module", Phrase: "could not import a Python module",
 		Advice:  "Activate the right environment in the script, or install the package.",
 		pattern: `No module named `, statuses: []uint32{1},
 	},
@@ -170,12 +173,12 @@ var builtin = []Signature{
 		pattern: "version `[^']+' not found|undefined symbol: ", statuses: []uint32{1, 127},
 	},
 	{
-		Name: "missing_module", Title: "Missing environment module", Phrase: "could not load an environment module",
+		Name: missingModule, Title: "Missing environment module", Phrase: "could not load an environment module",
 		Advice:  "Find the module's name and prerequisites with module spider or module avail.",
 		pattern: `Lmod has detected the following error|Unable to locate a modulefile`, statuses: []uint32{1},
 	},
 	{
-		Name: "conda_environment", Title: "Conda environment not activated", Phrase: "could not activate a conda environment",
+		Name: condaEnvironment, Title: "Conda environment not activated", Phrase: "could not activate a conda environment",
 		Advice:  `Check the environment's name, and run eval "$(conda shell.bash hook)" before conda activate.`,
 		pattern: `Environment(Name|Location)NotFound|Run 'conda init' before|not been properly configured to use 'conda activate'`, statuses: []uint32{1},
 	},
