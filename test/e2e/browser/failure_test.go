@@ -9,7 +9,7 @@ func TestDiagnoseFailure(t *testing.T) {
 	echo "RuntimeError: CUDA out of memory. <img src=x onerror=window.attacked=1>" >&2; touch failed; exit 1
 fi
 until [ -e failed ]; do sleep 0.1; done
-echo "Watchdog caught collective operation timeout" >&2; seq -f "frame #%g: watchdog" 40 >&2; exit 134'`
+echo "Watchdog caught collective operation timeout" >&2; seq -f "frame #%g: watchdog() + 0x96" 40 >&2; exit 134'`
 	s := newSite(t, "1", "")
 	id := s.sbatch(t, "--job-name=train", "--nodelist=n[1-2]", "--ntasks-per-node=4", script)
 	p := s.signIn(t, s.admin, "jobs?state=failed")

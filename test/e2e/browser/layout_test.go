@@ -45,7 +45,7 @@ func TestJob_ShowsAllAttempts(t *testing.T) {
 	s := newSite(t, "1", "")
 	// Only the first attempt takes time, and only the second is on n2.
 	script := filepath.Join(s.dir, "job.sh")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\n[ -e ran ] && exit\nsleep 5; touch ran; sleep 600\n"), 0o644); err != nil {
+	if err := os.WriteFile(script, []byte("#!/bin/sh\n[ -e ran ] && exit\ntrap exit TERM\nsleep 5; touch ran\nsleep 600 & wait\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	id := s.sbatch(t, "--gpus=1", "--time=60", "--checkpoint-signal=B:TERM", script)
