@@ -161,8 +161,17 @@ func pivotRoot(dir string) error {
 	if err := unix.Chdir(dir); err != nil {
 		return err
 	}
-	if err := unix.PivotRoot(".", "."); err != nil {
+	switch err := unix.PivotRoot(".", "."); err {
+	case nil:
+		return errors.Join(unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
+	case unix.EPERM:
+		// The default seccomp profiles of containerd and Docker forbid the call. Cover the old root instead, as
+		// switch_root(8) does: setns(2) enters the topmost mount.
+		if err := unix.Mount(".", "/", "", unix.MS_MOVE, ""); err != nil {
+			return err
+		}
+		return errors.Join(unix.Chroot("."), unix.Chdir("/"))
+	default:
 		return err
 	}
-	return errors.Join(unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
 }
