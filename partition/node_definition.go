@@ -68,6 +68,8 @@ type NodeReport struct {
 	GRES     gres.Inventory `wire:"2"`
 	Address  []string       `wire:"3"`
 	Claim    *NodeClaim     `wire:"4"` // nil if it claims nothing
+	// IsLimited means that the limits of a container have set the CPUs or the memory, so a decrease is no fault.
+	IsLimited bool `wire:"5"`
 }
 
 // AsSpec returns the values of n, which must be a node as package conf builds it from a table.

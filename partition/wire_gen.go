@@ -178,6 +178,7 @@ func (n *NodeReport) Code(coder *wire.Coder) {
 	wire.Struct(coder, 2, &n.GRES)
 	wire.Texts(coder, 3, &n.Address)
 	wire.Pointer(coder, 4, &n.Claim)
+	coder.Bool(5, &n.IsLimited)
 }
 
 // Code implements wire.Message.

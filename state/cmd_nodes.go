@@ -44,6 +44,7 @@ type NodeRegister struct {
 
 	Domain       partition.Domain `wire:"230"` // "" while the fabric is down
 	IMEXChannels uint32           `wire:"231"`
+	IsLimited    bool             `wire:"232"` // see partition.NodeReport
 
 	OldestVersion version.Cluster `wire:"290"`
 	NewestVersion version.Cluster `wire:"291"`
@@ -58,7 +59,7 @@ type NodeRegister struct {
 
 // Report returns the part of the registration from which the node is defined.
 func (c *NodeRegister) Report() *partition.NodeReport {
-	return &partition.NodeReport{Hardware: c.Found, GRES: c.GRES.GRES, Address: c.Address, Claim: c.Claim}
+	return &partition.NodeReport{Hardware: c.Found, GRES: c.GRES.GRES, Address: c.Address, Claim: c.Claim, IsLimited: c.IsLimited}
 }
 
 // AttemptID identifies one attempt of a job.

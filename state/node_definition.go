@@ -142,13 +142,14 @@ func hasLostMemory(before, after *partition.Node) bool {
 	return after.Declared.MemoryMB < before.Declared.MemoryMB*partition.MinMemoryPercent/100
 }
 
-// describeLostHardware lists a node's resources that have decreased, or returns "".
+// describeLostHardware lists the resources that a node has lost with the report of after, or returns "".
 func describeLostHardware(before, after *partition.Node) string {
 	var list []string
-	if after.Declared.CPUs < before.Declared.CPUs {
+	isChosen := after.Report.IsLimited
+	if !isChosen && after.Declared.CPUs < before.Declared.CPUs {
 		list = append(list, fmt.Sprintf("CPUs %d of %d", after.Declared.CPUs, before.Declared.CPUs))
 	}
-	if hasLostMemory(before, after) {
+	if !isChosen && hasLostMemory(before, after) {
 		list = append(list, fmt.Sprintf("RealMemory %d of %d", after.Declared.MemoryMB, before.Declared.MemoryMB))
 	}
 	for _, name := range gres.AcceleratorNames() {

@@ -62,6 +62,26 @@ func TestNodeTable_WithOnlyNames(t *testing.T) {
 	h.mustFail(InUse, &Configure{Cluster: dynamicCluster(10, "n1")}) // only the table admits the host
 }
 
+func TestNodeRegister_LoweredLimitsDoNotDrain(t *testing.T) {
+	h := newDynamicHarness(t, 10)
+	h.must(withTable(0, partition.Hardware{}))
+	registration := h.registerCmd("x1", 4)
+	registration.GRES.GRES.Devices = []gres.Device{{Name: "gpu"}, {Name: "gpu", Index: 1}}
+	h.must(registration)
+
+	lowered := h.registerCmd("x1", 2)
+	lowered.GRES = registration.GRES
+	lowered.Found.MemoryMB /= 2
+	lowered.IsLimited = true
+	h.must(lowered)
+	wantEqual(t, "CPUs", h.node("x1").Declared.CPUs, uint32(2))
+	wantEqual(t, "available", h.node("x1").Available(), true)
+
+	lowered.GRES.GRES.Devices = []gres.Device{{Name: "gpu"}}
+	h.must(lowered)
+	wantEqual(t, "reason", h.node("x1").Reason, "has fewer resources than before: gres/gpu 1 of 2")
+}
+
 func TestNodeTable_PrecedesHostWithDynamicToken(t *testing.T) {
 	h := newDynamicHarness(t, 10)
 	h.must(withTable(partition.KeyMemSpec, partition.Hardware{MemSpecMB: 500}))

@@ -376,6 +376,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 200, &n.Claim)
 	wire.Text(coder, 230, &n.Domain)
 	wire.Uint(coder, 231, &n.IMEXChannels)
+	coder.Bool(232, &n.IsLimited)
 	wire.Uint(coder, 290, &n.OldestVersion)
 	wire.Uint(coder, 291, &n.NewestVersion)
 	coder.Bool(310, &n.IsAhead)

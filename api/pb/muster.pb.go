@@ -1860,6 +1860,7 @@ type Inventory struct {
 	Links          []uint32               `protobuf:"varint,10,rep,packed,name=links" json:"links,omitempty"`                             // square matrix of gres.Link in row-major order: GPUs, then NICs
 	Domain         string                 `protobuf:"bytes,230,opt,name=domain" json:"domain,omitempty"`                                  // partition.Domain; empty while the fabric is down
 	ImexChannels   uint32                 `protobuf:"varint,231,opt,name=imex_channels,json=imexChannels" json:"imex_channels,omitempty"` // the highest IMEX channel that the node can give to a job
+	IsLimited      bool                   `protobuf:"varint,232,opt,name=is_limited,json=isLimited" json:"is_limited,omitempty"`          // the limits of a container have set the CPUs or the memory
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1976,6 +1977,13 @@ func (x *Inventory) GetImexChannels() uint32 {
 		return x.ImexChannels
 	}
 	return 0
+}
+
+func (x *Inventory) GetIsLimited() bool {
+	if x != nil {
+		return x.IsLimited
+	}
+	return false
 }
 
 // NIC is a network interface card of a node.
@@ -8077,7 +8085,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aHistory\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x19\n" +
-	"\bentry_ms\x18\x03 \x01(\x03R\aentryMs\"\x82\x03\n" +
+	"\bentry_ms\x18\x03 \x01(\x03R\aentryMs\"\xa2\x03\n" +
 	"\tInventory\x12\x16\n" +
 	"\x06boards\x18\x01 \x01(\rR\x06boards\x12\x18\n" +
 	"\asockets\x18\x02 \x01(\rR\asockets\x12(\n" +
@@ -8091,7 +8099,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05links\x18\n" +
 	" \x03(\rR\x05links\x12\x17\n" +
 	"\x06domain\x18\xe6\x01 \x01(\tR\x06domain\x12$\n" +
-	"\rimex_channels\x18\xe7\x01 \x01(\rR\fimexChannels\"A\n" +
+	"\rimex_channels\x18\xe7\x01 \x01(\rR\fimexChannels\x12\x1e\n" +
+	"\n" +
+	"is_limited\x18\xe8\x01 \x01(\bR\tisLimited\"A\n" +
 	"\x03NIC\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\rR\x04role\x12\x12\n" +

@@ -271,6 +271,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 	r.Found = partition.Hardware{Boards: clampUint16(f.Boards), Sockets: clampUint16(f.Sockets), CoresPerSocket: clampUint16(f.CoresPerSocket),
 		ThreadsPerCore: clampUint16(f.ThreadsPerCore), CPUs: f.Cpus,
 		MemoryMB: min(f.MemoryMb, partition.MaxReportedMB), TmpDiskMB: min(f.TmpDiskMb, partition.MaxReportedMB)}
+	r.IsLimited = f.IsLimited
 	for _, dev := range f.Devices[:min(len(f.Devices), nodecmd.MaxDevices)] {
 		if dev.Index >= nodecmd.MaxDevices { // sets of devices take one bit for each number up to the highest
 			continue

@@ -23,6 +23,7 @@ type Inventory struct {
 	Shape     processors.Shape   // as reported to the controllers
 	Machine   processors.Machine // nil if the declared CPUs are not real, or HasOnlyQuota
 	Allowance cgroup.Allowance   // see Within
+	IsLimited bool               // Allowance has left out CPUs or memory
 	Layout    processors.Layout  // of the cores that the controllers allocate; nil if Machine is
 	LayoutErr error              // set if cluster.toml declares the CPUs ambiguously
 
@@ -169,7 +170,7 @@ func AllocatedCores(allocation *pb.NodeResources) *bitset.Set {
 func (inv *Inventory) Message() *pb.Inventory {
 	m := &pb.Inventory{
 		Boards: 1, Sockets: uint32(inv.Shape.Sockets), CoresPerSocket: uint32(inv.Shape.Cores), ThreadsPerCore: uint32(inv.Shape.Threads),
-		Cpus: uint32(inv.Shape.CPUs()), MemoryMb: inv.MemoryMB, TmpDiskMb: inv.TmpDiskMB,
+		Cpus: uint32(inv.Shape.CPUs()), MemoryMb: inv.MemoryMB, TmpDiskMb: inv.TmpDiskMB, IsLimited: inv.IsLimited,
 	}
 	inv.addDevicesTo(m)
 	return m

@@ -33,5 +33,8 @@ func TestWithin(t *testing.T) {
 		if err != nil || inv.Shape.CPUs() != tc.cpus || inv.MemoryMB != tc.memoryMB || list != tc.firstCore || inv.HasOnlyQuota() != (list == "") {
 			t.Errorf("%s: got %v and %d MB, with core 0 on CPUs %q (%v)", name, inv.Shape, inv.MemoryMB, list, err)
 		}
+		if got, want := inv.Message().IsLimited, tc.cpus < 8; got != want {
+			t.Errorf("%s: IsLimited = %t, want %t", name, got, want)
+		}
 	}
 }
