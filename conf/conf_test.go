@@ -485,6 +485,18 @@ func TestInit_TakesTurnsUnlessTheOrderIsSlurms(t *testing.T) {
 	}
 }
 
+func TestInit_FitsDefaultMemoryToJoiningNode(t *testing.T) {
+	for memoryMB, want := range map[uint64]uint64{1024: 486, 64000: 1000} {
+		var b strings.Builder
+		if err := Init(&b, Starter{ExpectGPUs: true, MaxNodeCount: 1, Controllers: []Daemon{{Name: "c1"}}, Joining: &StarterNodes{Cores: 2, MemoryMB: memoryMB}}); err != nil {
+			t.Fatal(err)
+		}
+		if got := parse(t, b.String()).Cluster.Policy.DefMemory.MB; got != want {
+			t.Errorf("with 2 CPUs and %d MB, def_mem_per_cpu is %d, want %d", memoryMB, got, want)
+		}
+	}
+}
+
 // The printed defaults must match the values of a file that sets nothing.
 func TestDefaults(t *testing.T) {
 	got := parse(t, Defaults()+"\n"+minimalConfig).Cluster

@@ -16,6 +16,8 @@ type Starter struct {
 	TimeZone    string // IANA name; "" means UTC
 	Controllers []Daemon
 	Nodes       []StarterNodes
+	// Joining is the size of a node that will join without a table. It can only lower def_mem_per_cpu. Optional.
+	Joining *StarterNodes
 	// MaxNodeCount allows dynamic nodes up to this total; 0 omits the key.
 	MaxNodeCount uint32
 	User         string // user that the controllers switch to; "" omits the key
@@ -161,19 +163,24 @@ tres_billing_weights = ["cpu=1"%s]
 // has this much for each CPU.
 const defaultMemoryPerCPU = 1000
 
+// memoryPerCPU returns the memory, in MB, that n has for jobs per CPU.
+func (s Starter) memoryPerCPU(n StarterNodes) uint64 {
+	mb := n.MemoryMB
+	if s.ExpectGPUs {
+		mb -= mb * memSpecPercent / 100
+	}
+	return mb / n.cpus()
+}
+
 func writePolicy(b *strings.Builder, s Starter) {
-	share := uint64(0)
-	for _, n := range s.Nodes {
-		mb := n.MemoryMB
-		if s.ExpectGPUs {
-			mb -= mb * memSpecPercent / 100
-		}
-		if perCPU := mb / n.cpus(); share == 0 || perCPU < share {
+	share := uint64(defaultMemoryPerCPU)
+	for i, n := range s.Nodes {
+		if perCPU := s.memoryPerCPU(n); i == 0 || perCPU < share {
 			share = perCPU
 		}
 	}
-	if len(s.Nodes) == 0 {
-		share = defaultMemoryPerCPU
+	if s.Joining != nil {
+		share = min(share, s.memoryPerCPU(*s.Joining))
 	}
 	fmt.Fprintf(b, `
 [policy]

@@ -14,6 +14,7 @@ import (
 	"muster/conf"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
+	"muster/noded/host/inventory"
 	"muster/partition"
 	"muster/slurm/migrate"
 )
@@ -110,7 +111,7 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	case o.Config != "":
 		text, err = givenText(o.Config, self)
 	default:
-		text, err = starterText(self, o.Lab)
+		text, err = starterText(self, o)
 	}
 	if err != nil {
 		return nil, err
@@ -130,7 +131,7 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	return []byte(text), nil
 }
 
-func starterText(self conf.Daemon, isLab bool) (string, error) {
+func starterText(self conf.Daemon, o *InitOptions) (string, error) {
 	starter := conf.Starter{
 		Name:          "cluster",
 		TimeZone:      conf.HostZone(),
@@ -138,8 +139,15 @@ func starterText(self conf.Daemon, isLab bool) (string, error) {
 		Controllers:   []conf.Daemon{self},
 		MaxNodeCount:  defaultMaxNodeCount,
 		ExpectGPUs:    true,
-		SubmitOnNodes: isLab,
+		SubmitOnNodes: o.Lab,
 		User:          defaultUser(),
+	}
+	if o.Node {
+		host, err := inventory.DetectAllowed()
+		if err != nil {
+			return "", fmt.Errorf("detect this host's CPUs and memory: %w", err)
+		}
+		starter.Joining = &conf.StarterNodes{Cores: uint32(host.Shape.CPUs()), MemoryMB: host.MemoryMB}
 	}
 	if os.Geteuid() != 0 {
 		me, err := nss.System{}.CurrentUser(context.Background())

@@ -37,8 +37,8 @@ func (e *engine) expectParts(script string, parts ...string) {
 func TestNode(t *testing.T) {
 	image := ociimage.Build(t)
 	t.Run("without privileges", func(t *testing.T) {
-		e, asUser := startNode(t, image, "--security-opt seccomp=seccomp.json --cpus 1 --memory 2g")
-		e.expect(asUser+`sinfo -h -o '%c %m %T'`, "1 2048 idle")
+		e, asUser := startNode(t, image, "--security-opt seccomp=seccomp.json --cpus 1 --memory 1g")
+		e.expect(asUser+`sinfo -h -o '%c %m %T'`, "1 1024 idle")
 		e.expect(asUser+`srun pwd`, "/home/ada")
 		e.run(asUser + `sbatch --wait --wrap 'srun true && (env -i setsid sleep 777 &)'`)
 		e.expect(`docker exec $NAME sh -c 'for i in $(seq 100); do ps -eo stat,args | grep -q "^Z\|[s]leep 777" || exit 0; sleep 0.1; done; echo left'`, "")
