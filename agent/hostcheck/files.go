@@ -123,7 +123,7 @@ func (p *problems) checkDataPath(dir string, isNode bool) {
 	case err != nil:
 		p.addError(CheckDisk, moveFix, "users can replace the data directory %s: %v", dir, err)
 	case exposure.Shared != "":
-		p.addWarning(CheckDisk, moveFix, "the data directory %s is below %s, which users can write to", dir, exposure.Shared)
+		p.addWarning(CheckDisk, moveFix, "the data directory is below %s, which users can write to", exposure.Shared)
 	}
 	if !isNode {
 		return

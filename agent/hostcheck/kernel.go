@@ -1,7 +1,9 @@
 package hostcheck
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -136,6 +138,10 @@ func hasSystemCall(number uintptr) bool {
 
 // CgroupProblem describes a node whose daemon could not create cgroups, or has no cpusets. Its jobs still run.
 func CgroupProblem(cause error) api.HostProblem {
+	// The directory has the node's name, which would give each node a finding of its own.
+	if failed, ok := errors.AsType[*fs.PathError](cause); ok && failed.Op == "mkdir" {
+		cause = fmt.Errorf("cannot create a cgroup in %s: %w", filepath.Dir(failed.Path), failed.Err)
+	}
 	return api.HostProblem{
 		Check: CheckCgroups,
 		Text:  "jobs can use more than they were allocated: " + cause.Error(),

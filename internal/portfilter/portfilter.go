@@ -77,7 +77,7 @@ func (t Table) Set(owners map[uint16]uint32) error {
 		if errno, ok := errors.AsType[unix.Errno](err); ok { // each message of the batch may have failed
 			err = errno
 		}
-		return fmt.Errorf("set the nftables table %s: %w", t, err)
+		return fmt.Errorf("set the nftables table: %w", err)
 	}
 	return nil
 }
