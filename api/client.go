@@ -30,6 +30,8 @@ const (
 	// TimeoutEnv names the variable that sets the total timeout of a call, retries included, in
 	// seconds. For a long poll, it limits each outage.
 	TimeoutEnv = "MUSTER_TIMEOUT"
+	// DevDirEnv names the variable that holds the directory of a development cluster. The container image sets it.
+	DevDirEnv = "MUSTER_DEV_DIR"
 	// DefaultSocket is the path on which a host's agent listens.
 	DefaultSocket = "/run/muster/agent.sock"
 	// NodeSocket is the socket of the node daemon on a compute node that is also a controller or a
@@ -62,6 +64,8 @@ func (e *NoAgentError) Error() string {
 	remedy := "start the service muster-login or muster-noded; on a new host, run muster init or muster join"
 	if e.Socket != DefaultSocket {
 		remedy = "start that agent, or unset " + SocketEnv + " to use this host's cluster"
+	} else if os.Getenv(DevDirEnv) != "" {
+		remedy = "if the cluster is starting, try again after muster dev wait; muster dev up --edit-hosts starts one for tests"
 	}
 	return fmt.Sprintf("cannot connect to the agent at %s (%v): %s", e.Socket, e.Err, remedy)
 }

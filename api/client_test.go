@@ -285,3 +285,13 @@ func TestClient_ReportsOutage(t *testing.T) {
 		t.Errorf("reported %q, want %q once", reasons, summary)
 	}
 }
+
+func TestNoAgentError_NamesDevelopmentCluster(t *testing.T) {
+	err := &NoAgentError{Socket: DefaultSocket, Err: os.ErrNotExist}
+	for dir, want := range map[string]string{"": "muster join", "/var/tmp/muster": "muster dev wait"} {
+		t.Setenv(DevDirEnv, dir)
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("with %s=%q, error %q does not mention %s", DevDirEnv, dir, err, want)
+		}
+	}
+}

@@ -11,17 +11,15 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
 	"muster/cmd/muster/setup"
 	"muster/gres"
 )
 
-// devDirEnv names the variable that holds the default of --dir.
-const devDirEnv = "MUSTER_DEV_DIR"
-
 func devCommand() *cli.Command {
-	dir := &cli.StringFlag{Name: "dir", Usage: "`DIR` that holds the development cluster", EnvVars: []string{devDirEnv}, Required: true}
+	dir := &cli.StringFlag{Name: "dir", Usage: "`DIR` that holds the development cluster", EnvVars: []string{api.DevDirEnv}, Required: true}
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a disposable development cluster on this host, with real daemons and jobs",
@@ -103,6 +101,7 @@ func devClusterFlags() []cli.Flag {
 		&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
 		&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each, and the gateway the next one", DefaultText: "free ports at random"},
 		&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
+		&cli.BoolFlag{Name: "edit-hosts", Usage: "add the node names to /etc/hosts if it is writable, and leave them there; meant for containers"},
 		&cli.StringSliceFlag{Name: "ctld", Usage: "extra `ARGUMENT` for musterd ctld, such as --snapshot-commands=1000"},
 	}
 }
@@ -135,6 +134,7 @@ func devOptions(c *cli.Context) (dev.Options, error) {
 		FirstPort:  c.Int("port"),
 		Ctld:       c.StringSlice("ctld"),
 		IsDefault:  c.Bool("default-socket"),
+		EditHosts:  c.Bool("edit-hosts"),
 	}, nil
 }
 

@@ -48,11 +48,10 @@ func devRunCommand() *cli.Command {
 			"Each node has the simulated devices " + devRunGRES + " by default; --gres '' gives it none.",
 		Flags: append(devClusterFlags(),
 			&cli.StringFlag{
-				Name: "dir", EnvVars: []string{devDirEnv}, DefaultText: "a temporary directory",
+				Name: "dir", EnvVars: []string{api.DevDirEnv}, DefaultText: "a temporary directory",
 				Usage: "keep the cluster in `DIR`, where the next run finds its queue and history",
 			},
 			&cli.StringFlag{Name: "web", Usage: "also serve the web interface on `HOST:PORT`, over plain HTTP; sign-in links name 127.0.0.1:PORT"},
-			&cli.BoolFlag{Name: "edit-hosts", Usage: "add the node names to /etc/hosts if it is writable, and leave them there; meant for containers"},
 		),
 		Action: devRun,
 	}
@@ -80,7 +79,6 @@ func devRun(c *cli.Context) (err error) {
 	if !c.IsSet("gres") && o.Conf == "" && o.Topology == "" {
 		o.GRES = []string{devRunGRES}
 	}
-	o.EditHosts = c.Bool("edit-hosts")
 	isTemporary := o.Dir == ""
 	var web net.Listener
 	if c.String("web") != "" {
@@ -153,7 +151,7 @@ func stopDevCluster(dir, programs string, remove bool) error {
 // enterDevCluster sets the environment with which this process and its children use the cluster.
 func enterDevCluster(cluster *dev.Cluster, o dev.Options) error {
 	variables := map[string]string{
-		api.SocketEnv: cluster.LoginSocket(), api.ConfEnv: cluster.File(), devDirEnv: cluster.Dir,
+		api.SocketEnv: cluster.LoginSocket(), api.ConfEnv: cluster.File(), api.DevDirEnv: cluster.Dir,
 		"MUSTER_URL": cmp.Or(o.WebURL, cluster.URL()),
 	}
 	// The directory may be a system's, which must not hide the commands of a virtual environment without need.

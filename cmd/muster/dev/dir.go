@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+
+	"golang.org/x/sys/unix"
 )
 
 // managedNames returns the entries that a cluster creates in its directory and Down removes.
@@ -38,4 +40,25 @@ func checkDirUnused(dir string) error {
 		}
 	}
 	return nil
+}
+
+// checkMount returns an error if the options of dir's file system would keep a cluster from running jobs.
+func checkMount(dir string) error {
+	const remedy = "choose another --dir or, in a container, add the option --tmpfs %[1]s:exec"
+	switch flags := mountFlags(dir); {
+	case flags&unix.ST_RDONLY != 0:
+		return fmt.Errorf("%s is on a read-only file system; "+remedy, dir)
+	case flags&unix.ST_NOEXEC != 0:
+		return fmt.Errorf("%s is mounted noexec, so batch scripts cannot run; "+remedy, dir)
+	}
+	return nil
+}
+
+// mountFlags returns the flags of statfs(2) for the file system that has path, or would have it.
+func mountFlags(path string) int64 {
+	var stat unix.Statfs_t
+	for unix.Statfs(path, &stat) != nil && path != filepath.Dir(path) {
+		path = filepath.Dir(path)
+	}
+	return stat.Flags
 }

@@ -62,6 +62,9 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
 		return nil, fmt.Errorf("%w; a development cluster needs all of Muster's programs in one directory", err)
 	}
+	if err := checkMount(dir); err != nil {
+		return nil, err
+	}
 	if err := sharedpath.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err
 	}
@@ -215,17 +218,20 @@ func (c *Cluster) controllerAddresses() string {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// makeSocketDir creates the directory for the agent sockets. It is outside Dir, which may be too
+// makeSocketDir creates the directory for the agent sockets. If possible it is outside Dir, which may be too
 // long for the 107-byte limit on socket paths.
 func (c *Cluster) makeSocketDir() error {
 	parent := os.TempDir()
 	if os.Geteuid() == 0 {
 		parent = filepath.Dir(api.DefaultSocket)
-		if err := os.MkdirAll(parent, 0o755); err != nil {
-			return err
-		}
 	} else if len(parent) > 60 {
 		parent = "/tmp"
+	}
+	if mountFlags(parent)&unix.ST_RDONLY != 0 {
+		parent = c.Dir
+	}
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp(parent, "dev-")
 	if err != nil {

@@ -40,6 +40,8 @@ func TestImage(t *testing.T) {
 		{"FitsLimits", fitsLimits},
 		{"TakesClusterFile", takesClusterFile},
 		{"RunsDevUpAsRoot", runsDevUpAsRoot},
+		{"RunsOnReadOnlyRoot", runsOnReadOnlyRoot},
+		{"ReportsEachWarningOnce", reportsEachWarningOnce},
 		{"RunsSubmitit", runsSubmitit},
 		{"FollowsGuide", followsGuide},
 	} {
@@ -257,6 +259,29 @@ url = "https://muster.example.org"
 func runsDevUpAsRoot(_ *testing.T, e *engine) {
 	e.expect(`docker run --rm --entrypoint bash $IMAGE -ec 'muster dev up --dir /tmp/c --default-socket >&2
 		sbatch -Q --wait -N2 -o out --wrap "srun echo step"; cat out; muster dev down --dir /tmp/c'`, "step\nstep")
+	e.expect(`docker run -d --name $NAME --entrypoint tail $IMAGE -f /dev/null >&2; docker exec $NAME muster dev up --edit-hosts >&2
+		docker exec $NAME srun getent hosts n4 | cut -d' ' -f1`, "127.0.0.1")
+}
+
+func runsOnReadOnlyRoot(t *testing.T, e *engine) {
+	// Unlike podman, docker adds no tmpfs by itself, and mounts one noexec by default.
+	const run = `docker run --rm --read-only --read-only-tmpfs=false `
+	const remedy = "--tmpfs /var/tmp/muster:exec"
+	for _, option := range []string{"", "--tmpfs /var/tmp:noexec"} {
+		if _, stderr, status := e.try(run + option + ` $IMAGE true`); status == 0 || !strings.Contains(stderr, remedy) {
+			t.Errorf("with the option %q, got status %d, want a failure that names %s: %s", option, status, remedy, stderr)
+		}
+	}
+	forEachUser(t, e.image, func(_ *testing.T, e *engine, user string) {
+		e.expect(run+remedy+` --user `+user+` -v "$PWD:/work" $IMAGE sh -c 'sbatch -Q --wait -N2 -o out --wrap "srun echo step"; cat out'`, "step\nstep")
+	})
+}
+
+func reportsEachWarningOnce(t *testing.T, e *engine) {
+	out := e.run(`docker run --rm $IMAGE muster doctor`)
+	if !strings.Contains(out, "[cgroups] n[1-4]: ") || regexp.MustCompile(`WARNING \[\w+\] [cn]\d:`).MatchString(out) {
+		t.Errorf("want warnings that list all hosts that they apply to:\n%s", out)
+	}
 }
 
 const submititProgram = `
