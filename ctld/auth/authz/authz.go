@@ -155,7 +155,7 @@ func (a *Authorizer) checkSpeaksFor(ctx context.Context, peer identity.Peer, r *
 	case peer.Role == identity.Compute:
 		return a.authorizeNodeUser(ctx, peer.Name, r, m)
 	case isRootWrite:
-		return denied("the controllers do not trust root on %s; run the command on a controller host", peer.Name)
+		return denied("the controllers do not trust root on %s; run the command as another user, or on a controller host", peer.Name)
 	case r.Caller.UID == 0, authorityAtStake(a.Store.Snapshot(), &r.Caller) <= api.AuthorityLogin, a.StrongerHost(&r.Caller) == "":
 		return nil
 	case m.LeaderOnly || m.OwnerOnly: // the output of jobs is opened as the caller
