@@ -270,10 +270,15 @@ func open(cfg Config) (*Node, error) {
 
 // detectInventory returns the hardware that the node may use. Outside a container, that is the whole machine.
 func (cfg *Config) detectInventory() (*inventory.Inventory, error) {
-	if cfg.InContainer && cfg.InventoryFile == "" {
-		return inventory.DetectAllowed()
+	inv, err := inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
+	if err != nil || cfg.InventoryFile != "" || !cfg.InContainer {
+		return inv, err
 	}
-	return inventory.Detect(cfg.HostRoot, cfg.InventoryFile)
+	allowance, err := cgroup.OwnAllowance()
+	if err != nil {
+		return nil, err
+	}
+	return inv.Within(allowance)
 }
 
 func (n *Node) close() {

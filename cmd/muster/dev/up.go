@@ -287,15 +287,6 @@ func freePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// hostMemoryMB returns this host's memory in MB.
-func hostMemoryMB() uint64 {
-	var info unix.Sysinfo_t
-	if err := unix.Sysinfo(&info); err != nil {
-		return 4096
-	}
-	return uint64(info.Totalram) * uint64(info.Unit) >> 20
-}
-
 // setDefaults fills in unset options with nodes that share what this process may use of the host.
 func (o *Options) setDefaults() error {
 	allowance, err := cgroup.OwnAllowance()
@@ -304,7 +295,7 @@ func (o *Options) setDefaults() error {
 	}
 	o.Nodes = cmp.Or(o.Nodes, 4)
 	o.Controllers = cmp.Or(o.Controllers, 3)
-	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), hostMemoryMB(), allowance)
+	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), cgroup.HostMemoryMB(), allowance)
 	o.CPUs = cmp.Or(o.CPUs, cpus)
 	o.MemoryMB = cmp.Or(o.MemoryMB, memoryMB)
 	return nil
@@ -313,9 +304,9 @@ func (o *Options) setDefaults() error {
 // nodeSize gives each of some nodes all of the CPUs and an equal share of the memory. Many nodes may overcommit a host's
 // memory, to stay useful, but not a container's.
 func nodeSize(nodes, hostCPUs int, hostMB uint64, allowance cgroup.Allowance) (cpus int, memoryMB uint64) {
-	cpus = min(hostCPUs, cmp.Or(allowance.Quota, hostCPUs))
-	if allowance.MemoryMB != 0 && allowance.MemoryMB < hostMB {
-		return cpus, max(allowance.MemoryMB/uint64(nodes), 1)
+	cpus, allowedMB := allowance.Limit(hostCPUs, hostMB)
+	if allowedMB < hostMB {
+		return cpus, max(allowedMB/uint64(nodes), 1)
 	}
 	return cpus, max(hostMB/uint64(nodes), 1000)
 }

@@ -8,13 +8,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
 	"muster/conf"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
-	"muster/noded/host/inventory"
+	"muster/noded/host/cgroup"
 	"muster/partition"
 	"muster/slurm/migrate"
 )
@@ -143,11 +144,12 @@ func starterText(self conf.Daemon, o *InitOptions) (string, error) {
 		User:          defaultUser(),
 	}
 	if o.Node {
-		host, err := inventory.DetectAllowed()
+		allowance, err := cgroup.OwnAllowance()
 		if err != nil {
-			return "", fmt.Errorf("detect this host's CPUs and memory: %w", err)
+			return "", err
 		}
-		starter.Joining = &conf.StarterNodes{Cores: uint32(host.Shape.CPUs()), MemoryMB: host.MemoryMB}
+		cpus, memoryMB := allowance.Limit(runtime.NumCPU(), cgroup.HostMemoryMB())
+		starter.Joining = &conf.StarterNodes{Cores: uint32(cpus), MemoryMB: memoryMB}
 	}
 	if os.Geteuid() != 0 {
 		me, err := nss.System{}.CurrentUser(context.Background())

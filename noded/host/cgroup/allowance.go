@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/cgroups/fs2"
+	"golang.org/x/sys/unix"
 
 	"muster/gres"
 	"muster/internal/bitset"
@@ -24,6 +26,18 @@ type Allowance struct {
 	MemoryMB uint64      // 0 means no limit
 
 	memory, hugetlb lineage
+}
+
+// Limit returns what the quota and the memory limit leave of a host's CPUs and memory.
+func (a Allowance) Limit(hostCPUs int, hostMB uint64) (cpus int, memoryMB uint64) {
+	return min(hostCPUs, cmp.Or(a.Quota, hostCPUs)), min(hostMB, cmp.Or(a.MemoryMB, hostMB))
+}
+
+// HostMemoryMB returns this host's memory in MB, regardless of limits.
+func HostMemoryMB() uint64 {
+	var info unix.Sysinfo_t
+	_ = unix.Sysinfo(&info) // fails only for a bad address
+	return uint64(info.Totalram) * uint64(info.Unit) >> 20
 }
 
 // lineage lists the directories of a cgroup and of its ancestors in one hierarchy, from the bottom up.

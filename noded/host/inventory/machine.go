@@ -33,19 +33,6 @@ func detectMachine() (*Inventory, error) {
 	return inv, nil
 }
 
-// DetectAllowed detects the CPUs and the memory that the cgroup of this process allows.
-func DetectAllowed() (*Inventory, error) {
-	inv, err := Detect("", "")
-	if err != nil {
-		return nil, err
-	}
-	allowance, err := cgroup.OwnAllowance()
-	if err != nil {
-		return nil, err
-	}
-	return inv.Within(allowance)
-}
-
 // Within returns a copy of a detected inventory with only the CPUs and the memory that a cgroup allows.
 //
 // A quota below the number of CPUs names none of them, and other containers of the host would make the same choice. The
