@@ -60,15 +60,18 @@ poolDefaults:
   graceSeconds: 120
   # Keys of the pool's [[node]] table in cluster.toml, such as weight or features.
   node: {}
-  # The node daemon needs SYS_ADMIN and mount(2) to confine jobs. Jobs get no capabilities.
+  # The node daemon needs SYS_ADMIN and mount(2) to confine jobs, NET_ADMIN to close the ports of services to other
+  # users, and SYS_PTRACE to keep a stalled file server from blocking launches. Jobs get no capabilities.
   securityContext:
     allowPrivilegeEscalation: false
     appArmorProfile: {type: Unconfined}
     seccompProfile: {type: RuntimeDefault}
     capabilities:
-      add: [SYS_ADMIN]
+      add: [NET_ADMIN, SYS_ADMIN, SYS_PTRACE]
       drop: [MKNOD, NET_RAW]
   runtimeClassName: ""
+  # For a cloud's workload identity, which all jobs on the node then share. Its Kubernetes token is not mounted.
+  serviceAccountName: ""
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []
@@ -91,7 +94,7 @@ config:
   limits:
     max_node_count: 10000
   policy:
-    def_mem_per_cpu: 1000M
+    # def_mem_per_cpu is 1000M, or less if the limits of a pool leave less for each CPU.
     propagate_except: [MEMLOCK]
     order: balanced
     def_share_per_gpu: true
@@ -135,6 +138,7 @@ login:
     annotations: {}
   resources:
     requests: {cpu: 100m, memory: 256Mi}
+  serviceAccountName: "" # as for a pool
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []
@@ -149,6 +153,11 @@ web:
     type: ClusterIP
     port: 6820
     annotations: {}
+
+networkPolicy:
+  # Other pods can reach nodes and login pods only for SSH and metrics, not on the ports that jobs open.
+  # Add a NetworkPolicy of your own to admit more, such as a gateway or nodes outside of Kubernetes.
+  enabled: true
 
 metrics:
   # Give controllers and nodes the prometheus.io annotations.

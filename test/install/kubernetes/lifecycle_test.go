@@ -20,6 +20,7 @@ func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 	}{
 		{"install", install},
 		{"confinement", checkConfinement},
+		{"container jobs", runContainerJob},
 		{"web and metrics", checkHTTP},
 		{"lost controller pods", deleteControllers},
 		{"eviction", evictTraining},
@@ -42,7 +43,7 @@ const bothNodes = "muster-cpu-[0-1]"
 
 func install(s *site) {
 	s.expectFailure("helm install muster packaging/helm/muster -f values.yaml --set config.policy.ordre=fifo", "ordre")
-	s.expect("kubectl get statefulsets -o name; helm uninstall muster >/dev/null", "")
+	s.expect("kubectl get statefulsets -o name", "")
 
 	start := time.Now()
 	s.install()
@@ -55,7 +56,10 @@ func install(s *site) {
 		s.t.Errorf("the guide's job printed %q", got)
 	}
 	s.awaitControllers()
-	s.run("kubectl exec muster-controller-0 -- muster doctor")
+	if out := s.run("kubectl exec muster-controller-0 -- muster doctor"); strings.Contains(out, "NET_ADMIN") || strings.Contains(out, "SYS_PTRACE") {
+		s.t.Errorf("the nodes lack a capability:\n%s", out)
+	}
+	s.expect("kubectl exec muster-login-0 -- su - alice -c 'srun -Q id -un'", "alice")
 }
 
 func checkConfinement(s *site) {
@@ -71,6 +75,12 @@ func checkConfinement(s *site) {
 	s.run(alice("srun dd if=/dev/zero of=/dev/shm/large bs=1M count=100; srun -N2 rm -f /dev/shm/large"))
 	s.await(alice("getent hosts muster-cpu-0 && srun -N2 getent hosts muster-cpu-0 muster-cpu-1 muster-login-0"))
 	s.run("ssh -tt alice@$(cat login-address) tty")
+}
+
+// The runtime's default seccomp profile forbids pivot_root(2).
+func runContainerJob(s *site) {
+	s.run(alice(`mkdir rootfs; cp --parents /bin/{sh,cat,ls} $(ldd /bin/{sh,cat,ls} | grep -o '/lib[^ ]*') rootfs; echo inside >rootfs/marker`))
+	s.expect(alice(`srun -N2 --container-image=./rootfs sh -c 'cat /../marker && ! ls /../etc/muster-chart 2>/dev/null'`), "inside\ninside")
 }
 
 func checkHTTP(s *site) {
@@ -193,11 +203,11 @@ func upgradeAndRollBack(s *site) {
 }
 
 func replacePods(s *site) {
-	s.run(s.upgrade("--set pools.cpu.resources.limits.memory=1500Mi"))
+	s.run("sed -i s/2Gi/1Gi/ values.yaml\n" + s.upgrade(""))
 	s.run(s.command("state=drain"))
-	s.run("kubectl delete pod muster-login-0")
-	s.awaitNodes(bothNodes) // with the same host key
-	s.expect(alice("srun -N2 true; sinfo -hN -o %m"), "1500\n2048")
+	s.run("kubectl delete pod muster-login-0 muster-cpu-1") // lower limits are no reason to drain
+	s.awaitNodes(bothNodes)                                 // with the same host key
+	s.expect(alice("srun -N2 true; sinfo -hN -o %m"), "1024\n1024")
 }
 
 // shortFence keeps the wait for jobs on lost nodes short.

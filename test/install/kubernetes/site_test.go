@@ -88,13 +88,13 @@ func (s *site) command(words string) string {
 
 // upgrade returns the guide's command with more flags.
 func (s *site) upgrade(flags string) string {
-	return s.command("helm upgrade") + " " + flags
+	return s.command("helm upgrade muster") + " " + flags
 }
 
 // install runs the guide's installation, and notes the address for SSH.
 func (s *site) install() {
 	s.t.Helper()
-	s.run(s.command("helm install") + "\nkubectl get service muster-login -o jsonpath={.spec.clusterIP} >login-address")
+	s.run(s.command("--install") + "\nkubectl get service muster-login -o jsonpath={.spec.clusterIP} >login-address")
 }
 
 // as returns a script that runs another as a user on the login pod.

@@ -70,7 +70,8 @@ type object struct {
 	Spec     struct {
 		Template struct {
 			Spec struct {
-				HasToken *bool `yaml:"automountServiceAccountToken"`
+				HasToken *bool  `yaml:"automountServiceAccountToken"`
+				Account  string `yaml:"serviceAccountName"`
 				Volumes  []struct {
 					Secret struct{ Items []struct{ Key string } }
 				}
@@ -259,6 +260,42 @@ func TestChart_CountsRequestedGPUs(t *testing.T) {
 		out, err := helm(t, "template", "pools: {cpu: "+pool+"}")
 		if line := fmt.Sprintf(`MUSTER_GPU_COUNT, value: "%d"`, want); err != nil || !strings.Contains(out, line) {
 			t.Errorf("the pool %s lacks %s: %v", pool, line, err)
+		}
+	}
+}
+
+func TestChart_FitsDefaultMemoryToPools(t *testing.T) {
+	for values, want := range map[string]any{
+		`pools: {big: {}}`: "1000M",
+		`pools: {cpu: {resources: {limits: {cpu: 500m, memory: 1Gi}}}}`:   "972M",
+		`pools: {small: {resources: {limits: {cpu: 4.5, memory: 2.5G}}}}`: "566M",
+		`pools: {small: {resources: {limits: {memory: 536870912}}}}`:      "486M",
+		`pools: {gpu: {resources: {limits: {cpu: 224, memory: 2Ti}}}}`:    "1000M",
+		`config: {policy: {def_mem_per_cpu: 4G}}`:                         "4G",
+		`config: {policy: {def_mem_per_node: 1G}}`:                        nil,
+	} {
+		if got := renderConfig(t, values)["policy"].(map[string]any)["def_mem_per_cpu"]; got != want {
+			t.Errorf("%s: def_mem_per_cpu = %v, want %v", values, got, want)
+		}
+	}
+}
+
+func TestChart_SetsServiceAccounts(t *testing.T) {
+	got := map[string]string{}
+	for _, o := range render(t, "pools: {cpu: {serviceAccountName: jobs}}\nlogin: {serviceAccountName: users}") {
+		if o.Kind == "StatefulSet" {
+			got[strings.TrimPrefix(o.Metadata.Name, "release-name-")] = o.Spec.Template.Spec.Account
+		}
+	}
+	if want := map[string]string{"controller": "", "cpu": "jobs", "login": "users"}; !reflect.DeepEqual(got, want) {
+		t.Errorf("the service accounts are %v, want %v", got, want)
+	}
+}
+
+func TestChart_HasNetworkPolicyByDefault(t *testing.T) {
+	for values, want := range map[string]bool{"": true, "networkPolicy: {enabled: false}": false} {
+		if got := slices.ContainsFunc(render(t, values), func(o object) bool { return o.Kind == "NetworkPolicy" }); got != want {
+			t.Errorf("with the values %q, having a NetworkPolicy is %t, want %t", values, got, want)
 		}
 	}
 }

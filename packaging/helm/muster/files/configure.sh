@@ -36,6 +36,7 @@ keep_node() {
 cd /tmp
 cat $final >cluster.toml
 muster conf check cluster.toml
+[ "$step" = finish ] || [ -e /etc/muster-created/notice ] || exit 0 # the installation has failed, and this retries it
 join_cluster
 
 declare -A replicas

@@ -21,7 +21,7 @@ data:
 {{- range $pool, $values := include "muster.pools" . | fromYaml }}
   {{- $pools = append $pools (printf "%s=%d" $pool (int $values.replicas)) }}
 {{- end }}
-{{- range $job, $events := dict "install" "pre-install" "prepare" "pre-upgrade,pre-rollback" "finish" "post-install,post-upgrade,post-rollback" }}
+{{- range $job, $events := dict "install" (include "muster.installEvents" .) "prepare" "pre-upgrade,pre-rollback" "finish" "post-install,post-upgrade,post-rollback" }}
 {{- $createsSecret := and (eq $job "install") (not $.Values.existingSecret) }}
 ---
 apiVersion: batch/v1
@@ -76,6 +76,7 @@ spec:
             - {name: chart, mountPath: /etc/muster-chart}
             {{- include "muster.systemPasswdMounts" $ | nindent 12 }}
             {{- if ne $job "install" }}
+            - {name: created, mountPath: /etc/muster-created}
             - {name: secrets, mountPath: /etc/muster-secrets}
             {{- end }}
       volumes:
@@ -83,6 +84,8 @@ spec:
         - name: chart
           configMap: {name: {{ $files }}}
         {{- if ne $job "install" }}
+        - name: created
+          configMap: {name: {{ $name }}-created, optional: true}
         {{- include "muster.secretVolume" (list $ "login.secret") | nindent 8 }}
         {{- end }}
 {{- end }}

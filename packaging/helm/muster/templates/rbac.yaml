@@ -1,6 +1,6 @@
 {{- if not .Values.existingSecret }}
 {{- $name := printf "%s-install" (include "muster.fullname" .) }}
-{{- $hook := dict "helm.sh/hook" "pre-install" "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" -}}
+{{- $hook := dict "helm.sh/hook" (include "muster.installEvents" .) "helm.sh/hook-weight" "-1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" -}}
 # These exist only while the installation creates the Secret.
 apiVersion: v1
 kind: ServiceAccount
