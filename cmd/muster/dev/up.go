@@ -62,6 +62,9 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
 		return nil, fmt.Errorf("%w; a development cluster needs all of Muster's programs in one directory", err)
 	}
+	if err := checkMount(dir); err != nil {
+		return nil, err
+	}
 	if err := sharedpath.MkdirAll(filepath.Join(dir, "log"), 0o755); err != nil {
 		return nil, err
 	}
@@ -215,17 +218,20 @@ func (c *Cluster) controllerAddresses() string {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// makeSocketDir creates the directory for the agent sockets. It is outside Dir, which may be too
+// makeSocketDir creates the directory for the agent sockets. If possible it is outside Dir, which may be too
 // long for the 107-byte limit on socket paths.
 func (c *Cluster) makeSocketDir() error {
 	parent := os.TempDir()
 	if os.Geteuid() == 0 {
 		parent = filepath.Dir(api.DefaultSocket)
-		if err := os.MkdirAll(parent, 0o755); err != nil {
-			return err
-		}
 	} else if len(parent) > 60 {
 		parent = "/tmp"
+	}
+	if mountFlags(parent)&unix.ST_RDONLY != 0 {
+		parent = c.Dir
+	}
+	if err := os.MkdirAll(parent, 0o755); err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp(parent, "dev-")
 	if err != nil {
@@ -281,15 +287,6 @@ func freePorts(n int) ([]int, error) {
 	return ports, nil
 }
 
-// hostMemoryMB returns this host's memory in MB.
-func hostMemoryMB() uint64 {
-	var info unix.Sysinfo_t
-	if err := unix.Sysinfo(&info); err != nil {
-		return 4096
-	}
-	return uint64(info.Totalram) * uint64(info.Unit) >> 20
-}
-
 // setDefaults fills in unset options with nodes that share what this process may use of the host.
 func (o *Options) setDefaults() error {
 	allowance, err := cgroup.OwnAllowance()
@@ -298,7 +295,7 @@ func (o *Options) setDefaults() error {
 	}
 	o.Nodes = cmp.Or(o.Nodes, 4)
 	o.Controllers = cmp.Or(o.Controllers, 3)
-	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), hostMemoryMB(), allowance)
+	cpus, memoryMB := nodeSize(o.Nodes, runtime.NumCPU(), cgroup.HostMemoryMB(), allowance)
 	o.CPUs = cmp.Or(o.CPUs, cpus)
 	o.MemoryMB = cmp.Or(o.MemoryMB, memoryMB)
 	return nil
@@ -307,9 +304,9 @@ func (o *Options) setDefaults() error {
 // nodeSize gives each of some nodes all of the CPUs and an equal share of the memory. Many nodes may overcommit a host's
 // memory, to stay useful, but not a container's.
 func nodeSize(nodes, hostCPUs int, hostMB uint64, allowance cgroup.Allowance) (cpus int, memoryMB uint64) {
-	cpus = min(hostCPUs, cmp.Or(allowance.Quota, hostCPUs))
-	if allowance.MemoryMB != 0 && allowance.MemoryMB < hostMB {
-		return cpus, max(allowance.MemoryMB/uint64(nodes), 1)
+	cpus, allowedMB := allowance.Limit(hostCPUs, hostMB)
+	if allowedMB < hostMB {
+		return cpus, max(allowedMB/uint64(nodes), 1)
 	}
 	return cpus, max(hostMB/uint64(nodes), 1000)
 }

@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 
 	"muster/conf"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
+	"muster/noded/host/cgroup"
 	"muster/partition"
 	"muster/slurm/migrate"
 )
@@ -110,7 +112,7 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	case o.Config != "":
 		text, err = givenText(o.Config, self)
 	default:
-		text, err = starterText(self, o.Lab)
+		text, err = starterText(self, o)
 	}
 	if err != nil {
 		return nil, err
@@ -130,7 +132,7 @@ func (h *Host) newClusterText(o *InitOptions) ([]byte, error) {
 	return []byte(text), nil
 }
 
-func starterText(self conf.Daemon, isLab bool) (string, error) {
+func starterText(self conf.Daemon, o *InitOptions) (string, error) {
 	starter := conf.Starter{
 		Name:          "cluster",
 		TimeZone:      conf.HostZone(),
@@ -138,8 +140,16 @@ func starterText(self conf.Daemon, isLab bool) (string, error) {
 		Controllers:   []conf.Daemon{self},
 		MaxNodeCount:  defaultMaxNodeCount,
 		ExpectGPUs:    true,
-		SubmitOnNodes: isLab,
+		SubmitOnNodes: o.Lab,
 		User:          defaultUser(),
+	}
+	if o.Node {
+		allowance, err := cgroup.OwnAllowance()
+		if err != nil {
+			return "", err
+		}
+		cpus, memoryMB := allowance.Limit(runtime.NumCPU(), cgroup.HostMemoryMB())
+		starter.Joining = &conf.StarterNodes{Cores: uint32(cpus), MemoryMB: memoryMB}
 	}
 	if os.Geteuid() != 0 {
 		me, err := nss.System{}.CurrentUser(context.Background())

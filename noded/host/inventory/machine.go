@@ -54,6 +54,7 @@ func (inv *Inventory) Within(a cgroup.Allowance) (*Inventory, error) {
 		out.Shape = out.Machine.Shape()
 		out.Layout, out.LayoutErr = out.Machine.Map(out.Shape)
 	}
+	out.IsLimited = out.MemoryMB < inv.MemoryMB || len(out.Machine) < len(inv.Machine)
 	return &out, nil
 }
 
