@@ -20,8 +20,19 @@
       ansible.builtin.import_role: {name: muster, tasks_from: install}
     - *await_controllers
 
-- name: Upgrade the other hosts
+# Ansible would end the playbook at the first batch without a reachable host.
+- name: Find the other hosts that are up
   hosts: muster_logins:muster_nodes:!muster_controllers
+  gather_facts: false
+  tasks:
+    - name: Connect
+      ansible.builtin.ping:
+    - name: Note the hosts that responded
+      ansible.builtin.group_by: {key: muster_reachable}
+      changed_when: false
+
+- name: Upgrade them
+  hosts: muster_reachable
   become: true
   gather_facts: false
   serial: [1, 25%]

@@ -109,10 +109,11 @@ func TestPlaybook(t *testing.T) {
 		{"a second run changes nothing", repeat},
 		{"drift is shown and reverted", revertDrift},
 		{"bad files change nothing", refuseBadFiles},
+		{"scripts beside the configuration are applied", applyScripts},
 		{"each host can be wiped", wipeEach},
 		{"a wiped controller waits for unreachable ones", wipeIsolated},
 		{"two wiped controllers wait for a recovery", wipeMajority},
-		{"an upgrade keeps jobs", upgrade},
+		{"an upgrade keeps jobs, and passes an unreachable host", upgrade},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(&site{t, group}) }) {
 			break
@@ -170,6 +171,13 @@ func refuseBadFiles(s *site) {
 	}
 }
 
+func applyScripts(s *site) {
+	s.user("laptop", inRepository+`mkdir templates && printf '#!/bin/sh\n#SBATCH --expose\n' > templates/board.sh &&
+printf '[[template]]\nname = "board"\nscript = "templates/board.sh"\n' >> cluster.toml`)
+	s.play("site.yml --limit c1")
+	s.expectWords(s.root("c1", "muster conf show"), "#SBATCH --expose")
+}
+
 func wipeEach(s *site) {
 	// Neither a new secret nor the option that was meant for the first run does harm.
 	s.user("laptop", inRepository+"muster secrets generate --cluster mycluster --replace compute secrets")
@@ -212,7 +220,12 @@ func wipeMajority(s *site) {
 func upgrade(s *site) {
 	check := s.startJob("n1")
 	s.user("laptop", inRepository+"rm packages/* && cp /upgrade/muster_*.deb packages")
-	s.play("upgrade.yml")
+	first := s.group.Host("login1") // it has a batch to itself
+	s.must(first.Disconnect())
+	s.playFails("upgrade.yml", "UNREACHABLE")
+	s.expectWords(s.root("n2", "dpkg-query -W muster"), version.Number+"-2")
+	s.must(first.Reconnect())
+	s.play("upgrade.yml --limit login1")
 	for _, h := range s.group.Hosts()[:6] {
 		s.expectWords(s.root(h.Name, "dpkg-query -W muster"), version.Number+"-2")
 	}

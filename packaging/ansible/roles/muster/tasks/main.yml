@@ -28,6 +28,19 @@
       check_mode: false
       diff: false
 
+    - name: Stage the scripts that the configuration names
+      ansible.builtin.copy:
+        src: "{{ [muster_config | dirname, item] | path_join }}"
+        dest: "{{ muster_stage }}/{{ item | dirname }}/"
+        mode: "0600"
+      vars: {ansible_remote_tmp: /dev/shm}
+      loop: "{{ muster_scripts }}"
+      # The file may hold a copy of a missing script. If not, applying it fails.
+      when: "'controller' in muster_roles and [muster_config | dirname, item] | path_join is exists"
+      changed_when: false
+      check_mode: false
+      diff: false
+
     - name: Set up the controllers
       ansible.builtin.import_tasks: controllers.yml
       when: "'controller' in muster_roles"

@@ -3,6 +3,9 @@ muster_roles: >-
      + (['compute'] if 'muster_nodes' in group_names else []) }}
 # Holds the secrets and files during a run. It is in memory.
 muster_stage: /run/muster-ansible
+# The relative paths in the configuration's script keys, such as job_submit.lua.
+muster_scripts: >-
+  {{ lookup('file', muster_config) | regex_findall('(?m)^\s*script\s*=\s*["\x27]([^/"\x27][^"\x27]*)') }}
 muster_dry_run: "{{ '--dry-run' if ansible_check_mode else '' }}"
 muster_apply: "{{ 'diff' if ansible_check_mode else 'apply --force' if muster_force | bool else 'apply' }}"
 muster_up: >-
