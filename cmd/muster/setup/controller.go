@@ -52,8 +52,14 @@ func (h *Host) checkControllerFiles(o *Options) error {
 		return fmt.Errorf("the cluster file has no [[controller]] named %s; add it, or correct --name", o.Name)
 	case conflicts(self, o):
 		return fmt.Errorf("the cluster file has %s at %s; omit --address, --port and --http-port", o.Name, self.Endpoints()[0])
-	case o.File.User != "" && !userExists(o.File.User):
-		return fmt.Errorf("the cluster file runs the controllers as user %s, which does not exist; create the user or change the key", o.File.User)
+	}
+	return checkControllerUser(o.File)
+}
+
+// checkControllerUser returns an error if this host lacks the user as which file runs the controllers.
+func checkControllerUser(file *conf.File) error {
+	if file.User != "" && !userExists(file.User) {
+		return api.Errorf(api.ErrInvalid, "the cluster file runs the controllers as user %s, which does not exist on this host; create the user or change the key", file.User)
 	}
 	return nil
 }
@@ -72,7 +78,7 @@ func (h *Host) checkLocalConfig(name string) error {
 	if _, ok := file.Controller(name); !ok {
 		return fmt.Errorf("%s does not list controller %s; %s", h.Layout.Config, name, remedy)
 	}
-	return nil
+	return checkControllerUser(file)
 }
 
 // startController starts a controller that has its certificate. Without data, it starts only after a quorum has made
@@ -180,6 +186,9 @@ func (h *Host) enroll(ctx context.Context, client *controllerClient, o *Options)
 		return nil, api.Errorf(api.ErrInvalid, "the cluster's configuration has %s at %s; omit --address, --port and --http-port", o.Name, declared.Endpoints()[0])
 	}
 	local, _ := conf.Load(h.Layout.Config) // the daemon reads that one, if it exists
+	if err := checkControllerUser(cmp.Or(local, file)); err != nil {
+		return nil, err
+	}
 	port := cmp.Or(o.Port, file.Controllers[0].Port)
 	request := &api.ControllersRequest{
 		Verb:     api.VerbEnroll,

@@ -184,6 +184,17 @@ func TestUp_GrowsFromOneControllerToThree(t *testing.T) {
 	c1.wantChanged(false, "conf", "diff", "--json", f.admin.path("cluster.toml"))
 }
 
+func TestUp_ControllerFailsAtOnceWithoutItsUser(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t, 1)
+	c1 := f.upNew("c1", "--create").ready()
+	c1.terminate()
+	must(t, os.WriteFile(c1.path("cluster.toml"), []byte("user = 'no-such-user'\n"+c1.read("cluster.toml")), 0o644))
+	out, err := c1.try("muster", f.arguments(c1.host, "--no-start")...)
+	wantError(t, err, "exit status 1")
+	wantContains(t, out, "as user no-such-user, which does not exist")
+}
+
 func TestUp_ForegroundReplacesRejectedCertificate(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1)
