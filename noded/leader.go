@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -212,6 +213,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 		n.prober.Readiness.SetScratch(s.ScratchDir)
 		n.setScratchBase(s.ScratchDir)
 	}
+	n.prober.SetPrograms(slices.Concat(s.Programs.Prolog, s.Programs.Epilog))
 	n.cache.Configure(s.Cache)
 	n.containers.Configure(s)
 	if n.cfg.Containers != nil {

@@ -106,6 +106,26 @@ func TestReadiness_NodeWaitsForScratch(t *testing.T) {
 	s.waitUntilReady()
 }
 
+func TestReadiness_NodeWaitsForItsProlog(t *testing.T) {
+	t.Parallel()
+	s := newTestNode(t)
+	s.waitUntilReady()
+	prolog := filepath.Join(t.TempDir(), "prolog")
+	programs := settings.JobPrograms{Prolog: []string{prolog}, Timeout: 20}
+	s.send(&pb.ToNode{Config: newConfig(100, settings.Node{Programs: settings.Programs{JobPrograms: programs}})})
+	s.waitForProblem("no such program")
+	s.launch(1, "true")
+	if r := s.waitReleased(1); !r.Rejected || !strings.Contains(r.Detail, prolog) {
+		t.Errorf("got %v, want a rejection", r)
+	}
+	writeFile(t, prolog, "#!/bin/sh\n")
+	s.waitForProblem("is not executable")
+	if err := os.Chmod(prolog, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	s.waitUntilReady()
+}
+
 func TestLaunch_FailedLookupRejectsOnlyThatJob(t *testing.T) {
 	t.Parallel()
 	s, d := newSiteNode(t)

@@ -148,12 +148,8 @@ func (p *problems) checkProgram(program api.SiteProgram) {
 		p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
 	}
 	for _, path := range paths {
-		info, err := os.Stat(path)
-		switch {
-		case err != nil:
+		if err := siteprogram.CheckExecutable(path); err != nil {
 			p.addError(CheckPrograms, fix, "%s: %v", program.Key, err)
-		case !info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0:
-			p.addError(CheckPrograms, fix, "%s: %s is not executable", program.Key, path)
 		}
 	}
 }

@@ -96,6 +96,15 @@ func Expand(patterns []string) ([]string, error) {
 	return programs, nil
 }
 
+// CheckExecutable returns an error unless path is a program.
+func CheckExecutable(path string) error {
+	info, err := os.Stat(path)
+	if err == nil && (!info.Mode().IsRegular() || info.Mode().Perm()&0o111 == 0) {
+		return fmt.Errorf("%s is not executable", path)
+	}
+	return err
+}
+
 // matchesHiddenName reports whether a wildcard in pattern has matched the leading dot of a name in
 // path, such as an editor's swap file. filepath.Glob allows that, and glob(7) does not.
 func matchesHiddenName(pattern, path string) bool {

@@ -91,6 +91,14 @@ func (p *Prober) Start(ctx context.Context) {
 	}
 }
 
+// SetPrograms sets the patterns of the node's prologs and epilogs, and checks them at once.
+func (p *Prober) SetPrograms(patterns []string) {
+	p.Readiness.programs.Store(&patterns)
+	if len(patterns) > 0 {
+		p.Loop.Go(func() { p.check(p.Loop.Context()) })
+	}
+}
+
 // IsStarting reports whether the node has a problem that it expects to clear, because its daemon has just started.
 func (p *Prober) IsStarting() bool { return !p.startingUntil.IsZero() && p.Problems.Has(Site) }
 
@@ -98,6 +106,9 @@ func (p *Prober) IsStarting() bool { return !p.startingUntil.IsZero() && p.Probl
 // up. wait is as for nss.Resolver.Account.
 func (p *Prober) Admit(ctx context.Context, l *pb.Launch, wait time.Duration) (nss.Account, error) {
 	uid := l.GetUid()
+	if p.Readiness.checkPrograms() != nil { // the last check may be older than the configuration
+		p.check(ctx)
+	}
 	if err := p.unready.Load(); err != nil && *err != nil {
 		return nss.Account{}, Rejection((*err).Error())
 	}
@@ -201,7 +212,7 @@ func (p *Prober) check(ctx context.Context) error {
 	finished := p.noticeHang(Space, "the check of the free space in the data directory", hangTimeout)
 	space := p.CheckSpace()
 	finished()
-	finished = p.noticeHang(Site, "the check of the mounts and the name service", hangTimeout)
+	finished = p.noticeHang(Site, "the check of the mounts, the prologs and the name service", hangTimeout)
 	unready := p.Readiness.Check()
 	finished()
 	p.unready.Store(&unready)

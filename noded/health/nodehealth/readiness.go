@@ -13,6 +13,7 @@ import (
 	"muster/internal/faults"
 	"muster/internal/nss"
 	"muster/internal/owneddir"
+	"muster/internal/siteprogram"
 	"muster/noded/attempt/launch"
 )
 
@@ -22,7 +23,8 @@ type Readiness struct {
 	Node string // node name
 	Root string // the directory that contains etc, proc and var
 
-	scratch atomic.Pointer[scratchDisk]
+	scratch  atomic.Pointer[scratchDisk]
+	programs atomic.Pointer[[]string] // patterns of the prologs and epilogs
 }
 
 // scratchTimeout is how long the scratch disk may take to respond.
@@ -48,7 +50,26 @@ func (r *Readiness) Check() error {
 	if err == nil { // otherwise the scratch disk may be one of them
 		err = r.checkScratch()
 	}
+	if err == nil { // and the programs may be on one
+		err = r.checkPrograms()
+	}
 	return errors.Join(err, nss.CheckDaemons(r.Root))
+}
+
+// checkPrograms returns an error if a prolog or epilog cannot be run. The next job would drain the node, and be held.
+func (r *Readiness) checkPrograms() error {
+	patterns := r.programs.Load()
+	if patterns == nil {
+		return nil
+	}
+	paths, err := siteprogram.Expand(*patterns)
+	for i := 0; i < len(paths) && err == nil; i++ {
+		err = siteprogram.CheckExecutable(paths[i])
+	}
+	if err != nil {
+		return fmt.Errorf("waiting for a prolog or epilog: %w", err)
+	}
+	return nil
 }
 
 func (r *Readiness) checkScratch() error {
