@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/status"
-
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/retry"
@@ -63,7 +61,7 @@ func (r *stepRun) awaitNode(i int, err error) (lost string) {
 	u.isReported = u.isReported || mustReport
 	u.mu.Unlock()
 
-	cause := status.Convert(err).Message()
+	cause := err.Error()
 	switch {
 	case verdict != "":
 		return verdict + ": " + cause

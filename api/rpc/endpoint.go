@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/status"
 
 	"muster/api/pb"
 )
@@ -31,7 +30,7 @@ func DialEndpoint(ctx context.Context, node *grpc.ClientConn, attempt *pb.Attemp
 	}
 	if err != nil {
 		cancel()
-		return nil, errors.New(status.Convert(err).Message())
+		return nil, err
 	}
 	return &endpointConn{stream: stream, cancel: cancel}, nil
 }

@@ -128,6 +128,8 @@ func (t Transport) dial(addr string, config *tls.Config, opts ...grpc.DialOption
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.6, Jitter: 0.3, MaxDelay: time.Second},
 			MinConnectTimeout: connectTimeout,
 		}),
+		grpc.WithChainUnaryInterceptor(plainUnaryErrors),
+		grpc.WithChainStreamInterceptor(plainStreamErrors),
 		grpc.WithNoProxy(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
