@@ -67,9 +67,9 @@ func parseExpose(q *job.Request, text string) error {
 	switch {
 	case q.Endpoint != nil && q.Endpoint.Service != 0:
 		return errors.New("the job is a replica, so change its service instead")
-	case text == "" || strings.EqualFold(text, "no"):
+	case text == "" || strings.EqualFold(text, "no") || strings.EqualFold(text, "false"):
 		q.Endpoint = nil
-	case strings.EqualFold(text, exposed):
+	case strings.EqualFold(text, exposed) || strings.EqualFold(text, "true"):
 		q.Endpoint = &job.Endpoint{}
 	default:
 		q.Endpoint = &job.Endpoint{ReadyPath: text}

@@ -55,6 +55,8 @@ func TestUpdate_DerivesImpliedValuesAgain(t *testing.T) {
 		{"", "CheckpointSignal=USR1", "--checkpoint-signal=USR1"},
 		{"--nodes=1-2", "Elastic=yes", "--nodes=1-2 --elastic"},
 		{"--nodes=1-2 --elastic --time=60", "TimeLimit=1", "--nodes=1-2 --elastic --time=1"},
+		{"--nodes=1-2", "Elastic=true", "--nodes=1-2 --elastic"},
+		{"--nodes=1-2 --elastic", "Elastic=false", "--nodes=1-2"},
 		{"--nodes=1-2 --elastic", "Elastic=no", "--nodes=1-2"},
 		{"--nodes=1-2 --elastic --checkpoint-signal=none", "Elastic=no", "--nodes=1-2 --checkpoint-signal=none"},
 		{"--hang-timeout=5 --progress=notify", "HangTimeout=0 Progress=", ""},

@@ -79,9 +79,9 @@ func parseMegabytes(p api.Pair) (uint64, error) {
 
 func parseFlag(p api.Pair) (bool, error) {
 	switch strings.ToUpper(p.Value) {
-	case "YES", "1":
+	case "YES", "TRUE", "1":
 		return true, nil
-	case "NO", "0":
+	case "NO", "FALSE", "0":
 		return false, nil
 	}
 	return false, service.InvalidValueError(p)
