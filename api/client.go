@@ -155,6 +155,9 @@ func (c *Client) SetTimeout(d time.Duration) { c.timeout = d }
 // job or work for one. An explicit timeout still applies.
 func (c *Client) KeepWaiting() { c.isWaiting = true }
 
+// WaitSilently keeps the client from reporting outages. It is for a command's additional connections.
+func (c *Client) WaitSilently() { c.onWait = nil }
+
 // TreatAsQuery gives long polls the timeout of a read. It is for commands that expect a prompt answer to one.
 func (c *Client) TreatAsQuery() { c.isQuery = true }
 

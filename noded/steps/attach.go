@@ -197,6 +197,10 @@ func (v *viewers) end() {
 // its tasks.
 func (s *server) attach(stream pb.Node_StepServer, g *api.Grant, start *api.StepStart) error {
 	st := s.runner.steps.find(stepKey{g.Job, g.Attempt, g.Step})
+	done := &pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})}
+	if st == nil && start.Resume != nil { // it has ended while the viewer was away
+		return stream.Send(done)
+	}
 	if st == nil || st.job.Launch.Uid != g.UID {
 		return refuse(stream, fmt.Errorf("step %d.%d is not running on node %s", g.Job, g.Step, s.runner.cfg.Node))
 	}
@@ -210,7 +214,6 @@ func (s *server) attach(stream pb.Node_StepServer, g *api.Grant, start *api.Step
 		defer cancel()
 		input.receiveLoop(ctx, stream)
 	})
-	done := &pb.StepStreamReply{Event: wire.Encode(nil, &api.StepEvent{Done: true})}
 	for {
 		select {
 		case e := <-input.replies:

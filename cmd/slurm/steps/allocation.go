@@ -355,6 +355,7 @@ func (c *StepCommand) revoke(id job.ID) {
 	}
 	defer client.Close()
 	client.SetTimeout(asideTimeout)
+	client.WaitSilently()
 	err = api.MethodComplete.Invoke(client, &api.CompleteRequest{Job: id, Signal: uint8(syscall.SIGTERM)}, &api.ChangeReply{})
 	e, ok := errors.AsType[*api.Error](err)
 	isLeftToAgent := ok && e.IsRetryable() && !c.opts.Step.NoShell

@@ -17,6 +17,7 @@ func (c *StepCommand) fetchPendingJob(id job.ID) *api.JobRecord {
 	}
 	defer client.Close()
 	client.SetTimeout(asideTimeout)
+	client.WaitSilently()
 	q := &api.JobQuery{Fields: api.JobEnding, Jobs: []api.JobRef{{ID: id}}, AnyState: true}
 	var list api.JobList
 	if api.MethodJobs.Invoke(client, q, &list) != nil {

@@ -170,6 +170,7 @@ func (c *StepCommand) runLocalCommand(a *Allocation) int {
 // time limit, scancel or node failure. The command keeps running unless --kill-command names a
 // signal for it.
 func (c *StepCommand) watchAllocation(id job.ID, p *os.Process, revoked, released *atomic.Bool) {
+	c.Client.WaitSilently() // the command has the terminal, and reports the outages that hold it up
 	request := &api.WaitRequest{Job: id, Notices: true}
 	notices := func(chunk []byte) error {
 		var reply api.WaitReply

@@ -281,7 +281,7 @@ func (c *StepCommand) runHiddenTo(request *api.StepRequest, stdout io.Writer) in
 	}
 	defer c.Client.Close()
 	s := &stepRunner{cmd: c, start: &api.StepStart{Programs: []api.Program{{Args: c.args}}}, grant: &api.Grant{}, mayHaveSuccessor: true}
-	if err := api.MethodStep.Invoke(c.Client, request, &s.start.StepReply); err != nil {
+	if err := s.requestStep(new(*request)); err != nil {
 		text := strings.TrimSpace(err.Error())
 		if api.CodeOf(err) == api.CodeDenied {
 			text = api.CodeInvalidUser.Text() // Slurm's message in this case

@@ -638,10 +638,14 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 		return err
 	}
 	if !s.cmd.opts.Client.Quiet {
-		defer time.AfterFunc(stepWaitWarningDelay, func() {
-			s.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
+		delay := stepWaitWarningDelay
+		if request.Hidden || s.cmd.opts.SetFrom("jobid") == opt.FromCommandLine { // these do not queue on purpose
+			delay = waitNoticeDelay
+		}
+		defer time.AfterFunc(delay, func() {
+			s.cmd.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
 			if busy.Hint != "" {
-				s.infof("%s", busy.Hint)
+				s.cmd.infof("%s", busy.Hint)
 			}
 		}).Stop()
 	}
@@ -650,8 +654,8 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 		return err
 	}
 	var g api.Grant
-	if wire.Decode(s.start.Grant, &g) == nil && !s.cmd.opts.Client.Quiet {
-		s.infof("Step created for StepId=%d.%d", g.Job, g.Step)
+	if wire.Decode(s.start.Grant, &g) == nil && !g.Hidden && !s.cmd.opts.Client.Quiet {
+		s.cmd.infof("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
 }

@@ -249,7 +249,7 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.Notice != "" && s.grant.Attach: // about sattach's input; the first stands for all tasks
 		s.inputBuf.warning.Do(func() { s.cmd.infof("warning: %s", e.Notice) })
 	case e.Notice != "" && e.Seq == 0: // from the agent, about this step
-		s.infof("%s", e.Notice)
+		s.cmd.infof("%s", e.Notice)
 	case e.Notice != "":
 		if s.cmd.allocated { // otherwise the allocation's owner prints it
 			fmt.Fprintf(s.cmd.In.Stderr, "srun: %s\n", e.Notice)

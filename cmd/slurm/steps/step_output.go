@@ -88,6 +88,9 @@ func (s *stepRunner) dropDuplicate(k streamKey, o *api.Output) []byte {
 	if o.End == 0 {
 		return o.Data
 	}
+	if seen := s.received[k]; s.grant.Attach && seen > 0 && o.End > seen+uint64(len(o.Data)) { // nodes keep little for viewers
+		s.cmd.infof("warning: missed %d bytes of task %d while disconnected", o.End-seen-uint64(len(o.Data)), o.Task)
+	}
 	rest := min(uint64(len(o.Data)), o.End-min(o.End, s.received[k]))
 	s.received[k] = max(s.received[k], o.End)
 	return o.Data[uint64(len(o.Data))-rest:]

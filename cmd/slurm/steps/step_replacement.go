@@ -107,7 +107,7 @@ func (s *stepRunner) copyContainer(name string) (copied bool, err error) {
 	if from < 0 || len(lacking) == 0 {
 		return false, nil
 	}
-	s.infof("Copying container %q from %s to %s", name, candidates[from], strings.Join(lacking, ","))
+	s.cmd.infof("Copying container %q from %s to %s", name, candidates[from], strings.Join(lacking, ","))
 	failure := fmt.Errorf("Unable to copy container %q from node %s", name, candidates[from])
 	archive, w := io.Pipe()
 	defer archive.Close()

@@ -72,7 +72,7 @@ func (s *stepRunner) shouldRestart(code int) bool {
 		restarts.previous = append(restarts.previous, api.NodeTaskCount{Node: n.Name, Tasks: uint32(len(n.Tasks))})
 	}
 	s.closeFiles()
-	s.infof("%s was interrupted by a failure of %s; restarting it once the job has recovered (restart %d)", s.label(), hostlist.Compress(failed), restarts.count)
+	s.cmd.infof("%s was interrupted by a failure of %s; restarting it once the job has recovered (restart %d)", s.label(), hostlist.Compress(failed), restarts.count)
 	return true
 }
 

@@ -76,10 +76,10 @@ func (s *stepRunner) isCutOff() bool {
 }
 
 // reconnect resumes the step over a new connection after err. The tasks keep running meanwhile, and the controllers decide
-// for how long. It returns false if err is not a connection error, if this is sattach, or if the host no longer has an agent.
+// for how long. It returns false if err is not a connection error, or if the host no longer has an agent.
 func (s *stepRunner) reconnect(err error) bool {
 	var refused *api.Error
-	if s.grant.Attach || errors.As(err, &refused) {
+	if errors.As(err, &refused) {
 		return false
 	}
 	s.mu.Lock()
@@ -90,7 +90,7 @@ func (s *stepRunner) reconnect(err error) bool {
 	for backoff := 50 * time.Millisecond; ; backoff = min(2*backoff, time.Second) {
 		if !s.resume.isReported && time.Since(s.resume.lostAt) > waitNoticeDelay {
 			s.resume.isReported = true
-			s.infof("waiting for the cluster: %v", err)
+			s.cmd.infof("waiting for the cluster: %v", err)
 		}
 		time.Sleep(backoff)
 		client, err := s.cmd.newClient()

@@ -84,10 +84,10 @@ func (s *stepRunner) handleSignal(number syscall.Signal) {
 	}
 	switch number {
 	case syscall.SIGCONT:
-		s.infof("got SIGCONT") // the tasks get their own SIGCONT when the job is resumed
+		s.cmd.infof("got SIGCONT") // the tasks get their own SIGCONT when the job is resumed
 	case syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGHUP:
 		if number == syscall.SIGQUIT {
-			s.infof("Quit")
+			s.cmd.infof("Quit")
 		}
 		if number == syscall.SIGHUP { // nobody is left to wait for
 			s.stopWaitingForCluster()
@@ -119,14 +119,14 @@ func (s *stepRunner) handleInterrupt(at []time.Time) {
 	}
 	switch stepOpts := &s.cmd.opts.Step; {
 	case inARow > 2:
-		s.infof("forcing job termination")
+		s.cmd.infof("forcing job termination")
 		time.AfterFunc(interruptTimeout, s.exitAfterTimeout)
 		s.abort()
 	case inARow == 1 && !stepOpts.DisableStatus && !stepOpts.QuitOnInterrupt:
-		s.infof("interrupt (one more within 1 sec to abort)")
+		s.cmd.infof("interrupt (one more within 1 sec to abort)")
 		s.printTaskStates()
 	default:
-		s.infof("sending Ctrl-C to %s", s.label())
+		s.cmd.infof("sending Ctrl-C to %s", s.label())
 		s.diagnoser.cancel()
 		s.send(&api.StepInput{Signal: uint8(syscall.SIGINT)})
 		if inARow == 2 || stepOpts.QuitOnInterrupt {
@@ -159,7 +159,7 @@ func (s *stepRunner) exitIfCutOff() {
 func (s *stepRunner) forceTerminate() {
 	s.diagnoser.cancel()
 	time.AfterFunc(s.abortTimeout(), s.exitAfterTimeout)
-	s.infof("forcing job termination")
+	s.cmd.infof("forcing job termination")
 	s.reportAbort()
 	time.AfterFunc(signalGracePeriod, s.abort)
 }

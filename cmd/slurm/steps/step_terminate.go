@@ -16,14 +16,6 @@ import (
 	"muster/slurm/opt"
 )
 
-// infof prints a message from srun to standard error, unless --quiet was given.
-func (s *stepRunner) infof(format string, args ...any) {
-	if s.cmd.opts.Client.Quiet {
-		return
-	}
-	fmt.Fprintf(s.cmd.In.Stderr, "srun: "+format+"\n", args...)
-}
-
 // label returns the step's ID as messages show it: StepId=JOB.STEP.
 func (s *stepRunner) label() string {
 	return fmt.Sprintf("StepId=%d.%s", s.grant.Job, slurm.StepName(s.grant.Step))
@@ -46,7 +38,7 @@ func (s *stepRunner) kill(reason uint8) {
 func (s *stepRunner) reportAbort() {
 	if !s.abortReported.Swap(true) {
 		s.exits.flush(s.cmd.In)
-		s.infof("Job step aborted: Waiting up to %d seconds for job step to finish.", s.abortTimeout()/time.Second)
+		s.cmd.infof("Job step aborted: Waiting up to %d seconds for job step to finish.", s.abortTimeout()/time.Second)
 	}
 }
 
@@ -54,7 +46,7 @@ func (s *stepRunner) reportAbort() {
 // SIGTERM, and with SIGKILL after the cluster's KillWait.
 func (s *stepRunner) terminateAfterFailure() {
 	s.exits.flush(s.cmd.In)
-	s.infof("Terminating %s", s.label())
+	s.cmd.infof("Terminating %s", s.label())
 	s.terminating.Store(true)
 	// After an abort the tasks already got SIGTERM, and a second one could interrupt them while
 	// they save their work.
@@ -172,9 +164,9 @@ func (app *application) jobResult(code int) (exitCode uint32, signal uint8) {
 // terminateAfterWait kills the tasks that are still running when the --wait time after the first
 // task's exit has passed.
 func (s *stepRunner) terminateAfterWait() {
-	s.infof("First task exited %ds ago", s.cmd.opts.Step.Wait)
+	s.cmd.infof("First task exited %ds ago", s.cmd.opts.Step.Wait)
 	s.printTaskStates()
-	s.infof("Terminating %s", s.label())
+	s.cmd.infof("Terminating %s", s.label())
 	s.abort()
 }
 
@@ -195,7 +187,7 @@ func (s *stepRunner) printTaskStates() {
 		state string
 	}{{running, "running"}, {exited, "exited"}} {
 		if len(l.tasks) > 0 {
-			s.infof("%s %s: %s", s.label(), formatTasks(l.tasks), l.state)
+			s.cmd.infof("%s %s: %s", s.label(), formatTasks(l.tasks), l.state)
 		}
 	}
 }
@@ -233,14 +225,14 @@ func (s *stepRunner) printLaunch() {
 		names[i] = n.Name
 		cpus[i] = n.CPUs
 	}
-	s.infof("jobid %d: nodes(%d):`%s', cpu counts: %s", g.Job, len(g.Nodes), hostlist.Compress(names), formatCPUCounts(cpus))
+	s.cmd.infof("jobid %d: nodes(%d):`%s', cpu counts: %s", g.Job, len(g.Nodes), hostlist.Compress(names), formatCPUCounts(cpus))
 	bound := "(null type)"
 	if b := s.cmd.opts.Step.CPUBind; b != nil && b.Type() != "" {
 		bound = strings.TrimSuffix(b.Type(), ":")
 	}
-	s.infof("CpuBindType=%s", bound)
+	s.cmd.infof("CpuBindType=%s", bound)
 	for _, n := range g.Nodes {
-		s.infof("launching %s on host %s, %d tasks: %s", s.label(), n.Name, len(n.Tasks), formatRanks(n.Tasks))
+		s.cmd.infof("launching %s on host %s, %d tasks: %s", s.label(), n.Name, len(n.Tasks), formatRanks(n.Tasks))
 	}
 }
 
@@ -266,7 +258,7 @@ func (s *stepRunner) taskStarted(node uint32) {
 	}
 	s.started[node]++
 	if s.started[node] == len(s.grant.Nodes[node].Tasks) {
-		s.infof("Node %s, %d tasks started", s.grant.Nodes[node].Name, s.started[node])
+		s.cmd.infof("Node %s, %d tasks started", s.grant.Nodes[node].Name, s.started[node])
 	}
 }
 
@@ -276,6 +268,6 @@ func (s *stepRunner) reportFinish() {
 	s.exits.flush(s.cmd.In)
 	isRecovering := len(s.failedNodes) > 0 && s.grant.OnNodeFail != job.NodeFailDefault
 	if (s.exitCode == 128+15 || s.exitCode == 128+9) && !s.abortReported.Load() && !isRecovering {
-		s.infof("Force Terminated %s", s.label())
+		s.cmd.infof("Force Terminated %s", s.label())
 	}
 }

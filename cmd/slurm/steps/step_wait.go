@@ -53,7 +53,7 @@ func (s *stepRunner) watchWaits() (stop func()) {
 			case current.nodes != "" && s.wait.Load().Nodes == "" && time.Since(since) >= waitNoticeDelay:
 				s.wait.Store(&api.StepWait{Nodes: english.Truncate(current.nodes, api.MaxWaitBytes), IsFence: current.fence != ""})
 				s.sendWait()
-				s.infof("%s is %s", s.label(), s.wait.Load())
+				s.cmd.infof("%s is %s", s.label(), s.wait.Load())
 			}
 		}
 	})

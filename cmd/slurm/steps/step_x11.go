@@ -47,7 +47,7 @@ func (s *stepRunner) prepareX11() {
 	}
 	display, err := x11.FindDisplay(s.cmd.In.Env)
 	if err != nil {
-		s.infof("warning: the job has --x11, but this step gets no display: %v", err)
+		s.cmd.infof("warning: the job has --x11, but this step gets no display: %v", err)
 		return
 	}
 	var reported sync.Once

@@ -12,7 +12,9 @@ import (
 // a file transfer needs.
 func validateRequest(req *api.StepRequest) error {
 	if req.Hidden {
+		isImmediate := req.Immediate
 		*req = *api.NewCopyRequest(req.Job, req.Nodes)
+		req.Immediate = isImmediate
 		return nil
 	}
 	if req.Interactive {
