@@ -114,6 +114,7 @@ func TestPlaybook(t *testing.T) {
 		{"a wiped controller waits for unreachable ones", wipeIsolated},
 		{"two wiped controllers wait for a recovery", wipeMajority},
 		{"an upgrade keeps jobs, and passes an unreachable host", upgrade},
+		{"the controllers' port comes from the configuration", useOtherPort},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(&site{t, group}) }) {
 			break
@@ -231,4 +232,13 @@ func upgrade(s *site) {
 	}
 	check()
 	s.expectWhole()
+}
+
+func useOtherPort(s *site) {
+	for _, name := range []string{"c1", "c2", "c3", "login1"} {
+		s.wipe(name)
+	}
+	s.user("laptop", inRepository+`sed -i '/^name = "c[123]"/a port = 7817' cluster.toml`)
+	s.play("site.yml --limit '!muster_nodes' -e muster_create=true -e muster_timeout=2m")
+	s.expectWords(s.root("login1", "muster controllers list"), "c1:7817")
 }

@@ -8,5 +8,5 @@ muster_secrets: "{{ playbook_dir }}/secrets" # from muster secrets generate; the
 muster_create: false # create the cluster if no controller has one
 muster_force: false # apply files that end jobs or remove nodes
 
-muster_controller_addresses: "{{ groups.muster_controllers }}" # HOST or HOST:PORT
+muster_controller_addresses: "{{ muster_declared_addresses.split() }}" # HOST or HOST:PORT
 muster_timeout: 5m # how long a host waits for the others

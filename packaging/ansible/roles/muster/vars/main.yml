@@ -6,6 +6,14 @@ muster_stage: /run/muster-ansible
 # The relative paths in the configuration's script keys, such as job_submit.lua.
 muster_scripts: >-
   {{ lookup('file', muster_config) | regex_findall('(?m)^\s*script\s*=\s*["\x27]([^/"\x27][^"\x27]*)') }}
+# Each controller of the inventory, with the port in its [[controller]] table, if that has one. Ansible cannot parse TOML.
+muster_controller_tables: >-
+  {{ lookup('file', muster_config) | regex_findall('(?m)^\s*\[\[controller\]\].*((?:\n(?!\s*\[).*)*)') }}
+muster_declared_addresses: >-
+  {% for host in groups.muster_controllers %}
+  {% set table = muster_controller_tables | select('search', '(?m)^ *name *= *.' + host.split('.')[0] + '[\x22\x27]') | join %}
+  {{ ([host] + table | regex_findall('(?m)^ *port *=[^0-9]*([0-9]+)')) | join(':') }}
+  {% endfor %}
 muster_dry_run: "{{ '--dry-run' if ansible_check_mode else '' }}"
 muster_apply: "{{ 'diff' if ansible_check_mode else 'apply --force' if muster_force | bool else 'apply' }}"
 muster_up: >-
