@@ -620,11 +620,13 @@ func (s *stepRunner) obtainGrant(id job.ID, environ []string) error {
 }
 
 // stepWaitWarningDelay returns how long srun waits for resources within its job before it prints a message. Slurm 26.05
-// waits for the controller's timeout plus a few seconds. But an srun that a step has started, as in the shell of
-// srun --pty, usually waits for that very step, and so forever.
-func (s *stepRunner) stepWaitWarningDelay() time.Duration {
-	if _, err := strconv.ParseUint(s.cmd.In.Env("SLURM_STEP_ID"), 10, 31); err == nil { // not the batch or interactive step
-		return 2 * time.Second
+// waits for the controller's timeout plus a few seconds, which suits steps that queue on purpose. Those of sbcast and
+// --jobid do not, and an srun that a step has started, as in the shell of srun --pty, usually waits for that very step.
+func (s *stepRunner) stepWaitWarningDelay(request *api.StepRequest) time.Duration {
+	_, err := strconv.ParseUint(s.cmd.In.Env("SLURM_STEP_ID"), 10, 31)
+	isNested := err == nil // not in the batch or interactive step
+	if isNested || request.Hidden || s.cmd.opts.SetFrom("jobid") == opt.FromCommandLine {
+		return waitNoticeDelay
 	}
 	return 2 * time.Minute
 }
@@ -644,10 +646,10 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 		return err
 	}
 	if !s.cmd.opts.Client.Quiet {
-		defer time.AfterFunc(s.stepWaitWarningDelay(), func() {
-			s.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
+		defer time.AfterFunc(s.stepWaitWarningDelay(request), func() {
+			s.cmd.infof("Job %d step creation temporarily disabled, retrying (%s)", request.Job, busy.Text)
 			if busy.Hint != "" {
-				s.infof("%s", busy.Hint)
+				s.cmd.infof("%s", busy.Hint)
 			}
 		}).Stop()
 	}
@@ -656,8 +658,8 @@ func (s *stepRunner) requestStep(request *api.StepRequest) error {
 		return err
 	}
 	var g api.Grant
-	if wire.Decode(s.start.Grant, &g) == nil && !s.cmd.opts.Client.Quiet {
-		s.infof("Step created for StepId=%d.%d", g.Job, g.Step)
+	if wire.Decode(s.start.Grant, &g) == nil && !g.Hidden && !s.cmd.opts.Client.Quiet {
+		s.cmd.infof("Step created for StepId=%d.%d", g.Job, g.Step)
 	}
 	return nil
 }
