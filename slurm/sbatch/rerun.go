@@ -99,7 +99,7 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 		first.Bounds = original.Array.Bounds
 	}
 	warnings = slices.Concat(warnings, exportWarnings, RerunNotes(original))
-	if first.Hold {
+	if first.Hold && !slices.Contains(r.More, "--hold") && !slices.Contains(r.More, "-H") {
 		warnings = append(warnings, "the new job is held, because it has the option --hold; start it with scontrol release")
 	}
 	if r.Failed && original.Unfinished > 0 {
