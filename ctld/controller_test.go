@@ -536,7 +536,7 @@ func TestServer_StreamsRequireRole(t *testing.T) {
 		if err == nil {
 			err = s.RecvMsg(into)
 		}
-		if err == nil || !strings.Contains(err.Error(), "PermissionDenied") {
+		if status.Code(err) != codes.PermissionDenied {
 			t.Errorf("%s: got %v, want PermissionDenied", desc, err)
 		}
 	}

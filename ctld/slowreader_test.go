@@ -61,6 +61,7 @@ func TestController_SlowReadersBlockNothing(t *testing.T) {
 	tc.start("c1")
 	leader, _ := tc.waitLeader()
 	n1 := tc.connectNode("n1", "c1")
+	n1.ackConfig(tc)
 	first, _ := tc.submit(1, "c1")
 	tc.waitFor("the first job runs", func() bool { return n1.hasReceived(isLaunchOf(first)) })
 	n1.finish(tc, first, 0)
