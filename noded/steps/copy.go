@@ -9,30 +9,46 @@ import (
 
 // copyScript writes its standard input to a file. It writes under a temporary name and renames, so
 // that no partial file is visible. api.CopyProgram describes its arguments.
+//
+// The destination is often in /tmp, where another user may have taken its name. It therefore enters another user's
+// directory, or follows their link to one, only if the path says that it is a directory.
 const copyScript = `set -e
 to=$1
 if [ -n "$6" ]; then to="$to$SLURMD_NODENAME"; fi
-if [ -d "$to" ]; then to="$to/$5"; fi
 fail() { echo "sbcast: error: REQUEST_FILE_BCAST($SLURMD_NODENAME): $1" >&2; exit $2; }
+check_owner() {
+	case $(stat -c %u -- "$to") in
+	0 | "$(id -u)") ;;
+	*) fail "$to belongs to another user; $1" 13 ;;
+	esac
+}
+enter_directory() {
+	[ -d "$to" ] || return 0
+	case $to in */) ;; *) check_owner "to copy into it, end the destination with a slash" ;; esac
+	to="$to/$1"
+}
+enter_directory "$5"
 if [ -n "$7" ]; then
 	to="${to}_libs"
 	if [ "$7" = / ]; then
 		if [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
-		exec mkdir -p -m 0700 "$to"
+		mkdir -p -m 0700 "$to"
+		check_owner "choose another destination"
+		exit
 	fi
 	to="$to/$7"
-elif [ "$2" = create ]; then mkdir -p "$(dirname "${to}x")"; if [ -d "$to" ]; then to="$to/$5"; fi
+elif [ "$2" = create ]; then mkdir -p "$(dirname "${to}x")"; enter_directory "$5"
 elif [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
 dir=$(dirname "$to")
 if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
 if ! [ -w "$dir" ] || ! [ -x "$dir" ]; then fail "Permission denied" 13; fi
-part="$to.sbcast.$$"
+part=$(mktemp "$to.sbcast.XXXXXX")
 trap 'rm -f "$part"' EXIT
 trap 'exit 1' HUP INT TERM
-(umask 077; cat >"$part")
+cat >"$part"
 chmod "$3" "$part"
 if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
-mv -f "$part" "$to"
+mv -fT "$part" "$to"
 trap - EXIT`
 
 // copyEnvironment replaces the user's environment, through which PATH or LD_PRELOAD could select

@@ -1,10 +1,12 @@
 package steps
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -27,6 +29,50 @@ func TestRestrictToCopy(t *testing.T) {
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+// runCopyScript copies a text with the arguments of api.CopyProgram, after the shell has run setup.
+func runCopyScript(setup string, args ...string) (output string, err error) {
+	cmd := exec.Command("/bin/sh", append([]string{"-c", setup + "\n" + copyScript, api.CopyProgram}, args...)...)
+	cmd.Stdin = strings.NewReader("secret")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+func TestCopyScript_TemporaryNameIsUnpredictable(t *testing.T) {
+	to := filepath.Join(t.TempDir(), "file")
+	if out, err := runCopyScript(`ln -s "$1.stolen" "$1.sbcast.$$"`, to, "keep", "600"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	if _, err := os.Stat(to + ".stolen"); err == nil {
+		t.Error("the copy has followed a planted link")
+	}
+}
+
+func TestCopyScript_RefusesPlantedDirectories(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("creating another user's files needs root")
+	}
+	const directory, link = "mkdir -m 777 ", "ln -s . "
+	for _, c := range []struct {
+		name, create, path, owner, dest, mode, library string
+		isAccepted                                     bool
+	}{
+		{"directory", directory, "to", "1234", "to", "keep", "", false},
+		{"directory on a replacement node", directory, "to", "1234", "to", "create", "", false},
+		{"link", link, "to", "1234", "to", "force", "", false},
+		{"directory of libraries", directory, "to_libs", "1234", "to", "force", "/", false},
+		{"link for libraries", link, "to_libs", "1234", "to", "force", "/", false},
+		{"directory that is named as one", directory, "to", "1234", "to/", "keep", "", true},
+		{"own directory", directory, "to", "0", "to", "keep", "", true},
+		{"own directory of libraries", directory, "to_libs", "0", "to", "force", "/", true},
+	} {
+		setup := fmt.Sprintf("cd '%s' && %s %s && chown -h %s %[3]s || exit 0", t.TempDir(), c.create, c.path, c.owner)
+		out, err := runCopyScript(setup, c.dest, c.mode, "600", "", "source", "", c.library)
+		if c.isAccepted && (err != nil || out != "") || !c.isAccepted && (err == nil || !strings.Contains(out, "another user")) {
+			t.Errorf("%s: got %v, %q; want accepted = %t", c.name, err, out, c.isAccepted)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"muster/api"
 	"muster/job"
@@ -14,6 +15,9 @@ func (b *sbcastCommand) describe(source, dest string) *job.Broadcast {
 	absolute := func(path string) string {
 		if filepath.IsAbs(path) {
 			return path
+		}
+		if strings.HasSuffix(path, "/") { // which names a directory
+			return filepath.Join(b.cmd.In.Dir, path) + "/"
 		}
 		return filepath.Join(b.cmd.In.Dir, path)
 	}
