@@ -29,7 +29,8 @@ RUN set -eu; \
     rm -f /etc/ssh/ssh_host_*
 
 # The accounts are those of packaging/systemd/muster.sysusers. The link lets commands find a development cluster that
-# was started without root; an agent of a real cluster replaces it.
+# was started without root; an agent of a real cluster replaces it. Any user can take its target, so an entry point that
+# starts sshd must remove it first.
 RUN set -eu; \
     id muster >/dev/null 2>&1 || useradd --system --user-group --home-dir /var/lib/muster --shell /usr/sbin/nologin muster; \
     id muster-policy >/dev/null 2>&1 || useradd --system --user-group --home-dir / --shell /usr/sbin/nologin muster-policy; \

@@ -20,6 +20,7 @@ func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 	}{
 		{"install", install},
 		{"confinement", checkConfinement},
+		{"world-writable paths", checkWorldWritablePaths},
 		{"container jobs", runContainerJob},
 		{"web and metrics", checkHTTP},
 		{"lost controller pods", deleteControllers},
@@ -75,6 +76,25 @@ func checkConfinement(s *site) {
 	s.run(alice("srun dd if=/dev/zero of=/dev/shm/large bs=1M count=100; srun -N2 rm -f /dev/shm/large"))
 	s.await(alice("getent hosts muster-cpu-0 && srun -N2 getent hosts muster-cpu-0 muster-cpu-1 muster-login-0"))
 	s.run("ssh -tt alice@$(cat login-address) tty")
+}
+
+// All users can write to the image's working directory, and to the place where its link for the agent's socket leads.
+func checkWorldWritablePaths(s *site) {
+	for _, pod := range []string{"muster-cpu-0", "muster-login-0"} {
+		if dir := s.run("kubectl exec " + pod + " -- pwd"); dir != "/" {
+			s.t.Errorf("root works in %s on %s", dir, pod)
+		}
+	}
+	// Without controllers, users can log in before the agent listens.
+	s.run(`kubectl scale statefulset muster-controller --replicas=0
+		kubectl wait --for=delete pod -l app.kubernetes.io/component=controller --timeout=2m; kubectl delete pod muster-login-0`)
+	socket := s.await("ssh -n alice@$(kubectl get pod muster-login-0 -o jsonpath={.status.podIP}) readlink -m /run/muster/agent.sock")
+	if socket != "/run/muster/agent.sock" {
+		s.t.Errorf("commands connect to %s", socket)
+	}
+	s.run("kubectl scale statefulset muster-controller --replicas=3")
+	s.awaitControllers()
+	s.awaitNodes(bothNodes)
 }
 
 // The runtime's default seccomp profile forbids pivot_root(2).

@@ -48,6 +48,8 @@ follow_users() {
 	done
 }
 
+# The image's link to a development cluster leads to a path that any user could take, and so pose as the agent.
+rm -f /run/muster/agent.sock
 chmod 755 /etc/muster /var/lib/muster # everyone may write to a new emptyDir
 update_users || echo "Could not set up all users; trying again in the background." >&2
 follow_users &

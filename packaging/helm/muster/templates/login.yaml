@@ -28,6 +28,7 @@ spec:
       containers:
         - name: login
           {{- include "muster.image" (list . .Values.login.image) | nindent 10 }}
+          workingDir: / # users can write to that of the image, and an empty entry in LD_LIBRARY_PATH would lead root there
           command: [bash, /etc/muster-chart/host.sh, login]
           args: [--controllers, {{ include "muster.controllers" . | quote }}]
           env:

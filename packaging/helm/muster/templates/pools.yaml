@@ -35,6 +35,7 @@ spec:
       containers:
         - name: node
           {{- include "muster.image" (list $ $pool.image) | nindent 10 }}
+          workingDir: / # users can write to that of the image, and an empty entry in LD_LIBRARY_PATH would lead root there
           command: [bash, /etc/muster-chart/host.sh, compute]
           args: [--controllers, {{ include "muster.controllers" $ | quote }}, --grace, {{ int $pool.graceSeconds }}s]
           env:
