@@ -107,6 +107,8 @@ func TestPlaybook(t *testing.T) {
 	}{
 		{"the guide builds a cluster", followGuide},
 		{"a second run changes nothing", repeat},
+		{"users cannot reach the staged secrets", checkStaging},
+		{"the controllers do not run as root", checkControllerUser},
 		{"drift is shown and reverted", revertDrift},
 		{"bad files change nothing", refuseBadFiles},
 		{"scripts beside the configuration are applied", applyScripts},
@@ -145,6 +147,17 @@ func repeat(s *site) {
 	if after := s.root("c1", records); after != before {
 		s.t.Errorf("got\n%s\nwant\n%s", after, before)
 	}
+}
+
+// Ansible makes each new file readable by all before it sets the mode, so only the directory protects a secret.
+func checkStaging(s *site) {
+	s.root("n1", `printf '%s\n' '#!/bin/sh' 'stat -c %a /run/muster-ansible >/root/mode' 'exec /usr/bin/muster "$@"' | install /dev/stdin /usr/local/sbin/muster`)
+	s.play("site.yml --limit n1 --check")
+	s.expectWords(s.root("n1", "rm /usr/local/sbin/muster; cat /root/mode"), "700")
+}
+
+func checkControllerUser(s *site) {
+	s.root("c1", "pgrep -u muster -f '^[^ ]*musterd ctld'")
 }
 
 const showLimits = "echo $(sinfo -h -o %l) $(sacctmgr -nP show assoc user=alice format=account,maxjobs)."

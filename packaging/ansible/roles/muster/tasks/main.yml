@@ -10,6 +10,13 @@
 - name: Set up the host
   when: muster_program.stat.exists or not ansible_check_mode
   block:
+    # Ansible makes a new file readable by all before it sets the mode.
+    - name: Create a private directory
+      ansible.builtin.file: {path: "{{ muster_stage }}", state: directory, mode: "0700"}
+      changed_when: false
+      check_mode: false
+      diff: false
+
     - name: Stage the host's secrets and files
       ansible.builtin.copy:
         src: "{{ item.src }}"
