@@ -160,7 +160,9 @@ func trace(t *testing.T, c *cluster.Cluster, dir, line string) (output string, c
 	text, err := os.ReadFile(dir + "/trace")
 	check(t, err)
 	for _, m := range regexp.MustCompile(`(?m)^\d+ +(\w+)\([^"\n]*"(?:/proc/self/fd/\d+/)?([^"]*)"`).FindAllStringSubmatch(string(text), -1) {
-		calls = append(calls, m[1]+" "+m[2])
+		if m[1] != "getcwd" { // its path is a result, which strace may print on a later line
+			calls = append(calls, m[1]+" "+m[2])
+		}
 	}
 	if len(calls) == 0 {
 		t.Fatalf("%s: nothing was traced:\n%s", line, out)
