@@ -20,9 +20,11 @@ const (
 	retryInterval = 500 * time.Millisecond
 )
 
-// prepareScript gives root the packages in the working directory, and answers apt's question.
+// prepareScript gives root the packages in the working directory, and answers apt's question. It also adds an empty
+// kernel log, which servers have and these containers lack.
 const prepareScript = `ln -s ` + hosts.PackageDir + `/*.deb .
-echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/90assume-yes`
+echo 'APT::Get::Assume-Yes "true";' >/etc/apt/apt.conf.d/90assume-yes
+touch /dev/kmsg`
 
 // commandScript runs a command as if the user's shell had stayed open. The output goes through a
 // file, so that a background process can keep writing to it.
