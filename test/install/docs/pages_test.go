@@ -16,6 +16,7 @@ const (
 	readmePage     = "README.md"
 	quickStartPage = "docs/admin/quick-start.md"
 	migrationPage  = "docs/admin/migrating.md"
+	kubernetesPage = "docs/admin/kubernetes.md" // test/install/kubernetes runs it
 )
 
 // installationPages set up the cluster for the other guides, in this order.

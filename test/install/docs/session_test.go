@@ -71,7 +71,7 @@ func TestGuides(t *testing.T) {
 	t.Parallel()
 	pages := slices.Clone(installationPages)
 	for _, page := range listPages(t, "docs/admin/*.md") {
-		if _, hasDirectives := loadPage(t, page); hasDirectives && !slices.Contains(completePages, page) {
+		if _, hasDirectives := loadPage(t, page); hasDirectives && !slices.Contains(completePages, page) && page != kubernetesPage {
 			pages = append(pages, page)
 		}
 	}
