@@ -11,7 +11,9 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"muster/api/pb"
 	"muster/internal/atomicfile"
@@ -56,6 +58,7 @@ type JobMap struct {
 	log         *slog.Logger
 	assignments atomic.Pointer[[]Assignment]
 	changed     chan struct{}
+	lastHeld    sync.Map // GPU.Number to the time.Time of the last Set that found it assigned
 }
 
 // jobMapFile matches the names of the files that a JobMap owns.
@@ -68,6 +71,10 @@ func NewJobMap(dir string, log *slog.Logger) *JobMap {
 
 // Set replaces all assignments. It does not block; Run updates the directory.
 func (m *JobMap) Set(assignments []Assignment) {
+	now := time.Now()
+	for _, a := range m.Assignments() {
+		m.lastHeld.Store(a.GPU, now)
+	}
 	m.assignments.Store(&assignments)
 	select {
 	case m.changed <- struct{}{}:
@@ -81,6 +88,15 @@ func (m *JobMap) Assignments() []Assignment {
 		return *assignments
 	}
 	return nil
+}
+
+// WasHeldSince reports whether a job has held the GPU with the given Number at any time from t until now.
+func (m *JobMap) WasHeldSince(gpu int, t time.Time) bool {
+	if slices.ContainsFunc(m.Assignments(), func(a Assignment) bool { return a.GPU == gpu }) {
+		return true
+	}
+	last, ok := m.lastHeld.Load(gpu)
+	return ok && !last.(time.Time).Before(t)
 }
 
 // Run updates the directory after each Set, until ctx is canceled. It leaves the files in place,

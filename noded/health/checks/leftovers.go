@@ -16,12 +16,14 @@ import (
 	"muster/gres/gpumon"
 	"muster/health"
 	"muster/internal/english"
-	"muster/noded/telemetry"
 )
 
 const (
 	// leftoverDelay is how long processes outside any job may use a GPU. It covers the end of a job.
 	leftoverDelay = 10 * time.Second
+	// releaseSlack is how long after a job's end a sample may still show its memory. Without it, each sample of a stream of
+	// short jobs could look like use of an idle GPU.
+	releaseSlack = 2 * time.Second
 	// minComputeMemory is the memory from which a process that computes counts as use. That is more than a bare CUDA
 	// context, which is all that a monitoring daemon or an MPS server holds.
 	minComputeMemory = 1 << 30
@@ -74,7 +76,7 @@ func findLeftovers(ctx context.Context, cfg *Config, countsUnnamed bool) (findin
 		if gpu.GRES == "" {
 			continue
 		}
-		isHeld := slices.ContainsFunc(cfg.Assignments(), func(a telemetry.Assignment) bool { return a.GPU == gpu.Number })
+		isHeld := cfg.WasHeldSince(gpu.Number, snapshot.GPUsAt.Add(-releaseSlack))
 		var outsiders []outsider
 		for _, p := range gpu.Sample.Processes {
 			inJob, err := jobPIDs()

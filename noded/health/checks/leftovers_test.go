@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/gres/gpumon"
 	"muster/noded/telemetry"
@@ -38,7 +39,7 @@ func leftoverHost(t *testing.T, isHeld bool, unlisted uint64, processes []gpumon
 	s := &h.snapshot.GPUs[0].Sample
 	s.Processes, s.MemoryUsed, s.MemoryTotal = processes, &used, new(uint64(24<<30))
 	if isHeld {
-		h.cfg.Assignments = func() []telemetry.Assignment { return []telemetry.Assignment{{Job: 1}} }
+		h.cfg.WasHeldSince = func(gpu int, _ time.Time) bool { return gpu == 0 }
 	}
 	h.cfg.UserName = func(_ context.Context, uid uint32) (string, error) {
 		if uid != 0 {
@@ -47,6 +48,22 @@ func leftoverHost(t *testing.T, isHeld bool, unlisted uint64, processes []gpumon
 		return "root", nil
 	}
 	return h
+}
+
+func TestLeftovers_MemoryOfAJobThatHasJustEndedIsNoOutsideUse(t *testing.T) {
+	h := leftoverHost(t, false, 20000, nil)
+	jobs := telemetry.NewJobMap(t.TempDir(), nil)
+	h.cfg.WasHeldSince = jobs.WasHeldSince
+	jobs.Set([]telemetry.Assignment{{Job: 1}})
+	h.snapshot.GPUsAt = time.Now()
+	jobs.Set(nil)
+	if got, _ := findLeftovers(t.Context(), &h.cfg, true); len(got) != 0 {
+		t.Errorf("a sample from the time of the job: got %v", got)
+	}
+	h.snapshot.GPUsAt = time.Now().Add(leftoverDelay)
+	if got, _ := findLeftovers(t.Context(), &h.cfg, true); len(got) != 1 {
+		t.Errorf("a later sample: got %v, want a finding", got)
+	}
 }
 
 func TestLeftovers(t *testing.T) {

@@ -40,8 +40,8 @@ type Config struct {
 	Snapshot func() *telemetry.Snapshot
 	// JobPIDs returns the processes of all jobs on the node.
 	JobPIDs func(context.Context) (map[int]bool, error)
-	// Assignments returns the GPUs that jobs hold.
-	Assignments func() []telemetry.Assignment
+	// WasHeldSince is telemetry.JobMap.WasHeldSince.
+	WasHeldSince func(gpu int, t time.Time) bool
 	// UserName returns the name of a user, or an error if that is not known before the context ends.
 	UserName func(ctx context.Context, uid uint32) (string, error)
 	Log      *slog.Logger

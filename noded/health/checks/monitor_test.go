@@ -78,13 +78,13 @@ func (h *host) open(bootID string) {
 		}
 	})
 	h.Monitor = NewMonitor(Config{
-		HostRoot:    h.root,
-		Reporter:    report.Open(report.Config{Path: filepath.Join(h.root, "health.json"), BootID: bootID, LeaderNow: time.Now, Log: log}),
-		Snapshot:    func() *telemetry.Snapshot { return &h.snapshot },
-		JobPIDs:     func(context.Context) (map[int]bool, error) { return map[int]bool{100: true}, nil },
-		Assignments: func() []telemetry.Assignment { return nil },
-		Log:         log,
-		Panics:      guard,
+		HostRoot:     h.root,
+		Reporter:     report.Open(report.Config{Path: filepath.Join(h.root, "health.json"), BootID: bootID, LeaderNow: time.Now, Log: log}),
+		Snapshot:     func() *telemetry.Snapshot { return &h.snapshot },
+		JobPIDs:      func(context.Context) (map[int]bool, error) { return map[int]bool{100: true}, nil },
+		WasHeldSince: func(int, time.Time) bool { return false },
+		Log:          log,
+		Panics:       guard,
 	})
 }
 

@@ -85,11 +85,11 @@ type Checks struct {
 func OpenChecks(cfg ChecksConfig) *Checks {
 	reporter := report.Open(report.Config{Path: filepath.Join(cfg.DataDir, "health.json"), BootID: cfg.BootID, LeaderNow: cfg.LeaderNow, Log: cfg.Log})
 	monitor := checks.NewMonitor(checks.Config{
-		HostRoot:    cfg.HostRoot,
-		Reporter:    reporter,
-		Snapshot:    cfg.Sampler.Latest,
-		JobPIDs:     cfg.JobPIDs,
-		Assignments: cfg.JobMap.Assignments,
+		HostRoot:     cfg.HostRoot,
+		Reporter:     reporter,
+		Snapshot:     cfg.Sampler.Latest,
+		JobPIDs:      cfg.JobPIDs,
+		WasHeldSince: cfg.JobMap.WasHeldSince,
 		UserName: func(ctx context.Context, uid uint32) (string, error) {
 			user, err := cfg.Names.User(ctx, uid)
 			return user.Name, err
