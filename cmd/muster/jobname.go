@@ -14,6 +14,7 @@ import (
 	"muster/internal/english"
 	"muster/job"
 	"muster/slurm"
+	"muster/slurm/format"
 )
 
 // jobUse is what a command does with a job. It decides among several jobs of one name.
@@ -36,10 +37,13 @@ func withJob(action func(c *cli.Context, id string) error) cli.ActionFunc {
 	})
 }
 
-// resolveJob returns text if it is a job ID, and otherwise the ID of the user's job with that name. If the command has
-// no arguments, that is the latest job.
+// resolveJob returns text if it is a job ID, and otherwise the ID of the job with that SLUID, or of the user's job with
+// that name. If the command has no arguments, that is the latest job.
 func resolveJob(c *cli.Context, text string, use jobUse) (string, error) {
-	if _, err := slurm.ParseJobSpec(text); err == nil {
+	if spec, err := slurm.ParseJobSpec(text); err == nil {
+		if spec.SLUID != 0 {
+			return resolveSLUID(text, spec.SLUID)
+		}
 		return text, nil
 	}
 	if text == "" && c.Args().Present() { // probably an unset variable
@@ -64,6 +68,20 @@ func resolveJob(c *cli.Context, text string, use jobUse) (string, error) {
 		fmt.Fprintf(c.App.ErrWriter, "muster: showing job %d; other recent jobs named %q: %s\n", first.ID, text, strings.Join(others, ", "))
 	}
 	return first.ID.String(), nil
+}
+
+// resolveSLUID replaces the SLUID at the start of text with the ID of its job.
+func resolveSLUID(text string, sluid uint64) (string, error) {
+	name, _, _ := strings.Cut(text, ".")
+	query := &api.AcctQuery{Filter: api.JobQuery{Jobs: []api.JobRef{{SLUID: sluid}}}, Duplicates: true}
+	var list api.JobList
+	if err := invoke(api.MethodAccounting, query, &list); err != nil {
+		return "", fmt.Errorf("look up job %s: %w", name, err)
+	}
+	if len(list.Jobs) == 0 {
+		return "", fmt.Errorf("no job has the SLUID %s; sacct -o JobID,SLUID lists your jobs", name)
+	}
+	return string(format.AppendJobID(nil, &list.Jobs[0])) + text[len(name):], nil
 }
 
 // resolveJobFlag applies resolveJob to each item of the comma-separated list in --job.
