@@ -71,6 +71,30 @@ func jobsWaitForFailedMount(t *testing.T, s *site.Site) {
 	expectEachRanOnce(t, s, id)
 }
 
+const sharedProlog = site.SharedDir + "/prolog"
+
+func withSharedProlog() site.Config {
+	return site.Config{Nodes: 1, EditConfig: func(generated string) string {
+		return generated + fmt.Sprintf("\n[programs]\nprolog = %q\n", sharedProlog)
+	}}
+}
+
+func jobsWaitForStalledProlog(t *testing.T, s *site.Site) {
+	n1, c1 := s.Nodes[0], s.Controllers[0]
+	s.Login.MustRun(t, "root", "echo '#!/bin/sh' | install /dev/stdin "+sharedProlog)
+	expect(t, s, "srun --quiet hostname", "n1")
+
+	must(t, n1.StallMount())
+	kept, canceled := submit(t, s, "", "true"), submit(t, s, "", "true")
+	awaitReason(t, s, "prolog")
+	c1.MustRun(t, "root", "scancel "+canceled)
+	c1.Await(t, "root", `test -z "$(squeue -h -j `+canceled+`)"`)
+
+	must(t, n1.ReleaseMount())
+	awaitCompleted(t, s, kept, 1)
+	expect(t, s, "srun --quiet hostname", "n1")
+}
+
 func jobsWaitForLateNameService(t *testing.T, s *site.Site) {
 	n1 := s.Nodes[0]
 	n1.MustRun(t, "root", `mkdir /etc/systemd/system/sssd.service.d && printf '[Service]\nExecStartPre=sleep 10\n' >$_/late.conf`)
