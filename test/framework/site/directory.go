@@ -39,7 +39,11 @@ func (d *Directory) populate() error {
 	if err := d.AddGroups([]string{"physics"}, Users()[:2]...); err != nil {
 		return err
 	}
-	return d.AddGroups([]string{"biology"}, Users()[2:]...)
+	if err := d.AddGroups([]string{"biology"}, Users()[2:]...); err != nil {
+		return err
+	}
+	// An SSSD that has started before the server stays offline for some seconds.
+	return runOnAll(d.clients, "until getent group biology; do ((SECONDS < 120)) || exit; sleep 0.2; done")
 }
 
 // modify applies LDIF records. Those without a change type are added.
