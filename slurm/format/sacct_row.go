@@ -49,13 +49,14 @@ func batchStep(r *api.JobRecord) job.Step {
 		s.Signal = r.End.Signal
 		s.Usage = r.End.Usage
 	}
+	hasExited := s.Usage != job.Usage{} // its node reports the usage with the exit status, unless it is lost first
 	switch {
 	case r.State == job.NodeFail:
 		s.State = job.Cancelled
 	case r.Flags&job.Completing != 0 && s.Signal == 0 && s.ExitCode == 0: // no exit status has been reported yet
 	case r.State.EndedByController() && s.Signal == 0 && s.ExitCode != 0:
 		s.State = job.Failed
-	case s.Signal == 0 && (r.State == job.Cancelled || r.State == job.Timeout):
+	case hasExited && s.Signal == 0 && (r.State == job.Cancelled || r.State == job.Timeout):
 		s.State = job.Completed // it handled the signal and exited with 0
 	case r.State.EndedByController() || r.State == job.Failed && s.Signal != 0:
 		s.State = job.Cancelled
