@@ -303,6 +303,7 @@ func TestSrun_LaunchModes(t *testing.T) {
 			"next\n", ""},
 		{"step waits for resources", "srun sh -c 'echo begun; until [ -e go ]; do sleep 0.05; done' & until squeue -h -s | grep -q sh; do sleep 0.05; done; (sleep 0.3; touch go) & srun echo next; wait",
 			"begun\nbegun\nnext\nnext\n", "srun: Step created for StepId=J.S\n"},
+		{"bcast without libraries leaves their directory to nobody else", "srun --bcast=copies/ --send-libs -n1 -N1 sh -c 'stat -c %a ${LD_LIBRARY_PATH%%:*}'", "700\n", ""},
 	} {
 		stdout, stderr, _ := s.runCommand("salloc", "-Q", "-N2", "-n2", "sh", "-c", "mkdir -p copies; "+c.command)
 		if got := strings.ReplaceAll(stdout, s.dir, "."); got != c.stdout || stderr != c.stderr {

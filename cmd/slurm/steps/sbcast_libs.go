@@ -71,10 +71,11 @@ func parseLddOutput(text string, excludedDirs []string) ([]string, error) {
 }
 
 // sendLibraries copies the shared libraries of program to the directory dest+"_libs" on the nodes
-// in request. dest is where the program itself was copied.
+// in request. dest is where the program itself was copied. The directory is created even if there are
+// no libraries: it ends up in LD_LIBRARY_PATH, so another user must not be able to take its name.
 func (c *StepCommand) sendLibraries(request *api.StepRequest, program, dest, exclude string, force bool) error {
 	files, err := sharedLibraries(program, exclude)
-	if err != nil || len(files) == 0 {
+	if err != nil {
 		return err
 	}
 	overwrite := "keep"
