@@ -104,7 +104,7 @@ func TestLaunch_HangingDirectoryBlocksOnlyItsJob(t *testing.T) {
 		t.Errorf("job past its time limit: %v", r)
 	}
 	end() // all blocked calls fail now
-	if r := s.waitReleased(1); r.ExitCode != 0 || !strings.Contains(s.output("o1"), "going to /tmp instead") {
+	if r := s.waitReleased(1); r.ExitCode != 0 || !strings.Contains(s.output("o1"), "going to / instead") {
 		t.Errorf("job whose working directory is gone: %v, output %q", r, s.output("o1"))
 	}
 	if r := s.waitReleased(4); r.ExitCode == 0 {

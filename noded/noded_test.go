@@ -62,7 +62,7 @@ func TestExitStatus(t *testing.T) {
 		"user signal":               {id: 12, script: "kill -USR1 $$", signal: 10},
 		"no such interpreter":       {id: 13, script: "#!/no/such/interpreter", code: 2, out: "slurmstepd: error: execve()"},
 		"interpreter not allowed":   {id: 14, script: "#!/etc/passwd", code: 13, out: "Permission denied"},
-		"other working directory":   {id: 15, script: "pwd", out: "couldn't chdir to `/no/such/dir': No such file or directory: going to /tmp instead\n/tmp", change: workDir("/no/such/dir")},
+		"other working directory":   {id: 15, script: "pwd", out: "couldn't chdir to `/no/such/dir': No such file or directory: going to / instead\n/\n", change: workDir("/no/such/dir")},
 		"output can't be opened":    {id: 16, script: "true", signal: outputFailureSignal, change: stdout("/proc/no/such")},
 		"directories are made":      {id: 17, script: "echo y", change: stdout("a%j/b/o")},
 		"arguments with odd bytes":  {id: 18, script: `printf '<%s>' "$@"`, out: "<a b><><*>", change: arguments("a b", "", "*")},

@@ -46,7 +46,7 @@ type Spec struct {
 	Path       string   `wire:"2"` // absolute path of a binary or script
 	Args       []string `wire:"3"` // including Args[0]
 	Env        []byte   `wire:"4"` // NUL-separated NAME=value entries
-	Dir        string   `wire:"5"` // working directory; falls back to /tmp with a message on stderr
+	Dir        string   `wire:"5"` // working directory; falls back to / with a message on stderr
 	UID        uint32   `wire:"6"`
 	GID        uint32   `wire:"7"`
 	Groups     []uint32 `wire:"8"`

@@ -102,16 +102,16 @@ func makeDirs(dir string) error {
 	return nil
 }
 
-// enterWorkDir changes to dir or, like Slurm, falls back to /tmp. In that case it returns a
-// message for the job's stderr.
+// enterWorkDir changes to dir or falls back to /. In that case it returns a message for the job's
+// stderr. Slurm falls back to /tmp, where "python train.py" would run any user's file of that name.
 func enterWorkDir(dir string) (string, error) {
 	err := changeDir(dir)
 	if err == nil {
 		return "", nil
 	}
-	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to /tmp instead\n", dir, strerror.Text(err))
-	if err := unix.Chdir("/tmp"); err != nil {
-		return text, fmt.Errorf("couldn't chdir to /tmp either: %w", err)
+	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to / instead\n", dir, strerror.Text(err))
+	if err := unix.Chdir("/"); err != nil {
+		return text, fmt.Errorf("couldn't chdir to / either: %w", err)
 	}
 	return text, nil
 }

@@ -96,6 +96,13 @@ func TestLaunch_RejectsUnsafePaths(t *testing.T) {
 	}
 }
 
+func TestLaunch_MissingWorkDirDoesNotLeadToSharedOne(t *testing.T) {
+	dir, _ := privateFile(t)
+	if !succeeds(t, "test ! -w .", func(s *shepherd.Spec) { s.Dir = filepath.Join(dir, "missing") }) {
+		t.Error("the job runs in a directory in which ordinary users can plant files")
+	}
+}
+
 // Merely opening a device, such as a watchdog, can do harm.
 func TestLaunch_FailedExecOpensNothingAsRoot(t *testing.T) {
 	_, file := privateFile(t)
