@@ -10,6 +10,8 @@ if ! command -v code-server >/dev/null; then
 fi
 # End after two hours without a browser. Older releases ignore the variable, whereas they would refuse the option.
 export CODE_SERVER_IDLE_TIMEOUT_SECONDS=${CODE_SERVER_IDLE_TIMEOUT_SECONDS-7200}
+# npm and TypeScript would load code from /tmp/node-compile-cache, which any user can create.
+export NODE_DISABLE_COMPILE_CACHE=1
 # code-server runs without a password, so it listens where no other user can connect.
 exec code-server --auth none --socket "${MUSTER_HTTP_SOCKET:?the job needs --expose}" \
 	--disable-telemetry --disable-update-check --ignore-last-opened "${@:-.}"

@@ -10,13 +10,24 @@ fi
 # The gateway or muster open presents the secret.
 export JUPYTER_TOKEN=$MUSTER_SECRET
 # Over TCP, kernels would show their cells to all users of the node. Unix sockets need a short, private path.
-JUPYTER_RUNTIME_DIR=$(mktemp -d /tmp/jupyter.XXXXXX) || exit
-export JUPYTER_RUNTIME_DIR
-trap 'rm -rf "$JUPYTER_RUNTIME_DIR"' EXIT
-# Stop a kernel that has been idle for two hours and has no browser, and end after an hour without kernels, terminals or requests.
+private=$(mktemp -d /tmp/jupyter.XXXXXX) || exit
+trap 'rm -rf "$private"' EXIT
 # These settings are in a file so that arguments can override them.
-echo '{"MappingKernelManager": {"cull_idle_timeout": 7200}, "ServerApp": {"shutdown_no_activity_timeout": 3600}}' \
-	>"$JUPYTER_RUNTIME_DIR/jupyter_server_config.json"
-export JUPYTER_CONFIG_PATH=${JUPYTER_CONFIG_PATH:+$JUPYTER_CONFIG_PATH:}$JUPYTER_RUNTIME_DIR
+echo '
+import os
+from jupyter_server.serverapp import ServerApp
+
+# Stop a kernel that has been idle for two hours and has no browser, and end after an hour without kernels, terminals or requests.
+c.MappingKernelManager.cull_idle_timeout = 7200
+c.ServerApp.shutdown_no_activity_timeout = 3600
+
+# Jobs that are submitted from a notebook must not inherit this directory. On their nodes, another user could create it.
+private = os.path.dirname(__file__)
+os.environ["JUPYTER_CONFIG_PATH"] = os.environ["JUPYTER_CONFIG_PATH"].replace(private, "").rstrip(":")
+ServerApp.instance().runtime_dir = private
+' >"$private/jupyter_server_config.py"
+export JUPYTER_CONFIG_PATH=${JUPYTER_CONFIG_PATH:+$JUPYTER_CONFIG_PATH:}$private
+# JupyterLab runs npm, which would load code from /tmp/node-compile-cache, which any user can create.
+export NODE_DISABLE_COMPILE_CACHE=1
 jupyter-lab --no-browser --allow-root --ip=127.0.0.1 --port="$MUSTER_PORT" --KernelManager.transport=ipc \
 	--ServerApp.port_retries=0 --ServerApp.allow_remote_access=True --ServerApp.trust_xheaders=True "$@"

@@ -19,6 +19,8 @@ sys.path = [p for p in sys.path if p]  # like the command, import nothing from t
 from tensorboard import main, program
 program.WerkzeugServer.get_url = lambda server: "http://unix-socket:0/"
 main.run_main()'
+# TensorBoard writes to a predictable name in TMPDIR, where another user could put a link. The socket's directory is private.
+export TMPDIR=${MUSTER_HTTP_SOCKET%/*}
 # The fast loader would serve the logs to all users of the node, on a port.
 exec "${python[@]}" -c "$launcher" --logdir="${1:-.}" --host="unix://${MUSTER_HTTP_SOCKET:?the job needs --expose}" --port=0 \
 	--load_fast=false "${@:2}"
