@@ -7,6 +7,7 @@
 package dev
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -105,6 +106,9 @@ func Read(dir string) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(checkOwner(dir), checkOwner(filepath.Join(dir, stateFile))); err != nil {
+		return nil, noCluster(dir, err)
+	}
 	text, err := os.ReadFile(filepath.Join(dir, stateFile))
 	if err != nil {
 		return nil, noCluster(dir, err)
@@ -122,10 +126,21 @@ func Read(dir string) (*Cluster, error) {
 	return c, nil
 }
 
+// checkOwner returns an error unless path belongs to the caller or root, and no other user has planted a link to it.
+// Whoever controls a cluster's directory chooses what the commands run and delete.
+func checkOwner(path string) error {
+	place, err := sharedpath.ResolveDestination(path, false)
+	if err == nil && place.IsForeign() {
+		return fmt.Errorf("%s belongs to UID %d, who could make you delete files and run programs; act as that user, or choose another --dir",
+			path, sharedpath.OwnerOf(place.Info))
+	}
+	return err
+}
+
 // lockDir takes an exclusive lock on dir, waiting for other commands to finish.
 func lockDir(dir string) (*os.File, error) {
-	if info, err := os.Stat(dir); err == nil && os.Geteuid() == 0 && sharedpath.OwnerOf(info) != 0 {
-		return nil, fmt.Errorf("%s belongs to UID %d, who could make root write files and run programs; act as that user, or choose another --dir", dir, sharedpath.OwnerOf(info))
+	if err := checkOwner(dir); err != nil {
+		return nil, err
 	}
 	f, err := sharedpath.OpenFile(filepath.Join(dir, "dev.lock"), 0, 0o600)
 	if err != nil {
