@@ -123,6 +123,12 @@ func GenerateSecrets(dir, cluster string, ca *identity.Authority, replace []iden
 			return nil, fmt.Errorf("--replace %q: want controller, compute or login", role)
 		}
 	}
+	// Whoever has planted a controller secret knows the key of its CA.
+	if place, err := sharedpath.ResolveDestination(secretPath(dir, identity.Controller), false); errors.Is(err, sharedpath.ErrPlanted) {
+		return nil, err
+	} else if err == nil && place.IsPlanted() {
+		return nil, place.Refusal()
+	}
 	controller, err := ReadSecret(secretPath(dir, identity.Controller), identity.Controller)
 	if errors.Is(err, fs.ErrNotExist) {
 		replace = secretRoles
