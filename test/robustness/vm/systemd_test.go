@@ -35,7 +35,7 @@ func TestPackages_CgroupV2AndNFS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh(t, ".", "cp -a "+image+" "+dir+"/root && cp testdata/*.sh "+hosts.Packages(t)+"/*_amd64.deb "+dir+"/root/")
+	sh(t, ".", "cp -a "+image+" "+dir+"/root && cp testdata/*.sh "+hosts.Packages(t)+"/muster_*_amd64.deb "+dir+"/root/")
 	if err := os.WriteFile(filepath.Join(dir, "root/ssh-setup.sh"), []byte(sshSetup), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -131,7 +131,8 @@ func buildRootFS(t *testing.T, root, arch string, suites map[string]string) {
 	for pkg, run := range suites {
 		file := filepath.Join(root, "tests", filepath.Base(pkg))
 		sh(t, repoRoot, "CGO_ENABLED=0 GOARCH="+arch+" go test -c -o "+file+".test ./"+pkg)
-		if err := os.WriteFile(file+".args", []byte("-test.v\n-test.timeout=5m\n-test.run\n"+run+"\n"), 0o644); err != nil {
+		// The machine has no cgroup v1 for the subtests of that name.
+		if err := os.WriteFile(file+".args", []byte("-test.v\n-test.timeout=5m\n-test.skip\n/^v1$\n-test.run\n"+run+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
