@@ -15,8 +15,9 @@ import (
 func TestScontrol_Diagnostics(t *testing.T) {
 	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--controllers", "3", "--nodes", "1", "--cpus", "4", "--mem", "4000"), t: t, dir: t.TempDir()}
+	// A task can begin before noded has heard of its PID from the shepherd.
 	s.MustRun(s.dir, "sbatch", "--wait", "-n2", "-t1", "-o", "out", "--wrap",
-		`srun -n2 sh -c 'scontrol listpids $SLURM_JOB_ID.0; scontrol pidinfo $$' >step
+		`srun -n2 sh -c 'until scontrol listpids $SLURM_JOB_ID.0 2>&1 | grep "^$$ "; do sleep 0.1; done; scontrol pidinfo $$' >step
 		scontrol liststeps; scontrol notify $SLURM_JOB_ID look here; until grep -q 'look here' out; do sleep 0.1; done`)
 	step, _ := os.ReadFile(filepath.Join(s.dir, "step"))
 	for _, want := range []string{`(?m)^\d+ +1 +0 +0 +0 +$`, `(?m)^\d+ +1 +0 +1 +1 +$`, `(?m)^Slurm JobId=1\.0 ends at `, `(?m)^Job remaining time is \d+ seconds$`} {
