@@ -161,12 +161,9 @@ func (c *sharedCopy) link(name string) bool {
 
 // run copies from to an entry of dir.
 func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *sharedpath.Place, name string) error {
-	entries, err := listTree(from.Path)
+	entries, err := listTree(from.Place)
 	if err != nil {
 		return err
-	}
-	if sharedpath.OwnerOf(entries[0].info) != sharedpath.OwnerOf(from.Info) {
-		return fmt.Errorf("%s was replaced during the copy", from.Path)
 	}
 	for _, e := range entries {
 		if err := from.CheckEntry(e.info); err != nil {
@@ -183,7 +180,7 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 	for i := 0; i < len(entries) && err == nil && filesCtx.Err() == nil; i++ {
 		e := &entries[i]
 		if parent := copies[filepath.Dir(e.from)]; e.info.IsDir() {
-			copies[e.from], err = e.createDir(parent)
+			copies[e.from], err = e.createDir(parent, i == 0)
 		} else {
 			shared := &sharedCopy{}
 			if stat := e.info.Sys().(*syscall.Stat_t); stat.Nlink > 1 {
@@ -208,25 +205,45 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 	return err
 }
 
-// listTree returns the entries below from, with each directory before its contents.
-func listTree(from string) (entries []treeEntry, err error) {
-	err = filepath.WalkDir(from, func(name string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
+// listTree returns from and the entries below it, with each directory before its contents.
+func listTree(from *sharedpath.Place) ([]treeEntry, error) {
+	entries := []treeEntry{{from: from.Path, info: from.Info}}
+	switch {
+	case from.Info.IsDir():
+		return appendTree(entries, from.Path, from)
+	case from.Info.Mode().IsRegular():
+		return entries, nil
+	}
+	return nil, fmt.Errorf("%s is neither a file nor a directory", from.Path)
+}
+
+// appendTree appends the entries below dir, which is in the tree at root. It lists only directories that it has
+// examined, because their owner could swap one for a link to the user's own files.
+func appendTree(entries []treeEntry, root string, dir *sharedpath.Place) ([]treeEntry, error) {
+	var infos []fs.FileInfo
+	err := dir.Within(func(dir string) error {
+		list, err := os.ReadDir(dir)
+		infos = make([]fs.FileInfo, len(list))
+		for i := 0; i < len(list) && err == nil; i++ {
+			infos[i], err = list[i].Info()
 		}
-		if d.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 {
-			if name == from {
-				return fmt.Errorf("%s is neither a file nor a directory", name)
-			}
-			return nil
-		}
-		info, err := d.Info()
-		if err == nil && d.Type() == fs.ModeSymlink {
-			info, err = examineLink(from, name, info)
-		}
-		entries = append(entries, treeEntry{from: name, name: d.Name(), info: info})
 		return err
 	})
+	for i := 0; i < len(infos) && err == nil; i++ {
+		e := treeEntry{from: filepath.Join(dir.Path, infos[i].Name()), name: infos[i].Name(), info: infos[i]}
+		switch e.info.Mode().Type() {
+		case 0:
+			entries = append(entries, e)
+		case fs.ModeSymlink:
+			e.info, err = examineLink(root, e.from, e.info)
+			entries = append(entries, e)
+		case fs.ModeDir:
+			var sub *sharedpath.Place
+			if sub, err = dir.LookUp(e.name); err == nil {
+				entries, err = appendTree(append(entries, e), root, sub)
+			}
+		}
+	}
 	return entries, err
 }
 
@@ -259,14 +276,18 @@ func totalBytes(entries []treeEntry) (total int64) {
 }
 
 // createDir returns the copy of a directory. It adds to an existing one, unless that could hand the files to somebody
-// who has guessed its name.
-func (e *treeEntry) createDir(parent *sharedpath.Place) (dir *sharedpath.Place, err error) {
+// who has guessed its name. Only the top directory, which the user has named, may be a link: below it, even the user's
+// own links may be earlier copies of somebody else's.
+func (e *treeEntry) createDir(parent *sharedpath.Place, isTop bool) (dir *sharedpath.Place, err error) {
 	if dir, e.isNew, err = parent.Mkdir(e.name, 0o700); err != nil {
 		return nil, err
 	}
 	if dir.Target != "" {
 		if dir.IsForeign() {
 			return nil, dir.Refusal()
+		}
+		if !isTop {
+			return nil, fmt.Errorf("%w: %s is a link below the destination; remove it, or name its target as a destination", sharedpath.ErrPlanted, dir.Path)
 		}
 		if dir, err = sharedpath.ResolveDestination(dir.Path, false); err != nil {
 			return nil, err

@@ -58,6 +58,28 @@ func TestStageOut_OthersCannotDivertResults(t *testing.T) {
 	}
 }
 
+// An earlier job may have copied the link from another user's data.
+func TestStageOut_FollowsNoOwnLinkBelowDestination(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"scratch/data/d/key": "theirs", "ssh/key": "mine", "results/data/d": "-> ../../ssh"})
+	out := []job.FileCopy{{From: "data", To: dir + "/results/"}}
+	err := newStager(&Request{Scratch: dir + "/scratch", Staging: job.Staging{Out: out}}).stageOut(t.Context())
+	if !errors.Is(err, sharedpath.ErrPlanted) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+	wantTree(t, dir+"/ssh", map[string]string{"key": "mine"})
+}
+
+func TestListTree_RefusesDirectorySwappedForLink(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"shared/data/a": "", "home/data/key": ""})
+	from, err := sharedpath.ResolveSource(dir + "/shared/data")
+	if err := errors.Join(err, os.Rename(dir+"/shared", dir+"/old"), os.Symlink("home", dir+"/shared")); err != nil {
+		t.Fatal(err)
+	}
+	if entries, err := listTree(from.Place); err == nil {
+		t.Errorf("listed %+v", entries)
+	}
+}
+
 func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 	for script, wantRefusal := range map[string]bool{
 		"ln -s ../home/token team/data":                                       true,

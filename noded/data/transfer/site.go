@@ -72,8 +72,10 @@ func estimateProgress(pid int, source string, m *meter, exited <-chan struct{}) 
 		case <-time.After(time.Second):
 		}
 		if isFirst && filepath.IsAbs(source) {
-			if entries, err := listTree(source); err == nil {
-				m.total.Store(totalBytes(entries))
+			if from, err := sharedpath.ResolveSource(source); err == nil {
+				if entries, err := listTree(from.Place); err == nil {
+					m.total.Store(totalBytes(entries))
+				}
 			}
 		}
 		var read, written int64
