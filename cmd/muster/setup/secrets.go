@@ -123,12 +123,6 @@ func GenerateSecrets(dir, cluster string, ca *identity.Authority, replace []iden
 			return nil, fmt.Errorf("--replace %q: want controller, compute or login", role)
 		}
 	}
-	// Whoever has planted a controller secret knows the key of its CA.
-	if place, err := sharedpath.ResolveDestination(secretPath(dir, identity.Controller), false); errors.Is(err, sharedpath.ErrPlanted) {
-		return nil, err
-	} else if err == nil && place.IsPlanted() {
-		return nil, place.Refusal()
-	}
 	controller, err := ReadSecret(secretPath(dir, identity.Controller), identity.Controller)
 	if errors.Is(err, fs.ErrNotExist) {
 		replace = secretRoles
@@ -141,6 +135,14 @@ func GenerateSecrets(dir, cluster string, ca *identity.Authority, replace []iden
 		return nil, fmt.Errorf("the controller secret in %s lacks the key of this CA; use another directory", dir)
 	case controller.Authority.Cluster() != cluster:
 		return nil, fmt.Errorf("the CA belongs to cluster %s, not to %s; correct --cluster, or use another directory", controller.Authority.Cluster(), cluster)
+	}
+	// Whoever has planted the directory or the controller secret can choose the key of the CA.
+	for _, path := range []string{dir, secretPath(dir, identity.Controller)} {
+		if place, err := sharedpath.ResolveDestination(path, false); errors.Is(err, sharedpath.ErrPlanted) {
+			return nil, err
+		} else if err == nil && place.IsPlanted() {
+			return nil, place.Refusal()
+		}
 	}
 	changed := []*Secret{controller}
 	for i, role := range secretRoles {

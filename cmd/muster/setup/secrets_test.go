@@ -30,5 +30,13 @@ func TestGenerateSecrets_RefusesPlantedAuthority(t *testing.T) {
 		if _, err := GenerateSecrets(dir, "lab", nil, nil, time.Now()); !errors.Is(err, want) {
 			t.Errorf("below a directory with mode %s: got %v, want %v", mode, err, want)
 		}
+		for _, role := range secretRoles {
+			if err := os.Remove(secretPath(dir, role)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := GenerateSecrets(dir, "lab", nil, nil, time.Now()); !errors.Is(err, want) {
+			t.Errorf("new secrets below a directory with mode %s: got %v, want %v", mode, err, want)
+		}
 	}
 }
