@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -70,9 +71,13 @@ func (c *Container) Validate() error {
 		}
 		size += len(field.value)
 	}
+	_, hasPassword := RedactImagePassword(c.Image)
 	switch {
 	case c.Bundle != "":
 		return c.validateBundle()
+	case hasPassword:
+		return errors.New("--container-image: the reference contains a password, which other users could read: " +
+			"put it in ~/.config/enroot/.credentials, or use docker login")
 	case c.Image == "" && c.Name == "":
 		return errors.New("container options need --container-image or --container-name")
 	case strings.HasPrefix(c.Image, "."):
@@ -105,6 +110,22 @@ func (c *Container) Validate() error {
 		return fmt.Errorf("the container options are longer than %d bytes in total", maxContainerBytes)
 	}
 	return nil
+}
+
+// imageParts splits a reference into its scheme, the rest and its digest. It matches any text.
+var imageParts = regexp.MustCompile(`(?s)^([a-z][a-z-]*://)?(.*?)(@sha\d+:[^@/#]*)?$`)
+
+// RedactImagePassword reports whether image has the unsupported form [SCHEME://]USER:PASSWORD@REGISTRY...,
+// and returns it with the password hidden. A path has no password.
+func RedactImagePassword(image string) (redacted string, found bool) {
+	parts := imageParts.FindStringSubmatch(image)
+	scheme, rest, digest := parts[1], parts[2], parts[3]
+	colon := strings.IndexByte(rest, ':')
+	at := strings.LastIndexByte(rest, '@')
+	if colon < 0 || at < colon || strings.IndexAny(image, "./") == 0 {
+		return image, false
+	}
+	return scheme + rest[:colon] + ":xxxxx" + rest[at:] + digest, true
 }
 
 func (c *Container) validateBundle() error {

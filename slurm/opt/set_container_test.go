@@ -141,6 +141,7 @@ func TestContainerOptions_Errors(t *testing.T) {
 	const image = "--container-image=a "
 	for _, tc := range []struct{ env, line, want string }{
 		{"", "--container-image=", "--container-image: the value is empty"},
+		{"", "--container-image=u:secret@registry.example.com#a", "contains a password"},
 		{"", "--container=", "--container: the value is empty"},
 		{"PYXIS_CONTAINER_IMAGE=", "", "PYXIS_CONTAINER_IMAGE: the value is empty"},
 		{"PYXIS_CONTAINER_WRITABLE=maybe", image, "want 1 or 0"},

@@ -154,7 +154,7 @@ func ExpandVariables(text string) string {
 func ImportName(source string) (registry, file string, err error) {
 	ref, err := parseReference(source, nil)
 	if err != nil {
-		return "", "", fmt.Errorf("image %s: %w", redactPassword(source), err)
+		return "", "", sourceError(source, err)
 	}
 	registry = ref.repository.RegistryStr()
 	repository := ref.repository.RepositoryStr()

@@ -118,7 +118,7 @@ func Open(ctx context.Context, source string, opts Options) (*Image, error) {
 	}
 	img, err := open(ctx, source, opts)
 	if err != nil {
-		return nil, fmt.Errorf("image %s: %w", redactPassword(source), err)
+		return nil, sourceError(source, err)
 	}
 	return img, nil
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
+
+	"muster/job"
 )
 
 // reference names an image in a registry.
@@ -22,9 +24,8 @@ type reference struct {
 }
 
 var (
-	digestSuffix    = regexp.MustCompile(`@(sha\d+:[^@/#]*)$`)
-	repositoryTag   = regexp.MustCompile(`^([a-z0-9][a-z0-9._-]*(?:/[a-z0-9][a-z0-9._-]*)*)(?::(\w[\w.-]{0,127}))?$`)
-	passwordPattern = regexp.MustCompile(`^([^:/#@]+):.*@`)
+	digestSuffix  = regexp.MustCompile(`@(sha\d+:[^@/#]*)$`)
+	repositoryTag = regexp.MustCompile(`^([a-z0-9][a-z0-9._-]*(?:/[a-z0-9][a-z0-9._-]*)*)(?::(\w[\w.-]{0,127}))?$`)
 )
 
 // dockerHubHosts are the names under which references and credentials refer to Docker Hub.
@@ -34,6 +35,9 @@ var dockerHubHosts = []string{name.DefaultRegistry, "docker.io", "registry-1.doc
 // replace the "#" if REGISTRY is localhost or contains a dot or a port.
 func parseReference(source string, insecureRegistries []string) (reference, error) {
 	var ref reference
+	if _, found := job.RedactImagePassword(source); found {
+		return ref, fmt.Errorf("a reference cannot contain a password; put it in %s", credentialsPath())
+	}
 	rest := strings.TrimPrefix(source, "docker://")
 	if scheme, _, ok := strings.Cut(rest, "://"); ok {
 		return ref, fmt.Errorf("%s:// is not supported; name an image in a registry as REGISTRY#IMAGE:TAG, "+
@@ -49,9 +53,6 @@ func parseReference(source string, insecureRegistries []string) (reference, erro
 	if at := strings.LastIndexByte(rest, '@'); at >= 0 {
 		ref.user = rest[:at]
 		rest = rest[at+1:]
-	}
-	if strings.Contains(ref.user, ":") {
-		return ref, fmt.Errorf("a reference cannot contain a password; put it in %s", credentialsPath())
 	}
 	host, rest := splitRegistry(rest)
 	ref.plainHTTP = allowsPlainHTTP(host, insecureRegistries)
@@ -124,13 +125,8 @@ func (r reference) source(digest string) string {
 	return source
 }
 
-// redactPassword hides the password in a reference of the unsupported form USER:PASSWORD@REGISTRY/IMAGE.
-func redactPassword(source string) string {
-	scheme := ""
-	if before, after, ok := strings.Cut(source, "://"); ok {
-		scheme = before + "://"
-		source = after
-	}
-	digest := digestSuffix.FindString(source)
-	return scheme + passwordPattern.ReplaceAllString(strings.TrimSuffix(source, digest), "$1:xxxxx@") + digest
+// sourceError adds the name of the image to err.
+func sourceError(source string, err error) error {
+	redacted, _ := job.RedactImagePassword(source)
+	return fmt.Errorf("image %s: %w", redacted, err)
 }

@@ -55,6 +55,7 @@ func TestOpen_BadReferences(t *testing.T) {
 		"ubuntu@sha256:abc":               "invalid digest",
 		"dockerd://ubuntu":                "dockerd:// is not supported",
 		"podman://ubuntu":                 "podman:// is not supported",
+		"u@example.com:secret@ubuntu":     "cannot contain a password",
 		"u:secret@ubuntu":                 "cannot contain a password",
 		"u:secret@registry.example.com#a": "cannot contain a password",
 		"docker://u:secret@registry.example.com/a": "cannot contain a password",
