@@ -20,7 +20,7 @@ existingSecret: ""
 users: {}
 #  alice:
 #    uid: 2000
-#    admin: true # administers Muster, but is not root
+#    admin: true # administers Muster, and can become root on the hosts of the pools
 #    shell: /bin/bash
 #    sshKeys: [ssh-ed25519 AAAA...] # the only keys that the login pods accept
 

@@ -21,6 +21,7 @@ func TestRelease_SurvivesKubernetesRoutine(t *testing.T) {
 		{"install", install},
 		{"confinement", checkConfinement},
 		{"world-writable paths", checkWorldWritablePaths},
+		{"interrupted user updates", interruptUserUpdates},
 		{"container jobs", runContainerJob},
 		{"web and metrics", checkHTTP},
 		{"lost controller pods", deleteControllers},
@@ -95,6 +96,13 @@ func checkWorldWritablePaths(s *site) {
 	s.run("kubectl scale statefulset muster-controller --replicas=3")
 	s.awaitControllers()
 	s.awaitNodes(bothNodes)
+}
+
+// A loop that had ended would leave revoked keys valid. It starts again by applying the users.
+func interruptUserUpdates(s *site) {
+	s.run(`kubectl exec muster-login-0 -- bash -ec 'chown alice /home; rm /etc/ssh/keys/alice; until pkill -x sleep; do :; done'`)
+	s.await(alice("true"))
+	s.expectFailure(alice("mv /home/alice /home/other"), "Permission denied")
 }
 
 // The runtime's default seccomp profile forbids pivot_root(2).
@@ -284,9 +292,11 @@ func installWithOwnSecret(s *site) {
 		ssh-keygen -q -t ed25519 -N '' -f secrets/ssh_host_ed25519_key
 		kubectl create namespace hpc
 		kubectl --namespace hpc create secret generic mine --from-file secrets
-		helm install lab packaging/helm/muster --namespace hpc -f values.yaml --set existingSecret=mine,config.name=mine
+		helm install lab packaging/helm/muster --namespace hpc -f values.yaml --set existingSecret=mine,config.name=mine \
+			--set sharedVolumes.data.mountPath=/data,sharedVolumes.data.size=1Gi
 		kubectl --namespace hpc get service lab-login -o jsonpath={.spec.clusterIP} >login-address
 		echo "muster $(cat secrets/ssh_host_ed25519_key.pub)" >known_hosts`)
 	s.awaitNodes("lab-cpu-[0-1]")
 	s.await(alice("srun -N2 getent hosts lab-cpu-0 lab-cpu-1"))
+	s.expect(alice("stat -c %a /home /data"), "755\n1777")
 }

@@ -13,16 +13,29 @@ merge_accounts() {
 		"$chart/$1" "/etc/$1.image" >"/etc/$1.new" && mv "/etc/$1.new" "/etc/$1"
 }
 
+# A user who can write to /home could replace the home of another, and act as them. Provisioners make new volumes
+# writable by all, and an existing one may belong to a user.
+protect_homes() {
+	local owner
+	owner=$(stat -Lc %u /home) || return
+	! grep -q "^[^:]*:[^:]*:$owner:" $chart/passwd || chown 0 /home || return
+	[ -z "$(find /home -maxdepth 0 -perm /go+w)" ] || chmod go-w /home
+}
+
 # update_users fails if any part did, but does the others.
 update_users() {
-	local status=0 name uid gid home
+	local status=0 volume name uid gid home
 	merge_accounts group && merge_accounts passwd || status=1
 	[ "$role" = login ] || return $status
-	# Provisioners make new volumes writable by all. One user could then replace the home of another, and act as them.
-	if [ -n "$(find /home -maxdepth 0 -perm /go+w)" ] && ! chmod go-w /home; then
+	if ! protect_homes; then
 		echo "Nobody can log in until only root can write to /home." >&2
+		rm -f /etc/ssh/keys/*
 		return 1
 	fi
+	# As in /tmp, users of the chart's other volumes cannot replace each other's files.
+	for volume in $(<$chart/volumes); do
+		[ ! -d "$volume" ] || find "$volume" -maxdepth 0 -perm -o+w ! -perm -+t -exec chmod +t {} + || status=1
+	done
 	while IFS=: read -r name _ uid gid _ home _; do
 		[ -e "$chart/keys.$name" ] || continue # a system account
 		[ -e "$home" ] || { cp -rT /etc/skel "$home" && chmod 700 "$home" && chown -R "$uid:$gid" "$home"; } || status=1
@@ -48,16 +61,28 @@ follow_users() {
 	done
 }
 
+run_sshd() {
+	while :; do "$(command -v sshd)" -D -e -f $chart/sshd_config || sleep 1; done
+}
+
+# keep_running calls a function, and starts again if that ends. Bash exits when it cannot fork, which any user can bring
+# about, so another process could not be relied on to restart it.
+keep_running() {
+	trap "exec bash $0 $role --keep-running $1" EXIT
+	"$1"
+	exit
+}
+[ "${1-}" != --keep-running ] || keep_running "$2"
+
 # The image's link to a development cluster leads to a path that any user could take, and so pose as the agent.
 rm -f /run/muster/agent.sock
 chmod 755 /etc/muster /var/lib/muster # everyone may write to a new emptyDir
 update_users || echo "Could not set up all users; trying again in the background." >&2
-follow_users &
+keep_running follow_users &
 
 if [ "$role" = login ]; then
 	mkdir -p /run/sshd
-	sshd=$(command -v sshd)
-	"$sshd" -t -f $chart/sshd_config
-	while :; do "$sshd" -D -e -f $chart/sshd_config || sleep 1; done &
+	sshd -t -f $chart/sshd_config
+	keep_running run_sshd &
 fi
 exec muster up --role "$role" --secrets /etc/muster-secrets --foreground "$@"

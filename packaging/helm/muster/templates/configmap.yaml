@@ -8,6 +8,7 @@ data:
   passwd: {{ include "muster.passwd" . | quote }}
   group: {{ include "muster.group" . | quote }}
   {{- include "muster.systemPasswd" . | nindent 2 }}
+  volumes: "{{ range .Values.sharedVolumes }}{{ if not .existingClaim }}{{ .mountPath }} {{ end }}{{ end }}"
   {{- range $name, $user := .Values.users }}
   keys.{{ $name }}: {{ join "\n" $user.sshKeys | printf "%s\n" | quote }}
   {{- end }}
