@@ -12,6 +12,8 @@ fi
 export CODE_SERVER_IDLE_TIMEOUT_SECONDS=${CODE_SERVER_IDLE_TIMEOUT_SECONDS-7200}
 # npm and TypeScript would load code from /tmp/node-compile-cache, which any user can create.
 export NODE_DISABLE_COMPILE_CACHE=1
+# /proxy/PORT would show the page of whichever user has that port, with the editor's rights.
+export CS_DISABLE_PROXY=${CS_DISABLE_PROXY-1}
 # code-server runs without a password, so it listens where no other user can connect.
 exec code-server --auth none --socket "${MUSTER_HTTP_SOCKET:?the job needs --expose}" \
 	--disable-telemetry --disable-update-check --ignore-last-opened "${@:-.}"

@@ -155,8 +155,8 @@ func (s *server) handle(w http.ResponseWriter, r *http.Request) *refusal {
 		writeJSON(w, http.StatusOK, s.table.endpoints(to.label))
 	case strings.HasPrefix(to.path, reservedPrefix):
 		return refuse(http.StatusNotFound, "the paths under %s belong to the gateway", reservedPrefix)
-	default:
-		e := &exchange{server: s, to: to, caller: caller}
+	case caller.grant == nil || !httpserver.InterceptLink(w, r, to.origin):
+		e := &exchange{server: s, to: to, caller: caller, isGuest: !caller.isKey && caller.user.UID != route.OwnerUID}
 		e.run(w, r)
 	}
 	return nil

@@ -44,7 +44,8 @@ func isReservedCookie(pair string) bool {
 }
 
 // confineResponse edits the header of a replica's response so that it affects no other service and no cookie of Muster.
-func confineResponse(h http.Header, to *target, c *caller) {
+func (e *exchange) confineResponse(h http.Header) {
+	to := e.to
 	h.Del("Clear-Site-Data") // clears the cookies of the whole site
 	h.Del("Alt-Svc")
 	h.Del("Strict-Transport-Security") // see finishSignIn
@@ -53,7 +54,10 @@ func confineResponse(h http.Header, to *target, c *caller) {
 	}
 	if location := h.Get("Location"); location != "" {
 		h.Del("Location")
-		if confined, ok := confineLocation(location, to); ok {
+		confined, ok := confineLocation(location, to)
+		// Another host could redirect to one of the guest's services on this one, where curl repeats the token.
+		mayLeave := to.hasOrigin() || !e.isGuest
+		if ok && (mayLeave || strings.HasPrefix(confined, to.address)) {
 			h.Set("Location", confined)
 		}
 	}
@@ -67,7 +71,7 @@ func confineResponse(h http.Header, to *target, c *caller) {
 		h.Set("X-Content-Type-Options", "nosniff")
 		return
 	}
-	if c.grant != nil { // a browser's cache would serve these to another origin without asking the gateway
+	if e.caller.grant != nil { // a browser's cache would serve these to another origin without asking the gateway
 		h.Del("Access-Control-Allow-Origin")
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Add("Content-Security-Policy", "frame-ancestors 'self'")

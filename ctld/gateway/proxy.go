@@ -57,6 +57,8 @@ type exchange struct {
 	server *server
 	to     *target
 	caller *caller
+	// isGuest is set if the caller is a user other than the service's owner.
+	isGuest bool
 
 	replica *replica // the one that the request counts against, or nil
 	status  int
@@ -84,7 +86,7 @@ func (e *exchange) run(w http.ResponseWriter, r *http.Request) {
 		ErrorLog:   log.New(io.Discard, "", 0), // clients and jobs cause these errors
 		ModifyResponse: func(response *http.Response) error {
 			e.status = response.StatusCode
-			confineResponse(response.Header, e.to, e.caller)
+			e.confineResponse(response.Header)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { e.fail(w, r, err) },

@@ -109,6 +109,14 @@ func TestProxy_RedirectsToOwnHostStayWithinTheService(t *testing.T) {
 		"https:/12-1001":                       "",
 		"https://svc\u3002example.org/12-1001": "",
 	})
+	const elsewhere = "https://evil.example/back"
+	for _, c := range []struct{ user, location, want string }{
+		{"alice", elsewhere, elsewhere}, {"carol", elsewhere, ""}, {"carol", "/b", address + "/b"},
+	} {
+		if response, _ := f.do("GET", address+"/a", "", f.bearer(c.user), "Redirect-To: "+c.location); response.Header.Get("Location") != c.want {
+			t.Errorf("%s was sent from %s to %q, want %q", c.user, c.location, response.Header.Get("Location"), c.want)
+		}
+	}
 }
 
 func TestProxy_UpgradesOnlyToWebSocket(t *testing.T) {

@@ -92,7 +92,7 @@ func (p *WebProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "Use the whole link that muster open has printed.", http.StatusForbidden)
 	case httpserver.IsCrossOrigin(r, "http://"+r.Host):
 		http.Error(w, "Pages of other origins may not use this application.", http.StatusForbidden)
-	default:
+	case !httpserver.InterceptLink(w, r, "http://"+r.Host):
 		p.job.ServeHTTP(w, r)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -32,6 +33,9 @@ func TestWebProxy_AdmitsOnlyTheBrowserWithTheLink(t *testing.T) {
 	cookie := []string{"muster_job_7=" + admitted.Result().Cookies()[0].Value}
 	if got := get(home, http.Header{"Cookie": cookie}).Body.String(); got != "localhost:18007 Bearer secret" {
 		t.Errorf("the job got %q", got)
+	}
+	if got := get(home+"file?path=/home/bob/x.html", http.Header{"Cookie": cookie, "Sec-Fetch-Site": {"none"}}).Body.String(); !strings.Contains(got, "Follow this link?") {
+		t.Errorf("a link from outside got %q", got)
 	}
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"no key":                 get(home, http.Header{}),

@@ -67,6 +67,8 @@ func TestGatewaySession_IsClosedToOtherPorts(t *testing.T) {
 	p.check(p.WaitFor(control("Open")))
 	for range 2 {
 		evaluate[string](p, "location.href = "+quote(address+"/?x=1"))
+		p.check(p.WaitFor(control("follow the link") + " && performance.now() - shownAt > 500"))
+		p.click("follow the link")
 		p.waitForText("Directory listing for /?x=1")
 		p.visitNeighbor(address)
 	}

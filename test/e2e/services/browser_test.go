@@ -6,6 +6,8 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -125,6 +127,39 @@ func TestEditor_SavesFileAfterOneForm(t *testing.T) {
 	})
 	p.capture("editor-saved")
 	s.wantPorts("")
+}
+
+func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {
+	s, bin := newServingSite(t)
+	s.asOwner("/bin/sh", "-c", "echo '<h2>planted</h2>' >planted.html")
+	p := s.openFromOverview("editor", bin)
+	p.must(p.WaitFor(element(".explorer-item", "planted.html")))
+	origin, err := browser.Evaluate[string](p.Tab, "location.origin")
+	p.must(err)
+	planted := origin + "/vscode-remote-resource?path=" + filepath.Join(s.dir, "planted.html")
+	elsewhere := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/redirect" {
+			http.Redirect(w, r, planted, http.StatusFound)
+			return
+		}
+		fmt.Fprintf(w, `<h1><a href="%s">cats</a></h1>`, planted)
+	}))
+	defer elsewhere.Close()
+
+	p.must(p.Load(elsewhere.URL))
+	p.click("a", "cats")
+	p.must(p.WaitFor(element("h1", "Follow this link?")))
+	p.capture("link-from-outside")
+	p.must(p.Load(elsewhere.URL + "/redirect"))
+	p.must(p.WaitFor(element("h1", "Follow this link?") + " && performance.now() - shownAt > 500"))
+	p.click("a", "follow the link")
+	p.must(p.WaitFor(element("h2", "planted")))
+	p.must(p.Do(chromedp.Reload()))
+	p.must(p.WaitFor(element("h2", "planted")))
+
+	if status, err := browser.Evaluate[int](p.Tab, `fetch("/proxy/9099/").then((response) => response.status)`); status != http.StatusForbidden {
+		t.Errorf("another user's port got status %d, %v", status, err)
+	}
 }
 
 func TestSubmitForm_RefusesTemplateThatBrowsersCannotReach(t *testing.T) {
