@@ -146,6 +146,9 @@ func openPath(ctx context.Context, source string, opts Options) (*Image, error) 
 		}
 	}
 	path, selector := splitSelector(source)
+	if err := checkUnambiguous(path); err != nil {
+		return nil, err
+	}
 	// O_NONBLOCK keeps a FIFO from blocking the open.
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -181,6 +184,27 @@ func splitSelector(source string) (path, selector string) {
 		}
 	}
 	return source, ""
+}
+
+// checkUnambiguous refuses a path that also reads as a layout with a selector. In a shared directory, another user could
+// have created either to take the place of the other. Their owners do not tell, because a user namespace hides them.
+func checkUnambiguous(path string) error {
+	for end := strings.LastIndexAny(path, ":@"); end > 0; end = strings.LastIndexAny(path[:end], ":@") {
+		if isLayout(path[:end]) {
+			return fmt.Errorf("the name is ambiguous, because both %s and the OCI layout %s exist; move one of them", path, path[:end])
+		}
+	}
+	return nil
+}
+
+func isLayout(path string) bool {
+	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	format, err := detectFormat(file)
+	return err == nil && (format == layoutDirectory || format == layoutArchive)
 }
 
 // format is the way in which an image is stored in the file system.

@@ -38,6 +38,16 @@ func TestOpen_Layout(t *testing.T) {
 	}
 }
 
+func TestOpen_LayoutCannotBeShadowed(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "img")
+	n := newNode(t)
+	images.WriteLayout(t, dir, "v1", smallImage(t, "mine"))
+	for _, source := range []string{dir + ":v1", n.open(t, dir).Source} {
+		must(t, os.MkdirAll(source+"/bin", 0o755))
+		n.fail(t, source, "ambiguous")
+	}
+}
+
 func TestOpen_LayoutWithWrongBlob(t *testing.T) {
 	dir := t.TempDir()
 	layer := images.Layer(t, images.Files{"name": {}})

@@ -137,9 +137,13 @@ func writeSquashfs(ctx context.Context, root string, config Config, changes Chan
 		args = append(args, wildcardEscaper.Replace(name))
 	}
 
+	// Whoever can write to the directory could replace the output's name with a link.
+	outputPath := fmt.Sprintf("/proc/self/fd/%d", 3+len(contents))
+	contents = append(contents, output)
+
 	run := func(compression ...string) (messages string, err error) {
 		var stderr strings.Builder
-		cmd := toolCommand(ctx, mksquashfs, slices.Concat([]string{root, output.Name()}, compression, args), contents...)
+		cmd := toolCommand(ctx, mksquashfs, slices.Concat([]string{root, outputPath}, compression, args), contents...)
 		cmd.Stderr = &stderr
 		err = runTool(cmd)
 		return stderr.String(), err

@@ -47,6 +47,19 @@ func hostileSquashfs(t *testing.T, extra ...string) string {
 	return path
 }
 
+func TestSave_WritesThroughNoLinkInThePlaceOfItsFile(t *testing.T) {
+	requireTools(t, "mksquashfs")
+	dir := t.TempDir()
+	images.WriteFiles(t, dir, images.Files{"thesis": {Data: "mine"}})
+	output, err := createBeside(dir + "/saved.sqsh")
+	must(t, err)
+	defer output.Close()
+	must(t, os.Rename(output.Name(), dir+"/moved"))
+	must(t, os.Symlink("thesis", output.Name()))
+	must(t, writeSquashfs(t.Context(), t.TempDir(), Config{}, Changes{}, output))
+	wantFile(t, dir, "thesis", "mine")
+}
+
 func TestSave(t *testing.T) {
 	requireTools(t, "mksquashfs", "unsquashfs")
 	root := t.TempDir()

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/api"
+	"muster/internal/sharedpath"
 	"muster/noded/container"
 	"muster/noded/container/image"
 	"muster/noded/data/cache"
@@ -121,7 +122,7 @@ func Save(encoded string) error {
 		Notify:             func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}}
 	if r.Container != "" {
-		return saveContainer(ctx, source, r.Container, r.Output)
+		return sharedpath.InParent(r.Output, func(output string) error { return saveContainer(ctx, source, r.Container, output) })
 	}
 	img, err := image.Open(ctx, r.Image, source.options)
 	if err != nil {
@@ -136,7 +137,7 @@ func Save(encoded string) error {
 		return err
 	}
 	defer root.temp.Release()
-	return root.save(ctx, r.Output)
+	return sharedpath.InParent(r.Output, func(output string) error { return root.save(ctx, output) })
 }
 
 // saveContainer saves a container without delaying the steps that start in it meanwhile.
