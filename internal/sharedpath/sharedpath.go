@@ -160,6 +160,10 @@ func (w *walker) step(dir *Place, name string, isLast bool) (*Place, error) {
 	if err != nil || entry.Target == "" {
 		return entry, err
 	}
+	return w.follow(entry, isLast)
+}
+
+func (w *walker) follow(entry *Place, isLast bool) (*Place, error) {
 	if entry.IsPlanted() && !w.followsPlanted || w.onlyRootLinks && entry.isUsers() {
 		return nil, entry.Refusal()
 	}
@@ -172,7 +176,7 @@ func (w *walker) step(dir *Place, name string, isLast bool) (*Place, error) {
 	// A dangling link may stand for a file system that is not mounted.
 	defer func(creates bool) { w.creates = creates }(w.creates)
 	w.creates = false
-	return w.resolve(dir, entry.Target)
+	return w.resolve(entry.parent, entry.Target)
 }
 
 // ResolveDestination returns what a path for results leads to. It follows no planted link, and enters no directory that
@@ -197,7 +201,16 @@ type Source struct {
 // not to a private file of the user's own.
 func ResolveSource(path string) (*Source, error) {
 	w := &walker{followsPlanted: true}
-	found, err := w.resolve(nil, path)
+	return w.asSource(w.resolve(nil, path))
+}
+
+// Follow is like ResolveSource for a link, as it was when it was examined.
+func (p *Place) Follow() (*Source, error) {
+	w := &walker{followsPlanted: true}
+	return w.asSource(w.follow(p, true))
+}
+
+func (w *walker) asSource(found *Place, err error) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}

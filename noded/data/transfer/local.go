@@ -3,6 +3,7 @@ package transfer
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -19,8 +20,6 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"crypto/rand"
-
 	"muster/internal/sharedpath"
 	"muster/job"
 )
@@ -35,14 +34,20 @@ const (
 // localCopy is the engine for the node's file systems. It is like cp -a, but follows a source that is itself a link,
 // and never leaves a partial result under its final name.
 type localCopy struct {
-	writer string // distinguishes the partial files of jobs and nodes
+	writer  string // distinguishes the partial files of jobs and nodes
+	scratch string // the job's scratch directory
+	// named is the job's own path for a source that the cache has resolved, or "". Its links limit what may be read.
+	named string
 }
 
 func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
-	from, sourceErr := sharedpath.ResolveSource(source)
+	from, sourceErr := sharedpath.ResolveSource(cmp.Or(c.named, source))
 	to, err := sharedpath.ResolveDestination(dir, false)
 	if err := cmp.Or(sourceErr, err); err != nil {
 		return err
+	}
+	if info, err := os.Stat(source); err != nil || !os.SameFile(info, from.Info) {
+		return cmp.Or(err, fmt.Errorf("%s was replaced during the copy", source))
 	}
 	return (&treeCopy{meter: m}).run(ctx, from, to, job.StagedName(source))
 }
@@ -63,7 +68,12 @@ func (c *localCopy) save(ctx context.Context, result, destination string, m *met
 	if err != nil {
 		return err
 	}
-	tree := &treeCopy{meter: m, partialName: c.partialName}
+	// The job's links may be copies of another user's, so they bring no file from elsewhere into the results.
+	scratch, err := filepath.EvalSymlinks(c.scratch)
+	if err != nil {
+		return err
+	}
+	tree := &treeCopy{meter: m, partialName: c.partialName, reach: scratch}
 	if _, err := dir.LookUp(name); err != nil && from.Info.IsDir() {
 		partial := c.partialName(dir, name)
 		defer dir.Within(func(dir string) error { return os.RemoveAll(dir + partial) })
@@ -122,6 +132,8 @@ type treeCopy struct {
 	meter *meter
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
 	partialName func(dir *sharedpath.Place, name string) string
+	// reach is the directory below which a file may be copied in the place of a link to it; "" means anywhere.
+	reach string
 }
 
 // treeEntry is a file, link or directory to be copied.
@@ -129,7 +141,8 @@ type treeEntry struct {
 	from  string
 	name  string // of the copy
 	info  fs.FileInfo
-	isNew bool // a directory that the copy has created
+	link  string // the target of the copy, if that is a link
+	isNew bool   // a directory that the copy has created
 }
 
 // inode identifies a source file. The size and the time guard against file systems whose numbers are not unique.
@@ -161,7 +174,7 @@ func (c *sharedCopy) link(name string) bool {
 
 // run copies from to an entry of dir.
 func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *sharedpath.Place, name string) error {
-	entries, err := listTree(from.Place)
+	entries, err := t.list(from.Place)
 	if err != nil {
 		return err
 	}
@@ -205,12 +218,12 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 	return err
 }
 
-// listTree returns from and the entries below it, with each directory before its contents.
-func listTree(from *sharedpath.Place) ([]treeEntry, error) {
+// list returns from and the entries below it, with each directory before its contents.
+func (t *treeCopy) list(from *sharedpath.Place) ([]treeEntry, error) {
 	entries := []treeEntry{{from: from.Path, info: from.Info}}
 	switch {
 	case from.Info.IsDir():
-		return appendTree(entries, from.Path, from)
+		return t.appendTree(entries, from.Path, from)
 	case from.Info.Mode().IsRegular():
 		return entries, nil
 	}
@@ -219,7 +232,7 @@ func listTree(from *sharedpath.Place) ([]treeEntry, error) {
 
 // appendTree appends the entries below dir, which is in the tree at root. It lists only directories that it has
 // examined, because their owner could swap one for a link to the user's own files.
-func appendTree(entries []treeEntry, root string, dir *sharedpath.Place) ([]treeEntry, error) {
+func (t *treeCopy) appendTree(entries []treeEntry, root string, dir *sharedpath.Place) ([]treeEntry, error) {
 	var infos []fs.FileInfo
 	err := dir.Within(func(dir string) error {
 		list, err := os.ReadDir(dir)
@@ -235,35 +248,56 @@ func appendTree(entries []treeEntry, root string, dir *sharedpath.Place) ([]tree
 		case 0:
 			entries = append(entries, e)
 		case fs.ModeSymlink:
-			e.info, err = examineLink(root, e.from, e.info)
-			entries = append(entries, e)
+			var link *sharedpath.Place
+			if link, err = dir.LookUp(e.name); err == nil {
+				e.info, e.link, err = t.examineLink(root, link)
+				entries = append(entries, e)
+			}
 		case fs.ModeDir:
 			var sub *sharedpath.Place
 			if sub, err = dir.LookUp(e.name); err == nil {
-				entries, err = appendTree(append(entries, e), root, sub)
+				entries, err = t.appendTree(append(entries, e), root, sub)
 			}
 		}
 	}
 	return entries, err
 }
 
-// examineLink returns what to copy for a link below root: the link itself or, if it is relative and leads to a file
-// outside the tree, that file. A copy of such a link would dangle. Hugging Face's snapshots consist of them.
-func examineLink(root, name string, link fs.FileInfo) (fs.FileInfo, error) {
-	text, err := os.Readlink(name)
-	if err != nil || filepath.IsLocal(text) && !strings.Contains(text, "..") {
-		return link, err
+// examineLink returns what to copy for a link below root, and the target if that is a link. A relative link to a file
+// outside the tree stands for that file, because its copy would dangle. Hugging Face's snapshots consist of them.
+func (t *treeCopy) examineLink(root string, link *sharedpath.Place) (fs.FileInfo, string, error) {
+	text := link.Target
+	if text == "" {
+		return nil, "", fmt.Errorf("%s was replaced during the copy", link.Path)
 	}
-	target, err := sharedpath.ResolveSource(name)
+	if staysInTree(root, link.Path, text) {
+		return link.Info, text, nil
+	}
+	isRelative := !filepath.IsAbs(text)
+	if isRelative && link.IsForeign() { // beside the copy, it would lead to the job's other files
+		text = filepath.Dir(link.Path) + "/" + text
+	}
+	target, err := link.Follow()
 	switch {
 	case errors.Is(err, sharedpath.ErrPlanted):
-		return nil, err
-	case err != nil, strings.HasPrefix(target.Path+"/", root+"/"): // it dangles, or stays inside
-		return link, nil
-	case !filepath.IsAbs(text) && target.Info.Mode().IsRegular():
-		return target.Info, nil
+		return nil, "", err
+	case err != nil, strings.HasPrefix(target.Path+"/", root+"/"): // it dangles, or leads back inside
+		return link.Info, text, nil
+	case isRelative && target.Info.Mode().IsRegular() && strings.HasPrefix(target.Path, t.reach+"/"):
+		return target.Info, "", nil
 	}
-	return link, target.CheckLink()
+	return link.Info, text, target.CheckLink()
+}
+
+// staysInTree reports whether the target of a link below root names something in the tree, wherever that is moved.
+// A ".." after another name could leave it, if that name is a link.
+func staysInTree(root, link, target string) bool {
+	dir := strings.TrimPrefix(filepath.Dir(link), root)
+	names := strings.Split(target, "/")
+	for len(names) > 0 && (names[0] == "." || names[0] == "..") {
+		names = names[1:]
+	}
+	return !filepath.IsAbs(target) && !slices.Contains(names, "..") && filepath.IsLocal("./"+dir+"/"+target)
 }
 
 func totalBytes(entries []treeEntry) (total int64) {
@@ -331,7 +365,7 @@ func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place, shared *shar
 		os.Remove(dir + name) // left by an earlier try; creating it reports any problem
 		switch {
 		case !e.info.Mode().IsRegular():
-			err = copyLink(e.from, dir+name)
+			err = os.Symlink(e.link, dir+name)
 		case shared.link(dir + name):
 			t.meter.done.Add(e.info.Size())
 		default:
@@ -359,21 +393,13 @@ func describeFileError(from, to string, err error) error {
 	return err
 }
 
-func copyLink(from, to string) error {
-	target, err := os.Readlink(from)
-	if err != nil {
-		return err
-	}
-	return os.Symlink(target, to)
-}
-
 func (t *treeCopy) writeFile(e *treeEntry, name string) (written fs.FileInfo, err error) {
 	in, err := os.Open(e.from)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	if info, err := in.Stat(); err != nil || sharedpath.OwnerOf(info) != sharedpath.OwnerOf(e.info) {
+	if info, err := in.Stat(); err != nil || !os.SameFile(info, e.info) || sharedpath.OwnerOf(info) != sharedpath.OwnerOf(e.info) {
 		return nil, cmp.Or(err, fmt.Errorf("%s was replaced during the copy", e.from))
 	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)

@@ -75,7 +75,7 @@ func TestListTree_RefusesDirectorySwappedForLink(t *testing.T) {
 	if err := errors.Join(err, os.Rename(dir+"/shared", dir+"/old"), os.Symlink("home", dir+"/shared")); err != nil {
 		t.Fatal(err)
 	}
-	if entries, err := listTree(from.Place); err == nil {
+	if entries, err := new(treeCopy).list(from.Place); err == nil {
 		t.Errorf("listed %+v", entries)
 	}
 }
@@ -99,6 +99,48 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 		if errors.Is(err, sharedpath.ErrPlanted) != wantRefusal || err != nil && !wantRefusal {
 			t.Errorf("%s: got %v, want a refusal: %t", script, err, wantRefusal)
 		}
+	}
+}
+
+func TestStageIn_OthersLinksDoNotReachTheJobsOtherFiles(t *testing.T) {
+	dir := sharedTree(t, `mkdir -p team/data/sub; cd team/data; ln -s ../secret up; ln -s . here; ln -s here/../secret around
+		ln -s ../a sub/inside; theirs -R .`)
+	req := &Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{dir + "/team/data"}}}
+	if err := newStager(req).stageIn(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wantTree(t, req.Scratch+"/data", map[string]string{"here": "-> .", "sub/inside": "-> ../a",
+		"up": "-> " + dir + "/team/data/../secret", "around": "-> " + dir + "/team/data/here/../secret"})
+}
+
+func TestStageIn_OthersLinksDoNotBringPrivateFilesIntoTheCache(t *testing.T) {
+	dir := sharedTree(t, "mkdir home; touch home/key; chmod 600 home/key; ln -s ../home team/data; theirs team/data")
+	req := &Request{Attempt: "1.0", Scratch: t.TempDir(), CacheDir: t.TempDir(), CacheBytes: 1 << 20,
+		Staging: job.Staging{Datasets: []job.Dataset{{Source: dir + "/team/data"}}}}
+	if err := newStager(req).stageIn(t.Context()); !errors.Is(err, sharedpath.ErrPlanted) {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestStageOut_LinksBringOnlyFilesOfTheScratchDirectory(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"home/token": "secret", "scratch/step9": "weights",
+		"scratch/out/best": "-> ../step9", "scratch/out/token": "-> ../../home/token"})
+	results := t.TempDir()
+	req := &Request{Scratch: dir + "/scratch", Staging: job.Staging{Out: []job.FileCopy{{From: "out", To: results + "/"}}}}
+	if err := newStager(req).stageOut(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wantTree(t, results, map[string]string{"out/best": "weights", "out/token": "-> ../../home/token"})
+}
+
+func TestWriteFile_RefusesFileSwappedAfterTheListing(t *testing.T) {
+	dir := writeTree(t, t.TempDir(), map[string]string{"public": "", "key": "secret", "data/a": "-> ../key"})
+	listed, err := os.Stat(dir + "/public")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (&treeCopy{meter: &meter{}}).writeFile(&treeEntry{from: dir + "/data/a", info: listed}, dir+"/copy"); err == nil {
+		t.Error("copied another file than the one that was listed")
 	}
 }
 

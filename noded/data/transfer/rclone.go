@@ -207,6 +207,9 @@ func restoreLinks(dir string) error {
 			return err
 		}
 		target, err := os.ReadFile(name)
+		if err == nil && !filepath.IsAbs(string(target)) && !staysInTree(dir, link, string(target)) {
+			return nil // it would lead to the job's other files
+		}
 		if err == nil {
 			err = os.Symlink(string(target), link)
 		}

@@ -73,7 +73,7 @@ func estimateProgress(pid int, source string, m *meter, exited <-chan struct{}) 
 		}
 		if isFirst && filepath.IsAbs(source) {
 			if from, err := sharedpath.ResolveSource(source); err == nil {
-				if entries, err := listTree(from.Place); err == nil {
+				if entries, err := new(treeCopy).list(from.Place); err == nil {
 					m.total.Store(totalBytes(entries))
 				}
 			}

@@ -94,7 +94,7 @@ type stager struct {
 
 // engineFor returns the engine for a source or destination.
 func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
-	var local engine = &localCopy{writer: s.req.Attempt + "/" + s.req.Node}
+	var local engine = &localCopy{writer: s.req.Attempt + "/" + s.req.Node, scratch: s.req.Scratch}
 	if s.req.Program != nil {
 		local = siteCopy(s.req.Program)
 	}
@@ -155,6 +155,9 @@ func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
 	req := dataset.Request{
 		Source: d.Source, Version: d.Version, Scratch: s.req.Scratch, Pin: s.req.Attempt,
 		Copy: func(source, dir string) error { return s.fetch(ctx, e, source, dir) },
+	}
+	if local, ok := e.(*localCopy); ok {
+		local.named = d.Source
 	}
 	if r, ok := e.(*rclone); ok {
 		req.List = func() (summary *dataset.Summary, err error) {

@@ -191,11 +191,11 @@ func TestCopy_KeepsHoles(t *testing.T) {
 }
 
 func TestRestoreLinks_WritesThroughNone(t *testing.T) {
-	dir := writeTree(t, t.TempDir(), map[string]string{"sub/latest.rclonelink": "a", "sub/a": "a"})
+	dir := writeTree(t, t.TempDir(), map[string]string{"sub/latest.rclonelink": "a", "sub/a": "a", "out.rclonelink": "../b"})
 	if err := restoreLinks(dir); err != nil {
 		t.Fatal(err)
 	}
-	wantTree(t, dir, map[string]string{"sub/latest": "-> a", "sub/a": "a"})
+	wantTree(t, dir, map[string]string{"sub/latest": "-> a", "sub/a": "a", "out.rclonelink": "../b"})
 
 	victim := t.TempDir()
 	hostile := writeTree(t, t.TempDir(), map[string]string{"a.rclonelink": victim, "a/x.rclonelink": "x"})

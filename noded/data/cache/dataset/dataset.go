@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/sharedpath"
 	"muster/noded/data/cache"
 )
 
@@ -108,7 +109,10 @@ func openSource(path, version string, listRemote func() (*Summary, error)) (src 
 func resolveLocal(path string) (string, error) {
 	info, err := os.Lstat(path)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 { // a copy of the link itself would cache nothing
-		path, err = filepath.EvalSymlinks(path)
+		var target *sharedpath.Source
+		if target, err = sharedpath.ResolveSource(path); err == nil {
+			path = target.Path
+		}
 	}
 	if err != nil {
 		return "", err
