@@ -42,12 +42,17 @@ elif [ "$2" != force ] && [ -e "$to" ]; then fail "File exists" 17; fi
 dir=$(dirname "$to")
 if ! [ -d "$dir" ]; then fail "No such file or directory" 2; fi
 if ! [ -w "$dir" ] || ! [ -x "$dir" ]; then fail "Permission denied" 13; fi
-part=$(mktemp "$to.sbcast.XXXXXX")
+# Whoever can write to the directory could replace the file with a link, so it is opened once, and only if it is new.
+part=$(mktemp -u "$to.sbcast.XXXXXXXXXX")
+set -C
+umask 077
 trap 'rm -f "$part"' EXIT
 trap 'exit 1' HUP INT TERM
-cat >"$part"
-chmod "$3" "$part"
-if [ -n "$4" ]; then touch -d "@$4" "$part"; fi
+exec 3>"$part"
+cat >&3
+chmod "$3" /proc/self/fd/3
+if [ -n "$4" ]; then touch -d "@$4" /proc/self/fd/3; fi
+exec 3>&-
 mv -fT "$part" "$to"
 trap - EXIT`
 

@@ -50,6 +50,21 @@ func TestCopyScript_TemporaryNameIsUnpredictable(t *testing.T) {
 	}
 }
 
+func TestCopyScript_FollowsNoLinkInThePlaceOfItsFile(t *testing.T) {
+	dir := t.TempDir()
+	victim := filepath.Join(dir, "victim")
+	if err := os.WriteFile(victim, []byte("mine"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, swap := range []string{`mktemp() { ln -s victim "${2:-$1}"; echo "${2:-$1}"; }`, `cat() { ln -sf victim "$part"; command cat; }`} {
+		out, runErr := runCopyScript(swap, filepath.Join(dir, "file"), "force", "755", "1")
+		text, _ := os.ReadFile(victim)
+		if info, err := os.Stat(victim); err != nil || string(text) != "mine" || info.Mode() != 0o600 || info.ModTime().Unix() == 1 {
+			t.Errorf("after %s, the link's target has changed; the copy returned %v: %s", swap, runErr, out)
+		}
+	}
+}
+
 func TestCopyScript_RefusesPlantedDirectories(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("creating another user's files needs root")
