@@ -31,7 +31,7 @@ func newNode(t testing.TB) *node {
 	n := &node{dir: t.TempDir()}
 	store, err := cache.Open(n.dir, testCacheBytes)
 	must(t, err)
-	n.opts = Options{Store: store, UID: 1234, SharedMaxBytes: testCacheBytes}
+	n.opts = Options{Store: store, UID: 1234, SharedMaxBytes: testCacheBytes, InsecureRegistries: []string{"127.0.0.1", "localhost"}}
 	n.opts.retries = retry.Policy{Backoff: retry.Backoff{Min: time.Millisecond, Max: time.Millisecond}, Patience: time.Nanosecond}
 	n.opts.Notify = func(message string) {
 		n.mu.Lock()

@@ -94,11 +94,10 @@ func canonicalRegistry(host string) string {
 	return host
 }
 
-// allowsPlainHTTP reports whether a registry is on this host or is listed, with or without its port.
+// allowsPlainHTTP reports whether a registry is listed, with or without its port. Unlike in Docker, localhost is no
+// exception: any user of a node can listen there.
 func allowsPlainHTTP(registry string, insecureRegistries []string) bool {
-	host := stripPort(registry)
-	isLoopback := host == "localhost" || net.ParseIP(host).IsLoopback()
-	return isLoopback || slices.Contains(insecureRegistries, registry) || slices.Contains(insecureRegistries, host)
+	return slices.Contains(insecureRegistries, registry) || slices.Contains(insecureRegistries, stripPort(registry))
 }
 
 func stripPort(registry string) string {

@@ -364,7 +364,7 @@ func BenchmarkColdPull(b *testing.B) {
 	for b.Loop() {
 		store, err := cache.Open(b.TempDir(), 2<<30)
 		must(b, err)
-		img, err := Open(b.Context(), source, Options{Store: store})
+		img, err := Open(b.Context(), source, Options{Store: store, InsecureRegistries: []string{"127.0.0.1"}})
 		must(b, err)
 		img.Close()
 	}

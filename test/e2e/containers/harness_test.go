@@ -30,6 +30,7 @@ const siteConfig = `
 [policy]
 administrators = [%[1]q]
 [containers]
+insecure_registries = ["127.0.0.1"]
 cdi_dirs = ["%[2]s/cdi"]
 %[3]s
 [[node]]

@@ -63,6 +63,8 @@ memory = 8000
 gres = ["gpu:4"]
 [policy]
 def_mem_per_cpu = 500
+[containers]
+insecure_registries = ["127.0.0.1"]
 [timers]
 unkillable_step_timeout = "3s"
 `

@@ -33,6 +33,8 @@ const clusterConfig = `
 lease = %q
 [programs]
 epilog = %q
+[containers]
+insecure_registries = ["127.0.0.1"]
 [policy]
 administrators = [%q]
 [[node]]
