@@ -141,7 +141,8 @@ func (w *walker) resolve(dir *Place, path string) (*Place, error) {
 		if err != nil {
 			break
 		}
-		dir, err = w.step(dir, name, i == len(names)-1)
+		rest := filepath.Clean("./" + strings.Join(names[i+1:], "/"))
+		dir, err = w.step(dir, name, rest == "." || !filepath.IsLocal(rest))
 	}
 	return dir, err
 }

@@ -126,8 +126,8 @@ func ignoreUnsupported(err error) error {
 	return err
 }
 
-// treeCopy copies a file or a directory, with modes, modification times, symbolic and hard links. It skips sockets, FIFOs and
-// devices, which hold no data.
+// treeCopy copies a file or a directory, with modes, modification times, symbolic and hard links. It skips sockets, FIFOs,
+// devices and other users' dangling links out of the tree, which hold no data.
 type treeCopy struct {
 	meter *meter
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
@@ -250,8 +250,9 @@ func (t *treeCopy) appendTree(entries []treeEntry, root string, dir *sharedpath.
 		case fs.ModeSymlink:
 			var link *sharedpath.Place
 			if link, err = dir.LookUp(e.name); err == nil {
-				e.info, e.link, err = t.examineLink(root, link)
-				entries = append(entries, e)
+				if e.info, e.link, err = t.examineLink(root, link); e.info != nil {
+					entries = append(entries, e)
+				}
 			}
 		case fs.ModeDir:
 			var sub *sharedpath.Place
@@ -263,31 +264,50 @@ func (t *treeCopy) appendTree(entries []treeEntry, root string, dir *sharedpath.
 	return entries, err
 }
 
-// examineLink returns what to copy for a link below root, and the target if that is a link. A relative link to a file
-// outside the tree stands for that file, because its copy would dangle. Hugging Face's snapshots consist of them.
+// examineLink returns what to copy for a link below root, or nil for nothing, and the target if that is a link. A relative
+// link to a file outside the tree stands for that file, because its copy would dangle. Hugging Face's snapshots consist of them.
 func (t *treeCopy) examineLink(root string, link *sharedpath.Place) (fs.FileInfo, string, error) {
-	text := link.Target
-	if text == "" {
+	switch {
+	case link.Target == "":
 		return nil, "", fmt.Errorf("%s was replaced during the copy", link.Path)
-	}
-	if staysInTree(root, link.Path, text) {
-		return link.Info, text, nil
-	}
-	isRelative := !filepath.IsAbs(text)
-	if isRelative && link.IsForeign() { // beside the copy, it would lead to the job's other files
-		text = filepath.Dir(link.Path) + "/" + text
+	case staysInTree(root, link.Path, link.Target):
+		return link.Info, link.Target, nil
+	case link.IsForeign():
+		return t.examineForeignLink(root, link)
 	}
 	target, err := link.Follow()
 	switch {
 	case errors.Is(err, sharedpath.ErrPlanted):
 		return nil, "", err
-	case err != nil, strings.HasPrefix(target.Path+"/", root+"/"): // it dangles, or leads back inside
-		return link.Info, text, nil
-	case isRelative && target.Info.Mode().IsRegular() && strings.HasPrefix(target.Path, t.reach+"/"):
+	case err != nil, isWithin(root, target.Path): // it dangles, or leads back inside
+		return link.Info, link.Target, nil
+	case !filepath.IsAbs(link.Target) && target.Info.Mode().IsRegular() && isWithin(t.reach, target.Path):
 		return target.Info, "", nil
 	}
-	return link.Info, text, target.CheckLink()
+	return link.Info, link.Target, target.CheckLink()
 }
+
+// examineForeignLink is examineLink for another user's link that leaves the tree. It is never copied as it is, because the
+// copy would be the user's own link, which the job and later copies trust.
+func (t *treeCopy) examineForeignLink(root string, link *sharedpath.Place) (fs.FileInfo, string, error) {
+	target, err := link.Follow()
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, "", nil
+	case err != nil:
+		return nil, "", err
+	case isWithin(root, target.Path):
+		text, err := filepath.Rel(filepath.Dir(link.Path), target.Path)
+		return link.Info, text, err
+	case target.Info.Mode().IsRegular() && isWithin(t.reach, target.Path):
+		return target.Info, "", nil
+	case target.Info.IsDir(), target.Info.Mode().IsRegular():
+		return nil, "", link.Refusal()
+	}
+	return nil, "", nil
+}
+
+func isWithin(dir, path string) bool { return strings.HasPrefix(path+"/", dir+"/") }
 
 // staysInTree reports whether the target of a link below root names something in the tree, wherever that is moved.
 // A ".." after another name could leave it, if that name is a link.

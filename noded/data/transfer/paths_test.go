@@ -89,6 +89,7 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 		"mkdir team/v3; touch team/v3/a; ln -s v3 team/data":                  false,
 		"mkdir -m 770 set; chown 1002:1002 set; ln -s ../set team/data":       false,
 		"mkdir team/data; ln -s /bin/sh /gone team/data":                      false,
+		"mkdir team/data; ln -s / team/data/a":                                true,
 		"ln -s .. team/data":                                                  true,
 		"mkdir team/data; ln -s ../../home/token team/data/a":                 true,
 		"mkdir team/v2; theirs team/v2; ln -s v2 team/data":                   false,
@@ -104,13 +105,21 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 
 func TestStageIn_OthersLinksDoNotReachTheJobsOtherFiles(t *testing.T) {
 	dir := sharedTree(t, `mkdir -p team/data/sub; cd team/data; ln -s ../secret up; ln -s . here; ln -s here/../secret around
-		ln -s ../a sub/inside; theirs -R .`)
+		ln -s ../a sub/inside; ln -s $PWD/sub/.. sub/top; ln -s $PWD/../blob far; printf x >../blob; theirs -R .`)
 	req := &Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{dir + "/team/data"}}}
 	if err := newStager(req).stageIn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	wantTree(t, req.Scratch+"/data", map[string]string{"here": "-> .", "sub/inside": "-> ../a",
-		"up": "-> " + dir + "/team/data/../secret", "around": "-> " + dir + "/team/data/here/../secret"})
+	wantTree(t, req.Scratch+"/data", map[string]string{"here": "-> .", "sub/inside": "-> ../a", "sub/top": "-> ..", "far": "x"})
+}
+
+func TestStageIn_DotsDoNotHideAnotherUsersLink(t *testing.T) {
+	dir := sharedTree(t, "mkdir -p -m 700 home/sub; chmod 700 home; mkdir bob; ln -s ../home bob/data; theirs -R bob")
+	for _, suffix := range []string{"", "/.", "//./", "/sub/.."} {
+		if _, err := sharedpath.ResolveSource(dir + "/bob/data" + suffix); !errors.Is(err, sharedpath.ErrPlanted) {
+			t.Errorf("data%s: got %v, want a refusal", suffix, err)
+		}
+	}
 }
 
 func TestStageIn_OthersLinksDoNotBringPrivateFilesIntoTheCache(t *testing.T) {

@@ -207,8 +207,8 @@ func restoreLinks(dir string) error {
 			return err
 		}
 		target, err := os.ReadFile(name)
-		if err == nil && !filepath.IsAbs(string(target)) && !staysInTree(dir, link, string(target)) {
-			return nil // it would lead to the job's other files
+		if err == nil && !staysInTree(dir, link, string(target)) {
+			return nil // the link would be trusted as the user's own
 		}
 		if err == nil {
 			err = os.Symlink(string(target), link)

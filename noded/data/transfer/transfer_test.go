@@ -199,9 +199,10 @@ func TestRestoreLinks_WritesThroughNone(t *testing.T) {
 
 	victim := t.TempDir()
 	hostile := writeTree(t, t.TempDir(), map[string]string{"a.rclonelink": victim, "a/x.rclonelink": "x"})
-	if err := restoreLinks(hostile); !errors.Is(err, fs.ErrExist) {
-		t.Errorf("a link with the name of a directory: %v", err)
+	if err := restoreLinks(hostile); err != nil {
+		t.Fatal(err)
 	}
+	wantTree(t, hostile, map[string]string{"a.rclonelink": victim, "a/x": "-> x"})
 	wantTree(t, victim, map[string]string{})
 }
 

@@ -114,7 +114,7 @@ func TestLinksSurviveButCannotEscape(t *testing.T) {
 	s.store.put("data/evil/0", randomData(3<<20))
 	s.store.put("data/evil/a/x", "x")
 	state, _ := s.await(s.submit("--no-requeue", "--stage-in=s3://data/evil", "--wrap=true"))
-	if written, err := os.ReadDir(victim); state != "FAILED" || len(written) > 0 || err != nil {
+	if written, err := os.ReadDir(victim); state != "COMPLETED" || len(written) > 0 || err != nil {
 		t.Errorf("the job is %s, and has written %v (%v)", state, written, err)
 	}
 }
