@@ -68,7 +68,7 @@ func TestGatewaySession_IsClosedToOtherPorts(t *testing.T) {
 	for range 2 {
 		evaluate[string](p, "location.href = "+quote(address+"/?x=1"))
 		p.check(p.WaitFor(control("follow the link") + " && performance.now() - shownAt > 500"))
-		p.click("follow the link")
+		evaluate[bool](p, "link.click(), true") // a click of the mouse would first focus this tab
 		p.waitForText("Directory listing for /?x=1")
 		p.visitNeighbor(address)
 	}
