@@ -166,7 +166,7 @@ func (c *client) explain(err error) error {
 	switch {
 	case isRequest && !c.ref.plainHTTP && (request.Err == http.ErrSchemeMismatch || request.Err == errPlainHTTP):
 		return fmt.Errorf("registry %s uses plain HTTP; enable TLS, or ask the administrator to add it to "+
-			"insecure_registries", registry)
+			"insecure_registries (for enroot import, set ENROOT_ALLOW_HTTP=y)", registry)
 	case isRequest:
 		err = request.Err
 	case !isInterrupted && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, context.DeadlineExceeded):

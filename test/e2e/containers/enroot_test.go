@@ -178,7 +178,7 @@ func testImportOutsideJob(t *testing.T, s *site) {
 	sh := s.newShell(t, ordinaryUID())
 	layered := images.New(t, images.Config{}, images.Layer(t, images.Files{"/gone": {Data: "x"}}), images.Layer(t, images.Files{"/.wh.gone": {}}))
 	sh.export("LAYERED", s.registry.Push(t, "team/layered:2", layered))
-	sh.expect(`export ENROOT_TEMP_PATH=$PWD/temp
+	sh.expect(`export ENROOT_TEMP_PATH=$PWD/temp ENROOT_ALLOW_HTTP=y
 		enroot import docker://$LAYERED; srun -Q --container-image=./team+layered+2.sqsh sh -c 'test ! -e /gone'
 		MUSTER_SOCKET=/no/agent enroot import --output=alone.sqsh docker://$IMAGE
 		! enroot import docker://$LAYERED-missing
@@ -190,7 +190,7 @@ func testImportOutsideJob(t *testing.T, s *site) {
 		layer := noiseLayer(t, 1<<20)
 		sh.export("IMAGE", s.registry.Push(t, "stalled:1", images.New(t, images.Config{}, layer)))
 		s.registry.Stall(t, layer)
-		sh.expect(`ENROOT_TEMP_PATH=$HOME enroot import docker://$IMAGE &
+		sh.expect(`ENROOT_TEMP_PATH=$HOME ENROOT_ALLOW_HTTP=y enroot import docker://$IMAGE &
 			until ls home/*/fill-layer-* >/dev/null 2>&1; do sleep 0.05; done
 			kill $!; wait $! || echo $?; ls -A . home | xargs`, "1\n.: home home:")
 	})
