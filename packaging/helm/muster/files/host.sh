@@ -16,10 +16,10 @@ merge_accounts() {
 # A user who can write to /home could replace the home of another, and act as them. Provisioners make new volumes
 # writable by all, and an existing one may belong to a user.
 protect_homes() {
-	local owner
-	owner=$(stat -Lc %u /home) || return
+	local owner mode
+	owner=$(stat -Lc %u /home) && mode=$(stat -Lc 0%a /home) || return
 	! grep -q "^[^:]*:[^:]*:$owner:" $chart/passwd || chown 0 /home || return
-	[ -z "$(find /home -maxdepth 0 -perm /go+w)" ] || chmod go-w /home
+	((!(mode & 022))) || chmod go-w /home
 }
 
 # update_users fails if any part did, but does the others.
