@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"muster/internal/httpserver"
 )
 
 // removeCredentials removes everything from a request's header that identifies the caller to Muster.
@@ -44,7 +46,7 @@ func isReservedCookie(pair string) bool {
 }
 
 // confineResponse edits the header of a replica's response so that it affects no other service and no cookie of Muster.
-func (e *exchange) confineResponse(h http.Header) {
+func (e *exchange) confineResponse(h http.Header, r *http.Request) {
 	to := e.to
 	h.Del("Clear-Site-Data") // clears the cookies of the whole site
 	h.Del("Alt-Svc")
@@ -71,10 +73,8 @@ func (e *exchange) confineResponse(h http.Header) {
 		h.Set("X-Content-Type-Options", "nosniff")
 		return
 	}
-	if e.caller.grant != nil { // a browser's cache would serve these to another origin without asking the gateway
-		h.Del("Access-Control-Allow-Origin")
-		h.Set("Cross-Origin-Resource-Policy", "same-origin")
-		h.Add("Content-Security-Policy", "frame-ancestors 'self'")
+	if e.caller.grant != nil {
+		httpserver.Isolate(h, r)
 	}
 	for _, cookie := range cookies {
 		pair, attributes, _ := strings.Cut(cookie, ";")

@@ -86,7 +86,7 @@ func (e *exchange) run(w http.ResponseWriter, r *http.Request) {
 		ErrorLog:   log.New(io.Discard, "", 0), // clients and jobs cause these errors
 		ModifyResponse: func(response *http.Response) error {
 			e.status = response.StatusCode
-			e.confineResponse(response.Header)
+			e.confineResponse(response.Header, r)
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { e.fail(w, r, err) },

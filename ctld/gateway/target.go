@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"muster/conf/settings"
+	"muster/internal/httpserver"
 )
 
 // labelPattern matches every job.HostLabel.
@@ -106,7 +107,8 @@ func (e *refusal) write(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", "1")
 	}
 	if isPageLoad(r) {
-		if e.status == http.StatusServiceUnavailable {
+		// The repeated request would count as the page's own, and so pass httpserver.InterceptLink.
+		if e.status == http.StatusServiceUnavailable && !httpserver.IsFromOutside(r) {
 			w.Header().Set("Refresh", "5") // until the notebook is ready
 		}
 		http.Error(w, e.message, e.status)

@@ -66,6 +66,10 @@ func newWebProxy(id job.ID, secret string, dial func(ctx context.Context, networ
 			r.Out.Header.Set("Authorization", "Bearer "+secret)
 			r.SetXForwarded()
 		},
+		ModifyResponse: func(response *http.Response) error {
+			httpserver.Isolate(response.Header, response.Request)
+			return nil
+		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, fmt.Sprintf("Job %d does not answer (%v); see muster why %[1]d.", id, err), http.StatusBadGateway)
 		},
@@ -82,7 +86,10 @@ func (p *WebProxy) Link(port int) string {
 func (p *WebProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	cookie, err := r.Cookie(p.cookie)
-	switch {
+	switch host := (&url.URL{Host: r.Host}).Hostname(); {
+	case host != "localhost" && !net.ParseIP(host).IsLoopback():
+		// Anybody's name can lead here. Without TLS, browsers do not tell such a host where its requests come from.
+		http.Error(w, "Open this application as localhost, with the link that muster open has printed.", http.StatusForbidden)
 	case hmac.Equal([]byte(query.Get(keyParameter)), []byte(p.key)):
 		http.SetCookie(w, &http.Cookie{Name: p.cookie, Value: p.key, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode})
 		query.Del(keyParameter)

@@ -37,9 +37,13 @@ func TestWebProxy_AdmitsOnlyTheBrowserWithTheLink(t *testing.T) {
 	if got := get(home+"file?path=/home/bob/x.html", http.Header{"Cookie": cookie, "Sec-Fetch-Site": {"none"}}).Body.String(); !strings.Contains(got, "Follow this link?") {
 		t.Errorf("a link from outside got %q", got)
 	}
+	if got := get(home, http.Header{"Cookie": cookie}).Header().Get("Cross-Origin-Opener-Policy"); got != "same-origin" {
+		t.Errorf("the opener policy is %q", got)
+	}
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"no key":                 get(home, http.Header{}),
 		"another job's link":     get(newWebProxy(7, "other", dial).Link(18007), http.Header{}),
+		"another host name":      get(strings.Replace(newWebProxy(7, "secret", dial).Link(18007), "localhost", "evil.example", 1), http.Header{}),
 		"a wrong cookie":         get(home, http.Header{"Cookie": {"muster_job_7=guess"}}),
 		"a page on another port": get(home, http.Header{"Cookie": cookie, "Origin": {"http://localhost:8080"}}),
 	} {

@@ -136,6 +136,9 @@ func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {
 	p.must(p.WaitFor(element(".explorer-item", "planted.html")))
 	origin, err := browser.Evaluate[string](p.Tab, "location.origin")
 	p.must(err)
+	if status, err := browser.Evaluate[int](p.Tab, `fetch("/proxy/9099/").then((response) => response.status)`); status != http.StatusForbidden {
+		t.Errorf("another user's port got status %d, %v", status, err)
+	}
 	planted := origin + "/vscode-remote-resource?path=" + filepath.Join(s.dir, "planted.html")
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/redirect" {
@@ -156,10 +159,14 @@ func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {
 	p.must(p.WaitFor(element("h2", "planted")))
 	p.must(p.Do(chromedp.Reload()))
 	p.must(p.WaitFor(element("h2", "planted")))
-
-	if status, err := browser.Evaluate[int](p.Tab, `fetch("/proxy/9099/").then((response) => response.status)`); status != http.StatusForbidden {
-		t.Errorf("another user's port got status %d, %v", status, err)
+	if origin, err := browser.Evaluate[string](p.Tab, "window.origin"); origin != "null" {
+		t.Errorf("the planted page has the origin %q, %v", origin, err)
 	}
+
+	p.must(p.Load(elsewhere.URL))
+	p.must(p.WaitFor(fmt.Sprintf(`(document.onclick = (e) => { e.preventDefault(); window.editor = open(%q) })`, origin)))
+	p.click("a", "cats")
+	p.must(p.WaitFor("window.editor?.closed")) // the page has lost its handle, and can send no messages
 }
 
 func TestSubmitForm_RefusesTemplateThatBrowsersCannotReach(t *testing.T) {
