@@ -127,7 +127,7 @@ func ignoreUnsupported(err error) error {
 }
 
 // treeCopy copies a file or a directory, with modes, modification times, symbolic and hard links. It skips sockets, FIFOs,
-// devices and other users' dangling links out of the tree, which hold no data.
+// devices and some dangling links (see examineForeignLink), which hold no data.
 type treeCopy struct {
 	meter *meter
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
@@ -138,17 +138,34 @@ type treeCopy struct {
 
 // treeEntry is a file, link or directory to be copied.
 type treeEntry struct {
-	from  string
-	name  string // of the copy
-	info  fs.FileInfo
-	link  string // the target of the copy, if that is a link
-	isNew bool   // a directory that the copy has created
+	from     string
+	name     string // of the copy
+	info     fs.FileInfo
+	link     string // the target of the copy, if that is a link
+	isTarget bool   // a file that is copied in the place of a link
+	isNew    bool   // a directory that the copy has created
 }
 
 // inode identifies a source file. The size and the time guard against file systems whose numbers are not unique.
 type inode struct {
 	device, number uint64
 	size, modified int64
+}
+
+func inodeOf(info fs.FileInfo) inode {
+	stat := info.Sys().(*syscall.Stat_t)
+	return inode{stat.Dev, stat.Ino, stat.Size, stat.Mtim.Nano()}
+}
+
+// sharedCopies returns a sharedCopy for each file that may be among entries more than once.
+func sharedCopies(entries []treeEntry) map[inode]*sharedCopy {
+	copies := map[inode]*sharedCopy{}
+	for _, e := range entries {
+		if !e.info.IsDir() && (e.isTarget || e.info.Sys().(*syscall.Stat_t).Nlink > 1) {
+			copies[inodeOf(e.info)] = &sharedCopy{}
+		}
+	}
+	return copies
 }
 
 // sharedCopy is the copy of an inode, to which its other names are linked.
@@ -185,7 +202,7 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 	}
 	entries[0].name = name
 	copies := map[string]*sharedpath.Place{filepath.Dir(from.Path): dir} // of the directories, by their source
-	linked := map[inode]*sharedCopy{}
+	linked := sharedCopies(entries)
 	t.meter.done.Store(0)
 	t.meter.total.Store(totalBytes(entries))
 	files, filesCtx := errgroup.WithContext(ctx)
@@ -195,12 +212,7 @@ func (t *treeCopy) run(ctx context.Context, from *sharedpath.Source, dir *shared
 		if parent := copies[filepath.Dir(e.from)]; e.info.IsDir() {
 			copies[e.from], err = e.createDir(parent, i == 0)
 		} else {
-			shared := &sharedCopy{}
-			if stat := e.info.Sys().(*syscall.Stat_t); stat.Nlink > 1 {
-				key := inode{stat.Dev, stat.Ino, stat.Size, stat.Mtim.Nano()}
-				shared = cmp.Or(linked[key], shared)
-				linked[key] = shared
-			}
+			shared := cmp.Or(linked[inodeOf(e.info)], &sharedCopy{})
 			files.Go(func() error { return t.copyFile(e, parent, shared) })
 		}
 	}
@@ -251,6 +263,7 @@ func (t *treeCopy) appendTree(entries []treeEntry, root string, dir *sharedpath.
 			var link *sharedpath.Place
 			if link, err = dir.LookUp(e.name); err == nil {
 				if e.info, e.link, err = t.examineLink(root, link); e.info != nil {
+					e.isTarget = e.link == ""
 					entries = append(entries, e)
 				}
 			}
@@ -270,10 +283,10 @@ func (t *treeCopy) examineLink(root string, link *sharedpath.Place) (fs.FileInfo
 	switch {
 	case link.Target == "":
 		return nil, "", fmt.Errorf("%s was replaced during the copy", link.Path)
-	case staysInTree(root, link.Path, link.Target):
+	case descends(link.Target):
 		return link.Info, link.Target, nil
 	case link.IsForeign():
-		return t.examineForeignLink(root, link)
+		return t.examineForeignLink(link)
 	}
 	target, err := link.Follow()
 	switch {
@@ -287,17 +300,18 @@ func (t *treeCopy) examineLink(root string, link *sharedpath.Place) (fs.FileInfo
 	return link.Info, link.Target, target.CheckLink()
 }
 
-// examineForeignLink is examineLink for another user's link that leaves the tree. It is never copied as it is, because the
-// copy would be the user's own link, which the job and later copies trust.
-func (t *treeCopy) examineForeignLink(root string, link *sharedpath.Place) (fs.FileInfo, string, error) {
+// examineForeignLink is examineLink for another user's link that does not descend. That is never copied as it is. The copy
+// would be the user's own link, which the job and later copies trust, and where it leads would depend on where it is put.
+func (t *treeCopy) examineForeignLink(link *sharedpath.Place) (fs.FileInfo, string, error) {
+	dir := filepath.Dir(link.Path)
 	target, err := link.Follow()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, "", nil
 	case err != nil:
 		return nil, "", err
-	case isWithin(root, target.Path):
-		text, err := filepath.Rel(filepath.Dir(link.Path), target.Path)
+	case isWithin(dir, target.Path):
+		text, err := filepath.Rel(dir, target.Path)
 		return link.Info, text, err
 	case target.Info.Mode().IsRegular() && isWithin(t.reach, target.Path):
 		return target.Info, "", nil
@@ -309,15 +323,9 @@ func (t *treeCopy) examineForeignLink(root string, link *sharedpath.Place) (fs.F
 
 func isWithin(dir, path string) bool { return strings.HasPrefix(path+"/", dir+"/") }
 
-// staysInTree reports whether the target of a link below root names something in the tree, wherever that is moved.
-// A ".." after another name could leave it, if that name is a link.
-func staysInTree(root, link, target string) bool {
-	dir := strings.TrimPrefix(filepath.Dir(link), root)
-	names := strings.Split(target, "/")
-	for len(names) > 0 && (names[0] == "." || names[0] == "..") {
-		names = names[1:]
-	}
-	return !filepath.IsAbs(target) && !slices.Contains(names, "..") && filepath.IsLocal("./"+dir+"/"+target)
+// descends reports whether the target of a link is in or below the link's directory, wherever that is moved.
+func descends(target string) bool {
+	return filepath.IsLocal(target) && !slices.Contains(strings.Split(target, "/"), "..")
 }
 
 func totalBytes(entries []treeEntry) (total int64) {
@@ -367,6 +375,9 @@ func setAttributes(name string, source fs.FileInfo) error {
 		return err
 	}
 	mode := source.Mode().Perm() | info.Mode()&fs.ModeSetgid
+	if sharedpath.OwnerOf(source) != os.Geteuid() { // its owner must not decide who can change the user's files
+		mode &^= 0o022
+	}
 	return errors.Join(ignoreUnsupported(os.Chmod(name, mode)), ignoreUnsupported(os.Chtimes(name, time.Time{}, source.ModTime())))
 }
 

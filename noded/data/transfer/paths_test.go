@@ -90,6 +90,7 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 		"mkdir -m 770 set; chown 1002:1002 set; ln -s ../set team/data":       false,
 		"mkdir team/data; ln -s /bin/sh /gone team/data":                      false,
 		"mkdir team/data; ln -s / team/data/a":                                true,
+		"mkdir -p team/data/results; ln -s .. team/data/results/a":            true,
 		"ln -s .. team/data":                                                  true,
 		"mkdir team/data; ln -s ../../home/token team/data/a":                 true,
 		"mkdir team/v2; theirs team/v2; ln -s v2 team/data":                   false,
@@ -105,12 +106,18 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 
 func TestStageIn_OthersLinksDoNotReachTheJobsOtherFiles(t *testing.T) {
 	dir := sharedTree(t, `mkdir -p team/data/sub; cd team/data; ln -s ../secret up; ln -s . here; ln -s here/../secret around
-		ln -s ../a sub/inside; ln -s $PWD/sub/.. sub/top; ln -s $PWD/../blob far; printf x >../blob; theirs -R .`)
+		printf a >a; ln -s ../a sub/inside; ln -s $PWD/sub down; chmod 777 sub; ln -s $PWD/../blob far; printf x >../blob; theirs -R .`)
 	req := &Request{Scratch: t.TempDir(), Staging: job.Staging{In: []string{dir + "/team/data"}}}
 	if err := newStager(req).stageIn(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	wantTree(t, req.Scratch+"/data", map[string]string{"here": "-> .", "sub/inside": "-> ../a", "sub/top": "-> ..", "far": "x"})
+	wantTree(t, req.Scratch+"/data", map[string]string{"here": "-> .", "a": "a", "sub/inside": "a", "down": "-> sub", "far": "x"})
+	a, aErr := os.Stat(req.Scratch + "/data/a")
+	inside, insideErr := os.Stat(req.Scratch + "/data/sub/inside")
+	sub, err := os.Stat(req.Scratch + "/data/sub")
+	if err := errors.Join(aErr, insideErr, err); err != nil || !os.SameFile(a, inside) || sub.Mode().Perm() != 0o755 {
+		t.Errorf("got %+v, %+v and %+v (%v), want one file and a directory with the mode 0755", a, inside, sub, err)
+	}
 }
 
 func TestStageIn_DotsDoNotHideAnotherUsersLink(t *testing.T) {

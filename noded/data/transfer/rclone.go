@@ -207,7 +207,7 @@ func restoreLinks(dir string) error {
 			return err
 		}
 		target, err := os.ReadFile(name)
-		if err == nil && !staysInTree(dir, link, string(target)) {
+		if err == nil && !descends(string(target)) {
 			return nil // the link would be trusted as the user's own
 		}
 		if err == nil {
