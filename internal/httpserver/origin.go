@@ -26,6 +26,7 @@ func IsCrossOrigin(r *http.Request, own string) bool {
 // messages to the page. A browser's cache would allow some of that without another request.
 func Isolate(h http.Header, r *http.Request) {
 	h.Del("Access-Control-Allow-Origin")
+	h.Add("Vary", "Sec-Fetch-Site, Sec-Fetch-Mode") // or the cache would answer a link from outside
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin") // VS Code's notebooks run the script that any message names
 	h.Add("Content-Security-Policy", "frame-ancestors 'self'")
