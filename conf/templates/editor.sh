@@ -14,6 +14,9 @@ export CODE_SERVER_IDLE_TIMEOUT_SECONDS=${CODE_SERVER_IDLE_TIMEOUT_SECONDS-7200}
 export NODE_DISABLE_COMPILE_CACHE=1
 # /proxy/PORT would show the page of whichever user has that port, with the editor's rights.
 export CS_DISABLE_PROXY=${CS_DISABLE_PROXY-1}
+# conda's build keeps extensions beside the program, and loads none if it cannot write there.
+extensions=()
+[ -w "$(dirname "$(command -v code-server)")" ] || extensions=(--extensions-dir "${XDG_DATA_HOME:-$HOME/.local/share}/code-server/extensions")
 # code-server runs without a password, so it listens where no other user can connect.
 exec code-server --auth none --socket "${MUSTER_HTTP_SOCKET:?the job needs --expose}" \
-	--disable-telemetry --disable-update-check --ignore-last-opened "${@:-.}"
+	--disable-telemetry --disable-update-check --ignore-last-opened "${extensions[@]}" "${@:-.}"

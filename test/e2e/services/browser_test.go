@@ -139,7 +139,9 @@ func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {
 	if status, err := browser.Evaluate[int](p.Tab, `fetch("/proxy/9099/").then((response) => response.status)`); status != http.StatusForbidden {
 		t.Errorf("another user's port got status %d, %v", status, err)
 	}
-	planted := origin + "/vscode-remote-resource?path=" + filepath.Join(s.dir, "planted.html")
+	// code-server lets browsers keep what seems to be part of an extension.
+	extensions := filepath.Join(bin, "../share/code-server/lib/vscode/extensions")
+	planted := origin + "/vscode-remote-resource?path=" + extensions + strings.Repeat("/..", strings.Count(extensions, "/")) + s.dir + "/planted.html"
 	elsewhere := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/redirect" {
 			http.Redirect(w, r, planted, http.StatusFound)
@@ -149,6 +151,10 @@ func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {
 	}))
 	defer elsewhere.Close()
 
+	// As an image in a document would, this puts the page in the browser's cache.
+	if caching, err := browser.Evaluate[string](p.Tab, fmt.Sprintf(`fetch(%q).then(async (r) => (await r.text(), r.headers.get("Cache-Control")))`, planted)); !strings.Contains(caching, "max-age") {
+		t.Errorf("the page has Cache-Control %q, %v, so the cache is not tested", caching, err)
+	}
 	p.must(p.Load(elsewhere.URL))
 	p.click("a", "cats")
 	p.must(p.WaitFor(element("h1", "Follow this link?")))
@@ -180,4 +186,14 @@ func TestSubmitForm_RefusesTemplateThatBrowsersCannotReach(t *testing.T) {
 	p.capture("no-gateway")
 	p.click("button", "Batch script")
 	p.must(p.WaitFor(element("button[aria-disabled=false]", "Submit job")))
+}
+
+func TestEditor_PreviewsMarkdown(t *testing.T) {
+	s, bin := newServingSite(t)
+	s.asOwner("/bin/sh", "-c", "echo '# Results' >notes.md")
+	p := s.openFromOverview("editor", bin)
+	p.click(".explorer-item", "notes.md")
+	// The toolbar is redrawn while extensions load, so the button is found and clicked in one step.
+	p.must(p.WaitFor(`[...document.querySelectorAll('a[aria-label^="Open Preview to the Side"]')].some((button) => !button.click())`))
+	p.must(p.WaitFor(`document.querySelector("iframe.webview")?.contentDocument?.querySelector("#active-frame")?.contentDocument?.querySelector("h1")`))
 }
