@@ -118,8 +118,9 @@ func forwardApplication(c *cli.Context, target *tunnel.Target, asJSON bool) erro
 			return err
 		}
 		go http.Serve(socket, proxy)
+		forPort := proxy.ForPort()
 		for _, listener := range own {
-			go http.Serve(listener, proxy)
+			go http.Serve(listener, forPort)
 		}
 		port := portOf(listeners)
 		command := fmt.Sprintf("ssh -N -L %d:%s %s@%s", port, socket.Path, target.Job.Owner.User, host)

@@ -3,6 +3,7 @@ package tunnel
 import (
 	"context"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/crypto/ssh"
 
@@ -29,9 +31,10 @@ const keyParameter = "muster_key"
 // WebProxy does for one job and its owner what a gateway does: it admits browsers, and presents the job's secret.
 // Its listeners keep out the other users of this host. The key of its link keeps out those of the laptop, and web pages.
 type WebProxy struct {
-	cookie string
-	key    string // the same for all proxies of an attempt, so that open tabs work again after a lost connection
-	job    *httputil.ReverseProxy
+	hostName string // the only one under which the job is served
+	cookie   string
+	key      string // the same for all proxies of an attempt, so that open tabs work again after a lost connection
+	job      *httputil.ReverseProxy
 }
 
 // NewWebProxy returns a proxy for the job with --expose at the other end of client.
@@ -58,7 +61,7 @@ func NewWebProxy(client *ssh.Client, id job.ID) (*WebProxy, error) {
 func newWebProxy(id job.ID, secret string, dial func(ctx context.Context, network, address string) (net.Conn, error)) *WebProxy {
 	key := hmac.New(sha256.New, []byte(secret))
 	key.Write([]byte(keyParameter))
-	return &WebProxy{cookie: fmt.Sprint("muster_job_", id), key: hex.EncodeToString(key.Sum(nil)[:16]), job: &httputil.ReverseProxy{
+	return &WebProxy{hostName: "localhost", cookie: fmt.Sprint("muster_job_", id), key: hex.EncodeToString(key.Sum(nil)[:16]), job: &httputil.ReverseProxy{
 		Transport: &http.Transport{DialContext: dial, DisableCompression: true},
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", "job"
@@ -82,15 +85,28 @@ func (p *WebProxy) Link(port int) string {
 	return fmt.Sprintf("http://localhost:%d/?%s=%s", port, keyParameter, p.key)
 }
 
+// ForPort returns the handler for a port of this host, which moves browsers to a new name below localhost. Another user
+// may have had the port before, and left a page or a service worker of localhost in the browser.
+func (p *WebProxy) ForPort() http.Handler {
+	fresh := *p
+	fresh.hostName = strings.ToLower(rand.Text()) + ".localhost"
+	return &fresh
+}
+
 // ServeHTTP implements http.Handler.
 func (p *WebProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	cookie, err := r.Cookie(p.cookie)
-	switch host := (&url.URL{Host: r.Host}).Hostname(); {
-	case host != "localhost" && !net.ParseIP(host).IsLoopback():
+	hasKey := hmac.Equal([]byte(query.Get(keyParameter)), []byte(p.key))
+	address := &url.URL{Host: r.Host}
+	switch {
+	case address.Hostname() != p.hostName && hasKey:
 		// Anybody's name can lead here. Without TLS, browsers do not tell such a host where its requests come from.
-		http.Error(w, "Open this application as localhost, with the link that muster open has printed.", http.StatusForbidden)
-	case hmac.Equal([]byte(query.Get(keyParameter)), []byte(p.key)):
+		next := url.URL{Scheme: "http", Host: net.JoinHostPort(p.hostName, address.Port()), Path: r.URL.Path, RawQuery: r.URL.RawQuery}
+		http.Redirect(w, r, next.String(), http.StatusSeeOther)
+	case address.Hostname() != p.hostName:
+		http.Error(w, "Open the link that muster open has printed.", http.StatusForbidden)
+	case hasKey:
 		http.SetCookie(w, &http.Cookie{Name: p.cookie, Value: p.key, Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode})
 		query.Del(keyParameter)
 		next := url.URL{Scheme: "http", Host: r.Host, Path: r.URL.Path, RawQuery: query.Encode()}

@@ -43,12 +43,33 @@ func TestWebProxy_AdmitsOnlyTheBrowserWithTheLink(t *testing.T) {
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"no key":                 get(home, http.Header{}),
 		"another job's link":     get(newWebProxy(7, "other", dial).Link(18007), http.Header{}),
-		"another host name":      get(strings.Replace(newWebProxy(7, "secret", dial).Link(18007), "localhost", "evil.example", 1), http.Header{}),
+		"another host name":      get("http://evil.example:18007/", http.Header{"Cookie": cookie}),
 		"a wrong cookie":         get(home, http.Header{"Cookie": {"muster_job_7=guess"}}),
 		"a page on another port": get(home, http.Header{"Cookie": cookie, "Origin": {"http://localhost:8080"}}),
 	} {
 		if w.Code != http.StatusForbidden {
 			t.Errorf("%s: got status %d", name, w.Code)
+		}
+	}
+}
+
+func TestWebProxy_HasANewOriginEachTimeThatItTakesAPort(t *testing.T) {
+	proxy := newWebProxy(7, "secret", nil)
+	get := func(h http.Handler, url string) *httptest.ResponseRecorder {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil)
+		r.AddCookie(&http.Cookie{Name: proxy.cookie, Value: proxy.key})
+		h.ServeHTTP(w, r)
+		return w
+	}
+	first, second := proxy.ForPort(), proxy.ForPort()
+	moved := get(first, proxy.Link(18007)).Header().Get("Location")
+	home := get(first, moved).Header().Get("Location")
+	if !strings.HasSuffix(home, ".localhost:18007/") {
+		t.Fatalf("the link leads to %q, and then to %q", moved, home)
+	}
+	for _, old := range []string{"http://localhost:18007/", home} {
+		if w := get(second, old); w.Code != http.StatusForbidden {
+			t.Errorf("%s: got status %d", old, w.Code)
 		}
 	}
 }

@@ -165,7 +165,7 @@ socketserver.`
 	wantAnswer := func(args ...string) {
 		t.Helper()
 		jar, _ := cookiejar.New(nil) // it cannot fail without options
-		response, err := (&http.Client{Jar: jar}).Get(s.forward(args...))
+		response, err := (&http.Client{Jar: jar, Transport: client.Transport}).Get(s.forward(args...))
 		if err != nil || response.Body.Close() != nil || response.StatusCode != http.StatusOK {
 			t.Errorf("muster %v: got %v, %v", args, response, err)
 		}
