@@ -29,5 +29,6 @@ ServerApp.instance().runtime_dir = private
 export JUPYTER_CONFIG_PATH=${JUPYTER_CONFIG_PATH:+$JUPYTER_CONFIG_PATH:}$private
 # JupyterLab runs npm, which would load code from /tmp/node-compile-cache, which any user can create.
 export NODE_DISABLE_COMPILE_CACHE=1
-jupyter-lab --no-browser --allow-root --ip=127.0.0.1 --port="$MUSTER_PORT" --KernelManager.transport=ipc \
-	--ServerApp.port_retries=0 --ServerApp.allow_remote_access=True --ServerApp.trust_xheaders=True "$@"
+# JupyterLab gives its token to the browser, so a page in a browser on this node could use a port.
+jupyter-lab --no-browser --allow-root --sock="${MUSTER_HTTP_SOCKET:?the job needs --expose}" --KernelManager.transport=ipc \
+	--ServerApp.allow_remote_access=True --ServerApp.trust_xheaders=True "$@"

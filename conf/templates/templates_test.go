@@ -71,7 +71,7 @@ for path in glob.glob(os.environ["JUPYTER_CONFIG_PATH"].split(":")[-1] + "/*.py"
     runpy.run_path(path, {"c": Mock()})
 os.system("env")`
 	script := "PATH=$PATH:/usr/bin:/bin\n" + strings.Replace(jupyter, "jupyter-lab --no-browser", python+` -c "$SERVER"`, 1)
-	out, _ := run(t, script, "jupyter-lab", "SERVER="+server, "JUPYTER_CONFIG_PATH=/own")
+	out, _ := run(t, script, "jupyter-lab", "SERVER="+server, "JUPYTER_CONFIG_PATH=/own", "MUSTER_HTTP_SOCKET=/socket")
 	if !strings.Contains(out, "JUPYTER_CONFIG_PATH=/own\n") || strings.Contains(out, "/tmp/jupyter.") {
 		t.Errorf("got the environment %q, want only the user's own JUPYTER_CONFIG_PATH", out)
 	}

@@ -110,7 +110,7 @@ func TestJupyterLab_RunsCellAfterOneForm(t *testing.T) {
 	p.click(`[data-command="notebook:run-cell-and-select-next"]`, "")
 	p.must(p.WaitFor(element(".jp-OutputArea-output", "42")))
 	p.capture("jupyter-cell")
-	s.wantPorts("refused")
+	s.wantNoOpenPorts()
 }
 
 func TestEditor_SavesFileAfterOneForm(t *testing.T) {
@@ -126,7 +126,7 @@ func TestEditor_SavesFileAfterOneForm(t *testing.T) {
 		return string(text) == "draft 42\n"
 	})
 	p.capture("editor-saved")
-	s.wantPorts("")
+	s.wantNoOpenPorts()
 }
 
 func TestEditor_FollowsALinkFromOutsideOnlyWhenTheUserAgrees(t *testing.T) {

@@ -83,7 +83,7 @@ func TestTensorBoard_ServesThroughGateway(t *testing.T) {
 	if page, err := call(http.MethodGet, url+"/", s.token); err != nil || !strings.Contains(page, "TensorBoard") {
 		t.Errorf("got %.200q, %v", page, err)
 	}
-	s.wantPorts("")
+	s.wantNoOpenPorts()
 }
 
 func TestEditor_ServesFilesOnlyToItsOwner(t *testing.T) {
@@ -93,12 +93,12 @@ func TestEditor_ServesFilesOnlyToItsOwner(t *testing.T) {
 	if text, err := call(http.MethodGet, url+"/vscode-remote-resource?path="+s.dir+"/notes", s.token); text != "private\n" {
 		t.Errorf("got %.200q, %v", text, err)
 	}
-	s.wantPorts("")
+	s.wantNoOpenPorts()
 }
 
-// wantPorts lets another user try all TCP ports on which the jobs listen, and checks the output of snoop.py. A server without
-// a password must have none, because a reload of the firewall would open it.
-func (s *site) wantPorts(want string) {
+// wantNoOpenPorts lets another user try all TCP ports on which the jobs listen. Even a refused one is an error, because
+// a reload of the firewall would open it.
+func (s *site) wantNoOpenPorts() {
 	s.t.Run("another user", func(t *testing.T) {
 		other := cluster.SecondUser(t)
 		var ports []string
@@ -108,8 +108,8 @@ func (s *site) wantPorts(want string) {
 			}
 		}
 		got := s.RunAs(t, other, s.dir, "/usr/bin/env", append([]string{"python", s.install("testdata/snoop.py")}, ports...)...)
-		if got != want {
-			t.Errorf("the ports %v gave %q, want %q", ports, got, want)
+		if got != "" {
+			t.Errorf("the ports %v gave %q, want no output", ports, got)
 		}
 	})
 }
