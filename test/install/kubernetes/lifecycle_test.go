@@ -67,6 +67,7 @@ func install(s *site) {
 func checkConfinement(s *site) {
 	s.expect(`kubectl exec muster-controller-0 -- grep -E '^(Uid|CapBnd)' /proc/1/status | cut -f2`, "681\n0000000000000000")
 	s.expect(alice("sinfo -h -o '%c %m'"), "1 2048")
+	s.expect(`kubectl get pod muster-cpu-0 muster-login-0 -o jsonpath={..sysctls..value}`, "1024 1024") // the default of some runtimes is 0
 	s.run(alice("srun grep job_ /proc/self/cgroup"))
 	s.expect(alice(`srun grep -E '^(CapPrm|CapAmb|NoNewPrivs)' /proc/self/status | tr -d '\t\n'`), "CapPrm:0000000000000000CapAmb:0000000000000000NoNewPrivs:1")
 	for _, command := range []string{"cat /etc/muster-secrets/login.secret", "srun cat /etc/muster-secrets/compute.secret", "srun cat /etc/muster/certs/key.pem", "srun touch /var/lib/muster/x", "mkdir /home/bob"} {

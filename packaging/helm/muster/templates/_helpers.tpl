@@ -98,6 +98,11 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
+{{/* The security context of a pod with users. Runtimes may open all ports to them, but an NFS server believes any UID that comes from one below 1024. */}}
+{{- define "muster.podWithUsers" -}}
+sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "1024"}]
+{{- end }}
+
 {{/* The security context of a pod that runs as a system account of muster.passwd. Takes its ID. */}}
 {{- define "muster.unprivilegedPod" -}}
 runAsNonRoot: true

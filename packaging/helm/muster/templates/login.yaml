@@ -24,6 +24,7 @@ spec:
       annotations: {{- toYaml .Values.login.podAnnotations | nindent 8 }}
     spec:
       {{- include "muster.podSpec" (list . .Values.login) | nindent 6 }}
+      securityContext: {{- include "muster.podWithUsers" . | nindent 8 }}
       automountServiceAccountToken: false
       containers:
         - name: login

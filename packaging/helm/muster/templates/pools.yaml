@@ -29,6 +29,7 @@ spec:
       annotations: {{- include "muster.podAnnotations" (list $ $pool "6821") | nindent 8 }}
     spec:
       {{- include "muster.podSpec" (list $ $pool) | nindent 6 }}
+      securityContext: {{- include "muster.podWithUsers" . | nindent 8 }}
       automountServiceAccountToken: false
       # After the jobs' time, the node has to end them and tell the controllers.
       terminationGracePeriodSeconds: {{ add $pool.graceSeconds 30 }}
