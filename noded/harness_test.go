@@ -257,6 +257,7 @@ type testNode struct {
 	node *Node  // the running daemon
 	work string // working directory of the jobs
 	uid  uint32
+	user string
 	gid  uint32
 	stop func() // stops the daemon but not its jobs
 }
@@ -276,6 +277,11 @@ func newTestNode(t testing.TB, change ...func(*Config)) *testNode {
 		s.uid = 65534
 		s.gid = 65534
 	}
+	account, err := nss.System{}.UserByID(t.Context(), s.uid)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.user = account.Name
 	prog := filepath.Join(dir, "muster-shepherd")
 	self, err := os.Executable()
 	if err != nil {
@@ -422,7 +428,7 @@ func (s *testNode) newLaunch(id uint32, script string, options ...launchOption) 
 	req := &job.Request{Name: "test", Batch: job.Batch{WorkDir: s.work, Umask: 0o022}}
 	l := &pb.Launch{
 		Attempt: &pb.Attempt{Job: id}, BootId: s.hello.BootId, JournalId: s.hello.JournalId, Batch: true,
-		Uid: s.uid, Gid: s.gid, User: "nobody", Info: &pb.JobInfo{Name: "test", ArrayTask: job.NoTask},
+		Uid: s.uid, Gid: s.gid, User: s.user, Info: &pb.JobInfo{Name: "test", ArrayTask: job.NoTask},
 		Script: &pb.BatchScript{ScriptHash: sum[:16], ScriptData: body, EnvironmentData: []byte("PATH=/usr/bin:/bin\x00MYVAR=x y")},
 		Nodes:  []*pb.AllocatedNode{{Name: "n1", Cpus: 1, Tasks: 1}}, Resources: &pb.NodeResources{Cpus: 1, MemoryMb: 200},
 		StartMs: time.Now().UnixMilli(),

@@ -71,8 +71,8 @@ func TestPrologEpilog_Order(t *testing.T) {
 	s.waitReleased(31)
 	reports := s.reportsFor(31)
 	want := []string{
-		fmt.Sprintf("prolog_slurmd:31:%s:%s::", "nobody", s.cfg.Name), "job",
-		fmt.Sprintf("epilog_slurmd:31:%s:%s::4:0", "nobody", s.cfg.Name),
+		fmt.Sprintf("prolog_slurmd:31:%s:%s::", s.user, s.cfg.Name), "job",
+		fmt.Sprintf("epilog_slurmd:31:%s:%s::4:0", s.user, s.cfg.Name),
 	}
 	got := slices.DeleteFunc(s.log(), func(l string) bool { return l == "late" }) // written only if the child won the race with the kill
 	if !slices.Equal(got, want) {

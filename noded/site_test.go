@@ -126,6 +126,16 @@ func TestReadiness_NodeWaitsForItsProlog(t *testing.T) {
 	s.waitUntilReady()
 }
 
+func TestLaunch_RejectsAUIDThatIsAnotherUsersHere(t *testing.T) {
+	t.Parallel()
+	s, d := newSiteNode(t)
+	d.SetUser(s.uid, "dave")
+	s.launch(1, "true")
+	if r := s.waitReleased(1); !r.Rejected || !strings.Contains(r.Detail, "which has dave for UID") {
+		t.Errorf("got %v, want a rejection", r)
+	}
+}
+
 func TestLaunch_FailedLookupRejectsOnlyThatJob(t *testing.T) {
 	t.Parallel()
 	s, d := newSiteNode(t)
@@ -139,7 +149,7 @@ func TestLaunch_FailedLookupRejectsOnlyThatJob(t *testing.T) {
 	}
 	d.Fail(nil)
 	d.expireCache()
-	d.SetUser(s.uid, "alice")
+	d.SetUser(s.uid, s.user)
 	s.launch(9, "true")
 	if r := s.waitReleased(9); !r.Ended || r.ExitCode != 0 {
 		t.Errorf("got %v, want success", r)
@@ -160,13 +170,13 @@ func TestLaunch_GivesTheCurrentGroups(t *testing.T) {
 		groups = append(groups, nss.Group{GID: 80000 + i})
 	}
 	afterNewgrp := func(l *pb.Launch, _ *job.Request) { l.Gid = 80000 }
-	d.SetUser(s.uid, "alice", groups...)
+	d.SetUser(s.uid, s.user, groups...)
 	s.launch(1, "id -G", stdout("member"), afterNewgrp)
 	s.waitReleased(1)
 	if got := strings.Fields(s.output("member")); len(got) != 201 || got[0] != "80000" {
 		t.Errorf("got the groups %v, want 80000 and 200 more", got)
 	}
-	d.SetUser(s.uid, "alice")
+	d.SetUser(s.uid, s.user)
 	d.expireCache()
 	s.launch(2, `echo "groups: $(id -G)."; until grep -q 'not a member' removed; do sleep 0.05; done`, stdout("removed"), afterNewgrp)
 	s.waitReleased(2)
@@ -201,7 +211,7 @@ func withLoginEnv(l *pb.Launch, r *job.Request) {
 func TestLoginEnv_ComesFromTheUsersShell(t *testing.T) {
 	t.Parallel()
 	s, d := newSiteNode(t)
-	d.SetUser(s.uid, "alice")
+	d.SetUser(s.uid, s.user)
 	writeFile(t, filepath.Join(d.home, ".bash_profile"), `
 		echo a greeting; sleep 600 &
 		module() { echo "loaded $1"; }; export -f module
@@ -211,7 +221,7 @@ lines' OWNER=$(id -u)`)
 	if r := s.waitReleased(1); !r.Ended {
 		t.Fatalf("got %v", r)
 	}
-	if got, want := s.output("o"), "loaded x\njob alice [] 1 two\nlines "+strconv.Itoa(int(s.uid))+"\n"; got != want {
+	if got, want := s.output("o"), "loaded x\njob "+s.user+" [] 1 two\nlines "+strconv.Itoa(int(s.uid))+"\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -219,7 +229,7 @@ lines' OWNER=$(id -u)`)
 func TestLoginEnv_FailureIsTheJobs(t *testing.T) {
 	t.Parallel()
 	s, d := newSiteNode(t)
-	d.SetUser(s.uid, "alice")
+	d.SetUser(s.uid, s.user)
 	for i, profile := range []string{"exit 0", "yes"} {
 		writeFile(t, filepath.Join(d.home, ".bash_profile"), profile)
 		s.launch(uint32(1+i), "true", withLoginEnv)
@@ -232,7 +242,7 @@ func TestLoginEnv_FailureIsTheJobs(t *testing.T) {
 func TestLoginEnv_HangEndsWithTheJob(t *testing.T) {
 	t.Parallel()
 	s, d := newSiteNode(t)
-	d.SetUser(s.uid, "alice")
+	d.SetUser(s.uid, s.user)
 	writeFile(t, filepath.Join(d.home, ".bash_profile"), "echo started >o; exec sleep 600")
 	s.launch(1, "true", withLoginEnv)
 	s.waitForOutput("o", "started")

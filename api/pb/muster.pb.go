@@ -3636,6 +3636,7 @@ type OutputRequest struct {
 	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`                                 // bytes
 	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`                                     // 0 only with is_roots_own
 	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`                                     // the node adds the user's other groups
+	User          string                 `protobuf:"bytes,6,opt,name=user" json:"user,omitempty"`                                    // the name of uid, which must be the same on the node
 	Search        []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"`                              // if set, the lines from offset on that contain this text are returned instead of data
 	Stat          [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, these files are described instead of reading path
 	IsRootsOwn    bool                   `protobuf:"varint,185,opt,name=is_roots_own,json=isRootsOwn" json:"is_roots_own,omitempty"` // root asks for the output of a job of its own
@@ -3706,6 +3707,13 @@ func (x *OutputRequest) GetGid() uint32 {
 		return x.Gid
 	}
 	return 0
+}
+
+func (x *OutputRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
 }
 
 func (x *OutputRequest) GetSearch() []byte {
@@ -8254,13 +8262,14 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\x12\x1a\n" +
-	"\bservices\x18\x03 \x03(\tR\bservices\"\xc6\x01\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\"\xda\x01\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12\x10\n" +
 	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
-	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
+	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x12\n" +
+	"\x04user\x18\x06 \x01(\tR\x04user\x12\x17\n" +
 	"\x06search\x18\xaa\x01 \x01(\fR\x06search\x12\x13\n" +
 	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\x12!\n" +
 	"\fis_roots_own\x18\xb9\x01 \x01(\bR\n" +

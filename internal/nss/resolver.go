@@ -100,6 +100,23 @@ func (r *Resolver) Account(ctx context.Context, uid uint32, wait time.Duration) 
 	return r.accounts.get(ctx, uid, wait)
 }
 
+// NamedAccount is like Account for a user whom another host has identified. It returns ErrUnknown unless this host has
+// the same UID for that name, because the UID may be somebody else's here.
+func (r *Resolver) NamedAccount(ctx context.Context, uid uint32, name string, wait time.Duration) (Account, error) {
+	account, err := r.Account(ctx, uid, wait)
+	if err != nil || account.Name == name {
+		return account, err
+	}
+	// Directories have aliases, such as names with and without a domain.
+	switch alias, err := r.userNames.get(ctx, name, wait); {
+	case err == nil && alias.UID == uid:
+		return account, nil
+	case err != nil && !errors.Is(err, ErrUnknown):
+		return Account{}, err
+	}
+	return Account{}, fmt.Errorf("user %s: %w, which has %s for UID %d", name, ErrUnknown, account.Name, uid)
+}
+
 // GroupLabel returns the name of a group for display, or its number if the lookup fails or takes ShortWait.
 func (r *Resolver) GroupLabel(ctx context.Context, gid uint32) string {
 	if g, err := r.groupNames.get(ctx, gid, ShortWait); err == nil {

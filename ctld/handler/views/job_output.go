@@ -112,6 +112,7 @@ func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.Outp
 	identity := readmodel.OutputIdentity(&o.request.Caller, o.latest().Owner)
 	request.Uid = identity.Uid
 	request.Gid = identity.Gid
+	request.User = identity.User
 	request.IsRootsOwn = identity.IsRootsOwn
 	request.Path = []byte(file.path)
 	chunk, err := readmodel.ReadOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)

@@ -35,9 +35,9 @@ func OutputPath(record *api.JobRecord, path func(*api.JobRecord, bool) string, e
 // the path, so root gets only the owner's rights.
 func OutputIdentity(caller *api.Caller, owner *job.Owner) *pb.OutputRequest {
 	if caller.UID != 0 {
-		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID}
+		return &pb.OutputRequest{Uid: caller.UID, Gid: caller.GID, User: caller.User}
 	}
-	return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID, IsRootsOwn: owner.UID == 0}
+	return &pb.OutputRequest{Uid: owner.UID, Gid: owner.GID, User: owner.User, IsRootsOwn: owner.UID == 0}
 }
 
 // ReadOnAnyNode reads a file on the node of a job that wrote it. If that fails, it tries other nodes,

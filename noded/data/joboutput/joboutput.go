@@ -113,7 +113,7 @@ func (r *Reader) runHelper(ctx context.Context, request *pb.OutputRequest) (*pb.
 	if err != nil {
 		return nil, err
 	}
-	account, err := r.names.Account(ctx, request.Uid, nss.ShortWait)
+	account, err := r.names.NamedAccount(ctx, request.Uid, request.User, nss.ShortWait)
 	if err != nil {
 		return nil, fmt.Errorf("read job output: %w", err)
 	}

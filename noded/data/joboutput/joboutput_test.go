@@ -2,6 +2,7 @@ package joboutput
 
 import (
 	"cmp"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -19,8 +20,16 @@ func TestRead_RefusesRoot(t *testing.T) {
 	}
 }
 
+func TestRead_RefusesAUIDThatIsAnotherUsersHere(t *testing.T) {
+	reader := NewReader(fakeHelper(t, "echo {}"), newNames(t))
+	chunk, err := reader.Read(t.Context(), &pb.OutputRequest{Uid: uint32(cmp.Or(os.Geteuid(), 1000)), User: "erin"})
+	if !errors.Is(err, nss.ErrUnknown) {
+		t.Errorf("got %v, %v; want an unknown user", chunk, err)
+	}
+}
+
 func TestRead_Bounds(t *testing.T) {
-	request := &pb.OutputRequest{Uid: uint32(cmp.Or(os.Geteuid(), 1000))}
+	request := &pb.OutputRequest{Uid: uint32(cmp.Or(os.Geteuid(), 1000)), User: "alice"}
 	for _, test := range []struct {
 		name    string
 		helper  string
@@ -53,11 +62,10 @@ func fakeHelper(t *testing.T, script string) string {
 	return path
 }
 
-// newNames returns a name service that knows the user of this process and UID 1000.
+// newNames returns a name service that knows alice: the user of this process or, for root, UID 1000.
 func newNames(t *testing.T) *nss.Resolver {
 	directory := new(nsstest.Directory)
-	directory.SetUser(uint32(os.Getuid()), "self")
-	directory.SetUser(1000, "alice")
+	directory.SetUser(uint32(cmp.Or(os.Geteuid(), 1000)), "alice")
 	names := nss.NewResolver(directory, time.Now)
 	t.Cleanup(names.Close)
 	return names

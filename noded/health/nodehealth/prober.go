@@ -112,7 +112,7 @@ func (p *Prober) Admit(ctx context.Context, l *pb.Launch, wait time.Duration) (n
 	if err := p.unready.Load(); err != nil && *err != nil {
 		return nss.Account{}, Rejection((*err).Error())
 	}
-	account, err := p.Names.Account(ctx, uid, wait)
+	account, err := p.Names.NamedAccount(ctx, uid, l.GetUser(), wait)
 	if err == nil || ctx.Err() != nil {
 		return account, ctx.Err()
 	}
