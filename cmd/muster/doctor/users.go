@@ -76,7 +76,8 @@ func judgeUsers(r *Report, names []string, local *api.HostReport, hosts []api.Ho
 					"Give each user the same UID and GID on all hosts, with a directory service or usermod and groupmod.")
 			case host != local && !host.IsController:
 				r.add(Warning, hostcheck.CheckUsers, host.Name, fmt.Sprintf("user %s is unknown here, so the user's jobs cannot run on this node", name),
-					fmt.Sprintf("If the user runs jobs, create the user with UID %d and GID %d, or connect the node to the directory service.", want.UID, want.GID))
+					fmt.Sprintf("If the user runs jobs, create the user with UID %d and GID %d, or connect the node to the directory service. "+
+						"If another user has that UID here, change one of the two: they can enter each other's jobs.", want.UID, want.GID))
 			}
 		}
 	}

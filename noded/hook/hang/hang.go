@@ -118,7 +118,7 @@ func (w *watcher) Attach(r hook.Runner) error {
 	cfg := progress.Config{
 		Timeout:        time.Duration(l.Progress.TimeoutS) * time.Second,
 		Generation:     l.Progress.Generation,
-		Helper:         p.helperArgs(l.Uid, l.Gid),
+		Helper:         p.helperArgs(l.Uid, l.Gid, l.User),
 		CountsOutput:   sign == job.ProgressOutput && l.Progress.TimeoutS != 0,
 		Socket:         w.socket,
 		CountsMessages: sign == job.ProgressNotify,
@@ -144,9 +144,9 @@ func (w *watcher) Attach(r hook.Runner) error {
 }
 
 // helperArgs returns a progress.Config.Helper. The launch has no groups yet when the watch starts.
-func (p *Provider) helperArgs(uid, gid uint32) func(context.Context) ([]string, error) {
+func (p *Provider) helperArgs(uid, gid uint32, user string) func(context.Context) ([]string, error) {
 	return func(ctx context.Context) ([]string, error) {
-		account, err := p.Names.Account(ctx, uid, nss.LongWait)
+		account, err := p.Names.NamedAccount(ctx, uid, user, nss.LongWait)
 		return shepherd.HelperArgs(p.Helper, filewatch.Command, uid, account.PrimaryGroup(gid), account.GIDs), err
 	}
 }

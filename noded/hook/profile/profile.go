@@ -184,7 +184,7 @@ func (w *writer) write(ctx context.Context) error {
 		return nil
 	}
 	l := w.attempt.Launch
-	account, err := w.provider.Names.Account(ctx, l.Uid, nss.LongWait)
+	account, err := w.provider.Names.NamedAccount(ctx, l.Uid, l.User, nss.LongWait)
 	if err != nil {
 		return err
 	}
