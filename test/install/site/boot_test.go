@@ -71,17 +71,11 @@ func jobsWaitForFailedMount(t *testing.T, s *site.Site) {
 	expectEachRanOnce(t, s, id)
 }
 
-const sharedProlog = site.SharedDir + "/prolog"
-
-func withSharedProlog() site.Config {
-	return site.Config{Nodes: 1, EditConfig: func(generated string) string {
-		return generated + fmt.Sprintf("\n[programs]\nprolog = %q\n", sharedProlog)
-	}}
-}
-
 func jobsWaitForStalledProlog(t *testing.T, s *site.Site) {
 	n1, c1 := s.Nodes[0], s.Controllers[0]
-	s.Login.MustRun(t, "root", "echo '#!/bin/sh' | install /dev/stdin "+sharedProlog)
+	const prolog = site.SharedDir + "/prolog"
+	s.Login.MustRun(t, "root", "echo '#!/bin/sh' | install /dev/stdin "+prolog)
+	c1.MustRun(t, "root", `printf '\n[programs]\nprolog = "`+prolog+`"\n' >>/etc/muster/cluster.toml; muster conf apply /etc/muster/cluster.toml`)
 	expect(t, s, "srun --quiet hostname", "n1")
 
 	must(t, n1.StallMount())

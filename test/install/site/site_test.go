@@ -33,7 +33,7 @@ func TestSite(t *testing.T) {
 		{"JobsWaitForLateMount", site.Config{Nodes: 1}, jobsWaitForLateMount},
 		{"JobsWaitForLateNofailMount", site.Config{Nodes: 1}, jobsWaitForLateNofailMount},
 		{"JobsWaitForFailedMount", site.Config{Nodes: 1}, jobsWaitForFailedMount},
-		{"JobsWaitForStalledProlog", withSharedProlog(), jobsWaitForStalledProlog},
+		{"JobsWaitForStalledProlog", site.Config{Nodes: 1}, jobsWaitForStalledProlog},
 		{"JobsWaitForLateNameService", site.Config{Nodes: 1}, jobsWaitForLateNameService},
 		{"JobsWaitForStoppedNameService", site.Config{Nodes: 1}, jobsWaitForStoppedNameService},
 		{"ShutdownRequeuesJobAndUnmounts", site.Config{Nodes: 1}, shutdownRequeuesJobAndUnmounts},
