@@ -90,6 +90,8 @@ type StepRequest struct {
 	// Previous is the layout of the interrupted step that this step resumes, in rank order, or empty. The
 	// step waits until the job has recovered, and keeps that layout as far as possible.
 	Previous []NodeTaskCount `wire:"121"`
+	// Interrupted is the ID of that step. It is valid only with Previous.
+	Interrupted job.StepID `wire:"123"`
 	// TasksFromEnv is set if Tasks came from the environment, which may predate a node failure.
 	TasksFromEnv bool `wire:"122"`
 }

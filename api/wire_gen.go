@@ -2253,6 +2253,7 @@ func (s *StepRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 120, &s.AutoResume)
 	wire.Slice(coder, 121, &s.Previous)
 	coder.Bool(122, &s.TasksFromEnv)
+	wire.Uint(coder, 123, &s.Interrupted)
 	coder.String(152, &s.Container)
 	wire.Struct(coder, 171, &s.Files)
 }

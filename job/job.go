@@ -453,6 +453,10 @@ type Step struct {
 	QueueKey uint64 `wire:"86"`
 	// AutoResume is set if srun launches the step again after a node failure.
 	AutoResume bool `wire:"120"`
+	// IsRestart is set if the step is such a launch, and Interrupted is then the step that it repeats. That step has no
+	// FailedNodes if its tasks had all exited before the node's failure was known.
+	IsRestart   bool   `wire:"121"`
+	Interrupted StepID `wire:"122"`
 	// TaskNodes holds the index in Nodes of each task's node. It is set only if the step has several nodes
 	// and each task has an output file of its own.
 	TaskNodes []uint32 `wire:"170"`

@@ -391,15 +391,20 @@ func (s *Step) HasOwnCause(first *Failure) bool {
 	return isOwnFailure || s.State == Timeout || s.UserCancelled
 }
 
-// WithoutRestartedStep is for a job whose steps are launched again after a node failure. It forgets a step that lost
-// a node before next started, because the job has recovered from that. p may be nil.
-func (p *Postmortem) WithoutRestartedStep(next *Step) *Postmortem {
-	if p == nil || p.Step == nil || p.Step.LostNode == "" || p.Step.ID == next.ID || next.Start < p.Step.End {
-		return p
+// WithoutStep forgets a step that srun has launched again after a node failure, because the job has recovered from
+// that. p may be nil.
+func (p *Postmortem) WithoutStep(id StepID) *Postmortem {
+	if p == nil {
+		return nil
 	}
 	rest := *p
-	rest.Step = p.Origin
 	rest.Origin = nil
+	switch {
+	case p.Step != nil && p.Step.ID == id:
+		rest.Step = p.Origin
+	case p.Origin == nil || p.Origin.ID != id:
+		return p
+	}
 	return &rest
 }
 

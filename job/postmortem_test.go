@@ -90,14 +90,12 @@ func TestFirstFailure_TellsExceptionsApart(t *testing.T) {
 	}
 }
 
-func TestPostmortem_ForgetsRestartedStep(t *testing.T) {
-	interrupted := &Postmortem{Step: &FailedStep{ID: 0, End: 20, LostNode: "n1"}}
-	again := &Step{ID: 1, State: Failed, Start: 25, End: 30, ExitCode: 3}
-	if got := interrupted.WithoutRestartedStep(again).WithStep(again, nil, failureOf(0, 30, false)); got.Step.ID != 1 || got.Origin != nil {
-		t.Errorf("got step %+v with origin %+v, want step 1 alone", got.Step, got.Origin)
-	}
-	if got := interrupted.WithoutRestartedStep(&Step{ID: 1, State: Failed, Start: 15}); got.Step == nil {
-		t.Error("a concurrent step hid the loss of the node")
+func TestPostmortem_ForgetsOnlyTheRestartedStep(t *testing.T) {
+	first, last := &FailedStep{ID: 0}, &FailedStep{ID: 1}
+	for id, want := range map[StepID]Postmortem{0: {Step: last}, 1: {Step: first}, 2: {Step: last, Origin: first}} {
+		if got := (&Postmortem{Step: last, Origin: first}).WithoutStep(id); *got != want {
+			t.Errorf("without step %d: got step %+v and origin %+v", id, got.Step, got.Origin)
+		}
 	}
 }
 

@@ -996,6 +996,8 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Int(coder, 88, &s.FailedAt)
 	wire.Pointer(coder, 89, &s.SucceededOn)
 	coder.Bool(120, &s.AutoResume)
+	coder.Bool(121, &s.IsRestart)
+	wire.Uint(coder, 122, &s.Interrupted)
 	coder.String(152, &s.Container)
 	wire.Ints(coder, 170, &s.TaskNodes)
 	wire.Struct(coder, 171, &s.Files)

@@ -31,8 +31,8 @@ func (r *jobRow) noteStepEnd(s *job.Step, alloc *job.Allocation, first *job.Fail
 	if isEnding && first == nil {
 		return
 	}
-	if r.NodeFailAction() == job.NodeFailRestartStep {
-		r.Attempt.Postmortem = r.Attempt.Postmortem.WithoutRestartedStep(s)
+	if s.IsRestart {
+		r.Attempt.Postmortem = r.Attempt.Postmortem.WithoutStep(s.Interrupted)
 	}
 	if r.NodeFailAction() == job.NodeFailContinue && s.HasOwnCause(first) { // it has outlived any failed node
 		survivor := *s

@@ -104,7 +104,9 @@ func TestPostmortem_ForgetsARestartedStep(t *testing.T) {
 	lost := h.job(id).Attempt.Postmortem.Step
 	wantEqual(t, "lost step", []any{lost.State, lost.LostNode, lost.Status}, []any{job.NodeFail, "n2", uint32(137)})
 	h.applyRecoveryEvent(id, "replace:n2>n3")
-	h.applyRecoveryEvent(id, "step:n3")
+	step = stepOn(h, "n3", 1)
+	step.IsRestart, step.Interrupted = true, 1
+	h.must(&StepCreate{Job: id, Step: step})
 	h.must(&StepEnd{Job: id, Step: 2, At: h.now})
 	if p := h.job(id).Attempt.Postmortem; p.Step.ID != 0 || !p.Step.IsFollowed || p.Origin != nil {
 		t.Errorf("got step %+v and origin %+v, want only step 0", p.Step, p.Origin)

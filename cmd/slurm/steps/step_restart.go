@@ -20,7 +20,8 @@ import (
 // restartState is the state that srun carries from an interrupted step to the step that resumes it.
 type restartState struct {
 	count    uint32              // number of interrupted steps
-	previous []api.NodeTaskCount // layout of the latest interrupted step
+	latest   job.StepID          // the latest of them
+	previous []api.NodeTaskCount // its layout
 	elapsed  time.Duration       // total run time of the interrupted steps
 	stdin    *sharedInput        // nil until a step reads srun's standard input
 }
@@ -67,6 +68,7 @@ func (s *stepRunner) shouldRestart(code int) bool {
 	}
 	restarts := &s.cmd.restarts
 	restarts.count++
+	restarts.latest = s.grant.Step
 	restarts.previous = nil
 	for _, n := range s.grant.Nodes {
 		restarts.previous = append(restarts.previous, api.NodeTaskCount{Node: n.Name, Tasks: uint32(len(n.Tasks))})
@@ -92,6 +94,7 @@ func (s *stepRunner) closeFiles() {
 // even with --immediate. The steps share one time limit.
 func (s *stepRunner) requestRestart(request *api.StepRequest) error {
 	restarts := &s.cmd.restarts
+	request.Interrupted = restarts.latest
 	request.Previous = restarts.previous
 	request.Immediate = false
 	if request.Limit != 0 && request.Limit != job.Unlimited {

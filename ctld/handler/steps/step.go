@@ -120,6 +120,8 @@ func proposeStep(ctx context.Context, core service.Core, r *service.Request, j *
 	cmd.Step.Holder = r.Caller.Boot()
 	cmd.Step.TRES = l.describeTRES(j)
 	cmd.Step.AutoResume = stepAction(j, l.req) == job.NodeFailRestartStep
+	cmd.Step.IsRestart = len(l.req.Previous) > 0
+	cmd.Step.Interrupted = l.req.Interrupted
 	if err := core.Snapshot().CheckStepSize(j, &cmd.Step); err != nil {
 		return state.Result{}, api.Invalid(err.Error())
 	}

@@ -3,6 +3,7 @@
 package recovery
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -97,5 +98,24 @@ func TestOwnBugFails(t *testing.T) {
 	l.write("train/crash", "")
 	if records := l.records("train"); !slices.Equal(records, []string{"FAILED"}) {
 		t.Errorf("the records are %v, want only FAILED", records)
+	}
+}
+
+// The job keeps a node whose fault has passed, so only srun's restart shows that the job has recovered from the first crash.
+func TestOwnBugAfterARestartIsTheOnlyCause(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 3, 1)
+	l.write("program", strings.Replace(program, "restarted=1", "exit 1", 1))
+	l.start("train", "--on-node-fail=restart-step")
+	id := l.run("squeue", "-h", "-o", "%i")
+	l.Fault("n2", "ib-down")
+	l.awaitCondition("n2", health.CheckIBDown)
+	l.Fault("n2", "clear")
+	poll.Until(t, "no probe finds the fault", func() bool { return l.Run(t.Context(), l.dir, "", "muster", "health", "clear", "n2").Code == 0 })
+	l.write("train/crash", "")
+	poll.Until(t, "the job ends", func() bool { return l.hasEnded("train") })
+	why := l.run("muster", "why", id)
+	if !regexp.MustCompile(`^Job \d+ failed: task \d of step 1 `).MatchString(why) || strings.Contains(why, "of step 0") {
+		t.Errorf("muster why does not blame the restarted step alone:\n%s", why)
 	}
 }
