@@ -285,12 +285,14 @@ func TestFiles_UndoAnyCommands(t *testing.T) {
 			rt.Fatal("applying the files again committed a change")
 		}
 	}
-	for range 2 { // enough for each command to succeed many times
-		rapid.Check(t, property)
-	}
-	for command, ok := range effective {
-		if !ok {
-			t.Errorf("%s never had an effect", command)
+	// A round may miss a command by chance, above all with -short, which makes it shorter.
+	const minRounds, maxRounds = 2, 30
+	untested := slices.Concat(sacctmgrCommands, scontrolCommands)
+	for round := 0; round < minRounds || len(untested) > 0; round++ {
+		if round == maxRounds {
+			t.Fatalf("these commands never had an effect: %q", untested)
 		}
+		rapid.Check(t, property)
+		untested = slices.DeleteFunc(untested, func(command string) bool { return effective[command] })
 	}
 }
