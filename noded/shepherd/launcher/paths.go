@@ -9,10 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A launch thread has the user's file system IDs but is still a thread of the shepherd: /proc/self
-// exposes the open files of all jobs, /proc/sys checks the effective UID, which is root's, and the
-// job's device restrictions do not apply. User-supplied paths must therefore be opened through the
-// functions in this file.
+// A launch thread has the user's effective IDs but is still a thread of the shepherd: /proc/self
+// exposes the open files of all jobs, and the job's device restrictions do not apply. User-supplied
+// paths must therefore be opened through the functions in this file.
 
 var (
 	errProc   = errors.New("files in /proc are not allowed; redirect inside the job's script instead")

@@ -1,7 +1,9 @@
 package launcher
 
 import (
+	"errors"
 	"fmt"
+	"math"
 	"os"
 	"unsafe"
 
@@ -11,9 +13,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// impersonate gives the calling thread the user's file identity: groups, file system IDs and
+// impersonate gives the calling thread the user's file identity: groups, effective IDs and
 // umask. It also clears all effective capabilities; with CAP_SYS_PTRACE, for example, the thread
 // could inspect other users' processes.
+//
+// File system IDs alone are not enough, because FUSE, cgroup v1 and /proc/sys look at the effective
+// UID. The real and saved IDs and the permitted capabilities stay root's, so that the user cannot
+// signal, trace or renice the thread.
 func (t *thread) impersonate(s *shepherd.Spec) error {
 	unix.Umask(int(s.Umask) & 0o777)
 	if !t.root {
@@ -28,14 +34,16 @@ func (t *thread) impersonate(s *shepherd.Spec) error {
 	if err := setGroups(s.Groups); err != nil {
 		return fmt.Errorf("set the groups of uid %d: %w", s.UID, err)
 	}
-	setFSIDs(int(s.UID), int(s.GID))
-	if uid, err := unix.SetfsuidRetUid(-1); err != nil || uid != int(s.UID) {
-		return fmt.Errorf("set file system uid to %d: thread still has uid %d", s.UID, uid)
+	if err := setEffectiveID(unix.SYS_SETRESGID, s.GID); err != nil {
+		return fmt.Errorf("set the effective gid to %d: %w", s.GID, err)
+	}
+	if err := setEffectiveID(unix.SYS_SETRESUID, s.UID); err != nil {
+		return fmt.Errorf("set the effective uid to %d: %w", s.UID, err)
 	}
 	return setCapabilities(s.UID == 0)
 }
 
-// regainRoot restores the thread's root file system IDs and its capabilities.
+// regainRoot restores the thread's root IDs and its capabilities.
 func (t *thread) regainRoot() {
 	if !t.root {
 		return
@@ -43,7 +51,9 @@ func (t *thread) regainRoot() {
 	if err := setCapabilities(true); err != nil {
 		panic(err) // cannot happen: they are in the permitted set
 	}
-	setFSIDs(0, 0)
+	if err := errors.Join(setEffectiveID(unix.SYS_SETRESUID, 0), setEffectiveID(unix.SYS_SETRESGID, 0)); err != nil {
+		panic(fmt.Sprintf("become root again: %v", err)) // cannot happen: the real UID is 0
+	}
 }
 
 // enterNamespace moves a thread that is impersonating the user into the job's mount namespace.
@@ -86,10 +96,17 @@ func (t *thread) resetIdentity() {
 	}
 }
 
-// setFSIDs sets the file system IDs of the calling thread only.
-func setFSIDs(uid, gid int) {
-	unix.Setfsgid(gid)
-	unix.Setfsuid(uid)
+// setEffectiveID sets an effective ID, and with it the file system ID, of the calling thread only.
+// call is SYS_SETRESUID or SYS_SETRESGID.
+func setEffectiveID(call uintptr, id uint32) error {
+	const unchanged = math.MaxUint32
+	if id == unchanged {
+		return unix.EINVAL
+	}
+	if _, _, errno := unix.RawSyscall(call, unchanged, uintptr(id), unchanged); errno != 0 {
+		return errno
+	}
+	return nil
 }
 
 // setGroups sets the supplementary groups of the calling thread only. syscall.Setgroups would

@@ -12,6 +12,8 @@ import (
 
 	"muster/noded/shepherd"
 
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
@@ -104,5 +106,48 @@ func TestLaunch_UserCannotSignalShepherd(t *testing.T) {
 	in.Close()
 	if line, err := out.ReadString('\n'); err != nil || line != "0\n" {
 		t.Errorf("permitted signals to the shepherd = %q (%v), want 0", line, err)
+	}
+}
+
+// A FUSE mount without allow_other is closed to other users by their process's IDs, whatever the modes of its files are.
+func TestLaunch_OpensNothingInRootsPrivateMount(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root to run jobs as another user")
+	}
+	c, _ := serve(t)
+	dir, err := os.MkdirTemp("", "private") // the parent of t.TempDir is closed to the user
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.Remove(dir)
+	backing := t.TempDir()
+	root, err := fs.NewLoopbackRoot(backing)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mount, err := fs.Mount(dir, root, &fs.Options{MountOptions: fuse.MountOptions{DirectMountStrict: true}})
+	if err != nil {
+		t.Skipf("needs FUSE: %v", err)
+	}
+	defer mount.Unmount()
+	s := newSpec("/", 1, "true")
+	s.UID = 65534
+	s.GID = 65534
+	s.Stdout = dir + "/planted"
+	c.Launch(s)
+	for {
+		e, err := c.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e.Exited != nil || e.Failed != nil && e.Failed.Fault != shepherd.FaultOutput {
+			t.Fatalf("got exit %+v and failure %+v, want a failure to open the output", e.Exited, e.Failed)
+		}
+		if e.Failed != nil {
+			break
+		}
+	}
+	if files, err := os.ReadDir(backing); err != nil || len(files) > 0 {
+		t.Errorf("the mount contains %v (%v), want nothing", files, err)
 	}
 }
