@@ -88,7 +88,7 @@ func hasOpenIncidentOn(j *job.Job, node string) bool {
 // openIncident records that a job has been interrupted, unless the node already has an open incident.
 func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 	isSimulation := m.changes != nil
-	if isSimulation || hasOpenIncidentOn(&r.Job, why.Node) {
+	if isSimulation || hasOpenIncidentOn(&r.Job, why.Node) || m.reopenIncident(r, why.Node) {
 		return
 	}
 	// From now on, steps and progress belong to the new incident.
@@ -101,6 +101,23 @@ func (m *Machine) openIncident(r *jobRow, why job.Interruption) {
 		return
 	}
 	log.Current = append(log.Current, m.newIncident(r, log, why))
+}
+
+// reopenIncident opens the incident of a node that has left the attempt again, and reports whether there is one. The
+// job had seemed to recover, as when a replacement arrives before the step that lost the node has ended. It is one fault.
+func (m *Machine) reopenIncident(r *jobRow, node string) bool {
+	if node == "" || r.Alloc == nil || shareIndexByName(r.Alloc, node) >= 0 {
+		return false
+	}
+	isOnNode := func(i job.Incident) bool { return i.Attempt == r.Attempt.Number && i.Names(node) }
+	reopened := m.updateIncidents(r, isOnNode, func(i *job.Incident) {
+		i.Outcome = job.OutcomeRecovering
+		i.FencedAt, i.ResumedAt, i.StepAt = 0, 0, 0
+	})
+	for k := range reopened {
+		m.emitIncidentEvent(event.JobInterrupted, &r.Job, &reopened[k])
+	}
+	return len(reopened) > 0
 }
 
 // newIncident returns the job's next incident, counts it in the job's log and emits its event.

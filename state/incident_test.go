@@ -75,6 +75,10 @@ func TestIncident_Outcomes(t *testing.T) {
 		restartJob(q)
 		q.Size.MinNodes = 2
 	}
+	continueOnce := func(q *job.Request) {
+		q.Recovery.OnNodeFail = job.NodeFailContinue
+		q.Recovery.MaxRestarts = new(uint32(1))
+	}
 	rigid := func(q *job.Request) {
 		restartJob(q)
 		q.Size.MinNodes = 3
@@ -102,6 +106,15 @@ func TestIncident_Outcomes(t *testing.T) {
 		{"restart-job", restartJob, "broken:n2 stops:n1,n2,n3 replace:n2>n4", "health_check n2>n4 restarted_job fenced resumed"},
 		{"restart-step", onNodeFail(job.NodeFailRestartStep), "expires:n2 replace:n2>n4", "not_responding n2>n4 restarted_step fenced resumed"},
 		{"continue", onNodeFail(job.NodeFailContinue), "expires:n2 replace:n2>n4", "not_responding n2>n4 continued fenced resumed"},
+		{
+			"restart after the replacement", onNodeFail(job.NodeFailContinue),
+			"step:n2 expires:n2 replace:n2>n4 step-fails script-fails:n1 stops:n1,n4,n3 minute replace",
+			"not_responding n2>n4 restarted_job fenced resumed",
+		},
+		{
+			"failure after the replacement", continueOnce,
+			"step:n2 expires:n2 replace:n2>n4 step-fails script-fails:n1 stops:n4,n3", "not_responding n2>n4 failed fenced",
+		},
 		{"own spare", withSpare, "broken:n2 stops:n1,n2,n3 replace:n2>n3", "health_check n2>n3(spare) restarted_job fenced resumed"},
 		{"unused spare lost", withSpare, "broken:n3 stops:n3", ""},
 		{"broken and then silent", restartJob, "broken:n2 stops:n1,n3 expires:n2", "health_check n2 recovering fenced"},
