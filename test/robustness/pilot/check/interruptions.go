@@ -118,7 +118,7 @@ func (c *judge) causes(s stop) []cause {
 	add(c.isRetried(s), "REQUEUED", "crash")
 	add(c.failedAfterFreeze(s), "REQUEUED", "freeze")
 	add(s.job.Checkpoints && s.isNearLimit(s.when.To, WarningTime) && s.launch.noted(Warned), "REQUEUED")
-	add(s.job.Checkpoints && s.isNearLimit(s.when.To, 0) && c.couldNotBeWarned(s), "REQUEUED")
+	add(s.job.Checkpoints && s.isNearLimit(later(s.when.To, s.To), 0) && c.couldNotBeWarned(s), "REQUEUED") // a frozen program leaves no trace
 	add(s.state() == "PREEMPTED" && c.wasEvicted(s), "PREEMPTED")
 	add(s.state() == "RESIZING" && c.wasResized(s), "RESIZING")
 	return causes

@@ -269,6 +269,10 @@ func TestViolations(t *testing.T) {
 		{"one rank killed", func(r *Run) { r.process("spared", 0).Last = at(352) }, []Symptom{NeedlessKill}},
 		{"paused", func(r *Run) { r.process("train", 0).Pauses = []Span{{at(40), at(50)}} }, []Symptom{NeedlessPause}},
 		{"frozen from the warning to the limit", func(r *Run) { requeueUnwarned(r, true, 640) }, nil},
+		{"last seen at the freeze, long before the limit", func(r *Run) {
+			requeueUnwarned(r, true, 630)
+			r.process("endless", 0).Last = at(640)
+		}, nil},
 		{"frozen only after the warning was due", func(r *Run) { requeueUnwarned(r, true, 658) }, []Symptom{NeedlessKill}},
 		{"not warned in an outage without a lease", func(r *Run) { requeueUnwarned(r, false, 640) }, []Symptom{NeedlessKill}},
 		{"paused by a failover", func(r *Run) { r.process("endless", 0).Pauses = []Span{{at(621), at(630)}} }, []Symptom{NeedlessPause}},
