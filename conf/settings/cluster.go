@@ -149,7 +149,7 @@ type Retention struct {
 
 // Mail configures the mail that jobs request with --mail-type.
 type Mail struct {
-	Program string `wire:"1" toml:"policy.mail_prog" type:"path" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with empty standard input (MailProg). Mail is disabled if empty."`
+	Program string `wire:"1" toml:"policy.mail_prog" type:"path" default:"/bin/mail" doc:"Program that the leader uses to send mail, run as PROGRAM -s SUBJECT USER with the body, if any, on standard input (MailProg). Mail is disabled if empty."`
 	Domain  string `wire:"2" toml:"policy.mail_domain" type:"domain" doc:"Domain appended to the user name, as NAME@DOMAIN, when a job has no --mail-user (MailDomain)."`
 }
 
