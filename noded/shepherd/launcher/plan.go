@@ -97,6 +97,13 @@ const (
 // sigaction mirrors the kernel's struct sigaction. The zero value is the default action.
 type sigaction struct{ handler, flags, restorer, mask uint64 }
 
+// Flags of a sigaction.
+const (
+	saRestorer = 0x04000000
+	saOnStack  = 0x08000000
+	saRestart  = 0x10000000
+)
+
 // build adds all calls for cmd. nofileLimit is the soft RLIMIT_NOFILE unless cmd has its own.
 func (p *childPlan) build(cmd *command, nofileLimit uint64) error {
 	s := cmd.spec
@@ -124,9 +131,7 @@ func (p *childPlan) build(cmd *command, nofileLimit uint64) error {
 	for _, l := range s.Limits {
 		p.addLimit(l)
 	}
-	// exec would keep the signals that are ignored or blocked, for example by nohup.
-	p.addForRange(unix.SYS_RT_SIGACTION, 1, lastSignal, pin(p, new(sigaction)), 0, sigsetBytes)
-	p.add(purpose{text: "unblock signals"}, unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, pin(p, new(uint64)), 0, sigsetBytes)
+	p.addSignals()
 	p.add(purpose{text: "read the resource usage"}, unix.SYS_GETRUSAGE, unix.RUSAGE_SELF, pin(p, &p.usage))
 
 	env := append(envp(s), &pidEntry[0], nil)
@@ -236,12 +241,30 @@ func (p *childPlan) addCredentials(s *shepherd.Spec) {
 	p.add(why, unix.SYS_SETGROUPS, uintptr(len(s.Groups)), pin(p, unsafe.SliceData(s.Groups)))
 	p.add(why, unix.SYS_SETGID, uintptr(s.GID))
 	p.add(why, unix.SYS_SETUID, uintptr(s.UID))
-	if s.UID != 0 {
-		// The user can now signal the child, which still has the shepherd's memory. fs.suid_dumpable may
-		// allow a core dump of that, which before Linux 5.16 also kills the shepherd.
-		p.add(why, unix.SYS_PRCTL, unix.PR_SET_DUMPABLE, 0)
-	}
 	p.add(purpose{}, unix.SYS_KEYCTL, unix.KEYCTL_LINK, uintptr(user), uintptr(session)).ignore = anyErrno // as keyring.LinkUser does
+}
+
+// coreSignals are the signals whose default action is a core dump (signal(7)).
+var coreSignals = []unix.Signal{
+	unix.SIGQUIT, unix.SIGILL, unix.SIGTRAP, unix.SIGABRT, unix.SIGBUS,
+	unix.SIGFPE, unix.SIGSEGV, unix.SIGXCPU, unix.SIGXFSZ, unix.SIGSYS,
+}
+
+// addSignals gives the program the default signal actions and an empty mask. exec would keep the signals
+// that are ignored or blocked, for example by nohup.
+//
+// Until the exec, which its user can delay at will, the child has the shepherd's memory. A core dump would
+// reveal other users' environments, and before Linux 5.16 also kill the shepherd. PR_SET_DUMPABLE cannot
+// prevent that, because every other launch resets the flag to fs.suid_dumpable. So the child catches
+// coreSignals, and the exec restores their default action.
+func (p *childPlan) addSignals() {
+	p.addForRange(unix.SYS_RT_SIGACTION, 1, lastSignal, pin(p, new(sigaction)), 0, sigsetBytes)
+	// The goroutine's stack may have no room for a signal frame. amd64 requires a restorer, even if it is never called.
+	exit := pin(p, &sigaction{handler: exitHandler(), flags: saOnStack | saRestorer, mask: ^uint64(0)})
+	for _, signal := range coreSignals {
+		p.add(purpose{text: "prevent core dumps"}, unix.SYS_RT_SIGACTION, uintptr(signal), exit, 0, sigsetBytes)
+	}
+	p.add(purpose{text: "unblock signals"}, unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK, pin(p, new(uint64)), 0, sigsetBytes)
 }
 
 // addBanner writes text to stderr, with the child's PID in place of shepherd.PIDPlaceholder.

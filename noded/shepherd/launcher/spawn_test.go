@@ -197,23 +197,50 @@ func TestSpawn_RunsOnlyTextWithTheShell(t *testing.T) {
 	})
 }
 
-// A user can stop a child before its exec. Here a banner that overfills a pipe holds it there.
+// holdBeforeExec launches s with a banner that overfills a pipe. The child goes on once the banner has been read.
+func holdBeforeExec(t *testing.T, c *shepherd.Client, s *shepherd.Spec) (pid int, banner io.Reader) {
+	t.Helper()
+	s.Stdout = filepath.Join(s.Dir, fmt.Sprint("fifo", s.Key.Job))
+	s.Banner = shepherd.PIDPlaceholder + strings.Repeat(" ", 32*os.Getpagesize())
+	must(t, unix.Mkfifo(s.Stdout, 0o600))
+	c.Launch(s)
+	fifo, err := os.Open(s.Stdout)
+	must(t, err)
+	t.Cleanup(func() { fifo.Close() })
+	_, err = fmt.Fscan(fifo, &pid)
+	must(t, err)
+	return pid, fifo
+}
+
+// Death by one of these signals would dump the shepherd's memory, where fs.suid_dumpable allows that.
+func TestSpawn_ChildDumpsNoCoreBeforeItsExec(t *testing.T) {
+	withBothForks(t, func(t *testing.T, c *shepherd.Client, dir string) {
+		for _, name := range strings.Fields("ABRT BUS FPE ILL QUIT SEGV SYS TRAP XCPU XFSZ") {
+			number := unix.SignalNum("SIG" + name)
+			id := uint32(number)
+			pid, banner := holdBeforeExec(t, c, newSpec(dir, id, "true"))
+			must(t, unix.Kill(pid, number))
+			_, err := io.Copy(io.Discard, banner)
+			must(t, err)
+			if e := waitExit(t, c, id); e.Signal != 0 || e.Status != 128+uint32(number) {
+				t.Errorf("SIG%s: got signal %d and status %d, want only status %d", name, e.Signal, e.Status, 128+number)
+			}
+		}
+		c.Launch(newSpec(dir, 100, "ulimit -c 0; kill -ABRT $$"))
+		if e := waitExit(t, c, 100); e.Signal != uint32(unix.SIGABRT) {
+			t.Errorf("after the exec: got signal %d and status %d, want SIGABRT", e.Signal, e.Status)
+		}
+	})
+}
+
+// A user can stop a child before its exec.
 func TestSpawn_StoppedChildBlocksOnlyItsJob(t *testing.T) {
 	withBothForks(t, func(t *testing.T, c *shepherd.Client, dir string) {
 		otherR, otherW, err := os.Pipe()
 		must(t, err)
 		defer otherR.Close()
 		s := newSpec(dir, 2, "true")
-		s.Stdout = dir + "/fifo"
-		s.Banner = shepherd.PIDPlaceholder + strings.Repeat(" ", 32*os.Getpagesize())
-		must(t, unix.Mkfifo(s.Stdout, 0o600))
-		c.Launch(s)
-		banner, err := os.Open(s.Stdout)
-		must(t, err)
-		defer banner.Close()
-		var pid int
-		_, err = fmt.Fscan(banner, &pid)
-		must(t, err)
+		pid, _ := holdBeforeExec(t, c, s)
 		must(t, unix.Kill(pid, unix.SIGSTOP))
 
 		runtime.GC()

@@ -184,7 +184,6 @@ const interruptSignal = unix.Signal(40)
 // installs its handlers with SA_RESTART, which would resume the call.
 func enableInterrupts() error {
 	signal.Notify(make(chan os.Signal, 1), interruptSignal)
-	const saRestart = 0x10000000
 	var action sigaction
 	_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(interruptSignal), 0, uintptr(unsafe.Pointer(&action)), sigsetBytes, 0, 0)
 	if errno == 0 {

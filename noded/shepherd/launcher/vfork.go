@@ -57,6 +57,10 @@ func (p *childPlan) clone(h *handle) syscall.Errno {
 // or a negated errno. The child calls runChild on the unused part of the goroutine's stack.
 func vfork(trap, a1, a2, a3 uintptr, p *childPlan) int64
 
+// exitHandler returns the address of a signal handler for the child. It exits with 128 plus the signal's
+// number, which is how shells report a fatal signal.
+func exitHandler() uint64
+
 // runChild makes the calls of p until execve succeeds or one fails. It shares the shepherd's memory
 // but is unknown to the Go runtime, so it must not allocate, store a pointer, panic or grow the stack.
 //

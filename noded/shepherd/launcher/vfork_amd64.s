@@ -21,3 +21,16 @@ child:
 	MOVQ	AX, 0(SP)
 	CALL	·runChild(SB)
 	UNDEF
+
+// func exitHandler() uint64
+TEXT ·exitHandler(SB),NOSPLIT,$0-8
+	LEAQ	exitOnSignal<>(SB), AX
+	MOVQ	AX, ret+0(FP)
+	RET
+
+// The kernel passes the signal's number in DI.
+TEXT exitOnSignal<>(SB),NOSPLIT|NOFRAME,$0
+	ADDQ	$128, DI
+	MOVQ	$60, AX // SYS_exit
+	SYSCALL
+	UNDEF

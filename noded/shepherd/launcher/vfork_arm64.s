@@ -20,3 +20,16 @@ child:
 	MOVD	R0, 8(RSP)
 	CALL	·runChild(SB)
 	UNDEF
+
+// func exitHandler() uint64
+TEXT ·exitHandler(SB),NOSPLIT,$0-8
+	MOVD	$exitOnSignal<>(SB), R0
+	MOVD	R0, ret+0(FP)
+	RET
+
+// The kernel passes the signal's number in R0.
+TEXT exitOnSignal<>(SB),NOSPLIT|NOFRAME,$0
+	ADD	$128, R0
+	MOVD	$93, R8 // SYS_exit
+	SVC
+	UNDEF
