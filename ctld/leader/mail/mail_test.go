@@ -19,6 +19,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/state"
+	"muster/test/framework/executable"
 )
 
 // fakeCore is a state machine that applies commands immediately.
@@ -321,5 +322,20 @@ func TestRunProgram(t *testing.T) {
 	m.To = "-oops"
 	if err := runProgram(context.Background(), m); err == nil {
 		t.Error("an address that looks like an option was passed to the program")
+	}
+}
+
+func TestRunProgram_PassesNoCommandInTheBody(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "mail")
+	if err := executable.Write(script, []byte("#!/bin/sh\ncat >\"$0.body\"\n")); err != nil {
+		t.Fatal(err)
+	}
+	m := &Message{Program: script, To: "anna", Env: []string{"PATH=/usr/bin:/bin"}, Body: "~! id\nsee ~/out\n~r /etc/passwd\n"}
+	if err := runProgram(t.Context(), m); err != nil {
+		t.Fatal(err)
+	}
+	const want = " ~! id\nsee ~/out\n ~r /etc/passwd\n"
+	if got, err := os.ReadFile(script + ".body"); err != nil || string(got) != want {
+		t.Errorf("the program received %q (%v), want %q", got, err, want)
 	}
 }

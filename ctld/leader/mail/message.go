@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -57,6 +58,10 @@ func compose(c *settings.Cluster, e *job.MailEvent) *Message {
 	return m
 }
 
+// tildeEscape matches the start of a line that mail(1) takes for a command. GNU Mailutils before 3.13 obeys it even
+// without a terminal (CVE-2021-32749), and a body quotes text that the job's owner has chosen.
+var tildeEscape = regexp.MustCompile(`(?m)^~`)
+
 // runProgram runs the mail program for m and waits for it. If ctx is canceled, it kills the
 // program's whole process group.
 func runProgram(ctx context.Context, m *Message) error {
@@ -67,7 +72,7 @@ func runProgram(ctx context.Context, m *Message) error {
 		cmd.Env = m.Env
 		cmd.Dir = "/"
 		if m.Body != "" {
-			cmd.Stdin = strings.NewReader(m.Body)
+			cmd.Stdin = strings.NewReader(tildeEscape.ReplaceAllString(m.Body, " ~"))
 		}
 	})
 	if err != nil && ctx.Err() != nil {
