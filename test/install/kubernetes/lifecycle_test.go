@@ -210,6 +210,7 @@ func upgradeAndRollBack(s *site) {
 	revision := s.run("helm history muster | awk '/deployed/ { print $1 }'")
 	s.run("ctr --namespace k8s.io images tag registry.example.org/muster:0.1.0 registry.example.org/muster:next")
 	s.run(s.upgrade(`--set image.tag=next --set config.timers.node_timeout=7m ` +
+		`--set users.backup.uid=2002 --set "users.backup.sshKeys={$(cat key.pub)}" ` + // the image has an account of this name
 		`--set users.bob.uid=2001 --set users.bob.admin=true --set "users.bob.sshKeys={$(cat key.pub)}"`))
 	s.run(alice("scontrol show config | grep 'SlurmdTimeout *= 420'"))
 
@@ -223,10 +224,13 @@ func upgradeAndRollBack(s *site) {
 	s.await(as("bob", "true"))
 	s.expect(as("bob", "srun -w muster-cpu-1 id -un"), "bob")
 	s.run(as("bob", "scontrol update nodename=muster-cpu-1 comment=administered"))
+	s.expect(as("backup", "id -u"), "2002")
 
 	s.run("helm rollback muster " + revision)
 	s.run(alice("scontrol show config | grep 'SlurmdTimeout *= 300'"))
 	s.awaitControllers()
+	s.await("kubectl exec muster-login-0 -- id -u backup | grep -x 34")
+	s.expectFailure(as("backup", "true"), "Permission denied (publickey)")
 	s.expect(pods, before)
 	check()
 }
