@@ -345,11 +345,13 @@ func (l *lab) run(host, user, script string) cluster.Output {
 	}
 	cmd := exec.CommandContext(ctx, "nsenter", append(args, "bash", "-e", "-c", script)...)
 	cmd.Env = []string{"PATH=" + l.bin + ":/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + l.home, "USER=" + user}
-	cmd.WaitDelay = time.Second
+	cmd.WaitDelay = time.Minute // output that this process has not read by then is lost, so allow for a loaded host
 	var stdout, stderr strings.Builder
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
-	cmd.Run() // the exit code tells
+	if err := cmd.Run(); errors.Is(err, exec.ErrWaitDelay) { // the exit code tells of other errors
+		l.t.Errorf("%s: the output may be incomplete: %v", script, err)
+	}
 	return cluster.Output{Stdout: stdout.String(), Stderr: stderr.String(), Code: cmd.ProcessState.ExitCode()}
 }
 
