@@ -24,10 +24,10 @@ protect_homes() {
 
 # update_users fails if any part did, but does the others.
 update_users() {
-	local status=0 key volume name uid gid home
+	local status=0 file volume name uid gid home
 	# This comes first, because the name of a removed user may return as an account of the image.
-	for key in /etc/ssh/keys/*; do
-		[ -e "$chart/keys.${key##*/}" ] || rm -f "$key" || status=1
+	for file in /etc/ssh/keys/*; do
+		[ -e "$chart/keys.${file##*/}" ] || rm -f "$file" || status=1
 	done
 	merge_accounts group && merge_accounts passwd || status=1
 	[ "$role" = login ] || return $status
