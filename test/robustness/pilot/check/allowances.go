@@ -28,6 +28,7 @@ const (
 	stallRecovery = 30 * time.Second   // after a stall, in which no job counts as hung
 	reconnectTime = 10 * time.Second   // after its restart, in which a node daemon enforces no time limit
 	freezeDoubt   = time.Minute        // after a freeze, in which a failure is put down to it
+	silenceDoubt  = 30 * time.Second   // after a node's silence, in which the failure of a step on several nodes is put down to it
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
 )
 

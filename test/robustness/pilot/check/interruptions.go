@@ -44,6 +44,12 @@ func (s stop) failedByItself() bool {
 	return s.launch.noted(Aborted) || s.isHung(s.launch) || s.launch.noted(Finished) && s.job.State != "COMPLETED"
 }
 
+// failedWithSilence reports whether a program on several nodes has failed while e cut one of them off, or just after. Muster
+// cannot tell that from a failure for the lost connections; see docs/internals/steps.md.
+func (s stop) failedWithSilence(e *Event) bool {
+	return e.Silences && len(s.nodes()) > 1 && s.failedByItself() && e.widen(0, silenceDoubt).overlaps(s.when)
+}
+
 // mayAnswerWarning reports whether the program left for a warning, or ended in a way that Muster must put down to one.
 func (s stop) mayAnswerWarning() bool {
 	return s.launch.noted(Warned) || s.job.Checkpoints && s.failedByItself() || s.finishedUnheeding()
@@ -138,6 +144,8 @@ func (c *judge) disturbances(s stop) []cause {
 		isSuspect := (e.Suspect || e.Effect == Kills) && s.failedByItself() && e.From.Before(s.when.To)
 		if isCurrent && e.kills(s.job) || isSuspect {
 			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, e.Causes})
+		} else if s.failedWithSilence(e) {
+			causes = append(causes, cause{[]string{"NODE_FAIL"}, e, []string{"not_responding"}})
 		}
 		wasIgnored := s.finishedUnheeding() && e.overlaps(s.launch.Span)
 		if (isCurrent || wasIgnored) && e.Effect >= Warns && s.mayAnswerWarning() {

@@ -141,6 +141,17 @@ func crashAfterOutage(r *Run, from float64) {
 	r.incident("retried").Cause = "freeze"
 }
 
+// failAfterOutage adds a buggy job that fails at a given second, and is requeued for a network outage from 705 to 715.
+func failAfterOutage(r *Run, second float64, nodes ...string) {
+	r.Events = append(r.Events, Event{Name: "network-outage", Delays: true, Silences: true, Causes: []string{"not_responding"},
+		Span: Span{at(705), at(715)}, Undone: at(714)})
+	j := r.submit("doomed", 700, noGPU)
+	j.State, j.Components[0].Nodes = "FAILED", len(nodes)
+	r.ran("doomed", 0, 700, second, "NODE_FAIL", Finished, nodes...)
+	r.ran("doomed", 0, second+1, second+5, "FAILED", Finished, nodes...)
+	r.blame("doomed", 709, "not_responding", last(nodes))
+}
+
 // timeOutReplica lets a further replica run into its time limit at a given time.
 func timeOutReplica(r *Run, second float64) {
 	stopControllers(r)
@@ -281,6 +292,9 @@ func TestViolations(t *testing.T) {
 		{"freeze recorded", func(r *Run) { blameFreeze(r, true, 1) }, nil},
 		{"freeze recorded twice", func(r *Run) { blameFreeze(r, true, 2) }, []Symptom{WrongIncident}},
 		{"freeze recorded without a lease", func(r *Run) { blameFreeze(r, false, 1) }, []Symptom{WrongIncident}},
+		{"failure put down to a silence", func(r *Run) { failAfterOutage(r, 716, "n2", "n3") }, nil},
+		{"failure put down to a silence long before", func(r *Run) { failAfterOutage(r, 750, "n2", "n3") }, []Symptom{RanAgain, WrongIncident}},
+		{"failure put down to the silence of its only node", func(r *Run) { failAfterOutage(r, 716, "n3") }, []Symptom{RanAgain, WrongIncident}},
 		{"crash put down to a freeze", func(r *Run) { crashAfterOutage(r, 502) }, nil},
 		{"crash put down to a freeze before the job", func(r *Run) { crashAfterOutage(r, 480) }, []Symptom{MissingIncident, WrongIncident}},
 		{"replica times out in an outage", func(r *Run) { timeOutReplica(r, 640) }, nil},
