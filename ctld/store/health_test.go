@@ -59,8 +59,9 @@ type simulatedCluster struct {
 	all       []simulatedReplica
 }
 
+// simulate runs a test on a new cluster. Such tests are not parallel: each store allocates its log's reserve, so four
+// clusters would fill a small tmpfs, and a leader whose disk is full hands over.
 func simulate(t *testing.T, size int, test func(*testing.T, *simulatedCluster)) {
-	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &simulatedCluster{t: t, net: simnet.New()}
 		var members []Member
