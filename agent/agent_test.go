@@ -29,9 +29,28 @@ import (
 	"muster/job"
 )
 
+// idleController serves only the subscription that every agent opens by itself. An agent takes the end of that stream
+// for a failure of the controller, and routes the test's requests elsewhere.
+type idleController struct {
+	pb.UnimplementedControllerServer
+}
+
+func (idleController) Revocations(_ *pb.RevocationsRequest, s grpc.ServerStreamingServer[pb.RevocationsReply]) error {
+	for {
+		if err := s.Send(&pb.RevocationsReply{}); err != nil {
+			return err
+		}
+		select {
+		case <-s.Context().Done():
+			return nil
+		case <-time.After(api.LongPollKeepalive):
+		}
+	}
+}
+
 // fakeController answers requests with a function supplied by the test.
 type fakeController struct {
-	pb.UnimplementedControllerServer
+	idleController
 	addr   string
 	answer func(call *api.Call, caller *api.Caller, s grpc.ServerStreamingServer[pb.CallReply]) *api.End
 	server *grpc.Server

@@ -14,7 +14,7 @@ import (
 // muxController answers the requests on a multiplexed stream together, once batchSize have
 // arrived. If batchSize is 0, it closes each stream after the first request.
 type muxController struct {
-	pb.UnimplementedControllerServer
+	idleController
 	batchSize int
 	streams   int
 }
