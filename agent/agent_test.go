@@ -448,20 +448,23 @@ func TestUserTable_LimitsSteps(t *testing.T) {
 	}
 }
 
+// Most of the steps are between two requests. The keepalives of thousands in flight are too much for a busy host.
 func TestAgent_StepsLeaveRoomForCommands(t *testing.T) {
+	const inFlight = maxUserConnections
 	s := newTestCluster(t)
-	begun := make(chan struct{})
+	var holdsRequests atomic.Bool
 	c := s.startController("", func(call *api.Call, _ *api.Caller, r grpc.ServerStreamingServer[pb.CallReply]) *api.End {
-		if call.Method == api.MethodStep.Name {
-			begun <- struct{}{}
-			for retry.Wait(r.Context(), api.LongPollKeepalive/2) { // as a real controller does
-				r.Send(&pb.CallReply{})
-			}
+		if call.Method != api.MethodStep.Name {
+			return endAt(1)
 		}
-		return endAt(1)
+		for holdsRequests.Load() && r.Send(&pb.CallReply{}) == nil {
+			retry.Wait(r.Context(), api.LongPollKeepalive/2)
+		}
+		return &api.End{Err: api.Reject(api.ErrState, api.CodeNodesBusy)}
 	})
 	s.startAgent(c.addr)
 	for i := range maxStepConnections {
+		holdsRequests.Store(i >= maxStepConnections-inFlight)
 		raw, err := net.Dial("unix", s.path)
 		if err != nil {
 			t.Fatal(err)
@@ -470,10 +473,16 @@ func TestAgent_StepsLeaveRoomForCommands(t *testing.T) {
 		if err := api.WriteFrame(raw, api.FrameCall, wire.Encode(nil, &api.Call{Method: api.MethodStep.Name})); err != nil {
 			t.Fatal(err)
 		}
-		select {
-		case <-begun:
-		case <-time.After(time.Minute):
-			t.Fatalf("step %d has not reached the controller", i)
+		kind, payload, err := api.ReadFrame(bufio.NewReader(raw), nil)
+		if err != nil {
+			t.Fatalf("no response to step %d: %v", i, err)
+		}
+		if kind == api.FrameKeepalive {
+			continue
+		}
+		var end api.End
+		if err := wire.Decode(payload, &end); err != nil || end.Err == nil || end.Err.Errno != api.CodeNodesBusy {
+			t.Fatalf("step %d: got %+v and error %v, want it to wait", i, end, err)
 		}
 	}
 	if _, err := s.client().Do(&api.Call{Method: api.MethodJobs.Name}, nil); err != nil {
