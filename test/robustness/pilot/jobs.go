@@ -67,6 +67,8 @@ type entry struct {
 	// Programs.
 	state func(c combination) string // in which the job must end; nil means COMPLETED
 	cause string                     // a regular expression for the explanation of another state
+	// stepOptions go to the srun that starts the program, if the job's script has one.
+	stepOptions string
 }
 
 var forms = []*entry{
@@ -162,11 +164,12 @@ var programs = []*entry{
 	{name: "exceeds-gpu-memory", cause: `^Job \S+ failed[:,] (?s:.*) ran out of GPU memory`,
 		state:  func(combination) string { return "FAILED" },
 		script: `finish() { note finished; echo 'torch.OutOfMemoryError: CUDA out of memory.' >&2; exit 1; }`},
-	{name: "exceeds-memory", options: "--mem=100M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
+	{name: "exceeds-memory", options: "--mem=200M", refuses: allMemory, cause: `^Job \S+ .* exceeded (the|its) memory limit`,
+		stepOptions: "--mem=100M", // at the job's limit, the kernel sometimes kills the script's srun too
 		expect: func(j *check.Job) {
 			j.ExceedsMemory = true
 			for i := range j.Components {
-				j.Components[i].PerNode.MemoryMB = 100
+				j.Components[i].PerNode.MemoryMB = 200
 			}
 		},
 		state: func(c combination) string { return either(c.has(hasSteps), "FAILED", "OUT_OF_MEMORY") }, // a script outlives its step

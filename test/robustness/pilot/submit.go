@@ -191,7 +191,11 @@ func (j *job) options(omit ...int) string {
 }
 
 func (j *job) script() string {
-	return j.combination[form].launch + " bash $dir/programs/" + j.plan.Name + ` \$SLURM_RESTART_COUNT`
+	launch := j.combination[form].launch
+	if options := j.combination[program].stepOptions; options != "" && j.combination.has(hasSteps) {
+		launch += " " + options
+	}
+	return launch + " bash $dir/programs/" + j.plan.Name + ` \$SLURM_RESTART_COUNT`
 }
 
 func (j *job) output() string { return "--open-mode=append --output=" + j.plan.Name + ".out" }
