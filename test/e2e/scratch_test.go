@@ -23,7 +23,9 @@ func scratchConfig(t *testing.T, dir string) []byte {
 // testPrivateDirs checks that the steps of a job share a /var/tmp that is invisible outside the
 // job.
 func testPrivateDirs(s *session) {
-	l := s.outputLines(s.submitAsUser("", "-n1", "-o", "tmp.out", "--wrap", `ls /var/tmp | wc -l; srun --overlap sh -c "echo step > /var/tmp/muster-mine"; cat /var/tmp/muster-mine`), "tmp.out")
+	kept, _, _ := strings.Cut(strings.TrimPrefix(s.Bin, "/var/tmp/"), "/") // Muster's programs stay visible if they are there
+	script := fmt.Sprintf(`ls --ignore=%q /var/tmp | wc -l; srun --overlap sh -c "echo step > /var/tmp/muster-mine"; cat /var/tmp/muster-mine`, kept)
+	l := s.outputLines(s.submitAsUser("", "-n1", "-o", "tmp.out", "--wrap", script), "tmp.out")
 	if len(l) != 2 || l[0] != "0" || l[1] != "step" {
 		s.t.Errorf("got %q, want an initially empty /var/tmp and then the step's file", l)
 	}
