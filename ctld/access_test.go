@@ -18,10 +18,10 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/auth/httpauth"
-	"muster/ctld/handler/service"
+	"muster/ctld/http/httpauth"
 	"muster/ctld/http/httprpc"
 	"muster/ctld/http/web"
+	"muster/ctld/service"
 	"muster/internal/version"
 	"muster/internal/wire"
 )

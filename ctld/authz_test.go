@@ -8,7 +8,7 @@ import (
 	"muster/api/identity"
 	"muster/api/viewrpc"
 	"muster/ctld/auth/authz"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"muster/api"
 	"muster/ctld/auth/join"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/service"
 	"muster/ctld/store/backup"
 	"muster/internal/faults"
 	"muster/job"

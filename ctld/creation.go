@@ -11,7 +11,7 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/handler/admin"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 )
 

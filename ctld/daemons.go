@@ -14,9 +14,9 @@ import (
 	"muster/agent/hostcheck"
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/job"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/test/framework/ports"
 )

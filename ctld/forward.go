@@ -14,7 +14,7 @@ import (
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/ctld/auth/authz"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 )
 

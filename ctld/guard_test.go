@@ -11,8 +11,8 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodeconn"
+	"muster/ctld/service"
 	"muster/internal/panics"
 )
 

@@ -10,9 +10,9 @@ import (
 	"muster/api"
 	"muster/api/pages"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
 	"muster/ctld/read/loadhistory"
+	"muster/ctld/service"
 )
 
 // Aggregates implements service.Core.

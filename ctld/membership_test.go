@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Invalid membership changes are rejected with an error that gives the reason.

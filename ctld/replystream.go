@@ -7,7 +7,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/api/rpc"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/internal/wire"
 )
 

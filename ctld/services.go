@@ -5,10 +5,10 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/replicas"
 	"muster/ctld/leader/task"
 	"muster/ctld/leader/watchdog"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // startBlockedReads starts every read handler with a client that never accepts data. It returns

@@ -11,7 +11,7 @@ export MUSTER_ENTRY_LOGS="$dir/logs"
 mkdir "$MUSTER_ENTRY_LOGS"
 
 # Handlers and leader tasks build the commands that a real cluster applies.
-"$GO" test -vet=off -count=1 -short -skip '^(TestRecordedLogs|TestDeterminism)' ./state ./ctld/handler/... ./ctld/leader/...
+"$GO" test -vet=off -count=1 -short -skip '^(TestRecordedLogs|TestDeterminism)' ./state ./ctld/service ./ctld/handler/... ./ctld/leader/...
 "$GO" test -vet=off -count=1 -run '^TestRecordedLogs' -coverprofile "$dir/cover" ./state
 awk -v min="$min_percent" '
 	NR > 1 && !/_gen\.go:/ { all += $2; if ($3 > 0) covered += $2 }

@@ -18,11 +18,11 @@ func (l loadedImporter) Import(path string) (*types.Package, error) { return l[p
 
 func TestRPCWithWrongTypesDoesNotCompile(t *testing.T) {
 	importer := loadedImporter{}
-	for _, p := range load(t, packages.NeedName|packages.NeedTypes, "context", "./api", "./ctld/http/httprpc", "./ctld/handler/service") {
+	for _, p := range load(t, packages.NeedName|packages.NeedTypes, "context", "./api", "./ctld/http/httprpc", "./ctld/service") {
 		importer[p.PkgPath] = p.Types
 	}
 	const prelude = `package p
-import ("context"; "muster/api"; "muster/ctld/http/httprpc"; "muster/ctld/handler/service")
+import ("context"; "muster/api"; "muster/ctld/http/httprpc"; "muster/ctld/service")
 var _ *httprpc.Client
 func cancel(context.Context, service.Core, *service.Request, *api.CancelRequest) (*api.CancelReply, error)
 var _ = `

@@ -14,7 +14,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/ctld"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/internal/gctune"
 	"muster/internal/logbuf"
 	"muster/internal/luaproc"

@@ -18,10 +18,10 @@ import (
 	"muster/ctld/handler/reliability"
 	"muster/ctld/handler/reservations"
 	"muster/ctld/handler/routes"
-	"muster/ctld/handler/service"
 	"muster/ctld/handler/services"
 	"muster/ctld/handler/steps"
 	"muster/ctld/handler/views"
+	"muster/ctld/service"
 )
 
 // Methods returns new handlers for all RPCs that a controller serves.

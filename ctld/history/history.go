@@ -20,7 +20,7 @@ import (
 	"muster/accounting"
 	"muster/accounting/ledger"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/internal/diskspace"
 	"muster/internal/retry"

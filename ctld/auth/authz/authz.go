@@ -21,7 +21,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
 	"muster/internal/english"

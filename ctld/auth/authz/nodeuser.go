@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/nss"
 	"muster/state"
 )

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/nss"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/nss"
 	"muster/job"
 )

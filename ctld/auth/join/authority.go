@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/api/identity"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

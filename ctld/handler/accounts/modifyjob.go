@@ -10,7 +10,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"

@@ -4,7 +4,7 @@ package admin
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

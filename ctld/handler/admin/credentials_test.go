@@ -10,7 +10,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"

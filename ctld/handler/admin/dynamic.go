@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/state"
 )
 

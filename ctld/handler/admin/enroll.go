@@ -12,7 +12,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/state"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/test/framework/handlertest"
 )
 

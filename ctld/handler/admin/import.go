@@ -9,8 +9,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -11,7 +11,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/internal/wire"
 	"muster/job"

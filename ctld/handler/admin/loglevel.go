@@ -7,8 +7,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/slurm"
 )

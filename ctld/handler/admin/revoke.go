@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/nss"

@@ -10,7 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
 	"muster/internal/version"

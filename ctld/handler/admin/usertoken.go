@@ -12,7 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -13,7 +13,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/sched/view"
 )

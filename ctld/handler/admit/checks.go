@@ -11,7 +11,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/setof"
 	"muster/job"

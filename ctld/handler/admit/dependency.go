@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
 	"muster/state"

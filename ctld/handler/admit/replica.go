@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state"

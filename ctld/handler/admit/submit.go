@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"

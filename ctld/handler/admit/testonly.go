@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/field"

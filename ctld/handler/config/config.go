@@ -16,7 +16,7 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/slurm/opt"

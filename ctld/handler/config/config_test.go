@@ -10,7 +10,7 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/handler/admit"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/service"
 	"muster/event"
 	"muster/job"
 	"muster/state"

@@ -3,7 +3,7 @@ package gantt
 import (
 	"slices"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/state"
 )
 

@@ -16,7 +16,7 @@ import (
 	"muster/api"
 	"muster/api/convert"
 	"muster/api/pages"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

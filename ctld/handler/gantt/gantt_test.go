@@ -12,7 +12,7 @@ import (
 	"muster/api/pages"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/reservations"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"

@@ -9,7 +9,7 @@ import (
 	"muster/accounting"
 	"muster/api/convert"
 	"muster/api/pages"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"

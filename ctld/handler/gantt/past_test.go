@@ -15,7 +15,7 @@ import (
 	"muster/api"
 	"muster/api/convert"
 	"muster/api/pages"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

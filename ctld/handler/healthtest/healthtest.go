@@ -11,8 +11,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/testjob"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/partition"

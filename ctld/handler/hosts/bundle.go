@@ -5,8 +5,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 )
 
 // recordBundle serves muster doctor --bundle, for operators and for root on the node itself.

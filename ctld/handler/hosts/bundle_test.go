@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/test/framework/handlertest"
 )
 

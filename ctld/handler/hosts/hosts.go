@@ -10,9 +10,9 @@ import (
 
 	"muster/agent/hostcheck"
 	"muster/api"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/partition"
 	"muster/state"

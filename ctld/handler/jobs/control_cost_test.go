@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/state"
 	"muster/test/framework/handlertest"

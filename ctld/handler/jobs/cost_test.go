@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"

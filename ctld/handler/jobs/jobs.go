@@ -4,7 +4,7 @@ package jobs
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Methods returns the RPCs that control jobs or wait for them.

@@ -10,10 +10,10 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/job"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/state"
 )

@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/state"
 )

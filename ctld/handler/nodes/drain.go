@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"

@@ -4,7 +4,7 @@ package nodes
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Methods returns the RPCs that change nodes and partitions.

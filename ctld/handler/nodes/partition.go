@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"

@@ -9,7 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/slurm"

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/internal/taskset"
 	"muster/job"

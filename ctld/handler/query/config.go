@@ -11,8 +11,8 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/partition"

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/partition"
 )

@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/nss"
 	"muster/job"
 	"muster/slurm"

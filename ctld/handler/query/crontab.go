@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // getCrontab handles crontab.show, which returns the caller's crontab.

@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/internal/hostlist"
 	"muster/internal/setof"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // maxLogNodes is the maximum number of nodes queried for the log lines of one job.

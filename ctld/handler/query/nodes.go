@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/setof"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 )
 
 // listNodeSteps returns the steps running on a node, as reported by its daemon.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/state"

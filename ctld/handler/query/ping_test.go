@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/test/framework/handlertest"
 )
 

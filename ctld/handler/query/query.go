@@ -8,8 +8,8 @@ package query
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 )
 
 // Methods returns the read-only RPCs. Any controller serves them from its own snapshot, except

@@ -9,8 +9,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/slurm"

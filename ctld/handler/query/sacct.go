@@ -10,8 +10,8 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/setof"
 	"muster/internal/wire"
 	"muster/job"

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/setof"
 	"muster/job"
 )

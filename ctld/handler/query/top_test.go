@@ -8,8 +8,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/internal/bitset"
 	"muster/internal/wire"

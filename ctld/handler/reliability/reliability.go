@@ -8,7 +8,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/state"

@@ -10,7 +10,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/partition"

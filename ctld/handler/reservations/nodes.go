@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/reservation"
+	"muster/ctld/service"
 )
 
 // signedListSeparator matches the comma before a signed part of a list such as Nodes=+n1,-n[2,4].

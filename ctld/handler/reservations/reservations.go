@@ -4,7 +4,7 @@ package reservations
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Methods returns the RPC that creates, updates and deletes reservations.

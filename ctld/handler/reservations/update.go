@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/reservation"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm"

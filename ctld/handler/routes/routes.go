@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 )
 

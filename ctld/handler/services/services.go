@@ -12,8 +12,8 @@ import (
 
 	"muster/api"
 	"muster/ctld/handler/admit"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/job"
 	"muster/state"

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/diskspace"
 	"muster/job"
 	"muster/state"

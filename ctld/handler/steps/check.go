@@ -9,7 +9,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"muster/api"
-	"muster/ctld/handler/flowcontrol"
-	"muster/ctld/handler/service"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/internal/retry"
 	"muster/job"

@@ -8,7 +8,7 @@ package steps
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Methods returns the RPCs that create, update, diagnose and end steps.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

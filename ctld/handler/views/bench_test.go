@@ -8,7 +8,7 @@ import (
 	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 	"muster/test/bench/schedbench"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/accounting"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/timezone"
 	"muster/job"
 )

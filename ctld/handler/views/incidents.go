@@ -15,7 +15,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
 	"muster/ctld/handler/reliability"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/slurm"

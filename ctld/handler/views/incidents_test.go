@@ -9,7 +9,7 @@ import (
 	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/job"
 	"muster/state"

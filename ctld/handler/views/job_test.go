@@ -18,7 +18,7 @@ import (
 	"muster/api/viewrpc"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"

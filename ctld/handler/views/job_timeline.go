@@ -11,8 +11,8 @@ import (
 	"muster/api"
 	"muster/api/convert"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 )

@@ -8,8 +8,8 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
 	"muster/api/why"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
 )

@@ -13,8 +13,8 @@ import (
 	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/readmodel"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"muster/accounting"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

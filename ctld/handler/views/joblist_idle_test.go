@@ -6,7 +6,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/state"

@@ -7,7 +7,7 @@ import (
 
 	"muster/api"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // jobRank is a job's place in a sort order. No two jobs have the same rank.

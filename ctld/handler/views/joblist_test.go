@@ -17,7 +17,7 @@ import (
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/sched"
 	"muster/state"

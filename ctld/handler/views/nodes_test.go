@@ -16,7 +16,7 @@ import (
 	"muster/api/viewrpc"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/health"
 	"muster/internal/wire"
 	"muster/job"

@@ -10,7 +10,7 @@ import (
 	"muster/api/eventformat"
 	"muster/api/pages"
 	"muster/ctld/handler/events"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/event"
 	"muster/health"
 	"muster/state"

@@ -8,7 +8,7 @@ import (
 	"muster/api/pages"
 	"muster/api/viewrpc"
 	"muster/ctld/handler/gantt"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/partition"
 )
 

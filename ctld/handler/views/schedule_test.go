@@ -5,7 +5,7 @@ import (
 
 	"muster/api"
 	"muster/api/pages"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/test/framework/handlertest"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

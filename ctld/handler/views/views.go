@@ -8,7 +8,7 @@ import (
 
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 // Methods returns the RPCs of this package.

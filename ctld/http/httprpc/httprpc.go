@@ -15,7 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/internal/retry"
 	"muster/internal/version"
 	"muster/internal/wire"

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 )
 
 func TestDo_ChargesLargeCallsBeforeSendingThem(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	v1 "muster/api/v1"
 )
 
-// describeSignIn adds the operations that packages ctld/auth/httpauth and ctld/http/web serve to the description.
+// describeSignIn adds the operations that packages ctld/http/httpauth and ctld/http/web serve to the description.
 func describeSignIn(spec huma.API) {
 	content := func(document reflect.Type) map[string]*huma.MediaType {
 		return map[string]*huma.MediaType{"application/json": {Schema: spec.OpenAPI().Components.Schemas.Schema(document, true, "")}}

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/http/httprpc"
 
 	"github.com/danielgtaylor/huma/v2"

@@ -8,8 +8,8 @@ import (
 	"net/http"
 
 	"muster/api"
-	"muster/ctld/auth/httpauth"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
+	"muster/ctld/http/httpauth"
 	"muster/ctld/http/httprpc"
 	"muster/internal/httpserver"
 )

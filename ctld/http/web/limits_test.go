@@ -15,7 +15,7 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/internal/clock"
 	"muster/internal/httpserver"
 )

@@ -14,8 +14,8 @@ import (
 	"strings"
 
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/metrics"
+	"muster/ctld/service"
 	"muster/state"
 )
 

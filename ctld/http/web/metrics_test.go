@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 func TestControllerTargets(t *testing.T) {

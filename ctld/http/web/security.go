@@ -9,9 +9,9 @@ import (
 	"github.com/klauspost/compress/gzhttp"
 
 	"muster/api"
-	"muster/ctld/auth/httpauth"
-	"muster/ctld/handler/service"
+	"muster/ctld/http/httpauth"
 	"muster/ctld/http/rest"
+	"muster/ctld/service"
 	"muster/internal/httpserver"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"muster/api/pb"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodeconn"
+	"muster/ctld/service"
 	"muster/internal/bitset"
 	"muster/internal/clock"
 	"muster/internal/panics"

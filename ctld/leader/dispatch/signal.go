@@ -11,8 +11,8 @@ import (
 
 	"muster/api"
 	"muster/api/pb"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/internal/setof"
 	"muster/job"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

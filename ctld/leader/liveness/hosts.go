@@ -9,8 +9,8 @@ import (
 
 	"muster/api"
 	"muster/api/identity"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
 	"muster/state"

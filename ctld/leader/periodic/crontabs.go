@@ -3,7 +3,7 @@ package periodic
 import (
 	"log/slog"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -11,8 +11,8 @@ import (
 	"context"
 	"time"
 
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

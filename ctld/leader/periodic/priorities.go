@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/sched/priority"
 	"muster/state"

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/internal/bitset"
 	"muster/internal/panics"
 	"muster/job"

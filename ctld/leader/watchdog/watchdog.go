@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"muster/ctld/handler/service"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/event"
 	"muster/internal/clock"
 	"muster/job"

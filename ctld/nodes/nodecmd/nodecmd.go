@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"muster/api/pb"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 )
 
 // Sender carries commands to the node daemons.

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"muster/ctld/handler/service"
 	"muster/ctld/read/diagnoses"
+	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/sched/explain"

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
 	"muster/ctld/read/diagnoses"
+	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/partition"

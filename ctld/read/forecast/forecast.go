@@ -7,7 +7,7 @@ import (
 	"context"
 	"time"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/clock"
 	"muster/job"
 	"muster/sched"

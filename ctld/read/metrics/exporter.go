@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/history"
+	"muster/ctld/service"
 	"muster/ctld/store"
 )
 

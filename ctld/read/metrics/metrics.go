@@ -20,7 +20,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/api/viewrpc"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"

@@ -7,7 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/panics"
 	"muster/job"
 	"muster/sched"

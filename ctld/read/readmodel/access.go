@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"slices"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

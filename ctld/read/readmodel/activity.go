@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
 	"muster/ctld/nodes/nodecmd"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"

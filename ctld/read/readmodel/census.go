@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/hostlist"

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/state"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/health"
 	"muster/job"

@@ -2,7 +2,7 @@ package readmodel
 
 import (
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"

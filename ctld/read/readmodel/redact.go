@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
 	"muster/state"

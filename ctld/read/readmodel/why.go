@@ -8,7 +8,7 @@ import (
 
 	"muster/api"
 	"muster/api/why"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/sched/explain"

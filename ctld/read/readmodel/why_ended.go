@@ -10,7 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/why"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )

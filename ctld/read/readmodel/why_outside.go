@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
 	"muster/partition/placement"

@@ -13,7 +13,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/conf"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
 )

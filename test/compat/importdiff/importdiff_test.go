@@ -14,7 +14,7 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/handler/query"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/slurm"
 	"muster/slurm/format"

@@ -21,7 +21,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/handler"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/job"
 )

@@ -17,7 +17,7 @@ import (
 	"muster/api/pb"
 	"muster/conf"
 	"muster/conf/settings"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/health"
 	"muster/internal/bitset"

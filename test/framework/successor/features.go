@@ -91,7 +91,7 @@ import (
 	"muster/api"
 	"muster/api/pb"
 	"muster/ctld/nodes/nodecmd"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/state"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"muster/api"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/panics"
 )
 

@@ -21,7 +21,7 @@ import (
 	"muster/cmd/slurm/control"
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/submit"
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 	"muster/internal/wire"
 	"muster/slurm"
 )

@@ -19,7 +19,7 @@ import (
 	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/pages"
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/health"
 	"muster/job"

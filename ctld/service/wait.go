@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"muster/ctld/handler/flowcontrol"
+	"muster/ctld/flowcontrol"
 )
 
 // Await blocks until ready is closed, and for at least minDelay. It returns the error of ctx if that ends

@@ -14,8 +14,8 @@ import (
 	"muster/api"
 	"muster/api/pages"
 	v1 "muster/api/v1"
-	"muster/ctld/handler/service"
 	"muster/ctld/http/httprpc"
+	"muster/ctld/service"
 	"muster/internal/httpserver"
 	"muster/state"
 )

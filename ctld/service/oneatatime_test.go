@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"muster/ctld/handler/service"
+	"muster/ctld/service"
 )
 
 func TestOneAtATime_WaitsForEarlierCall(t *testing.T) {
