@@ -4,7 +4,7 @@ package version
 import "fmt"
 
 // Number is the version of all programs and packages. The Makefile reads it from this line.
-const Number = "0.1.0"
+const Number = "0.2.0"
 
 // Cluster is a cluster version. It selects the formats that the members of a cluster may write, and the behavior of
 // the state machine. It rises only with muster upgrade finalize.
@@ -13,9 +13,10 @@ type Cluster uint32
 // The cluster versions that this build supports. Add a line here for each:
 //
 //	1  release 0.1.0
+//	2  release 0.2.0
 const (
 	Oldest Cluster = 1
-	Newest Cluster = 1
+	Newest Cluster = 2
 )
 
 // Range formats a range of cluster versions, as in "1" or "1 to 2".

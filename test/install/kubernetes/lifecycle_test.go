@@ -208,7 +208,7 @@ func upgradeAndRollBack(s *site) {
 	check := s.startJob("muster-cpu-0")
 	before := s.run(pods)
 	revision := s.run("helm history muster | awk '/deployed/ { print $1 }'")
-	s.run("ctr --namespace k8s.io images tag registry.example.org/muster:0.1.0 registry.example.org/muster:next")
+	s.run("ctr --namespace k8s.io images tag registry.example.org/muster:0.2.0 registry.example.org/muster:next")
 	s.run(s.upgrade(`--set image.tag=next --set config.timers.node_timeout=7m ` +
 		`--set users.backup.uid=2002 --set "users.backup.sshKeys={$(cat key.pub)}" ` + // the image has an account of this name
 		`--set users.bob.uid=2001 --set users.bob.admin=true --set "users.bob.sshKeys={$(cat key.pub)}"`))

@@ -23,7 +23,7 @@ const patience = 3 * time.Minute
 
 // laptopSetup gives the administrator a key, the chart and the guide's image. A changed host key fails every login.
 const laptopSetup = `ln -s %s/packaging .
-ctr --namespace k8s.io images tag %s registry.example.org/muster:0.1.0
+ctr --namespace k8s.io images tag %s registry.example.org/muster:0.2.0
 ssh-keygen -q -t ed25519 -N '' -C '' -f key
 sed -i "s|ssh-ed25519 AAAA\.\.\.|$(cat key.pub)|" values.yaml
 printf '%%s\n' "IdentityFile $PWD/key" "UserKnownHostsFile $PWD/known_hosts" 'HostKeyAlias muster' \
