@@ -167,8 +167,7 @@ help:
 
 # The commands also run inside containers, which may have any C library or none.
 build-static:
-	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-user-helper
-	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/muster-cmds ./cmd/slurm
+	CGO_ENABLED=0 $(GO) build -tags '$(TAGS)' -ldflags '$(LDFLAGS)' -o $(BIN)/ ./cmd/muster ./cmd/musterd ./cmd/muster-shepherd ./cmd/muster-user-helper ./cmd/muster-cmds
 	@for c in $(COMMANDS); do ln -sfn muster-cmds $(BIN)/$$c; done
 	@ln -sfn muster-user-helper $(BIN)/enroot
 
@@ -387,7 +386,7 @@ $(MKDOCS_ENV)/bin/mkdocs:
 generate:
 	$(GO) generate ./internal/wire
 	$(GO) run ./ctld/http/rest/openapi > api/v1/openapi.json
-	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/slurm ./state
+	MUSTER_GENERATE=1 $(GO) test -count=1 -run '^(TestReference|TestCompatibility|TestOutcomes)$$' ./conf ./health ./job/lifecycle ./cmd/muster-cmds ./state
 	@if git diff --quiet HEAD -- api/pb/muster.proto 2>/dev/null; then :; elif command -v protoc >/dev/null; then \
 		protoc --go_out=. --go_opt=paths=source_relative --go-grpc_out=. --go-grpc_opt=paths=source_relative api/pb/muster.proto; \
 	else echo "protoc is not installed: api/pb was not regenerated"; fi

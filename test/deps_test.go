@@ -65,7 +65,7 @@ func importRules() []importRule {
 		{"cmd/muster-shepherd noded/shepherd/launcher", "noded/shepherd noded/shepherd/launcher noded/steps/pmi noded/steps/x11proxy noded/data/joboutput/fileread noded/telemetry/progress/filewatch",
 			"the shepherd outlives noded, runs as root and must stay small"},
 
-		{"cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
+		{"cmd/muster-cmds cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... agent/hostcheck ctld/store/restore ctld/handler/accounts noded/host/cgroup slurm/...", "the admin tool runs the daemons as separate programs"},
 		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon health noded/health/selftest noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
@@ -244,9 +244,9 @@ func TestImports_DetectsViolations(t *testing.T) {
 		{"ctld/http/rest", "muster/state", false},
 		{"ctld/service", "muster/ctld/handler/query", false},
 		{"ctld/auth/authz", "muster/ctld/http/httprpc", false},
-		{"cmd/slurm", "google.golang.org/grpc", false},
-		{"cmd/slurm", "muster/conf", false},
-		{"cmd/slurm", "muster/slurm/format", true},
+		{"cmd/muster-cmds", "google.golang.org/grpc", false},
+		{"cmd/muster-cmds", "muster/conf", false},
+		{"cmd/muster-cmds", "muster/slurm/format", true},
 		{"noded", "encoding/gob", false},
 		{"stray", "muster/job", false},
 		{"job", "github.com/unknown/thing", false},
@@ -290,13 +290,13 @@ func TestDaemonDoesNotLinkTheLauncher(t *testing.T) {
 
 // The commands must not link packages with slow initialization, even indirectly.
 func TestCommandsAvoidHeavyImports(t *testing.T) {
-	pkgs := load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/slurm")
+	pkgs := load(t, packages.NeedName|packages.NeedImports|packages.NeedDeps, "./cmd/muster-cmds")
 	seen := 0
 	packages.Visit(pkgs, func(p *packages.Package) bool {
 		seen++
 		for _, heavy := range []string{"google.golang.org/...", "net/http/...", "github.com/...", "crypto/tls/...", "time/tzdata"} {
 			if within(heavy, p.PkgPath) {
-				t.Errorf("cmd/slurm depends on %s", p.PkgPath)
+				t.Errorf("muster-cmds depends on %s", p.PkgPath)
 			}
 		}
 		return true

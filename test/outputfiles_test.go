@@ -11,7 +11,7 @@ import (
 
 func TestCommandsWriteThroughSharedpath(t *testing.T) {
 	direct := regexp.MustCompile(`\bos\.(Create\(|WriteFile\(|O_CREATE)`)
-	for _, root := range []string{"../cmd/slurm", "../cmd/muster"} {
+	for _, root := range []string{"../cmd/muster-cmds", "../cmd/slurm", "../cmd/muster"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 			if path == "../cmd/muster/dev" { // it writes only in a directory that it has checked
 				return fs.SkipDir

@@ -24,5 +24,5 @@
 //  3. Put checks that involve other options in validate.go or validate_gres.go.
 //  4. If jobs should see the option in a SLURM_* variable, add that in package env.
 //  5. Update the option count in TestOptionTable and regenerate the compatibility page; see
-//     TestCompatibility in cmd/slurm.
+//     TestCompatibility in cmd/muster-cmds.
 package opt

@@ -407,9 +407,9 @@ func TestCompatibility(t *testing.T) {
 	}
 	all := surfaces()
 	const slurmAPI = "../../slurm"
-	commands := readSources(t, "cli", "submit", "steps", "listing", "accounts", "control",
+	commands := readSources(t, "../slurm/cli", "../slurm/submit", "../slurm/steps", "../slurm/listing", "../slurm/accounts", "../slurm/control",
 		"../../api", slurmAPI, slurmAPI+"/opt", slurmAPI+"/env")
-	jobs := readSources(t, "submit", "steps", slurmAPI, slurmAPI+"/opt", slurmAPI+"/env",
+	jobs := readSources(t, "../slurm/submit", "../slurm/steps", slurmAPI, slurmAPI+"/opt", slurmAPI+"/env",
 		"../../noded", "../../noded/steps", "../../noded/shepherd")
 	for _, s := range all {
 		s.addVariables(t, commands)
