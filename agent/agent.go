@@ -43,6 +43,8 @@ type Config struct {
 	// ReportsDir, if set, keeps the ends of steps and allocations that the controllers do not have yet across restarts.
 	// It may be on a tmpfs, because the controllers end the steps and allocations of a host that has rebooted.
 	ReportsDir string
+	// GrantsDir, if set, keeps the fingerprints of the running steps' grants across restarts. It may be on a tmpfs too.
+	GrantsDir string
 	// ControllersFile, if set, keeps the addresses that the cluster announces across restarts.
 	ControllersFile string
 	// AddressesFile, if set, keeps the IP addresses of the controllers' names across restarts.

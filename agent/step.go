@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"muster/api"
-	"muster/api/identity"
 	"muster/api/pb"
 	"muster/api/rpc"
 	"muster/internal/coalesce"
@@ -33,6 +31,7 @@ type stepRun struct {
 	start      []byte // encoded api.StepStart, without Resume
 	resumed    bool   // the client has reconnected to a running step
 	grant      *api.Grant
+	grantName  string // see api.StepReply.Fingerprint
 	scope      stepScope
 	ctx        context.Context
 	cancel     context.CancelFunc // cancels ctx
@@ -73,6 +72,7 @@ func (c *conn) runStep(ctx context.Context, payload []byte) error {
 	c.running.Store(true)
 	defer c.running.Store(false)
 	defer c.agent.trackStepClient(c.caller.PID)()
+	defer c.recordGrant(r)()
 	// If the agent stops, give in-flight events time to reach the client.
 	relayCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -134,9 +134,8 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 	if err == nil {
 		_, err = wire.DecodeRequest(call.Body, &start) // encoding it again would drop the options of a newer srun
 	}
-	// The agent runs as root and must connect only to nodes that a controller named.
-	if err == nil && (len(c.grant) == 0 || !bytes.Equal(c.grant, start.Grant)) {
-		err = c.agent.config.Identity.Verify(start.Grant, start.Signature, start.Certificate, identity.Controller)
+	if err == nil {
+		err = c.verifyGrant(&start)
 	}
 	if err == nil {
 		err = wire.Decode(start.Grant, r.grant)
@@ -170,6 +169,7 @@ func (c *conn) newStepRun(payload []byte) (*stepRun, *api.Error) {
 			}
 		}
 	}
+	r.grantName = start.Fingerprint()
 	c.history = r.grant.History
 	r.scope = newStepScope(&start, r.grant)
 	start.Resume = nil

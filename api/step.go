@@ -1,6 +1,7 @@
 package api
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"math"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"muster/internal/bitset"
+	"muster/internal/wire"
 	"muster/job"
 )
 
@@ -180,6 +182,12 @@ type StepReply struct {
 // to users who may launch the step.
 func (r *StepReply) Secret() string {
 	return fmt.Sprintf("%x", r.Signature[max(0, len(r.Signature)-16):])
+}
+
+// Fingerprint identifies the signed grant, as text that is safe in a file name. A host that has verified a grant keeps
+// its fingerprint, so that the step can be resumed when the signer's certificate is no longer valid.
+func (r *StepReply) Fingerprint() string {
+	return fmt.Sprintf("%x", sha256.Sum256(wire.Encode(nil, r)))
 }
 
 // GrantLifetime is how long a grant remains valid for launching tasks. It is long enough to tolerate clock skew.

@@ -49,8 +49,8 @@ fi
 `
 
 // newContainerNode returns a node with fakeContainerProgram that accepts any step grant.
-func newContainerNode(t *testing.T) *testNode {
-	s := newTestNode(t, func(c *Config) { c.Verify = func(_, _, _ []byte) error { return nil } })
+func newContainerNode(t *testing.T, change ...func(*Config)) *testNode {
+	s := newTestNode(t, append([]func(*Config){acceptGrants}, change...)...)
 	if err := executable.Write(s.containerProgram(), fmt.Appendf(nil, fakeContainerProgram, s.work)); err != nil {
 		t.Fatal(err)
 	}
@@ -250,10 +250,13 @@ func (st *testStep) connect() {
 		t.Fatal(err)
 	}
 	st.stream = stream
-	request := st.s.stepRequest(0, st.tasks, st.start)
-	st.start.Dir = "/only/in/the/container"
-	request.Start = wire.Encode(nil, st.start)
-	if err := stream.Send(request); err != nil {
+	if st.start.Grant == nil { // a step is resumed under the grant with which it was launched
+		st.s.stepRequest(0, st.tasks, st.start)
+	}
+	if st.start.Container != nil {
+		st.start.Dir = "/only/in/the/container"
+	}
+	if err := stream.Send(&pb.StepStreamRequest{Start: wire.Encode(nil, st.start)}); err != nil {
 		t.Fatal(err)
 	}
 }

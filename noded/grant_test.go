@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -59,6 +61,72 @@ func TestStep_RequiresValidGrant(t *testing.T) {
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %q, want %q", c.what, got, c.want)
 		}
+	}
+}
+
+const revokedText = "the certificate is revoked"
+
+// acceptGrantsUntil makes a node accept every grant until isRevoked is set, and none from then on.
+func acceptGrantsUntil(isRevoked *atomic.Bool) func(*Config) {
+	return func(c *Config) {
+		c.Verify = func(_, _, _ []byte) error {
+			if isRevoked.Load() {
+				return errors.New(revokedText)
+			}
+			return nil
+		}
+	}
+}
+
+func TestStep_IsResumedOnlyUnderItsOwnGrantOnceTheSignerIsRevoked(t *testing.T) {
+	t.Parallel()
+	var isRevoked atomic.Bool
+	s := newTestNode(t, acceptGrantsUntil(&isRevoked))
+	step := s.startContainerStep(1, new(api.StepStart), "cd "+s.work+"; echo up >> runs; until [ -e go ]; do sleep 0.02; done; echo done")
+	s.waitForOutput("runs", "up")
+	isRevoked.Store(true)
+	expectRefusals := func() {
+		t.Helper()
+		forged, replayed := *step.start, *step.start
+		forged.Resume = new(api.StepResume)
+		forged.Signature = []byte("made with the stolen key")
+		replayed.Resume = nil
+		for what, start := range map[string]*api.StepStart{"a forged grant": &forged, "a second launch": &replayed} {
+			other := &testStep{s: s, start: start}
+			other.connect()
+			if other.wait(); !strings.Contains(other.lost, revokedText) {
+				t.Errorf("%s ended with %q, want a refusal", what, other.lost)
+			}
+		}
+	}
+	step.start.Resume = new(api.StepResume)
+	for range 2 {
+		expectRefusals()
+		s.restartKeepingJob()
+		expectRefusals()
+		step.connect()
+	}
+	s.writeFile("go", "")
+	step.wait()
+	if step.output != "done\n" || !slices.Equal(step.exits, []uint32{0}) || s.output("runs") != "up\n" {
+		t.Errorf("the step printed %q, exited with %v and failed with %q, after the runs %q", step.output, step.exits, step.lost, s.output("runs"))
+	}
+}
+
+func TestStep_InterruptedLaunchIsNotRepeatedOnceTheSignerIsRevoked(t *testing.T) {
+	t.Parallel()
+	var isRevoked atomic.Bool
+	s := newContainerNode(t, acceptGrantsUntil(&isRevoked))
+	s.writeFile("hold-start", "")
+	step := s.startContainerStep(1, &api.StepStart{Container: &job.Container{Image: "base"}}, "true")
+	s.waitForOutput("calls", "start")
+	isRevoked.Store(true)
+	s.restartKeepingJob()
+	s.removeFile("hold-start")
+	step.start.Resume = new(api.StepResume)
+	step.connect()
+	if step.wait(); !strings.Contains(step.lost, revokedText) || len(step.exits) > 0 {
+		t.Errorf("the step exited with %v and failed with %q, want a refusal", step.exits, step.lost)
 	}
 }
 

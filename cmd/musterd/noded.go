@@ -221,6 +221,7 @@ func runNoded(ctx context.Context, opts *nodedOptions) error {
 	transport := rpc.NewTransport(id)
 	cfg := agent.Config{Socket: opts.node.Socket, Host: opts.node.Name, Identity: id, Network: transport.Network, Controllers: opts.node.Controllers, Log: opts.node.Log, Panics: opts.node.Panics}
 	cfg.ReportsDir = cfg.Socket + ".reports"
+	cfg.GrantsDir = cfg.Socket + ".grants"
 	if cfg.BootID = opts.node.BootID; cfg.BootID == "" {
 		if cfg.BootID, err = clock.BootID(); err != nil {
 			return err

@@ -126,6 +126,9 @@ func (st *step) resolveResume() error {
 		st.inputConsumed.Store(st.start.Resume.InputConsumed)
 		return nil
 	}
+	if st.grantErr != nil {
+		return st.grantErr
+	}
 	if mayHaveRun(st.grant, st.start.Resume, r.cfg.LeaderNow()) || r.lostShepherd[st.attemptKey()] && st.wasPrepared() {
 		return fmt.Errorf("step %d.%d is no longer known on node %s", st.grant.Job, st.grant.Step, r.cfg.Node)
 	}

@@ -105,8 +105,8 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest, from identity.Peer) (*step, 
 		return nil, err
 	}
 	g := st.grant
-	if err := r.cfg.Verify(st.start.Grant, st.start.Signature, st.start.Certificate); err != nil {
-		return nil, fmt.Errorf("verify step grant: %w", err)
+	if err := st.verifyGrant(); err != nil {
+		return nil, err
 	}
 	if err := wire.DecodeStrict(st.start.Grant, g); err != nil {
 		return nil, fmt.Errorf("decode step grant: %w", err)

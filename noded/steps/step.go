@@ -25,6 +25,7 @@ const drainTimeout = 2 * time.Second
 type step struct {
 	runner            *Runner
 	grant             *api.Grant
+	grantErr          error          // why the grant may no longer launch tasks; see verifyGrant
 	nodeIndex         uint32         // index of this node in the grant
 	nodeGrant         *api.GrantNode // this node's entry in the grant
 	start             *api.StepStart
@@ -262,6 +263,7 @@ func (st *step) prepare(ctx context.Context) error {
 	if err := st.createDir(); err != nil {
 		return fmt.Errorf("create directory for step %s: %w", k, err)
 	}
+	st.recordGrant()
 	if err := errors.Join(st.buildSharedData(), st.bindTasks(), st.createCgroup()); err != nil {
 		return err
 	}
