@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/x509"
 	"encoding/base64"
@@ -36,15 +37,26 @@ type userClaims struct {
 // tokenSkew is the tolerated clock difference between controllers.
 const tokenSkew = time.Minute
 
-// IssueUserToken returns a JSON Web Token that authenticates as u for the given lifetime. It is
-// signed with this controller's key and embeds the certificate (x5c, RFC 7515), so any controller
-// can verify it without a shared secret.
+// IssueUserToken returns a JSON Web Token that authenticates as u for the given lifetime. It is signed with the CA's key,
+// so it does not depend on any controller.
+func (a *Authority) IssueUserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
+	return signUserToken(a.cluster, a.cert, a.key, u, now, lifetime)
+}
+
+// IssueUserToken is like Authority.IssueUserToken for a controller that lacks the CA's key. It signs with the controller's
+// own key, so the token ends with that.
 func (i *Identity) IssueUserToken(u User, now time.Time, lifetime time.Duration) (string, error) {
+	return signUserToken(i.Cluster, i.pair.Leaf, i.pair.PrivateKey, u, now, lifetime)
+}
+
+// signUserToken embeds the signer's certificate (x5c, RFC 7515), so that any controller can verify the token without a
+// shared secret.
+func signUserToken(cluster string, signer *x509.Certificate, key crypto.PrivateKey, u User, now time.Time, lifetime time.Duration) (string, error) {
 	t := jwt.NewWithClaims(jwt.SigningMethodES256, userClaims{u, jwt.RegisteredClaims{
-		Issuer: i.Cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(lifetime)),
+		Issuer: cluster, IssuedAt: jwt.NewNumericDate(now), ExpiresAt: jwt.NewNumericDate(now.Add(lifetime)),
 	}})
-	t.Header["x5c"] = []string{base64.StdEncoding.EncodeToString(i.pair.Leaf.Raw)}
-	text, err := t.SignedString(i.pair.PrivateKey)
+	t.Header["x5c"] = []string{base64.StdEncoding.EncodeToString(signer.Raw)}
+	text, err := t.SignedString(key)
 	if err != nil {
 		return "", fmt.Errorf("sign user token: %w", err)
 	}
@@ -67,7 +79,7 @@ func (i *Identity) VerifyUserToken(text string, now time.Time) (User, error) {
 	return c.User, nil
 }
 
-// tokenSigningKey verifies the controller certificate embedded in t and returns its public key.
+// tokenSigningKey returns the public key of the certificate embedded in t, if that is the CA's or a controller's.
 func (i *Identity) tokenSigningKey(t *jwt.Token) (any, error) {
 	chain, _ := t.Header["x5c"].([]any)
 	if len(chain) != 1 {
@@ -82,8 +94,10 @@ func (i *Identity) tokenSigningKey(t *jwt.Token) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := i.verifyCertificate(leaf, x509.ExtKeyUsageServerAuth, []Role{Controller}); err != nil {
-		return nil, err
+	if !leaf.Equal(i.authority) {
+		if err := i.verifyCertificate(leaf, x509.ExtKeyUsageServerAuth, []Role{Controller}); err != nil {
+			return nil, err
+		}
 	}
 	key, ok := leaf.PublicKey.(*ecdsa.PublicKey)
 	if !ok {

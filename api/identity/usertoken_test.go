@@ -29,6 +29,21 @@ func TestUserTokens(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(user, alice) {
 		t.Fatalf("another controller got user %+v, error %v", user, err)
 	}
+	ofAuthority := func(a *Authority) string {
+		t.Helper()
+		text, err := a.IssueUserToken(alice, now, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return text
+	}
+	if user, err := c2.VerifyUserToken(ofAuthority(ours), now); err != nil || !reflect.DeepEqual(user, alice) {
+		t.Fatalf("a token of the CA gives user %+v, error %v", user, err)
+	}
+	recreated, err := ours.WithNewID(now)
+	if err != nil {
+		t.Fatal(err)
+	}
 	parts := strings.Split(good, ".")
 	other := strings.Split(token(c1, User{Name: "bob"}, now), ".")
 	none := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"none","typ":"JWT"}`))
@@ -39,6 +54,8 @@ func TestUserTokens(t *testing.T) {
 		"expired":                   {good, now.Add(62 * time.Minute)},
 		"issued in the future":      {token(c1, alice, now.Add(time.Hour)), now},
 		"issued by another cluster": {token(issue(t, theirs, Controller, "c1", now), alice, now), now},
+		"issued by a namesake's CA": {ofAuthority(newTestAuthority(t, "ours")), now},
+		"issued under another ID":   {ofAuthority(recreated), now},
 		"issued by a node":          {token(issue(t, ours, Compute, "n1", now), alice, now), now},
 		"issued by a login host":    {token(issue(t, ours, Login, "login", now), alice, now), now},
 		"swapped claims":            {parts[0] + "." + other[1] + "." + parts[2], now},

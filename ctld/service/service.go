@@ -22,6 +22,7 @@ import (
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/health"
+	"muster/internal/version"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
@@ -170,8 +171,8 @@ type Authority interface {
 	IssueCertificate(request []byte, subject job.Credential, hosts ...string) ([]byte, error)
 	// PrivateKey returns the CA's private key in DER form.
 	PrivateKey() ([]byte, error)
-	// NewUserToken issues a token that authenticates as user for the given lifetime.
-	NewUserToken(user *job.Owner, lifetime time.Duration) (string, error)
+	// NewUserToken issues a token that authenticates as user for the given lifetime, in a cluster of version v.
+	NewUserToken(user *job.Owner, lifetime time.Duration, v version.Cluster) (string, error)
 	// WallClock returns this controller's wall-clock time, as opposed to state time.
 	WallClock() job.Time
 }

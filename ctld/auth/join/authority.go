@@ -7,6 +7,7 @@ import (
 
 	"muster/api/identity"
 	"muster/ctld/service"
+	"muster/internal/version"
 	"muster/job"
 )
 
@@ -60,12 +61,19 @@ func (a Authority) PrivateKey() ([]byte, error) {
 }
 
 // NewUserToken implements service.Authority.
-func (a Authority) NewUserToken(owner *job.Owner, lifetime time.Duration) (string, error) {
+func (a Authority) NewUserToken(owner *job.Owner, lifetime time.Duration, v version.Cluster) (string, error) {
 	user := identity.User{UID: owner.UID, Name: owner.User}
 	for _, c := range owner.Origin {
 		user.Origin = append(user.Origin, identity.Credential{Role: c.Role, Name: c.Name, Issued: int64(c.Issued)})
 	}
-	return a.Identity.IssueUserToken(user, time.Now(), lifetime)
+	if v < 2 || !identity.HasAuthorityKey(a.CertDir) { // a member of version 1 accepts only a controller's signature
+		return a.Identity.IssueUserToken(user, time.Now(), lifetime)
+	}
+	ca, err := identity.LoadAuthority(a.CertDir)
+	if err != nil {
+		return "", fmt.Errorf("sign user token: %w", err)
+	}
+	return ca.IssueUserToken(user, time.Now(), lifetime)
 }
 
 // WallClock implements service.Authority.

@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	"muster/conf/settings"
 	"muster/ctld/service"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -30,9 +31,11 @@ func (c issuingCore) Authority() service.Authority { return fakeIssuer{c.Core.Au
 
 type fakeIssuer struct{ service.Authority }
 
-func (fakeIssuer) ID() string                                             { return "" }
-func (fakeIssuer) TokenHash(secret []byte) []byte                         { return secret }
-func (fakeIssuer) NewUserToken(*job.Owner, time.Duration) (string, error) { return "token", nil }
+func (fakeIssuer) ID() string                     { return "" }
+func (fakeIssuer) TokenHash(secret []byte) []byte { return secret }
+func (fakeIssuer) NewUserToken(*job.Owner, time.Duration, version.Cluster) (string, error) {
+	return "token", nil
+}
 
 func (fakeIssuer) IssueCertificate(_ []byte, subject job.Credential, _ ...string) ([]byte, error) {
 	return fmt.Append(nil, int64(subject.Issued)), nil

@@ -81,7 +81,7 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 	if err := r.RecordAudit(ctx, core, "scontrol token", 0, state.UserCredentialPart("user token", owner, expires)); err != nil {
 		return nil, err
 	}
-	text, err := core.Authority().NewUserToken(owner, lifetime)
+	text, err := core.Authority().NewUserToken(owner, lifetime, snap.Version())
 	if err != nil {
 		return nil, api.Errorf(api.ErrInternal, "%v", err)
 	}

@@ -27,6 +27,7 @@ import (
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/internal/setof"
+	"muster/internal/version"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
@@ -230,9 +231,11 @@ func (*controller) Authority() service.Authority     { return tokenIssuer{} }
 // tokenIssuer is the part of the certificate authority that users may reach.
 type tokenIssuer struct{ service.Authority }
 
-func (tokenIssuer) NewUserToken(*job.Owner, time.Duration) (string, error) { return "token", nil }
-func (tokenIssuer) ID() string                                             { return "authority" }
-func (tokenIssuer) WallClock() job.Time                                    { return 0 }
+func (tokenIssuer) NewUserToken(*job.Owner, time.Duration, version.Cluster) (string, error) {
+	return "token", nil
+}
+func (tokenIssuer) ID() string          { return "authority" }
+func (tokenIssuer) WallClock() job.Time { return 0 }
 
 // loop is the view that one of the leader's loops has of the controller. Each loop has its own
 // clock and change notification, so that the loops run one at a time and in a fixed order.
