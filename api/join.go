@@ -104,6 +104,10 @@ type RevocationRecord struct {
 	Name       string   `wire:"2"`
 	Through    job.Time `wire:"3"` // everything issued at or before this time is revoked
 	IsDisabled bool     `wire:"4"` // see RevokeRequest.Disable
+	// IsKeyOnly is set if the host's certificates were replaced or retired, and what came from them stays valid.
+	IsKeyOnly bool `wire:"5,since=2"`
+	// HasRejoined is set if the host has since joined with a certificate that is valid.
+	HasRejoined bool `wire:"6,since=2"`
 }
 
 // TokenRecord describes a join token without its secret.
@@ -142,6 +146,8 @@ type RevokeRequest struct {
 	// Disable also stops all that runs as a user, and refuses the user until a request with Enable, which revokes nothing.
 	Disable bool `wire:"5"`
 	Enable  bool `wire:"6"`
+	// Retire ends only the host's certificates, and nothing that came from them. It takes no other option.
+	Retire bool `wire:"7,since=2"`
 }
 
 // Values of RevokeRequest.JoinedHosts.

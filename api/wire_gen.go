@@ -1839,6 +1839,8 @@ func (r *RevocationRecord) Code(coder *wire.Coder) {
 	coder.String(2, &r.Name)
 	wire.Int(coder, 3, &r.Through)
 	coder.Bool(4, &r.IsDisabled)
+	coder.Since(2, "api.RevocationRecord.IsKeyOnly", func() { coder.Bool(5, &r.IsKeyOnly) })
+	coder.Since(2, "api.RevocationRecord.HasRejoined", func() { coder.Bool(6, &r.HasRejoined) })
 }
 
 // Code implements wire.Message.
@@ -1867,6 +1869,7 @@ func (r *RevokeRequest) Code(coder *wire.Coder) {
 	coder.String(4, &r.JoinedHosts)
 	coder.Bool(5, &r.Disable)
 	coder.Bool(6, &r.Enable)
+	coder.Since(2, "api.RevokeRequest.Retire", func() { coder.Bool(7, &r.Retire) })
 }
 
 // Code implements wire.Message.

@@ -211,6 +211,42 @@ func TestRenewal_EndsOnlyTheOldKey(t *testing.T) {
 	}
 }
 
+func TestRetirement_EndsOnlyTheKey(t *testing.T) {
+	t.Parallel()
+	s := newCredentialSite(t)
+	working := s.exploit(identity.Controller, "moved")
+	want := slices.DeleteFunc(slices.Sorted(slices.Values(working())), func(kind string) bool { return kind == "key" })
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, &api.RevokeRequest{Role: "controller", Name: "moved", Retire: true}, new(api.RevokeReply))
+	if got := slices.Sorted(slices.Values(working())); !slices.Equal(got, want) {
+		t.Errorf("after the retirement, %q work; want %q", got, want)
+	}
+	revoke := &api.RevokeRequest{Role: "controller", Name: "moved", JoinedHosts: api.RevokeJoinedHosts}
+	s.must(s.admin, rootCaller, api.Call{Method: api.MethodRevoke.Name}, revoke, new(api.RevokeReply))
+	if kinds := working(); len(kinds) > 0 {
+		t.Errorf("after a revocation, %q of the retired key work", kinds)
+	}
+}
+
+func TestUserToken_OutlivesItsControllerIfThatHasTheAuthorityKey(t *testing.T) {
+	t.Parallel()
+	s := newCredentialSite(t)
+	verifier := s.issue(identity.Controller, "c2")
+	login := s.client(identity.Login, "l1", "c1")
+	withKey := userToken(t, login, alice)
+	s.check(os.Remove(filepath.Join(s.dir, "controller-c1", "ca-key.pem")))
+	withoutKey := userToken(t, login, alice)
+	if _, err := verifier.VerifyUserToken(withoutKey, time.Now()); err != nil {
+		t.Errorf("a token of a controller without the CA key: %v", err)
+	}
+	verifier.SetRevocationCheck(func(peer identity.Peer, _ int64) bool { return peer.Name == "c1" })
+	if _, err := verifier.VerifyUserToken(withKey, time.Now()); err != nil {
+		t.Errorf("the token has ended with its controller: %v", err)
+	}
+	if _, err := verifier.VerifyUserToken(withoutKey, time.Now()); err == nil {
+		t.Error("a token that a revoked key has signed is accepted")
+	}
+}
+
 func TestCompromisedAuthority_LeavesNoCredential(t *testing.T) {
 	t.Parallel()
 	s := newCredentialSite(t)

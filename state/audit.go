@@ -301,6 +301,13 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust
 		p.AddChange("Disabled", strconv.FormatBool(a.trust.IsDisabled(c.Enable)), "false")
 		out.Add(p)
 		return
+	case c.Retire != nil:
+		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
+		p.SetObjects(c.Retire.Name, 1)
+		p.AddChange("Role", "", c.Retire.Role)
+		p.AddChange("RetiredThrough", "", auditfields.FormatTime(updated.RefusedThrough(c.Retire.Role, c.Retire.Name)))
+		out.Add(p)
+		return
 	case c.Revoke != nil:
 		role, name := c.Revoke.Role, c.Revoke.Name
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}

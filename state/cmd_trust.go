@@ -8,8 +8,8 @@ import (
 	"muster/partition"
 )
 
-// ChangeTrust creates, deletes or uses a join token, revokes certificates, enables a user, or changes browser
-// sessions. Exactly one of the first six fields is set.
+// ChangeTrust creates, deletes or uses a join token, revokes or retires certificates, enables a user, or changes browser
+// sessions. Exactly one of the first seven fields is set.
 type ChangeTrust struct {
 	Create  *JoinToken        `wire:"1"`
 	Delete  uint64            `wire:"2"` // token ID
@@ -17,6 +17,8 @@ type ChangeTrust struct {
 	Revoke  *Revocation       `wire:"4"`
 	Session *WebSessionChange `wire:"170"`
 	Enable  string            `wire:"5"` // the user whose Revocation.IsDisabled is cleared
+	// Retire ends a host's certificates up to this one, but not what came from them; see Revocation.Renewed.
+	Retire *job.Credential `wire:"6,since=2"`
 
 	Authority string `wire:"90"` // the current CA; see Trust.Under
 	// KeepDescendants limits Revoke to the named host, without the hosts that joined through it.
@@ -90,6 +92,13 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		at, _ := next.findRevocation(job.RoleUser, c.Enable)
 		next.Revocations = slices.Clone(next.Revocations)
 		next.Revocations[at].IsDisabled = false
+	case c.Retire != nil:
+		role, name := c.Retire.Role, c.Retire.Name
+		through := max(c.Retire.Issued, next.RefusedThrough(role, name))
+		if host := next.Host(role, name); host != nil { // its issue time may be ahead of the clock
+			through = max(through, host.Certificate.Issued)
+		}
+		next.markRenewed(role, name, through)
 	case c.Revoke != nil:
 		list := []Revocation{*c.Revoke}
 		if !c.KeepDescendants {

@@ -143,7 +143,8 @@ type Revocation struct {
 	Role    string   `wire:"1"`
 	Name    string   `wire:"2"`
 	Through job.Time `wire:"3"` // -1 if the daemon has only renewed its certificate
-	// Renewed is like Through for certificates that a renewal has replaced, or 0. What came from those stays valid.
+	// Renewed is like Through for certificates that a renewal has replaced or that were retired, or 0. What came from
+	// those stays valid.
 	Renewed job.Time `wire:"4"`
 	// IsDisabled also invalidates a user's later credentials, and refuses the user's commands and new jobs.
 	IsDisabled bool `wire:"5"`
@@ -191,10 +192,17 @@ func (t *Trust) IsRevoked(role, name string, issued job.Time) bool {
 	return issued <= t.RevokedThrough(role, name)
 }
 
-// IsRefused reports whether a daemon's certificate with the given issue time is revoked or has been replaced.
+// RefusedThrough is like RevokedThrough, but includes the certificates that were replaced or retired.
+func (t *Trust) RefusedThrough(role, name string) job.Time {
+	if at, found := t.findRevocation(role, name); found {
+		return t.Revocations[at].RefusedThrough()
+	}
+	return -1
+}
+
+// IsRefused reports whether a daemon's certificate with the given issue time is revoked, replaced or retired.
 func (t *Trust) IsRefused(role, name string, issued job.Time) bool {
-	at, found := t.findRevocation(role, name)
-	return found && issued <= t.Revocations[at].RefusedThrough()
+	return issued <= t.RefusedThrough(role, name)
 }
 
 func (t *Trust) findRevocation(role, name string) (at int, found bool) {

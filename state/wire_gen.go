@@ -148,6 +148,7 @@ func (c *ChangeTrust) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 3, &c.Use)
 	wire.Pointer(coder, 4, &c.Revoke)
 	coder.String(5, &c.Enable)
+	coder.Since(2, "state.ChangeTrust.Retire", func() { wire.Pointer(coder, 6, &c.Retire) })
 	coder.String(90, &c.Authority)
 	coder.Bool(91, &c.KeepDescendants)
 	wire.Pointer(coder, 170, &c.Session)

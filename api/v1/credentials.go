@@ -25,6 +25,8 @@ type Revocation struct {
 	Name       string `json:"name"`
 	RevokeTime Time   `json:"revoke_time" doc:"Everything that was issued until then is revoked."`
 	Disabled   bool   `json:"disabled" doc:"The user is locked out until muster certs enable."`
+	KeyOnly    bool   `json:"key_only" doc:"The host's certificates were replaced or retired. The tokens and services that came from them stay valid."`
+	Rejoined   bool   `json:"rejoined" doc:"The host has since joined with a certificate that is valid."`
 }
 
 // SetupResult says what a command has changed on a host or in a cluster's secrets.

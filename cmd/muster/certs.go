@@ -66,6 +66,17 @@ func certsCommand() *cli.Command {
 				Action: cmdline.WithArgs(1, 1, "the name of a host or user", revokeCert),
 			},
 			{
+				Name:      "retire",
+				Usage:     "end the certificates of a host that leaves the cluster, and keep what came from them",
+				UsageText: "muster certs retire --role compute|login|remote|controller NAME",
+				Description: "The tokens, sessions, services and service keys that were created on the host keep working.\n" +
+					"If the host's key may have been stolen, use muster certs revoke instead.",
+				Flags: []cli.Flag{
+					&cli.StringFlag{Name: "role", Required: true, Usage: "`ROLE` of NAME: compute, login, remote, or controller (after muster controllers delete)"},
+				},
+				Action: cmdline.WithArgs(1, 1, "the name of a host", retireCert),
+			},
+			{
 				Name:        "enable",
 				Usage:       "let a user whom muster certs revoke --disable has stopped use the cluster again",
 				UsageText:   "muster certs enable USER",
@@ -73,12 +84,13 @@ func certsCommand() *cli.Command {
 				Action:      cmdline.WithArgs(1, 1, "the name of a user", enableUser),
 			},
 			{
-				Name:        "revoked",
-				Usage:       "list the hosts and users whose certificates or tokens were revoked",
-				UsageText:   "muster certs revoked [--json]",
-				Flags:       []cli.Flag{cmdline.JSONFlag()},
-				Description: "Certificates and tokens issued after the listed time are valid, unless the user is disabled.\nmuster audit shows which hosts have joined.",
-				Action:      cmdline.NoArgs(listRevoked),
+				Name:      "revoked",
+				Usage:     "list the hosts and users whose certificates or tokens were revoked, replaced or retired",
+				UsageText: "muster certs revoked [--json]",
+				Flags:     []cli.Flag{cmdline.JSONFlag()},
+				Description: "Certificates and tokens issued after the listed time are valid, unless the user is disabled.\n" +
+					"\"key only\" marks a certificate that was replaced or retired: the tokens and services that came from it stay valid.",
+				Action: cmdline.NoArgs(listRevoked),
 			},
 		},
 	}
@@ -146,10 +158,25 @@ func revokeCert(c *cli.Context) error {
 	}
 	p := &linePrinter{out: c.App.Writer}
 	printRevocation(p, req, &reply)
+	warnIfUnknown(c, req, &reply)
+	return p.err
+}
+
+func retireCert(c *cli.Context) error {
+	req := &api.RevokeRequest{Role: c.String("role"), Name: c.Args().First(), Retire: true}
+	var reply api.RevokeReply
+	if err := invoke(api.MethodRevoke, req, &reply); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "Retired %s host %s.\n", req.Role, req.Name)
+	warnIfUnknown(c, req, &reply)
+	return err
+}
+
+func warnIfUnknown(c *cli.Context, req *api.RevokeRequest, reply *api.RevokeReply) {
 	if reply.Unknown {
 		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know %s %s; check the name and --role\n", req.Role, printable(req.Name))
 	}
-	return p.err
 }
 
 func enableUser(c *cli.Context) error {
@@ -228,7 +255,8 @@ func listRevoked(c *cli.Context) error {
 	if c.Bool("json") {
 		var list []v1.Revocation
 		for _, r := range reply.Revocations {
-			list = append(list, v1.Revocation{Role: r.Role, Name: r.Name, RevokeTime: convert.Time(r.Through), Disabled: r.IsDisabled})
+			list = append(list, v1.Revocation{Role: r.Role, Name: r.Name, RevokeTime: convert.Time(r.Through), Disabled: r.IsDisabled,
+				KeyOnly: r.IsKeyOnly, Rejoined: r.HasRejoined})
 		}
 		return cmdline.PrintJSON(c, v1.NewList(list))
 	}
@@ -238,6 +266,12 @@ func listRevoked(c *cli.Context) error {
 		revoked := r.Through.Std().Local().Format("2006-01-02T15:04:05")
 		if r.IsDisabled {
 			revoked += " (disabled)"
+		}
+		if r.IsKeyOnly {
+			revoked += " (key only)"
+		}
+		if r.HasRejoined {
+			revoked += " (has joined again)"
 		}
 		t.Row(r.Role, printable(r.Name), revoked)
 	}

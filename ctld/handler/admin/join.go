@@ -152,11 +152,7 @@ func listTokens(core service.Core) (*api.TokenReply, error) {
 			reply.Tokens = append(reply.Tokens, tokenRecord(&t))
 		}
 	}
-	for _, revocation := range snap.Trust().Revocations {
-		if revocation.Through >= 0 {
-			reply.Revocations = append(reply.Revocations, api.RevocationRecord{Role: revocation.Role, Name: revocation.Name, Through: revocation.Through, IsDisabled: revocation.IsDisabled})
-		}
-	}
+	reply.Revocations = revocationRecords(snap.Trust())
 	return reply, nil
 }
 
@@ -246,7 +242,7 @@ func useToken(ctx context.Context, core service.Core, r *service.Request, req *a
 	if reason != "" {
 		return api.Denied(reason)
 	}
-	use.RevokeThrough = max(core.Now(), core.Authority().WallClock())
+	use.RevokeThrough = max(core.Now(), core.Authority().WallClock(), core.Snapshot().Trust().RefusedThrough(token.Role, req.Name))
 	// A request that cannot be certified must not use up the token or revoke the host's current key.
 	if _, err := certify(core, req, job.Credential{Role: token.Role, Name: req.Name, Issued: use.RevokeThrough}); err != nil {
 		return err

@@ -36,6 +36,9 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 		commandLine := new(service.CommandLine).Add("muster", "certs", "enable", req.Name).String()
 		return new(api.RevokeReply), commitTrust(ctx, core, r, &state.ChangeTrust{Enable: req.Name}, commandLine)
 	}
+	if req.Retire {
+		return retire(ctx, core, r, req)
+	}
 	before := currentTrust(core, core.Snapshot())
 	if err := checkRevocation(core, before, req); err != nil {
 		return nil, err
@@ -88,6 +91,43 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	found := len(jobs) + len(reply.Services) + len(reply.Tokens) + len(reply.Hosts) + len(reply.Canceled) + len(reply.DeletedServices)
 	reply.Unknown = found == 0 && !isKnown(ctx, snap, req)
 	return reply, nil
+}
+
+// retire ends the certificates of a host that leaves in good standing. Users' tokens, services and keys do not end
+// merely because they were created there.
+func retire(ctx context.Context, core service.Core, r *service.Request, req *api.RevokeRequest) (*api.RevokeReply, error) {
+	if req.Role == job.RoleUser || req.Hold || req.JoinedHosts != "" {
+		return nil, api.Invalid("only a host can be retired, and without further options; see muster certs revoke")
+	}
+	snap := core.Snapshot()
+	if err := checkRevocation(core, snap.Trust(), &api.RevokeRequest{Role: req.Role, Name: req.Name, JoinedHosts: api.KeepJoinedHosts}); err != nil {
+		return nil, err
+	}
+	commandLine := new(service.CommandLine).Add("muster", "certs", "retire", "--role", req.Role, req.Name).String()
+	last := &job.Credential{Role: req.Role, Name: req.Name, Issued: max(core.Now(), core.Authority().WallClock())}
+	if err := commitTrust(ctx, core, r, &state.ChangeTrust{Retire: last}, commandLine); err != nil {
+		return nil, err
+	}
+	return &api.RevokeReply{Unknown: !isKnown(ctx, snap, req)}, nil
+}
+
+// revocationRecords lists what has been revoked, and the later certificates that were replaced or retired.
+func revocationRecords(trust *state.Trust) []api.RevocationRecord {
+	var list []api.RevocationRecord
+	for _, r := range trust.Revocations {
+		host := trust.Host(r.Role, r.Name)
+		record := api.RevocationRecord{Role: r.Role, Name: r.Name, Through: r.Through, IsDisabled: r.IsDisabled,
+			HasRejoined: host != nil && host.Certificate.Issued > r.RefusedThrough()}
+		if r.Through >= 0 {
+			list = append(list, record)
+		}
+		if r.Renewed > max(r.Through, 0) {
+			record.Through = r.Renewed
+			record.IsKeyOnly = true
+			list = append(list, record)
+		}
+	}
+	return list
 }
 
 // isKnown reports whether the cluster knows the host or user that a request names. It does not know
