@@ -39,7 +39,7 @@ const (
 	KindStepCreate
 	KindReprioritize
 	KindUpdateRegistry
-	_ // 21 is reserved; it was a license command that was never used
+	_ // 21 is reserved
 	KindStepEnd
 	KindCompleteAllocation
 	KindStartHet

@@ -102,7 +102,7 @@ func teamNodes(w *trace.Workload, percent int64) map[string]int {
 	nodes := map[string]int{}
 	for team := range largest {
 		gpus := int(max(percent*gpuSeconds[team]/seconds/100, largest[team]))
-		nodes[team] = (gpus + trace.PhillyGPUsPerNode - 1) / trace.PhillyGPUsPerNode
+		nodes[team] = (gpus + phillyGPUsPerNode - 1) / phillyGPUsPerNode
 	}
 	return nodes
 }
@@ -113,7 +113,7 @@ func quotasRow(w *trace.Workload, nodes map[string]int, policy string) (Row, err
 	total := 0
 	for _, team := range slices.Sorted(maps.Keys(nodes)) {
 		total += nodes[team]
-		gpus := accounting.TRESList{{Name: "gres/gpu", Count: uint64(nodes[team] * trace.PhillyGPUsPerNode)}}
+		gpus := accounting.TRESList{{Name: "gres/gpu", Count: uint64(nodes[team] * phillyGPUsPerNode)}}
 		assoc := &accounting.Association{Account: team, Parent: accounting.RootAccount, Shares: 1}
 		if policy == hardQuotas {
 			assoc.Limits.GrpTRES = gpus

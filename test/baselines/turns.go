@@ -63,7 +63,7 @@ func turnsTable(o Options) ([]Row, error) {
 		return nil, err
 	}
 	small := slices.DeleteFunc(w.Jobs, func(j trace.Job) bool {
-		return j.Submit < labFrom.Unix() || j.Procs > trace.PhillyGPUsPerNode || j.Run > labMaxRun
+		return j.Submit < labFrom.Unix() || j.Procs > phillyGPUsPerNode || j.Run > labMaxRun
 	})
 
 	var rows []Row
@@ -105,7 +105,7 @@ func (l labWorkload) jobs(all []trace.Job, withLimits bool) []trace.Job {
 		return nil
 	}
 	first := jobs[0].Submit
-	span := float64(gpuSeconds) / (labLoad * float64(l.servers*trace.PhillyGPUsPerNode))
+	span := float64(gpuSeconds) / (labLoad * float64(l.servers*phillyGPUsPerNode))
 	scale := span / float64(max(1, jobs[len(jobs)-1].Submit-first))
 	for i := range jobs {
 		jobs[i].Submit = int64(float64(jobs[i].Submit-first) * scale)

@@ -10,15 +10,15 @@ import (
 
 // mergeArrayTask adds j to its array in w, creating the array for the first task. It returns false
 // if j must be added as a separate job.
-func mergeArrayTask(w *Workload, arrays map[string]int, r *row, j *Job) bool {
-	array, index, ok := strings.Cut(r.text("JobID"), "_")
+func mergeArrayTask(w *Workload, arrays map[string]int, r *Row, j *Job) bool {
+	array, index, ok := strings.Cut(r.Text("JobID"), "_")
 	n, err := strconv.ParseUint(index, 10, 31)
 	if !ok || err != nil {
 		return false
 	}
 	// The key covers the whole request, so tasks that were modified or requeued form a separate
 	// array.
-	key := strings.Join([]string{array, r.text("Submit"), r.text("Partition"), r.text("QOS"), strconv.FormatInt(j.Limit, 10),
+	key := strings.Join([]string{array, r.Text("Submit"), r.Text("Partition"), r.Text("QOS"), strconv.FormatInt(j.Limit, 10),
 		strconv.Itoa(j.Procs), r.firstValue("ReqNodes", "NNodes", "AllocNodes"), r.firstValue("ReqTRES", "AllocTRES"), r.firstValue("Constraints")}, "|")
 	at, found := arrays[key]
 	if found && w.Jobs[at].Array.Tasks.Has(int(n)) {

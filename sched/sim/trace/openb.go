@@ -41,8 +41,8 @@ type GPUPod struct {
 // name the line and column.
 func ParseOpenbNodes(data []byte) ([]GPUNode, error) {
 	var out []GPUNode
-	err := eachRow(data, []string{"sn", "cpu_milli", "memory_mib", "gpu"}, func(r *row) error {
-		out = append(out, GPUNode{Name: r.text("sn"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"), GPUs: int(r.number("gpu")), Model: r.text("model")})
+	err := EachRow(data, []string{"sn", "cpu_milli", "memory_mib", "gpu"}, func(r *Row) error {
+		out = append(out, GPUNode{Name: r.Text("sn"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"), GPUs: int(r.number("gpu")), Model: r.Text("model")})
 		return r.err
 	})
 	return out, err
@@ -52,9 +52,9 @@ func ParseOpenbNodes(data []byte) ([]GPUNode, error) {
 // that are missing yield zero values.
 func ParseOpenbPods(data []byte) ([]GPUPod, error) {
 	var out []GPUPod
-	err := eachRow(data, []string{"name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli"}, func(r *row) error {
-		out = append(out, GPUPod{Name: r.text("name"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"),
-			GPUs: int(r.number("num_gpu")), Milli: r.number("gpu_milli"), Models: r.text("gpu_spec"),
+	err := EachRow(data, []string{"name", "cpu_milli", "memory_mib", "num_gpu", "gpu_milli"}, func(r *Row) error {
+		out = append(out, GPUPod{Name: r.Text("name"), CPU: r.number("cpu_milli"), MiB: r.number("memory_mib"),
+			GPUs: int(r.number("num_gpu")), Milli: r.number("gpu_milli"), Models: r.Text("gpu_spec"),
 			Created: r.number("creation_time"), Scheduled: r.number("scheduled_time"), Deleted: r.number("deletion_time")})
 		return r.err
 	})
@@ -90,14 +90,15 @@ func ParseOpenb(data []byte) (*Workload, error) {
 	return w, nil
 }
 
-// row is one line of a table, with fields accessible by column name.
-type row struct {
+// Row is one line of a table, with fields accessible by column name.
+type Row struct {
 	columns map[string]int
 	values  []string
 	err     error // first parse error from number
 }
 
-func (r *row) text(column string) string {
+// Text returns the value in a column, or "" if the table has no such column.
+func (r *Row) Text(column string) string {
 	at, ok := r.columns[column]
 	if !ok || at >= len(r.values) {
 		return ""
@@ -106,8 +107,8 @@ func (r *row) text(column string) string {
 }
 
 // number parses a column as a non-negative integer. An empty field is 0.
-func (r *row) number(column string) int64 {
-	text := r.text(column)
+func (r *Row) number(column string) int64 {
+	text := r.Text(column)
 	if text == "" {
 		return 0
 	}
@@ -118,16 +119,16 @@ func (r *row) number(column string) int64 {
 	return n
 }
 
-// eachRow calls f for each row of a CSV table, after checking that the header has the required
+// EachRow calls f for each row of a CSV table, after checking that the header has the required
 // columns.
-func eachRow(data []byte, required []string, f func(*row) error) error {
+func EachRow(data []byte, required []string, f func(*Row) error) error {
 	c := csv.NewReader(bytes.NewReader(data))
 	c.ReuseRecord = true
 	header, err := c.Read()
 	if err != nil {
 		return fmt.Errorf("read header: %w", err)
 	}
-	r := row{columns: map[string]int{}}
+	r := Row{columns: map[string]int{}}
 	for i, name := range header {
 		r.columns[strings.TrimSpace(name)] = i
 	}

@@ -20,7 +20,7 @@ import (
 // become one job with an Array; sacct does not report the array's throttle. Errors name the line.
 func ParseSacct(data []byte) (*Workload, error) {
 	w := &Workload{}
-	var r *row
+	var r *Row
 	arrays := map[string]int{} // array key to index in w.Jobs
 	err := eachLine(data, func(n int, line []byte) error {
 		fields := strings.Split(string(line), "|")
@@ -28,7 +28,7 @@ func ParseSacct(data []byte) (*Workload, error) {
 		case len(bytes.TrimSpace(line)) == 0:
 			return nil
 		case r == nil:
-			r = &row{columns: map[string]int{}}
+			r = &Row{columns: map[string]int{}}
 			for i, name := range fields {
 				r.columns[name] = i
 			}
@@ -36,12 +36,12 @@ func ParseSacct(data []byte) (*Workload, error) {
 		}
 		r.values = fields
 		r.err = nil
-		if strings.Contains(r.text("JobID"), ".") {
+		if strings.Contains(r.Text("JobID"), ".") {
 			return nil // skip steps
 		}
 		j, ran, err := sacctJob(r)
 		if err != nil {
-			return fmt.Errorf("line %d: job %s: %w", n, r.text("JobID"), err)
+			return fmt.Errorf("line %d: job %s: %w", n, r.Text("JobID"), err)
 		}
 		if ran && !mergeArrayTask(w, arrays, r, &j) {
 			w.Jobs = append(w.Jobs, j)
@@ -54,7 +54,7 @@ func ParseSacct(data []byte) (*Workload, error) {
 	return w, err
 }
 
-func requireColumns(r *row, names ...string) error {
+func requireColumns(r *Row, names ...string) error {
 	for _, name := range names {
 		if _, ok := r.columns[name]; !ok {
 			return fmt.Errorf("the header has no field %s", name)
@@ -65,9 +65,9 @@ func requireColumns(r *row, names ...string) error {
 
 // firstValue returns the first of the named fields that is neither empty nor a placeholder such as
 // Unknown.
-func (r *row) firstValue(names ...string) string {
+func (r *Row) firstValue(names ...string) string {
 	for _, name := range names {
-		switch text := r.text(name); text {
+		switch text := r.Text(name); text {
 		case "", "Unknown", "None", "N/A", "INVALID":
 		default:
 			return text
@@ -77,12 +77,12 @@ func (r *row) firstValue(names ...string) string {
 }
 
 // sacctJob converts a row to a job. It returns false if the job never started.
-func sacctJob(r *row) (Job, bool, error) {
-	j := Job{User: r.text("User"), Account: r.text("Account"), QOS: r.text("QOS"), Limit: -1}
-	id, _, _ := strings.Cut(r.text("JobID"), "_")
+func sacctJob(r *Row) (Job, bool, error) {
+	j := Job{User: r.Text("User"), Account: r.Text("Account"), QOS: r.Text("QOS"), Limit: -1}
+	id, _, _ := strings.Cut(r.Text("JobID"), "_")
 	id, _, _ = strings.Cut(id, "+")
 	j.ID, _ = strconv.ParseInt(id, 10, 64) // informational only
-	submit, err := sacctTime(r.text("Submit"))
+	submit, err := sacctTime(r.Text("Submit"))
 	if err != nil {
 		return j, false, err
 	}
@@ -97,7 +97,7 @@ func sacctJob(r *row) (Job, bool, error) {
 	}
 	q := &job.Request{}
 	j.Request = q
-	if p := r.text("Partition"); p != "" {
+	if p := r.Text("Partition"); p != "" {
 		q.Partitions = strings.Split(p, ",")
 	}
 	if c := r.firstValue("Constraints"); c != "" {
@@ -143,7 +143,7 @@ func sacctTime(text string) (int64, error) {
 }
 
 // sacctRun returns a job's run time in seconds, or 0 if it did not start.
-func sacctRun(r *row) (int64, error) {
+func sacctRun(r *Row) (int64, error) {
 	if text := r.firstValue("ElapsedRaw"); text != "" {
 		return strconv.ParseInt(text, 10, 64)
 	}
@@ -161,7 +161,7 @@ func sacctRun(r *row) (int64, error) {
 }
 
 // sacctLimit returns a job's time limit in seconds, or -1 if it has none.
-func sacctLimit(r *row) (int64, error) {
+func sacctLimit(r *Row) (int64, error) {
 	if text := r.firstValue("TimelimitRaw"); text != "" && text != "UNLIMITED" && text != "Partition_Limit" {
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil {
@@ -185,7 +185,7 @@ func sacctLimit(r *row) (int64, error) {
 	return ((d*24+h)*60+m)*60 + s, nil
 }
 
-func sacctNumber(r *row, names ...string) (int64, error) {
+func sacctNumber(r *Row, names ...string) (int64, error) {
 	text := r.firstValue(names...)
 	if text == "" {
 		return 0, nil

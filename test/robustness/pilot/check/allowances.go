@@ -32,37 +32,36 @@ const (
 	signalDelay   = 5 * time.Second    // after a start, in which no warning is signaled
 )
 
-// Measured allowances. Each comment ends with the most that the runs with the seeds 8301 to 8303 needed, on two busy
-// cores. Time that an event may delay does not count.
+// Allowances for two busy cores. Time that an event may delay does not count.
 const (
-	// clockLag is how far Muster's times may be behind (0.1 s).
+	// clockLag is how far Muster's times may be behind.
 	clockLag = time.Second
-	// beatTime is how long a live process, or a client of the driver, may go without a sign of life (0.5 s).
+	// beatTime is how long a live process, or a client of the driver, may go without a sign of life.
 	beatTime = 3 * time.Second
-	// scheduleTime is how long a job may wait while there is room for it (2 s).
+	// scheduleTime is how long a job may wait while there is room for it.
 	scheduleTime = 6 * time.Second
-	// launchTime is how long a job may hold its nodes before its program runs (4.2 s; 6.4 s on a development cluster).
+	// launchTime is how long a job may hold its nodes before its program runs.
 	launchTime = 8 * time.Second
-	// reactionTime is how long Muster may take to act on an exit or a timer (3.3 s).
+	// reactionTime is how long Muster may take to act on an exit or a timer.
 	reactionTime = 5 * time.Second
-	// routeTime is how long the gateway may take to follow the start, the retirement or the return of a replica (0.1 s).
+	// routeTime is how long the gateway may take to follow the start, the retirement or the return of a replica.
 	routeTime = 3 * time.Second
-	// healthTime is how long Muster may take to report broken hardware (0.3 s).
+	// healthTime is how long Muster may take to report broken hardware.
 	healthTime = 5 * time.Second
-	// returnTime is how long a node may stay out of service after a disturbance (2.8 s).
+	// returnTime is how long a node may stay out of service after a disturbance.
 	returnTime = 15 * time.Second
 	// maxRecovery is how long a job with a guarantee may take to run again. On a full cluster it may have to wait for
-	// a job that runs for a minute (19 s).
+	// a job that runs for a minute.
 	maxRecovery = 2 * time.Minute
-	// promptAnswer is the time within which a probe or a request counts as answered at once. It is a definition.
+	// promptAnswer is the time within which a probe or a request counts as answered at once.
 	promptAnswer = 3 * time.Second
-	// maxAnswer is the longest that one may take, even during a failover (3.1 s).
+	// maxAnswer is the longest that one may take, even during a failover.
 	maxAnswer = 10 * time.Second
-	// minAvailability is the share of the time in which probes must be answered at once (99.1%).
+	// minAvailability is the share of the time in which probes must be answered at once.
 	minAvailability = 0.95
-	// maxServiceOutage is the longest that the service may fail, even on a full cluster (13 s).
+	// maxServiceOutage is the longest that the service may fail, even on a full cluster.
 	maxServiceOutage = time.Minute
-	// minServiceAvailability is the share of the time in which it must answer (98% of the requests).
+	// minServiceAvailability is the share of the time in which it must answer.
 	minServiceAvailability = 0.9
 )
 

@@ -1,4 +1,4 @@
-package trace
+package main
 
 import (
 	"fmt"
@@ -10,7 +10,7 @@ import (
 const phillyHeader = "timestamp,duration,num_gpus,gpu_time,cluster\n"
 
 func TestParsePhilly(t *testing.T) {
-	w, err := ParsePhilly([]byte(phillyHeader +
+	w, err := parsePhilly([]byte(phillyHeader +
 		"2017-10-09 07:01:00,66.0,12,792.0,late\n" +
 		"2017-10-09 07:00:00,30.0,8,240.0,early\n"))
 	if err != nil {
@@ -33,7 +33,7 @@ func TestParsePhilly_InvalidInput(t *testing.T) {
 		"2017-10-09 07:01:00,long,1,66.0,a": "line 2: duration",
 		"2017-10-09 07:01:00,66.0,0,66.0,a": "line 2: num_gpus",
 	} {
-		if _, err := ParsePhilly([]byte(phillyHeader + line)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parsePhilly([]byte(phillyHeader + line)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got error %v, want %q", line, err, want)
 		}
 	}
