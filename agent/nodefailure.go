@@ -91,10 +91,10 @@ func (r *stepRun) watchNodes() (stop func()) {
 // pollFailures asks the controllers for the step's next node failure until ctx is canceled.
 func (r *stepRun) pollFailures(ctx context.Context) {
 	watch := &api.FailureWatch{Attempt: r.grant.Attempt, Step: r.grant.Step}
-	for try := 0; ctx.Err() == nil; try++ {
+	for backoff := newBackoff(); ctx.Err() == nil; {
 		reply := r.awaitFailure(ctx, watch)
 		if len(reply.FailedNodes) <= int(watch.Known) {
-			backOff(ctx, try, time.Now().Add(time.Minute))
+			backoff.Wait(ctx)
 			continue
 		}
 		r.handleFailures(r.nodeIndexes(reply.FailedNodes[watch.Known:]), reply.State)

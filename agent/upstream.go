@@ -328,6 +328,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 	var end *api.End // the most recent failure
 	var failed *controller
 	mayBeApplied := false
+	backoff := newBackoff()
 	for try := 0; ; try++ {
 		if c, timeout := u.pickForAttempt(target, failed); c == nil {
 			u.waitForStateChange(ctx)
@@ -362,7 +363,7 @@ func (u *upstream) forward(ctx context.Context, r *pb.CallRequest, method api.Me
 				return got, nil
 			}
 		}
-		if !backOff(ctx, try, deadline) {
+		if !backoff.WaitBefore(ctx, deadline) {
 			if end == nil {
 				end = unavailable("no controller is reachable (%s)", u.addresses())
 			}
@@ -522,19 +523,7 @@ func unavailable(format string, args ...any) *api.End {
 	return &api.End{Err: e}
 }
 
-// backOff sleeps before the next retry. It returns false if that would pass the deadline or ctx is
-// canceled.
-func backOff(ctx context.Context, try int, deadline time.Time) bool {
-	d := retry.Jitter(7500 * time.Microsecond << min(try, 6))
-	if time.Until(deadline) < d {
-		return false
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+// newBackoff returns the waits between the tries of a call to the controllers.
+func newBackoff() retry.Backoff {
+	return retry.Backoff{Min: 7500 * time.Microsecond, Max: 480 * time.Millisecond}
 }

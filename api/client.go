@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +14,10 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-	"unsafe"
 
+	"golang.org/x/term"
+
+	"muster/internal/retry"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
@@ -119,7 +122,7 @@ func Connect() (*Client, error) {
 	c := New(path)
 	c.token = os.Getenv(TokenEnv)
 	c.inJob = os.Getenv("SLURM_JOB_ID") != ""
-	c.atTerminal = c.inJob && isTerminal(syscall.Stdin)
+	c.atTerminal = c.inJob && term.IsTerminal(syscall.Stdin)
 	c.onWait = func(reason string) {
 		fmt.Fprintf(os.Stderr, "%s: waiting for the cluster: %s\n", filepath.Base(os.Args[0]), reason)
 	}
@@ -136,12 +139,6 @@ func Connect() (*Client, error) {
 		return nil, &NoAgentError{Socket: path, Err: err}
 	}
 	return c, nil
-}
-
-func isTerminal(fd int) bool {
-	var settings syscall.Termios
-	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, uintptr(fd), syscall.TCGETS, uintptr(unsafe.Pointer(&settings)))
-	return errno == 0
 }
 
 // New returns a Client for the agent socket at path. It connects on first use.
@@ -217,6 +214,7 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 	deadline := waitingSince.Add(c.timeoutFor(method))
 	var lastEnd *End // from the most recent try that the agent answered
 	c.isReported = false
+	backoff := newBackoff()
 	for try := 0; ; try++ {
 		end, delivered, err := c.tryOnce(call, onChunk, deadline)
 		if err == nil {
@@ -236,13 +234,14 @@ func (c *Client) retry(call *Call, onChunk func([]byte) error) (*End, error) {
 		}
 		if c.wasServed { // this failure begins a new outage
 			try = 0
+			backoff.Reset()
 			waitingSince = time.Now()
 			deadline = waitingSince.Add(c.timeoutFor(method))
 		}
 		if delivered && isRetryable(err) && !errors.Is(err, ErrInterrupted) {
 			err = fmt.Errorf("%w: %w", ErrInterrupted, err)
 		}
-		if delivered || !isRetryable(err) || !backoff(try, deadline) {
+		if delivered || !isRetryable(err) || !backoff.WaitBefore(context.Background(), deadline) {
 			return end, err
 		}
 		if time.Since(waitingSince) > waitNoticeDelay {
@@ -277,7 +276,7 @@ func (c *Client) Stream(call *Call, onChunk func([]byte) error) error {
 // read returns the chunks of a response of up to maxHeld bytes, and passes those of a longer one to onChunk.
 func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]byte, *End, error) {
 	deadline := time.Now().Add(c.timeoutFor(LookUpMethod(call.Method)))
-	for try := 0; ; try++ {
+	for backoff := newBackoff(); ; {
 		var held [][]byte
 		size := 0
 		end, err := c.Do(call, func(b []byte) (err error) {
@@ -290,7 +289,7 @@ func (c *Client) read(call *Call, maxHeld int, onChunk func([]byte) error) ([][]
 		switch {
 		case size > maxHeld || !errors.Is(err, ErrInterrupted):
 			return held, end, err
-		case !backoff(try, deadline):
+		case !backoff.WaitBefore(context.Background(), deadline):
 			return held, end, WithUnknownOutcome(call, err)
 		}
 	}
@@ -468,14 +467,7 @@ func isRetryable(err error) bool {
 	return errors.As(err, &connErr)
 }
 
-// backoff sleeps before retry n+1, with exponential backoff and jitter. It returns false without
-// sleeping if the delay would pass deadline.
-func backoff(n int, deadline time.Time) bool {
-	d := 10 * time.Millisecond << min(n, 6)
-	d += time.Duration(rand.Int64N(int64(d)))
-	if time.Until(deadline) < d {
-		return false
-	}
-	time.Sleep(d)
-	return true
+// newBackoff returns the waits between the tries of a call.
+func newBackoff() retry.Backoff {
+	return retry.Backoff{Min: 15 * time.Millisecond, Max: 960 * time.Millisecond}
 }

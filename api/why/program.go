@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api"
 	"muster/internal/english"
 	"muster/job"
@@ -344,17 +346,8 @@ func (e *ending) describeSignal(c *culprit, signal uint8) {
 	c.set("signal", "Killed by "+name, "was killed by "+name, "No limit of the job was reached. Look for scancel --signal, srun --wait, or a program that sends the signal.")
 }
 
-// fatalSignals names the signals that Slurm's commands know only by number.
-var fatalSignals = map[uint8]string{4: "SIGILL", 5: "SIGTRAP", 7: "SIGBUS", 8: "SIGFPE", 11: "SIGSEGV", 13: "SIGPIPE", 25: "SIGXFSZ", 31: "SIGSYS"}
-
 func signalName(signal uint8) string {
-	if name, ok := fatalSignals[signal]; ok {
-		return name
-	}
-	if name := slurm.SignalName(signal); name != fmt.Sprint(signal) {
-		return "SIG" + name
-	}
-	return fmt.Sprint("signal ", signal)
+	return cmp.Or(unix.SignalName(syscall.Signal(signal)), fmt.Sprint("signal ", signal))
 }
 
 func describeExit(code uint32, signal uint8) string {

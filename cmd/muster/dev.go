@@ -14,8 +14,8 @@ import (
 	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
-	"muster/cmd/muster/setup"
 	"muster/gres"
+	"muster/internal/shellword"
 )
 
 func devCommand() *cli.Command {
@@ -149,9 +149,9 @@ func devUp(c *cli.Context) error {
 		return err
 	}
 	fmt.Printf("cluster %s is ready; to use it in a shell, run:\n  eval \"$(%s dev env --dir %s)\"\n",
-		cluster.Name, setup.ShellQuote(filepath.Join(o.Programs, "muster")), setup.ShellQuote(cluster.Dir))
+		cluster.Name, shellword.Quote(filepath.Join(o.Programs, "muster")), shellword.Quote(cluster.Dir))
 	fmt.Printf("its web interface is at %s (muster web prints a sign-in link), and its metrics at %[1]s/metrics\n", cluster.URL())
-	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", setup.ShellQuote(filepath.Join(cluster.Dir, "cluster.toml")))
+	fmt.Printf("to change it, edit %s and run muster conf apply on it\n", shellword.Quote(filepath.Join(cluster.Dir, "cluster.toml")))
 	return nil
 }
 
@@ -215,7 +215,7 @@ func devEnv(c *cli.Context) error {
 		return err
 	}
 	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s MUSTER_URL=%s\n",
-		setup.ShellQuote(programs), setup.ShellQuote(cluster.LoginSocket()), setup.ShellQuote(cluster.File()), setup.ShellQuote(cluster.URL()))
+		shellword.Quote(programs), shellword.Quote(cluster.LoginSocket()), shellword.Quote(cluster.File()), shellword.Quote(cluster.URL()))
 	return nil
 }
 

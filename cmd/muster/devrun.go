@@ -25,7 +25,7 @@ import (
 	"muster/cmd/muster/dev"
 	"muster/internal/hostlist"
 	"muster/internal/nss"
-	"muster/internal/table"
+	"muster/internal/stdio"
 )
 
 // devRunGRES is what each node of muster dev run has, unless an option describes the nodes' devices.
@@ -123,7 +123,7 @@ func devRun(c *cli.Context) (err error) {
 	if err := greet(cluster); err != nil {
 		return err
 	}
-	if isNullDevice(os.Stdin) {
+	if stdio.IsNull(os.Stdin) {
 		<-ctx.Done()
 		return nil
 	}
@@ -181,7 +181,7 @@ func greet(cluster *dev.Cluster) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Muster's development cluster is ready, with the nodes %s. Its GPUs are simulated.\n", cmp.Or(hostlist.Compress(cluster.NodeNames()), "that you add"))
 	b.WriteString("Try sinfo, srun -N2 -G2 printenv SLURMD_NODENAME, or muster --help.\n")
-	if table.IsTerminal(os.Stderr) {
+	if stdio.IsTerminal(os.Stderr) {
 		link, err := newWebLink("", "")
 		if err != nil {
 			return fmt.Errorf("create a sign-in link: %w", err)
@@ -216,7 +216,7 @@ func runForeground(args []string, signals <-chan os.Signal) error {
 	for {
 		select {
 		case s := <-signals:
-			if s := signalForCommand(s, args, table.IsTerminal(os.Stdin)); s != nil {
+			if s := signalForCommand(s, args, stdio.IsTerminal(os.Stdin)); s != nil {
 				_ = cmd.Process.Signal(s) // fails only once the command has ended
 			}
 		case err := <-done:
@@ -242,11 +242,4 @@ func signalForCommand(s os.Signal, args []string, onTerminal bool) os.Signal {
 		return unix.SIGHUP
 	}
 	return s
-}
-
-func isNullDevice(f *os.File) bool {
-	info, err := f.Stat()
-	null, nullErr := os.Stat(os.DevNull)
-	return err == nil && nullErr == nil && info.Mode()&os.ModeCharDevice != 0 &&
-		info.Sys().(*syscall.Stat_t).Rdev == null.Sys().(*syscall.Stat_t).Rdev
 }

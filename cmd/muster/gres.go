@@ -17,6 +17,7 @@ import (
 	"muster/gres"
 	"muster/gres/gpumon"
 	"muster/gres/topo"
+	"muster/internal/stdio"
 	"muster/internal/table"
 )
 
@@ -48,7 +49,7 @@ func gresShow(c *cli.Context) error {
 	if c.Bool("json") {
 		return cmdline.PrintJSON(c, describeMachine(m))
 	}
-	if !table.IsTerminal(c.App.Writer) {
+	if !stdio.IsTerminal(c.App.Writer) {
 		return m.Write(c.App.Writer) // --from and other programs read the tabs
 	}
 	t := table.NewWriter(c.App.Writer, 1)

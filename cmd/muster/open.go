@@ -23,6 +23,7 @@ import (
 	"muster/cmd/muster/tunnel"
 	"muster/conf"
 	"muster/internal/english"
+	"muster/internal/stdio"
 	"muster/internal/table"
 	"muster/job"
 	"muster/slurm/opt"
@@ -285,7 +286,7 @@ func printReadyJob(c *cli.Context, r *api.JobRecord, asJSON bool) error {
 	}
 	// A sign-in link opens the whole account, so it stays out of logs. Where the site refuses it, the address above
 	// leads to the sign-in page.
-	if table.IsTerminal(c.App.ErrWriter) {
+	if stdio.IsTerminal(c.App.ErrWriter) {
 		if link, err := newWebLink("", r.ID.String()); err == nil {
 			fmt.Fprintf(c.App.ErrWriter, "\nIf your browser is not signed in, use this one-time link instead, and do not share it:\n%s\n", link)
 		}

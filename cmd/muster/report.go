@@ -15,7 +15,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/atomicfile"
 	"muster/internal/sharedpath"
-	"muster/internal/table"
+	"muster/internal/stdio"
 )
 
 func reportCommand() *cli.Command {
@@ -56,7 +56,7 @@ func runReport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if format == "csv" && table.IsTerminal(c.App.ErrWriter) { // CSV has no place for them, and cron would mail them
+	if format == "csv" && stdio.IsTerminal(c.App.ErrWriter) { // CSV has no place for them, and cron would mail them
 		for _, note := range r.Notes {
 			fmt.Fprintln(c.App.ErrWriter, "muster report:", note)
 		}

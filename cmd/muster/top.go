@@ -16,6 +16,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
 	"muster/internal/hostlist"
+	"muster/internal/stdio"
 	"muster/internal/table"
 	"muster/slurm"
 )
@@ -144,7 +145,7 @@ func runTop(c *cli.Context) error {
 	switch {
 	case c.Bool("json"):
 		return cmdline.PrintJSON(c, (*v1.Telemetry)(display))
-	case c.Bool("once") || !table.IsTerminal(out):
+	case c.Bool("once") || !stdio.IsTerminal(out):
 		return display.WriteText(out, table.Width(out), 0)
 	}
 	return r.refresh(c, display)

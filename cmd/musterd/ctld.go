@@ -140,7 +140,6 @@ func runCtld(ctx context.Context, cfg ctld.Config) error {
 
 	// These goroutines run until the process exits.
 	go profileOnSignal(ctx, cfg.Data, cfg.Log)
-	go adjustMaxProcs(ctx)
 	go gctune.ReleaseWhenIdle(ctx, releaseInterval)
 	go warnOnHangup(ctx, cfg.Log)
 	return ctld.Run(ctx, cfg)

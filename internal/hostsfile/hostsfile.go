@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"muster/internal/process"
@@ -129,15 +130,7 @@ func CheckReplaceable() error {
 // RootIsShared reports whether / has shared propagation, so that later mounts appear in namespaces
 // created from this thread's (mount_namespaces(7)). This is the case under systemd.
 func RootIsShared() bool {
-	text, err := os.ReadFile("/proc/thread-self/mountinfo")
-	if err != nil {
-		return false
-	}
-	shared := false
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Fields(line); len(f) > 6 && f[4] == "/" { // the last mount hides earlier ones
-			shared = strings.HasPrefix(f[6], "shared:")
-		}
-	}
-	return shared
+	roots, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { return m.Mountpoint != "/", false })
+	// The last mount hides earlier ones.
+	return err == nil && len(roots) > 0 && strings.HasPrefix(roots[len(roots)-1].Optional, "shared:")
 }

@@ -49,5 +49,11 @@ func (b *Backoff) Next() time.Duration {
 // Wait sleeps for the next wait. It returns false as soon as ctx is done.
 func (b *Backoff) Wait(ctx context.Context) bool { return sleep(ctx, b.Next()) }
 
+// WaitBefore is Wait, but returns false at once if the wait would end after deadline.
+func (b *Backoff) WaitBefore(ctx context.Context, deadline time.Time) bool {
+	d := b.Next()
+	return d <= time.Until(deadline) && sleep(ctx, d)
+}
+
 // Reset makes the next wait the shortest again. Call it after a success.
 func (b *Backoff) Reset() { b.last = 0 }

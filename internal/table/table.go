@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 	eastasian "golang.org/x/text/width"
 )
 
@@ -25,29 +25,13 @@ const (
 	breakAfter = " _,"
 )
 
-// terminalSize returns the size of the terminal that w writes to, or nil if it is not a terminal.
-func terminalSize(w io.Writer) *unix.Winsize {
-	f, ok := w.(*os.File)
-	if !ok {
-		return nil
-	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
-	if err != nil {
-		return nil
-	}
-	return size
-}
-
-// IsTerminal reports whether w writes to a terminal.
-func IsTerminal(w io.Writer) bool { return terminalSize(w) != nil }
-
 // Size returns the columns and lines of the terminal that w writes to. Both are 0 if it is not a terminal or its
 // size is unknown.
 func Size(w io.Writer) (width, height int) {
-	if size := terminalSize(w); size != nil {
-		return int(size.Col), int(size.Row)
+	if f, ok := w.(*os.File); ok {
+		width, height, _ = term.GetSize(int(f.Fd())) // 0 after an error
 	}
-	return 0, 0
+	return width, height
 }
 
 // Width returns the width of Size.

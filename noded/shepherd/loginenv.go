@@ -14,6 +14,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/shellword"
 )
 
 // LoginEnvCommand is the muster-shepherd subcommand that runs a login shell and writes the shell's environment
@@ -67,7 +69,7 @@ func readLoginEnv(user, home, shell string) ([]byte, error) {
 		shell = "/bin/sh"
 	}
 	_ = os.Chdir(home) // like su(1), stay in / if there is none
-	cmd := exec.Command(shell, "-c", "'"+strings.ReplaceAll(self, "'", `'\''`)+"' "+LoginEnvCommand)
+	cmd := exec.Command(shell, "-c", shellword.Quote(self)+" "+LoginEnvCommand)
 	cmd.Args[0] = "-" + filepath.Base(shell)
 	cmd.Env = env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

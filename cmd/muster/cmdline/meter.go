@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"muster/internal/progress"
-	"muster/internal/table"
+	"muster/internal/stdio"
 )
 
 const (
@@ -39,7 +39,7 @@ func (m *Meter) Write(b []byte) (int, error) {
 	m.shown = time.Now()
 	elapsed := m.shown.Sub(m.started)
 	m.status.ElapsedMS = elapsed.Milliseconds()
-	if table.IsTerminal(m.out) {
+	if stdio.IsTerminal(m.out) {
 		fmt.Fprintf(m.out, "%s%s: %s\r", eraseLine, m.task, m.status)
 	} else if elapsed >= quietPeriod && m.log.IsDue(m.status) {
 		fmt.Fprintf(m.out, "muster: %s: %s\n", m.task, m.status)
@@ -49,7 +49,7 @@ func (m *Meter) Write(b []byte) (int, error) {
 
 // Clear erases the line on a terminal.
 func (m *Meter) Clear() {
-	if table.IsTerminal(m.out) {
+	if stdio.IsTerminal(m.out) {
 		fmt.Fprint(m.out, eraseLine)
 	}
 }

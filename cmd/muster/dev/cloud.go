@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/api/identity"
+	"muster/internal/shellword"
 )
 
 // powerScript runs muster dev for the nodes in a host list.
@@ -28,7 +29,7 @@ const (
 // writePowerPrograms creates the scripts named by suspendProgram and resumeProgram.
 func (c *Cluster) writePowerPrograms() error {
 	write := func(name, action, subcommand string) error {
-		script := fmt.Sprintf(powerScript, action, quote(filepath.Join(c.programs, "muster")), subcommand, quote(c.Dir))
+		script := fmt.Sprintf(powerScript, action, shellword.Quote(filepath.Join(c.programs, "muster")), subcommand, shellword.Quote(c.Dir))
 		return os.WriteFile(c.path(name), []byte(script), 0o755)
 	}
 	return errors.Join(write(suspendProgram, "suspend", "kill"), write(resumeProgram, "resume", "start"))

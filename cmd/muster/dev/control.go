@@ -55,7 +55,7 @@ func (c *Cluster) start(d *Daemon, extraArgs ...string) error {
 	cmd.Dir = c.daemonDir(d)
 	cmd.Stdout = log
 	cmd.Stderr = log
-	cmd.Env = append(daemonEnvironment(), c.marker(d), programsVariable+"="+c.programs)
+	cmd.Env = append(daemonEnvironment(d), c.marker(d), programsVariable+"="+c.programs)
 	if d.Kind == kindController { // for the programs that it runs
 		cmd.Env = append(cmd.Env, api.SocketEnv+"="+c.LoginSocket())
 	}
@@ -82,9 +82,13 @@ func (c *Cluster) start(d *Daemon, extraArgs ...string) error {
 // daemonEnvironment returns this process's environment without Slurm and Muster variables. It also
 // limits GOMAXPROCS: about a dozen daemons share the host, and needless thread wakeups would cost
 // a fifth of their CPU time.
-func daemonEnvironment() []string {
-	const busyDaemons = 4                                                               // rough number of daemons busy at the same time
-	out := []string{fmt.Sprintf("GOMAXPROCS=%d", max(1, runtime.NumCPU()/busyDaemons))} // an inherited GOMAXPROCS comes later and overrides this
+func daemonEnvironment(d *Daemon) []string {
+	const busyDaemons = 4 // rough number of daemons busy at the same time
+	least := 1
+	if d.Kind == kindController { // with one, it stalls whenever it syncs the log
+		least = 2
+	}
+	out := []string{fmt.Sprintf("GOMAXPROCS=%d", max(least, runtime.NumCPU()/busyDaemons))} // an inherited GOMAXPROCS comes later and overrides this
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
 		if !strings.HasPrefix(name, "SLURM") && !strings.HasPrefix(name, "SBATCH") && !strings.HasPrefix(name, "MUSTER_") {

@@ -58,7 +58,7 @@ func (c *Cluster) prepareHardware(d *Daemon) ([]string, error) {
 // startSimulator runs hardware.Machine.Simulate until the node loses its power.
 func (c *Cluster) startSimulator(d *Daemon, script string) error {
 	cmd := exec.Command("/bin/sh", script, "simulate")
-	cmd.Env = append(daemonEnvironment(), c.marker(d), programsVariable+"="+c.programs)
+	cmd.Env = append(daemonEnvironment(d), c.marker(d), programsVariable+"="+c.programs)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start simulated hardware of node %s: %w", d.Name, err)

@@ -1,66 +1,54 @@
 package dev
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 
-	"muster/internal/clock"
-
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"muster/internal/clock"
 )
 
 // process holds the fields of /proc/PID/stat that this package needs.
 type process struct {
+	proc        procfs.Proc
 	pid, parent int
 	start       uint64 // clock ticks since boot
-	state       byte   // state of the main thread: R, S, D, T, Z, ...
+	state       string // state of the main thread: R, S, D, T, Z, ...
 	threads     int    // includes the main thread until the whole process exits
 }
 
-// readProcess parses /proc/PID/stat (proc_pid_stat(5)).
+// readProcess reads /proc/PID/stat.
 func readProcess(pid int) (process, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return process{}, err
 	}
-	return parseStat(pid, text)
+	return describeProcess(p)
 }
 
-func parseStat(pid int, text []byte) (process, error) {
-	// The command name in parentheses can contain anything, so parse from the last ')'.
-	at := bytes.LastIndexByte(text, ')')
-	fields := strings.Fields(string(text[at+1:]))
-	if at < 0 || len(fields) < 20 {
-		return process{}, fmt.Errorf("parse /proc/%d/stat: too few fields (%d)", pid, len(fields))
-	}
-	parent, err := strconv.Atoi(fields[1])
-	threads, err2 := strconv.Atoi(fields[17])
-	start, err3 := strconv.ParseUint(fields[19], 10, 64)
-	return process{pid: pid, parent: parent, start: start, state: fields[0][0], threads: threads}, errors.Join(err, err2, err3)
+func describeProcess(p procfs.Proc) (process, error) {
+	stat, err := p.Stat()
+	return process{proc: p, pid: p.PID, parent: stat.PPID, start: stat.Starttime, state: stat.State, threads: stat.NumThreads}, err
 }
 
 // alive reports whether the process is running. A zombie counts as running until all its threads
 // have exited, because a thread blocked on disk I/O keeps the process's ports open.
-func (p process) alive() bool { return p.state != 'Z' && p.state != 'X' || p.threads > 1 }
+func (p process) alive() bool { return p.state != "Z" && p.state != "X" || p.threads > 1 }
 
 // listProcesses returns all running processes.
 func listProcesses() ([]process, error) {
-	entries, err := os.ReadDir("/proc")
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return nil, err
 	}
 	var out []process
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		if p, err := readProcess(pid); err == nil && p.alive() {
+	for _, proc := range all {
+		if p, err := describeProcess(proc); err == nil && p.alive() {
 			out = append(out, p) // processes that exited in the meantime are skipped
 		}
 	}
@@ -69,16 +57,8 @@ func listProcesses() ([]process, error) {
 
 // hasEnv reports whether the process was started with any of the given NAME=VALUE variables.
 func (p process) hasEnv(variables map[string]bool) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.pid))
-	if err != nil {
-		return false
-	}
-	for have := range bytes.SplitSeq(text, []byte{0}) {
-		if variables[string(have)] {
-			return true
-		}
-	}
-	return false
+	environ, err := p.proc.Environ()
+	return err == nil && slices.ContainsFunc(environ, func(entry string) bool { return variables[entry] })
 }
 
 // same reports whether p and other are the same process. PIDs alone can be reused.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/retry"
 )
 
 // readyTimeout is how long to wait for a cluster to accept jobs.
@@ -20,7 +21,7 @@ const rpcTimeout = time.Second
 func (c *Cluster) waitReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	pause := 5 * time.Millisecond
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: 100 * time.Millisecond}
 	for {
 		reason := c.notReadyReason()
 		if reason == "" {
@@ -32,10 +33,7 @@ func (c *Cluster) waitReady(ctx context.Context) error {
 				return fmt.Errorf("%s %s exited; the end of its log (%s) is:\n%s", d.Kind, d.Name, c.logPath(d), c.logTail(d))
 			}
 		}
-		select {
-		case <-time.After(pause): // there is no registration event to wait for
-			pause = min(2*pause, 100*time.Millisecond)
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) { // there is no registration event to wait for
 			return fmt.Errorf("the cluster is not ready after %s: %s; see the logs in %s", readyTimeout, reason, c.path("log"))
 		}
 	}

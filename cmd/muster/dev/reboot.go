@@ -4,7 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
+
+	"muster/internal/shellword"
 )
 
 // rebootProgram is the name of a script in the cluster's directory that reboots a simulated node.
@@ -23,9 +24,6 @@ const rebootScript = `#!/bin/sh
 
 // writeRebootProgram creates the script named by rebootProgram.
 func (c *Cluster) writeRebootProgram() error {
-	script := fmt.Sprintf(rebootScript, quote(filepath.Join(c.programs, "muster")), quote(c.Dir))
+	script := fmt.Sprintf(rebootScript, shellword.Quote(filepath.Join(c.programs, "muster")), shellword.Quote(c.Dir))
 	return os.WriteFile(c.path(rebootProgram), []byte(script), 0o755)
 }
-
-// quote quotes s for a POSIX shell.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

@@ -3,8 +3,9 @@ package doctor
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"muster/agent/hostcheck"
 	"muster/api"
@@ -27,20 +28,19 @@ func checkNodeNames(ctx context.Context, r *Report, nodes []*api.NodeRecord) {
 	ctx, cancel := context.WithTimeout(ctx, nameBudget)
 	defer cancel()
 	problems := make([][]api.HostProblem, len(nodes))
-	slots := make(chan struct{}, concurrentLookups)
-	var wg sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(concurrentLookups)
 	for i, n := range nodes {
-		slots <- struct{}{}
 		if ctx.Err() != nil {
 			r.skip("the names of %d nodes, because time ran out", len(nodes)-i)
 			break
 		}
-		wg.Go(func() {
+		group.Go(func() error {
 			problems[i] = hostcheck.CheckNodeName(ctx, n.Name, r.Host)
-			<-slots
+			return nil
 		})
 	}
-	wg.Wait()
+	group.Wait()
 	for i, n := range nodes {
 		r.addProblems(n.Name, problems[i])
 	}

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"muster/agent/hostcheck"
 	"muster/api"
@@ -62,20 +63,19 @@ func checkNodePorts(ctx context.Context, r *Report, nodes []*api.NodeRecord) {
 func checkEndpoints(ctx context.Context, r *Report, endpoints []endpoint, service, peers string) {
 	deadline := time.Now().Add(portBudget)
 	failures := make([]error, len(endpoints))
-	slots := make(chan struct{}, concurrentDials)
-	var wg sync.WaitGroup
+	var group errgroup.Group
+	group.SetLimit(concurrentDials)
 	for i, e := range endpoints {
-		slots <- struct{}{}
 		if time.Now().After(deadline) {
 			r.fail(checkPorts, r.Host, "the ports of "+english.Count(len(endpoints)-i, "host"), errOutOfTime)
 			break
 		}
-		wg.Go(func() {
+		group.Go(func() error {
 			failures[i] = hostcheck.Dial(ctx, e.addresses())
-			<-slots
+			return nil
 		})
 	}
-	wg.Wait()
+	group.Wait()
 	hasSlowLookup := false
 	for i, err := range failures {
 		e := &endpoints[i]

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"muster/internal/shellword"
 )
 
 // printCommandsNote tells the administrator if typing sbatch would not run Muster's.
@@ -29,5 +31,5 @@ func commandsNote(dir string) string {
 	if foundErr != nil || ownErr != nil || os.SameFile(found, own) {
 		return ""
 	}
-	return fmt.Sprintf("%s is not Muster's. To use Muster's commands, run: export PATH=%s:$PATH", path, ShellQuote(dir))
+	return fmt.Sprintf("%s is not Muster's. To use Muster's commands, run: export PATH=%s:$PATH", path, shellword.Quote(dir))
 }

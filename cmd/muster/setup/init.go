@@ -15,6 +15,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/conf"
 	"muster/internal/hostlist"
+	"muster/internal/shellword"
 )
 
 // InitOptions holds the arguments of muster init. The zero value creates a cluster of dynamic nodes.
@@ -166,7 +167,7 @@ func DescribeToken(reply *api.TokenReply) v1.CreatedToken {
 func (h *Host) printNextSteps(self conf.Daemon, isNode bool) {
 	h.printf("\nNext steps:")
 	if h.Layout.Socket != api.DefaultSocket {
-		h.printf("  export %s=%s", api.SocketEnv, ShellQuote(h.Layout.Socket))
+		h.printf("  export %s=%s", api.SocketEnv, shellword.Quote(h.Layout.Socket))
 	}
 	h.printf("  sinfo                  list the nodes")
 	if isNode {

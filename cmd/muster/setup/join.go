@@ -23,6 +23,8 @@ import (
 	"muster/api/rpc"
 	"muster/internal/hostsfile"
 	"muster/internal/network"
+	"muster/internal/shellword"
+	"muster/internal/stdio"
 )
 
 // Join is Up with a token from in. Without o.Roles, the host gets the role of that token. If in is a terminal, Join
@@ -31,7 +33,7 @@ func (h *Host) Join(ctx context.Context, o Options, in io.Reader, prompt io.Writ
 	o.ask = func() (*identity.Token, error) { return readToken(in, prompt) }
 	members, _ := h.members() // Up reports a damaged certificate
 	needsToken := len(members) == 0 || o.Renew
-	if len(o.Roles) == 0 && o.Token == nil && (needsToken || !isTerminal(in)) {
+	if len(o.Roles) == 0 && o.Token == nil && (needsToken || !stdio.IsTerminal(in)) {
 		o.Token, err = o.ask()
 		if err != nil && (needsToken || !errors.Is(err, errNoToken)) {
 			return err
@@ -286,5 +288,5 @@ func (h *Host) warnUnresolvable(ctx context.Context, addresses []string) {
 
 // JoinCommand returns the command line with which a host joins. That command asks for the token.
 func JoinCommand(controllers []string, flags ...string) string {
-	return "muster join " + quoteWords(slices.Concat([]string{"--controllers", strings.Join(controllers, ",")}, flags))
+	return "muster join " + shellword.Join(slices.Concat([]string{"--controllers", strings.Join(controllers, ",")}, flags))
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"muster/api/identity"
+	"muster/internal/stdio"
 )
 
 // tokenLabel is the prompt for a token, and precedes the tokens that Init prints. If such a line is pasted into a shell by
@@ -18,11 +19,6 @@ import (
 const tokenLabel = "Token: "
 
 var errNoToken = errors.New("no token was given; paste it when asked in a terminal, or pass it on standard input")
-
-func isTerminal(in io.Reader) bool {
-	file, ok := in.(*os.File)
-	return ok && term.IsTerminal(int(file.Fd()))
-}
 
 // readToken reads a join token from the first line of in. If in is a terminal, it prompts on out and does not echo.
 func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
@@ -38,7 +34,7 @@ func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
 }
 
 func readSecretLine(in io.Reader, out io.Writer) (string, error) {
-	if !isTerminal(in) {
+	if !stdio.IsTerminal(in) {
 		return bufio.NewReader(in).ReadString('\n')
 	}
 	file := in.(*os.File)

@@ -14,6 +14,7 @@ import (
 
 	"muster/agent/hostcheck"
 	"muster/api/identity"
+	"muster/internal/shellword"
 )
 
 // Unit describes one of Muster's systemd services.
@@ -191,28 +192,11 @@ func (h *Host) writeFlags(d Daemon) (changed bool, err error) {
 	}
 	// systemd.exec(5): the file's parser removes one level of quoting, and ExecStart the other.
 	escape := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`")
-	line := fmt.Sprintf(`%s="%s"`, d.Unit.Variable, escape.Replace(quoteWords(d.Flags)))
+	line := fmt.Sprintf(`%s="%s"`, d.Unit.Variable, escape.Replace(shellword.Join(d.Flags)))
 	lines := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
 	if slices.Contains(lines, line) {
 		return false, nil
 	}
 	lines = slices.DeleteFunc(lines, func(l string) bool { return strings.HasPrefix(l, d.Unit.Variable+"=") })
 	return true, h.update(path, []byte(strings.Join(append(lines, line), "\n")+"\n"))
-}
-
-func quoteWords(words []string) string {
-	quoted := make([]string, len(words))
-	for i, word := range words {
-		quoted[i] = ShellQuote(word)
-	}
-	return strings.Join(quoted, " ")
-}
-
-// ShellQuote quotes s for a POSIX shell, if necessary.
-func ShellQuote(s string) string {
-	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-+:@%,"
-	if s != "" && strings.Trim(s, safe) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -17,6 +17,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/control"
+	"muster/internal/stdio"
 	"muster/slurm"
 	"muster/slurm/opt"
 )
@@ -318,7 +319,7 @@ func commitChange(in *cli.Invocation, req *api.AccountingChange, o *tableOptions
 	fmt.Fprint(in.Stdout, "Would you like to commit changes? (You have 30 seconds to decide)\n(N/y): ")
 	in.Stdout.Flush()
 	answer, _ := bufio.NewReader(in.Stdin).ReadString('\n')
-	if !cli.IsTerminal(os.Stdin) { // no terminal echoed the user's newline
+	if !stdio.IsTerminal(os.Stdin) { // no terminal echoed the user's newline
 		fmt.Fprintln(in.Stdout)
 	}
 	answer = strings.TrimSpace(answer)

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"strings"
+
+	"muster/internal/stdio"
 )
 
 // RunInteractive implements the interactive mode of scontrol(1) and sacctmgr(1). It reads one
@@ -14,7 +16,7 @@ import (
 // commands that ask for confirmation read from the same input. The exit code is 1 if any command
 // failed.
 func (in *Invocation) RunInteractive(run func(words []string) int) int {
-	isTerminal := IsTerminal(os.Stdin)
+	isTerminal := stdio.IsTerminal(os.Stdin)
 	lines := bufio.NewReader(in.Stdin)
 	in.Stdin = lines
 	code, last := 0, ""

@@ -3,13 +3,15 @@ package cli
 import (
 	"io"
 	"os"
+
+	"muster/internal/stdio"
 )
 
 // SanitizeIfTerminal returns a SanitizingWriter for f if f is a terminal, and f itself otherwise.
 // Job names, comments and command lines come from other users, and an escape sequence in them
 // could alter what the reader sees or, on some terminals, inject input.
 func SanitizeIfTerminal(f *os.File) io.Writer {
-	if !IsTerminal(f) {
+	if !stdio.IsTerminal(f) {
 		return f
 	}
 	return &SanitizingWriter{To: f}

@@ -13,6 +13,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/stdio"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
@@ -82,7 +83,7 @@ func (c *StepCommand) hasBundle() bool {
 func (c *StepCommand) ringBell(waited time.Duration) {
 	stepOpts := &c.opts.Step
 	wanted := !stepOpts.NoBell && (stepOpts.Bell || waited > 10*time.Second)
-	if wanted && cli.IsTerminal(os.Stdout) {
+	if wanted && stdio.IsTerminal(os.Stdout) {
 		fmt.Fprint(os.Stdout, "\a") // c.In.Stdout would replace the control character
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"syscall"
 
 	"muster/api"
-	"muster/cmd/slurm/cli"
 	"muster/internal/sharedpath"
+	"muster/internal/stdio"
 	"muster/internal/strerror"
 	"muster/job"
 	"muster/slurm/env"
@@ -41,12 +41,12 @@ func (s *stepRunner) openInput(value string) error {
 	switch {
 	case opt.IsAllTasks(value):
 		f, ok := s.cmd.In.Stdin.(*os.File)
-		if ok && !s.start.Terminal && isDevNull(f) {
+		if ok && !s.start.Terminal && stdio.IsNull(f) {
 			s.start.Stdin = os.DevNull // common in scripts; spares the nodes waiting for EOF
 			break
 		}
 		s.input = s.cmd.In.Stdin
-		if ok && cli.IsTerminal(f) {
+		if ok && stdio.IsTerminal(f) {
 			signal.Ignore(syscall.SIGTTIN) // it would stop an srun that runs in the background
 			s.input = terminalReader{f}
 		}
@@ -90,17 +90,6 @@ func (s *stepRunner) parseTaskRank(value string) (task int64, ok bool) {
 		return otherComponent, true
 	}
 	return int64(rank - s.start.TaskOffset), true
-}
-
-// isDevNull reports whether f is /dev/null.
-func isDevNull(f *os.File) bool {
-	const null = 1<<8 | 3 // major 1, minor 3 on Linux
-	info, err := f.Stat()
-	if err != nil || info.Mode()&os.ModeCharDevice == 0 {
-		return false
-	}
-	st, ok := info.Sys().(*syscall.Stat_t)
-	return ok && st.Rdev == null
 }
 
 // openOutputs sets up the tasks' output from the values of -o and -e: srun's own streams, a file
@@ -159,7 +148,7 @@ func (s *stepRunner) openOutputs(stdout, stderr string) error {
 // allowsProgressBar reports whether the standard error of all tasks goes to a terminal that can redraw a line.
 func (s *stepRunner) allowsProgressBar() bool {
 	isShown := s.stderr == io.Writer(os.Stderr) && s.labeled[1] == "" && s.taskFilter[1] < 0
-	return isShown && !s.cmd.opts.Client.Quiet && s.cmd.In.Env("TERM") != "dumb" && cli.IsTerminal(os.Stderr)
+	return isShown && !s.cmd.opts.Client.Quiet && s.cmd.In.Env("TERM") != "dumb" && stdio.IsTerminal(os.Stderr)
 }
 
 // createLabeledFiles creates the per-task or per-node files that srun writes itself, even for

@@ -8,9 +8,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
-	"unsafe"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"muster/cmd/slurm/cli"
+	"muster/internal/stdio"
 	"muster/slurm"
 )
 
@@ -21,26 +24,19 @@ func (s *stepRunner) makeTerminalRaw() (restore func()) {
 		s.start.Rows = rows
 		s.start.Columns = columns
 	}
-	var old syscall.Termios
-	if cli.TerminalIoctl(0, syscall.TCGETS, unsafe.Pointer(&old)) != 0 {
+	old, err := term.MakeRaw(syscall.Stdin)
+	if err != nil {
 		return func() {}
 	}
-	raw := old
-	raw.Iflag &^= syscall.IGNBRK | syscall.BRKINT | syscall.PARMRK | syscall.ISTRIP | syscall.INLCR | syscall.IGNCR | syscall.ICRNL | syscall.IXON
-	raw.Oflag &^= syscall.OPOST
-	raw.Lflag &^= syscall.ECHO | syscall.ECHONL | syscall.ICANON | syscall.ISIG | syscall.IEXTEN
-	raw.Cflag = raw.Cflag&^(syscall.CSIZE|syscall.PARENB) | syscall.CS8
-	raw.Cc[syscall.VMIN], raw.Cc[syscall.VTIME] = 1, 0
-	cli.TerminalIoctl(0, syscall.TCSETS, unsafe.Pointer(&raw))
 	stderr := &crlfWriter{to: s.cmd.In.Stderr}
-	if cli.IsTerminal(os.Stderr) {
+	if stdio.IsTerminal(os.Stderr) {
 		stderr.raw.Store(true)
 		s.cmd.In.Stderr = stderr
 		s.stderr = stderr
 	}
 	return func() {
 		stderr.raw.Store(false)
-		cli.TerminalIoctl(0, syscall.TCSETS, unsafe.Pointer(&old))
+		term.Restore(syscall.Stdin, old)
 	}
 }
 
@@ -64,7 +60,7 @@ func (r interruptReader) Read(b []byte) (int, error) {
 // checkTerminal reports whether srun's standard input is a terminal. If not, it prints Slurm's
 // messages, and the --pty task runs without a terminal and without carriage returns in its output.
 func checkTerminal(in *cli.Invocation) bool {
-	if cli.IsTerminal(os.Stdin) {
+	if stdio.IsTerminal(os.Stdin) {
 		return true
 	}
 	in.Errorf("ioctl(TIOCGWINSZ): %s", slurm.ErrorText(int(syscall.ENOTTY)))
@@ -115,23 +111,21 @@ func (r terminalReader) Read(b []byte) (int, error) {
 
 // isBackground reports whether another process group is in the terminal's foreground.
 func (r terminalReader) isBackground() bool {
-	var group int32
-	errno := cli.TerminalIoctl(int(r.terminal.Fd()), syscall.TIOCGPGRP, unsafe.Pointer(&group))
-	return errno == 0 && int(group) != syscall.Getpgrp()
+	group, err := unix.IoctlGetUint32(int(r.terminal.Fd()), unix.TIOCGPGRP)
+	return err == nil && int(group) != syscall.Getpgrp()
 }
 
 // terminalSize returns the size of the terminal fd; ok is false if it is unknown.
 func terminalSize(fd int) (rows, columns uint16, ok bool) {
-	var size struct{ rows, columns, x, y uint16 }
-	errno := cli.TerminalIoctl(fd, syscall.TIOCGWINSZ, unsafe.Pointer(&size))
-	return size.rows, size.columns, errno == 0 && size.rows > 0
+	width, height, err := term.GetSize(fd)
+	return uint16(height), uint16(width), err == nil && height > 0
 }
 
 // foregroundGroup returns the terminal's foreground process group, or 0 if standard input is not a
 // terminal.
 func foregroundGroup() int {
-	var group int32
-	if cli.TerminalIoctl(0, syscall.TIOCGPGRP, unsafe.Pointer(&group)) != 0 {
+	group, err := unix.IoctlGetUint32(syscall.Stdin, unix.TIOCGPGRP)
+	if err != nil {
 		return 0
 	}
 	return int(group)

@@ -16,6 +16,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/internal/stdio"
 	"muster/job"
 	"muster/slurm/opt"
 	"muster/slurm/sbatch"
@@ -319,7 +320,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	s.printJobID(&reply, quiet)
 	if clientOpts.Wait {
 		in.Stdout.Flush()
-		if request.Jobs[0].Request.Staging.HasFiles() && !quiet && cli.IsTerminal(os.Stderr) {
+		if request.Jobs[0].Request.Staging.HasFiles() && !quiet && stdio.IsTerminal(os.Stderr) {
 			defer showStaging(client.Socket(), reply.Jobs[0], os.Stderr)()
 		}
 		client.Follow(reply.Submitted)

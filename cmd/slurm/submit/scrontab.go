@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/internal/nss"
+	"muster/internal/stdio"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
@@ -120,22 +121,12 @@ func parseScrontabArgs(in *cli.Invocation) (*scrontabOptions, int) {
 		return nil, 1
 	case len(rest) == 1:
 		o.file = rest[0]
-	case !hasAction && isCharDevice(in.Stdin):
+	case !hasAction && (stdio.IsTerminal(in.Stdin) || stdio.IsNull(in.Stdin)): // reading /dev/null would erase the crontab
 		o.edit = true
 	case !hasAction:
 		o.file = "-"
 	}
 	return o, 0
-}
-
-// isCharDevice reports whether r is a character device, such as a terminal.
-func isCharDevice(r io.Reader) bool {
-	f, ok := r.(*os.File)
-	if !ok {
-		return false
-	}
-	st, err := f.Stat()
-	return err == nil && st.Mode()&os.ModeCharDevice != 0
 }
 
 func readCrontabFile(in *cli.Invocation, name string) (string, error) {

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"muster/internal/shellword"
 )
 
 // enroot stores the configuration of an image in these files of the root file system.
@@ -211,7 +213,7 @@ func formatRC(config Config, previous string) string {
 	}
 	b.WriteString("exec")
 	for _, arg := range entrypoint {
-		b.WriteString(" '" + strings.ReplaceAll(arg, "'", `'\''`) + "'")
+		b.WriteString(" " + shellword.Quote(arg))
 	}
 	b.WriteString(" \"$@\"\n")
 	return b.String()

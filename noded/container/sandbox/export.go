@@ -19,6 +19,7 @@ import (
 
 	"muster/api"
 	"muster/internal/sharedpath"
+	"muster/internal/stdio"
 	"muster/noded/container"
 	"muster/noded/container/image"
 	"muster/noded/data/cache"
@@ -109,7 +110,6 @@ func Save(encoded string) error {
 	if err != nil {
 		return err
 	}
-	_, notTerminal := unix.IoctlGetTermios(unix.Stderr, unix.TCGETS)
 	source := &imageSource{options: image.Options{
 		Store:              store,
 		SharedDir:          r.Store.SharedDir,
@@ -117,7 +117,7 @@ func Save(encoded string) error {
 		UID:                uint32(os.Getuid()),
 		InsecureRegistries: r.Store.InsecureRegistries,
 		Mirrors:            r.Store.Mirrors,
-		Display:            image.Display{Terminal: notTerminal == nil},
+		Display:            image.Display{Terminal: stdio.IsTerminal(os.Stderr)},
 		Arch:               r.Arch,
 		Notify:             func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}}

@@ -36,6 +36,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/dirtree"
+	"muster/internal/retry"
 )
 
 // Names in the layout.
@@ -127,7 +128,7 @@ func hold(path string) (*Entry, error) {
 // only when it is complete and, unless it is a Container, on disk: a fill that fails or is killed leaves
 // no entry.
 func (s *Store) Get(ctx context.Context, id ID, fill func(dir string) error) (*Entry, error) {
-	delay := time.Millisecond
+	backoff := retry.Backoff{Min: time.Millisecond, Max: maxFillPoll}
 	for {
 		entry, err := s.Lookup(id)
 		if !errors.Is(err, ErrNotFound) {
@@ -137,12 +138,9 @@ func (s *Store) Get(ctx context.Context, id ID, fill func(dir string) error) (*E
 		if err != errRetry {
 			return entry, ExplainFullDisk(s.dir, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return nil, context.Cause(ctx)
-		case <-time.After(delay):
 		}
-		delay = min(2*delay, maxFillPoll)
 	}
 }
 

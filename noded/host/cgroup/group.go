@@ -13,6 +13,8 @@ import (
 
 	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"muster/internal/retry"
 )
 
 // Group is the set of cgroups of one job or step, one in each hierarchy that it needs.
@@ -211,7 +213,8 @@ func (g *Group) Freeze(on bool) error {
 
 // Kill kills all processes in the group and waits until they have exited or ctx is canceled.
 func (g *Group) Kill(ctx context.Context) error {
-	for backoff := time.Millisecond; ; backoff = min(2*backoff, 100*time.Millisecond) {
+	backoff := retry.Backoff{Min: time.Millisecond, Max: 100 * time.Millisecond}
+	for {
 		pids, err := g.PIDs()
 		if err != nil || len(pids) == 0 && !g.isPopulated() {
 			return err
@@ -219,10 +222,8 @@ func (g *Group) Kill(ctx context.Context) error {
 		if g.v2 == "" || write(filepath.Join(g.v2, "cgroup.kill"), "1") != nil {
 			g.killEach(pids)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return fmt.Errorf("cgroup %s: %d processes survived SIGKILL: %w", g.name, len(pids), ctx.Err())
-		case <-time.After(backoff):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/process"
+	"muster/internal/retry"
 	"muster/job"
 	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
@@ -301,7 +302,8 @@ func (t *Tracker) PIDs() ([]int, error) {
 
 // Kill kills all of the attempt's processes and waits until they have exited or ctx is canceled.
 func (t *Tracker) Kill(ctx context.Context) error {
-	for backoff := time.Millisecond; ; backoff = min(2*backoff, 200*time.Millisecond) {
+	backoff := retry.Backoff{Min: time.Millisecond, Max: 200 * time.Millisecond}
+	for {
 		pids, err := t.PIDs()
 		if err != nil || len(pids) == 0 {
 			return err
@@ -309,10 +311,8 @@ func (t *Tracker) Kill(ctx context.Context) error {
 		for _, pid := range pids {
 			unix.Kill(pid, unix.SIGKILL)
 		}
-		select {
-		case <-ctx.Done():
+		if !backoff.Wait(ctx) {
 			return fmt.Errorf("job %s: %d processes survived SIGKILL: %w", t.Key, len(pids), ctx.Err())
-		case <-time.After(backoff):
 		}
 	}
 }
