@@ -2,8 +2,6 @@ package api
 
 // Verbs of a ControllersRequest.
 const (
-	VerbAdd      = "add"      // add a non-voting member
-	VerbPromote  = "promote"  // make a voter; rejected until it has caught up
 	VerbDemote   = "demote"   // make a non-voter
 	VerbDelete   = "delete"   // remove from the Raft group
 	VerbTransfer = "transfer" // transfer leadership; without a name, to any other voter
@@ -19,7 +17,7 @@ const (
 type ControllersRequest struct {
 	Verb    string `wire:"1"`
 	Name    string `wire:"2"`
-	Address string `wire:"3"` // host:port, for VerbAdd and VerbEnroll
+	Address string `wire:"3"` // host:port, for VerbEnroll
 	Force   bool   `wire:"4"` // proceed even if the remaining voters would lack a quorum
 
 	// For VerbEnroll only.

@@ -159,3 +159,9 @@ func SetPort(text, table, key string, port uint16) string {
 	}
 	return strings.Join(lines, "")
 }
+
+// MayVote reports whether the named controller may be promoted to a voter. That includes those that muster join has added.
+func (f *File) MayVote(name string) bool {
+	declared, _ := f.Controller(name)
+	return declared.Voter || slices.ContainsFunc(f.JoinedControllers(), func(d Daemon) bool { return d.Name == name })
+}

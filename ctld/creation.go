@@ -34,7 +34,7 @@ func readCreation(cfg *Config) (*api.SecretSet, error) {
 		return nil, nil
 	}
 	return nil, fmt.Errorf("the data directory %s is empty; mount its disk, run muster up or muster join so that the other controllers "+
-		"readmit this one, or run muster restore if none has the data (in a manual setup, see --bootstrap and --join)", cfg.Data)
+		"readmit this one, or run muster restore if none has the data (in a manual setup, see --bootstrap)", cfg.Data)
 }
 
 // commitFirstSecrets commits the secrets of a new cluster. That precedes its configuration, so that no interruption

@@ -170,7 +170,7 @@ func (s *server) Relay(stream grpc.BidiStreamingServer[pb.RelayRequest, pb.Relay
 		return err
 	}
 	if _, ok := s.c.members.Lookup(follower); !ok {
-		return status.Errorf(codes.PermissionDenied, "controller %s is not a member; add it with muster controllers add", follower)
+		return status.Errorf(codes.PermissionDenied, "controller %s is not a member; run muster join on it", follower)
 	}
 	l := s.c.leader.Load()
 	if l == nil {

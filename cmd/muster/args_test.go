@@ -29,7 +29,7 @@ func TestHoistFlags(t *testing.T) {
 		{"report usage --period today -o out", "report --period today -o out -- usage"},
 		{"report usage --period=today", "report --period=today -- usage"},
 		{"migrate conf slurm.conf -o out", "migrate conf -o out -- slurm.conf"},
-		{"controllers add c4 --wait 1m host:1 --no-vote", "controllers add --wait 1m --no-vote -- c4 host:1"},
+		{"dev fault n1 --dir d xid", "dev fault --dir d -- n1 xid"},
 		{"join - --controllers c1", "join --controllers c1 -- -"},
 		{"dev up --ctld --web --dir d", "dev up --ctld --web --dir d"},
 		{"conf apply -- --force", "conf apply -- --force"},
@@ -81,7 +81,7 @@ func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
 var notQueries = []string{
 	"adopt", "backup", "cache warm", "certs enable", "certs init", "certs issue", "certs revoke", "completion",
 	"conf init", "conf undo",
-	"controllers add", "controllers demote", "controllers recover", "controllers delete", "controllers replace",
+	"controllers demote", "controllers recover", "controllers delete",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
 	"manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token revoke", "upgrade drain", "upgrade finalize", "web",

@@ -18,10 +18,10 @@ import (
 
 func controllersCommand() *cli.Command {
 	force := &cli.BoolFlag{Name: "force", Usage: "proceed even if the remaining voters would lack a responding quorum"}
-	wait := &cli.DurationFlag{Name: "wait", Value: 10 * time.Minute, Usage: "`TIME` to wait for the new controller to start and catch up"}
 	return &cli.Command{
-		Name:  "controllers",
-		Usage: "manage the controllers of a running cluster, or repair stopped ones",
+		Name:        "controllers",
+		Usage:       "manage the controllers of a running cluster, or repair stopped ones",
+		Description: "To add a controller, or to readmit one that has lost its data, run muster join or muster up on its host.",
 		Subcommands: []*cli.Command{
 			{
 				Name:      "list",
@@ -31,25 +31,11 @@ func controllersCommand() *cli.Command {
 				Action:    membershipAction(0, 0, "none", (*membership).runList),
 			},
 			{
-				Name:      "add",
-				Usage:     "add a controller started with --join; it becomes a voter once it has caught up",
-				UsageText: "muster controllers add [--no-vote] [--wait 10m] NAME HOST:PORT",
-				Flags:     []cli.Flag{wait, &cli.BoolFlag{Name: "no-vote", Usage: "add it as a non-voter, which serves reads but does not count toward the quorum"}},
-				Action:    membershipAction(2, 2, "a name and an address", (*membership).runAdd),
-			},
-			{
 				Name:      "delete",
 				Usage:     "delete a controller, first transferring leadership if it is the leader",
 				UsageText: "muster controllers delete [--force] NAME",
 				Flags:     []cli.Flag{force},
 				Action:    membershipAction(1, 1, "the name of a controller", (*membership).runDelete),
-			},
-			{
-				Name:      "replace",
-				Usage:     "replace a controller with a new one, or re-add it under the same name with an empty disk",
-				UsageText: "muster controllers replace [--force] [--wait 10m] NAME [NEWNAME HOST:PORT]",
-				Flags:     []cli.Flag{force, wait},
-				Action:    membershipAction(1, 3, "a name, or a name and the new controller's name and address", (*membership).runReplace),
 			},
 			{
 				Name:      "demote",
@@ -106,17 +92,6 @@ func (m *membership) controllers() ([]api.ControllerRecord, error) {
 	return reply.Controllers, err
 }
 
-// find returns the named controller, or nil if it is not a member.
-func (m *membership) find(name string) (*api.ControllerRecord, error) {
-	list, err := m.controllers()
-	for i := range list {
-		if list[i].Name == name {
-			return &list[i], err
-		}
-	}
-	return nil, err
-}
-
 func (m *membership) runList() error {
 	var status api.PingReply
 	if err := api.MethodPing.Invoke(m.client, nil, &status); err != nil {
@@ -141,9 +116,8 @@ func (m *membership) runList() error {
 	return t.Flush()
 }
 
-func (m *membership) change(verb, name, address string) error {
-	err := api.MethodControllers.Invoke(m.client, &api.ControllersRequest{Verb: verb, Name: name, Address: address, Force: m.c.Bool("force")}, &api.ChangeReply{})
-	return err
+func (m *membership) change(verb, name string) error {
+	return api.MethodControllers.Invoke(m.client, &api.ControllersRequest{Verb: verb, Name: name, Force: m.c.Bool("force")}, &api.ChangeReply{})
 }
 
 func (m *membership) printLine(format string, args ...any) error {
@@ -159,66 +133,12 @@ func (m *membership) runConfirmTime() error {
 	return m.printLine("The cluster's time is %s.", reply.Now.Std().Local().Format(time.DateTime+" MST"))
 }
 
-func (m *membership) runAdd() error {
-	return m.add(m.c.Args().Get(0), m.c.Args().Get(1), !m.c.Bool("no-vote"))
-}
-
-// add adds a controller and, if vote is set, promotes it. If interrupted, it can be run again and
-// resumes.
-func (m *membership) add(name, address string, vote bool) error {
-	r, err := m.find(name)
-	if err != nil {
-		return err
-	}
-	switch {
-	case r == nil:
-		if err := m.change(api.VerbAdd, name, address); err != nil {
-			return err
-		}
-		if err := m.printLine("Added %s as a non-voter. If it is not running yet, start it with --join and an empty data directory.", name); err != nil {
-			return err
-		}
-	case r.Address != address:
-		return fmt.Errorf("controller %s is already a member, with address %s", name, r.Address)
-	case r.Voter:
-		return m.printLine("%s is already a voter.", name)
-	}
-	if !vote {
-		return nil
-	}
-	if err := m.promote(name); err != nil {
-		return err
-	}
-	return m.printLine("%s has caught up and is now a voter.", name)
-}
-
-// promote makes a controller a voter, retrying until it has caught up.
-func (m *membership) promote(name string) error {
-	var last error
-	err := m.poll(func() (bool, error) {
-		last = m.change(api.VerbPromote, name, "")
-		var apiErr *api.Error
-		if errors.As(last, &apiErr) && apiErr.Kind == api.ErrState {
-			return false, nil
-		}
-		return true, last
-	})
-	if errors.Is(err, context.DeadlineExceeded) {
-		return fmt.Errorf("%s is not a voter yet: %w; run the command again to keep waiting", name, last)
-	}
-	return err
-}
-
 // pollInterval is the time between checks in membership.poll.
 const pollInterval = 300 * time.Millisecond
 
-// poll calls done until it returns true or an error, or until --wait has passed.
+// poll calls done until it returns true or an error, or for a minute at most.
 func (m *membership) poll(done func() (bool, error)) error {
-	timeout := m.c.Duration("wait")
-	if timeout == 0 {
-		timeout = time.Minute
-	}
-	ctx, cancel := context.WithTimeout(m.c.Context, timeout)
+	ctx, cancel := context.WithTimeout(m.c.Context, time.Minute)
 	defer cancel()
 	for {
 		if ok, err := done(); ok || err != nil {
@@ -232,13 +152,12 @@ func (m *membership) poll(done func() (bool, error)) error {
 	}
 }
 
-func (m *membership) runDelete() error { return m.remove(m.c.Args().First()) }
-
-func (m *membership) remove(name string) error {
+func (m *membership) runDelete() error {
+	name := m.c.Args().First()
 	if err := m.stepDown(name); err != nil {
 		return err
 	}
-	if err := m.change(api.VerbDelete, name, ""); err != nil {
+	if err := m.change(api.VerbDelete, name); err != nil {
 		return err
 	}
 	return m.printLine("Removed %s. Stop it, and do not restart it with its old data directory.", name)
@@ -249,7 +168,7 @@ func (m *membership) runDemote() error {
 	if err := m.stepDown(name); err != nil {
 		return err
 	}
-	if err := m.change(api.VerbDemote, name, ""); err != nil {
+	if err := m.change(api.VerbDemote, name); err != nil {
 		return err
 	}
 	return m.printLine("%s is now a non-voter.", name)
@@ -261,7 +180,7 @@ func (m *membership) stepDown(name string) error {
 	if err != nil || leaderName(list) != name {
 		return err
 	}
-	if err := m.change(api.VerbTransfer, successor(list, name), ""); err != nil {
+	if err := m.change(api.VerbTransfer, successor(list, name)); err != nil {
 		return err
 	}
 	return m.awaitLeader(func(leader string) bool { return leader != name })
@@ -291,33 +210,6 @@ func successor(list []api.ControllerRecord, after string) string {
 	return best.Name
 }
 
-func (m *membership) runReplace() error {
-	args := m.c.Args()
-	old := args.First()
-	if args.Len() == 3 {
-		if err := m.add(args.Get(1), args.Get(2), true); err != nil {
-			return err
-		}
-		return m.remove(old)
-	}
-	if args.Len() == 2 {
-		return errors.New("muster controllers replace: missing the new controller's HOST:PORT")
-	}
-	r, err := m.find(old)
-	if err != nil {
-		return err
-	}
-	if r == nil {
-		return fmt.Errorf("controller %s is not a member; see muster controllers list", old)
-	}
-	if r.Voter { // otherwise an interrupted replace is being resumed
-		if err := m.remove(old); err != nil {
-			return err
-		}
-	}
-	return m.add(old, r.Address, true)
-}
-
 func (m *membership) runTransfer() error {
 	list, err := m.controllers()
 	if err != nil {
@@ -331,7 +223,7 @@ func (m *membership) runTransfer() error {
 	if to == "" {
 		to = successor(list, from)
 	}
-	if err := m.change(api.VerbTransfer, to, ""); err != nil {
+	if err := m.change(api.VerbTransfer, to); err != nil {
 		return err
 	}
 	return m.awaitLeader(func(leader string) bool { return leader == to || to == "" })

@@ -99,15 +99,12 @@ func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) str
 	b.WriteString("- Check this host's clock, then start the controller:\n")
 	if opts.Data == "" {
 		fmt.Fprintf(&b, "    muster init --controller %s\n", opts.Name)
-		if len(r.Others) > 0 {
-			b.WriteString("- On each other controller, move the data directory away, and run muster up or muster join.\n" +
-				"  Keep that directory: it may hold jobs, accounts and history from after the backup.\n")
-		}
 	} else {
 		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --conf %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
-		for _, p := range r.Others {
-			fmt.Fprintf(&b, "- Start %s with --join and an empty data directory, and add it:\n    muster controllers add %s %s\n", p.Name, p.Name, p.Address)
-		}
+	}
+	if len(r.Others) > 0 {
+		b.WriteString("- On each other controller, move the data directory away, and run muster up or muster join.\n" +
+			"  Keep that directory: it may hold jobs, accounts and history from after the backup.\n")
 	}
 	b.WriteString("- Watch sinfo: nodes kill their old jobs and return to service by themselves.\n")
 	return b.String()

@@ -68,7 +68,7 @@ func memberOptions(c *cli.Context) setup.Options {
 		Controllers: strings.Split(c.String("controllers"), ","),
 		Name:        c.String("name"),
 		Timeout:     setupTimeout(c),
-		Secrets:     c.String("secrets"),
+		Credentials: setup.SecretDir(c.String("secrets")), // Join replaces them
 		Address:     c.String("address"),
 		Port:        uint16(c.Uint("port")),
 		NodePort:    uint16(c.Uint("node-port")),
@@ -132,8 +132,8 @@ func runSetup(c *cli.Context, converge func(*setup.Host) error) error {
 	}
 	if err == nil && isForeground && !host.DryRun {
 		fmt.Fprintln(host.Out, "The daemons run until this command is stopped.")
-		if o := memberOptions(c); o.Secrets != "" { // a token is not used again
-			host.KeepUp(c.Context, o)
+		if c.String("secrets") != "" { // a token is not used again
+			host.KeepUp(c.Context, memberOptions(c))
 		}
 		<-c.Context.Done()
 	}

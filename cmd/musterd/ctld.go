@@ -50,7 +50,7 @@ func ctldCommand() *cli.Command {
 			},
 			&cli.BoolFlag{
 				Name: "join", Destination: &cfg.Join,
-				Usage: "with an empty data directory, wait for muster controllers add",
+				Usage: "with an empty data directory, wait for the leader to send the state; muster join must have admitted this controller",
 			},
 			&cli.BoolFlag{
 				Name: "bootstrap", Destination: &cfg.Bootstrap,

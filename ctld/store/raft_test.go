@@ -39,7 +39,7 @@ func TestCheckLogFile_Truncated(t *testing.T) {
 		if err := os.Truncate(path, size); err != nil {
 			t.Fatal(err)
 		}
-		if err := checkLogFile(path); err == nil || !strings.Contains(err.Error(), "muster controllers replace") {
+		if err := checkLogFile(path); err == nil || !strings.Contains(err.Error(), "muster join") {
 			t.Errorf("log truncated to %d bytes: %v", size, err)
 		}
 	}

@@ -14,8 +14,7 @@ import (
 )
 
 // snapshotHint tells the operator how to deal with snapshots that cannot be loaded.
-const snapshotHint = ": stop this controller, move its data directory away, and run muster up or muster join while the others have a quorum " +
-	"(in a manual setup, start it with --join and run \"muster controllers replace\"); " +
+const snapshotHint = ": stop this controller, move its data directory away, and run muster up or muster join while the others have a quorum; " +
 	"keep the directory, which holds its copy of the jobs, accounts and history; if no other controller has the state, restore a backup with \"muster restore\""
 
 // verifyingSink reads a snapshot back when it is closed. Raft truncates the log only after Close

@@ -99,7 +99,7 @@ func judgeQuorum(r *Report, status *api.PingReply) {
 			"Add a controller with muster join, or run muster controllers demote.")
 	case len(voters) == 1 && len(standbys) > 0:
 		r.add(Warning, checkQuorum, leader, "this is the only voter, so "+english.List(standbys)+" cannot take over",
-			"Failover needs three voters. Add controllers with muster join, or promote them with muster controllers add.")
+			"Failover needs three voters. Run muster join on new controllers, or on non-voters after removing votes = false from their tables.")
 	}
 }
 

@@ -83,39 +83,50 @@ func (h *Host) checkLocalConfig(name string) error {
 
 // startController starts a controller that has its certificate. Without data, it starts only after a quorum has made
 // it a non-voter, and the leader promotes it only after it has caught up.
-func (h *Host) startController(ctx context.Context, o *Options, s *settings, m member, restart identity.Role) error {
+func (h *Host) startController(ctx context.Context, o *Options, s *settings, m member, restart identity.Role) (err error) {
 	client := newControllerClient(m.id, s.Controllers)
+	var active *conf.File // nil unless a quorum has confirmed that this controller is a member
 	if h.needsAdmission(o) || !exists(h.Layout.Config) {
 		restart = identity.Controller
-		if err := h.awaitAdmission(ctx, client, o, s); err != nil {
+		if active, err = h.awaitAdmission(ctx, client, o, s); err != nil {
 			return err
 		}
 	} else if !exists(h.bootstrapMarker(o)) {
 		// Removed controllers must stay down, because they could form a quorum of their own. If no leader responds,
 		// the cluster may need this one to elect it.
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
-		_, err := h.enroll(probe, client, o)
+		active, err = h.enroll(probe, client, o)
 		cancel()
 		if errorKind(err) == api.ErrInvalid {
 			return fmt.Errorf("%w\n%s", err, conf.DescribeControllerData(h.dataDir(o)))
 		}
 	}
-	if err := h.startServices(ctx, *s, restart); err != nil || h.Services == nil {
+	if err := h.startServices(ctx, *s, restart); err != nil {
 		return err
 	}
-	if err := h.awaitLeader(ctx, m); err != nil {
+	if h.Services == nil {
+		if active == nil || !isControllerRunning(ctx, m.id, active) { // whoever starts it runs this command again
+			return nil
+		}
+	} else if err := h.awaitLeader(ctx, m); err != nil {
 		return h.withLog(fmt.Errorf("the cluster does not respond: %w", err), ControllerUnit)
 	}
 	var voters []string
-	err := h.keepTrying(ctx, maxPollBackoff, func() (err error) {
+	err = h.keepTrying(ctx, maxPollBackoff, func() (err error) {
 		voters, err = h.activate(ctx, client, o.Name)
 		return classify(err)
 	})
 	if err != nil {
 		return h.withLog(fmt.Errorf("controller %s has not caught up: %w; run this command again to keep waiting", o.Name, err), ControllerUnit)
 	}
-	h.printVoters(voters, m.id.Peer)
+	h.printVoters(voters, m.id.Peer, active)
 	return nil
+}
+
+// isControllerRunning reports whether the controller with the identity id responds at its address in file.
+func isControllerRunning(ctx context.Context, id *identity.Identity, file *conf.File) bool {
+	self, _ := file.Controller(id.Name)
+	return newControllerClient(id, self.Endpoints()).handshake(ctx) == nil
 }
 
 // activate has controllers promoted until the voters no longer change, because those that join together may choose the
@@ -146,8 +157,9 @@ func (h *Host) activate(ctx context.Context, client *controllerClient, name stri
 	}
 }
 
-// awaitAdmission waits until a quorum has enrolled the controller, and writes the files that it needs to start.
-func (h *Host) awaitAdmission(ctx context.Context, client *controllerClient, o *Options, s *settings) error {
+// awaitAdmission waits until a quorum has enrolled the controller, and writes the files that it needs to start. It
+// returns the cluster's configuration.
+func (h *Host) awaitAdmission(ctx context.Context, client *controllerClient, o *Options, s *settings) (*conf.File, error) {
 	var file *conf.File
 	err := h.keepTrying(ctx, maxPollBackoff, func() (err error) {
 		file, err = h.enroll(ctx, client, o)
@@ -158,12 +170,12 @@ func (h *Host) awaitAdmission(ctx context.Context, client *controllerClient, o *
 			"move %s away, and run muster init or muster up --create:\n%w", h.dataDir(o), h.Layout.Config, quorumRemedy, restoreRemedy, filepath.Dir(h.Layout.Certs), err)
 	})
 	if err != nil {
-		return fmt.Errorf("add controller %s: %w", o.Name, err)
+		return nil, fmt.Errorf("add controller %s: %w", o.Name, err)
 	}
 	h.record("Added controller " + o.Name + ".")
 	if !exists(h.Layout.Config) {
 		if err := h.update(h.Layout.Config, []byte(file.Cluster.Source)); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	// Commands on this host must find its own controller even if the others fail before the agent has
@@ -171,9 +183,9 @@ func (h *Host) awaitAdmission(ctx context.Context, client *controllerClient, o *
 	self, _ := file.Controller(o.Name)
 	s.Controllers = distinct(slices.Concat(s.Controllers, self.Endpoints()))
 	if err := h.saveSettings(*s); err != nil {
-		return err
+		return nil, err
 	}
-	return writeMarker(filepath.Join(h.dataDir(o), conf.AdmissionMarker), nil)
+	return file, writeMarker(filepath.Join(h.dataDir(o), conf.AdmissionMarker), nil)
 }
 
 // enroll makes the controller a non-voter, unless it is a member and has data. It returns the resulting configuration.
@@ -211,11 +223,15 @@ func conflicts(declared conf.Daemon, o *Options) bool {
 	return otherAddress || otherPort || otherHTTPPort
 }
 
-// printVoters reports the role of the named controller and the failures that the cluster tolerates.
-func (h *Host) printVoters(voters []string, self identity.Peer) {
+// printVoters reports the role of the named controller and the failures that the cluster tolerates. active may be nil.
+func (h *Host) printVoters(voters []string, self identity.Peer, active *conf.File) {
 	name := self.Name
 	if slices.Equal(voters, []string{name}) {
 		h.printf("Cluster %s is running.", self.Cluster)
+		return
+	}
+	if !slices.Contains(voters, name) && active != nil && !active.MayVote(name) {
+		h.printf("Controller %s replicates the state but does not vote, because its table in cluster.toml has votes = false.", name)
 		return
 	}
 	if !slices.Contains(voters, name) {

@@ -49,7 +49,7 @@ func (h *Host) Init(ctx context.Context, o InitOptions) error {
 		return err
 	}
 	self, _ := o.findSelf(file)
-	up := Options{Roles: []identity.Role{identity.Controller}, Controllers: self.Endpoints(), Name: self.Name, Timeout: o.Timeout, Create: true, File: file, isInit: true}
+	up := Options{Roles: []identity.Role{identity.Controller}, Controllers: self.Endpoints(), Name: self.Name, Timeout: o.Timeout, Create: true, File: file, Credentials: newAuthority{}}
 	if o.Node {
 		up.Roles = append(up.Roles, identity.Compute)
 		up.NodePort = o.NodePort

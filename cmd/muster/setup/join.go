@@ -27,22 +27,27 @@ import (
 	"muster/internal/stdio"
 )
 
-// Join is Up with a token from in. Without o.Roles, the host gets the role of that token. If in is a terminal, Join
+// Join is Up with a token from in, unless o.Credentials is one. Without o.Roles, the host gets the role of that token. If in is a terminal, Join
 // prompts only if the host lacks a certificate.
 func (h *Host) Join(ctx context.Context, o Options, in io.Reader, prompt io.Writer) (err error) {
-	o.ask = func() (*identity.Token, error) { return readToken(in, prompt) }
+	given, ok := o.Credentials.(*JoinToken)
+	if !ok {
+		given = new(JoinToken)
+	}
+	source := &JoinToken{Token: given.Token, ask: func() (*identity.Token, error) { return readToken(in, prompt) }}
+	o.Credentials = source
 	members, _ := h.members() // Up reports a damaged certificate
 	needsToken := len(members) == 0 || o.Renew
-	if len(o.Roles) == 0 && o.Token == nil && (needsToken || !stdio.IsTerminal(in)) {
-		o.Token, err = o.ask()
+	if len(o.Roles) == 0 && source.Token == nil && (needsToken || !stdio.IsTerminal(in)) {
+		source.Token, err = source.ask()
 		if err != nil && (needsToken || !errors.Is(err, errNoToken)) {
 			return err
 		}
 	}
 	switch {
 	case len(o.Roles) > 0:
-	case o.Token != nil:
-		o.Roles = []identity.Role{o.Token.Role()}
+	case source.Token != nil:
+		o.Roles = []identity.Role{source.Token.Role()}
 	default:
 		for _, m := range members {
 			o.Roles = append(o.Roles, m.id.Role)
@@ -91,11 +96,9 @@ func (h *Host) mustMoveNode(role identity.Role) bool {
 	return err == nil && existing.Role == identity.Compute && role != identity.Compute
 }
 
-// obtainCertificate joins or creates the cluster, and adds the settings that the cluster sends to s.
+// obtainCertificate joins the cluster, and adds the settings that it sends to s. It returns errAllEmpty if this host
+// is to create the cluster instead.
 func (h *Host) obtainCertificate(ctx context.Context, o *Options, s *settings, role identity.Role, secret *Secret) error {
-	if o.isInit && role == identity.Controller {
-		return h.createAlone(ctx, o, s)
-	}
 	dir := h.placeRole(role).certs
 	if err := errors.Join(checkWritable(dir), checkWritable(filepath.Dir(h.Layout.Settings))); err != nil {
 		return err
@@ -108,21 +111,7 @@ func (h *Host) obtainCertificate(ctx context.Context, o *Options, s *settings, r
 	if role == identity.Controller {
 		request.Hosts = httpsHosts(o.Address)
 	}
-	var granted answer
-	if !o.isInit {
-		granted, err = h.requestCertificate(ctx, o, secret, request)
-	}
-	// A token that lists no names cannot claim a controller's name, but a controller can create a token that does.
-	isOwnNode := role == identity.Compute && h.isController(o.Name)
-	if o.isInit || isOwnNode && o.ask != nil && errorKind(err) == api.ErrDenied {
-		secret.Token, err = h.createOwnNodeToken(ctx, s.Controllers)
-		if err == nil {
-			granted, err = h.requestCertificate(ctx, o, secret, request)
-		}
-	}
-	if errors.Is(err, errAllEmpty) {
-		return h.create(o, s, secret)
-	}
+	granted, err := h.requestCertificate(ctx, o, secret, request)
 	if err != nil {
 		return err
 	}
@@ -260,7 +249,7 @@ func (h *Host) requestCertificate(ctx context.Context, o *Options, secret *Secre
 
 func refusalError(o *Options, role identity.Role, cause error) error {
 	remedy := "for another token"
-	if o.Secrets != "" {
+	if o.hasSecrets() {
 		remedy = "a secret must be the one from the latest muster secrets apply; for a token for muster join"
 	}
 	return fmt.Errorf("the cluster refused %s: %w; %s, run this on a controller: %s", o.Name, cause, remedy, tokenCommand(role, o.Name))

@@ -25,9 +25,7 @@ type Options struct {
 	Timeout     time.Duration // 0 means none; a prompt does not count
 	Renew       bool          // replace existing certificates
 
-	// A role without a valid certificate needs Token or, if that is nil, its file in the directory Secrets.
-	Token   *identity.Token
-	Secrets string
+	Credentials Credentials // for each role without a valid certificate
 
 	// Create lets the first voter in File create the cluster, if all controllers report that they have none.
 	Create bool
@@ -41,9 +39,6 @@ type Options struct {
 	// Compute nodes only. Zero values keep the earlier settings.
 	NodePort uint16
 	Features []string
-
-	ask    func() (*identity.Token, error) // set by Join, in place of Secrets
-	isInit bool                            // set by Init, which needs no secrets
 }
 
 // complete validates the options and fills in their defaults.
@@ -92,7 +87,9 @@ func (h *Host) Up(ctx context.Context, o Options) error {
 		return err
 	}
 	s.apply(&o)
-	h.warnReadableSecrets(o.Secrets)
+	if err := o.Credentials.inspect(h, &o); err != nil {
+		return err
+	}
 	missing, err := h.missingCertificates(ctx, &o, s.Controllers)
 	if err != nil {
 		return err
@@ -100,9 +97,9 @@ func (h *Host) Up(ctx context.Context, o Options) error {
 	if h.DryRun {
 		return h.preview(ctx, &o, s, missing)
 	}
-	secrets := map[identity.Role]*Secret{}
+	steps := map[identity.Role]certify{}
 	for _, role := range missing { // all before the first change
-		secrets[role], err = h.findSecret(&o, role)
+		steps[role], err = o.Credentials.prepare(h, &o, role)
 		if err != nil {
 			return err
 		}
@@ -114,9 +111,9 @@ func (h *Host) Up(ctx context.Context, o Options) error {
 	}
 	for _, role := range o.Roles {
 		var restart identity.Role
-		if secret := secrets[role]; secret != nil {
+		if obtain := steps[role]; obtain != nil {
 			restart = role
-			if err := h.obtainCertificate(ctx, &o, &s, role, secret); err != nil {
+			if err := obtain(ctx, &s); err != nil {
 				return err
 			}
 		}
@@ -160,9 +157,6 @@ func (h *Host) preview(ctx context.Context, o *Options, s settings, missing []id
 // because its certificate is revoked when it powers down. It fails if the host's files contradict the options.
 func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers []string) ([]identity.Role, error) {
 	const remedy = "replace it with muster join --renew, which keeps a copy"
-	if err := h.checkSameAuthority(o, o.Token); err != nil {
-		return nil, err
-	}
 	if slices.Contains(o.Roles, identity.Controller) {
 		if err := h.checkControllerFiles(o); err != nil {
 			return nil, err
@@ -194,32 +188,6 @@ func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers 
 		}
 	}
 	return missing, nil
-}
-
-// findSecret returns the secret with which the host obtains a role. For Init, it is empty.
-func (h *Host) findSecret(o *Options, role identity.Role) (secret *Secret, err error) {
-	secret = &Secret{Token: o.Token}
-	switch {
-	case o.isInit:
-		return secret, nil
-	case o.Token != nil:
-	case o.ask != nil:
-		secret.Token, err = o.ask()
-	default:
-		secret, err = ReadSecret(secretPath(o.Secrets, role), role)
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case secret.Token.Role() != role:
-		return nil, fmt.Errorf("this is a %s token; run this on a controller: %s", secret.Token.Role(), tokenCommand(role, o.Name))
-	case role != identity.Controller:
-	case o.Create && secret.Authority == nil:
-		return nil, errors.New("--create needs the whole controller.secret from muster secrets generate, but this one holds only a token")
-	case o.File != nil && secret.Authority != nil && secret.Authority.Cluster() != o.File.Cluster.Name:
-		return nil, fmt.Errorf("the secret belongs to cluster %s, but the file describes %s; correct --secrets or --conf", secret.Authority.Cluster(), o.File.Cluster.Name)
-	}
-	return secret, h.checkSameAuthority(o, secret.Token)
 }
 
 // checkSameAuthority returns an error if the host has a role under another CA than that of token, which may be nil.

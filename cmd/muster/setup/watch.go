@@ -37,7 +37,7 @@ func (h *Host) watchCertificate(ctx context.Context, o *Options, role identity.R
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
-		if o.Secrets != "" && h.awaitRejection(ctx, []identity.Role{role}) {
+		if o.hasSecrets() && h.awaitRejection(ctx, []identity.Role{role}) {
 			cancel(rpc.ErrCertificateRejected)
 		}
 	})

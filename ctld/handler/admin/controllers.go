@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"net"
 	"strconv"
 
 	"muster/accounting"
@@ -14,10 +13,6 @@ import (
 // parseMemberOp returns the membership operation that verb names, or 0.
 func parseMemberOp(verb string) service.MemberOp {
 	switch verb {
-	case api.VerbAdd:
-		return service.AddMember
-	case api.VerbPromote:
-		return service.Promote
 	case api.VerbDemote:
 		return service.Demote
 	case api.VerbDelete:
@@ -44,16 +39,12 @@ func applyControllerVerb(ctx context.Context, core service.Core, r *service.Requ
 	case api.VerbActivate:
 		return activate(ctx, core, r, req.Name)
 	}
-	c := service.MemberChange{Op: parseMemberOp(req.Verb), Name: req.Name, Address: req.Address, Force: req.Force}
+	c := service.MemberChange{Op: parseMemberOp(req.Verb), Name: req.Name, Force: req.Force}
 	switch {
 	case c.Op == 0:
-		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use add, promote, demote, delete or transfer")
+		return api.Invalid("unknown controller operation " + strconv.Quote(req.Verb) + "; use demote, delete or transfer, or add a controller with muster join")
 	case c.Name == "" && c.Op != service.Transfer:
 		return api.Invalid("a controller name is required")
-	case c.Op == service.AddMember:
-		if host, port, err := net.SplitHostPort(c.Address); err != nil || host == "" || port == "" {
-			return api.Invalid("controller " + c.Name + ": " + strconv.Quote(c.Address) + " is not a valid address; want host:port")
-		}
 	}
 	if err := changeMember(ctx, core, r, req, c); err != nil {
 		return err
@@ -67,7 +58,7 @@ func applyControllerVerb(ctx context.Context, core service.Core, r *service.Requ
 // changeMember audits the change and then applies it. If it fails, a second audit record is
 // written, provided that this controller is still the leader.
 func changeMember(ctx context.Context, core service.Core, r *service.Request, req *api.ControllersRequest, c service.MemberChange) error {
-	commandLine := new(service.CommandLine).Add("muster", "controllers", req.Verb).Option("", req.Name).Flag(req.Address, req.Address != "").Flag("--force", req.Force).String()
+	commandLine := new(service.CommandLine).Add("muster", "controllers", req.Verb).Option("", req.Name).Flag("--force", req.Force).String()
 	p := accounting.AuditPart{Kind: accounting.AuditController}
 	p.SetObjects(req.Name, 1)
 	p.AddChange("Member", memberRole(core, req.Name), req.Verb)

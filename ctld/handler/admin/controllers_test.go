@@ -19,8 +19,7 @@ func TestChangeControllers_RejectsInvalid(t *testing.T) {
 		{1000, api.ControllersRequest{Verb: api.VerbDelete, Name: "c1"}, "Invalid user"},
 		{0, api.ControllersRequest{Verb: "crown", Name: "c1"}, "crown"},
 		{0, api.ControllersRequest{Verb: api.VerbDemote}, "name"},
-		{0, api.ControllersRequest{Verb: api.VerbAdd, Name: "c4", Address: "here"}, "host:port"},
-		{0, api.ControllersRequest{Verb: api.VerbAdd, Name: "c4", Address: ":6817"}, "host:port"},
+		{0, api.ControllersRequest{Verb: "add", Name: "c4", Address: "c4:6817"}, "muster join"},
 	} {
 		err := c.Call(t, tt.uid, api.MethodControllers, &tt.req, &api.ConfigureReply{})
 		if err == nil || !strings.Contains(err.Error(), tt.want) {

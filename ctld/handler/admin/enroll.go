@@ -86,7 +86,7 @@ func enroll(ctx context.Context, core service.Core, r *service.Request, req *api
 	if isMember && !lostData {
 		return nil
 	}
-	if err := auditMember(ctx, core, r, req.Name, api.VerbAdd); err != nil {
+	if err := auditMember(ctx, core, r, req.Name, "add"); err != nil {
 		return err
 	}
 	if lostData {
@@ -174,7 +174,7 @@ func activate(ctx context.Context, core service.Core, r *service.Request, name s
 		}
 		// Write the audit record after the promotion, because a lagging controller is rejected many
 		// times first.
-		if err := auditMember(ctx, core, r, candidate, api.VerbPromote); err != nil {
+		if err := auditMember(ctx, core, r, candidate, "promote"); err != nil {
 			return err
 		}
 	}
@@ -184,16 +184,13 @@ func activate(ctx context.Context, core service.Core, r *service.Request, name s
 // promotions returns the non-voters to promote, on behalf of the named controller, so that the
 // number of voters is odd. Controllers that the administrator declared as non-voters are left out.
 func promotions(members []service.Controller, file *conf.File, name string) []string {
-	joined := file.JoinedControllers()
 	voters := 0
 	var candidates []string
 	for _, m := range members {
-		declared, _ := file.Controller(m.Name)
-		isJoined := slices.ContainsFunc(joined, func(d conf.Daemon) bool { return d.Name == m.Name })
 		switch {
 		case m.Voter:
 			voters++
-		case !m.Up || m.Index == 0 || !declared.Voter && !isJoined:
+		case !m.Up || m.Index == 0 || !file.MayVote(m.Name):
 		case m.Name == name:
 			candidates = slices.Insert(candidates, 0, m.Name)
 		default:

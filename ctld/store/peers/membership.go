@@ -208,7 +208,7 @@ func (m *Membership) checkCaughtUp(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
 	defer cancel()
 	if err := m.AwaitResponse(ctx, name); err != nil {
-		return api.Errorf(api.ErrState, "cannot promote controller %s: it is not responding (%v); start it with --join", name, err)
+		return api.Errorf(api.ErrState, "cannot promote controller %s: it is not responding (%v); start it", name, err)
 	}
 	status := m.Pool.Status(name)
 	leaderIndex := m.Store.Snapshot().Index()

@@ -96,7 +96,7 @@ func (l *Log) format(id uint64) error {
 // DamageHint tells the operator how to deal with a damaged log. It is appended to the error
 // message.
 const DamageHint = ": this controller may have lost acknowledged changes; move its data directory away, and run muster up or muster join " +
-	"while the others have a quorum (in a manual setup, start it with --join and run \"muster controllers replace\"); " +
+	"while the others have a quorum; " +
 	"keep the directory, which holds its copy of the jobs, accounts and history; " +
 	"if no other controller has the state, restore a backup with \"muster restore\""
 

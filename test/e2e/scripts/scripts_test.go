@@ -1,6 +1,7 @@
 package scripts
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -47,6 +48,7 @@ func TestScripts(t *testing.T) {
 			"cluster":    cmdCluster,
 			"eventually": cmdEventually,
 			"exits":      cmdExits,
+			"readmit":    cmdReadmit,
 		},
 		Condition: func(name string) (bool, error) {
 			if name != "root" {
@@ -56,6 +58,20 @@ func TestScripts(t *testing.T) {
 		},
 		RequireUniqueNames: true,
 	})
+}
+
+// cmdReadmit adds the named controllers, which are stopped and have no data, with muster join.
+func cmdReadmit(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) == 0 {
+		ts.Fatalf("usage: readmit controller...")
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	c := &cluster.Cluster{Dir: ts.Getenv("CLUSTER"), Bin: cluster.BinDir(ts.Value(testKey{}).(testing.TB))}
+	for _, name := range args {
+		_, err := c.AddController(ctx, name)
+		ts.Check(err)
+	}
 }
 
 func cmdCluster(ts *testscript.TestScript, neg bool, args []string) {

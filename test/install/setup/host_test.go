@@ -188,7 +188,7 @@ func invitation(t *testing.T, text, heading string) setup.Options {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return setup.Options{Token: token, Controllers: strings.Split(match[1], ",")}
+	return setup.Options{Credentials: &setup.JoinToken{Token: token}, Controllers: strings.Split(match[1], ",")}
 }
 
 func wantContains(t *testing.T, text string, parts ...string) {

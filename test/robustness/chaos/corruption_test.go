@@ -108,14 +108,15 @@ func (r *rig) corruptAndReplace(d corruption, name string) error {
 	if err := d.apply(data, r.rng); err != nil {
 		return err
 	}
-	if err := startAndExpectLog(r.c, name, "muster controllers replace"); err != nil {
+	if err := startAndExpectLog(r.c, name, "muster join"); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(data); err != nil {
 		return err
 	}
-	r.c.Start("ctld/" + name)
-	if _, err := r.run(r.ctx, "", "muster", "controllers", "replace", name); err != nil {
+	ctx, cancel := context.WithTimeout(r.ctx, recoveryTimeout)
+	defer cancel()
+	if _, err := r.c.AddController(ctx, name); err != nil {
 		return err
 	}
 	return waitForVoter(r.c, name)

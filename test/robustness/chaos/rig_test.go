@@ -182,14 +182,12 @@ const recoveryTimeout = 2 * time.Minute
 func (r *rig) cycleVoters(ctx context.Context) {
 	for i := 0; ctx.Err() == nil; i++ {
 		name := []string{"c1", "c2", "c3"}[i%3]
-		list, err := r.run(ctx, "", "muster", "controllers", "list")
-		at := strings.Index(list, name+" ")
-		if err != nil || at < 0 {
+		if _, err := r.run(ctx, "", "muster", "controllers", "list"); err != nil {
 			continue
 		}
-		_, err = r.run(r.ctx, "", "muster", "controllers", "demote", name)
-		_, addErr := r.run(r.ctx, "", "muster", "controllers", "add", "--wait", "10s", name, strings.Fields(list[at:])[1])
-		if err == nil && addErr == nil {
+		_, err := r.run(r.ctx, "", "muster", "controllers", "demote", name)
+		out, joinErr := r.c.JoinController(r.ctx, name, "--timeout", "10s")
+		if err == nil && joinErr == nil && strings.Contains(out, "The voters are") {
 			r.voterCycles++
 		}
 	}

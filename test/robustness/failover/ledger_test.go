@@ -95,8 +95,8 @@ func countMissing(t *testing.T, name string, l *ledger.Ledger, ids []string) int
 // once its ledger has caught up.
 func addControllers(t *testing.T, c *cluster.Cluster, names ...string) {
 	t.Helper()
-	for i, address := range declareControllers(t, c, names...) {
-		c.Start("ctld/" + names[i])
-		runControllersCmd(t, c, "add", names[i], address)
+	declareControllers(t, c, true, names...)
+	for _, name := range names {
+		addController(t, c, name)
 	}
 }

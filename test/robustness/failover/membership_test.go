@@ -15,23 +15,34 @@ import (
 	"muster/test/framework/ports"
 )
 
-// declareControllers appends controllers to cluster.toml and returns their addresses.
-func declareControllers(t *testing.T, c *cluster.Cluster, names ...string) (addresses []string) {
+// declareControllers appends controllers to cluster.toml, and applies the file.
+func declareControllers(t *testing.T, c *cluster.Cluster, votes bool, names ...string) {
 	t.Helper()
 	path := filepath.Join(c.Dir, "cluster.toml")
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
+	const table = "\n[[controller]]\nname = %q\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\nhttp_port = %d\nvotes = %t\n"
 	for _, name := range names {
-		port := ports.Reserve(t)
-		text = fmt.Appendf(text, "\n[[controller]]\nname = %q\naddresses = [\"127.0.0.1\"]\nbind = \"127.0.0.1\"\nport = %d\n", name, port)
-		addresses = append(addresses, fmt.Sprintf("127.0.0.1:%d", port))
+		text = fmt.Appendf(text, table, name, ports.Reserve(t), ports.Reserve(t), votes)
 	}
 	if err := os.WriteFile(path, text, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return addresses
+	c.MustRun(c.Dir, "muster", "conf", "apply", path)
+}
+
+// addController adds a controller with muster join, and returns the output.
+func addController(t *testing.T, c *cluster.Cluster, name string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	out, err := c.AddController(ctx, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return out
 }
 
 // runControllersCmd runs `muster controllers` and returns its output. It fails the test on error.
@@ -70,12 +81,11 @@ func isAccounted(c *cluster.Cluster, id string) bool {
 func TestMembership_AddLoseRemove(t *testing.T) {
 	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "2", "--cpus", "8")
-	addresses := declareControllers(t, c, "c4", "c5")
 	ids := []string{submit(t, c)}
-	for i, name := range []string{"c4", "c5"} {
-		c.Start("ctld/" + name)
-		if out := runControllersCmd(t, c, "add", name, addresses[i]); !strings.Contains(out, "is now a voter") {
-			t.Fatalf("unexpected output from muster controllers add %s: %q", name, out)
+	declareControllers(t, c, true, "c4", "c5")
+	for _, step := range [][2]string{{"c4", "does not vote yet"}, {"c5", "tolerates 2 controller failures"}} {
+		if out := addController(t, c, step[0]); !strings.Contains(out, step[1]) {
+			t.Fatalf("muster join on %s printed %q, want %q", step[0], out, step[1])
 		}
 		ids = append(ids, submit(t, c))
 	}
@@ -138,6 +148,22 @@ func TestMembership_NonVoter(t *testing.T) {
 	}
 }
 
+// With two voters, muster join promotes a third controller, unless its table forbids that.
+func TestMembership_JoinObeysVotes(t *testing.T) {
+	t.Parallel()
+	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
+	runControllersCmd(t, c, "demote", "c3")
+	if _, err := c.JoinController(t.Context(), "c3"); err != nil || controllerRole(t, c, "c3") == "non-voter" {
+		t.Fatalf("muster join did not promote c3 again: %v", err)
+	}
+	runControllersCmd(t, c, "delete", "c3")
+	c.Kill("ctld/c3")
+	declareControllers(t, c, false, "c4")
+	if out := addController(t, c, "c4"); !strings.Contains(out, "votes = false") || controllerRole(t, c, "c4") != "non-voter" {
+		t.Errorf("c4 is a %s; muster join printed %q", controllerRole(t, c, "c4"), out)
+	}
+}
+
 // TestMembership_ReplaceAfterTornLog checks that a controller with a torn log refuses to start,
 // logs how to recover, and rejoins that way. The victim is the leader, so its peers may not know
 // the new leader yet.
@@ -157,13 +183,12 @@ func TestMembership_ReplaceAfterTornLog(t *testing.T) {
 	log := filepath.Join(c.Dir, "log", victim+".log")
 	poll.Until(t, "the controller logs how to recover", func() bool {
 		text, _ := os.ReadFile(log)
-		return strings.Contains(string(text), "muster controllers replace")
+		return strings.Contains(string(text), "muster join")
 	})
 	if err := os.RemoveAll(data); err != nil {
 		t.Fatal(err)
 	}
-	c.Start("ctld/" + victim)
-	runControllersCmd(t, c, "replace", victim)
+	addController(t, c, victim)
 	ids = append(ids, submit(t, c))
 	poll.Until(t, victim+" is a voter again", func() bool { return controllerRole(t, c, victim) == "follower" })
 	for _, id := range ids {
@@ -203,9 +228,7 @@ func TestMembership_RecoverFromQuorumLoss(t *testing.T) {
 		t.Errorf("the first job after the recovery has ID %s; want it far above %s", ids[1], id)
 	}
 	for _, name := range []string{"c2", "c3"} {
-		address := controllerAddress(t, c, name)
-		c.Muster("dev", "start", "--dir", c.Dir, "ctld/"+name)
-		runControllersCmd(t, c, "add", name, address)
+		addController(t, c, name)
 	}
 	c.Kill("ctld/c1")
 	ids = append(ids, submit(t, c))

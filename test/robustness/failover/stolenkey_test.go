@@ -86,8 +86,7 @@ func TestStolenControllerKey(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(c.Dir, "ctld", "c3", "data")); err != nil {
 		t.Fatal(err)
 	}
-	c.Muster("dev", "start", "--dir", c.Dir, "ctld/c3")
-	runControllersCmd(t, c, "add", "c3", controllerAddress(t, c, "c3"))
+	addController(t, c, "c3")
 	c.Kill("ctld/c1")
 	ids = append(ids, submit(t, c)) // c3 is now needed for a quorum
 	for _, id := range ids {
