@@ -184,7 +184,8 @@ build-cgo:
 	done
 
 # install(1) replaces files instead of overwriting them, so running programs are not affected.
-install:
+# It builds missing programs first, but not under sudo, which would leave files of root in the checkout.
+install: $(shell test -x $(BIN)/musterd || test -n "$$SUDO_USER" || echo build)
 	@test -x $(BIN)/musterd || { echo "$(BIN) is empty: run make build first, as an ordinary user" >&2; exit 1; }
 	install -d $(DESTDIR)$(PREFIX)/bin $(DESTDIR)$(PREFIX)/lib/systemd/system
 	@for f in $(INSTALL_FROM)/*; do \

@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
+	"muster/cmd/muster/setup"
 	"muster/gres"
 	"muster/internal/shellword"
 )
@@ -116,7 +117,7 @@ func devOptions(c *cli.Context) (dev.Options, error) {
 	if c.Int("nodes") < 0 {
 		return dev.Options{}, fmt.Errorf("--nodes %d: want 0 or more", c.Int("nodes"))
 	}
-	programs, err := programDir()
+	programs, err := setup.ProgramDir()
 	if err != nil {
 		return dev.Options{}, err
 	}
@@ -206,7 +207,7 @@ func topologyGRESName(requested []string) string {
 }
 
 func devEnv(c *cli.Context) error {
-	programs, err := programDir()
+	programs, err := setup.ProgramDir()
 	if err != nil {
 		return err
 	}
@@ -215,7 +216,7 @@ func devEnv(c *cli.Context) error {
 		return err
 	}
 	fmt.Printf("export PATH=%s:\"$PATH\" MUSTER_SOCKET=%s MUSTER_CONF=%s MUSTER_URL=%s\n",
-		shellword.Quote(programs), shellword.Quote(cluster.LoginSocket()), shellword.Quote(cluster.File()), shellword.Quote(cluster.URL()))
+		shellword.Quote(cluster.Path(programs)), shellword.Quote(cluster.LoginSocket()), shellword.Quote(cluster.File()), shellword.Quote(cluster.URL()))
 	return nil
 }
 
@@ -245,7 +246,7 @@ func devDown(c *cli.Context) error {
 }
 
 func withCluster(c *cli.Context, f func(*dev.Cluster) error) error {
-	programs, err := programDir()
+	programs, err := setup.ProgramDir()
 	if err != nil {
 		return err
 	}
@@ -256,17 +257,4 @@ func withCluster(c *cli.Context, f func(*dev.Cluster) error) error {
 	defer cluster.Close()
 	defer cmdline.CatchInterrupts(c)() // to record the daemons that were started
 	return f(cluster)
-}
-
-// programDir returns the directory of this executable, which also holds the daemons.
-func programDir() (string, error) {
-	path, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	path, err = filepath.EvalSymlinks(path)
-	if err != nil {
-		return "", err
-	}
-	return filepath.Dir(path), nil
 }

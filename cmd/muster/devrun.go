@@ -156,7 +156,7 @@ func enterDevCluster(cluster *dev.Cluster, o dev.Options) error {
 	}
 	// The directory may be a system's, which must not hide the commands of a virtual environment without need.
 	if found, _ := exec.LookPath("sbatch"); filepath.Dir(found) != o.Programs {
-		variables["PATH"] = o.Programs + string(filepath.ListSeparator) + os.Getenv("PATH")
+		variables["PATH"] = cluster.Path(o.Programs) + string(filepath.ListSeparator) + os.Getenv("PATH")
 	}
 	// docker run --user with an arbitrary ID leaves programs without a user name and a writable home.
 	if _, err := (nss.System{}).CurrentUser(context.Background()); errors.Is(err, nss.ErrUnknown) {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -162,11 +161,11 @@ func newSetupHost(c *cli.Context) (*setup.Host, error) {
 	case c.IsSet("grace") && (!c.Bool("foreground") || c.Duration("grace") < 0):
 		return nil, errors.New("--grace needs --foreground and a time that is not negative, such as 2m")
 	case c.Bool("foreground"):
-		self, err := os.Executable()
+		dir, err := setup.ProgramDir()
 		if err != nil {
 			return nil, err
 		}
-		program, err := exec.LookPath(filepath.Join(filepath.Dir(self), "musterd"))
+		program, err := setup.FindProgram(dir, "musterd")
 		if err != nil {
 			return nil, err
 		}

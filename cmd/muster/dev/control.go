@@ -51,7 +51,11 @@ func (c *Cluster) start(d *Daemon, extraArgs ...string) error {
 		}
 		args = slices.Concat(args, hardwareArgs, []string{"--boot-id", d.BootID})
 	}
-	cmd := exec.Command(filepath.Join(c.programs, "musterd"), args...)
+	programs, err := c.daemonPrograms()
+	if err != nil {
+		return fmt.Errorf("provide the Slurm commands: %w", err)
+	}
+	cmd := exec.Command(filepath.Join(programs, "musterd"), args...)
 	cmd.Dir = c.daemonDir(d)
 	cmd.Stdout = log
 	cmd.Stderr = log

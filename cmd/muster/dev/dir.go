@@ -11,7 +11,7 @@ import (
 
 // managedNames returns the entries that a cluster creates in its directory and Down removes.
 func managedNames() []string {
-	return []string{kindController, kindNode, kindLogin, "ca", "dev", "cluster.toml", "hosts", readyLink, rebootProgram, suspendProgram, resumeProgram}
+	return []string{kindController, kindNode, kindLogin, "ca", "dev", "cluster.toml", "hosts", programsDir, readyLink, rebootProgram, suspendProgram, resumeProgram}
 }
 
 // checkDirUnused returns an error if dir has files that a cluster would overwrite or remove. Data

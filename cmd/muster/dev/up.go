@@ -59,8 +59,8 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 			return nil, err
 		}
 	}
-	if _, err := os.Stat(filepath.Join(o.Programs, "muster-shepherd")); err != nil {
-		return nil, fmt.Errorf("%w; a development cluster needs all of Muster's programs in one directory", err)
+	if err := checkPrograms(o.Programs); err != nil {
+		return nil, err
 	}
 	if err := checkMount(dir); err != nil {
 		return nil, err

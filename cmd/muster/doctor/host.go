@@ -23,6 +23,10 @@ func (d *Doctor) checkHost(ctx context.Context, r *Report) setup.Installation {
 		r.add(Error, checkServices, r.Host, "the cluster file is invalid, so muster-ctld can restart only from an earlier copy: "+installation.ConfigError.Error(),
 			"Correct the file. muster conf show prints the active configuration.")
 	}
+	if dir, err := setup.ProgramDir(); err == nil && len(installation.Daemons) > 0 && setup.LacksLinks(dir) {
+		problem, fix := setup.DescribeMissingLinks(dir)
+		r.add(Warning, checkServices, r.Host, problem, fix)
+	}
 	if len(installation.Daemons) == 0 {
 		r.skip("the services and files of %s, which muster init and muster join have not set up", r.Host)
 	}

@@ -74,7 +74,7 @@ func (Systemd) IsActive(ctx context.Context, unit Unit) bool {
 // Start implements Services. The unit reads the daemon's flags from the environment file.
 func (Systemd) Start(ctx context.Context, d Daemon) error {
 	if err := systemctl(ctx, "enable", d.Unit.Name); err != nil {
-		return err
+		return fmt.Errorf("%w; if the unit is missing, %s, or use --foreground", err, InstallRemedy)
 	}
 	return systemctl(ctx, "restart", d.Unit.Name)
 }
