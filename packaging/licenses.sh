@@ -8,7 +8,7 @@ go=${GO:-go}
 
 # list formats each package of another module that a program imports.
 list() {
-	CGO_ENABLED=1 "$go" list -deps -tags netgo,osusergo,pmix -f "{{if and .Module (not .Module.Main)}}$1{{end}}" ./cmd/*/
+	CGO_ENABLED=1 "$go" list -deps -tags netgo,osusergo,pmix -f "{{if and .Module (not .Module.Main)}}$1{{end}}" ./cmd/muster*/
 }
 
 # notices lists the license files and notices in directories.
