@@ -396,13 +396,15 @@ record-logs:
 	GO=$(GO) test/record-logs.sh
 
 # See "Stored formats" in docs/internals/releases.md.
-freeze: build
+# wiregen comes first, because it refuses a cluster version that is released. The file "commit" comes last, and makes it so.
+freeze:
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first: the release records its commit" >&2; exit 1; }
-	@test -z "$$(git tag --list 'v$(VERSION)')" || { echo "$(VERSION) is already released: raise version.Number" >&2; exit 1; }
 	$(GO) run ./internal/wire/wiregen -freeze
+	$(MAKE) build
+	$(GO) test -count=1 -run '^TestDescription' ./ctld/http/rest
 	cp api/v1/openapi.json test/testdata/released/openapi.json
-	MUSTER_FREEZE=1 $(MAKE) record-logs
-	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestResponses_AreThoseOfTheRelease|TestRecord)$$' ./health ./test/e2e/released
+	$(MAKE) record-logs
+	MUSTER_FREEZE=1 $(WITH_BIN) $(GO) test -count=1 -run '^(TestResponses_AreThoseOfTheRelease|TestRecord|TestRecordCluster)$$' ./health ./test/e2e/released
 	git rev-parse HEAD > test/testdata/released/version-$$(sed -n 's/^version //p' test/testdata/released/formats.txt)/commit
 
 clean:

@@ -5,6 +5,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"muster/internal/released"
+	"muster/internal/version"
 )
 
 // An earlier row must not hide a later one, and only a certain fault may end jobs.
@@ -91,28 +94,32 @@ func TestResponses_AreThoseOfTheRelease(t *testing.T) {
 		rows[r.Check] += fmt.Sprintf("%s codes %v severity %d action %d basis %d lookback %v program %d\n",
 			r.Check, r.Codes, r.Severity, r.Action, r.Basis, r.Lookback, r.Program)
 	}
-	if os.Getenv("MUSTER_FREEZE") != "" {
-		var text []byte
-		for _, check := range Checks() {
-			text = append(text, rows[check]...)
-		}
-		if err := os.WriteFile(path, text, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	released := map[Check]string{}
+	frozen := map[Check]string{}
 	for line := range strings.Lines(string(text)) {
 		check, _, _ := strings.Cut(line, " ")
-		released[Check(check)] += line
+		frozen[Check(check)] += line
 	}
-	for check, want := range released {
+	for check, want := range frozen {
 		if rows[check] != want {
 			t.Errorf("controllers of two releases would diverge, because these rows:\n%swere released as:\n%s"+
 				"Let the state machine use the new rows only from a new cluster version.", rows[check], want)
 		}
+	}
+	if os.Getenv("MUSTER_FREEZE") == "" || t.Failed() {
+		return
+	}
+	if err := released.CheckOpen("..", version.Newest); err != nil {
+		t.Fatal(err)
+	}
+	text = nil
+	for _, check := range Checks() {
+		text = append(text, rows[check]...)
+	}
+	if err := os.WriteFile(path, text, 0o644); err != nil {
+		t.Fatal(err)
 	}
 }

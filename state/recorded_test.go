@@ -18,6 +18,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"muster/internal/released"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/test/framework/entrylog"
@@ -41,9 +42,8 @@ type recording struct {
 
 // recordLogs writes the logs that make record-logs has collected.
 func recordLogs(dir string) error {
-	_, err := os.Stat(fmt.Sprintf("../test/testdata/released/version-%d", version.Newest))
-	if err == nil && os.Getenv("MUSTER_FREEZE") == "" {
-		return fmt.Errorf("cluster version %d is frozen: raise version.Newest, and gate the change on it", version.Newest)
+	if err := released.CheckOpen("..", version.Newest); err != nil {
+		return err
 	}
 	logs, err := entrylog.Read(dir)
 	if err != nil {

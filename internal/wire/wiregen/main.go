@@ -8,7 +8,7 @@
 // described in the documentation of package wire. Run it with `make generate`.
 //
 // It fails if a format of the last release has changed, or was extended without a version mark. With
-// -freeze, it records the current formats as released instead.
+// -freeze, it then records the current formats as released, unless their cluster version already is.
 package main
 
 import (
@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/tools/go/packages"
 
+	"muster/internal/released"
 	"muster/internal/version"
 )
 
@@ -41,6 +42,11 @@ func run(freeze bool) error {
 	if err != nil {
 		return err
 	}
+	if freeze {
+		if err := released.CheckOpen(pkgs[0].Module.Dir, version.Newest); err != nil {
+			return err
+		}
+	}
 	all, err := listFormats(pkgs)
 	if err != nil {
 		return err
@@ -49,10 +55,11 @@ func run(freeze bool) error {
 	if err != nil {
 		return err
 	}
+	if err := checkReleased(pkgs, all); err != nil {
+		return err
+	}
 	if freeze {
 		files[releasedPath(pkgs)] = newRelease(int(version.Newest), all.elements).encode()
-	} else if err := checkReleased(pkgs, all); err != nil {
-		return err
 	}
 	for path, source := range files {
 		if source != nil {
@@ -116,9 +123,9 @@ func checkReleased(pkgs []*packages.Package, all *formats) error {
 	if err != nil {
 		return err
 	}
-	released, err := parseRelease(string(text))
+	last, err := parseRelease(string(text))
 	if err != nil {
 		return err
 	}
-	return released.check(all.elements, int(version.Newest))
+	return last.check(all.elements, int(version.Newest))
 }
