@@ -32,6 +32,7 @@ import (
 	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/ctld/store/divergence"
+	"muster/ctld/store/draft"
 	"muster/ctld/store/peers"
 	"muster/internal/clock"
 	"muster/internal/coalesce"
@@ -223,6 +224,9 @@ func (c *Controller) openComponents(transport rpc.Transport, listener *rpc.Liste
 	}
 	c.members = &peers.Membership{Self: c.cfg.Name, Initial: initial, Pool: c.peers, Clock: c.clock, Log: c.log}
 
+	if err := draft.CheckDir(c.cfg.Data); err != nil {
+		return err
+	}
 	if err := store.PrepareDir(c.cfg.Data, history.Files()...); err != nil {
 		return err
 	}

@@ -54,7 +54,11 @@ func (m *Machine) Restore(r io.Reader) error { return m.RestoreParallel(r, runSe
 
 // RestoreParallel is like Restore but uses parallel to run independent work concurrently.
 func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
-	if err := m.restore(r, parallel); err != nil {
+	return m.restoreWith(r, parallel, nil)
+}
+
+func (m *Machine) restoreWith(r io.Reader, parallel ParallelFunc, c Converter) error {
+	if err := m.restore(r, parallel, c); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
 	m.publish()

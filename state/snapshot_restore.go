@@ -28,11 +28,14 @@ type restorer struct {
 	ended    bool
 	entries  [indexCount][]indexKey
 	decoders decoderPool
+
+	converter   Converter // may be nil
+	isConverted bool      // it has changed a record
 }
 
 // restore replaces the tables with the contents of a snapshot file. On error they are unchanged.
-func (t *tables) restore(r io.Reader, parallel ParallelFunc) error {
-	s := &restorer{t: &tables{}, parallel: parallel}
+func (t *tables) restore(r io.Reader, parallel ParallelFunc, c Converter) error {
+	s := &restorer{t: &tables{}, parallel: parallel, converter: c}
 	s.t.init()
 	s.decoders.init()
 	if err := s.read(bufio.NewReaderSize(r, sectionSize)); err != nil {
@@ -61,6 +64,9 @@ func (s *restorer) read(r io.Reader) error {
 		next := s.decoders.getSection()
 		next.number = n
 		err := next.read(r)
+		if err == nil && s.converter != nil {
+			err = s.convert(next)
+		}
 		switch {
 		case err == io.EOF && s.ended:
 			return nil
@@ -145,7 +151,6 @@ func (s *restorer) loadHeader(b []byte) error {
 	w := &s.t.work
 	w.index = s.head.index
 	w.now = s.head.now
-	w.hash = s.head.hash
 	w.counters = s.head.counts
 	w.order = s.head.order
 	for _, k := range [...]indexKind{byUser, byUserName, byName, bySLUID, byFinish} { // these indices contain most jobs
@@ -157,8 +162,9 @@ func (s *restorer) loadHeader(b []byte) error {
 // loadEnd processes the end marker and verifies the restored state against the header.
 func (s *restorer) loadEnd(b []byte) error {
 	s.ended = true
+	s.t.work.hash = s.hash
 	switch {
-	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash:
+	case string(b) != string(s.head.hash[:]) || s.hash != s.head.hash && !s.isConverted:
 		return fmt.Errorf("%w: state hash of the records does not match the header", ErrCorruptSnapshot)
 	case uint64(s.t.work.jobs.Len()) != s.head.jobs:
 		return fmt.Errorf("%w: found %d jobs, header says %d", ErrCorruptSnapshot, s.t.work.jobs.Len(), s.head.jobs)

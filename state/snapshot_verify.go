@@ -10,8 +10,11 @@ import (
 // VerifySnapshot reports whether Restore would accept a snapshot file. It runs the same decoder
 // with the same limits and checks, but discards the jobs as it goes, so that it needs far less
 // memory than the state.
-func VerifySnapshot(r io.Reader) error {
-	s := &restorer{t: &tables{}}
+func VerifySnapshot(r io.Reader) error { return VerifyConverted(r, nil) }
+
+// VerifyConverted is to RestoreConverted as VerifySnapshot is to Restore.
+func VerifyConverted(r io.Reader, c Converter) error {
+	s := &restorer{t: &tables{}, converter: c}
 	s.parallel = s.runAndDiscard
 	s.t.init()
 	s.decoders.init()

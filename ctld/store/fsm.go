@@ -147,7 +147,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	}
 	if err := f.machine.RestoreParallel(r, runParallel); err != nil {
 		err = fmt.Errorf("restore Raft snapshot: %w", err)
-		if isFromNewerRelease(err) { // Raft would try an older snapshot, and then report damage
+		if IsFromNewerRelease(err) { // Raft would try an older snapshot, and then report damage
 			f.store.fail(err)
 		}
 		return err

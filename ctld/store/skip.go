@@ -64,8 +64,8 @@ func (f *fsm) rejectEntry(l *raft.Log, e *state.Entry, err error) error {
 		}
 	}
 	slices.Sort(names)
-	if isFromNewerRelease(err) {
-		err = fmt.Errorf("%w; compare the releases with muster upgrade status on another controller", err)
+	if IsFromNewerRelease(err) {
+		err = fmt.Errorf("%w; install the newer release that has written it, which muster upgrade status on another controller shows", err)
 	} else {
 		err = fmt.Errorf("%w%s", err, skipHint)
 	}

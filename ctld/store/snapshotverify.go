@@ -47,7 +47,7 @@ func (s *verifyingSink) commit() error {
 	if err := s.snapshots.verify(s.ID()); err != nil {
 		dir := filepath.Join(s.snapshots.dir, s.ID())
 		err = fmt.Errorf("new snapshot %s cannot be read back, so it is discarded and the log is kept: %w", dir, err)
-		if isFromNewerRelease(err) { // the leader would send it again and again
+		if IsFromNewerRelease(err) { // the leader would send it again and again
 			s.snapshots.fail(err)
 		}
 		return errors.Join(err, os.RemoveAll(dir))

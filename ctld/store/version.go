@@ -22,7 +22,7 @@ const versionFile = "version"
 
 // CheckVersion returns an error if a data directory has a cluster version that this build does not support.
 func CheckVersion(dir string) error {
-	v, err := readVersion(dir)
+	v, err := ReadVersion(dir)
 	if err == nil && v != 0 {
 		err = v.Check()
 	}
@@ -32,8 +32,8 @@ func CheckVersion(dir string) error {
 	return nil
 }
 
-// readVersion returns the cluster version of a data directory, or 0 if nothing has been applied yet.
-func readVersion(dir string) (version.Cluster, error) {
+// ReadVersion returns the cluster version of a data directory, or 0 if nothing has been applied yet.
+func ReadVersion(dir string) (version.Cluster, error) {
 	text, err := os.ReadFile(filepath.Join(dir, versionFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -56,7 +56,7 @@ func (f *fsm) recordVersion() error {
 		return nil
 	}
 	dir := f.store.cfg.Dir
-	recorded, err := readVersion(dir) // higher while the log is replayed
+	recorded, err := ReadVersion(dir) // higher while the log is replayed
 	if err == nil && current > recorded {
 		err = atomicfile.Save(filepath.Join(dir, versionFile), fmt.Appendln(nil, current))
 	}
@@ -79,8 +79,8 @@ func (s *Store) checkNeed(need wire.Need) error {
 	}
 }
 
-// isFromNewerRelease reports whether err is about data that this build is too old for.
-func isFromNewerRelease(err error) bool {
+// IsFromNewerRelease reports whether err is about data that this build is too old for.
+func IsFromNewerRelease(err error) bool {
 	_, isUnknown := errors.AsType[*wire.UnknownFieldError](err)
 	return isUnknown || errors.Is(err, state.ErrUnsupported)
 }

@@ -28,7 +28,7 @@ func TestPropose_RefusesWhatTheClusterVersionLacks(t *testing.T) {
 	if _, _, err := s.Propose(t.Context(), tick); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}
-	if got, err := readVersion(s.cfg.Dir); got != 1 || err != nil {
+	if got, err := ReadVersion(s.cfg.Dir); got != 1 || err != nil {
 		t.Errorf("the data directory has version %d, %v; want 1", got, err)
 	}
 }

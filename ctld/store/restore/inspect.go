@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"muster/ctld/store"
+	"muster/ctld/store/draft"
 	"muster/state"
 )
 
@@ -32,6 +33,9 @@ type InspectOptions struct {
 func openLog(data string, log *slog.Logger) (*store.OfflineLog, error) {
 	cluster, name, err := store.Owner(data)
 	if err != nil {
+		return nil, err
+	}
+	if err := draft.CheckDir(data); err != nil {
 		return nil, err
 	}
 	return store.OpenOfflineLog(store.Config{Cluster: cluster, Name: name, Dir: data, Log: log})
@@ -86,6 +90,9 @@ type replayStep struct {
 
 // failure returns the error for a step that cannot be applied, with the remedy.
 func (s *replayStep) failure(cause error) error {
+	if store.IsFromNewerRelease(cause) {
+		return fmt.Errorf("entry %d cannot be read: %w; do not skip it, but install the newer release that has written it", s.index, cause)
+	}
 	if s.command == 0 {
 		return fmt.Errorf("entry %d fails before its first command, while processing jobs that became due: %w; "+
 			"skipping it will not help; restore a backup and report the bug", s.index, cause)

@@ -15,6 +15,7 @@ import (
 
 	"muster/conf"
 	"muster/ctld/store"
+	"muster/ctld/store/draft"
 	"muster/internal/network"
 	"muster/job"
 	"muster/state"
@@ -45,6 +46,9 @@ func Recover(ctx context.Context, data string, file *conf.File, nextJob job.ID, 
 	}
 	if ctx.Err() != nil { // no controller seems reachable then
 		return nil, fmt.Errorf("%w; nothing was changed", context.Cause(ctx))
+	}
+	if err := draft.CheckDir(data); err != nil {
+		return nil, err
 	}
 	result := &RecoverResult{Name: name}
 	skipIDs := func(m *state.Machine, index uint64) error {

@@ -16,7 +16,9 @@ import (
 	"muster/api"
 	"muster/conf"
 	"muster/ctld/store"
+	"muster/internal/version"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -88,6 +90,7 @@ func Restore(ctx context.Context, backup io.Reader, opts RestoreOptions) (*Resto
 type restorer struct {
 	opts      RestoreOptions
 	result    *RestoreResult
+	version   version.Cluster // of the backup
 	file      *conf.File
 	config    []byte            // text of the cluster file
 	authority map[string][]byte // files of the certificate authority, by name
@@ -100,7 +103,7 @@ type restorer struct {
 
 func (r *restorer) restorePart(p *api.BackupPart) error {
 	if r.file == nil && p.Kind != api.BackupHead {
-		return errors.New("backup does not begin with a header")
+		return errNoHeader
 	}
 	switch p.Kind {
 	case api.BackupHead:
@@ -123,6 +126,7 @@ func (r *restorer) restoreHeader(p *api.BackupPart) (err error) {
 	if r.file, err = parseConfig(p); err != nil {
 		return err
 	}
+	r.version = p.Version
 	d, ok := r.file.Controller(r.opts.Name)
 	if !ok {
 		return fmt.Errorf("controller %q is not in the backup's cluster file; pass one of its [[controller]] names with --name", r.opts.Name)
@@ -153,9 +157,9 @@ func (r *restorer) restoreHeader(p *api.BackupPart) (err error) {
 func (r *restorer) restoreRecords(p *api.BackupPart) error {
 	var list []ledger.NumberedRecord
 	for i, b := range p.List {
-		record, err := ledger.Decode(b.Data)
+		record, err := decodeHistory(r.version, b.Data)
 		if err != nil {
-			return err
+			return fmt.Errorf("history record %d: %w", p.First+uint64(i), err)
 		}
 		list = append(list, ledger.NumberedRecord{Number: p.First + uint64(i), Record: record})
 	}
@@ -169,13 +173,13 @@ func (r *restorer) restoreRecords(p *api.BackupPart) error {
 // finish seeds the new cluster with the restored state.
 func (r *restorer) finish() error {
 	if r.seed == nil {
-		return errors.New("backup is empty")
+		return errEmpty
 	}
 	m := state.New()
 	if _, err := r.state.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	if err := m.Restore(r.state); err != nil {
+	if err := m.RestoreConverted(r.state, converterFor(r.version)); err != nil {
 		return err
 	}
 	for j := range m.Snapshot().Jobs() {
@@ -188,10 +192,12 @@ func (r *restorer) finish() error {
 	r.result.Time = snap.Now().Std()
 	now := time.Now()
 	r.result.NextJob = nextJobID(snap, r.opts.NextJob, now)
-	// What happened to the running jobs after the backup is unknown, so all nodes count as failed.
+	// What happened to the running jobs after the backup is unknown, so all nodes that exist count as failed.
 	down := &state.NodeUnresponsive{Down: true}
 	for n := range snap.Nodes() {
-		down.Nodes = append(down.Nodes, n.ID)
+		if n.State != partition.NodeFuture || snap.NodeUse(n.ID) != nil {
+			down.Nodes = append(down.Nodes, n.ID)
+		}
 	}
 	skip := &state.Recover{NextJob: r.result.NextJob, RestoreID: uint64(now.UnixNano())}
 	if err := applyOffline(m, snap.Index()+1, r.opts.Name, down, skip); err != nil {

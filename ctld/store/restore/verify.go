@@ -5,12 +5,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"io"
 
-	"muster/accounting/ledger"
 	"muster/api"
 	"muster/conf"
+	"muster/internal/version"
 	"muster/state"
 )
 
@@ -18,25 +19,39 @@ import (
 // state and the certificate authority. It writes nothing, and needs far less memory than the state.
 func Verify(ctx context.Context, backup io.Reader) error {
 	snapshot, w := io.Pipe()
+	var head *api.BackupPart
 	verified := make(chan error, 1)
-	go func() {
-		err := state.VerifySnapshot(snapshot)
-		snapshot.CloseWithError(err)
-		verified <- err
-	}()
 	authority := map[string][]byte{}
 	readErr := Read(ctx, backup, func(p *api.BackupPart) error {
-		if p.Kind == api.BackupFile {
+		switch {
+		case head == nil && p.Kind != api.BackupHead:
+			return errNoHeader
+		case head == nil:
+			head = p
+			go func() {
+				err := state.VerifyConverted(snapshot, converterFor(head.Version))
+				snapshot.CloseWithError(err)
+				verified <- err
+			}()
+		case p.Kind == api.BackupFile:
 			authority[p.Name] = bytes.Clone(p.Data)
 		}
-		return verifyPart(p, w)
+		return verifyPart(head.Version, p, w)
 	})
 	w.Close()
+	if head == nil {
+		return cmp.Or(readErr, errEmpty)
+	}
 	if readErr == nil {
 		readErr = verifyAuthority(authority)
 	}
 	return cmp.Or(readErr, <-verified)
 }
+
+var (
+	errNoHeader = errors.New("backup does not begin with a header")
+	errEmpty    = errors.New("backup is empty")
+)
 
 // verifyAuthority checks the files of the certificate authority, if the backup has them.
 func verifyAuthority(files map[string][]byte) error {
@@ -49,13 +64,13 @@ func verifyAuthority(files map[string][]byte) error {
 	return nil
 }
 
-func verifyPart(p *api.BackupPart, snapshot io.Writer) (err error) {
+func verifyPart(v version.Cluster, p *api.BackupPart, snapshot io.Writer) (err error) {
 	switch p.Kind {
 	case api.BackupHead:
 		_, err = parseConfig(p)
 	case api.BackupLedger:
 		for i, record := range p.List {
-			if _, err := ledger.Decode(record.Data); err != nil {
+			if _, err := decodeHistory(v, record.Data); err != nil {
 				return fmt.Errorf("history record %d: %w", p.First+uint64(i), err)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -47,6 +48,24 @@ func Open(dir string, backing Store) (*Log, error) {
 		return nil, fmt.Errorf("load Raft log segments in %s: %w", dir, err)
 	}
 	return l, nil
+}
+
+// Peek returns the entries in the segments in dir that may be missing from the backing store. It changes no file.
+func Peek(dir string, backing Store) ([]*raft.Log, error) {
+	id, err := backing.Get([]byte(idKey))
+	if err != nil {
+		return nil, err
+	}
+	var segments [2]*segment
+	for i, path := range segmentPaths(dir) {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		segments[i] = &segment{disk: f, size: segmentBytes}
+	}
+	return newLog(backing, segments).readSegments(binary.LittleEndian.Uint64(id))
 }
 
 // start formats a new log or recovers an existing one.

@@ -6,26 +6,36 @@ import (
 	"strings"
 	"testing"
 
-	"muster/accounting/ledger"
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/store/restore"
+	"muster/internal/released"
 	"muster/internal/version"
+	"muster/internal/wire"
 	"muster/test/framework/cluster"
 	"muster/test/framework/poll"
 )
 
+// recordingDir returns the directory for the files that a test records: that of the newest cluster version during make
+// freeze, and otherwise a temporary one.
+func recordingDir(t *testing.T) string {
+	if os.Getenv("MUSTER_FREEZE") == "" {
+		if os.Geteuid() != 0 { // make freeze must fail instead
+			t.Skip("needs root to take a backup")
+		}
+		return t.TempDir()
+	}
+	must(t, released.CheckOpen(root, version.Newest))
+	dir, err := filepath.Abs(released.Dir(root, version.Newest))
+	must(t, err)
+	must(t, os.MkdirAll(dir, 0o755))
+	return dir
+}
+
 // TestRecord runs a cluster, crashes its daemons and archives their files. With MUSTER_FREEZE set, they become the
 // files of the newest cluster version.
 func TestRecord(t *testing.T) {
-	isFreezing := os.Getenv("MUSTER_FREEZE") != ""
-	if os.Geteuid() != 0 && !isFreezing { // make freeze must fail instead
-		t.Skip("needs root to take a backup")
-	}
-	release := t.TempDir()
-	if isFreezing {
-		release, _ = filepath.Abs(releaseDir(version.Newest))
-		must(t, os.MkdirAll(release, 0o755))
-	}
+	release := recordingDir(t)
 	c := cluster.Up(t, "--controllers=1", "--nodes=1", "--cpus=4", "--mem=1000", "--gres=gpu:2", "--ctld=--snapshot-commands=15")
 	run := func(name string, args ...string) string { return c.MustRun(c.Dir, name, args...) }
 	submit := func(name, script string, options ...string) {
@@ -77,8 +87,8 @@ func countJobRecords(t *testing.T, path string) (jobs int) {
 	defer backup.Close()
 	must(t, restore.Read(t.Context(), backup, func(p *api.BackupPart) error {
 		for _, encoded := range p.List {
-			record, err := ledger.Decode(encoded.Data)
-			must(t, err)
+			var record accounting.Record
+			must(t, wire.Decode(encoded.Data, &record)) // not strictly, because other programs may have written it
 			if record.Job != nil {
 				jobs++
 			}

@@ -21,6 +21,7 @@ import (
 	"muster/accounting/ledger"
 	"muster/ctld/store"
 	"muster/ctld/store/restore"
+	"muster/internal/released"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
@@ -28,7 +29,8 @@ import (
 	"muster/state"
 )
 
-const releases = "../../testdata/released"
+// root is the checkout.
+const root = "../../.."
 
 // The files in the directory of a release.
 const (
@@ -185,7 +187,7 @@ func listContents(t *testing.T, release string) string {
 	), "\n") + "\n"
 }
 
-func releaseDir(v version.Cluster) string { return filepath.Join(releases, fmt.Sprint("version-", v)) }
+func releaseDir(v version.Cluster) string { return released.Dir(root, v) }
 
 func TestReleasedFiles_AreReadWithoutLoss(t *testing.T) {
 	for v := version.Oldest; v <= version.Newest; v++ {
