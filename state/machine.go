@@ -57,6 +57,12 @@ func (m *Machine) RestoreParallel(r io.Reader, parallel ParallelFunc) error {
 	return m.restoreWith(r, parallel, nil)
 }
 
+// RestoreConverted is like Restore with the records that c, unless it is nil, returns. If c changes any, the state gets a new hash, so only
+// the checksums of the file are verified, and no replica of the original state may be joined with the result.
+func (m *Machine) RestoreConverted(r io.Reader, c Converter) error {
+	return m.restoreWith(r, runSequentially, c)
+}
+
 func (m *Machine) restoreWith(r io.Reader, parallel ParallelFunc, c Converter) error {
 	if err := m.restore(r, parallel, c); err != nil {
 		return fmt.Errorf("restore snapshot: %w", err)

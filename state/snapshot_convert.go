@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"io"
 )
 
 // Converter rewrites the encoded records of a snapshot file while it is read, in the order of the file: the cluster,
@@ -16,12 +15,6 @@ type Converter interface {
 	Partition(record []byte) ([]byte, error)
 	Trust(record []byte) ([]byte, error)
 	Job(record []byte) ([]byte, error)
-}
-
-// RestoreConverted is like Restore with the records that c, unless it is nil, returns. If c changes any, the state gets a new hash, so only
-// the checksums of the file are verified, and no replica of the original state may be joined with the result.
-func (m *Machine) RestoreConverted(r io.Reader, c Converter) error {
-	return m.restoreWith(r, runSequentially, c)
 }
 
 // convert passes the records of a section through the converter.
