@@ -62,7 +62,7 @@ const streamWorkers = 64
 
 // NewServer returns a gRPC server for connections accepted by a Listener. Handlers get the caller
 // from PeerFromContext. If a connected peer's certificate is revoked, its next message is
-// rejected.
+// rejected, and its streams send nothing more.
 func NewServer(opts ...grpc.ServerOption) *grpc.Server {
 	return grpc.NewServer(append([]grpc.ServerOption{
 		grpc.Creds(listenerCredentials{}),

@@ -60,7 +60,7 @@ func newStreamInterceptor(quotas *quotaTable) grpc.StreamServerInterceptor {
 }
 
 // guardedStream is a server stream that charges its first message to the host's quota and fails on
-// the first message received after the peer's certificate is revoked.
+// the first message received or sent after the peer's certificate is revoked.
 type guardedStream struct {
 	grpc.ServerStream
 	ctx           context.Context
@@ -108,4 +108,12 @@ func LogDenials(log *slog.Logger) grpc.StreamServerInterceptor {
 		}
 		return err
 	}
+}
+
+// SendMsg implements grpc.ServerStream.
+func (g *guardedStream) SendMsg(m any) error {
+	if err := checkRevocation(g.Context()); err != nil {
+		return err
+	}
+	return g.ServerStream.SendMsg(m)
 }

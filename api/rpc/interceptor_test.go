@@ -82,6 +82,49 @@ func TestNode_RejectsRevokedHosts(t *testing.T) {
 	}
 }
 
+// feedServer sends a reply for each value from next.
+type feedServer struct {
+	pb.UnimplementedControllerServer
+	next chan struct{}
+}
+
+func (s feedServer) Call(_ *pb.CallRequest, stream grpc.ServerStreamingServer[pb.CallReply]) error {
+	for range s.next {
+		if err := stream.Send(&pb.CallReply{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A host that only listens, as a gateway does for its routes, gets nothing more once it is revoked.
+func TestRevocation_EndsStreamToListeningHost(t *testing.T) {
+	a := newTestAuthority(t)
+	feed := feedServer{next: make(chan struct{}, 1)}
+	defer close(feed.next)
+	l := serveWith(t, a, feed)
+	conn, err := NewTransport(issue(t, a, identity.Login, "login")).Dial(l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	stream, err := pb.NewControllerClient(conn).Call(t.Context(), &pb.CallRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	feed.next <- struct{}{}
+	if _, err := stream.Recv(); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.id.AddRevocations([]identity.Revocation{{Role: identity.Login, Name: "login", Through: time.Now().UnixMilli()}}); err != nil {
+		t.Fatal(err)
+	}
+	feed.next <- struct{}{}
+	if _, err := stream.Recv(); err == nil {
+		t.Error("the revoked host has received another message")
+	}
+}
+
 // One host's in-flight requests are limited, even if its key is stolen, and other hosts are still
 // served.
 func TestQuota_LimitsBytesPerHost(t *testing.T) {
