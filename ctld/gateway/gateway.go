@@ -47,7 +47,7 @@ type Config struct {
 	Log        *slog.Logger
 }
 
-// Run serves until ctx is canceled or a listener fails. It closes the listeners.
+// Run serves until ctx is canceled, a listener fails or a controller rejects the host's certificate. It closes the listeners.
 func Run(ctx context.Context, cfg Config) error {
 	transport := rpc.NewTransport(cfg.Identity)
 	nodes := &nodeDialer{transport: transport, conns: map[nodeAddress]*nodeConn{}}
@@ -57,8 +57,8 @@ func Run(ctx context.Context, cfg Config) error {
 	running, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { link.followRoutes(running) })
-	tasks.Go(func() { link.reportLoad(running) })
+	tasks.Go(func() { stop(link.followRoutes(running)) })
+	tasks.Go(func() { stop(link.reportLoad(running)) })
 	if cfg.MetricsListener != nil {
 		cfg.Log.Info("serving metrics", "address", cfg.MetricsListener.Addr())
 		tasks.Go(func() { stop(httpserver.Serve(running, cfg.MetricsListener, s.metrics.handler(), cfg.Log)) })

@@ -30,6 +30,10 @@ const (
 	minReportInterval = 20 * time.Millisecond
 )
 
+// errRejected ends the gateway. It has given up the privileges to read the host's key, so only a restart can load a renewed
+// certificate, and nodes refuse the old one.
+var errRejected = errors.New("a controller rejects this host's certificate; start the gateway again after muster join --renew has replaced it")
+
 // link keeps a table up to date from any controller, and reports its load to the leader.
 type link struct {
 	transport  rpc.Transport
@@ -91,8 +95,8 @@ func (l *link) connection(turn int) (*grpc.ClientConn, error) {
 	return l.conns[addresses[turn%len(addresses)]], nil
 }
 
-// followRoutes updates the table until ctx is canceled. While no controller answers, the table stays as it is.
-func (l *link) followRoutes(ctx context.Context) {
+// followRoutes updates the table until ctx is canceled, or returns errRejected. While no controller answers, the table stays as it is.
+func (l *link) followRoutes(ctx context.Context) error {
 	backoff := retry.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}
 	lastContact := time.Now()
 	hasWarned := false
@@ -105,11 +109,14 @@ func (l *link) followRoutes(ctx context.Context) {
 			lastContact = time.Now()
 			backoff.Reset()
 		})
+		if rpc.IsCertificateRejected(err) {
+			return errRejected
+		}
 		if err != nil {
 			turn++
 		}
 		if !backoff.Wait(ctx) {
-			return
+			return nil
 		}
 		if !hasWarned && time.Since(lastContact) > 2*silenceTimeout {
 			hasWarned = true
@@ -162,8 +169,9 @@ func (l *link) receiveRoutes(ctx context.Context, turn int, onUpdate func()) err
 	}
 }
 
-// reportLoad sends reports until ctx is canceled. A gateway that serves no service sends none, once the leader knows that.
-func (l *link) reportLoad(ctx context.Context) {
+// reportLoad sends reports until ctx is canceled, or returns errRejected. A gateway that serves no service sends none, once
+// the leader knows that.
+func (l *link) reportLoad(ctx context.Context) error {
 	name := l.transport.Identity.Name + "/" + rand.Text()[:8]
 	ticker := time.NewTicker(reportInterval)
 	defer ticker.Stop()
@@ -172,7 +180,7 @@ func (l *link) reportLoad(ctx context.Context) {
 	for retry.Wait(ctx, minReportInterval) {
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-ticker.C:
 		case <-l.table.changed:
 		}
@@ -181,12 +189,16 @@ func (l *link) reportLoad(ctx context.Context) {
 			continue
 		}
 		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads})
+		if rpc.IsCertificateRejected(err) {
+			return errRejected
+		}
 		isIdle = err == nil && !hasServices
 		if err != nil {
 			l.log.Debug("failed to report the load", "err", err)
 			turn++
 		}
 	}
+	return nil
 }
 
 func (l *link) sendReport(ctx context.Context, turn int, report *api.LoadReport) error {
