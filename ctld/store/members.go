@@ -19,8 +19,7 @@ type Member struct {
 }
 
 // Members returns the controllers in the latest Raft configuration known to this replica, sorted
-// by name. It is empty on a replica that is waiting to join. Addresses from the cluster file take
-// precedence, so a controller can move without a Raft configuration change.
+// by name. It is empty on a replica that is waiting to join. addressBook explains their addresses.
 func (s *Store) Members() []Member {
 	r := s.running.Load()
 	if r == nil {
@@ -32,11 +31,8 @@ func (s *Store) Members() []Member {
 func (s *Store) membersFrom(c raft.Configuration) []Member {
 	var out []Member
 	for _, v := range c.Servers {
-		m := Member{Name: string(v.ID), Address: string(v.Address), Votes: v.Suffrage == raft.Voter}
-		if i := memberIndex(s.cfg.Members, m.Name); i >= 0 {
-			m.Address = s.cfg.Members[i].Address
-		}
-		out = append(out, m)
+		name := string(v.ID)
+		out = append(out, Member{Name: name, Address: s.addresses.choose(name, string(v.Address)), Votes: v.Suffrage == raft.Voter})
 	}
 	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	return out
@@ -64,10 +60,10 @@ type addressProvider struct{ store *Store }
 
 // ServerAddr implements raft.ServerAddressProvider.
 func (a addressProvider) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
-	known := a.store.cfg.Members
+	known := a.store.Members()
 	i := memberIndex(known, string(id))
 	if i < 0 {
-		known = a.store.Members()
+		known = a.store.cfg.Members
 		i = memberIndex(known, string(id))
 	}
 	if i < 0 {

@@ -85,6 +85,9 @@ func (s *Store) startRaft(snaps raft.SnapshotStore, log raftLogger) error {
 	if err != nil {
 		return fmt.Errorf("read Raft state in %s: %w", s.cfg.Dir, err)
 	}
+	if s.addresses, err = openAddressBook(s.cfg.Members, s.bolt); err != nil {
+		return err
+	}
 	if s.catchUp, err = newCatchUpTransport(s.trans, s.cfg.Dir, !hasState); err != nil {
 		return err
 	}

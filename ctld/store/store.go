@@ -107,6 +107,7 @@ type Store struct {
 	running       atomic.Pointer[raft.Raft] // raft, for callers that may run before it is set
 	bolt          *logFile                  // stable store, and backing store of log
 	log           *wal.Log
+	addresses     *addressBook
 	trans         *raft.NetworkTransport
 	catchUp       *catchUpTransport // wraps trans for Raft
 	fsm           *fsm
@@ -200,6 +201,7 @@ func Open(cfg Config) (*Store, error) {
 	s.tasks.Go(func() { s.blobMaintenanceLoop(ctx) })
 	s.tasks.Go(func() { s.watchDisk(ctx) })
 	s.tasks.Go(func() { s.watchClocks(ctx) })
+	s.tasks.Go(func() { s.saveAddresses(ctx) })
 	return s, nil
 }
 
