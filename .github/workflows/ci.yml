@@ -22,6 +22,8 @@ jobs:
       GOMODCACHE: /tmp/ci-cache/modules
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # tests build the last release from the history
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod

@@ -26,10 +26,16 @@ func BinDir(t testing.TB) string {
 			t.Fatal(err)
 		}
 	}
+	return reachable(t, dir)
+}
+
+// reachable returns dir, or a copy if the test may act as users who cannot enter it.
+func reachable(t testing.TB, dir string) string {
+	t.Helper()
 	if os.Getuid() != 0 || isPublic(t, dir) {
 		return dir
 	}
-	return publicCopy(t, dir)
+	return CopyPrograms(t, dir)
 }
 
 // build runs make build. The lock keeps the tests of other packages from building at the same time.
@@ -59,7 +65,8 @@ func isPublic(t testing.TB, dir string) bool {
 	return true
 }
 
-func publicCopy(t testing.TB, dir string) string {
+// CopyPrograms copies a directory of programs to a temporary one that all users can read, and that lasts until t ends.
+func CopyPrograms(t testing.TB, dir string) string {
 	t.Helper()
 	public, err := os.MkdirTemp("", "muster-bin-")
 	if err != nil {

@@ -36,14 +36,25 @@ func SecondUser(t testing.TB) string {
 	return "daemon"
 }
 
-// RunAs runs one of the cluster's commands, or a program with an absolute path, as a user in dir, and returns
-// its output without surrounding space. It fails the test unless the command succeeds.
-func (c *Cluster) RunAs(t testing.TB, userName, dir, name string, args ...string) string {
+// AsUser returns the attributes with which a process runs as a user.
+func AsUser(t testing.TB, userName string) *syscall.SysProcAttr {
 	t.Helper()
 	account, err := user.Lookup(userName)
 	if err != nil {
 		t.Fatal(err)
 	}
+	uid, _ := strconv.Atoi(account.Uid)
+	gid, _ := strconv.Atoi(account.Gid)
+	if uid == os.Getuid() {
+		return &syscall.SysProcAttr{}
+	}
+	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
+}
+
+// RunAs runs one of the cluster's commands, or a program with an absolute path, as a user in dir, and returns
+// its output without surrounding space. It fails the test unless the command succeeds.
+func (c *Cluster) RunAs(t testing.TB, userName, dir, name string, args ...string) string {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	program := name
@@ -53,11 +64,7 @@ func (c *Cluster) RunAs(t testing.TB, userName, dir, name string, args ...string
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Dir = dir
 	cmd.Env = c.Env()
-	uid, _ := strconv.Atoi(account.Uid)
-	gid, _ := strconv.Atoi(account.Gid)
-	if uid != os.Getuid() {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
-	}
+	cmd.SysProcAttr = AsUser(t, userName)
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	v1 "muster/api/v1"
-	"muster/test/framework/cluster"
+	"muster/cmd/muster/setup"
 	"muster/test/framework/poll"
 	"muster/test/framework/ports"
 )
@@ -28,15 +28,26 @@ type fleet struct {
 }
 
 func newFleet(t *testing.T, controllers int) *fleet {
+	return newFleetWith(t, controllers, nodeTable(t, "n1", "100M")+"[[partition]]\nname = 'main'\nnodes = 'n1'\ndefault = true\n")
+}
+
+func nodeTable(t *testing.T, name, memory string) string {
+	return fmt.Sprintf("[[node]]\nnames = '%s'\naddresses = ['127.0.0.1']\nport = %d\ncpus = 1\nmemory = '%s'\n", name, ports.Reserve(t), memory)
+}
+
+func controllerTable(name string, port, httpPort int) string {
+	return fmt.Sprintf("[[controller]]\nname = '%s'\naddresses = ['127.0.0.1']\nport = %d\nhttp_port = %d\n", name, port, httpPort)
+}
+
+// newFleetWith is like newFleet with other tables for the nodes and partitions.
+func newFleetWith(t *testing.T, controllers int, tables string) *fleet {
 	me, err := user.Current()
 	must(t, err)
-	text := fmt.Sprintf("name = 'lab'\n[policy]\nadministrators = [%q]\n[access]\nlogin_hosts = 'login1'\n"+
-		"[[node]]\nnames = 'n1'\naddresses = ['127.0.0.1']\nport = %d\ncpus = 1\nmemory = '100M'\n"+
-		"[[partition]]\nname = 'main'\nnodes = 'n1'\ndefault = true\n", me.Username, ports.Reserve(t))
+	text := fmt.Sprintf("name = 'lab'\n[policy]\nadministrators = [%q]\n[access]\nlogin_hosts = 'login1'\n", me.Username) + tables
 	var addresses []string
 	for i := range controllers {
 		port := ports.Reserve(t)
-		text += fmt.Sprintf("[[controller]]\nname = 'c%d'\naddresses = ['127.0.0.1']\nport = %d\nhttp_port = %d\n", i+1, port, ports.Reserve(t))
+		text += controllerTable(fmt.Sprint("c", i+1), port, ports.Reserve(t))
 		addresses = append(addresses, fmt.Sprintf("%s:%d", loopback, port))
 	}
 	f := &fleet{t: t, admin: newHost(t, "admin"), controllers: strings.Join(addresses, ",")}
@@ -60,9 +71,14 @@ type upProcess struct {
 	logs string
 }
 
-// arguments returns those of muster up for a host, whose name gives its role.
+// roleOf returns the role that a host's name stands for.
+func roleOf(name string) string {
+	return map[byte]string{'c': "controller", 'n': "compute", 'l': "login"}[name[0]]
+}
+
+// arguments returns those of muster up for a host.
 func (f *fleet) arguments(h *host, extra ...string) []string {
-	role := map[byte]string{'c': "controller", 'n': "compute", 'l': "login"}[h.name[0]]
+	role := roleOf(h.name)
 	args := []string{"up", "--json", "--dir", h.dir, "--name", h.name, "--role", role, "--controllers", f.controllers, "--secrets", f.admin.path("secrets")}
 	if role == "controller" {
 		args = append(args, "--conf", f.admin.path("cluster.toml"))
@@ -81,22 +97,26 @@ func (f *fleet) up(h *host, extra ...string) *upProcess {
 
 // start runs muster up through the command that wrap makes of its command line.
 func (f *fleet) start(h *host, extra []string, wrap func(args []string) *exec.Cmd) *upProcess {
-	p := &upProcess{host: h, done: make(chan struct{}), logs: filepath.Join(f.t.TempDir(), "log")}
+	return h.foreground(wrap(slices.Concat([]string{filepath.Join(h.bin, "muster")}, f.arguments(h, extra...), []string{"--foreground"})))
+}
+
+// foreground starts cmd, which is muster up or muster join with --foreground, and stops it when the test ends.
+func (h *host) foreground(cmd *exec.Cmd) *upProcess {
+	p := &upProcess{host: h, cmd: cmd, done: make(chan struct{}), logs: filepath.Join(h.t.TempDir(), "log")}
 	log, err := os.Create(p.logs)
-	must(f.t, err)
+	must(h.t, err)
 	defer log.Close()
-	p.cmd = wrap(slices.Concat([]string{filepath.Join(cluster.BinDir(f.t), "muster")}, f.arguments(h, extra...), []string{"--foreground"}))
 	p.cmd.Env = append(os.Environ(), "NODED_OPTIONS=--metrics none")
 	p.cmd.Stderr = log
-	must(f.t, p.cmd.Start())
+	must(h.t, p.cmd.Start())
 	go func() {
 		defer close(p.done)
 		p.cmd.Wait()
 	}()
-	f.t.Cleanup(func() {
+	h.t.Cleanup(func() {
 		p.terminate()
-		if f.t.Failed() {
-			f.t.Logf("muster up on %s:\n%s", h.name, p.log())
+		if h.t.Failed() {
+			h.t.Logf("muster up on %s:\n%s", h.name, p.log())
 		}
 	})
 	return p
@@ -144,9 +164,9 @@ func (p *upProcess) terminate() {
 	<-p.done
 }
 
-// controllerPID returns the process ID of the controller that the command runs.
-func (p *upProcess) controllerPID() int {
-	out, err := exec.Command("pgrep", "-P", strconv.Itoa(p.cmd.Process.Pid), "-f", "musterd ctld").Output()
+// daemonPID returns the process ID of a daemon that the command runs.
+func (p *upProcess) daemonPID(unit setup.Unit) int {
+	out, err := exec.Command("pgrep", "-P", strconv.Itoa(p.cmd.Process.Pid), "-f", "musterd "+unit.Command).Output()
 	must(p.t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(out)))
 	must(p.t, err)

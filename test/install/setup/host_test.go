@@ -26,13 +26,14 @@ type host struct {
 	t       *testing.T
 	name    string
 	dir     string
+	bin     string     // has its programs
 	foreign setup.Unit // a service of another program that is running
 	daemons map[setup.Unit]*exec.Cmd
 }
 
 func newHost(t *testing.T, name string) *host {
 	t.Helper()
-	cluster.BinDir(t)                             // so that the build counts toward no timeout
+	bin := cluster.BinDir(t)                      // now, so that the build counts toward no timeout
 	dir, err := os.MkdirTemp("", "muster-setup-") // t.TempDir can be too long for a socket
 	if err != nil {
 		t.Fatal(err)
@@ -40,12 +41,14 @@ func newHost(t *testing.T, name string) *host {
 	if err := os.Chmod(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	h := &host{t: t, name: name, dir: dir, daemons: map[setup.Unit]*exec.Cmd{}}
+	h := &host{t: t, name: name, dir: dir, bin: bin, daemons: map[setup.Unit]*exec.Cmd{}}
 	t.Cleanup(func() {
 		h.powerOff()
 		if t.Failed() {
-			for _, unit := range []setup.Unit{setup.ControllerUnit, setup.LoginUnit, setup.NodeUnit} {
-				t.Logf("%s on %s:\n%s", unit.Name, name, h.Log(context.Background(), unit))
+			for _, unit := range []setup.Unit{setup.ControllerUnit, setup.LoginUnit, setup.NodeUnit, gatewayUnit} {
+				if log := h.Log(context.Background(), unit); log != "" {
+					t.Logf("%s on %s:\n%s", unit.Name, name, log)
+				}
 			}
 		}
 		os.RemoveAll(dir)
@@ -68,7 +71,7 @@ func (h *host) Start(_ context.Context, d setup.Daemon) error {
 	if d.Unit == setup.NodeUnit {
 		args = append(args, "--metrics", "none")
 	}
-	cmd := exec.Command(filepath.Join(cluster.BinDir(h.t), "musterd"), args...)
+	cmd := exec.Command(filepath.Join(h.bin, "musterd"), args...)
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
 		return err
@@ -160,7 +163,7 @@ func (h *host) join(o setup.Options) string {
 
 // try runs a Muster program on the host and returns its combined output.
 func (h *host) try(program string, args ...string) (string, error) {
-	cmd := exec.Command(filepath.Join(cluster.BinDir(h.t), program), args...)
+	cmd := exec.Command(filepath.Join(h.bin, program), args...)
 	cmd.Dir = h.dir
 	cmd.Env = append(os.Environ(), "MUSTER_SOCKET="+h.path("agent.sock"), "MUSTER_CONF="+h.path("cluster.toml"))
 	out, err := cmd.CombinedOutput()

@@ -42,7 +42,7 @@ func TestUp_WipedControllersRejoin(t *testing.T) {
 	wantContains(t, old.run("muster", f.arguments(old, "--dry-run")...), "reject the certificate")
 
 	// A daemon that restarts without its data stays out until it is readmitted.
-	pid := c3.controllerPID()
+	pid := c3.daemonPID(setup.ControllerUnit)
 	must(t, errors.Join(syscall.Kill(pid, syscall.SIGSTOP), os.Rename(c3.path("ctld"), c3.path("lost")), syscall.Kill(pid, syscall.SIGKILL)))
 	c3.await("readmit this one").terminate()
 	c3.wantChanged(true, f.arguments(c3.host, "--dry-run")...)

@@ -29,19 +29,6 @@ var (
 	rollbackOrder = []string{"ctld/c2", "noded/n4", "gateway", "noded/n1", "ctld/c1", "noded/n3", "ctld/c3", "login", "noded/n2"}
 )
 
-// replicaScript answers every request with the ID of its job.
-const replicaScript = `#!/bin/sh
-#SBATCH --nodelist=n1 --mem=100 --output=/dev/null
-exec perl -MIO::Socket::INET -e '
-$SIG{PIPE} = "IGNORE";
-$server = IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ENV{MUSTER_PORT}", Listen => 16) or die "listen: $!";
-while ($client = $server->accept) {
-	1 while <$client> =~ /\S/;
-	print $client "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\njob $ENV{SLURM_JOB_ID}";
-	close $client;
-}'
-`
-
 // upgradeBed is a test bed whose daemons can be replaced with those of another release. Until finish, n1 to n3 each run a
 // job that waits for a gate named after its node, a step spans n1 and n3, and n1 has the replica of a service.
 type upgradeBed struct {
@@ -70,7 +57,7 @@ func newUpgradeBed(t *testing.T, olderBin, newerBin string) *upgradeBed {
 		b.step <- b.older.Run(ctx, b.dir, "", "srun", "-N2", "-w", "n1,n3", "--mem=100", "sh", "-c",
 			"echo before; touch step-$SLURM_PROCID; until [ -e step ]; do sleep 0.2; done; echo after")
 	}()
-	b.older.MustRun(b.dir, "muster", "service", "create", "chat", "--replicas=1", "--ready=/", b.writeFile("replica", replicaScript))
+	b.older.MustRun(b.dir, "muster", "service", "create", "chat", "--replicas=1", "--ready=/", b.writeFile("replica", cluster.ReplicaScript))
 	b.key = strings.TrimSpace(b.older.MustRun(b.dir, "muster", "service", "key", "create", "chat", "test"))
 	b.replica = b.callService()
 	waitForLines(t, b.proofFile, 3)
@@ -405,32 +392,10 @@ func (b *upgradeBed) checkOlderReleaseRefusesData() {
 // TestRollingUpgrade_FromRelease does the same with the last release, or the commit $UPGRADE_FROM, and the working tree.
 func TestRollingUpgrade_FromRelease(t *testing.T) {
 	current := cluster.BinDir(t)
-	b := newUpgradeBed(t, buildRelease(t), current)
+	b := newUpgradeBed(t, cluster.ReleaseBinDir(t), current)
 	b.install(b.newer, upgradeOrder...)
 	b.install(b.older, rollbackOrder...)
 	b.install(b.newer, upgradeOrder...)
 	b.newer.MustRun(b.dir, "muster", "upgrade", "finalize")
 	b.finish()
-}
-
-// buildRelease builds the commit to upgrade from, and returns the directory of its programs.
-func buildRelease(t *testing.T) string {
-	t.Helper()
-	const root = "../../.."
-	from := os.Getenv("UPGRADE_FROM")
-	if from == "" {
-		for v := version.Newest; v >= version.Oldest && from == ""; v-- {
-			commit, _ := os.ReadFile(fmt.Sprintf("%s/test/testdata/released/version-%d/commit", root, v)) // missing until v is released
-			from = strings.TrimSpace(string(commit))
-		}
-		if exec.Command("git", "cat-file", "-e", from+"^{commit}").Run() != nil {
-			t.Skipf("needs UPGRADE_FROM, or a git checkout with the released commit %s", from)
-		}
-	}
-	source := t.TempDir()
-	script := `git -C "$1" archive "$2" | tar -x -C "$3" && make -s -C "$3" build BIN=bin`
-	if out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "build", root, from, source).CombinedOutput(); err != nil {
-		t.Fatalf("build commit %s: %v\n%s", from, err, out)
-	}
-	return filepath.Join(source, "bin")
 }
