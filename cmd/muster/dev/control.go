@@ -335,7 +335,7 @@ func (c *Cluster) Down() error {
 	for _, name := range managedNames() {
 		errs = append(errs, removeTree(c.path(name)))
 	}
-	errs = append(errs, os.RemoveAll(c.Sockets))
+	errs = append(errs, os.RemoveAll(c.File()+".last-valid"), os.RemoveAll(c.Sockets)) // the controllers keep that copy
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
