@@ -1,11 +1,14 @@
 package sandbox
 
 import (
+	"debug/elf"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"muster/internal/atomicfile"
 	"muster/job"
@@ -42,6 +45,11 @@ func (m mounter) mountUserFiles(spec *container.Spec, s *settings) error {
 	}
 	if dir := os.Getenv("PMIX_SERVER_TMPDIR"); filepath.IsAbs(dir) { // scripts test for the mount of enroot's hook
 		if err := m.bind(dir, dir, "nofail"); err != nil {
+			return err
+		}
+	}
+	if spec.Probe == nil { // a probe runs nothing in its empty image
+		if err := m.checkLoader(filepath.Join(spec.BinDir, container.Program)); err != nil {
 			return err
 		}
 	}
@@ -172,6 +180,32 @@ func (m mounter) share(path string) error {
 		return nil
 	}
 	return m.bind(path, path)
+}
+
+// checkLoader returns an error if program is linked dynamically, as by a plain go install, and the container lacks its loader.
+func (m mounter) checkLoader(program string) error {
+	f, err := elf.Open(program)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	section := f.Section(".interp")
+	if section == nil {
+		return nil
+	}
+	name, err := section.Data()
+	if err != nil {
+		return fmt.Errorf("read %s: %w", program, err)
+	}
+	loader := unix.ByteSliceToString(name)
+	path, err := m.resolve(loader)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(path); err != nil {
+		return fmt.Errorf("%s was built with cgo and needs %s, which the image lacks; build Muster with make build, or with CGO_ENABLED=0", program, loader)
+	}
+	return nil
 }
 
 // mountPrograms provides Muster's programs, which are statically linked, in container.BinDir. It leaves

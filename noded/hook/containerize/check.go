@@ -2,7 +2,6 @@ package containerize
 
 import (
 	"context"
-	"debug/elf"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -208,11 +207,6 @@ func (c *Check) probe(ctx context.Context, s *settings.Node) (warnings []string,
 	if _, err := exec.LookPath(program); err != nil {
 		return nil, fmt.Errorf("%w; install %s next to muster-shepherd", errors.Unwrap(err), container.Program)
 	}
-	defer func() {
-		if err != nil && isDynamicallyLinked(program) {
-			err = fmt.Errorf("%s needs the host's C library, so it cannot run in images; build Muster with make build or CGO_ENABLED=0: %w", container.Program, err)
-		}
-	}()
 	dir, err := c.Cache.CreateProbeDir(s.Cache)
 	if err != nil {
 		return nil, fmt.Errorf("the cache is unusable: %w", err)
@@ -268,14 +262,4 @@ func pathGroups(dirs ...string) []uint32 {
 		}
 	}
 	return groups
-}
-
-// isDynamicallyLinked reports whether a program needs a dynamic loader, as one from a plain go install does.
-func isDynamicallyLinked(program string) bool {
-	f, err := elf.Open(program)
-	if err != nil {
-		return false // this only adds advice to another error
-	}
-	defer f.Close()
-	return f.Section(".interp") != nil
 }
