@@ -8,10 +8,12 @@ import (
 	"maps"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -229,11 +231,21 @@ func reopen(t *testing.T, fill func(s *site, data string)) *site {
 		must(t, os.RemoveAll(s.path(dir)))
 	}
 	fill(s, s.path("ctld/c1/data"))
-	s.Start("ctld/1")
-	poll.Until(t, "the controller serves", func() bool {
-		s.Run(t.Context(), "/", "", "muster", "controllers", "confirm-time") // the files are as old as their release
-		return s.Run(t.Context(), "/", "", "scontrol", "ping").Code == 0
+	// The files are as old as their release, so the start does not end until the date is confirmed.
+	env := s.Env()
+	ctx, stop := context.WithCancel(t.Context())
+	var confirming sync.WaitGroup
+	defer confirming.Wait()
+	defer stop()
+	confirming.Go(func() {
+		poll.Happens(poll.Timeout, func() bool {
+			confirm := exec.CommandContext(ctx, filepath.Join(s.Bin, "muster"), "controllers", "confirm-time")
+			confirm.Env = env
+			confirm.Run() // it fails until the controller listens
+			return ctx.Err() != nil
+		})
 	})
+	s.Start("ctld/1")
 	return s
 }
 
