@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"muster/api"
 	"muster/api/identity"
@@ -33,6 +35,12 @@ const (
 // errRejected ends the gateway. It has given up the privileges to read the host's key, so only a restart can load a renewed
 // certificate, and nodes refuse the old one.
 var errRejected = errors.New("a controller rejects this host's certificate; start the gateway again after muster join --renew has replaced it")
+
+// isRejection reports whether a controller has refused the certificate, on a new connection or on one that was open when it
+// was revoked. Any other denial arrives as an api.Error.
+func isRejection(err error) bool {
+	return rpc.IsCertificateRejected(err) || status.Code(err) == codes.PermissionDenied
+}
 
 // link keeps a table up to date from any controller, and reports its load to the leader.
 type link struct {
@@ -109,7 +117,7 @@ func (l *link) followRoutes(ctx context.Context) error {
 			lastContact = time.Now()
 			backoff.Reset()
 		})
-		if rpc.IsCertificateRejected(err) {
+		if isRejection(err) {
 			return errRejected
 		}
 		if err != nil {
@@ -189,7 +197,7 @@ func (l *link) reportLoad(ctx context.Context) error {
 			continue
 		}
 		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads})
-		if rpc.IsCertificateRejected(err) {
+		if isRejection(err) {
 			return errRejected
 		}
 		isIdle = err == nil && !hasServices
