@@ -50,11 +50,11 @@ func TestLicenses_RejectModuleWithoutLicense(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":        "module m\ngo 1.26\nrequire example.org/lib v1.0.0\nreplace example.org/lib => ./lib\n",
-		"cmd/m/main.go": "package main\nimport _ \"example.org/lib\"\n",
-		"lib/go.mod":    "module example.org/lib\n",
-		"lib/lib.go":    "package lib\n",
-		"lib/NOTICE":    "not a license\n",
+		"go.mod":             "module m\ngo 1.26\nrequire example.org/lib v1.0.0\nreplace example.org/lib => ./lib\n",
+		"cmd/muster/main.go": "package main\nimport _ \"example.org/lib\"\n",
+		"lib/go.mod":         "module example.org/lib\n",
+		"lib/lib.go":         "package lib\n",
+		"lib/NOTICE":         "not a license\n",
 	} {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
