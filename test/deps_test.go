@@ -50,7 +50,7 @@ func importRules() []importRule {
 
 		{"ctld/...", control + " ctld/... slurm/submitfilter agent/hostcheck", "the controller does not depend on node code"},
 		{"ctld/store ctld/store/wal", protocol + " state ctld/store/wal", "the store replicates commands without interpreting requests"},
-		{"ctld/service ctld/flowcontrol", control + " ctld/flowcontrol ctld/nodes/nodecmd", "the controller's foundation does not depend on what is built on it"},
+		{"ctld/service ctld/flowcontrol", control + " ctld/flowcontrol ctld/nodes/nodecmd slurm/submitfilter", "the controller's foundation does not depend on what is built on it"},
 		{"ctld/auth/...", control + " ctld/auth/... ctld/service ctld/store", "callers are identified without the handlers or HTTP"},
 		{"ctld/handler/... ctld/read/readmodel", control + " ctld/handler/... ctld/service ctld/flowcontrol ctld/read/readmodel ctld/nodes/nodecmd ctld/leader/reservation ctld/leader/testjob slurm/submitfilter agent/hostcheck",
 			"handlers use the controller only through ctld/service"},
