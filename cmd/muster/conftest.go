@@ -86,7 +86,7 @@ func testPolicy(c *cli.Context) error {
 
 // fetchSnapshot returns the state of the running cluster.
 func fetchSnapshot() (*state.Snapshot, error) {
-	data, err := sim.FetchState("")
+	data, err := sim.FetchState()
 	if err != nil {
 		return nil, err
 	}

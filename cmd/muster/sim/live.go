@@ -73,7 +73,7 @@ func simLive(c *cli.Context) error {
 	if percent < 1 || percent > 100 {
 		return fmt.Errorf("--runtime-percent: %d, want 1 to 100", percent)
 	}
-	snapshot, err := FetchState(c.String("from"))
+	snapshot, err := readState(c.Context, c.String("from"))
 	if err != nil {
 		return err
 	}
@@ -105,27 +105,28 @@ func simLive(c *cli.Context) error {
 	return writeLive(os.Stdout, format, &a)
 }
 
-// FetchState returns the serialized state from the backup at path, or from the running cluster if
-// path is empty.
-func FetchState(path string) ([]byte, error) {
+// readState returns the serialized state from the backup at path, or from the running cluster if path is empty.
+func readState(ctx context.Context, path string) ([]byte, error) {
+	if path == "" {
+		return FetchState()
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	snap, err := restore.ReadState(ctx, in)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
 	var state bytes.Buffer
-	collect := func(p *api.BackupPart) error {
-		if p.Kind == api.BackupState {
-			state.Write(p.Data)
-		}
-		return nil
-	}
-	if path != "" {
-		in, err := os.Open(path)
-		if err != nil {
-			return nil, err
-		}
-		defer in.Close()
-		if err := restore.Read(context.Background(), in, collect); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
-		}
-		return state.Bytes(), nil
-	}
+	err = snap.WriteSnapshot(&state)
+	return state.Bytes(), err
+}
+
+// FetchState returns the serialized state of the running cluster.
+func FetchState() ([]byte, error) {
+	var state bytes.Buffer
 	client, err := api.Connect()
 	if err != nil {
 		return nil, err
@@ -137,10 +138,12 @@ func FetchState(path string) ([]byte, error) {
 		if err := wire.Decode(part, p); err != nil {
 			return err
 		}
-		if p.Kind != api.BackupState && state.Len() > 0 {
+		if p.Kind == api.BackupState {
+			state.Write(p.Data)
+		} else if state.Len() > 0 {
 			return errComplete // the rest is far larger
 		}
-		return collect(p)
+		return nil
 	})
 	if errors.Is(err, errComplete) {
 		err = nil

@@ -289,3 +289,12 @@ func TestSimLive_SubmitKeepsCommas(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestLive_ReadsEveryBackupThatRestores(t *testing.T) {
+	for _, backup := range []string{"draft/backup", "version-1/cluster/backup"} {
+		out, err := runSim(t, "live", "--from", "../../../test/testdata/released/"+backup)
+		if err != nil || !strings.Contains(out, "simulated from") {
+			t.Errorf("%s: got %q (error: %v), want a prediction", backup, out, err)
+		}
+	}
+}

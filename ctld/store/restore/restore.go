@@ -86,6 +86,32 @@ func Restore(ctx context.Context, backup io.Reader, opts RestoreOptions) (*Resto
 	return r.result, nil
 }
 
+// ReadState returns the state in a backup, converted as Restore converts it. Running jobs are still running in it.
+func ReadState(ctx context.Context, backup io.Reader) (*state.Snapshot, error) {
+	var head *api.BackupPart
+	var snapshot bytes.Buffer
+	err := Read(ctx, backup, func(p *api.BackupPart) (err error) {
+		switch {
+		case head == nil && p.Kind != api.BackupHead:
+			return errNoHeader
+		case head == nil:
+			head = p
+			_, err = parseConfig(p)
+		case p.Kind == api.BackupState:
+			snapshot.Write(p.Data)
+		}
+		return err
+	})
+	if err != nil || head == nil {
+		return nil, cmp.Or(err, errEmpty)
+	}
+	m := state.New()
+	if err := m.RestoreConverted(&snapshot, converterFor(head.Version)); err != nil {
+		return nil, err
+	}
+	return m.Snapshot(), nil
+}
+
 // restorer consumes the parts of a backup in order.
 type restorer struct {
 	opts      RestoreOptions
