@@ -232,7 +232,11 @@ func (s *stepRunner) handleEvent(e *api.StepEvent) {
 	case e.Exit != nil:
 		s.handleExit(name, e.Node, e.Exit)
 	case e.Lost != "":
-		s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
+		if s.grant.Attach {
+			s.cmd.In.Errorf("cannot follow the step on %s: %s; if the step still runs, start sattach again", name, e.Lost)
+		} else {
+			s.cmd.In.Errorf("Node failure on %s: %s", name, e.Lost)
+		}
 		s.failedNodes[e.Node] = true
 		s.diagnoser.recordFailure()
 		if !s.start.NoKill {

@@ -34,9 +34,9 @@ func (s *stepRunner) kill(reason uint8) {
 	s.send(&api.StepInput{Signal: uint8(syscall.SIGKILL), EndReason: reason})
 }
 
-// reportAbort prints that the step is being aborted, at most once.
+// reportAbort prints that the step is being aborted, at most once. An abort of sattach does not affect the step.
 func (s *stepRunner) reportAbort() {
-	if !s.abortReported.Swap(true) {
+	if !s.grant.Attach && !s.abortReported.Swap(true) {
 		s.exits.flush(s.cmd.In)
 		s.cmd.infof("Job step aborted: Waiting up to %d seconds for job step to finish.", s.abortTimeout()/time.Second)
 	}

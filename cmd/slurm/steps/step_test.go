@@ -2,6 +2,7 @@ package steps
 
 import (
 	"io"
+	"strings"
 	"testing"
 
 	"muster/api"
@@ -16,5 +17,19 @@ func TestNoKillSparesOtherNodes(t *testing.T) {
 	s.handleEvent(&api.StepEvent{Lost: "the connection broke"})
 	if s.terminating.Load() || !s.failedNodes[0] {
 		t.Errorf("terminating %t, failed nodes %v; want the step to continue without node 0", s.terminating.Load(), s.failedNodes)
+	}
+}
+
+// The step goes on when sattach loses a node, which may be healthy and merely refuse an outdated grant.
+func TestSattach_ReportsNoFailureWhenItLosesANode(t *testing.T) {
+	var stderr strings.Builder
+	c := &StepCommand{In: &cli.Invocation{Stderr: &stderr}, opts: &opt.Options{}}
+	grant := &api.Grant{Attach: true}
+	s := &stepRunner{cmd: c, start: &api.StepStart{NoKill: true}, grant: grant, failedNodes: map[uint32]bool{}}
+	s.handleEvent(&api.StepEvent{Lost: "the grant was refused"})
+	s.reportAbort()
+	got := stderr.String()
+	if !strings.Contains(got, "the grant was refused") || strings.Contains(got, "Node failure") || strings.Contains(got, "aborted") {
+		t.Errorf("got %q, want only the reason for the lost connection", got)
 	}
 }
