@@ -100,8 +100,11 @@ func (s *clusterSearch) conclude(answers []answer) error {
 	case errors.Is(failed, identity.ErrRefused) && len(empty) == 0:
 		return permanentError{fmt.Errorf("%w\ncheck that the token or secret is this cluster's, the address, and this host's clock", failed)}
 	case !s.isCreator:
-		problem := fmt.Errorf("no controller at %s has a cluster and responds; check that muster-ctld runs, and that no firewall blocks its port; "+
-			"%s; for a new cluster, run muster up on all controllers, with --create on the first", english.List(o.Controllers), restoreRemedy)
+		problem := fmt.Errorf("no controller at %s has a cluster and responds; check the address, that muster-ctld runs, and that no firewall blocks its port",
+			english.List(o.Controllers))
+		if _, hasToken := o.Credentials.(*JoinToken); !hasToken { // a token shows that the cluster has worked recently
+			problem = fmt.Errorf("%w; %s; for a new cluster, run muster up on all controllers, with --create on the first", problem, restoreRemedy)
+		}
 		return errors.Join(problem, failed)
 	}
 	for _, c := range o.File.Controllers { // by name, because two addresses can lead to one host

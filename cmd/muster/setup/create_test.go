@@ -39,3 +39,12 @@ func TestClusterSearch_CreatesOnlyIfAllAreEmpty(t *testing.T) {
 		}
 	}
 }
+
+// A join token comes from a cluster that worked a moment ago, so the likely mistake is the address.
+func TestClusterSearch_SuggestsNoRestoreOrCreationForAToken(t *testing.T) {
+	search := clusterSearch{options: &Options{Name: "c1", Controllers: []string{"c22:6817"}, Credentials: new(JoinToken)}}
+	got := search.conclude([]answer{{address: "c22:6817", err: io.EOF}}).Error()
+	if !strings.Contains(got, "check the address") || strings.Contains(got, "muster restore") || strings.Contains(got, "--create") {
+		t.Errorf("got %q, want only advice about the connection", got)
+	}
+}

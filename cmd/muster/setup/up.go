@@ -157,6 +157,17 @@ func (h *Host) preview(ctx context.Context, o *Options, s settings, missing []id
 // because its certificate is revoked when it powers down. It fails if the host's files contradict the options.
 func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers []string) ([]identity.Role, error) {
 	const remedy = "replace it with muster join --renew, which keeps a copy"
+	members, err := h.members()
+	for _, m := range members { // first, because under a wrong name the other files look wrong too
+		if !o.Renew && slices.Contains(o.Roles, m.id.Role) && m.id.Name != o.Name {
+			option := "--name"
+			if _, isInit := o.Credentials.(newAuthority); isInit {
+				option = "--controller"
+			}
+			return nil, fmt.Errorf("the certificate in %s is for %s host %s, not for %[2]s host %[4]s; if this is %[3]s, use %[5]s %[3]s, and otherwise %[6]s",
+				m.certs, m.id.Role, m.id.Name, o.Name, option, remedy)
+		}
+	}
 	if slices.Contains(o.Roles, identity.Controller) {
 		if err := h.checkControllerFiles(o); err != nil {
 			return nil, err
@@ -165,7 +176,6 @@ func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers 
 	if o.Renew {
 		return o.Roles, nil
 	}
-	members, err := h.members()
 	if err != nil {
 		return nil, fmt.Errorf("%w; repair the certificate, or %s", err, remedy)
 	}
@@ -173,7 +183,7 @@ func (h *Host) missingCertificates(ctx context.Context, o *Options, controllers 
 	for _, m := range members {
 		for _, role := range o.Roles {
 			isInPlace := (role == identity.Compute) == (m.id.Role == identity.Compute)
-			if isInPlace && (m.id.Role != role || m.id.Name != o.Name) {
+			if isInPlace && m.id.Role != role {
 				return nil, fmt.Errorf("the certificate in %s is for %s host %s, not for %s host %s; correct the options, or %s", m.certs, m.id.Role, m.id.Name, role, o.Name, remedy)
 			}
 		}
@@ -200,7 +210,11 @@ func (h *Host) checkSameAuthority(o *Options, token *identity.Token) error {
 	}
 	for _, m := range members {
 		if token != nil && !o.Renew && !token.SharesAuthority(m.id) {
-			return h.otherClusterError(o, m, "the token is from another cluster or CA, and was not used")
+			problem := "the token is from another cluster or CA, and was not used"
+			if m.id.Role != identity.Controller {
+				problem += "\nIf you have replaced this cluster's CA, add --renew; this host's jobs keep running."
+			}
+			return h.otherClusterError(o, m, problem)
 		}
 	}
 	return nil
