@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/setup"
 	"muster/ctld/store/restore"
 	"muster/job"
 )
@@ -101,6 +102,8 @@ func describeRestore(opts *restore.RestoreOptions, r *restore.RestoreResult) str
 		fmt.Fprintf(&b, "    muster init --controller %s\n", opts.Name)
 	} else {
 		fmt.Fprintf(&b, "    musterd ctld --name %s --data %s --conf %s --certs %s\n", opts.Name, opts.Data, opts.Config, opts.Certs)
+		fmt.Fprintf(&b, "  To use muster init or muster up with --dir instead, first rename %s to %s.\n",
+			opts.Data, setup.DirLayout(filepath.Dir(opts.Data)).ControllerData)
 	}
 	if len(r.Others) > 0 {
 		b.WriteString("- On each other controller, move the data directory away, and run muster up or muster join.\n" +
