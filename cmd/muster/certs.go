@@ -69,7 +69,7 @@ func certsCommand() *cli.Command {
 				Name:      "retire",
 				Usage:     "end the certificates of a host that leaves the cluster, and keep what came from them",
 				UsageText: "muster certs retire --role compute|login|remote|controller NAME",
-				Description: "The tokens, sessions, services and service keys that were created on the host keep working.\n" +
+				Description: "The tokens, sessions, services and service keys that were created on the host keep working. A node must have no jobs.\n" +
 					"If the host's key may have been stolen, use muster certs revoke instead.",
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Required: true, Usage: "`ROLE` of NAME: compute, login, remote, or controller (after muster controllers delete)"},
@@ -174,8 +174,14 @@ func retireCert(c *cli.Context) error {
 }
 
 func warnIfUnknown(c *cli.Context, req *api.RevokeRequest, reply *api.RevokeReply) {
-	if reply.Unknown {
-		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know %s %s; check the name and --role\n", req.Role, printable(req.Name))
+	switch {
+	case !reply.Unknown:
+	case req.Role == job.RoleUser:
+		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know user %s; check the name and --role\n", printable(req.Name))
+	default:
+		fmt.Fprintf(c.App.ErrWriter, "warning: the cluster does not know %s host %s; check the name and --role\n"+
+			"If either is wrong, the host that you meant has kept its key. Both can be right if the host never joined with a token, like the first controller.\n",
+			req.Role, printable(req.Name))
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 
 const maxUserName = 255 // bytes
 
+var hostRoles = []string{roleCompute, roleLogin, roleRemote, roleController}
+
 // revoke handles identity.revoke, which revokes all certificates issued so far to a daemon, or all
 // tokens of a user, together with the credentials that came from them.
 func revoke(ctx context.Context, core service.Core, r *service.Request, req *api.RevokeRequest) (*api.RevokeReply, error) {
@@ -99,7 +101,13 @@ func retire(ctx context.Context, core service.Core, r *service.Request, req *api
 	if req.Role == job.RoleUser || req.Hold || req.JoinedHosts != "" {
 		return nil, api.Invalid("only a host can be retired, and without further options; see muster certs revoke")
 	}
+	if !slices.Contains(hostRoles, req.Role) {
+		return nil, api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller", req.Role))
+	}
 	snap := core.Snapshot()
+	if n := snap.NodeByName(req.Name); req.Role == roleCompute && n != nil && snap.NodeUse(n.ID) != nil {
+		return nil, api.Invalid(fmt.Sprintf("%s still has jobs, which would fail; drain it and let them end, or use muster certs revoke if its key may have been stolen", req.Name))
+	}
 	if err := checkRevocation(core, snap.Trust(), &api.RevokeRequest{Role: req.Role, Name: req.Name, JoinedHosts: api.KeepJoinedHosts}); err != nil {
 		return nil, err
 	}
@@ -143,12 +151,11 @@ func isKnown(ctx context.Context, snap *state.Snapshot, req *api.RevokeRequest) 
 // checkRevocation validates a request. A current Raft member cannot be revoked: it would still count
 // toward quorum, so the cluster could lose its leader.
 func checkRevocation(core service.Core, trust *state.Trust, req *api.RevokeRequest) error {
-	knownRoles := []string{roleCompute, roleLogin, roleRemote, roleController, job.RoleUser}
 	nameErr := identity.CheckName(req.Name)
 	switch {
 	case req.Role == roleController && slices.ContainsFunc(core.Controllers(), func(c service.Controller) bool { return c.Name == req.Name }):
 		return api.Invalid(fmt.Sprintf("%s is still a controller; remove it first with `muster controllers delete %s`", req.Name, req.Name))
-	case !slices.Contains(knownRoles, req.Role):
+	case req.Role != job.RoleUser && !slices.Contains(hostRoles, req.Role):
 		return api.Invalid(fmt.Sprintf("role %q: want compute, login, remote or controller, or user to revoke a user's tokens", req.Role))
 	case req.Name == "":
 		return api.Invalid("the name of the host or user to revoke is required")
