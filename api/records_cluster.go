@@ -55,6 +55,8 @@ type ConfigReply struct {
 	Pairs   []ConfigPair `wire:"3"`
 	Source  string       `wire:"4"` // text of cluster.toml; empty unless the caller is an administrator
 	Options []SiteOption `wire:"5"`
+	// HasRecommendedDefaults tells how to read Source.
+	HasRecommendedDefaults bool `wire:"6,since=2"`
 }
 
 // SiteOption is a site-defined option of sbatch, salloc and srun.

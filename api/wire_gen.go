@@ -434,6 +434,7 @@ func (c *ConfigReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 3, &c.Pairs)
 	coder.String(4, &c.Source)
 	wire.Slice(coder, 5, &c.Options)
+	coder.Since(2, "api.ConfigReply.HasRecommendedDefaults", func() { coder.Bool(6, &c.HasRecommendedDefaults) })
 }
 
 // Code implements wire.Message.

@@ -6,6 +6,7 @@ import (
 
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/partition"
 )
 
 // builder converts a decoded schema into a File and performs the validation that involves more
@@ -15,6 +16,8 @@ type builder struct {
 	schema *schema
 	file   File
 	nodes  []string // node names, in file order
+	// tableNodes has the hardware of each [[node]] table.
+	tableNodes []partition.Node
 	// definedAt maps "kind name" to the path that first defined the name.
 	definedAt map[string]string
 }
@@ -24,6 +27,7 @@ type builder struct {
 func (b *builder) build() *File {
 	s := b.schema
 	b.definedAt = map[string]string{}
+	b.yieldToStatedKeys()
 	b.file.Cluster = s.Cluster
 	b.file.User = s.Cluster.User
 	recovery := &b.file.Cluster.Recovery
@@ -47,6 +51,7 @@ func (b *builder) build() *File {
 	b.checkNodeSets()
 	b.buildTopologies()
 	b.buildPartitions()
+	b.fitMemoryDefaults()
 	b.checkPower()
 	b.checkLicenses()
 	b.checkOptions()

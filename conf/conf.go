@@ -5,6 +5,9 @@
 // reference to an undefined partition is an error that names the file and line. Diff compares two Files
 // and Init writes a starter file.
 //
+// What an omitted key means depends on the cluster's choice of [settings.Defaults]. Load and Parse read a file as a new
+// cluster does. The text of an existing cluster must be read under its recorded choice, with ParseUnder or ParseAccepted.
+//
 // Each key is declared once, by the tags of the field that stores it; see package settings. A decoder fills those fields
 // from TOML. A builder then adds the nodes, partitions and topologies, and checks what involves several keys. Defaults and
 // Reference render the same tags as documentation.
@@ -37,6 +40,8 @@ type File struct {
 	Need     wire.Need
 	schema   *schema
 	settings []setting // for Diff
+	// implicitPartition holds the settings of the partition that a file without any gets.
+	implicitPartition []setting
 }
 
 // Daemon holds the addresses and host-local settings of a controller or noded.
@@ -158,16 +163,50 @@ func Load(path string) (*File, error) {
 	return Parse(path, text)
 }
 
-// Parse parses and validates the text of a cluster file. Errors are of type *Error and use name as
-// the file name.
-func Parse(name string, text []byte) (*File, error) { return parseText(name, text, true) }
+// Parse parses and validates the text of a cluster file for a new cluster. Errors are of type *Error and use name as
+// the file name. It accepts every file that an existing cluster would.
+func Parse(name string, text []byte) (*File, error) {
+	return ParseUnder(name, text, settings.RecommendedDefaults)
+}
 
-// ParseAccepted parses a file that the cluster has already accepted, and fails only on invalid
+// ParseUnder is like Parse for a cluster that has the given defaults. They apply unless the text chooses its own.
+func ParseUnder(name string, text []byte, defaults settings.Defaults) (*File, error) {
+	return parseText(name, text, defaults, true)
+}
+
+// ParseNext parses a file that is to replace the configuration active.
+func ParseNext(name string, text []byte, active *settings.Cluster) (*File, error) {
+	resolved, err := ResolveKeep(string(text), active.Source, active.Defaults)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return ParseUnder(name, []byte(resolved), active.Defaults)
+}
+
+// ParseAccepted parses a file that the cluster has already accepted under the given defaults, and fails only on invalid
 // TOML. An earlier version may have validated less strictly, and its file must still be comparable
 // with a new one.
-func ParseAccepted(name string, text []byte) (*File, error) { return parseText(name, text, false) }
+func ParseAccepted(name string, text []byte, defaults settings.Defaults) (*File, error) {
+	return parseText(name, text, defaults, false)
+}
 
-func parseText(name string, text []byte, strict bool) (*File, error) {
+// ParseDaemons is like ParseAccepted for a caller that needs nothing that depends on the defaults, such as the addresses of daemons.
+func ParseDaemons(name string, text []byte) (*File, error) {
+	return ParseAccepted(name, text, settings.SlurmDefaults)
+}
+
+// StatesDefaults reports whether the file chooses its defaults, so that it means the same in every cluster.
+func (f *File) StatesDefaults() bool {
+	_, err := ParseDefaults(fmt.Sprint(findSetting(f.settings, defaultsKey).stated))
+	return err == nil
+}
+
+// ParseDefaults returns the defaults that a word names: recommended or slurm.
+func ParseDefaults(word string) (settings.Defaults, error) {
+	return enum(settings.RecommendedDefaults, settings.SlurmDefaults)(word)
+}
+
+func parseText(name string, text []byte, defaults settings.Defaults, strict bool) (*File, error) {
 	var raw map[string]any
 	if _, err := toml.Decode(string(text), &raw); err != nil {
 		return nil, syntaxError(name, err)
@@ -175,9 +214,14 @@ func parseText(name string, text []byte, strict bool) (*File, error) {
 	if strict && len(raw) == 0 {
 		return nil, &Error{Name: name, Problems: []Problem{{0, "the file is empty; muster conf init writes a starter file"}}}
 	}
-	d := &decoder{lines: scanLines(string(text))}
+	if stated, err := ParseDefaults(fmt.Sprint(raw[defaultsKey])); err == nil { // the decoder reports an unknown word
+		defaults = stated
+	}
+	d := &decoder{lines: scanLines(string(text)), defaults: defaults, assumed: map[string]assumption{}}
 	var s schema
 	decoded := d.decodeTable("", raw, &s)
+	s.Cluster.Defaults = defaults
+	findSetting(decoded, defaultsKey).value = defaults.String()
 	b := &builder{decoder: d, schema: &s}
 	file := b.build()
 	if strict && len(d.problems) > 0 {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"muster/accounting"
 	"muster/conf/settings"
 	"muster/gres"
 	"muster/internal/wire"
@@ -86,7 +85,7 @@ func TestLoad_FullFile(t *testing.T) {
 		t.Errorf("partition long: %+v", p)
 	}
 	pol := c.Policy
-	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, NICVariables: []string{"NCCL_IB_HCA"}, IMEXChannels: 2048}) {
+	if !reflect.DeepEqual(pol.GRES, partition.GRESPolicy{Unconstrained: true, NICVariables: []string{"NCCL_IB_HCA"}, IMEXChannels: 2048, OneNode: true}) {
 		t.Errorf("devices: %+v", pol.GRES)
 	}
 	if pol.EnforcePartLimits != "ANY" || pol.DefMemory.MB != 1024 || !reflect.DeepEqual(pol.Priority.TRES, []job.TRESWeight{{TRES: "cpu", Weight: 1000000}, {TRES: "gres/gpu", Weight: 2500}}) ||
@@ -105,10 +104,10 @@ func TestOrder(t *testing.T) {
 	for _, c := range []struct {
 		text, order, problem string
 	}{
-		{"", "slurm", ""},
-		{`order = "balanced"`, "balanced", ""},
+		{"", "balanced", ""},
+		{`order = "slurm"`, "slurm", ""},
 		{`order = "fair"`, "", "order"},
-		{"[priority]\nshortness = 5", "", "shortness requires order"},
+		{"order = \"slurm\"\n[priority]\nshortness = 5", "", "shortness requires order"},
 		{"[priority]\ntake_turns = true\nfair_share = 5", "", "take_turns orders users by fair share itself"},
 	} {
 		f, err := Parse("cluster.toml", []byte(minimalConfig+"[policy]\n"+c.text+"\n"))
@@ -124,14 +123,14 @@ func TestOrder(t *testing.T) {
 }
 
 func TestOrder_DepthAndShortness(t *testing.T) {
-	const balanced = "order = \"balanced\"\n"
+	const balanced, slurm = "order = \"balanced\"\n", "order = \"slurm\"\n"
 	for _, c := range []struct {
 		text   string
 		depth  int
 		weight uint32
 	}{
-		{"", 0, 0},
-		{"reservation_depth = 5", 5, 0},
+		{slurm, 0, 0},
+		{slurm + "reservation_depth = 5", 5, 0},
 		{balanced, 1, 10_000},
 		{balanced + "[priority]\nage = 10\nfair_share = 20\nqos = 1000", 1, 30},
 		{balanced + "reservation_depth = 5\n[priority]\nage = 10\nshortness = 7", 5, 7},
@@ -452,7 +451,7 @@ func TestConformanceFile(t *testing.T) {
 func TestInit(t *testing.T) {
 	var b strings.Builder
 	err := Init(&b, Starter{
-		Name: "dev", TimeZone: "Asia/Tokyo", Order: "balanced",
+		Name: "dev", TimeZone: "Asia/Tokyo",
 		Controllers: []Daemon{{Name: "c1", Addresses: []string{"127.0.0.1"}, Bind: "127.0.0.1", Port: 7001, DataDir: `/tmp/a "b"`}},
 		Nodes: []StarterNodes{
 			{Names: "n[1-2]", Cores: 8, MemoryMB: 8000, GRES: []string{"gpu:a100:2"}},
@@ -463,7 +462,7 @@ func TestInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := parse(t, b.String())
-	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 1000}) || !reflect.DeepEqual(got.Tasks.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
+	if got := f.Cluster.Policy; got.DefMemory != (job.Memory{Per: job.MemoryPerCPU, MB: 950}) || !reflect.DeepEqual(got.Tasks.PropagateExcept, []string{"MEMLOCK"}) || got.Order != "balanced" {
 		t.Errorf("policy %+v", got)
 	}
 	if f.Controllers[0].DataDir != `/tmp/a "b"` || len(f.Nodes) != 3 || len(f.Cluster.Nodes[0].GRES.Devices) != 2 {
@@ -471,30 +470,6 @@ func TestInit(t *testing.T) {
 	}
 	if z := HostZone(); !zoneExists(z) {
 		t.Errorf("HostZone() = %q, which is not a valid zone", z)
-	}
-}
-
-func TestInit_TakesTurnsUnlessTheOrderIsSlurms(t *testing.T) {
-	for order, want := range map[string]bool{"balanced": true, "": false} {
-		var b strings.Builder
-		if err := Init(&b, Starter{Order: order, Controllers: []Daemon{{Name: "c1"}}, Nodes: []StarterNodes{{Names: "n1", MemoryMB: 64000}}}); err != nil {
-			t.Fatal(err)
-		}
-		if p := parse(t, b.String()).Cluster.Policy; p.Priority.TakeTurns != want || p.Preempt.SendUserSignal != want || p.Preempt.Type != "" {
-			t.Errorf("order %q: want take_turns and send_user_signal to be %t, without preemption:\n%s", order, want, b.String())
-		}
-	}
-}
-
-func TestInit_FitsDefaultMemoryToJoiningNode(t *testing.T) {
-	for memoryMB, want := range map[uint64]uint64{1024: 486, 64000: 1000} {
-		var b strings.Builder
-		if err := Init(&b, Starter{ExpectGPUs: true, MaxNodeCount: 1, Controllers: []Daemon{{Name: "c1"}}, Joining: &StarterNodes{Cores: 2, MemoryMB: memoryMB}}); err != nil {
-			t.Fatal(err)
-		}
-		if got := parse(t, b.String()).Cluster.Policy.DefMemory.MB; got != want {
-			t.Errorf("with 2 CPUs and %d MB, def_mem_per_cpu is %d, want %d", memoryMB, got, want)
-		}
 	}
 }
 
@@ -535,45 +510,15 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestParseAccepted_ToleratesInvalidValues(t *testing.T) {
-	before, err := ParseAccepted("in force", []byte(minimalConfig+"bind = '[::]'\n"))
+	before, err := ParseDaemons("in force", []byte(minimalConfig+"bind = '[::]'\n"))
 	if err != nil || len(Diff(before, parse(t, minimalConfig))) == 0 {
 		t.Errorf("no difference: %v", err)
 	}
 }
 
-func TestInit_BillsGPUs(t *testing.T) {
-	for _, tc := range []struct {
-		name   string
-		gres   []string
-		expect bool
-		want   string
-	}{
-		{name: "CPUs per GPU", gres: []string{"gpu:h100:6", "gpu:a100:2", "nic:4"}, want: "CPU=1.0,GRES/gpu=4.0"},
-		{name: "more GPUs than CPUs", gres: []string{"gpu:64"}, want: "CPU=1.0,GRES/gpu=1.0"},
-		{name: "NPUs", gres: []string{"npu:8"}, want: "CPU=1.0,GRES/npu=4.0"},
-		{name: "GPUs to be added", expect: true, want: "CPU=1.0,GRES/gpu=8.0"},
-		{name: "no GPUs"},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			var b strings.Builder
-			err := Init(&b, Starter{
-				Controllers: []Daemon{{Name: "c1"}},
-				Nodes:       []StarterNodes{{Names: "n1", Cores: 32, MemoryMB: 1000, GRES: tc.gres}},
-				ExpectGPUs:  tc.expect,
-			})
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := partition.FormatBillingWeights(parse(t, b.String()).Cluster.Partitions[0].Billing); got != tc.want {
-				t.Errorf("billing weights = %q, want %q", got, tc.want)
-			}
-		})
-	}
-}
-
 // Otherwise no configuration could be applied between an upgrade and its finalization.
 func TestParse_DefaultsNeedNoNewClusterVersion(t *testing.T) {
-	file, err := Parse("cluster.toml", []byte("name = \"test\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n"))
+	file, err := ParseUnder("cluster.toml", []byte("name = \"test\"\n[[controller]]\nname = \"c1\"\n[[node]]\nnames = \"n1\"\ncpus = 1\nmemory = 100\n"), settings.SlurmDefaults)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -593,23 +538,5 @@ func TestDecode_NewKeyCountsEvenWithItsDefault(t *testing.T) {
 		if d.need != want || d.problems != nil {
 			t.Errorf("the key %s needs %+v, want %+v; problems: %v", key, d.need, want, d.problems)
 		}
-	}
-}
-
-func TestInit_BillsAllMemoryLikeTheGPUsThatItBlocks(t *testing.T) {
-	var b strings.Builder
-	if err := Init(&b, Starter{Order: "balanced", ExpectGPUs: true, MaxNodeCount: 10, Controllers: []Daemon{{Name: "c1"}}}); err != nil {
-		t.Fatal(err)
-	}
-	file, err := Parse("new", []byte(b.String()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	bill := func(cpus uint32, memoryMB uint64) uint64 {
-		r := &job.Resources{CPUs: cpus, MemoryMB: memoryMB}
-		return accounting.Billing(r, file.Cluster.Partitions[0].Billing, file.Cluster.Policy.Priority.Billing).Seconds()
-	}
-	if memory, both := bill(1, 512<<10), bill(64, 512<<10); memory != 8*defaultCPUsPerGPU || both != memory {
-		t.Errorf("the memory of a node with 8 GPUs is billed %d, and %d with its CPUs; want 64 for both", memory, both)
 	}
 }

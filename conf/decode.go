@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"muster/conf/settings"
 	"muster/internal/version"
 	"muster/internal/wire"
 )
@@ -17,6 +18,8 @@ type decoder struct {
 	lines    lineIndex
 	problems []Problem
 	need     wire.Need // of the keys so far
+	defaults settings.Defaults
+	assumed  map[string]assumption // by path
 }
 
 // fail records a problem at a key path such as "node#0.names".
@@ -53,8 +56,10 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 		}
 		value, isWritten := written[at]
 		if !isWritten {
+			d.assume(at, &out[i], field)
 			continue
 		}
+		out[i].stated = value
 		since, _ := strconv.Atoi(k.Tag.Get("since")) // 0 if it is missing
 		if version.Cluster(since) > d.need.Version {
 			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + k.name + inTableSuffix(cmp.Or(path, k.table))}

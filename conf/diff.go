@@ -51,6 +51,8 @@ func Diff(before, after *File) []Change {
 			case k.name != t.name:
 			case k.name == "node":
 				out = append(out, diffNodes(nodeTables(before, old), nodeTables(after, next))...)
+			case k.name == "partition" && before.implicitPartition != nil && after.implicitPartition != nil:
+				out = append(out, diffSettings(k.name, implicitPartitionName, before.implicitPartition, after.implicitPartition)...)
 			default:
 				out = append(out, diffList(k.name, namedTables(old), namedTables(next))...)
 			}
@@ -61,9 +63,16 @@ func Diff(before, after *File) []Change {
 
 // setting is the value of a key in one file, formatted for display.
 type setting struct {
-	key     *key
-	value   string
-	entries [][]setting // of an array of tables
+	key       *key
+	value     string
+	entries   [][]setting // of an array of tables
+	stated    any         // the TOML value; nil if the file omits the key
+	isAssumed bool        // the value is the recommended default
+}
+
+// findSetting returns the setting of a key that list is known to have.
+func findSetting(list []setting, path string) *setting {
+	return &list[slices.IndexFunc(list, func(s setting) bool { return s.key.path() == path })]
 }
 
 func (s setting) text() string {

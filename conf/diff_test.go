@@ -37,7 +37,7 @@ func TestDiff(t *testing.T) {
 		"a timer":             {[]string{"15s", "20s"}, []string{"~ timers: unresponsive_timeout: 15 -> 20"}},
 		"nodes added":         {[]string{"n[1-4]", "n[1-6]"}, []string{"+ node n[5-6]: port = 6818"}},
 		"a node removed":      {[]string{"n[1-4]", "n[1-3]"}, []string{"- node n4"}},
-		"nodes modified":      {[]string{"4G", "8G"}, []string{"~ node n[1-4]: memory: 4096 -> 8192"}},
+		"nodes modified":      {[]string{"4G", "8G"}, []string{"~ node n[1-4]: memory: 4096 -> 8192", "~ policy: def_mem_per_cpu: 486 -> 972"}},
 		"partition removed":   {[]string{"[[partition]]\nname = \"main\"", ""}, []string{"- partition main"}},
 		"partition added":     {[]string{"[timers]", "[[partition]]\nname = \"p\"\n[timers]"}, []string{"+ partition p: nodes = ALL, state = UP, max_time = UNLIMITED"}},
 		"partition modified":  {[]string{`max_time = "2-00:00:00"`, "hidden = true"}, []string{"~ partition long: max_time: 2880 -> UNLIMITED", "~ partition long: hidden: false -> true"}},

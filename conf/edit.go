@@ -70,7 +70,7 @@ func (f *File) JoinedControllers() []Daemon {
 	if !strings.Contains(block, "[[controller]]") {
 		return nil
 	}
-	joined, err := ParseAccepted("joined controllers", []byte(block))
+	joined, err := ParseDaemons("joined controllers", []byte(block))
 	if err != nil {
 		return nil // the comments are part of a multi-line string
 	}

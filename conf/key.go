@@ -53,11 +53,21 @@ func (k *key) isTableArray() bool {
 // isList reports whether the key is a list of strings, each of which has the key's syntax.
 func (k *key) isList() bool { return k.Type.Kind() == reflect.Slice && !k.syntax.yieldsSlice }
 
-// tagValue returns a default, min or max tag as the TOML parser would, or nil if there is none.
+// isRecommended reports whether the key's default depends on the cluster's choice of defaults.
+func (k *key) isRecommended() bool { return k.Tag.Get("recommended") != "" }
+
+// tagValue returns a default, recommended, min or max tag as the TOML parser would, or nil if there is none.
 func (k *key) tagValue(name string) any {
 	text, ok := k.Tag.Lookup(name)
 	if !ok {
 		return nil
+	}
+	if name == "recommended" && k.isList() {
+		var items []any
+		for item := range strings.SplitSeq(text, ",") {
+			items = append(items, item)
+		}
+		return items
 	}
 	if text == "true" || text == "false" {
 		return text == "true"

@@ -41,7 +41,7 @@ func TestKeys_AreWellDeclared(t *testing.T) {
 }
 
 func checkDeclaration(k *key) error {
-	known := regexp.MustCompile(`^((wire|toml|doc|type|values|default|min|max|hint|empty|common|subject|since):"(\\.|[^"\\])*" ?)+$`)
+	known := regexp.MustCompile(`^((wire|toml|doc|type|values|default|recommended|min|max|hint|empty|common|subject|since):"(\\.|[^"\\])*" ?)+$`)
 	switch {
 	case !known.MatchString(string(k.Tag)):
 		return errors.New("unknown tag")
@@ -63,8 +63,11 @@ func checkDeclaration(k *key) error {
 	if k.rangeText() != "" && !value.CanUint() {
 		return errors.New("only numbers have a range")
 	}
-	for _, tag := range []string{"default", "min", "max"} {
-		if raw := k.tagValue(tag); raw != nil {
+	for _, tag := range []string{"default", "recommended", "min", "max"} {
+		if k.tagValue(tag) == nil {
+			continue
+		}
+		for _, raw := range asList(k.tagValue(tag)) {
 			if _, err := k.parse(raw); err != nil {
 				return fmt.Errorf("%s: %w", tag, err)
 			}

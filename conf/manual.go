@@ -43,7 +43,7 @@ func ManualPage() *manpage.Page {
 
 func manualEntry(k *key) manpage.Entry {
 	details := k.typeText()
-	if text := k.defaultText(); text != "" {
+	if text := k.defaultText(""); text != "" {
 		details += "; default: " + text
 	}
 	return manpage.Entry{

@@ -50,6 +50,7 @@ func (b *builder) addNodes(path string, n *nodeTable) {
 			b.fail(path, "[[node]] %s needs cpus and memory, because jobs are planned for a CLOUD node before it boots", n.Names)
 		}
 	}
+	b.tableNodes = append(b.tableNodes, partition.Node{Declared: shape, GRES: inventory, Omitted: omitted})
 	for i, name := range names {
 		if !b.checkName(path+".names", "node", name) || !b.define(path+".names", "node", name) {
 			continue

@@ -8,15 +8,17 @@ import (
 	"muster/partition"
 )
 
-// buildPartitions adds the partitions. A file without any gets one named "main".
+// implicitPartitionName is the name of the partition that a file without any gets.
+const implicitPartitionName = "main"
+
+// buildPartitions adds the partitions.
 func (b *builder) buildPartitions() {
 	tables := b.schema.Partitions
 	if len(tables) == 0 {
-		var p partitionTable
-		b.decodeTable("partition", nil, &p)
-		p.Name = "main"
-		tables = []partitionTable{p}
+		tables = make([]partitionTable, 1)
+		b.file.implicitPartition = b.decodeTable(tablePath("partition", 0), map[string]any{"name": implicitPartitionName}, &tables[0])
 	}
+	b.fitBillingWeights(len(tables))
 	if len(tables) > partition.MaxPartitions {
 		b.fail(tablePath("partition", partition.MaxPartitions), "%d partitions, want %d at most", len(tables), partition.MaxPartitions)
 	}

@@ -28,7 +28,7 @@ func (b *builder) buildPolicy() {
 	if p.Priority.Shortness > 0 && p.Order != partition.OrderBalanced {
 		b.fail("priority.shortness", `shortness requires order = "balanced" in [policy]`)
 	}
-	if w := &p.Priority; w.TakeTurns && (w.FairShare > 0 || w.Classic || !w.Multifactor) {
+	if w := &p.Priority; w.TakeTurns && ranksUsersOtherwise(w) {
 		b.fail("priority.take_turns", "take_turns orders users by fair share itself; remove either it, or fair_share, fair_share_rule and multifactor")
 	}
 	p.Priority.DampeningFactor = max(1, p.Priority.DampeningFactor)

@@ -1,6 +1,7 @@
 package conf
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -14,7 +15,8 @@ const referenceIntro = "# cluster.toml reference\n\n" +
 	"Slurm's name for a setting is given in parentheses. The smallest valid file is:\n\n" +
 	"```toml\n[[node]]\nnames = \"n[1-4]\"\ncpus = 8\nmemory = \"16G\"\n```\n\n" +
 	"Run `muster conf init` to generate a starter file, `muster conf check` to validate a file, and\n" +
-	"`muster conf show --defaults` to print all defaults.\n"
+	"`muster conf show --defaults` to print all defaults. Where a key has two, the first is the recommended one,\n" +
+	"and the other applies with [`defaults = \"slurm\"`](../admin/configuration.md#defaults).\n"
 
 // valueFormats describes the types whose names do not explain their format.
 var valueFormats = []struct{ name, format string }{
@@ -29,14 +31,17 @@ var valueFormats = []struct{ name, format string }{
 // are commented out.
 func Defaults() string {
 	var b strings.Builder
-	b.WriteString("# All cluster.toml keys and their defaults. Keys without a default are commented out.\n")
+	b.WriteString("# All cluster.toml keys and their defaults. Keys without a default are commented out.\n" +
+		"# So are those whose default depends on the key defaults. muster conf check prints their values for a file.\n")
 	for _, t := range tableDocs() {
 		if t.name != "" {
 			// Arrays of tables have no entries by default, so they are commented out.
 			b.WriteString("\n" + commentPrefix(t.array) + t.header() + "\n")
 		}
 		for _, k := range t.keys {
-			if text := k.defaultText(); text != "" {
+			if k.isRecommended() {
+				fmt.Fprintf(&b, "# %s = %s # with defaults = \"slurm\": %s\n", k.name, k.tagText("recommended"), k.slurmText())
+			} else if text := k.tagText("default"); text != "" {
 				fmt.Fprintf(&b, "%s%s = %s\n", commentPrefix(t.array), k.name, text)
 			} else {
 				fmt.Fprintf(&b, "# %s =\n", k.name)
@@ -95,11 +100,7 @@ func Reference() string {
 const keyColumns = "\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
 
 func writeKeyRow(b *strings.Builder, name string, k *key) {
-	shown := k.defaultText()
-	if shown != "" {
-		shown = "`" + shown + "`"
-	}
-	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", name, k.typeText(), shown, k.Tag.Get("doc"))
+	fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", name, k.typeText(), k.defaultText("`"), k.Tag.Get("doc"))
 }
 
 // tableDoc describes one TOML table for the reference page.
@@ -142,12 +143,33 @@ func tableDocs() []tableDoc {
 	return docs
 }
 
-// defaultText formats the key's default as a TOML value, or returns "" if there is none.
-func (k *key) defaultText() string {
-	if text, ok := k.tagValue("default").(string); ok {
-		return quote(text)
+// defaultText describes the key's defaults, each between two marks. It returns "" if there is none.
+func (k *key) defaultText(mark string) string {
+	switch text := k.tagText("default"); {
+	case k.isRecommended():
+		return mark + k.tagText("recommended") + mark + "; Slurm's: " + mark + k.slurmText() + mark
+	case text != "":
+		return mark + text + mark
 	}
-	return k.Tag.Get("default")
+	return ""
+}
+
+// slurmText formats Slurm's default of a key with a recommended value. Only lists have no default tag.
+func (k *key) slurmText() string { return cmp.Or(k.tagText("default"), "[]") }
+
+// tagText formats a default or recommended tag as a TOML value, or returns "" if there is none.
+func (k *key) tagText(name string) string {
+	switch value := k.tagValue(name).(type) {
+	case string:
+		return quote(value)
+	case []any:
+		var items []string
+		for _, item := range value {
+			items = append(items, quote(fmt.Sprint(item)))
+		}
+		return "[" + strings.Join(items, ", ") + "]"
+	}
+	return k.Tag.Get(name)
 }
 
 // typeText describes the key's type and range.

@@ -19,7 +19,7 @@ type schema struct {
 	HealthTests  []healthTestTable    `toml:"health.test"`
 	Requirements []healthRequireTable `toml:"health.require"`
 
-	DefMemPerCPU  uint64 `toml:"policy.def_mem_per_cpu" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" common:"true" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them."`
+	DefMemPerCPU  uint64 `toml:"policy.def_mem_per_cpu" type:"megabytes" default:"0" recommended:"1000M" subject:"Memory and CPUs of jobs" common:"true" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them. The default follows the nodes and yields to the limits on memory; see [Defaults](../admin/configuration.md#defaults)."`
 	DefMemPerNode uint64 `toml:"policy.def_mem_per_node" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
 	MaxMemPerCPU  uint64 `toml:"policy.max_mem_per_cpu" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem or --mem-per-cpu gets more CPUs, and --mem=0 gets this much for each CPU. It does not apply to --mem-per-gpu."`
 	MaxMemPerNode uint64 `toml:"policy.max_mem_per_node" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
@@ -151,7 +151,7 @@ type partitionTable struct {
 	GraceTime     uint32       `toml:"grace_time" type:"seconds" default:"0" doc:"Time that a preempted job keeps running after its tasks have received SIGTERM. It is then terminated like a canceled job (GraceTime)."`
 	LLN           bool         `toml:"lln" default:"false" doc:"Prefer the least loaded nodes (LLN)."`
 	QOS           string       `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). A QOS that does not exist in sacctmgr imposes no limits."`
-	Billing       []string     `toml:"tres_billing_weights" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). If unset, jobs are billed for their CPUs."`
+	Billing       []string     `toml:"tres_billing_weights" recommended:"cpu=1,mem=0.125G,gres/gpu=8" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). With [], jobs are billed for their CPUs. By default, a declared accelerator weighs as much as the most CPUs that a node has for each."`
 	Alternate     string       `toml:"alternate" doc:"Partition that receives new jobs while this one is DRAIN or INACTIVE."`
 
 	SuspendTime     *uint32 `toml:"suspend_time" type:"suspend time" doc:"Overrides the [power] key of the same name for this partition's nodes. A node in several partitions gets the highest value."`

@@ -68,7 +68,54 @@ func (pol *Policy) MemoryFor(r *job.Request, p *Partition) job.Memory {
 	if p != nil {
 		m = cmp.Or(m, p.DefMemory.Normalized())
 	}
+	if m.Per == job.MemoryUnset && pol.DefMemoryCeiling > 0 && p != nil {
+		return pol.recommendedMemory(r, p)
+	}
 	return cmp.Or(m, pol.DefMemory.Normalized())
+}
+
+// recommendedMemory returns the recommended default per CPU, as far as the limit of partition p allows. A default of the
+// site's own would instead add CPUs to the job, or have it refused. The result is unset for a job that gets all that the
+// limit per node allows.
+func (pol *Policy) recommendedMemory(r *job.Request, p *Partition) job.Memory {
+	m, limit := pol.DefMemory, pol.MaxMemoryFor(p)
+	if limit.MB == 0 {
+		return m
+	}
+	if limit.Per == job.MemoryPerCPU {
+		m.MB = min(m.MB, limit.MB)
+		return m
+	}
+	s := &r.Size
+	tasks := cmp.Or(tasksPerNode(s), uint64(s.Tasks/max(1, s.MinNodes)+1))
+	cpus := max(tasks*uint64(max(1, s.CPUsPerTask)), uint64(s.MinCPUsPerNode))
+	const mostThreads = 2 // whole cores may add CPUs
+	if p.AllocatesWholeNodes(r) || pol.CPUsPerGPUFor(r, p) > 0 || (cpus+mostThreads-1)/mostThreads*mostThreads*m.MB > limit.MB {
+		return job.Memory{}
+	}
+	return m
+}
+
+// SystemMemoryMB returns the memory that mem_spec_percent keeps from the jobs of a node. The recommended percentage leaves
+// room for StatedMemory: with def_mem_per_cpu = 1000, a node with 4 CPUs and 4100 MB keeps 100 MB instead of 205.
+func (pol *Policy) SystemMemoryMB(h Hardware, inventory *gres.Inventory) uint64 {
+	kept := h.MemoryMB * uint64(pol.MemSpecPercent) / 100
+	for _, m := range pol.StatedMemory {
+		count := uint64(1)
+		switch m.Per {
+		case job.MemoryPerCPU:
+			count = uint64(h.EffectiveCPUs())
+		case job.MemoryPerGPU:
+			count = inventory.Totals().Count(gres.GPU)
+		}
+		if count*m.MB > h.MemoryMB { // not all of them ever fit, but one may
+			count = 1
+		}
+		if count*m.MB <= h.MemoryMB {
+			kept = min(kept, h.MemoryMB-count*m.MB)
+		}
+	}
+	return kept
 }
 
 // GrantsAllMemory reports whether a request in partition p, which may be nil, gets all memory of its

@@ -192,6 +192,11 @@ func (s Hardware) EffectiveCPUs() uint32 {
 // EffectiveMemoryMB returns the memory that is not reserved for the system.
 func (s Hardware) EffectiveMemoryMB() uint64 { return s.MemoryMB - min(s.MemoryMB, s.MemSpecMB) }
 
+// MemoryPerCPU returns the memory in MB that jobs can have for each of the CPUs. It is at least 1.
+func (s Hardware) MemoryPerCPU() uint64 {
+	return max(1, s.EffectiveMemoryMB()/uint64(max(1, s.EffectiveCPUs())))
+}
+
 // NodeState is the base state of a node.
 type NodeState uint8
 

@@ -163,9 +163,6 @@ func (n *Node) Define(table *NodeSpec, report *NodeReport, pol *Policy) (Node, e
 	if err != nil {
 		return *n, err
 	}
-	if !spec.Has(KeyMemSpec) {
-		next.Declared.MemSpecMB = next.Declared.MemoryMB * uint64(pol.MemSpecPercent) / 100
-	}
 	if !slices.Equal(before.Features, spec.Features) {
 		next.Features = spec.Features
 		next.Active = spec.Features
@@ -185,6 +182,9 @@ func (n *Node) Define(table *NodeSpec, report *NodeReport, pol *Policy) (Node, e
 	}
 	if report != nil && (isNewReport || isNewGRES) {
 		next.mergeGRES(report.GRES.Relabel(spec.GRES.Devices))
+	}
+	if !spec.Has(KeyMemSpec) {
+		next.Declared.MemSpecMB = pol.SystemMemoryMB(next.Declared, next.FullGRES())
 	}
 	return next, nil
 }

@@ -17,7 +17,7 @@ const (
 // Policy holds the cluster-wide scheduling and admission settings.
 type Policy struct {
 	// An empty Order means OrderSlurm.
-	Order             string   `wire:"15" toml:"policy.order" default:"slurm" values:"slurm,balanced" common:"true" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within 36 hours of waiting). muster conf init writes balanced. See docs/admin/queue-order.md."`
+	Order             string   `wire:"15" toml:"policy.order" default:"slurm" recommended:"balanced" values:"slurm,balanced" common:"true" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within 36 hours of waiting). The default is slurm with multifactor = false. See docs/admin/queue-order.md."`
 	ReservationDepth  uint32   `wire:"151" toml:"policy.reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal rank that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
 	AllocCores        bool     `wire:"3" toml:"policy.allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	OneTaskPerCore    bool     `wire:"24" toml:"policy.one_task_per_core" default:"false" doc:"Give each task whole cores, unless its job has --ntasks-per-core, --hint=multithread or --overcommit (CR_ONE_TASK_PER_CORE). Otherwise tasks can share a core with several hardware threads."`
@@ -34,10 +34,18 @@ type Policy struct {
 	DefMemory   job.Memory      `wire:"10"`
 	MaxMemory   job.Memory      `wire:"11"`
 	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
-	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and in part to other jobs on the node. muster init writes true."`
+	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" recommended:"true" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and in part to other jobs on the node."`
 
-	GPUNodeReserves bool   `wire:"25" toml:"policy.gpu_node_reserves" default:"false" subject:"Memory and CPUs of jobs" doc:"Keep a quarter of its cores and half of its memory for each idle GPU, and leave room for a small job beside the shares of def_share_per_gpu. A job that needs more than the rest of a node may take from the reserve. muster init writes true."`
-	MemSpecPercent  uint32 `wire:"26" toml:"policy.mem_spec_percent" default:"0" max:"50" subject:"Memory and CPUs of jobs" doc:"Percentage of a node's memory that is reserved for the system, unless the node has mem_spec. muster init writes 5."`
+	GPUNodeReserves bool   `wire:"25" toml:"policy.gpu_node_reserves" default:"false" recommended:"true" subject:"Memory and CPUs of jobs" doc:"Keep a quarter of its cores and half of its memory for each idle GPU, and leave room for a small job beside the shares of def_share_per_gpu. A job that needs more than the rest of a node may take from the reserve."`
+	MemSpecPercent  uint32 `wire:"26" toml:"policy.mem_spec_percent" default:"0" recommended:"5" max:"50" subject:"Memory and CPUs of jobs" doc:"Percentage of a node's memory that is reserved for the system, unless the node has mem_spec. The default is lowered on a node where a default or limit of memory in this file needs the rest, and is 0 with track_memory = false."`
+
+	// DefMemoryCeiling is set if DefMemory is the recommended default. The state machine then keeps DefMemory at this many MB
+	// per CPU, or less for small nodes, and it yields to the limits on memory.
+	DefMemoryCeiling uint64 `wire:"27,since=2"`
+	// StatedMemory is set if MemSpecPercent is the recommended default. It lists the defaults and limits to which that yields.
+	StatedMemory []job.Memory `wire:"28,since=2"`
+	// DefBilling holds the recommended billing weights, for the partitions that scontrol creates.
+	DefBilling []job.TRESWeight `wire:"29,since=2"`
 
 	Requeueing  RequeuePolicy `wire:"2" subject:"Requeueing"`
 	Tasks       TaskPolicy    `wire:"6" subject:"Tasks"`
@@ -61,7 +69,7 @@ type TaskPolicy struct {
 	KillOnBadExit   bool     `wire:"85" toml:"policy.kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
 	OOMKillStep     bool     `wire:"86" toml:"policy.oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
 	SignalChildren  bool     `wire:"70" toml:"policy.signal_children_processes" default:"false" doc:"Signal the child processes of a task together with the task. When a job is terminated or suspended, also signal the children of its batch shell. This kills child processes that do not handle them, such as data loader workers (SignalChildrenProcesses in cgroup.conf)."`
-	PropagateExcept []string `wire:"6" toml:"policy.propagate_except" values:"ALL,NONE,AS,CORE,CPU,DATA,FSIZE,MEMLOCK,NOFILE,NPROC,RSS,STACK" doc:"Resource limits of the submitting shell that are not propagated to the job, such as MEMLOCK (PropagateResourceLimitsExcept)."`
+	PropagateExcept []string `wire:"6" toml:"policy.propagate_except" recommended:"MEMLOCK" values:"ALL,NONE,AS,CORE,CPU,DATA,FSIZE,MEMLOCK,NOFILE,NPROC,RSS,STACK" doc:"Resource limits of the submitting shell that are not propagated to the job (PropagateResourceLimitsExcept). A shell's MEMLOCK is usually too low for InfiniBand and GPU libraries. With [], all are propagated."`
 }
 
 // Permissions says who may change the cluster, and what users may see of each other.
@@ -135,7 +143,7 @@ type GRESPolicy struct {
 	Unconstrained bool     `wire:"1" toml:"gres.constrain" type:"negated" default:"true" doc:"Restrict each job to the devices allocated to it; indexes such as CUDA_VISIBLE_DEVICES then start at 0 in every job. If false, jobs can open all devices and see the node's indexes (ConstrainDevices)."`
 	CloseToLogins bool     `wire:"4" toml:"gres.close_to_logins" default:"false" doc:"Keep login sessions, including root's, from opening the GPUs that a node offers to jobs, and tell users at login to use srun. Jobs and system services are not affected. It needs systemd-logind."`
 	MixTypes      bool     `wire:"2" toml:"gres.one_type" type:"negated" default:"true" doc:"Give a job GPUs of a single type, even if it does not request a type. If false, types may be mixed, as in Slurm."`
-	OneNode       bool     `wire:"86" toml:"gres.one_node" default:"false" doc:"Keep a job that has --gpus, but names neither nodes nor tasks, on one node if one is large enough. If false, its GPUs may be on several nodes, as in Slurm. muster init writes true."`
+	OneNode       bool     `wire:"86" toml:"gres.one_node" default:"false" recommended:"true" doc:"Keep a job that has --gpus, but names neither nodes nor tasks, on one node if one is large enough. If false, its GPUs may be on several nodes, as in Slurm."`
 	UntypedSlices bool     `wire:"85" toml:"gres.untyped_slices" default:"false" doc:"Let a job that does not request a GPU type get MIG slices, as in Slurm. If false, it gets only whole GPUs, and slices must be requested by type, as in --gres=gpu:1g.10gb:1."`
 	IMEXChannels  uint32   `wire:"230" toml:"gres.imex_channel_count" default:"2048" max:"65535" doc:"Highest IMEX channel to give to a job; a node's driver may allow fewer. Each GPU job on a node whose NVIDIA driver has IMEX channels gets one, and cannot open the others. With 0, channels are left to the site (SwitchParameters=imex_channel_count)."`
 	NICVariables  []string `wire:"3" toml:"gres.nic_variables" doc:"Environment variables to set, in GPU jobs, to the RDMA NICs nearest to the job's GPUs, such as NCCL_IB_HCA or UCX_NET_DEVICES. MUSTER_JOB_NICS is always set."`
@@ -157,13 +165,13 @@ type Priority struct {
 	QOSTier     bool   `wire:"17" toml:"priority.qos_tier" default:"false" doc:"Within a priority_tier, schedule jobs with a higher QOS priority first, regardless of job priority. Jobs with a lower QOS priority can still be backfilled."`
 	UserTop     bool   `wire:"18" toml:"priority.user_top" default:"false" doc:"Let users reorder their own pending jobs with scontrol top. Otherwise only operators can (SchedulerParameters=enable_user_top)."`
 
-	TakeTurns bool `wire:"19" toml:"priority.take_turns" default:"false" doc:"Let users take turns by fair share, counting what their jobs hold now. Users need no association. It replaces the fair_share weight; age, job_size, tres and shortness then only order the jobs of one user. muster init writes true."`
+	TakeTurns bool `wire:"19" toml:"priority.take_turns" default:"false" recommended:"true" doc:"Let users take turns by fair share, counting what their jobs hold now. Users need no association. It replaces the fair_share weight; age, job_size, tres and shortness then only order the jobs of one user. The default is false with order = \"slurm\", a fair_share weight, the classic fair_share_rule or multifactor = false."`
 
 	HalfLife        uint32           `wire:"10" toml:"priority.half_life" type:"seconds" default:"7d" doc:"Half-life of past usage; 0 disables decay (PriorityDecayHalfLife)."`
 	Classic         bool             `wire:"13" toml:"priority.fair_share_rule" default:"fair_tree" values:"fair_tree,classic" doc:"Fair-share algorithm: fair_tree or classic."`
 	DampeningFactor uint32           `wire:"14" toml:"priority.fair_share_damping" default:"1" doc:"Dampening factor of the classic algorithm (FairShareDampeningFactor)."`
 	Reset           UsageReset       `wire:"15" toml:"priority.usage_reset" default:"NONE" values:"NONE,DAILY,WEEKLY,MONTHLY,QUARTERLY,YEARLY" doc:"When past usage is reset, at midnight in the cluster's time zone: NONE, DAILY, WEEKLY, MONTHLY, QUARTERLY or YEARLY (PriorityUsageResetPeriod)."`
-	Billing         job.BillingRule  `wire:"16" toml:"priority.billing" default:"SUM" values:"SUM,MAX_TRES,MAX_TRES_GRES" doc:"How a partition's tres_billing_weights are combined: SUM, MAX_TRES (the largest of CPUs, memory, nodes and GRES, plus the other TRES) or MAX_TRES_GRES (like MAX_TRES, but GRES are added)."`
+	Billing         job.BillingRule  `wire:"16" toml:"priority.billing" default:"SUM" recommended:"MAX_TRES" values:"SUM,MAX_TRES,MAX_TRES_GRES" doc:"How a partition's tres_billing_weights are combined: SUM, MAX_TRES (the largest of CPUs, memory, nodes and GRES, plus the other TRES) or MAX_TRES_GRES (like MAX_TRES, but GRES are added)."`
 	CalcPeriod      uint32           `wire:"11" toml:"priority.calc_period" type:"seconds" default:"5m" min:"1s" doc:"Interval between updates of usage and priorities (PriorityCalcPeriod)."`
 	TRES            []job.TRESWeight `wire:"12" toml:"priority.tres" type:"TRES weight" doc:"Weights of TRES (cpu, mem, node, gres/NAME or license/NAME), such as cpu=1000 or gres/gpu=2.5. Each adds its weight times the fraction of the partition's total that the job requests (PriorityWeightTRES)."`
 }

@@ -55,7 +55,7 @@ type Preemption struct {
 	// Type is PreemptByQOS, PreemptByTier, or empty for no preemption.
 	Type           string `wire:"1" toml:"policy.preempt" default:"none" values:"none,qos,partition_prio" common:"true" doc:"Which running jobs a pending job may preempt (PreemptType): none, qos (jobs whose QOS is in the Preempt list of its QOS) or partition_prio (jobs in a partition with a lower priority_tier)."`
 	ExemptTime     uint32 `wire:"3" toml:"policy.preempt_exempt_time" type:"seconds" default:"0" doc:"Minimum time that a job runs before it can be preempted (PreemptExemptTime)."`
-	SendUserSignal bool   `wire:"70" toml:"policy.send_user_signal" default:"false" doc:"Send a preempted job the signal that it requested with --signal, unless it has already received it. At the start of a grace time, that signal replaces SIGTERM (PreemptParameters=send_user_signal)."`
+	SendUserSignal bool   `wire:"70" toml:"policy.send_user_signal" default:"false" recommended:"true" doc:"Send a preempted job the signal that it requested with --signal, unless it has already received it. At the start of a grace time, that signal replaces SIGTERM (PreemptParameters=send_user_signal)."`
 
 	// These apply whatever Type is.
 	ReclaimMinRunTime   uint32 `wire:"75" toml:"policy.reclaim_min_run_time" type:"seconds" default:"5m" doc:"Minimum time that a job runs before an account can reclaim its GuaranteedTRES from it. A longer preempt_exempt_time also applies, and the PreemptExemptTime of a QOS overrides both."`

@@ -53,7 +53,7 @@ func (c *Configure) apply(m *Machine) Result {
 		previous := m.work.Configuration()
 		m.appendConfiguration(Configuration{
 			Serial: previous.Serial + 1, At: m.work.now, By: m.actor,
-			Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
+			Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source, Defaults: c.Cluster.Defaults,
 			Tariffs: withTariff(previous.Tariffs, &c.Cluster.Pricing, m.work.now),
 		})
 		return Result{}
@@ -96,7 +96,7 @@ func (c *Configure) apply(m *Machine) Result {
 	previous := m.work.Configuration()
 	m.appendConfiguration(Configuration{
 		Serial: previous.Serial + 1, At: m.work.now, By: m.actor,
-		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source,
+		Forced: c.Force, RollbackTo: c.RollbackTo, Source: c.Cluster.Source, Defaults: c.Cluster.Defaults,
 		Tariffs: withTariff(previous.Tariffs, &c.Cluster.Pricing, m.work.now),
 	})
 	return Result{}

@@ -98,6 +98,7 @@ func (m *Machine) Apply(index uint64, e *Entry) ([]Result, error) {
 		results[i] = m.applyDeduplicated(&e.Commands[i], c)
 		m.budgets[m.sender] = m.budget
 	}
+	m.fitDefaultMemory()
 	m.flushBatched()
 	m.updateHash()
 	m.publish()

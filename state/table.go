@@ -36,6 +36,8 @@ type tables struct {
 	freeUses               []*NodeUse                       // recycled from nodes that became idle; in no snapshot
 	oldEntries, newEntries []indexEntry                     // scratch buffers
 	rowPool                rowPool
+
+	mayResizeDefaults bool // the configuration or the hardware of a node has changed since fitDefaultMemory
 }
 
 // init initializes new tables as those of an empty cluster.

@@ -20,6 +20,8 @@ type Configuration struct {
 	Source     string   `wire:"6"` // text of cluster.toml
 	// Tariffs lists all prices that the cluster has had, oldest first.
 	Tariffs []partition.Tariff `wire:"7"`
+	// Defaults is the choice under which Source must be read.
+	Defaults settings.Defaults `wire:"8,since=2"`
 }
 
 // configurationRow is an immutable Configuration with its hash.
@@ -59,6 +61,7 @@ func (t *tables) appendConfiguration(c Configuration) {
 func (t *tables) setCluster(c *settings.Cluster) {
 	t.work.hash.sub(t.work.clusterHash)
 	t.work.cluster = c
+	t.mayResizeDefaults = true
 	t.work.clusterHash = t.hasher.hashRecord(tableCluster, 0, c)
 	t.work.hash.add(t.work.clusterHash)
 }

@@ -18,6 +18,9 @@ func (t *tables) putNode(n partition.Node) {
 	if old == nil || !sameSize(&old.Node, &n) {
 		t.invalidateAbsoluteLimits()
 	}
+	if old == nil || old.Declared != n.Declared || (old.Report == nil) != (n.Report == nil) {
+		t.mayResizeDefaults = true
+	}
 	if old == nil || !sameKind(&old.Node, &n) {
 		t.invalidateNodeCache()
 	}
@@ -48,6 +51,7 @@ func (t *tables) deleteNode(id job.NodeID) {
 // setNodeOrder replaces the list of nodes and rebuilds the data derived from it.
 func (t *tables) setNodeOrder(order []job.NodeID) {
 	t.work.order = order
+	t.mayResizeDefaults = true
 	t.invalidateAbsoluteLimits()
 	t.invalidateNodeCache()
 	t.indexNodeNames()

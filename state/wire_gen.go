@@ -179,6 +179,9 @@ func (c *Configuration) Code(coder *wire.Coder) {
 	coder.Uint64(5, &c.RollbackTo)
 	coder.String(6, &c.Source)
 	wire.Slice(coder, 7, &c.Tariffs)
+	coder.Since(2, "state.Configuration.Defaults", func() {
+		coder.SinceValue(2, "settings.RecommendedDefaults", c.Defaults == 1, func() { wire.Uint(coder, 8, &c.Defaults) })
+	})
 }
 
 // Code implements wire.Message.

@@ -19,7 +19,6 @@ import (
 	"muster/conf"
 	"muster/internal/english"
 	"muster/internal/hostlist"
-	"muster/partition"
 )
 
 func confCommand() *cli.Command {
@@ -90,10 +89,9 @@ func confInit(c *cli.Context) error {
 	}
 	var text bytes.Buffer
 	err = conf.Init(&text, conf.Starter{
-		Name: c.String("name"), TimeZone: conf.HostZone(), Order: partition.OrderBalanced,
+		Name: c.String("name"), TimeZone: conf.HostZone(),
 		Controllers: controllers,
 		Nodes:       []conf.StarterNodes{{Names: nodes, Cores: uint32(c.Int("cpus")), MemoryMB: c.Uint64("mem"), GRES: c.StringSlice("gres")}},
-		ExpectGPUs:  true,
 	})
 	if err != nil {
 		return err
@@ -117,7 +115,20 @@ func confCheck(c *cli.Context) error {
 	}
 	fmt.Printf("%s: cluster %s, %s, %s, %s: OK\n", c.Args().First(), file.Cluster.Name, english.Count(len(file.Controllers), "controller"),
 		english.Count(len(file.Cluster.Nodes), "node"), english.Count(len(file.Cluster.Partitions), "partition"))
+	printDefaults(c.App.Writer, file)
 	return nil
+}
+
+// printDefaults says under which defaults a file was read, and what they give the keys that it omits.
+func printDefaults(out io.Writer, file *conf.File) {
+	if file.StatesDefaults() {
+		fmt.Fprintf(out, "Defaults: %s\n", file.Cluster.Defaults)
+	} else {
+		fmt.Fprintf(out, "Defaults: %s, as in a new cluster; an existing cluster keeps its own\n", file.Cluster.Defaults)
+	}
+	for _, line := range file.Assumed() {
+		fmt.Fprintf(out, "  %s\n", line)
+	}
 }
 
 // describeCheck returns the output of muster conf check --json for the results of conf.Load.

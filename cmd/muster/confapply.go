@@ -11,7 +11,9 @@ import (
 	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
+	"muster/conf"
 	"muster/conf/scriptfile"
+	"muster/conf/settings"
 	"muster/internal/table"
 )
 
@@ -94,7 +96,23 @@ func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read cluster file: %w", err)
 	}
-	return &api.ConfigureRequest{Name: c.Args().First(), Source: string(text)}, nil
+	request := &api.ConfigureRequest{Name: c.Args().First(), Source: string(text)}
+	if conf.KeepsDefaults(request.Source) {
+		err = resolveKeep(request)
+	}
+	return request, err
+}
+
+// resolveKeep resolves defaults = "keep" here, because during an upgrade the controllers may not know the key yet.
+func resolveKeep(request *api.ConfigureRequest) (err error) {
+	var active api.ConfigReply
+	if err := invoke(api.MethodConfig, &api.Empty{}, &active); err != nil || active.HasRecommendedDefaults {
+		return err
+	}
+	if request.Source, err = conf.ResolveKeep(request.Source, active.Source, settings.SlurmDefaults); err != nil {
+		return fmt.Errorf("%s: %w", request.Name, err)
+	}
+	return nil
 }
 
 // applyConfig prints a preview of the request and then commits it. The commit fails if the

@@ -15,6 +15,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/dev"
 	"muster/cmd/muster/setup"
+	"muster/conf"
 	"muster/gres"
 	"muster/internal/shellword"
 )
@@ -100,6 +101,8 @@ func devClusterFlags() []cli.Flag {
 		&cli.StringFlag{Name: "topology", Usage: "`FILE` that describes each node's GPU topology (see muster gres show --from)"},
 		&cli.IntFlag{Name: "nvlink-domain-size", Usage: "simulate racks of `N` nodes whose GPUs share an NVLink domain", DefaultText: "none"},
 		&cli.StringFlag{Name: "conf", Usage: "use this cluster `FILE` instead of --nodes, --cpus, --mem and --gres"},
+		&cli.StringFlag{Name: "defaults", EnvVars: []string{"MUSTER_DEV_DEFAULTS"}, DefaultText: "recommended, or as in the --conf file",
+			Usage: "`SET` of defaults: recommended, or slurm to schedule jobs and size them as Slurm does"},
 		&cli.IntFlag{Name: "port", Usage: "give the controllers consecutive ports from `PORT`, two for each, and the gateway the next one", DefaultText: "free ports at random"},
 		&cli.BoolFlag{Name: "default-socket", Usage: "as root, let the commands of all users reach the cluster without muster dev env"},
 		&cli.BoolFlag{Name: "edit-hosts", Usage: "add the node names to /etc/hosts if it is writable, and leave them there; meant for containers"},
@@ -116,6 +119,9 @@ func devOptions(c *cli.Context) (dev.Options, error) {
 	}
 	if c.Int("nodes") < 0 {
 		return dev.Options{}, fmt.Errorf("--nodes %d: want 0 or more", c.Int("nodes"))
+	}
+	if _, err := conf.ParseDefaults(c.String("defaults")); err != nil && c.String("defaults") != "" {
+		return dev.Options{}, fmt.Errorf("--defaults: %w", err)
 	}
 	programs, err := setup.ProgramDir()
 	if err != nil {
@@ -136,6 +142,7 @@ func devOptions(c *cli.Context) (dev.Options, error) {
 		Ctld:       c.StringSlice("ctld"),
 		IsDefault:  c.Bool("default-socket"),
 		EditHosts:  c.Bool("edit-hosts"),
+		Defaults:   c.String("defaults"),
 	}, nil
 }
 

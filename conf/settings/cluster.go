@@ -14,6 +14,8 @@ type Cluster struct {
 	Name     string `wire:"1" toml:"name" default:"cluster" common:"true" doc:"Cluster name, as shown by squeue --clusters and sacct."`
 	TimeZone string `wire:"2" toml:"time_zone" type:"time zone" default:"UTC" common:"true" doc:"Time zone of the cluster, as an IANA name such as Europe/Berlin. It applies to muster report periods, scrontab, recurring reservations and usage_reset. As in Slurm, commands parse and print times in the caller's time zone."`
 	User     string `wire:"211" toml:"user" doc:"User that controllers switch to when started as root (SlurmUser). It must exist on every controller host, and becomes the owner of the data directory and certificates. On controller hosts it is an administrator. If unset, controllers keep running as root."`
+	// Defaults is the choice under which Source was accepted, whether or not Source states it.
+	Defaults Defaults `wire:"19,since=2" toml:"defaults" since:"2" values:"slurm,recommended,keep" common:"true" doc:"Values of the omitted keys that have two defaults: recommended or slurm. If unset, a new cluster gets recommended, and an existing one keeps its choice. keep is like unset, but a cluster with Slurm's defaults also keeps the values that its active file gives those keys. See [Defaults](../admin/configuration.md#defaults)."`
 
 	Source     string                `wire:"3"` // text of cluster.toml, for `muster conf show` and `undo`
 	Nodes      []partition.Node      `wire:"4"` // declared fields only: no ID, state or reported values

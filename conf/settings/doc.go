@@ -17,6 +17,8 @@
 //   - values lists the permitted words. A string stores the word, or "" for none. A number stores the word's position,
 //     and a boolean whether it is the second.
 //   - default, min and max are written like the value. hint is added to the error for a value beyond min or max.
+//   - recommended replaces default in a cluster with [RecommendedDefaults]. Commas separate the items of a list. The rules by
+//     which it yields to other keys are in recommended.go of package conf.
 //   - empty makes an empty list differ from an omitted one, which is nil.
 //   - common puts the key at the top of the reference page, and subject below a heading within its table. The subject of
 //     a struct applies to its fields.

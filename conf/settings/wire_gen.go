@@ -47,6 +47,9 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 16, &c.Mail)
 	wire.Struct(coder, 17, &c.Pricing)
 	wire.Struct(coder, 18, &c.Completion)
+	coder.Since(2, "settings.Cluster.Defaults", func() {
+		coder.SinceValue(2, "settings.RecommendedDefaults", c.Defaults == 1, func() { wire.Uint(coder, 19, &c.Defaults) })
+	})
 	wire.Struct(coder, 20, &c.Health)
 	wire.Struct(coder, 66, &c.HTTP)
 	wire.Struct(coder, 76, &c.Notify)

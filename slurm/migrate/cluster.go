@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/internal/hostlist"
 	"muster/slurm/slurmconf"
 )
@@ -34,7 +35,7 @@ func (m *migration) importCluster() error {
 
 // validateFragment returns the first problem that conf finds in a small cluster file, or "".
 func validateFragment(text string) string {
-	_, err := conf.Parse("fragment", []byte(text))
+	_, err := conf.ParseUnder("fragment", []byte(text), settings.SlurmDefaults)
 	if invalid, ok := errors.AsType[*conf.Error](err); ok {
 		return invalid.Problems[0].Text
 	}

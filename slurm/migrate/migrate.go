@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/slurm/slurmconf"
 )
 
@@ -43,6 +44,7 @@ func FromSlurm(path, zone string) (*Result, error) {
 		return nil, err
 	}
 	m := &migration{slurm: config, sections: map[string]*table{}}
+	m.section("").setString("defaults", settings.SlurmDefaults.String())
 	m.importSettings()
 	m.section("").setString("time_zone", zone)
 	m.importControllers()

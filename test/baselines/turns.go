@@ -10,7 +10,6 @@ import (
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/job"
-	"muster/partition"
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
 )
@@ -117,8 +116,8 @@ func (l labWorkload) jobs(all []trace.Job, withLimits bool) []trace.Job {
 func labCluster(servers int) (settings.Cluster, error) {
 	var text strings.Builder
 	err := conf.Init(&text, conf.Starter{
-		Order: partition.OrderBalanced, ExpectGPUs: true, Controllers: []conf.Daemon{{Name: "n1"}},
-		Nodes: []conf.StarterNodes{{Names: fmt.Sprintf("n[1-%d]", servers), Cores: 64, MemoryMB: 512 << 10, GRES: []string{"gpu:8"}}},
+		Controllers: []conf.Daemon{{Name: "n1"}},
+		Nodes:       []conf.StarterNodes{{Names: fmt.Sprintf("n[1-%d]", servers), Cores: 64, MemoryMB: 512 << 10, GRES: []string{"gpu:8"}}},
 	})
 	if err != nil {
 		return settings.Cluster{}, err

@@ -45,6 +45,7 @@ type Options struct {
 	IsDefault bool
 	WebURL    string // web.url of the cluster file; optional
 	EditHosts bool   // see Cluster.EditsHosts
+	Defaults  string `json:",omitzero"` // key defaults of the cluster file; optional
 }
 
 // Up creates and starts a cluster, and returns when it accepts jobs. On error it removes
@@ -319,6 +320,9 @@ func (c *Cluster) writeClusterFile(o Options) (*conf.File, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if o.Defaults != "" {
+		text = []byte(conf.SetString(string(text), "defaults", o.Defaults))
 	}
 	if o.WebURL != "" {
 		text = []byte(withWebURL(string(text), o.WebURL))

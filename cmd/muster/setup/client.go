@@ -179,7 +179,7 @@ func (c *controllerClient) activeConfig(ctx context.Context) (*conf.File, error)
 	if reply.Source == "" {
 		return nil, errors.New("the cluster has no configuration yet, or this user is not among its administrators")
 	}
-	return conf.ParseAccepted("the active configuration", []byte(reply.Source))
+	return conf.ParseDaemons("the active configuration", []byte(reply.Source))
 }
 
 func (c *controllerClient) createToken(ctx context.Context, request *api.TokenRequest) (*api.TokenReply, error) {

@@ -8,15 +8,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 
 	"muster/conf"
 	"muster/conf/scriptfile"
 	"muster/internal/nss"
-	"muster/noded/host/cgroup"
-	"muster/partition"
 	"muster/slurm/migrate"
 )
 
@@ -136,20 +133,10 @@ func starterText(self conf.Daemon, o *InitOptions) (string, error) {
 	starter := conf.Starter{
 		Name:          "cluster",
 		TimeZone:      conf.HostZone(),
-		Order:         partition.OrderBalanced,
 		Controllers:   []conf.Daemon{self},
 		MaxNodeCount:  defaultMaxNodeCount,
-		ExpectGPUs:    true,
 		SubmitOnNodes: o.Lab,
 		User:          defaultUser(),
-	}
-	if o.Node {
-		allowance, err := cgroup.OwnAllowance()
-		if err != nil {
-			return "", err
-		}
-		cpus, memoryMB := allowance.Limit(runtime.NumCPU(), cgroup.HostMemoryMB())
-		starter.Joining = &conf.StarterNodes{Cores: uint32(cpus), MemoryMB: memoryMB}
 	}
 	if os.Geteuid() != 0 {
 		me, err := nss.System{}.CurrentUser(context.Background())
@@ -185,7 +172,7 @@ func (h *Host) importedText(o *InitOptions, self conf.Daemon) (string, error) {
 		return "", err
 	}
 	text := string(result.File)
-	file, err := conf.ParseAccepted(o.Import, result.File)
+	file, err := conf.ParseDaemons(o.Import, result.File)
 	if err != nil {
 		return "", err
 	}

@@ -20,6 +20,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/conf"
+	"muster/conf/scriptfile"
 	"muster/conf/settings"
 	"muster/ctld/store/restore"
 	"muster/internal/wire"
@@ -163,7 +164,11 @@ func parseWhatIf(c *cli.Context, live *sim.Live) (*whatIf, error) {
 	w := &whatIf{}
 	cluster := live.Cluster()
 	if path := c.String("conf"); path != "" {
-		file, err := conf.Load(path)
+		text, err := scriptfile.ReadClusterFile(path)
+		if err != nil {
+			return nil, fmt.Errorf("read cluster file: %w", err)
+		}
+		file, err := conf.ParseNext(path, text, &cluster)
 		if err != nil {
 			return nil, err
 		}

@@ -137,7 +137,7 @@ func forgetJoined(ctx context.Context, core service.Core, r *service.Request, na
 
 // commitJoined commits snap's configuration with the given list of joined controllers.
 func commitJoined(ctx context.Context, core service.Core, r *service.Request, snap *state.Snapshot, joined []conf.Daemon, commandLine string) error {
-	next, err := conf.Parse("cluster.toml", []byte(conf.WithJoinedControllers(snap.Cluster().Source, joined)))
+	next, err := conf.ParseUnder("cluster.toml", []byte(conf.WithJoinedControllers(snap.Cluster().Source, joined)), snap.Cluster().Defaults)
 	if err != nil {
 		return api.Invalid("cannot update the [[controller]] tables: " + err.Error())
 	}
@@ -219,7 +219,7 @@ func auditMember(ctx context.Context, core service.Core, r *service.Request, nam
 }
 
 func activeFile(snap *state.Snapshot) (*conf.File, error) {
-	file, err := conf.ParseAccepted("the active configuration", []byte(snap.Cluster().Source))
+	file, err := conf.ParseDaemons("the active configuration", []byte(snap.Cluster().Source))
 	if err != nil {
 		return nil, api.Errorf(api.ErrInternal, "%v", err)
 	}

@@ -279,7 +279,7 @@ func certify(core service.Core, req *api.JoinRequest, subject job.Credential) (*
 // addHostSettings adds to reply the cluster.toml settings that the joining daemon needs on its
 // command line.
 func addHostSettings(reply *api.JoinReply, name, source string, members []service.Controller) {
-	file, err := conf.ParseAccepted("cluster.toml", []byte(source))
+	file, err := conf.ParseDaemons("cluster.toml", []byte(source))
 	if err != nil { // the certificate is still usable without these settings
 		file = new(conf.File)
 	}

@@ -51,13 +51,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 		return nil, api.Denied("a token can preview a configuration but not apply it; unset SLURM_JWT and run the command on a cluster host")
 	}
 	reply := api.ConfigureReply{Serial: snap.Configuration().Serial}
-	if err := resolveUndo(snap, req, &reply); err != nil {
+	after, err := requestedFile(snap, req, &reply)
+	if err != nil {
 		return nil, err
 	}
-	after, err := conf.Parse(req.Name, []byte(req.Source))
-	if err != nil {
-		return nil, api.Invalid(err.Error())
-	}
+	req.Source = after.Cluster.Source
 	for _, o := range after.Cluster.Options {
 		if opt.IsJobOption(o.Name) {
 			return nil, api.Invalid(fmt.Sprintf("%s: site option --%s conflicts with a built-in option; choose another name", req.Name, o.Name))
@@ -180,7 +178,7 @@ func keepJoinedControllers(snap *state.Snapshot, file *conf.File, members []serv
 	if source == file.Cluster.Source {
 		return nil
 	}
-	completed, err := conf.Parse("cluster.toml", []byte(source))
+	completed, err := conf.ParseUnder("cluster.toml", []byte(source), file.Cluster.Defaults)
 	if err != nil {
 		return nil // file declares some of them itself, which the preview reports
 	}
@@ -218,31 +216,32 @@ func listsMembers(file *conf.File, members []service.Controller) bool {
 	return len(members) > 0
 }
 
-// resolveUndo replaces the request's text with that of an earlier configuration if the request is
-// an undo.
-func resolveUndo(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) error {
+// requestedFile parses the request's text or, if the request is an undo, that of an earlier configuration.
+func requestedFile(snap *state.Snapshot, req *api.ConfigureRequest, reply *api.ConfigureReply) (file *conf.File, err error) {
 	list := snap.Configurations()
 	if req.RollbackPrevious {
 		if len(list) < 2 {
-			return &api.Error{Kind: api.ErrState, Text: "there is no previous configuration to restore"}
+			return nil, &api.Error{Kind: api.ErrState, Text: "there is no previous configuration to restore"}
 		}
 		req.RollbackTo = list[len(list)-2].Serial
 	}
-	if req.RollbackTo == 0 {
-		if len(auditfields.Config(req.Source)) == 0 {
-			return api.Invalid("the configuration file is empty; start from the output of muster conf show")
-		}
-		return nil
+	earlier := slices.IndexFunc(list, func(c *state.Configuration) bool { return c.Serial == req.RollbackTo })
+	switch {
+	case req.RollbackTo == 0 && len(auditfields.Config(req.Source)) == 0:
+		return nil, api.Invalid("the configuration file is empty; start from the output of muster conf show")
+	case req.RollbackTo == 0:
+		file, err = conf.ParseNext(req.Name, []byte(req.Source), snap.Cluster())
+	case earlier < 0:
+		return nil, &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not in the history", req.RollbackTo), Hint: "list the available ones with muster conf history"}
+	default:
+		req.Name = fmt.Sprintf("configuration %d", req.RollbackTo)
+		reply.RollbackTo = req.RollbackTo
+		file, err = conf.ParseUnder(req.Name, []byte(list[earlier].Source), list[earlier].Defaults)
 	}
-	for _, c := range list {
-		if c.Serial == req.RollbackTo {
-			req.Name = fmt.Sprintf("configuration %d", c.Serial)
-			req.Source = c.Source
-			reply.RollbackTo = c.Serial
-			return nil
-		}
+	if err != nil {
+		return nil, api.Invalid(err.Error())
 	}
-	return &api.Error{Kind: api.ErrNotFound, Text: fmt.Sprintf("configuration %d is not in the history", req.RollbackTo), Hint: "list the available ones with muster conf history"}
+	return file, nil
 }
 
 // Errors for settings that cannot be changed by applying a file.

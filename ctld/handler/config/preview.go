@@ -29,7 +29,7 @@ type preview struct {
 // compute fills in changes, effects and ends. It returns an error if the file changes a setting
 // that cannot be changed.
 func (p *preview) compute() error {
-	before, err := conf.ParseAccepted("the active configuration", []byte(p.snap.Cluster().Source))
+	before, err := conf.ParseAccepted("the active configuration", []byte(p.snap.Cluster().Source), p.snap.Cluster().Defaults)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (f *localFile) staleReason(snap *state.Snapshot) string {
 func (f *localFile) closestConfiguration(history []*state.Configuration) (serial uint64) {
 	fewest := 0
 	for _, c := range slices.Backward(history) {
-		file, err := conf.ParseAccepted("an earlier configuration", []byte(c.Source))
+		file, err := conf.ParseAccepted("an earlier configuration", []byte(c.Source), c.Defaults)
 		if err != nil {
 			continue // it cannot be the base of a valid file
 		}

@@ -45,6 +45,7 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 		return nil, api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(prefix)
 	case cmd.Create:
 		p = &partition.Partition{Name: names[0], State: partition.PartitionUp, PriorityTier: 1, JobFactor: 1, MinNodes: 1}
+		p.Billing = snap.Cluster().Policy.DefBilling
 		for other := range snap.Partitions() {
 			if other.Default { // as in Slurm, a new partition knows the cluster's network
 				p.Topology = other.Topology

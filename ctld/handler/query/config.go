@@ -27,7 +27,7 @@ func showConfig(_ context.Context, core service.Core, r *service.Request, _ *api
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	c := snap.Cluster()
-	reply := api.ConfigReply{Now: core.Now(), Cluster: c.Name}
+	reply := api.ConfigReply{Now: core.Now(), Cluster: c.Name, HasRecommendedDefaults: c.Defaults == settings.RecommendedDefaults}
 	reply.Pairs = configPairs(core, c)
 	for _, o := range c.Options {
 		reply.Options = append(reply.Options, api.SiteOption(o))
@@ -86,6 +86,8 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		memorySetting("MaxMem", p.MaxMemory),
 		numberSetting("MaxNodeCount", c.NodeLimit(), ""),
 		secondsSetting("MinJobAge", t.MinJobAge),
+		textSetting("MusterDefaults", c.Defaults.String()),
+		textSetting("MusterParameters", musterParameters(p)...),
 		textSetting("MpiDefault", c.Programs.MPI),
 		textSetting("MpiParams", mpiParams(&c.Programs)),
 		numberSetting("OverTimeLimit", t.OverTimeLimit, "min"),
@@ -323,4 +325,13 @@ func mpiParams(p *settings.Programs) string {
 		return ""
 	}
 	return "ports=" + p.Ports.String()
+}
+
+// musterParameters lists the settings that depend on the choice of defaults, and that Slurm has no parameter for.
+func musterParameters(p *partition.Policy) []string {
+	return []string{
+		"order=" + cmp.Or(p.Order, partition.OrderSlurm), textIf(p.Priority.TakeTurns, "take_turns"),
+		textIf(p.SharePerGPU, "def_share_per_gpu"), textIf(p.GPUNodeReserves, "gpu_node_reserves"), textIf(p.GRES.OneNode, "one_node"),
+		textIf(p.MemSpecPercent > 0, fmt.Sprintf("mem_spec_percent=%d", p.MemSpecPercent)),
+	}
 }

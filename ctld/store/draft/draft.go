@@ -70,7 +70,7 @@ func clusterOrigin(c *settings.Cluster) Origin {
 	if slices.ContainsFunc(c.Nodes, omitsKeys) {
 		return OfRelease
 	}
-	if file, err := conf.ParseAccepted("stored configuration", []byte(c.Source)); err == nil && slices.ContainsFunc(file.Cluster.Nodes, omitsKeys) {
+	if file, err := conf.ParseAccepted("stored configuration", []byte(c.Source), c.Defaults); err == nil && slices.ContainsFunc(file.Cluster.Nodes, omitsKeys) {
 		return OfDraft
 	}
 	return Unknown

@@ -64,7 +64,7 @@ func (c *draftConverter) Cluster(record []byte) ([]byte, error) {
 	if err := cmp.Or(err, wire.DecodeStrict(record, &c.cluster)); err != nil {
 		return nil, err
 	}
-	file, err := conf.ParseAccepted("cluster file of the backup", []byte(c.cluster.Source))
+	file, err := conf.ParseAccepted("cluster file of the backup", []byte(c.cluster.Source), c.cluster.Defaults)
 	if err != nil {
 		return nil, err
 	}

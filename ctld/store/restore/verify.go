@@ -88,7 +88,7 @@ func parseConfig(head *api.BackupPart) (*conf.File, error) {
 	if err := head.Version.Check(); err != nil {
 		return nil, fmt.Errorf("cannot read the backup: %w", err)
 	}
-	return conf.ParseAccepted("cluster file of the backup", head.Data)
+	return conf.ParseDaemons("cluster file of the backup", head.Data)
 }
 
 func unknownPartError(p *api.BackupPart) error {

@@ -81,32 +81,19 @@ poolDefaults:
   extraVolumes: []
   extraVolumeMounts: []
 
-# The tables and keys of cluster.toml (docs/reference/cluster-toml.md). The defaults are those of muster init.
+# The tables and keys of cluster.toml (docs/reference/cluster-toml.md).
 # The chart adds the controllers, pools, login hosts and administrators.
 config:
   name: cluster # cannot change after the installation
   time_zone: UTC
+  # With keep, a new cluster gets the recommended defaults, and an upgrade changes none. The others are recommended and slurm.
+  defaults: keep
   partition:
     - name: main
       nodes: ALL
       default: true
-      tres_billing_weights: [cpu=1, mem=0.125G, gres/gpu=8]
   limits:
     max_node_count: 10000
-  policy:
-    # def_mem_per_cpu is 1000M, or less if the limits of a pool leave less for each CPU.
-    propagate_except: [MEMLOCK]
-    order: balanced
-    def_share_per_gpu: true
-    gpu_node_reserves: true
-    mem_spec_percent: 5
-    send_user_signal: true
-  priority:
-    take_turns: true
-    billing: MAX_TRES
-  gres:
-    one_node: true
-    close_to_logins: false
 
 # TOML that is appended to cluster.toml, for tables that config does not have.
 extraConfig: ""

@@ -28,7 +28,8 @@ import (
 
 // initialConfig is the cluster file before the simulated nodes are added. A development cluster
 // needs one real node.
-const initialConfig = `[policy]
+const initialConfig = `defaults = "slurm" # the results are compared with Slurm's
+[policy]
 order = %q
 def_mem_per_cpu = 2000
 enforce = ["associations", "limits", "qos"]

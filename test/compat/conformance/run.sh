@@ -31,7 +31,7 @@ finish() {
 }
 trap finish EXIT INT TERM
 
-"$dir/bin/muster" dev up --dir "$dir/c" --conf "$here/cluster.toml"
+"$dir/bin/muster" dev up --dir "$dir/c" --defaults slurm --conf "$here/cluster.toml"
 eval "$("$dir/bin/muster" dev env --dir "$dir/c")"
 # The suite expects alice in phys and bob in bio.
 "$dir/bin/sacctmgr" -i -Q add account phys bio

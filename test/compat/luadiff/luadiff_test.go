@@ -203,7 +203,7 @@ script = "job_submit.lua"
 	for i, name := range partitions {
 		text += fmt.Sprintf("[[partition]]\nname = %q\nstate = \"DOWN\"\ndefault = %t\n", name, i == 0)
 	}
-	c := cluster.Up(t, "--controllers", "1", "--conf", write(t, filepath.Join(dir, "cluster.toml"), text))
+	c := cluster.Up(t, "--defaults", "slurm", "--controllers", "1", "--conf", write(t, filepath.Join(dir, "cluster.toml"), text))
 	config := write(t, filepath.Join(dir, "cluster.toml"), c.MustRun(dir, "muster", "conf", "history", "1")+"\n")
 	ours := &system{bin: c.Bin, dir: dir, host: "login", user: credential, env: []string{"MUSTER_SOCKET=" + c.Socket()}}
 

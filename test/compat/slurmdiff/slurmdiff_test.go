@@ -90,7 +90,7 @@ func startMusterWith(t *testing.T, layout string, flags ...string) *Cluster {
 	if err := os.WriteFile(file, []byte(layout), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	up := cluster.Up(t, append([]string{"--conf", file}, flags...)...)
+	up := cluster.Up(t, append([]string{"--defaults", "slurm", "--conf", file}, flags...)...)
 	dir := newScratchDir(t)
 	bin := filepath.Join(dir, "bin") // a copy that the test user can access
 	if out, err := exec.Command("cp", "-a", up.Bin, bin).CombinedOutput(); err != nil {

@@ -10,6 +10,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/ctld/handler/accounts"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/jobs"
@@ -69,9 +70,10 @@ type controller struct {
 	rejected   error          // first command of the controller or a node that the state machine rejected
 }
 
-// newController returns a controller for a cluster.toml, with all but the cloud nodes registered.
+// newController returns a controller for a cluster.toml, with all but the cloud nodes registered. A scenario names the
+// rules that it is about, so the others are off unless it has defaults = "recommended".
 func newController(t *testing.T, config string, v variant) (*controller, error) {
-	file, err := conf.Parse("cluster.toml", []byte(config))
+	file, err := conf.ParseUnder("cluster.toml", []byte(config), settings.SlurmDefaults)
 	if err != nil {
 		return nil, err
 	}

@@ -118,7 +118,7 @@ func TestHistory_RunningJobKeepsItsTerms(t *testing.T) {
 // reconfigure changes the defaults, weights and prices of historyConfig.
 func (l *lives) reconfigure(config string) {
 	changes := strings.NewReplacer("512", "2000", "gpu=36", "gpu=99", "gpu=10", "gpu=50", "9-0", "1-0", "default = true", "default = true\noversubscribe = \"EXCLUSIVE\"")
-	file, err := conf.Parse("cluster.toml", []byte(changes.Replace(config)))
+	file, err := conf.ParseNext("cluster.toml", []byte(changes.Replace(config)), l.cluster.controller.Snapshot().Cluster())
 	l.must(err)
 	l.cluster.controller.MustApply(l.t, &state.Configure{Cluster: file.Cluster})
 }

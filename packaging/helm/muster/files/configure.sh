@@ -71,6 +71,7 @@ check_reservations() {
 [ -z "$leaving" ] || check_reservations
 muster conf apply cluster.toml
 [ "$step" = finish ] && [ -n "$leaving" ] || exit 0
+applied=$(muster conf show)
 
 echo "Waiting for the jobs on $leaving to leave."
 scontrol update nodename="$leaving" state=drain reason="removed from its pool"
@@ -80,7 +81,7 @@ while :; do
 	sleep 2
 done
 check_reservations
-if [ "$(muster conf show)" != "$(<cluster.toml)" ]; then
+if [ "$(muster conf show)" != "$applied" ]; then
 	echo "The configuration has changed in the meantime, so $leaving stay. The next helm upgrade removes them."
 	exit 1
 fi

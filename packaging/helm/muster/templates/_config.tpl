@@ -9,15 +9,7 @@
 {{- end }}
 {{- $_ := set $config "controller" $controllers }}
 
-{{- $memoryPerCPU := 1000 }}
 {{- range $name, $pool := include "muster.pools" . | fromYaml }}
-  {{- $limits := $pool.resources.limits | default dict }}
-  {{- if $limits.memory }}
-    {{- $mb := div (include "muster.thousandths" $limits.memory) 1000 | mulf 0x1p-20 | int64 }}
-    {{- $forJobs := div (mul $mb (sub 100 $config.policy.mem_spec_percent)) 100 }}
-    {{- $cpus := div (include "muster.thousandths" ($limits.cpu | default 1)) 1000 | max 1 }}
-    {{- $memoryPerCPU = div $forJobs $cpus | min $memoryPerCPU | max 1 }}
-  {{- end }}
   {{- $_ := set $config "nodeset" (append ($config.nodeset | default list) (dict "name" $name "feature" $name)) }}
   {{- if $pool.replicas }}
     {{- $node := deepCopy $pool.node }}
@@ -25,9 +17,6 @@
     {{- $_ := set $node "features" (prepend ($node.features | default list) $name | uniq) }}
     {{- $_ := set $config "node" (append ($config.node | default list) $node) }}
   {{- end }}
-{{- end }}
-{{- if not (pick $config.policy "def_mem_per_cpu" "def_mem_per_node") }}
-  {{- $_ := set $config.policy "def_mem_per_cpu" (printf "%dM" $memoryPerCPU) }}
 {{- end }}
 
 {{- /* The Jobs that apply this file join as login hosts, and run as muster-helm. */}}

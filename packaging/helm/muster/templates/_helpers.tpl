@@ -63,17 +63,6 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- .gpus | default $count }}
 {{- end }}
 
-{{/* A Kubernetes quantity, such as 500m or 2Gi, in thousandths. */}}
-{{- define "muster.thousandths" -}}
-{{- $text := toString . }}
-{{- $unit := regexFind "[A-Za-z]+$" $text }}
-{{- $factors := dict "m" 1e-3 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
-{{- if not (hasKey $factors $unit) }}
-  {{- fail (printf "the limit %s is too large" $text) }}
-{{- end }}
-{{- mulf (trimSuffix $unit $text) (get $factors $unit) 1000 | int64 }}
-{{- end }}
-
 {{/* A container's image. Takes the root context and the keys that override .Values.image. */}}
 {{- define "muster.image" -}}
 {{- $root := first . }}
