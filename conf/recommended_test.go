@@ -284,3 +284,21 @@ func TestParseNext_ReportsMistakesAtTheirLines(t *testing.T) {
 		}
 	}
 }
+
+func TestAnsibleExample_ChangesNothingInAClusterOfItsPredecessor(t *testing.T) {
+	example, err := Load("../packaging/ansible/cluster.toml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(example.Assumed()) != len(parse(t, server).Assumed()) {
+		t.Errorf("a new cluster gets only these recommended values: %q", example.Assumed())
+	}
+	active := parseUnder(t, SetString(example.Cluster.Source, defaultsKey, "slurm")+statedByRelease, settings.SlurmDefaults)
+	next, err := ParseNext("next", []byte(example.Cluster.Source), &active.Cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if changes := describeChanges(active, next); changes != nil || next.Need != (wire.Need{}) {
+		t.Errorf("it changes %q, and needs %+v", changes, next.Need)
+	}
+}

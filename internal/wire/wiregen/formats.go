@@ -103,6 +103,9 @@ func (l *formatLister) addTaggedFields(pkg *types.Package) error {
 			if key := tag.Get("toml"); key != "" {
 				since, _ := strconv.Atoi(tag.Get("since")) // 0 if it is missing
 				l.add(shortPath(pkg)+"."+name, key, fmt.Sprintf("key with default %q", tag.Get("default")), since)
+				if value := tag.Get("recommended"); value != "" { // version 2 introduced the choice of defaults
+					l.add(shortPath(pkg)+"."+name, key+"/recommended", fmt.Sprintf("default %q", value), max(since, 2))
+				}
 			} else {
 				l.noteFieldType(st.Field(i).Type())
 			}

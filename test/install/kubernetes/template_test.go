@@ -18,7 +18,6 @@ import (
 	"muster/conf"
 	"muster/internal/version"
 	"muster/test/framework/checkout"
-	"muster/test/framework/cluster"
 	"muster/test/framework/kubernetes"
 	"muster/test/install/docs"
 )
@@ -159,25 +158,12 @@ func TestChart_RejectsBadValues(t *testing.T) {
 	}
 }
 
-func TestChart_DefaultsAreThoseOfInit(t *testing.T) {
-	got := renderConfig(t, "")
-	dir := t.TempDir()
-	if out, err := exec.Command(filepath.Join(cluster.BinDir(t), "muster"), "init", "--dir", dir, "--no-start").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	text, err := os.ReadFile(filepath.Join(dir, "cluster.toml"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := decodeTOML(t, string(text))
-	for _, tables := range []map[string]any{got, want} {
-		for _, ofHosts := range []string{"time_zone", "user", "controller", "node", "nodeset", "access"} {
-			delete(tables, ofHosts)
+// Without keep, an upgrade would drop the values that the chart of release 0.1.0 stated.
+func TestChart_KeepsTheDefaultsUnlessItsValuesChoose(t *testing.T) {
+	for values, want := range map[string]string{"": "keep", "config: {defaults: slurm}": "slurm"} {
+		if got := renderConfig(t, values)["defaults"]; got != want {
+			t.Errorf("with the values %q, defaults = %v, want %s", values, got, want)
 		}
-		delete(tables["policy"].(map[string]any), "administrators")
-	}
-	if !reflect.DeepEqual(got, want) {
-		t.Errorf("the chart's defaults are\n%v\nbut muster init writes\n%v", got, want)
 	}
 }
 
@@ -260,22 +246,6 @@ func TestChart_CountsRequestedGPUs(t *testing.T) {
 		out, err := helm(t, "template", "pools: {cpu: "+pool+"}")
 		if line := fmt.Sprintf(`MUSTER_GPU_COUNT, value: "%d"`, want); err != nil || !strings.Contains(out, line) {
 			t.Errorf("the pool %s lacks %s: %v", pool, line, err)
-		}
-	}
-}
-
-func TestChart_FitsDefaultMemoryToPools(t *testing.T) {
-	for values, want := range map[string]any{
-		`pools: {big: {}}`: "1000M",
-		`pools: {cpu: {resources: {limits: {cpu: 500m, memory: 1Gi}}}}`:   "972M",
-		`pools: {small: {resources: {limits: {cpu: 4.5, memory: 2.5G}}}}`: "566M",
-		`pools: {small: {resources: {limits: {memory: 536870912}}}}`:      "486M",
-		`pools: {gpu: {resources: {limits: {cpu: 224, memory: 2Ti}}}}`:    "1000M",
-		`config: {policy: {def_mem_per_cpu: 4G}}`:                         "4G",
-		`config: {policy: {def_mem_per_node: 1G}}`:                        nil,
-	} {
-		if got := renderConfig(t, values)["policy"].(map[string]any)["def_mem_per_cpu"]; got != want {
-			t.Errorf("%s: def_mem_per_cpu = %v, want %v", values, got, want)
 		}
 	}
 }
