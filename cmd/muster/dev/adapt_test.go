@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/noded/host/cgroup"
 )
 
@@ -50,5 +51,16 @@ func TestNodeSize_FitsLimits(t *testing.T) {
 		if cpus, memoryMB := nodeSize(c.nodes, 8, 16000, c.allowance); cpus != c.cpus || memoryMB != c.memoryMB {
 			t.Errorf("%+v: got %d CPUs and %d MB", c, cpus, memoryMB)
 		}
+	}
+}
+
+func TestGenerateConfig_LetsJobsShareNodesWithSlurmsDefaults(t *testing.T) {
+	text, err := generateConfig(Options{Defaults: "slurm", CPUs: 4, MemoryMB: 2000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := conf.ParseUnder("dev", text, settings.SlurmDefaults)
+	if err != nil || file.Cluster.Policy.DefMemory.MB != 500 {
+		t.Errorf("want 500 MB for each CPU; error: %v\n%s", err, text)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"muster/api/identity"
 	"muster/conf"
+	"muster/conf/settings"
 	"muster/internal/hostlist"
 	"muster/internal/nss"
 	proc "muster/internal/process"
@@ -43,6 +44,9 @@ func generateConfig(o Options) ([]byte, error) {
 	}
 	var b bytes.Buffer
 	err = conf.Init(&b, starter)
+	if strings.EqualFold(o.Defaults, settings.SlurmDefaults.String()) { // the starter file ends in [policy]
+		fmt.Fprintf(&b, "# Without this, each job would get all memory of its nodes.\ndef_mem_per_cpu = \"%dM\"\n", max(1, o.MemoryMB/uint64(o.CPUs)))
+	}
 	if o.Empty {
 		fmt.Fprintf(&b, "\n[limits]\nmax_node_count = %d\n", maxDynamicNodes)
 	}

@@ -125,6 +125,8 @@ name = "low"
 
 [policy]
 def_mem_per_cpu = "%dM"
+def_share_per_gpu = false # the checks derive a job's resources from its options
+mem_spec_percent = 0
 enforce = ["associations", "limits"]
 preempt = "partition_prio"
 reclaim_min_run_time = %q
