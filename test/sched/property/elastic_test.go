@@ -143,7 +143,7 @@ func newElasticWorkload(t *testing.T, seed uint64) *elasticWorkload {
 	case byQOS:
 		policy = "preempt = \"qos\"\npreempt_mode = \"REQUEUE\""
 	}
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(elasticConfig, topology, policy), admit.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, slurmDefaults+fmt.Sprintf(elasticConfig, topology, policy), admit.Methods(), accounts.Methods())
 	w.testCluster = &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, singleUser: true, quickCycleFirst: r.IntN(2) == 0}
 	w.budget.GridNodes = r.IntN(2)
 	for _, line := range []string{

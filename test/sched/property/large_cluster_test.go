@@ -62,7 +62,7 @@ func newLargeCluster(t *testing.T, racks int, topology, extraConfig string) *tes
 		network += "[[switch]]\ntopology = \"tree\"\n" + rack + "[[block]]\ntopology = \"racks\"\n" + rack
 	}
 	file := fmt.Sprintf(largeConfig, racks*rackNodes, network, topology, extraConfig)
-	core := handlertest.NewFromConfig(t, file, admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, slurmDefaults+file, admit.Methods(), reservations.Methods(), accounts.Methods())
 	tc := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true, runToLimit: true}
 	tc.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises}
 	return tc

@@ -22,6 +22,9 @@ import (
 	"muster/test/framework/handlertest"
 )
 
+// slurmDefaults begins every cluster file here. The oracles know Slurm's rules, and each test turns on the others that it is about.
+const slurmDefaults = "defaults = \"slurm\"\n"
+
 // mixedConfig is a cluster.toml format string that lists smaller nodes before the nodes a[1-4], on
 // which every generated job fits. Its arguments are the threads per core of a[1-4], the
 // partition's topology, and extra lines that start in [policy].
@@ -106,7 +109,7 @@ type testCluster struct {
 }
 
 func newMixedCluster(t *testing.T, threads uint64, topology, extraConfig string) *testCluster {
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(mixedConfig, threads, topology, extraConfig), admit.Methods(), reservations.Methods(), accounts.Methods(), jobs.Methods())
+	core := handlertest.NewFromConfig(t, slurmDefaults+fmt.Sprintf(mixedConfig, threads, topology, extraConfig), admit.Methods(), reservations.Methods(), accounts.Methods(), jobs.Methods())
 	return &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}}
 }
 

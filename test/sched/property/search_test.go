@@ -148,7 +148,7 @@ func newSimulation(t *testing.T, c scenario, nodes, seed int) *simulation {
 		c.conf = c.conf + switchConfig
 	}
 	c.conf = strings.NewReplacer("LEFT", fmt.Sprintf("n[1-%d]", nodes/2), "RIGHT", fmt.Sprintf("n[%d-%d]", nodes/2+1, nodes)).Replace(c.conf)
-	core := handlertest.NewFromConfig(t, fmt.Sprintf(searchConfig, c.nodeConfig(nodes, seed), c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, slurmDefaults+fmt.Sprintf(searchConfig, c.nodeConfig(nodes, seed), c.partition, c.conf), admit.Methods(), reservations.Methods(), accounts.Methods())
 	s := &simulation{testCluster: &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}, scenario: c,
 		random: rand.New(rand.NewPCG(uint64(seed), 4)), nodes: nodes, victimEnd: map[job.ID]job.Time{}, preemptorDeadline: map[job.ID]job.Time{},
 		missedPreemptCycles: map[job.ID]int{}, idleCycles: map[job.ID]int{}}

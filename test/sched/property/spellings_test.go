@@ -66,7 +66,7 @@ type treatment struct {
 }
 
 func treatmentOf(t *testing.T, line string) treatment {
-	tc := &testCluster{Core: handlertest.NewFromConfig(t, spellingsConfig, admit.Methods()), t: t, feed: feed.New(), submitted: map[string]options{}}
+	tc := &testCluster{Core: handlertest.NewFromConfig(t, slurmDefaults+spellingsConfig, admit.Methods()), t: t, feed: feed.New(), submitted: map[string]options{}}
 	id := tc.enqueue(line)
 	if t.Failed() {
 		t.FailNow()

@@ -111,7 +111,7 @@ func TestStarvation_SmallJobsDoNotStarveLargeJob(t *testing.T) {
 		t.Run(strings.TrimSpace(fmt.Sprint(c.large, " ", c.small, " ", c.partition, c.limit)), func(t *testing.T) {
 			for i, unit := range []int{1, 1, 1000, 1000, 0, 0} {
 				order := []string{"slurm", "balanced"}[i%3/2]
-				core := handlertest.NewFromConfig(t, fmt.Sprintf(wideConfig, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
+				core := handlertest.NewFromConfig(t, slurmDefaults+fmt.Sprintf(wideConfig, c.partition, order), admit.Methods(), reservations.Methods(), accounts.Methods())
 				tc := &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}
 				tc.budget.GridNodes = i % 2
 				if c.starves(tc, unit) {

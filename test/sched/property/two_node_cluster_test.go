@@ -43,7 +43,7 @@ def_mem_per_cpu = 100
 // newTwoNodeCluster returns the cluster for hand-written cases, with extraConfig appended to
 // twoNodeConfig.
 func newTwoNodeCluster(t *testing.T, extraConfig string) *testCluster {
-	core := handlertest.NewFromConfig(t, twoNodeConfig+extraConfig, admit.Methods(), reservations.Methods(), accounts.Methods())
+	core := handlertest.NewFromConfig(t, slurmDefaults+twoNodeConfig+extraConfig, admit.Methods(), reservations.Methods(), accounts.Methods())
 	return &testCluster{Core: core, t: t, feed: feed.New(), submitted: map[string]options{}, allowOvertaking: true}
 }
 
