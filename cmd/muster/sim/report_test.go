@@ -9,7 +9,7 @@ import (
 
 // Ann's jobs take 10 of their 60 minutes. Each needs all GPUs and one of the four CPUs.
 func TestSimRun_ReportsPredictedStarts(t *testing.T) {
-	cluster := writeTempFile(t, "cluster.toml", "[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = \"8G\"\ngres = [\"gpu:2\"]\n")
+	cluster := writeTempFile(t, "cluster.toml", "defaults = \"slurm\"\n[[node]]\nnames = \"n1\"\ncpus = 4\nmemory = \"8G\"\ngres = [\"gpu:2\"]\n")
 	scenario := writeTempFile(t, "s.txt", `run=10m user=ann count=2 every=10m -- --gres=gpu:2 -t 60
 at=11m run=10m user=bob -- --gres=gpu:2 -t 60
 `)
