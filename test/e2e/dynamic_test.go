@@ -140,7 +140,7 @@ func TestNodeTables(t *testing.T) {
 func TestJobsWaitForFirstReport(t *testing.T) {
 	t.Parallel()
 	s := &session{Cluster: cluster.Up(t, "--nodes", "0", "--controllers", "1"), t: t, dir: t.TempDir()}
-	config := s.editedConfig("[limits]", "[[node]]\nnames = 'n1'\ngres = ['gpu:2']\n[limits]", "\n[policy]", "\n[policy]\ndef_share_per_gpu = true")
+	config := s.editedConfig("[limits]", "[[node]]\nnames = 'n1'\ngres = ['gpu:2']\n[limits]")
 	s.MustRun(s.dir, "muster", "conf", "apply", config)
 	var ids []string
 	for _, option := range []string{"-n1", "-G1", "--exclusive", "--mem=0", "-wn1"} {

@@ -26,6 +26,7 @@ kill_wait = "1s"
 preempt = "partition_prio"
 preempt_mode = "REQUEUE"
 resize_interval = "0s"
+def_mem_per_node = 900 # so that no two jobs share a node
 [[node]]
 names = "n[1-7]"
 cpus = 2

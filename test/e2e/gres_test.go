@@ -74,14 +74,14 @@ func testGPUTopology(s *session) {
 	hold := func(gpus string) string {
 		return s.submit("-w", "n1", "--gres=gpu:"+gpus, "-o", "/dev/null", "--wrap", "sleep 300")
 	}
-	first := hold("1") // GPU 0
+	first := hold("1") // GPU 0, with its share of two cores
 	s.awaitRunning(first)
 	// The first free NVLink pair is 2 and 3. The job also gets the cores and the NIC of their NUMA
 	// domain.
 	out := s.MustRun(s.dir, "srun", "-w", "n1", "-n1", "-c4", "--gres=gpu:2", "sh", "-c",
 		`echo $SLURM_STEP_GPUS $MUSTER_JOB_NICS; scontrol show job -d $SLURM_JOB_ID | grep IDX`)
-	if !strings.HasPrefix(out, "2,3 mlx5_0\n") || !strings.Contains(out, "IDX:2-3") || !strings.Contains(out, "CPU_IDs=1-4") {
-		s.t.Errorf("with GPU 0 taken, want GPUs 2-3, NIC mlx5_0 and CPUs 1-4, got %s", out)
+	if !strings.HasPrefix(out, "2,3 mlx5_0\n") || !strings.Contains(out, "IDX:2-3") || !strings.Contains(out, "CPU_IDs=2-5") {
+		s.t.Errorf("with GPU 0 taken, want GPUs 2-3, NIC mlx5_0 and CPUs 2-5, got %s", out)
 	}
 	// A single GPU must not break up a free pair, so it is the partner of GPU 0.
 	if out := s.allocatedGPUs("--gres=gpu:1"); out != "1" {

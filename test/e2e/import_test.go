@@ -40,7 +40,7 @@ func testImport(t *testing.T, from string) {
 		t.Fatal(err)
 	}
 	t.Setenv("TZ", "UTC")
-	c := cluster.Up(t, "--conf", filepath.Join(data, "cluster.toml"))
+	c := cluster.Up(t, "--defaults", "slurm", "--conf", filepath.Join(data, "cluster.toml"))
 	dir := t.TempDir()
 	lines := readGzipLines(t, filepath.Join(data, "sacct.txt.gz"))
 	tables := map[string]string{}

@@ -44,7 +44,7 @@ job_acct_gather_frequency = 1
 
 [policy]
 def_mem_per_cpu = 100
-propagate_except = ["MEMLOCK"]
+gpu_node_reserves = false # the GPUs would keep both cores
 `
 
 // Credentials of the unprivileged user that submits jobs in these tests.

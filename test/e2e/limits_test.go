@@ -87,7 +87,7 @@ func TestEnergy_ReportedAndLimited(t *testing.T) {
 	setCounter("1505000000")
 	s.openGate("job")
 	s.awaitRecord(id, "FAILED|7:0")
-	if got, want := s.MustRun(s.dir, "sacct", "-nPXj", id, "-o", "consumedenergy,consumedenergyraw,alloctres"), "1.50K|1500|billing=1,cpu=1,energy=1500,mem=4000M,node=1\n"; got != want {
+	if got, want := s.MustRun(s.dir, "sacct", "-nPXj", id, "-o", "consumedenergy,consumedenergyraw,alloctres"), "1.50K|1500|billing=1,cpu=1,energy=1500,mem=950M,node=1\n"; got != want {
 		t.Errorf("sacct: %q, want %q", got, want)
 	}
 	next := s.submit("-Alab", "--wrap", "true")

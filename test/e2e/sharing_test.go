@@ -174,7 +174,7 @@ func TestPreempt_SuspendSurvivesFailover(t *testing.T) {
 	if state(low) != "S" || state(high) != "R" {
 		t.Fatalf("job %s is %s, job %s is %s", low, state(low), high, state(high))
 	}
-	greedy := s.submit("-p", "high", "-n1", "--mem=995M", "-o", "/dev/null", "--wrap", "true")
+	greedy := s.submit("-p", "high", "-n1", "--mem=945M", "-o", "/dev/null", "--wrap", "true")
 	same := s.submit("-p", "low", "-n1", "-o", "/dev/null", "--wrap", "true")
 	s.openGate("low") // the job would exit now if it were running
 	s.Kill("ctld/leader")

@@ -63,6 +63,7 @@ memory = 8000
 gres = ["gpu:4"]
 [policy]
 def_mem_per_cpu = 500
+gpu_node_reserves = false # most jobs here use no GPU
 [containers]
 insecure_registries = ["127.0.0.1"]
 [timers]

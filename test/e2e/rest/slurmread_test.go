@@ -61,7 +61,7 @@ func (c *client) readSlurm(status int, url, path string) string {
 // newPopulatedSite starts a cluster with accounts, a reservation, licenses and these jobs: 1 has failed
 // after a step, 2 runs on GPUs, 3 is held, 4 is a held array, and 5 and 6 are a running heterogeneous job.
 func newPopulatedSite(t *testing.T) *site {
-	s := newSite(t, "[[license]]\nname = \"matlab\"\ntotal = 4\n")
+	s := newSite(t, "[[license]]\nname = \"matlab\"\ntotal = 4\n", "--defaults", "slurm")
 	admin := s.admin
 	for _, line := range []string{
 		"add qos high priority=10 maxtresperuser=gres/gpu=4,mem=16G maxwall=1-00:00:00 flags=DenyOnLimit preemptmode=within,requeue",
