@@ -14,6 +14,7 @@ type ConfigSummary struct {
 	ControllerCount int    `json:"controller_count"`
 	NodeCount       int    `json:"node_count"`
 	PartitionCount  int    `json:"partition_count"`
+	Defaults        string `json:"defaults" doc:"The defaults under which the file was read: recommended or slurm. If the file states none, an existing cluster keeps its own."`
 }
 
 // ConfigDiff says what applying a cluster file did or would do. Its lists hold lines for people, whose wording may change.

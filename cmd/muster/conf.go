@@ -138,6 +138,7 @@ func describeCheck(path string, file *conf.File, err error) v1.ConfigCheck {
 	}
 	return v1.ConfigCheck{File: path, Valid: true, Problems: []string{}, Cluster: &v1.ConfigSummary{
 		Name: file.Cluster.Name, ControllerCount: len(file.Controllers), NodeCount: len(file.Cluster.Nodes), PartitionCount: len(file.Cluster.Partitions),
+		Defaults: file.Cluster.Defaults.String(),
 	}}
 }
 

@@ -84,6 +84,8 @@ func knownConfigDifferences() []knownDifference {
 			MaxDBDMsgs MaxJobId MessageTimeout PluginDir PrEpPlugins PrologFlags SLURM_CONF SignalChildrenProcesses
 			SlurmctldHost[0] SlurmctldPidFile SlurmctldPort SlurmctldTimeout SlurmdPidFile SlurmdPort SlurmdSpoolDir StateSaveLocation
 			TCPTimeout TLSType TaskPlugin`), nil, "describes the running daemons and their plugins; the generator does not vary it"},
+		{"config.MusterDefaults config.MusterParameters", func(d *difference) bool { return d.muster == "slurm" || d.muster == "order=slurm" },
+			"Slurm has no such parameters, and an import must choose its behavior"},
 		{"config.BatchStartTimeout", nil, "Muster does not time out launches"},
 		{"config.DisableRootJobs", nil, "imported as a key of each partition"},
 		{"config.GresTypes", nil, "Muster lists the resources that nodes have"},
