@@ -24,6 +24,8 @@ type ReadyReply struct {
 	Known  bool      `wire:"1"`
 	State  job.State `wire:"2"`
 	Detail string    `wire:"5"`
+	// ShortShare is set if the job, or one of its components, has started with a short share.
+	ShortShare *job.ShortShare `wire:"6,since=2"`
 }
 
 // CompleteRequest releases an allocation and records the exit status of the command that used it.

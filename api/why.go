@@ -84,6 +84,8 @@ type WhyReply struct {
 	MoreOutsideUses uint32       `wire:"23"`
 	// Endpoint is set for a replica of a service and a job with --expose.
 	Endpoint *JobEndpoint `wire:"275"`
+	// ShortShare is set if the job, or another of its tasks or components, has started with a short share.
+	ShortShare *job.ShortShare `wire:"24,since=2"`
 }
 
 // WhySummary is the core of the explanation of a job in any state. All text is printable, without line breaks.

@@ -1701,6 +1701,7 @@ func (r *ReadyReply) Code(coder *wire.Coder) {
 	coder.Bool(1, &r.Known)
 	wire.Uint(coder, 2, &r.State)
 	coder.String(5, &r.Detail)
+	coder.Since(2, "api.ReadyReply.ShortShare", func() { wire.Pointer(coder, 6, &r.ShortShare) })
 }
 
 // Code implements wire.Message.
@@ -2898,6 +2899,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.Bool(21, &w.IsPartial)
 	wire.Slice(coder, 22, &w.OutsideUses)
 	wire.Uint(coder, 23, &w.MoreOutsideUses)
+	coder.Since(2, "api.WhyReply.ShortShare", func() { wire.Pointer(coder, 24, &w.ShortShare) })
 	coder.String(70, &w.Degraded)
 	wire.Int(coder, 71, &w.MoveDeadline)
 	wire.Uint(coder, 72, &w.MissingSpares)

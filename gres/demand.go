@@ -11,6 +11,8 @@ type Demand struct {
 	Share        int    // thousandths of each device; below WholeDevice only if Count is 1
 	Types        uint64 // bit i is set if device type i is acceptable; 0 accepts any
 	Weight       int64  // relative frequency of this shape in the workload
+	// TakesCPUs and TakesMemory are set if the request gets the default share of its devices, beyond CPUs and Memory.
+	TakesCPUs, TakesMemory bool
 }
 
 // NodeFree holds the free resources of one node.
@@ -19,6 +21,23 @@ type NodeFree struct {
 	Type         int     // device type number, below 64
 	Free         []int32 // free thousandths of each device
 	Idle         bool    // no job runs on the node
+	PerDevice    DeviceShare
+}
+
+// DeviceShare is what a job with a default share gets for each device of a node, with CPUs in thousandths. It is zero if
+// there are no default shares.
+type DeviceShare struct{ MilliCPUs, Memory int64 }
+
+// A default share is about whole if it has these percentages. Too few cores only slow a job down, whereas too little
+// memory kills it.
+const (
+	EnoughCPUsPercent   = 75
+	EnoughMemoryPercent = 90
+)
+
+// lacksShare reports whether the free devices, which divide the CPUs and memory, would get much less than their share.
+func (r *NodeFree) lacksShare(devices int64) bool {
+	return 100*1000*r.CPUs < EnoughCPUsPercent*devices*r.PerDevice.MilliCPUs || 100*r.Memory < EnoughMemoryPercent*devices*r.PerDevice.Memory
 }
 
 // Fits reports whether the request could run on the node.

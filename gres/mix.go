@@ -14,6 +14,7 @@ type Mix struct {
 	values        *valueTable
 	cpusPerDevice int64     // 90% of the mean number of CPUs requested per device
 	pressure      [64]int64 // indexed by device type; see typePressure
+	shareTakers   int64     // thousandths of the requested devices that come with a default share
 	reliable      bool      // the mix is based on at least minReliableSample requests
 }
 
@@ -43,7 +44,7 @@ const (
 // weight is a number of requests; shapes with a weight of 0 or less are ignored.
 func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 	m := &Mix{values: newValueTable(demands), pressure: typePressure(demands, nodes)}
-	var requests, all, cpus, devices int64
+	var requests, all, cpus, devices, withShare int64
 	for _, a := range demands {
 		if a.Weight <= 0 {
 			continue
@@ -53,6 +54,9 @@ func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 		if n := a.deviceAmount(); n > 0 {
 			cpus += a.Weight * a.CPUs
 			devices += a.Weight * n
+			if a.TakesCPUs || a.TakesMemory {
+				withShare += a.Weight * n
+			}
 		}
 		a.Weight *= singleDeviceWeight + int64(max(0, a.Count-1))
 		m.typical = append(m.typical, a)
@@ -61,6 +65,7 @@ func NewMix(demands []Demand, nodes []NodeFree) *Mix {
 	m.reliable = requests >= minReliableSample
 	if devices > 0 {
 		m.cpusPerDevice = mulDiv(cpus, WholeDevice*9/10, devices)
+		m.shareTakers = mulDiv(withShare, 1000, devices)
 	}
 	slices.SortStableFunc(m.typical, func(x, y Demand) int { return cmp.Compare(y.Weight, x.Weight) })
 	for i := range m.typical {
@@ -143,6 +148,7 @@ func (m *Mix) Fragmentation(r *NodeFree) int64 {
 // Fragmentation looks only one request ahead, so Loss corrects it by:
 //   - adding the free amount that even an optimal packing cannot use;
 //   - adding most of the usable amount that will lack CPUs at the mean CPU-to-device ratio;
+//   - adding half of the free devices that jobs with a default share would avoid, as far as such jobs are expected;
 //   - subtracting the free amount on contended types, so that untyped requests avoid them;
 //   - subtracting the worth of an idle node and of idle devices.
 func (m *Mix) Loss(r *NodeFree) int64 {
@@ -155,6 +161,11 @@ func (m *Mix) Loss(r *NodeFree) int64 {
 	loss := m.Fragmentation(r) + free - value - m.pressure[r.Type&63]*free/WholeDevice
 	if m.cpusPerDevice > 0 {
 		loss += max(0, value-r.CPUs*WholeDevice/m.cpusPerDevice) * 4 / 5
+	}
+	if m.shareTakers > 0 {
+		if devices, _ := r.devicesWithFree(WholeDevice); r.lacksShare(int64(devices)) {
+			loss += int64(devices) * m.shareTakers / 2
+		}
 	}
 	return loss - m.idleWorth(r)
 }

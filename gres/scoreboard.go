@@ -46,6 +46,7 @@ func NewScoreboard(mix *Mix) *Scoreboard {
 func (b *Scoreboard) Intern(r *NodeFree) FreeID {
 	b.key = binary.AppendVarint(binary.AppendVarint(append(b.key[:0], byte(r.Type)), r.CPUs), r.Memory)
 	b.key = strconv.AppendBool(b.key, r.Idle)
+	b.key = binary.AppendVarint(binary.AppendVarint(b.key, r.PerDevice.MilliCPUs), r.PerDevice.Memory)
 	for _, free := range r.Free {
 		b.key = binary.AppendUvarint(b.key, uint64(free))
 	}
@@ -121,7 +122,7 @@ func (s *Scorer) evaluate(id FreeID) {
 // score returns by how many scoreSteps the node's loss falls if the request is placed on it.
 func (s *Scorer) score(id FreeID, device int) int32 {
 	r := &s.board.states[id]
-	s.after = NodeFree{CPUs: r.CPUs, Memory: r.Memory, Type: r.Type, Free: append(s.after.Free[:0], r.Free...)}
+	s.after = NodeFree{CPUs: r.CPUs, Memory: r.Memory, Type: r.Type, PerDevice: r.PerDevice, Free: append(s.after.Free[:0], r.Free...)}
 	s.after.Allocate(&s.demand, device)
 	return int32(floorDiv(s.board.loss[id]-s.board.evaluateLoss(&s.after), scoreStep))
 }
@@ -130,8 +131,19 @@ func (s *Scorer) score(id FreeID, device int) int32 {
 // have enough free.
 func (r *NodeFree) Allocate(a *Demand, device int) {
 	r.Idle = false
-	r.CPUs -= a.CPUs
-	r.Memory -= a.Memory
+	cpus, memory := a.CPUs, a.Memory
+	if a.TakesCPUs || a.TakesMemory {
+		free, _ := r.devicesWithFree(WholeDevice)
+		count, all := int64(a.Count), int64(max(1, free))
+		if a.TakesCPUs {
+			cpus = max(cpus, min(count*r.PerDevice.MilliCPUs/1000, count*r.CPUs/all))
+		}
+		if a.TakesMemory {
+			memory = max(memory, min(count*r.PerDevice.Memory, count*r.Memory/all))
+		}
+	}
+	r.CPUs -= cpus
+	r.Memory -= memory
 	for left := a.Count; left > 0; device++ {
 		if int(r.Free[device]) >= a.Share {
 			r.Free[device] -= int32(a.Share)

@@ -131,3 +131,18 @@ func TestScoreboard_KeepsDeviceIdle(t *testing.T) {
 		}
 	})
 }
+
+// Both nodes can hold the job, which would spoil the default shares of the first. Those of the second are already short.
+func TestScorer_SparesWholeDefaultShares(t *testing.T) {
+	node := func(cpus int64) *NodeFree {
+		return &NodeFree{CPUs: cpus, Free: []int32{WholeDevice, WholeDevice}, PerDevice: DeviceShare{MilliCPUs: 8000}}
+	}
+	for _, takesShare := range []bool{false, true} {
+		b := NewScoreboard(NewMix([]Demand{{CPUs: 1, Count: 1, Share: WholeDevice, Weight: 1, TakesCPUs: takesShare}}, nil))
+		whole, short := b.Intern(node(16)), b.Intern(node(10))
+		s := b.ScorerFor(Demand{CPUs: 6})
+		if got := s.BestFit(short).Score > s.BestFit(whole).Score; got != takesShare {
+			t.Errorf("with default shares expected: %v, the short node is preferred: %v", takesShare, got)
+		}
+	}
+}

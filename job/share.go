@@ -76,6 +76,10 @@ type Share struct {
 	// JoinedIn orders the nodes that an elastic job gained by growing: a later growth has a higher
 	// value. It is 0 for the other nodes.
 	JoinedIn uint32 `wire:"293"`
+	// WholeCPUs and WholeMemoryMB are the default share of the job's GPUs, as it was when the job got this node. Each is 0
+	// unless the job got much less.
+	WholeCPUs     uint32 `wire:"17,since=2"`
+	WholeMemoryMB uint64 `wire:"18,since=2"`
 }
 
 // HoldsResources reports whether the share's cores, memory and GRES are still allocated on its node.

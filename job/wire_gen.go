@@ -890,6 +890,8 @@ func (s *Share) Code(coder *wire.Coder) {
 	coder.Bool(14, &s.Spare)
 	coder.Bool(15, &s.Failed)
 	coder.Bool(16, &s.Stopping)
+	coder.Since(2, "job.Share.WholeCPUs", func() { wire.Uint(coder, 17, &s.WholeCPUs) })
+	coder.Since(2, "job.Share.WholeMemoryMB", func() { coder.Uint64(18, &s.WholeMemoryMB) })
 	coder.Bool(70, &s.Dormant)
 	coder.Bool(75, &s.KeepsData)
 	wire.Uint(coder, 76, &s.DataRestarts)
@@ -903,6 +905,17 @@ func (s *Share) Code(coder *wire.Coder) {
 	wire.Int(coder, 291, &s.ReturnBy)
 	wire.Uint(coder, 292, &s.ReturnFor)
 	wire.Uint(coder, 293, &s.JoinedIn)
+}
+
+// Code implements wire.Message.
+func (s *ShortShare) Code(coder *wire.Coder) {
+	coder.String(1, &s.Job)
+	coder.String(2, &s.Node)
+	wire.Uint(coder, 3, &s.CPUs)
+	wire.Uint(coder, 4, &s.WholeCPUs)
+	coder.Uint64(5, &s.MemoryMB)
+	coder.Uint64(6, &s.WholeMemoryMB)
+	wire.Uint(coder, 7, &s.OtherNodes)
 }
 
 // Code implements wire.Message.

@@ -192,7 +192,7 @@ func (bf *backfiller) reserve(j *cycle.Candidate, slots []fit.Slot) {
 // keepPromisedShares undoes the growth of default shares in a slot with the promised start and nodes. They would take
 // what was freed for a job behind, which would then preempt again.
 func keepPromisedShares(q *fit.Query, s *fit.Slot, p *view.Promise) {
-	if !q.Need.Share.Cores && !q.Need.Share.Memory || q.Fingerprint() != p.Fingerprint {
+	if !q.Need.Share.IsSet() || q.Fingerprint() != p.Fingerprint {
 		return
 	}
 	for i := range s.Nodes {

@@ -37,7 +37,7 @@ func (st *starter) countReplicas() replicaCounts {
 }
 
 // spreadReplica moves the slot of a replica that starts now to nodes with fewer replicas of its service, so that one
-// failure takes few of them. It never delays or shortens the job, or gives it fewer nodes.
+// failure takes few of them. It never delays or shortens the job, or gives it fewer nodes or a short share.
 func (st *starter) spreadReplica(j *job.Job, q *fit.Query, best fit.Slot) fit.Slot {
 	counts := st.countReplicas()[j.Request.Endpoint.Service]
 	most := 0
@@ -55,6 +55,7 @@ func (st *starter) spreadReplica(j *job.Job, q *fit.Query, best fit.Slot) fit.Sl
 			}
 		}
 		s, ok := st.cycle.Finder.Now(q.Excluding(&crowded))
+		ok = ok && (!st.cycle.Finder.HasShortShare(q, &s) || st.cycle.Finder.HasShortShare(q, &best))
 		if ok && s.Ready <= best.Ready && s.Limit >= best.Limit && len(s.Nodes) >= len(best.Nodes) {
 			return s
 		}

@@ -45,6 +45,9 @@ func (st *starter) startTask(j *cycle.Candidate) (fit.Refusal, bool) {
 		return fit.Refusal{Reason: reason}, false
 	}
 	slots := c.Promises.Due(j)
+	if whole := c.Promises.WithWholeShare(j, slots); whole != nil && !st.start(j, j.Queries, c.Guarantees.PreferOwned(j, whole)).Reason.IsSet() {
+		return fit.Refusal{}, true // otherwise, a limit may still allow the promised share
+	}
 	// Cores that are free elsewhere may have been freed for another job.
 	if slots == nil && c.Promises.IsDueOnSuspended(j) {
 		if _, ok := st.preemptor.StartOverSuspended(j, j.Queries[0], st.start); ok {
@@ -161,6 +164,7 @@ func (st *starter) startWithLimit(j *cycle.Candidate, q *fit.Query, limit job.Mi
 	if !ok {
 		return fit.Refusal{}, false
 	}
+	st.cycle.Finder.SeekWholeShare(q, &s)
 	refusal := st.start(j, []*fit.Query{q}, []fit.Slot{s})
 	return refusal, !refusal.Reason.IsSet()
 }

@@ -56,7 +56,8 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 	if n == nil {
 		return share, fmt.Sprintf("node %d is not known", s.Node)
 	}
-	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared}
+	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared,
+		WholeCPUs: s.WholeCPUs, WholeMemoryMB: s.WholeMemoryMB}
 	share.BeginStageIn(&r.Request.Staging)
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"

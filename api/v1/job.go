@@ -125,6 +125,8 @@ type JobWhy struct {
 	FirstFailure *JobFirstFailure `json:"first_failure,omitempty"`
 	Output       []string         `json:"output,omitempty" doc:"The relevant lines of the failed process's output, without control characters. Only for the job's owner and root."`
 
+	ShortShare *JobShortShare `json:"short_share,omitempty" doc:"Set if the job, or one of its tasks or components, got much less than the default share of its GPUs."`
+
 	Time            Time               `json:"time" doc:"When the explanation was requested. The analysis may be up to a minute older."`
 	Partial         bool               `json:"partial,omitempty" doc:"The analysis has not finished; ask again. The reasons and the start come from the last plan. jobs_ahead, never, shortness, turn, likely_wait, claim, blockers, victims and suggestions are not known, and cause may become more specific."`
 	Pending         bool               `json:"pending"`
@@ -147,6 +149,17 @@ type JobWhy struct {
 	Notes           []string           `json:"notes" doc:"The sentences of text about the claim, the victims, and what no other field covers."`
 	Text            string             `json:"text" doc:"The output of muster why."`
 	Stacks          []string           `json:"stacks,omitempty" doc:"The lines of the stack traces. Only muster why --stacks collects them."`
+}
+
+// JobShortShare describes the node on which a job lacks most of the default share of its GPUs.
+type JobShortShare struct {
+	Job         string `json:"job" doc:"The job, task or component."`
+	Node        string `json:"node"`
+	CPUs        uint32 `json:"cpus" doc:"What the job got on the node."`
+	WholeCPUs   uint32 `json:"whole_cpus,omitempty" doc:"What it would have got on the idle node. Omitted unless it got much less."`
+	Memory      Bytes  `json:"memory_bytes" doc:"What the job got on the node."`
+	WholeMemory Bytes  `json:"whole_memory_bytes,omitempty" doc:"What it would have got on the idle node. Omitted unless it got much less."`
+	OtherNodes  uint32 `json:"other_nodes" doc:"The number of other nodes on which it also got much less."`
 }
 
 // JobFirstFailure identifies the first process of a job to fail.

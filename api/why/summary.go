@@ -14,6 +14,14 @@ type Summary = api.WhySummary
 
 // Summarize returns the cause of a job's state in one sentence, with the evidence and the next steps.
 func Summarize(r *api.WhyReply) Summary {
+	s := summarizeState(r)
+	if r.ShortShare != nil {
+		s.Evidence = slices.Concat([]string{r.ShortShare.String()}, s.Evidence)
+	}
+	return s
+}
+
+func summarizeState(r *api.WhyReply) Summary {
 	var s Summary
 	switch {
 	case r.Ended != nil:

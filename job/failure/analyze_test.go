@@ -2,6 +2,7 @@ package failure
 
 import (
 	"os"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -187,4 +188,15 @@ func FuzzAnalyze(f *testing.F) {
 			t.Errorf("got %q", text)
 		}
 	})
+}
+
+// muster why has that line from the job's record.
+func TestAnalyze_DoesNotQuoteAShortShare(t *testing.T) {
+	short := &job.ShortShare{Job: "7_1", Node: "n1", CPUs: 1, WholeCPUs: 4}
+	analyze := func(output string) job.Finding {
+		return newAnalyzer(t).Analyze(&Process{Exit: Exit{Code: 1}, IsScript: true, Streams: []Stream{{Tail: []byte(output)}}})
+	}
+	if got, want := analyze("loading\nslurmstepd: "+short.String()+"\n"), analyze("loading\n"); !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }

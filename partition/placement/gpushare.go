@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/gres"
 	"muster/internal/bitset"
 	"muster/job"
 )
@@ -17,6 +18,9 @@ type GPUShare struct {
 	Max           job.GPUDefaults // see job.GRESRequest.MaxShare
 	AcceptsFewer  bool            // the job fits with less than half of the cores
 }
+
+// IsSet reports whether the job gets any resource that way.
+func (s *GPUShare) IsSet() bool { return s.Cores || s.Memory }
 
 // InstalledGPUs returns the number of the host's GPUs, including those that are out of service.
 func (h *Host) InstalledGPUs() (count int64) {
@@ -68,9 +72,7 @@ func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
 // their part of what is free, so that the last of them stays usable.
 func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
 	h := c.Host
-	partOf := func(free int64) int64 {
-		return min(free, free*h.CountGPUs(&share.Resources)/max(1, h.CountGPUs(&c.Free)))
-	}
+	partOf := func(amount int64) int64 { return h.partOf(amount, &c.Free, share) }
 	unreserved := req.unreservedFor(h, &c.Free, share)
 	if req.HasReserves && !req.Isolated {
 		unreserved.Cores -= h.roomForSmallJob().Cores
@@ -93,4 +95,53 @@ func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
 		}
 		share.MemoryMB = max(share.MemoryMB, mb)
 	}
+}
+
+// partOf returns the part of a free amount that falls to a share if the free GPUs divide it.
+func (h *Host) partOf(amount int64, free *Resources, share *NodeShare) int64 {
+	return min(amount, amount*h.CountGPUs(&share.Resources)/max(1, h.CountGPUs(free)))
+}
+
+// WholeShare returns a share as it would be on the idle host.
+func (req *Requirements) WholeShare(h *Host, share NodeShare) NodeShare {
+	idle := Candidate{Host: h, Free: h.Total()}
+	if req.LimitsCPUs() {
+		idle.Free.Cores = req.maxCores(h, &share)
+	}
+	req.Enlarge(&idle, &share)
+	return share
+}
+
+// Shortfall holds the whole amounts of those resources of which a share has much less. The others are 0.
+type Shortfall struct {
+	WholeCPUs     int
+	WholeMemoryMB int64
+}
+
+// IsSet reports whether any resource is short.
+func (s Shortfall) IsSet() bool { return s != Shortfall{} }
+
+// ShortfallOf compares an enlarged share with the whole one. free returns what the host has free without the share; it is
+// rarely called.
+func (req *Requirements) ShortfallOf(h *Host, share *NodeShare, free func() *Resources) (short Shortfall) {
+	if !req.Share.IsSet() {
+		return short
+	}
+	whole := req.WholeShare(h, *share)
+	isEnough := func(cpus int) bool { return 100*cpus >= gres.EnoughCPUsPercent*whole.CPUs }
+	hasEnoughCPUs := isEnough(share.CPUs) || req.Share.AcceptsFewer
+	if !hasEnoughCPUs && req.HasReserves && isEnough(share.CPUs+h.roomForSmallJob().Cores*h.Threads) {
+		// The last GPU of every node leaves room for a small job. No other job is to blame for that.
+		left := free()
+		hasEnoughCPUs = isEnough(int(h.partOf(int64(left.Cores), left, share)) * h.Threads)
+	}
+	if hasEnoughCPUs {
+		whole.MemoryMB = min(whole.MemoryMB, req.memoryOfGPUs(h, share)) // MaxMemPerCPU ties it to the CPUs
+	} else {
+		short.WholeCPUs = whole.CPUs
+	}
+	if 100*share.MemoryMB < gres.EnoughMemoryPercent*whole.MemoryMB {
+		short.WholeMemoryMB = whole.MemoryMB
+	}
+	return short
 }

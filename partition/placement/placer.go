@@ -63,7 +63,7 @@ type Placer struct {
 // of candidates that could run part of the job.
 func (pl *Placer) Place(req *Requirements, cands []Candidate) (placed []Assignment, fit int, ok bool) {
 	placed, fit, ok = pl.placeOnBestType(req, cands)
-	if ok && (req.Share.Cores || req.Share.Memory) {
+	if ok && req.Share.IsSet() {
 		for i := range placed {
 			req.Enlarge(&cands[placed[i].Candidate], &placed[i].NodeShare)
 		}

@@ -23,6 +23,8 @@ type Promises struct {
 	// Cleared holds the nodes of the promises for which jobs were preempted.
 	Cleared bitset.Set
 
+	limits map[job.ID]job.Minutes // see limitOf
+
 	// The results of Settle.
 	next   []view.Promise
 	delays []Delay

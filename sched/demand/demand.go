@@ -90,7 +90,7 @@ func (f *Fleet) Type(n *partition.Node) int {
 }
 
 // Mix returns the workload mix of a sample of requests. Requests without GPUs are ignored.
-func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
+func (f *Fleet) Mix(sample iter.Seq[*job.Request], policy *partition.Policy) *gres.Mix {
 	var demands []gres.Demand
 	index := map[gres.Demand]int{}
 	for r := range sample {
@@ -98,6 +98,7 @@ func (f *Fleet) Mix(sample iter.Seq[*job.Request]) *gres.Mix {
 		if a.Count == 0 {
 			continue
 		}
+		a.TakesCPUs, a.TakesMemory = policy.GPUShareFor(r, nil)
 		at, known := index[a]
 		if !known {
 			at = len(demands)

@@ -61,7 +61,7 @@ func TestDemand_AcceleratorNames(t *testing.T) {
 }
 
 func TestMix_IgnoresCPUJobs(t *testing.T) {
-	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {GRES: job.GRESRequest{PerNode: gpus(1)}}, {GRES: job.GRESRequest{PerNode: gpus(2)}}}))
+	mix := twoTypes().Mix(slices.Values([]*job.Request{{}, {}, {GRES: job.GRESRequest{PerNode: gpus(1)}}, {GRES: job.GRESRequest{PerNode: gpus(2)}}}), &partition.Policy{})
 	if got := mix.Fragmentation(&gres.NodeFree{CPUs: 8, Free: []int32{gres.WholeDevice, 0}}); got != gres.WholeDevice*5/9 {
 		t.Errorf("fragmentation of one free GPU is %d thousandths, want 5/9: the two-GPU request has weight 5, the other 4", got)
 	}

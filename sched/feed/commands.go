@@ -36,6 +36,7 @@ func Commands(plan *sched.Plan, snap *state.Snapshot) []state.Command {
 	}
 	var afterStarts []state.Command
 	for _, r := range plan.Reshapes {
+		r.Join = storableShares(r.Join, snap)
 		ends := func(p preempt.Preemption) bool { return p.Victim == r.Job && !p.Suspend }
 		switch cmd := state.Command(&state.Reshape{Change: r}); {
 		case !r.Op.Shrinks():
@@ -124,6 +125,7 @@ func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) 
 		s := &plan.Starts[i]
 		j := snap.Job(s.Job)
 		start := &state.Start{Job: s.Job, Task: s.Task, Alloc: s.Alloc, Limit: s.Limit}
+		start.Alloc.Nodes = storableShares(s.Alloc.Nodes, snap)
 		if j != nil {
 			start.Revision = j.Revision
 		}
@@ -143,6 +145,19 @@ func appendStarts(list []state.Command, plan *sched.Plan, snap *state.Snapshot) 
 		all.Components = append(all.Components, *start)
 	}
 	return list
+}
+
+// storableShares returns the shares without the fields that the cluster version lacks, for which the leader would refuse
+// the whole command.
+func storableShares(shares []job.Share, snap *state.Snapshot) []job.Share {
+	if snap.Version() >= 2 || !slices.ContainsFunc(shares, func(s job.Share) bool { return s.IsShort() }) {
+		return shares
+	}
+	shares = slices.Clone(shares)
+	for i := range shares {
+		shares[i].WholeCPUs, shares[i].WholeMemoryMB = 0, 0
+	}
+	return shares
 }
 
 // Promises returns the command that changes the promises in snap to those of the plan, or nil if

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"testing"
 
+	"muster/internal/version"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition/placement"
 	"muster/sched"
@@ -72,5 +74,28 @@ func TestCommands_HetJobStartsAtomically(t *testing.T) {
 	}
 	if one, ok := list[1].(*state.Start); !ok || one.Job != plain[0] {
 		t.Errorf("second command: %+v, want the start of %d", list[1], plain[0])
+	}
+}
+
+// The leader refuses a command that holds a field of a later version, so no job would start.
+func TestCommands_RecordShortSharesOnlyFromVersion2(t *testing.T) {
+	c := statetest.NewCluster(t, 1, nil)
+	id := c.Submit(job.Request{})[0]
+	shares := []job.Share{{Node: 1, CPUs: 1, WholeCPUs: 4, MemoryMB: 1, WholeMemoryMB: 4}}
+	plan := &sched.Plan{
+		Starts:   []sched.Start{{Job: id, Alloc: job.Allocation{Nodes: shares}}},
+		Reshapes: []job.Reshape{{Job: id, Op: job.Grow, Join: shares}},
+	}
+	for _, v := range []version.Cluster{1, 2} {
+		c.MustApply(&state.RaiseVersion{To: v})
+		list := Commands(plan, c.Snapshot())
+		if len(list) != 2 {
+			t.Fatalf("%d commands, want 2: %+v", len(list), list)
+		}
+		for _, command := range list {
+			if need := wire.NeedOf(command); max(1, need.Version) != v {
+				t.Errorf("in version %d, %T needs %+v", v, command, need)
+			}
+		}
 	}
 }

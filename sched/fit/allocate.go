@@ -45,6 +45,7 @@ func (f *Finder) Allocate(id job.ID, q *Query, s *Slot) (job.Allocation, Refusal
 		if refusal := f.avoidClaimedSockets(id, q, s, a, rails, &share); refusal.Reason.IsSet() {
 			return alloc, refusal
 		}
+		f.recordShortfall(q, s, a, &share)
 		f.allocator.blockSharedGPU(s, a.Candidate, &share)
 		rails.withdraw(&f.allocator, a.Candidate, &share)
 		alloc.Nodes[i] = share
@@ -94,7 +95,7 @@ func (f *Finder) Amounts(q *Query, s *Slot) job.Allocation {
 
 // WithFullShare returns the amounts that an allocation would have if its nodes were idle; see placement.GPUShare.
 func (f *Finder) WithFullShare(q *Query, alloc *job.Allocation) *job.Allocation {
-	if !q.Need.Share.Cores && !q.Need.Share.Memory {
+	if !q.Need.Share.IsSet() {
 		return alloc
 	}
 	s := Slot{Licenses: alloc.Licenses, Nodes: make([]placement.Assignment, len(alloc.Nodes))}
@@ -102,8 +103,7 @@ func (f *Finder) WithFullShare(q *Query, alloc *job.Allocation) *job.Allocation 
 		share, a := &alloc.Nodes[i], &s.Nodes[i]
 		a.Candidate = f.cluster.byID[share.Node]
 		h := f.host(a.Candidate)
-		a.NodeShare = placement.NodeShare{CPUs: int(share.CPUs), Resources: h.ResourcesOf(share)}
-		q.Need.Enlarge(&placement.Candidate{Host: h, Free: h.Total()}, &a.NodeShare)
+		a.NodeShare = q.Need.WholeShare(h, placement.NodeShare{CPUs: int(share.CPUs), Resources: h.ResourcesOf(share)})
 	}
 	return new(f.Amounts(q, &s))
 }

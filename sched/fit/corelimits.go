@@ -81,7 +81,7 @@ func (f *Finder) SpareGPUReserve(q *Query, s *Slot) {
 // mayNeedReserve reports whether idle GPUs can keep the query's job off free resources; see placement.Reserve.
 func (q *Query) mayNeedReserve(share *placement.NodeShare) bool {
 	need := q.Need
-	isFixed := len(need.GRES.Job) == 0 && (need.Tasks == 0 || need.MaxNodes == 1) && !need.Share.Cores && !need.Share.Memory
+	isFixed := len(need.GRES.Job) == 0 && (need.Tasks == 0 || need.MaxNodes == 1) && !need.Share.IsSet()
 	for h := range q.set.hosts {
 		total := h.Total()
 		switch {

@@ -78,6 +78,7 @@ func (f *Finder) Begin(v *view.View, now job.Time) {
 	f.owners.begin()
 	f.states.begin(f.cycle, now)
 	f.ranking.steps = 0
+	f.ranking.shareChecks = 0
 	f.sockets = nil
 	f.channels = nil
 	f.freed = nil

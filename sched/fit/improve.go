@@ -25,9 +25,10 @@ const (
 
 // ranking holds the budget and the buffers for ordering nodes by score.
 type ranking struct {
-	steps      int
-	used, idle profile.Mask
-	runs       []scoredRun
+	steps       int
+	shareChecks int // see maxShareChecks
+	used, idle  profile.Mask
+	runs        []scoredRun
 }
 
 // scoredRun represents one node, or the idle nodes in [first, end) if they all have the same score.
@@ -40,8 +41,17 @@ func compareRuns(a, b scoredRun) int {
 	return cmp.Or(a.score.compare(&b.score), cmp.Compare(a.first, b.first))
 }
 
-// improve moves a slot that starts now to the nodes with the best scores.
+// improve moves a slot that starts now to the best nodes.
 func (f *Finder) improve(q *Query, s *Slot) {
+	if q.Need.Share.IsSet() {
+		f.improveWithShare(q, s)
+	} else {
+		f.improvePacking(q, s)
+	}
+}
+
+// improvePacking moves a slot that starts now to the nodes with the best scores.
+func (f *Finder) improvePacking(q *Query, s *Slot) {
 	if countIn(s.Nodes, &f.power.off) > 0 {
 		f.improveWithoutBoots(q, s)
 	} else {
@@ -308,7 +318,7 @@ func (f *Finder) runsOfPeers(sc *scorer, s *Slot, first, end int) iter.Seq2[int,
 	return func(yield func(int, int) bool) {
 		for node := range r.used.Range(first, end) {
 			hasCores := q.filter != nil || int64(f.profile.Node(node).CoresAt(f.now)) >= q.perNode.Cores
-			if hasCores && !yield(node, node+1) {
+			if hasCores && !q.excluded.Has(node) && !yield(node, node+1) {
 				return
 			}
 		}

@@ -191,7 +191,7 @@ func (ns *nodeStates) bestLinks(node, count int, busy deviceSets) (distance int,
 // Fragmentation", USENIX ATC 2023).
 func (ns *nodeStates) scoreboard() *gres.Scoreboard {
 	if ns.board == nil {
-		ns.board = gres.NewScoreboard(ns.cluster.fleet.Mix(sampleDemand(ns.cluster.view)))
+		ns.board = gres.NewScoreboard(ns.cluster.fleet.Mix(sampleDemand(ns.cluster.view), ns.cluster.policy))
 	}
 	return ns.board
 }
@@ -217,6 +217,9 @@ func (ns *nodeStates) describeFree(node int, state *nodeState) *gres.NodeFree {
 		Type:   ns.cluster.gpuTypes[node],
 		Free:   out.Free[:0],
 		Idle:   state.idle,
+	}
+	if policy, gpus := ns.cluster.policy, h.InstalledGPUs(); policy.SharePerGPU && gpus > 0 {
+		out.PerDevice = gres.DeviceShare{MilliCPUs: int64(1000*h.Cores*h.Threads) / gpus, Memory: h.MemoryForGPUs(policy.GPUNodeReserves) / gpus}
 	}
 	if !ns.cluster.policy.TrackMemory {
 		out.Memory = h.Total().MemoryMB

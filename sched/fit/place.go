@@ -226,6 +226,9 @@ func (f *Finder) addCandidate(q *Query, node int, required bool, from, to job.Ti
 	}
 	f.limitCores(q, node, from, to, free)
 	f.markReserved(q, node, from, to, free)
+	if q.insistsOnShare {
+		f.withholdIfShort(q, c)
+	}
 	return c
 }
 

@@ -66,6 +66,8 @@ type Query struct {
 	until      job.Time                    // when the job ends whatever its start; 0 if it is not running
 	excluded   *bitset.Set                 // nodes to avoid
 	extraCores func(node int) []sharedCore // allocated cores that the job may also use
+
+	insistsOnShare bool // see insistingOnShare
 }
 
 // queryMemo holds what one cycle has found out about a query.
@@ -78,6 +80,9 @@ type queryMemo struct {
 	fitsAt    int      // profile version at which one would have fit now
 	shortages []job.PendingReason
 	onIdle    *Slot // result of OnIdleNodes
+
+	shortNodes      *bitset.Set // found unable to give the whole default share now; copies of the query share the set
+	lacksWholeShare bool        // too few other nodes are left
 }
 
 // NewQuery prepares a target for searching.

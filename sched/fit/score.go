@@ -152,6 +152,13 @@ func demandOf(q *Query, h *placement.Host, share *placement.NodeShare) gres.Dema
 	if q.Need.TrackMemory {
 		d.Memory = share.MemoryMB
 	}
+	// A default share depends on the node.
+	if d.TakesCPUs = q.Need.Share.Cores; d.TakesCPUs {
+		d.CPUs = 0
+	}
+	if d.TakesMemory = q.Need.Share.Memory && q.Need.TrackMemory; d.TakesMemory {
+		d.Memory = 0
+	}
 	if k := h.ShardKind(); k >= 0 && d.Count == 0 && share.Devices[k] > 0 {
 		d.Count = 1
 		d.Share = int(share.Devices[k]) * gres.WholeDevice / h.Shards.PerGPU

@@ -236,6 +236,11 @@ func (v *Vacancy) Distance(node int) (distance int, ok bool) {
 // HasRoom reports whether a node from Nodes has room for the share now.
 func (v *Vacancy) HasRoom(node int) bool { return v.fit(node, false) }
 
+// IsShortOn reports whether a node that has room would give much less than the job's default share.
+func (v *Vacancy) IsShortOn(node int) bool {
+	return v.need.Need.Share.IsSet() && v.finder.HasShortShare(v.SlotOn(node))
+}
+
 // Query returns the query with which a victim search places the share, on those nodes that pass keep and
 // would suit the share without their jobs.
 func (v *Vacancy) Query(keep func(node int) bool) *Query {
@@ -298,6 +303,7 @@ func (v *Vacancy) Take(node int) (job.Share, bool) {
 	if !ok {
 		return job.Share{}, false
 	}
+	f.recordShortfall(v.need, s, &s.Nodes[0], &share)
 	f.allocator.blockSharedGPU(s, node, &share)
 	share.Segment = v.share.Segment
 	f.takeChannelFor(v.job, &share, node)

@@ -109,6 +109,7 @@ func forecastIgnoringHolds(c *cycle.State, p *view.PendingJob) *Forecast {
 			s, ok = c.Finder.Earliest(q, profile.Window{From: from, MaxSteps: c.Budget.Steps})
 		}
 		if ok && (best == nil || s.Start < best.Start) {
+			c.Finder.SeekWholeShare(q, &s)
 			best = newForecast(c, q, &s)
 		}
 	}

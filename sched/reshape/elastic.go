@@ -287,8 +287,12 @@ func (p *Planner) matchGrowth(j *job.Job, want int, freeUntil func(node int) job
 
 	options := p.optionsFor(request{job: j, purpose: view.Resize}, s)
 	options = slices.DeleteFunc(options, func(o option) bool { return !vacancy.HasRoom(o.node) })
+	for i := range options {
+		options[i].isShort = vacancy.IsShortOn(options[i].node)
+	}
 	slices.SortStableFunc(options, func(a, b option) int {
-		return cmp.Or(cmp.Compare(freeUntil(b.node), freeUntil(a.node)), compareBools(a.fallback, b.fallback), cmp.Compare(a.risk, b.risk))
+		return cmp.Or(cmp.Compare(freeUntil(b.node), freeUntil(a.node)), compareBools(a.fallback, b.fallback),
+			compareBools(a.isShort, b.isShort), cmp.Compare(a.risk, b.risk))
 	})
 	nodes := make([]int, len(options))
 	for i, o := range options {

@@ -31,6 +31,7 @@ type option struct {
 	risk     int32
 	power    int  // see placement.Rank.Power
 	fallback bool // see fit.Substitution.IsPreferred
+	isShort  bool // see fit.Vacancy.IsShortOn
 	promised bool
 	spare    *job.Share // for ownSpare
 	borrowed bool       // the spare is that of another segment
@@ -45,6 +46,7 @@ func (o *option) isBetter(other *option) bool {
 		cmp.Compare(o.source, other.source),
 		compareBools(o.borrowed, other.borrowed),
 		compareBools(o.fallback, other.fallback),
+		compareBools(o.isShort, other.isShort),
 		cmp.Compare(o.risk, other.risk),
 		compareBools(o.promised, other.promised),
 	) < 0
@@ -121,7 +123,15 @@ func (p *Planner) best(j *job.Job, m *match, options []option, used *bitset.Set,
 		if !allowed || onlyNearest && !isNearest || found && !o.isBetter(&best) {
 			continue
 		}
-		if o.source == ownSpare || v.HasRoom(o.node) {
+		switch { // the costly criterion comes last
+		case o.source == ownSpare:
+			o.isShort = o.spare.IsShort()
+		case v.HasRoom(o.node):
+			o.isShort = v.IsShortOn(o.node)
+		default:
+			continue
+		}
+		if !found || o.isBetter(&best) {
 			best = o
 			found = true
 		}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"muster/conf/settings"
+	"muster/internal/version"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -276,5 +278,30 @@ func TestReplacement_GetsTheShareOfItsGPUs(t *testing.T) {
 	c.expectJob(id, "n3 n2")
 	if got := c.job(id).Alloc.Nodes[0]; got.CPUs != before.CPUs || got.MemoryMB != before.MemoryMB {
 		t.Errorf("got %+v in place of %+v", got, before)
+	}
+}
+
+func TestReplacement_PrefersAWholeShareAndRecordsAShortOne(t *testing.T) {
+	for _, test := range []struct {
+		nodes     int
+		version   version.Cluster
+		want      string
+		wholeCPUs uint32
+	}{{4, 2, "n4 n2", 0}, {3, 2, "n3 n2", 2}, {3, 1, "n3 n2", 0}} {
+		conf := newConfig(test.nodes)
+		conf.Policy.SharePerGPU = true
+		c := newCluster(t, conf)
+		c.apply(&state.RaiseVersion{To: test.version})
+		shares := func(r *job.Request) { r.Placement.Sharing = 0 }
+		c.submit("train", "n3", shares, func(r *job.Request) { r.Size.CPUsPerTask = 2 })
+		id := c.submit("train", "n[1-2]", inPlace, shares, withGPUs(2))
+		c.breakNodes("n1")
+		c.cleanUp(id)
+		c.schedule()
+		c.expectJob(id, test.want)
+		got := c.job(id).Alloc.Nodes[0]
+		if got.WholeCPUs != test.wholeCPUs || wire.NeedOf(&got).Version > test.version {
+			t.Errorf("with %d nodes in version %d, the replacement is %+v, want WholeCPUs %d", test.nodes, test.version, got, test.wholeCPUs)
+		}
 	}
 }

@@ -325,6 +325,9 @@ func (c *StepCommand) reportStart(id job.ID, result readyResult, announced bool)
 	if announced {
 		c.infof("job %d has been allocated resources", id)
 	}
+	if short := result.reply.ShortShare; short != nil {
+		c.infof("%s", short)
+	}
 	return 0, true
 }
 

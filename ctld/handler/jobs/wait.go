@@ -48,6 +48,7 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request, req *
 			if j != nil {
 				reply.State = j.State
 				reply.Detail = j.Detail
+				reply.ShortShare = job.FindShortShare(snap.Components(j)...)
 			}
 			r.Index = snap.Index()
 			return reply, nil

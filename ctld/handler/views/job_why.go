@@ -34,6 +34,12 @@ func explainJob(ctx context.Context, core service.Core, r *service.Request, q *v
 		Shortness: reply.Shortness, MaxShortness: reply.MaxShortness, Turn: reply.Turn, Tentative: reply.Tentative, Partial: reply.IsPartial,
 	}
 	fillSummary(document, reply)
+	if s := reply.ShortShare; s != nil {
+		document.ShortShare = &v1.JobShortShare{
+			Job: s.Job, Node: s.Node, CPUs: s.CPUs, WholeCPUs: s.WholeCPUs,
+			Memory: convert.MiB(s.MemoryMB), WholeMemory: convert.MiB(s.WholeMemoryMB), OtherNodes: s.OtherNodes,
+		}
+	}
 	if reply.Likely.IsKnown() {
 		document.LikelyWait = &v1.JobWhyWait{Min: convert.Milliseconds(reply.Likely.Min), Max: convert.Milliseconds(reply.Likely.Max)}
 	}

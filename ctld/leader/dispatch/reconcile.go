@@ -125,7 +125,15 @@ func newNotice(j *job.Job, text string) *pb.Notice {
 // addLaunch adds the launch of j's share i on node n to desired. A panic leaves out only this job,
 // which would otherwise break every sync of its nodes.
 func (s *Session) addLaunch(desired *pb.DesiredState, snap *state.Snapshot, n *partition.Node, j *job.Job, i int) {
-	add := func() { desired.Launch = append(desired.Launch, s.newLaunch(snap, n, j, i)) }
+	add := func() {
+		desired.Launch = append(desired.Launch, s.newLaunch(snap, n, j, i))
+		if !runsScript(j, n.ID) {
+			return
+		}
+		if short := job.FindShortShare(snap.Components(j)...); short != nil {
+			desired.Notices = append(desired.Notices, &pb.Notice{Attempt: toAttempt(j), Text: short.String(), Plain: true})
+		}
+	}
 	if !s.d.cfg.Guard.Do("job launch", add, "job", j.ID, "node", s.name) {
 		s.d.lastDescription = jobDescription{}
 	}

@@ -28,7 +28,7 @@ type Fragmentation struct {
 func NewFragmentation(snap *state.Snapshot, plan Planner) *Fragmentation {
 	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, plan), fleet: demand.NewFleet(snap.Nodes())}
 	if f.fleet != nil {
-		f.mix = f.fleet.Mix(f.requests)
+		f.mix = f.fleet.Mix(f.requests, &snap.Cluster().Policy)
 	}
 	return f
 }

@@ -20,7 +20,7 @@ func TestFragmentation_ForNode(t *testing.T) {
 	snap := state.New().Snapshot()
 	f := &Fragmentation{snap: snap, gpus: NewGPUs(snap, noPlan{}), fleet: demand.NewFleet(slices.Values([]*partition.Node{other, n}))}
 	wantsTwo := &job.Request{GRES: job.GRESRequest{PerNode: gres.Spec{{Name: "gpu", Count: 2}}}}
-	f.mix = f.fleet.Mix(slices.Values([]*job.Request{wantsTwo}))
+	f.mix = f.fleet.Mix(slices.Values([]*job.Request{wantsTwo}), &snap.Cluster().Policy)
 	if frag, free := f.ForNode(n); frag != 0 || free != 2*gres.WholeDevice {
 		t.Errorf("idle node: got %d fragmented of %d free", frag, free)
 	}

@@ -60,6 +60,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
+		reply.ShortShare = job.FindShortShare(append([]*job.Job{j}, found...)...)
 		v.fillWhySharedGPUs(r, &reply, j)
 		if unfinished.Failures, err = v.fillActivity(ctx, r, &reply, j); err != nil {
 			return nil, err

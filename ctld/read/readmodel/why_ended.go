@@ -144,6 +144,7 @@ func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string,
 	reply := &api.WhyReply{
 		Job: displayID(j), State: j.State, Zone: zone, Ended: why.Ended(j, reader),
 		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j),
+		ShortShare: job.FindShortShare(append([]*job.Job{j}, records...)...),
 	}
 	if isArray {
 		reply.Job = j.Array.JobID.String()

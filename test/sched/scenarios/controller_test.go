@@ -26,6 +26,7 @@ import (
 	"muster/ctld/read/forecast"
 	"muster/ctld/service"
 	"muster/internal/clock"
+	"muster/internal/version"
 	"muster/job"
 	"muster/sched"
 	"muster/sched/explain"
@@ -80,6 +81,7 @@ func newController(t *testing.T, config string, v variant) (*controller, error) 
 	core := handlertest.NewUnconfigured(accounts.Methods(), admit.Methods(), jobs.Methods(), nodes.Methods(), query.Methods(), reservations.Methods(),
 		reliability.Methods(), views.Methods())
 	core.Time = epoch - 3600_000 // each of these commands takes a millisecond
+	core.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	core.MustApply(t, &state.Configure{Cluster: file.Cluster})
 	for _, n := range slices.Collect(core.Snapshot().Nodes()) {
 		if !n.IsOff() {
