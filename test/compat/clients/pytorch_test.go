@@ -47,7 +47,7 @@ func TestPyTorch_SavesCheckpoint(t *testing.T) {
 	if err := os.WriteFile(layout, []byte(preemptionLayout), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	c := cluster.Up(t, "--controllers", "1", "--conf", layout)
+	c := cluster.Up(t, "--defaults", "slurm", "--controllers", "1", "--conf", layout)
 	const shortenLimit = "scontrol update job=JOB timelimit=10"
 	const preempt = "sbatch -p high --exclusive -o /dev/null --wrap true"
 	for _, x := range []struct{ name, option, trigger, signal, state string }{

@@ -39,6 +39,9 @@ cat > cluster.toml <<END
 [policy]
 administrators = ["$first"]
 def_mem_per_cpu = 4000
+# The jobs below are sized by their options.
+def_share_per_gpu = false
+gpu_node_reserves = false
 [priority]
 fair_share = 1000
 age = 100

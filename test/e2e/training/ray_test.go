@@ -62,7 +62,7 @@ func TestRay_RunsWithAStepForEachNode(t *testing.T) {
 	j.write("cluster.toml", "[[node]]\nnames = 'n[1-3]'\ncpus = 1\nmemory = 3000\n")
 	j.Cluster = cluster.Up(t, "--controllers", "1", "--conf", j.path("cluster.toml")).WithEnv("RAY_TMPDIR="+sockets, "RAY_USAGE_STATS_ENABLED=0")
 	t.Cleanup(func() { t.Logf("output of the job:\n%s", j.read(outputFile)) })
-	j.submit("--mem=3000", "--output="+outputFile)
+	j.submit("--mem=0", "--output="+outputFile)
 	j.awaitEnd()
 	j.checkEqual("nodes of the actors", j.outputValues("actors on"), []string{"n1 n2 n3"})
 	j.checkEqual("attempts", j.attempts(), []string{"COMPLETED"})
