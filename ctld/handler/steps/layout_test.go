@@ -403,7 +403,7 @@ func TestLayout_StepUsesGPUsOfExclusiveNodeWithoutHoldingThem(t *testing.T) {
 }
 
 func TestChooseNodes_ShortlistChangesNoChoice(t *testing.T) {
-	c := handlertest.NewFromConfig(t, "name = 't'\n[[controller]]\nname = 'c'\n[[node]]\nnames = 'n[1-6]'\ncpus = 4\nmemory = 400\n", admit.Methods())
+	c := handlertest.NewFromConfig(t, "name = 't'\n[[controller]]\nname = 'c'\n[[node]]\nnames = 'n[1-6]'\ncpus = 4\nmemory = 400\nmem_spec = 0\n", admit.Methods())
 	random := rand.New(rand.NewPCG(1, 0))
 	rarely := func() bool { return random.IntN(8) == 0 }
 	j := newRunningJob(c)

@@ -37,6 +37,7 @@ gres = ["gpu:4"]
 name = "main"
 nodes = "n[1-4]"
 default = true
+tres_billing_weights = [] # the checks count CPUs
 [policy]
 prices = ["cpu=0.02", "gres/gpu=1.5"]
 [priority]
