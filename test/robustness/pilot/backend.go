@@ -119,9 +119,11 @@ gres = ["gpu:%s:%d", "shard:%d"]
 [[partition]]
 name = "main"
 priority_tier = 2
+tres_billing_weights = [] # the checks take RawUsage for CPU seconds
 
 [[partition]]
 name = "low"
+tres_billing_weights = []
 
 [policy]
 def_mem_per_cpu = "%dM"
