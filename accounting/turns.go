@@ -144,6 +144,7 @@ type Contender struct {
 	Number int
 
 	share   Share // has only Assoc, load and position
+	past    TRESSeconds
 	parent  *Contender
 	waiting contenderHeap // children
 }
@@ -168,7 +169,7 @@ func (t *Turns) User(account, user, partition string) *Contender {
 
 func (t *Turns) add(a *Association, past *Usage) *Contender {
 	parent := t.above(a)
-	c := &Contender{Number: len(t.known), share: Share{Assoc: a, load: t.held.load(a, past)}, parent: parent}
+	c := &Contender{Number: len(t.known), share: Share{Assoc: a, load: t.held.load(a, past)}, past: past.Raw, parent: parent}
 	t.known[a.Holder()] = c
 	return c
 }
@@ -186,6 +187,9 @@ func (t *Turns) above(a *Association) *Contender {
 	}
 	return t.add(parent, t.source.SubtreeUsage(parent.Account))
 }
+
+// AverageBilling returns the billing that a contender has held on average, with recent times counting most.
+func (t *Turns) AverageBilling(c *Contender) uint64 { return c.past.Seconds() / t.held.meanLife }
 
 // Join adds a user who is not waiting to those who are. Of equal contenders, the one with the lower position goes first.
 func (t *Turns) Join(user *Contender, position int) {

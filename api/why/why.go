@@ -260,7 +260,7 @@ func (p *printer) printCaveats(r *api.WhyReply) {
 
 // printTurn says where a job's user stands among the waiting users.
 func (p *printer) printTurn(r *api.WhyReply) {
-	const rule = "Users take turns: whoever holds and has lately used least goes first (see sshare -a)."
+	const rule = "Users take turns: whoever holds and has lately used least goes first (see sshare -a), but a job that has waited for two days can pass them."
 	switch {
 	case r.Turn == 0 || r.Ahead == 0:
 	case r.Turn == 1:

@@ -63,6 +63,16 @@ func (s Shape) age(queued, now job.Time) uint64 {
 	return min(unit, uint64(min(waited, fullAge))*speed/uint64(fullAge))
 }
 
+// SeniorWait is the wait after which a job may go ahead of the users' turns. It is longer than most jobs wait on a busy
+// cluster, so that turns decide the usual case.
+const SeniorWait = 48 * agingStep
+
+// IsSenior reports whether a job that has been queued since the given time, or is not eligible if that is 0, has waited
+// for SeniorWait. The result changes only when shortness factors do.
+func IsSenior(queued, now job.Time) bool {
+	return queued != 0 && NextAging(now)-agingStep-queued >= SeniorWait
+}
+
 // NextAging returns the first time after now at which shortness factors change.
 func NextAging(now job.Time) job.Time { return now - now%agingStep + agingStep }
 
@@ -104,6 +114,9 @@ func (s *Sizer) Billing(r *job.Request) uint64 {
 	}
 	return want.BilledIn(s.partition, s.policy).Billing
 }
+
+// Capacity returns the billing of all of the partition's nodes.
+func (s *Sizer) Capacity() uint64 { return s.size.total.BilledIn(s.partition, s.policy).Billing }
 
 // dominantShare returns the largest share that a request takes of the partition's CPUs, memory, GRES
 // or, if it leaves no room beside it, nodes. The result ranges from 0 to One.

@@ -7,7 +7,7 @@
 //  3. jobs in advance reservations;
 //  4. the partition's tier;
 //  5. jobs that were requeued with --requeue=expedite after a node failure;
-//  6. with take_turns, the points that the site gives the job, and then its user's turn;
+//  6. with take_turns, the points that the site gives the job, and then its seniority and its user's turn;
 //  7. the job's priority, to which the balanced order adds points for shortness;
 //  8. the order of submission.
 package queue
@@ -35,7 +35,8 @@ type Entry struct {
 	Repeated bool
 	// Guaranteed is set if the scheduler has moved the entry ahead for its account's guarantee.
 	Guaranteed bool
-	// Overdue is set in the balanced order if the job has aged fully. See priority.Shape.IsOverdue.
+	// Overdue is set in the balanced order if the job has aged fully, unless it takes turns with other users' jobs. See
+	// priority.Shape.IsOverdue.
 	Overdue bool
 	// PrecedesHigher is set, if there is a reservation depth, on an entry that is ahead of a ready job with
 	// a higher standing, for example by its age.
@@ -50,6 +51,7 @@ type Entry struct {
 	// These are copied from the job, because reading it in the order of a long queue misses the CPU's cache.
 	standing      standing
 	isReady       bool
+	isSenior      bool // see priority.IsSenior
 	fixedPriority bool
 }
 
@@ -87,7 +89,7 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 		b.sorter.sort(entries, func(e *Entry) uint64 { return ^uint64(v.Tier(int(e.Partition))) })
 	}
 	if v.Policy.Priority.TakeTurns {
-		entries = b.takeTurns(v, entries)
+		entries = b.takeTurns(v, now, entries)
 	}
 	b.moveExpeditedFirst(v, entries)
 
@@ -108,7 +110,7 @@ func (b *Builder) Build(v *view.View, now job.Time) []Entry {
 
 // NextChange returns when time alone may change the last queue, or 0 if it cannot.
 func (b *Builder) NextChange(now job.Time) job.Time {
-	if !b.balancer.isAging {
+	if !b.balancer.isAging && !b.turnTaker.isAging {
 		return 0
 	}
 	return priority.NextAging(now)
@@ -132,6 +134,7 @@ func (b *Builder) listEntries(v *view.View, now job.Time) []Entry {
 				inReservation: info.inReservation,
 				expedited:     p.IsExpedited(),
 				isReady:       p.Summary.ReadyAt <= now,
+				isSenior:      priority.IsSenior(p.Summary.QueuedSince, now),
 				fixedPriority: p.Summary.FixedPriority,
 			}
 			e.standing = b.standings.of(&e)

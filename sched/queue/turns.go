@@ -22,9 +22,13 @@ type turnTaker struct {
 	view     *view.View
 	measures *balancer
 	turns    *accounting.Turns
-	splits   int // that remain
+	now      job.Time
+	splits   int  // that remain
+	maySplit bool // arrays may get several entries
+	isAging  bool // some ready job is not senior yet
 
 	hasPreempted map[job.ID]bool
+	seniors      []*senior // by index in View.Pending; nil until one is found
 	users        map[subjectInPartition]*accounting.Contender
 
 	// Buffers.
@@ -55,8 +59,9 @@ type subjectInPartition struct {
 }
 
 // takeTurns orders entries by tier, then by the points of their standing, and then by turns. The jobs of one user
-// keep their order. An array gets an entry for each of its turns.
-func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
+// keep their order. An array gets an entry for each of its turns. Jobs that have waited long then move ahead; see seniority.
+func (b *Builder) takeTurns(v *view.View, now job.Time, entries []Entry) []Entry {
+	b.turnTaker.isAging = false
 	points := func(e *Entry) uint64 { return b.standings.points(e.standing) }
 	tier := func(e *Entry) uint64 { return uint64(v.Tier(int(e.Partition))) }
 	if slices.ContainsFunc(entries, func(e Entry) bool { return points(&e) != points(&entries[0]) }) {
@@ -71,11 +76,12 @@ func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
 
 	t := &b.turnTaker
 	*t = turnTaker{
-		view: v, measures: &b.balancer, turns: accounting.NewTurns(v.Registry, v.Usage, &v.Policy.Priority),
+		view: v, now: now, measures: &b.balancer, turns: accounting.NewTurns(v.Registry, v.Usage, &v.Policy.Priority),
 		hasPreempted: preemptors(v), users: map[subjectInPartition]*accounting.Contender{}, lines: t.lines, ordered: t.ordered[:0],
 	}
 	if !v.HasGuarantees() { // the order of the guarantees splits arrays itself
 		t.splits = maxSplits
+		t.maySplit = true
 	}
 	for rest := entries; len(rest) > 0; {
 		end := 1
@@ -94,6 +100,9 @@ func (b *Builder) takeTurns(v *view.View, entries []Entry) []Entry {
 func (t *turnTaker) interleave(peers []Entry) {
 	for i := range peers {
 		e := &peers[i]
+		// Seniority protects the jobs that have waited long. Reservations for all of them, in the order of the
+		// turns, would idle the cluster for jobs that other turns then pass anyway.
+		e.Overdue = false
 		p := &t.view.Pending[e.Index]
 		if t.hasPreempted[p.Summary.ID] { // or another user would take what its victims leave
 			t.ordered = append(t.ordered, *e)
@@ -109,6 +118,7 @@ func (t *turnTaker) interleave(peers []Entry) {
 		}
 		l.waiting = append(l.waiting, w)
 	}
+	first := len(t.ordered)
 	for user := t.turns.Next(); user != nil; user = t.turns.Next() {
 		l := &t.lines[user.Number]
 		billing := t.serve(l)
@@ -118,6 +128,9 @@ func (t *turnTaker) interleave(peers []Entry) {
 		}
 		t.turns.Take(billing, accounting.NoPosition)
 		*l = line{waiting: l.waiting[:0]}
+	}
+	if len(peers) > 1 {
+		t.ordered = append(t.ordered[:first], t.putSeniorsFirst(peers, t.ordered[first:])...)
 	}
 }
 
