@@ -120,6 +120,23 @@ func (r *Result) Outcomes() []measure.Outcome {
 	return list
 }
 
+// MedianUserWait returns the median of the users' mean waits, in seconds, or 0 if no job has run. Unlike the mean over
+// all jobs, it is not dominated by the few users who submit most of them.
+func (r *Result) MedianUserWait() float64 {
+	waits, jobs := map[string]job.Time{}, map[string]int{}
+	for i := range r.Spans {
+		if s := &r.Spans[i]; s.Final {
+			waits[s.User] += s.Start - s.Earlier - s.Submit
+			jobs[s.User]++
+		}
+	}
+	var means []float64
+	for user, sum := range waits { // order does not matter: Median sorts
+		means = append(means, float64(sum)/1000/float64(jobs[user]))
+	}
+	return measure.Median(means)
+}
+
 // GPUUtilization returns the fraction of GPU time allocated to jobs between the first submission
 // and the last completion.
 func (r *Result) GPUUtilization() float64 {

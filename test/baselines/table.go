@@ -32,7 +32,7 @@ func Describe(name string) string {
 	case "quotas":
 		return "hard quotas against borrowing, on the Philly trace with its virtual clusters as teams"
 	case "turns":
-		return "a new cluster's defaults without and with take_turns, on samples of the Philly trace"
+		return "a new cluster in Slurm's order and in the default one, on samples of the Philly trace"
 	}
 	return ""
 }

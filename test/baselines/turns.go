@@ -10,7 +10,9 @@ import (
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/job"
+	"muster/partition"
 	"muster/sched/sim"
+	"muster/sched/sim/measure"
 	"muster/sched/sim/trace"
 )
 
@@ -30,13 +32,13 @@ var (
 	labServers   = []int{2, 4}
 	labLimits    = []int64{1, 4, 12, 24, 48, 96} // hours
 	turnVariants = []string{"limits", "no-limits"}
-	turnPolicies = []string{"no-turns", "turns"}
+	turnPolicies = []string{partition.OrderSlurm, "default"}
 )
 
 // labWorkload is one sample on one cluster.
 type labWorkload struct{ servers, offset int }
 
-// turnsTable simulates labs with the configuration of a new cluster, without and with take_turns. After the rows of
+// turnsTable simulates labs with the configuration of a new cluster, in Slurm's order and in the default one. After the rows of
 // several workloads comes one with their medians.
 func turnsTable(o Options) ([]Row, error) {
 	labs := map[string]labWorkload{}
@@ -70,7 +72,7 @@ func turnsTable(o Options) ([]Row, error) {
 		for _, policy := range policies {
 			var group []Row
 			for _, name := range workloads {
-				row, err := simulateLab(labs[name].jobs(small, variant == "limits"), labs[name].servers, policy == "turns")
+				row, err := simulateLab(labs[name].jobs(small, variant == "limits"), labs[name].servers, policy == partition.OrderSlurm)
 				if err != nil {
 					return nil, fmt.Errorf("%s, %s, %s: %w", name, variant, policy, err)
 				}
@@ -130,12 +132,13 @@ func labCluster(servers int) (settings.Cluster, error) {
 }
 
 // simulateLab runs jobs on a new cluster. Utilization is that of the GPUs, up to the last submission.
-func simulateLab(jobs []trace.Job, servers int, mayTakeTurns bool) (Row, error) {
+func simulateLab(jobs []trace.Job, servers int, isSlurmOrder bool) (Row, error) {
 	cluster, err := labCluster(servers)
 	if err != nil {
 		return Row{}, err
 	}
-	if !mayTakeTurns {
+	if isSlurmOrder {
+		cluster.Policy.Order = partition.OrderSlurm
 		cluster.Policy.Priority.TakeTurns = false
 	}
 	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
@@ -152,17 +155,10 @@ func simulateLab(jobs []trace.Job, servers int, mayTakeTurns bool) (Row, error) 
 	row := Row{Jobs: summary.Jobs, MeanWait: summary.MeanWait, MaxWait: float64(summary.MaxWait)}
 	first, last := setup.Tasks[0].At, setup.Tasks[len(setup.Tasks)-1].At
 	var held job.Time
-	waits, counts := map[string]float64{}, map[string]float64{} // by user
 	for _, s := range result.Spans {
 		held += (min(s.End, last) - min(s.Start, last)) * job.Time(s.GPUs)
-		waits[s.User] += float64(s.Start-s.Submit) / 1000
-		counts[s.User]++
 	}
-	var means []float64
-	for user, sum := range waits {
-		means = append(means, sum/counts[user])
-	}
-	row.UserWait = median(means)
+	row.UserWait = result.MedianUserWait()
 	row.Utilization = float64(held) / float64(max(1, last-first)) / float64(result.GPUs)
 	return row, nil
 }
@@ -174,7 +170,7 @@ func medianRow(rows []Row) Row {
 		for i := range rows {
 			values[i] = metric(&rows[i])
 		}
-		return median(values)
+		return measure.Median(values)
 	}
 	return Row{
 		Workload: "median", Variant: rows[0].Variant, Policy: rows[0].Policy,
@@ -184,10 +180,4 @@ func medianRow(rows []Row) Row {
 		MaxWait:     of(func(r *Row) float64 { return r.MaxWait }),
 		Utilization: of(func(r *Row) float64 { return r.Utilization }),
 	}
-}
-
-// median sorts values, which must not be empty, and returns their median.
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"muster/gres"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/sched/sim"
 	"muster/sched/sim/trace"
@@ -24,18 +28,9 @@ func TestNewCluster_SweepLetsColleaguesIn(t *testing.T) {
 				jobs = append(jobs, labJob("alice", 1, 0, 60+i%8*30, limit))
 			}
 			jobs = append(jobs, labJob("carol", 8, 20, 60, limit), labJob("bob", 1, 30, 60, limit))
-			cluster, err := labCluster(2)
-			if err != nil {
-				t.Fatal(err)
-			}
-			setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
-			setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
-			result, err := sim.Run(&setup)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if result.Unstarted > 0 || len(result.Spans) != len(jobs) {
-				t.Fatalf("%d jobs had %d attempts, and %d never started", len(jobs), len(result.Spans), result.Unstarted)
+			result := simulateNewCluster(t, 2, jobs)
+			if len(result.Spans) != len(jobs) {
+				t.Fatalf("%d jobs had %d attempts", len(jobs), len(result.Spans))
 			}
 
 			lastStart := map[string]job.Time{} // minute
@@ -71,5 +66,104 @@ func TestLabWorkload(t *testing.T) {
 		if j := jobs[i]; j.Submit != want.submit || j.Limit != want.limit*hourSeconds {
 			t.Errorf("job %d is submitted at %d s with a limit of %d s, want %d s and %d h", i, j.Submit, j.Limit, want.submit, want.limit)
 		}
+	}
+}
+
+// simulateNewCluster runs jobs on a new cluster of servers with eight GPUs, and returns their attempts.
+func simulateNewCluster(t *testing.T, servers int, jobs []trace.Job) *sim.Result {
+	t.Helper()
+	cluster, err := labCluster(servers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	setup := sim.Setup{Cluster: cluster, Budget: sim.Budget()}
+	setup.Tasks, _ = sim.Tasks(&trace.Workload{Jobs: jobs}, &setup.Cluster, sim.Options{})
+	result, err := sim.Run(&setup)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if result.Unstarted > 0 {
+		t.Fatalf("%d jobs never started", result.Unstarted)
+	}
+	return result
+}
+
+// spanOf returns the first attempt of a user.
+func spanOf(result *sim.Result, user string) sim.Span {
+	return result.Spans[slices.IndexFunc(result.Spans, func(s sim.Span) bool { return s.User == user })]
+}
+
+func TestNewCluster_OldSweepLetsColleaguesIn(t *testing.T) {
+	const dayMinutes = 24 * 60
+	for name, c := range map[string]struct {
+		servers, sweeps     int
+		taskGPUs, colleague uint64
+		isArray, hasLimits  bool
+		sameLength          bool
+	}{
+		"single jobs":                 {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, hasLimits: true},
+		"an array":                    {servers: 2, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true},
+		"tasks that end together":     {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true, sameLength: true},
+		"three sweeps":                {servers: 2, sweeps: 3, taskGPUs: 1, colleague: 1, isArray: true},
+		"a colleague who needs all":   {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 8, isArray: true},
+		"tasks that fill the cluster": {servers: 1, sweeps: 1, taskGPUs: 8, colleague: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const meanRun = 12 * 60
+			var limit int64
+			if c.hasLimits {
+				limit = 24 * hourSeconds
+			}
+			var jobs []trace.Job
+			tasks := 10 * dayMinutes / meanRun * c.servers * 8 / int(c.taskGPUs) / c.sweeps
+			for sweep := range c.sweeps {
+				j := labJob(fmt.Sprint("sweep", sweep), c.taskGPUs, 0, meanRun, limit)
+				runs := map[uint32]int64{}
+				for task := range tasks {
+					if !c.sameLength {
+						j.Run = int64(meanRun-97+(task*61+sweep*17)%194) * 60
+					}
+					runs[uint32(task)] = j.Run
+					if !c.isArray {
+						jobs = append(jobs, j)
+					}
+				}
+				if c.isArray {
+					j.Array = &trace.Array{Tasks: taskset.Range(0, tasks), Runs: runs}
+					jobs = append(jobs, j)
+				}
+			}
+			result := simulateNewCluster(t, c.servers, append(jobs, labJob("bob", c.colleague, 4*dayMinutes+500, 60, limit)))
+			bob := spanOf(result, "bob")
+			passed := 0
+			for _, s := range result.Spans {
+				if s.Start >= bob.Submit && s.Start < bob.Start {
+					passed++
+				}
+			}
+			if passed > 1 {
+				t.Errorf("%d tasks started while the colleague waited for %v", passed, bob.Start.Sub(bob.Submit))
+			}
+		})
+	}
+}
+
+// A user who has used much asks for a whole server, while lighter users keep it full.
+func TestNewCluster_WideJobDoesNotStarve(t *testing.T) {
+	for name, limit := range map[string]int64{"no limits": 0, "limits": 6 * hourSeconds} {
+		t.Run(name, func(t *testing.T) {
+			var jobs []trace.Job
+			for i := range int64(20) {
+				jobs = append(jobs, labJob("heavy", 8, i*300, 300, limit))
+			}
+			const from = 20 * 300
+			for i := range int64(10 * 24 * 2) {
+				jobs = append(jobs, labJob(fmt.Sprint("light", i%40), 1, from+i*30, 200+i%5*10, limit))
+			}
+			result := simulateNewCluster(t, 1, append(jobs, labJob("heavy", 8, from+120, 60, limit)))
+			if wait := time.Duration(result.Summary().MaxWait) * time.Second; wait < 48*time.Hour || wait > 54*time.Hour {
+				t.Errorf("the longest wait is %v, want two days and the time to empty the server", wait)
+			}
+		})
 	}
 }

@@ -20,6 +20,8 @@ import (
 type simReport struct {
 	measure.Summary
 	Policy         string           `json:"policy"`
+	TakeTurns      bool             `json:"take_turns"`
+	MedianUserWait float64          `json:"median_user_wait_seconds"`
 	Utilization    float64          `json:"utilization"` // of the GPUs, or of the CPUs if there are no GPUs
 	CPUUtilization float64          `json:"cpu_utilization"`
 	ToLastStart    float64          `json:"utilization_to_last_start"` // of the CPUs
@@ -50,6 +52,8 @@ func newSimReport(r *sim.Result, cluster *settings.Cluster, skipped int, elapsed
 		Hash:       fmt.Sprintf("%x", r.Hash),
 		Wall:       elapsed.Seconds(),
 	}
+	a.TakeTurns = cluster.Policy.Priority.TakeTurns
+	a.MedianUserWait = r.MedianUserWait()
 	a.LatestStart, a.LikelyStart = r.Accuracy()
 	a.CPUUtilization = a.Summary.Utilization(int(r.CPUs))
 	a.ToLastStart = a.Summary.UtilizationToLastStart(int(r.CPUs))
@@ -79,8 +83,12 @@ func writeRun(w io.Writer, format string, r *sim.Result, a *simReport) error {
 
 // writeRunTable prints the report with rounded numbers.
 func writeRunTable(w io.Writer, r *sim.Result, a *simReport) error {
+	policy := a.Policy
+	if a.TakeTurns {
+		policy += ", with turns"
+	}
 	lines := [][]string{
-		{"policy", a.Policy},
+		{"policy", policy},
 		{"jobs", strconv.Itoa(a.Jobs)},
 		{"unstarted", strconv.Itoa(a.Unstarted)},
 		{"left out", strconv.Itoa(a.LeftOut)},
@@ -92,6 +100,7 @@ func writeRunTable(w io.Writer, r *sim.Result, a *simReport) error {
 	lines = append(lines, [][]string{
 		{"CPU utilization", formatShare(a.CPUUtilization)},
 		{"mean wait", formatSeconds(a.MeanWait)},
+		{"median user's wait", formatSeconds(a.MedianUserWait)},
 		{"max wait", formatSeconds(float64(a.MaxWait))},
 		{"mean turnaround", formatSeconds(a.MeanTurnaround)},
 		{"max turnaround", formatSeconds(float64(a.MaxTurnaround))},

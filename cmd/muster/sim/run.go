@@ -24,14 +24,15 @@ func simRunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "run",
 		Usage:     "simulate a workload trace on a cluster",
-		UsageText: "muster sim run [--conf cluster.toml] --trace FILE [--accounts FILE] [--policy slurm|balanced] [--seed N] [--format table|csv|json|svg]",
+		UsageText: "muster sim run [--conf cluster.toml] --trace FILE [--accounts FILE] [--policy slurm|balanced] [--load PERCENT] [--seed N] [--format table|csv|json|svg]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "conf", Usage: "cluster `FILE`, or an openb node list (.csv) (default: one machine with the trace's processor count)"},
 			&cli.StringFlag{Name: "trace", Usage: "workload `FILE`: SWF, sacct -P output, an openb pod list or a scenario; plain, .gz or .zst", Required: true},
 			accountsFlag(),
 			&cli.StringFlag{Name: "type", Usage: "trace `TYPE`: swf, sacct, openb or scenario (default: detected)"},
-			&cli.StringFlag{Name: "policy", Usage: "queue `ORDER`, overriding the cluster file: slurm or balanced"},
+			&cli.StringFlag{Name: "policy", Usage: "queue `ORDER`, overriding the cluster file: balanced, or slurm, in which users take no turns"},
 			&cli.Int64Flag{Name: "seed", Usage: "shuffle the gaps between submissions with this `SEED`; 0 leaves them unchanged"},
+			&cli.Float64Flag{Name: "load", Usage: "scale the gaps between submissions so that the jobs ask for `PERCENT` of the GPUs, or else of the CPUs", DefaultText: "as in the trace"},
 			&cli.IntFlag{Name: "from", Usage: "zero-based `INDEX` of the first job to simulate"},
 			&cli.IntFlag{Name: "count", Usage: "simulate at most `N` jobs", DefaultText: "all"},
 			&cli.BoolFlag{Name: "clairvoyant", Usage: "set each job's time limit to its actual run time"},
@@ -56,6 +57,10 @@ func simRun(c *cli.Context) error {
 	if n := c.Int("likely"); n < 0 {
 		return fmt.Errorf("--likely: %d, want 0 or more", n)
 	}
+	load := c.Float64("load")
+	if c.IsSet("load") && !(load >= 1 && load <= 1000) {
+		return fmt.Errorf("--load: %v, want a percentage from 1 to 1000, such as 80", load)
+	}
 	w, err := loadWorkload(c.String("trace"), c.String("type"))
 	if err != nil {
 		return err
@@ -71,6 +76,11 @@ func simRun(c *cli.Context) error {
 	}
 	var skipped int
 	setup.Tasks, skipped = sim.Tasks(w, &cluster, sim.Options{Clairvoyant: c.Bool("clairvoyant"), From: c.Int("from"), Count: c.Int("count")})
+	if load > 0 {
+		if err := sim.ScaleToLoad(setup.Tasks, &cluster, load/100); err != nil {
+			return fmt.Errorf("--load: %w", err)
+		}
+	}
 	if seed := c.Int64("seed"); seed != 0 {
 		sim.Shuffle(setup.Tasks, seed)
 	}
@@ -89,9 +99,18 @@ func simRun(c *cli.Context) error {
 }
 
 // simCluster loads the cluster at path or, if path is empty, builds a single machine of the size
-// given in the trace.
+// given in the trace. A cluster that has no cluster file gets the queue order of a new cluster.
 func simCluster(path, policy string, w *trace.Workload) (settings.Cluster, error) {
 	var cluster settings.Cluster
+	defaults, err := conf.Parse("the default configuration", []byte(`name = "simulated"`))
+	if err != nil {
+		return cluster, err
+	}
+	withDefaultOrder := func(c settings.Cluster) settings.Cluster {
+		c.Policy.Order = defaults.Cluster.Policy.Order
+		c.Policy.Priority = defaults.Cluster.Policy.Priority
+		return c
+	}
 	switch {
 	case strings.Contains(filepath.Base(path), ".csv"):
 		data, err := trace.Load(path)
@@ -102,7 +121,7 @@ func simCluster(path, policy string, w *trace.Workload) (settings.Cluster, error
 		if err != nil {
 			return cluster, fmt.Errorf("parse %s as a node list: %w", filepath.Base(path), err)
 		}
-		cluster = sim.GPUCluster(nodes)
+		cluster = withDefaultOrder(sim.GPUCluster(nodes))
 	case path != "":
 		file, err := conf.Load(path)
 		if err != nil {
@@ -110,13 +129,16 @@ func simCluster(path, policy string, w *trace.Workload) (settings.Cluster, error
 		}
 		cluster = file.Cluster
 	case w.Procs > 0:
-		cluster = sim.Machine(w.Procs)
+		cluster = withDefaultOrder(sim.Machine(w.Procs))
 	default:
 		return cluster, errors.New("the trace does not specify a machine size; use --conf")
 	}
 	switch policy {
 	case "":
-	case partition.OrderSlurm, partition.OrderBalanced:
+	case partition.OrderSlurm:
+		cluster.Policy.Order = policy
+		cluster.Policy.Priority.TakeTurns = false
+	case partition.OrderBalanced:
 		cluster.Policy.Order = policy
 	default:
 		return cluster, fmt.Errorf("--policy: %q, want %s or %s", policy, partition.OrderSlurm, partition.OrderBalanced)

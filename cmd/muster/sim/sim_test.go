@@ -67,18 +67,34 @@ func runSimJSON(t *testing.T, args ...string) map[string]any {
 
 func TestSimRunPolicies(t *testing.T) {
 	trace := writeTempFile(t, "small.swf", smallSWF)
-	slurm := runSimJSON(t, "run", "--trace", trace, "--format", "json")
-	if slurm["jobs"] != 3.0 || slurm["max_wait_seconds"] != 6598.0 || slurm["makespan_seconds"] != 6660.0 || slurm["utilization"] != 1.0 || slurm["policy"] != "slurm" {
+	slurm := runSimJSON(t, "run", "--trace", trace, "--policy", "slurm", "--format", "json")
+	if slurm["jobs"] != 3.0 || slurm["max_wait_seconds"] != 6598.0 || slurm["makespan_seconds"] != 6660.0 || slurm["utilization"] != 1.0 || slurm["policy"] != "slurm" || slurm["take_turns"] != false {
 		t.Errorf("slurm: %v", slurm)
 	}
-	balanced := runSimJSON(t, "run", "--trace", trace, "--policy", "balanced", "--format", "json")
-	if balanced["max_wait_seconds"] != 659.0 || balanced["policy"] != "balanced" {
+	balanced := runSimJSON(t, "run", "--trace", trace, "--format", "json")
+	if balanced["max_wait_seconds"] != 659.0 || balanced["policy"] != "balanced" || balanced["take_turns"] != true {
 		t.Errorf("balanced: %v", balanced)
 	}
 	for _, name := range []string{"jobs", "mean_wait_seconds", "max_wait_seconds", "mean_bounded_slowdown", "max_turnaround_seconds", "utilization", "gpu_allocated_percent", "makespan_seconds", "cycles", "wall_seconds"} {
 		if _, ok := balanced[name]; !ok {
 			t.Errorf("the output has no field %s", name)
 		}
+	}
+}
+
+// Two users submit a job of 100 s each, which needs the whole machine.
+func TestSimRun_ScalesTheLoad(t *testing.T) {
+	trace := writeTempFile(t, "two.swf", "; MaxProcs: 4\n"+
+		"1 0 -1 100 4 -1 -1 4 120 -1 1 1 1 -1 -1 -1 -1 -1\n"+
+		"2 5000 -1 100 4 -1 -1 4 120 -1 1 2 1 -1 -1 -1 -1 -1\n")
+	for load, want := range map[string]struct{ makespan, userWait float64 }{"50": {500, 0}, "400": {200, 25}} {
+		got := runSimJSON(t, "run", "--trace", trace, "--load", load, "--json")
+		if got["makespan_seconds"] != want.makespan || got["median_user_wait_seconds"] != want.userWait {
+			t.Errorf("at %s%%: got %v, want %+v", load, got, want)
+		}
+	}
+	if _, err := runSim(t, "run", "--trace", trace, "--load", "0.8"); err == nil || !strings.Contains(err.Error(), "such as 80") {
+		t.Errorf("a fraction in place of a percentage gives %v", err)
 	}
 }
 

@@ -2,7 +2,10 @@
 // utilization, from the submit, start and end times of jobs.
 package measure
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Tau is the lower bound on run time in the bounded slowdown, in seconds. It keeps very short jobs
 // from dominating the mean (Feitelson, "Metrics for parallel job scheduling and their
@@ -97,4 +100,13 @@ func utilization(area int64, procs int, length int64) float64 {
 		return 0
 	}
 	return float64(area) / (float64(procs) * float64(length))
+}
+
+// Median sorts values and returns their median, or 0 if there are none.
+func Median(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }
