@@ -92,7 +92,7 @@ func (a agreement) megabytes(shown string) uint64 {
 // job runs a job on n1 and checks both the job and what it holds on the node.
 func (a agreement) job(round int) {
 	name, cpus, gpus := a.oddText(), 1+a.IntN(8), round%3
-	memory := []int{1536, 7600, 1, 1 + a.IntN(7600)}[round] // the system keeps the rest of 8000
+	memory := []int{1536, 7600, 1, 1 + a.IntN(7600)}[round]               // the system keeps the rest of 8000
 	minutes := []int{0, 1 + a.IntN(59), 1440, 1 + a.IntN(100_000)}[round] // 0 is unlimited
 	args := []string{"-J", name, "-w", "n1", "-o", "/dev/null", fmt.Sprint("-c", cpus), fmt.Sprint("--mem=", memory), fmt.Sprint("-t", minutes), "--wrap", "sleep 600"}
 	if gpus > 0 {
