@@ -160,6 +160,35 @@ func SetPort(text, table, key string, port uint16) string {
 	return strings.Join(lines, "")
 }
 
+// WithAdministrators returns the text of f with users added to its administrators. It fails unless the file has no policy
+// at all or writes it as a [policy] table.
+func (f *File) WithAdministrators(users []string) (string, error) {
+	text, listed := f.Cluster.Source, f.Cluster.Policy.Permissions.Administrators
+	missing := slices.DeleteFunc(slices.Clone(users), func(user string) bool { return slices.Contains(listed, user) })
+	if len(missing) == 0 {
+		return text, nil
+	}
+	var setting strings.Builder
+	writeList(&setting, "administrators", slices.Concat(listed, missing))
+	text = strings.TrimRight(text, "\n") + "\n"
+	index := scanLines(text)
+	lines := strings.SplitAfter(text, "\n")
+	if line, ok := index["policy.administrators"]; ok {
+		old := lineScanner{text: strings.Join(lines[line-1:], "")}
+		old.skipValue()
+		text = strings.Join(lines[:line-1], "") + setting.String() + old.text[old.pos+1:]
+	} else if header, ok := index["policy"]; ok {
+		lines[header-1] += setting.String()
+		text = strings.Join(lines, "")
+	} else {
+		text += "\n[policy]\n" + setting.String()
+	}
+	if edited, err := Parse("", []byte(text)); err != nil || len(edited.Cluster.Policy.Permissions.Administrators) != len(listed)+len(missing) {
+		return "", fmt.Errorf("cannot add %s to the administrators; list that user in the key administrators of a [policy] table", strings.Join(missing, ", "))
+	}
+	return text, nil
+}
+
 // MayVote reports whether the named controller may be promoted to a voter. That includes those that muster join has added.
 func (f *File) MayVote(name string) bool {
 	declared, _ := f.Controller(name)

@@ -72,3 +72,35 @@ func TestEdits(t *testing.T) {
 		}
 	}
 }
+
+func TestWithAdministrators(t *testing.T) {
+	const node = "[[node]]\nnames = 'n1'\ncpus = 1\nmemory = 100"
+	for text, want := range map[string][]string{
+		node: {"me"},
+		"[policy] # site\norder = 'slurm'\n" + node:                {"me"},
+		node + "\n[policy]":                                        {"me"},
+		"[policy]\nadministrators = [\n  'alice', # ]\n]\n" + node: {"alice", "me"},
+		node + "\n[policy]\nadministrators = ['me', 'alice']":      {"me", "alice"},
+		"policy = {order = 'slurm'}\n" + node:                      nil,
+	} {
+		given, err := Parse("given", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		edited, err := given.WithAdministrators([]string{"me"})
+		if (err != nil) != (want == nil) {
+			t.Errorf("%q: got the error %v, want the administrators %v", text, err, want)
+		}
+		if err != nil {
+			continue
+		}
+		file, err := Parse("edited", []byte(edited))
+		if err != nil {
+			t.Fatal(err)
+		}
+		policy := &file.Cluster.Policy
+		if !slices.Equal(policy.Permissions.Administrators, want) || policy.Order != given.Cluster.Policy.Order || len(file.Cluster.Nodes) != 1 {
+			t.Errorf("want the administrators %v and no other change:\n%s", want, edited)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package dev
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"muster/conf"
@@ -62,5 +63,23 @@ func TestGenerateConfig_LetsJobsShareNodesWithSlurmsDefaults(t *testing.T) {
 	file, err := conf.ParseUnder("dev", text, settings.SlurmDefaults)
 	if err != nil || file.Cluster.Policy.DefMemory.MB != 500 {
 		t.Errorf("want 500 MB for each CPU; error: %v\n%s", err, text)
+	}
+}
+
+func TestAdaptConfig_LetsTheCurrentUserAdminister(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cluster.toml")
+	if err := os.WriteFile(path, []byte("[[node]]\nnames = 'n1'\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	adapted, err := adaptConfig(Options{Conf: path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := conf.Parse("adapted", adapted)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := file.Cluster.Policy.Permissions.Administrators; !slices.Equal(got, administrators()) {
+		t.Errorf("got the administrators %v, want %v", got, administrators())
 	}
 }

@@ -67,7 +67,7 @@ func administrators() []string {
 
 // adaptConfig returns the user's cluster file with its controllers and gateway moved to free loopback ports.
 // Their number, names and votes are preserved. If the file names a user that this host lacks, as an
-// imported one often does, the controllers run as the current user.
+// imported one often does, the controllers run as the current user. That user also becomes an administrator.
 func adaptConfig(o Options) ([]byte, error) {
 	sized := o.Nodes != 0 || o.Empty || o.CPUs != 0 || o.MemoryMB != 0
 	if sized || len(o.GRES) != 0 {
@@ -77,7 +77,10 @@ func adaptConfig(o Options) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := given.Cluster.Source
+	text, err := given.WithAdministrators(administrators())
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", o.Conf, err)
+	}
 	if _, err := (nss.System{}).UserByName(context.Background(), given.User); given.User != "" && err != nil {
 		fmt.Fprintf(os.Stderr, "%s: warning: ignoring the user %s, which does not exist on this host\n", o.Conf, given.User)
 		text = withoutUser(text)
