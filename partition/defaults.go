@@ -74,6 +74,15 @@ func (pol *Policy) MemoryFor(r *job.Request, p *Partition) job.Memory {
 	return cmp.Or(m, pol.DefMemory.Normalized())
 }
 
+// SmallJobMemoryPerCPU returns the MB per CPU that gpu_node_reserves leaves for a small job, where its usual room has less. It is 0
+// unless the default memory is the recommended one, so that a cluster with a default of its own keeps the shares of its GPUs.
+func (pol *Policy) SmallJobMemoryPerCPU() int64 {
+	if !pol.GPUNodeReserves || pol.DefMemoryCeiling == 0 {
+		return 0
+	}
+	return int64(pol.DefMemory.MB)
+}
+
 // recommendedMemory returns the recommended default per CPU, as far as the limit of partition p allows. A default of the
 // site's own would instead add CPUs to the job, or have it refused. The result is unset for a job that gets all that the
 // limit per node allows.

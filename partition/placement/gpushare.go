@@ -64,7 +64,7 @@ func (req *Requirements) leastCoresOfGPUs(h *Host, share *NodeShare) int {
 // memoryOfGPUs is like coresOfGPUs for memory, in MB.
 func (req *Requirements) memoryOfGPUs(h *Host, share *NodeShare) int64 {
 	gpus := h.CountGPUs(&share.Resources)
-	mb := h.MemoryForGPUs(req.HasReserves && !req.WholeNodes) * gpus / max(1, h.InstalledGPUs())
+	mb := h.MemoryForGPUs(req.HasReserves && !req.WholeNodes, req.SmallJobMemoryPerCPU) * gpus / max(1, h.InstalledGPUs())
 	return min(mb, cmp.Or(gpus*int64(req.Share.Max.MemoryMB), mb), cmp.Or(req.MaxMemory, req.MaxMemoryPerCPU*int64(share.CPUs), mb))
 }
 
@@ -75,7 +75,7 @@ func (req *Requirements) Enlarge(c *Candidate, share *NodeShare) {
 	partOf := func(amount int64) int64 { return h.partOf(amount, &c.Free, share) }
 	unreserved := req.unreservedFor(h, &c.Free, share)
 	if req.HasReserves && !req.Isolated {
-		unreserved.Cores -= h.roomForSmallJob().Cores
+		unreserved.Cores -= h.coresForSmallJob()
 	}
 	if req.Share.Cores {
 		cores := min(req.coresOfGPUs(h, share), int(partOf(int64(c.Free.Cores))), req.UsableCores(h, &c.Free, share), unreserved.Cores)
@@ -130,7 +130,7 @@ func (req *Requirements) ShortfallOf(h *Host, share *NodeShare, free func() *Res
 	whole := req.WholeShare(h, *share)
 	isEnough := func(cpus int) bool { return 100*cpus >= gres.EnoughCPUsPercent*whole.CPUs }
 	hasEnoughCPUs := isEnough(share.CPUs) || req.Share.AcceptsFewer
-	if !hasEnoughCPUs && req.HasReserves && isEnough(share.CPUs+h.roomForSmallJob().Cores*h.Threads) {
+	if !hasEnoughCPUs && req.HasReserves && isEnough(share.CPUs+h.coresForSmallJob()*h.Threads) {
 		// The last GPU of every node leaves room for a small job. No other job is to blame for that.
 		left := free()
 		hasEnoughCPUs = isEnough(int(h.partOf(int64(left.Cores), left, share)) * h.Threads)

@@ -70,7 +70,7 @@ func (h *Host) complete() {
 	}
 	h.Restricted = h.findRestrictedCores()
 	h.total.RestrictedCores = h.Restricted.Len()
-	h.gpuReserve = h.findGPUReserve()
+	h.gpuReserve = h.findGPUReserve(0)
 	h.Sockets = h.findSockets()
 	if h.Sockets != nil {
 		h.idleSockets = h.FreeBySocket(nil, h.NewDeviceSets())

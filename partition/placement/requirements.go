@@ -54,6 +54,8 @@ type Requirements struct {
 	IsHealthTest                   bool // the job runs a site-defined test
 	MixTypes                       bool // a request without a GPU type may get several types
 	HasReserves                    bool // see Reserve
+
+	SmallJobMemoryPerCPU int64 // see partition.Policy.SmallJobMemoryPerCPU
 }
 
 // WantsShards reports whether the job requests GPU shards.
@@ -96,6 +98,7 @@ func NewRequirements(r *job.Request, p *partition.Partition, pol *partition.Poli
 	req.SetTask(task)
 	req.Share.Max = r.GRES.MaxShare
 	req.HasReserves = pol.GPUNodeReserves
+	req.SmallJobMemoryPerCPU = pol.SmallJobMemoryPerCPU()
 	req.MixTypes = pol.GRES.MixTypes
 	req.IsHealthTest = r.HealthTest != nil
 	req.setGRES(&r.GRES, s)

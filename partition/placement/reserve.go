@@ -12,26 +12,40 @@ type Reserve struct {
 // smallJobFraction is the inverse of the part of a node that the default shares leave. It is at least one core.
 const smallJobFraction = 32
 
-// roomForSmallJob returns what the default shares of a host's GPUs leave to other jobs.
-func (h *Host) roomForSmallJob() Reserve {
+// fewCores is the number of cores below which a small job's core comes with less than its part of the memory.
+const fewCores = smallJobFraction / 2
+
+// coresForSmallJob returns the cores that the default shares of a host's GPUs leave to other jobs.
+func (h *Host) coresForSmallJob() int {
 	if int64(h.Cores) <= h.InstalledGPUs() {
-		return Reserve{}
+		return 0
 	}
-	cores := max(1, h.Cores/smallJobFraction)
-	return Reserve{Cores: cores, MemoryMB: h.total.MemoryMB / int64(max(h.Cores/cores, smallJobFraction/2))}
+	return max(1, h.Cores/smallJobFraction)
 }
 
-// MemoryForGPUs returns the memory in MB that the default shares of the host's GPUs divide.
-func (h *Host) MemoryForGPUs(hasReserves bool) int64 {
+// memoryForSmallJob is like coresForSmallJob for memory, in MB. On a host with few cores, it is raised to perCPU for each CPU
+// of a core, as far as that core's part of the memory goes, or a job that names no memory could not use the core.
+func (h *Host) memoryForSmallJob(perCPU int64) int64 {
+	cores := h.coresForSmallJob()
+	if cores == 0 {
+		return 0
+	}
+	part := h.total.MemoryMB / int64(h.Cores/cores)
+	return min(part, max(h.total.MemoryMB/fewCores, perCPU*int64(h.Threads)))
+}
+
+// MemoryForGPUs returns the memory in MB that the default shares of the host's GPUs divide. perCPU is
+// partition.Policy.SmallJobMemoryPerCPU.
+func (h *Host) MemoryForGPUs(hasReserves bool, perCPU int64) int64 {
 	if hasReserves {
-		return h.total.MemoryMB - h.roomForSmallJob().MemoryMB
+		return h.total.MemoryMB - h.memoryForSmallJob(perCPU)
 	}
 	return h.total.MemoryMB
 }
 
 // findGPUReserve returns what each idle GPU keeps: a quarter of its cores, and half of its memory. Too few cores only
 // slow a job down, whereas too little memory kills it. RestrictedCoresPerGPU replaces the cores.
-func (h *Host) findGPUReserve() (r Reserve) {
+func (h *Host) findGPUReserve(smallJobPerCPU int64) (r Reserve) {
 	gpus := h.InstalledGPUs()
 	if gpus == 0 {
 		return r
@@ -39,7 +53,7 @@ func (h *Host) findGPUReserve() (r Reserve) {
 	if perGPU := h.Cores / int(gpus); perGPU > 0 && h.Restricted == nil {
 		r.Cores = max(1, perGPU/4)
 	}
-	r.MemoryMB = (h.MemoryForGPUs(true) + 2*gpus - 1) / (2 * gpus)
+	r.MemoryMB = (h.MemoryForGPUs(true, smallJobPerCPU) + 2*gpus - 1) / (2 * gpus)
 	return r
 }
 
@@ -49,6 +63,9 @@ func (req *Requirements) GPUReserve(h *Host) Reserve {
 		return Reserve{}
 	}
 	r := h.gpuReserve
+	if req.SmallJobMemoryPerCPU > 0 && h.Cores < fewCores {
+		r = h.findGPUReserve(req.SmallJobMemoryPerCPU)
+	}
 	if !req.TrackMemory {
 		r.MemoryMB = 0
 	}

@@ -219,7 +219,8 @@ func (ns *nodeStates) describeFree(node int, state *nodeState) *gres.NodeFree {
 		Idle:   state.idle,
 	}
 	if policy, gpus := ns.cluster.policy, h.InstalledGPUs(); policy.SharePerGPU && gpus > 0 {
-		out.PerDevice = gres.DeviceShare{MilliCPUs: int64(1000*h.Cores*h.Threads) / gpus, Memory: h.MemoryForGPUs(policy.GPUNodeReserves) / gpus}
+		memory := h.MemoryForGPUs(policy.GPUNodeReserves, policy.SmallJobMemoryPerCPU())
+		out.PerDevice = gres.DeviceShare{MilliCPUs: int64(1000*h.Cores*h.Threads) / gpus, Memory: memory / gpus}
 	}
 	if !ns.cluster.policy.TrackMemory {
 		out.Memory = h.Total().MemoryMB

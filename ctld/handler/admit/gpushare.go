@@ -28,7 +28,8 @@ func (s *submission) defaultGPUShare(req *job.Request) error {
 			h := kind.Host
 			if gpus := h.InstalledGPUs(); gpus > 0 {
 				largest.CPUs = max(largest.CPUs, uint16(min((int64(h.Cores*h.Threads)+gpus-1)/gpus, math.MaxUint16)))
-				largest.MemoryMB = max(largest.MemoryMB, uint64((h.MemoryForGPUs(s.cluster.Policy.GPUNodeReserves)+gpus-1)/gpus))
+				memory := h.MemoryForGPUs(s.cluster.Policy.GPUNodeReserves, s.cluster.Policy.SmallJobMemoryPerCPU())
+				largest.MemoryMB = max(largest.MemoryMB, uint64((memory+gpus-1)/gpus))
 			}
 		}
 	}

@@ -109,7 +109,8 @@ func (g *GPUs) reserveStarved(n *partition.Node, states []GPUState) {
 		return
 	}
 	h := placement.NewHost(n)
-	each := (&placement.Requirements{HasReserves: true, TrackMemory: policy.TrackMemory}).GPUReserve(h)
+	req := placement.Requirements{HasReserves: true, TrackMemory: policy.TrackMemory, SmallJobMemoryPerCPU: policy.SmallJobMemoryPerCPU()}
+	each := req.GPUReserve(h)
 	left := placement.Reserve{Cores: h.Cores - use.Cores.Len(), MemoryMB: h.Total().MemoryMB - int64(use.MemoryMB)}
 	for i := range states {
 		if !isIdle(states[i]) {
