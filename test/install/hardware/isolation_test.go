@@ -61,7 +61,7 @@ func TestNoDeviceRules_RefusesJobsUnlessUnconstrained(t *testing.T) {
 	}
 	h.Init("")
 	awaitRefusal(t, h, "set [gres] constrain = false")
-	h.Root(`muster conf show | sed '/^\[gres\]/a constrain = false' >new.toml; muster conf apply new.toml`)
+	h.Root(`muster conf show | sed '$a [gres]\nconstrain = false' >new.toml; muster conf apply new.toml`)
 	awaitIdle(t, h)
 	wantOpens(t, h, "", "/dev/nvidia0", "/dev/nvidia0")
 }

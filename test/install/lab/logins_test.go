@@ -16,7 +16,7 @@ func TestCloseToLogins_LeavesGPUsToJobsAndServices(t *testing.T) {
 	const apply = " /etc/muster/cluster.toml; muster conf apply /etc/muster/cluster.toml"
 	server.MustRun(t, "bob", inLogin+isAllowed)
 
-	server.MustRun(t, "root", "sed -i '/close_to_logins/s/false/true/'"+apply)
+	server.MustRun(t, "root", `sed -i '$a [gres]\nclose_to_logins = true'`+apply)
 	server.Await(t, "bob", inLogin+isDenied)
 	server.Await(t, "bob", "echo exit | ssh -tt gpu1 | grep 'srun --gpus=1'")
 	server.MustRun(t, "bob", "(ssh gpu1 head -c0 /dev/nvidiactl 2>&1; true)"+isAllowed)
