@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"muster/partition"
 )
@@ -53,6 +54,7 @@ func implicitAssoc(user string) *Association {
 
 // holdings is what users hold and wait for now.
 type holdings struct {
+	halfLife uint32            // of usage, in seconds
 	meanLife uint64            // of usage, in seconds
 	billing  map[Holder]uint64 // of the running jobs; an account's includes its subtree
 	waiting  map[Holder]bool   // of each user with jobs: whether one is eligible to start
@@ -63,7 +65,8 @@ const weekSeconds = 7 * 24 * 60 * 60
 
 func newHoldings(reg *Registry, src TurnSource, p *partition.Priority) *holdings {
 	const ln2 = 693 // thousandths
-	h := &holdings{meanLife: uint64(cmp.Or(p.HalfLife, weekSeconds)) * 1000 / ln2, billing: map[Holder]uint64{}, waiting: map[Holder]bool{}}
+	halfLife := cmp.Or(p.HalfLife, weekSeconds)
+	h := &holdings{halfLife: halfLife, meanLife: uint64(halfLife) * 1000 / ln2, billing: map[Holder]uint64{}, waiting: map[Holder]bool{}}
 	for key, use := range src.UsersInUse() {
 		user := reg.HolderFor(key.Account, key.User, key.Partition)
 		h.waiting[user] = h.waiting[user] || use.Accruing > 0
@@ -188,8 +191,12 @@ func (t *Turns) above(a *Association) *Contender {
 	return t.add(parent, t.source.SubtreeUsage(parent.Account))
 }
 
-// AverageBilling returns the billing that a contender has held on average, with recent times counting most.
-func (t *Turns) AverageBilling(c *Contender) uint64 { return c.past.Seconds() / t.held.meanLife }
+// AverageBilling returns the billing that a contender must have held throughout the last period to have its past usage.
+// That is too high if it has used anything before.
+func (t *Turns) AverageBilling(c *Contender, period time.Duration) uint64 {
+	remembered := NewTRESSeconds(1, t.held.meanLife).Scale(One - DecayFactor(t.held.halfLife, uint64(period/time.Second)))
+	return c.past.Seconds() / max(1, remembered.Seconds())
+}
 
 // Join adds a user who is not waiting to those who are. Of equal contenders, the one with the lower position goes first.
 func (t *Turns) Join(user *Contender, position int) {

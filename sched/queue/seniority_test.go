@@ -81,7 +81,9 @@ func TestSeniority(t *testing.T) {
 		"and when that is complete": {
 			[]agedJob{sweep, {user: "a", cpus: 16}}, "2 1"},
 		"a sweep that has nothing gets one task": {
-			[]agedJob{sweep, {user: "a", cpus: 1}}, "1x1 2 1"},
+			[]agedJob{sweep, {user: "a", cpus: 1}, runs("b", 16)}, "1x1 2 1"},
+		"sweeps that have the cluster together yield together": {
+			[]agedJob{sweep, {user: "b", cpus: 1, tasks: 100, hours: 100}, {user: "a", cpus: 16}, runs("heavy", 8), runs("b", 8)}, "2x1 3 2 1"},
 		"and as many as a wider job in turn needs": {
 			[]agedJob{sweep, {user: "a", cpus: 8}, runs("heavy", 4), runs("b", 12)}, "1x4 2 1"},
 		"which does not hold up a user who has nothing": {

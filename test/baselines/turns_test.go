@@ -100,13 +100,17 @@ func TestNewCluster_OldSweepLetsColleaguesIn(t *testing.T) {
 		taskGPUs, colleague uint64
 		isArray, hasLimits  bool
 		sameLength          bool
+		throttle            uint32
 	}{
-		"single jobs":                 {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, hasLimits: true},
-		"an array":                    {servers: 2, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true},
-		"tasks that end together":     {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true, sameLength: true},
-		"three sweeps":                {servers: 2, sweeps: 3, taskGPUs: 1, colleague: 1, isArray: true},
-		"a colleague who needs all":   {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 8, isArray: true},
-		"tasks that fill the cluster": {servers: 1, sweeps: 1, taskGPUs: 8, colleague: 1},
+		"single jobs":                       {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, hasLimits: true},
+		"an array":                          {servers: 2, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true},
+		"tasks that end together":           {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 1, isArray: true, sameLength: true},
+		"three sweeps":                      {servers: 2, sweeps: 3, taskGPUs: 1, colleague: 1, isArray: true},
+		"a colleague who needs all":         {servers: 1, sweeps: 1, taskGPUs: 1, colleague: 8, isArray: true},
+		"two throttled arrays":              {servers: 2, sweeps: 2, taskGPUs: 1, colleague: 1, isArray: true, throttle: 8},
+		"a whole server beside four sweeps": {servers: 1, sweeps: 4, taskGPUs: 1, colleague: 8, isArray: true},
+		"four sweeps that fill the cluster": {servers: 1, sweeps: 4, taskGPUs: 8, colleague: 1},
+		"tasks that fill the cluster":       {servers: 1, sweeps: 1, taskGPUs: 8, colleague: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const meanRun = 12 * 60
@@ -129,20 +133,20 @@ func TestNewCluster_OldSweepLetsColleaguesIn(t *testing.T) {
 					}
 				}
 				if c.isArray {
-					j.Array = &trace.Array{Tasks: taskset.Range(0, tasks), Runs: runs}
+					j.Array = &trace.Array{Tasks: taskset.Range(0, tasks), Runs: runs, Limit: c.throttle}
 					jobs = append(jobs, j)
 				}
 			}
 			result := simulateNewCluster(t, c.servers, append(jobs, labJob("bob", c.colleague, 4*dayMinutes+500, 60, limit)))
 			bob := spanOf(result, "bob")
-			passed := 0
+			var passed []string
 			for _, s := range result.Spans {
 				if s.Start >= bob.Submit && s.Start < bob.Start {
-					passed++
+					passed = append(passed, fmt.Sprint(s.User, " after ", s.Start.Sub(bob.Submit)))
 				}
 			}
-			if passed > 1 {
-				t.Errorf("%d tasks started while the colleague waited for %v", passed, bob.Start.Sub(bob.Submit))
+			if len(passed) > 1 {
+				t.Errorf("tasks of %q started while the colleague waited for %v", passed, bob.Start.Sub(bob.Submit))
 			}
 		})
 	}
