@@ -27,8 +27,8 @@ const (
 	// 1/wideDivisor of it, because a few wide jobs run best one after the other.
 	sweepWaves  = 4
 	wideDivisor = 8
-	// Lines yield to all other users if they have mostPercent of a partition together, or sweepPercent if they are long
-	// and lasting, and all have wide jobs. See markDominant.
+	// Lines yield to all other users if they have mostPercent of a partition together, or sweepPercent if they are several,
+	// long and lasting, and all have wide jobs. See markDominant.
 	mostPercent  = 75
 	sweepPercent = 30
 )
@@ -102,7 +102,7 @@ func (s *seniority) billing(e *Entry) uint64 {
 func (s *seniority) admitNewcomers(ordered []Entry) map[int]bool {
 	admitted := map[int]bool{}
 	for _, l := range s.lines {
-		if l != l.use.lines[0] || l.isDominant { // a dominant line passes no newcomer anyway
+		if l != l.use.lines[0] || l.yieldsToWider { // such a line passes no newcomer anyway
 			continue
 		}
 		oldest := l.first
@@ -137,8 +137,9 @@ func (s *seniority) moveSeniorsBefore(inTurn *Entry, own *senior) {
 	line := s.byUser[s.userOf(inTurn)]
 	for _, l := range s.lines {
 		isOutsider := line == nil || !line.isDominant
+		yields := l.isDominant && isOutsider && (l.yieldsToWider || billing <= l.first.billing)
 		isLoneSenior := own != nil && !line.isLasting && line.billing <= line.use.capacity // it must not wait for a backlog to end
-		if l.isDominant && isOutsider || l.isLasting && l.use.servesLasting && isLoneSenior {
+		if yields || l.isLasting && l.use.servesLasting && isLoneSenior {
 			continue
 		}
 		for j := l.next(s.view); j != nil && (own == nil || j.age < own.age); j = l.next(s.view) {

@@ -24,17 +24,18 @@ type senior struct {
 
 // seniorLine holds one user's senior jobs in one partition, oldest first.
 type seniorLine struct {
-	jobs       []*senior // next removes those that are in front
-	first      *senior   // the oldest, even if it is in front
-	use        *partitionUse
-	tasks      int        // pending in jobs, even if an array's throttle holds them
-	billing    uint64     // of those tasks
-	demand     uint64     // the same, with wide jobs counted as in wideDivisor
-	isLasting  bool       // the line has several tasks, and the first has been senior for priority.SeniorWait
-	isSweep    bool       // see sweepWaves
-	isDominant bool       // see markDominant
-	given      uint64     // what the user was given, including the entries in front
-	younger    []*job.Job // running jobs that count as given only for later seniors, by submit time
+	jobs          []*senior // next removes those that are in front
+	first         *senior   // the oldest, even if it is in front
+	use           *partitionUse
+	tasks         int        // pending in jobs, even if an array's throttle holds them
+	billing       uint64     // of those tasks
+	demand        uint64     // the same, with wide jobs counted as in wideDivisor
+	isLasting     bool       // the line has several tasks, and the first has been senior for priority.SeniorWait
+	isSweep       bool       // see sweepWaves
+	yieldsToWider bool       // it is dominant by what it holds now, and so also yields to jobs that need a drain
+	isDominant    bool       // see markDominant
+	given         uint64     // what the user was given, including the entries in front
+	younger       []*job.Job // running jobs that count as given only for later seniors, by submit time
 }
 
 // partitionUse describes a partition's senior jobs, and the running jobs on its nodes.
@@ -130,7 +131,7 @@ func (s *seniority) markDominant(use *partitionUse) {
 	}
 	use.servesLasting = 2*used >= use.capacity
 	needed := mostPercent * use.capacity
-	if len(narrow) == 0 && billing >= sweepWaves*use.capacity {
+	if len(narrow) == 0 && len(lasting) > 1 && billing >= sweepWaves*use.capacity {
 		needed = sweepPercent * use.capacity
 	}
 	if demand < sweepWaves*use.capacity || 100*(given+use.idle) < mostPercent*use.capacity {
@@ -141,6 +142,9 @@ func (s *seniority) markDominant(use *partitionUse) {
 	}
 	for _, l := range slices.Concat(narrow, lasting) {
 		l.isDominant = true
+	}
+	for _, l := range narrow {
+		l.yieldsToWider = true
 	}
 }
 
