@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"muster/internal/bitset"
+	"muster/internal/provenance"
 	"muster/internal/wire"
 	"muster/job"
 )
@@ -255,6 +256,10 @@ type GrantJob struct {
 	// NodeVariables holds the NAME=value entries that list and count the job's nodes. It is empty unless
 	// a recovery has made the inherited values obsolete.
 	NodeVariables []string `wire:"121"`
+
+	// Submission is nil before cluster version 2, whose rules for output files and --chdir it turns on.
+	Submission *provenance.Submission `wire:"11,since=2"`
+	Append     job.TriState           `wire:"12,since=2"` // the site's default for --open-mode
 }
 
 // GrantNode is one node's share of a step.
@@ -387,6 +392,11 @@ type StepStart struct {
 	Container *job.Container `wire:"150"`
 	// StderrIsTerminal is set if srun shows the tasks' standard error on a terminal that may have a progress bar.
 	StderrIsTerminal bool `wire:"155"`
+
+	// SharesOutput empties an output file only if an older submission has written it.
+	SharesOutput bool `wire:"43,since=2"`
+	// RequiresDir fails a task that cannot enter Dir.
+	RequiresDir bool `wire:"44,since=2"`
 }
 
 // Special values of StepStart.StdinRank.

@@ -814,6 +814,8 @@ func (g *GrantJob) Code(coder *wire.Coder) {
 	coder.String(8, &g.Licenses)
 	wire.Int(coder, 9, &g.Start)
 	wire.Int(coder, 10, &g.End)
+	coder.Since(2, "api.GrantJob.Submission", func() { wire.Pointer(coder, 11, &g.Submission) })
+	coder.Since(2, "api.GrantJob.Append", func() { wire.Uint(coder, 12, &g.Append) })
 	wire.Uint(coder, 120, &g.Generation)
 	wire.Texts(coder, 121, &g.NodeVariables)
 }
@@ -2314,6 +2316,8 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	coder.Bool(40, &s.Unbuffered)
 	coder.Bool(41, &s.WaitForChildren)
 	coder.Bool(42, &s.KillOnBadExit)
+	coder.Since(2, "api.StepStart.SharesOutput", func() { coder.Bool(43, &s.SharesOutput) })
+	coder.Since(2, "api.StepStart.RequiresDir", func() { coder.Bool(44, &s.RequiresDir) })
 	coder.Bool(85, &s.NoKill)
 	coder.Bool(86, &s.OOMKillStep)
 	wire.Ints(coder, 90, &s.X11Nodes)

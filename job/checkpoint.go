@@ -46,12 +46,8 @@ func (w *DrainWarning) Announces(deadline Time) bool {
 // WantsCheckpointWarnings reports whether the job was submitted with --checkpoint-signal.
 func (q *Request) WantsCheckpointWarnings() bool { return q.Recovery.CheckpointSignal != Signal{} }
 
-// KeepsOutput reports whether the job's attempt appends to the output of its earlier attempts. Without
-// --open-mode, that is the case if the attempt continues their work.
-func (j *Job) KeepsOutput() bool {
-	if mode := j.Request.Batch.Append; mode != Default {
-		return mode == Yes
-	}
+// ContinuesWork reports whether the job's attempt continues the work of its earlier attempts.
+func (j *Job) ContinuesWork() bool {
 	return j.Attempt.Number > 0 && (j.Request.RestartsAutomatically() || j.Past.Restarts > 0)
 }
 

@@ -40,6 +40,8 @@ type StageOutPhase struct {
 	Cancel *Cancel `wire:"5"`
 	// Missing lists, as indexes in Staging.Out, the results of a successful script that no node has had so far.
 	Missing []uint32 `wire:"6"`
+	// Notice is the first thing that a node has had to tell the user, such as where it has put a result whose name was taken.
+	Notice string `wire:"7,since=2"`
 }
 
 // UnsavedResults describes the first node of an attempt that could not stage out. Share.Unsaved marks all of them.

@@ -955,6 +955,7 @@ func (s *StageOutPhase) Code(coder *wire.Coder) {
 	wire.Int(coder, 4, &s.Took)
 	wire.Pointer(coder, 5, &s.Cancel)
 	wire.Ints(coder, 6, &s.Missing)
+	coder.Since(2, "job.StageOutPhase.Notice", func() { coder.String(7, &s.Notice) })
 }
 
 // Code implements wire.Message.

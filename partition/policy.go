@@ -27,6 +27,7 @@ type Policy struct {
 	KillInvalidDepend bool     `wire:"248" toml:"policy.kill_invalid_depend" default:"false" doc:"Cancel a job whose dependencies can never be satisfied, instead of leaving it pending. sbatch --kill-on-invalid-dep overrides it (DependencyParameters=kill_invalid_depend)."`
 	ResizeInterval    uint32   `wire:"290" toml:"policy.resize_interval" type:"seconds" default:"10m" doc:"Time that a job with --elastic runs after its start or a change of its nodes before it may grow."`
 	ConfigOverrides   bool     `wire:"23" toml:"policy.config_overrides" default:"false" doc:"Let nodes run jobs even if they have fewer CPUs or GPUs, or over 2% less memory, than configured (SlurmdParameters=config_overrides). Otherwise such nodes stay in state INVAL."`
+	OpenMode          OpenMode `wire:"320,since=2" toml:"policy.open_mode" since:"2" default:"shared" values:"shared,append,truncate" doc:"What a job without --open-mode does with an existing output file (JobFileAppend). With shared, it replaces the file of an older submission, and its own attempts, tasks and steps append. With append, it keeps every file. With truncate, each script and step empties the file, unless its attempt continues from a checkpoint or a recovery."`
 
 	Priority    Priority        `wire:"8"`
 	GRES        GRESPolicy      `wire:"14"`
@@ -193,3 +194,18 @@ const (
 // BillingUnit is the fixed-point scale of billing values. It is chosen so that a weight with three
 // decimals per GB or TB is still an integer per MB.
 const BillingUnit = 1000 << 20
+
+// OpenMode is a cluster's default for --open-mode.
+type OpenMode uint8
+
+// Append returns the mode as a value of job.Batch.Append.
+func (m OpenMode) Append() job.TriState {
+	return [...]job.TriState{OpenShared: job.Default, OpenAppend: job.Yes, OpenTruncate: job.No}[m]
+}
+
+// The values of OpenMode.
+const (
+	OpenShared   OpenMode = iota // since version 2
+	OpenAppend                   // since version 2
+	OpenTruncate                 // since version 2
+)

@@ -277,6 +277,13 @@ func (p *Policy) Code(coder *wire.Coder) {
 	wire.Uint(coder, 151, &p.ReservationDepth)
 	coder.Bool(248, &p.KillInvalidDepend)
 	wire.Uint(coder, 290, &p.ResizeInterval)
+	coder.Since(2, "partition.Policy.OpenMode", func() {
+		coder.SinceValue(2, "partition.OpenTruncate", p.OpenMode == 2, func() {
+			coder.SinceValue(2, "partition.OpenAppend", p.OpenMode == 1, func() {
+				coder.SinceValue(2, "partition.OpenShared", p.OpenMode == 0, func() { wire.Uint(coder, 320, &p.OpenMode) })
+			})
+		})
+	})
 }
 
 // Code implements wire.Message.

@@ -68,7 +68,7 @@ func (m *Machine) tryBatchLease(j *job.Job, n *partition.Node) bool {
 // tryBatchStop batches the report that a healthy node has cleaned up for a recovery, provided that
 // other workers of the job are still stopping.
 func (m *Machine) tryBatchStop(j *job.Job, n *partition.Node, c *AttemptReport) bool {
-	saysMore := c.Ended || c.DrainReason != "" || c.Unsaved != nil
+	saysMore := c.Ended || c.DrainReason != "" || c.Unsaved != nil || c.ResultsNotice != ""
 	if saysMore || c.Joules > 0 && m.roundsUsage(j) {
 		return false
 	}

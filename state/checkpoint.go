@@ -244,7 +244,7 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		m.withdrawPreemption(r, c, end)
 		return false
 	}
-	if c.Result.ExitCode == 0 && c.Result.Signal == 0 && len(c.MissingResults) == 0 {
+	if c.Result.ExitCode == 0 && c.Result.Signal == 0 && len(c.MissingResults) == 0 || c.StoppedWithResults {
 		r.HasDeliveredResults = true
 	}
 	m.stopForWarning(r, cause, end)

@@ -76,6 +76,11 @@ type AttemptReport struct {
 	FrozenSince job.Time `wire:"80"`
 	// Unsaved qualifies Released: the node could not stage out. Its Node and IsSuperseded are not set.
 	Unsaved *job.UnsavedResults `wire:"160"`
+	// ResultsNotice qualifies Released: what the stage-out has to tell the user.
+	ResultsNotice string `wire:"320,since=2"`
+	// StoppedWithResults qualifies Ended: the node has ended the script after its warned program had succeeded, and has
+	// all of its results.
+	StoppedWithResults bool `wire:"321,since=2"`
 	// MissingResults qualifies Ended; see job.StageOutPhase.Missing.
 	MissingResults []uint32 `wire:"161"`
 	// Failure qualifies Ended: the batch script ran and failed. Its Node is not set.

@@ -67,6 +67,7 @@ func (m *Machine) noteStageOut(j *job.Job, a *job.Allocation, at int, c *Attempt
 		return
 	}
 	phase := *a.StageOut
+	phase.Notice = cmp.Or(phase.Notice, c.ResultsNotice)
 	end := min(m.work.now, phase.Deadline)
 	if c.At != 0 {
 		end = min(end, c.At+a.ClockLag)
@@ -134,6 +135,9 @@ func (m *Machine) concludeStageOut(r *jobRow) {
 		for i := range r.Alloc.Nodes {
 			r.Alloc.Nodes[i].Unsaved = false
 		}
+	}
+	if phase.Notice != "" {
+		r.addComment(phase.Notice)
 	}
 	unsaved := r.Alloc.Unsaved
 	if unsaved != nil {

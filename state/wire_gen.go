@@ -104,6 +104,8 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 185, &a.Failure)
 	wire.Pointer(coder, 270, &a.Listener)
 	wire.Int(coder, 310, &a.AllocatedAt)
+	coder.Since(2, "state.AttemptReport.ResultsNotice", func() { coder.String(320, &a.ResultsNotice) })
+	coder.Since(2, "state.AttemptReport.StoppedWithResults", func() { coder.Bool(321, &a.StoppedWithResults) })
 }
 
 // Code implements wire.Message.

@@ -2510,7 +2510,11 @@ type Report struct {
 	Profile            []byte                 `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                                   // with released: wire-encoded job.Profile; empty for a short attempt
 	Unsaved            *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
 	Failure            []byte                 `protobuf:"bytes,185,opt,name=failure" json:"failure,omitempty"`                                                   // with ended: wire-encoded job.Failure, if the script ran and failed
-	Listener           *ListenerReport        `protobuf:"bytes,270,opt,name=listener" json:"listener,omitempty"`                                                 // if set, the report says nothing else
+	// With released: what the stage-out has to tell the user, although it may have succeeded.
+	ResultsNotice string `protobuf:"bytes,320,opt,name=results_notice,json=resultsNotice" json:"results_notice,omitempty"` // since version 2
+	// With ended: the node has ended the script after its program had succeeded, and has all of its results.
+	StoppedWithResults bool            `protobuf:"varint,321,opt,name=stopped_with_results,json=stoppedWithResults" json:"stopped_with_results,omitempty"` // since version 2
+	Listener           *ListenerReport `protobuf:"bytes,270,opt,name=listener" json:"listener,omitempty"`                                                  // if set, the report says nothing else
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -2767,6 +2771,20 @@ func (x *Report) GetFailure() []byte {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *Report) GetResultsNotice() string {
+	if x != nil {
+		return x.ResultsNotice
+	}
+	return ""
+}
+
+func (x *Report) GetStoppedWithResults() bool {
+	if x != nil {
+		return x.StoppedWithResults
+	}
+	return false
 }
 
 func (x *Report) GetListener() *ListenerReport {
@@ -6131,8 +6149,10 @@ type Launch struct {
 	WantsSpares      bool           `protobuf:"varint,300,opt,name=wants_spares,json=wantsSpares" json:"wants_spares,omitempty"`               // the job has --spare-nodes
 	JoinedIn         uint32         `protobuf:"varint,290,opt,name=joined_in,json=joinedIn" json:"joined_in,omitempty"`                        // a higher value launches the attempt again on a node that has left it
 	Endpoint         *Endpoint      `protobuf:"bytes,270,opt,name=endpoint" json:"endpoint,omitempty"`                                         // only on the node of the batch script, if the job has a job.Endpoint
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Absent before cluster version 2. It also turns on that version's rules for the job's files and checkpoint warnings.
+	Submission    *Submission `protobuf:"bytes,320,opt,name=submission" json:"submission,omitempty"` // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Launch) Reset() {
@@ -6375,6 +6395,82 @@ func (x *Launch) GetEndpoint() *Endpoint {
 	return nil
 }
 
+func (x *Launch) GetSubmission() *Submission {
+	if x != nil {
+		return x.Submission
+	}
+	return nil
+}
+
+// Submission is a provenance.Submission.
+type Submission struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           uint32                 `protobuf:"varint,1,opt,name=job" json:"job,omitempty"`                                         // since version 2
+	AtMs          int64                  `protobuf:"varint,2,opt,name=at_ms,json=atMs" json:"at_ms,omitempty"`                           // since version 2
+	WritesFromMs  int64                  `protobuf:"varint,3,opt,name=writes_from_ms,json=writesFromMs" json:"writes_from_ms,omitempty"` // since version 2
+	IsRestart     bool                   `protobuf:"varint,4,opt,name=is_restart,json=isRestart" json:"is_restart,omitempty"`            // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Submission) Reset() {
+	*x = Submission{}
+	mi := &file_api_pb_muster_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Submission) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Submission) ProtoMessage() {}
+
+func (x *Submission) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Submission.ProtoReflect.Descriptor instead.
+func (*Submission) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+}
+
+func (x *Submission) GetJob() uint32 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *Submission) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *Submission) GetWritesFromMs() int64 {
+	if x != nil {
+		return x.WritesFromMs
+	}
+	return 0
+}
+
+func (x *Submission) GetIsRestart() bool {
+	if x != nil {
+		return x.IsRestart
+	}
+	return false
+}
+
 // Endpoint asks a node to give an attempt a port, and to probe it.
 type Endpoint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6387,7 +6483,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6495,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6508,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6449,7 +6545,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6461,7 +6557,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6474,7 +6570,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6515,7 +6611,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6623,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6636,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6567,7 +6663,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6579,7 +6675,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6592,7 +6688,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6654,7 +6750,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6666,7 +6762,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6679,7 +6775,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6704,7 +6800,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6716,7 +6812,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6729,7 +6825,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6787,13 +6883,15 @@ type Staging struct {
 	OverrunS        uint32 `protobuf:"varint,8,opt,name=overrun_s,json=overrunS" json:"overrun_s,omitempty"`                      // settings.Scratch.StageOutOverrun
 	KeepS           uint32 `protobuf:"varint,9,opt,name=keep_s,json=keepS" json:"keep_s,omitempty"`                               // settings.Scratch.KeepUnsaved
 	EnvironmentHash []byte `protobuf:"bytes,10,opt,name=environment_hash,json=environmentHash" json:"environment_hash,omitempty"` // of the job's environment, for rclone
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// No other node, attempt or task of the submission stages out.
+	IsAlone       bool `protobuf:"varint,320,opt,name=is_alone,json=isAlone" json:"is_alone,omitempty"` // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6903,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6916,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -6884,6 +6982,13 @@ func (x *Staging) GetEnvironmentHash() []byte {
 	return nil
 }
 
+func (x *Staging) GetIsAlone() bool {
+	if x != nil {
+		return x.IsAlone
+	}
+	return false
+}
+
 // Dataset is a stage-in source that the node keeps in its cache; see job.Dataset.
 type Dataset struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6895,7 +7000,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6907,7 +7012,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6920,7 +7025,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Dataset) GetSource() string {
@@ -6948,7 +7053,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6960,7 +7065,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6973,7 +7078,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Copy) GetFrom() string {
@@ -7020,7 +7125,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7032,7 +7137,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7045,7 +7150,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -7211,7 +7316,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7223,7 +7328,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7236,7 +7341,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7302,7 +7407,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7419,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7432,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7370,7 +7475,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7382,7 +7487,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7395,7 +7500,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7436,7 +7541,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7448,7 +7553,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7461,7 +7566,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7533,7 +7638,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7545,7 +7650,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7558,7 +7663,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7601,7 +7706,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7613,7 +7718,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7626,7 +7731,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7667,7 +7772,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7679,7 +7784,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7692,7 +7797,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7768,7 +7873,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7780,7 +7885,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7793,7 +7898,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7850,7 +7955,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7862,7 +7967,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7875,7 +7980,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -7911,7 +8016,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7923,7 +8028,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7936,7 +8041,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -8151,7 +8256,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xb7\b\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\x92\t\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -8192,7 +8297,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x12\x19\n" +
 	"\aprofile\x18\xb4\x01 \x01(\fR\aprofile\x121\n" +
 	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\x12\x19\n" +
-	"\afailure\x18\xb9\x01 \x01(\fR\afailure\x123\n" +
+	"\afailure\x18\xb9\x01 \x01(\fR\afailure\x12&\n" +
+	"\x0eresults_notice\x18\xc0\x02 \x01(\tR\rresultsNotice\x121\n" +
+	"\x14stopped_with_results\x18\xc1\x02 \x01(\bR\x12stoppedWithResults\x123\n" +
 	"\blistener\x18\x8e\x02 \x01(\v2\x16.muster.ListenerReportR\blistener\"v\n" +
 	"\x0eUnsavedResults\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
@@ -8470,7 +8577,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xb7\b\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xec\b\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8506,7 +8613,17 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x11checkpoint_signal\x18\x87\x01 \x01(\v2\x15.muster.WarningSignalR\x10checkpointSignal\x12\"\n" +
 	"\fwants_spares\x18\xac\x02 \x01(\bR\vwantsSpares\x12\x1c\n" +
 	"\tjoined_in\x18\xa2\x02 \x01(\rR\bjoinedIn\x12-\n" +
-	"\bendpoint\x18\x8e\x02 \x01(\v2\x10.muster.EndpointR\bendpoint\"U\n" +
+	"\bendpoint\x18\x8e\x02 \x01(\v2\x10.muster.EndpointR\bendpoint\x123\n" +
+	"\n" +
+	"submission\x18\xc0\x02 \x01(\v2\x12.muster.SubmissionR\n" +
+	"submission\"x\n" +
+	"\n" +
+	"Submission\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\rR\x03job\x12\x13\n" +
+	"\x05at_ms\x18\x02 \x01(\x03R\x04atMs\x12$\n" +
+	"\x0ewrites_from_ms\x18\x03 \x01(\x03R\fwritesFromMs\x12\x1d\n" +
+	"\n" +
+	"is_restart\x18\x04 \x01(\bR\tisRestart\"U\n" +
 	"\bEndpoint\x12\x1d\n" +
 	"\n" +
 	"ready_path\x18\x01 \x01(\tR\treadyPath\x12\x12\n" +
@@ -8539,7 +8656,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
 	"\brestarts\x18\x04 \x01(\rR\brestarts\x12\x17\n" +
 	"\asize_mb\x18\x14 \x01(\x04R\x06sizeMb\x12!\n" +
-	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\x92\x02\n" +
+	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\xae\x02\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
@@ -8550,7 +8667,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\toverrun_s\x18\b \x01(\rR\boverrunS\x12\x15\n" +
 	"\x06keep_s\x18\t \x01(\rR\x05keepS\x12)\n" +
 	"\x10environment_hash\x18\n" +
-	" \x01(\fR\x0fenvironmentHash\";\n" +
+	" \x01(\fR\x0fenvironmentHash\x12\x1a\n" +
+	"\bis_alone\x18\xc0\x02 \x01(\bR\aisAlone\";\n" +
 	"\aDataset\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\"*\n" +
@@ -8682,7 +8800,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -8762,26 +8880,27 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Notice)(nil),             // 75: muster.Notice
 	(*Termination)(nil),        // 76: muster.Termination
 	(*Launch)(nil),             // 77: muster.Launch
-	(*Endpoint)(nil),           // 78: muster.Endpoint
-	(*ListenerReport)(nil),     // 79: muster.ListenerReport
-	(*ProfileFile)(nil),        // 80: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 81: muster.ProgressWatch
-	(*Preflight)(nil),          // 82: muster.Preflight
-	(*Scratch)(nil),            // 83: muster.Scratch
-	(*Staging)(nil),            // 84: muster.Staging
-	(*Dataset)(nil),            // 85: muster.Dataset
-	(*Copy)(nil),               // 86: muster.Copy
-	(*JobInfo)(nil),            // 87: muster.JobInfo
-	(*HetComponent)(nil),       // 88: muster.HetComponent
-	(*BatchScript)(nil),        // 89: muster.BatchScript
-	(*AllocatedNode)(nil),      // 90: muster.AllocatedNode
-	(*NodeResources)(nil),      // 91: muster.NodeResources
-	(*AllocatedGres)(nil),      // 92: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 93: muster.WarningSignal
-	(*Signal)(nil),             // 94: muster.Signal
-	(*RelayRequest)(nil),       // 95: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 96: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 97: muster.RelayReply
+	(*Submission)(nil),         // 78: muster.Submission
+	(*Endpoint)(nil),           // 79: muster.Endpoint
+	(*ListenerReport)(nil),     // 80: muster.ListenerReport
+	(*ProfileFile)(nil),        // 81: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 82: muster.ProgressWatch
+	(*Preflight)(nil),          // 83: muster.Preflight
+	(*Scratch)(nil),            // 84: muster.Scratch
+	(*Staging)(nil),            // 85: muster.Staging
+	(*Dataset)(nil),            // 86: muster.Dataset
+	(*Copy)(nil),               // 87: muster.Copy
+	(*JobInfo)(nil),            // 88: muster.JobInfo
+	(*HetComponent)(nil),       // 89: muster.HetComponent
+	(*BatchScript)(nil),        // 90: muster.BatchScript
+	(*AllocatedNode)(nil),      // 91: muster.AllocatedNode
+	(*NodeResources)(nil),      // 92: muster.NodeResources
+	(*AllocatedGres)(nil),      // 93: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 94: muster.WarningSignal
+	(*Signal)(nil),             // 95: muster.Signal
+	(*RelayRequest)(nil),       // 96: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 97: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 98: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
@@ -8812,10 +8931,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	32,  // 25: muster.Report.attempt:type_name -> muster.Attempt
 	35,  // 26: muster.Report.usage:type_name -> muster.Usage
 	37,  // 27: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	79,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
+	80,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
 	66,  // 29: muster.ToNode.config:type_name -> muster.NodeConfig
 	67,  // 30: muster.ToNode.desired:type_name -> muster.DesiredState
-	94,  // 31: muster.ToNode.signal:type_name -> muster.Signal
+	95,  // 31: muster.ToNode.signal:type_name -> muster.Signal
 	42,  // 32: muster.ToNode.command:type_name -> muster.NodeCommand
 	41,  // 33: muster.ToNode.revoked:type_name -> muster.Revocation
 	40,  // 34: muster.ToNode.absence:type_name -> muster.Absence
@@ -8871,58 +8990,59 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	70,  // 84: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
 	32,  // 85: muster.Notice.attempt:type_name -> muster.Attempt
 	32,  // 86: muster.Launch.attempt:type_name -> muster.Attempt
-	87,  // 87: muster.Launch.info:type_name -> muster.JobInfo
-	89,  // 88: muster.Launch.script:type_name -> muster.BatchScript
-	90,  // 89: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	91,  // 90: muster.Launch.resources:type_name -> muster.NodeResources
-	93,  // 91: muster.Launch.signal:type_name -> muster.WarningSignal
-	83,  // 92: muster.Launch.scratch:type_name -> muster.Scratch
+	88,  // 87: muster.Launch.info:type_name -> muster.JobInfo
+	90,  // 88: muster.Launch.script:type_name -> muster.BatchScript
+	91,  // 89: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	92,  // 90: muster.Launch.resources:type_name -> muster.NodeResources
+	94,  // 91: muster.Launch.signal:type_name -> muster.WarningSignal
+	84,  // 92: muster.Launch.scratch:type_name -> muster.Scratch
 	72,  // 93: muster.Launch.node_list:type_name -> muster.NodeList
-	82,  // 94: muster.Launch.preflight:type_name -> muster.Preflight
-	81,  // 95: muster.Launch.progress:type_name -> muster.ProgressWatch
-	80,  // 96: muster.Launch.profile:type_name -> muster.ProfileFile
-	93,  // 97: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	78,  // 98: muster.Launch.endpoint:type_name -> muster.Endpoint
-	84,  // 99: muster.Scratch.staging:type_name -> muster.Staging
-	86,  // 100: muster.Staging.out:type_name -> muster.Copy
-	85,  // 101: muster.Staging.datasets:type_name -> muster.Dataset
-	88,  // 102: muster.JobInfo.het:type_name -> muster.HetComponent
-	90,  // 103: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	92,  // 104: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	32,  // 105: muster.Signal.attempt:type_name -> muster.Attempt
-	26,  // 106: muster.RelayRequest.message:type_name -> muster.FromNode
-	96,  // 107: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	33,  // 108: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	39,  // 109: muster.RelayReply.message:type_name -> muster.ToNode
-	9,   // 110: muster.Controller.Call:input_type -> muster.CallRequest
-	11,  // 111: muster.Controller.Calls:input_type -> muster.CallBatch
-	26,  // 112: muster.Controller.Sync:input_type -> muster.FromNode
-	15,  // 113: muster.Controller.Blob:input_type -> muster.BlobRequest
-	17,  // 114: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	19,  // 115: muster.Controller.Plans:input_type -> muster.PlansRequest
-	95,  // 116: muster.Controller.Relay:input_type -> muster.RelayRequest
-	21,  // 117: muster.Controller.Index:input_type -> muster.IndexRequest
-	23,  // 118: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 119: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 120: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 121: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	10,  // 122: muster.Controller.Call:output_type -> muster.CallReply
-	13,  // 123: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	39,  // 124: muster.Controller.Sync:output_type -> muster.ToNode
-	16,  // 125: muster.Controller.Blob:output_type -> muster.BlobChunk
-	18,  // 126: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	20,  // 127: muster.Controller.Plans:output_type -> muster.PlansReply
-	97,  // 128: muster.Controller.Relay:output_type -> muster.RelayReply
-	22,  // 129: muster.Controller.Index:output_type -> muster.IndexReply
-	24,  // 130: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 131: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	8,   // 132: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 133: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	122, // [122:134] is the sub-list for method output_type
-	110, // [110:122] is the sub-list for method input_type
-	110, // [110:110] is the sub-list for extension type_name
-	110, // [110:110] is the sub-list for extension extendee
-	0,   // [0:110] is the sub-list for field type_name
+	83,  // 94: muster.Launch.preflight:type_name -> muster.Preflight
+	82,  // 95: muster.Launch.progress:type_name -> muster.ProgressWatch
+	81,  // 96: muster.Launch.profile:type_name -> muster.ProfileFile
+	94,  // 97: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	79,  // 98: muster.Launch.endpoint:type_name -> muster.Endpoint
+	78,  // 99: muster.Launch.submission:type_name -> muster.Submission
+	85,  // 100: muster.Scratch.staging:type_name -> muster.Staging
+	87,  // 101: muster.Staging.out:type_name -> muster.Copy
+	86,  // 102: muster.Staging.datasets:type_name -> muster.Dataset
+	89,  // 103: muster.JobInfo.het:type_name -> muster.HetComponent
+	91,  // 104: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	93,  // 105: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	32,  // 106: muster.Signal.attempt:type_name -> muster.Attempt
+	26,  // 107: muster.RelayRequest.message:type_name -> muster.FromNode
+	97,  // 108: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	33,  // 109: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	39,  // 110: muster.RelayReply.message:type_name -> muster.ToNode
+	9,   // 111: muster.Controller.Call:input_type -> muster.CallRequest
+	11,  // 112: muster.Controller.Calls:input_type -> muster.CallBatch
+	26,  // 113: muster.Controller.Sync:input_type -> muster.FromNode
+	15,  // 114: muster.Controller.Blob:input_type -> muster.BlobRequest
+	17,  // 115: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	19,  // 116: muster.Controller.Plans:input_type -> muster.PlansRequest
+	96,  // 117: muster.Controller.Relay:input_type -> muster.RelayRequest
+	21,  // 118: muster.Controller.Index:input_type -> muster.IndexRequest
+	23,  // 119: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 120: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	6,   // 121: muster.Node.Step:input_type -> muster.StepStreamRequest
+	4,   // 122: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	10,  // 123: muster.Controller.Call:output_type -> muster.CallReply
+	13,  // 124: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	39,  // 125: muster.Controller.Sync:output_type -> muster.ToNode
+	16,  // 126: muster.Controller.Blob:output_type -> muster.BlobChunk
+	18,  // 127: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	20,  // 128: muster.Controller.Plans:output_type -> muster.PlansReply
+	98,  // 129: muster.Controller.Relay:output_type -> muster.RelayReply
+	22,  // 130: muster.Controller.Index:output_type -> muster.IndexReply
+	24,  // 131: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 132: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	8,   // 133: muster.Node.Step:output_type -> muster.StepStreamReply
+	5,   // 134: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	123, // [123:135] is the sub-list for method output_type
+	111, // [111:123] is the sub-list for method input_type
+	111, // [111:111] is the sub-list for extension type_name
+	111, // [111:111] is the sub-list for extension extendee
+	0,   // [0:111] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -8973,7 +9093,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   97,
+			NumMessages:   98,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

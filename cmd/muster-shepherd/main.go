@@ -63,6 +63,8 @@ func runSubcommand(name string, args []string) {
 		exit("", shepherd.RunHelper(args, shepherd.WriteFile))
 	case shepherd.AppendFileCommand:
 		exit("", shepherd.RunHelper(args, shepherd.AppendFile))
+	case shepherd.ResolveDirCommand:
+		exit("", shepherd.ResolveDir(args, os.Stdout))
 	case pmi.HostCommand:
 		exit("muster-shepherd: PMI server failed: ", pmi.Host())
 	case x11proxy.Command:

@@ -1,6 +1,7 @@
 package sharedpath
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,7 +11,7 @@ import (
 	"syscall"
 )
 
-// Commands write their files with the functions below. Root can write anywhere and often works in users' directories, so
+// Commands and jobs open their files with the functions below. Root can write anywhere and often works in users' directories, so
 // it follows no link of another user, wherever that is. For other users, they behave like those of package os.
 
 // nobody owns the files that root creates on NFS with root_squash.
@@ -63,12 +64,69 @@ func OpenFile(path string, flag int, perm fs.FileMode) (file *os.File, err error
 			return entry.reopen(flag&^os.O_CREATE, path)
 		case entry.isUsers():
 			return nil, entry.Refusal()
+		case flag&syscall.O_NOFOLLOW != 0:
+			return nil, &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
 		case strings.HasPrefix(dir.Path, "/proc/"): // /dev/stdout leads here, and only the kernel can go on
 			return dir.open(name, flag, perm, path)
 		}
 		rest = entry.Target
 	}
 	return nil, &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
+}
+
+// Open is like os.OpenFile with os.O_RDONLY. Root refuses a file that may be another user's hard link to a file of
+// somebody else.
+func Open(path string, flag int) (*os.File, error) {
+	if os.Geteuid() != 0 {
+		return os.OpenFile(path, flag, 0)
+	}
+	var dir *Place
+	rest := path
+	for range maxLinks {
+		parent, name := filepath.Split(rest)
+		var err error
+		if dir, err = resolveForRoot(dir, parent); err != nil {
+			return nil, err
+		}
+		name = cmp.Or(name, ".")
+		entry, err := dir.LookUp(name)
+		switch {
+		case err != nil:
+			return nil, err
+		case entry.Target == "" && !entry.isUsers() && entry.mayBeHardLink():
+			return nil, entry.hardLinkRefusal()
+		case entry.Target == "":
+			return entry.openExamined(name, flag, path)
+		case entry.isUsers():
+			return nil, entry.Refusal()
+		case strings.HasPrefix(dir.Path, "/proc/"): // as in OpenFile
+			return dir.open(name, flag, 0, path)
+		}
+		rest = entry.Target
+	}
+	return nil, &fs.PathError{Op: "open", Path: path, Err: syscall.ELOOP}
+}
+
+// mayBeHardLink reports whether another user may have given a file the name under which it was found.
+func (p *Place) mayBeHardLink() bool {
+	isOpen := p.parent.Info.Mode()&0o022 != 0 || p.parent.isUsers()
+	return isOpen && !p.Info.IsDir() && p.Info.Sys().(*syscall.Stat_t).Nlink > 1
+}
+
+func (p *Place) hardLinkRefusal() error {
+	return fmt.Errorf("%w: %s has several hard links; name another file", ErrPlanted, p.Path)
+}
+
+// openExamined opens the entry of its directory that was examined under a name, and no other.
+func (p *Place) openExamined(name string, flag int, shown string) (*os.File, error) {
+	file, err := p.parent.open(name, flag|syscall.O_NOFOLLOW, 0, shown)
+	if err != nil {
+		return nil, err
+	}
+	if info, err := file.Stat(); err != nil || !os.SameFile(info, p.Info) || OwnerOf(info) != OwnerOf(p.Info) {
+		return nil, errors.Join(fmt.Errorf("%w: %s was replaced", ErrPlanted, p.Path), file.Close())
+	}
+	return file, nil
 }
 
 // open opens an entry of a directory. The file and errors are named shown.
@@ -94,20 +152,14 @@ func (p *Place) reopen(flag int, shown string) (*os.File, error) {
 	switch owner := OwnerOf(p.Info); {
 	case isShared && p.isUsers() && owner != OwnerOf(dir.Info) && owner != nobody:
 		return nil, p.Refusal()
-	case (isShared || dir.isUsers()) && !p.Info.IsDir() && p.Info.Sys().(*syscall.Stat_t).Nlink > 1:
-		return nil, fmt.Errorf("%w: %s has several hard links; choose another destination", ErrPlanted, p.Path)
+	case p.mayBeHardLink():
+		return nil, p.hardLinkRefusal()
 	}
-	file, err := dir.open(filepath.Base(p.Path), flag&^os.O_TRUNC|syscall.O_NOFOLLOW, 0, shown)
-	if err != nil {
-		return nil, err
+	file, err := p.openExamined(filepath.Base(p.Path), flag&^os.O_TRUNC, shown)
+	if err != nil || flag&os.O_TRUNC == 0 || !p.Info.Mode().IsRegular() {
+		return file, err
 	}
-	switch info, statErr := file.Stat(); {
-	case statErr != nil || !os.SameFile(info, p.Info) || OwnerOf(info) != OwnerOf(p.Info):
-		err = fmt.Errorf("%w: %s was replaced", ErrPlanted, p.Path)
-	case flag&os.O_TRUNC != 0 && info.Mode().IsRegular():
-		err = file.Truncate(0)
-	}
-	if err != nil {
+	if err := file.Truncate(0); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return file, nil

@@ -33,6 +33,11 @@ func OwnerOf(info fs.FileInfo) int { return int(info.Sys().(*syscall.Stat_t).Uid
 // DescriptorPath returns a path that leads to an open file whatever happens to its name.
 func DescriptorPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
+// IsWithin reports whether a path is dir or below it, judging by their text.
+func IsWithin(dir, path string) bool {
+	return strings.HasPrefix(filepath.Clean(path)+"/", strings.TrimSuffix(filepath.Clean(dir), "/")+"/")
+}
+
 // Within calls f with a path that leads to the directory that was examined, and to no other. Unlike os.Root, it needs
 // no permission to list the directory.
 func (p *Place) Within(f func(dir string) error) error {
@@ -181,9 +186,10 @@ func (w *walker) follow(entry *Place, isLast bool) (*Place, error) {
 }
 
 // ResolveDestination returns what a path for results leads to. It follows no planted link, and enters no directory that
-// anybody could have made and left open to catch them. With creates, it makes missing directories.
+// anybody could have made and left open to catch them. Root follows no link of another user at all. With
+// creates, it makes missing directories.
 func ResolveDestination(path string, creates bool) (*Place, error) {
-	dir, err := (&walker{creates: creates}).resolve(nil, path)
+	dir, err := (&walker{creates: creates, onlyRootLinks: os.Geteuid() == 0}).resolve(nil, path)
 	for p := dir; p != nil && p.parent != nil; p = p.parent {
 		if p.Info != nil && p.IsPlanted() && p.Info.Mode()&p.parent.Info.Mode()&0o002 != 0 {
 			return nil, p.Refusal()
@@ -244,13 +250,15 @@ func (s *Source) CheckLink() error {
 	return nil
 }
 
-// isHiddenFrom reports whether a file is the user's own, and its mode closes it to whoever has made a link.
+// isHiddenFrom reports whether a file is the user's own, and its mode closes it to whoever has made a link. Root
+// can read everybody's files, so those of third users count as its own.
 func isHiddenFrom(link *Place, info fs.FileInfo) bool {
 	open := fs.FileMode(0o005)
 	if info.Sys().(*syscall.Stat_t).Gid == link.Info.Sys().(*syscall.Stat_t).Gid {
 		open |= 0o050
 	}
-	return OwnerOf(info) == os.Geteuid() && info.Mode()&open == 0
+	isOwn := OwnerOf(info) == os.Geteuid() || os.Geteuid() == 0 && OwnerOf(info) != OwnerOf(link.Info)
+	return isOwn && info.Mode()&open == 0
 }
 
 // CheckSource applies the rule of ResolveSource to a path that other code opens, and leaves all other errors to that.

@@ -40,6 +40,7 @@ type outcome struct {
 	nodeFault    bool // the node, not the job, is to blame
 	rejected     bool // with nodeFault: the node rejected the job before anything ran
 	inconclusive bool // the script was not started, and another node may do better
+	mayBeTypo    bool // with inconclusive: the failure says nothing about the node
 	mayPark      bool // see runner.mayPark
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
@@ -158,6 +159,7 @@ func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 			r.MissingResults = a.hooks.MissingOutput()
 			a.stageOut.needsAll.Store(r.MissingResults != nil)
 		}
+		r.StoppedWithResults = r.StoppedWithResults && a.hooks.MissingOutput() == nil
 		if a.tracker == nil {
 			a.release(o, r)
 			return
@@ -446,6 +448,7 @@ func (a *runner) cleanUp(o *outcome, r *pb.Report) {
 		return
 	}
 	a.set.tearDownHooks(a.hooks)
+	a.hooks.DescribeRelease(r)
 	r.Released = true
 	a.postReport(r)
 }

@@ -104,7 +104,9 @@ func (a *runner) releaseParked() {
 	a.runStageOut(func(unsaved *pb.UnsavedResults) {
 		a.set.tearDownHooks(a.hooks)
 		if a.set.ctx.Err() == nil {
-			a.postReport(&pb.Report{Released: true, AtMs: a.clock.now(), Unsaved: unsaved})
+			r := &pb.Report{Released: true, AtMs: a.clock.now(), Unsaved: unsaved}
+			a.hooks.DescribeRelease(r)
+			a.postReport(r)
 		}
 	})
 }

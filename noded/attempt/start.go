@@ -30,6 +30,8 @@ type startState struct {
 	transferred    *launch.Prepared // set once the input has arrived on this node
 	allTransferred bool             // the input has arrived on all of the job's nodes
 	signals        []*pb.Signal     // received before the job was running
+	// hasChosenDir is set if the working directory is not that of the submission, so that it may exist nowhere.
+	hasChosenDir bool
 }
 
 // prepare attaches the hooks of a new attempt, and looks up its owner in the background.
@@ -154,7 +156,7 @@ func (a *runner) transferIn(p *launch.Prepared) {
 	a.runBackground(func() {
 		defer cancel()
 		logged, err := a.hooks.TransferIn(ctx)
-		if p.Spec != nil && !p.Spec.Append { // opening the output truncates it
+		if p.Spec != nil && (!p.Spec.Append || p.Spec.SharesOutput != nil && !p.Spec.SharesOutput.IsRestart) { // opening the output empties it
 			p.Spec.Banner = logged
 		}
 		if err == nil {
@@ -198,6 +200,7 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 	a.hooks.MarkStarted()
 	a.data.hasStarted = true
 	if p.Spec != nil {
+		a.start.hasChosenDir = p.Request.Batch.WorkDir != p.Request.Batch.SubmitDir
 		a.enter(lifecycle.Starting)
 		a.launchScript(p)
 		a.hooks.Observe(hook.Launched)
@@ -269,6 +272,10 @@ func (a *runner) handleLaunchFailure(f *shepherd.Failure) {
 	case shepherd.FaultOutput:
 		o.signal = outputFailureSignal
 		o.inconclusive = f.Errno != 0
+		o.mayBeTypo = f.Errno == uint32(unix.ENOENT) && a.start.hasChosenDir
+		if a.launch.Submission != nil {
+			o.detail += " (on node " + a.set.cfg.Node + ")"
+		}
 	case shepherd.FaultExec:
 		o.code = f.Errno
 	case shepherd.FaultAborted:
@@ -301,7 +308,7 @@ func (a *runner) failLaunch(o *outcome, cause error) {
 			switch {
 			case fault != nil: // without o.drain, because the node returns by itself
 				o = rejection(fmt.Errorf("%s (%w)", o.detail, fault))
-			case o.inconclusive:
+			case o.inconclusive && !o.mayBeTypo:
 				cfg.Prober.NoteLaunch(a.launch, errLaunchFailed)
 			}
 			a.conclude(o)

@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
+	"muster/internal/provenance"
 	"muster/internal/wire"
 	"muster/noded/shepherd"
 )
@@ -51,6 +53,17 @@ type DataOwner interface {
 	OwnsData()
 }
 
+// ScriptEditor is implemented by an attempt's Hook that depends on the text of the batch script.
+type ScriptEditor interface {
+	// EditScript returns the text to run, and leaves its argument unchanged. It precedes Setup.
+	EditScript(text []byte) []byte
+}
+
+// ReleaseReporter is implemented by an attempt's Hook that adds to the final report, after Teardown.
+type ReleaseReporter interface {
+	DescribeRelease(r *pb.Report)
+}
+
 // Attempt is one run of a job on this node, with its hooks. Its fields do not change after Bind.
 type Attempt struct {
 	Launch   *pb.Launch
@@ -75,6 +88,9 @@ type Attempt struct {
 	// SharedPaths are host paths that the job's processes need even if they get a different root
 	// directory.
 	SharedPaths []string
+
+	// KeepsScratch is set, at any time, if the files in ScratchDir count as unsaved results whatever is staged out.
+	KeepsScratch atomic.Bool
 
 	hooks    chain
 	attached []Observer // after Attach
@@ -111,6 +127,21 @@ func (a *Attempt) Key() shepherd.Key { return KeyOf(a.Launch.GetAttempt()) }
 
 // JobEnv returns the entries that the hooks add to the environment of the job's processes.
 func (a *Attempt) JobEnv() []string { return slices.Concat(a.Env, a.ProcessEnv) }
+
+// EditScript returns the text of the batch script as the hooks want it to run.
+func (a *Attempt) EditScript(text []byte) []byte {
+	for _, e := range implementing[ScriptEditor](a.hooks) {
+		text = e.EditScript(text)
+	}
+	return text
+}
+
+// DescribeRelease lets the hooks add to the attempt's final report.
+func (a *Attempt) DescribeRelease(r *pb.Report) {
+	for _, reporter := range implementing[ReleaseReporter](a.hooks) {
+		reporter.DescribeRelease(r)
+	}
+}
 
 // Setup sets up the hooks in order and stops at the first error. Teardown must follow in any case.
 func (a *Attempt) Setup(ctx context.Context) error { return a.hooks.Setup(ctx) }
@@ -199,4 +230,13 @@ func (a *Attempt) Progress() *api.Transfer {
 		}
 	}
 	return nil
+}
+
+// SubmissionOf returns the submission that a launch belongs to, or nil before cluster version 2.
+func SubmissionOf(l *pb.Launch) *provenance.Submission {
+	s := l.GetSubmission()
+	if s == nil {
+		return nil
+	}
+	return &provenance.Submission{Job: s.Job, AtMS: s.AtMs, WritesFromMS: s.WritesFromMs, IsRestart: s.IsRestart}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/internal/clock"
+	"muster/internal/provenance"
 	"muster/internal/version"
 )
 
@@ -46,7 +47,7 @@ type Spec struct {
 	Path       string   `wire:"2"` // absolute path of a binary or script
 	Args       []string `wire:"3"` // including Args[0]
 	Env        []byte   `wire:"4"` // NUL-separated NAME=value entries
-	Dir        string   `wire:"5"` // working directory; falls back to / with a message on stderr
+	Dir        string   `wire:"5"` // working directory; unless RequiresDir, falls back to / with a message on stderr
 	UID        uint32   `wire:"6"`
 	GID        uint32   `wire:"7"`
 	Groups     []uint32 `wire:"8"`
@@ -91,10 +92,19 @@ type Spec struct {
 	Unset []string  `wire:"31"`
 	// StepArgs appends Step.Args to Args.
 	StepArgs bool `wire:"32"`
-	// OptionalDir suppresses the message about a working directory that cannot be entered.
+	// OptionalDir ignores a working directory that cannot be entered, in spite of RequiresDir.
 	OptionalDir bool `wire:"156"`
 	// IsWrapped means that Path is a wrapper; see WrapperErrorFile.
 	IsWrapped bool `wire:"33"`
+
+	// RequiresDir fails the launch if Dir cannot be entered.
+	RequiresDir bool `wire:"40,since=2"`
+	// GuardsPaths keeps Dir from being created for an output file, and root from following other users' links.
+	GuardsPaths bool `wire:"41,since=2"`
+	// SharesOutput, if not nil, takes the place of Append: an output file is emptied unless this submission has written
+	// to it. IsFirstWriter says that it has written nothing yet.
+	SharesOutput  *provenance.Submission `wire:"42,since=2"`
+	IsFirstWriter bool                   `wire:"43,since=2"`
 }
 
 // StepData is the part of a Spec that is large and the same for all processes of a step. It is
@@ -143,7 +153,7 @@ func (e *Exit) Time() time.Time {
 	return time.Now().Add(time.Duration(e.EndMS-clock.MonotonicMS()) * time.Millisecond)
 }
 
-// Offsets holds the sizes that a process's output files had when it started. They are 0 without Spec.Append.
+// Offsets holds the sizes that a process's output files had when it started.
 type Offsets struct {
 	Stdout int64 `wire:"1"`
 	Stderr int64 `wire:"2"`

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/keyring"
+	"muster/internal/sharedpath"
 )
 
 // WriteFileCommand is the muster-shepherd subcommand that runs WriteFile.
@@ -65,8 +66,12 @@ func WriteFile(in io.Reader, _ io.Writer) error {
 		return err
 	}
 	path = strings.TrimSuffix(path, "\x00")
-	unix.Unlink(path) // if that fails, so does the creation
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	var f *os.File
+	err = sharedpath.InParent(path, func(path string) (err error) {
+		unix.Unlink(path) // if that fails, so does the creation
+		f, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -83,7 +88,7 @@ func AppendFile(in io.Reader, _ io.Writer) error {
 	}
 	path, rest, _ := strings.Cut(string(input), "\x00")
 	header, content, _ := strings.Cut(rest, "\x00")
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
+	f, err := sharedpath.OpenFile(path, os.O_APPEND|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o600)
 	if err != nil {
 		return err
 	}
@@ -98,4 +103,21 @@ func AppendFile(in io.Reader, _ io.Writer) error {
 		_, err = f.WriteString(content)
 	}
 	return errors.Join(err, f.Close())
+}
+
+// ResolveDirCommand is the muster-shepherd subcommand that runs ResolveDir.
+const ResolveDirCommand = "resolve-dir"
+
+// ResolveDir prints the path without links of the directory args[0], unless another user could have diverted it. With a
+// second argument, it creates missing directories.
+func ResolveDir(args []string, out io.Writer) error {
+	if len(args) == 0 {
+		return errors.New("usage: resolve-dir DIRECTORY [create]")
+	}
+	dir, err := sharedpath.ResolveDestination(args[0], len(args) > 1)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(out, dir.Path)
+	return err
 }

@@ -210,6 +210,10 @@ func (s *Spec) Code(coder *wire.Coder) {
 	wire.Texts(coder, 31, &s.Unset)
 	coder.Bool(32, &s.StepArgs)
 	coder.Bool(33, &s.IsWrapped)
+	coder.Since(2, "shepherd.Spec.RequiresDir", func() { coder.Bool(40, &s.RequiresDir) })
+	coder.Since(2, "shepherd.Spec.GuardsPaths", func() { coder.Bool(41, &s.GuardsPaths) })
+	coder.Since(2, "shepherd.Spec.SharesOutput", func() { wire.Pointer(coder, 42, &s.SharesOutput) })
+	coder.Since(2, "shepherd.Spec.IsFirstWriter", func() { coder.Bool(43, &s.IsFirstWriter) })
 	coder.Bool(156, &s.OptionalDir)
 }
 

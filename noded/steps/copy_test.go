@@ -15,16 +15,16 @@ import (
 
 func TestRestrictToCopy(t *testing.T) {
 	for _, args := range [][]string{nil, {"id"}, {"/bin/sh", "-c", "id", api.CopyProgram}} {
-		if _, err := restrictToCopy(&api.StepStart{Programs: []api.Program{{Args: args}}}); err == nil {
+		if _, err := restrictToCopy(&api.StepStart{Programs: []api.Program{{Args: args}}}, ""); err == nil {
 			t.Errorf("a hidden step may run %q", args)
 		}
 	}
 	got, err := restrictToCopy(&api.StepStart{
 		Programs: []api.Program{{Args: []string{api.CopyProgram, "to"}, Ranks: []uint32{7}}, {Args: []string{"id"}}},
 		Env:      []byte("LD_PRELOAD=mine.so\x00"), MPI: "pmix", TaskProlog: "mine", Dir: "/work",
-	})
+	}, "")
 	want := &api.StepStart{
-		Programs: []api.Program{{Args: []string{"/bin/sh", "-c", copyScript, api.CopyProgram, "to"}}},
+		Programs: []api.Program{{Args: []string{"/bin/sh", "-c", copyScript, api.CopyProgram, "", "to"}}},
 		Env:      []byte(copyEnvironment), Dir: "/work",
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
@@ -34,7 +34,7 @@ func TestRestrictToCopy(t *testing.T) {
 
 // runCopyScript copies a text with the arguments of api.CopyProgram, after the shell has run setup.
 func runCopyScript(setup string, args ...string) (output string, err error) {
-	cmd := exec.Command("/bin/sh", append([]string{"-c", setup + "\n" + copyScript, api.CopyProgram}, args...)...)
+	cmd := exec.Command("/bin/sh", append([]string{"-c", setup + "\n" + copyScript, api.CopyProgram, ""}, args...)...)
 	cmd.Stdin = strings.NewReader("secret")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -93,7 +93,7 @@ func TestCopyScript_RefusesPlantedDirectories(t *testing.T) {
 
 func TestCopyScript_LeavesNothingWhenInterrupted(t *testing.T) {
 	dir := t.TempDir()
-	cmd := exec.Command("/bin/sh", "-c", copyScript, api.CopyProgram, filepath.Join(dir, "file"), "", "600")
+	cmd := exec.Command("/bin/sh", "-c", copyScript, api.CopyProgram, "", filepath.Join(dir, "file"), "", "600")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/hook"
 	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 	"muster/slurm"
@@ -117,10 +118,15 @@ func (t *task) buildSpec() error {
 		Lease:          st.job.Lease,
 		MountNamespace: st.job.Hooks.MountNamespace,
 	}
+	s.RequiresDir = st.start.RequiresDir
+	s.GuardsPaths = l.Submission != nil
+	if st.start.SharesOutput {
+		s.SharesOutput = hook.SubmissionOf(l)
+	}
 	s.Env, s.Unset = t.environment(nil)
 	for _, file := range []string{s.Stdout, s.Stderr} {
 		if watcher := st.job.Hooks.Output; watcher != nil && file != "" {
-			watcher.AddOutputFile(file, !s.Append && !st.resumed)
+			watcher.AddOutputFile(file, !s.Append && s.SharesOutput == nil && !st.resumed)
 		}
 	}
 	if t.terminal {

@@ -122,7 +122,11 @@ func (r *Runner) admitStep(m *pb.StepStreamRequest, from identity.Peer) (*step, 
 		return nil, errors.New("the step has no program to run")
 	}
 	if g.Hidden {
-		start, err := restrictToCopy(st.start)
+		var rootsHelper string
+		if g.UID == 0 {
+			rootsHelper = st.runner.cfg.Shepherd
+		}
+		start, err := restrictToCopy(st.start, rootsHelper)
 		if err != nil {
 			return nil, err
 		}

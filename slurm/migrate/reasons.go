@@ -90,7 +90,6 @@ func skipRules() []rule {
 		{"MaxJobId", changed("job IDs keep increasing instead of wrapping around")},
 		{"CompleteWait", changed("the scheduler does not wait for completing jobs")},
 		{"InactiveLimit", changed("an allocation is not terminated because its srun or salloc stops responding; rely on time limits")},
-		{"JobFileAppend", changed("existing output files are truncated; set SBATCH_OPEN_MODE=append and SLURM_OPEN_MODE=append in the users' environment")},
 		{"ResvOverRun", changed("a job ends when its reservation ends")},
 		{"PropagatePrioProcess", changed("tasks run with the nice value of noded")},
 		{"AllowSpecResourcesUsage", changed("jobs cannot use specialized cores, and --core-spec is ignored")},

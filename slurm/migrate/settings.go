@@ -66,6 +66,7 @@ func settingRules() []rule {
 		{"JobRequeue", asBool("policy", "requeue")},
 		{"RequeueExit", asString("policy", "requeue_exit")},
 		{"RequeueExitHold", asString("policy", "requeue_exit_hold")},
+		{"JobFileAppend", convertFileAppend},
 		{"KillOnBadExit", asBool("policy", "kill_on_bad_exit")},
 		{"PropagateResourceLimits PropagateResourceLimitsExcept", convertPropagateLimits},
 		{"SelectType", byPlugin([]rule{{"cons_tres cons_res linear", skip}})},
@@ -149,4 +150,13 @@ func (m *migration) noteUnknownSetting(p slurmconf.Param, earlier slurmconf.Line
 		p.Name = hidden
 	}
 	m.noteLost(p.WithValue(""), "not imported: not a parameter of Slurm 26.05; check its spelling")
+}
+
+// convertFileAppend keeps a site's explicit choice, also where that is Slurm's default.
+func convertFileAppend(m *migration, p slurmconf.Param) {
+	mode := "truncate"
+	if n, _ := p.Uint(); p.Bool() || n > 0 {
+		mode = "append"
+	}
+	m.trySet(p, "policy", "open_mode", stringLiteral(mode))
 }

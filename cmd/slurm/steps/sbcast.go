@@ -14,6 +14,7 @@ import (
 	"muster/cmd/slurm/cli"
 	"muster/cmd/slurm/submit"
 	"muster/internal/hostlist"
+	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/internal/wire"
 	"muster/job"
@@ -156,7 +157,7 @@ func (b *sbcastCommand) applyOption(g *opt.ParsedFlag) (code int, stop bool) {
 // send copies source to dest on the nodes in request and returns the exit code.
 func (b *sbcastCommand) send(request *api.StepRequest, source, dest string) int {
 	in := b.cmd.In
-	f, err := os.Open(source)
+	f, err := sharedpath.Open(source, 0)
 	if err != nil {
 		in.Errorf("Can't open `%s`: %s", source, strerror.Text(err))
 		return 255

@@ -1,6 +1,7 @@
 package steps
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -110,7 +111,11 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.ArrayJob = files.ArrayJob
 	st.ArrayTask = files.ArrayTask
 	st.Umask = submit.Umask(in)
-	st.Append = b.Append == job.Yes || s.cmd.restarts.count > 0
+	info := &s.grant.JobInfo
+	openMode := cmp.Or(b.Append, info.Append)
+	st.Append = openMode == job.Yes || s.cmd.restarts.count > 0
+	st.SharesOutput = info.Submission != nil && openMode == job.Default && !st.Append
+	st.RequiresDir = info.Submission != nil && b.WorkDir != ""
 	st.Terminal = o.Step.Terminal && !s.cmd.terminalTaken && checkTerminal(in)
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren

@@ -55,7 +55,7 @@ func (s *stepRunner) openInput(value string) error {
 	case value == "/dev/null":
 		s.start.Stdin = value
 	default:
-		f, err := os.Open(s.expandPath(value))
+		f, err := sharedpath.Open(s.expandPath(value), 0)
 		if err != nil {
 			return fmt.Errorf("Could not open stdin file: %s", strerror.Text(err))
 		}
@@ -167,15 +167,29 @@ func (s *stepRunner) createLabeledFiles() error {
 // createFile opens a file for output and creates its directory if needed, as for a batch job.
 func (s *stepRunner) createFile(name string) (*os.File, error) {
 	flags := os.O_APPEND
-	if !s.start.Append {
+	if !s.start.Append && !s.start.SharesOutput {
 		flags |= os.O_TRUNC
 	}
 	f, err := sharedpath.OpenFile(name, flags, 0o666)
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) && !s.wouldCreateWorkDir(name) {
 		sharedpath.MkdirAll(filepath.Dir(name), 0o777) // a failure shows up in the next call
 		f, err = sharedpath.OpenFile(name, flags, 0o666)
 	}
-	return f, err
+	if err != nil || !s.start.SharesOutput {
+		return f, err
+	}
+	isFirst := s.cmd.allocated && s.grant.Step == 0 && s.layout == nil
+	if err := s.grant.JobInfo.Submission.ClaimOutput(int(f.Fd()), isFirst); err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
+}
+
+// wouldCreateWorkDir reports whether a file is below a --chdir that does not exist, and so is probably mistyped.
+func (s *stepRunner) wouldCreateWorkDir(name string) bool {
+	_, err := os.Stat(s.start.Dir)
+	return s.start.RequiresDir && err != nil && sharedpath.IsWithin(s.start.Dir, name)
 }
 
 // writerFor returns the destination of a task's output stream.

@@ -76,7 +76,7 @@ func configPairs(core service.Core, c *settings.Cluster) []api.ConfigPair {
 		textSetting("JobAcctGatherFrequency", strconv.Itoa(int(t.SampleInterval))),
 		textSetting("JobCompLoc", cmp.Or(c.Completion.Program, c.Completion.File)),
 		textSetting("JobCompType", jobCompType(&c.Completion)),
-		numberSetting("JobFileAppend", 0, ""),
+		numberSetting("JobFileAppend", oneIf(p.OpenMode == partition.OpenAppend), ""),
 		numberSetting("JobRequeue", oneIf(p.Requeueing.Requeue), ""),
 		numberSetting("KillOnBadExit", oneIf(p.Tasks.KillOnBadExit), ""),
 		secondsSetting("KillWait", t.KillWait),

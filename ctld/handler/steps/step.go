@@ -149,6 +149,10 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.WaitTime = snap.Cluster().Timers.WaitTime
 		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
 			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
+		if snap.Version() >= 2 {
+			g.JobInfo.Submission = j.Submission()
+			g.JobInfo.Append = policy.OpenMode.Append()
+		}
 		g.JobInfo.Generation = j.Alloc.Generation
 		g.JobInfo.NodeVariables = nodeVariables(j.Alloc)
 		g.OnNodeFail = stepAction(j, l.req)

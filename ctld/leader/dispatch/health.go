@@ -223,8 +223,8 @@ func recentFaultNotices(j *job.Job, now job.Time) []*pb.Notice {
 
 // earlierFaultNotices returns the faults of a batch job's earlier attempts as notices to its current
 // attempt, unless that attempt keeps the output that reported them.
-func earlierFaultNotices(j *job.Job) []*pb.Notice {
-	if j.KeepsOutput() {
+func earlierFaultNotices(snap *state.Snapshot, j *job.Job) []*pb.Notice {
+	if keepsOutput(snap, j) {
 		return nil
 	}
 	var notices []*pb.Notice

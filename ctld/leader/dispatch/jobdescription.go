@@ -39,9 +39,7 @@ func (d *jobDescription) addFull(l *pb.Launch) {
 		if d.snap.Cluster().Policy.KillsStepOnOOM(&request) { // the node does not know the cluster's default
 			request.OOMKillStep = job.Yes
 		}
-		if d.job.KeepsOutput() {
-			request.Batch.Append = job.Yes // keep the output of the earlier attempts
-		}
+		request.Batch.Append = openMode(d.snap, d.job)
 		d.full = newJobInfo(d.snap, d.job, &request)
 		d.full.SpareNodes = hostlist.Compress(d.job.Alloc.SpareNames())
 		d.nodes = allocatedNodes(d.job)

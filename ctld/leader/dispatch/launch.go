@@ -70,6 +70,10 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
+	if snap.Version() >= 2 {
+		from := j.Submission()
+		l.Submission = &pb.Submission{Job: from.Job, AtMs: from.AtMS, WritesFromMs: from.WritesFromMS, IsRestart: from.IsRestart}
+	}
 	if j.Request.Profile.WritesSamples() {
 		l.Profile = &pb.ProfileFile{}
 	}
@@ -93,9 +97,12 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		if n.Scratch == "" {
 			l.Scratch.Private = nil // as for the node's other jobs
 		}
-		if stage.HasFiles() {
+		// Staging also keeps the scratch directory of a script that a checkpoint warning ends.
+		if stage.HasFiles() || n.Scratch != "" && l.CheckpointSignal != nil && l.Submission != nil {
 			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, Spare: share.IsSpare(),
 				OverrunS: c.StageOutOverrun, KeepS: c.KeepUnsaved, EnvironmentHash: hashBytes(j.Request.Batch.Environment)}
+			l.Scratch.Staging.IsAlone = l.Submission != nil && !l.Submission.IsRestart && j.Array.JobID == 0 && j.Het.Leader == 0 &&
+				len(j.Alloc.Nodes) == 1 && j.Alloc.Generation == 0 && len(stage.Out) == 1
 			for _, d := range stage.Datasets {
 				l.Scratch.Staging.Datasets = append(l.Scratch.Staging.Datasets, &pb.Dataset{Source: d.Source, Version: d.Version})
 			}

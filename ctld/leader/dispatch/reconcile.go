@@ -66,7 +66,7 @@ func (s *Session) reconcile(snap *state.Snapshot, id job.ID, j *job.Job, i int) 
 			}
 			s.addLaunch(s.pendingUpdate(), snap, n, j, i)
 			if runsScript(j, n.ID) {
-				s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, earlierFaultNotices(j)...)
+				s.pendingUpdate().Notices = append(s.pendingUpdate().Notices, earlierFaultNotices(snap, j)...)
 				t.recoveryNotice = 0
 			}
 			s.d.cfg.Log.Debug("sending job to node", "job", id, "attempt", j.Attempt.Number, "node", s.name, "index", snap.Index())

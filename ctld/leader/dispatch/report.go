@@ -218,6 +218,8 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.SignalUnheard = r.SignalUnheard
 	out.Delivery = job.Delivery(min(r.CheckpointDelivery, uint32(job.DeliveryHandled)))
 	out.Parked = r.Parked
+	out.ResultsNotice = sanitize(r.ResultsNotice)
+	out.StoppedWithResults = r.StoppedWithResults
 	out.LeaseHeld = r.LeaseHeld
 	out.FrozenSince = job.Time(r.FrozenSinceMs)
 	if l := r.Listener; l != nil {

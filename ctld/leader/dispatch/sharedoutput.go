@@ -40,3 +40,20 @@ func errorFile(j *job.Job) string {
 	}
 	return path.Join(batch.WorkDir, name)
 }
+
+// openMode returns the --open-mode with which a job's attempt is launched. From cluster version 2 on, the default
+// replaces only the files of older submissions. Before, it truncates all.
+func openMode(snap *state.Snapshot, j *job.Job) job.TriState {
+	mode := cmp.Or(j.Request.Batch.Append, snap.Cluster().Policy.OpenMode.Append())
+	isLeftToNode := mode == job.Default && snap.Version() >= 2
+	if !isLeftToNode && j.Request.Batch.Append == job.Default && j.ContinuesWork() {
+		return job.Yes
+	}
+	return mode
+}
+
+// keepsOutput reports whether a job's attempt appends to the output of its earlier attempts.
+func keepsOutput(snap *state.Snapshot, j *job.Job) bool {
+	mode := openMode(snap, j)
+	return mode == job.Yes || mode == job.Default && snap.Version() >= 2 && j.Submission().IsRestart
+}

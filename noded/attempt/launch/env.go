@@ -111,6 +111,14 @@ func OutputPaths(node string, l *pb.Launch, batch *job.Batch) (stdout, stderr st
 	return ExpandPath(node, l, batch, cmp.Or(batch.Stdout, fallback)), ExpandPath(node, l, batch, batch.Stderr)
 }
 
+// TruncatesOutput reports whether a batch script is certain to start with empty output files.
+func TruncatesOutput(l *pb.Launch, batch *job.Batch) bool {
+	if l.Submission == nil || batch.Append != job.Default {
+		return batch.Append != job.Yes
+	}
+	return !l.Submission.IsRestart && l.GetInfo().GetArrayJob() == 0
+}
+
 // ReportDir returns the directory for the files that accompany a job's output.
 func ReportDir(node string, l *pb.Launch, batch *job.Batch) string {
 	stdout, _ := OutputPaths(node, l, batch)

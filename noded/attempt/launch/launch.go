@@ -93,7 +93,7 @@ func (p *Preparer) Prepare(ctx context.Context, a *hook.Attempt, record journal.
 	if err := wire.DecodeStrict(l.GetInfo().GetTaskSize(), &task); err != nil {
 		return nil, fmt.Errorf("decode the size of the job's tasks: %w", err)
 	}
-	script, err := p.writeScript(ctx, l)
+	script, err := p.writeScript(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,8 @@ type batchScript struct {
 }
 
 // writeScript fetches the script and the environment of a batch job, and creates its job directory.
-func (p *Preparer) writeScript(ctx context.Context, l *pb.Launch) (*batchScript, error) {
+func (p *Preparer) writeScript(ctx context.Context, a *hook.Attempt) (*batchScript, error) {
+	l := a.Launch
 	s := new(batchScript)
 	if err := wire.DecodeStrict(l.GetInfo().GetRequest(), &s.request); err != nil {
 		return nil, fmt.Errorf("decode job request: %w", err)
@@ -144,7 +145,7 @@ func (p *Preparer) writeScript(ctx context.Context, l *pb.Launch) (*batchScript,
 		}
 		s.env = p.withDefaults(p.withTestPath(slices.Clip(s.env)), shepherd.BaseLoginEnv(user.Name, user.Home, user.Shell))
 	}
-	s.path, err = p.cfg.Spool.WriteScript(hook.KeyOf(l.Attempt), text, l.Uid, l.Gid)
+	s.path, err = p.cfg.Spool.WriteScript(hook.KeyOf(l.Attempt), a.EditScript(text), l.Uid, l.Gid)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +173,7 @@ func (p *Preparer) StagingUser(ctx context.Context, l *pb.Launch) (transfer.User
 		return transfer.User{}, err
 	}
 	user := transfer.User{Env: env}
-	if !l.Batch {
+	if !l.Batch && l.Submission == nil {
 		return user, nil
 	}
 	req := new(job.Request)
@@ -180,7 +181,11 @@ func (p *Preparer) StagingUser(ctx context.Context, l *pb.Launch) (transfer.User
 		return user, fmt.Errorf("decode job request: %w", err)
 	}
 	stdout, stderr := OutputPaths(p.cfg.Node, l, &req.Batch)
-	user.Log = cmp.Or(stderr, stdout)
+	if l.Batch {
+		user.Log = cmp.Or(stderr, stdout)
+	} else if !req.Interactive {
+		user.ScriptLog = cmp.Or(stderr, stdout)
+	}
 	user.Umask = uint32(req.Batch.Umask)
 	return user, nil
 }
@@ -245,6 +250,13 @@ func (p *Preparer) scriptSpec(a *hook.Attempt, req *job.Request, script string, 
 		UID: l.Uid, GID: l.Gid, Groups: l.Groups, Umask: batch.Umask, Append: batch.Append == job.Yes,
 		Stdin: ExpandPath(p.cfg.Node, l, batch, batch.Stdin), Stdout: stdout, Stderr: stderr,
 		CgroupsV1: tracker.V1Dirs(), CgroupV2: tracker.V2Dir(), Env: env, Lease: ShepherdLease(l, tracker), MountNamespace: a.MountNamespace,
+	}
+	s.RequiresDir = l.Submission != nil
+	s.GuardsPaths = l.Submission != nil
+	if l.Submission != nil && batch.Append == job.Default {
+		s.SharesOutput = hook.SubmissionOf(l)
+		s.IsFirstWriter = TruncatesOutput(l, batch)
+		s.Append = !s.IsFirstWriter // for a shepherd of version 1
 	}
 	if req.HealthTest != nil {
 		s.Stdout = filepath.Join(p.cfg.Spool.JobDir(s.Key), testOutputName)

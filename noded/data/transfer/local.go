@@ -37,7 +37,8 @@ type localCopy struct {
 	writer  string // distinguishes the partial files of jobs and nodes
 	scratch string // the job's scratch directory
 	// named is the job's own path for a source that the cache has resolved, or "". Its links limit what may be read.
-	named string
+	named  string
+	keeper *keeper // nil if a result replaces any file
 }
 
 func (c *localCopy) fetch(ctx context.Context, source, dir string, m *meter) error {
@@ -73,7 +74,7 @@ func (c *localCopy) save(ctx context.Context, result, destination string, m *met
 	if err != nil {
 		return err
 	}
-	tree := &treeCopy{meter: m, partialName: c.partialName, reach: scratch}
+	tree := &treeCopy{meter: m, partialName: c.partialName, reach: scratch, keeper: c.keeper}
 	if _, err := dir.LookUp(name); err != nil && from.Info.IsDir() {
 		partial := c.partialName(dir, name)
 		defer dir.Within(func(dir string) error { return os.RemoveAll(dir + partial) })
@@ -133,7 +134,8 @@ type treeCopy struct {
 	// partialName, if set, makes the copy durable: each file is written under that name, synced and renamed.
 	partialName func(dir *sharedpath.Place, name string) string
 	// reach is the directory below which a file may be copied in the place of a link to it; "" means anywhere.
-	reach string
+	reach  string
+	keeper *keeper // if not nil, it gives each partial file its name
 }
 
 // treeEntry is a file, link or directory to be copied.
@@ -321,7 +323,7 @@ func (t *treeCopy) examineForeignLink(link *sharedpath.Place) (fs.FileInfo, stri
 	return nil, "", nil
 }
 
-func isWithin(dir, path string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+func isWithin(dir, path string) bool { return dir == "" || sharedpath.IsWithin(dir, path) }
 
 // descends reports whether the target of a link is in or below the link's directory, wherever that is moved.
 func descends(target string) bool {
@@ -403,7 +405,9 @@ func (t *treeCopy) copyFile(e *treeEntry, parent *sharedpath.Place, shared *shar
 			shared.path = to
 			shared.info, err = t.writeFile(e, dir+name)
 		}
-		if err == nil && name != e.name {
+		if err == nil && t.keeper != nil {
+			err = t.keeper.publish(dir, parent.Path, name, e.name)
+		} else if err == nil && name != e.name {
 			err = os.Rename(dir+name, dir+e.name)
 		}
 		if err != nil {
@@ -436,6 +440,9 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) (written fs.FileInfo, er
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
+	}
+	if k := t.keeper; k != nil {
+		k.submission.Mark(k.writer).Set(int(out.Fd()))
 	}
 	err = t.copyData(out, in)
 	if err == nil && t.partialName != nil {

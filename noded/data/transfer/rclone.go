@@ -35,9 +35,10 @@ var (
 // rclone is the engine for buckets and the user's remotes. It runs with the job's environment, so it finds the same
 // credentials as in the job's script.
 type rclone struct {
-	path string
-	env  map[string]string
-	warn func(text string)
+	path   string
+	env    map[string]string
+	warn   func(text string)
+	keeper *keeper // nil if no other results of the submission can be in the way
 }
 
 // unsafeSettings match the variables that would make rclone skip files, follow links, log secrets or change its output.
@@ -222,6 +223,25 @@ func restoreLinks(dir string) error {
 
 // save copies a file, or the contents of a directory, below a prefix.
 func (r *rclone) save(ctx context.Context, result, destination string, m *meter) error {
+	if r.keeper != nil {
+		return r.saveShared(ctx, result, destination, m)
+	}
+	return r.upload(ctx, result, destination, m)
+}
+
+// keepLinks makes rclone copy the links of a file system, which it would skip.
+const keepLinks = "RCLONE_LOCAL_LINKS=true"
+
+// asPrefix returns a remote path to which a name can be appended.
+func asPrefix(p string) string {
+	if strings.HasSuffix(p, ":") || strings.HasSuffix(p, "/") {
+		return p
+	}
+	return p + "/"
+}
+
+// upload is save without regard for existing objects.
+func (r *rclone) upload(ctx context.Context, result, destination string, m *meter) error {
 	from, err := filepath.EvalSymlinks(result)
 	if err != nil {
 		return err
@@ -229,13 +249,10 @@ func (r *rclone) save(ctx context.Context, result, destination string, m *meter)
 	to := rclonePath(destination)
 	if isDir(from) {
 		cmd := r.copyCommand(ctx, "copy", destination, from, to)
-		cmd.Env = append(cmd.Env, "RCLONE_LOCAL_LINKS=true") // or they are skipped
+		cmd.Env = append(cmd.Env, keepLinks)
 		return r.run(cmd, m)
 	}
-	if !strings.HasSuffix(to, ":") && !strings.HasSuffix(to, "/") {
-		to += "/"
-	}
-	return r.run(r.copyCommand(ctx, "copyto", destination, from, to+filepath.Base(result)), m)
+	return r.run(r.copyCommand(ctx, "copyto", destination, from, asPrefix(to)+filepath.Base(result)), m)
 }
 
 // summarize lists a source. The summary covers the names, sizes and times of its objects, and their hashes where the

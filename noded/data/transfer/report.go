@@ -15,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/internal/progress"
+	"muster/internal/sharedpath"
 )
 
 // Event is a message from Main to noded. One of its fields is set.
@@ -22,6 +23,7 @@ type Event struct {
 	Progress *api.Transfer `json:",omitempty"`
 	Logged   string        `json:",omitempty"` // a line that was written to User.Log, with its newline
 	Warning  string        `json:",omitempty"` // an error after which the copy is tried again
+	Notice   string        `json:",omitzero"`  // something about the results that belongs in the job's record
 }
 
 // maxLineBytes bounds the lines of a LineWriter.
@@ -83,9 +85,26 @@ func (r *reporter) log(text string) {
 	}
 	line := "slurmstepd: " + text + "\n"
 	r.send(Event{Logged: line})
-	if f, err := os.OpenFile(r.req.User.Log, os.O_WRONLY|os.O_APPEND|os.O_CREATE|unix.O_NONBLOCK, 0o666&^fs.FileMode(r.req.User.Umask)); err == nil {
+	r.appendTo(r.req.User.Log, line)
+}
+
+func (r *reporter) appendTo(file, line string) {
+	if f, err := sharedpath.OpenFile(file, os.O_APPEND|unix.O_NONBLOCK, 0o666&^fs.FileMode(r.req.User.Umask)); err == nil {
 		f.WriteString(line)
 		f.Close()
+	}
+}
+
+// notify tells the user something from any node of the job, unless text is "".
+func (r *reporter) notify(text string) {
+	if text == "" {
+		return
+	}
+	r.send(Event{Notice: text})
+	line := fmt.Sprintf("warning: --stage-out on node %s: %s", r.req.Node, text)
+	r.log(line)
+	if _, err := os.Stat(r.req.User.ScriptLog); err == nil {
+		r.appendTo(r.req.User.ScriptLog, "slurmstepd: "+line+"\n")
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"muster/internal/provenance"
 	"muster/internal/retry"
 	"muster/internal/sharedpath"
 	"muster/internal/wire"
@@ -41,6 +42,11 @@ type Request struct {
 	// The user's part of the node's cache, for Staging.Datasets; see cache.Open.
 	CacheDir   string `wire:"8"`
 	CacheBytes int64  `wire:"9"`
+
+	// Submission, if not nil, keeps the results of its nodes, attempts and tasks from replacing each other.
+	Submission *provenance.Submission `wire:"10,since=2"`
+	Writer     string                 `wire:"11,since=2"` // names this one of them, such as "41_3.0.n1"
+	IsAlone    bool                   `wire:"12,since=2"` // there has been no other, and none can run at the same time
 }
 
 // User holds the settings with which a job was submitted. They include credentials, so they are passed
@@ -49,6 +55,8 @@ type User struct {
 	Env   []string `wire:"1"`
 	Log   string   `wire:"2"` // the file for progress and errors; "" on all but the script's node
 	Umask uint32   `wire:"3"`
+	// ScriptLog stands in for Log on the other nodes, for what the user must not miss. It may not exist there.
+	ScriptLog string `wire:"4,since=2"`
 }
 
 // maxRequestBytes is far above the size of an environment that exec accepts.
@@ -90,11 +98,12 @@ type stager struct {
 	reporter *reporter
 	retries  retry.Policy
 	rclone   *rclone // nil until it is needed
+	keeper   *keeper // nil except in a stage-out with a Request.Submission
 }
 
 // engineFor returns the engine for a source or destination.
 func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
-	var local engine = &localCopy{writer: s.req.Attempt + "/" + s.req.Node, scratch: s.req.Scratch}
+	var local engine = &localCopy{writer: s.req.Attempt + "/" + s.req.Node, scratch: s.req.Scratch, keeper: s.keeper}
 	if s.req.Program != nil {
 		local = siteCopy(s.req.Program)
 	}
@@ -105,6 +114,9 @@ func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
 	var err error
 	if s.rclone == nil {
 		s.rclone, err = findRclone(s.req.User.Env, s.reporter.warn)
+	}
+	if err == nil && !s.req.IsAlone {
+		s.rclone.keeper = s.keeper
 	}
 	isBucket := strings.HasPrefix(p, job.S3Scheme)
 	if err == nil && !isBucket {
@@ -173,6 +185,10 @@ func (s *stager) stageDataset(ctx context.Context, d job.Dataset) error {
 
 // stageOut tries all results before it retries any, so that one bad destination does not use up the time of the others.
 func (s *stager) stageOut(ctx context.Context) error {
+	if s.req.Submission != nil {
+		s.keeper = &keeper{submission: s.req.Submission, writer: s.req.Writer}
+		defer func() { s.reporter.notify(s.keeper.summary()) }()
+	}
 	left := s.req.Staging.Out
 	return s.retries.Do(ctx, func() error {
 		var failed []job.FileCopy

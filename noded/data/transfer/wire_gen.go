@@ -17,6 +17,9 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Texts(coder, 7, &r.Missing)
 	coder.String(8, &r.CacheDir)
 	coder.Int64(9, &r.CacheBytes)
+	coder.Since(2, "transfer.Request.Submission", func() { wire.Pointer(coder, 10, &r.Submission) })
+	coder.Since(2, "transfer.Request.Writer", func() { coder.String(11, &r.Writer) })
+	coder.Since(2, "transfer.Request.IsAlone", func() { coder.Bool(12, &r.IsAlone) })
 }
 
 // Code implements wire.Message.
@@ -24,4 +27,5 @@ func (u *User) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &u.Env)
 	coder.String(2, &u.Log)
 	wire.Uint(coder, 3, &u.Umask)
+	coder.Since(2, "transfer.User.ScriptLog", func() { coder.String(4, &u.ScriptLog) })
 }

@@ -3,12 +3,14 @@
 package checkpoint
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"muster/api/pb"
@@ -47,7 +49,12 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 // Reconcile implements hook.Reconciler.
 func (p *Provider) Reconcile(d *pb.DesiredState) {
 	for _, want := range d.Attempts {
-		if w := p.warners[hook.KeyOf(want.Attempt)]; w != nil && (want.Drain != nil || want.Resize != nil) {
+		w := p.warners[hook.KeyOf(want.Attempt)]
+		if w == nil {
+			continue
+		}
+		w.isWithdrawn = want.Resize == nil
+		if want.Drain != nil || want.Resize != nil {
 			w.desired = want
 			w.schedule(0)
 		}
@@ -64,6 +71,11 @@ type warner struct {
 	desired  *pb.DesiredAttempt // the latest with a warning; nil if there is none
 	timer    *time.Timer        // fires when a warning or its signal may be due; nil before the first
 
+	// endsScript passes warnings.EndsScript from EditScript to the event loop.
+	endsScript atomic.Bool
+	// isWithdrawn is set if the leader does not or no longer ask for a resize, the only warning that it takes back.
+	isWithdrawn bool
+
 	isSearching bool  // the attempt's processes are being examined
 	searchedMS  int64 // when that was last done, on the attempt clock
 }
@@ -72,6 +84,7 @@ var _ interface {
 	hook.Observer
 	hook.PreemptionWarner
 	hook.Reporter
+	hook.ScriptEditor
 } = (*warner)(nil)
 
 // stateName is the name under which warnings is saved.
@@ -86,6 +99,11 @@ type warnings struct {
 	WarnedOfLimit bool         `wire:"4"` // a warning for this or an earlier time limit was given
 	Heard         job.TriState `wire:"7"` // whether any signal has reached a process; job.Default before the first warning
 	Signal        signaling    `wire:"5"`
+
+	EndsScript     bool       `wire:"8,since=2"` // the script must not go on after a warned program has succeeded
+	WillResume     bool       `wire:"9,since=2"` // a warning was given that cannot be taken back
+	Script         scriptHold `wire:"10,since=2"`
+	HasEndedScript bool       `wire:"11,since=2"`
 }
 
 // notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/reference/interruptions.md defines it.
@@ -93,6 +111,29 @@ type notice struct {
 	Reason   string `json:"reason"`
 	Deadline int64  `json:"deadline,omitempty"` // Unix seconds on this node's clock
 	Node     string `json:"node,omitempty"`
+}
+
+// mayEndScript reports whether the job's options ask for the rule of script.go.
+func (w *warner) mayEndScript() bool {
+	l := w.attempt.Launch
+	return l.Submission != nil && l.CheckpointSignal.Number != 0 && !l.CheckpointSignal.Shell
+}
+
+// EditScript implements hook.ScriptEditor. A script that names the checkpoint file decides by itself what follows a warning.
+func (w *warner) EditScript(text []byte) []byte {
+	if !w.mayEndScript() || bytes.Contains(text, []byte(job.CheckpointFileVariable)) {
+		return text
+	}
+	w.endsScript.Store(true)
+	return addExitTraps(text, w.signalNumber())
+}
+
+// keepScratch keeps the attempt's scratch directory if the commands that would have saved it may be skipped. Only the
+// node of the script knows that for sure.
+func (w *warner) keepScratch() {
+	if w.given.HasEndedScript || w.mayEndScript() && !w.attempt.Launch.Batch && w.given.Heard == job.Yes {
+		w.attempt.KeepsScratch.Store(true)
+	}
 }
 
 // Setup implements hook.Hook.
@@ -114,12 +155,18 @@ func (w *warner) Attach(r hook.Runner) error {
 	if w.given.Heard == job.No { // the previous process may have died between a signal and its record
 		w.given.Heard = job.Yes
 	}
+	w.keepScratch()
 	return err
 }
 
 // Observe implements hook.Observer.
 func (w *warner) Observe(e hook.Event) {
 	switch e {
+	case hook.Launched:
+		if w.endsScript.Load() {
+			w.given.EndsScript = true
+			w.save()
+		}
 	case hook.LimitSet:
 		w.schedule(0)
 	case hook.Removed:
@@ -144,6 +191,7 @@ func (w *warner) save() { w.runner.SaveState(stateName, &w.given, nil) }
 func (w *warner) DescribeEnd(r *pb.Report) {
 	r.WarnedOfTimeLimit = w.given.WarnedOfLimit
 	r.SignalUnheard = w.given.Heard == job.No
+	r.StoppedWithResults = w.given.HasEndedScript // the attempt checks the results
 }
 
 // schedule runs deliver after d, in place of any earlier schedule. The call is asynchronous even if d is 0,
@@ -249,6 +297,7 @@ func (w *warner) warn(s hook.Status, n notice, deadlineMS int64) {
 	w.runner.WriteOutput(fmt.Sprintf("slurmstepd: job %d should save a checkpoint: %s\n", l.Attempt.Job, detail))
 	w.given.Signal = signaling{IsPending: l.CheckpointSignal.Number != 0, Held: w.given.Signal.Held}
 	w.given.DeadlineMS = deadlineMS
+	w.given.WillResume = w.given.WillResume || n.Reason != job.CauseResize.String()
 	w.given.Heard = cmp.Or(w.given.Heard, job.No)
 	w.save()
 }

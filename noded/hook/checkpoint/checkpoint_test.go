@@ -132,8 +132,6 @@ func TestPreemption_WaitsForHandlerAndSupersedesLimit(t *testing.T) {
 
 const (
 	limitWarning = prefix + "time_limit in 1m0s\n"
-	nextStage    = `slurmstepd: if the program stops early, any later commands of the script run on unfinished work. ` +
-		`To skip them: [ ! -e "$MUSTER_CHECKPOINT_FILE" ] || exit 75` + "\n"
 )
 
 func wantHeard(t *testing.T, r *hooktest.Runner, want bool) {
@@ -152,7 +150,7 @@ func TestSignal_ComplainsOnceAndWaitsForHandler(t *testing.T) {
 	wantHeard(t, r, false)
 	r.Tree, _ = parseTree("bash wait; .python handler")
 	r.Advance(3 * time.Second)
-	r.Want("slurmstepd: sent SIGUSR1 to python (PID 2) on n1\n"+nextStage, "report", "SIGCONT [2]", "SIGUSR1 [2]")
+	r.Want("slurmstepd: sent SIGUSR1 to python (PID 2) on n1\n", "report", "SIGCONT [2]", "SIGUSR1 [2]")
 	wantHeard(t, r, true)
 	r.Advance(30 * time.Second)
 	r.Want()
@@ -191,7 +189,7 @@ func TestSignal_TrapWaitsForProgramAcrossRestart(t *testing.T) {
 			r.Tree, _ = parseTree("bash trap wait; .python handler")
 			r.Advance(40 * time.Second)
 			r.Want(limitWarning, "slurmstepd: sent SIGUSR1 to python (PID 2) and bash (PID 1) on n1\n"+
-				"slurmstepd: a shell's trap runs once its program has exited, or after 40s\n"+nextStage,
+				"slurmstepd: a shell's trap runs once its program has exited, or after 40s\n",
 				"report", "SIGCONT [2 1]", "SIGSTOP [1]", "SIGUSR1 [2]")
 			r.Advance(holdInterval)
 			r.Want("SIGSTOP [1]") // something has resumed it

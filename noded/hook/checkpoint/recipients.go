@@ -68,9 +68,9 @@ type recipients struct {
 	shells   []trappingShell
 	// guesses are Go programs that a script is waiting for. They are tried if nothing else has a handler.
 	guesses      []procs.Details
-	exitTraps    int // shells whose traps cannot be seen
+	steps        []int // the sruns whose tasks are about to save
+	exitTraps    int   // shells whose traps cannot be seen
 	hasNodeJS    bool
-	hasCommands  bool // the script is not the program itself, and so may go on to another command
 	isDelegating bool // the node has no task, and an srun runs them elsewhere
 }
 
@@ -113,7 +113,6 @@ func findRecipients(processes []procs.Details, script int, tasks []int, sig unix
 	if scriptRoot != nil {
 		s.visit(scriptRoot, true)
 	}
-	s.hasCommands = scriptRoot == nil || roleOf(scriptRoot, sig) != roleProgram
 	s.isDelegating = s.hasSeenSteps && len(taskRoots) == 0
 	return s.recipients
 }
@@ -135,6 +134,7 @@ func (s *search) visit(p *procs.Details, isAwaited bool) (awaited []int) {
 	case p.Name == "srun":
 		s.hasSeenSteps = true
 		if s.awaitsSteps && !p.IsFork {
+			s.steps = append(s.steps, p.PID)
 			awaited = append(awaited, p.PID)
 		}
 	case role == roleProgram:

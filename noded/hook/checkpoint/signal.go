@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +10,7 @@ import (
 
 	"muster/api/pb"
 	"muster/internal/english"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
@@ -34,6 +36,8 @@ type signaling struct {
 	Outcome     job.Delivery `wire:"3"`
 	Held        []heldShell  `wire:"4"`
 	HeldUntilMS int64        `wire:"5"`
+	// HasHeldScript is set once the script has been held for this warning.
+	HasHeldScript bool `wire:"6,since=2"`
 }
 
 // heldShell is a shell that is stopped while the programs below it save, and gets the signal afterwards. Its trap would
@@ -48,7 +52,9 @@ type heldShell struct {
 func (w *warner) untilSearch(s hook.Status) (time.Duration, bool) {
 	switch sig := &w.given.Signal; {
 	case !sig.IsPending:
-		return s.Until(w.searchedMS) + holdInterval, len(sig.Held) > 0
+		return s.Until(w.searchedMS) + holdInterval, len(sig.Held) > 0 || w.given.Script.isActive()
+	case sig.SinceMS != 0 && w.given.Script.isActive():
+		return s.Until(w.searchedMS) + holdInterval, true
 	case sig.SinceMS != 0:
 		waited := time.Duration(w.searchedMS-sig.SinceMS) * time.Millisecond
 		return s.Until(w.searchedMS) + min(max((waited/10).Round(time.Second), minSearchInterval), maxSearchInterval), true
@@ -64,8 +70,11 @@ func (w *warner) untilSearch(s hook.Status) (time.Duration, bool) {
 func (w *warner) search() {
 	w.isSearching = true
 	var processes []procs.Details
+	succeeded := slices.Clone(w.given.Script.Programs)
 	w.runner.Go(func() (err error) {
 		processes, err = w.runner.InspectProcesses()
+		alive := newProcessTable(processes) // a process whose main thread has exited looks like a zombie
+		succeeded = slices.DeleteFunc(succeeded, func(pid uint32) bool { return alive[pid] != nil || !procs.HasSucceeded(int(pid)) })
 		return err
 	}, func(err error) {
 		s := w.runner.Status()
@@ -78,8 +87,11 @@ func (w *warner) search() {
 			return
 		case !isRunning(s) || isFrozen(s):
 		case w.given.Signal.IsPending:
-			w.sendSignal(s, processes)
+			if !w.followScript(s, processes, succeeded) {
+				w.sendSignal(s, processes)
+			}
 		default:
+			w.followScript(s, processes, succeeded)
 			w.releaseShells(s, processes)
 		}
 		w.schedule(0)
@@ -103,6 +115,9 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 	if script == 0 && len(tasks) == 0 {
 		outcome = job.DeliveryNone
 	}
+	if outcome > progress.Outcome || found.isDelegating && !w.given.Script.isActive() && !progress.HasHeldScript {
+		w.holdScript(s, processes, script, targets, found.steps)
+	}
 	if outcome <= progress.Outcome {
 		return
 	}
@@ -112,6 +127,7 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 	w.runner.Report(&pb.Report{CheckpointDelivery: uint32(outcome)})
 	if len(targets) > 0 {
 		w.given.Heard = job.Yes
+		w.keepScratch()
 		w.signal(s, sig, targets, found.shells)
 	}
 	w.save()
@@ -149,13 +165,15 @@ func (w *warner) holdTime(s hook.Status) time.Duration {
 func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details, shells []trappingShell) {
 	var all, held []int
 	for _, p := range targets {
-		all = append(all, p.PID)
+		if !w.given.Script.holds(p.PID) {
+			all = append(all, p.PID)
+		}
 	}
 	progress := &w.given.Signal
 	progress.Held = nil // those of an earlier warning are among the targets
 	progress.HeldUntilMS = s.NowMS + w.holdTime(s).Milliseconds()
 	for _, shell := range shells {
-		if len(shell.awaited) == 0 {
+		if len(shell.awaited) == 0 || w.given.Script.holds(shell.PID) {
 			continue
 		}
 		h := heldShell{PID: uint32(shell.PID)}
@@ -168,6 +186,77 @@ func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details,
 	w.runner.SignalProcesses(all, unix.SIGCONT)
 	w.runner.SignalProcesses(held, unix.SIGSTOP)
 	w.runner.SignalProcesses(slices.DeleteFunc(all, func(pid int) bool { return slices.Contains(held, pid) }), sig)
+}
+
+// holdScript stops the shells of the batch script that wait for the targets of the signal, or for steps.
+func (w *warner) holdScript(s hook.Status, processes []procs.Details, script int, targets []procs.Details, steps []int) {
+	if !w.given.EndsScript {
+		return
+	}
+	warned := slices.Clone(steps)
+	for _, p := range targets {
+		warned = append(warned, p.PID)
+	}
+	table, old := newProcessTable(processes), w.given.Script
+	for _, pid := range old.Programs { // of an earlier warning
+		warned = append(warned, int(pid))
+	}
+	for _, shell := range old.Shells {
+		if p := table[shell.PID]; p != nil && p.IsStopped && !shell.IsBusy {
+			p.Wait = procs.WaitChild
+		}
+	}
+	hold := newScriptHold(table, script, warned, w.signalNumber())
+	if !hold.isActive() {
+		return
+	}
+	hold.HasSaved = old.HasSaved
+	hold.PatientUntilMS = s.NowMS + w.holdTime(s).Milliseconds()
+	old.Shells = slices.DeleteFunc(old.Shells, func(shell scriptShell) bool { return hold.holds(int(shell.PID)) })
+	w.given.Script = hold
+	w.given.Signal.HasHeldScript = true
+	w.send(slices.Concat(hold.begin(), old.release(table, w.signalNumber())))
+	w.save()
+}
+
+// followScript advances the hold of the batch script, and reports whether it has ended the script.
+func (w *warner) followScript(s hook.Status, processes []procs.Details, succeeded []uint32) (hasEnded bool) {
+	hold := &w.given.Script
+	if !hold.isActive() {
+		return false
+	}
+	table, before := newProcessTable(processes), wire.Encode(nil, hold)
+	var signals []delivery
+	if w.isWithdrawn && !w.given.WillResume { // nothing would resume the job
+		signals = hold.release(table, w.signalNumber())
+	} else {
+		signals, hasEnded = hold.advance(table, succeeded, s.NowMS, w.signalNumber())
+	}
+	if hasEnded {
+		w.given.HasEndedScript = true
+		w.given.Signal.IsPending = false
+		w.keepScratch()
+		text := "slurmstepd: the program has exited after the checkpoint warning, so the script runs its traps and no further command\n"
+		if dir := w.attempt.ScratchDir; dir != "" {
+			text += "slurmstepd: any files in $MUSTER_SCRATCH stay on their nodes, on " + w.provider.Node + " in " + dir + "\n"
+		}
+		w.runner.WriteOutput(text)
+	}
+	w.send(signals)
+	if !bytes.Equal(before, wire.Encode(nil, hold)) {
+		w.save()
+	}
+	return hasEnded
+}
+
+func (w *warner) signalNumber() unix.Signal {
+	return unix.Signal(w.attempt.Launch.CheckpointSignal.Number)
+}
+
+func (w *warner) send(signals []delivery) {
+	for _, d := range signals {
+		w.runner.SignalProcesses([]int{int(d.pid)}, d.sig)
+	}
 }
 
 // releaseShells gives the signal to the held shells whose programs have exited. All get it once the time is up, or a
@@ -232,9 +321,6 @@ func (w *warner) describe(s hook.Status, found *recipients, outcome job.Delivery
 		text += line("that is a guess, because a Go program does not show which signals it handles")
 	case outcome == job.DeliveryTrapped && !found.isDelegating:
 		text += line("no program below has a handler, and a shell runs its trap only between commands or in wait")
-	case outcome == job.DeliveryHandled && found.hasCommands:
-		text += line(`if the program stops early, any later commands of the script run on unfinished work. To skip them: [ ! -e "$%s" ] || exit %d`,
-			job.CheckpointFileVariable, job.ExitSaved)
 	}
 	return text
 }

@@ -13,12 +13,29 @@ func (h *heldShell) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *scriptHold) Code(coder *wire.Coder) {
+	wire.Slice(coder, 1, &s.Shells)
+	wire.Ints(coder, 2, &s.Programs)
+	coder.Bool(3, &s.HasSaved)
+	coder.Int64(4, &s.PatientUntilMS)
+}
+
+// Code implements wire.Message.
+func (s *scriptShell) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.PID)
+	wire.Ints(coder, 2, &s.Children)
+	coder.Bool(3, &s.IsBusy)
+	coder.Bool(4, &s.OwesTrap)
+}
+
+// Code implements wire.Message.
 func (s *signaling) Code(coder *wire.Coder) {
 	coder.Bool(1, &s.IsPending)
 	coder.Int64(2, &s.SinceMS)
 	wire.Uint(coder, 3, &s.Outcome)
 	wire.Slice(coder, 4, &s.Held)
 	coder.Int64(5, &s.HeldUntilMS)
+	coder.Since(2, "checkpoint.signaling.HasHeldScript", func() { coder.Bool(6, &s.HasHeldScript) })
 }
 
 // Code implements wire.Message.
@@ -30,4 +47,8 @@ func (w *warnings) Code(coder *wire.Coder) {
 	wire.Struct(coder, 5, &w.Signal)
 	wire.Uint(coder, 6, &w.Resizes)
 	wire.Uint(coder, 7, &w.Heard)
+	coder.Since(2, "checkpoint.warnings.EndsScript", func() { coder.Bool(8, &w.EndsScript) })
+	coder.Since(2, "checkpoint.warnings.WillResume", func() { coder.Bool(9, &w.WillResume) })
+	coder.Since(2, "checkpoint.warnings.Script", func() { wire.Struct(coder, 10, &w.Script) })
+	coder.Since(2, "checkpoint.warnings.HasEndedScript", func() { coder.Bool(11, &w.HasEndedScript) })
 }

@@ -172,7 +172,7 @@ func (w *watcher) resolvePaths() error {
 		if stderr != "" && stderr != stdout {
 			watch.Files = append(watch.Files, stderr)
 		}
-		watch.Truncates = req.Batch.Append != job.Yes
+		watch.Truncates = launch.TruncatesOutput(l, &req.Batch)
 	}
 	dir := launch.ReportDir(w.provider.Node, l, &req.Batch)
 	watch.ReportFile = filepath.Join(dir, fmt.Sprintf("slurm-%d.hang-%d.txt", l.Attempt.Job, l.Attempt.Attempt))

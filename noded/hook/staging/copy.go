@@ -11,18 +11,21 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"muster/api"
+	"muster/api/pb"
 	"muster/internal/capture"
 	"muster/internal/english"
 	"muster/internal/siteprogram"
 	"muster/internal/wire"
 	"muster/noded/container"
 	"muster/noded/data/transfer"
+	"muster/noded/hook"
 	"muster/noded/host/cgroup"
 	"muster/noded/shepherd"
 )
@@ -42,6 +45,7 @@ type copyOutput struct {
 	progress *api.Transfer // nil unless a copy is running
 	logged   []string
 	warning  string
+	notice   string // outlasts the copy
 	failure  capture.Tail
 }
 
@@ -57,6 +61,8 @@ func (o *copyOutput) handleLine(line []byte) {
 		o.progress = e.Progress
 	case e.Logged != "":
 		o.logged = append(o.logged[max(0, len(o.logged)+1-maxLoggedLines):], e.Logged)
+	case e.Notice != "":
+		o.notice = english.Printable(english.Truncate(e.Notice, maxErrorBytes))
 	default:
 		o.warning = e.Warning
 	}
@@ -79,6 +85,31 @@ func (s *stager) Progress() *api.Transfer {
 	return s.output.progress
 }
 
+// DescribeRelease implements hook.ReleaseReporter.
+func (s *stager) DescribeRelease(r *pb.Report) {
+	s.output.mu.Lock()
+	defer s.output.mu.Unlock()
+	r.ResultsNotice = s.output.notice
+	// With --stage-out, the leader would take the report for a failed copy.
+	if s.keepsAll && s.attempt.Launch.Batch && len(s.settings.Out) == 0 {
+		r.Unsaved = &pb.UnsavedResults{Cause: "the script was ended after a checkpoint warning", Dir: s.attempt.ScratchDir, KeptUntilMs: s.keptUntil.UnixMilli()}
+	}
+}
+
+// identify adds to a request who is copying.
+func (s *stager) identify(req *transfer.Request) {
+	l := s.attempt.Launch
+	if req.Submission = hook.SubmissionOf(l); req.Submission == nil {
+		return
+	}
+	id := strconv.FormatUint(uint64(l.Attempt.Job), 10)
+	if info := l.GetInfo(); info.GetArrayJob() != 0 {
+		id = fmt.Sprintf("%d_%d", info.ArrayJob, info.ArrayTask)
+	}
+	req.Writer = fmt.Sprintf("%s.%d.%s", id, l.Attempt.Attempt, s.provider.Node)
+	req.IsAlone = s.settings.IsAlone
+}
+
 // copy completes a request and carries it out, until ctx is done or the site's timeout has passed. It returns the last
 // lines that were written to the job's output.
 func (s *stager) copy(ctx context.Context, direction string, req *transfer.Request) (logged string, err error) {
@@ -86,6 +117,7 @@ func (s *stager) copy(ctx context.Context, direction string, req *transfer.Reque
 	req.Attempt = s.attempt.Key().String()
 	req.Scratch = s.attempt.ScratchDir
 	req.Program = s.settings.Program
+	s.identify(req)
 	if req.User, err = s.dir.readUser(); err != nil {
 		return "", err
 	}

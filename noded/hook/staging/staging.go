@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -65,6 +66,7 @@ type stager struct {
 
 	output    copyOutput
 	keptUntil time.Time // as announced after a failed stage-out
+	keepsAll  bool      // Teardown has kept the directory for hook.Attempt.KeepsScratch
 	// isUnrecorded is set if the state could not be changed, as on a failed disk. The attempt may then have results.
 	isUnrecorded atomic.Bool
 }
@@ -93,7 +95,11 @@ func (s *stager) Teardown(context.Context) error {
 	if s.dir.state() == stateKept {
 		return hook.ErrKeep
 	}
-	if results, _ := s.results(); len(results) == 0 && s.keptUntil.IsZero() || !s.OutputPending() {
+	s.keepsAll = s.attempt.KeepsScratch.Load() && s.hasFiles()
+	if s.keepsAll {
+		s.advance(stateIdle, stateUnsaved)
+		s.advance(stateSaved, stateUnsaved)
+	} else if results, _ := s.results(); len(results) == 0 && s.keptUntil.IsZero() || !s.OutputPending() {
 		return nil
 	}
 	if s.keptUntil.IsZero() {
@@ -104,8 +110,21 @@ func (s *stager) Teardown(context.Context) error {
 		s.log.Error("failed to mark results as kept; they stay until after noded restarts", "err", err)
 		return hook.ErrKeep
 	}
-	s.removeInput()
+	if !s.keepsAll { // or the job may have changed its input, and meant to copy it back
+		s.removeInput()
+	}
 	return hook.ErrKeep
+}
+
+// hasFiles reports whether the scratch directory may hold anything.
+func (s *stager) hasFiles() bool {
+	dir, err := os.Open(s.attempt.ScratchDir)
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	defer dir.Close()
+	_, err = dir.Readdirnames(1)
+	return err != io.EOF
 }
 
 // removeInput frees the space of the input that is not also a result.

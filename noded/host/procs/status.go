@@ -1,6 +1,7 @@
 package procs
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -29,11 +30,12 @@ type Wait uint8
 
 // The kinds of Wait.
 const (
-	WaitOther  Wait = iota // also if it is running, or the kernel does not tell
-	WaitChild              // wait(2)
-	WaitPoll               // poll(2) or select(2)
-	WaitSignal             // sigwait(3)
-	WaitReader             // write(2) to a full pipe
+	WaitOther   Wait = iota // also if it is running, or the kernel does not tell
+	WaitChild               // wait(2)
+	WaitPoll                // poll(2) or select(2)
+	WaitSignal              // sigwait(3)
+	WaitReader              // write(2) to a full pipe
+	WaitHandler             // sigsuspend(2), as in the wait command of dash
 )
 
 // Details describes how a process would take a signal.
@@ -45,6 +47,7 @@ type Details struct {
 	IsFork      bool   // it has not called execve(2)
 	IsStopped   bool
 	Caught      SignalSet
+	Ignored     SignalSet
 	Blocked     SignalSet // by the main thread
 	Wait        Wait
 }
@@ -61,13 +64,21 @@ func Inspect(pids []int) []Details {
 			continue
 		}
 		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork, IsStopped: s.isStopped(),
-			Caught: s.signals("SigCgt"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
+			Caught: s.signals("SigCgt"), Ignored: s.signals("SigIgn"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
 		if path, err := readPrivate(pid, "exe", os.Readlink); err == nil {
 			d.Executable = filepath.Base(strings.TrimSuffix(path, " (deleted)"))
 		}
 		list = append(list, d)
 	}
 	return list
+}
+
+// HasSucceeded reports whether a process has exited with 0, and its parent has not yet noticed.
+func HasSucceeded(pid int) bool {
+	const exitCodeField = 52 - 3 // proc_pid_stat(5) counts from 1, and the first two precede the parenthesis
+	stat, _ := readPrivate(pid, "stat", os.ReadFile)
+	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	return len(f) > exitCodeField && f[0] == "Z" && f[exitCodeField] == "0"
 }
 
 // readWait classifies the kernel function in which a process sleeps (proc_pid_wchan(5)).
@@ -81,6 +92,8 @@ func readWait(pid int) Wait {
 		return WaitPoll
 	case "do_sigtimedwait":
 		return WaitSignal
+	case "sigsuspend":
+		return WaitHandler
 	case "pipe_write", "anon_pipe_write":
 		return WaitReader
 	}

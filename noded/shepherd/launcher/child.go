@@ -85,7 +85,7 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, nsFD int) (*strea
 	if err != nil {
 		return nil, streamFailure(s, err)
 	}
-	if s.Append {
+	if s.Append || s.SharesOutput != nil {
 		files.from = shepherd.Offsets{Stdout: endOffset(files.out), Stderr: endOffset(files.err)}
 	}
 	if files.held, err = holdPipes(s); err == nil && s.Terminal {
@@ -108,13 +108,11 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, nsFD int) (*strea
 			return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: "enter the job's mount namespace: " + err.Error()}
 		}
 	}
-	text, err := enterWorkDir(s.Dir)
+	text, err := enterWorkDir(s)
+	writeStderr(files.err, text)
 	if err != nil {
 		files.close()
-		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultOutput, Text: err.Error()}
-	}
-	if !s.OptionalDir {
-		writeStderr(files.err, text)
+		return nil, workDirFailure(s, err)
 	}
 	s.Env, text = ensureTempDir(s.Env)
 	writeStderr(files.err, text)
@@ -131,15 +129,27 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, nsFD int) (*strea
 	return files, nil
 }
 
+// brokenMountErrors come from a file system that has lost its server or its disk.
+var brokenMountErrors = []unix.Errno{unix.ESTALE, unix.EIO, unix.ENOTCONN, unix.ETIMEDOUT, unix.EHOSTDOWN, unix.ESHUTDOWN}
+
+// workDirFailure is like streamFailure for the working directory.
+func workDirFailure(s *shepherd.Spec, err error) *shepherd.Failure {
+	f := &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultOutput, Text: err.Error()}
+	if errno, _ := errors.AsType[unix.Errno](err); errno == unix.ENOENT || slices.Contains(brokenMountErrors, errno) {
+		f.Errno = uint32(errno)
+	}
+	return f
+}
+
 // streamFailure describes the failure to open a standard stream, and tells whether a file system seems to be missing
 // or broken on this node.
 func streamFailure(s *shepherd.Spec, err error) *shepherd.Failure {
 	f := &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultOutput, Text: err.Error()}
 	errno, _ := errors.AsType[unix.Errno](err)
 	switch {
-	case slices.Contains([]unix.Errno{unix.ESTALE, unix.EIO, unix.ENOTCONN, unix.ETIMEDOUT, unix.EHOSTDOWN, unix.ESHUTDOWN}, errno):
+	case slices.Contains(brokenMountErrors, errno):
 		f.Errno = uint32(errno)
-	case changeDir(s.Dir) == unix.ENOENT:
+	case pathsOf(s).changeDir(s.Dir) == unix.ENOENT:
 		f.Errno = uint32(unix.ENOENT)
 		f.Text += "; the working directory " + s.Dir + " does not exist"
 	case errno == unix.EACCES && strings.HasPrefix(s.Stdout, s.Dir+"/") && isEmptyDir(s.Dir): // like a mount point with nothing on it

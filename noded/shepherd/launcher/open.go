@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/noded/shepherd"
 )
@@ -42,11 +43,11 @@ func openStreams(s *shepherd.Spec, outputs *stepFiles) (*streams, error) {
 	if in == "" {
 		in = "/dev/null"
 	}
-	f.in, err = openStream(in, unix.O_RDONLY)
+	f.in, err = pathsOf(s).openStream(in, unix.O_RDONLY)
 	if err != nil {
 		return nil, fmt.Errorf("could not open stdin file %s: %w", in, err)
 	}
-	f.out, err = outputs.open(s.Stdout, s.Append)
+	f.out, err = outputs.open(s, s.Stdout)
 	if err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stdout file %s: %w", s.Stdout, err)
@@ -59,7 +60,7 @@ func openStreams(s *shepherd.Spec, outputs *stepFiles) (*streams, error) {
 		}
 		return f, nil
 	}
-	f.err, err = outputs.open(s.Stderr, s.Append)
+	f.err, err = outputs.open(s, s.Stderr)
 	if err != nil {
 		f.close()
 		return nil, fmt.Errorf("could not open stderr file %s: %w", s.Stderr, err)
@@ -69,23 +70,40 @@ func openStreams(s *shepherd.Spec, outputs *stepFiles) (*streams, error) {
 
 // openOutput opens an output file, creating missing parent directories. It truncates the file
 // unless keep is set.
-func openOutput(name string, keep bool) (int, error) {
+func openOutput(s *shepherd.Spec, name string, keep bool) (int, error) {
 	flags := unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	if !keep {
 		flags |= unix.O_TRUNC
 	}
-	fd, err := openStream(name, flags)
-	if err != unix.ENOENT {
+	p := pathsOf(s)
+	fd, err := p.openStream(name, flags)
+	if err != unix.ENOENT || s.GuardsPaths && sharedpath.IsWithin(s.Dir, name) && p.changeDir(s.Dir) != nil {
 		return fd, err
 	}
-	if err := makeDirs(filepath.Dir(name)); err != nil {
+	if err := p.makeDirs(filepath.Dir(name)); err != nil {
 		return -1, err
 	}
-	return openStream(name, flags)
+	return p.openStream(name, flags)
+}
+
+// openSharedOutput opens an output file under the rule of Spec.SharesOutput.
+func openSharedOutput(s *shepherd.Spec, name string) (int, error) {
+	fd, err := openOutput(s, name, true)
+	if err != nil {
+		return -1, err
+	}
+	if err := s.SharesOutput.ClaimOutput(fd, s.IsFirstWriter); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
 }
 
 // makeDirs is like mkdir -p, using the thread's identity and umask.
-func makeDirs(dir string) error {
+func (p paths) makeDirs(dir string) error {
+	if p.isRoots {
+		return asErrno(sharedpath.MkdirAll(dir, 0o777))
+	}
 	err := makeDir(dir, 0o777)
 	if err == nil || err == unix.EEXIST {
 		return nil
@@ -93,7 +111,7 @@ func makeDirs(dir string) error {
 	if err != unix.ENOENT || dir == "/" || dir == "." {
 		return err
 	}
-	if err := makeDirs(filepath.Dir(dir)); err != nil {
+	if err := p.makeDirs(filepath.Dir(dir)); err != nil {
 		return err
 	}
 	if err := makeDir(dir, 0o777); err != nil && err != unix.EEXIST {
@@ -102,14 +120,20 @@ func makeDirs(dir string) error {
 	return nil
 }
 
-// enterWorkDir changes to dir or falls back to /. In that case it returns a message for the job's
-// stderr. Slurm falls back to /tmp, where "python train.py" would run any user's file of that name.
-func enterWorkDir(dir string) (string, error) {
-	err := changeDir(dir)
-	if err == nil {
+// enterWorkDir changes to the working directory or, if that is not required, falls back to /. It returns any message for
+// the job's stderr. Slurm falls back to /tmp, where "python train.py" would run any user's file of that name.
+func enterWorkDir(s *shepherd.Spec) (text string, err error) {
+	err = pathsOf(s).changeDir(s.Dir)
+	switch {
+	case err == nil:
 		return "", nil
+	case s.OptionalDir:
+	case s.RequiresDir:
+		text = fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s\n", s.Dir, strerror.Text(err))
+		return text, fmt.Errorf("could not enter the working directory %s: %w", s.Dir, err)
+	default:
+		text = fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to / instead\n", s.Dir, strerror.Text(err))
 	}
-	text := fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to / instead\n", dir, strerror.Text(err))
 	if err := unix.Chdir("/"); err != nil {
 		return text, fmt.Errorf("couldn't chdir to / either: %w", err)
 	}

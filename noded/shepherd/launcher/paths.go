@@ -7,6 +7,9 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/sharedpath"
+	"muster/noded/shepherd"
 )
 
 // A launch thread has the user's effective IDs but is still a thread of the shepherd: /proc/self
@@ -39,13 +42,49 @@ func openPath(name string, flags int) (int, error) {
 	return fd, err
 }
 
+// paths opens the paths of one launch.
+type paths struct {
+	// isRoots is set if the job is root's. No permission then keeps another user's link from leading it anywhere.
+	isRoots bool
+}
+
+func pathsOf(s *shepherd.Spec) paths { return paths{isRoots: s.GuardsPaths && s.UID == 0} }
+
+// open is like openPath. openat2 can refuse all links but not those of some owners, so root's paths are resolved name
+// by name, through descriptors.
+func (p paths) open(name string, flags int) (int, error) {
+	if !p.isRoots || name == os.DevNull {
+		return openPath(name, flags)
+	}
+	var file *os.File
+	var err error
+	if flags&unix.O_CREAT != 0 {
+		file, err = sharedpath.OpenFile(name, flags, 0o666)
+	} else {
+		file, err = sharedpath.Open(name, flags)
+	}
+	if err != nil {
+		return -1, asErrno(err)
+	}
+	defer file.Close()
+	return unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 3)
+}
+
+// asErrno returns the error of the system call that has failed, if there is one.
+func asErrno(err error) error {
+	if errno, ok := errors.AsType[unix.Errno](err); ok {
+		return errno
+	}
+	return err
+}
+
 // openStream opens a file for use as a job's standard stream.
-func openStream(name string, flags int) (int, error) {
+func (p paths) openStream(name string, flags int) (int, error) {
 	switch name {
 	case "/dev/stdin", "/dev/stdout", "/dev/stderr": // the job has no streams yet
 		name = os.DevNull
 	}
-	fd, err := openPath(name, flags|unix.O_NOCTTY)
+	fd, err := p.open(name, flags|unix.O_NOCTTY)
 	if err != nil || name == os.DevNull {
 		return fd, err
 	}
@@ -75,9 +114,9 @@ func checkStream(fd int) error {
 	return nil
 }
 
-// changeDir is like chdir(2) but resolves the path with openPath.
-func changeDir(name string) error {
-	fd, err := openPath(name, unix.O_PATH|unix.O_DIRECTORY)
+// changeDir is like chdir(2) but resolves the path with open.
+func (p paths) changeDir(name string) error {
+	fd, err := p.open(name, unix.O_PATH|unix.O_DIRECTORY)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ type programHead struct {
 
 // readProgramHead reads as much of a program as the kernel examines. Errors are left for exec to report.
 func readProgramHead(path string) programHead {
-	fd, err := openStream(path, unix.O_RDONLY|unix.O_NONBLOCK)
+	fd, err := paths{}.openStream(path, unix.O_RDONLY|unix.O_NONBLOCK)
 	if err != nil {
 		return programHead{}
 	}

@@ -14,20 +14,23 @@ type stepFiles struct {
 
 // open is like openOutput but truncates each file at most once. f is nil for processes that are
 // not step tasks.
-func (f *stepFiles) open(name string, keep bool) (fd int, err error) {
-	if f == nil || keep {
-		return openOutput(name, keep)
+func (f *stepFiles) open(s *shepherd.Spec, name string) (fd int, err error) {
+	if s.SharesOutput != nil {
+		return openSharedOutput(s, name)
+	}
+	if f == nil || s.Append {
+		return openOutput(s, name, s.Append)
 	}
 	once, _ := f.truncated.LoadOrStore(name, new(sync.Once))
 	first := false
 	once.(*sync.Once).Do(func() {
 		first = true
-		fd, err = openOutput(name, false)
+		fd, err = openOutput(s, name, false)
 	})
 	if first {
 		return fd, err
 	}
-	return openOutput(name, true)
+	return openOutput(s, name, true)
 }
 
 // stepKey returns the key shared by all tasks of k's step.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -219,5 +220,29 @@ func BenchmarkStaging(b *testing.B) {
 			b.ReportMetric(alone.Seconds()/float64(b.N), "rclone-s")
 			b.ReportMetric(muster.Seconds()/alone.Seconds(), "ratio")
 		})
+	}
+}
+
+func TestResultsThatDifferAreAllKept(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "runs")
+	const write = `mkdir $MUSTER_SCRATCH/r; echo same >$MUSTER_SCRATCH/r/same; echo $SLURM_ARRAY_TASK_ID$SLURMD_NODENAME >$MUSTER_SCRATCH/r/metrics`
+	id := s.submit("-N2", "--stage-out=r:s3://runs/nodes", "--wrap", "srun sh -c '"+write+"'")
+	s.complete(id)
+	contents := s.store.rclone("cat", "store:runs/nodes")
+	if !strings.Contains(contents, "n1") || !strings.Contains(contents, "n2") || strings.Count(contents, "same") != 1 || !strings.Contains(s.output(id), "both are kept") {
+		t.Errorf("the objects hold %q:\n%s\noutput:\n%s", contents, s.store.rclone("lsf", "-R", "store:runs/nodes"), s.output(id))
+	}
+
+	s.complete(s.submit("--stage-out=r:s3://runs/nodes", "--wrap", "mkdir $MUSTER_SCRATCH/r; echo new >$MUSTER_SCRATCH/r/same"))
+	if got := s.store.rclone("cat", "--include=same*", "store:runs/nodes"); got != "new\n" {
+		t.Errorf("a new submission has left %q", got)
+	}
+
+	s.MustRun(s.dir, "sbatch", "--wait", "-wn1", "--array=1-3%1", "--stage-out=r:s3://runs/tasks", "--wrap", write)
+	got := strings.Fields(s.store.rclone("cat", "store:runs/tasks"))
+	slices.Sort(got)
+	if want := []string{"1n1", "2n1", "3n1", "same"}; !slices.Equal(got, want) || s.store.rclone("cat", "store:runs/tasks/metrics") != "3n1\n" {
+		t.Errorf("the objects hold %q, want %q with the last task's as metrics:\n%s", got, want, s.store.rclone("lsf", "-R", "store:runs/tasks"))
 	}
 }

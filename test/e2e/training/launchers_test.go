@@ -268,7 +268,7 @@ func (j *trainingJob) warn(line launchLine) warningOutcome {
 		"debugger port opened":   strings.Contains(j.read(outputFile), "Debugger listening"),
 		"tee lost output":        mentions("tee.log") && len(saved) > 0 && !strings.Contains(j.read("tee.log"), "checkpoint written"),
 		"trap did not run":       mentions("note trap") && !has(0, "trap"),
-		"next stage ran unsaid":  has(0, "next stage") && !strings.Contains(j.read(outputFile), "later commands of the script run on unfinished work"),
+		"next stage ran early":   has(0, "next stage"),
 		"next stage never ran":   mentions("note next stage") && outcome.isResumed && !has(1, "next stage"),
 	} {
 		if hasHappened {

@@ -12,6 +12,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"muster/internal/sharedpath"
 )
 
 // Command is the muster-shepherd subcommand that runs Serve.
@@ -100,7 +102,7 @@ func Open(path string) (*os.File, fs.FileInfo, error) {
 	if err := checkRegular(os.Stat(path)); err != nil {
 		return nil, nil, err
 	}
-	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_NOCTTY, 0)
+	f, err := sharedpath.Open(path, syscall.O_NONBLOCK|syscall.O_NOCTTY)
 	if err != nil {
 		return nil, nil, err
 	}
