@@ -209,7 +209,8 @@ func (m *Machine) noteCircumstances(r *jobRow, c *AttemptReport, n *partition.No
 // applyProgress applies a report that may end the attempt, advance its recovery or release the share at the given index. It
 // stores r.
 func (m *Machine) applyProgress(r *jobRow, c *AttemptReport, n *partition.Node, at int) {
-	if c.Released && len(r.Request.Staging.Out) > 0 {
+	// Without a stage-out, a node keeps the scratch directory of a script that a checkpoint warning has ended.
+	if c.Released && (len(r.Request.Staging.Out) > 0 || c.Unsaved != nil && m.work.Version() >= 2) {
 		m.noteStageOut(&r.Job, r.editAlloc(), at, c)
 	}
 	c = m.forgiveInconclusive(r, c)

@@ -11,12 +11,13 @@ import (
 	"muster/test/framework/poll"
 )
 
-// trainer stands in for a program that saves on USR1. It then exits with $1 or, for "on", goes on until the file "gate"
+// trainer stands in for a program that saves on USR1. That takes $2 seconds.
+// It then exits with $1 or, for "on", goes on until the file "gate"
 // exists. A later attempt finishes at once.
 const trainer = `#!/usr/bin/perl
 exit 0 if $ENV{SLURM_RESTART_COUNT};
 sub note { open my $f, ">>", "log"; print $f "@_\n"; close $f }
-$SIG{USR1} = sub { note "saved"; exit $ARGV[0] unless $ARGV[0] eq "on" };
+$SIG{USR1} = sub { sleep($ARGV[1] // 0); note "saved"; exit $ARGV[0] unless $ARGV[0] eq "on" };
 open my $f, ">", "ready"; close $f;
 select undef, undef, undef, 0.05 until -e "gate";
 `
@@ -40,7 +41,7 @@ func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 		{"bash", "", bash + "./train 0; " + publish, ended},
 		{"dash", "", dash + "set -e\n./train 0 && " + publish, ended},
 		{"srun", "", bash + "srun ./train 0\n" + publish, ended},
-		{"srun elsewhere", "-N2", dash + "srun -N1 -n1 -r1 ./train 0\n" + publish, ended},
+		{"srun elsewhere", "-N2", dash + "srun -N1 -n1 -r1 ./train 0 2\n" + publish, ended},
 		{"pipeline", "", bash + "./train 0 | cat\n" + publish, ended},
 		{"subshell", "", bash + "(./train 0; " + publish + ")\n:\n", ended},
 		{"substitution", "", dash + "x=$(./train 0)\n" + publish, ended},

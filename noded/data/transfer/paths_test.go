@@ -38,7 +38,7 @@ func TestStageOut_OthersCannotDivertResults(t *testing.T) {
 		{"link below it", "mkdir team/logs; ln -s ../../loot team/logs/tb; theirs team/logs/tb", "team/", ""},
 		{"planted destination", "mkdir -m 777 shared/logs; theirs shared/logs", "shared/logs", ""},
 		{"own link", "ln -s ../team shared/logs", "shared/logs", "team"},
-		{"link of the directory's owner", "ln -s ../shared team/a; theirs team team/a", "team/a/", "shared/logs"},
+		{"link of the directory's owner, as root", "ln -s ../shared team/a; theirs team team/a", "team/a/", ""},
 		{"colleague's directory", "mkdir -m 775 team/logs; theirs team/logs", "team/logs", "team/logs"},
 		{"named drop box", "mkdir -p shared/a; mkdir -m 733 shared/a/in; theirs -R shared/a", "shared/a/in/", "shared/a/in/logs"},
 		{"planted parent", "mkdir -m 777 shared/18; theirs shared/18", "shared/18/", ""},
@@ -87,7 +87,7 @@ func TestStageIn_OthersLinksDoNotReachPrivateFiles(t *testing.T) {
 		"mkdir team/data mine; ln -s $PWD/mine team/data/a":                   true,
 		"theirs team; ln -s ../home/token team/data":                          true,
 		"mkdir team/v3; touch team/v3/a; ln -s v3 team/data":                  false,
-		"mkdir -m 770 set; chown 1002:1002 set; ln -s ../set team/data":       false,
+		"mkdir -m 770 set; chown 1002:1002 set; ln -s ../set team/data":       true, // only root could read it
 		"mkdir team/data; ln -s /bin/sh /gone team/data":                      false,
 		"mkdir team/data; ln -s / team/data/a":                                true,
 		"mkdir -p team/data/results; ln -s .. team/data/results/a":            true,

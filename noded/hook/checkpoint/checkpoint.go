@@ -75,6 +75,7 @@ type warner struct {
 	endsScript atomic.Bool
 	// isWithdrawn is set if the leader does not or no longer ask for a resize, the only warning that it takes back.
 	isWithdrawn bool
+	stopChecks  int // searches for which the signal has been waiting for the script to stop
 
 	isSearching bool  // the attempt's processes are being examined
 	searchedMS  int64 // when that was last done, on the attempt clock

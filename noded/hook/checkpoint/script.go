@@ -143,6 +143,10 @@ func (h *scriptHold) holds(pid int) bool {
 	return slices.ContainsFunc(h.Shells, func(s scriptShell) bool { return s.PID == uint32(pid) })
 }
 
+func (h *scriptHold) isStopped(t processTable) bool {
+	return !slices.ContainsFunc(h.Shells, func(s scriptShell) bool { return t[s.PID] != nil && !t[s.PID].IsStopped })
+}
+
 // delivery is a signal for a process.
 type delivery struct {
 	pid uint32
@@ -172,7 +176,8 @@ func (h *scriptHold) release(t processTable, sig unix.Signal) (signals []deliver
 	return signals
 }
 
-// advance follows the processes, and returns the signals to send. succeeded lists those of h.Programs that have exited with 0.
+// advance follows the processes, and returns the signals to send. succeeded lists those of h.Programs that have exited
+// and are not known to have failed.
 func (h *scriptHold) advance(t processTable, succeeded []uint32, nowMS int64, sig unix.Signal) (signals []delivery, endsScript bool) {
 	isGone := func(pid uint32) bool { return t[pid] == nil }
 	h.HasSaved = h.HasSaved || len(succeeded) > 0

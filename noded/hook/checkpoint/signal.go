@@ -24,6 +24,10 @@ const (
 	maxSearchInterval = 30 * time.Second
 	// holdInterval is how often the node checks whether a held shell can continue.
 	holdInterval = 200 * time.Millisecond
+	// A shell that has been sent SIGSTOP can still reap a child, and with it the exit status. The signal waits for it to
+	// stop, through this many searches at this interval.
+	maxStopChecks = 50
+	stopInterval  = 20 * time.Millisecond
 	// maxNamed bounds the recipients that the output names.
 	maxNamed = 4
 )
@@ -53,6 +57,8 @@ func (w *warner) untilSearch(s hook.Status) (time.Duration, bool) {
 	switch sig := &w.given.Signal; {
 	case !sig.IsPending:
 		return s.Until(w.searchedMS) + holdInterval, len(sig.Held) > 0 || w.given.Script.isActive()
+	case w.stopChecks > 0:
+		return s.Until(w.searchedMS) + stopInterval, true
 	case sig.SinceMS != 0 && w.given.Script.isActive():
 		return s.Until(w.searchedMS) + holdInterval, true
 	case sig.SinceMS != 0:
@@ -74,7 +80,7 @@ func (w *warner) search() {
 	w.runner.Go(func() (err error) {
 		processes, err = w.runner.InspectProcesses()
 		alive := newProcessTable(processes) // a process whose main thread has exited looks like a zombie
-		succeeded = slices.DeleteFunc(succeeded, func(pid uint32) bool { return alive[pid] != nil || !procs.HasSucceeded(int(pid)) })
+		succeeded = slices.DeleteFunc(succeeded, func(pid uint32) bool { return alive[pid] != nil || procs.HasFailed(int(pid)) })
 		return err
 	}, func(err error) {
 		s := w.runner.Status()
@@ -87,7 +93,7 @@ func (w *warner) search() {
 			return
 		case !isRunning(s) || isFrozen(s):
 		case w.given.Signal.IsPending:
-			if !w.followScript(s, processes, succeeded) {
+			if w.stopChecks > 0 || !w.followScript(s, processes, succeeded) {
 				w.sendSignal(s, processes)
 			}
 		default:
@@ -118,6 +124,11 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 	if outcome > progress.Outcome || found.isDelegating && !w.given.Script.isActive() && !progress.HasHeldScript {
 		w.holdScript(s, processes, script, targets, found.steps)
 	}
+	if outcome > progress.Outcome && w.stopChecks < maxStopChecks && !w.given.Script.isStopped(newProcessTable(processes)) {
+		w.stopChecks++
+		return
+	}
+	w.stopChecks = 0
 	if outcome <= progress.Outcome {
 		return
 	}

@@ -73,12 +73,12 @@ func Inspect(pids []int) []Details {
 	return list
 }
 
-// HasSucceeded reports whether a process has exited with 0, and its parent has not yet noticed.
-func HasSucceeded(pid int) bool {
+// HasFailed reports whether a process has exited with a status other than 0, and its parent has not yet noticed.
+func HasFailed(pid int) bool {
 	const exitCodeField = 52 - 3 // proc_pid_stat(5) counts from 1, and the first two precede the parenthesis
 	stat, _ := readPrivate(pid, "stat", os.ReadFile)
 	f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	return len(f) > exitCodeField && f[0] == "Z" && f[exitCodeField] == "0"
+	return len(f) > exitCodeField && f[0] == "Z" && f[exitCodeField] != "0"
 }
 
 // readWait classifies the kernel function in which a process sleeps (proc_pid_wchan(5)).
