@@ -53,6 +53,7 @@ poolDefaults:
   replicas: 1
   image: {}
   # A node offers the CPUs and memory of its limits, or else those of its host. /dev/shm counts as memory.
+  # Unless it has limits for both, its pod shares the host with no other node.
   resources: {}
   # GPUs per pod. Needed only if the device plugin's resource has an unusual name; 0 takes the number from the limits.
   gpus: 0

@@ -165,15 +165,18 @@ func evictTraining(s *site) {
 	s.awaitNodes(bothNodes)
 }
 
+// smallPods lets the nodes of further pools share the site's only host.
+const smallPods = " --set poolDefaults.resources.limits.cpu=1 --set poolDefaults.resources.limits.memory=2Gi"
+
 func scalePools(s *site) {
 	check := s.startJob("muster-cpu-0")
-	s.run(s.upgrade("--set pools.cpu.replicas=3 --set pools.old.replicas=1"))
+	s.run(s.upgrade("--set pools.cpu.replicas=3 --set pools.old.replicas=1" + smallPods))
 	s.awaitNodes("muster-cpu-[0-2],muster-old-0")
 
 	// One upgrade shrinks a pool under a job, removes a second, and adds a third, to which the job moves.
 	id := s.run(alice(training + "--exclude=muster-cpu-[0-1] --constraint=cpu --wrap 'srun bash train.sh'"))
 	s.await(alice("grep 'attempt 0 from step 0' train.out"))
-	s.run(s.upgrade("--set pools.new.replicas=1 --set 'pools.new.node.features={cpu}'"))
+	s.run(s.upgrade("--set pools.new.replicas=1 --set 'pools.new.node.features={cpu}'" + smallPods))
 	s.expect(alice("sinfo -h -o %N"), "muster-cpu-[0-1],muster-new-0")
 	s.await(alice(`grep -x "attempt 1 from step $(cat saved)" train.out`))
 	s.expect("kubectl get pod muster-new-0 -o jsonpath={..restartCount}", "0")

@@ -69,6 +69,14 @@ type object struct {
 	Spec     struct {
 		Template struct {
 			Spec struct {
+				Affinity struct {
+					NodeAffinity map[string]any `yaml:"nodeAffinity"`
+					Apart        struct {
+						Required []struct {
+							TopologyKey string `yaml:"topologyKey"`
+						} `yaml:"requiredDuringSchedulingIgnoredDuringExecution"`
+					} `yaml:"podAntiAffinity"`
+				}
 				HasToken *bool  `yaml:"automountServiceAccountToken"`
 				Account  string `yaml:"serviceAccountName"`
 				Volumes  []struct {
@@ -246,6 +254,27 @@ func TestChart_CountsRequestedGPUs(t *testing.T) {
 		out, err := helm(t, "template", "pools: {cpu: "+pool+"}")
 		if line := fmt.Sprintf(`MUSTER_GPU_COUNT, value: "%d"`, want); err != nil || !strings.Contains(out, line) {
 			t.Errorf("the pool %s lacks %s: %v", pool, line, err)
+		}
+	}
+}
+
+func TestChart_KeepsNodesThatOfferTheirHostApart(t *testing.T) {
+	const own = `{affinity: {nodeAffinity: {a: b}, podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: zone}]}}}`
+	for pool, want := range map[string]string{
+		`{}`: "kubernetes.io/hostname",
+		`{resources: {limits: {cpu: 4, nvidia.com/gpu: 1}}}`: "kubernetes.io/hostname",
+		`{resources: {limits: {memory: 4Gi}}}`:               "kubernetes.io/hostname",
+		`{resources: {limits: {cpu: 4, memory: 4Gi}}}`:       "",
+		own: "zone kubernetes.io/hostname",
+	} {
+		objects := render(t, "pools: {extra: "+pool+"}")
+		affinity := objects[slices.IndexFunc(objects, func(o object) bool { return strings.HasSuffix(o.Metadata.Name, "-extra") })].Spec.Template.Spec.Affinity
+		var keys []string
+		for _, term := range affinity.Apart.Required {
+			keys = append(keys, term.TopologyKey)
+		}
+		if strings.Join(keys, " ") != want || (affinity.NodeAffinity != nil) != (pool == own) {
+			t.Errorf("the pool %s has the affinity %+v, want its pods apart by %q", pool, affinity, want)
 		}
 	}
 }

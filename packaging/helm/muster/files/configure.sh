@@ -85,5 +85,6 @@ if [ "$(muster conf show)" != "$applied" ]; then
 	echo "The configuration has changed in the meantime, so $leaving stay. The next helm upgrade removes them."
 	exit 1
 fi
+muster conf apply cluster.toml # fails if somebody has made changes with scontrol, which --force would drop
 # The file differs from the applied one only in drained nodes without jobs, so this only revokes their certificates.
 muster conf apply --force $final

@@ -47,9 +47,27 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
   {{- range $key, $value := $own }}
     {{- $_ := set $pool $key $value }}
   {{- end }}
+  {{- $limits := $pool.resources.limits | default dict }}
+  {{- if not (and $limits.cpu $limits.memory) }}
+    {{- $_ := set $pool "affinity" (include "muster.aloneOnHost" (list $ $pool.affinity) | fromYaml) }}
+  {{- end }}
   {{- $_ := set $pools $name $pool }}
 {{- end }}
 {{- toYaml $pools }}
+{{- end }}
+
+{{/*
+The affinity of a node that offers all CPUs or memory of its host. It shares the host with no node of any pool or release,
+because Kubernetes applies such a rule in both directions. Takes the root context and the pool's own affinity.
+*/}}
+{{- define "muster.aloneOnHost" -}}
+{{- $affinity := deepCopy (last . | default dict) }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $nodes := dict "matchLabels" (dict "app.kubernetes.io/name" (first .).Chart.Name "app.kubernetes.io/component" "node") }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $nodes "namespaceSelector" dict }}
+{{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+{{- $_ := set $apart $key (append (get $apart $key | default list) $term) }}
+{{- toYaml (set $affinity "podAntiAffinity" $apart) }}
 {{- end }}
 
 {{/* The number of accelerators that each pod of a pool requests. */}}
