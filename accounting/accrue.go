@@ -27,7 +27,7 @@ func (r *Rules) AccrueSlots(inUse InUseSource, req *LimitRequest) (slots uint64,
 		consider(q.PerAccount.JobsAccrue, c.qosAccountUse, l)
 		consider(q.PerUser.JobsAccrue, c.qosUserUse, l)
 	}
-	own := r.Registry.AssocForJob(req.Account, req.User, req.Partition)
+	own := r.assocFor(req)
 	for a := own; a != nil && tightest == 0; a = r.Registry.ParentAssoc(a) {
 		l := &Level{Assoc: a}
 		consider(a.Limits.GrpJobsAccrue, c.levelUse, l)

@@ -32,7 +32,7 @@ type Level struct {
 
 // levelsFor returns the levels that apply to req.
 func (r *Rules) levelsFor(req *LimitRequest) levels {
-	l := levels{registry: r.Registry, assoc: r.Registry.AssocForJob(req.Account, req.User, req.Partition)}
+	l := levels{registry: r.Registry, assoc: r.assocFor(req)}
 	first := r.Registry.LookupQOS(r.partitionQOS(req.Partition))
 	second := r.Registry.LookupQOS(req.QOS)
 	if first == second {

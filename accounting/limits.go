@@ -100,32 +100,59 @@ type Limits struct {
 	MaxJobsAccrue Bound `wire:"15"` // like GrpJobsAccrue; associations only
 }
 
+// NamedLimit is a limit that is set, under its name in sacctmgr. It has either a Bound or TRES.
+type NamedLimit struct {
+	Name  string
+	Bound Bound
+	TRES  TRESList
+}
+
+func (l NamedLimit) isUnset() bool { return l.Bound == 0 && len(l.TRES) == 0 }
+
+// Named returns the limits that are set.
+func (l *Limits) Named() []NamedLimit {
+	return slices.DeleteFunc([]NamedLimit{
+		{"GrpJobs", l.GrpJobs, nil}, {"GrpJobsAccrue", l.GrpJobsAccrue, nil}, {"GrpSubmitJobs", l.GrpSubmit, nil}, {"GrpWall", l.GrpWall, nil},
+		{"MaxJobs", l.MaxJobs, nil}, {"MaxJobsAccrue", l.MaxJobsAccrue, nil}, {"MinPrioThreshold", l.MinPrio, nil},
+		{"MaxSubmitJobs", l.MaxSubmit, nil}, {"MaxWall", l.MaxWall, nil},
+		{"GrpTRES", 0, l.GrpTRES}, {"GrpTRESMins", 0, l.GrpTRESMins}, {"GrpTRESRunMins", 0, l.GrpTRESRunMins},
+		{"MaxTRESMins", 0, l.MaxTRESMins}, {"MaxTRES", 0, l.MaxTRES}, {"MaxTRESPerNode", 0, l.MaxTRESPerNode},
+	}, NamedLimit.isUnset)
+}
+
+// IsSet reports whether any limit is set.
+func (l *Limits) IsSet() bool { return len(l.Named()) > 0 }
+
+// NamedLimits returns all limits that q sets.
+func (q *QOS) NamedLimits() []NamedLimit {
+	list := append(q.Limits.Named(), NamedLimit{"MinTRES", 0, q.MinTRES})
+	for _, member := range []struct {
+		*MemberLimits
+		suffix string
+	}{{&q.PerUser, "PerUser"}, {&q.PerAccount, "PerAccount"}} {
+		list = append(list,
+			NamedLimit{"MaxJobs" + member.suffix, member.Jobs, nil}, NamedLimit{"MaxSubmitJobs" + member.suffix, member.Submit, nil},
+			NamedLimit{"MaxJobsAccrue" + member.suffix, member.JobsAccrue, nil},
+			NamedLimit{"MaxTRES" + member.suffix, 0, member.TRES}, NamedLimit{"MaxTRESRunMins" + member.suffix, 0, member.TRESRunMins})
+	}
+	return slices.DeleteFunc(list, NamedLimit.isUnset)
+}
+
 // FirstRaised returns the name of the first limit that is higher in l than in old, or "" if there
 // is none. Limits that are unset on either side are ignored.
 func (l *Limits) FirstRaised(old *Limits) string {
-	isHigher := func(a, b Bound) bool { return a != 0 && b != 0 && a > b }
-	for _, x := range []struct {
-		name      string
-		next, old Bound
-	}{
-		{"GrpJobs", l.GrpJobs, old.GrpJobs}, {"GrpJobsAccrue", l.GrpJobsAccrue, old.GrpJobsAccrue}, {"GrpSubmitJobs", l.GrpSubmit, old.GrpSubmit}, {"GrpWall", l.GrpWall, old.GrpWall},
-		{"MaxJobs", l.MaxJobs, old.MaxJobs}, {"MaxJobsAccrue", l.MaxJobsAccrue, old.MaxJobsAccrue}, {"MinPrioThreshold", l.MinPrio, old.MinPrio},
-		{"MaxSubmitJobs", l.MaxSubmit, old.MaxSubmit}, {"MaxWall", l.MaxWall, old.MaxWall},
-	} {
-		if isHigher(x.next, x.old) {
-			return x.name
+	before := old.Named()
+	for _, next := range l.Named() {
+		at := slices.IndexFunc(before, func(b NamedLimit) bool { return b.Name == next.Name })
+		if at < 0 {
+			continue
 		}
-	}
-	for _, x := range []struct {
-		name      string
-		next, old TRESList
-	}{
-		{"GrpTRES", l.GrpTRES, old.GrpTRES}, {"GrpTRESMins", l.GrpTRESMins, old.GrpTRESMins}, {"GrpTRESRunMins", l.GrpTRESRunMins, old.GrpTRESRunMins},
-		{"MaxTRESMins", l.MaxTRESMins, old.MaxTRESMins}, {"MaxTRES", l.MaxTRES, old.MaxTRES}, {"MaxTRESPerNode", l.MaxTRESPerNode, old.MaxTRESPerNode},
-	} {
-		for _, a := range x.next {
-			if n, ok := x.old.Get(a.Name); ok && a.Count > n {
-				return x.name + "=" + a.Name
+		if next.Bound > before[at].Bound {
+			return next.Name
+		}
+		for _, a := range next.TRES {
+			if n, ok := before[at].TRES.Get(a.Name); ok && a.Count > n {
+				return next.Name + "=" + a.Name
 			}
 		}
 	}

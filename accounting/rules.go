@@ -7,6 +7,7 @@ import (
 
 	"muster/gres"
 	"muster/job"
+	"muster/partition"
 )
 
 // Rules checks jobs against a registry, to the extent that the cluster enforces it
@@ -15,6 +16,7 @@ type Rules struct {
 	Registry     *Registry
 	Associations bool // jobs need an association
 	QOS          bool // jobs need a QOS that their association allows
+	Defined      bool // policy.enforce_defined; see defined.go
 	Limits       bool
 	Safe         bool               // a job starts only if its limits let it run to completion
 	Decays       bool               // past usage decays over time
@@ -31,6 +33,14 @@ type FairShareSource interface {
 // PartitionQOSSource provides the QOS of each partition, or "" if it has none.
 type PartitionQOSSource interface {
 	QOSFor(partition string) string
+}
+
+// RulesOf returns the rules that a policy enforces.
+func RulesOf(reg *Registry, policy *partition.Policy) *Rules {
+	r := NewRules(reg, policy.Enforce)
+	r.Defined = policy.EnforceDefined
+	r.Limits = r.Limits || r.Defined && !reg.IsUnchanged() // which spares a cluster without limits their cost
+	return r
 }
 
 // NewRules returns the rules for the keywords of policy.enforce. "limits", "qos" and "safe" each
@@ -101,18 +111,30 @@ func (r Refusal) Refused() bool { return r.Reason != job.ReasonNone }
 
 // CheckAccess checks that the job has an association and may use its QOS.
 func (r *Rules) CheckAccess(req *LimitRequest) Refusal {
-	if !r.Associations || req.IsHealthTest {
+	if !r.Associations && !r.Defined || req.IsHealthTest {
 		return Refusal{}
 	}
-	a := r.Registry.AssocForJob(req.Account, req.User, req.Partition)
-	if a == nil {
-		return Refusal{job.ReasonInvalidAccount, fmt.Sprintf("user %s is not in account %q", req.User, req.Account)}
-	}
-	if r.QOS && !r.mayUseQOS(a, req) {
-		return Refusal{job.ReasonInvalidQOS, fmt.Sprintf("user %s in account %s may not use QOS %q", req.User, req.Account, req.QOS)}
+	switch a := r.Registry.AssocForJob(req.Account, req.User, req.Partition); {
+	case a == nil && r.Associations:
+		return refuseAccount(req)
+	case r.QOS && !r.mayUseQOS(a, req):
+		return refuseQOS(req)
+	case r.Defined:
+		return r.checkDefinedAccess(a, req)
 	}
 	return Refusal{}
 }
+
+func refuseAccount(req *LimitRequest) Refusal {
+	return Refusal{job.ReasonInvalidAccount, fmt.Sprintf("user %s is not in account %q", req.User, req.Account)}
+}
+
+func refuseQOS(req *LimitRequest) Refusal {
+	return Refusal{job.ReasonInvalidQOS, fmt.Sprintf("user %s in account %s may not use QOS %q", req.User, req.Account, req.QOS)}
+}
+
+// ChecksQOS reports whether a job may have only a QOS that its user is allowed.
+func (r *Rules) ChecksQOS() bool { return r.QOS || r.Defined }
 
 // mayUseQOS reports whether the requested QOS exists and is either allowed for a
 // or was assigned by an operator.

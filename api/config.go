@@ -18,7 +18,7 @@ type ConfigureRequest struct {
 	RollbackTo       uint64 `wire:"3"` // serial of an earlier configuration to roll back to
 	RollbackPrevious bool   `wire:"4"` // roll back to the configuration before the current one
 	Commit           bool   `wire:"5"` // false for a dry run
-	Force            bool   `wire:"6"` // terminate running jobs that no longer fit, and remove nodes that have joined
+	Force            bool   `wire:"6"` // terminate running jobs that no longer fit, remove nodes that have joined, and drop changes made with scontrol
 	// If not 0, reject the request unless this serial, which the diff was shown against, is still
 	// current.
 	Base uint64 `wire:"7"`

@@ -225,9 +225,11 @@ type Grant struct {
 	History uint64 `wire:"18"`
 
 	// Defaults for --kill-on-bad-exit, --wait (in seconds) and --oom-kill-step.
-	KillOnBadExit bool   `wire:"85"`
-	WaitTime      uint32 `wire:"86"`
-	OOMKillStep   bool   `wire:"87"`
+	KillOnBadExit bool `wire:"85"`
+	// PropagateExcept lists the resource limits that srun does not propagate, unless it has --propagate.
+	PropagateExcept []string `wire:"301,since=2"`
+	WaitTime        uint32   `wire:"86"`
+	OOMKillStep     bool     `wire:"87"`
 
 	// OnNodeFail is job.NodeFailRestartStep if srun launches the step again after a node failure,
 	// job.NodeFailContinue if the step keeps running, and otherwise job.NodeFailDefault.

@@ -800,6 +800,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	wire.Uint(coder, 86, &g.WaitTime)
 	coder.Bool(87, &g.OOMKillStep)
 	wire.Uint(coder, 120, &g.OnNodeFail)
+	coder.Since(2, "api.Grant.PropagateExcept", func() { wire.Texts(coder, 301, &g.PropagateExcept) })
 }
 
 // Code implements wire.Message.

@@ -61,6 +61,7 @@ func (b *builder) build() *File {
 	b.buildSubmitScript()
 	b.buildHealth()
 	b.buildHealthTests()
+	b.findDormant()
 	return &b.file
 }
 

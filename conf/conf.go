@@ -37,7 +37,10 @@ type File struct {
 	Nodes       []Daemon // parallel to Cluster.Nodes
 	// Need is the oldest cluster version that knows all keys in the text. The text is stored, so a key counts even if it
 	// has its default.
-	Need     wire.Need
+	Need wire.Need
+	// Dormant lists the keys that have no effect. They do not make the file invalid, because daemons must start with the
+	// files that earlier releases have accepted. Whoever takes a new file refuses them; see CheckDormant.
+	Dormant  []DormantKey
 	schema   *schema
 	settings []setting // for Diff
 	// implicitPartition holds the settings of the partition that a file without any gets.

@@ -20,6 +20,20 @@ type decoder struct {
 	need     wire.Need // of the keys so far
 	defaults settings.Defaults
 	assumed  map[string]assumption // by path
+	stated   map[string]bool       // by path: whether the file gives the key another value than a default
+}
+
+func (d *decoder) noteStated(path string, differsFromDefaults bool) {
+	if d.stated == nil {
+		d.stated = map[string]bool{}
+	}
+	d.stated[path] = differsFromDefaults
+}
+
+// isStated reports whether the file has the key at path.
+func (d *decoder) isStated(path string) bool {
+	_, ok := d.stated[path]
+	return ok
 }
 
 // fail records a problem at a key path such as "node#0.names".
@@ -67,10 +81,18 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 		if k.isTableArray() {
 			out[i].entries = d.decodeTableArray(at, k, value, field)
 		} else {
+			byDefault := out[i].value
 			out[i].value = d.decodeValue(at, k, value, field)
+			isRecommended := k.isRecommended() && out[i].value == formatValue(k.tagValue("recommended"))
+			d.noteStated(at, out[i].value != byDefault && !isRecommended && !(byDefault == none && isEmpty(field)))
 		}
 	}
 	return out
+}
+
+// isEmpty reports whether a field has its zero value, or is a list or table without entries.
+func isEmpty(field reflect.Value) bool {
+	return field.IsZero() || (field.Kind() == reflect.Slice || field.Kind() == reflect.Map) && field.Len() == 0
 }
 
 // namesByTable returns the names of the keys and tables that each table at or below path may contain.

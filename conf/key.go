@@ -38,6 +38,26 @@ func keysOf(t reflect.Type) []key {
 	return keys
 }
 
+// Key is the declaration of a key that has a value.
+type Key struct {
+	Path  string // such as timers.kill_wait or partition.max_time
+	Field reflect.StructField
+}
+
+// Keys returns all keys of cluster.toml, including those in arrays of tables.
+func Keys() []Key { return keysBelow("", reflect.TypeFor[schema]()) }
+
+func keysBelow(table string, t reflect.Type) (list []Key) {
+	for _, k := range keysOf(t) {
+		if path := joinPath(table, k.path()); k.isTableArray() {
+			list = append(list, keysBelow(path, k.Type.Elem())...)
+		} else {
+			list = append(list, Key{path, k.StructField})
+		}
+	}
+	return list
+}
+
 // splitPath splits a path such as health.repair.steps at its last dot.
 func splitPath(path string) (table, name string) {
 	dot := strings.LastIndexByte(path, '.')

@@ -61,6 +61,13 @@ func (b *builder) yieldToStatedKeys() {
 	if p.Order == partition.OrderSlurm || ranksUsersOtherwise(w) {
 		b.yield("priority.take_turns")
 	}
+	if !w.Multifactor || slices.ContainsFunc(priorityWeights, func(name string) bool { return b.stated["priority."+name] }) {
+		b.yield("priority.qos") // the site has its own scale
+		b.yield("priority.association")
+	}
+	if b.isStated("policy.enforce") && len(p.Enforce) == 0 {
+		b.yield("policy.enforce_defined")
+	}
 	if b.schema.DefMemPerNode > 0 || !p.TrackMemory {
 		b.yield("policy.def_mem_per_cpu")
 	}
@@ -68,6 +75,9 @@ func (b *builder) yieldToStatedKeys() {
 		b.yield("policy.mem_spec_percent")
 	}
 }
+
+// priorityWeights lists the keys of [priority] that weigh a factor of the multifactor priority.
+var priorityWeights = []string{"age", "fair_share", "job_size", "partition", "qos", "association", "tres"}
 
 // ranksUsersOtherwise reports whether w has a setting that excludes take_turns.
 func ranksUsersOtherwise(w *partition.Priority) bool {
@@ -165,9 +175,14 @@ func (b *builder) fitBillingWeights(partitions int) {
 func (f *File) Assumed() []string {
 	var lines []string
 	add := func(table string, s setting) {
-		if s.isAssumed {
-			lines = append(lines, fmt.Sprintf("%s: %s = %s", table, s.key.name, s.value))
+		if !s.isAssumed {
+			return
 		}
+		line := fmt.Sprintf("%s: %s = %s", table, s.key.name, s.value)
+		if s.key.name == "mem_spec_percent" && len(f.Cluster.Policy.StatedMemory) > 0 {
+			line += ", or less on a node where the file's defaults and limits of memory need the rest"
+		}
+		lines = append(lines, line)
 	}
 	partitions := [][]setting{f.implicitPartition}
 	for _, s := range f.settings {

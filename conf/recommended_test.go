@@ -37,6 +37,7 @@ func TestDiff_ListsWhatTheChoiceOfDefaultsChanges(t *testing.T) {
 		"~ defaults: slurm -> recommended",
 		"~ partition main: tres_billing_weights: (none) -> [cpu=1 mem=0.125G gres/gpu=16]",
 		"~ policy: order: slurm -> balanced",
+		"~ policy: enforce_defined: false -> true",
 		"~ policy: send_user_signal: false -> true",
 		"~ policy: def_share_per_gpu: false -> true",
 		"~ policy: gpu_node_reserves: false -> true",
@@ -44,6 +45,8 @@ func TestDiff_ListsWhatTheChoiceOfDefaultsChanges(t *testing.T) {
 		"~ policy: propagate_except: (none) -> [MEMLOCK]",
 		"~ policy: def_mem_per_cpu: 0 -> 1900",
 		"~ gres: one_node: false -> true",
+		"~ priority: qos: 0 -> 100000",
+		"~ priority: association: 0 -> 10000",
 		"~ priority: take_turns: false -> true",
 		"~ priority: billing: SUM -> MAX_TRES",
 	}
@@ -83,6 +86,7 @@ func TestParse_RecordsTheChoiceOfDefaults(t *testing.T) {
 
 func TestParse_RecommendedValuesYieldToStatedKeys(t *testing.T) {
 	const turns, order, memory = "priority: take_turns", "policy: order", "policy: def_mem_per_cpu"
+	const qos, association = "priority: qos", "priority: association"
 	assumedKeys := func(keys string) (list []string) {
 		parseUnder(t, server+keys, settings.SlurmDefaults)
 		for _, line := range parse(t, server+keys).Assumed() {
@@ -91,10 +95,12 @@ func TestParse_RecommendedValuesYieldToStatedKeys(t *testing.T) {
 		return list
 	}
 	for keys, want := range map[string][]string{
-		"[priority]\nfair_share = 1000":                                       {turns},
+		"[priority]\nfair_share = 1000":                                       {qos, association, turns},
 		"[priority]\nfair_share_rule = 'classic'":                             {turns},
-		"[priority]\nfair_share_rule = 'fair_tree'\nfair_share = 0\nage = 10": nil,
-		"[priority]\nmultifactor = false":                                     {order, turns},
+		"[priority]\nfair_share_rule = 'fair_tree'\nfair_share = 0\nage = 10": {qos, association},
+		"[policy]\nenforce = []":                                              {"policy: enforce_defined"},
+		"[policy]\nenforce = ['safe']":                                        nil,
+		"[priority]\nmultifactor = false":                                     {order, qos, association, turns},
 		"[policy]\norder = 'slurm'":                                           {order, turns},
 		"[policy]\norder = 'balanced'\n[priority]\nshortness = 5":             {order},
 		"[policy]\ndef_mem_per_node = 100":                                    {memory},

@@ -21,7 +21,7 @@ type schema struct {
 
 	DefMemPerCPU  uint64 `toml:"policy.def_mem_per_cpu" type:"megabytes" default:"0" recommended:"1000M" subject:"Memory and CPUs of jobs" common:"true" doc:"Default memory per CPU for jobs that do not request memory. If 0, such a job gets all the memory of its nodes, so no other job can share them. The default follows the nodes and yields to the limits on memory; see [Defaults](../admin/configuration.md#defaults)."`
 	DefMemPerNode uint64 `toml:"policy.def_mem_per_node" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Default memory per node. Mutually exclusive with def_mem_per_cpu."`
-	MaxMemPerCPU  uint64 `toml:"policy.max_mem_per_cpu" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem or --mem-per-cpu gets more CPUs, and --mem=0 gets this much for each CPU. It does not apply to --mem-per-gpu."`
+	MaxMemPerCPU  uint64 `toml:"policy.max_mem_per_cpu" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Maximum memory per CPU; 0 means no limit. A job that requests more with --mem, --mem-per-cpu or --mem-per-gpu gets more CPUs, and --mem=0 gets this much for each CPU."`
 	MaxMemPerNode uint64 `toml:"policy.max_mem_per_node" type:"megabytes" default:"0" subject:"Memory and CPUs of jobs" doc:"Maximum memory per node that a job may request. Mutually exclusive with max_mem_per_cpu."`
 	PreemptMode   string `toml:"policy.preempt_mode" default:"REQUEUE" subject:"Preemption" doc:"How jobs are preempted, unless their QOS or partition overrides it: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Adding WITHIN, as in \"REQUEUE,WITHIN\", also lets a job preempt lower-priority jobs of its own QOS. Adding PRIORITY prevents a job from preempting jobs of higher priority. Jobs that cannot be requeued are canceled. Suspended jobs release only their cores, keep their memory and GRES, and resume when the preempting job ends."`
 
@@ -150,7 +150,7 @@ type partitionTable struct {
 	PreemptMode   string       `toml:"preempt_mode" doc:"How this partition's jobs are preempted: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Defaults to the [policy] setting."`
 	GraceTime     uint32       `toml:"grace_time" type:"seconds" default:"0" doc:"Time that a preempted job keeps running after its tasks have received SIGTERM. It is then terminated like a canceled job (GraceTime)."`
 	LLN           bool         `toml:"lln" default:"false" doc:"Prefer the least loaded nodes (LLN)."`
-	QOS           string       `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). A QOS that does not exist in sacctmgr imposes no limits."`
+	QOS           string       `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). Add the QOS with sacctmgr first."`
 	Billing       []string     `toml:"tres_billing_weights" recommended:"cpu=1,mem=0.125G,gres/gpu=8" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). With [], jobs are billed for their CPUs. By default, a declared accelerator weighs as much as the most CPUs that a node has for each."`
 	Alternate     string       `toml:"alternate" doc:"Partition that receives new jobs while this one is DRAIN or INACTIVE."`
 

@@ -88,6 +88,11 @@ const (
 	PartitionInactive                // neither accepts nor starts jobs
 )
 
+// String returns the state's name in Slurm.
+func (s PartitionState) String() string {
+	return [...]string{"UP", "DOWN", "DRAIN", "INACTIVE"}[min(s, PartitionInactive)]
+}
+
 // Fence determines when a job on an unresponsive node may be restarted elsewhere.
 type Fence uint8
 

@@ -22,7 +22,8 @@ type Policy struct {
 	AllocCores        bool     `wire:"3" toml:"policy.allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	OneTaskPerCore    bool     `wire:"24" toml:"policy.one_task_per_core" default:"false" doc:"Give each task whole cores, unless its job has --ntasks-per-core, --hint=multithread or --overcommit (CR_ONE_TASK_PER_CORE). Otherwise tasks can share a core with several hardware threads."`
 	TrackMemory       bool     `wire:"4" toml:"policy.track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
-	Enforce           []string `wire:"5" toml:"policy.enforce" values:"associations,limits,qos,safe,wckeys" common:"true" doc:"Accounting rules to enforce on jobs: associations, limits, qos, safe, wckeys (AccountingStorageEnforce)."`
+	Enforce           []string `wire:"5" toml:"policy.enforce" values:"associations,limits,qos,safe,wckeys" common:"true" doc:"Accounting rules to enforce on jobs, in addition to enforce_defined: associations, limits, qos, safe, wckeys (AccountingStorageEnforce). Each of them refuses users without an association."`
+	EnforceDefined    bool     `wire:"30,since=2" toml:"policy.enforce_defined" since:"2" default:"false" recommended:"true" common:"true" doc:"Enforce all limits of accounts, users and QOS, and refuse a job that names an account or QOS that is not its user's, but admit users without an association. The default is false with enforce = []. See [Accounts](../admin/accounts.md#what-is-enforced)."`
 	EnforcePartLimits string   `wire:"1" toml:"policy.enforce_part_limits" default:"NO" values:"NO,ANY,ALL" doc:"Whether to reject at submission a job that exceeds partition limits (EnforcePartLimits): NO (it stays pending), ANY (reject if it fits none of its partitions) or ALL (reject unless it fits all of them)."`
 	KillInvalidDepend bool     `wire:"248" toml:"policy.kill_invalid_depend" default:"false" doc:"Cancel a job whose dependencies can never be satisfied, instead of leaving it pending. sbatch --kill-on-invalid-dep overrides it (DependencyParameters=kill_invalid_depend)."`
 	ResizeInterval    uint32   `wire:"290" toml:"policy.resize_interval" type:"seconds" default:"10m" doc:"Time that a job with --elastic runs after its start or a change of its nodes before it may grow."`
@@ -70,7 +71,7 @@ type TaskPolicy struct {
 	KillOnBadExit   bool     `wire:"85" toml:"policy.kill_on_bad_exit" default:"false" doc:"Terminate a step when any of its tasks fails (KillOnBadExit). srun --kill-on-bad-exit overrides it."`
 	OOMKillStep     bool     `wire:"86" toml:"policy.oom_kill_step" default:"false" doc:"Kill a step on all its nodes when any of its processes is killed for exceeding the memory limit (TaskPluginParam=OOMKillStep). The --oom-kill-step option of the job or of srun overrides it."`
 	SignalChildren  bool     `wire:"70" toml:"policy.signal_children_processes" default:"false" doc:"Signal the child processes of a task together with the task. When a job is terminated or suspended, also signal the children of its batch shell. This kills child processes that do not handle them, such as data loader workers (SignalChildrenProcesses in cgroup.conf)."`
-	PropagateExcept []string `wire:"6" toml:"policy.propagate_except" recommended:"MEMLOCK" values:"ALL,NONE,AS,CORE,CPU,DATA,FSIZE,MEMLOCK,NOFILE,NPROC,RSS,STACK" doc:"Resource limits of the submitting shell that are not propagated to the job (PropagateResourceLimitsExcept). A shell's MEMLOCK is usually too low for InfiniBand and GPU libraries. With [], all are propagated."`
+	PropagateExcept []string `wire:"6" toml:"policy.propagate_except" recommended:"MEMLOCK" values:"ALL,NONE,AS,CORE,CPU,DATA,FSIZE,MEMLOCK,NOFILE,NPROC,RSS,STACK" doc:"Resource limits of the submitting shell that are not propagated to a job or step, unless --propagate names them (PropagateResourceLimitsExcept). A shell's MEMLOCK is usually too low for InfiniBand and GPU libraries. With [], all are propagated."`
 }
 
 // Permissions says who may change the cluster, and what users may see of each other.
@@ -158,8 +159,8 @@ type Priority struct {
 	FairShare   uint32 `wire:"3" toml:"priority.fair_share" default:"0" common:"true" doc:"Weight of the fair-share factor (PriorityWeightFairshare)."`
 	JobSize     uint32 `wire:"4" toml:"priority.job_size" default:"0" doc:"Weight of the job's size, which is the mean of its shares of the cluster's nodes and CPUs (PriorityWeightJobSize)."`
 	Partition   uint32 `wire:"5" toml:"priority.partition" default:"0" doc:"Weight of the partition's priority_job_factor (PriorityWeightPartition)."`
-	QOS         uint32 `wire:"6" toml:"priority.qos" default:"0" doc:"Weight of the QOS priority (PriorityWeightQOS)."`
-	Assoc       uint32 `wire:"7" toml:"priority.association" default:"0" doc:"Weight of the association priority (PriorityWeightAssoc)."`
+	QOS         uint32 `wire:"6" toml:"priority.qos" default:"0" recommended:"100000" doc:"Weight of the QOS priority (PriorityWeightQOS). The default is 0 if the file sets another weight, or multifactor = false."`
+	Assoc       uint32 `wire:"7" toml:"priority.association" default:"0" recommended:"10000" doc:"Weight of the association priority (PriorityWeightAssoc). The default is 0 in the same cases as that of qos."`
 	Shortness   uint32 `wire:"151" toml:"priority.shortness" default:"0" doc:"Weight of the shortness factor of the balanced order. 0 means the sum of age, fair_share and job_size, or 10000 if those are 0."`
 	MaxAge      uint32 `wire:"8" toml:"priority.max_age" type:"seconds" default:"7d" min:"1s" doc:"Pending time at which the age factor reaches its maximum (PriorityMaxAge)."`
 	FavorSmall  bool   `wire:"9" toml:"priority.favor_small" default:"false" doc:"Give small jobs the higher size factor (PriorityFavorSmall)."`

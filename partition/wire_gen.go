@@ -273,6 +273,7 @@ func (p *Policy) Code(coder *wire.Coder) {
 	coder.Since(2, "partition.Policy.DefMemoryCeiling", func() { coder.Uint64(27, &p.DefMemoryCeiling) })
 	coder.Since(2, "partition.Policy.StatedMemory", func() { wire.Slice(coder, 28, &p.StatedMemory) })
 	coder.Since(2, "partition.Policy.DefBilling", func() { wire.Slice(coder, 29, &p.DefBilling) })
+	coder.Since(2, "partition.Policy.EnforceDefined", func() { coder.Bool(30, &p.EnforceDefined) })
 	wire.Struct(coder, 105, &p.GPUDefaults)
 	wire.Uint(coder, 151, &p.ReservationDepth)
 	coder.Bool(248, &p.KillInvalidDepend)

@@ -2,6 +2,7 @@ package slurm
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"muster/job"
@@ -50,6 +51,11 @@ func PropagatedLimits(text string) ([]string, error) {
 		out = append(out, word)
 	}
 	return out, nil
+}
+
+// ExceptsLimit reports whether a value of PropagateResourceLimitsExcept covers the named limit.
+func ExceptsLimit(except []string, name string) bool {
+	return slices.Contains(except, name) || slices.Contains(except, "ALL")
 }
 
 // ReadLimits returns the named soft limits of this process, calling get for each.

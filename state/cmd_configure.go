@@ -17,7 +17,7 @@ import (
 
 // Configure replaces the cluster configuration. Nodes and partitions that the new one
 // does not list are removed, and the certificates of those nodes are revoked. KeepsWithoutTable
-// has the exceptions.
+// has the exceptions. See also KeptPartitionStates.
 //
 // If running jobs would no longer fit, the command fails with InUse unless Force is set, in which
 // case those jobs end as NODE_FAIL. Force does not apply to fenced jobs on removed nodes (see
@@ -79,6 +79,8 @@ func (c *Configure) apply(m *Machine) Result {
 		return Result{Code: InUse, Text: describeConflicts(jobs, reservations, joined)}
 	}
 	m.configureTrust(c, removed)
+	kept := m.work.KeptPartitionStates(&c.Cluster)
+	beginsToEnforce := c.Cluster.Policy.EnforceDefined && !m.work.cluster.Policy.EnforceDefined
 	m.setCluster(&c.Cluster)
 	m.work.counters.Job = max(m.work.counters.Job, c.Cluster.Limits.FirstJobID)
 	if m.work.registry.Serial == 0 {
@@ -88,7 +90,10 @@ func (c *Configure) apply(m *Machine) Result {
 		m.recordReservationEvent(m.work.Reservation(name)) // while the reservation still has all its nodes
 	}
 	m.configureNodes(&c.Cluster, jobs)
-	m.configurePartitions(&c.Cluster)
+	m.configurePartitions(&c.Cluster, kept)
+	if beginsToEnforce {
+		m.adoptPendingJobs()
+	}
 	m.pruneReservations(reservations)
 	m.configurePower()
 	m.forgetRemovedTests()
@@ -258,10 +263,33 @@ func sameGRES(a, b *gres.Inventory) bool {
 	return bytes.Equal(wire.Encode(nil, a), wire.Encode(nil, b))
 }
 
-// configurePartitions replaces all partitions with those of the configuration c.
-func (m *Machine) configurePartitions(c *settings.Cluster) {
+// KeptPartitionStates returns, by name, the states from scontrol that outlast the configuration next: those of the
+// partitions for which it declares the same state as the current one. An undeclared partition counts as declared UP.
+func (s *Snapshot) KeptPartitionStates(next *settings.Cluster) map[string]partition.PartitionState {
+	if s.Version() < 2 {
+		return nil
+	}
+	declared := map[string]partition.PartitionState{}
+	for i := range s.cluster.Partitions {
+		declared[s.cluster.Partitions[i].Name] = s.cluster.Partitions[i].State
+	}
+	kept := map[string]partition.PartitionState{}
+	for i := range next.Partitions {
+		p := &next.Partitions[i]
+		if live := s.Partition(p.Name); live != nil && live.State != p.State && declared[p.Name] == p.State {
+			kept[p.Name] = live.State
+		}
+	}
+	return kept
+}
+
+// configurePartitions replaces all partitions with those of the configuration c, in the kept states.
+func (m *Machine) configurePartitions(c *settings.Cluster, kept map[string]partition.PartitionState) {
 	list := slices.Clone(c.Partitions)
 	for i := range list {
+		if state, ok := kept[list[i].Name]; ok {
+			list[i].State = state
+		}
 		selector, _ := c.NodeSelector(list[i].NodeList) // see validateCluster
 		list[i].Nodes = m.selectNodes(&selector)
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // SetPartition creates, replaces or deletes a partition (scontrol create, update or delete
-// PartitionName=). The change lasts until the next Configure.
+// PartitionName=). The change lasts until the next Configure, except for KeptPartitionStates.
 type SetPartition struct {
 	Value  partition.Partition `wire:"1"` // its Nodes are derived from its NodeList
 	Create bool                `wire:"2"` // fail if the name is taken

@@ -47,7 +47,8 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 			m.resetUsageFor(&c.Changes[i])
 		}
 	}
-	if slices.ContainsFunc(c.Changes, func(c accounting.Change) bool { return c.User != nil && c.User.DefaultAccount != "" }) {
+	setsDefault := slices.ContainsFunc(c.Changes, func(c accounting.Change) bool { return c.User != nil && c.User.DefaultAccount != "" })
+	if setsDefault || m.work.cluster.Policy.EnforceDefined {
 		m.adoptPendingJobs()
 	}
 	m.invalidateFairShares()
@@ -58,12 +59,12 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 func (m *Machine) adoptPendingJobs() {
 	var ids []job.ID
 	for j := range m.work.PendingJobs() {
-		if m.lacksDefaultAccount(j) {
+		if m.needsAdoption(j) {
 			ids = append(ids, j.ID)
 		}
 	}
 	for _, id := range ids {
-		if r := m.edit(id); r.State == job.Pending && m.lacksDefaultAccount(&r.Job) { // an earlier one may have ended it
+		if r := m.edit(id); r.State == job.Pending && m.needsAdoption(&r.Job) { // an earlier one may have ended it
 			m.adoptDefaultAccount(r)
 			m.recheckAccrual(r)
 			m.putPending(r)
@@ -71,27 +72,37 @@ func (m *Machine) adoptPendingJobs() {
 	}
 }
 
-// lacksDefaultAccount reports whether a job has no account, although its user has a default one.
-func (m *Machine) lacksDefaultAccount(j *job.Job) bool {
-	if j.Account != "" {
-		return false
+// adoptedNames returns the account and QOS that a pending job must have now. They differ from its own if it was submitted
+// before its user had an account. It would otherwise escape the account's limits, or never start if associations are enforced.
+func (m *Machine) adoptedNames(j *job.Job) (account, qos string) {
+	registry := m.work.registry
+	if m.work.cluster.Policy.EnforceDefined && !registry.IsUnchanged() {
+		return registry.Reassign(j)
 	}
-	u := m.work.registry.User(j.Owner.User)
-	return u != nil && u.DefaultAccount != ""
+	if j.Account != "" {
+		return j.Account, j.QOS
+	}
+	u := registry.User(j.Owner.User)
+	switch {
+	case u == nil || u.DefaultAccount == "":
+		return j.Account, j.QOS
+	case j.QOS == accounting.DefaultQOS && j.Request.QOS == "":
+		return u.DefaultAccount, cmp.Or(registry.DefaultQOSFor(registry.Assoc(u.DefaultAccount, j.Owner.User, "")), j.QOS)
+	}
+	return u.DefaultAccount, j.QOS
 }
 
-// adoptDefaultAccount gives a pending job that was submitted before its user had an account the account and QOS that
-// it would get now. Otherwise it would escape the account's limits, or never start if associations are enforced.
+func (m *Machine) needsAdoption(j *job.Job) bool {
+	account, qos := m.adoptedNames(j)
+	return account != j.Account || qos != j.QOS
+}
+
+// adoptDefaultAccount gives a pending job its adoptedNames.
 func (m *Machine) adoptDefaultAccount(r *jobRow) {
-	if !m.lacksDefaultAccount(&r.Job) {
-		return
+	if m.needsAdoption(&r.Job) {
+		r.Account, r.QOS = m.adoptedNames(&r.Job)
+		r.Revision++
 	}
-	registry := m.work.registry
-	r.Account = registry.User(r.Owner.User).DefaultAccount
-	if r.QOS == accounting.DefaultQOS && r.Request.QOS == "" {
-		r.QOS = cmp.Or(registry.DefaultQOSFor(registry.Assoc(r.Account, r.Owner.User, "")), r.QOS)
-	}
-	r.Revision++
 }
 
 // checkDeletable returns an error text if changes delete an association or QOS that still has

@@ -16,6 +16,6 @@ func (s *Snapshot) TryConfiguration(c *settings.Cluster) *Snapshot {
 	}
 	m.setNodeOrder(s.order)
 	m.configureNodes(c, nil)
-	m.configurePartitions(c)
+	m.configurePartitions(c, s.KeptPartitionStates(c))
 	return &m.work
 }

@@ -45,7 +45,7 @@ func (s *SimMachine) ApplyWithEnds(now job.Time, ends []AttemptEnd, list []Comma
 	results := s.results[:0]
 	for _, c := range list {
 		results = append(results, m.execute(&s.envelope, c))
-		if c.Kind() == KindConfigure {
+		if c.Kind() == KindConfigure || c.Kind() == KindUpdateRegistry {
 			s.syncInUseTracking()
 		}
 	}

@@ -38,14 +38,16 @@ func (s *Snapshot) listLicenses(count func(*accounting.Resource) uint32) []parti
 	return list
 }
 
-// EnforcesAccounting reports whether policy.enforce is set in the configuration. If it is not, the
-// accounting rules admit every job.
-func (s *Snapshot) EnforcesAccounting() bool { return len(s.cluster.Policy.Enforce) > 0 }
+// EnforcesAccounting reports whether the accounting rules can refuse a job.
+func (s *Snapshot) EnforcesAccounting() bool {
+	policy := &s.cluster.Policy
+	return len(policy.Enforce) > 0 || policy.EnforceDefined && !s.registry.IsUnchanged()
+}
 
 // Rules returns the accounting rules that the configuration enforces, based on the registry and
 // usage of this snapshot.
 func (s *Snapshot) Rules() *accounting.Rules {
-	rules := accounting.NewRules(s.effectiveRegistry(), s.cluster.Policy.Enforce)
+	rules := accounting.RulesOf(s.effectiveRegistry(), &s.cluster.Policy)
 	rules.Usage = s
 	rules.Decays = s.cluster.Policy.Priority.HalfLife > 0
 	if slices.ContainsFunc(s.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {

@@ -222,7 +222,7 @@ func (b *usageBatch) accumulate(j *job.Job, partition string, usage accounting.U
 		charge(usageKey{account: assoc.Account, user: assoc.User, partition: assoc.Partition}, decayed)
 	} else if b.imported && registry.Account(j.Account) != nil { // the user has left the account
 		charge(usageKey{account: j.Account}, decayed)
-	} else if b.tables.work.takesTurns() && !b.imported {
+	} else if (b.tables.work.takesTurns() || b.tables.work.cluster.Policy.EnforceDefined && j.Account == accounting.RootAccount) && !b.imported {
 		charge(holderKey(registry.HolderFor(j.Account, j.Owner.User, partition)), decayed)
 	}
 	names := [2]string{j.QOS}

@@ -102,7 +102,13 @@ func confInit(c *cli.Context) error {
 func confCheck(c *cli.Context) error {
 	file, err := conf.Load(c.Args().First())
 	if err == nil {
+		err = file.CheckDormant(c.Args().First())
+	}
+	if err == nil {
 		err = checkSubmitScript(file.Cluster.JobSubmit, c.App.ErrWriter)
+		for _, k := range file.Dormant {
+			fmt.Fprintf(c.App.ErrWriter, "Note: line %d: %s.\n", k.Line, k)
+		}
 		if names := file.Cluster.NamesWithoutTable(); len(names) > 0 {
 			fmt.Fprintf(c.App.ErrWriter, "Note: no [[node]] table has %s; muster conf diff reports the names that have not joined.\n", hostlist.Compress(names))
 		}

@@ -19,7 +19,7 @@ import (
 
 // liveConfCommands returns the conf subcommands that need a running cluster.
 func liveConfCommands() []*cli.Command {
-	force := &cli.BoolFlag{Name: "force", Usage: "remove nodes that have joined, which revokes their certificates, and terminate running jobs and reservations that do not fit"}
+	force := &cli.BoolFlag{Name: "force", Usage: "drop changes made with scontrol, remove nodes that have joined, which revokes their certificates, and terminate running jobs and reservations that do not fit"}
 	return []*cli.Command{
 		{
 			Name:      "diff",

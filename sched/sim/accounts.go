@@ -16,7 +16,7 @@ const defaultName = "simulated"
 // so otherwise no job would start under enforcement and fair share would have no effect.
 func (s *simulation) ensureAssociations() error {
 	snap := s.machine.Current()
-	if policy := &snap.Cluster().Policy; s.Live == nil && len(policy.Enforce) == 0 && policy.Priority.FairShare == 0 {
+	if s.Live == nil && !snap.EnforcesAccounting() && snap.Cluster().Policy.Priority.FairShare == 0 {
 		return nil
 	}
 	b := &registryBuilder{registry: snap.Registry(), added: map[[2]string]bool{}, associations: map[[2]string]*accounting.Association{}}

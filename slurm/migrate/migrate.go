@@ -60,9 +60,12 @@ func FromSlurm(path, zone string) (*Result, error) {
 	m.noteBuiltIns()
 	m.noteDefaults()
 	m.noteWarnings()
-	r := &Result{File: m.render(), Notes: m.sortedNotes()}
-	_, err = conf.Parse("new cluster file", r.File)
-	return r, err
+	text := m.render()
+	file, err := conf.Parse("new cluster file", text)
+	if err == nil {
+		m.noteDormant(file)
+	}
+	return &Result{File: text, Notes: m.sortedNotes()}, err
 }
 
 // section returns the single table with the given name, creating it if needed.

@@ -148,7 +148,7 @@ func Partition(p *partition.Partition) []Field {
 	if p == nil {
 		return nil
 	}
-	state := [...]string{"UP", "DOWN", "DRAIN", "INACTIVE"}[min(p.State, partition.PartitionInactive)]
+	state := p.State.String()
 	fence := [...]string{"timeout", "proof", "lease"}[min(p.Fence, partition.FenceLease)]
 	var weights []string
 	for _, w := range p.Billing {

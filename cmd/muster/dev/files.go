@@ -77,6 +77,9 @@ func adaptConfig(o Options) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := given.CheckDormant(o.Conf); err != nil {
+		return nil, err
+	}
 	text, err := given.WithAdministrators(administrators())
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.Conf, err)

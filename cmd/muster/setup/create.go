@@ -207,6 +207,9 @@ func (h *Host) create(o *Options, s *settings, secret *Secret) error {
 	if conf.HasControllerData(h.dataDir(o)) || identity.HasCertificate(h.Layout.Certs) {
 		return errSetUpMeanwhile
 	}
+	if err := o.File.CheckDormant("the file for the new cluster"); err != nil {
+		return err
+	}
 	now := time.Now()
 	self := o.ownTable()
 	ca, err := secret.Authority.WithNewID(now)

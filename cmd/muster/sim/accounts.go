@@ -23,8 +23,8 @@ func loadAccounts(path string, registry *accounting.Registry, cluster *settings.
 	if path == "" {
 		return nil, nil
 	}
-	if len(cluster.Policy.Enforce) == 0 && cluster.Policy.Priority.FairShare == 0 {
-		return nil, errors.New(`--accounts has no effect on this cluster; set enforce = ["associations", "limits", "qos"] under [policy] in the cluster file`)
+	if p := &cluster.Policy; len(p.Enforce) == 0 && !p.EnforceDefined && p.Priority.FairShare == 0 {
+		return nil, errors.New(`--accounts has no effect on this cluster; set enforce_defined = true under [policy] in the cluster file`)
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {

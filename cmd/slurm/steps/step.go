@@ -145,6 +145,9 @@ func (s *stepRunner) prepare(environ []string) error {
 	if err != nil {
 		return err
 	}
+	if o.Client.Propagate == "" {
+		names = slices.DeleteFunc(names, func(name string) bool { return slurm.ExceptsLimit(s.grant.PropagateExcept, name) })
+	}
 	if st.Limits, err = slurm.ReadLimits(names, rlimit.Soft); err != nil {
 		return err
 	}

@@ -65,7 +65,6 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request, re
 			return nil, err
 		}
 		tx.warnUnenforcedLimits(snap)
-		tx.warnOfUnknownGRES(snap)
 		reply := &api.AccountingChangeReply{NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		if tx.load != nil {
 			if err := tx.previewLoad(snap, reply); err != nil {
@@ -133,6 +132,9 @@ func (tx *transaction) validate(snap *state.Snapshot, r *service.Request) error 
 		return err
 	}
 	if err := tx.checkGuarantees(snap, r.Caller.User, next); err != nil {
+		return err
+	}
+	if err := tx.checkDormant(snap, next); err != nil {
 		return err
 	}
 	if tx.load != nil && tx.load.replace {

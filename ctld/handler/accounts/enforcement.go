@@ -2,13 +2,14 @@ package accounts
 
 import (
 	"bytes"
-	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"muster/accounting"
-	"muster/gres"
+	"muster/api"
+	"muster/conf/dormant"
+	"muster/ctld/service"
+	"muster/internal/english"
 	"muster/internal/wire"
 	"muster/state"
 )
@@ -16,45 +17,49 @@ import (
 // warnUnenforcedLimits warns if the changes set a limit that the cluster does not enforce. Slurm
 // accepts such a limit silently.
 func (tx *transaction) warnUnenforcedLimits(snap *state.Snapshot) {
-	if !snap.Rules().Limits && slices.ContainsFunc(tx.changes, tx.setsLimit) {
-		tx.warnings = append(tx.warnings, `limits are not enforced; add "limits" to enforce in the [policy] table of cluster.toml`)
+	if rules := snap.Rules(); !rules.Limits && !rules.Defined && slices.ContainsFunc(tx.changes, tx.setsLimit) {
+		tx.warnings = append(tx.warnings, `limits are not enforced; set enforce_defined = true, or add "limits" to enforce, in the [policy] table of cluster.toml`)
 	}
 }
 
-// warnOfUnknownGRES warns of new limits on a GRES that no node has, because a misspelled one limits nothing.
-func (tx *transaction) warnOfUnknownGRES(snap *state.Snapshot) {
-	var lists []accounting.TRESList
+// maxListedDormant bounds the settings that one reply lists.
+const maxListedDormant = 20
+
+// checkDormant handles the settings that the changes leave without effect. A cluster with enforce_defined refuses them,
+// except in an import or a forced load. Other clusters warn.
+func (tx *transaction) checkDormant(snap *state.Snapshot, next *accounting.Registry) error {
+	was, will := service.Prerequisites(snap, tx.registry), service.Prerequisites(snap, next)
+	var before, after []dormant.Setting
 	for _, c := range tx.changes {
-		var l *accounting.Limits
+		switch a := c.Assoc; {
+		case c.QOS != nil && c.Delete:
+			before, after = append(before, was.InFile()...), append(after, will.InFile()...)
+		case c.Delete:
+		case c.QOS != nil:
+			before, after = append(before, was.InQOS(tx.registry.LookupQOS(c.QOS.Name))...), append(after, will.InQOS(c.QOS)...)
+		case a != nil:
+			before, after = append(before, was.InAssociation(tx.registry.Assoc(a.Account, a.User, a.Partition))...), append(after, will.InAssociation(a)...)
+		}
+	}
+	isStrict := snap.Cluster().Policy.EnforceDefined && (tx.load == nil || !tx.load.replace && !tx.load.force)
+	var refused, warnings []string
+	for _, s := range dormant.Added(before, after) {
 		switch {
-		case !tx.setsLimit(c):
-			continue
-		case c.Assoc != nil:
-			l = &c.Assoc.Limits
+		case s.Cause == dormant.NeedsEnforcement && tx.load == nil: // see warnUnenforcedLimits
+		case isStrict && s.Cause != dormant.NeedsNodes:
+			refused = append(refused, s.String())
 		default:
-			l = &c.QOS.Limits
-			lists = append(lists, c.QOS.PerUser.TRES, c.QOS.PerUser.TRESRunMins, c.QOS.PerAccount.TRES, c.QOS.PerAccount.TRESRunMins)
-		}
-		lists = append(lists, l.GrpTRES, l.MaxTRES, l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins, l.MaxTRESPerNode)
-	}
-	unknown := map[string]bool{}
-	for _, limit := range slices.Concat(lists...) {
-		name, isGRES := strings.CutPrefix(limit.Name, "gres/")
-		if name, _, _ = strings.Cut(name, ":"); isGRES && !gres.IsAccelerator(name) {
-			unknown[name] = true
+			warnings = append(warnings, s.String())
 		}
 	}
-	for n := range snap.Nodes() {
-		if len(unknown) == 0 {
-			return
-		}
-		for _, it := range n.GRES.Totals() {
-			delete(unknown, it.Name)
-		}
+	if len(refused) > 0 {
+		return &api.Error{Kind: api.ErrInvalid, Text: " Error with request: " + strings.Join(refused[:min(len(refused), maxListedDormant)], "\n "), Hint: dormant.Remedy}
 	}
-	for _, name := range slices.Sorted(maps.Keys(unknown)) {
-		tx.warnings = append(tx.warnings, fmt.Sprintf("no node has gres/%s, so a limit on it has no effect; check its spelling", name))
+	if more := len(warnings) - maxListedDormant; more > 0 {
+		warnings = append(warnings[:maxListedDormant], "muster doctor lists "+english.Count(more, "more setting")+" without effect")
 	}
+	tx.warnings = append(tx.warnings, warnings...)
+	return nil
 }
 
 // setsLimit reports whether c changes the limits of an association or QOS and leaves any in place.

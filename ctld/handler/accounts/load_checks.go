@@ -118,7 +118,7 @@ func describeStranded(snap *state.Snapshot, next *accounting.Registry) (lines []
 		if len(lines) >= maxListedJobs {
 			return append(lines, "further jobs were not checked")
 		}
-		if snap.Rules().QOS && mayUseQOS(old, j) && !mayUseQOS(next, j) {
+		if snap.Rules().ChecksQOS() && mayUseQOS(old, j) && !mayUseQOS(next, j) {
 			lines = append(lines, fmt.Sprintf("pending job %d loses access to QOS %s", j.ID, j.QOS))
 		}
 		licenses, _ := partition.ParseLicenses(j.Request.Licenses) // validated at submission

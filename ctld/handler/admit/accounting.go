@@ -1,6 +1,8 @@
 package admit
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -17,12 +19,7 @@ import (
 func (s *submission) resolveAssociation(req *job.Request) error {
 	registry := s.snap.Registry()
 	rules := s.snap.Rules()
-	if lower := strings.ToLower(s.account); registry.Account(s.account) == nil && registry.Account(lower) != nil {
-		s.account = lower // names are case-insensitive, as in Slurm
-	}
-	if lower := strings.ToLower(s.qos); registry.LookupQOS(s.qos) == nil && registry.LookupQOS(lower) != nil {
-		s.qos = lower
-	}
+	account, qos := s.account, s.qos
 	s.account, s.qos = s.withDefaultAccount(req, s.account, s.qos)
 	assoc := s.association(req, s.account)
 	if assoc == nil && rules.Associations {
@@ -32,6 +29,53 @@ func (s *submission) resolveAssociation(req *job.Request) error {
 	forbidden := rules.QOS && !req.QOSByAdmin && !slices.Contains(registry.AllowedQOS(assoc), s.qos)
 	if rules.Associations && unknown || forbidden {
 		return api.Reject(api.ErrDenied, api.CodeQOS)
+	}
+	if !rules.Defined {
+		return nil
+	}
+	if s.old == nil || account != s.old.Account {
+		s.noteLabel("account", account, s.account, registry.Account(s.account) != nil)
+	}
+	if s.old == nil || qos != s.old.QOS {
+		s.noteLabel("QOS", qos, s.qos, !unknown)
+	}
+	return s.checkDefinedNames(req, assoc, qos != "")
+}
+
+// noteLabel tells the user about a name that means nothing in this cluster. resolved is what the job has instead.
+func (s *submission) noteLabel(kind, named, resolved string, exists bool) {
+	switch {
+	case named == "":
+	case !strings.EqualFold(named, resolved):
+		s.notify(fmt.Sprintf("warning: this cluster has no %s %.64q, so the name is ignored", kind, named))
+	case !exists:
+		s.notify(fmt.Sprintf("warning: this cluster has no %s %.64q, so the name is only a label", kind, named))
+	}
+}
+
+// checkDefinedNames applies policy.enforce_defined to the job's account and QOS. assoc may be nil.
+func (s *submission) checkDefinedNames(req *job.Request, assoc *accounting.Association, namesQOS bool) error {
+	registry := s.snap.Registry()
+	user := s.owner.User
+	if assoc == nil && !registry.AdmitsWithoutAssoc(s.account, user) {
+		return api.Reject(api.ErrDenied, api.CodeAccount).WithHint(fmt.Sprintf(
+			"user %s has no association with account %.64q for this partition; sacctmgr show assoc user=%[1]s lists those that exist", user, s.account))
+	}
+	isRefused := namesQOS && registry.HasAccounts()
+	if registry.LookupQOS(s.qos) != nil {
+		isRefused = !req.QOSByAdmin && !registry.OffersQOS(assoc, s.qos)
+	}
+	if isRefused {
+		allowed := registry.AllowedQOS(cmp.Or(assoc, registry.Assoc(accounting.RootAccount, "", "")))
+		return api.Reject(api.ErrDenied, api.CodeQOS).
+			WithHint(fmt.Sprintf("user %s has no QOS %.64q; the choices are: %s", user, s.qos, cmp.Or(strings.Join(allowed, ", "), "none")))
+	}
+	// The first configuration of a cluster precedes its QOS, so it cannot be refused for them.
+	for _, name := range req.Partitions {
+		if p := s.snap.Partition(name); p != nil && p.QOS != "" && registry.LookupQOS(p.QOS) == nil {
+			return api.Reject(api.ErrState, api.CodeQOS).WithHint(fmt.Sprintf(
+				"partition %s takes its limits from QOS %s, which does not exist; an administrator must add it with sacctmgr, or correct cluster.toml", name, p.QOS))
+		}
 	}
 	return nil
 }
@@ -65,7 +109,7 @@ func (s *submission) checkQOSFlags(req *job.Request) error {
 			}
 		}
 	}
-	needsReservation := qos != nil && s.snap.Rules().QOS && qos.Flags.Has(accounting.RequiresReservation)
+	needsReservation := qos != nil && s.snap.Rules().ChecksQOS() && qos.Flags.Has(accounting.RequiresReservation)
 	if !needsReservation || req.Reservation != "" {
 		return nil
 	}
@@ -76,12 +120,7 @@ func (s *submission) checkQOSFlags(req *job.Request) error {
 // that has one, falling back to the association without a partition. It returns nil if there is
 // none.
 func (s *submission) association(req *job.Request, account string) *accounting.Association {
-	for _, p := range req.Partitions {
-		if a := s.snap.Registry().AssocForJob(account, s.owner.User, p); a != nil {
-			return a
-		}
-	}
-	return s.snap.Registry().Assoc(account, s.owner.User, "")
+	return s.snap.Registry().AssocForAny(account, s.owner.User, req.Partitions)
 }
 
 // defaultTimeLimit gives a job that requests no time limit the longest that its limits allow.

@@ -61,6 +61,7 @@ func (s *submission) admit(req *job.Request) error {
 		{s.hasNewAssociation || req.WCKey != s.old.Request.WCKey, s.resolveWCKey},
 		{s.hasNewAssociation || req.Reservation != s.old.Request.Reservation, s.checkQOSFlags},
 		{hasNewTerms, s.forgetOneNode},
+		{hasNewTerms, s.limitMemoryPerGPU},
 		{hasNewTerms, s.checkReservation},
 		{hasNewTerms, s.checkPartitions},
 		{hasNewTerms, s.defaultTimeLimit},
@@ -72,6 +73,7 @@ func (s *submission) admit(req *job.Request) error {
 		{hasNewTerms, s.preferOneNode},
 		{hasNewTerms, s.checkLimits},
 		{!isNew && hasNewTerms || s.hasNewOptions, s.checkUpdatedComponent},
+		{true, s.warnOfDormantOptions},
 	} {
 		if !step.applies {
 			continue

@@ -77,6 +77,7 @@ func SubmitterOf(t *state.Template) api.Caller {
 // environment. The error includes any hint.
 func Replica(ctx context.Context, core service.Core, r *service.Request, t *state.Template) (*state.NewJob, []state.Blob, error) {
 	s := newSubmission(core, r)
+	s.isOfStoredTemplate = true
 	script, environment, err := ReadTemplate(ctx, core, t)
 	if err != nil {
 		return nil, nil, err

@@ -3,6 +3,7 @@ package admit
 import (
 	"reflect"
 	"slices"
+	"strings"
 
 	"muster/accounting"
 	"muster/api"
@@ -30,9 +31,19 @@ func (s *submission) ruleInput(req *job.Request, account, qos string) *settings.
 	return a
 }
 
-// withDefaultAccount returns account and qos with empty values replaced by the user's defaults.
+// withDefaultAccount returns account and qos as they are spelled in the registry, and with empty values replaced by the
+// user's defaults.
 func (s *submission) withDefaultAccount(req *job.Request, account, qos string) (string, string) {
 	registry := s.snap.Registry()
+	if lower := strings.ToLower(account); registry.Account(account) == nil && registry.Account(lower) != nil {
+		account = lower // names are case-insensitive, as in Slurm
+	}
+	if lower := strings.ToLower(qos); registry.LookupQOS(qos) == nil && registry.LookupQOS(lower) != nil {
+		qos = lower
+	}
+	if policy := &s.cluster.Policy; policy.EnforceDefined && len(policy.Enforce) == 0 {
+		return s.withDefinedDefaults(req, account, qos)
+	}
 	if account == "" {
 		if u := registry.User(s.owner.User); u != nil {
 			account = u.DefaultAccount
@@ -43,6 +54,20 @@ func (s *submission) withDefaultAccount(req *job.Request, account, qos string) (
 		if qos == "" {
 			qos = accounting.DefaultQOS
 		}
+	}
+	return account, qos
+}
+
+// withDefinedDefaults is withDefaultAccount for a cluster that admits users without an association. The defaults also replace a
+// label that would let the job escape a setting, and one that a service got before the cluster had accounts.
+func (s *submission) withDefinedDefaults(req *job.Request, account, qos string) (string, string) {
+	registry := s.snap.Registry()
+	allowsLabels := !registry.HasAccounts() || s.isOfStoredTemplate
+	if account == "" || allowsLabels && registry.Account(account) == nil && !registry.KeepsAccountLabels() {
+		account = registry.DefaultAccountFor(s.owner.User)
+	}
+	if qos == "" || allowsLabels && registry.LookupQOS(qos) == nil && !registry.KeepsQOSLabels() {
+		qos = registry.DefaultQOSOrRoot(s.association(req, account))
 	}
 	return account, qos
 }

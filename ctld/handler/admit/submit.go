@@ -40,6 +40,8 @@ type submission struct {
 	grants    submitfilter.Grants // what the job submit script has set for the current job
 	messages  []string            // warnings and notices for the user
 
+	isOfStoredTemplate bool // the job is a replica of a service that was admitted earlier
+
 	// The job that admit works on.
 	components        int                      // of its heterogeneous job; otherwise 0 or 1
 	old               *job.Job                 // before an update; nil for a new job
@@ -246,9 +248,7 @@ func (s *submission) checkCluster(list string) error {
 		return &api.Error{Kind: api.ErrInvalid, Errno: api.CodeClusterName, Text: strings.Join(unknown, "\n") + "\n" + slurm.TextCluster(list)}
 	}
 	for _, text := range unknown {
-		if !slices.Contains(s.messages, "error: "+text) {
-			s.messages = append(s.messages, "error: "+text)
-		}
+		s.notify("error: " + text)
 	}
 	return nil
 }
@@ -403,15 +403,26 @@ func (s *submission) setPartitions(req *job.Request, names []string) {
 	slices.SortStableFunc(req.Partitions, func(a, b string) int { return tier(b) - tier(a) })
 }
 
+// notify adds a message for the user, unless another component of the job has caused it already.
+func (s *submission) notify(text string) {
+	if !slices.Contains(s.messages, text) {
+		s.messages = append(s.messages, text)
+	}
+}
+
 // callerIsOperator reports whether the caller has operator rights.
 func (s *submission) callerIsOperator() bool { return s.r.IsOperator(s.snap) }
 
 // propagatedLimits returns the resource limits (rlimits) that Slurm knows and that the cluster
-// does not exclude from propagation.
+// does not exclude from propagation. A job that selects some with --propagate gets those, as in Slurm.
 func (s *submission) propagatedLimits(limits []job.Rlimit) []job.Rlimit {
+	except := s.cluster.Policy.Tasks.PropagateExcept
+	if all, _ := slurm.PropagatedLimits("ALL"); len(limits) < len(all) && s.snap.Version() >= 2 { // ALL is valid
+		except = nil
+	}
 	var out []job.Rlimit
 	for _, l := range limits {
-		if _, ok := slurm.LimitNumber(l.Name); ok && !slices.Contains(s.cluster.Policy.Tasks.PropagateExcept, l.Name) {
+		if _, ok := slurm.LimitNumber(l.Name); ok && !slurm.ExceptsLimit(except, l.Name) {
 			out = append(out, l)
 		}
 	}

@@ -445,7 +445,7 @@ func (u *jobUpdate) checkStarted(req *job.Request) error {
 		}
 		u.messages = append(u.messages, "warning: updated with operator rights, although "+err.Error())
 	}
-	return nil
+	return u.warnOfDormantOptions(req)
 }
 
 // withLifetime returns a copy of req with a fixed time limit and the given value of Requeue.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -45,7 +46,8 @@ func describeRequest(q *api.ConfigureRequest) string {
 func configure(ctx context.Context, core service.Core, r *service.Request, req *api.ConfigureRequest) (*api.ConfigureReply, error) {
 	snap := core.Snapshot()
 	if !r.IsAdministrator(snap) {
-		return nil, service.ErrNotAdministrator()
+		return nil, &api.Error{Kind: api.ErrDenied, Text: "only administrators may preview or change the configuration",
+			Hint: "run the command as root on a controller host, such as a lab's first server"}
 	}
 	if req.Commit && r.Caller.Authority < api.AuthorityLogin { // the configuration names administrators, and programs that run as root
 		return nil, api.Denied("a token can preview a configuration but not apply it; unset SLURM_JWT and run the command on a cluster host")
@@ -75,9 +77,15 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	if req.Commit {
 		defer core.SubmitFilter().Stop() // so that the script reads its own files again
 	}
-	p := preview{snap: snap, after: after, newControllers: req.RollbackTo != 0 || listsMembers(after, core.Controllers())}
+	p := preview{snap: snap, after: after, isUndo: req.RollbackTo != 0, newControllers: req.RollbackTo != 0 || listsMembers(after, core.Controllers())}
 	if err := p.compute(); err != nil {
 		return nil, api.Invalid(req.Name + ": " + err.Error())
+	}
+	if after.Need.Version > snap.Version() {
+		p.notes = append(p.notes, after.Need.Field+" cannot be applied until the upgrade is finished with muster upgrade finalize")
+	}
+	for _, note := range p.notes {
+		reply.Warnings = append(reply.Warnings, req.Name+": note: "+note)
 	}
 	if sameText && len(p.changes) == 0 {
 		reply.Unchanged = true
@@ -101,6 +109,11 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	reply.Displaced = p.ends
 	if !req.Commit {
 		return &reply, nil
+	}
+	if len(p.dropped) > 0 && !req.Force {
+		return nil, &api.Error{Kind: api.ErrState,
+			Text: "configuration not applied: it would drop changes that were made with scontrol:\n  " + strings.Join(p.dropped, "\n  "),
+			Hint: "to keep them, put them in the file; to drop them, use muster conf apply or undo with --force"}
 	}
 	cmd := &state.Configure{Cluster: after.Cluster, BaseSerial: req.Base, Force: req.Force, RollbackTo: req.RollbackTo}
 	cmd.RevokeThrough = core.Authority().WallClock()

@@ -129,8 +129,8 @@ func TestConfigure_Rejects(t *testing.T) {
 		kind api.ErrorKind
 		says []string
 	}{
-		"a user":               {1000, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"Invalid user id"}},
-		"an operator":          {1001, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"Invalid user id"}},
+		"a user":               {1000, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"only administrators may"}},
+		"an operator":          {1001, edited("n[1-3]", "n[1-4]"), api.ErrDenied, []string{"only administrators may"}},
 		"unknown key":          {0, edited("cpus = 8", "cpus = 8\ncpsu = 9"), api.ErrInvalid, []string{"new.toml:7: unknown key cpsu in [[node]]"}},
 		"no text":              {0, &api.ConfigureRequest{Name: "x"}, api.ErrInvalid, []string{"file is empty"}},
 		"a Slurm option":       {0, edited("[[node]]", "[[option]]\nname = \"time\"\nhelp = \"x\"\n[[node]]"), api.ErrInvalid, []string{"--time conflicts with a built-in option"}},

@@ -15,6 +15,7 @@ import (
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/nodes"
 	"muster/ctld/handler/reservations"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -26,6 +27,8 @@ import (
 const siteConfig = `name = "test"
 [[controller]]
 name = "c1"
+[policy]
+enforce_defined = false # so that the commands may set anything
 [limits]
 max_node_count = 9
 [[node]]
@@ -104,6 +107,7 @@ type site struct {
 func newSite(t *testing.T, rt *rapid.T, config, accountsFile string) *site {
 	core := handlertest.NewFromConfig(t, config, Methods(), accounts.Methods(), admit.Methods(), nodes.Methods(), reservations.Methods())
 	s := &site{core, t, rt}
+	s.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	// x1 joins without a table.
 	s.MustApply(t, &state.ChangeTrust{Create: &state.JoinToken{ID: 1, Role: "compute", Dynamic: true, Expires: s.Time + 1000}})
 	s.MustApply(t, &state.ChangeTrust{Use: &state.TokenUse{ID: 1, Name: "x1"}})
@@ -116,7 +120,7 @@ func newSite(t *testing.T, rt *rapid.T, config, accountsFile string) *site {
 }
 
 func (s *site) configure(text string, commit bool) (reply api.ConfigureReply) {
-	if err := s.Call(s.t, 0, api.MethodConfigure, &api.ConfigureRequest{Source: text, Commit: commit}, &reply); err != nil {
+	if err := s.Call(s.t, 0, api.MethodConfigure, &api.ConfigureRequest{Source: text, Commit: commit, Force: true}, &reply); err != nil {
 		s.rapid.Fatal(err)
 	}
 	return reply
@@ -172,7 +176,12 @@ func (s *site) dump() string {
 
 // configuredIn returns the records that cluster.toml determines, without the fields that it does not.
 func configuredIn(snap *state.Snapshot) []wire.Message {
-	list := appendRecords([]wire.Message{snap.Cluster()}, slices.Collect(snap.Partitions()))
+	list := []wire.Message{snap.Cluster()}
+	for stored := range snap.Partitions() {
+		p := *stored
+		p.State = partition.PartitionUp
+		list = append(list, &p)
+	}
 	for node := range snap.Nodes() {
 		n := *node
 		n.State, n.Flags, n.Since = 0, 0, 0

@@ -22,11 +22,12 @@ type drift struct {
 	base  *state.Snapshot // with the active configuration applied again
 	next  *state.Snapshot // with the file applied
 	lines []string
+	order string // the change in the order of the partitions, which a file alone can cause
 }
 
-// listDrift returns the differences between the running cluster and the file after, other than those
+// findDrift returns the differences between the running cluster and the file after, other than those
 // between the active file before and after.
-func listDrift(snap *state.Snapshot, before, after *conf.File) []string {
+func findDrift(snap *state.Snapshot, before, after *conf.File) *drift {
 	d := &drift{live: snap, base: snap.TryConfiguration(snap.Cluster()), next: snap.TryConfiguration(&after.Cluster)}
 	d.compareNodes()
 	d.comparePartitions()
@@ -40,7 +41,7 @@ func listDrift(snap *state.Snapshot, before, after *conf.File) []string {
 	for _, change := range reverted(exclusions(snap.Cluster().Power.Exclusions), exclusions(before.Cluster.Power.Exclusions), exclusions(after.Cluster.Power.Exclusions)) {
 		d.addLine("~ power: %s", change)
 	}
-	return d.lines
+	return d
 }
 
 func (d *drift) addLine(format string, args ...any) {
@@ -120,7 +121,7 @@ func (d *drift) comparePartitions() {
 		}
 	}
 	if !slices.Equal(liveOrder, nextOrder) {
-		d.addLine("~ order of partitions: %s -> %s", strings.Join(liveOrder, ","), strings.Join(nextOrder, ","))
+		d.order = fmt.Sprintf("~ order of partitions: %s -> %s", strings.Join(liveOrder, ","), strings.Join(nextOrder, ","))
 	}
 }
 

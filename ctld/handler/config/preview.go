@@ -2,11 +2,13 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"muster/conf"
 	"muster/conf/settings"
+	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
@@ -20,10 +22,13 @@ type preview struct {
 	after *conf.File
 	// newControllers allows the [[controller]] tables to differ from the active ones.
 	newControllers bool
+	isUndo         bool
 
 	changes []string // differences between the files, then those that scontrol has made
 	effects []string // side effects that the administrator should know about
-	ends    []string // jobs, reservations and certificates whose loss needs --force
+	ends    []string // jobs, reservations, certificates and changes whose loss needs --force
+	dropped []string // the changes made with scontrol among those
+	notes   []string // what the administrator should know even if nothing changes
 }
 
 // compute fills in changes, effects and ends. It returns an error if the file changes a setting
@@ -55,11 +60,28 @@ func (p *preview) compute() error {
 	p.noteHiddenGPUs()
 	p.noteRemovedPartitions()
 	p.noteUnresponsiveNodes()
-	if drift := listDrift(p.snap, before, p.after); len(drift) > 0 {
-		p.changes = append(p.changes, drift...)
+	d := findDrift(p.snap, before, p.after)
+	p.noteDrift(d)
+	return p.checkDormant(before, d.next)
+}
+
+// noteDrift reports the changes made with scontrol: those that the file drops, and the states of partitions, which it keeps.
+func (p *preview) noteDrift(d *drift) {
+	p.changes = append(p.changes, d.lines...)
+	if d.order != "" {
+		p.changes = append(p.changes, d.order)
+	}
+	if len(d.lines) > 0 {
 		p.addEffect("muster conf undo does not bring back changes that were made with scontrol")
 	}
-	return nil
+	if len(d.lines) > 0 && p.snap.Version() >= 2 {
+		p.dropped = d.lines
+		p.ends = append(p.ends, "dropping "+english.Count(len(d.lines), "change")+" made with scontrol, listed above")
+	}
+	kept := p.snap.KeptPartitionStates(&p.after.Cluster)
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		p.notes = append(p.notes, fmt.Sprintf("partition %s stays %s, as set with scontrol", name, kept[name]))
+	}
 }
 
 func (p *preview) addEffect(format string, args ...any) {

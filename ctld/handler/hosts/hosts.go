@@ -100,6 +100,13 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 	for i := range reports {
 		reports[i].IsController = true
 	}
+	if at := slices.IndexFunc(reports, func(h api.HostReport) bool { return h.Error == "" }); at >= 0 && r.IsOperator(snap) {
+		problems, err := dormantProblems(snap)
+		if err != nil {
+			return err
+		}
+		reports[at].Problems = append(reports[at].Problems, problems...)
+	}
 	if err := send(&api.HostReports{Hosts: reports}); err != nil {
 		return err
 	}

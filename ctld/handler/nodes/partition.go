@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/conf/dormant"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
@@ -18,7 +19,7 @@ import (
 )
 
 // updatePartition handles partition.update: scontrol create, update and delete PartitionName=. It
-// requires administrator rights. Changes last until cluster.toml is next applied.
+// requires administrator rights. Changes other than the state last until cluster.toml is applied with --force.
 func updatePartition(ctx context.Context, core service.Core, r *service.Request, req *api.UpdateRequest) (*api.ChangeReply, error) {
 	names, fields := service.SplitTargetPair(req.Pairs, "PartitionName")
 	snap := core.Snapshot()
@@ -76,6 +77,10 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 	if !cmd.Delete && value.SpareNodes > 0 && int(value.SpareNodes) >= len(value.Nodes) {
 		return nil, api.Errorf(api.ErrInvalid, "%spartition %s must have more nodes than its spare pool of %d; lower spare_nodes in cluster.toml first", prefix, value.Name, value.SpareNodes)
 	}
+	warnings, err := checkDormant(snap, p, &value)
+	if err != nil {
+		return nil, api.Invalid(prefix + err.Error())
+	}
 	cmd.Value = value
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, service.DescribeUpdate(req)))
 	if err != nil {
@@ -84,7 +89,20 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 	if result.Code != state.OK {
 		return nil, service.Rejection(result.Code, result.Text).WithPrefix(prefix)
 	}
-	return &api.ChangeReply{}, nil
+	return &api.ChangeReply{Messages: warnings}, nil
+}
+
+// checkDormant handles the settings without effect that a partition gains. A cluster with enforce_defined refuses them,
+// and others warn.
+func checkDormant(snap *state.Snapshot, before, after *partition.Partition) (warnings []string, err error) {
+	cluster := service.Prerequisites(snap, snap.Registry())
+	for _, s := range dormant.Added(cluster.InPartition(before), cluster.InPartition(after)) {
+		if snap.Cluster().Policy.EnforceDefined && s.Cause != dormant.NeedsNodes {
+			return nil, errors.New(s.String() + "; " + dormant.Remedy)
+		}
+		warnings = append(warnings, "warning: "+s.String())
+	}
+	return warnings, nil
 }
 
 // setPartitionField applies one Name=Value assignment to v. An error without a code is one that

@@ -330,7 +330,7 @@ func mpiParams(p *settings.Programs) string {
 // musterParameters lists the settings that depend on the choice of defaults, and that Slurm has no parameter for.
 func musterParameters(p *partition.Policy) []string {
 	return []string{
-		"order=" + cmp.Or(p.Order, partition.OrderSlurm), textIf(p.Priority.TakeTurns, "take_turns"),
+		"order=" + cmp.Or(p.Order, partition.OrderSlurm), textIf(p.Priority.TakeTurns, "take_turns"), textIf(p.EnforceDefined, "enforce_defined"),
 		textIf(p.SharePerGPU, "def_share_per_gpu"), textIf(p.GPUNodeReserves, "gpu_node_reserves"), textIf(p.GRES.OneNode, "one_node"),
 		textIf(p.MemSpecPercent > 0, fmt.Sprintf("mem_spec_percent=%d", p.MemSpecPercent)),
 	}

@@ -145,6 +145,9 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.MPI = programs.MPI
 		policy := &snap.Cluster().Policy
 		g.KillOnBadExit = policy.Tasks.KillOnBadExit
+		if snap.Version() >= 2 {
+			g.PropagateExcept = policy.Tasks.PropagateExcept
+		}
 		g.OOMKillStep = policy.KillsStepOnOOM(j.Request)
 		g.WaitTime = snap.Cluster().Timers.WaitTime
 		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,

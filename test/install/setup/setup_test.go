@@ -69,6 +69,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	wantContains(t, c1.run("muster", "audit"), "as controller", "promote c2")
 
 	// The files of c1 and c2 predate the last join, but neither undoes it.
+	c1.run("scontrol", "update", "PartitionName=main", "MaxTime=UNLIMITED")
 	c2.run("scontrol", "reconfigure")
 	edited := strings.Replace(c1.read("cluster.toml"), "max_node_count = 10000", "max_node_count = 99", 1)
 	if err := os.WriteFile(c1.path("cluster.toml"), []byte(edited), 0o644); err != nil {
