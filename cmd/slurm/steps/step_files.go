@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"muster/api"
+	"muster/internal/provenance/filemark"
 	"muster/internal/sharedpath"
 	"muster/internal/stdio"
 	"muster/internal/strerror"
@@ -179,7 +180,7 @@ func (s *stepRunner) createFile(name string) (*os.File, error) {
 		return f, err
 	}
 	isFirst := s.cmd.allocated && s.grant.Step == 0 && s.layout == nil
-	if err := s.grant.JobInfo.Submission.ClaimOutput(int(f.Fd()), isFirst); err != nil {
+	if err := filemark.ClaimOutput(int(f.Fd()), s.grant.JobInfo.Submission, isFirst); err != nil {
 		f.Close()
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"muster/internal/provenance"
+	"muster/internal/provenance/filemark"
 )
 
 // keeper keeps the results of one submission from replacing each other. The latest gets the name, so that a job's last
@@ -59,7 +60,7 @@ func (k *keeper) displacedSuffix() string { return ".before-" + k.writer }
 // Other nodes may do the same at once, and not every file system has locks. So no rename replaces a file: the file in the
 // way is first moved to a name of this writer, and judged there.
 func (k *keeper) publish(dir, shownDir, partial, name string) error {
-	_, canMark := provenance.MarkOf(dir + partial)
+	_, canMark := filemark.Of(dir + partial)
 	for {
 		old, err := os.Lstat(dir + name)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -92,7 +93,7 @@ func (k *keeper) publish(dir, shownDir, partial, name string) error {
 			}
 			continue
 		}
-		if mark, ok := provenance.MarkOf(dir + aside); ok && !strings.Contains(mark.Writer, "/") {
+		if mark, ok := filemark.Of(dir + aside); ok && !strings.Contains(mark.Writer, "/") {
 			if better := unusedName(dir, name, "."+mark.Writer); renameNoReplace(dir+aside, dir+better) == nil {
 				aside = better
 			}
@@ -104,7 +105,7 @@ func (k *keeper) publish(dir, shownDir, partial, name string) error {
 // isOwn reports whether an existing file may be a result of the submission. A copy has the modification time of its
 // source, so the time of its last change stands in for a mark.
 func (k *keeper) isOwn(path string, info fs.FileInfo, canMark bool) bool {
-	if mark, ok := provenance.MarkOf(path); ok {
+	if mark, ok := filemark.Of(path); ok {
 		return !k.submission.Supersedes(mark)
 	}
 	if canMark && info.Mode().IsRegular() && !k.submission.IsRestart {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"muster/internal/provenance"
+	"muster/internal/provenance/filemark"
 	"muster/job"
 )
 
@@ -51,7 +52,7 @@ func TestStageOut_WritersAtOnceLoseNoResult(t *testing.T) {
 // hasMarks reports whether a result's file system has extended attributes. Otherwise a file that has just been written
 // is not known to be an older submission's.
 func hasMarks(result string) bool {
-	_, ok := provenance.MarkOf(result)
+	_, ok := filemark.Of(result)
 	return ok
 }
 

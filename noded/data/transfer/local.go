@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"muster/internal/provenance/filemark"
 	"muster/internal/sharedpath"
 	"muster/job"
 )
@@ -442,7 +443,7 @@ func (t *treeCopy) writeFile(e *treeEntry, name string) (written fs.FileInfo, er
 		return nil, err
 	}
 	if k := t.keeper; k != nil {
-		k.submission.Mark(k.writer).Set(int(out.Fd()))
+		filemark.Set(int(out.Fd()), k.submission.Mark(k.writer))
 	}
 	err = t.copyData(out, in)
 	if err == nil && t.partialName != nil {

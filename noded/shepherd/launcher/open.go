@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/internal/provenance/filemark"
 	"muster/internal/sharedpath"
 	"muster/internal/strerror"
 	"muster/noded/shepherd"
@@ -92,7 +93,7 @@ func openSharedOutput(s *shepherd.Spec, name string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
-	if err := s.SharesOutput.ClaimOutput(fd, s.IsFirstWriter); err != nil {
+	if err := filemark.ClaimOutput(fd, s.SharesOutput, s.IsFirstWriter); err != nil {
 		unix.Close(fd)
 		return -1, err
 	}

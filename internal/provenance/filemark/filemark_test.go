@@ -1,4 +1,4 @@
-package provenance
+package filemark
 
 import (
 	"os"
@@ -9,16 +9,18 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"muster/internal/provenance"
 )
 
-func appendLine(t *testing.T, s *Submission, name, line string) {
+func appendLine(t *testing.T, s *provenance.Submission, name, line string) {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
 		t.Error(err)
 		return
 	}
 	defer f.Close()
-	if err := s.ClaimOutput(int(f.Fd()), false); err != nil {
+	if err := ClaimOutput(int(f.Fd()), s, false); err != nil {
 		t.Error(err)
 	}
 	f.WriteString(line)
@@ -42,7 +44,7 @@ func TestClaimOutput_TasksThatStartAtOnceLoseNoLine(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "out")
 	const tasks = 16
 	for id := range uint32(50) {
-		s := &Submission{Job: id, WritesFromMS: time.Now().UnixMilli()}
+		s := &provenance.Submission{Job: id, WritesFromMS: time.Now().UnixMilli()}
 		var all sync.WaitGroup
 		for range tasks {
 			all.Go(func() { appendLine(t, s, name, "line\n") })
@@ -55,7 +57,7 @@ func TestClaimOutput_TasksThatStartAtOnceLoseNoLine(t *testing.T) {
 
 func TestClaimOutput_OlderSubmissionErasesNothingOfNewer(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "out")
-	older, newer := &Submission{Job: 9, AtMS: 1}, &Submission{Job: 1, AtMS: 2}
+	older, newer := &provenance.Submission{Job: 9, AtMS: 1}, &provenance.Submission{Job: 1, AtMS: 2}
 	appendLine(t, newer, name, "a")
 	appendLine(t, older, name, "b")
 	appendLine(t, newer, name, "c")
@@ -64,7 +66,7 @@ func TestClaimOutput_OlderSubmissionErasesNothingOfNewer(t *testing.T) {
 
 func TestClaimOutput_LaterAttemptJudgesUnmarkedFileByItsTime(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "out")
-	s := &Submission{Job: 1, WritesFromMS: time.Now().UnixMilli(), IsRestart: true}
+	s := &provenance.Submission{Job: 1, WritesFromMS: time.Now().UnixMilli(), IsRestart: true}
 	appendLine(t, s, name, "a")
 	unix.Removexattr(name, attribute)
 	appendLine(t, s, name, "b")
