@@ -77,7 +77,7 @@ func adaptConfig(o Options) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := given.CheckDormant(o.Conf); err != nil {
+	if err := given.CheckDormant(o.Conf); err != nil && !strings.EqualFold(o.Defaults, settings.SlurmDefaults.String()) {
 		return nil, err
 	}
 	text, err := given.WithAdministrators(administrators())

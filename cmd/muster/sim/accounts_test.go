@@ -16,12 +16,13 @@ func TestSimRun_Accounts(t *testing.T) {
 		wantErr            string
 	}{
 		{name: "no limits", policy: enforce, dump: "Account - 'lab'", makespan: 600},
+		{name: "quota in a new cluster", dump: "Account - 'lab':GrpTRES=gres/gpu=2", makespan: 1200},
 		{name: "quota", policy: enforce, dump: "Account - 'lab':GrpTRES=gres/gpu=2", makespan: 1200},
 		{name: "limit of a user", policy: enforce, dump: "Account - 'lab'\nParent - 'lab'\nUser - 'ann':MaxJobs=1", makespan: 1200},
 		{name: "MaxWall is the default time limit", policy: enforce, dump: "Account - 'lab':MaxWallDurationPerJob=5", makespan: 300},
 		{name: "guarantee exceeds the parent's", policy: enforce, wantErr: "guarantee",
 			dump: "Account - 'org':GuaranteedTRES=gres/gpu=2\nParent - 'org'\nAccount - 'lab':GuaranteedTRES=gres/gpu=4"},
-		{name: "not enforced", dump: "Account - 'lab'", wantErr: "set enforce"},
+		{name: "not enforced", policy: "[policy]\nenforce = []\n", dump: "Account - 'lab'", wantErr: "set enforce"},
 		{name: "unknown option", policy: enforce, dump: "Account - 'lab':Colour=red", wantErr: "line(3)"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -63,6 +63,7 @@ switches = "rack-a,rack-b"
 [[partition]]
 name = "train"
 nodes = "gpu[01-04]"
+topology = "default"
 default = true
 [[partition]]
 name = "debug"

@@ -314,7 +314,7 @@ func (s *site) checkUpgrade(dir string) {
 	text, err := os.ReadFile(s.path("cluster.toml"))
 	must(s.t, err)
 	must(s.t, os.WriteFile(s.path("cluster.toml"), []byte(strings.Replace(string(text), "max_node_count = 10", "max_node_count = 11", 1)), 0o644))
-	s.run("muster", "conf", "apply", s.path("cluster.toml"))
+	s.run("muster", "conf", "apply", "--force", s.path("cluster.toml")) // it drops the recorded changes with scontrol
 	if diff := gocmp.Diff(before, s.ask([]string{showJoined})); diff != "" {
 		s.t.Errorf("muster conf apply has changed the joined nodes (-before +after):\n%s", diff)
 	}

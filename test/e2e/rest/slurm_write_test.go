@@ -118,7 +118,7 @@ func (c *slurmWriter) submitDesc(version string, fields object) string {
 
 func TestSlurmWrites(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "")
+	s := newSite(t, `preempt = "qos"`)
 	descriptions := writeDescriptions(s.admin)
 	for name, test := range map[string]func(*testing.T, *site, *slurmWriter){
 		"jobs": testJobWrites, "signal": testJobSignal, "cluster": testClusterWrites, "bad input": testBadWrites, "denied": testDeniedWrites,

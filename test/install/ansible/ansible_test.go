@@ -170,7 +170,8 @@ func revertDrift(s *site) {
 		s.t.Error("the preview shows a secret")
 	}
 	s.expectWords(s.root("c1", showLimits), "5:00 vision|7.")
-	s.play("site.yml --limit c2")
+	s.playFails("site.yml --limit c2", "would drop changes that were made with scontrol")
+	s.play("site.yml --limit c2 -e muster_force=true")
 	s.expectWords(s.root("c1", showLimits), "2-00:00:00 vision|.")
 }
 

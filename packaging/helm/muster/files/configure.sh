@@ -69,6 +69,12 @@ check_reservations() {
 }
 
 [ -z "$leaving" ] || check_reservations
+# Until an upgrade from release 0.1.0 is finalized, applying a file resets the states of partitions.
+preview=$(muster conf diff cluster.toml)
+if grep -E '^~ partition .*: State: .* -> UP \(was set with scontrol\)$' <<<"$preview"; then
+	echo "This would reopen these partitions. Give them their state in config.partition, and upgrade again."
+	exit 1
+fi
 muster conf apply cluster.toml
 [ "$step" = finish ] && [ -n "$leaving" ] || exit 0
 applied=$(muster conf show)
