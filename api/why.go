@@ -170,7 +170,24 @@ type NodeWaits struct {
 	Absent  string `wire:"2"` // the daemon is stopped or starting
 	Lease   uint32 `wire:"4"` // the job's lease in seconds; 0 if it has none
 	InPlace bool   `wire:"5"` // the job replaces failed nodes
+
+	// Freezing are down, and hold the job until they must have frozen it, which takes FreezeAfter seconds of silence.
+	Freezing    string `wire:"6,since=2"`
+	FreezeAfter uint32 `wire:"7,since=2"`
+	// Unproven are down, and hold the job until there is proof that it has stopped there, for the reason in ProofCause.
+	Unproven   string     `wire:"8,since=2"`
+	ProofCause ProofCause `wire:"9,since=2"`
 }
+
+// ProofCause says why the silence of a node does not show that it has frozen a job.
+type ProofCause uint8
+
+// The causes.
+const (
+	ProofForPartition ProofCause = iota + 1 // since version 2; the partition's fence asks for it
+	ProofForOutage                          // since version 2; half of the witnesses are silent
+	ProofForVersion                         // since version 2; the node does not freeze this attempt
+)
 
 // Latest returns Planned if it is the job's latest start, and 0 if it is a forecast or shorter jobs or other users may go first.
 func (r *WhyReply) Latest() job.Time {

@@ -1443,6 +1443,16 @@ func (n *NodeWaits) Code(coder *wire.Coder) {
 	coder.String(2, &n.Absent)
 	wire.Uint(coder, 4, &n.Lease)
 	coder.Bool(5, &n.InPlace)
+	coder.Since(2, "api.NodeWaits.Freezing", func() { coder.String(6, &n.Freezing) })
+	coder.Since(2, "api.NodeWaits.FreezeAfter", func() { wire.Uint(coder, 7, &n.FreezeAfter) })
+	coder.Since(2, "api.NodeWaits.Unproven", func() { coder.String(8, &n.Unproven) })
+	coder.Since(2, "api.NodeWaits.ProofCause", func() {
+		coder.SinceValue(2, "api.ProofForVersion", n.ProofCause == 3, func() {
+			coder.SinceValue(2, "api.ProofForOutage", n.ProofCause == 2, func() {
+				coder.SinceValue(2, "api.ProofForPartition", n.ProofCause == 1, func() { wire.Uint(coder, 9, &n.ProofCause) })
+			})
+		})
+	})
 }
 
 // Code implements wire.Message.

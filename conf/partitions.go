@@ -78,10 +78,10 @@ func (b *builder) buildPartition(path string, p *partitionTable) partition.Parti
 			b.fail(path+".default_time", "partition %s: default_time is more than max_time", p.Name)
 		}
 	}
-	fences := map[string]partition.Fence{"node_timeout": partition.FenceTimeout, "lease": partition.FenceLease, "proof": partition.FenceProof}
+	fences := map[string]partition.Fence{"node_timeout": partition.FenceTimeout, "lease": partition.FenceLease, "proof": partition.FenceProof, "none": partition.FenceNone}
 	return partition.Partition{
 		Name:             p.Name,
-		Fence:            fences[b.oneOf(path, "fence", p.Fence, "node_timeout", "lease", "proof")],
+		Fence:            fences[b.oneOf(path, "fence", p.Fence, "node_timeout", "lease", "proof", "none")],
 		NodeList:         b.partitionNodes(path, p),
 		Default:          p.Default != nil && *p.Default,
 		State:            states[b.oneOf(path, "state", p.State, "UP", "DOWN", "DRAIN", "INACTIVE")],

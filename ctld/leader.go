@@ -156,6 +156,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"periodic tasks":        timers.Run,
 		"priority update":       timers.RunPriorities,
 		"heartbeat monitor":     monitor.WatchHeartbeats,
+		"choice of witnesses":   monitor.ChooseWitnesses,
 		"host monitor":          l.hosts.Run,
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,

@@ -149,7 +149,7 @@ type Times struct {
 	Eligible Time `wire:"2"` // when dependencies, begin time and hold allowed it to start
 	Start    Time `wire:"3"` // start of the current or most recent attempt
 	End      Time `wire:"4"` // actual end; for a running job, when its time limit expires
-	// LimitEnd is when the job times out: Start plus Limit plus the time for which IsLimitPaused, or
+	// LimitEnd is when the job times out: Start plus Limit, Allocation.LostTime and the time for which IsLimitPaused, or
 	// Allocation.ReservationEnd if that is earlier. 0 means never.
 	LimitEnd   Time    `wire:"5"`
 	Suspend    Time    `wire:"6"`   // most recent suspend or resume
@@ -340,6 +340,11 @@ type Allocation struct {
 	// StageOut is set once an attempt with --stage-out has ended, and Unsaved once a node has failed to stage out.
 	StageOut *StageOutPhase  `wire:"160"`
 	Unsaved  *UnsavedResults `wire:"161"`
+	// FreezeAfter is for how many seconds a node that has lost the leader lets an attempt without a Lease run, unless
+	// the witnesses have lost the leader too. It is 0 if the attempt is never frozen.
+	FreezeAfter uint32 `wire:"330,since=2"`
+	// LostTime is the milliseconds in which a fault kept the attempt from running. They do not count toward its time limit.
+	LostTime Time `wire:"331,since=2"`
 }
 
 // HasActiveSteps reports whether any step of the job's current attempt has not ended.

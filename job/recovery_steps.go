@@ -33,6 +33,12 @@ func (a *Allocation) LeaseOn(id NodeID) uint32 {
 	return a.Lease
 }
 
+// Holds reports whether the allocation has the node with the given ID, and has not released it.
+func (a *Allocation) Holds(id NodeID) bool {
+	at := a.ShareIndex(id)
+	return at >= 0 && a.Nodes[at].HoldsResources()
+}
+
 // AwaitsLease reports whether a working node has yet to confirm the attempt's lease.
 func (a *Allocation) AwaitsLease() bool {
 	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.AwaitsLease() && s.IsWorking() })

@@ -53,6 +53,8 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	coder.Bool(210, &a.AwaitsPower)
 	wire.Pointer(coder, 290, &a.Resize)
 	wire.Int(coder, 310, &a.AllocatedAt)
+	coder.Since(2, "job.Allocation.FreezeAfter", func() { wire.Uint(coder, 330, &a.FreezeAfter) })
+	coder.Since(2, "job.Allocation.LostTime", func() { wire.Int(coder, 331, &a.LostTime) })
 }
 
 // Code implements wire.Message.

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"muster/api/pb"
+	"muster/conf/settings"
 	"muster/health"
 	"muster/internal/portfilter"
 	"muster/noded/attempt/launch"
@@ -28,7 +29,11 @@ func (n *Node) wireHooks() {
 	cfg := &n.cfg
 	binDir := filepath.Dir(cfg.Shepherd)
 	socketDir := filepath.Dir(cfg.Socket)
-	n.leases = &lease.Provider{Shepherd: n.shepherd, SendHeartbeat: n.link.SendHeartbeat, SinceBoot: shepherd.SinceBoot}
+	n.leases = &lease.Provider{
+		Shepherd: n.shepherd, SendHeartbeat: n.link.SendHeartbeat, SinceBoot: shepherd.SinceBoot, Node: cfg.Name, Log: cfg.Log,
+		Timers: func() *settings.Timers { return &n.attempts.Settings.Timers },
+	}
+	n.poller = &lease.Poller{Provider: n.leases, Loop: n.loop, Dial: cfg.DialWitness}
 	n.hangs = &hang.Provider{
 		Context:    n.loop.Context(),
 		Node:       cfg.Name,

@@ -83,7 +83,9 @@ func (n *Node) heartbeat(seq uint64) *pb.Heartbeat {
 		Load:           wire.Encode(nil, load),
 		ConfigSerial:   n.applied.configSerial,
 		SentNs:         n.leases.Timestamp(),
+		WitnessSerial:  n.leases.WitnessSerial(),
 	}
+	h.Ping = h.SentNs != 0 && !n.leases.IsUrgent() // no reason to leave a controller that only lacks a leader
 	n.attempts.FillHeartbeat(h)
 	n.updateLinkTimers() // the leases may have changed
 	return h
@@ -126,7 +128,11 @@ func (n *Node) handleMessage(m *pb.ToNode) {
 	if m.Rewind != nil {
 		n.rewind(m.Rewind)
 	}
-	if m.LeaseNs != 0 && m.Term >= n.history.Load().GetTerm() { // an earlier leader did not know the current leader's decisions
+	isCurrent := m.Term >= n.history.Load().GetTerm() // an earlier leader did not know the current leader's decisions
+	if m.Witnesses != nil && isCurrent {
+		n.leases.SetWitnesses(m.Witnesses)
+	}
+	if m.LeaseNs != 0 && isCurrent {
 		n.leases.Renew(m.LeaseNs)
 	}
 	if m.Signal != nil {

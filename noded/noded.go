@@ -72,6 +72,8 @@ type Config struct {
 	Controllers []string // initial host:port addresses; controllers supply the rest
 	// Dial connects to a controller.
 	Dial func(addr string) (pb.ControllerClient, io.Closer, error)
+	// DialWitness connects to the named node at one of its addresses.
+	DialWitness func(name, addr string) (pb.WitnessClient, io.Closer, error)
 	// OnControllers, if set, is called when the list of controller addresses changes.
 	OnControllers func([]string)
 	// OnRevoked, if set, is called with certificate revocations to add to those already known.
@@ -196,7 +198,8 @@ type Node struct {
 	preparer  *launch.Preparer
 	hooks     []hook.Provider
 	leases    *lease.Provider // one of hooks
-	hangs     *hang.Provider  // one of hooks
+	poller    *lease.Poller
+	hangs     *hang.Provider // one of hooks
 	endpoints *endpoint.Provider
 	ownName   *ownname.Provider
 	scratch   *scratch.Provider // one of hooks
@@ -341,6 +344,8 @@ func (n *Node) wireShepherd() {
 				n.logins.HandleJoined(e.Joined)
 			case e.Extension != nil:
 				n.leases.SetExtension(*e.Extension)
+			case e.Vouching != nil:
+				n.leases.SetVouching(*e.Vouching)
 			case e.LeaseAdded != nil:
 				n.leases.Confirm(*e.LeaseAdded)
 			default:
@@ -430,7 +435,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.commands = &command.Executor{
 		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
-		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer,
+		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer, SinceVouch: n.leases.SinceVouch,
 		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
 		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose, DiagnoseIsolation: n.diagnoseIsolation,
 	}
@@ -484,6 +489,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	n.attempts.Adopt(welcome, n.inherited)
 	n.inherited = nil
 	start(n.endpoints.Run)
+	start(n.poller.Run)
 	start(n.shepherd.Run)
 	start(n.checks.Run)
 	start(func(ctx context.Context) {
@@ -550,6 +556,7 @@ const stepFlushTimeout = time.Second
 func (n *Node) serveSteps(ctx context.Context) {
 	server := rpc.NewServer(grpc.ChainStreamInterceptor(rpc.LogDenials(n.cfg.Log)))
 	pb.RegisterNodeServer(server, n.attempts.Steps.Handler(ctx))
+	pb.RegisterWitnessServer(server, n.poller)
 	pb.RegisterEndpointsServer(server, n.endpoints.Handler())
 	// On shutdown, give in-flight output time to be sent.
 	defer context.AfterFunc(ctx, func() {

@@ -96,9 +96,10 @@ func (s PartitionState) String() string {
 // Fence determines when a job on an unresponsive node may be restarted elsewhere.
 type Fence uint8
 
-// Fencing modes. FenceProof and FenceLease guarantee that two attempts of a job never run at once.
+// Fencing modes. From cluster version 2 on, all but FenceNone guarantee that two attempts of a job never run at once.
 const (
-	FenceTimeout Fence = iota // after the node timeout, even if the old attempt may still be running
+	FenceTimeout Fence = iota // after the node timeout, if the node must have frozen the old attempt; otherwise like FenceProof
 	FenceProof                // once the node confirms, or a reboot proves, that the old attempt has ended
 	FenceLease                // once the lease has expired, by when the node has frozen the old attempt
+	FenceNone                 // since version 2; after the node timeout, even if the old attempt may still be running
 )

@@ -221,7 +221,7 @@ func (p *Partition) Code(coder *wire.Coder) {
 	coder.Bool(26, &p.LLN)
 	coder.String(27, &p.PreemptMode)
 	wire.Uint(coder, 28, &p.GraceTime)
-	wire.Uint(coder, 29, &p.Fence)
+	coder.SinceValue(2, "partition.FenceNone", p.Fence == 3, func() { wire.Uint(coder, 29, &p.Fence) })
 	coder.String(30, &p.Alternate)
 	wire.Slice(coder, 31, &p.Billing)
 	coder.String(32, &p.Topology)
@@ -434,4 +434,11 @@ func (t *Topology) Code(coder *wire.Coder) {
 	coder.Bool(2, &t.Block)
 	wire.Slice(coder, 3, &t.Leaves)
 	wire.Ints(coder, 4, &t.Sizes)
+}
+
+// Code implements wire.Message.
+func (w *Witnesses) Code(coder *wire.Coder) {
+	coder.Since(2, "partition.Witnesses.Serial", func() { coder.Uint64(1, &w.Serial) })
+	coder.Since(2, "partition.Witnesses.Current", func() { wire.Texts(coder, 2, &w.Current) })
+	coder.Since(2, "partition.Witnesses.Next", func() { wire.Texts(coder, 3, &w.Next) })
 }

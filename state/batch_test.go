@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"math"
 	"math/rand"
 	"reflect"
 	"runtime"
@@ -137,7 +138,15 @@ func TestBatching_NodeLossesMatchUnbatched(t *testing.T) {
 				why := single.m.work.downInterruption(n, gone)
 				for _, id := range single.m.jobsOn(n.ID) {
 					single.m.recordFurtherFailure(id, n, why)
-					single.m.loseShare(single.m.edit(id), n, why, gone)
+					single.m.loseShare(single.m.edit(id), n, why, gone && single.m.work.FenceWait(single.m.work.Job(id), n) == AwaitsNothing)
+				}
+				if gone && rng.Intn(2) == 0 {
+					batched.m.releaseSilent(n, func(*job.Job) bool { return true })
+					for _, id := range single.m.jobsOn(n.ID) {
+						if single.m.work.Job(id).Alloc.Holds(n.ID) {
+							single.m.loseShare(single.m.edit(id), n, why, true)
+						}
+					}
 				}
 			}
 			batched.apply()
@@ -175,6 +184,7 @@ func TestBatching_StageAndFailureAllocations(t *testing.T) {
 	check("has staged", nodes, staged...)
 	check("fails", nodes/2, failed...)
 	check("is lost", nodes/2, NewEnvelope(lost, Actor{}, RequestID{}))
+	check("is fenced", nodes/2, NewEnvelope(frozenUpTo(math.MaxUint32, lost.Nodes...), Actor{}, RequestID{}))
 	if h.job(id).Alloc.HoldsNodes() {
 		t.Error("the job still holds nodes")
 	}

@@ -155,6 +155,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.AwaitsReadiness = c.Starting && c.Problem != ""
 	conflict := m.putReported(n, c.Report())
 	m.releaseUnlisted(&n, c.Running, reboot, lostState || c.IsAhead)
+	m.creditLateLaunches(old)
 	if conflict != "" {
 		m.retryReport(n.ID, c.Report())
 	}
@@ -284,6 +285,7 @@ func (c *NodeUnresponsive) apply(m *Machine) Result {
 		if c.Responding {
 			n.MarkResponding(m.work.now)
 			m.putNode(n)
+			m.creditLateLaunches(old)
 			continue
 		}
 		n.MarkNotResponding()
@@ -321,11 +323,13 @@ func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
 		if j.Alloc == nil { // requeued along with another component
 			continue
 		}
-		p := m.work.Partition(j.Alloc.Partition)
-		fenced := j.Alloc.LeaseOn(n.ID) != 0 || p != nil && p.Fence != partition.FenceTimeout
-		if cleanedUp := unresponsive && !fenced; !m.tryBatchLoss(j, n, cleanedUp) {
+		cleanedUp := unresponsive && m.work.FenceWait(j, n) == AwaitsNothing
+		if !m.tryBatchLoss(j, n, cleanedUp) {
 			m.flushBatched()
 			m.loseShare(m.edit(id), n, why, cleanedUp)
+			if unresponsive && !cleanedUp {
+				m.requeueAheadOfFence(id)
+			}
 		}
 	}
 }
@@ -351,22 +355,10 @@ func hasLeaseUpTo(j *job.Job, n *partition.Node, seconds uint32) bool {
 	return lease != 0 && lease <= seconds
 }
 
-// leaseFor returns the lease, in seconds, of an attempt that starts in the named partition, or 0
-// for no lease.
-func (m *Machine) leaseFor(r *jobRow, name string) uint32 {
-	if r.NodeFailAction().IsInPlace() {
-		return m.work.cluster.Timers.Lease
-	}
-	if p := m.work.Partition(name); p == nil || p.Fence != partition.FenceLease || !r.Request.IsRequeueable() {
-		return 0
-	}
-	return m.work.cluster.Timers.Lease
-}
-
 // UpdateNodes changes the state or attributes of nodes (scontrol update NodeName=).
 type UpdateNodes struct {
 	Names       []string `wire:"1"`
-	State       string   `wire:"2"` // a state of scontrol(1), POWER_UP_FORCE or ""
+	State       string   `wire:"2"` // a state of scontrol(1), POWER_UP_FORCE, FENCED or ""
 	Reason      *string  `wire:"3"`
 	Weight      *uint32  `wire:"4"`
 	Features    []string `wire:"5"` // available features with SetFeatures, otherwise active features
@@ -430,11 +422,14 @@ func (c *UpdateNodes) apply(m *Machine) Result {
 		if booting && !m.isRebooting(n.ID) {
 			m.stopWaitingForBoot(n.ID)
 		}
-		if c.State == "DOWN" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
+		if c.State == "DOWN" || c.State == "FENCED" || c.State == "POWER_DOWN_FORCE" || c.State == "POWER_UP_FORCE" {
 			if silent := m.work.Node(n.ID); silent.UnresponsiveSince != 0 {
 				m.reviseOutcomes(silent, m.work.silenceInterruption(silent), lostToAll)
 			}
 			m.evictJobs(&n, staysOff || n.Flags&partition.NodeNotResponding != 0)
+		}
+		if c.State == "FENCED" || staysOff && m.work.Version() >= 2 {
+			m.releaseSilent(&n, func(*job.Job) bool { return true })
 		}
 	}
 	if c.SetFeatures {
@@ -452,6 +447,11 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) Result {
 	case "":
 	case "DOWN":
 		n.SetDown()
+	case "FENCED":
+		if res := m.work.checkFenced(n); res.Code != OK {
+			return res
+		}
+		n.MarkLost(m.work.now)
 	case "DRAIN":
 		n.Drain()
 	case "FAIL":

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"math"
 	"slices"
 	"testing"
 
@@ -69,7 +70,7 @@ func TestNodeUnresponsive(t *testing.T) {
 	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}})
 	h.wantState(id, job.Running, job.ReasonNone)
 	h.mustFail(NoLongerFits, h.startCmd(h.submit(nil), job.NoTask, 3, "n1"))
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
+	h.lose(n1)
 	h.wantState(id, job.Pending, job.ReasonNone)
 	h.wantState(stays, job.Running, job.ReasonNone)
 	if j := h.job(stays); len(j.Alloc.Nodes) != 1 || j.Alloc.CPUs != 1 || j.Times.Resized != h.now {
@@ -119,7 +120,7 @@ func TestNodeUnresponsive_LeaseExpiry(t *testing.T) {
 	if got := h.m.Snapshot().NodeUse(n1).CPUs; got != 3 {
 		t.Errorf("%d CPUs of the node are allocated, want 3 after releasing the expired job", got)
 	}
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
+	h.lose(n1)
 	if j := h.job(longer); !j.Alloc.HoldsNodes() {
 		t.Error("setting the node down released a job whose lease had not expired")
 	}
@@ -157,7 +158,7 @@ func TestUpdateNodes_Down(t *testing.T) {
 	h.wantState(b, job.Running, job.ReasonNone)
 }
 
-// If a node that an administrator set down stops responding, its completing jobs are released.
+// If a node that an administrator set down stops responding, its completing jobs are released once it has frozen them.
 func TestNodeUnresponsive_AlreadyDown(t *testing.T) {
 	h := newHarness(t)
 	id := h.submit(nil)
@@ -167,6 +168,7 @@ func TestNodeUnresponsive_AlreadyDown(t *testing.T) {
 		t.Error("job was released before the node reported cleanup")
 	}
 	h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node("n1").ID}})
+	h.must(frozenUpTo(math.MaxUint32, h.node("n1").ID))
 	h.wantState(id, job.Pending, job.ReasonNone)
 }
 

@@ -197,7 +197,7 @@ func TestPower_RequestsOnBusyNode(t *testing.T) {
 func TestPower_NodeThatIsOff(t *testing.T) {
 	h := newPowerHarness(t, nil)
 	h.must(&ChangePower{Suspend: h.ids("n1")})
-	h.must(&NodeUnresponsive{Nodes: h.ids("n1"), Down: true})
+	h.lose(h.ids("n1")...)
 	h.mustFail(Stale, &NodeRegister{Name: "n1", BootID: "boot2"})
 	h.wantCondition("n1", "UP+POWERING_DOWN")
 	h.must(&ChangePower{PoweredDown: h.ids("n1")})

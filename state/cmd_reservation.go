@@ -90,7 +90,7 @@ func (m *Machine) updateReservationEnd(v *partition.Reservation) {
 	for _, id := range ids {
 		r := m.edit(id)
 		if r.Times.LimitEnd == r.Alloc.ReservationEnd { // otherwise the job's own limit expires first
-			r.Times.LimitEnd = r.Times.Limit.EndAfter(r.Times.Start + r.Times.TotalSuspended())
+			r.Times.LimitEnd = r.Times.Limit.EndAfter(r.limitStart())
 		}
 		alloc := *r.Alloc
 		alloc.ReservationEnd = until

@@ -214,7 +214,7 @@ func (m *Machine) updateLimit(r *jobRow, c *Update) {
 		req.Timing.ByAdmin = req.Timing.ByAdmin || c.ByOperator
 		r.Request = &req
 	}
-	r.Times.LimitEnd = c.Limit.EndAfter(r.Times.Start + r.Times.TotalSuspended())
+	r.Times.LimitEnd = c.Limit.EndAfter(r.limitStart())
 	if *c.Limit == 0 {
 		r.Times.LimitEnd = m.work.now
 	}

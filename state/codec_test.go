@@ -34,8 +34,8 @@ func TestCommandKinds(t *testing.T) {
 			wiretest.RoundTrip(t, c)
 		}
 	}
-	if found != 74 {
-		t.Errorf("%d kinds are known, want 74", found)
+	if found != 76 {
+		t.Errorf("%d kinds are known, want 76", found)
 	}
 }
 

@@ -79,6 +79,12 @@ const (
 	KindRecordClone     Kind = 87
 )
 
+// Command kinds of fencing.
+const (
+	KindSetWitnesses  Kind = 88 // since version 2
+	KindReleaseFenced Kind = 89 // since version 2
+)
+
 // Command kinds of dynamic nodes.
 const (
 	KindCreateNodes Kind = 75
@@ -185,6 +191,8 @@ var commandConstructors = [...]func() Command{
 	KindAnnounceAbsence:     func() Command { return new(AnnounceAbsence) },
 	KindRecordBroadcast:     func() Command { return new(RecordBroadcast) },
 	KindRaiseVersion:        func() Command { return new(RaiseVersion) },
+	KindSetWitnesses:        func() Command { return new(SetWitnesses) },
+	KindReleaseFenced:       func() Command { return new(ReleaseFenced) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindOverrideHealth:      func() Command { return new(OverrideHealth) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },

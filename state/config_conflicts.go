@@ -16,8 +16,8 @@ type ConfigConflict struct {
 	Job    job.ID
 	Node   string
 	Reason string
-	// Fenced is set if the job's node would be removed and its partition guarantees that two
-	// attempts never run at once. That cannot be verified for a removed node, so Force does not
+	// Fenced is set if the job's node would be removed and two of its
+	// attempts must never run at once. That cannot be verified for a removed node, so Force does not
 	// override the conflict.
 	Fenced bool
 }
@@ -38,9 +38,7 @@ func (s *Snapshot) ConfigConflicts(c *settings.Cluster) (jobs []ConfigConflict, 
 			continue
 		}
 		for j := range s.JobsOnNode(n.ID) {
-			p := s.Partition(j.Alloc.Partition)
-			hasFence := j.Alloc.Lease != 0 || p != nil && p.Fence != partition.FenceTimeout
-			fenced := isRemoved && hasFence
+			fenced := isRemoved && (j.Alloc.Lease != 0 || s.FenceWait(j, n) != AwaitsNothing)
 			if j.State.IsActive() || fenced {
 				jobs = append(jobs, ConfigConflict{Job: j.ID, Node: n.Name, Reason: reason, Fenced: fenced})
 			}

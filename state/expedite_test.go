@@ -10,7 +10,7 @@ import (
 func TestExpeditedRequeue(t *testing.T) {
 	type event func(h *harness, id job.ID)
 	loseNode := func(h *harness, _ job.ID) {
-		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName("n2").ID}, Down: true})
+		h.lose(h.m.Snapshot().NodeByName("n2").ID)
 	}
 	cleanUp := func(h *harness, id job.ID) {
 		h.must(&AttemptReport{Job: id, Node: "n1", Released: true, At: h.now})

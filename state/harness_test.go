@@ -1,6 +1,7 @@
 package state
 
 import (
+	"math"
 	"reflect"
 	"testing"
 
@@ -127,7 +128,22 @@ func (h *harness) commented(id job.ID, comment string) *job.Request {
 
 func (h *harness) register(node, boot string, running ...AttemptID) {
 	h.t.Helper()
-	h.must(&NodeRegister{Name: node, BootID: boot, Journal: "j" + node, Running: running})
+	h.must(&NodeRegister{Name: node, BootID: boot, Journal: "j" + node, Running: running, NewestVersion: version.Newest})
+}
+
+// lose sets silent nodes down, and at once releases the attempts that they must have frozen.
+func (h *harness) lose(nodes ...job.NodeID) {
+	h.t.Helper()
+	h.apply(NewEnvelope(&NodeUnresponsive{Nodes: nodes, Down: true}, h.actor, RequestID{}), NewEnvelope(frozenUpTo(math.MaxUint32, nodes...), h.actor, RequestID{}))
+}
+
+// frozenUpTo returns the command that releases the attempts that silent nodes freeze within the given seconds.
+func frozenUpTo(seconds uint32, nodes ...job.NodeID) *ReleaseFenced {
+	c := &ReleaseFenced{}
+	for _, n := range nodes {
+		c.Nodes = append(c.Nodes, FencedNode{n, seconds})
+	}
+	return c
 }
 
 // newJob returns an ordinary requeueable batch job named "job".

@@ -375,7 +375,7 @@ func TestHealth_ScoreCountsEachOutageOnce(t *testing.T) {
 	h.must(&ClearHealth{Names: []string{"n1"}})
 	h.sendXid("n1", 1, 79, health.SeverityBroken)
 	wantFaults("a second outage", 2)
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName("n1").ID}, Down: true})
+	h.lose(h.m.Snapshot().NodeByName("n1").ID)
 	wantFaults("a timeout", 3)
 }
 
@@ -399,7 +399,7 @@ func TestNodeUnresponsive_ReplacesStaleConfigReason(t *testing.T) {
 		for _, c := range commands {
 			h.must(c)
 		}
-		h.must(&NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
+		h.lose(1)
 		if got := h.m.Snapshot().Node(1).Reason; got != "Not responding" {
 			t.Errorf("got reason %q", got)
 		}

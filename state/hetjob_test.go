@@ -196,7 +196,7 @@ func TestHetJob_RequeuedTogether(t *testing.T) {
 				c.Components = append(c.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
 			h.must(c)
-			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName(nodes[lost]).ID}, Down: true})
+			h.lose(h.m.Snapshot().NodeByName(nodes[lost]).ID)
 			for i, id := range ids {
 				if i == lost {
 					continue
@@ -229,7 +229,7 @@ func TestHetJob_FailsTogether(t *testing.T) {
 				c.Components = append(c.Components, *h.startCmd(id, job.NoTask, 0, nodes[i]))
 			}
 			h.must(c)
-			h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.m.Snapshot().NodeByName(lost).ID}, Down: true})
+			h.lose(h.m.Snapshot().NodeByName(lost).ID)
 			for i, id := range ids {
 				if j := h.job(id); j.State != job.NodeFail || j.IsRequeuing() {
 					t.Errorf("component %d is %s with flags %v, want NODE_FAIL", i, j.State, j.Flags)

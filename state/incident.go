@@ -152,9 +152,13 @@ func (m *Machine) recordFreeze(r *jobRow, c *AttemptReport, at int) {
 		return
 	}
 	var i job.Incident
+	var credited job.Time
 	switch last := r.LastFreeze(); {
 	case last == nil || from > last.ResumedAt:
 		evidence := "the job's lease expired while " + c.Node + " had no contact with the controllers"
+		if r.Alloc.Lease == 0 && r.Alloc.FreezeAfter != 0 {
+			evidence = c.Node + " had lost contact with the controllers, which could have restarted the job elsewhere"
+		}
 		i = m.newIncident(r, r.editIncidents(), job.Interruption{Cause: job.CauseFreeze, Evidence: evidence, FaultAt: from, DetectedAt: to})
 		i.Outcome = job.OutcomeCancelled
 		if !c.Ended {
@@ -165,12 +169,16 @@ func (m *Machine) recordFreeze(r *jobRow, c *AttemptReport, at int) {
 		return // a repeated report, or one that adds too little for another record
 	default:
 		i = *last
+		credited = last.ResumedAt - last.FaultAt
 	}
 	i.At = m.work.now
 	i.FaultAt = min(i.FaultAt, from)
 	i.ResumedAt = max(i.ResumedAt, to)
 	m.recordIncident(&i)
 	r.editIncidents().Freeze = &i
+	if !c.Ended {
+		m.creditLostTime(r, i.ResumedAt-i.FaultAt-credited)
+	}
 }
 
 // isFurtherFailure reports whether the loss of node n adds to the interruption that has already ended

@@ -74,7 +74,7 @@ func (r *jobRow) restartClock(now job.Time) {
 // launch lets the dispatcher send an attempt to its nodes, which are in contact with the leader, so that it can have a
 // lease. The time for a stage-in is charged and counts toward the time limit. r.Alloc must be a private copy.
 func (m *Machine) launch(r *jobRow) {
-	r.Alloc.Lease = m.leaseFor(r, r.Alloc.Partition)
+	m.setFence(r)
 	if !r.Request.Staging.HasInput() {
 		r.Enter(job.PhaseRunning)
 		return

@@ -38,6 +38,7 @@ func (r *jobRow) awaitPowerUp(deadline job.Time) {
 	r.Enter(job.PhaseBooting)
 	r.Alloc.AwaitsPower = true
 	r.Alloc.Lease = 0
+	r.Alloc.FreezeAfter = 0
 	if r.Times.LimitEnd != 0 {
 		r.Times.LimitEnd += deadline - r.Times.Start
 		r.capAtReservationEnd()

@@ -17,7 +17,7 @@ func TestMaxRestartsLimitsRequeues(t *testing.T) {
 	}{{"n2", job.Pending}, {"n3", job.NodeFail}} {
 		h.now += 600_000
 		h.start(id, "n1", attempt.failed)
-		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node(attempt.failed).ID}, Down: true})
+		h.lose(h.node(attempt.failed).ID)
 		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n1", Released: true, At: h.now})
 		if got := h.job(id).State; got != attempt.want {
 			t.Fatalf("after the failure of %s: state %v, want %v", attempt.failed, got, attempt.want)

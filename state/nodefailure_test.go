@@ -1,6 +1,7 @@
 package state
 
 import (
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -106,6 +107,7 @@ func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 		h.must(&NodeUnresponsive{Nodes: n2, ExpiredLease: 20})
 	case "set-down":
 		h.must(&UpdateNodes{Names: []string{"n2"}, State: "DOWN"})
+		h.must(frozenUpTo(math.MaxUint32, n2...))
 	case "step-canceled":
 		h.must(&StepCancel{Job: id, Attempt: attempt, Step: step})
 		h.must(&StepEnd{Job: id, Attempt: attempt, Step: step, Signal: 9})
@@ -120,7 +122,7 @@ func (h *harness) applyFailureEvent(event string, id job.ID, step job.StepID) {
 	case "returns":
 		h.must(&NodeUnresponsive{Nodes: n2, Responding: true})
 	case "down":
-		h.must(&NodeUnresponsive{Nodes: n2, Down: true})
+		h.lose(n2...)
 	case "reboots":
 		h.register("n2", "another boot")
 	case "broken":

@@ -48,7 +48,7 @@ func TestOutage_ChargesRealRunTime(t *testing.T) {
 		}, 150},
 		{"node rebooted", func(h *harness, _ job.ID, _ job.Time) { h.register("n1", "boot2") }, 100},
 		{"node stayed down", func(h *harness, _ job.ID, _ job.Time) {
-			h.must(&NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
+			h.lose(1)
 		}, 100},
 		{"canceled before the node is back", func(h *harness, id job.ID, _ job.Time) { h.cancel(Target{Job: id}) }, 100},
 		{"confirmed before a second outage only", func(h *harness, id job.ID, _ job.Time) {
@@ -133,7 +133,7 @@ func TestRecover_KeepsNodeOutUntilItHasDiscardedAttempts(t *testing.T) {
 	h.submit(nil)
 	h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: new("bad fan")})
 	h.mustFail(Invalid, &Recover{NextJob: 1})
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{1}, Down: true})
+	h.lose(1)
 	h.must(&Recover{NextJob: 5000, RestoreID: 7})
 	if id := h.submit(nil); id != 5000 {
 		t.Errorf("the next job has ID %d, want 5000", id)

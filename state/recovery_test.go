@@ -56,7 +56,7 @@ func (h *harness) applyRecoveryEvent(id job.ID, event string) {
 	case "silent":
 		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node(arg).ID}})
 	case "down":
-		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node(arg).ID}, Down: true})
+		h.lose(h.node(arg).ID)
 	case "expires":
 		h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node(arg).ID}, ExpiredLease: 20})
 	case "reboots":
@@ -288,8 +288,8 @@ func TestRecovery_InPlace(t *testing.T) {
 			if got := h.describeRecovery(id); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
-			if j := h.job(id); j.State.IsActive() && j.Times.LimitEnd != started.LimitEnd {
-				t.Errorf("the time limit moved from %d to %d", started.LimitEnd, j.Times.LimitEnd)
+			if j := h.job(id); j.State.IsActive() && (j.Times.LimitEnd != started.LimitEnd+j.Alloc.LostTime || j.Alloc.LostTime > h.now-started.Start) {
+				t.Errorf("the time limit moved from %d to %d, with %d ms lost", started.LimitEnd, j.Times.LimitEnd, j.Alloc.LostTime)
 			}
 		})
 	}

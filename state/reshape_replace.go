@@ -172,6 +172,9 @@ func (m *Machine) resumeIn(r *jobRow, next *job.Allocation) {
 	r.Enter(job.PhaseRunning)
 	r.Alloc = next
 	m.concludeResize(r, ranks)
+	if ending.Cause.IsNodeFailure() && ending.At != 0 && r.NodeFailAction() != job.NodeFailContinue {
+		m.creditLostTime(r, m.work.now-ending.At)
+	}
 	if r.IsUnconfirmed() && restarts {
 		r.setUnconfirmedSince(0)
 	}

@@ -90,7 +90,7 @@ func TestReplacement_OfFencedNodeNeedsAnAdministrator(t *testing.T) {
 	h.reconfigure(func(c *settings.Cluster) { c.Partitions[0].Fence = partition.FenceProof })
 	id := h.startForIncidents(func(*job.Request) {}, "n1")
 	join := func() Code { return h.m.Snapshot().checkJobsStopped(h.node("n1"), "10.0.0.2").Code }
-	h.must(&NodeUnresponsive{Nodes: []job.NodeID{h.node("n1").ID}, Down: true})
+	h.lose(h.node("n1").ID)
 	if join() != InUse {
 		t.Error("a timeout counts as proof")
 	}

@@ -78,7 +78,7 @@ func TestAlerts(t *testing.T) {
 		{"only an unresponsive node's down state", health.SeverityBroken, func(h *harness) {
 			h.setNodeState("n2", "DOWN")
 			h.must(&NodeUnresponsive{Nodes: h.nodeIDs("n1")})
-			h.must(&NodeUnresponsive{Nodes: h.nodeIDs("n1"), Down: true})
+			h.lose(h.nodeIDs("n1")...)
 			h.register("n1", "boot2")
 		}, []string{"MusterNodeDown n1 broken firing", "MusterNodeDown n1 broken resolved after 1s"}},
 	} {

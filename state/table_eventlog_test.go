@@ -98,7 +98,7 @@ func TestEvents(t *testing.T) {
 			func(h *harness) {
 				h.start(h.submit(nil), "n1")
 				h.must(&NodeUnresponsive{Nodes: h.nodeIDs("n1")})
-				h.must(&NodeUnresponsive{Nodes: h.nodeIDs("n1"), Down: true})
+				h.lose(h.nodeIDs("n1")...)
 				h.register("n1", "boot2")
 			},
 			[]string{"job.submitted 1", "job.started 1 n1", "node.not-responding n1", "node.down n1 Not responding", "job.interrupted 1 n1",
@@ -250,7 +250,7 @@ func TestUnresponsivePeriods(t *testing.T) {
 	start := h.now
 	both := slices.Concat(h.nodeIDs("n1"), h.nodeIDs("n2"))
 	h.must(&NodeUnresponsive{Nodes: both})
-	h.must(&NodeUnresponsive{Nodes: both, Down: true})
+	h.lose(both...)
 	h.must(&NodeUnresponsive{Nodes: both, Responding: true})
 	want := []accounting.Event{{Kind: accounting.NodeUnresponsive, Name: "n1", From: 1000, To: 3000}}
 	if got := outages(h.m.Snapshot(), start); !reflect.DeepEqual(got, want) {

@@ -101,6 +101,8 @@ type counters struct {
 
 	ExportedAt job.Time      `wire:"255"` // see Snapshot.ExportedAt
 	Service    job.ServiceID `wire:"275"` // ID of the most recently created service
+
+	Witnesses *partition.Witnesses `wire:"310,since=2"` // replaced, never modified; nil before the first
 }
 
 // firstPriority is the value from which default job priorities count down, as in Slurm.

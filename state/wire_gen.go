@@ -249,13 +249,21 @@ func (e *Entry) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &e.Kind)
+	coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+		coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+	})
 	coder.BytesNoCopy(2, &e.Body)
 	wire.Struct(coder, 3, &e.Actor)
 	coder.Fixed(4, e.RequestID[:])
 	wire.Int(coder, 5, &e.FirstSent)
 	coder.String(6, &e.AuditText)
 	coder.Uint64(12, &e.Digest)
+}
+
+// Code implements wire.Message.
+func (f *FencedNode) Code(coder *wire.Coder) {
+	coder.Since(2, "state.FencedNode.Node", func() { wire.Uint(coder, 1, &f.Node) })
+	coder.Since(2, "state.FencedNode.FrozenUpTo", func() { wire.Uint(coder, 2, &f.FrozenUpTo) })
 }
 
 // Code implements wire.Message.
@@ -548,6 +556,11 @@ func (r *RecoverStep) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ReleaseFenced) Code(coder *wire.Coder) {
+	coder.Since(2, "state.ReleaseFenced.Nodes", func() { wire.Slice(coder, 1, &r.Nodes) })
+}
+
+// Code implements wire.Message.
 func (r *ReportHang) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &r.Run)
 	coder.String(2, &r.Evidence)
@@ -728,6 +741,11 @@ func (s *SetTimeLimits) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (s *SetWitnesses) Code(coder *wire.Coder) {
+	coder.Since(2, "state.SetWitnesses.Witnesses", func() { wire.Struct(coder, 1, &s.Witnesses) })
+}
+
+// Code implements wire.Message.
 func (s *Sharing) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &s.Users)
 	wire.Texts(coder, 2, &s.Accounts)
@@ -736,7 +754,9 @@ func (s *Sharing) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &s.Original)
+	coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+		coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+	})
 	wire.Uint(coder, 2, &s.Jobs)
 }
 
@@ -1004,6 +1024,7 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Slice(coder, 79, &c.DaemonAlerts)
 	wire.Int(coder, 255, &c.ExportedAt)
 	wire.Uint(coder, 275, &c.Service)
+	coder.Since(2, "state.counters.Witnesses", func() { wire.Pointer(coder, 310, &c.Witnesses) })
 }
 
 // Code implements wire.Message.

@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -241,6 +241,51 @@ func (x *RevocationsReply) GetControllers() []string {
 	return nil
 }
 
+// VouchReply answers Witness.Vouch.
+type VouchReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HasLostLeader bool                   `protobuf:"varint,1,opt,name=has_lost_leader,json=hasLostLeader" json:"has_lost_leader,omitempty"` // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchReply) Reset() {
+	*x = VouchReply{}
+	mi := &file_api_pb_muster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchReply) ProtoMessage() {}
+
+func (x *VouchReply) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchReply.ProtoReflect.Descriptor instead.
+func (*VouchReply) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *VouchReply) GetHasLostLeader() bool {
+	if x != nil {
+		return x.HasLostLeader
+	}
+	return false
+}
+
 // ConnectRequest opens a connection to a job, or carries bytes to it.
 type ConnectRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -253,7 +298,7 @@ type ConnectRequest struct {
 
 func (x *ConnectRequest) Reset() {
 	*x = ConnectRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[3]
+	mi := &file_api_pb_muster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -265,7 +310,7 @@ func (x *ConnectRequest) String() string {
 func (*ConnectRequest) ProtoMessage() {}
 
 func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[3]
+	mi := &file_api_pb_muster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -278,7 +323,7 @@ func (x *ConnectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectRequest.ProtoReflect.Descriptor instead.
 func (*ConnectRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{3}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ConnectRequest) GetAttempt() *Attempt {
@@ -312,7 +357,7 @@ type ConnectReply struct {
 
 func (x *ConnectReply) Reset() {
 	*x = ConnectReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[4]
+	mi := &file_api_pb_muster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +369,7 @@ func (x *ConnectReply) String() string {
 func (*ConnectReply) ProtoMessage() {}
 
 func (x *ConnectReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[4]
+	mi := &file_api_pb_muster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +382,7 @@ func (x *ConnectReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectReply.ProtoReflect.Descriptor instead.
 func (*ConnectReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{4}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConnectReply) GetData() []byte {
@@ -361,7 +406,7 @@ type StepStreamRequest struct {
 
 func (x *StepStreamRequest) Reset() {
 	*x = StepStreamRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[5]
+	mi := &file_api_pb_muster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -373,7 +418,7 @@ func (x *StepStreamRequest) String() string {
 func (*StepStreamRequest) ProtoMessage() {}
 
 func (x *StepStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[5]
+	mi := &file_api_pb_muster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -386,7 +431,7 @@ func (x *StepStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStreamRequest.ProtoReflect.Descriptor instead.
 func (*StepStreamRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{5}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StepStreamRequest) GetStart() []byte {
@@ -436,7 +481,7 @@ type StepPosition struct {
 
 func (x *StepPosition) Reset() {
 	*x = StepPosition{}
-	mi := &file_api_pb_muster_proto_msgTypes[6]
+	mi := &file_api_pb_muster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +493,7 @@ func (x *StepPosition) String() string {
 func (*StepPosition) ProtoMessage() {}
 
 func (x *StepPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[6]
+	mi := &file_api_pb_muster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +506,7 @@ func (x *StepPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepPosition.ProtoReflect.Descriptor instead.
 func (*StepPosition) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{6}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StepPosition) GetAck() uint64 {
@@ -495,7 +540,7 @@ type StepStreamReply struct {
 
 func (x *StepStreamReply) Reset() {
 	*x = StepStreamReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[7]
+	mi := &file_api_pb_muster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -507,7 +552,7 @@ func (x *StepStreamReply) String() string {
 func (*StepStreamReply) ProtoMessage() {}
 
 func (x *StepStreamReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[7]
+	mi := &file_api_pb_muster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -520,7 +565,7 @@ func (x *StepStreamReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepStreamReply.ProtoReflect.Descriptor instead.
 func (*StepStreamReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{7}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StepStreamReply) GetEvent() []byte {
@@ -543,7 +588,7 @@ type CallRequest struct {
 
 func (x *CallRequest) Reset() {
 	*x = CallRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[8]
+	mi := &file_api_pb_muster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +600,7 @@ func (x *CallRequest) String() string {
 func (*CallRequest) ProtoMessage() {}
 
 func (x *CallRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[8]
+	mi := &file_api_pb_muster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +613,7 @@ func (x *CallRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallRequest.ProtoReflect.Descriptor instead.
 func (*CallRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{8}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CallRequest) GetCall() []byte {
@@ -610,7 +655,7 @@ type CallReply struct {
 
 func (x *CallReply) Reset() {
 	*x = CallReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[9]
+	mi := &file_api_pb_muster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -622,7 +667,7 @@ func (x *CallReply) String() string {
 func (*CallReply) ProtoMessage() {}
 
 func (x *CallReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[9]
+	mi := &file_api_pb_muster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -635,7 +680,7 @@ func (x *CallReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallReply.ProtoReflect.Descriptor instead.
 func (*CallReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{9}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CallReply) GetChunk() []byte {
@@ -662,7 +707,7 @@ type CallBatch struct {
 
 func (x *CallBatch) Reset() {
 	*x = CallBatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[10]
+	mi := &file_api_pb_muster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -674,7 +719,7 @@ func (x *CallBatch) String() string {
 func (*CallBatch) ProtoMessage() {}
 
 func (x *CallBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[10]
+	mi := &file_api_pb_muster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -687,7 +732,7 @@ func (x *CallBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallBatch.ProtoReflect.Descriptor instead.
 func (*CallBatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{10}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CallBatch) GetCalls() []*BatchedCall {
@@ -708,7 +753,7 @@ type BatchedCall struct {
 
 func (x *BatchedCall) Reset() {
 	*x = BatchedCall{}
-	mi := &file_api_pb_muster_proto_msgTypes[11]
+	mi := &file_api_pb_muster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -720,7 +765,7 @@ func (x *BatchedCall) String() string {
 func (*BatchedCall) ProtoMessage() {}
 
 func (x *BatchedCall) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[11]
+	mi := &file_api_pb_muster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -733,7 +778,7 @@ func (x *BatchedCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchedCall.ProtoReflect.Descriptor instead.
 func (*BatchedCall) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{11}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BatchedCall) GetId() uint64 {
@@ -760,7 +805,7 @@ type CallResultBatch struct {
 
 func (x *CallResultBatch) Reset() {
 	*x = CallResultBatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[12]
+	mi := &file_api_pb_muster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +817,7 @@ func (x *CallResultBatch) String() string {
 func (*CallResultBatch) ProtoMessage() {}
 
 func (x *CallResultBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[12]
+	mi := &file_api_pb_muster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +830,7 @@ func (x *CallResultBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallResultBatch.ProtoReflect.Descriptor instead.
 func (*CallResultBatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{12}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CallResultBatch) GetResults() []*CallResult {
@@ -806,7 +851,7 @@ type CallResult struct {
 
 func (x *CallResult) Reset() {
 	*x = CallResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[13]
+	mi := &file_api_pb_muster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +863,7 @@ func (x *CallResult) String() string {
 func (*CallResult) ProtoMessage() {}
 
 func (x *CallResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[13]
+	mi := &file_api_pb_muster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +876,7 @@ func (x *CallResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CallResult.ProtoReflect.Descriptor instead.
 func (*CallResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{13}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CallResult) GetId() uint64 {
@@ -858,7 +903,7 @@ type BlobRequest struct {
 
 func (x *BlobRequest) Reset() {
 	*x = BlobRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[14]
+	mi := &file_api_pb_muster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -870,7 +915,7 @@ func (x *BlobRequest) String() string {
 func (*BlobRequest) ProtoMessage() {}
 
 func (x *BlobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[14]
+	mi := &file_api_pb_muster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -883,7 +928,7 @@ func (x *BlobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobRequest.ProtoReflect.Descriptor instead.
 func (*BlobRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{14}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BlobRequest) GetHash() []byte {
@@ -903,7 +948,7 @@ type BlobChunk struct {
 
 func (x *BlobChunk) Reset() {
 	*x = BlobChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[15]
+	mi := &file_api_pb_muster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -915,7 +960,7 @@ func (x *BlobChunk) String() string {
 func (*BlobChunk) ProtoMessage() {}
 
 func (x *BlobChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[15]
+	mi := &file_api_pb_muster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -928,7 +973,7 @@ func (x *BlobChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlobChunk.ProtoReflect.Descriptor instead.
 func (*BlobChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{15}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *BlobChunk) GetData() []byte {
@@ -950,7 +995,7 @@ type LedgerRequest struct {
 
 func (x *LedgerRequest) Reset() {
 	*x = LedgerRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[16]
+	mi := &file_api_pb_muster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -962,7 +1007,7 @@ func (x *LedgerRequest) String() string {
 func (*LedgerRequest) ProtoMessage() {}
 
 func (x *LedgerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[16]
+	mi := &file_api_pb_muster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -975,7 +1020,7 @@ func (x *LedgerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerRequest.ProtoReflect.Descriptor instead.
 func (*LedgerRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{16}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LedgerRequest) GetFirst() uint64 {
@@ -1003,7 +1048,7 @@ type LedgerChunk struct {
 
 func (x *LedgerChunk) Reset() {
 	*x = LedgerChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[17]
+	mi := &file_api_pb_muster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1060,7 @@ func (x *LedgerChunk) String() string {
 func (*LedgerChunk) ProtoMessage() {}
 
 func (x *LedgerChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[17]
+	mi := &file_api_pb_muster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1073,7 @@ func (x *LedgerChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LedgerChunk.ProtoReflect.Descriptor instead.
 func (*LedgerChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{17}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LedgerChunk) GetFirst() uint64 {
@@ -1054,7 +1099,7 @@ type PlansRequest struct {
 
 func (x *PlansRequest) Reset() {
 	*x = PlansRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[18]
+	mi := &file_api_pb_muster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1111,7 @@ func (x *PlansRequest) String() string {
 func (*PlansRequest) ProtoMessage() {}
 
 func (x *PlansRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[18]
+	mi := &file_api_pb_muster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1124,7 @@ func (x *PlansRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlansRequest.ProtoReflect.Descriptor instead.
 func (*PlansRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{18}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{19}
 }
 
 // PlansReply carries either diagnoses or the leader's progress (index and now_ms).
@@ -1097,7 +1142,7 @@ type PlansReply struct {
 
 func (x *PlansReply) Reset() {
 	*x = PlansReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[19]
+	mi := &file_api_pb_muster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1154,7 @@ func (x *PlansReply) String() string {
 func (*PlansReply) ProtoMessage() {}
 
 func (x *PlansReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[19]
+	mi := &file_api_pb_muster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1167,7 @@ func (x *PlansReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlansReply.ProtoReflect.Descriptor instead.
 func (*PlansReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{19}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PlansReply) GetDiagnoses() []byte {
@@ -1169,7 +1214,7 @@ type IndexRequest struct {
 
 func (x *IndexRequest) Reset() {
 	*x = IndexRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[20]
+	mi := &file_api_pb_muster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1181,7 +1226,7 @@ func (x *IndexRequest) String() string {
 func (*IndexRequest) ProtoMessage() {}
 
 func (x *IndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[20]
+	mi := &file_api_pb_muster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1194,7 +1239,7 @@ func (x *IndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexRequest.ProtoReflect.Descriptor instead.
 func (*IndexRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{20}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{21}
 }
 
 // IndexReply holds the leader's read index.
@@ -1207,7 +1252,7 @@ type IndexReply struct {
 
 func (x *IndexReply) Reset() {
 	*x = IndexReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[21]
+	mi := &file_api_pb_muster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1264,7 @@ func (x *IndexReply) String() string {
 func (*IndexReply) ProtoMessage() {}
 
 func (x *IndexReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[21]
+	mi := &file_api_pb_muster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1277,7 @@ func (x *IndexReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IndexReply.ProtoReflect.Descriptor instead.
 func (*IndexReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{21}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *IndexReply) GetIndex() uint64 {
@@ -1252,7 +1297,7 @@ type HashesRequest struct {
 
 func (x *HashesRequest) Reset() {
 	*x = HashesRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[22]
+	mi := &file_api_pb_muster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1264,7 +1309,7 @@ func (x *HashesRequest) String() string {
 func (*HashesRequest) ProtoMessage() {}
 
 func (x *HashesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[22]
+	mi := &file_api_pb_muster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1277,7 +1322,7 @@ func (x *HashesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashesRequest.ProtoReflect.Descriptor instead.
 func (*HashesRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{22}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HashesRequest) GetIndexes() []uint64 {
@@ -1302,7 +1347,7 @@ type HashesReply struct {
 
 func (x *HashesReply) Reset() {
 	*x = HashesReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[23]
+	mi := &file_api_pb_muster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1359,7 @@ func (x *HashesReply) String() string {
 func (*HashesReply) ProtoMessage() {}
 
 func (x *HashesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[23]
+	mi := &file_api_pb_muster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1372,7 @@ func (x *HashesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HashesReply.ProtoReflect.Descriptor instead.
 func (*HashesReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{23}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *HashesReply) GetHashes() []*StateHash {
@@ -1376,7 +1421,7 @@ type StateHash struct {
 
 func (x *StateHash) Reset() {
 	*x = StateHash{}
-	mi := &file_api_pb_muster_proto_msgTypes[24]
+	mi := &file_api_pb_muster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1433,7 @@ func (x *StateHash) String() string {
 func (*StateHash) ProtoMessage() {}
 
 func (x *StateHash) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[24]
+	mi := &file_api_pb_muster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1446,7 @@ func (x *StateHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHash.ProtoReflect.Descriptor instead.
 func (*StateHash) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{24}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *StateHash) GetIndex() uint64 {
@@ -1433,7 +1478,7 @@ type FromNode struct {
 
 func (x *FromNode) Reset() {
 	*x = FromNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[25]
+	mi := &file_api_pb_muster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1445,7 +1490,7 @@ func (x *FromNode) String() string {
 func (*FromNode) ProtoMessage() {}
 
 func (x *FromNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[25]
+	mi := &file_api_pb_muster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1458,7 +1503,7 @@ func (x *FromNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromNode.ProtoReflect.Descriptor instead.
 func (*FromNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{25}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *FromNode) GetHello() *Hello {
@@ -1546,7 +1591,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_api_pb_muster_proto_msgTypes[26]
+	mi := &file_api_pb_muster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1603,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[26]
+	mi := &file_api_pb_muster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1616,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{26}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Hello) GetName() string {
@@ -1796,7 +1841,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1853,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[27]
+	mi := &file_api_pb_muster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1866,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{27}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *History) GetTerm() uint64 {
@@ -1867,7 +1912,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1924,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[28]
+	mi := &file_api_pb_muster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1937,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{28}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Inventory) GetBoards() uint32 {
@@ -1998,7 +2043,7 @@ type NIC struct {
 
 func (x *NIC) Reset() {
 	*x = NIC{}
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2055,7 @@ func (x *NIC) String() string {
 func (*NIC) ProtoMessage() {}
 
 func (x *NIC) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[29]
+	mi := &file_api_pb_muster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2068,7 @@ func (x *NIC) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NIC.ProtoReflect.Descriptor instead.
 func (*NIC) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{29}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NIC) GetName() string {
@@ -2063,7 +2108,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2120,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[30]
+	mi := &file_api_pb_muster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2133,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{30}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Device) GetName() string {
@@ -2152,7 +2197,7 @@ type Attempt struct {
 
 func (x *Attempt) Reset() {
 	*x = Attempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2209,7 @@ func (x *Attempt) String() string {
 func (*Attempt) ProtoMessage() {}
 
 func (x *Attempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[31]
+	mi := &file_api_pb_muster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2222,7 @@ func (x *Attempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attempt.ProtoReflect.Descriptor instead.
 func (*Attempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{31}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Attempt) GetJob() uint32 {
@@ -2211,18 +2256,19 @@ type Heartbeat struct {
 	HasRunning     bool                   `protobuf:"varint,5,opt,name=has_running,json=hasRunning" json:"has_running,omitempty"`       // running is valid, even if empty
 	Usage          []*AttemptUsage        `protobuf:"bytes,6,rep,name=usage" json:"usage,omitempty"`                                    // sent once per sampling interval
 	ConfigSerial   uint64                 `protobuf:"varint,7,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"` // see Hello.config_serial
-	// Send time in nanoseconds since the node booted. It is set only while the node has
-	// jobs with a lease, and the leader echoes it in ToNode.lease_ns.
+	// Send time in nanoseconds since the node booted. It is set if the node wants
+	// a renewal, and the leader echoes it in ToNode.lease_ns.
 	SentNs        int64  `protobuf:"varint,8,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`
-	Load          []byte `protobuf:"bytes,61,opt,name=load" json:"load,omitempty"` // wire-encoded api.NodeLoad
-	Ping          bool   `protobuf:"varint,9,opt,name=ping" json:"ping,omitempty"` // the controller that holds the stream answers with an empty message
+	Load          []byte `protobuf:"bytes,61,opt,name=load" json:"load,omitempty"`                                         // wire-encoded api.NodeLoad
+	Ping          bool   `protobuf:"varint,9,opt,name=ping" json:"ping,omitempty"`                                         // the controller that holds the stream answers with an empty message
+	WitnessSerial uint64 `protobuf:"varint,10,opt,name=witness_serial,json=witnessSerial" json:"witness_serial,omitempty"` // since version 2; the Witnesses that the node uses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2280,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[32]
+	mi := &file_api_pb_muster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2293,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{32}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Heartbeat) GetSeq() uint64 {
@@ -2320,6 +2366,13 @@ func (x *Heartbeat) GetPing() bool {
 	return false
 }
 
+func (x *Heartbeat) GetWitnessSerial() uint64 {
+	if x != nil {
+		return x.WitnessSerial
+	}
+	return 0
+}
+
 // AttemptUsage is a resource usage sample of a running attempt on one node.
 type AttemptUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2331,7 +2384,7 @@ type AttemptUsage struct {
 
 func (x *AttemptUsage) Reset() {
 	*x = AttemptUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2396,7 @@ func (x *AttemptUsage) String() string {
 func (*AttemptUsage) ProtoMessage() {}
 
 func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[33]
+	mi := &file_api_pb_muster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2409,7 @@ func (x *AttemptUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AttemptUsage.ProtoReflect.Descriptor instead.
 func (*AttemptUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{33}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AttemptUsage) GetAttempt() *Attempt {
@@ -2390,7 +2443,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2455,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[34]
+	mi := &file_api_pb_muster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2468,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{34}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Usage) GetUserUs() uint64 {
@@ -2521,7 +2574,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2533,7 +2586,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[35]
+	mi := &file_api_pb_muster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2546,7 +2599,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{35}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Report) GetNumber() uint64 {
@@ -2807,7 +2860,7 @@ type UnsavedResults struct {
 
 func (x *UnsavedResults) Reset() {
 	*x = UnsavedResults{}
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2872,7 @@ func (x *UnsavedResults) String() string {
 func (*UnsavedResults) ProtoMessage() {}
 
 func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[36]
+	mi := &file_api_pb_muster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2885,7 @@ func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsavedResults.ProtoReflect.Descriptor instead.
 func (*UnsavedResults) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{36}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UnsavedResults) GetCause() string {
@@ -2874,7 +2927,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +2939,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +2952,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -2937,14 +2990,15 @@ type ToNode struct {
 	Absence   *Absence      `protobuf:"bytes,75,opt,name=absence" json:"absence,omitempty"`
 	EntryMs   int64         `protobuf:"varint,12,opt,name=entry_ms,json=entryMs" json:"entry_ms,omitempty"` // the state time of the entry at index
 	// The controllers have lost this Hello.history. The node forgets it, and then follows this leader.
-	Rewind        *History `protobuf:"bytes,13,opt,name=rewind" json:"rewind,omitempty"`
+	Rewind        *History   `protobuf:"bytes,13,opt,name=rewind" json:"rewind,omitempty"`
+	Witnesses     *Witnesses `protobuf:"bytes,14,opt,name=witnesses" json:"witnesses,omitempty"` // since version 2; it precedes the launches that depend on it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ToNode) Reset() {
 	*x = ToNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3010,7 @@ func (x *ToNode) String() string {
 func (*ToNode) ProtoMessage() {}
 
 func (x *ToNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3023,7 @@ func (x *ToNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToNode.ProtoReflect.Descriptor instead.
 func (*ToNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ToNode) GetTerm() uint64 {
@@ -3077,6 +3131,128 @@ func (x *ToNode) GetRewind() *History {
 	return nil
 }
 
+func (x *ToNode) GetWitnesses() *Witnesses {
+	if x != nil {
+		return x.Witnesses
+	}
+	return nil
+}
+
+// Witnesses lists the nodes that a node asks when it has lost the leader. It keeps running the attempts that have a
+// Launch.freeze_after_s while half of current, and half of next, have lost the leader too.
+type Witnesses struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Serial        uint64                 `protobuf:"varint,1,opt,name=serial" json:"serial,omitempty"`  // since version 2
+	Current       []*WitnessAddress      `protobuf:"bytes,2,rep,name=current" json:"current,omitempty"` // since version 2
+	Next          []*WitnessAddress      `protobuf:"bytes,3,rep,name=next" json:"next,omitempty"`       // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Witnesses) Reset() {
+	*x = Witnesses{}
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Witnesses) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Witnesses) ProtoMessage() {}
+
+func (x *Witnesses) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Witnesses.ProtoReflect.Descriptor instead.
+func (*Witnesses) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Witnesses) GetSerial() uint64 {
+	if x != nil {
+		return x.Serial
+	}
+	return 0
+}
+
+func (x *Witnesses) GetCurrent() []*WitnessAddress {
+	if x != nil {
+		return x.Current
+	}
+	return nil
+}
+
+func (x *Witnesses) GetNext() []*WitnessAddress {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+// WitnessAddress says where the daemon of a witness listens.
+type WitnessAddress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`           // since version 2
+	Addresses     []string               `protobuf:"bytes,2,rep,name=addresses" json:"addresses,omitempty"` // since version 2; in the order in which to try them
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WitnessAddress) Reset() {
+	*x = WitnessAddress{}
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WitnessAddress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WitnessAddress) ProtoMessage() {}
+
+func (x *WitnessAddress) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WitnessAddress.ProtoReflect.Descriptor instead.
+func (*WitnessAddress) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *WitnessAddress) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *WitnessAddress) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
 // Absence answers Hello.announces_absence.
 type Absence struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3087,7 +3263,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3275,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3288,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Absence) GetGrantedNs() int64 {
@@ -3134,7 +3310,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3146,7 +3322,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3159,7 +3335,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Revocation) GetRole() string {
@@ -3207,6 +3383,7 @@ type NodeCommand struct {
 	//	*NodeCommand_ReadOutput
 	//	*NodeCommand_UsageHistory
 	//	*NodeCommand_HostCheck
+	//	*NodeCommand_LastVouch
 	//	*NodeCommand_Transfer
 	//	*NodeCommand_Activity
 	//	*NodeCommand_Bundle
@@ -3217,7 +3394,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3406,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3419,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -3403,6 +3580,15 @@ func (x *NodeCommand) GetHostCheck() []byte {
 	return nil
 }
 
+func (x *NodeCommand) GetLastVouch() *Empty {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_LastVouch); ok {
+			return x.LastVouch
+		}
+	}
+	return nil
+}
+
 func (x *NodeCommand) GetTransfer() *Attempt {
 	if x != nil {
 		if x, ok := x.Command.(*NodeCommand_Transfer); ok {
@@ -3498,6 +3684,10 @@ type NodeCommand_HostCheck struct {
 	HostCheck []byte `protobuf:"bytes,17,opt,name=host_check,json=hostCheck,oneof"` // check the host for muster doctor; wire-encoded api.HostCheck
 }
 
+type NodeCommand_LastVouch struct {
+	LastVouch *Empty `protobuf:"bytes,18,opt,name=last_vouch,json=lastVouch,oneof"` // since version 2; return how long ago this node has last vouched for another
+}
+
 type NodeCommand_Transfer struct {
 	Transfer *Attempt `protobuf:"bytes,160,opt,name=transfer,oneof"` // return the progress of this attempt's staging
 }
@@ -3542,6 +3732,8 @@ func (*NodeCommand_UsageHistory) isNodeCommand_Command() {}
 
 func (*NodeCommand_HostCheck) isNodeCommand_Command() {}
 
+func (*NodeCommand_LastVouch) isNodeCommand_Command() {}
+
 func (*NodeCommand_Transfer) isNodeCommand_Command() {}
 
 func (*NodeCommand_Activity) isNodeCommand_Command() {}
@@ -3557,7 +3749,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3761,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3774,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -3597,7 +3789,7 @@ type GPUReset struct {
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3609,7 +3801,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3622,7 +3814,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -3664,7 +3856,7 @@ type OutputRequest struct {
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3868,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3881,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3771,7 +3963,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3975,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3988,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -3859,7 +4051,7 @@ type OutputMatch struct {
 
 func (x *OutputMatch) Reset() {
 	*x = OutputMatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3871,7 +4063,7 @@ func (x *OutputMatch) String() string {
 func (*OutputMatch) ProtoMessage() {}
 
 func (x *OutputMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3884,7 +4076,7 @@ func (x *OutputMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputMatch.ProtoReflect.Descriptor instead.
 func (*OutputMatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OutputMatch) GetOffset() int64 {
@@ -3912,7 +4104,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3924,7 +4116,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3937,7 +4129,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -3972,7 +4164,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3984,7 +4176,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3997,7 +4189,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -4077,7 +4269,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4281,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4294,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -4151,7 +4343,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4163,7 +4355,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4176,7 +4368,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -4205,7 +4397,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4217,7 +4409,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4230,7 +4422,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -4267,6 +4459,7 @@ type NodeCommandResult struct {
 	//	*NodeCommandResult_Output
 	//	*NodeCommandResult_UsageHistory
 	//	*NodeCommandResult_HostReport
+	//	*NodeCommandResult_SinceVouchMs
 	//	*NodeCommandResult_Transfer
 	//	*NodeCommandResult_Activity
 	//	*NodeCommandResult_Bundle
@@ -4277,7 +4470,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4289,7 +4482,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4302,7 +4495,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -4425,6 +4618,15 @@ func (x *NodeCommandResult) GetHostReport() []byte {
 	return nil
 }
 
+func (x *NodeCommandResult) GetSinceVouchMs() int64 {
+	if x != nil {
+		if x, ok := x.Result.(*NodeCommandResult_SinceVouchMs); ok {
+			return x.SinceVouchMs
+		}
+	}
+	return 0
+}
+
 func (x *NodeCommandResult) GetTransfer() []byte {
 	if x != nil {
 		if x, ok := x.Result.(*NodeCommandResult_Transfer); ok {
@@ -4500,6 +4702,10 @@ type NodeCommandResult_HostReport struct {
 	HostReport []byte `protobuf:"bytes,13,opt,name=host_report,json=hostReport,oneof"` // wire-encoded api.HostReport
 }
 
+type NodeCommandResult_SinceVouchMs struct {
+	SinceVouchMs int64 `protobuf:"varint,14,opt,name=since_vouch_ms,json=sinceVouchMs,oneof"` // since version 2; at most the age of the daemon
+}
+
 type NodeCommandResult_Transfer struct {
 	Transfer []byte `protobuf:"bytes,160,opt,name=transfer,oneof"` // wire-encoded api.Transfer
 }
@@ -4534,6 +4740,8 @@ func (*NodeCommandResult_UsageHistory) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_HostReport) isNodeCommandResult_Result() {}
 
+func (*NodeCommandResult_SinceVouchMs) isNodeCommandResult_Result() {}
+
 func (*NodeCommandResult_Transfer) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_Activity) isNodeCommandResult_Result() {}
@@ -4550,7 +4758,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4770,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4783,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -4595,7 +4803,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4607,7 +4815,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4620,7 +4828,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -4641,7 +4849,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4653,7 +4861,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4666,7 +4874,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -4696,7 +4904,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4916,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4929,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -4766,7 +4974,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4986,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4999,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -4840,7 +5048,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4852,7 +5060,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4865,7 +5073,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Inspection) GetSuspects() []*SuspectProcess {
@@ -4897,7 +5105,7 @@ type Stack struct {
 
 func (x *Stack) Reset() {
 	*x = Stack{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5117,7 @@ func (x *Stack) String() string {
 func (*Stack) ProtoMessage() {}
 
 func (x *Stack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4922,7 +5130,7 @@ func (x *Stack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stack.ProtoReflect.Descriptor instead.
 func (*Stack) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Stack) GetKey() uint64 {
@@ -4980,7 +5188,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5200,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5213,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -5048,7 +5256,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5060,7 +5268,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5073,7 +5281,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -5108,7 +5316,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5120,7 +5328,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5133,7 +5341,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -5163,7 +5371,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5175,7 +5383,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5188,7 +5396,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -5232,7 +5440,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5244,7 +5452,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5257,7 +5465,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -5303,7 +5511,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5523,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5536,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -5379,7 +5587,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5391,7 +5599,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5404,7 +5612,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -5466,7 +5674,7 @@ type ServiceState struct {
 
 func (x *ServiceState) Reset() {
 	*x = ServiceState{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5478,7 +5686,7 @@ func (x *ServiceState) String() string {
 func (*ServiceState) ProtoMessage() {}
 
 func (x *ServiceState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5491,7 +5699,7 @@ func (x *ServiceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
 func (*ServiceState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ServiceState) GetDrained() bool {
@@ -5526,7 +5734,7 @@ type DesiredAttempt struct {
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5538,7 +5746,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5551,7 +5759,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5656,7 +5864,7 @@ type Prefetch struct {
 
 func (x *Prefetch) Reset() {
 	*x = Prefetch{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5668,7 +5876,7 @@ func (x *Prefetch) String() string {
 func (*Prefetch) ProtoMessage() {}
 
 func (x *Prefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5681,7 +5889,7 @@ func (x *Prefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetch.ProtoReflect.Descriptor instead.
 func (*Prefetch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Prefetch) GetImages() []string {
@@ -5710,7 +5918,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5722,7 +5930,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5735,7 +5943,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -5773,7 +5981,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5785,7 +5993,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5798,7 +6006,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -5839,7 +6047,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5851,7 +6059,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5864,7 +6072,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -5885,7 +6093,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5897,7 +6105,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5910,7 +6118,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -5940,7 +6148,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6160,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6173,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -6018,7 +6226,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6030,7 +6238,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6043,7 +6251,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -6135,8 +6343,10 @@ type Launch struct {
 	Settings   []byte `protobuf:"bytes,18,opt,name=settings" json:"settings,omitempty"` // wire-encoded settings.Launch
 	// Seconds that the attempt may run after the last acknowledged heartbeat before the
 	// node freezes it; 0 means no limit.
-	LeaseS  uint32   `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
-	Scratch *Scratch `protobuf:"bytes,20,opt,name=scratch" json:"scratch,omitempty"` // absent if the job has no per-job directories
+	LeaseS uint32 `protobuf:"varint,19,opt,name=lease_s,json=leaseS" json:"lease_s,omitempty"`
+	// Like lease_s, for an attempt that has no lease. The witnesses can renew it in place of the leader.
+	FreezeAfterS uint32   `protobuf:"varint,24,opt,name=freeze_after_s,json=freezeAfterS" json:"freeze_after_s,omitempty"` // since version 2
+	Scratch      *Scratch `protobuf:"bytes,20,opt,name=scratch" json:"scratch,omitempty"`                                  // absent if the job has no per-job directories
 	// The NAME=value pairs that describe the job to the prolog, the epilog and the copy program; set
 	// only if there is one. A node that does not run the batch script gets a brief launch, which omits
 	// nodes, info.het, and the node lists and command line in info.request.
@@ -6157,7 +6367,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6169,7 +6379,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6182,7 +6392,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6325,6 +6535,13 @@ func (x *Launch) GetLeaseS() uint32 {
 	return 0
 }
 
+func (x *Launch) GetFreezeAfterS() uint32 {
+	if x != nil {
+		return x.FreezeAfterS
+	}
+	return 0
+}
+
 func (x *Launch) GetScratch() *Scratch {
 	if x != nil {
 		return x.Scratch
@@ -6415,7 +6632,7 @@ type Submission struct {
 
 func (x *Submission) Reset() {
 	*x = Submission{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6427,7 +6644,7 @@ func (x *Submission) String() string {
 func (*Submission) ProtoMessage() {}
 
 func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6440,7 +6657,7 @@ func (x *Submission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submission.ProtoReflect.Descriptor instead.
 func (*Submission) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Submission) GetJob() uint32 {
@@ -6483,7 +6700,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6495,7 +6712,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6508,7 +6725,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6545,7 +6762,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6774,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6570,7 +6787,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6611,7 +6828,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6623,7 +6840,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6636,7 +6853,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6663,7 +6880,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6675,7 +6892,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6688,7 +6905,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6750,7 +6967,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6762,7 +6979,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6775,7 +6992,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -6800,7 +7017,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6812,7 +7029,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6825,7 +7042,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Scratch) GetBase() string {
@@ -6891,7 +7108,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6903,7 +7120,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6916,7 +7133,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -7000,7 +7217,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7229,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7242,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Dataset) GetSource() string {
@@ -7053,7 +7270,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7065,7 +7282,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7078,7 +7295,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Copy) GetFrom() string {
@@ -7125,7 +7342,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7354,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7367,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -7316,7 +7533,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7328,7 +7545,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7341,7 +7558,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7407,7 +7624,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7419,7 +7636,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7432,7 +7649,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7475,7 +7692,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7487,7 +7704,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7500,7 +7717,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7541,7 +7758,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7553,7 +7770,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7566,7 +7783,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7638,7 +7855,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7650,7 +7867,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7663,7 +7880,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7706,7 +7923,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7718,7 +7935,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7731,7 +7948,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -7772,7 +7989,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7784,7 +8001,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7797,7 +8014,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -7873,7 +8090,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7885,7 +8102,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7898,7 +8115,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -7955,7 +8172,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7967,7 +8184,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7980,7 +8197,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -8016,7 +8233,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8028,7 +8245,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8041,7 +8258,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -8078,7 +8295,10 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06newest\x18\x03 \x01(\rR\x06newest\"c\n" +
 	"\x10RevocationsReply\x12,\n" +
 	"\arevoked\x18\x01 \x03(\v2\x12.muster.RevocationR\arevoked\x12!\n" +
-	"\vcontrollers\x18\xeb\x01 \x03(\tR\vcontrollers\"g\n" +
+	"\vcontrollers\x18\xeb\x01 \x03(\tR\vcontrollers\"4\n" +
+	"\n" +
+	"VouchReply\x12&\n" +
+	"\x0fhas_lost_leader\x18\x01 \x01(\bR\rhasLostLeader\"g\n" +
 	"\x0eConnectRequest\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12\x12\n" +
@@ -8230,7 +8450,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aAttempt\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12!\n" +
-	"\fallocated_ms\x18\x03 \x01(\x03R\vallocatedMs\"\xca\x02\n" +
+	"\fallocated_ms\x18\x03 \x01(\x03R\vallocatedMs\"\xf1\x02\n" +
 	"\tHeartbeat\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12'\n" +
 	"\x0fload_hundredths\x18\x02 \x01(\rR\x0eloadHundredths\x12$\n" +
@@ -8242,7 +8462,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rconfig_serial\x18\a \x01(\x04R\fconfigSerial\x12\x17\n" +
 	"\asent_ns\x18\b \x01(\x03R\x06sentNs\x12\x12\n" +
 	"\x04load\x18= \x01(\fR\x04load\x12\x12\n" +
-	"\x04ping\x18\t \x01(\bR\x04ping\"^\n" +
+	"\x04ping\x18\t \x01(\bR\x04ping\x12%\n" +
+	"\x0ewitness_serial\x18\n" +
+	" \x01(\x04R\rwitnessSerial\"^\n" +
 	"\fAttemptUsage\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12#\n" +
 	"\x05usage\x18\x02 \x01(\v2\r.muster.UsageR\x05usage\"\xde\x01\n" +
@@ -8308,7 +8530,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\amissing\x18\x04 \x03(\rR\amissing\"4\n" +
 	"\fSignalResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05error\x18\x02 \x01(\tR\x05error\"\x9e\x04\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\xcf\x04\n" +
 	"\x06ToNode\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12*\n" +
@@ -8327,7 +8549,15 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\arefusal\x18\xc8\x01 \x01(\tR\arefusal\x12)\n" +
 	"\aabsence\x18K \x01(\v2\x0f.muster.AbsenceR\aabsence\x12\x19\n" +
 	"\bentry_ms\x18\f \x01(\x03R\aentryMs\x12'\n" +
-	"\x06rewind\x18\r \x01(\v2\x0f.muster.HistoryR\x06rewind\"(\n" +
+	"\x06rewind\x18\r \x01(\v2\x0f.muster.HistoryR\x06rewind\x12/\n" +
+	"\twitnesses\x18\x0e \x01(\v2\x11.muster.WitnessesR\twitnesses\"\x81\x01\n" +
+	"\tWitnesses\x12\x16\n" +
+	"\x06serial\x18\x01 \x01(\x04R\x06serial\x120\n" +
+	"\acurrent\x18\x02 \x03(\v2\x16.muster.WitnessAddressR\acurrent\x12*\n" +
+	"\x04next\x18\x03 \x03(\v2\x16.muster.WitnessAddressR\x04next\"B\n" +
+	"\x0eWitnessAddress\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\taddresses\x18\x02 \x03(\tR\taddresses\"(\n" +
 	"\aAbsence\x12\x1d\n" +
 	"\n" +
 	"granted_ns\x18\x01 \x01(\x03R\tgrantedNs\"S\n" +
@@ -8336,7 +8566,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xa5\a\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xd5\a\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\x04ping\x18\x02 \x01(\v2\r.muster.EmptyH\x00R\x04ping\x12.\n" +
@@ -8360,6 +8590,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rusage_history\x18\x10 \x01(\v2\x0f.muster.AttemptH\x00R\fusageHistory\x12\x1f\n" +
 	"\n" +
 	"host_check\x18\x11 \x01(\fH\x00R\thostCheck\x12.\n" +
+	"\n" +
+	"last_vouch\x18\x12 \x01(\v2\r.muster.EmptyH\x00R\tlastVouch\x12.\n" +
 	"\btransfer\x18\xa0\x01 \x01(\v2\x0f.muster.AttemptH\x00R\btransfer\x12.\n" +
 	"\bactivity\x18\xb4\x01 \x01(\v2\x0f.muster.AttemptH\x00R\bactivity\x12(\n" +
 	"\x06bundle\x18\xf0\x01 \x01(\v2\r.muster.EmptyH\x00R\x06bundleB\t\n" +
@@ -8426,7 +8658,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xe8\x04\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x90\x05\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12)\n" +
@@ -8445,7 +8677,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06output\x18\v \x01(\v2\x13.muster.OutputChunkH\x00R\x06output\x12;\n" +
 	"\rusage_history\x18\f \x01(\v2\x14.muster.UsageHistoryH\x00R\fusageHistory\x12!\n" +
 	"\vhost_report\x18\r \x01(\fH\x00R\n" +
-	"hostReport\x12\x1d\n" +
+	"hostReport\x12&\n" +
+	"\x0esince_vouch_ms\x18\x0e \x01(\x03H\x00R\fsinceVouchMs\x12\x1d\n" +
 	"\btransfer\x18\xa0\x01 \x01(\fH\x00R\btransfer\x12\x1d\n" +
 	"\bactivity\x18\xb4\x01 \x01(\fH\x00R\bactivity\x12\x19\n" +
 	"\x06bundle\x18\xf0\x01 \x01(\fH\x00R\x06bundleB\b\n" +
@@ -8577,7 +8810,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xec\b\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x92\t\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8602,7 +8835,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\fclock_lag_ms\x18\x17 \x01(\x03R\n" +
 	"clockLagMs\x12\x1a\n" +
 	"\bsettings\x18\x12 \x01(\fR\bsettings\x12\x17\n" +
-	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12)\n" +
+	"\alease_s\x18\x13 \x01(\rR\x06leaseS\x12$\n" +
+	"\x0efreeze_after_s\x18\x18 \x01(\rR\ffreezeAfterS\x12)\n" +
 	"\ascratch\x18\x14 \x01(\v2\x0f.muster.ScratchR\ascratch\x12\x1f\n" +
 	"\vprogram_env\x18K \x03(\fR\n" +
 	"programEnv\x12-\n" +
@@ -8783,7 +9017,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06Hashes\x12\x15.muster.HashesRequest\x1a\x13.muster.HashesReply\x12E\n" +
 	"\vRevocations\x12\x1a.muster.RevocationsRequest\x1a\x18.muster.RevocationsReply0\x012F\n" +
 	"\x04Node\x12>\n" +
-	"\x04Step\x12\x19.muster.StepStreamRequest\x1a\x17.muster.StepStreamReply(\x010\x012H\n" +
+	"\x04Step\x12\x19.muster.StepStreamRequest\x1a\x17.muster.StepStreamReply(\x010\x0125\n" +
+	"\aWitness\x12*\n" +
+	"\x05Vouch\x12\r.muster.Empty\x1a\x12.muster.VouchReply2H\n" +
 	"\tEndpoints\x12;\n" +
 	"\aConnect\x12\x16.muster.ConnectRequest\x1a\x14.muster.ConnectReply(\x010\x01B\x16Z\rmuster/api/pb\x92\x03\x04\b\x02 \x03b\beditionsp\xe8\a"
 
@@ -8800,249 +9036,258 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
 	(*Build)(nil),              // 2: muster.Build
 	(*RevocationsReply)(nil),   // 3: muster.RevocationsReply
-	(*ConnectRequest)(nil),     // 4: muster.ConnectRequest
-	(*ConnectReply)(nil),       // 5: muster.ConnectReply
-	(*StepStreamRequest)(nil),  // 6: muster.StepStreamRequest
-	(*StepPosition)(nil),       // 7: muster.StepPosition
-	(*StepStreamReply)(nil),    // 8: muster.StepStreamReply
-	(*CallRequest)(nil),        // 9: muster.CallRequest
-	(*CallReply)(nil),          // 10: muster.CallReply
-	(*CallBatch)(nil),          // 11: muster.CallBatch
-	(*BatchedCall)(nil),        // 12: muster.BatchedCall
-	(*CallResultBatch)(nil),    // 13: muster.CallResultBatch
-	(*CallResult)(nil),         // 14: muster.CallResult
-	(*BlobRequest)(nil),        // 15: muster.BlobRequest
-	(*BlobChunk)(nil),          // 16: muster.BlobChunk
-	(*LedgerRequest)(nil),      // 17: muster.LedgerRequest
-	(*LedgerChunk)(nil),        // 18: muster.LedgerChunk
-	(*PlansRequest)(nil),       // 19: muster.PlansRequest
-	(*PlansReply)(nil),         // 20: muster.PlansReply
-	(*IndexRequest)(nil),       // 21: muster.IndexRequest
-	(*IndexReply)(nil),         // 22: muster.IndexReply
-	(*HashesRequest)(nil),      // 23: muster.HashesRequest
-	(*HashesReply)(nil),        // 24: muster.HashesReply
-	(*StateHash)(nil),          // 25: muster.StateHash
-	(*FromNode)(nil),           // 26: muster.FromNode
-	(*Hello)(nil),              // 27: muster.Hello
-	(*History)(nil),            // 28: muster.History
-	(*Inventory)(nil),          // 29: muster.Inventory
-	(*NIC)(nil),                // 30: muster.NIC
-	(*Device)(nil),             // 31: muster.Device
-	(*Attempt)(nil),            // 32: muster.Attempt
-	(*Heartbeat)(nil),          // 33: muster.Heartbeat
-	(*AttemptUsage)(nil),       // 34: muster.AttemptUsage
-	(*Usage)(nil),              // 35: muster.Usage
-	(*Report)(nil),             // 36: muster.Report
-	(*UnsavedResults)(nil),     // 37: muster.UnsavedResults
-	(*SignalResult)(nil),       // 38: muster.SignalResult
-	(*ToNode)(nil),             // 39: muster.ToNode
-	(*Absence)(nil),            // 40: muster.Absence
-	(*Revocation)(nil),         // 41: muster.Revocation
-	(*NodeCommand)(nil),        // 42: muster.NodeCommand
-	(*Empty)(nil),              // 43: muster.Empty
-	(*GPUReset)(nil),           // 44: muster.GPUReset
-	(*OutputRequest)(nil),      // 45: muster.OutputRequest
-	(*OutputChunk)(nil),        // 46: muster.OutputChunk
-	(*OutputMatch)(nil),        // 47: muster.OutputMatch
-	(*UsageHistory)(nil),       // 48: muster.UsageHistory
-	(*UsagePoint)(nil),         // 49: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 50: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 51: muster.CacheCommand
-	(*FailureCheck)(nil),       // 52: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 53: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 54: muster.NodeSteps
-	(*LogLines)(nil),           // 55: muster.LogLines
-	(*ProgressQuery)(nil),      // 56: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 57: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 58: muster.InspectionRequest
-	(*Inspection)(nil),         // 59: muster.Inspection
-	(*Stack)(nil),              // 60: muster.Stack
-	(*SuspectProcess)(nil),     // 61: muster.SuspectProcess
-	(*HangReport)(nil),         // 62: muster.HangReport
-	(*LogLine)(nil),            // 63: muster.LogLine
-	(*NodeStep)(nil),           // 64: muster.NodeStep
-	(*Process)(nil),            // 65: muster.Process
-	(*NodeConfig)(nil),         // 66: muster.NodeConfig
-	(*DesiredState)(nil),       // 67: muster.DesiredState
-	(*ServiceState)(nil),       // 68: muster.ServiceState
-	(*DesiredAttempt)(nil),     // 69: muster.DesiredAttempt
-	(*Prefetch)(nil),           // 70: muster.Prefetch
-	(*Warning)(nil),            // 71: muster.Warning
-	(*NodeList)(nil),           // 72: muster.NodeList
-	(*EpilogEnv)(nil),          // 73: muster.EpilogEnv
-	(*Reboot)(nil),             // 74: muster.Reboot
-	(*Notice)(nil),             // 75: muster.Notice
-	(*Termination)(nil),        // 76: muster.Termination
-	(*Launch)(nil),             // 77: muster.Launch
-	(*Submission)(nil),         // 78: muster.Submission
-	(*Endpoint)(nil),           // 79: muster.Endpoint
-	(*ListenerReport)(nil),     // 80: muster.ListenerReport
-	(*ProfileFile)(nil),        // 81: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 82: muster.ProgressWatch
-	(*Preflight)(nil),          // 83: muster.Preflight
-	(*Scratch)(nil),            // 84: muster.Scratch
-	(*Staging)(nil),            // 85: muster.Staging
-	(*Dataset)(nil),            // 86: muster.Dataset
-	(*Copy)(nil),               // 87: muster.Copy
-	(*JobInfo)(nil),            // 88: muster.JobInfo
-	(*HetComponent)(nil),       // 89: muster.HetComponent
-	(*BatchScript)(nil),        // 90: muster.BatchScript
-	(*AllocatedNode)(nil),      // 91: muster.AllocatedNode
-	(*NodeResources)(nil),      // 92: muster.NodeResources
-	(*AllocatedGres)(nil),      // 93: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 94: muster.WarningSignal
-	(*Signal)(nil),             // 95: muster.Signal
-	(*RelayRequest)(nil),       // 96: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 97: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 98: muster.RelayReply
+	(*VouchReply)(nil),         // 4: muster.VouchReply
+	(*ConnectRequest)(nil),     // 5: muster.ConnectRequest
+	(*ConnectReply)(nil),       // 6: muster.ConnectReply
+	(*StepStreamRequest)(nil),  // 7: muster.StepStreamRequest
+	(*StepPosition)(nil),       // 8: muster.StepPosition
+	(*StepStreamReply)(nil),    // 9: muster.StepStreamReply
+	(*CallRequest)(nil),        // 10: muster.CallRequest
+	(*CallReply)(nil),          // 11: muster.CallReply
+	(*CallBatch)(nil),          // 12: muster.CallBatch
+	(*BatchedCall)(nil),        // 13: muster.BatchedCall
+	(*CallResultBatch)(nil),    // 14: muster.CallResultBatch
+	(*CallResult)(nil),         // 15: muster.CallResult
+	(*BlobRequest)(nil),        // 16: muster.BlobRequest
+	(*BlobChunk)(nil),          // 17: muster.BlobChunk
+	(*LedgerRequest)(nil),      // 18: muster.LedgerRequest
+	(*LedgerChunk)(nil),        // 19: muster.LedgerChunk
+	(*PlansRequest)(nil),       // 20: muster.PlansRequest
+	(*PlansReply)(nil),         // 21: muster.PlansReply
+	(*IndexRequest)(nil),       // 22: muster.IndexRequest
+	(*IndexReply)(nil),         // 23: muster.IndexReply
+	(*HashesRequest)(nil),      // 24: muster.HashesRequest
+	(*HashesReply)(nil),        // 25: muster.HashesReply
+	(*StateHash)(nil),          // 26: muster.StateHash
+	(*FromNode)(nil),           // 27: muster.FromNode
+	(*Hello)(nil),              // 28: muster.Hello
+	(*History)(nil),            // 29: muster.History
+	(*Inventory)(nil),          // 30: muster.Inventory
+	(*NIC)(nil),                // 31: muster.NIC
+	(*Device)(nil),             // 32: muster.Device
+	(*Attempt)(nil),            // 33: muster.Attempt
+	(*Heartbeat)(nil),          // 34: muster.Heartbeat
+	(*AttemptUsage)(nil),       // 35: muster.AttemptUsage
+	(*Usage)(nil),              // 36: muster.Usage
+	(*Report)(nil),             // 37: muster.Report
+	(*UnsavedResults)(nil),     // 38: muster.UnsavedResults
+	(*SignalResult)(nil),       // 39: muster.SignalResult
+	(*ToNode)(nil),             // 40: muster.ToNode
+	(*Witnesses)(nil),          // 41: muster.Witnesses
+	(*WitnessAddress)(nil),     // 42: muster.WitnessAddress
+	(*Absence)(nil),            // 43: muster.Absence
+	(*Revocation)(nil),         // 44: muster.Revocation
+	(*NodeCommand)(nil),        // 45: muster.NodeCommand
+	(*Empty)(nil),              // 46: muster.Empty
+	(*GPUReset)(nil),           // 47: muster.GPUReset
+	(*OutputRequest)(nil),      // 48: muster.OutputRequest
+	(*OutputChunk)(nil),        // 49: muster.OutputChunk
+	(*OutputMatch)(nil),        // 50: muster.OutputMatch
+	(*UsageHistory)(nil),       // 51: muster.UsageHistory
+	(*UsagePoint)(nil),         // 52: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 53: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 54: muster.CacheCommand
+	(*FailureCheck)(nil),       // 55: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 56: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 57: muster.NodeSteps
+	(*LogLines)(nil),           // 58: muster.LogLines
+	(*ProgressQuery)(nil),      // 59: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 60: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 61: muster.InspectionRequest
+	(*Inspection)(nil),         // 62: muster.Inspection
+	(*Stack)(nil),              // 63: muster.Stack
+	(*SuspectProcess)(nil),     // 64: muster.SuspectProcess
+	(*HangReport)(nil),         // 65: muster.HangReport
+	(*LogLine)(nil),            // 66: muster.LogLine
+	(*NodeStep)(nil),           // 67: muster.NodeStep
+	(*Process)(nil),            // 68: muster.Process
+	(*NodeConfig)(nil),         // 69: muster.NodeConfig
+	(*DesiredState)(nil),       // 70: muster.DesiredState
+	(*ServiceState)(nil),       // 71: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 72: muster.DesiredAttempt
+	(*Prefetch)(nil),           // 73: muster.Prefetch
+	(*Warning)(nil),            // 74: muster.Warning
+	(*NodeList)(nil),           // 75: muster.NodeList
+	(*EpilogEnv)(nil),          // 76: muster.EpilogEnv
+	(*Reboot)(nil),             // 77: muster.Reboot
+	(*Notice)(nil),             // 78: muster.Notice
+	(*Termination)(nil),        // 79: muster.Termination
+	(*Launch)(nil),             // 80: muster.Launch
+	(*Submission)(nil),         // 81: muster.Submission
+	(*Endpoint)(nil),           // 82: muster.Endpoint
+	(*ListenerReport)(nil),     // 83: muster.ListenerReport
+	(*ProfileFile)(nil),        // 84: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 85: muster.ProgressWatch
+	(*Preflight)(nil),          // 86: muster.Preflight
+	(*Scratch)(nil),            // 87: muster.Scratch
+	(*Staging)(nil),            // 88: muster.Staging
+	(*Dataset)(nil),            // 89: muster.Dataset
+	(*Copy)(nil),               // 90: muster.Copy
+	(*JobInfo)(nil),            // 91: muster.JobInfo
+	(*HetComponent)(nil),       // 92: muster.HetComponent
+	(*BatchScript)(nil),        // 93: muster.BatchScript
+	(*AllocatedNode)(nil),      // 94: muster.AllocatedNode
+	(*NodeResources)(nil),      // 95: muster.NodeResources
+	(*AllocatedGres)(nil),      // 96: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 97: muster.WarningSignal
+	(*Signal)(nil),             // 98: muster.Signal
+	(*RelayRequest)(nil),       // 99: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 100: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 101: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
-	41,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
-	32,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
-	7,   // 3: muster.StepStreamRequest.resume:type_name -> muster.StepPosition
+	44,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	33,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
+	8,   // 3: muster.StepStreamRequest.resume:type_name -> muster.StepPosition
 	2,   // 4: muster.CallRequest.build:type_name -> muster.Build
-	12,  // 5: muster.CallBatch.calls:type_name -> muster.BatchedCall
-	9,   // 6: muster.BatchedCall.request:type_name -> muster.CallRequest
-	14,  // 7: muster.CallResultBatch.results:type_name -> muster.CallResult
-	10,  // 8: muster.CallResult.replies:type_name -> muster.CallReply
-	25,  // 9: muster.HashesReply.hashes:type_name -> muster.StateHash
-	27,  // 10: muster.FromNode.hello:type_name -> muster.Hello
-	33,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
-	36,  // 12: muster.FromNode.report:type_name -> muster.Report
-	38,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	53,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	13,  // 5: muster.CallBatch.calls:type_name -> muster.BatchedCall
+	10,  // 6: muster.BatchedCall.request:type_name -> muster.CallRequest
+	15,  // 7: muster.CallResultBatch.results:type_name -> muster.CallResult
+	11,  // 8: muster.CallResult.replies:type_name -> muster.CallReply
+	26,  // 9: muster.HashesReply.hashes:type_name -> muster.StateHash
+	28,  // 10: muster.FromNode.hello:type_name -> muster.Hello
+	34,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
+	37,  // 12: muster.FromNode.report:type_name -> muster.Report
+	39,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	56,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	2,   // 15: muster.Hello.build:type_name -> muster.Build
-	29,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
-	32,  // 17: muster.Hello.running:type_name -> muster.Attempt
-	28,  // 18: muster.Hello.history:type_name -> muster.History
-	31,  // 19: muster.Inventory.devices:type_name -> muster.Device
-	30,  // 20: muster.Inventory.nics:type_name -> muster.NIC
-	32,  // 21: muster.Heartbeat.running:type_name -> muster.Attempt
-	34,  // 22: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
-	32,  // 23: muster.AttemptUsage.attempt:type_name -> muster.Attempt
-	35,  // 24: muster.AttemptUsage.usage:type_name -> muster.Usage
-	32,  // 25: muster.Report.attempt:type_name -> muster.Attempt
-	35,  // 26: muster.Report.usage:type_name -> muster.Usage
-	37,  // 27: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	80,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
-	66,  // 29: muster.ToNode.config:type_name -> muster.NodeConfig
-	67,  // 30: muster.ToNode.desired:type_name -> muster.DesiredState
-	95,  // 31: muster.ToNode.signal:type_name -> muster.Signal
-	42,  // 32: muster.ToNode.command:type_name -> muster.NodeCommand
-	41,  // 33: muster.ToNode.revoked:type_name -> muster.Revocation
-	40,  // 34: muster.ToNode.absence:type_name -> muster.Absence
-	28,  // 35: muster.ToNode.rewind:type_name -> muster.History
-	43,  // 36: muster.NodeCommand.ping:type_name -> muster.Empty
-	43,  // 37: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	43,  // 38: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	43,  // 39: muster.NodeCommand.health_check:type_name -> muster.Empty
-	52,  // 40: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	77,  // 41: muster.NodeCommand.preflight:type_name -> muster.Launch
-	44,  // 42: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	56,  // 43: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	58,  // 44: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	62,  // 45: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	51,  // 46: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	45,  // 47: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	32,  // 48: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	32,  // 49: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	32,  // 50: muster.NodeCommand.activity:type_name -> muster.Attempt
-	43,  // 51: muster.NodeCommand.bundle:type_name -> muster.Empty
-	0,   // 52: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	47,  // 53: muster.OutputChunk.matches:type_name -> muster.OutputMatch
-	46,  // 54: muster.OutputChunk.files:type_name -> muster.OutputChunk
-	49,  // 55: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	50,  // 56: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	32,  // 57: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	54,  // 58: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	55,  // 59: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	57,  // 60: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	59,  // 61: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	46,  // 62: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	48,  // 63: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	64,  // 64: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	63,  // 65: muster.LogLines.lines:type_name -> muster.LogLine
-	32,  // 66: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	32,  // 67: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	61,  // 68: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	60,  // 69: muster.Inspection.stacks:type_name -> muster.Stack
-	32,  // 70: muster.HangReport.attempt:type_name -> muster.Attempt
-	32,  // 71: muster.NodeStep.attempt:type_name -> muster.Attempt
-	65,  // 72: muster.NodeStep.processes:type_name -> muster.Process
-	77,  // 73: muster.DesiredState.launch:type_name -> muster.Launch
-	69,  // 74: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	75,  // 75: muster.DesiredState.notices:type_name -> muster.Notice
-	74,  // 76: muster.DesiredState.reboot:type_name -> muster.Reboot
-	68,  // 77: muster.DesiredState.service:type_name -> muster.ServiceState
-	32,  // 78: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	76,  // 79: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	73,  // 80: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	72,  // 81: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	71,  // 82: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	71,  // 83: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	70,  // 84: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
-	32,  // 85: muster.Notice.attempt:type_name -> muster.Attempt
-	32,  // 86: muster.Launch.attempt:type_name -> muster.Attempt
-	88,  // 87: muster.Launch.info:type_name -> muster.JobInfo
-	90,  // 88: muster.Launch.script:type_name -> muster.BatchScript
-	91,  // 89: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	92,  // 90: muster.Launch.resources:type_name -> muster.NodeResources
-	94,  // 91: muster.Launch.signal:type_name -> muster.WarningSignal
-	84,  // 92: muster.Launch.scratch:type_name -> muster.Scratch
-	72,  // 93: muster.Launch.node_list:type_name -> muster.NodeList
-	83,  // 94: muster.Launch.preflight:type_name -> muster.Preflight
-	82,  // 95: muster.Launch.progress:type_name -> muster.ProgressWatch
-	81,  // 96: muster.Launch.profile:type_name -> muster.ProfileFile
-	94,  // 97: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	79,  // 98: muster.Launch.endpoint:type_name -> muster.Endpoint
-	78,  // 99: muster.Launch.submission:type_name -> muster.Submission
-	85,  // 100: muster.Scratch.staging:type_name -> muster.Staging
-	87,  // 101: muster.Staging.out:type_name -> muster.Copy
-	86,  // 102: muster.Staging.datasets:type_name -> muster.Dataset
-	89,  // 103: muster.JobInfo.het:type_name -> muster.HetComponent
-	91,  // 104: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	93,  // 105: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	32,  // 106: muster.Signal.attempt:type_name -> muster.Attempt
-	26,  // 107: muster.RelayRequest.message:type_name -> muster.FromNode
-	97,  // 108: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	33,  // 109: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	39,  // 110: muster.RelayReply.message:type_name -> muster.ToNode
-	9,   // 111: muster.Controller.Call:input_type -> muster.CallRequest
-	11,  // 112: muster.Controller.Calls:input_type -> muster.CallBatch
-	26,  // 113: muster.Controller.Sync:input_type -> muster.FromNode
-	15,  // 114: muster.Controller.Blob:input_type -> muster.BlobRequest
-	17,  // 115: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	19,  // 116: muster.Controller.Plans:input_type -> muster.PlansRequest
-	96,  // 117: muster.Controller.Relay:input_type -> muster.RelayRequest
-	21,  // 118: muster.Controller.Index:input_type -> muster.IndexRequest
-	23,  // 119: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 120: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	6,   // 121: muster.Node.Step:input_type -> muster.StepStreamRequest
-	4,   // 122: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	10,  // 123: muster.Controller.Call:output_type -> muster.CallReply
-	13,  // 124: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	39,  // 125: muster.Controller.Sync:output_type -> muster.ToNode
-	16,  // 126: muster.Controller.Blob:output_type -> muster.BlobChunk
-	18,  // 127: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	20,  // 128: muster.Controller.Plans:output_type -> muster.PlansReply
-	98,  // 129: muster.Controller.Relay:output_type -> muster.RelayReply
-	22,  // 130: muster.Controller.Index:output_type -> muster.IndexReply
-	24,  // 131: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 132: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	8,   // 133: muster.Node.Step:output_type -> muster.StepStreamReply
-	5,   // 134: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	123, // [123:135] is the sub-list for method output_type
-	111, // [111:123] is the sub-list for method input_type
-	111, // [111:111] is the sub-list for extension type_name
-	111, // [111:111] is the sub-list for extension extendee
-	0,   // [0:111] is the sub-list for field type_name
+	30,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
+	33,  // 17: muster.Hello.running:type_name -> muster.Attempt
+	29,  // 18: muster.Hello.history:type_name -> muster.History
+	32,  // 19: muster.Inventory.devices:type_name -> muster.Device
+	31,  // 20: muster.Inventory.nics:type_name -> muster.NIC
+	33,  // 21: muster.Heartbeat.running:type_name -> muster.Attempt
+	35,  // 22: muster.Heartbeat.usage:type_name -> muster.AttemptUsage
+	33,  // 23: muster.AttemptUsage.attempt:type_name -> muster.Attempt
+	36,  // 24: muster.AttemptUsage.usage:type_name -> muster.Usage
+	33,  // 25: muster.Report.attempt:type_name -> muster.Attempt
+	36,  // 26: muster.Report.usage:type_name -> muster.Usage
+	38,  // 27: muster.Report.unsaved:type_name -> muster.UnsavedResults
+	83,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
+	69,  // 29: muster.ToNode.config:type_name -> muster.NodeConfig
+	70,  // 30: muster.ToNode.desired:type_name -> muster.DesiredState
+	98,  // 31: muster.ToNode.signal:type_name -> muster.Signal
+	45,  // 32: muster.ToNode.command:type_name -> muster.NodeCommand
+	44,  // 33: muster.ToNode.revoked:type_name -> muster.Revocation
+	43,  // 34: muster.ToNode.absence:type_name -> muster.Absence
+	29,  // 35: muster.ToNode.rewind:type_name -> muster.History
+	41,  // 36: muster.ToNode.witnesses:type_name -> muster.Witnesses
+	42,  // 37: muster.Witnesses.current:type_name -> muster.WitnessAddress
+	42,  // 38: muster.Witnesses.next:type_name -> muster.WitnessAddress
+	46,  // 39: muster.NodeCommand.ping:type_name -> muster.Empty
+	46,  // 40: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	46,  // 41: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	46,  // 42: muster.NodeCommand.health_check:type_name -> muster.Empty
+	55,  // 43: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	80,  // 44: muster.NodeCommand.preflight:type_name -> muster.Launch
+	47,  // 45: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	59,  // 46: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	61,  // 47: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	65,  // 48: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	54,  // 49: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	48,  // 50: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	33,  // 51: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	46,  // 52: muster.NodeCommand.last_vouch:type_name -> muster.Empty
+	33,  // 53: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	33,  // 54: muster.NodeCommand.activity:type_name -> muster.Attempt
+	46,  // 55: muster.NodeCommand.bundle:type_name -> muster.Empty
+	0,   // 56: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	50,  // 57: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	49,  // 58: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	52,  // 59: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	53,  // 60: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	33,  // 61: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	57,  // 62: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	58,  // 63: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	60,  // 64: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	62,  // 65: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	49,  // 66: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	51,  // 67: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	67,  // 68: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	66,  // 69: muster.LogLines.lines:type_name -> muster.LogLine
+	33,  // 70: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	33,  // 71: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	64,  // 72: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	63,  // 73: muster.Inspection.stacks:type_name -> muster.Stack
+	33,  // 74: muster.HangReport.attempt:type_name -> muster.Attempt
+	33,  // 75: muster.NodeStep.attempt:type_name -> muster.Attempt
+	68,  // 76: muster.NodeStep.processes:type_name -> muster.Process
+	80,  // 77: muster.DesiredState.launch:type_name -> muster.Launch
+	72,  // 78: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	78,  // 79: muster.DesiredState.notices:type_name -> muster.Notice
+	77,  // 80: muster.DesiredState.reboot:type_name -> muster.Reboot
+	71,  // 81: muster.DesiredState.service:type_name -> muster.ServiceState
+	33,  // 82: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	79,  // 83: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	76,  // 84: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	75,  // 85: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	74,  // 86: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	74,  // 87: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	73,  // 88: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
+	33,  // 89: muster.Notice.attempt:type_name -> muster.Attempt
+	33,  // 90: muster.Launch.attempt:type_name -> muster.Attempt
+	91,  // 91: muster.Launch.info:type_name -> muster.JobInfo
+	93,  // 92: muster.Launch.script:type_name -> muster.BatchScript
+	94,  // 93: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	95,  // 94: muster.Launch.resources:type_name -> muster.NodeResources
+	97,  // 95: muster.Launch.signal:type_name -> muster.WarningSignal
+	87,  // 96: muster.Launch.scratch:type_name -> muster.Scratch
+	75,  // 97: muster.Launch.node_list:type_name -> muster.NodeList
+	86,  // 98: muster.Launch.preflight:type_name -> muster.Preflight
+	85,  // 99: muster.Launch.progress:type_name -> muster.ProgressWatch
+	84,  // 100: muster.Launch.profile:type_name -> muster.ProfileFile
+	97,  // 101: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	82,  // 102: muster.Launch.endpoint:type_name -> muster.Endpoint
+	81,  // 103: muster.Launch.submission:type_name -> muster.Submission
+	88,  // 104: muster.Scratch.staging:type_name -> muster.Staging
+	90,  // 105: muster.Staging.out:type_name -> muster.Copy
+	89,  // 106: muster.Staging.datasets:type_name -> muster.Dataset
+	92,  // 107: muster.JobInfo.het:type_name -> muster.HetComponent
+	94,  // 108: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	96,  // 109: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	33,  // 110: muster.Signal.attempt:type_name -> muster.Attempt
+	27,  // 111: muster.RelayRequest.message:type_name -> muster.FromNode
+	100, // 112: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	34,  // 113: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	40,  // 114: muster.RelayReply.message:type_name -> muster.ToNode
+	10,  // 115: muster.Controller.Call:input_type -> muster.CallRequest
+	12,  // 116: muster.Controller.Calls:input_type -> muster.CallBatch
+	27,  // 117: muster.Controller.Sync:input_type -> muster.FromNode
+	16,  // 118: muster.Controller.Blob:input_type -> muster.BlobRequest
+	18,  // 119: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	20,  // 120: muster.Controller.Plans:input_type -> muster.PlansRequest
+	99,  // 121: muster.Controller.Relay:input_type -> muster.RelayRequest
+	22,  // 122: muster.Controller.Index:input_type -> muster.IndexRequest
+	24,  // 123: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 124: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	7,   // 125: muster.Node.Step:input_type -> muster.StepStreamRequest
+	46,  // 126: muster.Witness.Vouch:input_type -> muster.Empty
+	5,   // 127: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	11,  // 128: muster.Controller.Call:output_type -> muster.CallReply
+	14,  // 129: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	40,  // 130: muster.Controller.Sync:output_type -> muster.ToNode
+	17,  // 131: muster.Controller.Blob:output_type -> muster.BlobChunk
+	19,  // 132: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	21,  // 133: muster.Controller.Plans:output_type -> muster.PlansReply
+	101, // 134: muster.Controller.Relay:output_type -> muster.RelayReply
+	23,  // 135: muster.Controller.Index:output_type -> muster.IndexReply
+	25,  // 136: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 137: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	9,   // 138: muster.Node.Step:output_type -> muster.StepStreamReply
+	4,   // 139: muster.Witness.Vouch:output_type -> muster.VouchReply
+	6,   // 140: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	128, // [128:141] is the sub-list for method output_type
+	115, // [115:128] is the sub-list for method input_type
+	115, // [115:115] is the sub-list for extension type_name
+	115, // [115:115] is the sub-list for extension extendee
+	0,   // [0:115] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -9050,7 +9295,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[41].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[44].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -9067,11 +9312,12 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_ReadOutput)(nil),
 		(*NodeCommand_UsageHistory)(nil),
 		(*NodeCommand_HostCheck)(nil),
+		(*NodeCommand_LastVouch)(nil),
 		(*NodeCommand_Transfer)(nil),
 		(*NodeCommand_Activity)(nil),
 		(*NodeCommand_Bundle)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[52].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[55].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -9083,6 +9329,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommandResult_Output)(nil),
 		(*NodeCommandResult_UsageHistory)(nil),
 		(*NodeCommandResult_HostReport)(nil),
+		(*NodeCommandResult_SinceVouchMs)(nil),
 		(*NodeCommandResult_Transfer)(nil),
 		(*NodeCommandResult_Activity)(nil),
 		(*NodeCommandResult_Bundle)(nil),
@@ -9093,9 +9340,9 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   98,
+			NumMessages:   101,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_api_pb_muster_proto_goTypes,
 		DependencyIndexes: file_api_pb_muster_proto_depIdxs,

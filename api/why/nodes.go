@@ -2,10 +2,18 @@ package why
 
 import (
 	"cmp"
+	"time"
 
 	"muster/api"
 	"muster/internal/english"
+	"muster/partition"
 )
+
+var proofCauses = map[api.ProofCause]string{
+	api.ProofForPartition: "The partition's fence setting requires that.",
+	api.ProofForOutage:    "The controllers hear at most half of the nodes, and the others keep their jobs running as in an outage of the controllers.",
+	api.ProofForVersion:   "That node does not freeze it, because the node or the attempt dates from before an upgrade, or the job could not be requeued when it started.",
+}
 
 // printNodeWaits explains how nodes hold up a job. w may be nil.
 func (p *printer) printNodeWaits(w *api.NodeWaits) {
@@ -14,6 +22,14 @@ func (p *printer) printNodeWaits(w *api.NodeWaits) {
 	}
 	if w.Absent != "" {
 		p.line("The node daemon is stopped or starting on %s. Running processes continue there; new steps and cleanup wait for it.", w.Absent)
+	}
+	if w.Freezing != "" {
+		p.line("It may still be running on %s, which is down and does not respond. It goes on once that node must have frozen it, after about %s of silence.",
+			w.Freezing, partition.LeaseTimeout(w.FreezeAfter).Round(time.Second))
+	}
+	if w.Unproven != "" {
+		p.line("It waits for proof that it has stopped on %s, which is down and does not respond, so that two attempts never run at once. %s", w.Unproven, proofCauses[w.ProofCause])
+		p.line("The node gives that proof when it reconnects or reboots. If it is off, an administrator can confirm that: scontrol update NodeName=%s State=FENCED", w.Unproven)
 	}
 	switch {
 	case w.Silent == "":

@@ -268,6 +268,13 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, tr
 		}
 		return pb.NewControllerClient(conn), conn, nil
 	}
+	cfg.DialWitness = func(name, addr string) (pb.WitnessClient, io.Closer, error) {
+		conn, err := transport.DialNode(name, addr)
+		if err != nil {
+			return nil, nil, err
+		}
+		return pb.NewWitnessClient(conn), conn, nil
+	}
 	cfg.OnControllers = func(addrs []string) {
 		if err := a.SetControllers(addrs); err != nil {
 			cfg.Log.Warn("failed to update controller addresses", "err", err)

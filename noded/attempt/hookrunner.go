@@ -76,7 +76,12 @@ func (h hookRunner) EndOverLimit(reason error) {
 	a.terminate(&pb.Termination{State: uint32(job.Failed)})
 }
 
-func (h hookRunner) Unfence() { h.a.do(h.a.deadlines.Unfence(h.a.facts())) }
+func (h hookRunner) Unfence(wasFrozen bool) {
+	if wasFrozen {
+		h.a.thawedMS = h.a.clock.now()
+	}
+	h.a.do(h.a.deadlines.Unfence(h.a.facts(), wasFrozen))
+}
 
 func (h hookRunner) Report(r *pb.Report) {
 	h.a.report(r)

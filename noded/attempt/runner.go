@@ -33,6 +33,7 @@ type runner struct {
 
 	confirmedMS     int64 // the latest pb.DesiredAttempt.ConfirmMs that it has answered
 	hasLeadersLimit bool  // the leader has sent the time limit since the launch or adoption
+	thawedMS        int64 // when a freeze has ended, until the leader has postponed the time limit; otherwise 0
 
 	phase       lifecycle.Phase // changed only by enter
 	deadlines   lifecycle.Deadlines
@@ -114,6 +115,10 @@ func (a *runner) facts() lifecycle.Facts {
 	}
 	if a.isAdopted() && !a.hasLeadersLimit { // if the leader stays away, the job has the other half to react
 		f.EarliestWarningMS = a.adoptedMS + steps.ReconnectTime.Milliseconds()/2
+	}
+	if a.thawedMS != 0 {
+		f.EarliestLimitMS = a.thawedMS + steps.ReconnectTime.Milliseconds()
+		f.EarliestWarningMS = a.thawedMS + steps.ReconnectTime.Milliseconds()/2
 	}
 	return f
 }
@@ -215,6 +220,9 @@ func (a *runner) save(onSaved func()) {
 // A finishing attempt is not confirmed, because its final report follows.
 func (a *runner) setTimeLimit(l *pb.DesiredAttempt) {
 	a.hasLeadersLimit = true
+	if l.EndMs != a.deadlines.EndMS {
+		a.thawedMS = 0
+	}
 	a.do(a.deadlines.SetLimit(a.facts(), l.EndMs))
 	if l.ConfirmMs != 0 && l.ConfirmMs != a.confirmedMS && !a.phase.HasEnded() {
 		a.confirmedMS = l.ConfirmMs

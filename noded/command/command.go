@@ -57,6 +57,7 @@ type Executor struct {
 	Level     *slog.LevelVar // nil if the level cannot be changed
 	LogBuffer *logbuf.Log    // nil if no log is kept
 
+	SinceVouch        func() time.Duration // see lease.Provider
 	DiagnoseIsolation func() []api.HostProblem
 	DiagnosePorts     func() []api.HostProblem
 	// DiagnoseName returns the problems with the host's own name.
@@ -171,6 +172,8 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 func (x *Executor) runQuickCommand(cmd *pb.NodeCommand, resp *pb.NodeCommandResult) error {
 	switch c := cmd.Command.(type) {
 	case *pb.NodeCommand_Ping:
+	case *pb.NodeCommand_LastVouch:
+		resp.Result = &pb.NodeCommandResult_SinceVouchMs{SinceVouchMs: x.SinceVouch().Milliseconds()}
 	case *pb.NodeCommand_LogLevel:
 		if x.Level == nil {
 			return errors.New("the log level of this daemon cannot be changed")

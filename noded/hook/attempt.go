@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"muster/api"
 	"muster/api/pb"
@@ -121,6 +122,14 @@ func Bind(providers []Provider, l *pb.Launch) (*Attempt, error) {
 
 // KeyOf returns the shepherd's key for an attempt.
 func KeyOf(a *pb.Attempt) shepherd.Key { return shepherd.Key{Job: a.GetJob(), Attempt: a.GetAttempt()} }
+
+// LeaseOf returns the lease of a launch, without its freezer. Its duration is 0 if the attempt is never frozen.
+func LeaseOf(l *pb.Launch) shepherd.Lease {
+	if l.LeaseS != 0 {
+		return shepherd.Lease{Duration: time.Duration(l.LeaseS) * time.Second}
+	}
+	return shepherd.Lease{Duration: time.Duration(l.FreezeAfterS) * time.Second, IsWitnessed: l.FreezeAfterS != 0}
+}
 
 // Key returns the shepherd's key for the attempt.
 func (a *Attempt) Key() shepherd.Key { return KeyOf(a.Launch.GetAttempt()) }

@@ -91,8 +91,9 @@ type Runner interface {
 	WriteOutput(text string)
 	// EndOverLimit terminates the job as FAILED for exceeding a limit, and tells its user the reason.
 	EndOverLimit(reason error)
-	// Unfence carries out the requests that were deferred while the attempt was fenced.
-	Unfence()
+	// Unfence carries out what was deferred while the attempt was fenced. wasFrozen means that it has lost time, for which
+	// the leader is about to postpone its time limit.
+	Unfence(wasFrozen bool)
 	// Report sends a report about the attempt to the leader, through the journal.
 	Report(r *pb.Report)
 	// After calls f after d, unless the attempt has been removed by then.

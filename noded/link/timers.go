@@ -75,7 +75,7 @@ func (w *watchdog) sending(h *pb.Heartbeat, t *timers) {
 	if w.timer != nil {
 		return
 	}
-	h.Ping = h.SentNs == 0 && time.Since(w.heardAt) >= t.quiet
+	h.Ping = h.Ping || h.SentNs == 0 && time.Since(w.heardAt) >= t.quiet
 	if h.Ping || h.SentNs != 0 {
 		w.await(t.patience)
 	}

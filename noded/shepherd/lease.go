@@ -10,9 +10,49 @@ import (
 // Lease limits how long a process may keep running after the last renewal. The shepherd enforces
 // it, so it holds even if noded is stopped or dead.
 type Lease struct {
-	Duration    time.Duration `wire:"1"` // 0 means no lease
-	FreezerFile string        `wire:"2"` // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
+	Duration    time.Duration `wire:"1"`         // 0 means no lease
+	FreezerFile string        `wire:"2"`         // cgroup freezer file of the job; "" stops its sessions with SIGSTOP
+	IsWitnessed bool          `wire:"3,since=2"` // the witnesses can renew it too; see Vouching
 }
+
+// Vouching lets the leases that are witnessed outlast an outage of the controllers. Its times are as returned by SinceBoot.
+type Vouching struct {
+	// Witnesses is an encoded pb.Witnesses. The shepherd only keeps it, so that it lasts exactly as long as the jobs.
+	Witnesses []byte `wire:"1,since=2"`
+	// From is when noded began the latest poll in which the witnesses had lost the leader too, or 0 if there has been none
+	// since the last renewal.
+	From int64 `wire:"2,since=2"`
+	// Lapsed excludes the leases of up to this duration, which had expired before a poll ended. The leader may have given up
+	// their attempts, so only it can let them continue.
+	Lapsed time.Duration `wire:"3,since=2"`
+}
+
+// Continued returns v after a successful poll that began at from.
+func (v Vouching) Continued(from, renewedAt, now int64) Vouching {
+	if last := max(v.From, renewedAt); last < from && from <= now {
+		v.From = from
+		v.Lapsed = max(v.Lapsed, time.Duration(now-last))
+	}
+	return v
+}
+
+// Renewed returns v after a renewal by the leader.
+func (v Vouching) Renewed() Vouching { return Vouching{Witnesses: v.Witnesses} }
+
+// Expiry returns when the lease expires if it was last renewed at renewedAt, which is 0 if it never was.
+func (l Lease) Expiry(renewedAt int64, e Extension, v Vouching) int64 {
+	expiry := e.Expiry(l.Duration, renewedAt)
+	if l.IsWitnessed && renewedAt != 0 && v.From != 0 && l.Duration > v.Lapsed {
+		return max(expiry, v.From+int64(l.Duration))
+	}
+	return expiry
+}
+
+// SetWitnesses replaces Vouching.Witnesses. A Vouching event follows.
+func (c *Client) SetWitnesses(encoded []byte) { c.conn.Send(&Request{Witnesses: encoded}) }
+
+// Vouch reports a successful poll of the witnesses that began at from. A Vouching event follows.
+func (c *Client) Vouch(from int64) { c.conn.Send(&Request{VouchedFrom: from}) }
 
 // AttemptLease is a lease for all processes of an attempt that was launched without a lease.
 type AttemptLease struct {

@@ -218,6 +218,9 @@ type Request struct {
 	// ExtendUntil and EndExtension change the Extension of all leases.
 	ExtendUntil  int64 `wire:"75"`
 	EndExtension bool  `wire:"76"`
+	// Witnesses and VouchedFrom change the Vouching.
+	Witnesses   []byte `wire:"77,since=2"`
+	VouchedFrom int64  `wire:"78,since=2"`
 }
 
 // Signal requests that a process, or its process group, be signaled.
@@ -249,7 +252,8 @@ type Event struct {
 	MessageWritten *Key        `wire:"5"`   // a Message was written, or could not be
 	LeaseAdded     *Key        `wire:"120"` // the lease of Request.AddLease is being enforced
 	Joined         *JoinResult `wire:"6"`
-	Extension      *Extension  `wire:"75"` // after a request to change it
+	Extension      *Extension  `wire:"75"`         // after a request to change it
+	Vouching       *Vouching   `wire:"76,since=2"` // likewise
 }
 
 // Key returns the key of the process that e is about, or the zero Key if there is none.
@@ -282,6 +286,7 @@ type Welcome struct {
 	NewestVersion version.Cluster `wire:"9"`
 
 	Extension Extension `wire:"75"`
+	Vouching  Vouching  `wire:"76,since=2"`
 }
 
 // JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount

@@ -21,6 +21,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 5, &e.MessageWritten)
 	wire.Pointer(coder, 6, &e.Joined)
 	wire.Pointer(coder, 75, &e.Extension)
+	coder.Since(2, "shepherd.Event.Vouching", func() { wire.Pointer(coder, 76, &e.Vouching) })
 	wire.Pointer(coder, 120, &e.LeaseAdded)
 }
 
@@ -83,6 +84,7 @@ func (k *Key) Code(coder *wire.Coder) {
 func (l *Lease) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &l.Duration)
 	coder.String(2, &l.FreezerFile)
+	coder.Since(2, "shepherd.Lease.IsWitnessed", func() { coder.Bool(3, &l.IsWitnessed) })
 }
 
 // Code implements wire.Message.
@@ -157,6 +159,8 @@ func (r *Request) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 10, &r.Step)
 	coder.Int64(75, &r.ExtendUntil)
 	coder.Bool(76, &r.EndExtension)
+	coder.Since(2, "shepherd.Request.Witnesses", func() { coder.Bytes(77, &r.Witnesses) })
+	coder.Since(2, "shepherd.Request.VouchedFrom", func() { coder.Int64(78, &r.VouchedFrom) })
 	wire.Pointer(coder, 120, &r.AddLease)
 	wire.Pointer(coder, 125, &r.Relay)
 }
@@ -224,6 +228,13 @@ func (s *StepData) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (v *Vouching) Code(coder *wire.Coder) {
+	coder.Since(2, "shepherd.Vouching.Witnesses", func() { coder.Bytes(1, &v.Witnesses) })
+	coder.Since(2, "shepherd.Vouching.From", func() { coder.Int64(2, &v.From) })
+	coder.Since(2, "shepherd.Vouching.Lapsed", func() { wire.Int(coder, 3, &v.Lapsed) })
+}
+
+// Code implements wire.Message.
 func (w *Welcome) Code(coder *wire.Coder) {
 	coder.String(1, &w.Instance)
 	wire.Int(coder, 2, &w.PID)
@@ -235,4 +246,5 @@ func (w *Welcome) Code(coder *wire.Coder) {
 	coder.Bool(8, &w.SupportsMountNamespaces)
 	wire.Uint(coder, 9, &w.NewestVersion)
 	wire.Struct(coder, 75, &w.Extension)
+	coder.Since(2, "shepherd.Welcome.Vouching", func() { wire.Struct(coder, 76, &w.Vouching) })
 }

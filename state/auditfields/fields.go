@@ -149,7 +149,7 @@ func Partition(p *partition.Partition) []Field {
 		return nil
 	}
 	state := p.State.String()
-	fence := [...]string{"timeout", "proof", "lease"}[min(p.Fence, partition.FenceLease)]
+	fence := [...]string{"timeout", "proof", "lease", "none"}[min(p.Fence, partition.FenceNone)]
 	var weights []string
 	for _, w := range p.Billing {
 		weights = append(weights, w.TRES+"="+FormatUint(w.Weight))

@@ -179,6 +179,10 @@ func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
 		case n.Started == 0:
 			r.add(Warning, checkNodes, n.Name, "the node has never registered", "Run muster join on the node, or remove it from the cluster.")
 			continue
+		case n.Flags&api.NodeNoResponse != 0 && n.Base == api.NodeDown && n.Flags&api.NodeCompleting != 0:
+			r.add(Error, checkNodes, n.Name, "the node does not respond, and jobs wait until it is certain that they have stopped there",
+				"Start or reboot the node. If it is off, confirm that with scontrol update NodeName=NAME State=FENCED.")
+			continue
 		case n.Flags&api.NodeNoResponse != 0:
 			r.add(Error, checkNodes, n.Name, "the node does not respond", "Run muster doctor on the node.")
 			continue

@@ -156,7 +156,7 @@ func (p *preview) noteLosses() {
 	for _, l := range jobs {
 		text := fmt.Sprintf("job %d on %s: %s", l.Job, l.Node, l.Reason)
 		if l.Fenced {
-			text += "; its partition is fenced, so cancel the job first"
+			text += "; a removed node could go on running it, so cancel or requeue the job first"
 		}
 		p.ends = append(p.ends, text)
 	}

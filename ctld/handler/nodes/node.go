@@ -18,7 +18,7 @@ import (
 // nodeStates lists the states that an administrator can set. Any prefix of at least three letters
 // is accepted, and means the first state that it matches.
 var nodeStates = []string{
-	"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FUTURE", "IDLE", "RESUME", "UNDRAIN",
+	"CANCEL_REBOOT", "DOWN", "DRAIN", "FAIL", "FENCED", "FUTURE", "IDLE", "RESUME", "UNDRAIN",
 	"POWER_DOWN", "POWER_DOWN_ASAP", "POWER_DOWN_FORCE", "POWER_UP", "POWER_UP_FORCE",
 }
 

@@ -92,6 +92,8 @@ type nodeStatus struct {
 	closedAt  time.Time // when its last stream ended
 	source    string    // see pb.Hello.Source
 	live      api.NodeLive
+
+	witnessSerial uint64 // of its latest heartbeat
 }
 
 // New returns a dispatcher. Call Run to start it.
@@ -216,6 +218,7 @@ func (d *Dispatcher) advance(snap *state.Snapshot) {
 func (d *Dispatcher) applyDiff(snap *state.Snapshot) {
 	d.evictRemovedNodes(snap)
 	d.reconfigure(snap)
+	d.updateWitnesses(snap)
 	d.sendNodeChanges(snap)
 	d.logTransitions(snap)
 	for id := range snap.DiffJobs(d.snap) {

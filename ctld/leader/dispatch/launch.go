@@ -67,7 +67,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		Batch: runsScript(j, n.ID), NodeIndex: uint32(i),
 		Uid: j.Owner.UID, Gid: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group,
 		Resources: newNodeResources(&snap.Cluster().Policy, n, share), EndMs: endMS(snap, j), StartMs: int64(j.Times.Start - j.Alloc.ClockLag), LeaseS: j.Alloc.Lease,
-		ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
+		FreezeAfterS: j.Alloc.FreezeAfter, ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
 	if snap.Version() >= 2 {

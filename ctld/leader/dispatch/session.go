@@ -361,6 +361,7 @@ func (d *Dispatcher) markAlive(node string, h *pb.Heartbeat) {
 	status := d.status[node]
 	status.lastHeard = d.cfg.Clock.Now()
 	if h != nil {
+		status.witnessSerial = h.WitnessSerial
 		status.live.Load = h.LoadHundredths
 		status.live.FreeMemory = h.FreeMemoryMb
 		status.live.Usage = decodeLoad(h.Load)
@@ -421,6 +422,7 @@ func (s *Session) syncFull(snap *state.Snapshot) {
 		full.Attempts = append(full.Attempts, s.nextDesired(snap, j, i, t))
 	}
 	full.RestoreId = n.PendingRestore
+	s.sendWitnesses(snap, newWitnesses(snap))
 	m := s.d.newMessage(snap)
 	m.Config = s.nodeConfig(snap)
 	m.Desired = full

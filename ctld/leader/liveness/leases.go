@@ -41,19 +41,13 @@ func (sv *survey) checkLeases(snap *state.Snapshot, n *partition.Node, silence t
 		return
 	}
 	for j := range snap.JobsOnNode(n.ID) {
-		if s := n.EffectiveLease(j.Alloc.LeaseOn(n.ID)); silence > partition.LeaseTimeout(s) && holdsNode(j, n.ID) {
+		if s := n.EffectiveLease(j.Alloc.LeaseOn(n.ID)); silence > partition.LeaseTimeout(s) && j.Alloc.Holds(n.ID) {
 			lease.seconds = max(lease.seconds, s)
 		}
 	}
 	if lease.seconds != 0 {
 		sv.leases = append(sv.leases, lease)
 	}
-}
-
-// holdsNode reports whether j has not yet released node n.
-func holdsNode(j *job.Job, n job.NodeID) bool {
-	i := j.Alloc.ShareIndex(n)
-	return i >= 0 && j.Alloc.Nodes[i].HoldsResources()
 }
 
 // shouldRevoke reports whether an expired lease should be revoked now. During a mass outage it

@@ -1,9 +1,9 @@
 // Package liveness detects unresponsive nodes. It runs only on the leader.
 //
 // Monitor marks a node as not responding when its heartbeats stop, sets it down after NodeTimeout,
-// and requeues jobs whose lease on it has expired. When many nodes go silent at once, the network
+// and requeues the jobs that it must have frozen by then. When many nodes go silent at once, the network
 // is the likely cause, so it waits much longer, except for jobs that have replacement nodes.
-// Monitor also flags nodes that have
+// Monitor also chooses the witnesses, and flags nodes that have
 // not acknowledged the active configuration. HostMonitor applies the same timeouts to the hosts of srun and salloc.
 package liveness
 
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"muster/ctld/leader/task"
+	"muster/ctld/nodes/nodecmd"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -33,11 +34,14 @@ const (
 
 // Nodes provides the leader's view of the node daemons. dispatch.Dispatcher implements it.
 type Nodes interface {
+	nodecmd.Sender
 	// LastHeard returns when the node last sent a message.
 	LastHeard(node string) time.Time
 	// ConfigSerial returns the serial number of the configuration that the node reports using, or
 	// false if it has reported none.
 	ConfigSerial(node string) (serial uint64, heard bool)
+	// WitnessSerial returns the serial of the witnesses that the node has confirmed, or 0.
+	WitnessSerial(node string) uint64
 	// RevokeLease revokes the node's leases of up to the given duration, provided that the node
 	// has been silent for at least silence, and reports whether it did. The node gets no renewals
 	// until RestoreLease.
@@ -58,7 +62,7 @@ type Monitor struct {
 // WatchHeartbeats marks nodes as not responding, responding again or down, and revokes expired
 // leases, until ctx is canceled.
 func (m *Monitor) WatchHeartbeats(ctx context.Context) {
-	var lastMove time.Time
+	var lastMove, lastFenceCheck time.Time
 	watch := newWatch(m.Nodes, m.Env.Clock.Now())
 	m.Env.Every(ctx, checkInterval, func(snap, previous *state.Snapshot) {
 		now := m.Env.Clock.Now()
@@ -71,6 +75,10 @@ func (m *Monitor) WatchHeartbeats(ctx context.Context) {
 		if len(sv.leases) > 0 && now.Sub(lastMove) >= moveInterval {
 			m.moveJobs(ctx, sv)
 			lastMove = m.Env.Clock.Now()
+		}
+		if len(sv.fences) > 0 && now.Sub(lastFenceCheck) >= fenceCheckInterval {
+			m.releaseFenced(ctx, snap, sv.fences)
+			lastFenceCheck = m.Env.Clock.Now()
 		}
 	})
 }
@@ -86,6 +94,7 @@ type survey struct {
 	silentMS      []uint64     // silence of each of toMark
 	toClear       []job.NodeID // nodes whose mark is to be cleared
 	leases        []expiredLease
+	fences        []expiredFence
 	leaseSilences []time.Duration // silence of each up node that has reached minLeaseSilence, and returned
 	returned      []time.Duration // see returns.current
 }

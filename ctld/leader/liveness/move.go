@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"muster/ctld/leader/task"
-	"muster/internal/retry"
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
@@ -91,12 +89,5 @@ func (m *Monitor) expireJob(ctx context.Context, snap *state.Snapshot, j *job.Jo
 		}
 	}
 	m.Env.Log.Warn("replacing silent nodes of job during a mass outage", "job", j.ID, "nodes", revoked)
-	for m.Env.Propose(ctx, "lease expiry", list...) == task.Uncommitted {
-		if !m.Env.Sleep(ctx, retry.Jitter(checkInterval)) {
-			return
-		}
-	}
-	for _, name := range revoked {
-		m.Nodes.RestoreLease(name, m.Env.Core.Snapshot().Index())
-	}
+	m.commitRevocation(ctx, "lease expiry", revoked, list...)
 }

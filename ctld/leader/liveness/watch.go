@@ -55,6 +55,7 @@ func (w *watch) survey(snap, previous *state.Snapshot, now time.Time) *survey {
 		sv.add(n, silence)
 		if n.State == partition.NodeDown && hasJobs {
 			sv.addDown(n, silence)
+			sv.checkFences(snap, n, silence)
 		}
 		sv.checkLeases(snap, n, silence, revoked)
 

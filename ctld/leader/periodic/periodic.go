@@ -88,7 +88,7 @@ func overdueJobs(snap *state.Snapshot, now job.Time, overTime, killWait uint32) 
 	grace := time.Duration(overTime)*time.Minute + time.Duration(killWait)*time.Second + enforcementSlack
 	var list []state.Command
 	for j := range snap.EndingBefore(now.Add(-grace)) {
-		if j.Attempt.Cancel != nil || j.IsBooting() || j.IsUnconfirmed() {
+		if j.Attempt.Cancel != nil || j.IsBooting() || j.IsUnconfirmed() || snap.MayRegainTime(j, now) {
 			continue
 		}
 		list = append(list, timeoutCommand(j))

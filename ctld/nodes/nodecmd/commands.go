@@ -224,6 +224,16 @@ func ResetGPU(device string, services []string, timeout time.Duration) Command[s
 	}
 }
 
+// LastVouch returns how long ago the node has last told another that it had lost the leader, or has started.
+func LastVouch() Command[time.Duration] {
+	return Command[time.Duration]{
+		Message: &pb.NodeCommand{Command: &pb.NodeCommand_LastVouch{LastVouch: &pb.Empty{}}},
+		decode: field(func(r *pb.NodeCommandResult) time.Duration {
+			return time.Duration(r.GetSinceVouchMs()) * time.Millisecond
+		}),
+	}
+}
+
 // Progress returns the node's view of an attempt's progress.
 func Progress(query *pb.ProgressQuery) Command[*pb.ProgressStatus] {
 	return Command[*pb.ProgressStatus]{

@@ -11,6 +11,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/partition"
 	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/priority"
@@ -251,21 +252,42 @@ func nodeWaits(snap *state.Snapshot, j *job.Job) *api.NodeWaits {
 	if !j.Alloc.HoldsNodes() || j.IsBooting() {
 		return nil
 	}
-	var silent, absent []string
+	var silent, absent, freezing, unproven []string
+	var proofCause api.ProofCause
 	for _, share := range j.Alloc.Nodes {
 		switch n := snap.Node(share.Node); {
 		case !share.HoldsResources() || n == nil:
+		case n.IsSilentAndDown() && j.Alloc.LeaseOn(n.ID) == 0:
+			if cause := whyProofIsNeeded(snap, j, n); cause != 0 {
+				unproven, proofCause = append(unproven, n.Name), cause
+			} else {
+				freezing = append(freezing, n.Name)
+			}
 		case n.IsAbsent():
 			absent = append(absent, n.Name)
 		case n.UnresponsiveSince != 0:
 			silent = append(silent, n.Name)
 		}
 	}
-	if len(silent)+len(absent) == 0 {
+	if len(silent)+len(absent)+len(freezing)+len(unproven) == 0 {
 		return nil
 	}
 	return &api.NodeWaits{
 		Silent: hostlist.Compress(silent), Absent: hostlist.Compress(absent),
 		Lease: j.Alloc.Lease, InPlace: j.State.IsActive() && j.NodeFailAction().IsInPlace(),
+		Freezing: hostlist.Compress(freezing), FreezeAfter: j.Alloc.FreezeAfter, Unproven: hostlist.Compress(unproven), ProofCause: proofCause,
 	}
+}
+
+// whyProofIsNeeded returns why waiting alone cannot release j from the silent node n, or 0 if it can.
+func whyProofIsNeeded(snap *state.Snapshot, j *job.Job, n *partition.Node) api.ProofCause {
+	switch wait, p := snap.FenceWait(j, n), snap.Partition(j.Alloc.Partition); {
+	case wait == state.AwaitsFreeze && !snap.Witnesses().IsMajority(len(snap.RespondingWitnesses())):
+		return api.ProofForOutage
+	case wait != state.AwaitsProof:
+		return 0
+	case p != nil && p.Fence != partition.FenceTimeout:
+		return api.ProofForPartition
+	}
+	return api.ProofForVersion
 }

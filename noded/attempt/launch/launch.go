@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"muster/api/pb"
 	"muster/internal/nss"
@@ -274,7 +273,9 @@ func (p *Preparer) scriptSpec(a *hook.Attempt, req *job.Request, script string, 
 
 // ShepherdLease returns the lease parameters that the shepherd needs to freeze an attempt.
 func ShepherdLease(l *pb.Launch, tracker Tracker) shepherd.Lease {
-	return shepherd.Lease{Duration: time.Duration(l.LeaseS) * time.Second, FreezerFile: tracker.FreezerFile()}
+	lease := hook.LeaseOf(l)
+	lease.FreezerFile = tracker.FreezerFile()
+	return lease
 }
 
 // ScriptPath returns the path of the copy of a batch script that an attempt runs.

@@ -30,7 +30,8 @@ type Facts struct {
 	EnforcesLimit   bool              // this node terminates the attempt at its time limit
 	HookWarns       bool              // a hook announces a grace time, in place of SIGTERM
 	// EarliestLimitMS is the earliest time at which the time limit is enforced, or 0. It gives a restarted noded
-	// time to learn of a raised limit, and to report tasks that finished while it was stopped.
+	// time to learn of a raised limit, and to report tasks that finished while it was stopped. After a freeze, it gives the
+	// leader time to postpone the limit.
 	EarliestLimitMS int64
 	// EarliestWarningMS is the same for warnings of the time limit. It is 0 once the leader has confirmed the limit.
 	EarliestWarningMS int64
@@ -96,6 +97,7 @@ type Deadlines struct {
 	Ending *pb.Termination `wire:"-"` // the request that terminates the attempt; nil if there is none
 
 	resumePending bool             `wire:"-"` // a resume arrived while the attempt was fenced
+	limitPending  bool             `wire:"-"` // the time limit or its warning fell due while the attempt was fenced
 	due           [numTimers]int64 `wire:"-"`
 }
 
@@ -119,6 +121,9 @@ func (d *Deadlines) Expire(f Facts) []Action {
 	}
 	d.due[t] = 0
 	switch {
+	case f.Fenced && d.GraceEndMS == 0 && (t == warnTimer || t == limitTimer): // a frozen attempt uses none of its time
+		d.limitPending = true
+		return nil
 	case t == warnTimer:
 		return d.warn(f)
 	case t == limitTimer && d.GraceEndMS != 0:
@@ -382,13 +387,20 @@ func (d *Deadlines) Resume(f Facts) []Action {
 	return nil
 }
 
-// Unfence handles the renewal of the attempt's lease.
-func (d *Deadlines) Unfence(f Facts) []Action {
-	if !d.resumePending || f.Fenced {
+// Unfence handles the renewal of the attempt's lease. If it was frozen, f has new earliest times for the limit.
+func (d *Deadlines) Unfence(f Facts, wasFrozen bool) (actions []Action) {
+	if f.Fenced {
 		return nil
 	}
-	d.resumePending = false
-	return d.Resume(f)
+	if d.resumePending {
+		d.resumePending = false
+		actions = d.Resume(f)
+	}
+	if d.limitPending || wasFrozen {
+		d.limitPending = false
+		actions = append(actions, d.armLimit(f)...)
+	}
+	return actions
 }
 
 func (d *Deadlines) thaw() []Action {

@@ -279,12 +279,24 @@ func TestDeadlines(t *testing.T) {
 			s.suspend(false)
 			s.f.Fenced = true
 			s.resume()
-			s.do(s.d.Unfence(s.f))
+			s.do(s.d.Unfence(s.f, false))
 			s.until(5)
 			s.f.Fenced = false
-			s.do(s.d.Unfence(s.f))
-			s.do(s.d.Unfence(s.f))
+			s.do(s.d.Unfence(s.f, false))
+			s.do(s.d.Unfence(s.f, false))
 		}, []string{"0: save, freeze", "5: thaw, save, send continue"}},
+		{"a frozen attempt outlasts its limit until the leader postpones that", func(s *sim) {
+			s.limit(60)
+			s.run()
+			s.f.Fenced = true
+			s.until(100)
+			s.f.Fenced = false
+			s.f.EarliestLimitMS = startMS + 110_000
+			s.do(s.d.Unfence(s.f, true))
+			s.until(101)
+			s.f.EarliestLimitMS = 0
+			s.do(s.d.SetLimit(s.f, startMS+140_000))
+		}, []string{"101: save", "140: save, report limit", "140: announce end, write message", "141: term job, save", "171: kill job"}},
 		{"steps outlive the script", func(s *sim) {
 			s.limit(100)
 			s.enter(Starting, Running, Finishing)

@@ -1,12 +1,18 @@
 // Package lease is the hook that lets an attempt run only while the leader keeps answering the node's
 // heartbeats. The shepherd freezes an attempt whose lease has expired; this package renews the leases.
+//
+// An attempt with a pb.Launch.FreezeAfterS has a long lease that the witnesses can renew too, so that an outage of the
+// controllers does not freeze it.
 package lease
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/internal/version"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
 )
@@ -16,6 +22,9 @@ type Shepherd interface {
 	Renew(*shepherd.Renewal)
 	AddLease(*shepherd.AttemptLease)
 	Release(...shepherd.Key)
+	SetWitnesses(encoded []byte)
+	Vouch(from int64)
+	NewestVersion() version.Cluster
 }
 
 // Provider provides leases. All leases of a node are renewed together. Its methods run on the event loop.
@@ -23,19 +32,29 @@ type Provider struct {
 	Shepherd      Shepherd
 	SendHeartbeat func()       // requests a renewal without waiting for the next heartbeat
 	SinceBoot     func() int64 // shepherd.SinceBoot
+	Node          string       // this node's name
+	Timers        func() *settings.Timers
+	Log           *slog.Logger
 
+	witnessState
 	renewed   int64 // send time of the last answered heartbeat, in ns since boot
 	extension shepherd.Extension
 	holders   hook.Table[*holder]
 }
 
 // Bind implements hook.Provider. Any attempt can be put under a lease while it runs.
-func (p *Provider) Bind(a *hook.Attempt) hook.Hook { return &holder{provider: p, attempt: a} }
+func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
+	if a.Launch.FreezeAfterS != 0 && !p.canUseWitnesses() {
+		a.Launch.FreezeAfterS = 0 // the leader knows that from the node's version
+	}
+	return &holder{provider: p, attempt: a}
+}
 
 // ShepherdConnected takes over the state of a newly connected shepherd.
 func (p *Provider) ShepherdConnected(w *shepherd.Welcome) {
 	p.renewed = w.LastRenewal
 	p.extension = w.Extension
+	p.restoreWitnesses(w)
 }
 
 // SetExtension records the extension that the shepherd has reported.
@@ -44,21 +63,28 @@ func (p *Provider) SetExtension(e shepherd.Extension) { p.extension = e }
 // IsExtended reports whether attempts may run for longer than their lease from now without a renewal.
 func (p *Provider) IsExtended() bool { return p.extension.IsOpen() }
 
-// Timestamp returns the send time to put in a heartbeat, in nanoseconds since boot, or 0 if no attempt
-// needs a renewal.
+// Timestamp returns the send time to put in a heartbeat, in nanoseconds since boot, or 0 if the node needs no renewal now.
 func (p *Provider) Timestamp() int64 {
-	for _, h := range p.holders {
-		if h.hasLease() || h.pending != 0 {
-			return p.SinceBoot()
-		}
+	if p.IsUrgent() || p.isRenewalDue() {
+		return p.SinceBoot()
 	}
 	return 0
+}
+
+// IsUrgent reports whether any attempt has a lease that only the leader can renew, which every heartbeat must then ask for.
+func (p *Provider) IsUrgent() bool {
+	for _, h := range p.holders {
+		if h.isUrgent() {
+			return true
+		}
+	}
+	return false
 }
 
 // Shortest returns the shortest of limit and the current leases. An attempt keeps its lease when the configuration changes.
 func (p *Provider) Shortest(limit time.Duration) time.Duration {
 	for _, h := range p.holders {
-		if h.hasLease() {
+		if h.attempt.Launch.LeaseS != 0 {
 			limit = min(limit, time.Duration(h.attempt.Launch.LeaseS)*time.Second)
 		}
 	}
@@ -70,10 +96,14 @@ func (p *Provider) Renew(sentNS int64) {
 	if sentNS <= p.renewed || sentNS > p.SinceBoot() {
 		return
 	}
+	wasFrozen := map[*holder]bool{}
 	for _, h := range p.holders {
-		h.reportFreeze()
+		if h.reportFreeze() {
+			wasFrozen[h] = true
+		}
 	}
 	p.renewed = sentNS
+	p.vouching = p.vouching.Renewed()
 	renewal := &shepherd.Renewal{From: sentNS}
 	for k, h := range p.holders {
 		if !h.hasLease() {
@@ -86,7 +116,7 @@ func (p *Provider) Renew(sentNS int64) {
 	p.Shepherd.Renew(renewal)
 	for _, h := range p.holders {
 		if h.hasLease() {
-			h.runner.Unfence()
+			h.runner.Unfence(wasFrozen[h])
 		}
 		if h.isInstallable() {
 			h.install()
@@ -116,7 +146,7 @@ func (p *Provider) Confirm(k shepherd.Key) {
 	}
 }
 
-// holder is the hook for one attempt. Its lease is pb.Launch.LeaseS, which install can change.
+// holder is the hook for one attempt. Its lease is hook.LeaseOf its launch, which install can change.
 type holder struct {
 	provider *Provider
 	attempt  *hook.Attempt
@@ -141,7 +171,9 @@ var _ interface {
 	hook.Reporter
 } = (*holder)(nil)
 
-func (h *holder) hasLease() bool { return h.attempt.Launch.LeaseS != 0 }
+func (h *holder) hasLease() bool { return hook.LeaseOf(h.attempt.Launch).Duration != 0 }
+
+func (h *holder) isUrgent() bool { return h.attempt.Launch.LeaseS != 0 || h.pending != 0 }
 
 func (h *holder) isInstallable() bool { return h.pending != 0 && h.runner.Status().Phase.IsActive() }
 
@@ -168,7 +200,7 @@ func (h *holder) Attach(r hook.Runner) error {
 func (h *holder) Observe(e hook.Event) {
 	switch e {
 	case hook.Launched:
-		if h.hasLease() || h.pending != 0 { // the last renewal, for an earlier attempt, may be about to expire
+		if h.isUrgent() || h.IsFenced() { // the last renewal, for an earlier attempt, may be about to expire
 			h.provider.SendHeartbeat()
 		}
 	case hook.Removed:
@@ -187,7 +219,7 @@ func (h *holder) IsFenced() bool {
 // expiry returns when the attempt's lease expires, in nanoseconds since boot.
 func (h *holder) expiry() int64 {
 	p := h.provider
-	return p.extension.Expiry(time.Duration(h.attempt.Launch.LeaseS)*time.Second, p.renewed)
+	return hook.LeaseOf(h.attempt.Launch).Expiry(p.renewed, p.extension, p.vouching)
 }
 
 // install saves the pending lease, so that a restarted noded keeps renewing it, and then passes it to the
@@ -213,21 +245,24 @@ func (h *holder) frozenSince() int64 {
 	}
 	s := h.runner.Status()
 	expiry := h.expiry()
-	awaitsFirstRenewal := p.renewed < h.attached && !s.Adopted
+	awaitsFirstRenewal := expiry < h.attached && !s.Adopted
 	if awaitsFirstRenewal || s.Deadlines.Suspended {
 		return 0
 	}
 	return s.NowMS - time.Duration(p.SinceBoot()-expiry).Milliseconds()
 }
 
-// reportFreeze tells the leader for how long the attempt has been frozen, if it is.
-func (h *holder) reportFreeze() {
-	if since := h.frozenSince(); since != 0 && h.runner.Status().Phase.IsActive() {
-		h.runner.Report(&pb.Report{FrozenSinceMs: since, AtMs: h.runner.Status().NowMS})
+// reportFreeze tells the leader for how long the attempt has been frozen, and reports whether it is.
+func (h *holder) reportFreeze() bool {
+	since := h.frozenSince()
+	if since == 0 || !h.runner.Status().Phase.IsActive() {
+		return false
 	}
+	h.runner.Report(&pb.Report{FrozenSinceMs: since, AtMs: h.runner.Status().NowMS})
+	return true
 }
 
-// DescribeEnd implements hook.Reporter. An attempt can reach its time limit while it is frozen.
+// DescribeEnd implements hook.Reporter. The grace time of an attempt can end while it is frozen.
 func (h *holder) DescribeEnd(r *pb.Report) {
 	if r.Ended && r.TimedOut {
 		r.FrozenSinceMs = h.frozenSince()

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"muster/api/pb"
+	"muster/conf/settings"
+	"muster/internal/version"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
 	"muster/test/framework/hooktest"
@@ -21,10 +23,28 @@ func (n *node) Renew(r *shepherd.Renewal)         { n.Logf("renew, keep %v", r.K
 func (n *node) AddLease(l *shepherd.AttemptLease) { n.Logf("add %v", l.Lease.Duration) }
 func (n *node) Release(...shepherd.Key)           { n.Logf("release") }
 
+func (n *node) NewestVersion() version.Cluster { return version.Newest }
+
+func (n *node) SetWitnesses(encoded []byte) {
+	n.provider.SetVouching(shepherd.Vouching{Witnesses: encoded})
+}
+
+func (n *node) Vouch(from int64) {
+	n.provider.SetVouching(n.provider.vouching.Continued(from, n.provider.renewed, int64(n.now)))
+}
+
 func start(t *testing.T, seconds uint32) *node {
+	return launch(t, &pb.Launch{Attempt: &pb.Attempt{Job: 7}, LeaseS: seconds})
+}
+
+func launch(t *testing.T, l *pb.Launch) *node {
 	n := &node{now: time.Hour}
-	n.provider = &Provider{Shepherd: n, SendHeartbeat: func() { n.Logf("heartbeat") }, SinceBoot: func() int64 { return int64(n.now) }}
-	n.Runner = hooktest.Attach(t, n.provider, &pb.Launch{Attempt: &pb.Attempt{Job: 7}, LeaseS: seconds})
+	n.provider = &Provider{
+		Shepherd: n, SendHeartbeat: func() { n.Logf("heartbeat") }, SinceBoot: func() int64 { return int64(n.now) }, Node: "n1",
+		Timers: func() *settings.Timers { return &settings.Timers{NodeTimeout: 300, HeartbeatInterval: 1000} },
+	}
+	n.provider.ShepherdConnected(&shepherd.Welcome{})
+	n.Runner = hooktest.Attach(t, n.provider, l)
 	n.Hooks.Observe(hook.Launched)
 	return n
 }

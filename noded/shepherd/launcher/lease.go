@@ -24,8 +24,9 @@ type leaseEnforcer struct {
 	wakeups   int   // incremented by wakeWaiters
 	renewedAt int64 // time of the last renewal
 	extension shepherd.Extension
+	vouching  shepherd.Vouching
 	fences    map[shepherd.Key]*fence
-	attempts  map[shepherd.Key]shepherd.Lease // by AttemptKey: the lease of launches that have none of their own
+	attempts  map[shepherd.Key]shepherd.Lease // by AttemptKey: a lease that was added later, which replaces that of the launches
 	wake      chan struct{}                   // signals run to check the leases again
 }
 
@@ -93,7 +94,7 @@ func (l *leaseEnforcer) enforce() time.Duration {
 
 // remaining returns the time left of f's lease. The caller must hold l.mu.
 func (l *leaseEnforcer) remaining(f *fence, now int64) time.Duration {
-	return time.Duration(l.extension.Expiry(f.lease.Duration, l.renewedAt) - now)
+	return time.Duration(f.lease.Expiry(l.renewedAt, l.extension, l.vouching) - now)
 }
 
 func (l *leaseEnforcer) triggerCheck() {
@@ -107,15 +108,16 @@ func (l *leaseEnforcer) triggerCheck() {
 func (l *leaseEnforcer) add(k shepherd.Key, lease shepherd.Lease) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if lease.Duration == 0 {
-		lease = l.attempts[k.AttemptKey()]
+	if added, ok := l.attempts[k.AttemptKey()]; ok {
+		lease = added
 	}
 	if lease.Duration == 0 {
 		return
 	}
 	if l.fences[k] == nil {
-		l.fences[k] = &fence{lease: lease}
+		l.fences[k] = &fence{}
 	}
+	l.fences[k].lease = lease
 	l.triggerCheck()
 }
 
@@ -217,6 +219,7 @@ func (l *leaseEnforcer) renew(r *shepherd.Renewal) {
 		return
 	}
 	l.renewedAt = r.From
+	l.vouching = l.vouching.Renewed()
 	keep := map[shepherd.Key]bool{}
 	for _, k := range r.KeepFrozen {
 		keep[k] = true
@@ -236,13 +239,6 @@ func (l *leaseEnforcer) renew(r *shepherd.Renewal) {
 	}
 	l.renewed.Broadcast()
 	l.triggerCheck()
-}
-
-// lastRenewal returns the time of the last renewal, or 0 if there has been none.
-func (l *leaseEnforcer) lastRenewal() int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.renewedAt
 }
 
 // freezerValues returns the values that freeze and thaw a cgroup. The file name tells cgroup v2
@@ -355,8 +351,29 @@ func (s *Server) changeExtension(from *shepherd.Conn, req *shepherd.Request) {
 	s.sendLocked(&shepherd.Event{Extension: new(l.extension)})
 }
 
-func (l *leaseEnforcer) currentExtension() shepherd.Extension {
+// changeVouching executes Request.Witnesses or Request.VouchedFrom. Like changeExtension, it ignores a replaced connection.
+func (s *Server) changeVouching(from *shepherd.Conn, req *shepherd.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn != from {
+		return
+	}
+	l := s.leases
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.extension
+	if len(req.Witnesses) > 0 {
+		l.vouching.Witnesses = req.Witnesses
+	} else {
+		l.vouching = l.vouching.Continued(req.VouchedFrom, l.renewedAt, shepherd.SinceBoot())
+	}
+	s.sendLocked(&shepherd.Event{Vouching: new(l.vouching)})
+}
+
+// describe fills in the part of a welcome that concerns leases.
+func (l *leaseEnforcer) describe(w *shepherd.Welcome) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	w.LastRenewal = l.renewedAt
+	w.Extension = l.extension
+	w.Vouching = l.vouching
 }

@@ -132,11 +132,14 @@ func (s *Server) serveConn(p *shepherd.Conn) {
 			}
 			break
 		}
-		if req.ExtendUntil != 0 || req.EndExtension {
+		switch {
+		case req.ExtendUntil != 0 || req.EndExtension:
 			s.changeExtension(p, req)
-			continue
+		case len(req.Witnesses) > 0 || req.VouchedFrom != 0:
+			s.changeVouching(p, req)
+		default:
+			s.handleRequest(req)
 		}
-		s.handleRequest(req)
 	}
 	s.mu.Lock()
 	if s.conn == p {
@@ -147,9 +150,9 @@ func (s *Server) serveConn(p *shepherd.Conn) {
 
 // welcomeLocked returns the server's full state. The caller must hold s.mu.
 func (s *Server) welcomeLocked() *shepherd.Welcome {
-	w := &shepherd.Welcome{Instance: s.instance, PID: os.Getpid(), LastRenewal: s.leases.lastRenewal(), Release: version.Number, NewestVersion: version.Newest}
+	w := &shepherd.Welcome{Instance: s.instance, PID: os.Getpid(), Release: version.Number, NewestVersion: version.Newest}
 	w.SupportsMountNamespaces = s.threads.namespaces.host >= 0
-	w.Extension = s.leases.currentExtension()
+	s.leases.describe(w)
 	for k, p := range s.procs {
 		w.Running = append(w.Running, shepherd.Process{Key: k, PID: p.pid})
 	}

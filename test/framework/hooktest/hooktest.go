@@ -145,7 +145,7 @@ func (r *Runner) WriteOutput(text string) { r.Logf("%s", text) }
 func (r *Runner) EndOverLimit(reason error) { r.Logf("end: %v", reason) }
 
 // Unfence implements hook.Runner.
-func (r *Runner) Unfence() { r.Logf("unfence") }
+func (r *Runner) Unfence(bool) { r.Logf("unfence") }
 
 // Report implements hook.Runner.
 func (r *Runner) Report(*pb.Report) { r.Logf("report") }

@@ -22,6 +22,10 @@ import (
 
 // node is a simulated compute node. It reaches the controllers through the real daemon's link.
 type node struct {
+	witnesses       uint64    // the serial of the latest list
+	asked           time.Time // when it has last asked for a renewal
+	renewalInterval time.Duration
+
 	swarm     *Swarm
 	name      string
 	hardware  *pb.Inventory
@@ -125,8 +129,11 @@ func (n *node) heartbeat(seq uint64) *pb.Heartbeat {
 		h.Running = n.attempts()
 		n.changed = false
 	}
-	if n.hasLease() {
+	h.WitnessSerial = n.witnesses
+	if n.hasLease() || n.witnesses != 0 && time.Since(n.asked) >= n.renewalInterval {
 		h.SentNs = int64(time.Since(n.started))
+		h.Ping = !n.hasLease()
+		n.asked = time.Now()
 	}
 	if n.swarm.ReportLoad {
 		h.Load = wire.Encode(nil, n.load())
@@ -163,6 +170,10 @@ func (n *node) handleMessage(m *pb.ToNode) {
 	if m.LeaseNs != 0 {
 		n.renew(n.started.Add(time.Duration(m.LeaseNs)))
 	}
+	if m.Witnesses != nil {
+		n.witnesses = m.Witnesses.Serial
+		n.link.SendHeartbeat()
+	}
 	if m.Signal != nil {
 		n.signalSteps(m.Signal.Attempt, syscall.Signal(m.Signal.Number))
 		n.link.Send(&pb.FromNode{SignalResult: &pb.SignalResult{Id: m.Signal.Id}})
@@ -181,6 +192,7 @@ func (n *node) configure(w *pb.NodeConfig) {
 		panic(fmt.Sprintf("the controllers are of another build: %v", err))
 	}
 	n.config = w.Serial
+	n.renewalInterval = time.Duration(current.Timers.FreezeAfter()) * time.Second / settings.RenewalsPerFreeze
 	n.link.Configure(&current.Timers, func(lease time.Duration) time.Duration { return lease })
 	n.link.SendHeartbeat()
 	if !n.welcomed {
@@ -194,6 +206,8 @@ func (n *node) execute(cmd *pb.NodeCommand) *pb.NodeCommandResult {
 	r := &pb.NodeCommandResult{Id: cmd.Id}
 	switch c := cmd.Command.(type) {
 	case *pb.NodeCommand_Ping, *pb.NodeCommand_Preflight, *pb.NodeCommand_FailureCheck:
+	case *pb.NodeCommand_LastVouch: // simulated nodes never ask each other
+		r.Result = &pb.NodeCommandResult_SinceVouchMs{SinceVouchMs: time.Since(n.started).Milliseconds()}
 	case *pb.NodeCommand_UsageHistory:
 		r.Result = &pb.NodeCommandResult_UsageHistory{UsageHistory: n.usageHistory(c.UsageHistory.Job)}
 	case *pb.NodeCommand_Activity:
