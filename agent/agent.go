@@ -74,6 +74,7 @@ type Agent struct {
 	nodes    *nodePool
 	holds    holdTable
 	reports  reportQueues
+	started  time.Time
 
 	mu          sync.Mutex    // guards stepClients
 	stepClients map[int32]int // number of running steps, by client PID
@@ -104,7 +105,7 @@ func New(c Config, listener Listener) (*Agent, error) {
 		listener.Close()
 		return nil, err
 	}
-	a := &Agent{config: c, listener: listener, upstream: up, users: newUserTable(), stepClients: map[int32]int{}}
+	a := &Agent{config: c, listener: listener, upstream: up, users: newUserTable(), stepClients: map[int32]int{}, started: time.Now()}
 	a.nodes = newNodePool(func(at nodeAddr) (*grpc.ClientConn, error) {
 		return transport.DialNode(at.node, at.addr, grpc.WithReadBufferSize(0)) // TLS buffers already
 	})

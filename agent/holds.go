@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"muster/api"
 	"muster/job"
@@ -21,6 +22,15 @@ type hold struct {
 	uid          uint32
 	allocations  []job.ID
 	isAllocating bool // it may have an allocation whose ID the agent has yet to learn
+}
+
+// Holds accounts for the allocations of this host's commands. The agent of a compute node sends no heartbeats, so the
+// leader asks noded for this.
+func (a *Agent) Holds() *api.HostHeartbeat {
+	heartbeat := a.holds.heartbeat(api.MaxHeartbeatAllocations)
+	heartbeat.Users = append(heartbeat.Users, a.reports.users()...)
+	heartbeat.UptimeMS = uint64(time.Since(a.started).Milliseconds())
+	return heartbeat
 }
 
 // publishHolds enters the connection's allocations in the agent's table.

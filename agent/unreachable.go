@@ -116,11 +116,8 @@ func (a *Agent) CheckStep(ctx context.Context, request *api.StepCheckRequest) []
 
 // sendHeartbeats tells the leader that this host is alive and which allocations it holds, until ctx is canceled. Any others end.
 func (a *Agent) sendHeartbeats(ctx context.Context) {
-	for start := time.Now(); ; {
-		heartbeat := a.holds.heartbeat(api.MaxHeartbeatAllocations)
-		heartbeat.Users = append(heartbeat.Users, a.reports.users()...)
-		heartbeat.UptimeMS = uint64(time.Since(start).Milliseconds())
-		end, err := a.callAsHost(ctx, api.MethodHostHeartbeat.NewCall(heartbeat), &api.Empty{})
+	for {
+		end, err := a.callAsHost(ctx, api.MethodHostHeartbeat.NewCall(a.Holds()), &api.Empty{})
 		if err == nil && end.Err != nil {
 			a.config.Log.Debug("agent: heartbeat failed", "err", end.Err)
 		}

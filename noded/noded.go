@@ -117,6 +117,8 @@ type Config struct {
 	// RunsStep, if set, reports whether a local process is running a step through the agent, as
 	// srun does.
 	RunsStep func(pid int) bool
+	// Holds returns the allocations that local commands hold through the agent. It may be nil.
+	Holds func() *api.HostHeartbeat
 	// CheckStep is that of steps.Config.
 	CheckStep func(context.Context, *api.StepCheckRequest) []api.LostNode
 	// Names is the node's name service.
@@ -435,7 +437,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 	n.commands = &command.Executor{
 		Node: cfg.Name, Shepherd: cfg.Shepherd, Loop: n.loop, Send: n.link.Send, Log: cfg.Log, Panics: cfg.Panics,
 		Attempts: n.attempts, Machine: n.machine, Checks: n.checks, Prober: n.prober, Usage: n.usage, Cache: n.cache, Progress: n.hangs.Status,
-		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer, SinceVouch: n.leases.SinceVouch,
+		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer, SinceVouch: n.leases.SinceVouch, Holds: cfg.Holds,
 		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
 		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose, DiagnoseIsolation: n.diagnoseIsolation,
 	}

@@ -3384,6 +3384,7 @@ type NodeCommand struct {
 	//	*NodeCommand_UsageHistory
 	//	*NodeCommand_HostCheck
 	//	*NodeCommand_LastVouch
+	//	*NodeCommand_ListHolds
 	//	*NodeCommand_Transfer
 	//	*NodeCommand_Activity
 	//	*NodeCommand_Bundle
@@ -3589,6 +3590,15 @@ func (x *NodeCommand) GetLastVouch() *Empty {
 	return nil
 }
 
+func (x *NodeCommand) GetListHolds() *Empty {
+	if x != nil {
+		if x, ok := x.Command.(*NodeCommand_ListHolds); ok {
+			return x.ListHolds
+		}
+	}
+	return nil
+}
+
 func (x *NodeCommand) GetTransfer() *Attempt {
 	if x != nil {
 		if x, ok := x.Command.(*NodeCommand_Transfer); ok {
@@ -3688,6 +3698,10 @@ type NodeCommand_LastVouch struct {
 	LastVouch *Empty `protobuf:"bytes,18,opt,name=last_vouch,json=lastVouch,oneof"` // since version 2; return how long ago this node has last vouched for another
 }
 
+type NodeCommand_ListHolds struct {
+	ListHolds *Empty `protobuf:"bytes,19,opt,name=list_holds,json=listHolds,oneof"` // since version 2; return the allocations that commands hold through the node's agent
+}
+
 type NodeCommand_Transfer struct {
 	Transfer *Attempt `protobuf:"bytes,160,opt,name=transfer,oneof"` // return the progress of this attempt's staging
 }
@@ -3733,6 +3747,8 @@ func (*NodeCommand_UsageHistory) isNodeCommand_Command() {}
 func (*NodeCommand_HostCheck) isNodeCommand_Command() {}
 
 func (*NodeCommand_LastVouch) isNodeCommand_Command() {}
+
+func (*NodeCommand_ListHolds) isNodeCommand_Command() {}
 
 func (*NodeCommand_Transfer) isNodeCommand_Command() {}
 
@@ -4460,6 +4476,7 @@ type NodeCommandResult struct {
 	//	*NodeCommandResult_UsageHistory
 	//	*NodeCommandResult_HostReport
 	//	*NodeCommandResult_SinceVouchMs
+	//	*NodeCommandResult_Holds
 	//	*NodeCommandResult_Transfer
 	//	*NodeCommandResult_Activity
 	//	*NodeCommandResult_Bundle
@@ -4627,6 +4644,15 @@ func (x *NodeCommandResult) GetSinceVouchMs() int64 {
 	return 0
 }
 
+func (x *NodeCommandResult) GetHolds() []byte {
+	if x != nil {
+		if x, ok := x.Result.(*NodeCommandResult_Holds); ok {
+			return x.Holds
+		}
+	}
+	return nil
+}
+
 func (x *NodeCommandResult) GetTransfer() []byte {
 	if x != nil {
 		if x, ok := x.Result.(*NodeCommandResult_Transfer); ok {
@@ -4706,6 +4732,10 @@ type NodeCommandResult_SinceVouchMs struct {
 	SinceVouchMs int64 `protobuf:"varint,14,opt,name=since_vouch_ms,json=sinceVouchMs,oneof"` // since version 2; at most the age of the daemon
 }
 
+type NodeCommandResult_Holds struct {
+	Holds []byte `protobuf:"bytes,15,opt,name=holds,oneof"` // since version 2; wire-encoded api.HostHeartbeat
+}
+
 type NodeCommandResult_Transfer struct {
 	Transfer []byte `protobuf:"bytes,160,opt,name=transfer,oneof"` // wire-encoded api.Transfer
 }
@@ -4741,6 +4771,8 @@ func (*NodeCommandResult_UsageHistory) isNodeCommandResult_Result() {}
 func (*NodeCommandResult_HostReport) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_SinceVouchMs) isNodeCommandResult_Result() {}
+
+func (*NodeCommandResult_Holds) isNodeCommandResult_Result() {}
 
 func (*NodeCommandResult_Transfer) isNodeCommandResult_Result() {}
 
@@ -8566,7 +8598,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x04role\x18\x01 \x01(\tR\x04role\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
-	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\xd5\a\n" +
+	"through_ms\x18\x03 \x01(\x03R\tthroughMs\"\x85\b\n" +
 	"\vNodeCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12#\n" +
 	"\x04ping\x18\x02 \x01(\v2\r.muster.EmptyH\x00R\x04ping\x12.\n" +
@@ -8592,6 +8624,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"host_check\x18\x11 \x01(\fH\x00R\thostCheck\x12.\n" +
 	"\n" +
 	"last_vouch\x18\x12 \x01(\v2\r.muster.EmptyH\x00R\tlastVouch\x12.\n" +
+	"\n" +
+	"list_holds\x18\x13 \x01(\v2\r.muster.EmptyH\x00R\tlistHolds\x12.\n" +
 	"\btransfer\x18\xa0\x01 \x01(\v2\x0f.muster.AttemptH\x00R\btransfer\x12.\n" +
 	"\bactivity\x18\xb4\x01 \x01(\v2\x0f.muster.AttemptH\x00R\bactivity\x12(\n" +
 	"\x06bundle\x18\xf0\x01 \x01(\v2\r.muster.EmptyH\x00R\x06bundleB\t\n" +
@@ -8658,7 +8692,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\"P\n" +
 	"\fFailureCheck\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x90\x05\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xa8\x05\n" +
 	"\x11NodeCommandResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12)\n" +
@@ -8678,7 +8712,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rusage_history\x18\f \x01(\v2\x14.muster.UsageHistoryH\x00R\fusageHistory\x12!\n" +
 	"\vhost_report\x18\r \x01(\fH\x00R\n" +
 	"hostReport\x12&\n" +
-	"\x0esince_vouch_ms\x18\x0e \x01(\x03H\x00R\fsinceVouchMs\x12\x1d\n" +
+	"\x0esince_vouch_ms\x18\x0e \x01(\x03H\x00R\fsinceVouchMs\x12\x16\n" +
+	"\x05holds\x18\x0f \x01(\fH\x00R\x05holds\x12\x1d\n" +
 	"\btransfer\x18\xa0\x01 \x01(\fH\x00R\btransfer\x12\x1d\n" +
 	"\bactivity\x18\xb4\x01 \x01(\fH\x00R\bactivity\x12\x19\n" +
 	"\x06bundle\x18\xf0\x01 \x01(\fH\x00R\x06bundleB\b\n" +
@@ -9195,99 +9230,100 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	48,  // 50: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
 	33,  // 51: muster.NodeCommand.usage_history:type_name -> muster.Attempt
 	46,  // 52: muster.NodeCommand.last_vouch:type_name -> muster.Empty
-	33,  // 53: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	33,  // 54: muster.NodeCommand.activity:type_name -> muster.Attempt
-	46,  // 55: muster.NodeCommand.bundle:type_name -> muster.Empty
-	0,   // 56: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	50,  // 57: muster.OutputChunk.matches:type_name -> muster.OutputMatch
-	49,  // 58: muster.OutputChunk.files:type_name -> muster.OutputChunk
-	52,  // 59: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	53,  // 60: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	33,  // 61: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	57,  // 62: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	58,  // 63: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	60,  // 64: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	62,  // 65: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	49,  // 66: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	51,  // 67: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	67,  // 68: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	66,  // 69: muster.LogLines.lines:type_name -> muster.LogLine
-	33,  // 70: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	33,  // 71: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	64,  // 72: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	63,  // 73: muster.Inspection.stacks:type_name -> muster.Stack
-	33,  // 74: muster.HangReport.attempt:type_name -> muster.Attempt
-	33,  // 75: muster.NodeStep.attempt:type_name -> muster.Attempt
-	68,  // 76: muster.NodeStep.processes:type_name -> muster.Process
-	80,  // 77: muster.DesiredState.launch:type_name -> muster.Launch
-	72,  // 78: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	78,  // 79: muster.DesiredState.notices:type_name -> muster.Notice
-	77,  // 80: muster.DesiredState.reboot:type_name -> muster.Reboot
-	71,  // 81: muster.DesiredState.service:type_name -> muster.ServiceState
-	33,  // 82: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	79,  // 83: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	76,  // 84: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	75,  // 85: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	74,  // 86: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	74,  // 87: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	73,  // 88: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
-	33,  // 89: muster.Notice.attempt:type_name -> muster.Attempt
-	33,  // 90: muster.Launch.attempt:type_name -> muster.Attempt
-	91,  // 91: muster.Launch.info:type_name -> muster.JobInfo
-	93,  // 92: muster.Launch.script:type_name -> muster.BatchScript
-	94,  // 93: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	95,  // 94: muster.Launch.resources:type_name -> muster.NodeResources
-	97,  // 95: muster.Launch.signal:type_name -> muster.WarningSignal
-	87,  // 96: muster.Launch.scratch:type_name -> muster.Scratch
-	75,  // 97: muster.Launch.node_list:type_name -> muster.NodeList
-	86,  // 98: muster.Launch.preflight:type_name -> muster.Preflight
-	85,  // 99: muster.Launch.progress:type_name -> muster.ProgressWatch
-	84,  // 100: muster.Launch.profile:type_name -> muster.ProfileFile
-	97,  // 101: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	82,  // 102: muster.Launch.endpoint:type_name -> muster.Endpoint
-	81,  // 103: muster.Launch.submission:type_name -> muster.Submission
-	88,  // 104: muster.Scratch.staging:type_name -> muster.Staging
-	90,  // 105: muster.Staging.out:type_name -> muster.Copy
-	89,  // 106: muster.Staging.datasets:type_name -> muster.Dataset
-	92,  // 107: muster.JobInfo.het:type_name -> muster.HetComponent
-	94,  // 108: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	96,  // 109: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	33,  // 110: muster.Signal.attempt:type_name -> muster.Attempt
-	27,  // 111: muster.RelayRequest.message:type_name -> muster.FromNode
-	100, // 112: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	34,  // 113: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	40,  // 114: muster.RelayReply.message:type_name -> muster.ToNode
-	10,  // 115: muster.Controller.Call:input_type -> muster.CallRequest
-	12,  // 116: muster.Controller.Calls:input_type -> muster.CallBatch
-	27,  // 117: muster.Controller.Sync:input_type -> muster.FromNode
-	16,  // 118: muster.Controller.Blob:input_type -> muster.BlobRequest
-	18,  // 119: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	20,  // 120: muster.Controller.Plans:input_type -> muster.PlansRequest
-	99,  // 121: muster.Controller.Relay:input_type -> muster.RelayRequest
-	22,  // 122: muster.Controller.Index:input_type -> muster.IndexRequest
-	24,  // 123: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 124: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	7,   // 125: muster.Node.Step:input_type -> muster.StepStreamRequest
-	46,  // 126: muster.Witness.Vouch:input_type -> muster.Empty
-	5,   // 127: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	11,  // 128: muster.Controller.Call:output_type -> muster.CallReply
-	14,  // 129: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	40,  // 130: muster.Controller.Sync:output_type -> muster.ToNode
-	17,  // 131: muster.Controller.Blob:output_type -> muster.BlobChunk
-	19,  // 132: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	21,  // 133: muster.Controller.Plans:output_type -> muster.PlansReply
-	101, // 134: muster.Controller.Relay:output_type -> muster.RelayReply
-	23,  // 135: muster.Controller.Index:output_type -> muster.IndexReply
-	25,  // 136: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 137: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	9,   // 138: muster.Node.Step:output_type -> muster.StepStreamReply
-	4,   // 139: muster.Witness.Vouch:output_type -> muster.VouchReply
-	6,   // 140: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	128, // [128:141] is the sub-list for method output_type
-	115, // [115:128] is the sub-list for method input_type
-	115, // [115:115] is the sub-list for extension type_name
-	115, // [115:115] is the sub-list for extension extendee
-	0,   // [0:115] is the sub-list for field type_name
+	46,  // 53: muster.NodeCommand.list_holds:type_name -> muster.Empty
+	33,  // 54: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	33,  // 55: muster.NodeCommand.activity:type_name -> muster.Attempt
+	46,  // 56: muster.NodeCommand.bundle:type_name -> muster.Empty
+	0,   // 57: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	50,  // 58: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	49,  // 59: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	52,  // 60: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	53,  // 61: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	33,  // 62: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	57,  // 63: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	58,  // 64: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	60,  // 65: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	62,  // 66: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	49,  // 67: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	51,  // 68: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	67,  // 69: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	66,  // 70: muster.LogLines.lines:type_name -> muster.LogLine
+	33,  // 71: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	33,  // 72: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	64,  // 73: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	63,  // 74: muster.Inspection.stacks:type_name -> muster.Stack
+	33,  // 75: muster.HangReport.attempt:type_name -> muster.Attempt
+	33,  // 76: muster.NodeStep.attempt:type_name -> muster.Attempt
+	68,  // 77: muster.NodeStep.processes:type_name -> muster.Process
+	80,  // 78: muster.DesiredState.launch:type_name -> muster.Launch
+	72,  // 79: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	78,  // 80: muster.DesiredState.notices:type_name -> muster.Notice
+	77,  // 81: muster.DesiredState.reboot:type_name -> muster.Reboot
+	71,  // 82: muster.DesiredState.service:type_name -> muster.ServiceState
+	33,  // 83: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	79,  // 84: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	76,  // 85: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	75,  // 86: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	74,  // 87: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	74,  // 88: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	73,  // 89: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
+	33,  // 90: muster.Notice.attempt:type_name -> muster.Attempt
+	33,  // 91: muster.Launch.attempt:type_name -> muster.Attempt
+	91,  // 92: muster.Launch.info:type_name -> muster.JobInfo
+	93,  // 93: muster.Launch.script:type_name -> muster.BatchScript
+	94,  // 94: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	95,  // 95: muster.Launch.resources:type_name -> muster.NodeResources
+	97,  // 96: muster.Launch.signal:type_name -> muster.WarningSignal
+	87,  // 97: muster.Launch.scratch:type_name -> muster.Scratch
+	75,  // 98: muster.Launch.node_list:type_name -> muster.NodeList
+	86,  // 99: muster.Launch.preflight:type_name -> muster.Preflight
+	85,  // 100: muster.Launch.progress:type_name -> muster.ProgressWatch
+	84,  // 101: muster.Launch.profile:type_name -> muster.ProfileFile
+	97,  // 102: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	82,  // 103: muster.Launch.endpoint:type_name -> muster.Endpoint
+	81,  // 104: muster.Launch.submission:type_name -> muster.Submission
+	88,  // 105: muster.Scratch.staging:type_name -> muster.Staging
+	90,  // 106: muster.Staging.out:type_name -> muster.Copy
+	89,  // 107: muster.Staging.datasets:type_name -> muster.Dataset
+	92,  // 108: muster.JobInfo.het:type_name -> muster.HetComponent
+	94,  // 109: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	96,  // 110: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	33,  // 111: muster.Signal.attempt:type_name -> muster.Attempt
+	27,  // 112: muster.RelayRequest.message:type_name -> muster.FromNode
+	100, // 113: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	34,  // 114: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	40,  // 115: muster.RelayReply.message:type_name -> muster.ToNode
+	10,  // 116: muster.Controller.Call:input_type -> muster.CallRequest
+	12,  // 117: muster.Controller.Calls:input_type -> muster.CallBatch
+	27,  // 118: muster.Controller.Sync:input_type -> muster.FromNode
+	16,  // 119: muster.Controller.Blob:input_type -> muster.BlobRequest
+	18,  // 120: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	20,  // 121: muster.Controller.Plans:input_type -> muster.PlansRequest
+	99,  // 122: muster.Controller.Relay:input_type -> muster.RelayRequest
+	22,  // 123: muster.Controller.Index:input_type -> muster.IndexRequest
+	24,  // 124: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 125: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	7,   // 126: muster.Node.Step:input_type -> muster.StepStreamRequest
+	46,  // 127: muster.Witness.Vouch:input_type -> muster.Empty
+	5,   // 128: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	11,  // 129: muster.Controller.Call:output_type -> muster.CallReply
+	14,  // 130: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	40,  // 131: muster.Controller.Sync:output_type -> muster.ToNode
+	17,  // 132: muster.Controller.Blob:output_type -> muster.BlobChunk
+	19,  // 133: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	21,  // 134: muster.Controller.Plans:output_type -> muster.PlansReply
+	101, // 135: muster.Controller.Relay:output_type -> muster.RelayReply
+	23,  // 136: muster.Controller.Index:output_type -> muster.IndexReply
+	25,  // 137: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 138: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	9,   // 139: muster.Node.Step:output_type -> muster.StepStreamReply
+	4,   // 140: muster.Witness.Vouch:output_type -> muster.VouchReply
+	6,   // 141: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	129, // [129:142] is the sub-list for method output_type
+	116, // [116:129] is the sub-list for method input_type
+	116, // [116:116] is the sub-list for extension type_name
+	116, // [116:116] is the sub-list for extension extendee
+	0,   // [0:116] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -9313,6 +9349,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_UsageHistory)(nil),
 		(*NodeCommand_HostCheck)(nil),
 		(*NodeCommand_LastVouch)(nil),
+		(*NodeCommand_ListHolds)(nil),
 		(*NodeCommand_Transfer)(nil),
 		(*NodeCommand_Activity)(nil),
 		(*NodeCommand_Bundle)(nil),
@@ -9330,6 +9367,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommandResult_UsageHistory)(nil),
 		(*NodeCommandResult_HostReport)(nil),
 		(*NodeCommandResult_SinceVouchMs)(nil),
+		(*NodeCommandResult_Holds)(nil),
 		(*NodeCommandResult_Transfer)(nil),
 		(*NodeCommandResult_Activity)(nil),
 		(*NodeCommandResult_Bundle)(nil),

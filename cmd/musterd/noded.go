@@ -282,6 +282,7 @@ func runAgentAndNode(ctx context.Context, a *agent.Agent, opts *nodedOptions, tr
 	}
 	cfg.OnRevoked = a.AddRevocations
 	cfg.RunsStep = a.RunsStep
+	cfg.Holds = a.Holds
 	cfg.CheckStep = a.CheckStep
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -57,7 +57,8 @@ type Executor struct {
 	Level     *slog.LevelVar // nil if the level cannot be changed
 	LogBuffer *logbuf.Log    // nil if no log is kept
 
-	SinceVouch        func() time.Duration // see lease.Provider
+	SinceVouch        func() time.Duration      // see lease.Provider
+	Holds             func() *api.HostHeartbeat // nil if the node has no agent
 	DiagnoseIsolation func() []api.HostProblem
 	DiagnosePorts     func() []api.HostProblem
 	// DiagnoseName returns the problems with the host's own name.
@@ -174,6 +175,11 @@ func (x *Executor) runQuickCommand(cmd *pb.NodeCommand, resp *pb.NodeCommandResu
 	case *pb.NodeCommand_Ping:
 	case *pb.NodeCommand_LastVouch:
 		resp.Result = &pb.NodeCommandResult_SinceVouchMs{SinceVouchMs: x.SinceVouch().Milliseconds()}
+	case *pb.NodeCommand_ListHolds:
+		if x.Holds == nil {
+			return errors.New("this daemon has no agent")
+		}
+		resp.Result = &pb.NodeCommandResult_Holds{Holds: wire.Encode(nil, x.Holds())}
 	case *pb.NodeCommand_LogLevel:
 		if x.Level == nil {
 			return errors.New("the log level of this daemon cannot be changed")

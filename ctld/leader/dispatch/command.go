@@ -130,7 +130,8 @@ func isQuery(cmd *pb.NodeCommand) bool {
 	switch cmd.Command.(type) {
 	case *pb.NodeCommand_Ping, *pb.NodeCommand_HostCheck, *pb.NodeCommand_LogJob, *pb.NodeCommand_ListSteps,
 		*pb.NodeCommand_ListGpus, *pb.NodeCommand_UsageHistory, *pb.NodeCommand_ReadOutput, *pb.NodeCommand_Progress,
-		*pb.NodeCommand_Transfer, *pb.NodeCommand_Activity, *pb.NodeCommand_FailureCheck, *pb.NodeCommand_LastVouch:
+		*pb.NodeCommand_Transfer, *pb.NodeCommand_Activity, *pb.NodeCommand_FailureCheck, *pb.NodeCommand_LastVouch,
+		*pb.NodeCommand_ListHolds:
 		return true
 	}
 	return false

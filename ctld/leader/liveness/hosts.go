@@ -10,6 +10,7 @@ import (
 	"muster/api"
 	"muster/api/identity"
 	"muster/ctld/leader/task"
+	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/partition"
@@ -33,7 +34,7 @@ const (
 )
 
 // HostMonitor implements service.HostMonitor, and ends the allocations of dead hosts and commands. A compute node is judged by its
-// record. Any other host counts as a login host, and is judged by the heartbeats of its agent.
+// record, and asked for its allocations. Any other host counts as a login host, and is judged by the heartbeats of its agent.
 type HostMonitor struct {
 	env       *task.Env
 	nodes     Nodes
@@ -45,6 +46,7 @@ type HostMonitor struct {
 
 	// Only Run uses these.
 	lastPass  time.Time
+	lastAsked time.Time // see askNodes
 	deafUntil time.Time // when the leader last could not have heard a heartbeat
 }
 
@@ -162,6 +164,7 @@ func (m *HostMonitor) Run(ctx context.Context) {
 		m.lastPass = now
 		m.judge(snap, now)
 		allocations := watchlist.Select(snap, isHeldByHost)
+		m.askNodes(ctx, snap, allocations)
 		abandoned := m.findAbandoned(snap, allocations, now)
 		var list []state.Command
 		for _, j := range allocations {
@@ -180,6 +183,28 @@ func (m *HostMonitor) Run(ctx context.Context) {
 		}
 		m.env.Propose(ctx, "abandoned allocations", list...)
 	})
+}
+
+// askNodes gets a heartbeat from each compute node whose commands hold any of the allocations. Their agents send none, because
+// few nodes ever run such a command.
+func (m *HostMonitor) askNodes(ctx context.Context, snap *state.Snapshot, allocations []*job.Job) {
+	if m.env.Clock.Now().Sub(m.lastAsked) < api.HostHeartbeatInterval {
+		return
+	}
+	m.lastAsked = m.env.Clock.Now()
+	holders := map[string]job.Host{}
+	for _, j := range allocations {
+		host := *j.Request.Holder
+		if n := snap.NodeByName(host.Name); host.Role == string(identity.Compute) && n.IsResponsive() && n.BootID == host.BootID {
+			holders[host.Name] = host
+		}
+	}
+	names := slices.Collect(maps.Keys(holders))
+	for i, reply := range nodecmd.ListHolds().AskAll(ctx, m.nodes, names, hostCheckInterval) {
+		if reply.Err == nil {
+			m.RecordHeartbeat(holders[names[i]], reply.Result)
+		}
+	}
 }
 
 // findAbandoned returns those of the allocations that the heartbeats of their hosts have omitted for too long.
@@ -266,8 +291,12 @@ func (b *boot) hasSuccessor(boots map[string]*boot) bool {
 func (m *HostMonitor) massOutageTest(snap *state.Snapshot, now time.Time) func(time.Duration) bool {
 	var hosts []time.Duration
 	m.mu.Lock()
-	numHosts := len(m.hosts)
-	for _, boots := range m.hosts { // a host counts once, by the boot that was heard last
+	numHosts := 0
+	for name, boots := range m.hosts { // a host counts once, by the boot that was heard last
+		if name.role == string(identity.Compute) { // it falls silent when nobody asks it
+			continue
+		}
+		numHosts++
 		latest := slices.MaxFunc(slices.Collect(maps.Values(boots)), func(a, b *boot) int { return a.last.Compare(b.last) })
 		if silence := now.Sub(latest.last); silence > hostSilentAfter && !latest.isDead {
 			hosts = append(hosts, silence)

@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"context"
 	"log/slog"
 	"strconv"
 	"sync/atomic"
@@ -9,9 +10,11 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
 	"muster/internal/clock"
+	"muster/internal/wire"
 	"muster/job"
 	"muster/state"
 	"muster/test/framework/statetest"
@@ -221,4 +224,36 @@ func TestHostMonitor_BoundsTheBootsOfAHost(t *testing.T) {
 	if n := len(m.hosts[hostName{"login", "l1"}]); n != maxBootsPerHost {
 		t.Errorf("the monitor remembers %d boots, want %d", n, maxBootsPerHost)
 	}
+}
+
+// holdingNode answers for an agent that started at a given time.
+type holdingNode struct {
+	nodesHeardAt
+	agentStart time.Time
+	held       []job.ID
+}
+
+func (n holdingNode) SendCommand(context.Context, string, *pb.NodeCommand) (*pb.NodeCommandResult, error) {
+	holds := &api.HostHeartbeat{Allocations: n.held, UptimeMS: uint64(time.Since(n.agentStart).Milliseconds())}
+	return &pb.NodeCommandResult{Result: &pb.NodeCommandResult_Holds{Holds: wire.Encode(nil, holds)}}, nil
+}
+
+func TestHostMonitor_ReleasesAllocationWhoseCommandDiedOnAComputeNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &loginFixture{start: time.Now()}
+		c := statetest.NewCluster(t, 4, func(c *settings.Cluster) { c.Timers.NodeTimeout = 300 })
+		request := job.Request{Interactive: true, Holder: &job.Host{Role: "compute", Name: "n2", BootID: "b"}}
+		ids := append(c.Submit(request), c.Submit(request)...)
+		f.epoch = c.Snapshot().Job(ids[0]).Times.Submit
+		env := &task.Env{Core: runningCore{c, f}, Clock: clock.System{}, Log: slog.New(slog.DiscardHandler), Commit: c.Commit}
+		go NewHostMonitor(env, holdingNode{agentStart: time.Now(), held: ids[1:]}, func() bool { return false }).Run(t.Context())
+		time.Sleep(290 * time.Second)
+		if got := c.Snapshot().Job(ids[0]).State; got != job.Pending {
+			t.Errorf("the allocation is %s while its command may still return to the restarted agent", got)
+		}
+		time.Sleep(25 * time.Second)
+		if lost, held := c.Snapshot().Job(ids[0]).State, c.Snapshot().Job(ids[1]).State; lost != job.Cancelled || held != job.Pending {
+			t.Errorf("the lost allocation is %s, and the held one %s", lost, held)
+		}
+	})
 }

@@ -234,6 +234,21 @@ func LastVouch() Command[time.Duration] {
 	}
 }
 
+// ListHolds returns what the agent of a login host would say in its heartbeat.
+func ListHolds() Command[*api.HostHeartbeat] {
+	const maxBytes = 16 * api.MaxHeartbeatAllocations
+	return Command[*api.HostHeartbeat]{
+		Message: &pb.NodeCommand{Command: &pb.NodeCommand_ListHolds{ListHolds: &pb.Empty{}}},
+		decode: func(node string, result *pb.NodeCommandResult) (*api.HostHeartbeat, error) {
+			holds := new(api.HostHeartbeat)
+			if !decodeBounded(result.GetHolds(), maxBytes, holds) {
+				return nil, invalid(node, "allocations")
+			}
+			return holds, nil
+		},
+	}
+}
+
 // Progress returns the node's view of an attempt's progress.
 func Progress(query *pb.ProgressQuery) Command[*pb.ProgressStatus] {
 	return Command[*pb.ProgressStatus]{
