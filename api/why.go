@@ -125,7 +125,7 @@ type WhyReservation struct {
 	Recurs        bool     `wire:"5"`
 }
 
-// WhyStaging describes a job's staging.
+// WhyStaging describes a job's staging, and the files that it has left on its nodes.
 type WhyStaging struct {
 	Nodes    string   `wire:"1"` // hostlist of the nodes that are still copying; "" if none is
 	IsOut    bool     `wire:"2"` // they copy results
@@ -134,6 +134,7 @@ type WhyStaging struct {
 	Unsaved      *job.UnsavedResults `wire:"4"`
 	UnsavedNodes string              `wire:"5"`
 	Transfers    []Transfer          `wire:"180"` // of some of Nodes
+	Leftovers    *job.Leftovers      `wire:"6,since=2"`
 }
 
 // Transfer is the progress of a job's staging on one node.

@@ -2959,6 +2959,7 @@ func (w *WhyStaging) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &w.Deadline)
 	wire.Pointer(coder, 4, &w.Unsaved)
 	coder.String(5, &w.UnsavedNodes)
+	coder.Since(2, "api.WhyStaging.Leftovers", func() { wire.Pointer(coder, 6, &w.Leftovers) })
 	wire.Slice(coder, 180, &w.Transfers)
 }
 

@@ -53,7 +53,7 @@ var tables = []struct{ name, doc string }{
 	{"programs", "Site programs that run before and after jobs, steps and tasks, and defaults for MPI."},
 	{"recovery", "Settings for recovery in place (sbatch --on-node-fail), hang detection, straggler detection and checkpoint warnings. See [Fault-tolerant training](../user/fault-tolerant-training.md)."},
 	{"power", "Power saving and cloud nodes. See [Power saving and cloud nodes](../admin/power.md)."},
-	{"scratch", "Per-job scratch directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."},
+	{"scratch", "Per-job scratch and temporary directories, created on each node before the job's first process starts and removed after its last one exits (NamespaceType=namespace/tmpfs, job_container.conf(5))."},
 	{"limits", "Size limits and retention periods for the data that controllers store."},
 	{"policy", "Scheduling policy, access control and job defaults."},
 	{"gres", "How generic resources (GRES) such as GPUs are allocated to jobs."},
@@ -106,7 +106,7 @@ type nodeTable struct {
 	CoreSpec   *uint16           `toml:"core_spec" doc:"Cores reserved for the system and not available to jobs (CoreSpecCount)."`
 	GPUCores   *uint16           `toml:"restricted_cores_per_gpu" doc:"Cores near each GPU that jobs without a GPU cannot use. A job may have this many of them for each of its GPUs (RestrictedCoresPerGPU)."`
 	MemSpec    *uint64           `toml:"mem_spec" type:"megabytes" doc:"Memory reserved for the system and not available to jobs (MemSpecLimit)."`
-	Scratch    string            `toml:"scratch" doc:"Overrides [scratch] base for these nodes. Use none to disable scratch directories on them."`
+	Scratch    string            `toml:"scratch" doc:"Overrides [scratch] base for these nodes. With none, their jobs get no $MUSTER_SCRATCH."`
 	Real       bool              `toml:"real" default:"false" doc:"For development clusters (muster dev): bind jobs to the host's real CPUs, even though other nodes share them."`
 
 	State       string  `toml:"state" default:"UNKNOWN" doc:"State of the nodes when they are first added: UNKNOWN (in service once they register), DOWN, DRAIN, FAIL, FUTURE or CLOUD. A CLOUD node starts powered down and is a new machine each time it powers up, so it needs memory, and cpus or cores (State)."`

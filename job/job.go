@@ -340,6 +340,8 @@ type Allocation struct {
 	// StageOut is set once an attempt with --stage-out has ended, and Unsaved once a node has failed to stage out.
 	StageOut *StageOutPhase  `wire:"160"`
 	Unsaved  *UnsavedResults `wire:"161"`
+	// Leftovers is set once a node has found files in the attempt's private directories after its end.
+	Leftovers *Leftovers `wire:"163,since=2"`
 	// FreezeAfter is for how many seconds a node that has lost the leader lets an attempt without a Lease run, unless
 	// the witnesses have lost the leader too. It is 0 if the attempt is never frozen.
 	FreezeAfter uint32 `wire:"330,since=2"`

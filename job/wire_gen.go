@@ -49,6 +49,7 @@ func (a *Allocation) Code(coder *wire.Coder) {
 	wire.Uint(coder, 135, &a.MailedLimits)
 	wire.Pointer(coder, 160, &a.StageOut)
 	wire.Pointer(coder, 161, &a.Unsaved)
+	coder.Since(2, "job.Allocation.Leftovers", func() { wire.Pointer(coder, 163, &a.Leftovers) })
 	wire.Pointer(coder, 180, &a.Profile)
 	coder.Bool(210, &a.AwaitsPower)
 	wire.Pointer(coder, 290, &a.Resize)
@@ -549,6 +550,14 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.String(275, &j.RetiredFor)
 	coder.Bool(276, &j.IsSurplus)
 	wire.Slice(coder, 290, &j.Resizes)
+}
+
+// Code implements wire.Message.
+func (l *Leftovers) Code(coder *wire.Coder) {
+	coder.Since(2, "job.Leftovers.Node", func() { coder.String(1, &l.Node) })
+	coder.Since(2, "job.Leftovers.Dir", func() { coder.String(2, &l.Dir) })
+	coder.Since(2, "job.Leftovers.KeptUntil", func() { wire.Int(coder, 3, &l.KeptUntil) })
+	coder.Since(2, "job.Leftovers.OtherNodes", func() { wire.Uint(coder, 4, &l.OtherNodes) })
 }
 
 // Code implements wire.Message.

@@ -1,12 +1,14 @@
 package noded
 
 import (
+	"os"
 	"path/filepath"
 
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/health"
 	"muster/internal/portfilter"
+	"muster/job"
 	"muster/noded/attempt/launch"
 	"muster/noded/hook"
 	"muster/noded/hook/checkpoint"
@@ -49,7 +51,14 @@ func (n *Node) wireHooks() {
 		Report: func(f []health.Finding) { n.checks.Reporter.Set(string(health.CheckContainer), f) },
 	}
 	n.checks.Containers = n.containers
-	n.scratch = &scratch.Provider{Node: cfg.Name, DefaultBase: n.defaultScratchBase(), Loop: n.loop}
+	n.scratch = &scratch.Provider{
+		Node: cfg.Name, DataDir: cfg.DataDir, SharesTmp: cfg.SharesTmp, CanMount: n.canMount.Load, UnsavedUntil: staging.KeptUntil,
+		Host:  scratch.InspectHost(job.DefaultPrivateDirs(), []string{n.spool.Path, socketDir, binDir}, cfg.Log),
+		Cache: n.cache, Loop: n.loop, Log: cfg.Log,
+	}
+	if os.Geteuid() == 0 && !cfg.SharesTmp {
+		n.scratch.Host.UseTmpDisk(cfg.DataDir, cfg.Log)
+	}
 	profiles := &profile.Provider{Context: n.loop.Context(), Node: cfg.Name, Helper: cfg.Shepherd, Names: cfg.Names, Log: cfg.Log}
 	n.usage.OnSample = profiles.Record
 	n.channels = &imex.Provider{
@@ -59,11 +68,6 @@ func (n *Node) wireHooks() {
 	n.ownName = &ownname.Provider{Node: cfg.Name, Address: ownname.NetworkAddress(cfg.Addresses), Spool: n.spool, Log: cfg.Log}
 	n.hooks = []hook.Provider{
 		n.scratch,
-		&scratch.PrivateDirs{
-			Node:     cfg.Name,
-			Keep:     []string{n.spool.Path, socketDir, binDir},
-			CanMount: n.canMount.Load,
-		},
 		&staging.Provider{
 			Node:          cfg.Name,
 			Shepherd:      cfg.Shepherd,
@@ -76,6 +80,7 @@ func (n *Node) wireHooks() {
 			User:          n.preparer.StagingUser,
 			ExpandPattern: func(l *pb.Launch, pattern string) string { return launch.ExpandPattern(cfg.Name, l, pattern) },
 		},
+		&scratch.PrivateDirs{Scratch: n.scratch},
 		&containerize.Provider{
 			Node:        cfg.Name,
 			BinDir:      binDir,
@@ -102,5 +107,3 @@ func (n *Node) wireHooks() {
 		n.leases,
 	}
 }
-
-func (n *Node) defaultScratchBase() string { return filepath.Join(n.cfg.DataDir, "scratch") }

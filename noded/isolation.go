@@ -1,7 +1,9 @@
 package noded
 
 import (
+	"maps"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -31,12 +33,31 @@ func (n *Node) diagnoseIsolation() []api.HostProblem {
 			Fix:   "Give the container CPUs of its own, as with --cpuset-cpus or the kubelet's static CPU manager policy.",
 		})
 	}
-	if os.Geteuid() == 0 && !process.HasCapability(unix.CAP_SYS_ADMIN) {
+	switch {
+	case os.Geteuid() == 0 && !n.canMount.Load():
 		found = append(found, api.HostProblem{
 			Check: hostcheck.CheckNamespaces,
-			Text:  "jobs get no private directories, hosts file or host name, because the node daemon cannot create namespaces",
-			Fix:   "Give it the capability SYS_ADMIN.",
+			Text:  "jobs get no private directories, hosts file or host name, because the node daemon cannot create namespaces; they share /tmp and /dev/shm",
+			Fix:   "Give it the capability SYS_ADMIN, and let its security profile permit mounts.",
 		})
+	case n.lacksNamespaces():
+		found = append(found, api.HostProblem{
+			Check: hostcheck.CheckNamespaces,
+			Text:  "jobs share /tmp and /dev/shm, and what they leave there stays, because the node daemon is not root",
+			Fix:   "Run it as root.",
+		})
+	case !n.cfg.SharesTmp:
+		shared := n.scratch.Host.Shared
+		for _, dir := range slices.Sorted(maps.Keys(shared)) {
+			found = append(found, api.HostProblem{
+				Check: hostcheck.CheckNamespaces,
+				Text:  "jobs get no " + dir + " of their own by default, because " + shared[dir],
+				Fix:   "Make it a local directory that holds nothing of Muster, and restart the node daemon.",
+			})
+		}
 	}
 	return found
 }
+
+// lacksNamespaces reports whether jobs share the node's temporary directories although they are not meant to.
+func (n *Node) lacksNamespaces() bool { return !n.canMount.Load() && !n.cfg.SharesTmp }

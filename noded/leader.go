@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -42,6 +41,9 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		system += " (CPU quota: jobs get no cpuset)"
 	case inv.Machine == nil:
 		system += " (declared CPUs: jobs get no cpuset)"
+	}
+	if n.lacksNamespaces() {
+		system += " (no namespaces: jobs share /tmp and /dev/shm)"
 	}
 	h := &pb.Hello{
 		Name: n.cfg.Name, BootId: n.cfg.BootID, JournalId: n.journal.ID, StartedMs: n.started.UnixMilli(),
@@ -215,7 +217,7 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 	n.problems.Record(nodehealth.Devices, n.machine.CheckDevices())
 	n.checks.Configure(s)
 	n.examiner.Configure(s.FailureSignatures)
-	if s.ScratchDir != previous.ScratchDir || n.scratchBase.Load() == nil {
+	if s.ScratchDir != previous.ScratchDir || !n.hasScratchBase {
 		n.prober.Readiness.SetScratch(s.ScratchDir)
 		n.setScratchBase(s.ScratchDir)
 	}
@@ -239,15 +241,19 @@ func (n *Node) applyConfig(w *pb.NodeConfig, term uint64) {
 // the orphaned directories in it.
 func (n *Node) setScratchBase(base string) {
 	log := n.cfg.Log
-	swept := cmp.Or(base, n.defaultScratchBase())
-	n.scratchBase.Store(&swept)
+	n.hasScratchBase = true
+	bases := n.scratch.SetBase(base)
 	if err := n.machine.SetTmpDisk(base); err != nil {
 		log.Error("failed to get size of scratch disk", "err", err)
 		return
 	}
-	orphans, err := staging.Orphans(swept, n.cfg.Name, n.attempts.Launches())
-	if err != nil {
-		log.Error("failed to sweep orphaned scratch directories", "err", err)
+	var orphans []string
+	for _, swept := range bases {
+		dirs, err := staging.Orphans(swept, n.cfg.Name, n.attempts.Launches())
+		if err != nil {
+			log.Error("failed to sweep orphaned scratch directories", "err", err)
+		}
+		orphans = append(orphans, dirs...)
 	}
 	n.loop.Go(func() { // not on a worker: this may take minutes
 		for _, dir := range orphans {
@@ -258,14 +264,19 @@ func (n *Node) setScratchBase(base string) {
 	})
 }
 
-// expiryInterval is the time between searches for unsaved results that have expired.
-const expiryInterval = 10 * time.Second
+// Searches for temporary files and unsaved results that have expired are expiryInterval apart, and take at most
+// 1/expiryBackoff of the time, up to a pause of maxExpiryInterval.
+const (
+	expiryInterval    = 10 * time.Second
+	expiryBackoff     = 200
+	maxExpiryInterval = 10 * time.Minute
+)
 
-// removeExpiredResults runs until ctx is canceled.
-func (n *Node) removeExpiredResults(ctx context.Context) {
-	for retry.Wait(ctx, expiryInterval) {
-		if base := n.scratchBase.Load(); base != nil {
-			staging.RemoveExpired(*base, n.cfg.Name, time.Now(), n.cfg.Log)
-		}
+// removeExpiredFiles runs until ctx is canceled.
+func (n *Node) removeExpiredFiles(ctx context.Context) {
+	for interval := expiryInterval; retry.Wait(ctx, interval); {
+		start := time.Now()
+		n.scratch.RemoveExpired(start)
+		interval = min(max(expiryInterval, expiryBackoff*time.Since(start)), maxExpiryInterval)
 	}
 }

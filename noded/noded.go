@@ -108,6 +108,8 @@ type Config struct {
 	// InContainer means that the daemon's cgroup is that of a container, which it may rearrange; see cgroup.OpenInContainer.
 	// The node offers only the devices that the container was given.
 	InContainer bool
+	// SharesTmp leaves jobs the node's temporary directories, unless cluster.toml lists private ones.
+	SharesTmp bool
 	// Grace is how long jobs may take to leave; see ErrShutdown.
 	Grace time.Duration
 
@@ -211,7 +213,7 @@ type Node struct {
 	commands  *command.Executor
 	logins    *login.Adopter
 
-	scratchBase atomic.Pointer[string] // the parent of the scratch directories; nil until it is known
+	hasScratchBase bool // setScratchBase has run; owned by the event loop
 }
 
 // Run runs a node daemon until ctx is canceled. Running jobs are not affected when it returns, except
@@ -266,9 +268,6 @@ func open(cfg Config) (*Node, error) {
 		n.journal.Close()
 		n.close()
 		return nil, err
-	}
-	for _, p := range n.diagnoseIsolation() {
-		cfg.Log.Warn("jobs are not fully isolated", "problem", p.Text, "fix", p.Fix)
 	}
 	return n, nil
 }
@@ -440,6 +439,7 @@ func (n *Node) wireAttempts(inv *inventory.Inventory) (err error) {
 		Outputs: joboutput.NewReader(cfg.Shepherd, cfg.Names), Level: cfg.Level, LogBuffer: cfg.LogBuffer, SinceVouch: n.leases.SinceVouch, Holds: cfg.Holds,
 		Host:          hostcheck.Host{Certs: cfg.Certs, DataDir: cfg.DataDir, Root: cmp.Or(cfg.HostRoot, "/"), NVML: cfg.NVML},
 		DiagnosePorts: n.endpoints.Diagnose, DiagnoseName: n.ownName.Diagnose, DiagnoseIsolation: n.diagnoseIsolation,
+		DiagnoseLosses: n.scratch.DiagnoseLosses, LocateOutput: n.scratch.LocateOutput,
 	}
 	n.logins = &login.Adopter{Node: cfg.Name, Loop: n.loop, Attempts: n.attempts.List, Shepherd: n.shepherd, Log: cfg.Log}
 	return nil
@@ -472,6 +472,9 @@ func (n *Node) serve(stopCtx context.Context) error {
 	welcome, err := n.shepherd.Connect()
 	if err != nil {
 		return err
+	}
+	for _, p := range n.diagnoseIsolation() {
+		n.cfg.Log.Warn("jobs are not fully isolated", "problem", p.Text, "fix", p.Fix)
 	}
 	var loops sync.WaitGroup
 	defer loops.Wait()
@@ -518,7 +521,7 @@ func (n *Node) serve(stopCtx context.Context) error {
 	start(n.prober.Run)
 	start(n.watchDisk)
 	start(n.cache.Run)
-	start(n.removeExpiredResults)
+	start(n.removeExpiredFiles)
 	start(n.containers.Run)
 	start(n.scratch.EnforceLimits)
 	loops.Go(func() { n.logins.Serve(ctx, n.cfg.Logins) })

@@ -161,3 +161,25 @@ func TestScratch_FailureDrainsNode(t *testing.T) {
 		}
 	}
 }
+
+// The node keeps its data and programs below the directory that the job gets to itself.
+func TestPrivateDirectories_LeftoversStayForTheirTime(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	s := newTestNode(t)
+	byDefault := func(l *pb.Launch, _ *job.Request) {
+		l.Scratch = &pb.Scratch{Private: job.DefaultPrivateDirs(), PrivateByDefault: true, KeepLeftoversS: 3600}
+	}
+	s.launch(1, "echo result > /tmp/muster-result", byDefault)
+	left := s.waitReleased(1).GetLeftovers().GetDir()
+	s.launch(2, "cat "+left+"/_tmp/muster-result; ls /tmp/muster-result 2> /dev/null", stdout("o"), byDefault)
+	if r := s.waitReleased(2); s.output("o") != "result\n" || r.Leftovers != nil {
+		t.Fatalf("the next job printed %q and reported %v, want the file from %q and no leftovers", s.output("o"), r, left)
+	}
+	s.node.scratch.RemoveExpired(time.Now().Add(59 * time.Minute))
+	if _, err := os.Stat(left); err != nil {
+		t.Error(err)
+	}
+	s.node.scratch.RemoveExpired(time.Now().Add(61 * time.Minute))
+	waitRemoved(t, left)
+}

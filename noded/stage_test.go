@@ -12,6 +12,7 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/job"
+	"muster/noded/hook/scratch"
 	"muster/noded/hook/staging"
 	"muster/test/framework/executable"
 )
@@ -183,11 +184,14 @@ func TestStageOut_ResultsSurviveReboot(t *testing.T) {
 		_, isKept := staging.KeptUntil(filepath.Dir(dir))
 		return isKept
 	})
-	staging.RemoveExpired(base, "n1", time.Now().Add(59*time.Minute), s.cfg.Log)
+	// The node registers again, and may then get a configuration without the base.
+	sweeper := &scratch.Provider{Node: "n1", DataDir: s.cfg.DataDir, Host: new(scratch.Host), UnsavedUntil: staging.KeptUntil, Log: s.cfg.Log}
+	sweeper.SetBase(base)
+	sweeper.RemoveExpired(time.Now().Add(59 * time.Minute))
 	if data, err := os.ReadFile(filepath.Join(dir, "result")); string(data) != "kept\n" || s.output("log") != "out\n" {
 		t.Errorf("the result is %q (%v) after the copies %q", data, err, s.output("log"))
 	}
-	staging.RemoveExpired(base, "n1", time.Now().Add(61*time.Minute), s.cfg.Log)
+	sweeper.RemoveExpired(time.Now().Add(61 * time.Minute))
 	waitRemoved(t, filepath.Dir(dir))
 }
 

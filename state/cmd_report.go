@@ -81,6 +81,8 @@ type AttemptReport struct {
 	// StoppedWithResults qualifies Ended: the node has ended the script after its warned program had succeeded, and has
 	// all of its results.
 	StoppedWithResults bool `wire:"321,since=2"`
+	// Leftovers qualifies Released: the attempt has left files in its private directories.
+	Leftovers *job.Leftovers `wire:"163,since=2"`
 	// MissingResults qualifies Ended; see job.StageOutPhase.Missing.
 	MissingResults []uint32 `wire:"161"`
 	// Failure qualifies Ended: the batch script ran and failed. Its Node is not set.
@@ -400,4 +402,5 @@ func (c *AttemptReport) addUsageTo(a *job.Allocation) {
 	a.Joules += c.Joules
 	a.GPUUsage = a.GPUUsage.Plus(c.GPUUsage)
 	a.Profile = a.Profile.Plus(c.Profile)
+	a.Leftovers = a.Leftovers.Plus(c.Leftovers)
 }

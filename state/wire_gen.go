@@ -100,6 +100,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	coder.Bool(150, &a.OverLimit)
 	wire.Pointer(coder, 160, &a.Unsaved)
 	wire.Ints(coder, 161, &a.MissingResults)
+	coder.Since(2, "state.AttemptReport.Leftovers", func() { wire.Pointer(coder, 163, &a.Leftovers) })
 	wire.Pointer(coder, 180, &a.Profile)
 	wire.Pointer(coder, 185, &a.Failure)
 	wire.Pointer(coder, 270, &a.Listener)

@@ -113,7 +113,7 @@ func thirdPartyRules() map[string]string {
 		"tags.cncf.io/container-device-interface": "noded/container/cdi",
 		"github.com/cyphar/filepath-securejoin":   "noded/container/...",
 		"github.com/opencontainers/runtime-spec":  "noded/container/...",
-		"github.com/moby/sys/mountinfo":           "agent/hostcheck internal/hostsfile noded/health/checks noded/host/cgroup noded/container/...",
+		"github.com/moby/sys/mountinfo":           "agent/hostcheck internal/hostsfile noded/health/checks noded/hook/scratch noded/host/cgroup noded/container/...",
 		"github.com/moby/sys/userns":              "noded/host/cgroup noded/container/...",
 		"github.com/tidwall/btree":                "state sched sched/feed internal/...",
 		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog ctld/store ctld/http/web noded/container/image/... test/framework/images",

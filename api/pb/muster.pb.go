@@ -79,7 +79,7 @@ func (x OutputChunk_Status) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use OutputChunk_Status.Descriptor instead.
 func (OutputChunk_Status) EnumDescriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48, 0}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49, 0}
 }
 
 // RevocationsRequest subscribes to certificate revocations.
@@ -2561,6 +2561,7 @@ type Report struct {
 	WarnedOfTimeLimit  bool                   `protobuf:"varint,135,opt,name=warned_of_time_limit,json=warnedOfTimeLimit" json:"warned_of_time_limit,omitempty"` // with ended: the checkpoint warning for the time limit was given
 	FrozenSinceMs      int64                  `protobuf:"varint,80,opt,name=frozen_since_ms,json=frozenSinceMs" json:"frozen_since_ms,omitempty"`                // alone or with ended: an expired lease froze the attempt from this time until at_ms
 	Profile            []byte                 `protobuf:"bytes,180,opt,name=profile" json:"profile,omitempty"`                                                   // with released: wire-encoded job.Profile; empty for a short attempt
+	Leftovers          *Leftovers             `protobuf:"bytes,163,opt,name=leftovers" json:"leftovers,omitempty"`                                               // with released: the job has left files in its private directories; since version 2
 	Unsaved            *UnsavedResults        `protobuf:"bytes,160,opt,name=unsaved" json:"unsaved,omitempty"`                                                   // with released: stage-out has failed
 	Failure            []byte                 `protobuf:"bytes,185,opt,name=failure" json:"failure,omitempty"`                                                   // with ended: wire-encoded job.Failure, if the script ran and failed
 	// With released: what the stage-out has to tell the user, although it may have succeeded.
@@ -2812,6 +2813,13 @@ func (x *Report) GetProfile() []byte {
 	return nil
 }
 
+func (x *Report) GetLeftovers() *Leftovers {
+	if x != nil {
+		return x.Leftovers
+	}
+	return nil
+}
+
 func (x *Report) GetUnsaved() *UnsavedResults {
 	if x != nil {
 		return x.Unsaved
@@ -2847,6 +2855,59 @@ func (x *Report) GetListener() *ListenerReport {
 	return nil
 }
 
+// Leftovers says where a node keeps the files from a job's private directories; see job.Leftovers.
+type Leftovers struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir" json:"dir,omitempty"`                                       // since version 2
+	KeptUntilMs   int64                  `protobuf:"varint,2,opt,name=kept_until_ms,json=keptUntilMs" json:"kept_until_ms,omitempty"` // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Leftovers) Reset() {
+	*x = Leftovers{}
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Leftovers) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Leftovers) ProtoMessage() {}
+
+func (x *Leftovers) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Leftovers.ProtoReflect.Descriptor instead.
+func (*Leftovers) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Leftovers) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *Leftovers) GetKeptUntilMs() int64 {
+	if x != nil {
+		return x.KeptUntilMs
+	}
+	return 0
+}
+
 // UnsavedResults says why a node could not stage out, and where it keeps the files.
 type UnsavedResults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2860,7 +2921,7 @@ type UnsavedResults struct {
 
 func (x *UnsavedResults) Reset() {
 	*x = UnsavedResults{}
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2872,7 +2933,7 @@ func (x *UnsavedResults) String() string {
 func (*UnsavedResults) ProtoMessage() {}
 
 func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[37]
+	mi := &file_api_pb_muster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2885,7 +2946,7 @@ func (x *UnsavedResults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsavedResults.ProtoReflect.Descriptor instead.
 func (*UnsavedResults) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{37}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UnsavedResults) GetCause() string {
@@ -2927,7 +2988,7 @@ type SignalResult struct {
 
 func (x *SignalResult) Reset() {
 	*x = SignalResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3000,7 @@ func (x *SignalResult) String() string {
 func (*SignalResult) ProtoMessage() {}
 
 func (x *SignalResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[38]
+	mi := &file_api_pb_muster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3013,7 @@ func (x *SignalResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignalResult.ProtoReflect.Descriptor instead.
 func (*SignalResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{38}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SignalResult) GetId() uint64 {
@@ -2998,7 +3059,7 @@ type ToNode struct {
 
 func (x *ToNode) Reset() {
 	*x = ToNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3071,7 @@ func (x *ToNode) String() string {
 func (*ToNode) ProtoMessage() {}
 
 func (x *ToNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[39]
+	mi := &file_api_pb_muster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3084,7 @@ func (x *ToNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToNode.ProtoReflect.Descriptor instead.
 func (*ToNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{39}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ToNode) GetTerm() uint64 {
@@ -3151,7 +3212,7 @@ type Witnesses struct {
 
 func (x *Witnesses) Reset() {
 	*x = Witnesses{}
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3163,7 +3224,7 @@ func (x *Witnesses) String() string {
 func (*Witnesses) ProtoMessage() {}
 
 func (x *Witnesses) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[40]
+	mi := &file_api_pb_muster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3176,7 +3237,7 @@ func (x *Witnesses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Witnesses.ProtoReflect.Descriptor instead.
 func (*Witnesses) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{40}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Witnesses) GetSerial() uint64 {
@@ -3211,7 +3272,7 @@ type WitnessAddress struct {
 
 func (x *WitnessAddress) Reset() {
 	*x = WitnessAddress{}
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3223,7 +3284,7 @@ func (x *WitnessAddress) String() string {
 func (*WitnessAddress) ProtoMessage() {}
 
 func (x *WitnessAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[41]
+	mi := &file_api_pb_muster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3236,7 +3297,7 @@ func (x *WitnessAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WitnessAddress.ProtoReflect.Descriptor instead.
 func (*WitnessAddress) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{41}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WitnessAddress) GetName() string {
@@ -3263,7 +3324,7 @@ type Absence struct {
 
 func (x *Absence) Reset() {
 	*x = Absence{}
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3336,7 @@ func (x *Absence) String() string {
 func (*Absence) ProtoMessage() {}
 
 func (x *Absence) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[42]
+	mi := &file_api_pb_muster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3349,7 @@ func (x *Absence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Absence.ProtoReflect.Descriptor instead.
 func (*Absence) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{42}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Absence) GetGrantedNs() int64 {
@@ -3310,7 +3371,7 @@ type Revocation struct {
 
 func (x *Revocation) Reset() {
 	*x = Revocation{}
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3322,7 +3383,7 @@ func (x *Revocation) String() string {
 func (*Revocation) ProtoMessage() {}
 
 func (x *Revocation) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[43]
+	mi := &file_api_pb_muster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3335,7 +3396,7 @@ func (x *Revocation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revocation.ProtoReflect.Descriptor instead.
 func (*Revocation) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{43}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Revocation) GetRole() string {
@@ -3395,7 +3456,7 @@ type NodeCommand struct {
 
 func (x *NodeCommand) Reset() {
 	*x = NodeCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3468,7 @@ func (x *NodeCommand) String() string {
 func (*NodeCommand) ProtoMessage() {}
 
 func (x *NodeCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[44]
+	mi := &file_api_pb_muster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3481,7 @@ func (x *NodeCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommand.ProtoReflect.Descriptor instead.
 func (*NodeCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{44}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeCommand) GetId() uint64 {
@@ -3765,7 +3826,7 @@ type Empty struct {
 
 func (x *Empty) Reset() {
 	*x = Empty{}
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3838,7 @@ func (x *Empty) String() string {
 func (*Empty) ProtoMessage() {}
 
 func (x *Empty) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[45]
+	mi := &file_api_pb_muster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3851,7 @@ func (x *Empty) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Empty.ProtoReflect.Descriptor instead.
 func (*Empty) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{45}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
 }
 
 // GPUReset asks a node to reset a GPU, which no job may be using.
@@ -3805,7 +3866,7 @@ type GPUReset struct {
 
 func (x *GPUReset) Reset() {
 	*x = GPUReset{}
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +3878,7 @@ func (x *GPUReset) String() string {
 func (*GPUReset) ProtoMessage() {}
 
 func (x *GPUReset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[46]
+	mi := &file_api_pb_muster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +3891,7 @@ func (x *GPUReset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GPUReset.ProtoReflect.Descriptor instead.
 func (*GPUReset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{46}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GPUReset) GetDevice() string {
@@ -3856,23 +3917,26 @@ func (x *GPUReset) GetServices() []string {
 
 // OutputRequest asks for a part of a job's output file, which is read with the given identity.
 type OutputRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Path          []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
-	Offset        int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"`                               // negative to read the end of the file
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`                                 // bytes
-	Uid           uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`                                     // 0 only with is_roots_own
-	Gid           uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`                                     // the node adds the user's other groups
-	User          string                 `protobuf:"bytes,6,opt,name=user" json:"user,omitempty"`                                    // the name of uid, which must be the same on the node
-	Search        []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"`                              // if set, the lines from offset on that contain this text are returned instead of data
-	Stat          [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, these files are described instead of reading path
-	IsRootsOwn    bool                   `protobuf:"varint,185,opt,name=is_roots_own,json=isRootsOwn" json:"is_roots_own,omitempty"` // root asks for the output of a job of its own
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Path       []byte                 `protobuf:"bytes,1,opt,name=path" json:"path,omitempty"`
+	Offset     int64                  `protobuf:"varint,2,opt,name=offset" json:"offset,omitempty"`                               // negative to read the end of the file
+	Limit      uint32                 `protobuf:"varint,3,opt,name=limit" json:"limit,omitempty"`                                 // bytes
+	Uid        uint32                 `protobuf:"varint,4,opt,name=uid" json:"uid,omitempty"`                                     // 0 only with is_roots_own
+	Gid        uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`                                     // the node adds the user's other groups
+	User       string                 `protobuf:"bytes,6,opt,name=user" json:"user,omitempty"`                                    // the name of uid, which must be the same on the node
+	Search     []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"`                              // if set, the lines from offset on that contain this text are returned instead of data
+	Stat       [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, these files are described instead of reading path
+	IsRootsOwn bool                   `protobuf:"varint,185,opt,name=is_roots_own,json=isRootsOwn" json:"is_roots_own,omitempty"` // root asks for the output of a job of its own
+	// The job and its latest attempt, in whose private directories the files may be.
+	Job           uint32 `protobuf:"varint,186,opt,name=job" json:"job,omitempty"`         // since version 2
+	Attempt       uint32 `protobuf:"varint,187,opt,name=attempt" json:"attempt,omitempty"` // since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OutputRequest) Reset() {
 	*x = OutputRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3948,7 @@ func (x *OutputRequest) String() string {
 func (*OutputRequest) ProtoMessage() {}
 
 func (x *OutputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[47]
+	mi := &file_api_pb_muster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3961,7 @@ func (x *OutputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputRequest.ProtoReflect.Descriptor instead.
 func (*OutputRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{47}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *OutputRequest) GetPath() []byte {
@@ -3963,6 +4027,20 @@ func (x *OutputRequest) GetIsRootsOwn() bool {
 	return false
 }
 
+func (x *OutputRequest) GetJob() uint32 {
+	if x != nil {
+		return x.Job
+	}
+	return 0
+}
+
+func (x *OutputRequest) GetAttempt() uint32 {
+	if x != nil {
+		return x.Attempt
+	}
+	return 0
+}
+
 // OutputChunk is a part of a job's output file.
 type OutputChunk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3979,7 +4057,7 @@ type OutputChunk struct {
 
 func (x *OutputChunk) Reset() {
 	*x = OutputChunk{}
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4069,7 @@ func (x *OutputChunk) String() string {
 func (*OutputChunk) ProtoMessage() {}
 
 func (x *OutputChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[48]
+	mi := &file_api_pb_muster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4082,7 @@ func (x *OutputChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputChunk.ProtoReflect.Descriptor instead.
 func (*OutputChunk) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{48}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OutputChunk) GetStatus() OutputChunk_Status {
@@ -4067,7 +4145,7 @@ type OutputMatch struct {
 
 func (x *OutputMatch) Reset() {
 	*x = OutputMatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4079,7 +4157,7 @@ func (x *OutputMatch) String() string {
 func (*OutputMatch) ProtoMessage() {}
 
 func (x *OutputMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[49]
+	mi := &file_api_pb_muster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4092,7 +4170,7 @@ func (x *OutputMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputMatch.ProtoReflect.Descriptor instead.
 func (*OutputMatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{49}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *OutputMatch) GetOffset() int64 {
@@ -4120,7 +4198,7 @@ type UsageHistory struct {
 
 func (x *UsageHistory) Reset() {
 	*x = UsageHistory{}
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4210,7 @@ func (x *UsageHistory) String() string {
 func (*UsageHistory) ProtoMessage() {}
 
 func (x *UsageHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[50]
+	mi := &file_api_pb_muster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4223,7 @@ func (x *UsageHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsageHistory.ProtoReflect.Descriptor instead.
 func (*UsageHistory) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{50}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UsageHistory) GetPoints() []*UsagePoint {
@@ -4180,7 +4258,7 @@ type UsagePoint struct {
 
 func (x *UsagePoint) Reset() {
 	*x = UsagePoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4192,7 +4270,7 @@ func (x *UsagePoint) String() string {
 func (*UsagePoint) ProtoMessage() {}
 
 func (x *UsagePoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[51]
+	mi := &file_api_pb_muster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,7 +4283,7 @@ func (x *UsagePoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UsagePoint.ProtoReflect.Descriptor instead.
 func (*UsagePoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{51}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *UsagePoint) GetAgeMs() int64 {
@@ -4285,7 +4363,7 @@ type DeviceUsage struct {
 
 func (x *DeviceUsage) Reset() {
 	*x = DeviceUsage{}
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4375,7 @@ func (x *DeviceUsage) String() string {
 func (*DeviceUsage) ProtoMessage() {}
 
 func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[52]
+	mi := &file_api_pb_muster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4388,7 @@ func (x *DeviceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceUsage.ProtoReflect.Descriptor instead.
 func (*DeviceUsage) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{52}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *DeviceUsage) GetGres() string {
@@ -4359,7 +4437,7 @@ type CacheCommand struct {
 
 func (x *CacheCommand) Reset() {
 	*x = CacheCommand{}
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4371,7 +4449,7 @@ func (x *CacheCommand) String() string {
 func (*CacheCommand) ProtoMessage() {}
 
 func (x *CacheCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[53]
+	mi := &file_api_pb_muster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4384,7 +4462,7 @@ func (x *CacheCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CacheCommand.ProtoReflect.Descriptor instead.
 func (*CacheCommand) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{53}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CacheCommand) GetFilter() []byte {
@@ -4413,7 +4491,7 @@ type FailureCheck struct {
 
 func (x *FailureCheck) Reset() {
 	*x = FailureCheck{}
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +4503,7 @@ func (x *FailureCheck) String() string {
 func (*FailureCheck) ProtoMessage() {}
 
 func (x *FailureCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[54]
+	mi := &file_api_pb_muster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +4516,7 @@ func (x *FailureCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCheck.ProtoReflect.Descriptor instead.
 func (*FailureCheck) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{54}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FailureCheck) GetAttempt() *Attempt {
@@ -4487,7 +4565,7 @@ type NodeCommandResult struct {
 
 func (x *NodeCommandResult) Reset() {
 	*x = NodeCommandResult{}
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4577,7 @@ func (x *NodeCommandResult) String() string {
 func (*NodeCommandResult) ProtoMessage() {}
 
 func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[55]
+	mi := &file_api_pb_muster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4590,7 @@ func (x *NodeCommandResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeCommandResult.ProtoReflect.Descriptor instead.
 func (*NodeCommandResult) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{55}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *NodeCommandResult) GetId() uint64 {
@@ -4790,7 +4868,7 @@ type NodeSteps struct {
 
 func (x *NodeSteps) Reset() {
 	*x = NodeSteps{}
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4802,7 +4880,7 @@ func (x *NodeSteps) String() string {
 func (*NodeSteps) ProtoMessage() {}
 
 func (x *NodeSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[56]
+	mi := &file_api_pb_muster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4815,7 +4893,7 @@ func (x *NodeSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSteps.ProtoReflect.Descriptor instead.
 func (*NodeSteps) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{56}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *NodeSteps) GetSteps() []*NodeStep {
@@ -4835,7 +4913,7 @@ type LogLines struct {
 
 func (x *LogLines) Reset() {
 	*x = LogLines{}
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4847,7 +4925,7 @@ func (x *LogLines) String() string {
 func (*LogLines) ProtoMessage() {}
 
 func (x *LogLines) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[57]
+	mi := &file_api_pb_muster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4860,7 +4938,7 @@ func (x *LogLines) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLines.ProtoReflect.Descriptor instead.
 func (*LogLines) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{57}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LogLines) GetLines() []*LogLine {
@@ -4881,7 +4959,7 @@ type ProgressQuery struct {
 
 func (x *ProgressQuery) Reset() {
 	*x = ProgressQuery{}
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +4971,7 @@ func (x *ProgressQuery) String() string {
 func (*ProgressQuery) ProtoMessage() {}
 
 func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[58]
+	mi := &file_api_pb_muster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +4984,7 @@ func (x *ProgressQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressQuery.ProtoReflect.Descriptor instead.
 func (*ProgressQuery) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{58}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ProgressQuery) GetAttempt() *Attempt {
@@ -4936,7 +5014,7 @@ type ProgressStatus struct {
 
 func (x *ProgressStatus) Reset() {
 	*x = ProgressStatus{}
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4948,7 +5026,7 @@ func (x *ProgressStatus) String() string {
 func (*ProgressStatus) ProtoMessage() {}
 
 func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[59]
+	mi := &file_api_pb_muster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4961,7 +5039,7 @@ func (x *ProgressStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressStatus.ProtoReflect.Descriptor instead.
 func (*ProgressStatus) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{59}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ProgressStatus) GetIdleMs() int64 {
@@ -5006,7 +5084,7 @@ type InspectionRequest struct {
 
 func (x *InspectionRequest) Reset() {
 	*x = InspectionRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5018,7 +5096,7 @@ func (x *InspectionRequest) String() string {
 func (*InspectionRequest) ProtoMessage() {}
 
 func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[60]
+	mi := &file_api_pb_muster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5031,7 +5109,7 @@ func (x *InspectionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectionRequest.ProtoReflect.Descriptor instead.
 func (*InspectionRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{60}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *InspectionRequest) GetAttempt() *Attempt {
@@ -5080,7 +5158,7 @@ type Inspection struct {
 
 func (x *Inspection) Reset() {
 	*x = Inspection{}
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5170,7 @@ func (x *Inspection) String() string {
 func (*Inspection) ProtoMessage() {}
 
 func (x *Inspection) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[61]
+	mi := &file_api_pb_muster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5183,7 @@ func (x *Inspection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inspection.ProtoReflect.Descriptor instead.
 func (*Inspection) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{61}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Inspection) GetSuspects() []*SuspectProcess {
@@ -5137,7 +5215,7 @@ type Stack struct {
 
 func (x *Stack) Reset() {
 	*x = Stack{}
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5149,7 +5227,7 @@ func (x *Stack) String() string {
 func (*Stack) ProtoMessage() {}
 
 func (x *Stack) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[62]
+	mi := &file_api_pb_muster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5162,7 +5240,7 @@ func (x *Stack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stack.ProtoReflect.Descriptor instead.
 func (*Stack) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{62}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Stack) GetKey() uint64 {
@@ -5220,7 +5298,7 @@ type SuspectProcess struct {
 
 func (x *SuspectProcess) Reset() {
 	*x = SuspectProcess{}
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5310,7 @@ func (x *SuspectProcess) String() string {
 func (*SuspectProcess) ProtoMessage() {}
 
 func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[63]
+	mi := &file_api_pb_muster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5323,7 @@ func (x *SuspectProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SuspectProcess.ProtoReflect.Descriptor instead.
 func (*SuspectProcess) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{63}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SuspectProcess) GetPid() uint32 {
@@ -5288,7 +5366,7 @@ type HangReport struct {
 
 func (x *HangReport) Reset() {
 	*x = HangReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5300,7 +5378,7 @@ func (x *HangReport) String() string {
 func (*HangReport) ProtoMessage() {}
 
 func (x *HangReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[64]
+	mi := &file_api_pb_muster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5313,7 +5391,7 @@ func (x *HangReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HangReport.ProtoReflect.Descriptor instead.
 func (*HangReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{64}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *HangReport) GetAttempt() *Attempt {
@@ -5348,7 +5426,7 @@ type LogLine struct {
 
 func (x *LogLine) Reset() {
 	*x = LogLine{}
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5360,7 +5438,7 @@ func (x *LogLine) String() string {
 func (*LogLine) ProtoMessage() {}
 
 func (x *LogLine) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[65]
+	mi := &file_api_pb_muster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5373,7 +5451,7 @@ func (x *LogLine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogLine.ProtoReflect.Descriptor instead.
 func (*LogLine) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{65}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LogLine) GetAtMs() int64 {
@@ -5403,7 +5481,7 @@ type NodeStep struct {
 
 func (x *NodeStep) Reset() {
 	*x = NodeStep{}
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5493,7 @@ func (x *NodeStep) String() string {
 func (*NodeStep) ProtoMessage() {}
 
 func (x *NodeStep) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[66]
+	mi := &file_api_pb_muster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5506,7 @@ func (x *NodeStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStep.ProtoReflect.Descriptor instead.
 func (*NodeStep) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{66}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *NodeStep) GetAttempt() *Attempt {
@@ -5472,7 +5550,7 @@ type Process struct {
 
 func (x *Process) Reset() {
 	*x = Process{}
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5484,7 +5562,7 @@ func (x *Process) String() string {
 func (*Process) ProtoMessage() {}
 
 func (x *Process) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[67]
+	mi := &file_api_pb_muster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5575,7 @@ func (x *Process) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Process.ProtoReflect.Descriptor instead.
 func (*Process) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{67}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Process) GetPid() uint32 {
@@ -5543,7 +5621,7 @@ type NodeConfig struct {
 
 func (x *NodeConfig) Reset() {
 	*x = NodeConfig{}
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5555,7 +5633,7 @@ func (x *NodeConfig) String() string {
 func (*NodeConfig) ProtoMessage() {}
 
 func (x *NodeConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[68]
+	mi := &file_api_pb_muster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5568,7 +5646,7 @@ func (x *NodeConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeConfig.ProtoReflect.Descriptor instead.
 func (*NodeConfig) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{68}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *NodeConfig) GetSerial() uint64 {
@@ -5619,7 +5697,7 @@ type DesiredState struct {
 
 func (x *DesiredState) Reset() {
 	*x = DesiredState{}
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5631,7 +5709,7 @@ func (x *DesiredState) String() string {
 func (*DesiredState) ProtoMessage() {}
 
 func (x *DesiredState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[69]
+	mi := &file_api_pb_muster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5644,7 +5722,7 @@ func (x *DesiredState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredState.ProtoReflect.Descriptor instead.
 func (*DesiredState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{69}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DesiredState) GetFull() bool {
@@ -5706,7 +5784,7 @@ type ServiceState struct {
 
 func (x *ServiceState) Reset() {
 	*x = ServiceState{}
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5718,7 +5796,7 @@ func (x *ServiceState) String() string {
 func (*ServiceState) ProtoMessage() {}
 
 func (x *ServiceState) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[70]
+	mi := &file_api_pb_muster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5731,7 +5809,7 @@ func (x *ServiceState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceState.ProtoReflect.Descriptor instead.
 func (*ServiceState) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{70}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ServiceState) GetDrained() bool {
@@ -5766,7 +5844,7 @@ type DesiredAttempt struct {
 
 func (x *DesiredAttempt) Reset() {
 	*x = DesiredAttempt{}
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5778,7 +5856,7 @@ func (x *DesiredAttempt) String() string {
 func (*DesiredAttempt) ProtoMessage() {}
 
 func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[71]
+	mi := &file_api_pb_muster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5791,7 +5869,7 @@ func (x *DesiredAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DesiredAttempt.ProtoReflect.Descriptor instead.
 func (*DesiredAttempt) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{71}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DesiredAttempt) GetAttempt() *Attempt {
@@ -5896,7 +5974,7 @@ type Prefetch struct {
 
 func (x *Prefetch) Reset() {
 	*x = Prefetch{}
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5908,7 +5986,7 @@ func (x *Prefetch) String() string {
 func (*Prefetch) ProtoMessage() {}
 
 func (x *Prefetch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[72]
+	mi := &file_api_pb_muster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5921,7 +5999,7 @@ func (x *Prefetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Prefetch.ProtoReflect.Descriptor instead.
 func (*Prefetch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{72}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Prefetch) GetImages() []string {
@@ -5950,7 +6028,7 @@ type Warning struct {
 
 func (x *Warning) Reset() {
 	*x = Warning{}
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5962,7 +6040,7 @@ func (x *Warning) String() string {
 func (*Warning) ProtoMessage() {}
 
 func (x *Warning) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[73]
+	mi := &file_api_pb_muster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5975,7 +6053,7 @@ func (x *Warning) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Warning.ProtoReflect.Descriptor instead.
 func (*Warning) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{73}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Warning) GetCount() uint32 {
@@ -6013,7 +6091,7 @@ type NodeList struct {
 
 func (x *NodeList) Reset() {
 	*x = NodeList{}
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6025,7 +6103,7 @@ func (x *NodeList) String() string {
 func (*NodeList) ProtoMessage() {}
 
 func (x *NodeList) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[74]
+	mi := &file_api_pb_muster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6038,7 +6116,7 @@ func (x *NodeList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeList.ProtoReflect.Descriptor instead.
 func (*NodeList) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{74}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *NodeList) GetVersion() uint32 {
@@ -6079,7 +6157,7 @@ type EpilogEnv struct {
 
 func (x *EpilogEnv) Reset() {
 	*x = EpilogEnv{}
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6091,7 +6169,7 @@ func (x *EpilogEnv) String() string {
 func (*EpilogEnv) ProtoMessage() {}
 
 func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[75]
+	mi := &file_api_pb_muster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6104,7 +6182,7 @@ func (x *EpilogEnv) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EpilogEnv.ProtoReflect.Descriptor instead.
 func (*EpilogEnv) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{75}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *EpilogEnv) GetEnv() [][]byte {
@@ -6125,7 +6203,7 @@ type Reboot struct {
 
 func (x *Reboot) Reset() {
 	*x = Reboot{}
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6137,7 +6215,7 @@ func (x *Reboot) String() string {
 func (*Reboot) ProtoMessage() {}
 
 func (x *Reboot) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[76]
+	mi := &file_api_pb_muster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6150,7 +6228,7 @@ func (x *Reboot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reboot.ProtoReflect.Descriptor instead.
 func (*Reboot) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{76}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Reboot) GetProgram() string {
@@ -6180,7 +6258,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6192,7 +6270,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[77]
+	mi := &file_api_pb_muster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6205,7 +6283,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{77}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Notice) GetAttempt() *Attempt {
@@ -6258,7 +6336,7 @@ type Termination struct {
 
 func (x *Termination) Reset() {
 	*x = Termination{}
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6348,7 @@ func (x *Termination) String() string {
 func (*Termination) ProtoMessage() {}
 
 func (x *Termination) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[78]
+	mi := &file_api_pb_muster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6361,7 @@ func (x *Termination) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Termination.ProtoReflect.Descriptor instead.
 func (*Termination) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{78}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Termination) GetState() uint32 {
@@ -6399,7 +6477,7 @@ type Launch struct {
 
 func (x *Launch) Reset() {
 	*x = Launch{}
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6411,7 +6489,7 @@ func (x *Launch) String() string {
 func (*Launch) ProtoMessage() {}
 
 func (x *Launch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[79]
+	mi := &file_api_pb_muster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6502,7 @@ func (x *Launch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Launch.ProtoReflect.Descriptor instead.
 func (*Launch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{79}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Launch) GetAttempt() *Attempt {
@@ -6664,7 +6742,7 @@ type Submission struct {
 
 func (x *Submission) Reset() {
 	*x = Submission{}
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6676,7 +6754,7 @@ func (x *Submission) String() string {
 func (*Submission) ProtoMessage() {}
 
 func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[80]
+	mi := &file_api_pb_muster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6689,7 +6767,7 @@ func (x *Submission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submission.ProtoReflect.Descriptor instead.
 func (*Submission) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{80}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Submission) GetJob() uint32 {
@@ -6732,7 +6810,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6744,7 +6822,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6757,7 +6835,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6794,7 +6872,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +6884,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +6897,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6860,7 +6938,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6872,7 +6950,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6885,7 +6963,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -6912,7 +6990,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +7002,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7015,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -6999,7 +7077,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7011,7 +7089,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7024,7 +7102,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -7036,20 +7114,25 @@ func (x *Preflight) GetRequest() []byte {
 
 // Scratch describes the per-job directories that a node creates.
 type Scratch struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Base          string                 `protobuf:"bytes,1,opt,name=base" json:"base,omitempty"`       // parent directory, on a local disk
-	Private       []string               `protobuf:"bytes,2,rep,name=private" json:"private,omitempty"` // directories that the job sees replaced by private ones
-	Staging       *Staging               `protobuf:"bytes,3,opt,name=staging" json:"staging,omitempty"`
-	Restarts      uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"`                           // job.Share.DataRestarts
-	SizeMb        uint64                 `protobuf:"varint,20,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`                // [scratch] size; 0 selects a share of the disk
-	RequestedMb   uint64                 `protobuf:"varint,21,opt,name=requested_mb,json=requestedMb" json:"requested_mb,omitempty"` // --tmp
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Base        string                 `protobuf:"bytes,1,opt,name=base" json:"base,omitempty"`       // parent directory, on a local disk
+	Private     []string               `protobuf:"bytes,2,rep,name=private" json:"private,omitempty"` // directories that the job sees replaced by private ones
+	Staging     *Staging               `protobuf:"bytes,3,opt,name=staging" json:"staging,omitempty"`
+	Restarts    uint32                 `protobuf:"varint,4,opt,name=restarts" json:"restarts,omitempty"`                           // job.Share.DataRestarts
+	SizeMb      uint64                 `protobuf:"varint,20,opt,name=size_mb,json=sizeMb" json:"size_mb,omitempty"`                // [scratch] size; 0 selects a share of the disk
+	RequestedMb uint64                 `protobuf:"varint,21,opt,name=requested_mb,json=requestedMb" json:"requested_mb,omitempty"` // --tmp
+	// How long the node keeps the files that the job leaves in its private directories. With 0, those follow the rules of
+	// cluster version 1: they need a base, show nothing of the node's directories, and go with the job.
+	KeepLeftoversS uint32 `protobuf:"varint,22,opt,name=keep_leftovers_s,json=keepLeftoversS" json:"keep_leftovers_s,omitempty"` // since version 2
+	// The site has not chosen the private directories, so a node leaves out those that it cannot or should not replace.
+	PrivateByDefault bool `protobuf:"varint,23,opt,name=private_by_default,json=privateByDefault" json:"private_by_default,omitempty"` // since version 2
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7061,7 +7144,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7074,7 +7157,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Scratch) GetBase() string {
@@ -7119,6 +7202,20 @@ func (x *Scratch) GetRequestedMb() uint64 {
 	return 0
 }
 
+func (x *Scratch) GetKeepLeftoversS() uint32 {
+	if x != nil {
+		return x.KeepLeftoversS
+	}
+	return 0
+}
+
+func (x *Scratch) GetPrivateByDefault() bool {
+	if x != nil {
+		return x.PrivateByDefault
+	}
+	return false
+}
+
 // Staging describes the data copied into a job's directory and out of it.
 type Staging struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -7140,7 +7237,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7152,7 +7249,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7165,7 +7262,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -7249,7 +7346,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7261,7 +7358,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7274,7 +7371,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Dataset) GetSource() string {
@@ -7302,7 +7399,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7314,7 +7411,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7327,7 +7424,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Copy) GetFrom() string {
@@ -7374,7 +7471,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7386,7 +7483,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7399,7 +7496,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -7565,7 +7662,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7577,7 +7674,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7590,7 +7687,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7656,7 +7753,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7668,7 +7765,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7681,7 +7778,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7724,7 +7821,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7736,7 +7833,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7749,7 +7846,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7790,7 +7887,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7802,7 +7899,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7815,7 +7912,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -7887,7 +7984,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7899,7 +7996,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7912,7 +8009,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -7955,7 +8052,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7967,7 +8064,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7980,7 +8077,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -8021,7 +8118,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8033,7 +8130,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8046,7 +8143,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -8122,7 +8219,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[98]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8134,7 +8231,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[98]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8147,7 +8244,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{98}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -8204,7 +8301,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[99]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8216,7 +8313,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[99]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8229,7 +8326,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{99}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -8265,7 +8362,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[100]
+	mi := &file_api_pb_muster_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8277,7 +8374,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[100]
+	mi := &file_api_pb_muster_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8290,7 +8387,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{100}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -8510,7 +8607,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\x92\t\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xc4\t\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -8549,12 +8646,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"unkillable\x120\n" +
 	"\x14warned_of_time_limit\x18\x87\x01 \x01(\bR\x11warnedOfTimeLimit\x12&\n" +
 	"\x0ffrozen_since_ms\x18P \x01(\x03R\rfrozenSinceMs\x12\x19\n" +
-	"\aprofile\x18\xb4\x01 \x01(\fR\aprofile\x121\n" +
+	"\aprofile\x18\xb4\x01 \x01(\fR\aprofile\x120\n" +
+	"\tleftovers\x18\xa3\x01 \x01(\v2\x11.muster.LeftoversR\tleftovers\x121\n" +
 	"\aunsaved\x18\xa0\x01 \x01(\v2\x16.muster.UnsavedResultsR\aunsaved\x12\x19\n" +
 	"\afailure\x18\xb9\x01 \x01(\fR\afailure\x12&\n" +
 	"\x0eresults_notice\x18\xc0\x02 \x01(\tR\rresultsNotice\x121\n" +
 	"\x14stopped_with_results\x18\xc1\x02 \x01(\bR\x12stoppedWithResults\x123\n" +
-	"\blistener\x18\x8e\x02 \x01(\v2\x16.muster.ListenerReportR\blistener\"v\n" +
+	"\blistener\x18\x8e\x02 \x01(\v2\x16.muster.ListenerReportR\blistener\"A\n" +
+	"\tLeftovers\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\"\n" +
+	"\rkept_until_ms\x18\x02 \x01(\x03R\vkeptUntilMs\"v\n" +
 	"\x0eUnsavedResults\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x10\n" +
 	"\x03dir\x18\x02 \x01(\tR\x03dir\x12\"\n" +
@@ -8635,7 +8736,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\tR\x06device\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\x03R\ttimeoutMs\x12\x1a\n" +
-	"\bservices\x18\x03 \x03(\tR\bservices\"\xda\x01\n" +
+	"\bservices\x18\x03 \x03(\tR\bservices\"\x88\x02\n" +
 	"\rOutputRequest\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
@@ -8646,7 +8747,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06search\x18\xaa\x01 \x01(\fR\x06search\x12\x13\n" +
 	"\x04stat\x18\xab\x01 \x03(\fR\x04stat\x12!\n" +
 	"\fis_roots_own\x18\xb9\x01 \x01(\bR\n" +
-	"isRootsOwn\"\xe8\x02\n" +
+	"isRootsOwn\x12\x11\n" +
+	"\x03job\x18\xba\x01 \x01(\rR\x03job\x12\x19\n" +
+	"\aattempt\x18\xbb\x01 \x01(\rR\aattempt\"\xe8\x02\n" +
 	"\vOutputChunk\x122\n" +
 	"\x06status\x18\x01 \x01(\x0e2\x1a.muster.OutputChunk.StatusR\x06status\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x12\n" +
@@ -8918,14 +9021,16 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\vreport_file\x18\a \x01(\tR\n" +
 	"reportFile\"%\n" +
 	"\tPreflight\x12\x18\n" +
-	"\arequest\x18\x01 \x01(\fR\arequest\"\xba\x01\n" +
+	"\arequest\x18\x01 \x01(\fR\arequest\"\x92\x02\n" +
 	"\aScratch\x12\x12\n" +
 	"\x04base\x18\x01 \x01(\tR\x04base\x12\x18\n" +
 	"\aprivate\x18\x02 \x03(\tR\aprivate\x12)\n" +
 	"\astaging\x18\x03 \x01(\v2\x0f.muster.StagingR\astaging\x12\x1a\n" +
 	"\brestarts\x18\x04 \x01(\rR\brestarts\x12\x17\n" +
 	"\asize_mb\x18\x14 \x01(\x04R\x06sizeMb\x12!\n" +
-	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\"\xae\x02\n" +
+	"\frequested_mb\x18\x15 \x01(\x04R\vrequestedMb\x12(\n" +
+	"\x10keep_leftovers_s\x18\x16 \x01(\rR\x0ekeepLeftoversS\x12,\n" +
+	"\x12private_by_default\x18\x17 \x01(\bR\x10privateByDefault\"\xae\x02\n" +
 	"\aStaging\x12\x18\n" +
 	"\aprogram\x18\x01 \x03(\tR\aprogram\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12\x0e\n" +
@@ -9071,7 +9176,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -9111,74 +9216,75 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*AttemptUsage)(nil),       // 35: muster.AttemptUsage
 	(*Usage)(nil),              // 36: muster.Usage
 	(*Report)(nil),             // 37: muster.Report
-	(*UnsavedResults)(nil),     // 38: muster.UnsavedResults
-	(*SignalResult)(nil),       // 39: muster.SignalResult
-	(*ToNode)(nil),             // 40: muster.ToNode
-	(*Witnesses)(nil),          // 41: muster.Witnesses
-	(*WitnessAddress)(nil),     // 42: muster.WitnessAddress
-	(*Absence)(nil),            // 43: muster.Absence
-	(*Revocation)(nil),         // 44: muster.Revocation
-	(*NodeCommand)(nil),        // 45: muster.NodeCommand
-	(*Empty)(nil),              // 46: muster.Empty
-	(*GPUReset)(nil),           // 47: muster.GPUReset
-	(*OutputRequest)(nil),      // 48: muster.OutputRequest
-	(*OutputChunk)(nil),        // 49: muster.OutputChunk
-	(*OutputMatch)(nil),        // 50: muster.OutputMatch
-	(*UsageHistory)(nil),       // 51: muster.UsageHistory
-	(*UsagePoint)(nil),         // 52: muster.UsagePoint
-	(*DeviceUsage)(nil),        // 53: muster.DeviceUsage
-	(*CacheCommand)(nil),       // 54: muster.CacheCommand
-	(*FailureCheck)(nil),       // 55: muster.FailureCheck
-	(*NodeCommandResult)(nil),  // 56: muster.NodeCommandResult
-	(*NodeSteps)(nil),          // 57: muster.NodeSteps
-	(*LogLines)(nil),           // 58: muster.LogLines
-	(*ProgressQuery)(nil),      // 59: muster.ProgressQuery
-	(*ProgressStatus)(nil),     // 60: muster.ProgressStatus
-	(*InspectionRequest)(nil),  // 61: muster.InspectionRequest
-	(*Inspection)(nil),         // 62: muster.Inspection
-	(*Stack)(nil),              // 63: muster.Stack
-	(*SuspectProcess)(nil),     // 64: muster.SuspectProcess
-	(*HangReport)(nil),         // 65: muster.HangReport
-	(*LogLine)(nil),            // 66: muster.LogLine
-	(*NodeStep)(nil),           // 67: muster.NodeStep
-	(*Process)(nil),            // 68: muster.Process
-	(*NodeConfig)(nil),         // 69: muster.NodeConfig
-	(*DesiredState)(nil),       // 70: muster.DesiredState
-	(*ServiceState)(nil),       // 71: muster.ServiceState
-	(*DesiredAttempt)(nil),     // 72: muster.DesiredAttempt
-	(*Prefetch)(nil),           // 73: muster.Prefetch
-	(*Warning)(nil),            // 74: muster.Warning
-	(*NodeList)(nil),           // 75: muster.NodeList
-	(*EpilogEnv)(nil),          // 76: muster.EpilogEnv
-	(*Reboot)(nil),             // 77: muster.Reboot
-	(*Notice)(nil),             // 78: muster.Notice
-	(*Termination)(nil),        // 79: muster.Termination
-	(*Launch)(nil),             // 80: muster.Launch
-	(*Submission)(nil),         // 81: muster.Submission
-	(*Endpoint)(nil),           // 82: muster.Endpoint
-	(*ListenerReport)(nil),     // 83: muster.ListenerReport
-	(*ProfileFile)(nil),        // 84: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 85: muster.ProgressWatch
-	(*Preflight)(nil),          // 86: muster.Preflight
-	(*Scratch)(nil),            // 87: muster.Scratch
-	(*Staging)(nil),            // 88: muster.Staging
-	(*Dataset)(nil),            // 89: muster.Dataset
-	(*Copy)(nil),               // 90: muster.Copy
-	(*JobInfo)(nil),            // 91: muster.JobInfo
-	(*HetComponent)(nil),       // 92: muster.HetComponent
-	(*BatchScript)(nil),        // 93: muster.BatchScript
-	(*AllocatedNode)(nil),      // 94: muster.AllocatedNode
-	(*NodeResources)(nil),      // 95: muster.NodeResources
-	(*AllocatedGres)(nil),      // 96: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 97: muster.WarningSignal
-	(*Signal)(nil),             // 98: muster.Signal
-	(*RelayRequest)(nil),       // 99: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 100: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 101: muster.RelayReply
+	(*Leftovers)(nil),          // 38: muster.Leftovers
+	(*UnsavedResults)(nil),     // 39: muster.UnsavedResults
+	(*SignalResult)(nil),       // 40: muster.SignalResult
+	(*ToNode)(nil),             // 41: muster.ToNode
+	(*Witnesses)(nil),          // 42: muster.Witnesses
+	(*WitnessAddress)(nil),     // 43: muster.WitnessAddress
+	(*Absence)(nil),            // 44: muster.Absence
+	(*Revocation)(nil),         // 45: muster.Revocation
+	(*NodeCommand)(nil),        // 46: muster.NodeCommand
+	(*Empty)(nil),              // 47: muster.Empty
+	(*GPUReset)(nil),           // 48: muster.GPUReset
+	(*OutputRequest)(nil),      // 49: muster.OutputRequest
+	(*OutputChunk)(nil),        // 50: muster.OutputChunk
+	(*OutputMatch)(nil),        // 51: muster.OutputMatch
+	(*UsageHistory)(nil),       // 52: muster.UsageHistory
+	(*UsagePoint)(nil),         // 53: muster.UsagePoint
+	(*DeviceUsage)(nil),        // 54: muster.DeviceUsage
+	(*CacheCommand)(nil),       // 55: muster.CacheCommand
+	(*FailureCheck)(nil),       // 56: muster.FailureCheck
+	(*NodeCommandResult)(nil),  // 57: muster.NodeCommandResult
+	(*NodeSteps)(nil),          // 58: muster.NodeSteps
+	(*LogLines)(nil),           // 59: muster.LogLines
+	(*ProgressQuery)(nil),      // 60: muster.ProgressQuery
+	(*ProgressStatus)(nil),     // 61: muster.ProgressStatus
+	(*InspectionRequest)(nil),  // 62: muster.InspectionRequest
+	(*Inspection)(nil),         // 63: muster.Inspection
+	(*Stack)(nil),              // 64: muster.Stack
+	(*SuspectProcess)(nil),     // 65: muster.SuspectProcess
+	(*HangReport)(nil),         // 66: muster.HangReport
+	(*LogLine)(nil),            // 67: muster.LogLine
+	(*NodeStep)(nil),           // 68: muster.NodeStep
+	(*Process)(nil),            // 69: muster.Process
+	(*NodeConfig)(nil),         // 70: muster.NodeConfig
+	(*DesiredState)(nil),       // 71: muster.DesiredState
+	(*ServiceState)(nil),       // 72: muster.ServiceState
+	(*DesiredAttempt)(nil),     // 73: muster.DesiredAttempt
+	(*Prefetch)(nil),           // 74: muster.Prefetch
+	(*Warning)(nil),            // 75: muster.Warning
+	(*NodeList)(nil),           // 76: muster.NodeList
+	(*EpilogEnv)(nil),          // 77: muster.EpilogEnv
+	(*Reboot)(nil),             // 78: muster.Reboot
+	(*Notice)(nil),             // 79: muster.Notice
+	(*Termination)(nil),        // 80: muster.Termination
+	(*Launch)(nil),             // 81: muster.Launch
+	(*Submission)(nil),         // 82: muster.Submission
+	(*Endpoint)(nil),           // 83: muster.Endpoint
+	(*ListenerReport)(nil),     // 84: muster.ListenerReport
+	(*ProfileFile)(nil),        // 85: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 86: muster.ProgressWatch
+	(*Preflight)(nil),          // 87: muster.Preflight
+	(*Scratch)(nil),            // 88: muster.Scratch
+	(*Staging)(nil),            // 89: muster.Staging
+	(*Dataset)(nil),            // 90: muster.Dataset
+	(*Copy)(nil),               // 91: muster.Copy
+	(*JobInfo)(nil),            // 92: muster.JobInfo
+	(*HetComponent)(nil),       // 93: muster.HetComponent
+	(*BatchScript)(nil),        // 94: muster.BatchScript
+	(*AllocatedNode)(nil),      // 95: muster.AllocatedNode
+	(*NodeResources)(nil),      // 96: muster.NodeResources
+	(*AllocatedGres)(nil),      // 97: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 98: muster.WarningSignal
+	(*Signal)(nil),             // 99: muster.Signal
+	(*RelayRequest)(nil),       // 100: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 101: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 102: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
-	44,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
+	45,  // 1: muster.RevocationsReply.revoked:type_name -> muster.Revocation
 	33,  // 2: muster.ConnectRequest.attempt:type_name -> muster.Attempt
 	8,   // 3: muster.StepStreamRequest.resume:type_name -> muster.StepPosition
 	2,   // 4: muster.CallRequest.build:type_name -> muster.Build
@@ -9190,8 +9296,8 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	28,  // 10: muster.FromNode.hello:type_name -> muster.Hello
 	34,  // 11: muster.FromNode.heartbeat:type_name -> muster.Heartbeat
 	37,  // 12: muster.FromNode.report:type_name -> muster.Report
-	39,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
-	56,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
+	40,  // 13: muster.FromNode.signal_result:type_name -> muster.SignalResult
+	57,  // 14: muster.FromNode.command_result:type_name -> muster.NodeCommandResult
 	2,   // 15: muster.Hello.build:type_name -> muster.Build
 	30,  // 16: muster.Hello.inventory:type_name -> muster.Inventory
 	33,  // 17: muster.Hello.running:type_name -> muster.Attempt
@@ -9204,126 +9310,127 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	36,  // 24: muster.AttemptUsage.usage:type_name -> muster.Usage
 	33,  // 25: muster.Report.attempt:type_name -> muster.Attempt
 	36,  // 26: muster.Report.usage:type_name -> muster.Usage
-	38,  // 27: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	83,  // 28: muster.Report.listener:type_name -> muster.ListenerReport
-	69,  // 29: muster.ToNode.config:type_name -> muster.NodeConfig
-	70,  // 30: muster.ToNode.desired:type_name -> muster.DesiredState
-	98,  // 31: muster.ToNode.signal:type_name -> muster.Signal
-	45,  // 32: muster.ToNode.command:type_name -> muster.NodeCommand
-	44,  // 33: muster.ToNode.revoked:type_name -> muster.Revocation
-	43,  // 34: muster.ToNode.absence:type_name -> muster.Absence
-	29,  // 35: muster.ToNode.rewind:type_name -> muster.History
-	41,  // 36: muster.ToNode.witnesses:type_name -> muster.Witnesses
-	42,  // 37: muster.Witnesses.current:type_name -> muster.WitnessAddress
-	42,  // 38: muster.Witnesses.next:type_name -> muster.WitnessAddress
-	46,  // 39: muster.NodeCommand.ping:type_name -> muster.Empty
-	46,  // 40: muster.NodeCommand.list_steps:type_name -> muster.Empty
-	46,  // 41: muster.NodeCommand.list_gpus:type_name -> muster.Empty
-	46,  // 42: muster.NodeCommand.health_check:type_name -> muster.Empty
-	55,  // 43: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
-	80,  // 44: muster.NodeCommand.preflight:type_name -> muster.Launch
-	47,  // 45: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
-	59,  // 46: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
-	61,  // 47: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
-	65,  // 48: muster.NodeCommand.hang_report:type_name -> muster.HangReport
-	54,  // 49: muster.NodeCommand.cache:type_name -> muster.CacheCommand
-	48,  // 50: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
-	33,  // 51: muster.NodeCommand.usage_history:type_name -> muster.Attempt
-	46,  // 52: muster.NodeCommand.last_vouch:type_name -> muster.Empty
-	46,  // 53: muster.NodeCommand.list_holds:type_name -> muster.Empty
-	33,  // 54: muster.NodeCommand.transfer:type_name -> muster.Attempt
-	33,  // 55: muster.NodeCommand.activity:type_name -> muster.Attempt
-	46,  // 56: muster.NodeCommand.bundle:type_name -> muster.Empty
-	0,   // 57: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
-	50,  // 58: muster.OutputChunk.matches:type_name -> muster.OutputMatch
-	49,  // 59: muster.OutputChunk.files:type_name -> muster.OutputChunk
-	52,  // 60: muster.UsageHistory.points:type_name -> muster.UsagePoint
-	53,  // 61: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
-	33,  // 62: muster.FailureCheck.attempt:type_name -> muster.Attempt
-	57,  // 63: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
-	58,  // 64: muster.NodeCommandResult.log:type_name -> muster.LogLines
-	60,  // 65: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
-	62,  // 66: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
-	49,  // 67: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
-	51,  // 68: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
-	67,  // 69: muster.NodeSteps.steps:type_name -> muster.NodeStep
-	66,  // 70: muster.LogLines.lines:type_name -> muster.LogLine
-	33,  // 71: muster.ProgressQuery.attempt:type_name -> muster.Attempt
-	33,  // 72: muster.InspectionRequest.attempt:type_name -> muster.Attempt
-	64,  // 73: muster.Inspection.suspects:type_name -> muster.SuspectProcess
-	63,  // 74: muster.Inspection.stacks:type_name -> muster.Stack
-	33,  // 75: muster.HangReport.attempt:type_name -> muster.Attempt
-	33,  // 76: muster.NodeStep.attempt:type_name -> muster.Attempt
-	68,  // 77: muster.NodeStep.processes:type_name -> muster.Process
-	80,  // 78: muster.DesiredState.launch:type_name -> muster.Launch
-	72,  // 79: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
-	78,  // 80: muster.DesiredState.notices:type_name -> muster.Notice
-	77,  // 81: muster.DesiredState.reboot:type_name -> muster.Reboot
-	71,  // 82: muster.DesiredState.service:type_name -> muster.ServiceState
-	33,  // 83: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
-	79,  // 84: muster.DesiredAttempt.termination:type_name -> muster.Termination
-	76,  // 85: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
-	75,  // 86: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
-	74,  // 87: muster.DesiredAttempt.drain:type_name -> muster.Warning
-	74,  // 88: muster.DesiredAttempt.resize:type_name -> muster.Warning
-	73,  // 89: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
-	33,  // 90: muster.Notice.attempt:type_name -> muster.Attempt
-	33,  // 91: muster.Launch.attempt:type_name -> muster.Attempt
-	91,  // 92: muster.Launch.info:type_name -> muster.JobInfo
-	93,  // 93: muster.Launch.script:type_name -> muster.BatchScript
-	94,  // 94: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	95,  // 95: muster.Launch.resources:type_name -> muster.NodeResources
-	97,  // 96: muster.Launch.signal:type_name -> muster.WarningSignal
-	87,  // 97: muster.Launch.scratch:type_name -> muster.Scratch
-	75,  // 98: muster.Launch.node_list:type_name -> muster.NodeList
-	86,  // 99: muster.Launch.preflight:type_name -> muster.Preflight
-	85,  // 100: muster.Launch.progress:type_name -> muster.ProgressWatch
-	84,  // 101: muster.Launch.profile:type_name -> muster.ProfileFile
-	97,  // 102: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	82,  // 103: muster.Launch.endpoint:type_name -> muster.Endpoint
-	81,  // 104: muster.Launch.submission:type_name -> muster.Submission
-	88,  // 105: muster.Scratch.staging:type_name -> muster.Staging
-	90,  // 106: muster.Staging.out:type_name -> muster.Copy
-	89,  // 107: muster.Staging.datasets:type_name -> muster.Dataset
-	92,  // 108: muster.JobInfo.het:type_name -> muster.HetComponent
-	94,  // 109: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	96,  // 110: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	33,  // 111: muster.Signal.attempt:type_name -> muster.Attempt
-	27,  // 112: muster.RelayRequest.message:type_name -> muster.FromNode
-	100, // 113: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	34,  // 114: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	40,  // 115: muster.RelayReply.message:type_name -> muster.ToNode
-	10,  // 116: muster.Controller.Call:input_type -> muster.CallRequest
-	12,  // 117: muster.Controller.Calls:input_type -> muster.CallBatch
-	27,  // 118: muster.Controller.Sync:input_type -> muster.FromNode
-	16,  // 119: muster.Controller.Blob:input_type -> muster.BlobRequest
-	18,  // 120: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	20,  // 121: muster.Controller.Plans:input_type -> muster.PlansRequest
-	99,  // 122: muster.Controller.Relay:input_type -> muster.RelayRequest
-	22,  // 123: muster.Controller.Index:input_type -> muster.IndexRequest
-	24,  // 124: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 125: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	7,   // 126: muster.Node.Step:input_type -> muster.StepStreamRequest
-	46,  // 127: muster.Witness.Vouch:input_type -> muster.Empty
-	5,   // 128: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	11,  // 129: muster.Controller.Call:output_type -> muster.CallReply
-	14,  // 130: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	40,  // 131: muster.Controller.Sync:output_type -> muster.ToNode
-	17,  // 132: muster.Controller.Blob:output_type -> muster.BlobChunk
-	19,  // 133: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	21,  // 134: muster.Controller.Plans:output_type -> muster.PlansReply
-	101, // 135: muster.Controller.Relay:output_type -> muster.RelayReply
-	23,  // 136: muster.Controller.Index:output_type -> muster.IndexReply
-	25,  // 137: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 138: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	9,   // 139: muster.Node.Step:output_type -> muster.StepStreamReply
-	4,   // 140: muster.Witness.Vouch:output_type -> muster.VouchReply
-	6,   // 141: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	129, // [129:142] is the sub-list for method output_type
-	116, // [116:129] is the sub-list for method input_type
-	116, // [116:116] is the sub-list for extension type_name
-	116, // [116:116] is the sub-list for extension extendee
-	0,   // [0:116] is the sub-list for field type_name
+	38,  // 27: muster.Report.leftovers:type_name -> muster.Leftovers
+	39,  // 28: muster.Report.unsaved:type_name -> muster.UnsavedResults
+	84,  // 29: muster.Report.listener:type_name -> muster.ListenerReport
+	70,  // 30: muster.ToNode.config:type_name -> muster.NodeConfig
+	71,  // 31: muster.ToNode.desired:type_name -> muster.DesiredState
+	99,  // 32: muster.ToNode.signal:type_name -> muster.Signal
+	46,  // 33: muster.ToNode.command:type_name -> muster.NodeCommand
+	45,  // 34: muster.ToNode.revoked:type_name -> muster.Revocation
+	44,  // 35: muster.ToNode.absence:type_name -> muster.Absence
+	29,  // 36: muster.ToNode.rewind:type_name -> muster.History
+	42,  // 37: muster.ToNode.witnesses:type_name -> muster.Witnesses
+	43,  // 38: muster.Witnesses.current:type_name -> muster.WitnessAddress
+	43,  // 39: muster.Witnesses.next:type_name -> muster.WitnessAddress
+	47,  // 40: muster.NodeCommand.ping:type_name -> muster.Empty
+	47,  // 41: muster.NodeCommand.list_steps:type_name -> muster.Empty
+	47,  // 42: muster.NodeCommand.list_gpus:type_name -> muster.Empty
+	47,  // 43: muster.NodeCommand.health_check:type_name -> muster.Empty
+	56,  // 44: muster.NodeCommand.failure_check:type_name -> muster.FailureCheck
+	81,  // 45: muster.NodeCommand.preflight:type_name -> muster.Launch
+	48,  // 46: muster.NodeCommand.reset_gpu:type_name -> muster.GPUReset
+	60,  // 47: muster.NodeCommand.progress:type_name -> muster.ProgressQuery
+	62,  // 48: muster.NodeCommand.inspect:type_name -> muster.InspectionRequest
+	66,  // 49: muster.NodeCommand.hang_report:type_name -> muster.HangReport
+	55,  // 50: muster.NodeCommand.cache:type_name -> muster.CacheCommand
+	49,  // 51: muster.NodeCommand.read_output:type_name -> muster.OutputRequest
+	33,  // 52: muster.NodeCommand.usage_history:type_name -> muster.Attempt
+	47,  // 53: muster.NodeCommand.last_vouch:type_name -> muster.Empty
+	47,  // 54: muster.NodeCommand.list_holds:type_name -> muster.Empty
+	33,  // 55: muster.NodeCommand.transfer:type_name -> muster.Attempt
+	33,  // 56: muster.NodeCommand.activity:type_name -> muster.Attempt
+	47,  // 57: muster.NodeCommand.bundle:type_name -> muster.Empty
+	0,   // 58: muster.OutputChunk.status:type_name -> muster.OutputChunk.Status
+	51,  // 59: muster.OutputChunk.matches:type_name -> muster.OutputMatch
+	50,  // 60: muster.OutputChunk.files:type_name -> muster.OutputChunk
+	53,  // 61: muster.UsageHistory.points:type_name -> muster.UsagePoint
+	54,  // 62: muster.UsageHistory.gpus:type_name -> muster.DeviceUsage
+	33,  // 63: muster.FailureCheck.attempt:type_name -> muster.Attempt
+	58,  // 64: muster.NodeCommandResult.steps:type_name -> muster.NodeSteps
+	59,  // 65: muster.NodeCommandResult.log:type_name -> muster.LogLines
+	61,  // 66: muster.NodeCommandResult.progress:type_name -> muster.ProgressStatus
+	63,  // 67: muster.NodeCommandResult.inspection:type_name -> muster.Inspection
+	50,  // 68: muster.NodeCommandResult.output:type_name -> muster.OutputChunk
+	52,  // 69: muster.NodeCommandResult.usage_history:type_name -> muster.UsageHistory
+	68,  // 70: muster.NodeSteps.steps:type_name -> muster.NodeStep
+	67,  // 71: muster.LogLines.lines:type_name -> muster.LogLine
+	33,  // 72: muster.ProgressQuery.attempt:type_name -> muster.Attempt
+	33,  // 73: muster.InspectionRequest.attempt:type_name -> muster.Attempt
+	65,  // 74: muster.Inspection.suspects:type_name -> muster.SuspectProcess
+	64,  // 75: muster.Inspection.stacks:type_name -> muster.Stack
+	33,  // 76: muster.HangReport.attempt:type_name -> muster.Attempt
+	33,  // 77: muster.NodeStep.attempt:type_name -> muster.Attempt
+	69,  // 78: muster.NodeStep.processes:type_name -> muster.Process
+	81,  // 79: muster.DesiredState.launch:type_name -> muster.Launch
+	73,  // 80: muster.DesiredState.attempts:type_name -> muster.DesiredAttempt
+	79,  // 81: muster.DesiredState.notices:type_name -> muster.Notice
+	78,  // 82: muster.DesiredState.reboot:type_name -> muster.Reboot
+	72,  // 83: muster.DesiredState.service:type_name -> muster.ServiceState
+	33,  // 84: muster.DesiredAttempt.attempt:type_name -> muster.Attempt
+	80,  // 85: muster.DesiredAttempt.termination:type_name -> muster.Termination
+	77,  // 86: muster.DesiredAttempt.epilog_env:type_name -> muster.EpilogEnv
+	76,  // 87: muster.DesiredAttempt.node_list:type_name -> muster.NodeList
+	75,  // 88: muster.DesiredAttempt.drain:type_name -> muster.Warning
+	75,  // 89: muster.DesiredAttempt.resize:type_name -> muster.Warning
+	74,  // 90: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
+	33,  // 91: muster.Notice.attempt:type_name -> muster.Attempt
+	33,  // 92: muster.Launch.attempt:type_name -> muster.Attempt
+	92,  // 93: muster.Launch.info:type_name -> muster.JobInfo
+	94,  // 94: muster.Launch.script:type_name -> muster.BatchScript
+	95,  // 95: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	96,  // 96: muster.Launch.resources:type_name -> muster.NodeResources
+	98,  // 97: muster.Launch.signal:type_name -> muster.WarningSignal
+	88,  // 98: muster.Launch.scratch:type_name -> muster.Scratch
+	76,  // 99: muster.Launch.node_list:type_name -> muster.NodeList
+	87,  // 100: muster.Launch.preflight:type_name -> muster.Preflight
+	86,  // 101: muster.Launch.progress:type_name -> muster.ProgressWatch
+	85,  // 102: muster.Launch.profile:type_name -> muster.ProfileFile
+	98,  // 103: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	83,  // 104: muster.Launch.endpoint:type_name -> muster.Endpoint
+	82,  // 105: muster.Launch.submission:type_name -> muster.Submission
+	89,  // 106: muster.Scratch.staging:type_name -> muster.Staging
+	91,  // 107: muster.Staging.out:type_name -> muster.Copy
+	90,  // 108: muster.Staging.datasets:type_name -> muster.Dataset
+	93,  // 109: muster.JobInfo.het:type_name -> muster.HetComponent
+	95,  // 110: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	97,  // 111: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	33,  // 112: muster.Signal.attempt:type_name -> muster.Attempt
+	27,  // 113: muster.RelayRequest.message:type_name -> muster.FromNode
+	101, // 114: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	34,  // 115: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	41,  // 116: muster.RelayReply.message:type_name -> muster.ToNode
+	10,  // 117: muster.Controller.Call:input_type -> muster.CallRequest
+	12,  // 118: muster.Controller.Calls:input_type -> muster.CallBatch
+	27,  // 119: muster.Controller.Sync:input_type -> muster.FromNode
+	16,  // 120: muster.Controller.Blob:input_type -> muster.BlobRequest
+	18,  // 121: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	20,  // 122: muster.Controller.Plans:input_type -> muster.PlansRequest
+	100, // 123: muster.Controller.Relay:input_type -> muster.RelayRequest
+	22,  // 124: muster.Controller.Index:input_type -> muster.IndexRequest
+	24,  // 125: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 126: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	7,   // 127: muster.Node.Step:input_type -> muster.StepStreamRequest
+	47,  // 128: muster.Witness.Vouch:input_type -> muster.Empty
+	5,   // 129: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	11,  // 130: muster.Controller.Call:output_type -> muster.CallReply
+	14,  // 131: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	41,  // 132: muster.Controller.Sync:output_type -> muster.ToNode
+	17,  // 133: muster.Controller.Blob:output_type -> muster.BlobChunk
+	19,  // 134: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	21,  // 135: muster.Controller.Plans:output_type -> muster.PlansReply
+	102, // 136: muster.Controller.Relay:output_type -> muster.RelayReply
+	23,  // 137: muster.Controller.Index:output_type -> muster.IndexReply
+	25,  // 138: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 139: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	9,   // 140: muster.Node.Step:output_type -> muster.StepStreamReply
+	4,   // 141: muster.Witness.Vouch:output_type -> muster.VouchReply
+	6,   // 142: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	130, // [130:143] is the sub-list for method output_type
+	117, // [117:130] is the sub-list for method input_type
+	117, // [117:117] is the sub-list for extension type_name
+	117, // [117:117] is the sub-list for extension extendee
+	0,   // [0:117] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -9331,7 +9438,7 @@ func file_api_pb_muster_proto_init() {
 	if File_api_pb_muster_proto != nil {
 		return
 	}
-	file_api_pb_muster_proto_msgTypes[44].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[45].OneofWrappers = []any{
 		(*NodeCommand_Ping)(nil),
 		(*NodeCommand_ListSteps)(nil),
 		(*NodeCommand_LogLevel)(nil),
@@ -9354,7 +9461,7 @@ func file_api_pb_muster_proto_init() {
 		(*NodeCommand_Activity)(nil),
 		(*NodeCommand_Bundle)(nil),
 	}
-	file_api_pb_muster_proto_msgTypes[55].OneofWrappers = []any{
+	file_api_pb_muster_proto_msgTypes[56].OneofWrappers = []any{
 		(*NodeCommandResult_Steps)(nil),
 		(*NodeCommandResult_Log)(nil),
 		(*NodeCommandResult_Gpus)(nil),
@@ -9378,7 +9485,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   101,
+			NumMessages:   102,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

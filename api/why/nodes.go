@@ -6,6 +6,7 @@ import (
 
 	"muster/api"
 	"muster/internal/english"
+	"muster/job"
 	"muster/partition"
 )
 
@@ -54,6 +55,7 @@ func (p *printer) printStaging(id string, s *api.WhyStaging) {
 	case s.Nodes != "":
 		p.line("Its input is being copied to %s. Steps there start afterwards. That time is charged, and counts toward its time limit.", s.Nodes)
 	}
+	p.printLeftovers(s.Leftovers)
 	u := s.Unsaved
 	if u == nil {
 		return
@@ -63,6 +65,22 @@ func (p *printer) printStaging(id string, s *api.WhyStaging) {
 		p.line("If its disk is intact when it returns, they are kept in %s.", u.Dir)
 	} else {
 		p.line("They are kept until %s. To fetch them: srun -w %s cp -a %s DEST", p.date(u.KeptUntil), u.Node, u.Dir)
-		p.line("If the node is out of service, ask an administrator for them.")
+		p.line("They go sooner if the node's disk runs full. If the node is out of service, ask an administrator for them.")
+	}
+}
+
+// printLeftovers says where the files from a job's private directories are. l may be nil.
+func (p *printer) printLeftovers(l *job.Leftovers) {
+	switch {
+	case l == nil:
+		return
+	case l.KeptUntil == 0:
+		p.line("It left temporary files on %s, which had no room to keep them.", l.Node)
+	default:
+		p.line("It left temporary files on %s, which keeps them until %s if it has room. To fetch them: srun -w %s cp -a %s DEST",
+			l.Node, p.date(l.KeptUntil), l.Node, english.Printable(l.Dir))
+	}
+	if l.OtherNodes > 0 {
+		p.line("It also left some on %s, where the path has the name of that node.", english.Count(int(l.OtherNodes), "other node"))
 	}
 }

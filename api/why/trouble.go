@@ -38,14 +38,19 @@ func Trouble(u *Unfinished, reader *Reader) *Summary {
 	return &e.Summary
 }
 
-// EarlierUnsaved returns a sentence for each attempt before j among records whose stage-out has failed. A later attempt
-// may succeed without producing the same files again.
+// EarlierUnsaved returns a sentence for each attempt before j among records whose stage-out has failed, or that has left
+// temporary files. A later attempt may succeed without producing the same files again.
 func EarlierUnsaved(j *job.Job, records []*job.Job) []string {
 	var notes []string
 	for _, old := range records {
 		isEarlier := old.ID == j.ID && old.Attempt.Number < j.Attempt.Number
 		if isEarlier && old.Alloc != nil && old.Alloc.Unsaved != nil && !old.Alloc.Unsaved.IsSuperseded {
 			notes = append(notes, fmt.Sprintf("In attempt %d, %s.", old.Attempt.Number+1, english.Printable(old.Alloc.Unsaved.String())))
+		}
+		if isEarlier && old.Alloc != nil && old.Alloc.Leftovers != nil && old.Alloc.Leftovers.KeptUntil != 0 {
+			l := old.Alloc.Leftovers
+			notes = append(notes, fmt.Sprintf("Attempt %d left temporary files in %s on %s, where they stay until %s if there is room.",
+				old.Attempt.Number+1, english.Printable(l.Dir), l.Node, time.UnixMilli(int64(l.KeptUntil)).UTC().Format(time.RFC3339)))
 		}
 	}
 	return notes

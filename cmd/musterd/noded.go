@@ -121,6 +121,10 @@ func nodedCommand() *cli.Command {
 				Usage: "boot `ID` to report; jobs do not survive a change of it", DefaultText: "the kernel's",
 			},
 			&cli.BoolFlag{
+				Name: "share-tmp", EnvVars: []string{"MUSTER_SHARE_TMP"}, Destination: &opts.node.SharesTmp,
+				Usage: "leave jobs the host's /tmp, /var/tmp and /dev/shm, unless cluster.toml lists private directories",
+			},
+			&cli.BoolFlag{
 				Name: "container", Destination: &opts.node.InContainer,
 				Usage: "take over the cgroup of the container in which the daemon runs, and offer only that container's resources",
 			},

@@ -106,14 +106,14 @@ type Programs struct {
 // Scratch configures the per-job directories on compute nodes, which are created under
 // Node.Scratch.
 type Scratch struct {
-	Base    string   `wire:"200" toml:"scratch.base" common:"true" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. If empty, only jobs that stage data have one, in the node daemon's data directory."`
-	Private []string `wire:"1" toml:"scratch.private" doc:"Directories that each job sees as its own private, initially empty copy, such as [\"/tmp\", \"/dev/shm\"] (Dirs). /dev/shm stays in memory. Input and output files named to sbatch and srun still refer to the node's directories. File systems that the node mounts later are visible to jobs, as with Shared=true."`
+	Base    string   `wire:"200" toml:"scratch.base" common:"true" doc:"Existing directory on a local disk of the nodes (BasePath). Each node creates a subdirectory with its own name, and in it one directory per job, which the job finds in $MUSTER_SCRATCH. It also holds the job's private directories. If empty, only jobs that stage data have $MUSTER_SCRATCH, and nodes use their daemon's data directory."`
+	Private []string `wire:"1" toml:"scratch.private" empty:"true" doc:"Directories that each job sees as its own [private copy](../user/storage.md#temporary-files) (Dirs). If the key is omitted, they are /tmp, /var/tmp, /dev/shm and /run/lock. With [], jobs share the node's. The last two stay in memory, and /dev/shm brings private System V IPC and message queues with it. File systems that the node mounts later are visible to jobs, as with Shared=true."`
 	SizeMB  uint64   `wire:"20" toml:"scratch.size" type:"megabytes" default:"0" doc:"Space that a job may use in its scratch and private directories on each node, unless it requests more with --tmp. A job that uses more is terminated. With 0, a job is terminated only if the disk is nearly full, other jobs run on the node, and it uses more than its share."`
 
 	Copy            []string `wire:"2" toml:"scratch.copy" doc:"Command and leading arguments that replace the built-in copy of sbatch --stage-in, --stage-in-cached and --stage-out, such as [\"/usr/bin/rsync\", \"-a\"]. It runs on each node of the job as the job's user, with source and destination appended. Buckets and rclone remotes always use rclone."`
 	CopyTimeout     uint32   `wire:"3" toml:"scratch.copy_timeout" type:"seconds" default:"1h" min:"1s" doc:"Maximum time for all of a job's stage-in, and for all of its stage-out. The job's time limit applies as well."`
 	StageOutOverrun uint32   `wire:"4" toml:"scratch.stage_out_overrun" type:"seconds" default:"2m" doc:"Time that a job may still stage out after its time limit, a cancellation or a node failure. The next job may start that much later than planned."`
-	KeepUnsaved     uint32   `wire:"5" toml:"scratch.keep_unsaved" type:"seconds" default:"24h" doc:"How long a node keeps results that it could not stage out."`
+	KeepUnsaved     uint32   `wire:"5" toml:"scratch.keep_unsaved" type:"seconds" default:"24h" doc:"How long a node keeps results that it could not stage out, while it has room. If the key is omitted, that is 30 days; the default shown applies only until an upgrade from 0.1.0 is finalized."`
 }
 
 // JobSubmitScript is the site's job_submit.lua, which inspects submitted and updated jobs.

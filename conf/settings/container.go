@@ -19,7 +19,7 @@ type Containers struct {
 // default.
 type Cache struct {
 	Dir          string `wire:"1" toml:"cache.dir" type:"optional directory" doc:"Directory on a local disk of the nodes. Each node creates a subdirectory with its own name. Defaults to a directory below the node's data_dir."`
-	SizeMB       uint64 `wire:"2" toml:"cache.size" type:"megabytes" default:"0" doc:"Maximum size of each node's cache. The least recently used entries are evicted first. 0 selects half of the file system."`
+	SizeMB       uint64 `wire:"2" toml:"cache.size" type:"megabytes" default:"0" doc:"Maximum size of each node's cache. The least recently used entries are evicted first. Named containers do not count. 0 selects half of the file system."`
 	SharedDir    string `wire:"3" toml:"cache.shared_dir" type:"optional directory" doc:"Directory on a file system that all nodes share. It holds downloaded image layers, so that the cluster fetches each layer once for each user. If empty, each node fetches its own copy."`
 	SharedSizeMB uint64 `wire:"4" toml:"cache.shared_size" type:"megabytes" default:"0" doc:"Maximum size of each user's part of shared_dir. 0 selects the size of the node's cache."`
 }

@@ -105,3 +105,25 @@ func (u *Usage) add(ctx context.Context, dir *os.File, depth int) {
 		u.add(ctx, subdir, depth-1)
 	})
 }
+
+// HasFile reports whether there is a regular file below dir. It skips what Measure skips.
+func HasFile(dir *os.File) bool { return hasFile(dir, maxDepth) }
+
+func hasFile(dir *os.File, depth int) bool {
+	ctx, found := context.WithCancel(context.Background())
+	defer found()
+	ForEachName(ctx, dir, func(name string) {
+		if ctx.Err() != nil {
+			return
+		}
+		if stat, err := StatAt(int(dir.Fd()), name); err == nil && stat.Mode&unix.S_IFMT == unix.S_IFREG {
+			found()
+		} else if subdir, err := OpenSubdir(dir, name); err == nil {
+			defer subdir.Close()
+			if depth > 0 && hasFile(subdir, depth-1) {
+				found()
+			}
+		}
+	})
+	return ctx.Err() != nil
+}

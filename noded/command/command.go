@@ -61,6 +61,10 @@ type Executor struct {
 	Holds             func() *api.HostHeartbeat // nil if the node has no agent
 	DiagnoseIsolation func() []api.HostProblem
 	DiagnosePorts     func() []api.HostProblem
+	// LocateOutput changes the paths of a request that lie in a job's private directories to those on the node.
+	LocateOutput func(*pb.OutputRequest)
+	// DiagnoseLosses returns what the node has removed for lack of room.
+	DiagnoseLosses func(now time.Time) []api.HostProblem
 	// DiagnoseName returns the problems with the host's own name.
 	DiagnoseName func() []api.HostProblem
 
@@ -155,6 +159,7 @@ func (x *Executor) prepareSlowCommand(ctx context.Context, cmd *pb.NodeCommand) 
 		}
 	case *pb.NodeCommand_ReadOutput:
 		return func(resp *pb.NodeCommandResult) error {
+			x.LocateOutput(c.ReadOutput)
 			chunk, err := x.Outputs.Read(ctx, c.ReadOutput)
 			resp.Result = &pb.NodeCommandResult_Output{Output: chunk}
 			return err
@@ -326,5 +331,6 @@ func (x *Executor) checkHost(ctx context.Context, encoded []byte, pmixIsDefault 
 		})
 	}
 	report.Problems = append(report.Problems, x.DiagnoseIsolation()...)
+	report.Problems = append(report.Problems, x.DiagnoseLosses(time.Now())...)
 	return wire.Encode(nil, report), nil
 }

@@ -73,7 +73,8 @@ type Attempt struct {
 	// The remaining fields are the contributions of the hooks.
 
 	// Dir is a root-owned directory on the scratch disk for the files of hooks, and ScratchDir is the
-	// user's directory in it. Both are "" if the node has no scratch disk.
+	// user's directory in it. ScratchDir is "" unless the node has a scratch disk or the job stages data, and
+	// Dir too if the job has no private directories either.
 	Dir        string
 	ScratchDir string
 	// Env holds NAME=value entries for the job's processes and the site's epilog.

@@ -20,6 +20,7 @@
 //	Reporter.DescribeEnd *
 //	Transferer.TransferOut      after all processes have exited
 //	Hook.Teardown               after the epilog
+//	ReleaseReporter.DescribeRelease
 //	Observer.Observe *          Removed
 //
 // For a restart in place, the attempt is parked: TransferOut and the Teardown of DataOwners are left to the next

@@ -75,7 +75,8 @@ type Spec struct {
 	HoldIn  string   `wire:"22"`
 	HoldOut []string `wire:"23"`
 	// MountNamespace must be the same for all processes of an attempt. As in Slurm, the standard
-	// streams are opened in the node's namespace; all other paths are resolved in this one.
+	// streams are opened in the node's namespace, unless they are among the job's private files; all other paths are
+	// resolved in this one.
 	MountNamespace MountNamespace `wire:"24"`
 	// ControlSocket, if set, names a socket created by ListenControl. The process gets a
 	// connection to it as descriptor ControlFD.
@@ -279,7 +280,7 @@ type Welcome struct {
 	Exits                   []Exit    `wire:"4"`
 	Failures                []Failure `wire:"5"`
 	LastRenewal             int64     `wire:"6"` // time of the last lease renewal (SinceBoot); 0 if none
-	SupportsMountNamespaces bool      `wire:"8"` // false without root and CAP_SYS_ADMIN
+	SupportsMountNamespaces bool      `wire:"8"` // false without root, CAP_SYS_ADMIN and the permission to mount
 
 	// A shepherd outlives upgrades of noded.
 	Release       string          `wire:"7"`
@@ -314,25 +315,52 @@ type MountNamespace struct {
 	Keep []string `wire:"2"`
 	// HostsFile, if it exists, replaces /etc/hosts. noded decides that after it has described the namespace.
 	HostsFile string `wire:"3"`
+	// ShowsOwn makes each launch add those of the user's files below the mounts that it refers to, such as its working
+	// directory, or that Shown names. Unlike the other fields, Shown may differ between processes.
+	ShowsOwn bool     `wire:"4,since=2"`
+	Shown    []string `wire:"5,since=2"`
+	// HasOwnIPC gives the attempt its own System V IPC objects and POSIX message queues.
+	HasOwnIPC bool `wire:"6,since=2"`
+	// MayUseMPS keeps the node's SharedMemoryDir and IPC objects if a daemon of CUDA's Multi-Process Service is running.
+	MayUseMPS bool `wire:"7,since=2"`
 }
+
+// SharedMemoryDir holds the POSIX shared memory and semaphores.
+const SharedMemoryDir = "/dev/shm"
+
+// TicketCachePrefix begins the names of Kerberos' ticket caches in /tmp. A job gets a copy, because kinit replaces the file.
+const TicketCachePrefix = "krb5cc"
 
 // IsEmpty reports whether the attempt is certain to use the node's namespace.
 func (ns *MountNamespace) IsEmpty() bool { return len(ns.Mounts) == 0 && ns.HostsFile == "" }
 
 // Mount describes one private directory.
 type Mount struct {
-	Target string `wire:"1"` // mount point
-	Source string `wire:"2"` // directory to bind-mount there; "" mounts an empty tmpfs
+	Target string `wire:"1"`         // mount point
+	Source string `wire:"2"`         // directory to bind-mount there; "" mounts an empty tmpfs
+	Link   string `wire:"3,since=2"` // a symbolic link to Target by which users know it, or ""
 }
 
 // Covers reports whether a directory is at or below one of the mount points.
 func (ns *MountNamespace) Covers(name string) bool {
 	for _, m := range ns.Mounts {
-		if strings.HasPrefix(filepath.Clean(name)+"/", filepath.Clean(m.Target)+"/") {
+		if _, ok := m.Below(name); ok {
 			return true
 		}
 	}
 	return false
+}
+
+// Below returns the path of a file relative to the mount point, which is "" for the mount point itself, or false if the
+// file is elsewhere.
+func (m *Mount) Below(name string) (rest string, ok bool) {
+	name = filepath.Clean(name)
+	for _, dir := range []string{m.Target, m.Link} {
+		if rest, ok := strings.CutPrefix(name, dir); ok && dir != "" && (rest == "" || rest[0] == '/') {
+			return strings.TrimPrefix(rest, "/"), true
+		}
+	}
+	return "", false
 }
 
 // Relay requests a datagram socket for a job, whose messages the shepherd forwards to a socket of

@@ -110,6 +110,7 @@ func (m *Message) Code(coder *wire.Coder) {
 func (m *Mount) Code(coder *wire.Coder) {
 	coder.String(1, &m.Target)
 	coder.String(2, &m.Source)
+	coder.Since(2, "shepherd.Mount.Link", func() { coder.String(3, &m.Link) })
 }
 
 // Code implements wire.Message.
@@ -117,6 +118,10 @@ func (m *MountNamespace) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &m.Mounts)
 	wire.Texts(coder, 2, &m.Keep)
 	coder.String(3, &m.HostsFile)
+	coder.Since(2, "shepherd.MountNamespace.ShowsOwn", func() { coder.Bool(4, &m.ShowsOwn) })
+	coder.Since(2, "shepherd.MountNamespace.Shown", func() { wire.Texts(coder, 5, &m.Shown) })
+	coder.Since(2, "shepherd.MountNamespace.HasOwnIPC", func() { coder.Bool(6, &m.HasOwnIPC) })
+	coder.Since(2, "shepherd.MountNamespace.MayUseMPS", func() { coder.Bool(7, &m.MayUseMPS) })
 }
 
 // Code implements wire.Message.

@@ -43,13 +43,9 @@ func (m *migration) importScratch() error {
 			defaults = append(defaults, line...)
 		}
 	}
-	hasBase := m.importScratchDefaults(defaults)
+	m.importScratchDefaults(defaults)
 	for _, line := range nodeLines {
-		hasBase = m.importNodeScratch(line) || hasBase
-	}
-	if !hasBase {
-		m.noteAccess(plugin, "no base path was imported, so jobs share /tmp and /dev/shm; set base and private in [scratch]")
-		return nil
+		m.importNodeScratch(line)
 	}
 	m.importPrivateDirs(plugin, defaults, nodeLines)
 	for _, p := range slices.Concat(lines...) {
@@ -103,18 +99,18 @@ func scratchBase(path string) string {
 	return filepath.Clean(path)
 }
 
-// importScratchDefaults writes the base directory for all nodes, and reports whether there is one.
-func (m *migration) importScratchDefaults(defaults slurmconf.Line) bool {
-	p := basePath(defaults)
-	return !isNone(p.Value) && m.trySet(p, "scratch", "base", stringLiteral(scratchBase(p.Value)))
+// importScratchDefaults writes the base directory for all nodes.
+func (m *migration) importScratchDefaults(defaults slurmconf.Line) {
+	if p := basePath(defaults); !isNone(p.Value) {
+		m.trySet(p, "scratch", "base", stringLiteral(scratchBase(p.Value)))
+	}
 }
 
-// importNodeScratch sets the base directory of the [[node]] tables that a NodeName line covers, and
-// reports whether any of them has a directory now.
-func (m *migration) importNodeScratch(line slurmconf.Line) bool {
+// importNodeScratch sets the base directory of the [[node]] tables that a NodeName line covers.
+func (m *migration) importNodeScratch(line slurmconf.Line) {
 	p := basePath(line)
 	if !p.IsSet() {
-		return false
+		return
 	}
 	base := "none"
 	if !isNone(p.Value) {
@@ -125,25 +121,25 @@ func (m *migration) importNodeScratch(line slurmconf.Line) bool {
 	for _, name := range names {
 		isListed[name] = true
 	}
-	isUsed := false
 	for _, t := range m.tablesOf("node") {
 		group, _ := hostlist.Expand(t.getString("names")) // written from valid names
 		others := slices.DeleteFunc(slices.Clone(group), func(name string) bool { return isListed[name] })
 		switch {
 		case len(others) == 0:
 			t.setString("scratch", base)
-			isUsed = true
 		case len(others) < len(group):
 			m.noteAccess(p, fmt.Sprintf("applies to only some of the nodes %s; split their [[node]] table and set scratch in it", t.getString("names")))
 		}
 	}
-	return isUsed && base != "none"
 }
 
 // importPrivateDirs writes the private directories. Muster has a single list for all nodes, so it gets
-// the union of Slurm's lists.
+// the union of Slurm's lists. If the site has none, Muster's default applies, which includes Slurm's.
 func (m *migration) importPrivateDirs(plugin slurmconf.Param, defaults slurmconf.Line, nodeLines []slurmconf.Line) {
 	privateDirs := func(line slurmconf.Line) slurmconf.Param { return cmp.Or(line.Get("dir_confs"), line.Get("Dirs")) }
+	if !privateDirs(defaults).IsSet() && !slices.ContainsFunc(nodeLines, func(l slurmconf.Line) bool { return privateDirs(l).IsSet() }) {
+		return
+	}
 	sources := []slurmconf.Param{cmp.Or(privateDirs(defaults), plugin.WithValue("/tmp,/dev/shm"))}
 	for _, line := range nodeLines {
 		if p := privateDirs(line); p.IsSet() && p.Value != sources[0].Value {

@@ -318,13 +318,13 @@ node_confs:
 `
 	runSettingCases(t, []settingCase{
 		{conf: "JobContainerType=job_container/tmpfs", files: map[string]string{"job_container.conf": "BasePath=/scratch/%n/"},
-			keys: []string{`scratch.base = "/scratch"`, `scratch.private = ["/tmp", "/dev/shm"]`}},
+			keys: []string{`scratch.base = "/scratch"`, "scratch.private"}},
 		{conf: "NamespaceType=namespace/tmpfs", files: map[string]string{"job_container.conf": "BasePath=/s Dirs=/var/tmp\nNodeName=a[1-2] BasePath=none\nNodeName=b1 BasePath=/b"},
 			keys: []string{`scratch.private = ["/var/tmp"]`, `node.scratch = "none"`}, notes: map[Kind][]string{NotEnforced: {"only some of the nodes b[1-2]"}}},
 		{conf: "NamespaceType=namespace/linux", files: map[string]string{"namespace.yaml": namespaceYAML},
 			keys:  []string{`scratch.base = "/nvme"`, `scratch.private = ["/tmp", "/var/tmp"]`, `node.scratch = "/raid"`},
 			notes: map[Kind][]string{NotEnforced: {"namespace.yaml:3: clone_ns_flags"}}},
-		{name: "no file", conf: "NamespaceType=namespace/tmpfs", notes: map[Kind][]string{NotEnforced: {"jobs share /tmp"}}},
+		{name: "no file", conf: "NamespaceType=namespace/tmpfs", keys: []string{"scratch.private"}},
 		{name: "no plugin", files: map[string]string{"job_container.conf": "BasePath=/s"}, keys: []string{"scratch.base"}, notes: map[Kind][]string{Unneeded: {"job_container.conf"}}},
 	})
 }

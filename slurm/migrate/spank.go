@@ -91,7 +91,7 @@ func (m *migration) noteSPANKPlugin(p slurmconf.Param, isRequired bool) {
 	advice := "define its options with [[option]] and move its work to a prolog"
 	switch name := strings.ToLower(p.Name); {
 	case strings.Contains(name, "tmp"):
-		advice = "set base and private in [scratch] to give jobs private directories"
+		advice = "jobs have private temporary directories, which [scratch] configures"
 	case strings.Contains(name, "x11"):
 		advice = "--x11 is built in"
 	}

@@ -15,7 +15,7 @@ set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 : "${BIN:?BIN is not set; run make bench}"
 
-dir=$(mktemp -d /tmp/muster-bench.XXXXXX)
+dir=$(mktemp -d "${TMPDIR:-/tmp}/muster-bench.XXXXXX")
 chmod 755 "$dir"
 # Daemons are identified by executable path, so the cluster gets its own copy.
 cp -a "$BIN" "$dir/bin"

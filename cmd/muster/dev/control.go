@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -93,6 +94,8 @@ func daemonEnvironment(d *Daemon) []string {
 		least = 2
 	}
 	out := []string{fmt.Sprintf("GOMAXPROCS=%d", max(least, runtime.NumCPU()/busyDaemons))} // an inherited GOMAXPROCS comes later and overrides this
+	// The host's directories are the cluster's shared file system. An older musterd would refuse the flag.
+	out = append(out, "MUSTER_SHARE_TMP="+cmp.Or(os.Getenv("MUSTER_SHARE_TMP"), "true"))
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
 		if !strings.HasPrefix(name, "SLURM") && !strings.HasPrefix(name, "SBATCH") && !strings.HasPrefix(name, "MUSTER_") {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"muster/api"
+	"muster/conf"
 	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/gres"
@@ -93,7 +94,7 @@ func (s *submission) checkHangDetection(req *job.Request) error {
 	if err := req.ValidateHangDetection(); err != nil {
 		return api.Invalid(err.Error())
 	}
-	if strings.HasPrefix(path.Clean(req.Recovery.ProgressFile), "/dev/shm/") && slices.Contains(s.cluster.Scratch.Private, "/dev/shm") {
+	if strings.HasPrefix(path.Clean(req.Recovery.ProgressFile), "/dev/shm/") && slices.Contains(conf.ScratchRulesOf(s.cluster, s.snap.Version()).Private, "/dev/shm") {
 		return api.Invalid("--progress cannot watch a file in /dev/shm, which is private to each job: choose another directory")
 	}
 	return nil

@@ -114,6 +114,8 @@ func (o *jobOutputs) send(ctx context.Context, file outputFile, request *pb.Outp
 	request.Gid = identity.Gid
 	request.User = identity.User
 	request.IsRootsOwn = identity.IsRootsOwn
+	request.Job = uint32(o.latest().ID)
+	request.Attempt = o.latest().Attempt.Number
 	request.Path = []byte(file.path)
 	chunk, err := readmodel.ReadOnAnyNode(ctx, o.core, o.snap, file.record, file.node, request)
 	if err != nil {

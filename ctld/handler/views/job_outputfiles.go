@@ -322,6 +322,8 @@ var fileStatuses = map[pb.OutputChunk_Status]string{
 func (o *jobOutputs) stat(ctx context.Context, record *api.JobRecord, files []v1.JobOutputFile) {
 	newRequest := func(files []*v1.JobOutputFile) *pb.OutputRequest {
 		request := readmodel.OutputIdentity(&o.request.Caller, o.latest().Owner)
+		request.Job = uint32(o.latest().ID)
+		request.Attempt = o.latest().Attempt.Number
 		for _, file := range files {
 			request.Stat = append(request.Stat, []byte(file.Path))
 		}

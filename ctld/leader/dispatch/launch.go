@@ -2,7 +2,9 @@ package dispatch
 
 import (
 	"muster/api/pb"
+	"muster/conf"
 	"muster/conf/settings"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -45,16 +47,30 @@ func (s *Session) inlineBlob(h job.Hash) []byte {
 	return data
 }
 
-// launchSettingsCache holds the value of pb.Launch.Settings, which all launches under one configuration
-// share.
+// launchSettingsCache holds the value of pb.Launch.Settings and the rules for scratch space, which all launches under one
+// configuration share.
 type launchSettingsCache struct {
 	cluster *settings.Cluster
 	encoded []byte
+
+	scratch        *conf.ScratchRules // nil until it is needed
+	scratchCluster *settings.Cluster
+	scratchVersion version.Cluster
+}
+
+func (c *launchSettingsCache) scratchRules(snap *state.Snapshot) *conf.ScratchRules {
+	if c.scratchCluster != snap.Cluster() || c.scratchVersion != snap.Version() {
+		c.scratchCluster = snap.Cluster()
+		c.scratchVersion = snap.Version()
+		c.scratch = conf.ScratchRulesOf(c.scratchCluster, c.scratchVersion)
+	}
+	return c.scratch
 }
 
 func (c *launchSettingsCache) get(cluster *settings.Cluster) []byte {
 	if c.cluster != cluster {
-		*c = launchSettingsCache{cluster: cluster, encoded: wire.EncodeInstruction(nil, cluster.ForLaunch())}
+		c.cluster = cluster
+		c.encoded = wire.EncodeInstruction(nil, cluster.ForLaunch())
 	}
 	return c.encoded
 }
@@ -91,12 +107,14 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 	}
-	if stage := &j.Request.Staging; n.Scratch != "" || stage.HasFiles() || share.DataRestarts > 0 {
-		c := snap.Cluster().Scratch
-		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: c.Private, Restarts: share.DataRestarts, SizeMb: c.SizeMB, RequestedMb: j.Request.Placement.TmpDiskMB}
-		if n.Scratch == "" {
-			l.Scratch.Private = nil // as for the node's other jobs
-		}
+	c := s.d.launchSettings.scratchRules(snap)
+	private := c.Private
+	if n.Scratch == "" && snap.Version() < 2 {
+		private = nil
+	}
+	if stage := &j.Request.Staging; n.Scratch != "" || len(private) > 0 || stage.HasFiles() || share.DataRestarts > 0 {
+		l.Scratch = &pb.Scratch{Base: n.Scratch, Private: private, Restarts: share.DataRestarts, SizeMb: c.SizeMB, RequestedMb: j.Request.Placement.TmpDiskMB,
+			KeepLeftoversS: c.KeepLeftovers, PrivateByDefault: c.IsPrivateByDefault}
 		// Staging also keeps the scratch directory of a script that a checkpoint warning ends.
 		if stage.HasFiles() || n.Scratch != "" && l.CheckpointSignal != nil && l.Submission != nil {
 			l.Scratch.Staging = &pb.Staging{Program: c.Copy, TimeoutS: c.CopyTimeout, In: stage.In, Spare: share.IsSpare(),

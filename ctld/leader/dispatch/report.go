@@ -228,6 +228,9 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	if u := r.Unsaved; u != nil {
 		out.Unsaved = &job.UnsavedResults{Cause: sanitize(u.Cause), Dir: sanitize(u.Dir), KeptUntil: job.Time(u.KeptUntilMs), Missing: clipResults(u.Missing)}
 	}
+	if l := r.Leftovers; l != nil {
+		out.Leftovers = &job.Leftovers{Node: node, Dir: sanitize(l.Dir), KeptUntil: job.Time(l.KeptUntilMs)}
+	}
 	if failure := new(job.Failure); len(r.Failure) > 0 && wire.DecodeUntrusted(r.Failure, failure) == nil {
 		out.Failure = failure.Bounded()
 	}

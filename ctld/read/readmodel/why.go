@@ -230,10 +230,10 @@ func (v *Jobs) fillWhyShortness(reply *api.WhyReply, j *job.Job) {
 // staging describes the staging of a job that has started, or returns nil if there is nothing to say.
 func (v *Jobs) staging(j *job.Job) *api.WhyStaging {
 	nodes := j.StagingNodes()
-	if len(nodes) == 0 && (j.Alloc == nil || j.Alloc.Unsaved == nil) {
+	if len(nodes) == 0 && (j.Alloc == nil || j.Alloc.Unsaved == nil && j.Alloc.Leftovers == nil) {
 		return nil
 	}
-	s := &api.WhyStaging{Nodes: hostlist.Compress(nodes), IsOut: j.IsStagingOut(), Unsaved: j.Alloc.Unsaved}
+	s := &api.WhyStaging{Nodes: hostlist.Compress(nodes), IsOut: j.IsStagingOut(), Unsaved: j.Alloc.Unsaved, Leftovers: j.Alloc.Leftovers}
 	if s.IsOut {
 		s.Deadline = j.Alloc.StageOut.Deadline
 	}

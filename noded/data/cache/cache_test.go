@@ -261,34 +261,43 @@ func TestSweep_EvictionOrder(t *testing.T) {
 		sizeMB uint64
 		want   string
 	}{
-		{6, "held named new old reused"},
-		{5, "held named new reused"},
-		{4, "held named reused"},
-		{3, "held named"},
-		{1, "held"},
+		{5, "held named new old reused"}, // the container does not count, because it is never evicted for the size
+		{4, "held named new reused"},
+		{3, "held named reused"},
+		{2, "held named"},
+		{1, "held named"},
 	} {
 		f.manager.Configure(settings.Cache{Dir: f.settings.Dir, SizeMB: step.sizeMB})
 		f.sweep()
 		f.wantLabels(step.want)
 	}
-	if got := f.manager.Stats(); got.Evictions != 4 || got.MaxBytes != 1<<20 || got.Bytes>>20 != 1 {
-		t.Errorf("Stats() = %+v, want 4 evictions and one megabyte", got)
+	if got := f.manager.Stats(); got.Evictions != 3 || got.MaxBytes != 1<<20 || got.Bytes>>20 != 2 {
+		t.Errorf("Stats() = %+v, want 3 evictions and two megabytes", got)
 	}
 }
 
-func TestSweep_CountsGrowingContainer(t *testing.T) {
+func TestSweep_KeepsContainerBeyondSize(t *testing.T) {
 	f := newFixture(t, memoryDir(t), 4)
 	f.add(f.store, Layer, "layer").Release()
 	named := f.add(f.store, Container, "named")
 	f.sweep()
-	f.must(os.WriteFile(filepath.Join(named.Dir, "more"), make([]byte, 5<<19), 0o644))
+	f.must(writeMB(5)(named.Dir))
 	named.Release()
 	f.sweep()
+	f.wantLabels("layer named")
+	f.must(f.manager.Reclaim(t.Context(), 1<<30))
 	f.wantLabels("named")
+
+	entries, err := f.manager.List(t.Context(), matchAll)
+	f.must(err)
+	if evicted, err := f.manager.Evict(t.Context(), entries[0]); !evicted || err != nil || entries[0].Bytes < 5<<20 {
+		t.Errorf("Evict(%+v) = %t, %v; want the eviction of at least five megabytes", entries[0], evicted, err)
+	}
+	f.wantLabels("")
 }
 
-func TestSweep_MeasuresEveryKindAfterUse(t *testing.T) {
-	for _, kind := range []Kind{Image, Layer, Container, Dataset} {
+func TestSweep_MeasuresEntryAfterUse(t *testing.T) {
+	for _, kind := range []Kind{Image, Layer, Dataset} {
 		f := newFixture(t, memoryDir(t), 4)
 		entry := f.add(f.store, kind, "grown")
 		f.sweep()

@@ -81,6 +81,14 @@ func (m *Manager) Configure(config settings.Cache) {
 	m.RequestSweep()
 }
 
+// Root returns the cache's directory, which may not exist, or "" until the settings are known.
+func (m *Manager) Root() string {
+	if loc := m.location.Load(); loc != nil {
+		return loc.root
+	}
+	return ""
+}
+
 // UserPath returns the directory that UserDir creates.
 func (m *Manager) UserPath(config settings.Cache, uid uint32) string {
 	return filepath.Join(m.locate(config).root, strconv.FormatUint(uint64(uid), 10))

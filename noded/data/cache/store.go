@@ -63,7 +63,7 @@ type Kind string
 const (
 	Image     Kind = "image"     // the manifest and configuration of an image, or an unpacked squashfs file
 	Layer     Kind = "layer"     // an unpacked image layer
-	Container Kind = "container" // the changes to a named container; mutable, and evicted last
+	Container Kind = "container" // the changes to a named container; mutable, and evicted only from a full disk
 	Dataset   Kind = "dataset"   // a copy of a stage-in source
 )
 

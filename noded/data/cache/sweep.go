@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -78,6 +79,8 @@ type sweeper struct {
 	location location
 	records  map[string]*record // by path, as of the last scan
 
+	emptying sync.Mutex
+
 	maxUserEntries int // tests lower it
 }
 
@@ -121,12 +124,36 @@ func (m *Manager) Prune(ctx context.Context, match func(Info) bool) ([]Info, err
 	return matched, err
 }
 
+// Reclaim evicts unused entries other than containers until it has freed some bytes, or none is left.
+func (m *Manager) Reclaim(ctx context.Context, bytes int64) error {
+	return m.withSweeper(ctx, func(s *sweeper) error {
+		if err := s.scan(ctx); err != nil {
+			return err
+		}
+		return cmp.Or(s.shrink(ctx, bytes), s.emptyTrash())
+	})
+}
+
+// Evict removes an entry that List has returned, and frees its space, unless it has been used since.
+func (m *Manager) Evict(ctx context.Context, entry Info) (evicted bool, err error) {
+	matched, err := m.Prune(ctx, func(i Info) bool {
+		return i.UID == entry.UID && i.Kind == entry.Kind && i.Label == entry.Label && i.LastUse.Equal(entry.LastUse)
+	})
+	if err != nil || len(matched) == 0 || matched[0].InUse {
+		return false, err
+	}
+	m.stats.evictions.Add(1)
+	return true, m.withSweeper(ctx, (*sweeper).emptyTrash)
+}
+
 // sweep removes garbage and enforces the size bound. It reports whether an entry is being filled. Only one
 // goroutine may call it.
 func (m *Manager) sweep(ctx context.Context) (filling bool, err error) {
 	trash := ""
+	var emptyTrash func(string) error
 	err = m.withSweeper(ctx, func(s *sweeper) error {
 		trash = filepath.Join(s.location.root, trashName)
+		emptyTrash = s.empty
 		err := s.scan(ctx)
 		filling = s.isFilling()
 		return err
@@ -137,25 +164,32 @@ func (m *Manager) sweep(ctx context.Context) (filling bool, err error) {
 	// Emptying the trash may take minutes, so it must not block List and Prune. It precedes eviction
 	// because it frees space.
 	trashErr := emptyTrash(trash)
-	err = m.withSweeper(ctx, func(s *sweeper) error { return s.shrink(ctx) })
+	err = m.withSweeper(ctx, func(s *sweeper) error { return s.shrink(ctx, 0) })
 	return filling, cmp.Or(err, trashErr, emptyTrash(trash))
 }
 
-// shrink evicts entries until the cache fits its bounds and its file system.
-func (s *sweeper) shrink(ctx context.Context) error {
+// shrink evicts entries until the cache fits its bounds and its file system, and has freed at least some bytes. The changes to a
+// container cannot be fetched again, so it is evicted here only if its user has too many entries; see Manager.Evict.
+func (s *sweeper) shrink(ctx context.Context, bytes int64) error {
 	space, err := s.location.space()
 	if err != nil {
 		return err
 	}
-	var total int64
+	var total, containers int64
 	counts := map[uint32]int{} // by user
 	for _, r := range s.records {
 		total += r.Bytes
 		counts[r.UID]++
+		if r.Kind == Container {
+			containers += r.Bytes
+		}
 	}
-	target := min(space.maxBytes, total-space.shortfall)
+	target := min(space.maxBytes+containers, total-space.shortfall)
+	if bytes > 0 {
+		target = min(target, total-bytes)
+	}
 	for _, r := range s.entries() {
-		if total <= target && counts[r.UID] <= s.maxUserEntries {
+		if (total <= target || r.Kind == Container) && counts[r.UID] <= s.maxUserEntries {
 			continue
 		}
 		evicted, err := s.evict(ctx, r)
@@ -163,7 +197,11 @@ func (s *sweeper) shrink(ctx context.Context) error {
 			s.log.Warn("failed to evict cache entry", "path", r.path, "err", err)
 		}
 		if evicted {
-			s.log.Info("evicted cache entry", "uid", r.UID, "kind", r.Kind, "label", r.Label, "bytes", r.Bytes)
+			level := slog.LevelInfo
+			if r.Kind == Container {
+				level = slog.LevelWarn
+			}
+			s.log.Log(ctx, level, "evicted cache entry", "uid", r.UID, "kind", r.Kind, "label", r.Label, "bytes", r.Bytes)
 			s.stats.evictions.Add(1)
 			total -= r.Bytes
 			counts[r.UID]--
@@ -396,7 +434,12 @@ func (s *sweeper) moveToTrash(path string) error {
 	return err
 }
 
-func emptyTrash(trash string) error {
+func (s *sweeper) emptyTrash() error { return s.empty(filepath.Join(s.location.root, trashName)) }
+
+// empty removes what is in the trash. Unlike the other methods, it is safe for concurrent use.
+func (s *sweeper) empty(trash string) error {
+	s.emptying.Lock()
+	defer s.emptying.Unlock()
 	items, _ := os.ReadDir(trash) // missing until it is first needed
 	var errs []error
 	for _, item := range items {

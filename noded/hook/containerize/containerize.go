@@ -10,11 +10,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"muster/internal/nss"
 	"muster/internal/owneddir"
+	"muster/job"
 	"muster/noded/data/cache"
 	"muster/noded/hook"
 	"muster/noded/host/inventory"
@@ -124,9 +126,21 @@ func (h *attemptHook) BindGroup(g *hook.Group) hook.Hook {
 	if !h.isCounted.Swap(true) {
 		h.provider.Check.users.Add(1)
 	}
+	if ns := &g.Template.MountNamespace; ns.ShowsOwn {
+		ns.Shown = slices.Concat(ns.Shown, h.hostPaths(g.Options.Container))
+	}
 	parent := g.Dir
 	if g.IsScript() {
 		parent = h.dir()
 	}
 	return &groupHook{provider: h.provider, parent: h, group: g, dir: filepath.Join(parent, "container")}
+}
+
+// hostPaths returns the paths on the node that a container refers to, and that a private directory might hide.
+func (h *attemptHook) hostPaths(c *job.Container) []string {
+	paths := []string{c.Image, c.Bundle, filepath.Dir(c.Save), h.attempt.Settings.Cache.SharedDir}
+	for _, m := range slices.Concat(c.Mounts, h.attempt.Settings.Containers.Mounts) {
+		paths = append(paths, m.Source)
+	}
+	return paths
 }

@@ -110,6 +110,7 @@ func (h *groupHook) Wrap(s *shepherd.Spec) {
 	s.Path = h.program()
 	s.SearchPath = false
 	s.IsWrapped = true
+	s.MountNamespace.Shown = h.group.Template.MountNamespace.Shown
 	s.OptionalDir = true // it may exist only inside the container
 }
 

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"muster/api/pb"
@@ -183,7 +182,7 @@ func (w *watcher) resolvePaths() error {
 // file outside the job's mount namespace.
 func hostPaths(ns shepherd.MountNamespace, path string) []string {
 	for _, m := range ns.Mounts {
-		if rest, ok := strings.CutPrefix(filepath.Clean(path), m.Target+"/"); ok && m.Source != "" {
+		if rest, ok := m.Below(path); ok && m.Source != "" {
 			return []string{path, filepath.Join(m.Source, rest)}
 		}
 	}

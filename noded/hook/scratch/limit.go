@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"muster/internal/clock"
 	"muster/internal/dirtree"
 	"muster/internal/owneddir"
@@ -22,6 +20,8 @@ const (
 	// Directories are measured at most every checkInterval, and for at most 1/measureBackoff of the time.
 	checkInterval  = 500 * time.Millisecond
 	measureBackoff = 20
+	// maxCheckInterval bounds the pause after a check that has removed many files.
+	maxCheckInterval = 30 * time.Second
 
 	// A disk is nearly full if less than 1/reserveDivisor of it, and less than maxReserveBytes, is free. That is half
 	// of what the cache keeps free, so that on a common disk evictions come before terminations.
@@ -32,28 +32,6 @@ const (
 	culpritDivisor = 10
 )
 
-// resource is the space or the inodes of a disk.
-type resource struct {
-	total, free int64
-	maxReserve  int64
-}
-
-func (r resource) isLow() bool { return r.free < min(r.total/reserveDivisor, r.maxReserve) }
-
-// disk describes a file system. A total is 0 if there is no such limit.
-type disk struct{ bytes, inodes resource }
-
-func statDisk(dir string) (disk, error) {
-	var fs unix.Statfs_t
-	err := unix.Statfs(dir, &fs)
-	return disk{
-		bytes:  resource{int64(fs.Blocks) * int64(fs.Bsize), int64(fs.Bavail) * int64(fs.Bsize), maxReserveBytes},
-		inodes: resource{int64(fs.Files), int64(fs.Ffree), maxReserveInodes},
-	}, err
-}
-
-func (d disk) isFull() bool { return d.bytes.isLow() && d.bytes.free < 1<<20 }
-
 // tenant is a directory on the scratch disk. One that belongs to no attempt has only its usage and isEnding.
 type tenant struct {
 	hook      *directory
@@ -62,6 +40,8 @@ type tenant struct {
 	cpus      int64 // of its job on this node
 	size      int64 // [scratch] size in bytes, or 0
 	requested int64 // --tmp in bytes
+	// yieldsToDaemons is set if its job is terminated for the reserve of the daemons, as from cluster version 2 on.
+	yieldsToDaemons bool
 }
 
 // limit returns the bytes that the tenant may use however full the disk is, or 0 if there is no such limit.
@@ -129,12 +109,13 @@ func findCulprit(r resource, tenants []*tenant, amounts func(*tenant) (used, gra
 	return culprit, share
 }
 
-// EnforceLimits terminates the jobs whose directories are too large, until ctx is canceled. It never removes a file.
+// EnforceLimits makes room on the disks that are short of it, and terminates the jobs whose directories are too large,
+// until ctx is canceled.
 func (p *Provider) EnforceLimits(ctx context.Context) {
 	var took time.Duration
 	for {
 		select {
-		case <-time.After(max(clock.UntilTick(time.Now(), checkInterval), measureBackoff*took)):
+		case <-time.After(max(clock.UntilTick(time.Now(), checkInterval), min(measureBackoff*took, maxCheckInterval))):
 		case <-ctx.Done():
 			return
 		}
@@ -145,6 +126,7 @@ func (p *Provider) EnforceLimits(ctx context.Context) {
 		measured := make(chan time.Duration, 1)
 		go func() { // ends when the disk responds, which must not delay a stop of the daemon
 			start := time.Now()
+			p.Loop.Guard("scratch room", func() { p.makeRoom(ctx, byParent) })
 			for parent, tenants := range byParent {
 				p.Loop.Guard("scratch limits", func() { p.enforceIn(ctx, parent, tenants) })
 			}
@@ -163,19 +145,22 @@ func (p *Provider) EnforceLimits(ctx context.Context) {
 func (p *Provider) listTenants() map[string]map[string]*tenant {
 	byParent := map[string]map[string]*tenant{}
 	for _, d := range p.attached {
-		if d.isEnding() { // it may have left its directory to a restart in place
-			continue
-		}
 		l := d.attempt.Launch
 		parent := filepath.Dir(d.attempt.Dir)
 		if byParent[parent] == nil {
 			byParent[parent] = map[string]*tenant{}
 		}
-		byParent[parent][filepath.Base(d.attempt.Dir)] = &tenant{
-			hook:      d,
-			cpus:      max(int64(l.GetResources().GetCpus()), 1),
-			size:      int64(l.Scratch.SizeMb) << 20,
-			requested: int64(l.Scratch.RequestedMb) << 20,
+		name := filepath.Base(d.attempt.Dir)
+		if d.isEnding() && byParent[parent][name] != nil { // it has left its directory to a restart in place
+			continue
+		}
+		byParent[parent][name] = &tenant{
+			hook:            d,
+			isEnding:        d.isEnding(),
+			yieldsToDaemons: l.Scratch.KeepLeftoversS != 0,
+			cpus:            max(int64(l.GetResources().GetCpus()), 1),
+			size:            int64(l.Scratch.SizeMb) << 20,
+			requested:       int64(l.Scratch.RequestedMb) << 20,
 		}
 	}
 	return byParent
@@ -184,7 +169,7 @@ func (p *Provider) listTenants() map[string]map[string]*tenant {
 // enforceIn measures the directories in parent, but only those that can matter. A disk that fails is left to the
 // health checks.
 func (p *Provider) enforceIn(ctx context.Context, parent string, running map[string]*tenant) {
-	d, err := statDisk(parent)
+	d, err := p.statDisk(parent)
 	if err != nil {
 		return
 	}
@@ -212,14 +197,18 @@ func (p *Provider) enforceIn(ctx context.Context, parent string, running map[str
 			tenants = append(tenants, t)
 		}
 	})
-	if now, err := statDisk(parent); err == nil && isContended { // space may have been freed meanwhile
+	if now, err := p.statDisk(parent); err == nil && isContended { // space may have been freed meanwhile
 		d = now
 	}
 	for t, reason := range findOffenders(d, tenants) {
-		p.Loop.Post(ctx, func() {
-			if !t.hook.isEnding() {
-				t.hook.runner.EndOverLimit(fmt.Errorf("scratch space exceeded on node %s: %s", p.Node, reason))
-			}
-		})
+		p.terminate(ctx, t, reason)
 	}
+}
+
+func (p *Provider) terminate(ctx context.Context, t *tenant, reason string) {
+	p.Loop.Post(ctx, func() {
+		if !t.hook.isEnding() {
+			t.hook.runner.EndOverLimit(fmt.Errorf("scratch space exceeded on node %s: %s", p.Node, reason))
+		}
+	})
 }

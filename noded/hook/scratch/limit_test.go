@@ -35,7 +35,7 @@ func TestFindOffenders(t *testing.T) {
 		{"--tmp raises the size", 500, total, []*tenant{limited(200, 100, 200), limited(201, 100, 200), limited(100, 100, 50)}, []int{1}},
 		{"a job within its size is safe", 0, total, []*tenant{limited(900, 900, 0), limited(100, 900, 0)}, nil},
 	} {
-		d := disk{bytes: resource{total, c.free, total}, inodes: resource{total, c.freeInodes, total}}
+		d := disk{bytes: resource{total, c.free, total, 0}, inodes: resource{total, c.freeInodes, total, 0}}
 		var got []int
 		for offender := range findOffenders(d, c.tenants) {
 			got = append(got, slices.Index(c.tenants, offender))

@@ -22,8 +22,12 @@ func Orphans(base, node string, launches []*pb.Launch) ([]string, error) {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return known[filepath.Base(dir)] }), err
 }
 
-// RemoveOrphan removes an orphaned directory, unless it has unsaved results. RemoveExpired removes those.
+// RemoveOrphan removes an orphaned directory, unless it has unsaved results. Package scratch removes those, and the
+// temporary files that it sets aside here.
 func RemoveOrphan(dir string, now time.Time, log *slog.Logger) error {
+	if err := scratch.KeepOrphanedFiles(dir, now); err != nil {
+		log.Warn("failed to keep the temporary files in an orphaned scratch directory", "err", err)
+	}
 	if err := keepOrphan(dir, now); err != nil {
 		return err
 	}
@@ -33,18 +37,4 @@ func RemoveOrphan(dir string, now time.Time, log *slog.Logger) error {
 	}
 	log.Info("removing orphaned scratch directory", "dir", dir)
 	return owneddir.Remove(dir)
-}
-
-// RemoveExpired removes the directories of a node below base whose unsaved results have been kept long enough.
-func RemoveExpired(base, node string, now time.Time, log *slog.Logger) {
-	dirs, _ := scratch.List(base, node) // the node's readiness check reports a bad directory
-	for _, dir := range dirs {
-		if until, ok := KeptUntil(dir); !ok || now.Before(until) {
-			continue
-		}
-		log.Warn("removing results that were never staged out", "dir", dir)
-		if err := owneddir.Remove(dir); err != nil {
-			log.Error("failed to remove scratch directory", "dir", dir, "err", err)
-		}
-	}
 }

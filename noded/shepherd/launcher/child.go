@@ -31,12 +31,12 @@ type child struct {
 // fork it calls proceed; if that returns false, nothing is started and both results are nil. From
 // the fork onward, h refers to the process.
 func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed func() bool) (*child, *shepherd.Failure) {
-	nsFD, err := t.pool.namespaces.open(s)
+	ns, err := t.openNamespace(s)
 	if err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: namespaceFault(err), Text: err.Error()}
 	}
-	if nsFD >= 0 {
-		defer unix.Close(nsFD)
+	if ns != nil {
+		defer ns.close()
 		defer t.pool.namespaces.leave()
 	}
 	controlFD, err := shepherd.DialControlFD(s.ControlSocket)
@@ -46,7 +46,7 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 	if controlFD >= 0 {
 		defer unix.Close(controlFD)
 	}
-	files, fail := t.prepare(s, outputs, nsFD)
+	files, fail := t.prepare(s, outputs, ns)
 	if fail != nil {
 		t.resetIdentity()
 		return nil, fail
@@ -73,11 +73,12 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 
 // prepare performs the launch steps that need the user's identity: it opens the standard streams,
 // changes to the working directory and finds the program. Everything after the streams is
-// resolved in the job's mount namespace nsFD, or in the node's if nsFD is -1.
-func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, nsFD int) (*streams, *shepherd.Failure) {
+// resolved in the job's mount namespace ns, or in the node's if ns is nil.
+func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, ns *entrance) (*streams, *shepherd.Failure) {
 	if err := t.impersonate(s); err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
 	}
+	preferPrivateStreams(s)
 	files, err := openStreams(s, outputs)
 	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) || errors.Is(err, unix.ENOMEM) {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
@@ -102,8 +103,12 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, nsFD int) (*strea
 			writeStderr(files.err, fmt.Sprintf("slurmstepd: error: --unbuffered: %v: using a pipe instead\n", err))
 		}
 	}
-	if nsFD >= 0 {
-		if err := t.enterNamespace(s, nsFD); err != nil {
+	if ns != nil {
+		err := t.enterNamespace(s, ns)
+		if err == nil {
+			err = t.showOwnFiles(s, ns, func(text string) { writeStderr(files.err, text) })
+		}
+		if err != nil {
 			files.close()
 			return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: "enter the job's mount namespace: " + err.Error()}
 		}

@@ -22,17 +22,29 @@ func (s *Server) joinNamespace(e *shepherd.JoinRequest) {
 		defer s.mu.Unlock()
 		s.sendLocked(&shepherd.Event{Joined: done})
 	}
-	join := func(t *thread) {
-		nsFD, err := t.pool.namespaces.open(&shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, MountNamespace: e.MountNamespace})
-		if err == nil && nsFD >= 0 {
-			defer unix.Close(nsFD)
-			err = moveToNamespace(e.PID, nsFD)
-		}
-		respond(err)
-	}
+	join := func(t *thread) { respond(t.join(e)) }
 	if err := s.threads.submit(&work{uid: e.UID, attempt: e.Key, run: join}); err != nil {
 		respond(err)
 	}
+}
+
+// join moves a login into the namespaces of an attempt.
+func (t *thread) join(e *shepherd.JoinRequest) error {
+	s := &shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, MountNamespace: e.MountNamespace}
+	ns, err := t.openNamespace(s)
+	if ns == nil {
+		return err
+	}
+	defer ns.close()
+	if err = t.enterNamespace(s, ns); err == nil {
+		err = t.showOwnFiles(s, ns, func(string) {})
+	}
+	t.resetIdentity()
+	t.pool.namespaces.leave()
+	if err != nil {
+		return err
+	}
+	return moveToNamespace(e.PID, ns.views)
 }
 
 // waitForInterrupt waits until a process stops after PTRACE_INTERRUPT. Signals that arrive first
@@ -49,9 +61,9 @@ func waitForInterrupt(pid int) error {
 	}
 }
 
-// moveToNamespace moves a process into the mount namespace nsFD. Only the process itself can call
+// moveToNamespace moves a process into namespaces. Only the process itself can call
 // setns, so it is stopped, made to execute the system calls, and resumed where it was.
-func moveToNamespace(pid, nsFD int) (err error) {
+func moveToNamespace(pid int, v views) (err error) {
 	if err := unix.PtraceSeize(pid); err != nil {
 		return fmt.Errorf("trace process %d: %w", pid, err)
 	}
@@ -73,13 +85,19 @@ func moveToNamespace(pid, nsFD int) (err error) {
 		return fmt.Errorf("open shepherd pidfd in process %d: %w", pid, err)
 	}
 	defer t.call(unix.SYS_CLOSE, pidfd, 0, 0, 0)
-	remoteFD, err := t.callResult(unix.SYS_PIDFD_GETFD, pidfd, uint64(nsFD), 0, 0)
-	if err != nil {
-		return fmt.Errorf("pass mount namespace to process %d: %w", pid, err)
+	enter := func(fd int) error {
+		if fd < 0 {
+			return nil
+		}
+		remoteFD, err := t.callResult(unix.SYS_PIDFD_GETFD, pidfd, uint64(fd), 0, 0)
+		if err != nil {
+			return fmt.Errorf("pass namespace to process %d: %w", pid, err)
+		}
+		defer t.call(unix.SYS_CLOSE, remoteFD, 0, 0, 0)
+		if err := t.call(unix.SYS_SETNS, remoteFD, 0, 0, 0); err != nil {
+			return fmt.Errorf("move process %d into the job's namespace: %w", pid, err)
+		}
+		return nil
 	}
-	defer t.call(unix.SYS_CLOSE, remoteFD, 0, 0, 0)
-	if err := t.call(unix.SYS_SETNS, remoteFD, unix.CLONE_NEWNS, 0, 0); err != nil {
-		return fmt.Errorf("move process %d into the job's mount namespace: %w", pid, err)
-	}
-	return nil
+	return errors.Join(enter(v.ipc), enter(v.mounts))
 }

@@ -63,12 +63,12 @@ func moveRepeatedly(pid int) error {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 			return err
 		}
-		nsFD, err := openCurrentNamespace()
+		current, err := openCurrentViews(true)
 		if err != nil {
 			return err
 		}
-		err = moveToNamespace(pid, nsFD)
-		unix.Close(nsFD)
+		err = moveToNamespace(pid, current)
+		current.close()
 		if err != nil {
 			return fmt.Errorf("move %d: %w", n, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -14,76 +16,150 @@ import (
 	"muster/noded/shepherd"
 )
 
-// namespaceTable holds the mount namespaces of attempts. An empty namespace is kept alive only by
+// namespaceTable holds the namespaces of attempts. An empty namespace is kept alive only by
 // its open descriptor, so nothing is left behind when the shepherd exits.
 type namespaceTable struct {
-	host int // the node's namespace; -1 without root, which setns requires
+	host views // the node's namespaces; noViews if the shepherd cannot create others
 
 	mu  sync.Mutex
 	all map[shepherd.Key]*namespace
+	// spares holds the namespaces of released attempts for a moment; see reuse.go.
+	spares map[reuseKey]*namespace
 }
 
-// namespace is the mount namespace of one attempt, created by its first launch.
+// views holds the descriptors of a mount namespace and an IPC namespace. -1 stands for that of the node.
+type views struct{ mounts, ipc int }
+
+func noViews() views { return views{-1, -1} }
+
+// enter moves the calling thread, which must be root's, into the namespaces.
+func (v views) enter() error {
+	if v.ipc >= 0 {
+		if err := unix.Setns(v.ipc, unix.CLONE_NEWIPC); err != nil {
+			return err
+		}
+	}
+	if v.mounts < 0 {
+		return nil
+	}
+	return unix.Setns(v.mounts, unix.CLONE_NEWNS)
+}
+
+func (v views) close() { openDirs{v.mounts, v.ipc}.close() }
+
+// namespace holds the namespaces of one attempt, created by its first launch.
 type namespace struct {
 	mu sync.Mutex
-	fd int // -1 until it is created
+	namespaceFiles
+	hasShown  bool // a launch has shown the user's files
+	sharesMPS bool // the attempt uses the node's MPS daemon
 }
 
-func newNamespaceTable() (*namespaceTable, error) {
-	nt := &namespaceTable{host: -1, all: map[shepherd.Key]*namespace{}}
+// namespaceFiles holds the descriptors of a namespace.
+type namespaceFiles struct {
+	views views // noViews until they are created
+	// hidden has the node's directory that each mount covers.
+	hidden openDirs
+	reuse  *reuseState // nil if no other attempt may use the namespace
+}
+
+// entrance is a launch's reference to the namespaces of its attempt. It stays valid if the attempt is released.
+type entrance struct {
+	views
+	ns *namespace
+}
+
+func newNamespaceTable() *namespaceTable {
+	nt := &namespaceTable{host: noViews(), all: map[shepherd.Key]*namespace{}, spares: map[reuseKey]*namespace{}}
 	if unix.Geteuid() != 0 || !process.HasCapability(unix.CAP_SYS_ADMIN) {
-		return nt, nil
+		return nt
 	}
-	var err error
-	nt.host, err = openCurrentNamespace()
-	if err != nil {
-		return nil, err
-	}
-	return nt, nil
+	// A container may have the capability, while a security module forbids mounts.
+	probed := make(chan views)
+	go func() {
+		runtime.LockOSThread() // for good, so that the thread ends with the goroutine
+		host, err := openCurrentViews(true)
+		if err == nil && errors.Join(unshareViews(true), host.enter()) != nil {
+			host.close()
+			host = noViews()
+		}
+		probed <- host
+	}()
+	nt.host = <-probed
+	return nt
 }
 
-// openCurrentNamespace opens the mount namespace of the calling thread.
-func openCurrentNamespace() (int, error) {
-	fd, err := unix.Open("/proc/thread-self/ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return -1, fmt.Errorf("open mount namespace: %w", err)
+func (nt *namespaceTable) canCreate() bool { return nt.host.mounts >= 0 }
+
+// openCurrentViews opens the namespaces of the calling thread. It returns noViews with an error.
+func openCurrentViews(withIPC bool) (v views, err error) {
+	v = noViews()
+	v.mounts, err = unix.Open("/proc/thread-self/ns/mnt", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err == nil && withIPC {
+		v.ipc, err = unix.Open("/proc/thread-self/ns/ipc", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	}
-	return fd, nil
+	if err != nil {
+		v.close()
+		return noViews(), fmt.Errorf("open namespace: %w", err)
+	}
+	return v, nil
 }
 
-// open returns a descriptor for the mount namespace of s's attempt, creating the namespace if
-// needed, or -1 if the attempt uses the node's. The caller must close it. The calling thread is in
-// the node's namespace on return.
-func (nt *namespaceTable) open(s *shepherd.Spec) (int, error) {
+// unshareViews moves the calling thread into new namespaces.
+func unshareViews(withIPC bool) error {
+	flags := unix.CLONE_NEWNS
+	if withIPC {
+		flags |= unix.CLONE_NEWIPC
+	}
+	if err := unix.Unshare(flags); err != nil {
+		return fmt.Errorf("create mount namespace: %w", err)
+	}
+	// Later mounts on the node propagate into the namespace, but not the other way.
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("set mount propagation: %w", err)
+	}
+	return nil
+}
+
+// openNamespace returns the entrance to the namespaces of s's attempt, creating them if needed, or nil if the
+// attempt uses the node's. The caller must close it. The thread is root's and in the node's namespaces on return.
+func (t *thread) openNamespace(s *shepherd.Spec) (*entrance, error) {
+	nt := t.pool.namespaces
 	spec := &s.MountNamespace
-	if len(spec.Mounts) == 0 && (nt.host < 0 || !hasHostsFile(spec)) {
-		return -1, nil
+	if len(spec.Mounts) == 0 && (!nt.canCreate() || !hasHostsFile(spec)) {
+		return nil, nil
 	}
-	if nt.host < 0 {
-		return -1, fmt.Errorf("a private %s requires the node daemon to run as root with the capability SYS_ADMIN", spec.Mounts[0].Target)
+	if !nt.canCreate() {
+		return nil, fmt.Errorf("a private %s requires the node daemon to run as root with the capability SYS_ADMIN", spec.Mounts[0].Target)
 	}
 	nt.mu.Lock()
 	ns := nt.all[s.Key.AttemptKey()]
 	if ns == nil {
-		ns = &namespace{fd: -1}
+		ns = &namespace{namespaceFiles: namespaceFiles{views: noViews()}}
 		nt.all[s.Key.AttemptKey()] = ns
 	}
 	nt.mu.Unlock()
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if ns.fd < 0 {
+	if ns.views.mounts < 0 {
+		ns.sharesMPS = spec.MayUseMPS && t.findsMPS(s)
 		defer nt.leave()
-		var err error
-		ns.fd, err = createNamespace(spec, int(s.UID), int(s.GID))
-		if err != nil {
-			return -1, fmt.Errorf("create private directories: %w", err)
+		if err := nt.provide(ns, s); err != nil {
+			ns.closeLocked()
+			return nil, fmt.Errorf("create private directories: %w", err)
 		}
 	}
-	fd, err := unix.FcntlInt(uintptr(ns.fd), unix.F_DUPFD_CLOEXEC, 3)
-	if err != nil {
-		return -1, fmt.Errorf("duplicate mount namespace descriptor: %w", err)
+	e := &entrance{views: noViews(), ns: ns}
+	var err error
+	e.mounts, err = unix.FcntlInt(uintptr(ns.views.mounts), unix.F_DUPFD_CLOEXEC, 3)
+	if err == nil && ns.views.ipc >= 0 {
+		e.ipc, err = unix.FcntlInt(uintptr(ns.views.ipc), unix.F_DUPFD_CLOEXEC, 3)
 	}
-	return fd, nil
+	if err != nil {
+		e.close()
+		return nil, fmt.Errorf("duplicate mount namespace descriptor: %w", err)
+	}
+	return e, nil
 }
 
 func hasHostsFile(ns *shepherd.MountNamespace) bool {
@@ -101,88 +177,137 @@ func mountHostsFile(ns *shepherd.MountNamespace) error {
 	return unix.Mount(ns.HostsFile, "/etc/hosts", "", unix.MS_BIND, "")
 }
 
-// leave returns the calling thread to the node's mount namespace.
+// leave returns the calling thread to the node's namespaces.
 func (nt *namespaceTable) leave() {
-	if nt.host < 0 {
-		return
-	}
-	if err := unix.Setns(nt.host, unix.CLONE_NEWNS); err != nil {
+	if err := nt.host.enter(); err != nil {
 		panic(fmt.Sprintf("leave a job's mount namespace: %v", err)) // cannot happen as root
 	}
 }
 
-// forget closes the namespace of an attempt that has been cleaned up.
+// forget closes the namespaces of an attempt that has been cleaned up. It does not wait for that, because the kernel frees
+// the job's shared memory then, and a launch may be stuck with the lock.
 func (nt *namespaceTable) forget(k shepherd.Key) {
 	nt.mu.Lock()
-	s := nt.all[k]
+	ns := nt.all[k]
 	delete(nt.all, k)
 	nt.mu.Unlock()
-	if s == nil {
+	if ns == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.fd >= 0 {
-		unix.Close(s.fd)
-		s.fd = -1
+	if ns.mu.TryLock() {
+		isSpare := nt.keepSpare(ns)
+		ns.mu.Unlock()
+		if isSpare {
+			return
+		}
 	}
+	go ns.close()
 }
 
-// createNamespace moves the calling thread into a new mount namespace, sets up the mounts and returns a
-// descriptor for it. The mounted directories stay owned by root until the last step gives them to
-// uid and gid.
-func createNamespace(ns *shepherd.MountNamespace, uid, gid int) (int, error) {
+func (ns *namespace) close() {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	ns.closeLocked()
+}
+
+func (ns *namespace) closeLocked() {
+	ns.reuse.close()
+	ns.hidden.close()
+	ns.views.close()
+	ns.namespaceFiles = namespaceFiles{views: noViews()}
+}
+
+// messageQueueDir shows the POSIX message queues of an IPC namespace, and lets users create some there.
+const messageQueueDir = "/dev/mqueue"
+
+// create moves the calling thread into new namespaces and sets up the mounts. The mounted directories stay owned by root
+// until the last step gives them to uid and gid.
+func (ns *namespace) create(spec *shepherd.MountNamespace, uid, gid int) error {
 	unix.Umask(0o022)
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return -1, fmt.Errorf("create mount namespace: %w", err)
+	hasIPC := spec.HasOwnIPC && !ns.sharesMPS
+	if err := unshareViews(hasIPC); err != nil {
+		return err
 	}
-	// Later mounts on the node propagate into the namespace, but not the other way.
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
-		return -1, fmt.Errorf("set mount propagation: %w", err)
+	if err := mountHostsFile(spec); err != nil {
+		return fmt.Errorf("mount /etc/hosts: %w", err)
 	}
-	if err := mountHostsFile(ns); err != nil {
-		return -1, fmt.Errorf("mount /etc/hosts: %w", err)
-	}
-	dirs, err := openSources(ns) // open all first, since one mount may cover another source
+	dirs, err := openSources(spec) // open all first, since one mount may cover another source
 	defer dirs.close()
 	if err != nil {
-		return -1, err
+		return err
 	}
-	for i, m := range ns.Mounts {
-		if m.Source == "" {
-			err = unix.Mount("tmpfs", m.Target, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=1777")
-		} else {
-			err = dirs.bind(i, m.Target)
-		}
+	for _, m := range spec.Mounts {
+		hidden, err := unix.Open(m.Target, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
-			return -1, fmt.Errorf("mount %s: %w", m.Target, err)
+			return fmt.Errorf("mount %s: %w", m.Target, err)
+		}
+		ns.hidden = append(ns.hidden, hidden)
+	}
+	if hasIPC {
+		if err := ns.mountMessageQueues(); err != nil {
+			return fmt.Errorf("mount %s: %w", messageQueueDir, err)
 		}
 	}
-	for i, name := range ns.Keep {
-		if !ns.Covers(name) {
+	for i, m := range spec.Mounts {
+		if ns.sharesMPS && m.Target == shepherd.SharedMemoryDir {
 			continue
 		}
-		if err := createMountPoint(ns, filepath.Clean(name)); err != nil {
-			return -1, err
-		}
-		if err := dirs.bind(len(ns.Mounts)+i, name); err != nil {
-			return -1, fmt.Errorf("mount %s: %w", name, err)
+		if err := replaceDir(m.Target, dirs[i], ns.hidden[i]); err != nil {
+			return fmt.Errorf("mount %s: %w", m.Target, err)
 		}
 	}
-	for i, m := range ns.Mounts {
+	for i, name := range spec.Keep {
+		if !spec.Covers(name) {
+			continue
+		}
+		if err := createMountPoint(spec, filepath.Clean(name)); err != nil {
+			return err
+		}
+		if err := bind(dirs[len(spec.Mounts)+i], name); err != nil {
+			return fmt.Errorf("mount %s: %w", name, err)
+		}
+	}
+	for i, m := range spec.Mounts {
 		if m.Source == "" {
 			continue
 		}
 		if err := unix.Fchownat(dirs[i], "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
-			return -1, fmt.Errorf("chown %s: %w", m.Source, err)
+			return fmt.Errorf("chown %s: %w", m.Source, err)
 		}
 	}
-	return openCurrentNamespace()
+	ns.views, err = openCurrentViews(hasIPC)
+	return err
+}
+
+// mountMessageQueues mounts the queues of the new IPC namespace. If the node has no directory for them, the mount only serves
+// ns.reuse, and the job's shared memory covers it.
+func (ns *namespace) mountMessageQueues() error {
+	dir := messageQueueDir
+	if unix.Access(dir, unix.F_OK) != nil {
+		dir = shepherd.SharedMemoryDir
+	}
+	if err := unix.Mount("mqueue", dir, "mqueue", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC, ""); err != nil {
+		return err
+	}
+	return ns.reuse.watchDir(dir)
+}
+
+// replaceDir replaces target, which is open as hidden, with source or, if that is -1, with a tmpfs.
+func replaceDir(target string, source, hidden int) error {
+	if source >= 0 {
+		return bind(source, target)
+	}
+	options := "mode=1777"
+	var fs unix.Statfs_t
+	if unix.Fstatfs(hidden, &fs) == nil && fs.Type == unix.TMPFS_MAGIC { // the site may have chosen its size
+		options += ",nr_blocks=" + strconv.FormatUint(fs.Blocks, 10)
+	}
+	return unix.Mount("tmpfs", target, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, options)
 }
 
 var errMountPointReplaced = errors.New("the job has replaced this directory, which Muster needs for a mount point")
 
-// namespaceFault classifies an error of namespaceTable.open.
+// namespaceFault classifies an error of thread.openNamespace.
 func namespaceFault(err error) shepherd.Fault {
 	if errors.Is(err, errMountPointReplaced) {
 		return shepherd.FaultOutput
@@ -202,7 +327,7 @@ func createMountPoint(ns *shepherd.MountNamespace, name string) error {
 			return fmt.Errorf("%s: %w", parent, errMountPointReplaced)
 		}
 	}
-	if err := os.Mkdir(name, 0o755); !os.IsExist(err) {
+	if err := unix.Mkdir(name, placeholderMode); err != unix.EEXIST {
 		return err
 	}
 	if info, err := os.Lstat(name); ns.Covers(filepath.Dir(name)) && (err != nil || !info.IsDir()) {
@@ -245,9 +370,9 @@ func openSources(ns *shepherd.MountNamespace) (openDirs, error) {
 	return dirs, nil
 }
 
-// bind bind-mounts the i'th directory on target.
-func (d openDirs) bind(i int, target string) error {
-	return unix.Mount(descriptorPath(d[i]), target, "", unix.MS_BIND, "")
+// bind bind-mounts an open file, with the mounts below it, on target.
+func bind(source int, target string) error {
+	return unix.Mount(descriptorPath(source), target, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 func (d openDirs) close() {

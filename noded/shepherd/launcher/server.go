@@ -78,15 +78,11 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s.reaper = r
-	namespaces, err := newNamespaceTable()
-	if err != nil {
-		return nil, err
-	}
 	sp, err := newSpawner(log)
 	if err != nil {
 		return nil, err
 	}
-	s.threads = &threadPool{namespaces: namespaces, spawner: sp}
+	s.threads = &threadPool{namespaces: newNamespaceTable(), spawner: sp}
 	return s, nil
 }
 
@@ -151,7 +147,7 @@ func (s *Server) serveConn(p *shepherd.Conn) {
 // welcomeLocked returns the server's full state. The caller must hold s.mu.
 func (s *Server) welcomeLocked() *shepherd.Welcome {
 	w := &shepherd.Welcome{Instance: s.instance, PID: os.Getpid(), Release: version.Number, NewestVersion: version.Newest}
-	w.SupportsMountNamespaces = s.threads.namespaces.host >= 0
+	w.SupportsMountNamespaces = s.threads.namespaces.canCreate()
 	s.leases.describe(w)
 	for k, p := range s.procs {
 		w.Running = append(w.Running, shepherd.Process{Key: k, PID: p.pid})

@@ -45,11 +45,17 @@ func TaskPrologMain(args []string) (code int) {
 // leave. If one fails, it prints Slurm's message and returns the prolog's exit status.
 func RunTaskPrologs(prologs []shepherd.Prolog, env []string) (updated []string, status int) {
 	env = setEnv(env, shepherd.PIDVariable, strconv.Itoa(os.Getpid())) // the inherited value may be a supervisor's PID
+	tempDir := func() string { return lookupEnv("TMPDIR", []byte(strings.Join(env, "\x00"))) }
+	inherited := tempDir()
 	for _, p := range prologs {
 		if status := runProlog(p.Path, &env); status != 0 {
 			shepherd.PrintWrapperError("slurmstepd: error: %s failed status=%d", p.Name, status)
 			return nil, status
 		}
+	}
+	if dir := tempDir(); dir != inherited && filepath.IsAbs(dir) {
+		// The site's prolog may have created it in the node's /tmp. If this fails, the task's programs say so.
+		os.MkdirAll(dir, 0o700)
 	}
 	return env, 0
 }

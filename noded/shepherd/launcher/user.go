@@ -57,9 +57,9 @@ func (t *thread) regainRoot() {
 }
 
 // enterNamespace moves a thread that is impersonating the user into the job's mount namespace.
-func (t *thread) enterNamespace(s *shepherd.Spec, nsFD int) error {
+func (t *thread) enterNamespace(s *shepherd.Spec, e *entrance) error {
 	t.regainRoot()
-	if err := unix.Setns(nsFD, unix.CLONE_NEWNS); err != nil {
+	if err := e.enter(); err != nil {
 		return err
 	}
 	return t.impersonate(s)

@@ -34,8 +34,8 @@ func TestFullDisk_JobsAreListedCanceledAndKept(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			h := startOnSmallDisk(t, kind)
 			h.MustRun(t, "carol", "sbatch -H -J kept -o kept.out --wrap 'echo survived' && for i in $(seq 50); do sbatch -H -J held --wrap true; done")
-			// The job keeps taking every block that is freed.
-			h.MustRun(t, "bob", `sbatch -J filler -o /dev/null --wrap 'while :; do dd if=/dev/zero bs=4k >>/tmp/checkpoint; sleep 0.05; done'`)
+			// The job keeps taking every block that is freed, in a working directory that the node does not limit.
+			h.MustRun(t, "bob", `mkdir /tmp/run && cd /tmp/run && sbatch -J filler -o /dev/null --wrap 'while :; do dd if=/dev/zero bs=4k >>checkpoint; sleep 0.05; done'`)
 			h.Await(t, "bob", "[ $(stat -f -c %a /tmp) = 0 ]")
 
 			wantFailure(t, h, "carol", "sbatch --wrap true", "low on disk space")
@@ -53,7 +53,7 @@ func TestFullDisk_JobsAreListedCanceledAndKept(t *testing.T) {
 			h.MustRun(t, "bob", "scancel -n filler")
 			h.Await(t, "bob", "sacct -nX --name filler -o state | grep CANCELLED && ! squeue | grep filler")
 
-			h.MustRun(t, "bob", "rm /tmp/checkpoint")
+			h.MustRun(t, "bob", "rm /tmp/run/checkpoint")
 			h.Await(t, "carol", "sbatch -o new.out --wrap 'echo resumed'")
 			h.MustRun(t, "root", "scontrol release $(squeue -ho %i -n kept,late)")
 			h.Await(t, "root", "grep resumed ~carol/new.out && grep survived ~carol/kept.out && grep survived /root/late.out")

@@ -125,7 +125,7 @@ func (d *driver) leftovers() ([]string, error) {
 		out, err := d.output(node, "root", fmt.Sprintf(`scratch=%s/%s
 pgrep -a -f "$dir/program[s]/" || :
 grep -F "$scratch/" /proc/$noded/mounts || :
-find ${scratch%%/*} -maxdepth 2 -path "$scratch/*"
+find ${scratch%%/*} -maxdepth 2 -path "$scratch/*" ! -name '*.left'
 find $data/spool/ -mindepth 1 -maxdepth 1
 find $(cut -d ' ' -f 2 $data/cgroups) -maxdepth 1 -name 'job_*'`, d.layout.Scratch, node))
 		if err != nil {

@@ -505,11 +505,11 @@ func (d *driver) borrowedGPUs(processes []check.Process) map[string]int {
 	return counts
 }
 
-// fillDisk runs a job that fills its node's /tmp for some seconds.
+// fillDisk runs a job that fills its node's /tmp for some seconds, through its error file, because it has another /tmp itself.
 func fillDisk(d *driver, e *check.Event, _ check.Process) error {
 	c := ordinary("cpus")
-	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >/tmp/$name; for _ in {1..14}; do note beat; sleep 0.5; done; rm /tmp/$name; note finished; exit 0; }`}
-	j := d.newServant(1, c, "--mem=500M")
+	c[program] = &entry{name: c[program].name, script: `finish() { cat /dev/zero >&2; for _ in {1..14}; do note beat; sleep 0.5; done; : >/tmp/full-$SLURM_JOB_ID; note finished; exit 0; }`}
+	j := d.newServant(1, c, "--mem=500M", "--error=/tmp/full-%j")
 	j.plan.Components[0].PerNode.MemoryMB = 500
 	if err := d.submit(j); err != nil {
 		return err
