@@ -12,6 +12,9 @@ import (
 	"muster/partition"
 )
 
+// noEffect follows the name of an option, as in the warnings of the commands.
+const noEffect = " has no effect here: "
+
 // warnOfDormantOptions tells the user about the options that can have no effect in this cluster. The job is admitted,
 // because scripts carry such options from site to site, and its result does not depend on them.
 func (s *submission) warnOfDormantOptions(req *job.Request) error {
@@ -52,7 +55,7 @@ func (s *submission) dormantOptions(req *job.Request) (texts []string) {
 		{req.Recovery.OnStraggler == job.StragglerReport && s.cluster.Recovery.StragglerWindow == 0, "--on-straggler", "[recovery] has straggler_window = 0"},
 	} {
 		if o.isDormant {
-			texts = append(texts, o.name+" has no effect, because "+o.cause)
+			texts = append(texts, o.name+noEffect+o.cause)
 		}
 	}
 	if req.Mail.Types == 0 {
@@ -60,9 +63,9 @@ func (s *submission) dormantOptions(req *job.Request) (texts []string) {
 	}
 	// The leader, which admits jobs, also sends the mail.
 	if program := s.cluster.Mail.Program; program == "" {
-		texts = append(texts, "no mail will be sent for --mail-type, because mail_prog is empty in [policy]")
+		texts = append(texts, "--mail-type"+noEffect+"no mail will be sent, because mail_prog is empty in [policy]")
 	} else if _, err := exec.LookPath(program); err != nil {
-		texts = append(texts, "no mail will be sent for --mail-type, because the controller lacks the mail program "+program+" (mail_prog in [policy])")
+		texts = append(texts, "--mail-type"+noEffect+"no mail will be sent, because the controller lacks the mail program "+program+" (mail_prog in [policy])")
 	}
 	return texts
 }

@@ -79,7 +79,9 @@ func (s *system) outcome(options []string, update string) (lines []string) {
 	note := func(stderr string, ok bool) {
 		lines = append(lines, fmt.Sprint("accepted: ", ok))
 		for line := range strings.Lines(jobIDRE.ReplaceAllString(scriptPathRE.ReplaceAllString(stderr, "SCRIPT"), "job ID")) {
-			lines = append(lines, strings.Replace(strings.TrimSpace(line), ": "+s.host, ": HOST", 1))
+			if !strings.Contains(line, " has no effect here: ") { // only Muster warns of these options
+				lines = append(lines, strings.Replace(strings.TrimSpace(line), ": "+s.host, ": HOST", 1))
+			}
 		}
 	}
 	id, stderr, ok := s.run("sbatch", slices.Concat([]string{"--parsable"}, options, []string{"job.sh"})...)

@@ -41,6 +41,7 @@ func changeDifferences() []knownDifference {
 		{where: "code|stderr|record:Exclusive", key: `partition: .*exclusivetopo=yes`, reason: "Muster does not support `ExclusiveTopo` on partitions and rejects it."},
 		{where: "code|stderr|record:(AllocNodes|OverTimeLimit)", key: `partition: .*(allocnodes|overtimelimit)=.*`,
 			reason: "Muster does not support this partition setting and rejects it."},
+		{where: "stderr", key: `partition: .*priorityjobfactor=.*`, extraLines: ` has no effect without `, reason: "Muster warns about a setting that lacks another one."},
 		{where: "stderr", key: `partition: .*cpubind=.*`, got: "scontrol: warning: CpuBind .*", reason: "Muster records `CpuBind` but warns that it has no effect."},
 		{where: "code|stderr|record:line0", key: `node: .*state=noresp`, reason: "Muster does not mark a responding node as not responding."},
 		{where: "code", key: `array: scancel .*\[1-6:2\].*`, reason: "Muster accepts a step in a range of array tasks."},

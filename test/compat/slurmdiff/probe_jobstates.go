@@ -87,6 +87,7 @@ scontrol show job $job | grep -oE '\b(JobName|TimeLimit|Comment|Nice|MinMemoryNo
 // Verifies: sbatch option requeue no-requeue hold begin
 func jobStatesSuite() probeSuite {
 	s := probeSuite{name: "jobstates", workers: 8, sample: 13, known: []knownDifference{
+		{where: "record:update Nice", want: "0 ", got: "0 scontrol: warning: --nice has no effect here: .*", reason: "Muster warns about an option that has no effect."},
 		{where: `record:after\.(Restarts|Priority|Reason)`, key: `.* requeuing.*: .*scancel .*`, want: "1|0|job_requeued_in_held_state", got: `0|None|\(not there\)`,
 			reason: "A job that is canceled while it is being requeued never restarts, so Muster shows neither the restart nor the hold of `requeuehold`."},
 		{where: `record:after\.(Restarts|Reason)`, key: `.* requeuing heterogeneous: .*scancel .*`, want: `1\n1|None\nNone`, got: `0\n1|None\nBeginTime`,

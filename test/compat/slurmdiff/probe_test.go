@@ -86,7 +86,9 @@ func TestProbes(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			reportDifferences(t, unknownDifferences(s.known, probes, want, got))
+			// generalDifferences has this one too, for the compatibility page.
+			warnings := knownDifference{where: "stderr", extraLines: `: warning: --\S+ has no effect here: `}
+			reportDifferences(t, unknownDifferences(append(s.known, warnings), probes, want, got))
 		})
 	}
 }
