@@ -198,3 +198,9 @@ type UserTokenReply struct {
 	Token   string   `wire:"1"` // "" for a key
 	Expires job.Time `wire:"2"`
 }
+
+// RenameUserRequest names an account before and after it was renamed.
+type RenameUserRequest struct {
+	From string `wire:"1,since=2"`
+	To   string `wire:"2,since=2"`
+}

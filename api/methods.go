@@ -285,6 +285,9 @@ var (
 	// MethodRevoke revokes the credentials of a host or a user.
 	MethodRevoke = Method[*RevokeRequest, *RevokeReply]{
 		Name: "identity.revoke", LeaderOnly: true, ClusterWide: true}
+	// MethodRenameUser lets a user whose account has a new name keep the records of the old one; since version 2.
+	MethodRenameUser = Method[*RenameUserRequest, *Empty]{
+		Name: "user.rename", LeaderOnly: true, ClusterWide: true}
 	// MethodUserToken issues a token that authenticates as the caller, or a key of one of the caller's services.
 	MethodUserToken = Method[*UserTokenRequest, *UserTokenReply]{
 		Name: "user.token", LeaderOnly: true, ClusterWide: true}
@@ -316,5 +319,5 @@ var methods = []AnyMethod{
 	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodConfirmTime, MethodBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
 	MethodLocalLogs, MethodLocalLoadHistory, MethodVersions, MethodLocalVersions, MethodFinalize, MethodUpgradeDrain,
-	MethodTokens, MethodJoin, MethodRevoke, MethodUserToken, MethodWebLink, MethodWebSession, MethodWatchRoutes,
+	MethodTokens, MethodJoin, MethodRevoke, MethodRenameUser, MethodUserToken, MethodWebLink, MethodWebSession, MethodWatchRoutes,
 }

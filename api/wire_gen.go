@@ -1777,6 +1777,12 @@ func (r *ReliabilityReply) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RenameUserRequest) Code(coder *wire.Coder) {
+	coder.Since(2, "api.RenameUserRequest.From", func() { coder.String(1, &r.From) })
+	coder.Since(2, "api.RenameUserRequest.To", func() { coder.String(2, &r.To) })
+}
+
+// Code implements wire.Message.
 func (r *ReplicaLoad) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Uint(coder, 2, &r.Open)

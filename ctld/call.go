@@ -224,6 +224,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 	r.Storage = c.storage
 	r.OnFollower = !c.isLeader()
+	r.OtherNames = c.authorizer.OtherNames(ctx, &r.Caller)
 	if !m.Public {
 		c.authorizer.AddGroups(ctx, &r.Caller)
 	}

@@ -301,6 +301,12 @@ func (a *auditor) addTrust(out *accounting.Audit, c *ChangeTrust, updated *Trust
 		p.AddChange("Disabled", strconv.FormatBool(a.trust.IsDisabled(c.Enable)), "false")
 		out.Add(p)
 		return
+	case c.Rename != nil:
+		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
+		p.SetObjects(c.Rename.From, 1)
+		p.AddChange("User", c.Rename.From, c.Rename.To)
+		out.Add(p)
+		return
 	case c.Retire != nil:
 		p := accounting.AuditPart{Kind: accounting.AuditCertificate}
 		p.SetObjects(c.Retire.Name, 1)

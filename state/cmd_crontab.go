@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"strings"
 
 	"muster/job"
@@ -98,5 +99,9 @@ func (m *Machine) disableCronEntry(r *jobRow) {
 	for n := cron.FirstLine; n <= cron.LastLine && int(n) < len(lines); n++ {
 		lines[n] = cronDisabledPrefix + lines[n]
 	}
-	m.putCrontab(Crontab{UID: t.UID, Text: strings.Join(lines, "\n")})
+	next := Crontab{UID: t.UID, Text: strings.Join(lines, "\n")}
+	if m.work.Version() >= 2 { // this may be the last job that names the owner
+		next.User = cmp.Or(t.User, r.Owner.User)
+	}
+	m.putCrontab(next)
 }

@@ -37,7 +37,7 @@ func TestFence_SilentNodeKeepsARequeuedJobUntilItIsFrozen(t *testing.T) {
 	h.must(frozenUpTo(defaultFreezeAfter, n1))
 	h.wantState(id, job.Running, job.ReasonNone)
 	h.must(&NodeUnresponsive{Nodes: []job.NodeID{n1}, Down: true})
-	h.must(frozenUpTo(defaultFreezeAfter - 1, n1))
+	h.must(frozenUpTo(defaultFreezeAfter-1, n1))
 	h.wantHeld(id, true)
 	h.must(frozenUpTo(defaultFreezeAfter, n1))
 	h.wantState(id, job.Pending, job.ReasonNone)

@@ -8,8 +8,8 @@ import (
 	"muster/partition"
 )
 
-// ChangeTrust creates, deletes or uses a join token, revokes or retires certificates, enables a user, or changes browser
-// sessions. Exactly one of the first seven fields is set.
+// ChangeTrust creates, deletes or uses a join token, revokes or retires certificates, enables or renames a user, or changes browser
+// sessions. Exactly one of the first eight fields is set.
 type ChangeTrust struct {
 	Create  *JoinToken        `wire:"1"`
 	Delete  uint64            `wire:"2"` // token ID
@@ -19,6 +19,7 @@ type ChangeTrust struct {
 	Enable  string            `wire:"5"` // the user whose Revocation.IsDisabled is cleared
 	// Retire ends a host's certificates up to this one, but not what came from them; see Revocation.Renewed.
 	Retire *job.Credential `wire:"6,since=2"`
+	Rename *Rename         `wire:"7,since=2"`
 
 	Authority string `wire:"90"` // the current CA; see Trust.Under
 	// KeepDescendants limits Revoke to the named host, without the hosts that joined through it.
@@ -92,6 +93,11 @@ func (c *ChangeTrust) apply(m *Machine) Result {
 		at, _ := next.findRevocation(job.RoleUser, c.Enable)
 		next.Revocations = slices.Clone(next.Revocations)
 		next.Revocations[at].IsDisabled = false
+	case c.Rename != nil:
+		others := slices.DeleteFunc(slices.Clone(next.Renames), func(r Rename) bool { return r.From == c.Rename.From })
+		if next.Renames = others; c.Rename.To != c.Rename.From { // a rename to itself only withdraws an earlier one
+			next.Renames = append(others, *c.Rename)
+		}
 	case c.Retire != nil:
 		role, name := c.Retire.Role, c.Retire.Name
 		through := max(c.Retire.Issued, next.RefusedThrough(role, name))

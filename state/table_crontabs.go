@@ -10,6 +10,21 @@ import (
 type Crontab struct {
 	UID  uint32 `wire:"1"`
 	Text string `wire:"2"`
+	User string `wire:"3,since=2"` // see Snapshot.CrontabOwner
+}
+
+// CrontabOwner returns the name of the user who wrote t. Cluster version 1 has recorded it only in the jobs of the
+// entries, so it is "" for such a table without any.
+func (s *Snapshot) CrontabOwner(t *Crontab) string {
+	if t.User != "" {
+		return t.User
+	}
+	for j := range s.JobsByUser(t.UID) {
+		if j.Request.Cron.Spec != "" {
+			return j.Owner.User
+		}
+	}
+	return ""
 }
 
 type crontabRow struct {

@@ -24,19 +24,35 @@ type Trust struct {
 	Authority string `wire:"91"`
 	// Secrets has the latest secret of each role, even if it has been deleted from Tokens.
 	Secrets []SecretSerial `wire:"3"`
+	Renames []Rename       `wire:"4,since=2"` // oldest first
+}
+
+// Rename records that a user's account has got another name. The records of the old name stay the user's if the UID does.
+type Rename struct {
+	From string `wire:"1,since=2"`
+	To   string `wire:"2,since=2"`
+}
+
+// WasRenamed reports whether one or more renames lead from the name of a record to a user's present name.
+func (t *Trust) WasRenamed(recorded, present string) bool {
+	names := map[string]bool{recorded: true}
+	for _, r := range t.Renames {
+		names[r.To] = names[r.To] || names[r.From]
+	}
+	return names[present]
 }
 
 func (t *Trust) isEmpty() bool {
-	return len(t.Tokens)+len(t.Revocations)+len(t.Sessions)+len(t.Hosts)+len(t.Authority)+len(t.Secrets) == 0
+	return len(t.Tokens)+len(t.Revocations)+len(t.Sessions)+len(t.Hosts)+len(t.Authority)+len(t.Secrets)+len(t.Renames) == 0
 }
 
 // Under returns the part of t that is valid under the given CA. Whoever had the key of an earlier CA
-// could create any credential, so only the revocations outlive it.
+// could create any credential, so only the revocations and renames outlive it.
 func (t *Trust) Under(authority string) *Trust {
 	if t.Authority == authority {
 		return t
 	}
-	return &Trust{Revocations: t.Revocations, Authority: authority}
+	return &Trust{Revocations: t.Revocations, Renames: t.Renames, Authority: authority}
 }
 
 // CheckOrigin returns an error if any credential in origin is revoked.

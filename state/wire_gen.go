@@ -152,6 +152,7 @@ func (c *ChangeTrust) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 4, &c.Revoke)
 	coder.String(5, &c.Enable)
 	coder.Since(2, "state.ChangeTrust.Retire", func() { wire.Pointer(coder, 6, &c.Retire) })
+	coder.Since(2, "state.ChangeTrust.Rename", func() { wire.Pointer(coder, 7, &c.Rename) })
 	coder.String(90, &c.Authority)
 	coder.Bool(91, &c.KeepDescendants)
 	wire.Pointer(coder, 170, &c.Session)
@@ -206,6 +207,7 @@ func (c *CreateNodes) Code(coder *wire.Coder) {
 func (c *Crontab) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.UID)
 	coder.String(2, &c.Text)
+	coder.Since(2, "state.Crontab.User", func() { coder.String(3, &c.User) })
 }
 
 // Code implements wire.Message.
@@ -562,6 +564,12 @@ func (r *ReleaseFenced) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Rename) Code(coder *wire.Coder) {
+	coder.Since(2, "state.Rename.From", func() { coder.String(1, &r.From) })
+	coder.Since(2, "state.Rename.To", func() { coder.String(2, &r.To) })
+}
+
+// Code implements wire.Message.
 func (r *ReportHang) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &r.Run)
 	coder.String(2, &r.Evidence)
@@ -894,6 +902,7 @@ func (t *Trust) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Tokens)
 	wire.Slice(coder, 2, &t.Revocations)
 	wire.Slice(coder, 3, &t.Secrets)
+	coder.Since(2, "state.Trust.Renames", func() { wire.Slice(coder, 4, &t.Renames) })
 	wire.Slice(coder, 90, &t.Hosts)
 	coder.String(91, &t.Authority)
 	wire.Slice(coder, 170, &t.Sessions)

@@ -34,8 +34,25 @@ func accountsCommand() *cli.Command {
 				Flags:     []cli.Flag{force, cmdline.JSONFlag()},
 				Action:    cmdline.WithArgs(1, 1, "the accounts file", func(c *cli.Context) error { return loadAccounts(c, true) }),
 			},
+			{
+				Name:      "rename-user",
+				Usage:     "let a user whose Unix account has a new name keep the records of the old one",
+				UsageText: "muster accounts rename-user OLD NEW",
+				Description: "Jobs, crontabs and services belong to a UID and a name, so that a new user who gets a deleted user's UID inherits nothing.\n" +
+					"The account must have kept its UID. To withdraw a mistake, give OLD twice.",
+				Action: cmdline.WithArgs(2, 2, "the old and the new name", renameUser),
+			},
 		},
 	}
+}
+
+func renameUser(c *cli.Context) error {
+	req := &api.RenameUserRequest{From: c.Args().Get(0), To: c.Args().Get(1)}
+	if err := invoke(api.MethodRenameUser, req, new(api.Empty)); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(c.App.Writer, "The records of %s belong to %s, if their UID is that user's.\n", printable(req.From), printable(req.To))
+	return err
 }
 
 // loadAccounts prints the changes in an accounts file, which are made if commit is set.

@@ -14,7 +14,7 @@ import (
 
 func TestAuth_Credentials(t *testing.T) {
 	f := newFixture(t, echo)
-	f.update(&api.RouteUpdate{Routes: []api.Route{{Label: "7-1000", OwnerUID: 1000, Reason: "job 7 is pending"}}})
+	f.update(&api.RouteUpdate{Routes: []api.Route{{Label: "7-1000", OwnerUID: 1000, Owner: "alice", Reason: "job 7 is pending"}}})
 	const bearer, other = "Authorization: Bearer ", "https://7-1000.svc.example.org"
 	now := time.Now()
 	for _, c := range []struct {

@@ -137,7 +137,8 @@ func (s *server) handle(w http.ResponseWriter, r *http.Request) *refusal {
 		return refused
 	}
 	route, refused := s.table.authorize(caller, to.label, time.Now())
-	if refused == nil && caller.isKey {
+	// A user with the owner's UID and another name may have got it after the owner's account was deleted.
+	if refused == nil && (caller.isKey || caller.user.UID == route.OwnerUID && caller.user.User != route.Owner) {
 		refused = s.auth.checkUser(r.Context(), route.Owner, route.OwnerUID)
 	}
 	if refused != nil {

@@ -38,10 +38,10 @@ const (
 	EnvironmentAccess               // for the owner and root: everything
 )
 
-// AccessTo returns how much the caller may read of the visible jobs and services of the user with the given UID.
-func (r *Request) AccessTo(snap *state.Snapshot, owner uint32) Access {
+// AccessTo returns how much the caller may read of the visible jobs and services of a user.
+func (r *Request) AccessTo(snap *state.Snapshot, uid uint32, user string) Access {
 	switch {
-	case r.Caller.UID == owner:
+	case r.Owns(uid, user):
 		return EnvironmentAccess
 	case !r.IsOperator(snap):
 		return PublicAccess
@@ -53,13 +53,13 @@ func (r *Request) AccessTo(snap *state.Snapshot, owner uint32) Access {
 
 // IsOwnerOrOperator reports whether the caller has ScriptAccess to a job.
 func (r *Request) IsOwnerOrOperator(snap *state.Snapshot, j *job.Job) bool {
-	return r.AccessTo(snap, j.Owner.UID) >= ScriptAccess
+	return r.AccessTo(snap, j.Owner.UID, j.Owner.User) >= ScriptAccess
 }
 
 // CheckOwner returns an api.ErrDenied error unless the caller owns j. Root is no exception, as in Slurm: a command
 // that runs a step also opens and runs, with its caller's rights, what the job names.
 func (r *Request) CheckOwner(j *job.Job) error {
-	if r.Caller.UID == j.Owner.UID {
+	if r.OwnsJob(j) {
 		return nil
 	}
 	hint := fmt.Sprintf("only the owner of job %d may run anything in it", j.ID)
@@ -119,7 +119,7 @@ func (r *Request) CanModify(snap *state.Snapshot, records []*job.Job) bool {
 		return true
 	}
 	for _, j := range records {
-		if j.Owner.UID != r.Caller.UID && !r.IsCoordinator(snap, j.Account) {
+		if !r.OwnsJob(j) && !r.IsCoordinator(snap, j.Account) {
 			return false
 		}
 	}

@@ -298,6 +298,8 @@ const (
 type Request struct {
 	api.Call
 	Caller api.Caller
+	// OtherNames is set with an authorized Caller; see Owns.
+	OtherNames *OtherNames
 	// StrongerHost, if set in a write, names a node on which a job could gain authority that the caller lacks. See
 	// CheckMayRun.
 	StrongerHost string

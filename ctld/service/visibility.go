@@ -22,8 +22,7 @@ func (r *Request) IsPrivate(snap *state.Snapshot, category string) bool {
 // does not exist.
 type Visibility struct {
 	private  bool
-	uid      uint32
-	user     string
+	caller   *Request
 	accounts map[string]bool
 	node     *partition.Node // the jobs on it are visible too; may be nil
 }
@@ -31,16 +30,16 @@ type Visibility struct {
 // Visibility returns which records the caller may see in a PrivateData category.
 func (r *Request) Visibility(snap *state.Snapshot, category string) Visibility {
 	if !r.IsPrivate(snap, category) {
-		return Visibility{}
+		return Visibility{caller: r}
 	}
-	v := Visibility{private: true, uid: r.Caller.UID, user: r.Caller.User}
+	v := Visibility{private: true, caller: r}
 	registry := snap.Registry()
-	if !r.Caller.HasRole() || len(registry.CoordinatedAccounts(v.user)) == 0 {
+	if !r.Caller.HasRole() || len(registry.CoordinatedAccounts(r.Caller.User)) == 0 {
 		return v
 	}
 	v.accounts = map[string]bool{}
 	for _, a := range registry.Accounts {
-		v.accounts[a.Name] = registry.IsCoordinator(v.user, a.Name)
+		v.accounts[a.Name] = registry.IsCoordinator(r.Caller.User, a.Name)
 	}
 	return v
 }
@@ -56,21 +55,26 @@ func (v Visibility) SeesAll() bool { return !v.private }
 
 // CanSeeJob reports whether j is visible.
 func (v Visibility) CanSeeJob(j *job.Job) bool {
-	if !v.private || v.CanSeeJobOf(j.Owner.UID, j.Account) {
+	if !v.private || v.CanSeeJobOf(j.Owner.UID, j.Owner.User, j.Account) {
 		return true
 	}
 	return v.node != nil && j.Alloc.HoldsNodes() && j.Alloc.ShareIndex(v.node.ID) >= 0
 }
 
-// CanSeeJobOf reports whether a job of the given user in the given account is visible.
-func (v Visibility) CanSeeJobOf(uid uint32, account string) bool {
-	return !v.private || uid == v.uid || v.accounts[account]
+// CanSeeJobOf reports whether a job of the given user in the given account is visible. user is "" for a count of jobs by UID.
+func (v Visibility) CanSeeJobOf(uid uint32, user, account string) bool {
+	return !v.private || v.accounts[account] || v.caller.Owns(uid, user)
+}
+
+// IsOfFormerUser reports whether j has the caller's UID, but belongs to somebody who had that before.
+func (v Visibility) IsOfFormerUser(j *job.Job) bool {
+	return v.caller != nil && j.Owner.UID == v.caller.Caller.UID && !v.caller.OwnsJob(j)
 }
 
 // Candidates is like snap.Candidates, and may also leave out the jobs that are hidden.
 func (v Visibility) Candidates(snap *state.Snapshot, scope state.JobScope) iter.Seq[*job.Job] {
 	if seesOnlyOwn := v.private && v.accounts == nil && v.node == nil; seesOnlyOwn {
-		scope.Users = state.UserScope(v.uid).Users
+		scope.Users = state.UserScope(v.caller.Caller.UID).Users
 	}
 	return snap.Candidates(scope)
 }
@@ -85,7 +89,7 @@ func (v Visibility) CanSeeAccount(account string) bool { return !v.private || v.
 
 // CanSeeUsage reports whether the usage of user in account is visible.
 func (v Visibility) CanSeeUsage(account, user string) bool {
-	return v.CanSeeAccount(account) || user == v.user
+	return v.CanSeeAccount(account) || user == v.caller.Caller.User
 }
 
 // Job returns the job with the given ID, or nil if it is not in snap or is hidden.
@@ -120,7 +124,7 @@ func (r *Request) NewJobFinder(snap *state.Snapshot) JobFinder {
 
 // CanSeeService reports whether the caller may see the jobs of a service's owner, or may call the service.
 func (r *Request) CanSeeService(snap *state.Snapshot, v *state.Service) bool {
-	if r.Visibility(snap, "jobs").CanSeeJobOf(v.UID, v.Current.Account) {
+	if r.Visibility(snap, "jobs").CanSeeJobOf(v.UID, v.User, v.Current.Account) {
 		return true
 	}
 	for user := range snap.SharedUsers(v) {

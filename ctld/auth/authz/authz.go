@@ -18,6 +18,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strconv"
 
 	"muster/api"
 	"muster/api/identity"
@@ -210,4 +211,17 @@ func (a *Authorizer) AddGroups(ctx context.Context, caller *api.Caller) {
 	if a.Store.Snapshot().DependsOnGroups() {
 		caller.GroupNames, _ = a.Names.GroupNames(ctx, caller.UID, caller.User, nss.ShortWait) // each rule handles nil
 	}
+}
+
+// OtherNames returns the names that mean an authorized caller too: those from before a recorded rename, and aliases, such as
+// a name with and without a domain. An alias counts only if this host has the caller's UID for both names.
+func (a *Authorizer) OtherNames(ctx context.Context, caller *api.Caller) *service.OtherNames {
+	hasUID := func(name string) bool {
+		user, err := a.Names.UserByName(ctx, name)
+		return err == nil && user.UID == caller.UID
+	}
+	return &service.OtherNames{Includes: func(name string) bool {
+		isUnnamed := caller.User == strconv.FormatUint(uint64(caller.UID), 10) // the name service of its host is failing
+		return a.Store.Snapshot().Trust().WasRenamed(name, caller.User) || hasUID(name) && (isUnnamed || hasUID(caller.User))
+	}}
 }

@@ -26,6 +26,7 @@ func Methods() []service.Method {
 		service.Unary(api.MethodWebLink, issuer.createWebLink),
 		service.Unary(api.MethodWebSession, issuer.changeWebSession),
 		service.Unary(api.MethodRevoke, revoke),
+		service.Unary(api.MethodRenameUser, renameUser),
 		service.Unary(api.MethodLogLevel, setLogLevel),
 		service.Unary(api.MethodLocalLogLevel, setLocalLogLevel),
 		service.Unary(api.MethodResetStats, resetStats),

@@ -39,6 +39,9 @@ func setCrontab(ctx context.Context, core service.Core, r *service.Request, req 
 		return nil, err
 	}
 	cmd := &state.SetCrontab{Table: state.Crontab{UID: r.Caller.UID, Text: req.Text}, Jobs: make([]state.NewJob, len(req.Entries))}
+	if snap.Version() >= 2 {
+		cmd.Table.User = r.Caller.User
+	}
 	env := newBlob(req.Environment)
 	var blobs []state.Blob
 	if len(req.Entries) > 0 { // only entries check the environment's size

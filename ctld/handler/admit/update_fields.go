@@ -191,7 +191,7 @@ func setRequeue(u *jobUpdate, p api.Pair) error {
 }
 
 func setMailUser(u *jobUpdate, p api.Pair) error {
-	u.request.Mail.IsRedirected = u.r.Caller.UID != u.old.Owner.UID
+	u.request.Mail.IsRedirected = !u.r.OwnsJob(u.old)
 	return setDeclared(u, p)
 }
 

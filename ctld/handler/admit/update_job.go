@@ -318,7 +318,7 @@ type jobUpdate struct {
 // files that the job opens, and so can run programs as its owner.
 func (u *jobUpdate) checkDelegated(t *service.JobTarget, fields []api.Pair) *api.Failure {
 	var who string
-	switch isOwner := u.r.Caller.UID == u.old.Owner.UID; {
+	switch isOwner := u.r.OwnsJob(u.old); {
 	case isOwner && u.r.CheckMayRun() != nil:
 		who = "a command without a token on " + u.r.StrongerHost
 	case !isOwner && !u.r.IsAdministrator(u.snap):

@@ -138,7 +138,7 @@ func (v view) redact(e *event.Event) *event.Event {
 	switch {
 	case v.hidesNodes && (category == event.Nodes || category == event.Health):
 		return nil
-	case e.Job != nil && !v.jobs.CanSeeJobOf(e.Job.UID, e.Job.Account):
+	case e.Job != nil && !v.jobs.CanSeeJobOf(e.Job.UID, e.Job.User, e.Job.Account):
 		return nil
 	case e.Health != nil && !v.jobs.SeesAll():
 		transition := *e.Health

@@ -36,7 +36,7 @@ func NewBacklog(snap *state.Snapshot, partition string) *Backlog {
 func (b *Backlog) Count(jobs service.Visibility) int {
 	total := 0
 	for o, count := range b.byOwner {
-		if jobs.CanSeeJobOf(o.uid, o.account) {
+		if jobs.CanSeeJobOf(o.uid, "", o.account) {
 			total += count
 		}
 	}

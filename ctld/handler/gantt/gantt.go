@@ -204,7 +204,7 @@ type Viewer struct {
 // Hidden jobs and reservations keep their place, so that
 // their nodes do not look free, but are neither identified, listed nor counted.
 func (c *Chart) Plan(snap *state.Snapshot, viewer *Viewer) *pages.Plan {
-	isVisible := func(o owner) bool { return viewer.Jobs.CanSeeJobOf(o.uid, o.account) }
+	isVisible := func(o owner) bool { return viewer.Jobs.CanSeeJobOf(o.uid, "", o.account) }
 	plan := c.frame
 	plan.Partitions = []string{}
 	plan.Jobs = make([]pages.PlanJob, len(c.bars))

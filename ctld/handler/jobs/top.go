@@ -112,7 +112,7 @@ func (c *controlCall) topPositions() (positions map[job.ID]int, reason *api.Erro
 		}
 		for _, j := range t.Records {
 			switch reason := immovableReason(j); {
-			case !operator && j.Owner.UID != c.r.Caller.UID:
+			case !operator && !c.r.OwnsJob(j):
 				return nil, refuse(api.CodeDenied)
 			case reason != nil && (reason.Errno == api.CodePartitionConfig || reason.Errno == 0): // 0 for a fixed priority
 				return nil, reason

@@ -18,7 +18,7 @@ func complete(ctx context.Context, core service.Core, r *service.Request, req *a
 	switch {
 	case j == nil:
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case j.Owner.UID != r.Caller.UID && r.Caller.UID != 0:
+	case !r.OwnsJob(j) && r.Caller.UID != 0:
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	_, outageEnd := core.Snapshot().LastOutage()

@@ -193,7 +193,7 @@ func getScript(ctx context.Context, core service.Core, r *service.Request, q *ap
 	hash := j.Request.Batch.Script
 	if q.Environment {
 		hash = j.Request.Batch.Environment
-		if r.AccessTo(snap, j.Owner.UID) < service.EnvironmentAccess {
+		if r.AccessTo(snap, j.Owner.UID, j.Owner.User) < service.EnvironmentAccess {
 			return nil, api.Denied("only the owner of a job and root may read its environment")
 		}
 		if !keepsEnvironment(snap, core.Now(), j) {

@@ -12,7 +12,7 @@ func getCrontab(_ context.Context, core service.Core, r *service.Request, _ *api
 	snap := core.Snapshot()
 	r.Index = snap.Index()
 	reply := &api.CrontabReply{}
-	if t := snap.Crontab(r.Caller.UID); t != nil {
+	if t := snap.Crontab(r.Caller.UID); t != nil && r.Owns(t.UID, snap.CrontabOwner(t)) {
 		reply.Text = t.Text
 	}
 	return reply, nil

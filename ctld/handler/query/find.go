@@ -25,14 +25,14 @@ func findJobs(ctx context.Context, core service.Core, r *service.Request, q *api
 	matches := jobMatches{}
 	scan := service.HistoryScan{User: fmt.Sprint(r.Caller.UID), Limit: maxSearchedRecords}
 	for j := range snap.JobsByUser(r.Caller.UID) {
-		if matches.add(j, q) && q.Name == "" {
+		if r.OwnsJob(j) && matches.add(j, q) && q.Name == "" {
 			scan.From = max(scan.From, j.Times.Submit) // a later job cannot have ended before this
 		}
 	}
 	reply := &api.FoundJobs{}
 	if !q.Unfinished {
 		next, err := core.Ledger().JobsBackward(ctx, scan, func(_ uint64, j *job.Job) {
-			if j.Owner.UID == r.Caller.UID && !j.Imported && snap.Job(j.ID) == nil && !j.Period(0).Continues {
+			if r.OwnsJob(j) && !j.Imported && snap.Job(j.ID) == nil && !j.Period(0).Continues {
 				matches.add(j, q)
 			}
 		})

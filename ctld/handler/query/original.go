@@ -30,11 +30,11 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	}
 	records = readmodel.LatestAttempts(records)
 	j := records[0]
-	original := &api.Original{Job: j.ID.String(), IsOwn: r.Caller.UID == j.Owner.UID, Array: j.Array}
+	original := &api.Original{Job: j.ID.String(), IsOwn: r.OwnsJob(j), Array: j.Array}
 	if !r.IsOwnerOrOperator(snap, j) {
 		return nil, api.Errorf(api.ErrDenied, "only the owner of job %d and operators may read its script", q.Job.ID)
 	}
-	original.Request = readmodel.VisibleRequest(j.Request, r.AccessTo(snap, j.Owner.UID))
+	original.Request = readmodel.VisibleRequest(j.Request, r.AccessTo(snap, j.Owner.UID, j.Owner.User))
 	original.WasUpdated = slices.ContainsFunc(records, func(j *job.Job) bool { return j.Revision > 0 })
 	original.Array.Pending = nil
 	switch {

@@ -196,7 +196,7 @@ func (c *fakeCore) exit(t *testing.T, id job.ID, code uint32) {
 func (c *fakeCore) call(t *testing.T, uid uint32, method api.AnyMethod, query, reply wire.Message) error {
 	t.Helper()
 	sent := 0
-	r := &service.Request{Call: api.Call{Method: method.Info().Name, Body: wire.Encode(nil, query)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid}}
+	r := &service.Request{Call: api.Call{Method: method.Info().Name, Body: wire.Encode(nil, query)}, Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid, User: userNames[uid]}}
 	r.Send = func(b []byte) error {
 		sent++
 		return wire.Decode(b, reply)
@@ -608,3 +608,6 @@ func TestCountGPUs_ExcludesUnavailableNodes(t *testing.T) {
 		t.Errorf("got %+v, want 8 free and 8 unavailable GPUs", got)
 	}
 }
+
+// userNames has the owners of the tests' jobs.
+var userNames = map[uint32]string{1001: "alice", 1002: "bob"}

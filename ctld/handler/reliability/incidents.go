@@ -85,7 +85,7 @@ func NewIncidentFilter(r *service.Request, snap *state.Snapshot, q *api.Incident
 		isOfJob := q.Job.ID == 0 || refersTo(&q.Job, i.Job, i.ArrayID, i.Task)
 		isByUser := q.User == "" || q.User == i.User || q.User == strconv.FormatUint(uint64(i.UID), 10)
 		isOnNode := q.Nodes == "" || nodes[i.Node] || slices.ContainsFunc(i.OtherNodes, func(name string) bool { return nodes[name] })
-		return isOfJob && isByUser && isOnNode && i.DetectedAt >= q.Since && visibility.CanSeeJobOf(i.UID, i.Account)
+		return isOfJob && isByUser && isOnNode && i.DetectedAt >= q.Since && visibility.CanSeeJobOf(i.UID, i.User, i.Account)
 	}, nil
 }
 
@@ -145,7 +145,7 @@ func describeJob(ctx context.Context, ledger service.Ledger, snap *state.Snapsho
 		return nil, nil, err
 	}
 	incidents, err := loadIncidents(ctx, ledger, snap, 0, func(i *job.Incident) bool {
-		return refersTo(ref, i.Job, i.ArrayID, i.Task) && visibility.CanSeeJobOf(i.UID, i.Account)
+		return refersTo(ref, i.Job, i.ArrayID, i.Task) && visibility.CanSeeJobOf(i.UID, i.User, i.Account)
 	})
 	if err != nil {
 		return nil, nil, err

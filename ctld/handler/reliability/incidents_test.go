@@ -28,7 +28,7 @@ func newIncidentCore(t *testing.T, policy string) coreWithLedger {
 		record(2, at(44), job.Times{Start: at(40), End: at(100), Suspend: at(60), PreSuspend: 15 * minute}),
 	}
 	first := job.Incident{
-		Job: 1, Number: 1, Revision: 1, UID: 1000, User: "ada", Cause: job.CauseHealthCheck, Node: "n1", Outcome: job.OutcomeRestartedJob,
+		Job: 1, Number: 1, Revision: 1, UID: 1000, User: "alice", Cause: job.CauseHealthCheck, Node: "n1", Outcome: job.OutcomeRestartedJob,
 		FaultAt: at(10), DetectedAt: at(11), ResumedAt: at(12),
 	}
 	revised := first

@@ -45,7 +45,7 @@ func list(ctx context.Context, core service.Core, r *service.Request, q *api.Ser
 	r.Index = snap.Index()
 	reply := &api.ServiceList{}
 	for v := range snap.Services() {
-		isSelected := (q.Name == "" || q.Name == v.Name) && (q.User == "" || q.User == v.User) && (!q.IsOwn || v.UID == r.Caller.UID)
+		isSelected := (q.Name == "" || q.Name == v.Name) && (q.User == "" || q.User == v.User) && (!q.IsOwn || r.Owns(v.UID, v.User))
 		if isSelected && r.CanSeeService(snap, v) {
 			reply.Services = append(reply.Services, *readmodel.Service(ctx, core, snap, r, v))
 		}
@@ -93,7 +93,7 @@ func change(ctx context.Context, core service.Core, r *service.Request, req *api
 // find returns a visible service of the named user, or of the caller if user is "".
 func find(snap *state.Snapshot, r *service.Request, user, name string) (*state.Service, error) {
 	for v := range snap.Services() {
-		isOwner := user == "" && v.UID == r.Caller.UID || user != "" && v.User == user
+		isOwner := user == "" && r.Owns(v.UID, v.User) || user != "" && v.User == user
 		if v.Name == name && isOwner && r.CanSeeService(snap, v) {
 			return v, nil
 		}
@@ -167,7 +167,7 @@ func (c *serviceChange) findAndAuthorize() (err error) {
 		c.old.Current.StartupTimeoutMS = job.Time(defaultStartupTimeout.Milliseconds())
 		return nil
 	}
-	if c.old, err = find(c.snap, c.r, req.User, req.Name); err != nil || c.old.UID == c.r.Caller.UID {
+	if c.old, err = find(c.snap, c.r, req.User, req.Name); err != nil || c.r.Owns(c.old.UID, c.old.User) {
 		return err
 	}
 	if changesContent {

@@ -196,7 +196,7 @@ func attach(core service.Core, r *service.Request, jobID job.ID, id job.StepID) 
 	switch {
 	case j == nil:
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case r.AccessTo(snap, j.Owner.UID) < service.EnvironmentAccess:
+	case r.AccessTo(snap, j.Owner.UID, j.Owner.User) < service.EnvironmentAccess:
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	}
 	if err := cmp.Or(checkRunning(j), r.CheckMayRunIn(snap, j)); err != nil {

@@ -18,7 +18,7 @@ func updateTimeLimit(ctx context.Context, core service.Core, r *service.Request,
 	switch {
 	case j == nil:
 		return nil, api.Reject(api.ErrNotFound, api.CodeNoSuchJob)
-	case j.Owner.UID != r.Caller.UID && !r.IsOperator(snap):
+	case !r.OwnsJob(j) && !r.IsOperator(snap):
 		return nil, api.Reject(api.ErrDenied, api.CodeDenied)
 	case !j.State.IsActive():
 		return nil, api.Reject(api.ErrState, api.CodeFinished)

@@ -106,7 +106,7 @@ func summarizeQueue(c *readmodel.JobCensus, visibility service.Visibility) pages
 	queue := pages.QueueOverview{IsPartial: !visibility.SeesAll()}
 	byReason := map[job.Reason]pages.QueueReason{}
 	for key, group := range c.Groups {
-		if !visibility.CanSeeJobOf(key.UID, key.Account) {
+		if !visibility.CanSeeJobOf(key.UID, "", key.Account) {
 			continue
 		}
 		if key.State.IsActive() { // suspended jobs count as running, as in the list of jobs
@@ -139,7 +139,7 @@ type jobCounts struct{ running, pending uint64 }
 func countByPartition(c *readmodel.JobCensus, visibility service.Visibility) map[string]jobCounts {
 	counts := map[string]jobCounts{}
 	for key, group := range c.Groups {
-		if !visibility.CanSeeJobOf(key.UID, key.Account) {
+		if !visibility.CanSeeJobOf(key.UID, "", key.Account) {
 			continue
 		}
 		for name := range strings.SplitSeq(key.Partitions, ",") {

@@ -122,7 +122,7 @@ type jobFilter struct {
 	accounts     map[string]bool // nil matches any account
 	visibility   service.Visibility
 	usage        service.Visibility
-	callerUID    uint32
+	caller       *service.Request
 	isOwnOnly    bool // only the caller's jobs can match
 }
 
@@ -148,7 +148,7 @@ func newJobFilter(r *service.Request, snap *state.Snapshot, search *v1.JobSearch
 		text:       strings.ToLower(strings.TrimSpace(search.Text)),
 		visibility: r.Visibility(snap, "jobs"),
 		usage:      r.Visibility(snap, "usage"),
-		callerUID:  r.Caller.UID,
+		caller:     r,
 	}
 	seesOnlyOwn := !f.visibility.SeesAll() && len(snap.Registry().CoordinatedAccounts(r.Caller.User)) == 0
 	f.isOwnOnly = search.Mine || seesOnlyOwn
@@ -183,7 +183,7 @@ func (f *jobFilter) listedArray() job.ID {
 // onlyUser returns the name or UID of the only user whose jobs can match, or "".
 func (f *jobFilter) onlyUser() string {
 	if f.isOwnOnly {
-		return strconv.FormatUint(uint64(f.callerUID), 10)
+		return strconv.FormatUint(uint64(f.caller.Caller.UID), 10)
 	}
 	return f.search.User
 }
@@ -193,8 +193,8 @@ func (f *jobFilter) matches(row *jobRow) bool {
 	search := f.search
 	isFinished := row.group&finishedGroups != 0
 	switch {
-	case !f.visibility.CanSeeJobOf(row.uid, row.account),
-		f.isOwnOnly && row.uid != f.callerUID,
+	case !f.visibility.CanSeeJobOf(row.uid, row.user, row.account),
+		f.isOwnOnly && !f.caller.Owns(row.uid, row.user),
 		search.Array != 0 && row.array != job.ID(search.Array),
 		search.User != "" && row.user != search.User,
 		f.accounts != nil && !f.accounts[row.account],

@@ -117,7 +117,7 @@ func summarizeOwnJobs(core service.Core, r *service.Request, snap *state.Snapsho
 	pending := min(len(owned.PendingIDs), readmodel.MaxOwnerJobs-running)
 	summarizer := newJobSummarizer(core, r, snap)
 	for _, id := range slices.Concat(owned.RunningIDs[:running], owned.PendingIDs[:pending]) {
-		if j := snap.Job(id); j != nil {
+		if j := snap.Job(id); j != nil && r.OwnsJob(j) {
 			own.Jobs = append(own.Jobs, summarizer.summarize(j))
 		}
 	}

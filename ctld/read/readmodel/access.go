@@ -21,7 +21,7 @@ func (v *Jobs) accessTo(j *job.Job) service.Access {
 	if v.reader == nil {
 		return service.PublicAccess
 	}
-	return v.reader.AccessTo(v.snap, j.Owner.UID)
+	return v.reader.AccessTo(v.snap, j.Owner.UID, j.Owner.User)
 }
 
 // VisibleRequest returns the part of q that a caller with the given access may read. The result must not be modified.

@@ -84,7 +84,7 @@ func (f *Filter) Match(j *job.Job) bool {
 	switch {
 	case !f.visibility.CanSeeJob(j), j.IsUnlistedTask() && !f.IncludeHidden:
 		return false
-	case len(q.Users) > 0 && (f.uids[j.Owner.UID] || f.users[j.Owner.User]) == q.NotUser:
+	case len(q.Users) > 0 && (f.uids[j.Owner.UID] && !f.visibility.IsOfFormerUser(j) || f.users[j.Owner.User]) == q.NotUser:
 		return false
 	case !setof.EmptyOrContains(f.names, j.Request.Name):
 		return false

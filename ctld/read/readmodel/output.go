@@ -138,7 +138,7 @@ func (v *Jobs) examineOutput(ctx context.Context, r *service.Request, j *job.Job
 // MayQuoteOutput reports whether an explanation may quote the output of j. Only the owner and root see that, because a
 // controller cannot tell who else may read the file.
 func MayQuoteOutput(snap *state.Snapshot, r *service.Request, j *job.Job) bool {
-	return r.AccessTo(snap, j.Owner.UID) == service.EnvironmentAccess
+	return r.AccessTo(snap, j.Owner.UID, j.Owner.User) == service.EnvironmentAccess
 }
 
 // CheckedFailure returns a failure that a user's process has reported, without any text of theirs that other users

@@ -40,9 +40,9 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 			record.Replicas = append(record.Replicas, jobs.replica(j))
 		}
 	}
-	if visibility.CanSeeJobOf(v.UID, v.Current.Account) {
+	if visibility.CanSeeJobOf(v.UID, v.User, v.Current.Account) {
 		record.Notes = serviceNotes(ctx, jobs, r, v, inUse > v.Desired && pending > 0)
-		q := VisibleRequest(&v.Current.Request, r.AccessTo(snap, v.UID))
+		q := VisibleRequest(&v.Current.Request, r.AccessTo(snap, v.UID, v.User))
 		record.WorkDir = q.Batch.WorkDir
 		if q.Batch.Command != "" {
 			record.Command = append([]string{q.Batch.Command}, q.Batch.Args...)
@@ -51,7 +51,7 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 			record.Options = q.Invocation.Options
 		}
 	}
-	if r.AccessTo(snap, v.UID) >= service.ScriptAccess {
+	if r.AccessTo(snap, v.UID, v.User) >= service.ScriptAccess {
 		record.ReadyPath = v.Current.ReadyPath
 		if snap.Trust().CheckOrigin(v.Sharing.Origin) == nil {
 			record.Users = v.Sharing.Users

@@ -148,7 +148,7 @@ func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string,
 	}
 	if isArray {
 		reply.Job = j.Array.JobID.String()
-		reply.Ended = why.EndedArray(records, reply.Ended, reader.MayReadOutput, r.Caller.UID == j.Owner.UID)
+		reply.Ended = why.EndedArray(records, reply.Ended, reader.MayReadOutput, r.OwnsJob(j))
 	}
 	return reply
 }
