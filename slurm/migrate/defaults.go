@@ -14,6 +14,8 @@ func (m *migration) noteBuiltIns() {
 	file := slurmconf.Param{File: m.slurm.Path}
 	m.noteLost(file, "Muster also checks the nodes' GPUs, network ports and file systems, and can drain and repair faulty nodes; to only record the findings, set dry_run in [health] (docs/admin/health.md)")
 	m.noteLost(file, "a job fails if its working directory is missing, and root's jobs follow no symbolic link of another user")
+	m.noteLost(file, "a node that has lost the controllers freezes the jobs that can be requeued, without using up their time; while half of the nodes are silent, "+
+		"a requeue waits for the node or for scontrol update State=FENCED (docs/admin/nodes.md)")
 	m.noteLost(file, "scontrol reconfigure keeps the state that scontrol gave a partition, and refuses to drop other changes made with scontrol (docs/admin/configuration.md)")
 	m.noteLost(file, "each job has its own /tmp, /var/tmp, /dev/shm and /run/lock, unless private in [scratch] lists other directories or none, and nodes keep the files that it leaves there for a day (docs/user/storage.md)")
 }
