@@ -16,7 +16,6 @@ chmod 755 "$TMPDIR"
 cp -a "${BIN:-$here/../../bin}" "$TMPDIR/bin"
 export TMPDIR BIN="$TMPDIR/bin" BENCH_CPUS=64
 cd "$TMPDIR"
-unset OLDPWD
 set -- -workloads array -jobs 5000 -record "$TMPDIR/results" "$@"
 for _ in $(seq "${ROUNDS:-5}"); do
 	MUSTER_SHARE_TMP=false "$here/run.sh" -system private "$@"

@@ -66,8 +66,8 @@ func (l *wishList) add(path string, mayBeOpen bool) {
 // addVariables adds the paths in the values of an environment, which may be lists such as PATH.
 func (l *wishList) addVariables(env []byte) {
 	for entry := range bytes.SplitSeq(env, []byte{0}) {
-		_, value, _ := bytes.Cut(entry, []byte("="))
-		if bytes.IndexByte(value, '/') < 0 {
+		name, value, _ := bytes.Cut(entry, []byte("="))
+		if bytes.IndexByte(value, '/') < 0 || string(name) == "OLDPWD" { // that is only where the user's shell has been
 			continue
 		}
 		for word := range strings.FieldsFuncSeq(string(value), func(r rune) bool { return r == ':' || r == ',' }) {

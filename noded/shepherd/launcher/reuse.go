@@ -17,7 +17,7 @@ import (
 // in them has changed.
 
 // spareTime is how long the namespaces of a released attempt wait for another. Those with files in memory do not wait.
-const spareTime = time.Second
+const spareTime = 3 * time.Second
 
 // reuseKey describes a user, and mounts by the identity of their sources. A mount keeps its source's inode in use.
 type reuseKey string
