@@ -24,12 +24,10 @@ func (c *SetWitnesses) apply(m *Machine) Result {
 	return Result{}
 }
 
-var noWitnesses partition.Witnesses
-
 // Witnesses returns the cluster's witnesses. Their serial is 0 if none have been chosen.
 func (s *Snapshot) Witnesses() *partition.Witnesses {
 	if s.counters.Witnesses == nil {
-		return &noWitnesses
+		return &partition.Witnesses{}
 	}
 	return s.counters.Witnesses
 }
