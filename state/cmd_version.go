@@ -5,6 +5,7 @@ import (
 
 	"muster/internal/version"
 	"muster/internal/wire"
+	"muster/partition"
 )
 
 // kindNeeds holds the cluster version that added each command, as the mark of its Kind gives it.
@@ -27,6 +28,15 @@ func (*RaiseVersion) Kind() Kind { return KindRaiseVersion }
 func (c *RaiseVersion) apply(m *Machine) Result {
 	m.work.counters.Version = max(m.work.counters.Version, c.To)
 	return Result{}
+}
+
+// VersionOn returns the cluster version whose rules apply to the jobs on node n, which may be nil. A node that has not been
+// upgraded yet, or still has its old shepherd, keeps running jobs as before.
+func (s *Snapshot) VersionOn(n *partition.Node) version.Cluster {
+	if n != nil && n.IsOlderThan(s.Version()) {
+		return n.NewestVersion
+	}
+	return s.Version()
 }
 
 // checkSupported returns an error that wraps ErrUnsupported if this build cannot go on after c.

@@ -13,6 +13,7 @@ import (
 	"muster/internal/bitset"
 	"muster/internal/hostlist"
 	"muster/internal/setof"
+	"muster/internal/version"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -29,6 +30,15 @@ type stepLayout struct {
 	// does. Such counts are reduced to the GRES that the job has on the step's nodes.
 	inherited, jobGPUs bool
 	gresByNode         map[gres.Item][]uint64 // cached results of distributeGRES
+}
+
+// version returns the cluster version that all nodes of the step support.
+func (l *stepLayout) version(snap *state.Snapshot) version.Cluster {
+	v := snap.Version()
+	for _, n := range l.nodes {
+		v = min(v, snap.VersionOn(snap.Node(n.share.Node)))
+	}
+	return v
 }
 
 // stepNode is one node of a stepLayout.

@@ -145,14 +145,12 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.MPI = programs.MPI
 		policy := &snap.Cluster().Policy
 		g.KillOnBadExit = policy.Tasks.KillOnBadExit
-		if snap.Version() >= 2 {
-			g.PropagateExcept = policy.Tasks.PropagateExcept
-		}
 		g.OOMKillStep = policy.KillsStepOnOOM(j.Request)
 		g.WaitTime = snap.Cluster().Timers.WaitTime
 		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
 			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
-		if snap.Version() >= 2 {
+		if l.version(snap) >= 2 { // an older node refuses a grant with these fields
+			g.PropagateExcept = policy.Tasks.PropagateExcept
 			g.JobInfo.Submission = j.Submission()
 			g.JobInfo.Append = policy.OpenMode.Append()
 		}

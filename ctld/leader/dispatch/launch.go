@@ -53,18 +53,19 @@ type launchSettingsCache struct {
 	cluster *settings.Cluster
 	encoded []byte
 
-	scratch        *conf.ScratchRules // nil until it is needed
+	scratch        map[version.Cluster]*conf.ScratchRules
 	scratchCluster *settings.Cluster
-	scratchVersion version.Cluster
 }
 
-func (c *launchSettingsCache) scratchRules(snap *state.Snapshot) *conf.ScratchRules {
-	if c.scratchCluster != snap.Cluster() || c.scratchVersion != snap.Version() {
-		c.scratchCluster = snap.Cluster()
-		c.scratchVersion = snap.Version()
-		c.scratch = conf.ScratchRulesOf(c.scratchCluster, c.scratchVersion)
+func (c *launchSettingsCache) scratchRules(cluster *settings.Cluster, v version.Cluster) *conf.ScratchRules {
+	if c.scratchCluster != cluster {
+		c.scratchCluster = cluster
+		c.scratch = map[version.Cluster]*conf.ScratchRules{}
 	}
-	return c.scratch
+	if c.scratch[v] == nil {
+		c.scratch[v] = conf.ScratchRulesOf(cluster, v)
+	}
+	return c.scratch[v]
 }
 
 func (c *launchSettingsCache) get(cluster *settings.Cluster) []byte {
@@ -86,7 +87,8 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		FreezeAfterS: j.Alloc.FreezeAfter, ClockLagMs: s.clockLagMS(snap, j), Progress: newProgressWatch(j),
 		Settings: s.d.launchSettings.get(snap.Cluster()),
 	}
-	if snap.Version() >= 2 {
+	rules := snap.VersionOn(n)
+	if rules >= 2 {
 		from := j.Submission()
 		l.Submission = &pb.Submission{Job: from.Job, AtMs: from.AtMS, WritesFromMs: from.WritesFromMS, IsRestart: from.IsRestart}
 	}
@@ -107,9 +109,9 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
 	}
-	c := s.d.launchSettings.scratchRules(snap)
+	c := s.d.launchSettings.scratchRules(snap.Cluster(), rules)
 	private := c.Private
-	if n.Scratch == "" && snap.Version() < 2 {
+	if n.Scratch == "" && rules < 2 {
 		private = nil
 	}
 	if stage := &j.Request.Staging; n.Scratch != "" || len(private) > 0 || stage.HasFiles() || share.DataRestarts > 0 {

@@ -399,3 +399,14 @@ func TestRollingUpgrade_FromRelease(t *testing.T) {
 	b.newer.MustRun(b.dir, "muster", "upgrade", "finalize")
 	b.finish()
 }
+
+// A node that was off during the upgrade cannot follow the newer rules, and must keep running jobs under the older ones.
+func TestUpgrade_NodeOfTheReleaseRunsJobsAfterFinalize(t *testing.T) {
+	b := newUpgradeBed(t, cluster.ReleaseBinDir(t), cluster.BinDir(t))
+	b.install(b.newer, upgradeOrder[:len(upgradeOrder)-1]...) // all but n3
+	b.newer.MustRun(b.dir, "muster", "upgrade", "finalize")
+	b.newer.MustRun(b.dir, "sbatch", "--wait", "-w", "n[3-4]", "-o", "mixed.out", "--wrap", "srun echo ran")
+	if got := b.readFile(filepath.Join(b.dir, "mixed.out")); got != "ran\nran\n" {
+		t.Errorf("a step on an older and a newer node printed %q", got)
+	}
+}
