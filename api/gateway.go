@@ -6,6 +6,17 @@ import "muster/job"
 type LoadReport struct {
 	Gateway  string        `wire:"1"` // identifies the gateway's process
 	Replicas []ReplicaLoad `wire:"2"` // all replicas that it has a route to, or open requests on
+	// UsedKeys lists keys that were used after their RouteKey.RenewFrom, until the gateway learns of their renewal.
+	UsedKeys []UsedKey `wire:"3,since=2"`
+}
+
+// MaxUsedKeys bounds LoadReport.UsedKeys. Further keys follow in later reports.
+const MaxUsedKeys = 64
+
+// UsedKey identifies a key of a service. It is comparable.
+type UsedKey struct {
+	Label string   `wire:"1"` // see Route.Label
+	Hash  [32]byte `wire:"2"`
 }
 
 // ReplicaLoad is one gateway's load on a replica.

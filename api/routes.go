@@ -48,6 +48,8 @@ type Route struct {
 type RouteKey struct {
 	Hash    [32]byte `wire:"1"` // SHA-256 of the key's text
 	Expires job.Time `wire:"2"`
+	// RenewFrom is the time from which a use renews the key, or 0 if none does; see LoadReport.UsedKeys.
+	RenewFrom job.Time `wire:"3,since=2"`
 }
 
 // RouteReplica is an attempt of a job that accepts requests. It is comparable.

@@ -1,6 +1,10 @@
 package api
 
-import "muster/job"
+import (
+	"time"
+
+	"muster/job"
+)
 
 // ServiceKeyPrefix begins every key of a service. The state holds the SHA-256 hash of the whole key.
 const ServiceKeyPrefix = "msk_"
@@ -131,6 +135,16 @@ type ServiceKeyRecord struct {
 	Name    string   `wire:"1"`
 	Created job.Time `wire:"2"`
 	Expires job.Time `wire:"3"`
+	// IsRenewable is set if a use of the key moves Expires.
+	IsRenewable bool `wire:"4,since=2"`
+}
+
+// HasExpired reports whether the gateways refuse the key.
+func (k *ServiceKeyRecord) HasExpired(now job.Time) bool { return now >= k.Expires }
+
+// ExpiresSoon reports whether the key is in its last 30 days, and in the last quarter of its life.
+func (k *ServiceKeyRecord) ExpiresSoon(now job.Time) bool {
+	return !k.HasExpired(now) && k.Expires.Sub(now) < min(30*24*time.Hour, k.Expires.Sub(k.Created)/4)
 }
 
 // JobEndpoint describes a replica or a job with --expose.

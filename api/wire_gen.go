@@ -1219,6 +1219,7 @@ func (l *LoadHistoryReply) Code(coder *wire.Coder) {
 func (l *LoadReport) Code(coder *wire.Coder) {
 	coder.String(1, &l.Gateway)
 	wire.Slice(coder, 2, &l.Replicas)
+	coder.Since(2, "api.LoadReport.UsedKeys", func() { wire.Slice(coder, 3, &l.UsedKeys) })
 }
 
 // Code implements wire.Message.
@@ -1911,6 +1912,7 @@ func (r *Route) Code(coder *wire.Coder) {
 func (r *RouteKey) Code(coder *wire.Coder) {
 	coder.Fixed(1, r.Hash[:])
 	wire.Int(coder, 2, &r.Expires)
+	coder.Since(2, "api.RouteKey.RenewFrom", func() { wire.Int(coder, 3, &r.RenewFrom) })
 }
 
 // Code implements wire.Message.
@@ -1968,6 +1970,7 @@ func (s *ServiceKeyRecord) Code(coder *wire.Coder) {
 	coder.String(1, &s.Name)
 	wire.Int(coder, 2, &s.Created)
 	wire.Int(coder, 3, &s.Expires)
+	coder.Since(2, "api.ServiceKeyRecord.IsRenewable", func() { coder.Bool(4, &s.IsRenewable) })
 }
 
 // Code implements wire.Message.
@@ -2747,6 +2750,12 @@ func (u *UsageTotals) Code(coder *wire.Coder) {
 	coder.Uint64(12, &u.ForLimits)
 	coder.Uint64(13, &u.CPUMeasured)
 	coder.Uint64(14, &u.MemMeasured)
+}
+
+// Code implements wire.Message.
+func (u *UsedKey) Code(coder *wire.Coder) {
+	coder.String(1, &u.Label)
+	coder.Fixed(2, u.Hash[:])
 }
 
 // Code implements wire.Message.

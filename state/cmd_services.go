@@ -97,7 +97,7 @@ func (s *Snapshot) changedService(c *ChangeService, now job.Time) (*Service, Res
 	if c.Affinity != job.Default {
 		v.HasAffinity = c.Affinity == job.Yes
 	}
-	v.Keys = s.ValidKeys(v)
+	v.Keys = s.ListedKeys(v)
 	if err := v.changeKeys(c, now); err != nil {
 		return nil, Result{Code: Invalid, Text: err.Error()}
 	}
@@ -151,6 +151,10 @@ func (s *Scale) Clamp(n uint32) uint32 { return min(max(n, s.Min), s.Max) }
 func (v *Service) changeKeys(c *ChangeService, now job.Time) error {
 	find := func(name string) int {
 		return slices.IndexFunc(v.Keys, func(k ServiceKey) bool { return k.Name == name })
+	}
+	if c.AddKey != nil { // an expired key gives up its name and its place
+		isFull := len(v.Keys) >= maxServiceKeys
+		v.Keys = slices.DeleteFunc(v.Keys, func(k ServiceKey) bool { return now >= k.Expires && (isFull || k.Name == c.AddKey.Name) })
 	}
 	switch {
 	case c.RevokeKey != "":
@@ -251,6 +255,8 @@ type UpdateReplicas struct {
 	Needed  []job.ID `wire:"8"`
 	// Recovered lists the revisions whose failures are over.
 	Recovered []uint32 `wire:"9"`
+	// RenewKeys names keys that are in use and due for renewal.
+	RenewKeys []string `wire:"10,since=2"`
 }
 
 // Retirement takes a replica out of the gateways' routes.
@@ -266,7 +272,7 @@ func (*UpdateReplicas) Kind() Kind { return KindUpdateReplicas }
 
 // IsEmpty reports whether c changes nothing.
 func (c *UpdateReplicas) IsEmpty() bool {
-	return c.Desired == nil && len(c.Retire)+len(c.Cancel)+len(c.Release)+len(c.Surplus)+len(c.Needed)+len(c.Recovered) == 0
+	return c.Desired == nil && len(c.Retire)+len(c.Cancel)+len(c.Release)+len(c.Surplus)+len(c.Needed)+len(c.Recovered)+len(c.RenewKeys) == 0
 }
 
 func (c *UpdateReplicas) apply(m *Machine) Result {
@@ -283,6 +289,11 @@ func (c *UpdateReplicas) apply(m *Machine) Result {
 			t.Status.Failures = 0
 			t.Status.Failure = ""
 			t.Status.FailedJob = 0
+		}
+	}
+	for i := range v.Keys {
+		if k := &v.Keys[i]; slices.Contains(c.RenewKeys, k.Name) && m.work.IsDueForRenewal(k, m.work.now) {
+			k.Expires = m.work.now.Add(KeyLifetime)
 		}
 	}
 	for _, retirement := range c.Retire {

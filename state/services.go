@@ -45,6 +45,45 @@ func (s *Snapshot) ValidKeys(v *Service) []ServiceKey {
 	return slices.DeleteFunc(slices.Clone(v.Keys), func(k ServiceKey) bool { return s.now >= k.Expires || s.trust.CheckOrigin(k.Origin) != nil })
 }
 
+const (
+	// KeyLifetime is how long a renewable key lasts after its creation or renewal.
+	KeyLifetime = 366 * 24 * time.Hour
+	// keyRenewalInterval bounds how often a key is renewed, and with it the entries in the Raft log.
+	keyRenewalInterval = 24 * time.Hour
+	// keepExpiredKeys is how long an expired key stays listed, so that its owner can see why its clients are refused.
+	keepExpiredKeys = 30 * 24 * time.Hour
+)
+
+// ListedKeys is like ValidKeys, but includes the keys that have expired recently.
+func (s *Snapshot) ListedKeys(v *Service) []ServiceKey {
+	if s.Version() < 2 {
+		return s.ValidKeys(v)
+	}
+	return slices.DeleteFunc(slices.Clone(v.Keys), func(k ServiceKey) bool {
+		return s.now.Add(-keepExpiredKeys) >= k.Expires || s.trust.CheckOrigin(k.Origin) != nil
+	})
+}
+
+// RenewsKeys reports whether use renews keys. It does not while the site limits users' credentials.
+func (s *Snapshot) RenewsKeys() bool {
+	access := &s.Cluster().Access
+	return s.Version() >= 2 && access.MaxTokenLifespan == 0 && !access.NoUserTokens
+}
+
+// RenewFrom returns the time from which a use renews a key, or 0 if none does.
+func (s *Snapshot) RenewFrom(k *ServiceKey) job.Time {
+	if !k.IsRenewable || !s.RenewsKeys() {
+		return 0
+	}
+	return k.Expires.Add(keyRenewalInterval - KeyLifetime)
+}
+
+// IsDueForRenewal reports whether a use would renew a key now.
+func (s *Snapshot) IsDueForRenewal(k *ServiceKey, now job.Time) bool {
+	from := s.RenewFrom(k)
+	return from != 0 && from <= now && now < k.Expires && s.trust.CheckOrigin(k.Origin) == nil
+}
+
 // SilentNode returns a node on which an active job works and that does not respond, or nil.
 func (s *Snapshot) SilentNode(j *job.Job) *partition.Node {
 	if !j.State.IsActive() {

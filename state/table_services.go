@@ -105,6 +105,8 @@ type ServiceKey struct {
 	Created job.Time   `wire:"3"`
 	Origin  job.Origin `wire:"4"`
 	Expires job.Time   `wire:"5"`
+	// IsRenewable is set if neither the user nor the site chose the key's lifetime; see Snapshot.RenewFrom.
+	IsRenewable bool `wire:"6,since=2"`
 }
 
 // Label returns the service's job.HostLabel.

@@ -672,6 +672,7 @@ func (s *ServiceKey) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &s.Created)
 	wire.Slice(coder, 4, (*[]job.Credential)(&s.Origin))
 	wire.Int(coder, 5, &s.Expires)
+	coder.Since(2, "state.ServiceKey.IsRenewable", func() { coder.Bool(6, &s.IsRenewable) })
 }
 
 // Code implements wire.Message.
@@ -978,6 +979,7 @@ func (u *UpdateReplicas) Code(coder *wire.Coder) {
 	wire.Ints(coder, 7, &u.Surplus)
 	wire.Ints(coder, 8, &u.Needed)
 	wire.Ints(coder, 9, &u.Recovered)
+	coder.Since(2, "state.UpdateReplicas.RenewKeys", func() { wire.Texts(coder, 10, &u.RenewKeys) })
 }
 
 // Code implements wire.Message.

@@ -16,6 +16,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/internal/table"
+	"muster/job"
 	"muster/slurm"
 )
 
@@ -69,7 +70,7 @@ func serviceCommand() *cli.Command {
 					{
 						Name: "create", Usage: "print a new key, which cannot be shown again", UsageText: "muster service key create [options] NAME [KEY_NAME]",
 						Flags: []cli.Flag{
-							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, in s, m or h, such as 720h"},
+							&cli.DurationFlag{Name: "lifetime", DefaultText: "366 days after its last use, or the cluster's max_token_lifespan", Usage: "`TIME` until the key expires, in s, m or h, such as 720h"},
 							cmdline.JSONFlag(),
 						},
 						Action: cmdline.WithArgs(1, 2, "a service and, optionally, a name for the key", createServiceKey),
@@ -225,7 +226,7 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 	}
 	var keys []string
 	for _, k := range v.Keys {
-		keys = append(keys, k.Name+" (until "+k.Expires.Std().Local().Format(time.DateTime)+")")
+		keys = append(keys, describeKey(&k, job.NewTime(time.Now())))
 	}
 	field("Name", v.Name)
 	field("User", v.User)
@@ -247,4 +248,19 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 		field("Note", note)
 	}
 	out.printf("")
+}
+
+func describeKey(k *api.ServiceKeyRecord, now job.Time) string {
+	until := "until "
+	switch {
+	case k.HasExpired(now):
+		until = "EXPIRED "
+	case k.ExpiresSoon(now):
+		until = "EXPIRES SOON, "
+	}
+	until += k.Expires.Std().Local().Format(time.DateTime)
+	if k.IsRenewable && !k.HasExpired(now) {
+		until += "; use renews it"
+	}
+	return k.Name + " (" + until + ")"
 }

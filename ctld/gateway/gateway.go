@@ -144,6 +144,9 @@ func (s *server) handle(w http.ResponseWriter, r *http.Request) *refusal {
 	if refused != nil {
 		return refused
 	}
+	if caller.isKey {
+		s.table.noteUse(route, caller.hash, time.Now())
+	}
 	client, group := caller.budgetOwner(route)
 	httpserver.SetUser(r, client)
 	memory := s.memory.OpenInGroup(client, group)

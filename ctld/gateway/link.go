@@ -196,7 +196,7 @@ func (l *link) reportLoad(ctx context.Context) error {
 		if isIdle && !hasServices {
 			continue
 		}
-		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads})
+		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads, UsedKeys: l.table.keysToRenew(time.Now())})
 		if isRejection(err) {
 			return errRejected
 		}

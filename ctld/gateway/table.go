@@ -31,8 +31,9 @@ type table struct {
 	routes    map[string]*route
 	replicas  map[api.RouteReplica]*replica // those that are routed or have open requests
 	picks     uint64
-	pins      map[pinKey]pin // for routes with affinity
-	sweptAt   time.Time      // when expired pins were last removed
+	pins      map[pinKey]pin       // for routes with affinity
+	usedKeys  map[api.UsedKey]bool // see api.LoadReport.UsedKeys
+	sweptAt   time.Time            // when expired pins were last removed
 }
 
 type route struct {
@@ -65,6 +66,7 @@ func newTable(connect connector) *table {
 		routes:   map[string]*route{},
 		replicas: map[api.RouteReplica]*replica{},
 		pins:     map[pinKey]pin{},
+		usedKeys: map[api.UsedKey]bool{},
 	}
 }
 

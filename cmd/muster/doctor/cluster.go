@@ -60,6 +60,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 		judgeRollback(r, &nodes, status.Leader())
 	}
 	d.checkBlocks(r)
+	d.checkServiceKeys(r)
 	var conditions api.HealthList
 	if err := api.MethodHealth.Invoke(d.Client, &api.HealthQuery{}, &conditions); err != nil {
 		r.fail(checkHealth, status.Leader(), "the health of the nodes", err)

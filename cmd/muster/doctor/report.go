@@ -26,6 +26,7 @@ const (
 	checkQuorum      = "quorum"
 	checkControllers = "controllers"
 	checkGateways    = "gateways"
+	checkKeys        = "keys"
 	checkPorts       = "ports"
 	checkNodes       = "nodes"
 	checkTopology    = "topology"

@@ -75,7 +75,8 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 	owner := &job.Owner{UID: r.Caller.UID, User: r.Caller.User, Origin: r.NewOrigin(core)}
 	expires := core.Now().Add(lifetime)
 	if req.Key != nil {
-		return &api.UserTokenReply{Expires: expires}, storeServiceKey(ctx, core, r, req.Key, owner, expires)
+		isRenewable := req.Lifetime == 0 && snap.RenewsKeys()
+		return &api.UserTokenReply{Expires: expires}, storeServiceKey(ctx, core, r, req.Key, owner, expires, isRenewable)
 	}
 	r.RequestID = state.RequestID{} // a retry yields another token, which needs its own record
 	if err := r.RecordAudit(ctx, core, "scontrol token", 0, state.UserCredentialPart("user token", owner, expires)); err != nil {
@@ -91,20 +92,24 @@ func (i *credentialIssuer) createUserToken(ctx context.Context, core service.Cor
 var keyName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
 // storeServiceKey adds a key to its service, so that it can also be revoked by itself.
-func storeServiceKey(ctx context.Context, core service.Core, r *service.Request, req *api.ServiceKeyRequest, owner *job.Owner, expires job.Time) error {
+func storeServiceKey(ctx context.Context, core service.Core, r *service.Request, req *api.ServiceKeyRequest, owner *job.Owner, expires job.Time, isRenewable bool) error {
 	if !keyName.MatchString(req.Name) {
 		return api.Invalid(fmt.Sprintf("invalid key name %.64q: want up to 64 letters, digits and any of ._@-", req.Name))
 	}
 	if core.Snapshot().ServiceByName(owner.UID, req.Service) == nil {
 		return api.Errorf(api.ErrNotFound, "user %.64s has no service named %.64q; see muster service list", owner.User, req.Service)
 	}
-	key := &state.ServiceKey{Name: req.Name, Hash: req.Hash, Origin: owner.Origin, Expires: expires}
+	key := &state.ServiceKey{Name: req.Name, Hash: req.Hash, Origin: owner.Origin, Expires: expires, IsRenewable: isRenewable}
 	line := new(service.CommandLine).Add("muster", "service", "key", "create", req.Service, req.Name).String()
 	result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, &state.ChangeService{UID: owner.UID, Name: req.Service, AddKey: key}, line))
 	if err := cmp.Or(err, service.ResultError(result)); err != nil {
 		return err
 	}
-	return r.RecordAudit(ctx, core, line, 1, state.UserCredentialPart("service key", owner, expires))
+	part := state.UserCredentialPart("service key", owner, expires)
+	if isRenewable {
+		part.AddChange("RenewedByUse", "", "true")
+	}
+	return r.RecordAudit(ctx, core, line, 1, part)
 }
 
 // authorizeUserCredential checks that the caller may get a token, a service key or a sign-in link.

@@ -43,7 +43,7 @@ func (f *feed) advance(snap *state.Snapshot, controllers []service.Controller) *
 			f.set(update, label, exposedRoute(snap, label, snap.Job(j.ID)))
 		}
 	}
-	hasAccessChanged := update.Revocations != nil || f.snap.Registry() != snap.Registry()
+	hasAccessChanged := update.Revocations != nil || f.snap.Registry() != snap.Registry() || f.snap.RenewsKeys() != snap.RenewsKeys()
 	for v := range snap.Services() {
 		if hasAccessChanged || changedServices[v.ID] || f.snap.Service(v.ID) != v {
 			route := serviceRoute(snap, v)
@@ -163,7 +163,7 @@ func serviceRoute(snap *state.Snapshot, v *state.Service) *api.Route {
 	}
 	addReplicas(route, snap, snap.Replicas(v)...)
 	for _, key := range snap.ValidKeys(v) {
-		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires})
+		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires, RenewFrom: snap.RenewFrom(&key)})
 	}
 	return route
 }

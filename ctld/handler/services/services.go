@@ -57,6 +57,9 @@ func reportLoad(_ context.Context, core service.Core, _ *service.Request, report
 	if len(report.Gateway) > maxGatewayBytes {
 		return nil, api.Invalid(fmt.Sprintf("the name of a gateway has at most %d bytes", maxGatewayBytes))
 	}
+	if len(report.UsedKeys) > api.MaxUsedKeys {
+		return nil, api.Invalid(fmt.Sprintf("a report names at most %d keys", api.MaxUsedKeys))
+	}
 	return &api.Empty{}, core.ReportLoad(report)
 }
 

@@ -23,6 +23,7 @@ const (
 type report struct {
 	at       job.Time
 	replicas map[job.ID]api.ReplicaLoad
+	usedKeys []api.UsedKey
 }
 
 // Gateways collects the gateways' reports during one term of leadership. It is safe for concurrent use, and its zero
@@ -34,7 +35,7 @@ type Gateways struct {
 
 // Record stores a report. It returns an error if there are too many gateways.
 func (g *Gateways) Record(r *api.LoadReport, now job.Time) error {
-	next := report{at: now, replicas: make(map[job.ID]api.ReplicaLoad, len(r.Replicas))}
+	next := report{at: now, replicas: make(map[job.ID]api.ReplicaLoad, len(r.Replicas)), usedKeys: r.UsedKeys}
 	for _, replica := range r.Replicas {
 		next.replicas[replica.Job] = replica
 	}
@@ -55,9 +56,12 @@ func (g *Gateways) load(since, now job.Time) *load {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.reports, func(_ string, r report) bool { return now.Sub(r.at) > gatewayTimeout })
-	l := &load{isComplete: now.Sub(since) >= gatewayTimeout}
+	l := &load{isComplete: now.Sub(since) >= gatewayTimeout, usedKeys: map[api.UsedKey]bool{}}
 	for _, r := range g.reports {
 		l.reports = append(l.reports, r)
+		for _, key := range r.usedKeys {
+			l.usedKeys[key] = true
+		}
 	}
 	return l
 }
@@ -79,7 +83,8 @@ func (g *Gateways) AreMissing(snap *state.Snapshot, since, now job.Time) (areMis
 
 // load is what the leader knows of the gateways.
 type load struct {
-	reports []report
+	reports  []report
+	usedKeys map[api.UsedKey]bool
 	// isComplete is set once the gateways and nodes have had time to report to this leader.
 	isComplete bool
 }
@@ -102,4 +107,18 @@ func (l *load) requests(replicas []job.ID) (sum uint64) {
 		}
 	}
 	return sum
+}
+
+// keysToRenew returns the names of a service's keys that are in use and due for renewal.
+func (l *load) keysToRenew(snap *state.Snapshot, v *state.Service, now job.Time) (names []string) {
+	if len(l.usedKeys) == 0 {
+		return nil
+	}
+	label := v.Label()
+	for i := range v.Keys {
+		if k := &v.Keys[i]; l.usedKeys[api.UsedKey{Label: label, Hash: k.Hash}] && snap.IsDueForRenewal(k, now) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
 }

@@ -55,6 +55,7 @@ func (r *Runner) Run(ctx context.Context) {
 			var desired uint32
 			desired, nextLulls[v.ID] = scale(v, load, lulls[v.ID], now)
 			p := decide(c, v, desired, load, now)
+			p.update.RenewKeys = load.keysToRenew(snap, v, now)
 			if !p.update.IsEmpty() {
 				updates = append(updates, &p.update)
 			}

@@ -57,8 +57,8 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 			record.Users = v.Sharing.Users
 			record.Accounts = v.Sharing.Accounts
 		}
-		for _, k := range snap.ValidKeys(v) {
-			record.Keys = append(record.Keys, api.ServiceKeyRecord{Name: k.Name, Created: k.Created, Expires: k.Expires})
+		for _, k := range snap.ListedKeys(v) {
+			record.Keys = append(record.Keys, api.ServiceKeyRecord{Name: k.Name, Created: k.Created, Expires: k.Expires, IsRenewable: snap.RenewFrom(&k) != 0})
 		}
 	}
 	return record

@@ -108,6 +108,9 @@ func TestServiceKey_FollowsTheRulesOfTokens(t *testing.T) {
 	brief, key, guest := s.service("key", "create", "--lifetime=2s", "web"), s.service("key", "create", "web"), s.Token(t, otherUser)
 	s.await("the key and the guest are admitted", func() bool { return opens(key) && opens(guest) })
 	s.await("the brief key has expired", func() bool { return !opens(brief) })
+	if shown := s.service("show", "web"); strings.Count(shown, "use renews it") != 1 || strings.Count(shown, "EXPIRED") != 1 {
+		t.Errorf("want a key that use renews and an expired one:\n%s", shown)
+	}
 	s.want(otherUser, "muster service key create web", "no service")
 	s.want(operator, "muster audit", "service key")
 
@@ -118,6 +121,9 @@ func TestServiceKey_FollowsTheRulesOfTokens(t *testing.T) {
 
 	s.configure("[access]\nmax_token_lifespan = '1h'\n")
 	s.want(owner, "muster service key create --lifetime=2h web", "exceeds the maximum of 3600")
+	if shown := s.service("show", "web"); strings.Contains(shown, "use renews it") {
+		t.Errorf("a key is renewed in spite of max_token_lifespan:\n%s", shown)
+	}
 	s.configure("[access]\nuser_tokens = false\n")
 	s.want(owner, "muster service key create web", "user_tokens is false")
 }
