@@ -18,7 +18,7 @@ func judgeHealth(r *Report, list *api.HealthList) {
 				r.add(Warning, checkHealth, n.Name, c.Finding.String(),
 					"Install the vendor's tool, or set gpu_monitor. If the tool works, report the problem with muster doctor --bundle.")
 			case c.Finding.Check == health.CheckOpenLogins:
-				r.add(Warning, checkHealth, n.Name, c.Finding.String(), "Correct that, or remove close_to_logins from cluster.toml.")
+				r.add(Warning, checkHealth, n.Name, c.Finding.String(), "Correct that. Until then, a login can take the memory of a GPU that a job holds.")
 			case c.Blocks():
 				severity := Warning
 				if c.Finding.Severity == health.SeverityBroken {

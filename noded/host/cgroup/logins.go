@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/cilium/ebpf"
@@ -24,9 +26,16 @@ const loginSlice = "user.slice"
 // loginProgramPrefix begins the names of the device programs that deny devices to logins. The rest identifies the rules.
 const loginProgramPrefix = "muster_"
 
+// ClosedFiles maps the device files that login sessions cannot open to the UIDs of the users who still can. With only
+// cgroup v1, nobody can.
+type ClosedFiles map[string][]uint32
+
+// Names returns the files in order.
+func (c ClosedFiles) Names() []string { return slices.Sorted(maps.Keys(c)) }
+
 // DenyToLogins keeps login sessions from opening the device files in files, and lifts that for those in lifted. It
 // outlasts the process. Repeat it periodically: with only cgroup v1, systemd resets the rules when it reloads its units.
-func (t *Tree) DenyToLogins(files, lifted []string) error {
+func (t *Tree) DenyToLogins(files ClosedFiles, lifted []string) error {
 	dir, own := filepath.Join(fs2.UnifiedMountpoint, "devices", loginSlice), t.v1["devices"]
 	if t.v2 != "" { // also on a hybrid host, where systemd may leave logins out of the v1 hierarchy
 		dir, own = filepath.Join(v2MountPoint(), loginSlice), t.v2
@@ -39,9 +48,9 @@ func (t *Tree) DenyToLogins(files, lifted []string) error {
 	case len(files) > 0 && strings.HasPrefix(own, dir+"/"):
 		return errors.New("the node daemon runs in a login session, so its jobs would lose the GPUs too; run it as a service")
 	case t.v2 != "":
-		return replaceLoginProgram(dir, denyRules(files))
+		return replaceLoginProgram(dir, files)
 	}
-	return setLoginRulesV1(dir, denyRules(files), denyRules(lifted))
+	return setLoginRulesV1(dir, denyRules(files.Names()), denyRules(lifted))
 }
 
 // setLoginRulesV1 changes the rules of a v1 cgroup and its descendants. The kernel passes a denial down, but not its end.
@@ -71,9 +80,9 @@ func setLoginRulesV1(dir string, denied, lifted []*devices.Rule) error {
 	return errors.Join(errs...)
 }
 
-// replaceLoginProgram makes a v2 cgroup deny the devices of rules, instead of those of an earlier call. Unlike
+// replaceLoginProgram makes a v2 cgroup deny files, instead of those of an earlier call. Unlike
 // setDeviceRulesV2, it leaves the programs of systemd attached.
-func replaceLoginProgram(dir string, rules []*devices.Rule) error {
+func replaceLoginProgram(dir string, files ClosedFiles) error {
 	group, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -84,9 +93,9 @@ func replaceLoginProgram(dir string, rules []*devices.Rule) error {
 	if err != nil {
 		return fmt.Errorf("list the device programs of %s: %w", dir, err)
 	}
-	code := denyInstructions(rules)
+	code := denyInstructions(files)
 	name := fmt.Sprintf("%s%08x", loginProgramPrefix, crc32.ChecksumIEEE([]byte(code.String())))
-	isDue := len(rules) > 0
+	isDue := slices.ContainsFunc(files.Names(), CanDeny)
 	var obsolete []*ebpf.Program
 	for _, p := range attached.Programs {
 		program, err := ebpf.NewProgramFromID(p.ID)
@@ -116,20 +125,35 @@ func replaceLoginProgram(dir string, rules []*devices.Rule) error {
 	return nil
 }
 
-// denyInstructions returns a device program that denies the character devices of rules, and allows all others.
-func denyInstructions(rules []*devices.Rule) asm.Instructions {
+// denyInstructions returns a device program that denies files, which are character devices, and allows all others.
+func denyInstructions(files ClosedFiles) asm.Instructions {
+	const device, uid = asm.R6, asm.R7
 	code := asm.Instructions{
-		asm.Mov.Imm32(asm.R0, 0),
 		asm.LoadMem(asm.R2, asm.R1, accessTypeOffset, asm.Word),
 		asm.And.Imm32(asm.R2, 0xffff),
 		asm.JNE.Imm(asm.R2, unix.BPF_DEVCG_DEV_CHAR, "allow"),
-		asm.LoadMem(asm.R2, asm.R1, majorOffset, asm.Word),
+		asm.LoadMem(device, asm.R1, majorOffset, asm.Word),
 		asm.LoadMem(asm.R3, asm.R1, minorOffset, asm.Word),
-		asm.LSh.Imm(asm.R2, minorBits),
-		asm.Or.Reg(asm.R2, asm.R3),
+		asm.LSh.Imm(device, minorBits),
+		asm.Or.Reg(device, asm.R3),
+		asm.FnGetCurrentUidGid.Call(),
+		asm.Mov.Reg32(uid, asm.R0), // the upper half is the GID
+		asm.Mov.Imm32(asm.R0, 0),
 	}
-	for _, rule := range rules {
-		code = append(code, asm.JEq.Imm(asm.R2, int32(rule.Major<<minorBits|rule.Minor), "return"))
+	for _, file := range files.Names() {
+		rule := ruleFor(file)
+		if rule == nil {
+			continue
+		}
+		number := int32(rule.Major<<minorBits | rule.Minor)
+		for _, exempt := range files[file] {
+			// The result is 0 only for this user at this device. A jump's own operand would be sign-extended.
+			code = append(code,
+				asm.Mov.Reg(asm.R2, uid), asm.Xor.Imm32(asm.R2, int32(exempt)),
+				asm.Mov.Reg(asm.R3, device), asm.Xor.Imm32(asm.R3, number),
+				asm.Or.Reg(asm.R2, asm.R3), asm.JEq.Imm(asm.R2, 0, "allow"))
+		}
+		code = append(code, asm.JEq.Imm(device, number, "return"))
 	}
 	return append(code, asm.Mov.Imm32(asm.R0, 1).WithSymbol("allow"), asm.Return().WithSymbol("return"))
 }

@@ -43,14 +43,25 @@ func TestLoginRules_ChangeAndLeaveOtherRulesAlone(t *testing.T) {
 			}
 			for _, step := range []struct {
 				denied, lifted []string
+				exempt         ClosedFiles
 				want           string
-			}{{files[:2], nil, "xxx."}, {files[:2], nil, "xxx."}, {files[1:2], files[:1], ".xx."}, {nil, files[1:2], "..x."}} {
+			}{
+				{files[:2], nil, nil, "xxx."},
+				{files[:2], nil, nil, "xxx."},
+				{files[:2], nil, ClosedFiles{files[0]: {1000, 1 << 31}, files[1]: {1000, 0}}, map[string]string{"v1": "xxx.", "v2": "x.x."}[version]},
+				{files[1:2], files[:1], nil, ".xx."},
+				{nil, files[1:2], nil, "..x."},
+			} {
 				v1Dirs, v2Dir := []string{session}, ""
 				if version == "v1" {
 					err = setLoginRulesV1(slice, denyRules(step.denied), denyRules(step.lifted))
 				} else {
 					v1Dirs, v2Dir = nil, session
-					err = replaceLoginProgram(slice, denyRules(step.denied))
+					closed := ClosedFiles{}
+					for _, file := range step.denied {
+						closed[file] = step.exempt[file]
+					}
+					err = replaceLoginProgram(slice, closed)
 				}
 				if err != nil {
 					t.Fatal(err)

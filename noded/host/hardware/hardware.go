@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -61,11 +62,14 @@ type Machine struct {
 	Sampler *telemetry.Sampler
 	JobMap  *telemetry.JobMap
 
-	cfg         Config
-	inv         atomic.Pointer[inventory.Inventory]
-	saved       atomic.Pointer[settings.Node] // the content of gpuConfigFile
-	fabric      atomic.Pointer[Fabric]
-	managesIMEX atomic.Bool
+	cfg          Config
+	inv          atomic.Pointer[inventory.Inventory]
+	saved        atomic.Pointer[settings.Node] // the content of gpuConfigFile
+	fabric       atomic.Pointer[Fabric]
+	managesIMEX  atomic.Bool
+	allocated    atomic.Pointer[cgroup.ClosedFiles] // see allocatedGPUs
+	reallocated  chan struct{}                      // receives a value when allocated has changed
+	warnOfLogins sync.Once
 
 	config    *settings.Node // the last configuration from the leader; nil if there is none
 	discovery discovery
@@ -74,7 +78,8 @@ type Machine struct {
 // New returns the machine with the inventory inv, to which it adds the devices unless they are declared. The caller runs its
 // Sampler and JobMap.
 func New(cfg Config, inv *inventory.Inventory) (*Machine, error) {
-	m := &Machine{JobMap: telemetry.NewJobMap(cfg.JobMapDir, cfg.Log), cfg: cfg}
+	m := &Machine{JobMap: telemetry.NewJobMap(cfg.JobMapDir, cfg.Log), cfg: cfg, reallocated: make(chan struct{}, 1)}
+	m.allocated.Store(new(cgroup.ClosedFiles))
 	m.inv.Store(inv)
 	m.fabric.Store(&Fabric{})
 	sampler := telemetry.Config{HostRoot: cfg.HostRoot, Log: cfg.Log}
@@ -229,6 +234,7 @@ func (m *Machine) assignments() []telemetry.Assignment {
 // UpdateJobMap publishes which jobs hold which GPUs.
 func (m *Machine) UpdateJobMap() {
 	m.JobMap.Set(m.assignments())
+	m.updateAllocated()
 	m.updateRelease()
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -21,7 +22,7 @@ import (
 )
 
 const (
-	// loginInterval is the time between two applications of gres.close_to_logins.
+	// loginInterval is the time between two applications of unchanged rules.
 	loginInterval = 2 * time.Second
 	// closedFile, in the data directory, lists the device files that may be closed to logins, so that a later daemon can
 	// open them again.
@@ -31,28 +32,83 @@ const (
 	hint     = "The GPUs of this server are closed to login shells. For a shell with a GPU, run: srun --gpus=1 --pty bash\n"
 )
 
-// GuardLogins enforces gres.close_to_logins until ctx is canceled, and passes report the findings each time. The GPUs stay
-// closed afterwards. It runs outside the event loop.
+// GuardLogins closes GPUs to logins until ctx is canceled: all of them with gres.close_to_logins, and otherwise those that jobs
+// hold. It passes report the findings each time. The GPUs stay closed afterwards. It runs outside the event loop.
 func (m *Machine) GuardLogins(ctx context.Context, report func([]health.Finding)) {
-	for range clock.Every(ctx, loginInterval) {
+	for ctx.Err() == nil {
+		tick := clock.Tick(loginInterval)
 		apply, failure := m.openToLogins, "cannot open the GPUs to logins again: "
-		if m.saved.Load().GRES.CloseToLogins {
+		switch allocated := *m.allocated.Load(); {
+		case m.saved.Load().GRES.CloseToLogins:
 			apply, failure = m.closeToLogins, "cannot close the GPUs to logins: "
+		case len(allocated) > 0:
+			apply, failure = func() error { return m.closeAllocated(allocated) }, "cannot close the GPUs of jobs to logins: "
 		}
 		var findings []health.Finding
 		if err := apply(); err != nil {
 			findings = []health.Finding{{Check: health.CheckOpenLogins, Severity: health.SeverityInfo, Summary: failure + err.Error()}}
 		}
 		report(findings)
+		select {
+		case <-tick:
+		case <-m.reallocated:
+		case <-ctx.Done():
+		}
 	}
 }
+
+// allocatedGPUs returns the files of the GPUs that jobs hold. A job's owner keeps access, because launchers start ranks through
+// ssh and containers through the user's systemd. So does root, whose tools would otherwise number the GPUs differently.
+func (m *Machine) allocatedGPUs() cgroup.ClosedFiles {
+	if m.cfg.IsDeclared || m.cfg.InContainer || m.Inventory().Unrestricted {
+		return nil
+	}
+	inv := m.Inventory().WithConfig(m.saved.Load())
+	closed := cgroup.ClosedFiles{}
+	for _, l := range m.cfg.Launches() {
+		if l.Submission == nil { // before cluster version 2
+			continue
+		}
+		for _, file := range inv.HeldGPUFiles(l.GetResources().GetDevices()) {
+			closed[file] = slices.Compact(slices.Sorted(slices.Values(append(closed[file], 0, l.Uid))))
+		}
+	}
+	return closed
+}
+
+// updateAllocated tells GuardLogins which GPUs jobs hold.
+func (m *Machine) updateAllocated() {
+	next := m.allocatedGPUs()
+	if maps.EqualFunc(*m.allocated.Swap(&next), next, slices.Equal) {
+		return
+	}
+	select {
+	case m.reallocated <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Machine) closeAllocated(files cgroup.ClosedFiles) error {
+	// Many sites turn the sessions off on nodes that nobody logs in to, so that is no finding for each job.
+	if !hasLoginSessions(m.hostDir("etc/pam.d")) {
+		m.warnOfLogins.Do(func() { m.cfg.Log.Warn("the GPUs of jobs stay open to logins", "err", errNoSessions) })
+		return m.openToLogins()
+	}
+	return errors.Join(m.denyToLogins(files), m.removeHint())
+}
+
+var errNoSessions = errors.New("logins are not in systemd's sessions; install pam_systemd (deb: libpam-systemd, rpm: systemd-pam)")
 
 func (m *Machine) closeToLogins() error {
 	files, without := m.Inventory().WithConfig(m.saved.Load()).GPUFiles()
 	if len(files)+len(without) == 0 {
 		return m.openToLogins()
 	}
-	if err := m.denyToLogins(files); err != nil {
+	closed := cgroup.ClosedFiles{}
+	for _, file := range files {
+		closed[file] = nil
+	}
+	if err := m.denyToLogins(closed); err != nil {
 		return err
 	}
 	without = append(without, slices.DeleteFunc(files, cgroup.CanDeny)...)
@@ -60,7 +116,7 @@ func (m *Machine) closeToLogins() error {
 		return fmt.Errorf("no device file for %s", hostlist.Compress(without))
 	}
 	if !hasLoginSessions(m.hostDir("etc/pam.d")) {
-		return errors.New("logins are not in systemd's sessions; install pam_systemd (deb: libpam-systemd, rpm: systemd-pam)")
+		return errNoSessions
 	}
 	if _, err := os.Stat(m.hintPath()); err == nil {
 		return nil
@@ -77,17 +133,21 @@ func (m *Machine) openToLogins() error {
 	if _, err := os.Stat(record); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := m.denyToLogins(nil); err != nil {
-		return err
-	}
-	if err := os.Remove(m.hintPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := errors.Join(m.denyToLogins(nil), m.removeHint()); err != nil {
 		return err
 	}
 	return os.Remove(record)
 }
 
-// denyToLogins makes files the device files that logins cannot open.
-func (m *Machine) denyToLogins(files []string) error {
+func (m *Machine) removeHint() error {
+	if err := os.Remove(m.hintPath()); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// denyToLogins makes closed the device files that logins cannot open.
+func (m *Machine) denyToLogins(closed cgroup.ClosedFiles) error {
 	if m.cfg.Tree == nil {
 		return cgroup.ErrUnavailable
 	}
@@ -96,10 +156,10 @@ func (m *Machine) denyToLogins(files []string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	recorded := strings.Fields(string(text))
+	recorded, files := strings.Fields(string(text)), closed.Names()
 	lifted := slices.DeleteFunc(slices.Clone(recorded), func(file string) bool { return slices.Contains(files, file) })
 	if len(lifted) > 0 {
-		if err := m.cfg.Tree.DenyToLogins(files, lifted); err != nil {
+		if err := m.cfg.Tree.DenyToLogins(closed, lifted); err != nil {
 			return err
 		}
 	}
@@ -108,7 +168,7 @@ func (m *Machine) denyToLogins(files []string) error {
 			return err
 		}
 	}
-	return m.cfg.Tree.DenyToLogins(files, nil)
+	return m.cfg.Tree.DenyToLogins(closed, nil)
 }
 
 func (m *Machine) hintPath() string { return filepath.Join(cmp.Or(m.cfg.HostRoot, "/"), hintFile) }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/api/pb"
 	"muster/gres"
 )
 
@@ -69,7 +70,7 @@ func (inv *Inventory) GPUFiles() (files, without []string) {
 	for _, gpu := range inv.GPUs() {
 		before := len(files)
 		for _, d := range gpu.Devices {
-			files = append(files, inv.filesOf(&Device{File: cmp.Or(d.Parent, d.File)})...) // a MIG slice is useless without its GPU
+			files = append(files, inv.gpuFilesOf(&d)...)
 		}
 		if len(files) == before {
 			without = append(without, gpu.Name())
@@ -77,6 +78,20 @@ func (inv *Inventory) GPUFiles() (files, without []string) {
 	}
 	slices.Sort(files)
 	return slices.Compact(files), without
+}
+
+// HeldGPUFiles is like GPUFiles for the GPUs of which held has the whole, a slice or a shard. It may repeat a file.
+func (inv *Inventory) HeldGPUFiles(held []*pb.AllocatedGres) (files []string) {
+	for i := range inv.Devices {
+		if d := &inv.Devices[i]; gres.IsAccelerator(d.Name) && isHeld(held, d) {
+			files = append(files, inv.gpuFilesOf(d)...)
+		}
+	}
+	return files
+}
+
+func (inv *Inventory) gpuFilesOf(d *Device) []string {
+	return inv.filesOf(&Device{File: cmp.Or(d.Parent, d.File)}) // a MIG slice is useless without its GPU
 }
 
 // numberDetectedGPUs returns the number of the physical GPU of each detected accelerator, by its

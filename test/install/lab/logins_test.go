@@ -16,6 +16,14 @@ func TestCloseToLogins_LeavesGPUsToJobsAndServices(t *testing.T) {
 	const apply = " /etc/muster/cluster.toml; muster conf apply /etc/muster/cluster.toml"
 	server.MustRun(t, "bob", inLogin+isAllowed)
 
+	// By default, a GPU is closed only while another user's job holds it.
+	const inLoginToBoth = "(ssh gpu1 head -c0 /dev/nvidia0 /dev/nvidia1 2>&1; true)"
+	server.MustRun(t, "alice", "sbatch --gpus=1 -o /dev/null --wrap 'sleep 600'")
+	server.Await(t, "bob", inLoginToBoth+" | grep -c 'not permitted' | grep -x 1")
+	server.MustRun(t, "alice", inLoginToBoth+" | grep -c 'No such device' | grep -x 2")
+	server.MustRun(t, "alice", "scancel --me")
+	server.Await(t, "bob", inLoginToBoth+" | grep -c 'No such device' | grep -x 2")
+
 	server.MustRun(t, "root", `sed -i '$a [gres]\nclose_to_logins = true'`+apply)
 	server.Await(t, "bob", inLogin+isDenied)
 	server.Await(t, "bob", "echo exit | ssh -tt gpu1 | grep 'srun --gpus=1'")
