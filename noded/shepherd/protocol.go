@@ -100,6 +100,8 @@ type Spec struct {
 
 	// RequiresDir fails the launch if Dir cannot be entered.
 	RequiresDir bool `wire:"40,since=2"`
+	// FallbackDir, if set, is an empty directory that takes the place of / for a Dir that cannot be entered.
+	FallbackDir string `wire:"49,since=2"`
 	// GuardsPaths keeps Dir from being created for an output file, and root from following other users' links.
 	GuardsPaths bool `wire:"41,since=2"`
 	// SharesOutput, if not nil, takes the place of Append: an output file is emptied unless this submission has written

@@ -223,6 +223,7 @@ func (s *Spec) Code(coder *wire.Coder) {
 	coder.Since(2, "shepherd.Spec.GuardsPaths", func() { coder.Bool(41, &s.GuardsPaths) })
 	coder.Since(2, "shepherd.Spec.SharesOutput", func() { wire.Pointer(coder, 42, &s.SharesOutput) })
 	coder.Since(2, "shepherd.Spec.IsFirstWriter", func() { coder.Bool(43, &s.IsFirstWriter) })
+	coder.Since(2, "shepherd.Spec.FallbackDir", func() { coder.String(49, &s.FallbackDir) })
 	coder.Bool(156, &s.OptionalDir)
 }
 

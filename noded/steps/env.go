@@ -9,6 +9,7 @@ import (
 
 	"muster/internal/wire"
 	"muster/job"
+	"muster/noded/attempt/spool"
 	"muster/noded/hook"
 	"muster/noded/host/procs"
 	"muster/noded/shepherd"
@@ -120,6 +121,9 @@ func (t *task) buildSpec() error {
 	}
 	s.RequiresDir = st.start.RequiresDir
 	s.GuardsPaths = l.Submission != nil
+	if s.GuardsPaths {
+		s.FallbackDir = spool.FallbackDir(st.runner.cfg.SpoolDir)
+	}
 	if st.start.SharesOutput {
 		s.SharesOutput = hook.SubmissionOf(l)
 	}

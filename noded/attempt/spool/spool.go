@@ -64,12 +64,23 @@ func Open(dataDir, bootID string, log *slog.Logger) (*Dir, error) {
 	if err := errors.Join(owneddir.Remove(empty), owneddir.Ensure(empty)); err != nil {
 		log.Warn("failed to clear the unused job directories", "err", err)
 	}
+	err := owneddir.Ensure(FallbackDir(d.Path))
+	if err == nil {
+		err = os.Chmod(FallbackDir(d.Path), 0o555)
+	}
+	if err != nil {
+		log.Warn("failed to create the directory for tasks whose working directory is missing", "err", err)
+	}
 	exposure, err := owneddir.Inspect(d.Path, os.Geteuid())
 	if exposure.Closed != "" && os.Geteuid() == 0 {
 		log.Warn("users cannot reach their jobs' scripts; run chmod o+x on the directory", "dir", exposure.Closed)
 	}
 	return d, err
 }
+
+// FallbackDir returns the empty directory, beside the spool, in which a task runs if the node lacks the one that it has
+// inherited. In /, a relative path such as tmp/* would name real files.
+func FallbackDir(spoolDir string) string { return filepath.Join(filepath.Dir(spoolDir), "empty") }
 
 // open returns a handle to the directory, which the caller must close.
 func (d *Dir) open() (*os.Root, error) {

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 
@@ -121,10 +122,11 @@ func (p paths) makeDirs(dir string) error {
 	return nil
 }
 
-// enterWorkDir changes to the working directory or, if that is not required, falls back to /. It returns any message for
+// enterWorkDir changes to the working directory or, if that is not required, to its fallback. It returns any message for
 // the job's stderr. Slurm falls back to /tmp, where "python train.py" would run any user's file of that name.
 func enterWorkDir(s *shepherd.Spec) (text string, err error) {
 	err = pathsOf(s).changeDir(s.Dir)
+	fallback := "/"
 	switch {
 	case err == nil:
 		return "", nil
@@ -133,10 +135,11 @@ func enterWorkDir(s *shepherd.Spec) (text string, err error) {
 		text = fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s\n", s.Dir, strerror.Text(err))
 		return text, fmt.Errorf("could not enter the working directory %s: %w", s.Dir, err)
 	default:
-		text = fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to / instead\n", s.Dir, strerror.Text(err))
+		fallback = cmp.Or(s.FallbackDir, fallback)
+		text = fmt.Sprintf("slurmstepd: error: couldn't chdir to `%s': %s: going to %s instead\n", s.Dir, strerror.Text(err), fallback)
 	}
-	if err := unix.Chdir("/"); err != nil {
-		return text, fmt.Errorf("couldn't chdir to / either: %w", err)
+	if err := unix.Chdir(fallback); err != nil {
+		return text, fmt.Errorf("couldn't chdir to %s either: %w", fallback, err)
 	}
 	return text, nil
 }
