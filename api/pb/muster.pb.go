@@ -6470,7 +6470,9 @@ type Launch struct {
 	JoinedIn         uint32         `protobuf:"varint,290,opt,name=joined_in,json=joinedIn" json:"joined_in,omitempty"`                        // a higher value launches the attempt again on a node that has left it
 	Endpoint         *Endpoint      `protobuf:"bytes,270,opt,name=endpoint" json:"endpoint,omitempty"`                                         // only on the node of the batch script, if the job has a job.Endpoint
 	// Absent before cluster version 2. It also turns on that version's rules for the job's files and checkpoint warnings.
-	Submission    *Submission `protobuf:"bytes,320,opt,name=submission" json:"submission,omitempty"` // since version 2
+	Submission *Submission `protobuf:"bytes,320,opt,name=submission" json:"submission,omitempty"` // since version 2
+	// The job has a checkpoint signal, and a batch script that leaves it to the nodes what follows a warning.
+	EndsWrappers  bool `protobuf:"varint,321,opt,name=ends_wrappers,json=endsWrappers" json:"ends_wrappers,omitempty"` // since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6727,6 +6729,13 @@ func (x *Launch) GetSubmission() *Submission {
 		return x.Submission
 	}
 	return nil
+}
+
+func (x *Launch) GetEndsWrappers() bool {
+	if x != nil {
+		return x.EndsWrappers
+	}
+	return false
 }
 
 // Submission is a provenance.Submission.
@@ -8948,7 +8957,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x92\t\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xb8\t\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8988,7 +8997,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\bendpoint\x18\x8e\x02 \x01(\v2\x10.muster.EndpointR\bendpoint\x123\n" +
 	"\n" +
 	"submission\x18\xc0\x02 \x01(\v2\x12.muster.SubmissionR\n" +
-	"submission\"x\n" +
+	"submission\x12$\n" +
+	"\rends_wrappers\x18\xc1\x02 \x01(\bR\fendsWrappers\"x\n" +
 	"\n" +
 	"Submission\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x13\n" +

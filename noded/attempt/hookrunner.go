@@ -128,6 +128,8 @@ func (h hookRunner) SignalProcesses(pids []int, sig unix.Signal) {
 	h.a.signalPIDs(slices.Clone(pids), sig)
 }
 
+func (h hookRunner) ExcuseTask(pid int, sig unix.Signal) { h.a.set.Steps.Excuse(h.a.key, pid, sig) }
+
 func (h hookRunner) Notify(text string) {
 	if h.a.phase == lifecycle.Running {
 		h.a.writeOutput(text)

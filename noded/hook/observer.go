@@ -85,6 +85,8 @@ type Runner interface {
 	Roots() (script int, tasks []int)
 	// SignalProcesses sends sig to processes that InspectProcesses has just returned.
 	SignalProcesses(pids []int, sig unix.Signal)
+	// ExcuseTask makes the task with that PID count as successful if it dies of sig.
+	ExcuseTask(pid int, sig unix.Signal)
 	// Notify is like WriteOutput on the batch host. Elsewhere it writes to a step that has its first task here.
 	Notify(text string)
 	// WriteOutput appends text to the standard error of the batch script, if that is running here.

@@ -42,6 +42,7 @@ func (r *Runner) handleTaskEvent(ctx context.Context, e *shepherd.Event) bool {
 			r.host.LaunchFailed(t.step.job.Launch)
 		}
 		if e.Exited != nil {
+			t.applyExcuse(e.Exited)
 			r.host.TaskExited(e.Exited)
 		}
 		if ended {

@@ -64,6 +64,22 @@ func (r *Runner) Kill(attempt shepherd.Key, only *uint32) {
 	}
 }
 
+// Excuse makes the attempt's task with that PID count as successful if it dies of sig.
+func (r *Runner) Excuse(attempt shepherd.Key, pid int, sig unix.Signal) {
+	for k, t := range r.tasks {
+		if matchesStep(k, attempt, nil) && t.loopPID == pid {
+			t.excused = sig
+		}
+	}
+}
+
+// applyExcuse clears the status of a task that has died of the excused signal, or whose supervisor reports that.
+func (t *task) applyExcuse(e *shepherd.Exit) {
+	if sig := uint32(t.excused); sig != 0 && (e.Signal == sig || e.Status == 128+sig) {
+		e.Signal, e.Status = 0, 0
+	}
+}
+
 // signal delivers a signal from srun.
 func (st *step) signal(ctx context.Context, sig unix.Signal) {
 	r := st.runner

@@ -30,6 +30,7 @@ type task struct {
 	assigned       []*pb.AllocatedGres  // the result of devices
 	events         chan *shepherd.Event // from the event loop; at most one of each kind
 	startDelivered bool                 // the Started event was delivered; owned by the event loop
+	excused        unix.Signal          // see Runner.Excuse; owned by the event loop
 	loopPID        int                  // PID once started; owned by the event loop
 	pid            int                  // PID once started; owned by the task's goroutine
 	sharedPID      atomic.Int32         // PID for all other goroutines

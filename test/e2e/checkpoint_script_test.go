@@ -22,6 +22,13 @@ open my $f, ">", "ready"; close $f;
 select undef, undef, undef, 0.05 until -e "gate";
 `
 
+// wrapper is a task with a stage of its own.
+const wrapper = `#!/bin/bash
+trap 'echo wrapper exit >>log' EXIT
+./train "$@"
+echo wrapped ${SLURM_RESTART_COUNT:-0} >>log
+`
+
 // publish is the script's next stage.
 const publish = "echo published ${SLURM_RESTART_COUNT:-0} >>log\n"
 
@@ -42,6 +49,11 @@ func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 		{"dash", "", dash + "set -e\n./train 0 && " + publish, ended},
 		{"srun", "", bash + "srun ./train 0\n" + publish, ended},
 		{"srun elsewhere", "-N2", dash + "srun -N1 -n1 -r1 ./train 0 2\n" + publish, ended},
+		{"wrapper", "", bash + "srun ./wrapper 0\n" + publish, "saved,wrapper exit,wrapped 1,wrapper exit,published 1"},
+		{"wrapper elsewhere", "-N2", dash + "srun -N1 -n1 -r1 --wait-for-children ./wrapper 0 2\n" + publish, "saved,wrapper exit,wrapped 1,wrapper exit,published 1"},
+		{"inline wrapper", "", bash + "srun sh -c './train 0; " + publish + "'\n", ended},
+		{"inline wrapper of a script that decides", "", bash + ": $MUSTER_CHECKPOINT_FILE\nsrun sh -c './train 0; " + publish + "'\n", wentOn},
+		{"inline wrapper of a program that fails", "", bash + "srun sh -c './train 3; " + publish + "exit $((SLURM_RESTART_COUNT ? 0 : 3))'\n", wentOn},
 		{"pipeline", "", bash + "./train 0 | cat\n" + publish, ended},
 		{"subshell", "", bash + "(./train 0; " + publish + ")\n:\n", ended},
 		{"substitution", "", dash + "x=$(./train 0)\n" + publish, ended},
@@ -77,7 +89,7 @@ func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 			continue
 		}
 		dir := t.TempDir()
-		for name, text := range map[string]string{"train": trainer, "job": test.script} {
+		for name, text := range map[string]string{"train": trainer, "wrapper": wrapper, "job": test.script} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
 				t.Fatal(err)
 			}

@@ -1,6 +1,8 @@
 package dispatch
 
 import (
+	"bytes"
+
 	"muster/api/pb"
 	"muster/conf"
 	"muster/conf/settings"
@@ -45,6 +47,16 @@ func (s *Session) inlineBlob(h job.Hash) []byte {
 		return nil
 	}
 	return data
+}
+
+// leavesWarningsToNodes reports whether a job has a batch script that does not name its checkpoint file. Only one node gets the
+// script. If it cannot be read, no command of the job is skipped on a guess.
+func (s *Session) leavesWarningsToNodes(j *job.Job) bool {
+	if j.Request.Batch.Script == (job.Hash{}) {
+		return false
+	}
+	script, err := s.d.cfg.Core.LocalBlob(j.Request.Batch.Script)
+	return err == nil && !bytes.Contains(script, []byte(job.CheckpointFileVariable))
 }
 
 // launchSettingsCache holds the value of pb.Launch.Settings and the rules for scratch space, which all launches under one
@@ -108,6 +120,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	l.JoinedIn = share.JoinedIn
 	if j.Request.WantsCheckpointWarnings() {
 		l.CheckpointSignal = toWarningSignal(j.Request.Recovery.CheckpointSignal)
+		l.EndsWrappers = l.Submission != nil && s.leavesWarningsToNodes(j)
 	}
 	c := s.d.launchSettings.scratchRules(snap.Cluster(), rules)
 	private := c.Private

@@ -105,6 +105,9 @@ type warnings struct {
 	WillResume     bool       `wire:"9,since=2"` // a warning was given that cannot be taken back
 	Script         scriptHold `wire:"10,since=2"`
 	HasEndedScript bool       `wire:"11,since=2"`
+
+	Wrappers        []wrapperHold `wire:"12,since=2"`
+	HasEndedWrapper bool          `wire:"13,since=2"`
 }
 
 // notice is the content of $MUSTER_CHECKPOINT_FILE, as docs/reference/interruptions.md defines it.
@@ -132,7 +135,7 @@ func (w *warner) EditScript(text []byte) []byte {
 // keepScratch keeps the attempt's scratch directory if the commands that would have saved it may be skipped. Only the
 // node of the script knows that for sure.
 func (w *warner) keepScratch() {
-	if w.given.HasEndedScript || w.mayEndScript() && !w.attempt.Launch.Batch && w.given.Heard == job.Yes {
+	if w.given.HasEndedScript || w.given.HasEndedWrapper || w.mayEndScript() && !w.attempt.Launch.Batch && w.given.Heard == job.Yes {
 		w.attempt.KeepsScratch.Store(true)
 	}
 }

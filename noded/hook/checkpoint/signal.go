@@ -56,10 +56,10 @@ type heldShell struct {
 func (w *warner) untilSearch(s hook.Status) (time.Duration, bool) {
 	switch sig := &w.given.Signal; {
 	case !sig.IsPending:
-		return s.Until(w.searchedMS) + holdInterval, len(sig.Held) > 0 || w.given.Script.isActive()
+		return s.Until(w.searchedMS) + holdInterval, len(sig.Held) > 0 || w.given.isHolding()
 	case w.stopChecks > 0:
 		return s.Until(w.searchedMS) + stopInterval, true
-	case sig.SinceMS != 0 && w.given.Script.isActive():
+	case sig.SinceMS != 0 && w.given.isHolding():
 		return s.Until(w.searchedMS) + holdInterval, true
 	case sig.SinceMS != 0:
 		waited := time.Duration(w.searchedMS-sig.SinceMS) * time.Millisecond
@@ -76,7 +76,10 @@ func (w *warner) untilSearch(s hook.Status) (time.Duration, bool) {
 func (w *warner) search() {
 	w.isSearching = true
 	var processes []procs.Details
-	succeeded := slices.Clone(w.given.Script.Programs)
+	var succeeded []uint32
+	for _, hold := range w.given.holds() {
+		succeeded = append(succeeded, hold.Programs...)
+	}
 	w.runner.Go(func() (err error) {
 		processes, err = w.runner.InspectProcesses()
 		alive := newProcessTable(processes) // a process whose main thread has exited looks like a zombie
@@ -122,9 +125,14 @@ func (w *warner) sendSignal(s hook.Status, processes []procs.Details) {
 		outcome = job.DeliveryNone
 	}
 	if outcome > progress.Outcome || found.isDelegating && !w.given.Script.isActive() && !progress.HasHeldScript {
-		w.holdScript(s, processes, script, targets, found.steps)
+		table, warned := newProcessTable(processes), found.steps
+		for _, p := range targets {
+			warned = append(warned, p.PID)
+		}
+		w.holdScript(s, table, script, warned)
+		w.holdWrappers(s, table, tasks, warned)
 	}
-	if outcome > progress.Outcome && w.stopChecks < maxStopChecks && !w.given.Script.isStopped(newProcessTable(processes)) {
+	if outcome > progress.Outcome && w.stopChecks < maxStopChecks && !w.given.areHoldsStopped(newProcessTable(processes)) {
 		w.stopChecks++
 		return
 	}
@@ -176,7 +184,7 @@ func (w *warner) holdTime(s hook.Status) time.Duration {
 func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details, shells []trappingShell) {
 	var all, held []int
 	for _, p := range targets {
-		if !w.given.Script.holds(p.PID) {
+		if !w.given.isHeld(p.PID) {
 			all = append(all, p.PID)
 		}
 	}
@@ -184,7 +192,7 @@ func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details,
 	progress.Held = nil // those of an earlier warning are among the targets
 	progress.HeldUntilMS = s.NowMS + w.holdTime(s).Milliseconds()
 	for _, shell := range shells {
-		if len(shell.awaited) == 0 || w.given.Script.holds(shell.PID) {
+		if len(shell.awaited) == 0 || w.given.isHeld(shell.PID) {
 			continue
 		}
 		h := heldShell{PID: uint32(shell.PID)}
@@ -199,16 +207,22 @@ func (w *warner) signal(s hook.Status, sig unix.Signal, targets []procs.Details,
 	w.runner.SignalProcesses(slices.DeleteFunc(all, func(pid int) bool { return slices.Contains(held, pid) }), sig)
 }
 
-// holdScript stops the shells of the batch script that wait for the targets of the signal, or for steps.
-func (w *warner) holdScript(s hook.Status, processes []procs.Details, script int, targets []procs.Details, steps []int) {
+// holdScript stops the shells of the batch script that wait for the warned processes, which include sruns.
+func (w *warner) holdScript(s hook.Status, table processTable, script int, warned []int) {
 	if !w.given.EndsScript {
 		return
 	}
-	warned := slices.Clone(steps)
-	for _, p := range targets {
-		warned = append(warned, p.PID)
+	if signals := w.extendHold(s, &w.given.Script, table, script, warned); len(signals) > 0 {
+		w.given.Signal.HasHeldScript = true
+		w.send(signals)
+		w.save()
 	}
-	table, old := newProcessTable(processes), w.given.Script
+}
+
+// extendHold makes h hold the shells from script down to the warned processes, and returns the signals to send.
+func (w *warner) extendHold(s hook.Status, h *scriptHold, table processTable, script int, warned []int) []delivery {
+	old := *h
+	warned = slices.Clone(warned)
 	for _, pid := range old.Programs { // of an earlier warning
 		warned = append(warned, int(pid))
 	}
@@ -219,30 +233,33 @@ func (w *warner) holdScript(s hook.Status, processes []procs.Details, script int
 	}
 	hold := newScriptHold(table, script, warned, w.signalNumber())
 	if !hold.isActive() {
-		return
+		return nil
 	}
 	hold.HasSaved = old.HasSaved
 	hold.PatientUntilMS = s.NowMS + w.holdTime(s).Milliseconds()
 	old.Shells = slices.DeleteFunc(old.Shells, func(shell scriptShell) bool { return hold.holds(int(shell.PID)) })
-	w.given.Script = hold
-	w.given.Signal.HasHeldScript = true
-	w.send(slices.Concat(hold.begin(), old.release(table, w.signalNumber())))
-	w.save()
+	*h = hold
+	return slices.Concat(hold.begin(), old.release(table, w.signalNumber()))
 }
 
-// followScript advances the hold of the batch script, and reports whether it has ended the script.
-func (w *warner) followScript(s hook.Status, processes []procs.Details, succeeded []uint32) (hasEnded bool) {
-	hold := &w.given.Script
+// advanceHold is scriptHold.advance, for a list of the programs of all holds that have succeeded.
+func (w *warner) advanceHold(s hook.Status, h *scriptHold, table processTable, succeeded []uint32) (signals []delivery, endsScript bool) {
+	if w.isWithdrawn && !w.given.WillResume { // nothing would resume the job
+		return h.release(table, w.signalNumber()), false
+	}
+	own := slices.DeleteFunc(slices.Clone(succeeded), func(pid uint32) bool { return !slices.Contains(h.Programs, pid) })
+	return h.advance(table, own, s.NowMS, w.signalNumber())
+}
+
+// followScript advances the holds, and reports whether it has ended the batch script.
+func (w *warner) followScript(s hook.Status, processes []procs.Details, succeeded []uint32) bool {
+	table, hold := newProcessTable(processes), &w.given.Script
+	w.followWrappers(s, table, succeeded)
 	if !hold.isActive() {
 		return false
 	}
-	table, before := newProcessTable(processes), wire.Encode(nil, hold)
-	var signals []delivery
-	if w.isWithdrawn && !w.given.WillResume { // nothing would resume the job
-		signals = hold.release(table, w.signalNumber())
-	} else {
-		signals, hasEnded = hold.advance(table, succeeded, s.NowMS, w.signalNumber())
-	}
+	before := wire.Encode(nil, hold)
+	signals, hasEnded := w.advanceHold(s, hold, table, succeeded)
 	if hasEnded {
 		w.given.HasEndedScript = true
 		w.given.Signal.IsPending = false

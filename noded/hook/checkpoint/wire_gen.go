@@ -51,4 +51,13 @@ func (w *warnings) Code(coder *wire.Coder) {
 	coder.Since(2, "checkpoint.warnings.WillResume", func() { coder.Bool(9, &w.WillResume) })
 	coder.Since(2, "checkpoint.warnings.Script", func() { wire.Struct(coder, 10, &w.Script) })
 	coder.Since(2, "checkpoint.warnings.HasEndedScript", func() { coder.Bool(11, &w.HasEndedScript) })
+	coder.Since(2, "checkpoint.warnings.Wrappers", func() { wire.Slice(coder, 12, &w.Wrappers) })
+	coder.Since(2, "checkpoint.warnings.HasEndedWrapper", func() { coder.Bool(13, &w.HasEndedWrapper) })
+}
+
+// Code implements wire.Message.
+func (w *wrapperHold) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &w.Task)
+	wire.Uint(coder, 2, &w.Shell)
+	wire.Struct(coder, 3, &w.Hold)
 }

@@ -135,6 +135,11 @@ func (r *Runner) SignalProcesses(pids []int, sig syscall.Signal) {
 	}
 }
 
+// ExcuseTask implements hook.Runner.
+func (r *Runner) ExcuseTask(pid int, sig syscall.Signal) {
+	r.Logf("excuse SIG%s %d", slurm.SignalName(uint8(sig)), pid)
+}
+
 // Notify implements hook.Runner.
 func (r *Runner) Notify(text string) { r.Logf("%s", text) }
 
