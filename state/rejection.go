@@ -35,6 +35,8 @@ func (m *Machine) forgiveInconclusive(r *jobRow, c *AttemptReport) *AttemptRepor
 	limit := secondOpinions
 	if b := &r.Request.Batch; c.Ended && b.WorkDir == b.SubmitDir {
 		limit = provenDirOpinions
+	} else if c.Ended && m.work.Version() >= 2 && lifecycle.WouldRejectionHold(&r.Job, m.work.now) {
+		return c // no other node has become free to try the directory, and a release would not correct a typo
 	}
 	// On a busy cluster, a broken node is the only idle one. Its opinion counts once, unless there is no other.
 	if !slices.Contains(next.Opinions, c.Node) || !m.hasOtherBatchNode(&r.Job, next.Opinions) {
@@ -52,7 +54,7 @@ func (m *Machine) forgiveInconclusive(r *jobRow, c *AttemptReport) *AttemptRepor
 }
 
 // hasOtherBatchNode reports whether a node other than the given ones might run a job's script. It errs toward yes,
-// after which the job is held rather than failed.
+// after which the job is retried for a day.
 func (m *Machine) hasOtherBatchNode(j *job.Job, tried []string) bool {
 	p := m.work.Partition(j.Alloc.Partition)
 	placement := &j.Request.Placement

@@ -104,6 +104,26 @@ func TestInconclusiveFailure_GetsSecondOpinions(t *testing.T) {
 	}
 }
 
+func TestInconclusiveFailure_FailsAMistypedDirectoryThatOnlyOneNodeTries(t *testing.T) {
+	h := newHarness(t)
+	h.must(&RaiseVersion{To: 2})
+	id := h.submit(func(n *NewJob) {
+		n.Request.Batch.SubmitDir = "/home/submitted"
+		n.Request.Batch.WorkDir = "/typo"
+	})
+	for j := h.job(id); j.State == job.Pending && !j.Hold.IsHeld(); j = h.job(id) {
+		if j.Rejections != nil {
+			h.now = j.Rejections.AvoidUntil
+		}
+		h.start(id, "n1")
+		h.must(&AttemptReport{Job: id, Attempt: h.job(id).Attempt.Number, Node: "n1", Ended: true, Inconclusive: true, Released: true,
+			Detail: "no such directory", Result: job.Result{Signal: 53}})
+	}
+	if j := h.job(id); j.State != job.Failed || j.Attempt.Result.SystemComment != "no such directory" {
+		t.Errorf("the job is %s with %+v, want FAILED and the cause", j.State, j.Attempt.Result)
+	}
+}
+
 func TestHasOtherBatchNode_NeedsTheJobsFeaturesAndGRES(t *testing.T) {
 	h := newHarness(t)
 	c := testCluster("n1", "n2", "n3", "n4")

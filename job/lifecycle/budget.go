@@ -149,6 +149,12 @@ const (
 	maxRejectionWait job.Time = 300_000
 )
 
+// WouldRejectionHold reports whether one more rejection would hold a job.
+func WouldRejectionHold(j *job.Job, now job.Time) bool {
+	_, isDue := tallies(j.Past.Tallies).isHoldDue(&rules[job.CauseRejection], now)
+	return isDue
+}
+
 // AfterRejection returns job.Job.Rejections for a job whose history ends with a rejection by the named node.
 func AfterRejection(j *job.Job, node string, now job.Time) *job.Rejections {
 	var next job.Rejections
