@@ -66,7 +66,7 @@ func Open(dataDir, bootID string, log *slog.Logger) (*Dir, error) {
 	}
 	err := owneddir.Ensure(FallbackDir(d.Path))
 	if err == nil {
-		err = os.Chmod(FallbackDir(d.Path), 0o555)
+		err = os.Chmod(FallbackDir(d.Path), owneddir.Mode&^0o200) // without root, the tasks are its owner
 	}
 	if err != nil {
 		log.Warn("failed to create the directory for tasks whose working directory is missing", "err", err)
