@@ -14,7 +14,9 @@ const (
 	minFailureTTL = 2 * time.Second
 	maxFailureTTL = 30 * time.Second
 	// unknownGrace is how long a cache with keepsAnswers doubts that an entry has been deleted.
-	unknownGrace         = 10 * time.Minute
+	unknownGrace = 10 * time.Minute
+	// maxUnconfirmedAge is how old an answer may be for a cache with keepsAnswers to serve it without waiting for a lookup.
+	maxUnconfirmedAge    = time.Hour
 	maxConcurrentLookups = 8
 	maxEntries           = 50_000
 )
@@ -24,6 +26,30 @@ type lookups struct {
 	now     func() time.Time
 	ctx     context.Context
 	running sync.WaitGroup
+
+	mu        sync.Mutex
+	editTime  func() time.Time // see Editable; nil if the source is not
+	edited    time.Time        // its latest result
+	noticedAt time.Time        // when that changed
+}
+
+// Editable is implemented by a Source that can cheaply tell that its users have changed.
+type Editable interface {
+	// EditTime returns a time that changes with each edit.
+	EditTime() time.Time
+}
+
+// lastEdit returns when the latest edit of the source was noticed, or the zero time.
+func (l *lookups) lastEdit() time.Time {
+	if l.editTime == nil {
+		return time.Time{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if edited := l.editTime(); !edited.Equal(l.edited) {
+		l.edited, l.noticedAt = edited, l.now()
+	}
+	return l.noticedAt
 }
 
 // cache holds the results of one kind of lookup. A slow lookup of one key does not delay the others.
@@ -63,11 +89,11 @@ func newCache[K comparable, V any](l *lookups, ttl time.Duration, lookUp func(co
 func (c *cache[K, V]) get(ctx context.Context, key K, wait time.Duration) (value V, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.refreshLocked(key)
+	e, isDoubtful := c.refreshLocked(key)
 	if !c.isUsable(e) && c.isExpectedUnknown(e) {
 		return value, e.err
 	}
-	if !c.isUsable(e) && e.done != nil {
+	if (!c.isUsable(e) || isDoubtful) && e.done != nil {
 		done := e.done
 		timer := time.NewTimer(wait - c.lookups.now().Sub(e.startedAt))
 		defer timer.Stop()
@@ -122,23 +148,26 @@ func (c *cache[K, V]) failureTTL(e *entry[V]) time.Duration {
 	return min(max(e.failedAt.Sub(e.failingSince)/4, minFailureTTL), maxFailureTTL)
 }
 
-// refreshLocked returns the entry for key, and starts a lookup if its answer is missing or about to expire.
-func (c *cache[K, V]) refreshLocked(key K) *entry[V] {
-	e := c.entries[key]
+// refreshLocked returns the entry for key, and starts a lookup if its answer is missing or about to expire. An answer is
+// doubtful if the key may have passed to somebody else since. It is then used only if the lookup fails.
+func (c *cache[K, V]) refreshLocked(key K) (e *entry[V], isDoubtful bool) {
+	e = c.entries[key]
 	if e == nil {
 		c.evictIfFullLocked()
 		e = new(entry[V])
 		c.entries[key] = e
 	}
+	edit := c.lookups.lastEdit()
 	now := c.lookups.now()
-	isRecent := e.err == nil && !e.answeredAt.IsZero() && now.Sub(e.answeredAt) < c.ttl*3/4
-	hasJustFailed := e.err != nil && now.Sub(e.failedAt) < c.failureTTL(e)
+	isDoubtful = !c.expectsUnknown && (e.answeredAt.Before(edit) && !e.failedAt.After(edit) || e.err == nil && now.Sub(e.answeredAt) > maxUnconfirmedAge)
+	isRecent := e.err == nil && !e.answeredAt.IsZero() && now.Sub(e.answeredAt) < c.ttl*3/4 && !isDoubtful
+	hasJustFailed := e.err != nil && now.Sub(e.failedAt) < c.failureTTL(e) && !isDoubtful
 	if e.done == nil && !isRecent && !hasJustFailed {
 		e.startedAt = now
 		e.done = make(chan struct{})
 		c.lookups.running.Go(func() { c.run(key, e) })
 	}
-	return e
+	return e, isDoubtful
 }
 
 func (c *cache[K, V]) run(key K, e *entry[V]) {

@@ -56,6 +56,10 @@ type Resolver struct {
 func NewResolver(source Source, now func() time.Time) *Resolver {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &lookups{now: now, ctx: ctx}
+	if editable, ok := source.(Editable); ok {
+		l.editTime = editable.EditTime
+		l.edited = editable.EditTime()
+	}
 	r := &Resolver{
 		lookups:    l,
 		stop:       stop,

@@ -155,3 +155,33 @@ func TestResolver_NamelessGroupsDelayOnlyTheFirstCaller(t *testing.T) {
 		}
 	})
 }
+
+// localUsers is a directory that announces its edits, like /etc/passwd.
+type localUsers struct {
+	nsstest.Directory
+	edited time.Time
+}
+
+func (d *localUsers) EditTime() time.Time { return d.edited }
+
+func TestResolver_NextOwnerOfAUIDNeverGetsTheFormerName(t *testing.T) {
+	for name, pass := range map[string]func(*localUsers){
+		"a second after an edit":        func(d *localUsers) { time.Sleep(time.Second); d.edited = time.Now() },
+		"a day later, without a notice": func(*localUsers) { time.Sleep(24 * time.Hour) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := new(localUsers)
+			d.SetUser(1, "erin")
+			r := nss.NewResolver(d, time.Now)
+			defer r.Close()
+			if _, err := r.User(t.Context(), 1); err != nil {
+				t.Fatal(err)
+			}
+			d.SetUser(1, "dave")
+			pass(d)
+			if user, err := r.User(t.Context(), 1); err != nil || user.Name != "dave" {
+				t.Errorf("%s: got %+v, %v", name, user, err)
+			}
+		})
+	}
+}

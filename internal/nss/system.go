@@ -42,7 +42,19 @@ const (
 // entries. It caches nothing.
 type System struct{}
 
-var _ Source = System{}
+var _ interface {
+	Source
+	Editable
+} = System{}
+
+// EditTime implements Editable for the local users. A directory gives no such notice.
+func (System) EditTime() time.Time {
+	info, err := os.Stat("/etc/passwd")
+	if err != nil {
+		return time.Time{} // its return counts as an edit
+	}
+	return info.ModTime()
+}
 
 // User returns the user with a name or else a numeric ID, in the order of chown(1).
 func (System) User(ctx context.Context, key string) (User, error) {
