@@ -12,7 +12,7 @@ import (
 
 var proofCauses = map[api.ProofCause]string{
 	api.ProofForPartition: "The partition's fence setting requires that.",
-	api.ProofForOutage:    "The controllers hear at most half of the nodes, and the others keep their jobs running as in an outage of the controllers.",
+	api.ProofForOutage:    "The controllers hear at most half of the nodes, and the others may keep their jobs running as in an outage of the controllers.",
 	api.ProofForVersion:   "That node does not freeze it, because the node or the attempt dates from before an upgrade, or the job could not be requeued when it started.",
 }
 

@@ -79,7 +79,7 @@ func TestCommandsAndFlagsHaveDescriptions(t *testing.T) {
 // notQueries lists the commands that need no --json, because they change something or print a file for
 // another program.
 var notQueries = []string{
-	"adopt", "backup", "cache warm", "certs enable", "certs init", "certs issue", "certs retire", "certs revoke", "completion",
+	"accounts rename-user", "adopt", "backup", "cache warm", "certs enable", "certs init", "certs issue", "certs retire", "certs revoke", "completion",
 	"conf init", "conf undo",
 	"controllers demote", "controllers recover", "controllers delete",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",

@@ -101,7 +101,7 @@ var rules = [...]Rule{
 
 	job.CauseHealthCheck:   faultRule(maxFaults, "A health check finds a fault of a node, or of one of the job's devices."),
 	job.CauseNodeFault:     faultRule(maxFaults, "A node reports that it cannot keep the job running."),
-	job.CauseFreeze:        faultRule(maxFaults, "The job fails after an expired lease had frozen it."),
+	job.CauseFreeze:        faultRule(maxFaults, "The job fails after its node had frozen it."),
 	job.CauseNodeChange:    faultRule(maxFaults, "The job fails after its `--node-change-signal`."),
 	job.CauseNotResponding: faultRule(maxLosses, "A node stops sending heartbeats."),
 	job.CauseReboot:        faultRule(maxLosses, "A node restarts, or loses its state."),
