@@ -14,6 +14,7 @@ func (m *migration) noteBuiltIns() {
 	file := slurmconf.Param{File: m.slurm.Path}
 	m.noteLost(file, "Muster also checks the nodes' GPUs, network ports and file systems, and can drain and repair faulty nodes; to only record the findings, set dry_run in [health] (docs/admin/health.md)")
 	m.noteLost(file, "a job fails if its working directory is missing, and root's jobs follow no symbolic link of another user")
+	m.noteLost(file, "while a job holds a GPU, other users' logins cannot open it (docs/admin/accelerators.md)")
 	m.noteLost(file, "a node that has lost the controllers freezes the jobs that can be requeued, without using up their time; while half of the nodes are silent, "+
 		"a requeue waits for the node or for scontrol update State=FENCED (docs/admin/nodes.md)")
 	m.noteLost(file, "scontrol reconfigure keeps the state that scontrol gave a partition, and refuses to drop other changes made with scontrol (docs/admin/configuration.md)")

@@ -26,12 +26,15 @@ const loginSlice = "user.slice"
 // loginProgramPrefix begins the names of the device programs that deny devices to logins. The rest identifies the rules.
 const loginProgramPrefix = "muster_"
 
-// ClosedFiles maps the device files that login sessions cannot open to the UIDs of the users who still can. With only
-// cgroup v1, nobody can.
+// ClosedFiles maps the device files that login sessions cannot open to the UIDs of the users who still can; see
+// Tree.CanExemptLogins.
 type ClosedFiles map[string][]uint32
 
 // Names returns the files in order.
 func (c ClosedFiles) Names() []string { return slices.Sorted(maps.Keys(c)) }
+
+// CanExemptLogins reports whether DenyToLogins honors the UIDs of ClosedFiles. The rules of cgroup v1 cannot name users.
+func (t *Tree) CanExemptLogins() bool { return t.v2 != "" }
 
 // DenyToLogins keeps login sessions from opening the device files in files, and lifts that for those in lifted. It
 // outlasts the process. Repeat it periodically: with only cgroup v1, systemd resets the rules when it reloads its units.

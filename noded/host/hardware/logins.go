@@ -60,7 +60,7 @@ func (m *Machine) GuardLogins(ctx context.Context, report func([]health.Finding)
 // allocatedGPUs returns the files of the GPUs that jobs hold. A job's owner keeps access, because launchers start ranks through
 // ssh and containers through the user's systemd. So does root, whose tools would otherwise number the GPUs differently.
 func (m *Machine) allocatedGPUs() cgroup.ClosedFiles {
-	if m.cfg.IsDeclared || m.cfg.InContainer || m.Inventory().Unrestricted {
+	if m.cfg.IsDeclared || m.cfg.InContainer {
 		return nil
 	}
 	inv := m.Inventory().WithConfig(m.saved.Load())
@@ -89,12 +89,18 @@ func (m *Machine) updateAllocated() {
 }
 
 func (m *Machine) closeAllocated(files cgroup.ClosedFiles) error {
-	// Many sites turn the sessions off on nodes that nobody logs in to, so that is no finding for each job.
-	if !hasLoginSessions(m.hostDir("etc/pam.d")) {
-		m.warnOfLogins.Do(func() { m.cfg.Log.Warn("the GPUs of jobs stay open to logins", "err", errNoSessions) })
-		return m.openToLogins()
+	var obstacle error
+	switch {
+	case !hasLoginSessions(m.hostDir("etc/pam.d")):
+		obstacle = errNoSessions
+	case m.cfg.Tree == nil || !m.cfg.Tree.CanExemptLogins():
+		obstacle = errors.New("without cgroup v2, the jobs' owners would lose them too")
+	default:
+		return errors.Join(m.denyToLogins(files), m.removeHint())
 	}
-	return errors.Join(m.denyToLogins(files), m.removeHint())
+	// Both are usual on nodes that nobody logs in to, so they are no finding for each job.
+	m.warnOfLogins.Do(func() { m.cfg.Log.Warn("the GPUs of jobs stay open to logins", "err", obstacle) })
+	return m.openToLogins()
 }
 
 var errNoSessions = errors.New("logins are not in systemd's sessions; install pam_systemd (deb: libpam-systemd, rpm: systemd-pam)")
