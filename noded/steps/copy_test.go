@@ -42,7 +42,7 @@ func runCopyScript(setup string, args ...string) (output string, err error) {
 
 func TestCopyScript_TemporaryNameIsUnpredictable(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "file")
-	if out, err := runCopyScript(`ln -s "$1.stolen" "$1.sbcast.$$"`, to, "keep", "600"); err != nil {
+	if out, err := runCopyScript(`ln -s "$2.stolen" "$2.sbcast.$$"`, to, "keep", "600"); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if _, err := os.Stat(to + ".stolen"); err == nil {
