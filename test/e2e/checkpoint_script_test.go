@@ -35,12 +35,14 @@ const publish = "echo published ${SLURM_RESTART_COUNT:-0} >>log\n"
 func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 	t.Parallel()
 	const (
-		bash, dash = "#!/bin/bash\n", "#!/bin/sh\n"
-		exitTrap   = "trap 'echo exit $? >>log' EXIT\n"
-		signalTrap = "trap 'sleep 0.1; echo trap >>log' USR1\n"
-		useScratch = "echo model >$MUSTER_SCRATCH/ck\necho $MUSTER_SCRATCH >>dirs\n"
-		ended      = "saved,published 1"
-		wentOn     = "saved,published 0,published 1"
+		bash, dash    = "#!/bin/bash\n", "#!/bin/sh\n"
+		exitTrap      = "trap 'echo exit $? >>log' EXIT\n"
+		signalTrap    = "trap 'sleep 0.1; echo trap >>log' USR1\n"
+		useScratch    = "echo model >$MUSTER_SCRATCH/ck\necho $MUSTER_SCRATCH >>dirs\n"
+		python        = "#!/usr/bin/env python3\nimport os, subprocess\n"
+		pythonPublish = "os.system('''" + publish + "''')\n"
+		ended         = "saved,published 1"
+		wentOn        = "saved,published 0,published 1"
 	)
 	cases := []struct {
 		name, option, script, want string
@@ -63,6 +65,11 @@ func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 		{"dash traps", "", dash + exitTrap + signalTrap + "./train 0\n" + publish, "saved,trap,exit 75,published 1,exit 0"},
 		{"python", "", "#!/usr/bin/env python3\nimport os, subprocess\ntry:\n  subprocess.run(['./train', '0'])\n  os.system('''" + publish +
 			"''')\nfinally:\n  os.system('echo finally >>log')\n", "saved,finally,published 1,finally"},
+		{"python with pipes", "", python + "subprocess.run(['./train', '0'], capture_output=True)\n" + pythonPublish, ended},
+		{"python with check_output", "", python + "subprocess.check_output(['./train', '0'])\n" + pythonPublish, ended},
+		{"python with os.system", "", python + "os.system('./train 0')\n" + pythonPublish, ended},
+		{"python below the script", "", dash + "python3 - <<'E'\n" + python + "subprocess.run(['./train', '0'])\n" + pythonPublish + "E\n", ended},
+		{"make", "", bash + "make -f - <<'E'\nreport: model\n\t" + strings.ReplaceAll(publish, "$", "$$") + "model:\n\t./train 0\nE\n", ended},
 		{"program goes on", "", bash + "./train on\n" + publish, ended},
 		{"program goes on past the time to save", "--checkpoint-signal=USR1@1", dash + "echo $$ >pid\n" + signalTrap + "./train on &\nwait\nwait\n" + publish, "saved,trap,trap,published 1"},
 		{"program fails", "", bash + "./train 3\n" + publish, wentOn},
@@ -85,7 +92,7 @@ func TestCheckpoint_ScriptDoesNotGoOn(t *testing.T) {
 	}
 	ids, dirs := map[string]string{}, map[string]string{}
 	for _, test := range cases {
-		if _, err := exec.LookPath("python3"); err != nil && test.name == "python" {
+		if _, err := exec.LookPath("python3"); err != nil && strings.HasPrefix(test.name, "python") {
 			continue
 		}
 		dir := t.TempDir()

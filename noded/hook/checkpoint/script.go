@@ -108,10 +108,14 @@ func isWaiting(p *procs.Details) bool {
 func isPython(p *procs.Details) bool { return strings.HasPrefix(p.Executable, "python") }
 
 // runsCommands reports whether a process only runs one command after another, so that it is harmless to stop it.
-func runsCommands(p *procs.Details, script int, sig unix.Signal) bool {
-	isPythonScript := p.PID == script && isPython(p) && p.Wait == procs.WaitChild && roleOf(p, sig) == roleNone &&
-		!slices.Contains(bystanders, p.Name) && p.Caught.Has(unix.SIGINT)
-	return isPythonScript || slices.Contains(shells, p.Executable)
+func (t processTable) runsCommands(p *procs.Details, sig unix.Signal) bool {
+	if !isPython(p) || roleOf(p, sig) != roleNone || slices.Contains(bystanders, p.Name) {
+		return slices.Contains(shells, p.Executable) || p.Executable == "make"
+	}
+	// One that reads the output of its command does not show what it waits for. With further threads or children, it may be a
+	// launcher that the program needs in order to save.
+	children := t.childrenOf(uint32(p.PID))
+	return p.Wait == procs.WaitChild || p.IsSingleThreaded && len(children) == 1 && !t[children[0]].IsFork
 }
 
 // newScriptHold returns the hold for the warned processes. It has no shells if none of them is a command of the script.
@@ -120,7 +124,7 @@ func newScriptHold(t processTable, script int, warned []int, sig unix.Signal) (h
 	for _, pid := range warned {
 		line := t.lineage(script, pid)
 		for i, p := range line {
-			if i == len(line)-1 || !runsCommands(p, script, sig) {
+			if i == len(line)-1 || !t.runsCommands(p, sig) {
 				below[uint32(p.PID)] = true
 				break
 			}
@@ -219,7 +223,7 @@ func exitSignal(p *procs.Details, sig unix.Signal) unix.Signal {
 	role := roleOf(p, sig)
 	hasExitTraps := p.Caught.Has(sigExit) && p.Caught.Has(sigTrapThenExit)
 	switch {
-	case isPython(p): // its finally clauses and exit handlers run
+	case isPython(p) && p.Caught.Has(unix.SIGINT): // its finally clauses and exit handlers run; os.system ignores the signal
 		return unix.SIGINT
 	case hasExitTraps && role == roleTrap:
 		return sigTrapThenExit

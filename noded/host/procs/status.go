@@ -50,6 +50,8 @@ type Details struct {
 	Ignored     SignalSet
 	Blocked     SignalSet // by the main thread
 	Wait        Wait
+
+	IsSingleThreaded bool
 }
 
 // Inspect describes those of the processes that are alive. It never reads their memory, which could block.
@@ -64,7 +66,8 @@ func Inspect(pids []int) []Details {
 			continue
 		}
 		d := Details{PID: pid, Parent: stat.ppid, UID: uint32(uid), Name: s.field("Name"), IsFork: stat.isFork, IsStopped: s.isStopped(),
-			Caught: s.signals("SigCgt"), Ignored: s.signals("SigIgn"), Blocked: s.signals("SigBlk"), Wait: readWait(pid)}
+			Caught: s.signals("SigCgt"), Ignored: s.signals("SigIgn"), Blocked: s.signals("SigBlk"), Wait: readWait(pid),
+			IsSingleThreaded: s.field("Threads") == "1"}
 		if path, err := readPrivate(pid, "exe", os.Readlink); err == nil {
 			d.Executable = filepath.Base(strings.TrimSuffix(path, " (deleted)"))
 		}
