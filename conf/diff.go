@@ -172,7 +172,7 @@ func diffList(table string, before, after []namedTable) []Change {
 func diffSettings(table, name string, before, after []setting) []Change {
 	var out []Change
 	for i := range after {
-		if old, next := before[i].text(), after[i].text(); old != next {
+		if old, next := before[i].text(), after[i].text(); old != next && !(after[i].key.name == "state" && strings.EqualFold(old, next)) {
 			out = append(out, Change{Table: table, Names: name, Key: after[i].key.name, Old: old, New: next})
 		}
 	}

@@ -57,9 +57,20 @@ type UnsavedResults struct {
 	Missing []uint32 `wire:"6"`
 }
 
+// UnknownDataDir begins UnsavedResults.Dir if that lies in the data directory of a node that could not name it.
+const UnknownDataDir = "DATA_DIR/"
+
+// Place describes Dir for the user.
+func (u *UnsavedResults) Place() string {
+	if rest, ok := strings.CutPrefix(u.Dir, UnknownDataDir); ok {
+		return rest + " below the node daemon's data directory (usually /var/lib/muster/noded)"
+	}
+	return u.Dir
+}
+
 // String tells the user what has happened and where the files are.
 func (u *UnsavedResults) String() string {
-	kept := "if its disk is intact when it returns, they are kept in " + u.Dir
+	kept := "unless its disk was lost, they are kept in " + u.Place()
 	if u.KeptUntil != 0 {
 		kept = fmt.Sprintf("they are kept there in %s until %s", u.Dir, time.UnixMilli(int64(u.KeptUntil)).UTC().Format(time.RFC3339))
 	}

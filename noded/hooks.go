@@ -80,7 +80,7 @@ func (n *Node) wireHooks() {
 			User:          n.preparer.StagingUser,
 			ExpandPattern: func(l *pb.Launch, pattern string) string { return launch.ExpandPattern(cfg.Name, l, pattern) },
 		},
-		&scratch.PrivateDirs{Scratch: n.scratch},
+		&scratch.PrivateDirs{Scratch: n.scratch, Shepherd: cfg.Shepherd},
 		&containerize.Provider{
 			Node:        cfg.Name,
 			BinDir:      binDir,

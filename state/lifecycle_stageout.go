@@ -93,7 +93,7 @@ func (m *Machine) markUnsaved(j *job.Job, a *job.Allocation, at int, u job.Unsav
 	u.Node = share.Name
 	u.IsSuperseded = share.HasFailed()
 	if n := m.work.Node(share.Node); n != nil && u.Dir == "" {
-		u.Dir = job.ScratchDir(cmp.Or(n.Scratch, "DATA_DIR/scratch"), n.Name, j.ID, j.Attempt.Number-share.DataRestarts)
+		u.Dir = job.ScratchDir(cmp.Or(n.Scratch, job.UnknownDataDir+"scratch"), n.Name, j.ID, j.Attempt.Number-share.DataRestarts)
 	}
 	if a.Unsaved == nil || !u.IsSuperseded && (a.Unsaved.IsSuperseded || len(a.Unsaved.Missing) > 0 && len(u.Missing) == 0) {
 		a.Unsaved = &u

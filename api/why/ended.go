@@ -27,6 +27,8 @@ type Reader struct {
 	Preemptor string
 	// Output is the finding in the script's output, if that has been read just now.
 	Output *job.Finding
+	// PrivateDirs lists the directories that the cluster gives each job to itself.
+	PrivateDirs []string
 }
 
 // WantsOutput reports whether no node has examined the script of an attempt that has ended, although it may have hidden
@@ -66,6 +68,7 @@ func Ended(j *job.Job, reader *Reader) *Summary {
 		e.Sentence += "."
 	}
 	e.showUnexplainedOutput()
+	e.notePrivateDir()
 	hasWaited := e.isWaiting || slices.Contains([]job.State{job.Completed, job.Cancelled, job.Timeout}, j.State) || j.Attempt.Ending.Cause == job.CauseHang
 	if hasWaited {
 		e.noteUnusedNodes("had")
@@ -73,6 +76,26 @@ func Ended(j *job.Job, reader *Reader) *Summary {
 	e.noteDelivery("Its", j)
 	e.addRecord()
 	return &e.Summary
+}
+
+// notePrivateDir explains a missing file whose path lies in a directory that the job does not share with its node.
+func (e *ending) notePrivateDir() {
+	findings := []*job.Finding{&e.script().Finding}
+	if step := e.postmortem.Step; step != nil && step.First != nil {
+		findings = append(findings, &step.First.Finding)
+	}
+	for _, f := range findings {
+		if !e.reader.MayReadOutput || f.Signature != failure.MissingFile && f.Signature != failure.MissingCommand && f.Signature != failure.MissingImport {
+			continue
+		}
+		for word := range strings.FieldsFuncSeq(f.Line+" "+f.Location, func(r rune) bool { return strings.ContainsRune(" \"'`‘=(", r) }) {
+			if i := slices.IndexFunc(e.reader.PrivateDirs, func(dir string) bool { return strings.HasPrefix(word, dir+"/") }); i >= 0 {
+				e.advise("A job normally has its own %s, where it sees only those of your files on that node which its script, arguments or variables name. "+
+					"Name the path there, or use a shared directory.", e.reader.PrivateDirs[i])
+				return
+			}
+		}
+	}
 }
 
 // ending builds the summary of an attempt that has ended.

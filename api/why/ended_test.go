@@ -125,6 +125,27 @@ func TestEnded_QuotesOutputOnlyToItsReaders(t *testing.T) {
 	}
 }
 
+func TestEnded_MentionsThePrivateDirectoryOfAMissingFile(t *testing.T) {
+	for path, want := range map[string]bool{"/tmp/data": true, "/home/a/tmp/data": false} {
+		line := "FileNotFoundError: [Errno 2] No such file or directory: '" + path + "'"
+		j := endedJob(job.Failed, nil)
+		j.Attempt.Postmortem = &job.Postmortem{Script: &job.Failure{ExitCode: 1, Finding: job.Finding{Signature: "missing_file", Line: line}}}
+		text := Format(&api.WhyReply{Ended: Ended(j, &Reader{MayReadOutput: true, PrivateDirs: []string{"/tmp"}})})
+		if strings.Contains(text, "its own /tmp") != want {
+			t.Errorf("for %s, got\n%s", path, text)
+		}
+	}
+}
+
+func TestEarlierUnsaved_DescribesTheDataDirectoryOfALostNode(t *testing.T) {
+	old := &job.Job{Alloc: &job.Allocation{Unsaved: &job.UnsavedResults{Node: "n1", Dir: job.UnknownDataDir + "scratch/n1/3.0/scratch"}}}
+	j := new(job.Job)
+	j.Attempt.Number = 1
+	if text := strings.Join(EarlierUnsaved(j, []*job.Job{old}), ""); !strings.Contains(text, "in scratch/n1/3.0/scratch below") {
+		t.Errorf("got %q", text)
+	}
+}
+
 func TestEnded_ShowsOutputFirst(t *testing.T) {
 	const times = "  It ended as FAILED at 2023-11-14T22:13:20, after 1m0s on n1.\n"
 	guess := job.Finding{Signature: "missing_file", IsLikely: true, Line: "rm: no lock", Excerpt: []string{"rm: no lock"}, Errors: 1}

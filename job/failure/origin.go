@@ -76,7 +76,7 @@ search:
 		later = r.traceback
 	}
 	signature := origin.signature.Name
-	if signature == missingImport {
+	if signature == MissingImport {
 		signature = cmp.Or(a.findSetupError(entries[:last]), signature)
 	}
 	return finding{focus: origin.line, Finding: job.Finding{

@@ -43,7 +43,7 @@ const (
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
 	mpiEarlyExit     = "mpi_early_exit"
-	missingImport    = "missing_python_module"
+	MissingImport    = "missing_python_module"
 	missingModule    = "missing_module"
 	condaEnvironment = "conda_environment"
 )
@@ -158,7 +158,7 @@ var builtin = []Signature{
 		pattern: `^[\w.]*\b_?(Array)?MemoryError\b|std::bad_alloc|[Cc]an(not|'t) allocate memory|java\.lang\.OutOfMemoryError`,
 	},
 	{
-		Name: missingImport, Title: "Missing Python module", Phrase: "could not import a Python module",
+		Name: MissingImport, Title: "Missing Python module", Phrase: "could not import a Python module",
 		Advice:  "Activate the right environment in the script, or install the package.",
 		pattern: `No module named `, statuses: []uint32{1},
 	},

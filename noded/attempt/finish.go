@@ -30,7 +30,9 @@ type endState struct {
 	failure      string    // reason the launch failed
 	taskFailedAt time.Time // when a task of a step last failed on this node
 	abandoned    bool      // the cleanup has panicked
-	onFaultAcked func()    // runs once the leader has acknowledged a report of a node fault
+	// isGivenUp is set if the leader no longer knows the attempt. The job's output may then belong to a later one.
+	isGivenUp    atomic.Bool
+	onFaultAcked func() // runs once the leader has acknowledged a report of a node fault
 }
 
 // outcome describes how an attempt ended on this node.
@@ -448,6 +450,9 @@ func (a *runner) cleanUp(o *outcome, r *pb.Report) {
 		return
 	}
 	a.set.tearDownHooks(a.hooks)
+	if a.hooks.TeardownNotice != "" && a.launch.Batch {
+		a.awaitOutput(a.hooks.TeardownNotice)
+	}
 	a.hooks.DescribeRelease(r)
 	r.Released = true
 	a.postReport(r)

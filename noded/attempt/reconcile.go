@@ -127,7 +127,7 @@ func (s *Set) terminateUnlisted(d *pb.DesiredState, index uint64) {
 	}
 	for k, a := range s.runners {
 		if !listed[k] && a.index <= index {
-			s.guard(k, a.kill)
+			s.guard(k, a.giveUp)
 		}
 	}
 }

@@ -241,6 +241,9 @@ func (a *runner) expire(reason job.State) {
 }
 
 func (a *runner) terminate(e *pb.Termination) {
+	if e.Quiet && e.Immediate && e.State == 0 {
+		a.end.isGivenUp.Store(true)
+	}
 	a.applyStageOutEnd(e)
 	a.decideData(e)
 	if a.data.isParked {
@@ -259,6 +262,9 @@ func (a *runner) terminate(e *pb.Termination) {
 
 // kill terminates the attempt without delay.
 func (a *runner) kill() { a.terminate(&pb.Termination{Immediate: true}) }
+
+// giveUp is like kill for an attempt that the leader no longer knows. It writes nothing to the job's output.
+func (a *runner) giveUp() { a.terminate(&pb.Termination{Immediate: true, Quiet: true}) }
 
 // killScript has the shepherd kill the batch script, even if it is still starting.
 func (a *runner) killScript() {
@@ -324,6 +330,9 @@ func (a *runner) writeOutput(text string) {
 
 // awaitOutput is like writeOutput, but runs outside the event loop, and waits a moment for the write.
 func (a *runner) awaitOutput(text string) {
+	if a.end.isGivenUp.Load() {
+		return
+	}
 	ctx, written := context.WithTimeout(a.set.ctx, lifecycle.MessageTimeout)
 	defer written()
 	a.post(func() {

@@ -230,6 +230,25 @@ func TestSet_TerminatesOnceAcrossRestart(t *testing.T) {
 	n.wantRequests()
 }
 
+// The job may have succeeded elsewhere meanwhile, with the same output file.
+func TestSet_AttemptThatWasGivenUpWritesNothing(t *testing.T) {
+	n := newNode(t)
+	k := shepherd.Key{Job: 1}
+	n.launch(1, true)
+	n.event(&shepherd.Event{Started: &shepherd.Process{Key: k, PID: noPID}})
+	var a *runner
+	n.onLoop(func() { a = n.set.runners[k] })
+	n.reconcile(&pb.DesiredState{Full: true})
+	a.awaitOutput("results were not saved\n")
+	n.event(&shepherd.Event{Exited: &shepherd.Exit{Key: k, Signal: uint32(unix.SIGKILL)}})
+	n.released(1)
+	n.onLoop(func() {
+		if slices.Contains(n.requests, "message") {
+			t.Errorf("requests to the shepherd: %q", n.requests)
+		}
+	})
+}
+
 // Without TimedOut in the report, a job that saves a checkpoint on SIGTERM would not be resumed.
 func TestSet_ReportsTimeoutAcrossRestart(t *testing.T) {
 	id := &pb.Attempt{Job: 1}

@@ -93,6 +93,8 @@ type Attempt struct {
 
 	// KeepsScratch is set, at any time, if the files in ScratchDir count as unsaved results whatever is staged out.
 	KeepsScratch atomic.Bool
+	// TeardownNotice is a last line for the output of the batch script, which a Teardown may set.
+	TeardownNotice string
 
 	hooks    chain
 	attached []Observer // after Attach

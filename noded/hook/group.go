@@ -54,6 +54,8 @@ type Group struct {
 	// Template is the group's first process, before any wrapper and in a cgroup with all of the group's devices.
 	Template shepherd.Spec
 	Runner   ProcessRunner
+	// Notify writes text to the standard error of a step, from Setup or Teardown. It is nil for the batch script.
+	Notify func(text string)
 
 	hooks chain
 }

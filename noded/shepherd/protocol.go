@@ -327,6 +327,9 @@ type MountNamespace struct {
 	MayUseMPS bool `wire:"7,since=2"`
 }
 
+// ScriptName is the name of the file that holds a batch script, as in Slurm.
+const ScriptName = "slurm_script"
+
 // SharedMemoryDir holds the POSIX shared memory and semaphores.
 const SharedMemoryDir = "/dev/shm"
 

@@ -23,6 +23,7 @@ func (st *step) setUpHooks(ctx context.Context, first *shepherd.Spec) {
 		Viewer:    st.viewer(),
 		Template:  *first,
 		Runner:    st.runner,
+		Notify:    st.writeStderr,
 	}
 	g.Options.TransfersContainer = st.grant.Hidden && isContainerTransfer(st.start.Programs[0].Args)
 	if len(st.tasks[0].deniedDevices()) > 0 { // helpers serve all tasks

@@ -332,9 +332,6 @@ func (tx *transaction) checkDefaultQOS(next *accounting.Registry) error {
 		}
 		if a := next.Assoc(c.Account, c.User, c.Partition); a != nil && !slices.Contains(next.AllowedQOS(a), c.DefaultQOS) {
 			tx.output.Reset()
-			if tx.req.Verb == "modify" {
-				tx.printf(" Modified %s associations...\n", tx.req.Entity)
-			}
 			return tx.errorWithOutput(api.ErrInvalid, fmt.Sprintf("sacctmgr: error: %s may not use its default QOS %s; grant it first with qos+=%s\n"+
 				" Error with request: This request would make it so some associations would not have access to their default qos.",
 				strings.Join(strings.Fields(tx.formatAssoc(a)), " "), c.DefaultQOS, c.DefaultQOS))

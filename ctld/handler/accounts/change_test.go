@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -246,8 +247,12 @@ func TestDefaultQOSIsAllowed(t *testing.T) {
 		{"modify user alice set defaultqos=fast", false},
 		{"modify user alice set qos+=fast defaultqos=fast", true},
 	} {
-		if _, err := c.Sacctmgr(t, 0, x.line); (err == nil) != x.allowed {
+		_, err := c.Sacctmgr(t, 0, x.line)
+		if (err == nil) != x.allowed {
 			t.Errorf("%s: %v", x.line, err)
+		}
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Output != "" {
+			t.Errorf("%s is refused, but prints %q", x.line, refusal.Output)
 		}
 	}
 }

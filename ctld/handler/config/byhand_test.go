@@ -57,6 +57,15 @@ func TestConfigure_ClosedPartitionStaysClosed(t *testing.T) {
 	}
 }
 
+func TestConfigure_StatingTheDefaultStateIsNoChange(t *testing.T) {
+	s := newPlainSite(t, plainConfig, "update PartitionName=main State=DOWN")
+	var reply api.ConfigureReply
+	err := s.Call(t, 0, api.MethodConfigure, &api.ConfigureRequest{Source: plainConfig + "state = 'up'\n"}, &reply)
+	if err != nil || len(reply.Changes) > 0 {
+		t.Errorf("got the changes %q, %v", reply.Changes, err)
+	}
+}
+
 func TestConfigure_DropsChangesByHandOnlyWithForce(t *testing.T) {
 	for line, shown := range map[string]string{
 		"update PartitionName=main MaxTime=5":       "MaxTime: 5",

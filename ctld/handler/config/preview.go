@@ -80,7 +80,7 @@ func (p *preview) noteDrift(d *drift) {
 	}
 	kept := p.snap.KeptPartitionStates(&p.after.Cluster)
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
-		p.notes = append(p.notes, fmt.Sprintf("partition %s stays %s, as set with scontrol", name, kept[name]))
+		p.notes = append(p.notes, fmt.Sprintf("partition %s stays %s, as set with scontrol; change that with scontrol update PartitionName=%[1]s State=STATE", name, kept[name]))
 	}
 }
 

@@ -167,7 +167,7 @@ func (w warning) encode(snap *state.Snapshot) *pb.Warning {
 	return out
 }
 
-// newKill returns the desired value of an attempt that has no business on a node.
+// newKill returns the desired value of an attempt that has no business on a node. The job's output may belong to a later one.
 func newKill(a *pb.Attempt, now job.Time) *pb.DesiredAttempt {
-	return &pb.DesiredAttempt{Attempt: a, Termination: &pb.Termination{Immediate: true, AtMs: int64(now)}}
+	return &pb.DesiredAttempt{Attempt: a, Termination: &pb.Termination{Immediate: true, Quiet: true, AtMs: int64(now)}}
 }

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/api/why"
+	"muster/conf"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
@@ -57,6 +58,9 @@ func unfinishedRecord(found []*job.Job) *job.Job {
 // newReader returns what the explanation of j needs to know about the caller, whose time zone is given.
 func newReader(snap *state.Snapshot, r *service.Request, j *job.Job, zone string) *why.Reader {
 	reader := &why.Reader{JobID: displayID(j), Zone: zone, Signatures: snap.Cluster().FailureSignatures, MayReadOutput: MayQuoteOutput(snap, r, j)}
+	if j.State == job.Failed {
+		reader.PrivateDirs = conf.ScratchRulesOf(snap.Cluster(), snap.Version()).Private
+	}
 	if j.WasPreempted() {
 		reader.Preemptor = RedactStored(snap, r, fmt.Sprint("job ", j.Preemption.By))
 	}

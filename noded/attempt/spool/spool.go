@@ -29,7 +29,7 @@ const (
 	// costs a fraction of allocating and freeing its inode and block.
 	emptyName = "spool.empty"
 	// scriptName is the file name of the batch script in the job directory.
-	scriptName = "slurm_script"
+	scriptName = shepherd.ScriptName
 )
 
 // Dir is the spool directory. It is safe for concurrent use.

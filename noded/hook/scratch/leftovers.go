@@ -31,7 +31,8 @@ const (
 )
 
 // inspectSources returns the names of the private directories in an attempt's directory that hold files. isEmpty reports that
-// it holds nothing but empty private directories, as they were created. A missing dir is neither. The user's Kerberos tickets are removed.
+// it holds nothing but empty private directories, as they were created. A missing dir is neither. It removes the user's Kerberos
+// tickets, and root's mount points, which the user could not copy.
 func inspectSources(dir string) (filled []string, isEmpty bool, err error) {
 	err = owneddir.Check(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -63,6 +64,9 @@ func inspectSources(dir string) (filled []string, isEmpty bool, err error) {
 		dirtree.ForEachName(context.Background(), source, func(entry string) {
 			isGone := strings.HasPrefix(entry, shepherd.TicketCachePrefix) && unix.Unlinkat(int(source.Fd()), entry, 0) == nil
 			hasEntries = hasEntries || !isGone
+			if stat, err := dirtree.StatAt(int(source.Fd()), entry); err == nil && shepherd.IsPlaceholder(stat) && !holdsFile(source, entry) {
+				removeEntry(filepath.Join(dir, name, entry))
+			}
 		})
 		stat, err := dirtree.StatAt(int(source.Fd()), "")
 		isEmpty = isEmpty && !hasEntries && err == nil && fs.FileMode(stat.Mode).Perm() == sourceMode(stat.Uid).Perm()

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"muster/api/pb"
@@ -54,7 +55,10 @@ func (p *Provider) privateMounts(s *pb.Scratch) (mounts []shepherd.Mount) {
 
 // PrivateDirs provides the hook that replaces directories such as /tmp and /dev/shm with ones that only the job sees.
 // It must follow Provider, whose directory holds their contents, and any hook that can keep that directory.
-type PrivateDirs struct{ Scratch *Provider }
+type PrivateDirs struct {
+	Scratch  *Provider
+	Shepherd string // path of muster-shepherd, which switches to the job's user
+}
 
 // Bind implements hook.Provider.
 func (d *PrivateDirs) Bind(a *hook.Attempt) hook.Hook {
@@ -64,7 +68,7 @@ func (d *PrivateDirs) Bind(a *hook.Attempt) hook.Hook {
 	if len(list) == 0 {
 		return nil
 	}
-	h := &mounts{provider: p, attempt: a}
+	h := &mounts{provider: p, attempt: a, shepherd: d.Shepherd}
 	ns := &a.MountNamespace
 	for _, m := range list {
 		if m.Source != "" {
@@ -91,6 +95,10 @@ type mounts struct {
 	attempt   *hook.Attempt
 	sources   []string
 	leftovers *pb.Leftovers // set by Teardown
+	shepherd  string
+
+	submission atomic.Pointer[submission] // nil unless this process has run Setup
+	steps      atomic.Int32               // the number of stepFiles that have not been torn down
 }
 
 // OwnsData implements hook.DataOwner.
@@ -101,7 +109,11 @@ func (m *mounts) Setup(context.Context) error {
 	if !m.provider.CanMount() {
 		return &hook.NodeError{Err: errCannotMount}
 	}
-	if err := m.createSources(); err != nil {
+	err := m.createSources()
+	if err == nil && m.attempt.MountNamespace.ShowsOwn {
+		err = m.recordSubmission()
+	}
+	if err != nil {
 		return setupError(m.attempt, fmt.Errorf("create private directory on node %s: %w", m.provider.Node, err))
 	}
 	return nil
@@ -139,14 +151,15 @@ func (m *mounts) createSources() error {
 	return nil
 }
 
-// Teardown implements hook.Hook. It sets aside the files that the job has left. The rest is removed with hook.Attempt.Dir,
-// and the shepherd drops the namespaces when the attempt is released.
+// Teardown implements hook.Hook. It delivers or sets aside the files that the job has left. The rest is removed with
+// hook.Attempt.Dir, and the shepherd drops the namespaces when the attempt is released.
 func (m *mounts) Teardown(ctx context.Context) error {
 	p, a := m.provider, m.attempt
 	keep := time.Duration(a.Launch.Scratch.KeepLeftoversS) * time.Second
 	if keep == 0 {
 		return nil
 	}
+	a.TeardownNotice = m.describeStrays(m.deliver(ctx, m.isOwnOnNode))
 	filled, isEmpty, err := inspectSources(a.Dir)
 	switch {
 	case err != nil:

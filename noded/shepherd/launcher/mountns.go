@@ -327,7 +327,7 @@ func createMountPoint(ns *shepherd.MountNamespace, name string) error {
 			return fmt.Errorf("%s: %w", parent, errMountPointReplaced)
 		}
 	}
-	if err := unix.Mkdir(name, placeholderMode); err != unix.EEXIST {
+	if err := unix.Mkdir(name, shepherd.PlaceholderMode); err != unix.EEXIST {
 		return err
 	}
 	if info, err := os.Lstat(name); ns.Covers(filepath.Dir(name)) && (err != nil || !info.IsDir()) {

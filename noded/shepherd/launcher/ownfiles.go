@@ -26,11 +26,11 @@ import (
 // links. Root only creates a mount point in the job's directory, and mounts one descriptor on another.
 
 const (
-	// placeholderMode marks root's mount points in a private directory, and the directories that lead to them.
-	placeholderMode = unix.S_ISVTX | 0o711
 	// maxWishes bounds the paths that one launch looks up, and maxListed the names that it reads from the node's directory.
 	maxWishes = 256
 	maxListed = 10000
+	// maxScriptBytes bounds the part of a batch script that is searched for paths.
+	maxScriptBytes = 256 << 10
 	// maxTicketCacheBytes is far more than Kerberos needs.
 	maxTicketCacheBytes = 4 << 20
 	// defaultMPSDir holds the sockets of CUDA's Multi-Process Service, unless a variable names another directory.
@@ -101,6 +101,68 @@ func (l *wishList) addEntries(hidden openDirs, dir string, uid uint32, match fun
 	}
 }
 
+// addIfOwn adds the topmost entry of a path if that belongs to uid. A script that happens to use the name of one of root's
+// files must still be able to write its own.
+func (l *wishList) addIfOwn(hidden openDirs, path string, uid uint32) {
+	for i, m := range l.mounts {
+		rest, _ := m.Below(path)
+		if first, _, _ := strings.Cut(rest, "/"); first != "" {
+			if stat, err := dirtree.StatAt(hidden[i], first); err == nil && stat.Uid == uid {
+				l.add(filepath.Join(m.Target, first), false)
+			}
+		}
+	}
+}
+
+// addPythonModules adds the user's modules and packages beside those of the programs that lie directly in one of the node's
+// directories.
+func (l *wishList) addPythonModules(hidden openDirs, programs []string, uid uint32) {
+	for i, m := range l.mounts {
+		hasProgram := slices.ContainsFunc(programs, func(path string) bool {
+			name, ok := m.Below(path)
+			if !ok || strings.Contains(name, "/") || filepath.Ext(name) != ".py" {
+				return false
+			}
+			stat, err := dirtree.StatAt(hidden[i], name)
+			return err == nil && stat.Uid == uid
+		})
+		if !hasProgram {
+			continue
+		}
+		l.addEntries(hidden, m.Target, uid, func(name string) bool {
+			if ext := filepath.Ext(name); ext == ".py" || ext == ".so" || name == "__pycache__" {
+				return true
+			}
+			fd, err := unix.Openat(hidden[i], name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+			if err != nil {
+				return false
+			}
+			defer unix.Close(fd)
+			_, err = dirtree.StatAt(fd, "__init__.py")
+			return err == nil
+		})
+	}
+}
+
+// scriptText returns the beginning of the batch script that s runs, possibly through wrappers, with the user's name in place
+// of $USER. It is "" for other processes. The thread must impersonate the user.
+func scriptText(s *shepherd.Spec) string {
+	args := argv(s)
+	i := slices.IndexFunc(args, func(arg string) bool { return filepath.Base(arg) == shepherd.ScriptName })
+	if i < 0 || s.Key != s.Key.AttemptKey() {
+		return ""
+	}
+	fd, err := pathsOf(s).openStream(args[i], unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK)
+	if err != nil {
+		return "" // the launch fails for the same reason
+	}
+	f := os.NewFile(uintptr(fd), args[i])
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, maxScriptBytes))
+	user := lookupEnv("USER", stepEnv(s), s.Env)
+	return strings.ReplaceAll(strings.ReplaceAll(string(text), "${USER}", user), "$USER", user)
+}
+
 // lookupEnv returns the last value of a variable in some environments, or "".
 func lookupEnv(name string, envs ...[]byte) (value string) {
 	prefix := []byte(name + "=")
@@ -147,8 +209,9 @@ func (ns *namespace) listWishes(s *shepherd.Spec) []wish {
 	for _, path := range []string{s.Stdin, s.Stdout, s.Stderr, s.Path} {
 		l.add(path, false)
 	}
-	for _, arg := range argv(s) {
-		l.add(arg, false)
+	args := argv(s)
+	for _, arg := range args {
+		l.add(arg, false) // as a whole, since it may contain any character
 	}
 	display := strings.TrimPrefix(lookupEnv("DISPLAY", stepEnv(s), s.Env), "unix")
 	if number, isLocal := strings.CutPrefix(display, ":"); isLocal {
@@ -161,13 +224,17 @@ func (ns *namespace) listWishes(s *shepherd.Spec) []wish {
 	if s.Path == "" { // a login, whose environment is not known
 		l.addEntries(ns.hidden, "/tmp", s.UID, func(name string) bool { return strings.HasPrefix(name, shepherd.TicketCachePrefix) })
 	}
-	if ns.hasShown {
-		return l.wishes
+	if !ns.hasShown {
+		ns.hasShown = true
+		for _, prefix := range []string{shepherd.TicketCachePrefix + "_", "x509up_u", "tmux-"} { // programs find these without a variable
+			l.add("/tmp/"+prefix+uid, false)
+		}
 	}
-	ns.hasShown = true
-	for _, prefix := range []string{shepherd.TicketCachePrefix + "_", "x509up_u", "tmux-"} { // programs find these without a variable
-		l.add("/tmp/"+prefix+uid, false)
+	named := s.MountNamespace.PathsIn(strings.Join(args, " ") + " " + scriptText(s))
+	for _, path := range named {
+		l.addIfOwn(ns.hidden, path, s.UID)
 	}
+	l.addPythonModules(ns.hidden, named, s.UID)
 	// A job that was submitted from /tmp itself has its files there. The output of other jobs could crowd them out.
 	l.addEntries(ns.hidden, s.Dir, s.UID, func(name string) bool { return !strings.HasPrefix(name, "slurm-") })
 	return l.wishes
@@ -285,10 +352,6 @@ func copyTicketCache(hidden int, name, path string) error {
 	return errors.Join(err, to.Close())
 }
 
-func isPlaceholder(stat unix.Statx_t) bool {
-	return stat.Uid == 0 && stat.Mode&^unix.S_IFMT == placeholderMode && stat.Attributes&unix.STATX_ATTR_MOUNT_ROOT == 0
-}
-
 // mountBelow mounts the file at its place in the private directory target, unless the job has something there. The thread must
 // be root's. The job may change the directory meanwhile, so no path in it is resolved twice.
 func (f *ownFile) mountBelow(target string) error {
@@ -300,9 +363,9 @@ func (f *ownFile) mountBelow(target string) error {
 	defer func() { unix.Close(at) }()
 	for i, part := range f.parts {
 		if i < len(f.parts)-1 || f.kind == unix.S_IFDIR {
-			err = unix.Mkdirat(at, part, placeholderMode)
+			err = unix.Mkdirat(at, part, shepherd.PlaceholderMode)
 		} else { // not a regular file, which would count as something that the job has left
-			err = unix.Mknodat(at, part, unix.S_IFSOCK|placeholderMode, 0)
+			err = unix.Mknodat(at, part, unix.S_IFSOCK|shepherd.PlaceholderMode, 0)
 		}
 		if err != nil && err != unix.EEXIST {
 			return err
@@ -313,7 +376,7 @@ func (f *ownFile) mountBelow(target string) error {
 		}
 		unix.Close(at)
 		at = next
-		if stat, err := dirtree.StatAt(at, ""); err != nil || !isPlaceholder(stat) {
+		if stat, err := dirtree.StatAt(at, ""); err != nil || !shepherd.IsPlaceholder(stat) {
 			return nil
 		}
 	}
@@ -333,7 +396,7 @@ func preferPrivateStreams(s *shepherd.Spec) {
 				continue
 			}
 			first, _, _ := strings.Cut(rest, "/")
-			if stat, err := dirtree.StatAt(unix.AT_FDCWD, filepath.Join(m.Source, first)); err == nil && stat.Uid == s.UID && !isPlaceholder(stat) {
+			if stat, err := dirtree.StatAt(unix.AT_FDCWD, filepath.Join(m.Source, first)); err == nil && stat.Uid == s.UID && !shepherd.IsPlaceholder(stat) {
 				*name = filepath.Join(m.Source, rest)
 			}
 			break

@@ -65,6 +65,7 @@ func changeDifferences() []knownDifference {
 		{where: "stderr", key: `accounts: sacctmgr -i (add account new|add qos new|delete user games)`, missingLines: "message type: DBD_FINI", reason: "Muster has no slurmdbd, so no message about a closed connection follows the error."},
 		{where: "stderr", key: `accounts: .*set defaultqos=q1`, want: `.*\n Error with request: This request would make it so .*`, got: `sacctmgr: error: .* may not use its default QOS q1; grant it first with qos\+=q1\n Error with request: This request would make it so .*`,
 			reason: "Both reject the change with the same last line; Muster first explains how to fix it."},
+		{where: "stdout", key: `accounts: .*set defaultqos=q1`, reason: "Muster does not print \"Modified user associations...\" for this refused change."},
 		{where: "stdout|stderr|code", key: `waiting: scontrol (suspend 9999999|show step @0@|write batch_script)`, reason: wordingReason},
 	}
 }

@@ -76,6 +76,32 @@ cat /var/tmp/out /var/tmp/err`), "input\ninput")
 		wantText(t, out, "read step", "/tmp/own/out.0 <==\nstep")
 		h.MustRun(t, "carol", "[ ! -e /tmp/own ]")
 	})
+	t.Run("results in /tmp itself arrive on the node", func(t *testing.T) {
+		for _, dir := range []string{"/tmp", "/var/tmp"} {
+			h.MustRun(t, "bob", "echo bob >"+dir+"/taken")
+			_, out := runJob(t, h, "carol", "cd "+dir, "echo r >result; mkdir d; echo m >d/model; echo carol >taken")
+			wantText(t, out, dir+"/taken to its own "+dir, "file exists")
+			wantText(t, h.MustRun(t, "carol", "cd "+dir+"; srun bash -c 'echo x >f'; cat result d/model f taken; stat -c %a result d"), "r\nm\nx\nbob\n600\n700")
+		}
+		h.MustRun(t, "root", "! ls -d /tmp/.muster-* && ! ls -d /var/tmp/.muster-*")
+		runJob(t, h, "carol", "", "srun -o /tmp/step.out echo step")
+		wantText(t, h.MustRun(t, "carol", "cat /tmp/step.out"), "step")
+	})
+	t.Run("only files that seem misplaced are mentioned", func(t *testing.T) {
+		wantOutput(t, h, "carol", "mkdir /tmp/cache_carol", "cd /tmp; touch junk; mkdir cache_carol; touch cache_carol/f", "")
+		_, out := runJob(t, h, "carol", "mkdir /tmp/hidden", "cd /tmp; mkdir hidden; touch hidden/f")
+		wantText(t, out, "/tmp/hidden to its own /tmp")
+		wantText(t, h.MustRun(t, "carol", "srun touch /tmp/named 2>&1"), "/tmp/named to its own /tmp")
+	})
+	t.Run("what a script or an argument names is there", func(t *testing.T) {
+		wantOutput(t, h, "carol", "mkdir /tmp/carol-w; echo f >/tmp/c-f", "cat /tmp/c-f; mkdir -p /tmp/$USER-w/out; echo r >/tmp/$USER-w/out/model", "f")
+		wantText(t, h.MustRun(t, "carol", "srun dd status=none if=/tmp/carol-w/out/model"), "r")
+		wantText(t, h.MustRun(t, "carol", `echo 'print("imported")' >/tmp/beside.py; echo import beside >/tmp/main.py; srun python3 /tmp/main.py`), "imported")
+	})
+	t.Run("what is kept has no mount points", func(t *testing.T) {
+		id, _ := runJob(t, h, "carol", "mkdir /var/tmp/bin1; PATH=$PATH:/var/tmp/bin1", "echo kept >/var/tmp/kept")
+		wantText(t, h.MustRun(t, "carol", "srun cp -a "+keptDir(t, h, "carol", id)+" got && cat got/_var_tmp/*"), "kept")
+	})
 	t.Run("another user's path is not shown", func(t *testing.T) {
 		h.MustRun(t, "bob", "mkdir -m 777 /tmp/planted; echo bob >/tmp/planted/train.py; ln -s ~alice /tmp/link")
 		wantOutput(t, h, "alice", "export TMPDIR=/tmp/planted A=/tmp/link/.ssh", "find /tmp -mindepth 1 -printf '%p %u\n'", "/tmp/planted alice")
