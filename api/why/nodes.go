@@ -62,7 +62,7 @@ func (p *printer) printStaging(id string, s *api.WhyStaging) {
 	}
 	p.line("Its results were not saved on %s. On %s: %s", cmp.Or(s.UnsavedNodes, u.Node), u.Node, english.Printable(u.Cause))
 	if u.KeptUntil == 0 {
-		p.line("If its disk is intact when it returns, they are kept in %s.", u.Dir)
+		p.line("Unless its disk was lost, they are kept in %s.", u.Place())
 	} else {
 		p.line("They are kept until %s. To fetch them: srun -w %s cp -a %s DEST", p.date(u.KeptUntil), u.Node, u.Dir)
 		p.line("They go sooner if the node's disk runs full. If the node is out of service, ask an administrator for them.")
