@@ -1,5 +1,5 @@
 # Muster's programs on a base of your choice. "make image" builds the programs, and then this file.
-# See docs/admin/container-image.md.
+# See docs/admin/quick-start.md.
 ARG BASE=debian:stable-slim
 FROM ${BASE}
 USER root

@@ -57,7 +57,7 @@ var tables = []struct{ name, doc string }{
 	{"limits", "Size limits and retention periods for the data that controllers store."},
 	{"policy", "Scheduling policy, access control and job defaults."},
 	{"gres", "How generic resources (GRES) such as GPUs are allocated to jobs."},
-	{"notify", "Where to send alerts about node conditions, unresponsive nodes, failed repairs and the circuit breaker. See docs/admin/events.md."},
+	{"notify", "Where to send alerts about node conditions, unresponsive nodes, failed repairs and the circuit breaker. See docs/admin/monitoring.md."},
 	{"priority", "Weights and settings of the multifactor job priority."},
 	{"health", "Health checks of nodes and the response to their findings; see docs/admin/health.md."},
 	{"health.checks", "Thresholds of the health checks that every node runs, and exceptions from them."},

@@ -11,7 +11,7 @@ import (
 
 // The map names the top-level directories, and the groups of ctld and noded.
 func TestMapOfTheCode_MatchesTheTree(t *testing.T) {
-	const path = "docs/internals/packages.md"
+	const path = "docs/internals/architecture.md"
 	page, err := os.ReadFile("../" + path)
 	if err != nil {
 		t.Fatal(err)

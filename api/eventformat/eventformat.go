@@ -1,5 +1,5 @@
 // Package eventformat describes the events of package event in words, and parses their filters.
-// docs/admin/events.md describes the output.
+// docs/admin/monitoring.md describes the output.
 package eventformat
 
 import (

@@ -7,7 +7,7 @@ import (
 )
 
 // spread is the factor by which a range extends beyond the estimates at its ends. The errors of
-// predicted waits are proportional to the waits; docs/internals/simulations.md has the measurements.
+// predicted waits are proportional to the waits; docs/performance.md has the measurements.
 const spread = 2
 
 // roundWaits are the ends that a range may have. Whole weeks follow.

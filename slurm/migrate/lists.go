@@ -110,7 +110,7 @@ func slurmctldRules() []rule {
 		{"cloud_dns cloud_reg_addrs", unneeded("nodes report their addresses when they register")},
 		{"max_powered_nodes", notEnforced("the number of nodes that are powered up is not limited; set GrpTRES=node with sacctmgr, or define fewer nodes")},
 		{"node_reg_mem_percent", changed("a node needs 98% of its configured memory, and a cloud node 90%; lower its memory, or set config_overrides in [policy]")},
-		{"allow_user_triggers", changed("there are no triggers; use muster events or [notify] (docs/admin/events.md)")},
+		{"allow_user_triggers", changed("there are no triggers; use muster events or [notify] (docs/admin/monitoring.md)")},
 		{"user_resv_delete", changed("users can delete only reservations with the flag USER_DELETE")},
 		{"rl_*", unneeded("the requests that a user has in flight are always limited (docs/reference/limits.md)")},
 		{"conmgr_* enable_stepmgr enable_async_reply enable_job_state_cache enable_rpc_queue disable_triggers max_dbd_msg_action " +

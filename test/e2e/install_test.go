@@ -21,7 +21,7 @@ import (
 // nobody is the UID of a user that exists on every host.
 const nobody = 65534
 
-// install is a cluster set up manually, following docs/admin/certificates.md.
+// install is a cluster set up manually, following docs/admin/secrets.md.
 type install struct {
 	t        *testing.T
 	bin, dir string
@@ -71,7 +71,7 @@ func (i *install) startDaemon(name string, args ...string) int {
 	return cmd.Process.Pid
 }
 
-// TestInstall_ManualSetup follows docs/admin/certificates.md: it sets up a certificate authority,
+// TestInstall_ManualSetup follows docs/admin/secrets.md: it sets up a certificate authority,
 // a controller, the agent on the controller's host and a node that joins with a token, and then
 // runs a job. As root, the controller switches to a dedicated user. The controller's first address
 // is unreachable, and the daemons run with umask 077.

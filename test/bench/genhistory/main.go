@@ -3,7 +3,7 @@
 // By default it prints the jobs in sacct -P format, and with -archive as an archive for muster migrate
 // import. With -tree it prints the matching accounts and users, for sacctmgr load. With -ledger it writes the jobs directly into
 // the ledger of a stopped controller, which is faster than an import. The same options always
-// produce the same output. See docs/internals/measurements.md for measurements that use it.
+// produce the same output. See docs/performance.md for measurements that use it.
 package main
 
 import (

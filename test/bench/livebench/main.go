@@ -9,7 +9,7 @@
 // With -web, it measures the web UI and its effect on scheduling.
 // With -curve, it measures how commands, memory, snapshots and outages grow with the queue.
 //
-// docs/internals/benchmarks.md defines the measurements. Run it with make bench-live.
+// docs/performance.md defines the measurements. Run it with make bench-live.
 package main
 
 import (

@@ -55,7 +55,7 @@ func measure(t *testing.T, label string, f func()) {
 
 // TestCycles times a cold scheduling cycle that plans every job (skipped with -short), a cold
 // cycle with the controller's budget, and warm cycles after 100 completions and 100 submissions.
-// It also checks that the state machine accepts each plan. docs/internals/measurements.md has the
+// It also checks that the state machine accepts each plan. docs/performance.md has the
 // results for SCHEDBENCH=100.
 func TestCycles(t *testing.T) { runCycles(t, sizeFromEnv()) }
 

@@ -82,7 +82,7 @@ func runsCommand(t *testing.T, e *engine) {
 
 // guideBlocks returns the commands of the guide that begin with docker, for the image and container of e.
 func guideBlocks(t *testing.T, e *engine) (blocks []string) {
-	page, err := os.ReadFile(filepath.Join(checkout.Root(t), "docs/admin/container-image.md"))
+	page, err := os.ReadFile(filepath.Join(checkout.Root(t), "docs/admin/quick-start.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,3 @@
 // Package container tests the container image with podman's default capabilities, and the commands of
-// docs/admin/container-image.md. The tests have the build tag "full", and need root.
+// docs/admin/quick-start.md. The tests have the build tag "full", and need root.
 package container
