@@ -22,10 +22,9 @@ const (
 // installationPages set up the cluster for the other guides, in this order.
 var installationPages = []string{
 	"docs/admin/installation.md",
-	"docs/admin/join-tokens.md",
 	"docs/admin/ssh.md",
-	"docs/admin/remote-hosts.md",
-	"docs/admin/certificates.md",
+	"docs/admin/web.md", // installs the package on the laptop, which the next page uses
+	"docs/admin/secrets.md",
 }
 
 // operationPages change that cluster. Each continues from the state that the previous one left.
@@ -33,10 +32,9 @@ var operationPages = []string{
 	"docs/admin/configuration.md",
 	"docs/admin/nodes.md",
 	"docs/admin/accounts.md",
-	"docs/admin/reservations.md",
-	"docs/admin/prologs.md",
+	"docs/admin/partitions.md",
+	"docs/admin/site.md",
 	"docs/admin/backup.md",
-	"docs/admin/restore.md",
 	"docs/admin/upgrading.md",
 	"docs/admin/controllers.md",
 	"docs/admin/controller-repair.md",
