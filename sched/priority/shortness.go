@@ -13,7 +13,7 @@ import (
 // It is not part of a job's stored priority: the queue adds it in every cycle. Its changes therefore
 // cost no Raft entry, and neither preemption nor MinPrioThreshold acts on it.
 //
-// docs/performance.md has the measurements behind the constants.
+// The table orders of test/baselines measures the effect of these constants.
 const (
 	// levels is the number of steps between the factors 0 and 1. Each doubling of the time limit costs one.
 	// Jobs with similar limits thus keep their order, and shaving minutes off a limit gains little.

@@ -55,8 +55,8 @@ func measure(t *testing.T, label string, f func()) {
 
 // TestCycles times a cold scheduling cycle that plans every job (skipped with -short), a cold
 // cycle with the controller's budget, and warm cycles after 100 completions and 100 submissions.
-// It also checks that the state machine accepts each plan. docs/performance.md has the
-// results for SCHEDBENCH=100.
+// It also checks that the state machine accepts each plan. SCHEDBENCH=100 selects the full size of
+// 10,000 nodes and 100,000 pending jobs.
 func TestCycles(t *testing.T) { runCycles(t, sizeFromEnv()) }
 
 // TestPreemptingCycles is TestCycles with a quarter of the queue able to preempt a fifth of the

@@ -1,3 +1,3 @@
 // Package year drives a controller's components through a year of virtual time. "A year in one test" in
-// docs/performance.md says which of them are real.
+// docs/internals/testing.md says which of them are real.
 package year
