@@ -9,6 +9,6 @@
 // The steps of one srun, one per heterogeneous job component, form an application. It coordinates
 // the PMI fences of MPI programs and applies options such as --kill-on-bad-exit across components.
 //
-// sbcast and srun --bcast copy a file by running a shell script as a hidden step, with the file as
-// its standard input.
+// sbcast and srun --bcast copy a file by running api.CopyProgram, which is built into the nodes, as a
+// hidden step with the file as its standard input.
 package steps
