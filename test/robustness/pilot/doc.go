@@ -25,7 +25,7 @@
 // needsScript, and the form interactive (srun) refuses that trait, so the two never meet.
 //
 // Suppose that the round's disturbance is fatal-xid. The driver submits the jobs, picks a node on which
-// a job uses GPUs, and breaks GPUs there. If that hits our job, the proof file shows two attempts. The
+// a job uses GPUs, and breaks a GPU there. If that hits our job, the proof file shows two attempts. The
 // checker accepts the interruption, because the disturbance has the effect check.Kills and hit that node.
 // It then requires that the attempts did not overlap, that both were charged, that muster incidents names
 // the node, and that the job ended as COMPLETED. An allowance (check/allowances.go) is the time that Muster
