@@ -33,7 +33,6 @@ var operationPages = []string{
 	"docs/admin/nodes.md",
 	"docs/admin/accounts.md",
 	"docs/admin/partitions.md",
-	"docs/admin/site.md",
 	"docs/admin/backup.md",
 	"docs/admin/upgrading.md",
 	"docs/admin/controllers.md",
