@@ -25,7 +25,7 @@ func restoreCommand() *cli.Command {
 		UsageText: "muster restore --name NAME [--dir DIR] [--next-job-id ID] FILE\n\n" +
 			"Stop all controllers first. The command writes " + defaultConfigFile + ", " + defaultCertsDir + " and the\n" +
 			"controller's data directory, which must be missing or empty, and prints the next steps.\n" +
-			"Jobs that were running at backup time are requeued if allowed, and otherwise end as NODE_FAIL.\n" +
+			"Jobs that were running at backup time are requeued if allowed, once their nodes have stopped them, and otherwise end as NODE_FAIL.\n" +
 			"Jobs submitted after the backup are lost. Nodes kill all their jobs when they reconnect.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "name", Usage: "`NAME` of the controller, as listed in the backup's cluster.toml", Required: true},

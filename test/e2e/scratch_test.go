@@ -33,9 +33,9 @@ func testPrivateDirs(s *session) {
 		os.Remove("/var/tmp/muster-mine")
 		s.t.Error("the step's file is visible in the host's /var/tmp")
 	}
-	s.await("the job's directories are removed", func() bool {
-		left, err := os.ReadDir(filepath.Join(s.dir, "local", "n1"))
-		return err == nil && len(left) == 0
+	s.await("the node keeps the step's file", func() bool {
+		kept, err := filepath.Glob(filepath.Join(s.dir, "local", "n1", "*.left", "_var_tmp", "muster-mine"))
+		return err == nil && len(kept) == 1
 	})
 }
 

@@ -51,7 +51,10 @@ func TestRestoreFromBackup(t *testing.T) {
 	// The login agent is still the old one; it trusts the restored controller through the original
 	// CA.
 	got := jobStates(c)
-	for id, want := range map[string]string{done: "COMPLETED", noRequeue: "NODE_FAIL", requeue: "PENDING"} {
+	if why := c.MustRun(c.Dir, "muster", "why", requeue); !strings.Contains(why, "waits for proof that it has stopped on n1") {
+		t.Errorf("job %s does not wait for the node on which it may still be running:\n%s", requeue, why)
+	}
+	for id, want := range map[string]string{done: "COMPLETED", noRequeue: "NODE_FAIL"} {
 		if got[id] != want {
 			t.Errorf("job %s is %q, want %s", id, got[id], want)
 		}

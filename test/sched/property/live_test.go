@@ -11,6 +11,16 @@ import (
 	"muster/test/framework/cluster"
 )
 
+// partitionsOfTopologies gives each topology of mixedConfig a use, without which a new cluster refuses it. No job runs there.
+const partitionsOfTopologies = `
+[[partition]]
+name = "net"
+topology = "net"
+[[partition]]
+name = "racks"
+topology = "racks"
+`
+
 // srun reads the job's options from its environment, so an srun without options must be able to
 // run in any allocation.
 func TestSrun_WithoutOptionsRunsInAnyAllocation(t *testing.T) {
@@ -20,7 +30,7 @@ func TestSrun_WithoutOptionsRunsInAnyAllocation(t *testing.T) {
 		jobs = 800
 	}
 	conf := filepath.Join(dir, "cluster.toml")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, mixedConfig, 2, "", ""), 0o644); err != nil {
+	if err := os.WriteFile(conf, fmt.Appendf(nil, mixedConfig, 2, "", partitionsOfTopologies), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	c := cluster.Up(t, "--conf", conf)

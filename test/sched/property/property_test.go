@@ -80,6 +80,7 @@ name = "racks"
 block_sizes = [4, 8]
 [[partition]]
 name = "main"
+default = true
 topology = %q
 [[license]]
 name = "foo"
