@@ -138,7 +138,7 @@ GO_TEST = $(GO) tool gotestsum --format pkgname --format-icons text --format-hid
 WITH_BIN = MUSTER_BIN="$(abspath $(BIN))"
 FULL_TEST = $(WITH_BIN) MUSTER_FULL=1 MUSTER_TRACES="$(abspath $(TRACES))" FAILOVER_JOBS=10000 \
             $(GO_TEST) -tags 'full,$(PMIX)' -timeout 3h
-FULL_PARTS := core e2e compat robustness vm sched install race
+FULL_PARTS := core e2e compat conformance robustness vm sched install race
 # make test-full starts these first, so that none of them runs alone at the end.
 SLOWEST_PACKAGES := ./test/robustness/outages ./test/robustness/chaos ./test/e2e/training ./test/e2e/browser ./test/robustness/failover \
                     ./test/sched/property ./test/install/...
@@ -269,7 +269,7 @@ test-skipped:
 
 # The race detector runs even if another test has failed.
 test-full:
-	$(MAKE) --keep-going --jobs=1 test-full-vm test-full-packages test-full-race
+	$(MAKE) --keep-going --jobs=1 test-full-vm test-full-packages test-full-conformance test-full-race
 
 # All other parts in one run, so that packages which mostly wait overlap with the rest.
 test-full-packages: test-full-setup vet
@@ -290,6 +290,9 @@ test-full-e2e test-full-compat test-full-robustness test-full-install: test-full
 # little done that systemd gives up on starting its services.
 test-full-vm: test-full-setup
 	$(FULL_TEST) ./test/robustness/vm
+
+# This runs alone too, because it needs an idle host.
+test-full-conformance: conformance
 
 test-full-sched: test-full-setup
 	$(FULL_TEST) ./test/sched/... ./test/baselines/... ./test/bench/...

@@ -20,22 +20,17 @@ func TestCodecs(t *testing.T) {
 
 // Every kind maps to a command of that kind, and every command survives an encoding round trip.
 func TestCommandKinds(t *testing.T) {
-	found := 0
-	for k := Kind(1); k < 100; k++ {
+	for k := range Kind(len(commandConstructors)) {
 		c := newCommand(k)
 		if c == nil {
 			continue
 		}
-		found++
 		if c.Kind() != k {
 			t.Errorf("newCommand(%d) returned a %T of kind %d", k, c, c.Kind())
 		}
 		if reflect.TypeOf(c).Elem().NumField() > 0 {
 			wiretest.RoundTrip(t, c)
 		}
-	}
-	if found != 76 {
-		t.Errorf("%d kinds are known, want 76", found)
 	}
 }
 

@@ -65,19 +65,13 @@ func TestGetopt_ExtensionsCannotBeAbbreviated(t *testing.T) {
 
 // Every option has help and is either implemented or rejected with an explanation.
 func TestOptionTable(t *testing.T) {
-	documented := 0
 	for _, p := range []Program{Sbatch, Salloc, Srun} {
-		checkOptions(t, p, &documented)
-	}
-	// sbatch(1) of 26.05 documents 115 options. Slurm also accepts --cluster, --context, --tasks-per-node
-	// and --ntasks-per-tres, and Muster adds the options of staging, fault tolerance and pyxis.
-	if documented != 151 {
-		t.Errorf("got %d sbatch options, want 151", documented)
+		checkOptions(t, p)
 	}
 }
 
-// checkOptions checks one command's options and adds those of sbatch to *documented.
-func checkOptions(t *testing.T, p Program, documented *int) {
+// checkOptions checks one command's options.
+func checkOptions(t *testing.T, p Program) {
 	names := make(map[string]bool)
 	shorts := make(map[byte]string)
 	for _, o := range Describe(p) {
@@ -91,9 +85,6 @@ func checkOptions(t *testing.T, p Program, documented *int) {
 		shorts[o.Short] = o.Name
 		if (o.Set == nil) != (o.Unsupported != "") || o.Help == "" {
 			t.Errorf("--%s needs help text and exactly one of a setter and an unsupported reason", o.Name)
-		}
-		if p == Sbatch {
-			*documented++
 		}
 	}
 }

@@ -11,7 +11,7 @@
 // After changing the generator, record Slurm's output again as root, where DIR is the prefix of a
 // Slurm installation with the plugins auth/none and cred/none:
 //
-//	SLURM_PREFIX=DIR go test -tags record ./test/compat/importdiff -run TestRecord
+//	MUSTER_SLURM=DIR go test -tags record ./test/compat/importdiff -run TestRecord
 //
 // The recording runs without slurmdbd, so the generator writes no parameter that names a QOS.
 package importdiff

@@ -38,9 +38,9 @@ scontrol --all --oneliner show partition
 
 // TestRecord records the output of a real slurmctld for every generated site.
 func TestRecord(t *testing.T) {
-	prefix := os.Getenv("SLURM_PREFIX")
+	prefix := os.Getenv("MUSTER_SLURM")
 	if prefix == "" {
-		t.Fatal("set SLURM_PREFIX to the directory that contains Slurm's bin and sbin")
+		t.Fatal("set MUSTER_SLURM to the directory that contains Slurm's bin and sbin")
 	}
 	outputs := make([]output, siteCount)
 	for seed := range outputs {

@@ -26,7 +26,7 @@
 //
 // As root, with MUNGE installed, where DIR is the prefix of a Slurm built with --enable-multiple-slurmd:
 //
-//	SLURM_PREFIX=DIR go test -tags record -timeout 0 ./test/compat/jobdiff -run TestRecord/SITE -seed 2 -cases 50
+//	MUSTER_SLURM=DIR go test -tags record -timeout 0 ./test/compat/jobdiff -run TestRecord/SITE -seed 2 -cases 50
 //
 // This starts a private Slurm, and adds the answers that the recording lacks for the site's examples and for
 // 50 generated cases. Without /SITE it does so for every site. It has been used with cgroup v1 only.

@@ -30,9 +30,9 @@ var (
 
 // TestRecord adds a real Slurm's answers to the recordings.
 func TestRecord(t *testing.T) {
-	prefix := os.Getenv("SLURM_PREFIX")
+	prefix := os.Getenv("MUSTER_SLURM")
 	if prefix == "" || os.Getuid() != 0 {
-		t.Fatal("run as root, and set SLURM_PREFIX to the directory that contains Slurm's bin and sbin")
+		t.Fatal("run as root, and set MUSTER_SLURM to the directory that contains Slurm's bin and sbin")
 	}
 	for _, s := range sites {
 		t.Run(s.name, func(t *testing.T) {
