@@ -207,3 +207,126 @@ func (m *Machine) blameCondition(r *jobRow, cause explanation) {
 func (m *Machine) blameNode(r *jobRow, why job.Interruption) {
 	m.interrupt(r, lifecycle.Event{Why: why, At: r.Times.End})
 }
+
+// releaseUnlisted removes node n from the attempts that it did not list when registering. Running
+// attempts are affected only if lostState is set.
+func (m *Machine) releaseUnlisted(n *partition.Node, listed []AttemptID, why job.Interruption, lostState bool) {
+	for _, id := range m.jobsOn(n.ID) {
+		r := m.edit(id)
+		if slices.Contains(listed, AttemptID{Job: id, Attempt: r.Attempt.Number}) || awaitsPower(&r.Job) || awaitsStart(&r.Job) {
+			continue
+		}
+		switch {
+		case lostState:
+			if isFurtherFailure(&r.Job, n) {
+				m.openIncident(r, why)
+			}
+			m.loseShare(r, n, why, true)
+		case r.State.HasEnded(): // the node never got the attempt
+			r.Alloc = releaseShare(r.Alloc, r.Alloc.ShareIndex(n.ID))
+			m.finish(r)
+		}
+	}
+}
+
+// loseShare removes a failed node from a job, which ends the job unless it recovers in place or can
+// continue without that node. cleanedUp means that nothing of the job can still be running there, so
+// the share is released at once. That is always the case while the job's nodes are booting.
+func (m *Machine) loseShare(r *jobRow, n *partition.Node, why job.Interruption, cleanedUp bool) {
+	if r.Alloc == nil { // requeued along with another component
+		return
+	}
+	if awaitsPower(&r.Job) {
+		m.releaseAfterFailedBoot(&r.Job, n)
+		return
+	}
+	at := r.Alloc.ShareIndex(n.ID)
+	cleanedUp = cleanedUp || r.IsBooting()
+	if r.State.IsActive() {
+		share := &r.Alloc.Nodes[at]
+		switch {
+		case share.IsReturning() && share.IsWorking() && !r.RestartsToResize():
+			m.continueWithout(r, func(s *job.Share) bool { return s.Node == n.ID })
+			m.dropShare(r, at, cleanedUp)
+			return
+		case !share.HasRank():
+			m.dropShare(r, at, cleanedUp)
+			return
+		case share.HasFailed(): // its recovery is under way
+		case m.interrupt(r, lossOf(n.ID, why)) == job.ActionContinue:
+			m.dropShare(r, at, cleanedUp)
+			return
+		}
+	}
+	switch {
+	case cleanedUp && r.State.IsActive():
+		r.editAlloc().Nodes[at].FinishStop()
+	case cleanedUp:
+		m.loseResults(r, at, why)
+		r.Alloc = releaseShare(r.Alloc, at)
+	}
+	m.store(r)
+}
+
+// dropShare lets an active job continue without the share at the given index. The node kills the job's
+// remaining processes. It stores r.
+func (m *Machine) dropShare(r *jobRow, at int, cleanedUp bool) {
+	node := r.Alloc.Nodes[at].Node
+	cleanedUp = cleanedUp || r.Alloc.IsParked(at)
+	r.markFailedNode(node)
+	if !r.Alloc.Nodes[at].IsLeaving() {
+		m.removeNodes(r, func(id job.NodeID) bool { return id == node })
+	}
+	at = r.Alloc.ShareIndex(node)
+	if cleanedUp && at >= 0 {
+		r.Alloc = releaseShare(r.Alloc, at)
+		m.finishConfiguring(r)
+	}
+	m.putActive(r)
+}
+
+// evictJobs removes node n from all jobs on it. If the node is unresponsive, its shares are
+// released at once, except those of fenced jobs, which stay allocated until the node is known to
+// have ended them. Some changes are batched and become visible only after flushBatched.
+func (m *Machine) evictJobs(n *partition.Node, unresponsive bool) {
+	if !unresponsive {
+		m.stopStageOuts(n)
+	}
+	why := m.work.downInterruption(n, unresponsive)
+	for _, id := range m.jobsOn(n.ID) {
+		m.recordFurtherFailure(id, n, why)
+		j := m.work.Job(id)
+		if j.Alloc == nil { // requeued along with another component
+			continue
+		}
+		cleanedUp := unresponsive && m.work.FenceWait(j, n) == AwaitsNothing
+		if !m.tryBatchLoss(j, n, cleanedUp) {
+			m.flushBatched()
+			m.loseShare(m.edit(id), n, why, cleanedUp)
+			if unresponsive && !cleanedUp {
+				m.requeueAheadOfFence(id)
+			}
+		}
+	}
+}
+
+// expireLeases gives up the attempts on node n whose lease is at most the given number of seconds.
+// The node has frozen them, and they cannot continue until a leader responds to it, which no
+// leader does once this command is committed. If only is not 0, other jobs are left alone.
+func (m *Machine) expireLeases(n *partition.Node, seconds uint32, only job.ID) {
+	for _, id := range m.jobsOn(n.ID) {
+		if only != 0 && id != only {
+			continue
+		}
+		if hasLeaseUpTo(m.work.Job(id), n, seconds) {
+			m.recordFurtherFailure(id, n, m.work.silenceInterruption(n))
+			m.loseShare(m.edit(id), n, m.work.silenceInterruption(n), true)
+		}
+	}
+}
+
+// hasLeaseUpTo reports whether j has a lease on node n of at most the given number of seconds.
+func hasLeaseUpTo(j *job.Job, n *partition.Node, seconds uint32) bool {
+	lease := n.EffectiveLease(j.Alloc.LeaseOn(n.ID))
+	return lease != 0 && lease <= seconds
+}
