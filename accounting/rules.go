@@ -258,6 +258,9 @@ func (r *Rules) CheckBeside(components InUseSource, req *LimitRequest) Refusal {
 // ExceedsPartOfGPUs reports whether a job takes a larger part of a limit on the CPUs, memory or billing of several jobs than
 // of their GPUs. Enough such jobs would reach that limit before the one on GPUs. If a level does not limit GPUs, the
 // lowest limit of the others counts.
+//
+// Example: an account may use 8 GPUs and 64 CPUs, which is 8 CPUs for each GPU. A job with 2 GPUs and 16 CPUs stays within
+// its part. One with 2 GPUs and 24 CPUs exceeds it: two of those leave 4 GPUs, but too few CPUs for a third.
 func (r *Rules) ExceedsPartOfGPUs(req *LimitRequest) bool {
 	var limits []TRESList
 	for l := range r.Levels(req) {
@@ -276,8 +279,12 @@ func (r *Rules) ExceedsPartOfGPUs(req *LimitRequest) bool {
 	for _, list := range limits {
 		gpus, _ := list.Get(gres.GPUTRES)
 		gpus = cmp.Or(gpus, fewest)
+		if leavesGPUs := own > 0 && own < gpus; !leavesGPUs {
+			continue
+		}
 		for _, name := range [...]string{"cpu", "mem", "billing"} {
-			if limit, ok := list.Get(name); ok && gpus > own && own > 0 && req.Want.Get(name) > own*(limit/gpus) {
+			limit, isLimited := list.Get(name)
+			if perGPU := limit / gpus; isLimited && req.Want.Get(name) > own*perGPU {
 				return true
 			}
 		}

@@ -42,38 +42,90 @@ func (r *pythonError) isEffect() bool {
 	return r.signature.isSecondary || r.isWrapper() || grammar().disconnect.MatchString(r.body)
 }
 
+// relation says what an exception has to do with the later ones in a job's output.
+type relation uint8
+
+const (
+	unrelated     relation = iota // it belongs to an earlier problem, so the search ends
+	probe                         // the program probably expected it and tried something else, so the search ends in doubt
+	passedOver                    // it is part of the chain, but says less than the origin found so far
+	echo                          // it reports the same failure, or an effect of it, and may know where that happened
+	cause                         // it is the new origin
+	possibleCause                 // it is the new origin, but might be a coincidence
+)
+
+// precedingException is an exception, and how it precedes the next one in the output.
+type precedingException struct {
+	*pythonError
+	next        *traceback
+	isChained   bool // Python has printed it as the cause or the context of the next one
+	gap         int  // the ordinary lines between the two
+	hasProgress bool // those show that the program went on
+}
+
+// relationTo classifies the exception, given the origin that the later ones suggest.
+func (e precedingException) relationTo(origin *pythonError) relation {
+	switch {
+	case e.isChained:
+		return e.chainedRelationTo(origin)
+	case e.hasProgress || e.gap > maxGap:
+		return unrelated
+	case e.isEffect(), strings.HasSuffix(e.message, origin.message): // another process has printed it too
+		return echo
+	case origin.isWrapper(): // the child whose failure the origin reports has printed it
+		return causeUnless(!e.traceback.isOutermost && e.gap > maxAfterError)
+	case !origin.isEffect():
+		return unrelated
+	case e.traceback.isOutermost:
+		return causeUnless(!e.traceback.isUncaught)
+	}
+	return passedOver
+}
+
+func (e precedingException) chainedRelationTo(origin *pythonError) relation {
+	// "During handling of the above exception" does not say that one exception has caused the other.
+	mayBeCoincidence := e.next.chaining == fromContext && !origin.isEffect()
+	explainsEffect := origin.isEffect() && strings.Contains(e.message, ":")
+	switch {
+	case isInternal(e.pythonError, e.next) && !explainsEffect:
+		return passedOver
+	case mayBeCoincidence && grammar().probe.MatchString(e.message):
+		return probe
+	}
+	return causeUnless(mayBeCoincidence)
+}
+
+func causeUnless(isDoubtful bool) relation {
+	if isDoubtful {
+		return possibleCause
+	}
+	return cause
+}
+
 // findOrigin follows chained exceptions, and those that only report another one, from the last back to the first.
+//
+// Example: rank 0 raises OutOfMemoryError, rank 1 then loses its connection, and the launcher ends with ChildFailedError.
+// The search starts with the last, which only reports a failed child. It passes the lost connection as an echo, and takes
+// the OutOfMemoryError for the origin. An exception above that, with training steps in between, is unrelated.
 func (a *Analyzer) findOrigin(entries []entry, last int) finding {
 	origin := a.exceptionAt(entries, last)
 	later, location, isGuessed := origin.traceback, origin.traceback.location, false
-search:
 	for i := lastException(entries[:last]); i >= 0; last, i = i, lastException(entries[:i]) {
-		r := a.exceptionAt(entries, i)
-		gap, hasProgress := distance(entries[:last], i)
-		isChained := later.chaining != unchained && r.label == entries[last].label
-		isOrigin, isDoubtful := false, false
-		switch {
-		case !isChained && (hasProgress || gap > maxGap):
-			break search
-		case isChained && later.chaining == fromContext && grammar().probe.MatchString(r.message) && !isInternal(r, &later) && !origin.isEffect():
-			isGuessed = true
-			break search
-		case isChained:
-			isOrigin = !isInternal(r, &later) || origin.isEffect() && strings.Contains(r.message, ":")
-			isDoubtful = later.chaining == fromContext && !origin.isEffect()
-		case r.isEffect(), strings.HasSuffix(r.message, origin.message): // another process has printed it too
-			location = cmp.Or(location, r.traceback.location)
-		case origin.isWrapper():
-			isOrigin, isDoubtful = true, !r.traceback.isOutermost && gap > maxAfterError
-		case origin.isEffect():
-			isOrigin, isDoubtful = r.traceback.isOutermost, !r.traceback.isUncaught
-		default:
-			break search
+		e := precedingException{pythonError: a.exceptionAt(entries, i), next: &later}
+		e.isChained = later.chaining != unchained && e.label == entries[last].label
+		e.gap, e.hasProgress = distance(entries[:last], i)
+		found := e.relationTo(origin)
+		isGuessed = isGuessed || found == probe || found == possibleCause
+		if found == unrelated || found == probe {
+			break
 		}
-		if isOrigin { // the innermost frame of a child that ran only a library is in its parent
-			origin, location, isGuessed = r, cmp.Or(r.traceback.location, location), isGuessed || isDoubtful
+		switch found {
+		case echo:
+			location = cmp.Or(location, e.traceback.location)
+		case cause, possibleCause: // the innermost frame of a child that ran only a library is in its parent
+			origin, location = e.pythonError, cmp.Or(e.traceback.location, location)
 		}
-		later = r.traceback
+		later = e.traceback
 	}
 	signature := origin.signature.Name
 	if signature == MissingImport {

@@ -90,6 +90,10 @@ func (req *Requirements) MayNeedReserve(h *Host, share *NodeShare) bool {
 // LeavesReserve reports whether a share leaves free.Reserved to the GPUs that stay idle. A share that is larger than
 // what the reserve leaves of the idle node may take from the reserve, once all the rest is free. So every job that fits
 // on the idle node can start, and a larger job never fits where a smaller one with as many GPUs does not.
+//
+// Example: a node has 32 cores and 4 GPUs, which keep 2 cores each, so 24 cores are unreserved. With 20 cores and all GPUs
+// free, a job without GPUs can have 12. A job that wants 30 starts only when all 24 unreserved cores are free, and takes its
+// other 6 from the reserve.
 func (req *Requirements) LeavesReserve(h *Host, free *Resources, share *NodeShare) bool {
 	if free.Reserved == (Reserve{}) {
 		return true
@@ -97,7 +101,9 @@ func (req *Requirements) LeavesReserve(h *Host, free *Resources, share *NodeShar
 	each := req.GPUReserve(h)
 	own, all := each.Times(int64(req.expectedGPUs(h, share))), each.Times(h.CountGPUs(&h.total))
 	leaves := func(want, own, free, reserved, unreserved int64) bool {
-		return reserved == 0 || want <= own || min(want-own, unreserved) <= free-reserved
+		beyondOwnReserve := want - own
+		mustBeUnreserved := min(beyondOwnReserve, unreserved) // the rest could never be had without the reserve
+		return reserved == 0 || beyondOwnReserve <= 0 || mustBeUnreserved <= free-reserved
 	}
 	return leaves(int64(share.Cores), int64(own.Cores), int64(free.Cores), int64(free.Reserved.Cores), int64(h.Cores-all.Cores)) &&
 		leaves(share.MemoryMB, own.MemoryMB, free.MemoryMB, free.Reserved.MemoryMB, h.total.MemoryMB-all.MemoryMB)

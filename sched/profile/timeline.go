@@ -284,7 +284,11 @@ func (s *segments) nextDecrease(from, before job.Time) job.Time {
 	return before
 }
 
-// nextDecreaseOfUnreserved is like nextDecrease for the result of vector.unreserved.
+// nextDecreaseOfUnreserved returns the first time in [from, before) at which fewer cores or less memory are left to a job
+// without GPUs, or before. Each free GPU keeps perGPU for itself, so that can happen when a job ends, and not only when one starts.
+//
+// Example: each GPU keeps 4 cores, and 10 cores are free. A job with 1 GPU and 1 core ends. Now 11 cores are free, but
+// only 7 are unreserved.
 func (s *segments) nextDecreaseOfUnreserved(from, before job.Time, perGPU placement.Reserve, gpuKinds []int) job.Time {
 	for i := s.find(from-1) + 1; i < len(s.starts) && s.starts[i] < before; i++ {
 		previous, r := s.at(i-1).unreserved(perGPU, gpuKinds), s.at(i).unreserved(perGPU, gpuKinds)

@@ -176,8 +176,12 @@ func (t *turnTaker) serve(l *line) (billing uint64) {
 
 // emit adds an entry to t.ordered. isContinued means that earlier tasks of its array have had their turn. If those
 // are directly ahead, they share their entry.
+//
+// Example: an array has had a turn of 2 tasks. If another user's job follows, the array's next 3 tasks get an entry of their
+// own. Otherwise the first entry grows to 5 tasks.
 func (t *turnTaker) emit(e Entry, isContinued bool) {
-	if !isContinued || t.ordered[len(t.ordered)-1].Index != e.Index {
+	followsOwnTasks := isContinued && t.ordered[len(t.ordered)-1].Index == e.Index
+	if !followsOwnTasks {
 		e.Repeated = e.Repeated || isContinued || e.Tasks > 0
 		t.ordered = append(t.ordered, e)
 		if isContinued {
@@ -187,7 +191,7 @@ func (t *turnTaker) emit(e Entry, isContinued bool) {
 	}
 	last := &t.ordered[len(t.ordered)-1]
 	last.Tasks += e.Tasks
-	if e.Tasks == 0 {
+	if hasAllRemaining := e.Tasks == 0; hasAllRemaining {
 		last.Tasks = 0
 	}
 }

@@ -7,8 +7,12 @@ import (
 	"muster/sched/fit"
 )
 
+// A job that has lost nodes has a vacancy for each, and a match pairs a vacancy with its best replacement so far. To make
+// room is to preempt the jobs on a node, so that it can fill a vacancy. The spare pool is the set of nodes that a
+// partition keeps for replacements, and lends to other jobs meanwhile.
+
 // makeRoom improves the matches of a job by preemption, and reports whether it did. It clears nodes
-// outside the spare pool only with anyNode, and only for vacancies that have no other prospect.
+// outside the spare pool only with anyNode, and only for vacancies that no other node is expected to fill.
 //
 // Example: a job of a fixed size lacks two nodes. If both can be cleared, their jobs are preempted. If only one can,
 // nothing is preempted, because the job could not continue anyway.
@@ -50,6 +54,10 @@ func needsRoom(m match) bool { return m.vacancy != nil && (!m.found || m.source 
 
 // roomQueries returns, for each match, a query for the nodes that may be cleared for it, or nil if it needs no room. At
 // least one must need room.
+//
+// Example: a job has three vacancies. The first has a free node, and gets no query. The second has a node that is powering
+// up in time, so only a node of the spare pool may be cleared for it. The third has nothing, and with anyNode any suitable
+// node may be cleared. No query includes the nodes that the first two have already.
 func (p *Planner) roomQueries(r request, matches []match, anyNode bool) []*fit.Query {
 	first := slices.IndexFunc(matches, needsRoom)
 	var allowed bitset.Set
@@ -66,10 +74,11 @@ func (p *Planner) roomQueries(r request, matches []match, anyNode bool) []*fit.Q
 	queries := make([]*fit.Query, len(matches))
 	for i, m := range matches {
 		if needsRoom(m) {
-			hasProspect := m.found && (m.source != offNode || !isOverdue(r.job, p.now))
-			mayLeavePool := anyNode && !hasProspect
+			bootsTooSlowly := m.source == offNode && isOverdue(r.job, p.now)
+			willBeFilled := m.found && !bootsTooSlowly
+			mayClearAnyNode := anyNode && !willBeFilled
 			queries[i] = m.vacancy.Query(func(node int) bool {
-				return allowed.Has(node) && (mayLeavePool || p.node(node).SparePool != "")
+				return allowed.Has(node) && (mayClearAnyNode || p.node(node).SparePool != "")
 			})
 		}
 	}

@@ -89,7 +89,8 @@ func findLeftovers(ctx context.Context, cfg *Config, countsUnnamed bool) (findin
 				outsiders = append(outsiders, o)
 			}
 		}
-		if users, isUsed := judgeUse(&gpu.Sample, outsiders, isHeld, countsUnnamed); isUsed {
+		use := gpuUse{sample: &gpu.Sample, outsiders: outsiders, isHeld: isHeld, countsUnnamed: countsUnnamed}
+		if users, isUsed := use.judge(); isUsed {
 			f := gpuFinding(gpu, health.CheckLeftover, degraded, "used outside Muster")
 			f.Evidence = describeOutsiders(ctx, cfg, users)
 			findings = append(findings, f)
@@ -98,31 +99,44 @@ func findLeftovers(ctx context.Context, cfg *Config, countsUnnamed bool) (findin
 	return findings, true
 }
 
-// judgeUse decides whether a GPU is substantially used outside Muster, and returns the processes to blame, which may be
-// none. While a job holds the GPU, memory without a known process is taken to be the job's: NVML attributes neither
-// managed memory nor that of MPS clients.
-func judgeUse(s *gpumon.Sample, outsiders []outsider, isHeld, countsUnnamed bool) (users []outsider, isUsed bool) {
-	outsiders = slices.DeleteFunc(slices.Clone(outsiders), func(o outsider) bool { return isHeld && o.name == mpsServer })
-	var sum uint64
+// gpuUse is what is known about the use of one GPU.
+type gpuUse struct {
+	sample    *gpumon.Sample
+	outsiders []outsider // the processes on it that belong to no job
+	isHeld    bool       // a job has the GPU
+	// countsUnnamed makes memory without a known process count on an idle GPU. On a held one, that memory is taken to be the
+	// job's, because NVML attributes neither managed memory nor that of MPS clients.
+	countsUnnamed bool
+}
+
+// judge decides whether the GPU is substantially used outside Muster, and returns the processes to blame, which may be none.
+//
+// Examples, on an idle GPU with 80 GiB: a python process with 2 GiB is to blame. A display server with 300 MiB is no use.
+// If 30 GiB are in use and only that display server is known, the GPU is used, but nobody is to blame.
+func (u gpuUse) judge() (users []outsider, isUsed bool) {
+	outsiders := slices.DeleteFunc(slices.Clone(u.outsiders), func(o outsider) bool { return u.isHeld && o.name == mpsServer })
+	var named uint64
 	for _, o := range outsiders {
-		sum += o.MemoryUsed
-		if !o.IsGraphics && o.MemoryUsed >= minComputeMemory {
+		named += o.MemoryUsed
+		if computes := !o.IsGraphics && o.MemoryUsed >= minComputeMemory; computes {
 			users = append(users, o)
 		}
 	}
 	if len(users) > 0 {
 		return users, true
 	}
-	named := sum
-	if countsUnnamed && !isHeld {
-		sum = max(sum, valueOf(s.MemoryUsed))
+	used := named
+	if u.countsUnnamed && !u.isHeld {
+		used = max(named, valueOf(u.sample.MemoryUsed))
 	}
-	if sum < max(valueOf(s.MemoryTotal)/4, minOtherMemory) {
+	if isHarmless := used < max(valueOf(u.sample.MemoryTotal)/4, minOtherMemory); isHarmless {
 		return nil, false
 	}
-	// A display server is not to blame for the memory of a process that cannot be named.
+	isMostlyUnnamed := named < used/2
 	isBystander := func(o outsider) bool {
-		return o.MemoryUsed < minComputeMemory && (o.IsGraphics || o.MemoryUsed > 0 && named < sum/2)
+		isSmall := o.MemoryUsed < minComputeMemory
+		isMeasured := o.MemoryUsed > 0
+		return isSmall && (o.IsGraphics || isMeasured && isMostlyUnnamed)
 	}
 	return slices.DeleteFunc(outsiders, isBystander), true
 }
