@@ -97,7 +97,7 @@ stage_core() {
 
 	cp -R --no-preserve=mode "$repo/docs/monitoring" "$repo/packaging/ansible" root/usr/share/muster/
 	mkdir -p "root/usr/share/doc/$package"
-	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md limitations.md admin images internals reference user "$OLDPWD/root/usr/share/doc/$package/")
+	(cd "$repo/docs" && cp -R --no-preserve=mode README.md glossary.md limitations.md performance.md admin images internals reference user "$OLDPWD/root/usr/share/doc/$package/")
 	if [ "$format" = deb ]; then
 		install -D -m 644 "$repo/packaging/debian/lintian-overrides" "root/usr/share/lintian/overrides/$package"
 	fi
