@@ -33,8 +33,11 @@ type ClosedFiles map[string][]uint32
 // Names returns the files in order.
 func (c ClosedFiles) Names() []string { return slices.Sorted(maps.Keys(c)) }
 
-// CanExemptLogins reports whether DenyToLogins honors the UIDs of ClosedFiles. The rules of cgroup v1 cannot name users.
-func (t *Tree) CanExemptLogins() bool { return t.v2 != "" }
+// CanExemptLogins reports whether DenyToLogins honors the UIDs of ClosedFiles. The rules of cgroup v1 cannot name users,
+// and a host without systemd-logind has no cgroup of logins.
+func (t *Tree) CanExemptLogins() bool {
+	return t.v2 != "" && cgroups.PathExists(filepath.Join(v2MountPoint(), loginSlice))
+}
 
 // DenyToLogins keeps login sessions from opening the device files in files, and lifts that for those in lifted. It
 // outlasts the process. Repeat it periodically: with only cgroup v1, systemd resets the rules when it reloads its units.

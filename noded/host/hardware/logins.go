@@ -94,7 +94,7 @@ func (m *Machine) closeAllocated(files cgroup.ClosedFiles) error {
 	case !hasLoginSessions(m.hostDir("etc/pam.d")):
 		obstacle = errNoSessions
 	case m.cfg.Tree == nil || !m.cfg.Tree.CanExemptLogins():
-		obstacle = errors.New("without cgroup v2, the jobs' owners would lose them too")
+		obstacle = errors.New("the host has no user.slice in cgroup v2, without which the jobs' owners would lose them too")
 	default:
 		return errors.Join(m.denyToLogins(files), m.removeHint())
 	}

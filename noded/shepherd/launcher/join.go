@@ -79,17 +79,11 @@ func moveToNamespace(pid int, v views) (err error) {
 		return err
 	}
 	defer t.restore()
-	// The process fetches the namespace descriptor from the shepherd through a pidfd.
-	pidfd, err := t.callResult(unix.SYS_PIDFD_OPEN, uint64(os.Getpid()), 0, 0, 0)
-	if err != nil {
-		return fmt.Errorf("open shepherd pidfd in process %d: %w", pid, err)
-	}
-	defer t.call(unix.SYS_CLOSE, pidfd, 0, 0, 0)
 	enter := func(fd int) error {
 		if fd < 0 {
 			return nil
 		}
-		remoteFD, err := t.callResult(unix.SYS_PIDFD_GETFD, pidfd, uint64(fd), 0, 0)
+		remoteFD, err := t.open(fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), fd))
 		if err != nil {
 			return fmt.Errorf("pass namespace to process %d: %w", pid, err)
 		}

@@ -111,3 +111,24 @@ func waitForStop(pid int) (stopReason, error) {
 	}
 	return stopReason{signal: ws.StopSignal(), isEventStop: ws>>16 == unix.PTRACE_EVENT_STOP}, nil
 }
+
+// open makes the process open a file for reading, and returns its descriptor. Unlike pidfd_getfd(2), that needs no recent
+// kernel, and container runtimes allow it. The path briefly replaces the top of the stopped process's stack.
+func (t *tracee) open(path string) (fd uint64, err error) {
+	name, at := append([]byte(path), 0), stackPointer(&t.regs)
+	saved := make([]byte, len(name))
+	if _, err := unix.PtracePeekData(t.pid, at, saved); err != nil {
+		return 0, fmt.Errorf("read the stack: %w", err)
+	}
+	defer func() {
+		if _, restoreErr := unix.PtracePokeData(t.pid, at, saved); restoreErr != nil {
+			unix.Kill(t.pid, unix.SIGKILL) // it cannot continue
+			err = errors.Join(err, restoreErr)
+		}
+	}()
+	if _, err := unix.PtracePokeData(t.pid, at, name); err != nil {
+		return 0, fmt.Errorf("write to the stack: %w", err)
+	}
+	const ignoredDir = 0 // the path is absolute
+	return t.callResult(unix.SYS_OPENAT, ignoredDir, uint64(at), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+}

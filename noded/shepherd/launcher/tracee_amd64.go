@@ -10,6 +10,7 @@ var syscallInstruction = []byte{0x0f, 0x05}
 func getRegisters(pid int, r *registers) error { return unix.PtraceGetRegsAmd64(pid, r) }
 func setRegisters(pid int, r *registers) error { return unix.PtraceSetRegsAmd64(pid, r) }
 func programCounter(r *registers) uintptr      { return uintptr(r.Rip) }
+func stackPointer(r *registers) uintptr        { return uintptr(r.Rsp) }
 func syscallResult(r *registers) uint64        { return r.Rax }
 
 // isNative reports whether the process runs 64-bit code; 32-bit programs use code segment 0x23.

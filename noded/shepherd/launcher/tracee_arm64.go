@@ -13,6 +13,7 @@ var syscallInstruction = []byte{0x01, 0x00, 0x00, 0xd4}
 func getRegisters(pid int, r *registers) error { return unix.PtraceGetRegSetArm64(pid, ntPrstatus, r) }
 func setRegisters(pid int, r *registers) error { return unix.PtraceSetRegSetArm64(pid, ntPrstatus, r) }
 func programCounter(r *registers) uintptr      { return uintptr(r.Pc) }
+func stackPointer(r *registers) uintptr        { return uintptr(r.Sp) }
 func syscallResult(r *registers) uint64        { return r.Regs[0] }
 
 // isNative reports whether the process runs 64-bit code; 32-bit programs have bit 4 of PSTATE set.
