@@ -75,8 +75,11 @@ func TestGrowAndFailOver(t *testing.T) {
 	if err := os.WriteFile(c1.path("cluster.toml"), []byte(edited), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	wantContains(t, c1.run("muster", "conf", "apply", "cluster.toml"), "99", "Applied as configuration 5")
-	wantContains(t, c1.run("muster", "conf", "history", "5"), `name = "c2"`, `name = "c3"`)
+	applied := c1.run("muster", "conf", "apply", "cluster.toml")
+	wantContains(t, applied, "99", "Applied as configuration ")
+	_, serial, _ := strings.Cut(applied, "Applied as configuration ")
+	serial, _, _ = strings.Cut(serial, ".")
+	wantContains(t, c1.run("muster", "conf", "history", serial), `name = "c2"`, `name = "c3"`)
 
 	for _, h := range []*host{n1, login} {
 		poll.UntilWithin(t, patience, h.name+" knows all controllers", func() bool {

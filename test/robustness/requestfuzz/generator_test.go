@@ -128,6 +128,7 @@ user_top = true
 age = 1000
 fair_share = 1000
 job_size = 100
+qos = 1000
 [limits]
 max_jobs = %[3]d
 [policy]
