@@ -25,11 +25,7 @@ theme:
 markdown_extensions:
   - mdx_truly_sane_lists
   - pymdownx.highlight
-  - pymdownx.superfences:
-      custom_fences:
-        - name: mermaid
-          class: mermaid
-          format: !!python/name:pymdownx.superfences.fence_code_format
+  - pymdownx.superfences
   - toc:
       permalink: true
       slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
@@ -58,7 +54,7 @@ nav:
           - Services: docs/user/services.md
       - Follow jobs:
           - Pending jobs: docs/user/pending-jobs.md
-          - Failed jobs: docs/user/failed-jobs.md
+          - Failed and finished jobs: docs/user/failed-jobs.md
           - Web interface: docs/user/web.md
       - Integrate:
           - REST API: docs/user/rest-api.md
@@ -73,15 +69,15 @@ nav:
           - Packages: docs/admin/packages.md
           - Installation: docs/admin/installation.md
           - Ansible and Git: docs/admin/ansible.md
-          - Secrets: docs/admin/secrets.md
+          - Secrets, join tokens and certificates: docs/admin/secrets.md
           - Kubernetes: docs/admin/kubernetes.md
           - Migrating from Slurm: docs/admin/migrating.md
-          - Directories, file systems and booting: docs/admin/site.md
+          - File systems, users and prologs: docs/admin/site.md
       - Secure:
           - Security: docs/admin/security.md
           - SSH access to nodes: docs/admin/ssh.md
       - Share the cluster:
-          - Partitions: docs/admin/partitions.md
+          - Partitions and reservations: docs/admin/partitions.md
           - Accounts and limits: docs/admin/accounts.md
           - Queue order and fair share: docs/admin/queue-order.md
           - Team quotas: docs/admin/quotas.md
@@ -96,7 +92,7 @@ nav:
           - Monitoring: docs/admin/monitoring.md
           - Reports: docs/admin/reports.md
       - Prepare for faults:
-          - Backup: docs/admin/backup.md
+          - Backup and restore: docs/admin/backup.md
           - Node health: docs/admin/health.md
           - Accelerators: docs/admin/accelerators.md
           - Node tests and probation: docs/admin/node-tests.md
@@ -108,7 +104,7 @@ nav:
           - Replacing a compromised key: docs/admin/compromised-keys.md
       - Add features:
           - Containers: docs/admin/containers.md
-          - REST API and web interface: docs/admin/web.md
+          - Web interface, REST API and remote hosts: docs/admin/web.md
           - Gateway: docs/admin/gateway.md
           - Power saving and cloud nodes: docs/admin/power.md
   - Reference:
