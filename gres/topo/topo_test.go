@@ -13,34 +13,27 @@ import (
 	"muster/internal/bitset"
 )
 
-// allMachines returns the topologies in this file, in testdata and, if it is set, under the
-// directory $MUSTER_TOPOLOGIES.
+// allMachines returns the topologies in this file and in testdata.
 func allMachines(t *testing.T) map[string]*Machine {
 	t.Helper()
 	out := map[string]*Machine{"nccl": mustParse(t, nvswitch), "rccl": mustParse(t, mesh), "hwloc": mustParse(t, power)}
-	dirs := []string{"testdata"}
-	if more := os.Getenv("MUSTER_TOPOLOGIES"); more != "" {
-		dirs = append(dirs, more)
-	}
-	for _, dir := range dirs {
-		err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-			if err != nil || d.IsDir() || !strings.HasSuffix(path, ".xml") && !strings.HasSuffix(path, ".tsv") {
-				return err
-			}
-			text, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			if m, err := Parse(text); err == nil {
-				out[path] = m
-			} else if dir == "testdata" || !strings.Contains(err.Error(), "PCI class") {
-				t.Errorf("%s: %v", path, err)
-			}
-			return nil
-		})
-		if err != nil {
-			t.Fatal(err)
+	err := filepath.WalkDir("testdata", func(path string, d os.DirEntry, err error) error {
+		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".xml") && !strings.HasSuffix(path, ".tsv") {
+			return err
 		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if m, err := Parse(text); err == nil {
+			out[path] = m
+		} else {
+			t.Errorf("%s: %v", path, err)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	return out
 }

@@ -3,9 +3,7 @@
 // Package luadiff compares what job_submit.lua scripts do under Muster and under a real slurmctld.
 //
 // MUSTER_SLURM names the installation of Slurm 26.05, built with the newest Lua on the host. The scripts
-// are those in testdata and, if it is set, in the directory MUSTER_LUA_SCRIPTS. A file named partitions in that
-// directory lists further partitions that its scripts expect, and lib holds their modules.
-// Both clusters have all partitions down, so that no job starts.
+// are those in testdata. Both clusters have all partitions down, so that no job starts.
 package luadiff
 
 import (
@@ -167,13 +165,6 @@ func TestScriptsBehaveAsUnderSlurm(t *testing.T) {
 	}
 	scripts, _ := filepath.Glob("testdata/*.lua") // the patterns are valid
 	partitions := []string{"main", "gpu"}
-	if dir := os.Getenv("MUSTER_LUA_SCRIPTS"); dir != "" {
-		more, _ := filepath.Glob(filepath.Join(dir, "*.lua"))
-		scripts = append(scripts, more...)
-		t.Setenv("LUA_PATH", filepath.Join(dir, "lib", "?.lua")+";;")
-		names, _ := os.ReadFile(filepath.Join(dir, "partitions")) // optional
-		partitions = append(partitions, strings.Fields(string(names))...)
-	}
 	account, err := user.Lookup(cluster.SecondUser(t))
 	if err != nil {
 		t.Fatal(err)

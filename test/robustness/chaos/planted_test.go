@@ -3,7 +3,6 @@
 package chaos
 
 import (
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -12,13 +11,9 @@ import (
 	"muster/test/framework/checkout"
 )
 
-// buildFaultyBinaries returns a directory of binaries built with the "faults" tag:
-// CHAOS_FAULTY_BIN if set, otherwise a fresh build.
+// buildFaultyBinaries returns a directory of binaries built with the "faults" tag.
 func buildFaultyBinaries(t *testing.T) string {
 	t.Helper()
-	if dir := os.Getenv("CHAOS_FAULTY_BIN"); dir != "" {
-		return dir
-	}
 	dir := t.TempDir()
 	cmd := exec.Command("make", "-s", "-C", checkout.Root(t), "build", "GO=go", "BIN="+dir, "TAGS=faults")
 	if out, err := cmd.CombinedOutput(); err != nil {

@@ -15,10 +15,6 @@ import (
 	"muster/test/framework/checkout"
 )
 
-// kernelEnvVar is the environment variable with the path of the kernel image for
-// TestNoded_PureCgroupV2. If it is unset, a kernel is downloaded.
-const kernelEnvVar = "MUSTER_VM_KERNEL"
-
 // guestPrograms lists the host programs that the tests need inside the VM.
 const guestPrograms = "sh sleep cat grep id dd head touch uname setsid env getent"
 
@@ -56,10 +52,7 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
 		}
 	}
-	kernel := os.Getenv(kernelEnvVar)
-	if kernel == "" {
-		kernel = debianKernel(t, t.TempDir())
-	}
+	kernel := debianKernel(t, t.TempDir())
 	root := t.TempDir()
 	buildRootFS(t, root, "amd64", suites())
 	copyGuestPrograms(t, root)
