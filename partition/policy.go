@@ -18,7 +18,7 @@ const (
 type Policy struct {
 	// An empty Order means OrderSlurm.
 	Order             string   `wire:"15" toml:"policy.order" default:"slurm" recommended:"balanced" values:"slurm,balanced" common:"true" doc:"Queue order: slurm (by priority, then by submit time) or balanced (by priority plus points for a short time limit, which every job earns in full within 36 hours of waiting). The default is slurm with multifactor = false. See docs/admin/queue-order.md."`
-	ReservationDepth  uint32   `wire:"151" toml:"policy.reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal rank that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
+	ReservationDepth  uint32   `wire:"151" toml:"policy.reservation_depth" default:"0" doc:"Number of waiting jobs that get a backfill reservation, among the jobs of equal precedence that compete for the same resources of a partition (SchedulerParameters=bf_job_part_count_reserve). Backfill never delays a job of a higher QOS, tier or explicit priority. 0 means 1 in the balanced order, and all jobs in the slurm order."`
 	AllocCores        bool     `wire:"3" toml:"policy.allocate_cores" default:"true" doc:"Allocate whole cores to jobs. If false, individual hardware threads are allocated."`
 	OneTaskPerCore    bool     `wire:"24" toml:"policy.one_task_per_core" default:"false" doc:"Give each task whole cores, unless its job has --ntasks-per-core, --hint=multithread or --overcommit (CR_ONE_TASK_PER_CORE). Otherwise tasks can share a core with several hardware threads."`
 	TrackMemory       bool     `wire:"4" toml:"policy.track_memory" default:"true" doc:"Treat memory as a consumable resource, like CPUs. If false, jobs share a node's memory."`
@@ -36,7 +36,7 @@ type Policy struct {
 	DefMemory   job.Memory      `wire:"10"`
 	MaxMemory   job.Memory      `wire:"11"`
 	GPUDefaults job.GPUDefaults `wire:"105" subject:"Memory and CPUs of jobs"` // see GPUDefaultsFor
-	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" recommended:"true" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. The share yields to the job's limits, and in part to other jobs on the node."`
+	SharePerGPU bool            `wire:"9" toml:"policy.def_share_per_gpu" default:"false" recommended:"true" subject:"Memory and CPUs of jobs" doc:"Give a job that requests GPUs the same fraction of each node's cores and memory as it has of the node's GPUs, unless it names them or def_cpu_per_gpu and def_mem_per_gpu do. This per-GPU share yields to the job's limits, and in part to other jobs on the node."`
 
 	GPUNodeReserves bool   `wire:"25" toml:"policy.gpu_node_reserves" default:"false" recommended:"true" subject:"Memory and CPUs of jobs" doc:"Keep a quarter of its cores and half of its memory for each idle GPU, and leave room for a small job beside the shares of def_share_per_gpu. A job that needs more than the rest of a node may take from the reserve."`
 	MemSpecPercent  uint32 `wire:"26" toml:"policy.mem_spec_percent" default:"0" recommended:"5" max:"50" subject:"Memory and CPUs of jobs" doc:"Percentage of a node's memory that is reserved for the system, unless the node has mem_spec. The default is lowered on a node where a default or limit of memory in this file needs the rest, and is 0 with track_memory = false."`
@@ -89,7 +89,7 @@ func (pol *Policy) BeginAfterRequeue(now job.Time) job.Time {
 	return now.Add(time.Duration(pol.Requeueing.RequeueDelay)*time.Second + time.Second)
 }
 
-// BackfillDepth returns how many jobs get a backfill reservation among those of equal rank that compete
+// BackfillDepth returns how many jobs get a backfill reservation among those of equal precedence that compete
 // for the same resources. 0 means all of them.
 func (pol *Policy) BackfillDepth() int {
 	if pol.ReservationDepth == 0 && pol.Order == OrderBalanced {

@@ -34,11 +34,11 @@ func (r *Rule) describeResponse() string {
 func (r *Rule) describeLimit() string {
 	parts := map[Budget][]string{Faults: {"`--max-restarts` in a row"}, Own: {"`--max-restarts` in total"}}[r.Budget]
 	if r.HoldAfter != 0 {
-		parts = append(parts, fmt.Sprintf("held after %d", r.HoldAfter))
+		parts = append(parts, fmt.Sprintf("held after %d in a row", r.HoldAfter))
 	}
 	text := strings.Join(parts, ", or ")
 	if r.HoldSpan != 0 {
-		text += fmt.Sprintf(" and %.0f hours", r.HoldSpan.Hours())
+		text += fmt.Sprintf(" that span at least %.0f hours", r.HoldSpan.Hours())
 	}
 	return text
 }
@@ -52,7 +52,7 @@ func TestReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	want, _, _ := strings.Cut(string(got), marker)
-	want += marker + "\n| Rank | Cause | Event | Response | Limit | Incident |\n|---|---|---|---|---|---|\n"
+	want += marker + "\n| Weight | Cause | Event | Response | Limit | Incident |\n|---|---|---|---|---|---|\n"
 	for rank := rankRequest; rank > 0; rank-- {
 		for c, r := range rules {
 			if r.rank == rank {
