@@ -59,6 +59,9 @@ type Original struct {
 	Failed     *taskset.Set `wire:"9"`
 	Unfinished uint32       `wire:"10"`
 	Tasks      *taskset.Set `wire:"11"` // all tasks of the array
+
+	// SilentNode names a node that does not respond, and on which the job or one of its tasks may still be running.
+	SilentNode string `wire:"12,since=2"`
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.

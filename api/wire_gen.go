@@ -1469,6 +1469,7 @@ func (o *Original) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 9, &o.Failed)
 	wire.Uint(coder, 10, &o.Unfinished)
 	wire.Pointer(coder, 11, &o.Tasks)
+	coder.Since(2, "api.Original.SilentNode", func() { coder.String(12, &o.SilentNode) })
 }
 
 // Code implements wire.Message.

@@ -161,6 +161,12 @@ func (j *Job) LastFreeze() *Incident {
 	return j.Incidents.Freeze
 }
 
+// MayOutliveNodeFailure reports whether the job has ended with the failure of a node that would not have frozen it. If that
+// node has only lost contact, the job's processes keep running there.
+func (j *Job) MayOutliveNodeFailure() bool {
+	return j.State == NodeFail && j.Alloc != nil && j.Alloc.Lease+j.Alloc.FreezeAfter == 0
+}
+
 // CurrentIncidents returns the incidents that are kept in the job's record, oldest first.
 func (j *Job) CurrentIncidents() []Incident {
 	if j.Incidents == nil {

@@ -304,7 +304,7 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 	}
 	switch {
 	case e.job.IsRequeuing():
-	case i != nil && i.Cause == job.CauseNotResponding && e.job.Alloc != nil && e.job.Alloc.Lease+e.job.Alloc.FreezeAfter == 0:
+	case i != nil && i.Cause == job.CauseNotResponding && e.job.MayOutliveNodeFailure():
 		e.advise("The job is not at fault. If %s has only lost contact, the job keeps running there until it is back, because it could not be requeued. "+
 			"Check that with sinfo before you submit it again, or both runs may write the same files.", cmp.Or(i.Node, node))
 	case e.job.Restarts() > 0 && !isStop:

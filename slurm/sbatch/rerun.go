@@ -105,6 +105,9 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if r.Failed && original.Unfinished > 0 {
 		warnings = append(warnings, fmt.Sprintf("array %s has %s, which the new array does not include", original.Job, english.Count(original.Unfinished, "unfinished task")))
 	}
+	if original.SilentNode != "" {
+		warnings = append(warnings, fmt.Sprintf("job %s may still be running on %s, which does not respond; unless that node is off, cancel the new job or both may write the same files", original.Job, original.SilentNode))
+	}
 	return request, warnings, nil
 }
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"muster/test/framework/cluster"
@@ -42,4 +43,20 @@ func TestNodeFailure_SetDownReleasesJobs(t *testing.T) {
 	s.Kill("node/n1")
 	s.MustRun(s.dir, "scontrol", "update", "nodename=n1", "state=down", "reason=preempted")
 	s.await("job "+id+" has left the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h", "-j", id) == "" })
+}
+
+func TestRerun_WarnsOfJobThatMayStillRunOnSilentNode(t *testing.T) {
+	t.Parallel()
+	s := &session{t: t, dir: t.TempDir()}
+	const config = "[timers]\nunresponsive_timeout = \"4s\"\n[[node]]\nnames = \"n[1-2]\"\ncpus = 1\nmemory = 1000\n"
+	s.Cluster = cluster.Up(t, "--controllers", "1", "--conf", s.script("cluster.toml", config+adminPolicy(t)))
+	id := s.startGatedJob("job", "--nodelist=n1", "--no-requeue")
+
+	s.Kill("node/n1")
+	s.MustRun(s.dir, "scontrol", "update", "nodename=n1", "state=down", "reason=unreachable")
+	s.await("n1 counts as silent", func() bool { return s.MustRun(s.dir, "sinfo", "-h", "-n", "n1", "-o", "%t") == "down*\n" })
+	got := s.Run(t.Context(), s.dir, "", "muster", "rerun", id, "--", "--nodelist=n2", "--hold").Stderr
+	if want := "job " + id + " may still be running on n1"; !strings.Contains(got, want) {
+		t.Errorf("muster rerun printed %q, want %q", got, want)
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"muster/ctld/service"
 	"muster/internal/taskset"
 	"muster/job"
+	"muster/partition"
 	"muster/state"
 )
 
@@ -65,6 +66,11 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	original.Environment = environment
 	var all, failed []*taskset.Set
 	for _, task := range records {
+		if task.MayOutliveNodeFailure() {
+			if n := snap.NodeByName(task.Attempt.Result.FailedNode); n != nil && n.Flags&partition.NodeNotResponding != 0 {
+				original.SilentNode = n.Name
+			}
+		}
 		if task.Array.JobID == 0 {
 			continue
 		}
