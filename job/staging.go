@@ -68,9 +68,10 @@ func (u *UnsavedResults) Place() string {
 	return u.Dir
 }
 
-// String tells the user what has happened and where the files are.
+// String tells the user what has happened and where the files are. The state machine stores this text in the job's
+// comment, so its wording can change only with a new cluster version.
 func (u *UnsavedResults) String() string {
-	kept := "unless its disk was lost, they are kept in " + u.Place()
+	kept := "if its disk is intact when it returns, they are kept in " + u.Dir
 	if u.KeptUntil != 0 {
 		kept = fmt.Sprintf("they are kept there in %s until %s", u.Dir, time.UnixMilli(int64(u.KeptUntil)).UTC().Format(time.RFC3339))
 	}

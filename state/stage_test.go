@@ -127,7 +127,7 @@ func TestStageOut_DecidesOutcome(t *testing.T) {
 		"canceled, but saved": {cancel, release(nil), job.Completed, ""},
 		"preempted":           {preempt, release(unsaved), job.Pending, told},
 		"preempted in time":   {preempt, release(nil), job.Completed, ""},
-		"node rebooted":       {nil, func(h *harness, _ job.ID) { h.register("n2", "boot2") }, job.Pending, "results were not saved on node n2; unless its disk was lost"},
+		"node rebooted":       {nil, func(h *harness, _ job.ID) { h.register("n2", "boot2") }, job.Pending, "results were not saved on node n2; if its disk"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHarness(t)
