@@ -16,8 +16,9 @@ func TestMapOfTheCode_MatchesTheTree(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, _ := strings.Cut(string(page), "\n## Map of the code\n")
 	listed := map[string]bool{"ctld": true, "noded": true}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([^|]*)` \\|").FindAllStringSubmatch(string(page), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^|]*)` \\|").FindAllStringSubmatch(section, -1) {
 		for dir := range strings.SplitSeq(row[1], "`, `") {
 			listed[dir] = true
 			if _, err := os.Stat("../" + dir); err != nil {
