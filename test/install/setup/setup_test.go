@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -79,6 +80,10 @@ func TestGrowAndFailOver(t *testing.T) {
 	wantContains(t, applied, "99", "Applied as configuration ")
 	_, serial, _ := strings.Cut(applied, "Applied as configuration ")
 	serial, _, _ = strings.Cut(serial, ".")
+	number, err := strconv.Atoi(serial)
+	if err != nil {
+		t.Fatal(err)
+	}
 	wantContains(t, c1.run("muster", "conf", "history", serial), `name = "c2"`, `name = "c3"`)
 
 	for _, h := range []*host{n1, login} {
@@ -100,7 +105,7 @@ func TestGrowAndFailOver(t *testing.T) {
 	wantContains(t, c1.join(rejoin), "The voters are c1, c2 and c3")
 
 	c1.run("muster", "controllers", "delete", "c3")
-	if source := c1.run("muster", "conf", "history", "6"); strings.Contains(source, `"c3"`) {
+	if source := c1.run("muster", "conf", "history", strconv.Itoa(number+1)); strings.Contains(source, `"c3"`) {
 		t.Errorf("the configuration still lists the removed controller:\n%s", source)
 	}
 }
