@@ -68,12 +68,17 @@ func (u *UnsavedResults) Place() string {
 	return u.Dir
 }
 
-// String tells the user what has happened and where the files are. The state machine stores this text in the job's
-// comment, so its wording can change only with a new cluster version.
-func (u *UnsavedResults) String() string {
-	kept := "if its disk is intact when it returns, they are kept in " + u.Dir
+// Explain tells the user what has happened and where the files are.
+func (u *UnsavedResults) Explain() string { return u.sentence(u.Place()) }
+
+// String is the text that the state machine stores in the job's comment, so its wording can change only with a new
+// cluster version.
+func (u *UnsavedResults) String() string { return u.sentence(u.Dir) }
+
+func (u *UnsavedResults) sentence(place string) string {
+	kept := "if its disk is intact when it returns, they are kept in " + place
 	if u.KeptUntil != 0 {
-		kept = fmt.Sprintf("they are kept there in %s until %s", u.Dir, time.UnixMilli(int64(u.KeptUntil)).UTC().Format(time.RFC3339))
+		kept = fmt.Sprintf("they are kept there in %s until %s", place, time.UnixMilli(int64(u.KeptUntil)).UTC().Format(time.RFC3339))
 	}
 	return fmt.Sprintf("results were not saved on node %s; %s: %s", u.Node, kept, u.Cause)
 }

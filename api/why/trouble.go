@@ -45,7 +45,7 @@ func EarlierUnsaved(j *job.Job, records []*job.Job) []string {
 	for _, old := range records {
 		isEarlier := old.ID == j.ID && old.Attempt.Number < j.Attempt.Number
 		if isEarlier && old.Alloc != nil && old.Alloc.Unsaved != nil && !old.Alloc.Unsaved.IsSuperseded {
-			notes = append(notes, fmt.Sprintf("In attempt %d, %s.", old.Attempt.Number+1, english.Printable(old.Alloc.Unsaved.String())))
+			notes = append(notes, fmt.Sprintf("In attempt %d, %s.", old.Attempt.Number+1, english.Printable(old.Alloc.Unsaved.Explain())))
 		}
 		if isEarlier && old.Alloc != nil && old.Alloc.Leftovers != nil && old.Alloc.Leftovers.KeptUntil != 0 {
 			l := old.Alloc.Leftovers
