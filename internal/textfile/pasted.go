@@ -1,0 +1,81 @@
+package textfile
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/runenames"
+)
+
+// IsInvisible reports whether r takes no room on the screen and means nothing in a name or an option, like a
+// zero-width space, a soft hyphen or a mark of direction. The joiners do not count, because Persian, the Indic
+// scripts and emoji are spelled with them.
+func IsInvisible(r rune) bool {
+	return r >= utf8.RuneSelf && unicode.Is(unicode.Cf, r) && !unicode.Is(unicode.Join_Control, r)
+}
+
+// IsBlank reports whether r is white space of any kind, or invisible.
+func IsBlank(r rune) bool { return unicode.IsSpace(r) || IsInvisible(r) }
+
+// Trim returns s without the blanks at its ends.
+func Trim(s string) string { return strings.TrimFunc(s, IsBlank) }
+
+// ASCII returns the space, quote or hyphen that r stands for in pasted text, or else r.
+func ASCII(r rune) rune {
+	switch {
+	case r < utf8.RuneSelf:
+		return r
+	case unicode.IsSpace(r):
+		return ' '
+	case strings.ContainsRune("‘’‚‛", r):
+		return '\''
+	case strings.ContainsRune("“”„‟", r):
+		return '"'
+	case strings.ContainsRune("‐‑‒–—―−﹣－", r):
+		return '-'
+	}
+	return r
+}
+
+// Plain returns s with ASCII applied to each character, and without the invisible ones. It suits syntax, numbers and
+// names that can only be ASCII. It does not suit free text and file names, in which such a character may be meant.
+func Plain(s string) string {
+	var plain strings.Builder
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		switch ascii := ASCII(r); {
+		case IsInvisible(r):
+		case ascii != r:
+			plain.WriteRune(ascii)
+		default:
+			plain.WriteString(s[:size]) // keeps a byte that is not UTF-8
+		}
+		s = s[size:]
+	}
+	return plain.String()
+}
+
+// Suspect names the first character of s that a reader would overlook or take for another, as in
+// "U+2013 (EN DASH)". It returns "" if there is none. Letters and digits of any script are not suspect.
+func Suspect(s string) string {
+	for len(s) > 0 {
+		r, size := utf8.DecodeRuneInString(s)
+		switch {
+		case r == utf8.RuneError && size == 1:
+			return fmt.Sprintf("the byte 0x%02X, which is not UTF-8", s[0])
+		case r == '\r':
+			return "a carriage return"
+		case unicode.IsControl(r) && r != '\t' && r != '\n':
+			return fmt.Sprintf("the control character %U", r)
+		case r >= utf8.RuneSelf && (!unicode.In(r, unicode.L, unicode.M, unicode.N) || isFullwidth(r)):
+			return fmt.Sprintf("%U (%s)", r, runenames.Name(r))
+		}
+		s = s[size:]
+	}
+	return ""
+}
+
+// isFullwidth reports whether r is the wide form of an ASCII character, which East Asian input methods produce.
+func isFullwidth(r rune) bool { return '！' <= r && r <= '～' }
