@@ -6472,7 +6472,10 @@ type Launch struct {
 	// Absent before cluster version 2. It also turns on that version's rules for the job's files and checkpoint warnings.
 	Submission *Submission `protobuf:"bytes,320,opt,name=submission" json:"submission,omitempty"` // since version 2
 	// The job has a checkpoint signal, and a batch script that leaves it to the nodes what follows a warning.
-	EndsWrappers  bool `protobuf:"varint,321,opt,name=ends_wrappers,json=endsWrappers" json:"ends_wrappers,omitempty"` // since version 2
+	EndsWrappers bool `protobuf:"varint,321,opt,name=ends_wrappers,json=endsWrappers" json:"ends_wrappers,omitempty"` // since version 2
+	// Another submission that has started and not ended writes to the same file as this stream of the batch script.
+	JoinsStdout   bool `protobuf:"varint,322,opt,name=joins_stdout,json=joinsStdout" json:"joins_stdout,omitempty"` // since version 2
+	JoinsStderr   bool `protobuf:"varint,323,opt,name=joins_stderr,json=joinsStderr" json:"joins_stderr,omitempty"` // since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6734,6 +6737,20 @@ func (x *Launch) GetSubmission() *Submission {
 func (x *Launch) GetEndsWrappers() bool {
 	if x != nil {
 		return x.EndsWrappers
+	}
+	return false
+}
+
+func (x *Launch) GetJoinsStdout() bool {
+	if x != nil {
+		return x.JoinsStdout
+	}
+	return false
+}
+
+func (x *Launch) GetJoinsStderr() bool {
+	if x != nil {
+		return x.JoinsStderr
 	}
 	return false
 }
@@ -8957,7 +8974,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\xb8\t\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x80\n" +
+	"\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8998,7 +9016,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"submission\x18\xc0\x02 \x01(\v2\x12.muster.SubmissionR\n" +
 	"submission\x12$\n" +
-	"\rends_wrappers\x18\xc1\x02 \x01(\bR\fendsWrappers\"x\n" +
+	"\rends_wrappers\x18\xc1\x02 \x01(\bR\fendsWrappers\x12\"\n" +
+	"\fjoins_stdout\x18\xc2\x02 \x01(\bR\vjoinsStdout\x12\"\n" +
+	"\fjoins_stderr\x18\xc3\x02 \x01(\bR\vjoinsStderr\"x\n" +
 	"\n" +
 	"Submission\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x13\n" +

@@ -269,10 +269,11 @@ func CheckSource(path string) error {
 	return nil
 }
 
-// CheckDestination is like CheckSource for ResolveDestination.
+// CheckDestination is like CheckSource for ResolveDestination and CheckUncaught.
 func CheckDestination(path string) error {
-	if _, err := ResolveDestination(path, false); errors.Is(err, ErrPlanted) {
+	found, err := ResolveDestination(path, false)
+	if errors.Is(err, ErrPlanted) {
 		return err
 	}
-	return nil
+	return found.CheckUncaught()
 }

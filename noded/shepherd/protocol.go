@@ -102,12 +102,16 @@ type Spec struct {
 	RequiresDir bool `wire:"40,since=2"`
 	// FallbackDir, if set, is an empty directory that takes the place of / for a Dir that cannot be entered.
 	FallbackDir string `wire:"49,since=2"`
-	// GuardsPaths keeps Dir from being created for an output file, and root from following other users' links.
+	// GuardsPaths keeps Dir from being created for an output file, root from following other users' links, and output from
+	// going where sharedpath.CheckOutput refuses it.
 	GuardsPaths bool `wire:"41,since=2"`
 	// SharesOutput, if not nil, takes the place of Append: an output file is emptied unless this submission has written
 	// to it. IsFirstWriter says that it has written nothing yet.
 	SharesOutput  *provenance.Submission `wire:"42,since=2"`
 	IsFirstWriter bool                   `wire:"43,since=2"`
+	// JoinsStdout and JoinsStderr keep SharesOutput from emptying a file, because an unfinished job writes to it.
+	JoinsStdout bool `wire:"50,since=2"`
+	JoinsStderr bool `wire:"51,since=2"`
 }
 
 // StepData is the part of a Spec that is large and the same for all processes of a step. It is

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 
@@ -93,6 +94,7 @@ func AppendFile(in io.Reader, _ io.Writer) error {
 		return err
 	}
 	info, err := f.Stat()
+	err = errors.Join(err, sharedpath.CheckOutput(int(f.Fd()), path, filepath.Dir(path)))
 	switch {
 	case err != nil:
 	case !info.Mode().IsRegular():

@@ -224,6 +224,8 @@ func (s *Spec) Code(coder *wire.Coder) {
 	coder.Since(2, "shepherd.Spec.SharesOutput", func() { wire.Pointer(coder, 42, &s.SharesOutput) })
 	coder.Since(2, "shepherd.Spec.IsFirstWriter", func() { coder.Bool(43, &s.IsFirstWriter) })
 	coder.Since(2, "shepherd.Spec.FallbackDir", func() { coder.String(49, &s.FallbackDir) })
+	coder.Since(2, "shepherd.Spec.JoinsStdout", func() { coder.Bool(50, &s.JoinsStdout) })
+	coder.Since(2, "shepherd.Spec.JoinsStderr", func() { coder.Bool(51, &s.JoinsStderr) })
 	coder.Bool(156, &s.OptionalDir)
 }
 

@@ -176,11 +176,14 @@ func (s *stepRunner) createFile(name string) (*os.File, error) {
 		sharedpath.MkdirAll(filepath.Dir(name), 0o777) // a failure shows up in the next call
 		f, err = sharedpath.OpenFile(name, flags, 0o666)
 	}
-	if err != nil || !s.start.SharesOutput {
+	if err != nil || s.grant.JobInfo.Submission == nil {
 		return f, err
 	}
-	isFirst := s.cmd.allocated && s.grant.Step == 0 && s.layout == nil
-	if err := filemark.ClaimOutput(int(f.Fd()), s.grant.JobInfo.Submission, isFirst); err != nil {
+	if err = sharedpath.CheckOutput(int(f.Fd()), name, s.start.Dir); err == nil && s.start.SharesOutput {
+		isFirst := s.cmd.allocated && s.grant.Step == 0 && s.layout == nil
+		err = filemark.ClaimOutput(int(f.Fd()), s.grant.JobInfo.Submission, isFirst)
+	}
+	if err != nil {
 		f.Close()
 		return nil, err
 	}

@@ -84,6 +84,7 @@ type Dispatcher struct {
 
 	lastDescription jobDescription // cache for the most recently launched job
 	launchSettings  launchSettingsCache
+	outputs         outputsInUse
 }
 
 // nodeStatus is the unreplicated status of a node under this leader.
@@ -194,6 +195,7 @@ func (d *Dispatcher) reconcileLoop(ctx context.Context) {
 func (d *Dispatcher) advance(snap *state.Snapshot) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.outputs.update(d.snap, snap)
 	if d.snap != nil && d.snap != snap {
 		d.applyDiff(snap)
 	}

@@ -158,6 +158,8 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 	}
 	if l.Batch {
 		b := &j.Request.Batch
+		l.JoinsStdout = l.Submission != nil && s.d.outputs.hasOtherWriter(j, b.Stdout)
+		l.JoinsStderr = l.Submission != nil && s.d.outputs.hasOtherWriter(j, b.Stderr)
 		l.Script = &pb.BatchScript{ScriptHash: hashBytes(b.Script), EnvironmentHash: hashBytes(b.Environment),
 			ScriptData: s.inlineBlob(b.Script), EnvironmentData: s.inlineBlob(b.Environment)}
 	}

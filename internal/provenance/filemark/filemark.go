@@ -26,6 +26,10 @@ func Of(path string) (provenance.Mark, bool) {
 	return readMark(func(buf []byte) (int, error) { return unix.Lgetxattr(path, attribute, buf) })
 }
 
+func markOf(fd int) (provenance.Mark, bool) {
+	return readMark(func(buf []byte) (int, error) { return unix.Fgetxattr(fd, attribute, buf) })
+}
+
 func readMark(get func(buf []byte) (int, error)) (provenance.Mark, bool) {
 	var buf [maxMarkBytes]byte
 	n, err := get(buf[:])
@@ -51,6 +55,9 @@ func ClaimOutput(fd int, s *provenance.Submission, isFirst bool) error {
 		return nil
 	}
 	if isFirst {
+		if old, ok := markOf(fd); ok && old.AtMS > s.WritesFromMS { // another job has joined while this one was starting
+			return nil
+		}
 		Set(fd, own)
 		return unix.Ftruncate(fd, 0)
 	}
@@ -58,7 +65,7 @@ func ClaimOutput(fd int, s *provenance.Submission, isFirst bool) error {
 	if err := unix.Fstat(fd, &st); err != nil {
 		return err
 	}
-	old, isMarked := readMark(func(buf []byte) (int, error) { return unix.Fgetxattr(fd, attribute, buf) })
+	old, isMarked := markOf(fd)
 	if isMarked && !s.Supersedes(old) {
 		return nil
 	}
@@ -67,6 +74,16 @@ func ClaimOutput(fd int, s *provenance.Submission, isFirst bool) error {
 		return nil
 	}
 	return unix.Ftruncate(fd, 0)
+}
+
+// JoinOutput takes the place of ClaimOutput for a file that an unfinished job of another submission uses. It dates the mark
+// from the submission's start, so that neither job empties the file afterward.
+func JoinOutput(fd int, s *provenance.Submission) {
+	own := s.Mark(outputWriter)
+	own.AtMS = max(own.AtMS, s.WritesFromMS)
+	if old, ok := markOf(fd); !ok || old.AtMS <= own.AtMS {
+		Set(fd, own)
+	}
 }
 
 // lockTimeout bounds the wait for a program that has locked the whole file for reasons of its own.

@@ -76,3 +76,26 @@ func TestClaimOutput_LaterAttemptJudgesUnmarkedFileByItsTime(t *testing.T) {
 	appendLine(t, s, name, "c")
 	wantContents(t, name, "c")
 }
+
+func TestClaimOutput_SlowStartErasesNothingOfAJobThatHasJoined(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "out")
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	JoinOutput(int(f.Fd()), &provenance.Submission{Job: 1, AtMS: 1, WritesFromMS: 4})
+	f.WriteString("joined")
+	want := "joined"
+	if _, canMark := Of(name); !canMark {
+		want = ""
+	}
+	if err := ClaimOutput(int(f.Fd()), &provenance.Submission{Job: 2, AtMS: 2, WritesFromMS: 3}, true); err != nil {
+		t.Fatal(err)
+	}
+	wantContents(t, name, want)
+	if err := ClaimOutput(int(f.Fd()), &provenance.Submission{Job: 3, AtMS: 3, WritesFromMS: 5}, true); err != nil {
+		t.Fatal(err)
+	}
+	wantContents(t, name, "")
+}

@@ -116,7 +116,7 @@ func TruncatesOutput(l *pb.Launch, batch *job.Batch) bool {
 	if l.Submission == nil || batch.Append != job.Default {
 		return batch.Append != job.Yes
 	}
-	return !l.Submission.IsRestart && l.GetInfo().GetArrayJob() == 0
+	return !l.Submission.IsRestart && l.GetInfo().GetArrayJob() == 0 && !l.JoinsStdout && !l.JoinsStderr
 }
 
 // ReportDir returns the directory for the files that accompany a job's output.

@@ -255,6 +255,7 @@ func (p *Preparer) scriptSpec(a *hook.Attempt, req *job.Request, script string, 
 	if l.Submission != nil && batch.Append == job.Default {
 		s.SharesOutput = hook.SubmissionOf(l)
 		s.IsFirstWriter = TruncatesOutput(l, batch)
+		s.JoinsStdout, s.JoinsStderr = l.JoinsStdout, l.JoinsStderr
 		s.Append = !s.IsFirstWriter // for a shepherd of version 1
 	}
 	if req.HealthTest != nil {

@@ -67,7 +67,7 @@ func (c *localCopy) save(ctx context.Context, result, destination string, m *met
 		parent, name = destination, filepath.Base(result)
 	}
 	dir, err := sharedpath.ResolveDestination(parent, creates)
-	if err != nil {
+	if err := cmp.Or(err, dir.CheckUncaught()); err != nil {
 		return err
 	}
 	// The job's links may be copies of another user's, so they bring no file from elsewhere into the results.
@@ -366,8 +366,10 @@ func (e *treeEntry) createDir(parent *sharedpath.Place, isTop bool) (dir *shared
 		return nil, fmt.Errorf("%s exists and is not a directory", dir.Path)
 	case isTrap && (isPrivate || parent.Info.Mode()&0o002 != 0):
 		return nil, dir.Refusal()
+	case e.isNew:
+		return dir, nil
 	}
-	return dir, nil
+	return dir, dir.CheckUncaught()
 }
 
 // setAttributes gives a copy the permissions and the modification time of its source. A directory keeps a setgid bit

@@ -41,6 +41,11 @@ func TestStageOut_OthersCannotDivertResults(t *testing.T) {
 		{"link of the directory's owner, as root", "ln -s ../shared team/a; theirs team team/a", "team/a/", ""},
 		{"colleague's directory", "mkdir -m 775 team/logs; theirs team/logs", "team/logs", "team/logs"},
 		{"named drop box", "mkdir -p shared/a; mkdir -m 733 shared/a/in; theirs -R shared/a", "shared/a/in/", "shared/a/in/logs"},
+		{"destination that is open to a group", "mkdir -m 770 shared/logs; theirs shared/logs", "shared/logs", ""},
+		{"parent that is open to a group", "mkdir -m 770 shared/18; theirs shared/18", "shared/18/", ""},
+		{"new directory in one whose mode does not show an ACL", "mkdir -m 700 shared/18; theirs shared/18", "shared/18/new/", ""},
+		{"directory that is open to a group below the destination", "mkdir -m 770 shared/logs; theirs shared/logs", "shared/", ""},
+		{"own directory in an open one", "mkdir shared/logs", "shared/logs", "shared/logs"},
 		{"planted parent", "mkdir -m 777 shared/18; theirs shared/18", "shared/18/", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,7 +91,9 @@ func (r *reporter) log(text string) {
 
 func (r *reporter) appendTo(file, line string) {
 	if f, err := sharedpath.OpenFile(file, os.O_APPEND|unix.O_NONBLOCK, 0o666&^fs.FileMode(r.req.User.Umask)); err == nil {
-		f.WriteString(line)
+		if sharedpath.CheckOutput(int(f.Fd()), file, filepath.Dir(file)) == nil {
+			f.WriteString(line)
+		}
 		f.Close()
 	}
 }

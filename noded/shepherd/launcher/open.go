@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -77,6 +78,18 @@ func openOutput(s *shepherd.Spec, name string, keep bool) (int, error) {
 	if !keep {
 		flags |= unix.O_TRUNC
 	}
+	fd, err := createOutput(s, name, flags)
+	if err != nil || !s.GuardsPaths || slices.Contains(s.HoldOut, name) {
+		return fd, err
+	}
+	if err := sharedpath.CheckOutput(fd, name, s.Dir); err != nil {
+		unix.Close(fd)
+		return -1, err
+	}
+	return fd, nil
+}
+
+func createOutput(s *shepherd.Spec, name string, flags int) (int, error) {
 	p := pathsOf(s)
 	fd, err := p.openStream(name, flags)
 	if err != unix.ENOENT || s.GuardsPaths && sharedpath.IsWithin(s.Dir, name) && p.changeDir(s.Dir) != nil {
@@ -93,6 +106,10 @@ func openSharedOutput(s *shepherd.Spec, name string) (int, error) {
 	fd, err := openOutput(s, name, true)
 	if err != nil {
 		return -1, err
+	}
+	if s.JoinsStdout && name == s.Stdout || s.JoinsStderr && name == s.Stderr {
+		filemark.JoinOutput(fd, s.SharesOutput)
+		return fd, nil
 	}
 	if err := filemark.ClaimOutput(fd, s.SharesOutput, s.IsFirstWriter); err != nil {
 		unix.Close(fd)

@@ -119,3 +119,63 @@ func TestLaunch_FailedExecOpensNothingAsRoot(t *testing.T) {
 		t.Errorf("a file inaccessible to the user was opened (%v)", err)
 	}
 }
+
+func TestLaunch_OutputGoesNowhereThatAnotherUserCreatedFirst(t *testing.T) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root to create the files of another user")
+	}
+	dir := t.TempDir()
+	setup := exec.Command("sh", "-ec", `chmod 755 . ..; mkdir -m 777 open; mkdir -m 775 team; mkdir -m 770 open/dir open/dir/project team/dir
+		touch open/file team/file; chmod 660 */file; ln -s ../team/file open/link; chown -hR 1001:65534 open/* team/*; chgrp 65534 team`)
+	setup.Dir = dir
+	if out, err := setup.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	for _, c := range []struct {
+		workDir, output string
+		want            bool
+	}{
+		{"open", "open/file", false},
+		{"open", "open/link", false},
+		{"open", "open/dir/out", false},
+		{"open", "open/dir/new/out", false},
+		{"open", "open/own/out", true},
+		{"open/dir", "open/dir/new/out", true},
+		{"open", "open/dir/project/out", true},
+		{"open", "team/dir/out", true},
+		{"open", "team/file", true},
+	} {
+		got := succeeds(t, "true", func(s *shepherd.Spec) {
+			s.GuardsPaths = true
+			s.Dir = filepath.Join(dir, c.workDir)
+			s.Stdout = filepath.Join(dir, c.output)
+		})
+		if got != c.want {
+			t.Errorf("in %s with the output %s, job succeeded = %t, want %t", c.workDir, c.output, got, c.want)
+		}
+	}
+}
+
+func TestLaunch_RootFollowsNoLinkOfAUser(t *testing.T) {
+	dir, file := privateFile(t)
+	for _, owner := range []int{0, 1001} {
+		link := filepath.Join(filepath.Dir(dir), fmt.Sprint("link", owner))
+		if err := errors.Join(os.Symlink(dir, link), os.Lchown(link, owner, owner)); err != nil {
+			t.Fatal(err)
+		}
+		for name, edit := range map[string]func(*shepherd.Spec){
+			"working directory": func(s *shepherd.Spec) { s.Dir = link },
+			"input":             func(s *shepherd.Spec) { s.Stdin = filepath.Join(link, filepath.Base(file)) },
+			"output":            func(s *shepherd.Spec) { s.Stdout = link + "/new/out" },
+		} {
+			got := succeeds(t, "true", func(s *shepherd.Spec) {
+				s.UID, s.GID = 0, 0
+				s.GuardsPaths, s.RequiresDir = true, true
+				edit(s)
+			})
+			if got != (owner == 0) {
+				t.Errorf("with the %s behind a link of UID %d, job succeeded = %t", name, owner, got)
+			}
+		}
+	}
+}
