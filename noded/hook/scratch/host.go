@@ -1,6 +1,8 @@
 package scratch
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -85,15 +87,29 @@ func (h *Host) UseTmpDisk(dataDir string, log *slog.Logger) {
 	if tmp.Type == unix.TMPFS_MAGIC || tmp.Blocks*uint64(tmp.Bsize) <= data.Blocks*uint64(data.Bsize) {
 		return
 	}
-	base := filepath.Join(dir, ".muster")
-	err := owneddir.Ensure(base)
-	if err == nil {
-		h.tmpBase, err = os.Open(base)
-	}
-	if err != nil {
+	if err := h.openTmpBase(dir, dataDir); err != nil {
 		log.Warn("cannot use the disk of /tmp for the jobs' temporary files; using the data directory", "err", err)
-		return
+	}
+}
+
+// openTmpBase creates the base in tmp. It is named after dataDir, because the nodes of two clusters on one host may have the
+// same name and job IDs.
+func (h *Host) openTmpBase(tmp, dataDir string) error {
+	dataDir, err := filepath.Abs(dataDir)
+	if err != nil {
+		return err
+	}
+	sum := sha256.Sum256([]byte(dataDir))
+	base := filepath.Join(tmp, ".muster", hex.EncodeToString(sum[:4]))
+	for _, dir := range []string{filepath.Dir(base), base} {
+		if err := owneddir.Ensure(dir); err != nil {
+			return err
+		}
+	}
+	if h.tmpBase, err = os.Open(base); err != nil {
+		return err
 	}
 	// systemd-tmpfiles leaves a locked directory alone. Without the lock, it only removes files that are days old.
 	unix.Flock(int(h.tmpBase.Fd()), unix.LOCK_SH|unix.LOCK_NB)
+	return nil
 }

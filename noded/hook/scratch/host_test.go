@@ -10,6 +10,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 
 	"muster/api/pb"
+	"muster/noded/hook"
 	"muster/noded/shepherd"
 )
 
@@ -62,5 +63,36 @@ func TestPrivateMounts(t *testing.T) {
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}
+	}
+}
+
+func TestTmpDisk_ClustersWithTheSameNodeNameKeepTheirFilesApart(t *testing.T) {
+	tmp := t.TempDir()
+	if err := os.Chmod(tmp, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	startJob := func(dataDir string) string {
+		p := &Provider{Node: "n1", DataDir: dataDir, Host: &Host{}}
+		if err := p.Host.openTmpBase(tmp, dataDir); err != nil {
+			t.Fatal(err)
+		}
+		defer p.Host.tmpBase.Close()
+		launch := &pb.Launch{Attempt: &pb.Attempt{Job: 1}}
+		a := &hook.Attempt{Launch: launch, Dir: filepath.Dir(userDir(p.tempBase(), p.Node, launch))}
+		if err := (&directory{provider: p, attempt: a, createsBase: true}).create(); err != nil {
+			t.Fatal(err)
+		}
+		return a.Dir
+	}
+	file := filepath.Join(startJob("/var/lib/first"), "data")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	startJob("/var/lib/second")
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("the other cluster's job has removed the file: %v", err)
+	}
+	if dir := startJob("/var/lib/first"); dir != filepath.Dir(file) {
+		t.Errorf("after a restart, the node uses %s in place of %s", dir, filepath.Dir(file))
 	}
 }

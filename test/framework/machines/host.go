@@ -32,7 +32,7 @@ for dir in dev sys proc; do mount --rbind /$dir /run/real/$dir; done
 umount -l /sys || true # or mountinfo would list the hidden cgroups; a user namespace forbids it
 for dir in /dev /sys /proc/driver /usr/local/bin /usr/local/lib; do mount -t tmpfs -o mode=755 tmpfs $dir; done
 for dir in dev/pts dev/shm sys/fs sys/kernel; do mkdir /$dir; mount --rbind /run/real/$dir /$dir; done
-mkdir -p -m 711 /tmp/.muster # all hosts share /tmp, and those of the same name would remove each other's jobs' files here
+mkdir -p -m 711 /tmp/.muster # all hosts share /tmp, and those with the same name and data directory would remove each other's jobs' files here
 mount -t tmpfs -o mode=711 tmpfs /tmp/.muster
 cd /run/real/dev
 cp -a null zero full random urandom tty fd stdin stdout stderr /dev
