@@ -330,43 +330,43 @@ func isRunningInSession(pid, session int) bool {
 	return len(fields) > 3 && !strings.ContainsAny(fields[0], "TZX") && fields[3] == strconv.Itoa(session)
 }
 
-// changeExtension executes Request.ExtendUntil or Request.EndExtension. It ignores a replaced connection, because
-// noded relies on the extension in its Welcome.
-func (s *Server) changeExtension(from *shepherd.Conn, req *shepherd.Request) {
+// changeLeases calls change under the lock of the leases, and sends the event that it returns. It ignores a replaced
+// connection, because noded relies on the state in its Welcome.
+func (s *Server) changeLeases(from *shepherd.Conn, change func(l *leaseEnforcer) *shepherd.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn != from {
 		return
 	}
-	l := s.leases
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	switch {
-	case req.ExtendUntil != 0:
-		l.extension = l.extension.Extended(req.ExtendUntil, l.renewedAt, shepherd.SinceBoot())
-	case l.extension.IsOpen():
-		l.extension.EndedAt = shepherd.SinceBoot()
-	}
-	l.triggerCheck()
-	s.sendLocked(&shepherd.Event{Extension: new(l.extension)})
+	s.leases.mu.Lock()
+	defer s.leases.mu.Unlock()
+	s.sendLocked(change(s.leases))
 }
 
-// changeVouching executes Request.Witnesses or Request.VouchedFrom. Like changeExtension, it ignores a replaced connection.
+// changeExtension executes Request.ExtendUntil or Request.EndExtension.
+func (s *Server) changeExtension(from *shepherd.Conn, req *shepherd.Request) {
+	s.changeLeases(from, func(l *leaseEnforcer) *shepherd.Event {
+		switch {
+		case req.ExtendUntil != 0:
+			l.extension = l.extension.Extended(req.ExtendUntil, l.renewedAt, shepherd.SinceBoot())
+		case l.extension.IsOpen():
+			l.extension.EndedAt = shepherd.SinceBoot()
+		}
+		l.triggerCheck()
+		return &shepherd.Event{Extension: new(l.extension)}
+	})
+}
+
+// changeVouching executes Request.Witnesses or Request.VouchedFrom.
 func (s *Server) changeVouching(from *shepherd.Conn, req *shepherd.Request) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.conn != from {
-		return
-	}
-	l := s.leases
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(req.Witnesses) > 0 {
-		l.vouching.Witnesses = req.Witnesses
-	} else {
-		l.vouching = l.vouching.Continued(req.VouchedFrom, l.renewedAt, shepherd.SinceBoot())
-	}
-	s.sendLocked(&shepherd.Event{Vouching: new(l.vouching)})
+	s.changeLeases(from, func(l *leaseEnforcer) *shepherd.Event {
+		if len(req.Witnesses) > 0 {
+			l.vouching.Witnesses = req.Witnesses
+		} else {
+			l.vouching = l.vouching.Continued(req.VouchedFrom, l.renewedAt, shepherd.SinceBoot())
+		}
+		return &shepherd.Event{Vouching: new(l.vouching)}
+	})
 }
 
 // describe fills in the part of a welcome that concerns leases.
