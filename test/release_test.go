@@ -50,7 +50,7 @@ func TestLicenses_RejectModuleWithoutLicense(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"go.mod":             "module m\ngo 1.26\nrequire example.org/lib v1.0.0\nreplace example.org/lib => ./lib\n",
+		"go.mod":             "module m\ngo 1.27\nrequire example.org/lib v1.0.0\nreplace example.org/lib => ./lib\n",
 		"cmd/muster/main.go": "package main\nimport _ \"example.org/lib\"\n",
 		"lib/go.mod":         "module example.org/lib\n",
 		"lib/lib.go":         "package lib\n",

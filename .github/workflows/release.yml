@@ -20,7 +20,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     # Debian serves libpmix for both architectures from one source, and it is the system that the tests run on.
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4

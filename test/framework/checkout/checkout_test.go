@@ -35,7 +35,7 @@ func TestRoot_InvalidatesCachedResults(t *testing.T) {
 		}
 		return strings.Contains(string(out), "(cached)")
 	}
-	write("go.mod", "module m\n\ngo 1.26\n")
+	write("go.mod", "module m\n\ngo 1.27\n")
 	write("checkout/checkout.go", string(source))
 	write("checkout/root_test.go", `package checkout; import "testing"; func Test(t *testing.T) { Root(t) }`)
 	write("daemon/leader/leader.go", "package leader\n")
