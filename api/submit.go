@@ -60,8 +60,10 @@ type Original struct {
 	Unfinished uint32       `wire:"10"`
 	Tasks      *taskset.Set `wire:"11"` // all tasks of the array
 
-	// SilentNode names a node that does not respond, and on which the job or one of its tasks may still be running.
-	SilentNode string `wire:"12,since=2"`
+	// SilentNodes is a host list of the nodes that do not respond, and on which the job may still be running although it has ended.
+	// For an array, SilentTasks holds the tasks concerned.
+	SilentNodes string       `wire:"12,since=2"`
+	SilentTasks *taskset.Set `wire:"13,since=2"`
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.

@@ -1469,7 +1469,8 @@ func (o *Original) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 9, &o.Failed)
 	wire.Uint(coder, 10, &o.Unfinished)
 	wire.Pointer(coder, 11, &o.Tasks)
-	coder.Since(2, "api.Original.SilentNode", func() { coder.String(12, &o.SilentNode) })
+	coder.Since(2, "api.Original.SilentNodes", func() { coder.String(12, &o.SilentNodes) })
+	coder.Since(2, "api.Original.SilentTasks", func() { wire.Pointer(coder, 13, &o.SilentTasks) })
 }
 
 // Code implements wire.Message.

@@ -76,6 +76,8 @@ type Node struct {
 	Stop *Stop `wire:"78"`
 	// LastHeartbeat is when the leader last heard from a node that is not responding, or 0 if unknown.
 	LastHeartbeat job.Time `wire:"140"`
+	// FencedAt is when an administrator last confirmed that nothing runs on the silent node, or 0.
+	FencedAt job.Time `wire:"312,since=2"`
 	// Clones lists the latest machines that were refused as this node.
 	Clones []Clone `wire:"310"`
 	// RollbackAt is when the node last proved that the controllers had lost changes, or 0.

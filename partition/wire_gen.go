@@ -150,6 +150,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Uint(coder, 291, &n.NewestVersion)
 	wire.Slice(coder, 310, &n.Clones)
 	wire.Int(coder, 311, &n.RollbackAt)
+	coder.Since(2, "partition.Node.FencedAt", func() { wire.Int(coder, 312, &n.FencedAt) })
 }
 
 // Code implements wire.Message.

@@ -163,3 +163,23 @@ func (m *Machine) requeueAheadOfFence(id job.ID) {
 		m.requeueComponents(m.edit(id))
 	}
 }
+
+// UnfencedNode returns the name of a silent node on which j may still be running although the controllers have ended it, or "".
+// They do not wait for such a node if no other attempt follows, so the caller must not start one. j may come from the history.
+func (s *Snapshot) UnfencedNode(j *job.Job) string {
+	endedByControllers := j.State == job.NodeFail || j.State == job.Cancelled || j.State == job.Preempted
+	if !endedByControllers || j.Alloc == nil || j.Alloc.Lease != 0 {
+		return ""
+	}
+	for i := range j.Alloc.Nodes {
+		n := s.NodeByName(j.Alloc.Nodes[i].Name)
+		if n == nil || n.Flags&partition.NodeNotResponding == 0 || n.IsOff() || n.IsStopped() {
+			continue
+		}
+		hasReturned := max(n.LastHeartbeat, n.LastSilence.To) > j.Times.End
+		if !hasReturned && n.FencedAt < j.Alloc.AllocatedAt {
+			return n.Name
+		}
+	}
+	return ""
+}

@@ -161,3 +161,32 @@ func TestLostTime_WaitForASilentNodeDoesNotCountTowardTheLimit(t *testing.T) {
 		t.Error("the limit of a job that has been running has moved")
 	}
 }
+
+func TestFence_EndedJobMayRunUntilItsNodeReturnsOrIsFenced(t *testing.T) {
+	lose := func(h *harness) { h.must(&NodeUnresponsive{Nodes: h.ids("n2"), Down: true}) }
+	for name, prove := range map[string]func(h *harness){
+		"fenced":   func(h *harness) { h.must(&UpdateNodes{Names: []string{"n2"}, State: "FENCED"}) },
+		"returned": func(h *harness) { h.register("n2", "boot2") },
+		"returned and lost again": func(h *harness) {
+			h.register("n2", "boot2")
+			lose(h)
+		},
+	} {
+		for _, isCanceled := range []bool{false, true} {
+			h := newFenceHarness(t)
+			id := h.submit(func(n *NewJob) { n.Request.Requeue = isCanceled })
+			h.start(id, "n1", "n2")
+			if isCanceled {
+				h.cancel(Target{Job: id})
+			}
+			lose(h)
+			if got := h.m.Snapshot().UnfencedNode(h.job(id)); got != "n2" {
+				t.Errorf("the %s job may run on %q, want n2", h.job(id).State, got)
+			}
+			prove(h)
+			if got := h.m.Snapshot().UnfencedNode(h.job(id)); got != "" {
+				t.Errorf("%s: the %s job may still run on %s", name, h.job(id).State, got)
+			}
+		}
+	}
+}

@@ -329,6 +329,7 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) Result {
 			return res
 		}
 		n.MarkLost(m.work.now)
+		n.FencedAt = m.work.now
 	case "DRAIN":
 		n.Drain()
 	case "FAIL":

@@ -26,6 +26,7 @@ type JobScript struct {
 	WorkingDirectory string   `json:"working_directory"`
 	CanRerun         bool     `json:"can_rerun"`
 	Notes            []string `json:"notes" doc:"Why the caller cannot submit the job again, or what the new job would not inherit."`
+	SilentNodes      string   `json:"silent_nodes,omitempty" doc:"A host list of nodes that do not respond, and on which the job may still be running although it has ended."`
 }
 
 // JobRerun submits a job again, with its script, options, directory, environment, umask and resource limits.
@@ -35,6 +36,7 @@ type JobRerun struct {
 	Options []string `json:"options,omitzero" required:"false" maxItems:"1000" doc:"Replaces the options of JobScript."`
 	Failed  bool     `json:"failed,omitempty" doc:"Run only the array's failed tasks."`
 	Tasks   string   `json:"tasks,omitempty" doc:"Run only these tasks of the array, as in sbatch --array."`
+	Force   bool     `json:"force,omitempty" doc:"Submit the job although it may still be running on the silent_nodes of JobScript."`
 }
 
 // SubmittedJob is the result of a JobSubmission or a JobRerun.

@@ -306,7 +306,7 @@ func (e *ending) explainNodeFailure(i *job.Interruption) {
 	case e.job.IsRequeuing():
 	case i != nil && i.Cause == job.CauseNotResponding && e.job.MayOutliveNodeFailure():
 		e.advise("The job is not at fault. If %s has only lost contact, the job keeps running there until it is back, because it could not be requeued. "+
-			"Check that with sinfo before you submit it again, or both runs may write the same files.", cmp.Or(i.Node, node))
+			"Submit it again with muster rerun %s, which refuses while both runs could write the same files.", cmp.Or(i.Node, node), e.reader.JobID)
 	case e.job.Restarts() > 0 && !isStop:
 		e.advise("Check with muster incidents %s whether the job breaks its nodes, and submit it again.", e.reader.JobID)
 	default:

@@ -21,7 +21,7 @@ func rerunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
 		Usage:     "submit one of your jobs again, or the failed tasks of an array",
-		UsageText: "muster rerun [--failed | --tasks INDEXES] [--script FILE] JOB [-- SBATCH_OPTION...]",
+		UsageText: "muster rerun [--failed | --tasks INDEXES] [--script FILE] [--force] JOB [-- SBATCH_OPTION...]",
 		Description: "Submits a new job with the stored script of JOB and its arguments, options, working directory,\n" +
 			"environment, umask and resource limits. Options of sbatch after -- override the original's, as in\n" +
 			"muster rerun 12 -- --mem=64G. JOB is a name, or the ID of a job, an array or a task such as 12_3.\n\n" +
@@ -31,6 +31,7 @@ func rerunCommand() *cli.Command {
 			&cli.BoolFlag{Name: "failed", Usage: "run only the array's failed tasks"},
 			&cli.StringFlag{Name: "tasks", Usage: "run only the array's tasks with these `INDEXES`, such as 3,7-9"},
 			&cli.PathFlag{Name: "script", Usage: "run the script in `FILE` instead of the stored one"},
+			&cli.BoolFlag{Name: "force", Usage: "submit it although JOB may still be running on a node that does not respond"},
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
 			cmdline.JSONFlag(),
 		},
@@ -52,7 +53,7 @@ func rerunJob(c *cli.Context) error {
 	}
 	const maxSubmitLine = 4096
 	rerun := &sbatch.Rerun{
-		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), UID: uint32(os.Getuid()), Now: time.Now(),
+		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), Force: c.Bool("force"), UID: uint32(os.Getuid()), Now: time.Now(),
 		SubmitLine: english.Clip("muster "+strings.Join(os.Args[1:], " "), maxSubmitLine),
 		SiteOptions: func() []api.SiteOption {
 			var config api.ConfigReply

@@ -22,6 +22,7 @@ type Rerun struct {
 	More    []string // arguments of sbatch that override those of every component
 	Failed  bool     // run only the failed tasks of an array
 	Tasks   string   // run only these tasks, as in --array
+	Force   bool     // run although the original may still be running on a silent node
 	// Replaces drops the options that More gives again, which would pile up over a series of changes.
 	Replaces bool
 
@@ -83,6 +84,11 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if err != nil {
 		return nil, nil, err
 	}
+	if !r.Force && !request.TestOnly {
+		if err := checkOverlap(original, tasks); err != nil {
+			return nil, nil, err
+		}
+	}
 	first := &request.Jobs[0]
 	if original.LacksEnvironment && !first.Request.Batch.GetUserEnv {
 		return nil, nil, fmt.Errorf("the environment of job %s is no longer stored; add the option --get-user-env to use your login environment", original.Job)
@@ -105,10 +111,32 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if r.Failed && original.Unfinished > 0 {
 		warnings = append(warnings, fmt.Sprintf("array %s has %s, which the new array does not include", original.Job, english.Count(original.Unfinished, "unfinished task")))
 	}
-	if original.SilentNode != "" {
-		warnings = append(warnings, fmt.Sprintf("job %s may still be running on %s, which does not respond; unless that node is off, cancel the new job or both may write the same files", original.Job, original.SilentNode))
-	}
 	return request, warnings, nil
+}
+
+// checkOverlap fails if the job, or one of the selected tasks, may still be running. tasks is a result of selectTasks.
+func checkOverlap(original *api.Original, tasks string) error {
+	if original.SilentNodes == "" {
+		return nil
+	}
+	subject := "job " + original.Job
+	if original.Array.JobID != 0 && original.Array.Task == job.NoTask {
+		running := original.SilentTasks
+		if tasks != "" {
+			selected, err := slurm.ParseArray(tasks, slurm.MaxArrayIndex+1)
+			if err != nil {
+				return err
+			}
+			running = running.Intersect(selected.Tasks)
+		}
+		if running.Empty() {
+			return nil
+		}
+		subject += "_[" + english.Clip(slurm.FormatTasks(running), 80) + "]"
+	}
+	return fmt.Errorf("%s may still be running, because the controllers have lost contact with %s, and a new job could write the same files; "+
+		"wait until contact is back or an administrator has set State=FENCED there, or use muster rerun --force if you know that the job has stopped",
+		subject, english.Clip(original.SilentNodes, 80))
 }
 
 // checkExport reports a new --export that asks for variables which the original's --export left out.

@@ -180,3 +180,20 @@ func TestRerun_SaysThatTheNewJobIsHeld(t *testing.T) {
 		t.Errorf("got the error %v and %q, want a warning about the hold", err, warnings)
 	}
 }
+
+func TestRerun_RefusesOnlyTasksThatMayStillRun(t *testing.T) {
+	_, original := submitted(t, "#!/bin/sh\n", []string{"--array=0-9%2"})
+	original.Array = job.Array{JobID: 7, Task: job.NoTask, Throttle: 2}
+	original.Tasks, original.Failed = taskset.Of(0, 1, 2, 3, 4), taskset.Of(1, 4)
+	original.SilentNodes, original.SilentTasks = "n1", taskset.Of(4)
+	for _, rerun := range []Rerun{{}, {Failed: true}, {Tasks: "3-4"}} {
+		if _, _, err := rerun.Request(original); err == nil || !strings.Contains(err.Error(), "job 7_[4] may still be running") {
+			t.Errorf("%+v: error %v, want a refusal of task 4", rerun, err)
+		}
+	}
+	for _, rerun := range []Rerun{{Tasks: "1"}, {Failed: true, Force: true}, {More: []string{"--test-only"}}} {
+		if _, _, err := rerun.Request(original); err != nil {
+			t.Errorf("%+v: %v", rerun, err)
+		}
+	}
+}

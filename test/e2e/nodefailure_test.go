@@ -45,7 +45,7 @@ func TestNodeFailure_SetDownReleasesJobs(t *testing.T) {
 	s.await("job "+id+" has left the queue", func() bool { return s.MustRun(s.dir, "squeue", "-h", "-j", id) == "" })
 }
 
-func TestRerun_WarnsOfJobThatMayStillRunOnSilentNode(t *testing.T) {
+func TestRerun_RefusesJobThatMayStillRunOnSilentNode(t *testing.T) {
 	t.Parallel()
 	s := &session{t: t, dir: t.TempDir()}
 	const config = "[timers]\nunresponsive_timeout = \"4s\"\n[[node]]\nnames = \"n[1-2]\"\ncpus = 1\nmemory = 1000\n"
@@ -55,8 +55,15 @@ func TestRerun_WarnsOfJobThatMayStillRunOnSilentNode(t *testing.T) {
 	s.Kill("node/n1")
 	s.MustRun(s.dir, "scontrol", "update", "nodename=n1", "state=down", "reason=unreachable")
 	s.await("n1 counts as silent", func() bool { return s.MustRun(s.dir, "sinfo", "-h", "-n", "n1", "-o", "%t") == "down*\n" })
-	got := s.Run(t.Context(), s.dir, "", "muster", "rerun", id, "--", "--nodelist=n2", "--hold").Stderr
-	if want := "job " + id + " may still be running on n1"; !strings.Contains(got, want) {
+	got := s.Run(t.Context(), s.dir, "", "muster", "rerun", id).Stderr
+	if want := "job " + id + " may still be running, because the controllers have lost contact with n1"; !strings.Contains(got, want) {
 		t.Errorf("muster rerun printed %q, want %q", got, want)
 	}
+	if queued := s.MustRun(s.dir, "squeue", "-h", "-t", "pending,running"); queued != "" {
+		t.Errorf("the refused job was submitted:\n%s", queued)
+	}
+
+	s.MustRun(s.dir, "muster", "rerun", "--force", id, "--", "--hold")
+	s.MustRun(s.dir, "scontrol", "update", "nodename=n1", "state=fenced")
+	s.MustRun(s.dir, "muster", "rerun", id, "--", "--hold")
 }

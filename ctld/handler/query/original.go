@@ -10,9 +10,9 @@ import (
 	"muster/api"
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
+	"muster/internal/hostlist"
 	"muster/internal/taskset"
 	"muster/job"
-	"muster/partition"
 	"muster/state"
 )
 
@@ -60,17 +60,13 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 		environment, isLost = nil, true
 	}
 	original.LacksEnvironment = isLost
+	original.SilentNodes, original.SilentTasks = findUnfenced(snap, records)
 	if !q.ForRerun || !original.IsOwn {
 		return original, nil
 	}
 	original.Environment = environment
 	var all, failed []*taskset.Set
 	for _, task := range records {
-		if task.MayOutliveNodeFailure() {
-			if n := snap.NodeByName(task.Attempt.Result.FailedNode); n != nil && n.Flags&partition.NodeNotResponding != 0 {
-				original.SilentNode = n.Name
-			}
-		}
 		if task.Array.JobID == 0 {
 			continue
 		}
@@ -85,6 +81,25 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 	original.Tasks = taskset.Union(all...)
 	original.Failed = taskset.Union(failed...)
 	return original, nil
+}
+
+// findUnfenced returns a host list with a node for each record that may still be running after its end, and those records' array tasks.
+func findUnfenced(snap *state.Snapshot, records []*job.Job) (string, *taskset.Set) {
+	var nodes []string
+	var tasks []*taskset.Set
+	for _, j := range records {
+		if name := snap.UnfencedNode(j); name != "" {
+			nodes = append(nodes, name)
+			if j.Array.JobID != 0 {
+				tasks = append(tasks, j.Tasks())
+			}
+		}
+	}
+	if len(nodes) == 0 {
+		return "", nil
+	}
+	slices.Sort(nodes)
+	return hostlist.Compress(slices.Compact(nodes)), taskset.Union(tasks...)
 }
 
 // keepsEnvironment reports whether the environment that the records share may still be read. Each controller deletes its

@@ -82,7 +82,8 @@ func getJobScript(ctx context.Context, in *viewrpc.JobQuery) (*scriptOutput, err
 		return nil, err
 	}
 	q := original.Request
-	script := v1.JobScript{Script: string(original.Script), SubmitLine: q.SubmitLine, Options: []string{}, WorkingDirectory: q.Batch.WorkDir}
+	script := v1.JobScript{Script: string(original.Script), SubmitLine: q.SubmitLine, Options: []string{}, WorkingDirectory: q.Batch.WorkDir,
+		SilentNodes: original.SilentNodes}
 	if q.Invocation != nil {
 		script.Options = append(script.Options, q.Invocation.Options...)
 	}
@@ -103,7 +104,7 @@ func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
 	}
 	var fetchErr error
 	rerun := &sbatch.Rerun{
-		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks,
+		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks, Force: in.Body.Force,
 		SubmitLine: "POST " + v1.Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
 		SiteOptions: siteOptions(ctx, &fetchErr),
 	}

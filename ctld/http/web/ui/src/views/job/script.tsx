@@ -150,6 +150,12 @@ function RerunForm({ id, original, failed }: { id: string; original: Script; fai
       </Card>
       <div class="stack job-form-footer">
         <Notes script={original} />
+        {original.silent_nodes && (
+          <label>
+            <input name="force" type="checkbox" onInput={(event) => setChanges({ ...changes, force: event.currentTarget.checked })} /> Submit it although it may still be
+            running on {original.silent_nodes}, with which the controllers have lost contact. I know that it has stopped.
+          </label>
+        )}
         {error && <ErrorNotice error={error} />}
         <div class="row">
           <button class="primary" aria-disabled={isBusy}>
