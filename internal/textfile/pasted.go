@@ -41,20 +41,42 @@ func ASCII(r rune) rune {
 
 // Plain returns s with ASCII applied to each character, and without the invisible ones. It suits syntax, numbers and
 // names that can only be ASCII. It does not suit free text and file names, in which such a character may be meant.
-func Plain(s string) string {
-	var plain strings.Builder
+func Plain(s string) string { return mapVisible(s, ASCII) }
+
+// Spaces is like Plain, but keeps quotes and dashes.
+func Spaces(s string) string {
+	return mapVisible(s, func(r rune) rune {
+		if ASCII(r) == ' ' {
+			return ' '
+		}
+		return r
+	})
+}
+
+// mapVisible is like strings.Map, but drops invisible characters and keeps bytes that are not UTF-8.
+func mapVisible(s string, mapping func(rune) rune) string {
+	var mapped strings.Builder
 	for len(s) > 0 {
 		r, size := utf8.DecodeRuneInString(s)
-		switch ascii := ASCII(r); {
+		switch to := mapping(r); {
 		case IsInvisible(r):
-		case ascii != r:
-			plain.WriteRune(ascii)
+		case to != r:
+			mapped.WriteRune(to)
 		default:
-			plain.WriteString(s[:size]) // keeps a byte that is not UTF-8
+			mapped.WriteString(s[:size])
 		}
 		s = s[size:]
 	}
-	return plain.String()
+	return mapped.String()
+}
+
+// Note returns a clause for the end of an error about s, as in "; it contains U+2013 (EN DASH)", or "" if nothing in s
+// is suspect.
+func Note(s string) string {
+	if suspect := Suspect(s); suspect != "" {
+		return "; it contains " + suspect
+	}
+	return ""
 }
 
 // Suspect names the first character of s that a reader would overlook or take for another, as in

@@ -2,11 +2,15 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"slices"
 	"strings"
 
+	"go.yaml.in/yaml/v3"
+
+	"muster/internal/textfile"
 	"muster/slurm/slurmconf"
 )
 
@@ -33,8 +37,7 @@ func (m *migration) noteUnconvertedFiles() {
 		{"acct_gather.conf", Changed, "not imported: energy is read from RAPL, and --profile writes CSV files beside a job's output (docs/user/gpus.md)"},
 		{"burst_buffer.conf", Changed, "not imported: there are no burst buffers; use --stage-in and --stage-out (docs/user/storage.md)"},
 	} {
-		text, _ := m.readText(f.name) // the note does not depend on more than the file having content
-		if len(contentLines(text)) > 0 {
+		if text, err := m.readText(f.name); err != nil || len(contentLines(text)) > 0 {
 			m.note(f.kind, m.wholeFile(f.name), f.reason)
 		}
 	}
@@ -60,11 +63,33 @@ func (m *migration) readParams(name string) (slurmconf.Line, error) {
 
 // readText returns the content of a file next to slurm.conf, or "" if the file does not exist.
 func (m *migration) readText(name string) (string, error) {
-	data, err := os.ReadFile(m.slurm.Resolve(name))
+	data, err := textfile.ReadFile(m.slurm.Resolve(name), slurmconf.MaxBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	return string(data), err
+}
+
+// readYAML decodes a file next to slurm.conf into the value that into points to, unless the file does not exist. YAML
+// would take a pasted space or quote for part of a key or value, so they are replaced first.
+func (m *migration) readYAML(name string, into any) error {
+	text, err := m.readText(name)
+	if err != nil {
+		return err
+	}
+	if err := yaml.Unmarshal([]byte(textfile.Plain(text)), into); err != nil {
+		return fmt.Errorf("%s: %w", m.slurm.Resolve(name), err)
+	}
+	return nil
+}
+
+// unknownKeys collects the keys of a YAML mapping for which its struct has no field.
+type unknownKeys = map[string]yaml.Node
+
+func (m *migration) noteUnknownKeys(path string, keys unknownKeys) {
+	for _, p := range yamlParams(path, keys) {
+		m.noteUnknown(p)
+	}
 }
 
 // contentLine is a line of a file without its comment, split at white space.
@@ -78,7 +103,7 @@ func contentLines(text string) []contentLine {
 	var lines []contentLine
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
-		if fields := strings.Fields(line); len(fields) > 0 {
+		if fields := strings.Fields(textfile.Spaces(line)); len(fields) > 0 {
 			lines = append(lines, contentLine{i + 1, fields})
 		}
 	}

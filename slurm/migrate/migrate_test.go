@@ -2,13 +2,17 @@ package migrate
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"muster/conf"
+	"muster/internal/textfile/textfiletest"
 	"muster/partition"
 )
 
@@ -140,5 +144,87 @@ func FuzzSlurmConf(f *testing.F) {
 			t.Fatal(err)
 		}
 		FromSlurm(path, "UTC")
+	})
+}
+
+// importFiles imports a directory with the given files.
+func importFiles(dir string, files map[string]string) (*Result, error) {
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			return nil, err
+		}
+	}
+	return FromSlurm(filepath.Join(dir, "slurm.conf"), "UTC")
+}
+
+func TestImport_DoesNotDependOnHowTheFilesWereSaved(t *testing.T) {
+	dir := t.TempDir()
+	clean := map[string]string{
+		"slurm.conf": "PrivateData=jobs,usage\nClusterName=c\nSlurmctldHost=h # the only one\nAccountingStorageEnforce=limits\nGresTypes=gpu\n" +
+			"TaskPlugin=task/cgroup\nTopologyPlugin=topology/tree\nInclude nodes.conf\nPartitionName=a Nodes=ALL AllowGroups=vision\n",
+		"nodes.conf":     "NodeName=n[1-2] CPUs=2 \\\n RealMemory=1000 Gres=gpu:a100:4\n",
+		"gres.conf":      "Name=gpu Type=a100 File=/dev/nvidia[4-7]\n",
+		"cgroup.conf":    "ConstrainDevices=yes\nConstrainRAMSpace=yes\n",
+		"topology.conf":  "SwitchName=s Nodes=n[1-2]\n",
+		"plugstack.conf": "required spank_pyxis.so remap_root=1\n",
+		"enroot.conf":    "ENROOT_MOUNT_HOME y\n",
+	}
+	want, err := importFiles(dir, clean)
+	if err != nil {
+		t.Fatal(err)
+	}
+	textfiletest.Check(t, func(t *rapid.T) {
+		files := map[string]string{}
+		for _, name := range slices.Sorted(maps.Keys(clean)) {
+			files[name] = textfiletest.Saved(t, textfiletest.Pasted(t, clean[name]))
+		}
+		got, err := importFiles(dir, files)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if string(got.File) != string(want.File) || !slices.Equal(got.Notes, want.Notes) {
+			t.Fatalf("got\n%s%v\nwant\n%s%v", got.File, got.Notes, want.File, want.Notes)
+		}
+	})
+}
+
+func TestImport_FailsOnALineThatItCannotRead(t *testing.T) {
+	for _, name := range []string{"cgroup.conf", "gres.conf", "slurmdbd.conf", "topology.conf", "plugstack.conf"} {
+		_, err := importFiles(t.TempDir(), map[string]string{"slurm.conf": "ClusterName=c\nTopologyPlugin=topology/tree\nNodeName=n1", name: "\nConstrainDevices yes"})
+		if err == nil || !strings.Contains(err.Error(), name+":2: expected") || strings.Contains(err.Error(), "yes") { // the line may hold a password
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestImport_ReportsUnknownKeysOfYAMLFiles(t *testing.T) {
+	r, err := importFiles(t.TempDir(), map[string]string{
+		"slurm.conf":    "ClusterName=c\nNodeName=n1",
+		"topology.yaml": "- topology: t\n\u00a0\u00a0tree:\n    switches:\n      - {switch: “s”, nodes: n1, speed: 1}\n",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(r.File), `name = "s"`) || !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Parameter == "speed" && n.Line == 4 }) {
+		t.Errorf("got\n%s%v", r.File, r.Notes)
+	}
+}
+
+// FuzzCompanions is FuzzSlurmConf for the files next to slurm.conf.
+func FuzzCompanions(f *testing.F) {
+	names := []string{"gres.conf", "cgroup.conf", "topology.conf", "topology.yaml", "namespace.yaml", "slurmdbd.conf", "plugstack.conf", "enroot.conf"}
+	for i, text := range []string{
+		"Name=gpu File=/dev/nvidia[0-1]", "ConstrainCores=yes", "SwitchName=s Nodes=n[1-2]", "- topology: t\n  block: {block_sizes: [1], blocks: [{block: b, nodes: n1}]}",
+		"defaults: {base_path: /s}", "PurgeJobAfter=1month", "optional x.so a=1", "ENROOT_MOUNT_HOME y",
+	} {
+		f.Add(uint8(i), text)
+	}
+	f.Fuzz(func(t *testing.T, kind uint8, text string) {
+		files := map[string]string{
+			"slurm.conf":     "ClusterName=c\nGresTypes=gpu\nTopologyPlugin=topology/tree\nNamespaceType=namespace/linux\nNodeName=n[1-2] Gres=gpu:2",
+			"plugstack.conf": "required spank_pyxis.so",
+		}
+		files[names[int(kind)%len(names)]] = text
+		importFiles(t.TempDir(), files)
 	})
 }

@@ -167,11 +167,7 @@ func (m *migration) note(kind Kind, p slurmconf.Param, reason string) {
 func (m *migration) noteWarnings() {
 	for _, w := range m.slurm.Warnings {
 		p := w.Param
-		isUnknownSetting := m.slurm.Settings.Get(p.Name).IsSet() && findSetting(p.Name) == nil
-		switch {
-		case strings.HasPrefix(p.Name, "line "): // a syntax error
-			p.Name = ""
-		case isUnknownSetting:
+		if m.slurm.Settings.Get(p.Name).IsSet() && findSetting(p.Name) == nil {
 			continue // importSettings has reported the name, and the value may be a secret
 		}
 		if w.Invalid {

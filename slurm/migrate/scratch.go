@@ -165,26 +165,26 @@ func (m *migration) importPrivateDirs(plugin slurmconf.Param, defaults slurmconf
 // defaults, and a line that starts with NodeName for each group of nodes.
 func (m *migration) readNamespaceYAML() ([]slurmconf.Line, error) {
 	const name = "namespace.yaml"
-	text, err := m.readText(name)
-	if err != nil {
-		return nil, err
-	}
 	var file struct {
 		Defaults  map[string]yaml.Node
 		NodeConfs []struct {
 			Nodes   yaml.Node
 			Options map[string]yaml.Node
+			Unknown unknownKeys `yaml:",inline"`
 		} `yaml:"node_confs"`
+		Unknown unknownKeys `yaml:",inline"`
 	}
 	path := m.slurm.Resolve(name)
-	if err := yaml.Unmarshal([]byte(text), &file); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if err := m.readYAML(name, &file); err != nil {
+		return nil, err
 	}
+	m.noteUnknownKeys(path, file.Unknown)
 	var lines []slurmconf.Line
 	if len(file.Defaults) > 0 {
 		lines = append(lines, yamlParams(path, file.Defaults))
 	}
 	for _, c := range file.NodeConfs {
+		m.noteUnknownKeys(path, c.Unknown)
 		nodes := yamlParams(path, map[string]yaml.Node{"NodeName": c.Nodes})
 		lines = append(lines, append(nodes, yamlParams(path, c.Options)...))
 	}

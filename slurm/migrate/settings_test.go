@@ -372,7 +372,6 @@ AuthAltParameters=jwt_key=hunter10,other=hunter11
 AuthInfo=hunter12
 DatabaseLogin=hunter13
 DatabaseLogin=hunter14
-StoragePass hunter15
 SwitchParameters=fm_url=https://hunter16@fabric
 RebootProgram="/bin/ipmitool -P hunter17" SlurmctldParameters=reboot_from_controller
 MailProg="msmtp --password hunter35"
@@ -381,11 +380,11 @@ CliFilterParameters=auth=hunter37 PrEpParameters=password=ab,hunter38
 PowerAction=cycle Location=slurmctld Program="/bin/ipmitool -P hunter18"
 `,
 		files: map[string]string{
-			"slurmdbd.conf":    "StoragePass=hunter19 hunter20=hunter21\nStoragePass=hunter22 hunter23\nStorageParameters=hunter24",
+			"slurmdbd.conf":    "StoragePass=hunter19 hunter20=hunter21\nStoragePass=hunter22\nStorageParameters=hunter24",
 			"acct_gather.conf": "ProfileInfluxDBPass=hunter25\nEnergyIPMIPassword=hunter26",
 			"cgroup.conf":      "Misplaced=hunter27",
 			"mpi.conf":         "PMIxEnv=API=hunter28",
-			"plugstack.conf":   "optional site.so hunter29\nhunter30 hunter31\nrequired pyxis.so other=hunter32",
+			"plugstack.conf":   "optional site.so hunter29\nrequired pyxis.so other=hunter32",
 			"enroot.conf":      "https_proxy http://user:hunter33@proxy\nhunter34",
 		},
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/textfile"
 	"muster/slurm/slurmconf"
 )
 
@@ -28,7 +29,7 @@ func (m *migration) importPlugstackFile(path string, visited map[string]bool) er
 		return nil
 	}
 	visited[path] = true
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, slurmconf.MaxBytes)
 	if os.IsNotExist(err) {
 		return nil
 	}
@@ -37,9 +38,10 @@ func (m *migration) importPlugstackFile(path string, visited map[string]bool) er
 	}
 	for _, line := range contentLines(string(data)) {
 		p := slurmconf.Param{File: path, Line: line.number}
+		line.fields[0] = strings.ToLower(line.fields[0])
 		switch {
-		case len(line.fields) < 2:
-			m.noteLost(p, "syntax error: expected required, optional or include, and a path")
+		case len(line.fields) < 2 || !slices.Contains([]string{"required", "optional", "include"}, line.fields[0]):
+			return fmt.Errorf("%s:%d: expected required, optional or include, and a path%s", path, line.number, textfile.Note(line.fields[0]))
 		case line.fields[0] == "include":
 			p.Name = "include " + line.fields[1]
 			if err := m.includePlugstack(p, line.fields[1], visited); err != nil {
@@ -50,11 +52,9 @@ func (m *migration) importPlugstackFile(path string, visited map[string]bool) er
 			if err := m.importPyxis(p, line.fields[2:]); err != nil {
 				return err
 			}
-		case line.fields[0] == "required" || line.fields[0] == "optional":
+		default:
 			p.Name = filepath.Base(line.fields[1]) // the arguments may be secrets
 			m.noteSPANKPlugin(p, line.fields[0] == "required")
-		default:
-			m.noteLost(p, "syntax error: expected required, optional or include, and a path")
 		}
 	}
 	return nil
@@ -163,7 +163,7 @@ func (m *migration) convertEnrootConf(path, text string) {
 	for _, line := range contentLines(text) {
 		name, value, _ := strings.Cut(strings.Replace(strings.Join(line.fields, " "), "=", " ", 1), " ")
 		p := slurmconf.Param{File: path, Line: line.number, Name: name} // values such as proxies may be secrets
-		isOn := isEnrootTrue(strings.TrimSpace(value))
+		isOn := isEnrootTrue(strings.Trim(textfile.Plain(value), ` ="'`))
 		switch {
 		case keys[name] != "":
 			containers.setBool(keys[name], isOn)

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -17,35 +16,36 @@ type yamlTopology struct {
 	Default bool      `yaml:"cluster_default"`
 	Tree    struct {
 		Switches []struct {
-			Name     yaml.Node `yaml:"switch"`
-			Children string    `yaml:"children"`
-			Nodes    string    `yaml:"nodes"`
+			Name     yaml.Node   `yaml:"switch"`
+			Children string      `yaml:"children"`
+			Nodes    string      `yaml:"nodes"`
+			Unknown  unknownKeys `yaml:",inline"`
 		} `yaml:"switches"`
+		Unknown unknownKeys `yaml:",inline"`
 	} `yaml:"tree"`
 	Block struct {
 		Sizes  []string `yaml:"block_sizes"`
 		Blocks []struct {
-			Name  yaml.Node `yaml:"block"`
-			Nodes string    `yaml:"nodes"`
+			Name    yaml.Node   `yaml:"block"`
+			Nodes   string      `yaml:"nodes"`
+			Unknown unknownKeys `yaml:",inline"`
 		} `yaml:"blocks"`
+		Unknown unknownKeys `yaml:",inline"`
 	} `yaml:"block"`
-	Flat  yaml.Node `yaml:"flat"` // true, or a mapping of options
-	Ring  yaml.Node `yaml:"ring"`
-	Torus yaml.Node `yaml:"torus3d"`
+	Flat    yaml.Node   `yaml:"flat"` // true, or a mapping of options
+	Ring    yaml.Node   `yaml:"ring"`
+	Torus   yaml.Node   `yaml:"torus3d"`
+	Unknown unknownKeys `yaml:",inline"`
 }
 
 // readTopologyYAML returns the topologies in topology.yaml, starting with the default, or nil if
 // there are none. If there are, Slurm ignores TopologyPlugin and topology.conf.
 func (m *migration) readTopologyYAML() ([]*topology, error) {
 	const name = "topology.yaml"
-	text, err := m.readText(name)
-	if err != nil {
-		return nil, err
-	}
 	path := m.slurm.Resolve(name)
 	var entries []yamlTopology
-	if err := yaml.Unmarshal([]byte(text), &entries); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if err := m.readYAML(name, &entries); err != nil {
+		return nil, err
 	}
 	byDefault := slices.IndexFunc(entries, func(entry yamlTopology) bool { return entry.Default })
 	var topologies []*topology
@@ -65,6 +65,9 @@ func (m *migration) convertYAMLTopology(path string, entry *yamlTopology) *topol
 		return slurmconf.Param{File: path, Line: node.Line, Name: name, Value: node.Value}
 	}
 	source := param("topology", entry.Name)
+	m.noteUnknownKeys(path, entry.Unknown)
+	m.noteUnknownKeys(path, entry.Tree.Unknown)
+	m.noteUnknownKeys(path, entry.Block.Unknown)
 	if !entry.Ring.IsZero() || !entry.Torus.IsZero() {
 		m.noteLost(source, "ring and torus topologies are not supported; the network is treated as flat")
 	}
@@ -77,10 +80,12 @@ func (m *migration) convertYAMLTopology(path string, entry *yamlTopology) *topol
 		blockSizes: param("block_sizes", entry.Name).WithValue(strings.Join(entry.Block.Sizes, ",")),
 	}
 	for _, s := range entry.Tree.Switches {
+		m.noteUnknownKeys(path, s.Unknown)
 		name := param("switch", s.Name)
 		t.units = append(t.units, &topologyUnit{source: name, nodes: m.expandList(name.WithValue(s.Nodes)), switches: m.expandList(name.WithValue(s.Children))})
 	}
 	for _, b := range entry.Block.Blocks {
+		m.noteUnknownKeys(path, b.Unknown)
 		name := param("block", b.Name)
 		t.units = append(t.units, &topologyUnit{source: name, nodes: m.expandList(name.WithValue(b.Nodes))})
 	}

@@ -79,6 +79,9 @@ func (c *Config) addNodes(lines []Line) error {
 			}
 			defined[n.Name] = line[0]
 		}
+		if len(defined) > maxNodes {
+			return line[0].errorf("the configuration exceeds the limit of %d nodes", maxNodes)
+		}
 		c.NodeGroups = append(c.NodeGroups, NodeGroup{Params: params, Nodes: nodes, Shape: c.nodeShape(params)})
 	}
 	return nil

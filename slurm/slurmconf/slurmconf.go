@@ -7,6 +7,7 @@
 package slurmconf
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -31,15 +32,20 @@ type Config struct {
 	Warnings []Warning
 
 	clusterName string // latest ClusterName read, for %c in Include
+
+	filesRead, bytesRead int
 }
 
-// Load reads the slurm.conf at path and the files that it includes. It fails if a file is
-// unreadable or if the definition of a node or partition is invalid.
+// Load reads the slurm.conf at path and the files that it includes. It fails if a file or a line is
+// unreadable, or if the definition of a node or partition is invalid.
 func Load(path string) (*Config, error) {
 	c := &Config{Path: path}
 	lines, err := c.readFile(path, 0)
 	if err != nil {
 		return nil, err
+	}
+	if len(lines) == 0 {
+		return nil, fmt.Errorf("%s has no settings; check that it is the right file", path)
 	}
 	var settings Line
 	var nodes, downNodes, partitions []Line
@@ -58,6 +64,9 @@ func Load(path string) (*Config, error) {
 		default:
 			settings = append(settings, line...)
 		}
+	}
+	if len(settings) > maxParams {
+		return nil, fmt.Errorf("%s: the configuration exceeds the limit of %d cluster-wide parameters", path, maxParams)
 	}
 	c.resolveSettings(settings)
 	if err := c.addNodes(nodes); err != nil {

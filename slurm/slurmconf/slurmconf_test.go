@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -38,10 +39,12 @@ func TestLoad_Settings(t *testing.T) {
 		{"quotes", "RebootProgram = \"/sbin/shutdown -r\"\r\n", "RebootProgram", "/sbin/shutdown -r", 1, 0},
 		{"last wins", "KillWait=1\nkillwait=2", "KillWait", "2", 2, 1},
 		{"precedence", "DefMemPerNode=1\nDefMemPerCPU=2", "DefMemPerCPU", "", 0, 1},
-		{"default", "", "KillWait", "30", 0, 0},
+		{"default", "ClusterName=c", "KillWait", "30", 0, 0},
 		{"derived default", "PrologEpilogTimeout=9", "EpilogTimeout", "9", 0, 0},
 		{"correction", "MinJobAge=1", "MinJobAge", "2", 1, 1},
-		{"syntax error", "KillWait=5 oops", "KillWait", "5", 1, 1},
+		{"typographic quotes", "RebootProgram=“/sbin/shutdown -r”", "RebootProgram", "/sbin/shutdown -r", 1, 0},
+		{"dash in a range", "SuspendExcNodes=n[1–4]", "SuspendExcNodes", "n[1-4]", 1, 0},
+		{"pasted characters in a path", "TmpFS=\"/a\u3000–b\"", "TmpFS", "/a\u3000–b", 1, 0},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c, err := Load(writeFiles(t, map[string]string{"slurm.conf": test.text}))
@@ -98,6 +101,16 @@ func TestLoad_Errors(t *testing.T) {
 	for text, want := range map[string]string{
 		"include slurm.conf":                   "include cycle",
 		"\ninclude missing.conf":               "slurm.conf:2: Include=missing.conf",
+		"":                                     "has no settings",
+		"# KillWait=5\n":                       "has no settings",
+		"K\x00i\x00":                           "NUL bytes",
+		"include /dev/zero":                    "limit of 16 MiB",
+		"\nKillWait 5":                         "slurm.conf:2: expected NAME=VALUE",
+		"KillWait＝5":                           "U+FF1D",
+		"KillWait=５":                           "slurm.conf:1: the value of KillWait contains U+FF15",
+		"PrivateData=jobs\xa0":                 "the byte 0xA0",
+		"PrivateData=jobs, usage":              "after the value of PrivateData; remove the spaces",
+		"PrivateData=\"jobs":                   "is not closed",
 		"include %c.conf":                      "needs a ClusterName",
 		"NodeName=n[1-2]\nNodeName=n2":         "node n2 is already defined",
 		"NodeName=n[1-3] NodeAddr=a[1-2]":      "2 values for 3 nodes",
@@ -113,5 +126,21 @@ func TestLoad_Errors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got error %v, want %q", text, err, want)
 		}
+	}
+}
+
+func TestLoad_StopsIncludesThatMultiply(t *testing.T) {
+	files := map[string]string{"slurm.conf": "include 0", "30": "KillWait=1"}
+	for i := range 30 {
+		files[strconv.Itoa(i)] = strings.Repeat("include "+strconv.Itoa(i+1)+"\n", 2)
+	}
+	if _, err := Load(writeFiles(t, files)); err == nil || !strings.Contains(err.Error(), "limit of 10000 files") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestLoad_DoesNotQuoteAPassword(t *testing.T) {
+	if _, err := Load(writeFiles(t, map[string]string{"slurm.conf": "StoragePass=open sesame"})); err == nil || strings.Contains(err.Error(), "open") || strings.Contains(err.Error(), "sesame") {
+		t.Errorf("got %v", err)
 	}
 }

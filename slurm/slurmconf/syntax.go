@@ -9,22 +9,35 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"muster/internal/textfile"
 )
 
-// maxIncludeDepth stops include cycles.
-const maxIncludeDepth = 32
+// Limits on a configuration, which includes the companions of slurm.conf.
+const (
+	// MaxBytes bounds the size of all files together.
+	MaxBytes = 16 << 20
+	// maxIncludeDepth stops include cycles.
+	maxIncludeDepth = 32
+	maxFiles        = 10_000 // a file counts each time that it is included
+	maxParams       = 10_000 // on one line, and for the whole cluster
+	maxNodes        = 1 << 18
+)
 
 var (
 	// A value is either quoted or free of whitespace. Slurm accepts operators such as += and
-	// treats them as =.
-	assignmentRE = regexp.MustCompile(`^\s*([A-Za-z0-9_.]+)\s*[-+*/]?=\s*(?:"([^"]*)"|(\S*))(?:\s|$)`)
+	// treats them as =. Typographic quotes, which word processors put for straight ones, quote too.
+	assignmentRE = regexp.MustCompile(`^\s*([A-Za-z0-9_.]+)\s*[-+*/]?=\s*(?:"([^"]*)"|["“”„]([^"“”„]*)["“”]|(\S*))(?:\s|$)`)
 	includeRE    = regexp.MustCompile(`(?i)^\s*include\s+(\S+)\s*$`)
 	escapeRE     = regexp.MustCompile(`(?s)\\(.)`)
+	quotedPathRE = regexp.MustCompile(`"/[^"]*"`)
+	// freeTextRE matches the names of the parameters in whose values any character may be meant.
+	freeTextRE = regexp.MustCompile(`(?i)^(reason|comment|extra)$|pass|params$|parameters$`)
 )
 
 // ReadCompanion returns the lines of a file in slurm.conf's syntax that lies next to slurm.conf,
 // such as cgroup.conf. A missing file yields no lines. The file and its includes are added to
-// c.Files, and syntax errors to c.Warnings.
+// c.Files.
 func (c *Config) ReadCompanion(name string) ([]Line, error) {
 	path := c.Resolve(name)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -78,12 +91,14 @@ func isOtherFile(a, b string) bool {
 
 // readFile returns the lines of a file, with its Include directives expanded.
 func (c *Config) readFile(path string, depth int) ([]Line, error) {
-	if depth > maxIncludeDepth {
-		return nil, fmt.Errorf("includes are nested more than %d deep; check for an include cycle", maxIncludeDepth)
-	}
-	data, err := os.ReadFile(path)
+	data, err := textfile.ReadFile(path, MaxBytes)
 	if err != nil {
 		return nil, err
+	}
+	c.filesRead++
+	c.bytesRead += len(data)
+	if c.filesRead > maxFiles || c.bytesRead > MaxBytes {
+		return nil, fmt.Errorf("%s: the configuration exceeds the limit of %d files or %d MiB; check its Include lines", path, maxFiles, MaxBytes>>20)
 	}
 	if !slices.Contains(c.Files, path) {
 		c.Files = append(c.Files, path)
@@ -121,7 +136,7 @@ func joinLines(lines []string) (text string, count int) {
 	var joined strings.Builder
 	for _, line := range lines {
 		count++
-		line = stripComment(line)
+		line = plainSpaces(stripComment(line))
 		trimmed := strings.TrimRight(line, " \t\r\v\f")
 		if !endsInEscape(trimmed) {
 			joined.WriteString(line)
@@ -130,6 +145,17 @@ func joinLines(lines []string) (text string, count int) {
 		joined.WriteString(strings.TrimSuffix(trimmed, `\`))
 	}
 	return escapeRE.ReplaceAllString(joined.String(), "$1"), count
+}
+
+// plainSpaces replaces the pasted spaces of a line, except in a quoted path, where they may be meant.
+func plainSpaces(line string) string {
+	var plain strings.Builder
+	end := 0
+	for _, path := range quotedPathRE.FindAllStringIndex(line, -1) {
+		plain.WriteString(textfile.Spaces(line[end:path[0]]) + line[path[0]:path[1]])
+		end = path[1]
+	}
+	return plain.String() + textfile.Spaces(line[end:])
 }
 
 // stripComment cuts a line at its first unescaped #. Quotes do not protect a #.
@@ -151,6 +177,9 @@ func endsInEscape(text string) bool {
 // include returns the lines of the files that an Include directive names. %c stands for the
 // cluster name.
 func (c *Config) include(directive Param, depth int) ([]Line, error) {
+	if depth >= maxIncludeDepth {
+		return nil, directive.errorf("includes are nested more than %d deep; check for an include cycle", maxIncludeDepth)
+	}
 	name := directive.Value
 	if strings.Contains(name, "%c") {
 		if c.clusterName == "" {
@@ -182,27 +211,49 @@ func (c *Config) include(directive Param, depth int) ([]Line, error) {
 	return lines, nil
 }
 
-// parseLine returns the parameters on a logical line. Text that is not an assignment is an error
-// on a line that defines nodes or a partition, where it could hide a restriction, and a warning
-// elsewhere. The warning omits the text, which may be part of a password.
+// parseLine returns the parameters on a logical line. Text that is not an assignment is an error, because it could
+// hide a restriction.
 func (c *Config) parseLine(at Param, text string) (Line, error) {
 	var line Line
 	for strings.TrimSpace(text) != "" {
 		match := assignmentRE.FindStringSubmatch(text)
 		if match == nil {
-			if len(line) > 0 && (line[0].Is("PartitionName") || line[0].Is("NodeName")) {
-				return nil, line[0].errorf("expected NAME=VALUE at %q", strings.TrimSpace(text))
-			}
-			at.Name = fmt.Sprintf("line %d", at.Line)
-			c.Warnings = append(c.Warnings, Warning{at, "syntax error: expected NAME=VALUE; the rest of the line is ignored", true})
-			break
+			return nil, syntaxError(at, line, strings.TrimSpace(text))
 		}
-		p := Param{File: at.File, Line: at.Line, Name: match[1], Value: match[2] + match[3]}
+		p := Param{File: at.File, Line: at.Line, Name: match[1], Value: match[2] + match[3] + match[4]}
+		if !strings.HasPrefix(p.Value, "/") && !freeTextRE.MatchString(p.Name) {
+			p.Value = textfile.Plain(p.Value)
+			if suspect := textfile.Suspect(p.Value); suspect != "" {
+				return nil, fmt.Errorf("%s:%d: the value of %s contains %s; type it again, and save the file as UTF-8", p.File, p.Line, p.Name, suspect)
+			}
+		}
+		if bare := textfile.Plain(match[4]); strings.HasPrefix(bare, `"`) && strings.Count(bare, `"`) == 1 {
+			return nil, fmt.Errorf("%s:%d: the quotation mark after %s= is not closed; a # starts a comment even in quotes, unless it is written \\#", p.File, p.Line, p.Name)
+		}
 		if p.Is("ClusterName") {
 			c.clusterName = strings.ToLower(p.Value)
 		}
-		line = append(line, p)
+		if line = append(line, p); len(line) > maxParams {
+			return nil, fmt.Errorf("%s:%d: the line exceeds the limit of %d parameters", p.File, p.Line, maxParams)
+		}
 		text = text[len(match[0]):]
 	}
 	return line, nil
+}
+
+// syntaxError describes the text that follows the given parameters on a line. It quotes the text only in the definition
+// of a node or partition, because elsewhere it may be part of a password.
+func syntaxError(at Param, before Line, text string) error {
+	if len(before) == 0 {
+		return fmt.Errorf("%s:%d: expected NAME=VALUE or Include FILE%s; correct the line, or start it with # if it is a comment", at.File, at.Line, textfile.Note(text))
+	}
+	last := before[len(before)-1]
+	advice := "put a value with spaces in double quotes, and start a comment with #"
+	if strings.HasSuffix(last.Value, ",") || strings.HasPrefix(text, ",") {
+		advice = "remove the spaces around the commas of the list"
+	}
+	if before[0].Is("PartitionName") || before[0].Is("NodeName") {
+		return before[0].errorf("expected NAME=VALUE at %.60q%s; %s", text, textfile.Note(text), advice)
+	}
+	return fmt.Errorf("%s:%d: expected NAME=VALUE after the value of %s%s; %s", at.File, at.Line, last.Name, textfile.Note(text), advice)
 }

@@ -14,6 +14,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/textfile"
 	"muster/slurm/slurmconf"
 )
 
@@ -59,7 +60,7 @@ func (e *exporter) exportConfig(context.Context) error {
 	}
 	slices.Sort(files)
 	for _, file := range slices.Compact(files) {
-		text, err := os.ReadFile(file)
+		text, err := textfile.ReadFile(file, slurmconf.MaxBytes) // redact would miss a password in UTF-16
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) {
 				e.omit("%v", err)
@@ -106,7 +107,7 @@ func (a *archive) extractConfig(dir string) error {
 	for _, f := range a.entries(configPrefix) {
 		name := strings.TrimPrefix(f.Name, configPrefix)
 		err := readEntry(f, func(r io.Reader) error {
-			text, err := io.ReadAll(r)
+			text, err := textfile.ReadBytes(r, slurmconf.MaxBytes)
 			return errors.Join(err, root.MkdirAll(filepath.Dir(name), 0o755), root.WriteFile(name, text, 0o644))
 		})
 		if err != nil {
