@@ -32,6 +32,44 @@ func (s *Snapshot) PendingAlerts(r event.Receiver) (alerts iter.Seq2[uint64, *ev
 	return paged.From(&s.alerts.items, first), first - next
 }
 
+// RetainedAlerts yields the whole queue, including the alerts that all receivers have acknowledged.
+func (s *Snapshot) RetainedAlerts() iter.Seq2[uint64, *event.Alert] {
+	return paged.From(&s.alerts.items, s.alerts.first())
+}
+
+// LastAlert returns the number of the alert that was queued last.
+func (s *Snapshot) LastAlert() uint64 { return s.alerts.last }
+
+// OpenAlerts returns an alert for each problem that lasts and is severe enough to be sent. It does not depend on the
+// queue, so it lacks what only a transition knows, such as the affected jobs.
+func (s *Snapshot) OpenAlerts() []*event.Alert {
+	var open []*event.Alert
+	add := func(a event.Alert) {
+		if a.Start != 0 && a.Severity >= s.cluster.Notify.MinSeverity {
+			open = append(open, new(a))
+		}
+	}
+	for n := range s.Nodes() {
+		add(event.Alert{Name: event.AlertNodeDown, Severity: health.SeverityBroken, Node: n.Name, Start: lostSince(n)})
+		add(event.Alert{Name: event.AlertRepair, Severity: health.SeverityBroken, Node: n.Name, Start: exhaustedSince(n)})
+		if n.Health == nil {
+			continue
+		}
+		for _, c := range n.Health.Conditions {
+			raised := &health.Transition{Kind: health.Raised, Node: n.Name, At: c.First, Condition: &c}
+			add(event.Alert{Name: event.AlertCondition, Severity: c.Finding.Severity, Node: n.Name, Start: c.First, Transition: raised})
+		}
+	}
+	for _, b := range s.breakers.List {
+		opened := &health.Transition{Kind: health.BreakerOpened, Check: b.Check, At: b.OpenedAt}
+		add(event.Alert{Name: event.AlertBreaker, Severity: health.SeverityBroken, Start: b.OpenedAt, Transition: opened})
+	}
+	for _, d := range s.counters.DaemonAlerts {
+		add(event.Alert{Name: d.Name, Severity: health.SeverityBroken, Start: d.Start, Daemon: &d})
+	}
+	return open
+}
+
 // queueAlert queues a for the configured receivers if it is severe enough.
 func (t *tables) queueAlert(a *event.Alert) {
 	config := &t.work.cluster.Notify

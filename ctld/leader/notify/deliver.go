@@ -5,10 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -47,10 +51,56 @@ func postWebhook(ctx context.Context, config *event.NotifyConfig, body []byte) e
 		return fmt.Errorf("post to %s: %w", request.URL.Host, err)
 	}
 	defer response.Body.Close()
-	if response.StatusCode/100 != 2 {
-		return fmt.Errorf("post to %s: status %s", request.URL.Host, response.Status)
+	if response.StatusCode/100 == 2 {
+		return nil
 	}
-	return nil
+	failure := &statusError{status: response.StatusCode, reply: readReply(response.Body, request.URL)}
+	if seconds, err := strconv.ParseUint(response.Header.Get("Retry-After"), 10, 32); err == nil {
+		failure.retryAfter = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(response.Header.Get("Retry-After")); err == nil {
+		failure.retryAfter = time.Until(at)
+	}
+	return fmt.Errorf("post to %s: %w", request.URL.Host, failure)
+}
+
+// statusError is a webhook's answer with a status other than 2xx.
+type statusError struct {
+	status     int
+	reply      string
+	retryAfter time.Duration
+}
+
+// Error implements error.
+func (e *statusError) Error() string {
+	text := fmt.Sprintf("status %d %s", e.status, http.StatusText(e.status))
+	if e.reply != "" {
+		text += ": " + e.reply
+	}
+	return text
+}
+
+// isRefusal reports whether the webhook has rejected the request itself, so that a prompt retry is futile.
+func (e *statusError) isRefusal() bool {
+	return e.status/100 != 5 && e.status != http.StatusRequestTimeout && e.status != http.StatusTooManyRequests
+}
+
+// maxReply is how many characters of a webhook's reply are logged.
+const maxReply = 300
+
+// urlWord matches the parts of a URL that are long enough to be a token, or a piece of one.
+var urlWord = regexp.MustCompile(`[\w-]{6,}`)
+
+// readReply returns the start of a reply. Servers quote the URL in their error pages, so its secrets are removed.
+func readReply(body io.Reader, address *url.URL) string {
+	start, _ := io.ReadAll(io.LimitReader(body, 16<<10)) // the status is the error, and a part of the reply still helps
+	text := strings.Join(strings.Fields(string(start)), " ")
+	query, _ := url.QueryUnescape(address.RawQuery)
+	secrets := urlWord.FindAllString(fmt.Sprintln(address.User.String(), address.RequestURI(), address.Path, query), -1)
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) })
+	for _, secret := range secrets {
+		text = strings.ReplaceAll(text, secret, "***")
+	}
+	return fmt.Sprintf("%.*s", maxReply, text)
 }
 
 // runProgram runs the configured program with body as one line on its standard input.

@@ -19,8 +19,8 @@ import (
 type message struct {
 	Version           string   `json:"version"`
 	GroupKey          string   `json:"groupKey"`
-	TruncatedAlerts   uint64   `json:"truncatedAlerts"`
-	Status            string   `json:"status"` // firing if any alert is
+	TruncatedAlerts   int      `json:"truncatedAlerts"` // of the group, but not in Alerts
+	Status            string   `json:"status"`          // firing if any alert of the group is
 	Receiver          string   `json:"receiver"`
 	GroupLabels       labelSet `json:"groupLabels"`
 	CommonLabels      labelSet `json:"commonLabels"`
@@ -69,17 +69,37 @@ func (l labelSet) fingerprint() string {
 	return fmt.Sprintf("%016x", h.Sum64())
 }
 
-// newMessage returns the message for a batch, which must not be empty.
-func newMessage(cluster string, receiver event.Receiver, b batch) *message {
+// String formats the labels as Prometheus does.
+func (l labelSet) String() string {
+	var pairs []string
+	for _, name := range slices.Sorted(maps.Keys(l)) {
+		pairs = append(pairs, fmt.Sprintf("%s=%q", name, l[name]))
+	}
+	return "{" + strings.Join(pairs, ", ") + "}"
+}
+
+// labels returns the labels that all alerts of the group have.
+func (k groupKey) labels(cluster string) labelSet {
+	l := labelSet{
+		"alertname": string(k.name), "cluster": cluster, "severity": k.severity,
+		"since": time.Unix(k.second, 0).UTC().Format(time.RFC3339),
+	}
+	l.set("check", string(k.check))
+	return l
+}
+
+// newMessage returns the message with some alerts of a group. They must include one that fires, if the group has any.
+func newMessage(cluster string, receiver event.Receiver, alerts []*event.Alert, truncated int) *message {
+	labels := keyOf(alerts[0]).labels(cluster)
 	m := &message{
 		Version:         "4",
-		GroupKey:        fmt.Sprintf("{}:{cluster=%q}", cluster),
-		TruncatedAlerts: b.dropped,
+		GroupKey:        "{}:" + labels.String(), // {} stands for the root route
+		TruncatedAlerts: truncated,
 		Status:          resolved,
 		Receiver:        receiver.String(),
-		GroupLabels:     labelSet{"cluster": cluster},
+		GroupLabels:     labels,
 	}
-	for _, a := range b.alerts {
+	for _, a := range alerts {
 		m.Alerts = append(m.Alerts, newAlert(cluster, a))
 	}
 	m.CommonLabels = maps.Clone(m.Alerts[0].Labels)
@@ -97,7 +117,7 @@ func newMessage(cluster string, receiver event.Receiver, b batch) *message {
 func newAlert(cluster string, a *event.Alert) alert {
 	out := alert{
 		Status:      firing,
-		Labels:      labelSet{"alertname": string(a.Name), "cluster": cluster, "severity": alertSeverity(a.Severity)},
+		Labels:      keyOf(a).labels(cluster),
 		Annotations: labelSet{},
 		StartsAt:    a.Start.Std().UTC(),
 	}
@@ -121,7 +141,6 @@ func newAlert(cluster string, a *event.Alert) alert {
 		out.Annotations.set("summary", api.NoGatewayProblem)
 		out.Annotations.set("description", api.NoGatewayRemedy)
 	case event.AlertBreaker:
-		out.Labels.set("check", string(a.Transition.Check))
 		out.Annotations.set("summary", "the circuit breaker of "+string(a.Transition.Check)+" withholds evictions and repairs")
 	case event.AlertCondition:
 		out.describeCondition(a.Transition)
@@ -137,7 +156,6 @@ func newAlert(cluster string, a *event.Alert) alert {
 func (a *alert) describeCondition(t *health.Transition) {
 	c := t.Condition
 	f := &c.Finding
-	a.Labels.set("check", string(f.Check))
 	a.Labels.set("device", f.Device)
 	a.Labels.set("class", f.Severity.String())
 	if f.ErrorCode != 0 {

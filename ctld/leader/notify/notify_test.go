@@ -7,11 +7,14 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,123 +31,336 @@ type fixture struct {
 	*handlertest.Core
 	t         *testing.T
 	stop      context.CancelFunc
-	delays    []time.Duration
+	end       job.Time // of the current term
 	proposals int
+	reports   uint64
 	log       bytes.Buffer
+	pager     *pager
 }
 
-func newFixture(t *testing.T, nodes int, notifyTable string) *fixture {
-	text := fmt.Sprintf("[[node]]\nnames = 'n[1-%d]'\ncpus = 1\nmemory = 100\n[notify]\n%s\n", nodes, notifyTable)
-	return &fixture{Core: handlertest.NewFromConfig(t, text), t: t}
+// newFixture returns a cluster whose webhook is f.pager.
+func newFixture(t *testing.T, nodes int, moreKeys string) *fixture {
+	f := &fixture{t: t}
+	f.pager = &pager{f: f, open: map[string]map[string]string{}}
+	server := httptest.NewServer(f.pager)
+	t.Cleanup(server.Close)
+	file := filepath.Join(t.TempDir(), "url")
+	if err := os.WriteFile(file, []byte(server.URL+"/secret-token\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	text := fmt.Sprintf("[[node]]\nnames = 'n[1-%d]'\ncpus = 1\nmemory = 100\n[notify]\nwebhook_file = %q\n%s\n", nodes, file, moreKeys)
+	f.Core = handlertest.NewFromConfig(t, text)
+	return f
 }
 
-// Changed ends the run, because the Sender has nothing left to do.
-func (f *fixture) Changed(*state.Snapshot) <-chan struct{} {
-	f.stop()
-	return nil
-}
+// Changed never fires, because nothing happens during a term.
+func (f *fixture) Changed(*state.Snapshot) <-chan struct{} { return nil }
 
 type instantClock struct{ f *fixture }
 
-func (instantClock) Now() time.Time { return time.Time{} }
+func (c instantClock) Now() time.Time { return c.f.Time.Std() }
 
 func (c instantClock) After(d time.Duration) <-chan time.Time {
-	c.f.delays = append(c.f.delays, d)
+	c.f.pager.mu.Lock()
+	defer c.f.pager.mu.Unlock()
+	if c.f.Time = min(c.f.Time.Add(d), c.f.end); c.f.Time == c.f.end {
+		c.f.stop()
+	}
 	return time.After(0)
 }
 
-// run runs a Sender for one term: until it is idle or f.stop is called.
-func (f *fixture) run(receiver event.Receiver) {
+// lead runs a new Sender, as a new leader does, for a term of the given length.
+func (f *fixture) lead(receiver event.Receiver, term time.Duration) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	f.stop = cancel
+	f.stop, f.end = cancel, f.Time.Add(term)
 	env := &task.Env{Core: f, Clock: instantClock{f}, Log: slog.New(slog.NewTextHandler(&f.log, nil))}
 	env.Commit = func(_ context.Context, cmds ...state.Command) ([]state.Result, error) {
 		f.proposals++
 		f.MustApply(f.t, cmds[0])
 		return nil, nil
 	}
-	s := &Sender{Env: env, Receiver: receiver}
-	s.Run(ctx)
+	(&Sender{Env: env, Receiver: receiver}).Run(ctx)
 }
 
-func (f *fixture) loseAllNodes() {
+// expect leads for a minute, and then compares the nodes of each open incident.
+func (f *fixture) expect(want ...string) {
+	f.t.Helper()
+	f.lead(event.Webhook, time.Minute)
+	if got := f.pager.incidents(); !slices.Equal(got, want) {
+		f.t.Fatalf("the open incidents are %q, want %q\n%s", got, want, &f.log)
+	}
+}
+
+// lose sets nodes down, or all of them if none is named.
+func (f *fixture) lose(names ...string) {
 	lost := &state.NodeUnresponsive{Down: true}
 	for n := range f.Snapshot().Nodes() {
-		lost.Nodes = append(lost.Nodes, n.ID)
+		if len(names) == 0 || slices.Contains(names, n.Name) {
+			lost.Nodes = append(lost.Nodes, n.ID)
+		}
 	}
 	f.MustApply(f.t, lost)
 }
 
-// webhook starts a server that answers with the given statuses and then with 200. It sends every
-// message that it receives on the channel.
-func webhook(t *testing.T, statuses ...int) (url string, received chan message) {
-	received = make(chan message, 100)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var m message
-		if err := json.NewDecoder(r.Body).Decode(&m); err != nil || r.Method != http.MethodPost {
-			t.Errorf("got a %s request with error %v", r.Method, err)
-		}
-		if n := len(received); n < len(statuses) {
-			w.Header().Set("Location", "/elsewhere")
-			w.WriteHeader(statuses[n])
-		}
-		received <- m
-	}))
-	t.Cleanup(server.Close)
-	return server.URL + "/secret-token", received
+func (f *fixture) register(name string) {
+	f.MustApply(f.t, &state.NodeRegister{Name: name, BootID: "b", Journal: "j"})
 }
 
-func TestSender_BatchesAStorm(t *testing.T) {
-	url, received := webhook(t)
-	f := newFixture(t, maxBatch+1, fmt.Sprintf("webhook = %q", url))
-	f.run(event.Webhook)
-	if f.proposals != 0 || len(received) != 0 {
-		t.Fatalf("a healthy cluster caused %d proposals and %d requests", f.proposals, len(received))
+// reportLink reports a port of a node as down with the given severity, or as up if that is 0.
+func (f *fixture) reportLink(node string, severity health.Severity) {
+	f.reports++
+	r := health.Report{Stream: "s", Seq: f.reports}
+	if severity != 0 {
+		r.Active = []health.Finding{{Check: health.CheckIBDown, Device: "mlx5_0/1", Severity: severity}}
 	}
-	f.loseAllNodes()
-	f.run(event.Webhook)
-	f.run(event.Webhook) // the next leader has nothing to repeat
-	if len(received) != 2 || f.proposals != 2 {
-		t.Fatalf("got %d requests and %d proposals, want 2 of each", len(received), f.proposals)
+	f.MustApply(f.t, &state.HealthReport{Node: node, Report: r})
+}
+
+// pager is a receiver that gives the fields Alertmanager's meaning. It has one incident for each groupKey, closes it
+// when the top-level status is resolved, and takes a message that is not truncated for the whole group.
+type pager struct {
+	f *fixture
+	// answer, if set, may write an error in place of accepting a message.
+	answer func(w http.ResponseWriter, m *message) (hasFailed bool)
+
+	mu       sync.Mutex
+	times    []job.Time // of all requests
+	accepted []message
+	open     map[string]map[string]string // by groupKey and fingerprint, the node
+}
+
+func (p *pager) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var m message
+	if err := json.NewDecoder(r.Body).Decode(&m); err != nil || r.Method != http.MethodPost {
+		p.f.t.Errorf("got a %s request with error %v", r.Method, err)
 	}
-	if first, second := len((<-received).Alerts), len((<-received).Alerts); first != maxBatch || second != 1 {
-		t.Errorf("got batches of %d and %d alerts, want %d and 1", first, second, maxBatch)
+	p.check(&m)
+	p.times = append(p.times, p.f.Time)
+	if p.answer != nil && p.answer(w, &m) {
+		return
 	}
+	p.accepted = append(p.accepted, m)
+	if m.TruncatedAlerts == 0 || p.open[m.GroupKey] == nil {
+		p.open[m.GroupKey] = map[string]string{}
+	}
+	for _, a := range m.Alerts {
+		if p.open[m.GroupKey][a.Fingerprint] = a.Labels["node"]; a.Status == resolved {
+			delete(p.open[m.GroupKey], a.Fingerprint)
+		}
+	}
+	if m.Status == resolved {
+		delete(p.open, m.GroupKey)
+	}
+}
+
+// check fails the test unless Alertmanager could have sent m.
+func (p *pager) check(m *message) {
+	seen := map[string]bool{}
+	status := resolved
+	for _, a := range m.Alerts {
+		inGroup := maps.Clone(m.GroupLabels)
+		inGroup.intersect(a.Labels)
+		if seen[a.Fingerprint] || a.Fingerprint != a.Labels.fingerprint() || !maps.Equal(inGroup, m.GroupLabels) ||
+			a.EndsAt.IsZero() != (a.Status == firing) || a.Status == resolved && a.EndsAt.Before(a.StartsAt) {
+			p.f.t.Errorf("the group %s has an invalid or repeated alert: %+v", m.GroupKey, a)
+		}
+		if seen[a.Fingerprint] = true; a.Status == firing {
+			status = firing
+		}
+	}
+	if len(m.Alerts) == 0 || len(m.Alerts) > maxAlerts || m.Status != status {
+		p.f.t.Errorf("the group %s is %s with %d alerts that are %s", m.GroupKey, m.Status, len(m.Alerts), status)
+	}
+}
+
+func (p *pager) incidents() []string {
+	var list []string
+	for _, nodes := range p.open {
+		list = append(list, strings.Join(slices.Sorted(maps.Values(nodes)), ","))
+	}
+	slices.Sort(list)
+	return list
+}
+
+// failFor makes the webhook answer with status to the messages about a node, or to all if node is empty.
+func (p *pager) failFor(node string, status int) {
+	p.answer = func(w http.ResponseWriter, m *message) bool {
+		if node != "" && m.CommonLabels["node"] != node {
+			return false
+		}
+		w.Header().Set("Location", "/elsewhere")
+		http.Error(w, "Cannot POST /secret-token: unknown team", status)
+		return true
+	}
+}
+
+func TestSender_ResolvesOnlyWhatIsOver(t *testing.T) {
+	f := newFixture(t, 4, "")
+	f.expect()
+	if f.proposals != 0 || len(f.pager.times) != 0 {
+		t.Fatalf("a healthy cluster caused %d proposals and %d requests", f.proposals, len(f.pager.times))
+	}
+	f.lose("n1", "n2")
+	f.expect("n1,n2")
+	f.lose("n3")
+	f.expect("n1,n2", "n3")
+	f.register("n1")
+	f.expect("n2", "n3")
+	f.lose("n1")
+	f.expect("n1", "n2", "n3")
+	f.MustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DRAIN", Reason: new("ticket 7")})
+	f.expect("n1", "n2", "n3")
+	for _, name := range []string{"n1", "n2", "n3"} {
+		f.register(name)
+	}
+	f.expect()
+}
+
+func TestSender_FollowsAConditionUntilItsNodeIsRemoved(t *testing.T) {
+	f := newFixture(t, 3, "")
+	f.reportLink("n2", health.SeverityDegraded)
+	f.reportLink("n3", health.SeverityDegraded)
+	f.expect("n2,n3")
+	f.reportLink("n3", health.SeverityBroken)
+	f.expect("n2", "n3")
+	f.reportLink("n2", 0)
+	f.expect("n3")
+	smaller := *f.Snapshot().Cluster()
+	smaller.Nodes = smaller.Nodes[:2]
+	f.MustApply(t, &state.Configure{Cluster: smaller, Force: true})
+	f.expect()
+}
+
+func TestSender_BoundsAStorm(t *testing.T) {
+	const nodes = 2*maxAlerts + 1
+	f := newFixture(t, nodes, "")
+	f.lose()
+	f.lead(event.Webhook, time.Minute)
+	f.lead(event.Webhook, time.Minute) // the next leader has nothing to repeat
+	if got := f.pager.incidents(); len(f.pager.times) != 3 || len(got) != 1 || strings.Count(got[0], "n") != nodes {
+		t.Fatalf("got %d requests and %d incidents, want 3 requests for one incident with all nodes", len(f.pager.times), len(got))
+	}
+	if first := f.pager.accepted[0]; len(first.Alerts)+first.TruncatedAlerts != nodes {
+		t.Errorf("%d alerts and %d truncated ones do not add up to %d", len(first.Alerts), first.TruncatedAlerts, nodes)
+	}
+	for i := 1; i < nodes; i++ {
+		f.register(fmt.Sprint("n", i))
+	}
+	f.expect(fmt.Sprint("n", nodes))
+}
+
+func TestSender_PacesABacklog(t *testing.T) {
+	f := newFixture(t, 2, "")
+	for range 5 * maxDeliveries {
+		f.lose("n1")
+		f.Time = f.Time.Add(time.Second)
+		f.register("n1")
+	}
+	f.lose("n2")
+	f.expect("n2")
+	if times := f.pager.times; len(times) != 5*maxDeliveries+1 || times[len(times)-1].Sub(times[0]) < 5*groupWait {
+		t.Errorf("the requests came at %v, want %d a second", times, maxDeliveries)
+	}
+	if f.pager.accepted[0].Status != firing {
+		t.Error("the fault that lasts waited for those that are over")
+	}
+}
+
+func TestSender_RepeatsWhatFires(t *testing.T) {
+	f := newFixture(t, 2, "")
+	f.lose()
+	f.register("n2")
+	for range 3 {
+		f.lead(event.Webhook, 3*time.Hour)
+	}
+	if got := f.pager.accepted; len(got) != 3 || len(got[2].Alerts) != 1 || got[2].GroupKey != got[0].GroupKey {
+		t.Errorf("got %+v in nine hours, want two repeats of the alert about n1", got)
+	}
+}
+
+func TestSender_SendsWhatFiresAfterAnOverflow(t *testing.T) {
+	f := newFixture(t, 2, "")
+	f.lose("n1")
+	for dropped := uint64(0); dropped == 0; _, dropped = f.Snapshot().PendingAlerts(event.Webhook) {
+		f.reportLink("n2", health.SeverityBroken)
+		f.reportLink("n2", 0)
+	}
+	f.pager.failFor("", http.StatusServiceUnavailable)
+	f.expect()
+	f.pager.answer = nil
+	f.expect("n1")
 }
 
 func TestSender_RetriesWithBoundedBackoff(t *testing.T) {
-	statuses := []int{500, 302, 404, 500, 500, 500, 500, 500}
-	url, received := webhook(t, statuses...)
-	file := filepath.Join(t.TempDir(), "url")
-	if err := os.WriteFile(file, []byte(url+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	f := newFixture(t, 1, fmt.Sprintf("webhook_file = %q", file))
-	f.loseAllNodes()
-	f.run(event.Webhook)
-	if len(received) != len(statuses)+1 || f.proposals != 1 {
-		t.Fatalf("got %d requests and %d proposals, want %d and 1", len(received), f.proposals, len(statuses)+1)
-	}
-	for i := range statuses {
-		if least := min(minBackoff<<i, maxBackoff) / 2; f.delays[i] < least || f.delays[i] >= 3*least {
-			t.Errorf("delay %d is %v, want %v to %v", i, f.delays[i], least, 3*least)
+	for _, status := range []int{500, 503, 408, 429} {
+		f := newFixture(t, 1, "")
+		f.pager.failFor("", status)
+		f.lose()
+		f.lead(event.Webhook, 5*time.Minute)
+		times := f.pager.times
+		for i := range len(times) - 1 {
+			if least, got := min(minBackoff<<i, maxBackoff)/2, times[i+1].Sub(times[i]); got < least || got > 3*least+groupWait {
+				t.Errorf("status %d: delay %d is %v, want %v to %v", status, i, got, least, 3*least)
+			}
 		}
-	}
-	if log := f.log.String(); strings.Count(log, "will retry") != len(statuses) {
-		t.Errorf("want one log line for each failure, got:\n%s", log)
+		if len(times) < 8 || f.proposals != 0 || strings.Count(f.log.String(), "will retry") != len(times) {
+			t.Errorf("status %d: got %d requests, %d proposals and the log:\n%s", status, len(times), f.proposals, &f.log)
+		}
+		f.pager.answer = nil
+		f.expect("n1")
 	}
 }
 
-func TestSender_GivesUpOnOldAlerts(t *testing.T) {
-	f := newFixture(t, 1, "program = '/bin/false'")
-	f.loseAllNodes()
-	f.Time = f.Time.Add(maxAlertAge + time.Minute)
-	f.MustApply(t, &state.Tick{})
-	f.run(event.Program)
-	if f.proposals != 1 || !strings.Contains(f.log.String(), "giving up") {
-		t.Errorf("got %d proposals, want 1, and a log that reports the loss:\n%s", f.proposals, &f.log)
+func TestSender_HonorsRetryAfter(t *testing.T) {
+	f := newFixture(t, 2, "")
+	f.pager.answer = func(w http.ResponseWriter, _ *message) bool {
+		w.Header().Set("Retry-After", "120")
+		w.WriteHeader(http.StatusTooManyRequests)
+		return true
 	}
+	f.lose("n1")
+	f.reportLink("n2", health.SeverityBroken)
+	f.lead(event.Webhook, 3*time.Minute)
+	if times := f.pager.times; len(times) != 2 || times[1].Sub(times[0]) < 2*time.Minute {
+		t.Errorf("the requests came at %v, want two with two minutes between them", times)
+	}
+}
+
+func TestSender_RejectedGroupHoldsUpNoOther(t *testing.T) {
+	for _, status := range []int{302, 400, 404, 413, 500} {
+		f := newFixture(t, 2, "")
+		f.pager.failFor("n1", status)
+		f.lose("n1")
+		f.Time = f.Time.Add(time.Second)
+		f.lose("n2")
+		f.lead(event.Webhook, groupInterval+time.Minute)
+		if got := f.pager.incidents(); !slices.Equal(got, []string{"n2"}) || status != 500 && len(f.pager.times) != 3 {
+			t.Errorf("status %d: got the incidents %q after %d requests, want n2 and one retry", status, got, len(f.pager.times))
+		}
+		if log := f.log.String(); !strings.Contains(log, "unknown team") || strings.Contains(log, "secret") {
+			t.Errorf("want the reply without the secret in the log:\n%s", log)
+		}
+		f.pager.answer = nil
+		f.expect("n1", "n2")
+	}
+}
+
+func TestSender_GivesUpOnlyOnWhatIsLongOver(t *testing.T) {
+	f := newFixture(t, 2, "")
+	f.pager.failFor("", http.StatusBadRequest)
+	f.lose("n1")
+	f.register("n1")
+	f.Time = f.Time.Add(time.Second)
+	f.lose("n2")
+	f.lead(event.Webhook, maxAlertAge+time.Hour)
+	if f.proposals != 1 || strings.Count(f.log.String(), "giving up") != 1 {
+		t.Errorf("got %d proposals, want 1, and a log that reports one loss", f.proposals)
+	}
+	f.pager.answer = nil
+	f.expect("n2")
 }
 
 // The program gets its alerts while those of the webhook stay queued for the next leader.
@@ -153,23 +369,16 @@ func TestSender_ReceiversAreIndependent(t *testing.T) {
 	if err := os.WriteFile(program, []byte("#!/bin/sh\ncat >> \"$0.out\"\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	url, received := webhook(t)
-	f := newFixture(t, 1, fmt.Sprintf("webhook = %q\nprogram = %q", url, program))
-	f.loseAllNodes()
-	f.MustApply(t, &state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
-	f.run(event.Program)
+	f := newFixture(t, 2, fmt.Sprintf("program = %q", program))
+	f.lose()
+	f.register("n1")
+	f.lead(event.Program, time.Minute)
 	var m message
 	if out, err := os.ReadFile(program + ".out"); err != nil || json.Unmarshal(out, &m) != nil || len(m.Alerts) != 2 {
 		t.Fatalf("the program got %q (error: %v), want one message with two alerts", out, err)
 	}
-	down, up := m.Alerts[0], m.Alerts[1]
-	if down.Status != firing || up.Status != resolved || down.Fingerprint != up.Fingerprint || !down.StartsAt.Equal(up.StartsAt) {
-		t.Errorf("the second alert does not resolve the first: %+v", m.Alerts)
-	}
-	f.run(event.Webhook)
-	if len(received) != 1 || len((<-received).Alerts) != 2 {
-		t.Error("the webhook did not get both alerts in one request")
-	}
+	f.pager.check(&m)
+	f.expect("n2")
 }
 
 func TestPostWebhook_ErrorsHideTheURL(t *testing.T) {
@@ -193,10 +402,11 @@ func TestPostWebhook_ErrorsHideTheURL(t *testing.T) {
 func TestNewMessage(t *testing.T) {
 	finding := health.Finding{Check: health.CheckXid, ErrorCode: 79, Device: "gpu3", Severity: health.SeverityBroken, Summary: "Xid 79", Evidence: "NVRM: Xid"}
 	transition := &health.Transition{Node: "n1", Jobs: []job.ID{4, 5}, Condition: &health.Condition{Finding: finding, Action: health.ActionFail}}
-	got, err := json.MarshalIndent(newMessage("demo", event.Webhook, batch{dropped: 7, alerts: []*event.Alert{
+	cleared := &health.Transition{Node: "n2", User: "root", Condition: transition.Condition}
+	got, err := json.MarshalIndent(newMessage("demo", event.Webhook, []*event.Alert{
 		{Name: event.AlertCondition, Severity: health.SeverityBroken, Start: 1000, Node: "n1", Transition: transition},
-		{Name: event.AlertNodeDown, Severity: health.SeverityBroken, Start: 1000, End: 2000, Node: "n2"},
-	}}), "", "  ")
+		{Name: event.AlertCondition, Severity: health.SeverityBroken, Start: 1500, End: 2000, Node: "n2", Transition: cleared},
+	}, 7), "", "  ")
 	if err != nil {
 		t.Fatal(err)
 	}
