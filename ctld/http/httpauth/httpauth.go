@@ -182,7 +182,7 @@ func (a *Authenticator) verify(ctx context.Context, creds credentials) (api.Call
 	case creds.token == "":
 		caller, err = a.verifySession(ctx, a.session(creds.session))
 	case isIssuedBy(creds.token, a.settings().OIDC.Issuer):
-		caller, _, err = a.verifyIDToken(ctx, creds.token)
+		caller, err = a.verifyIDToken(ctx, creds.token)
 	default:
 		caller, err = a.cfg.VerifyToken(ctx, creds.token)
 	}

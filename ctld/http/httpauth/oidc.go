@@ -17,6 +17,7 @@ import (
 
 	"muster/api"
 	"muster/api/pages"
+	"muster/conf/settings"
 	"muster/internal/httpserver"
 	"muster/job"
 )
@@ -40,7 +41,8 @@ func isIssuedBy(token, issuer string) bool {
 	var claims struct {
 		Issuer string `json:"iss"`
 	}
-	return decodeJSON(parts[1], &claims) == nil && claims.Issuer == issuer
+	return decodeJSON(parts[1], &claims) == nil &&
+		(claims.Issuer == issuer || issuer == googleIssuer && "https://"+claims.Issuer == issuer) // Google uses both forms
 }
 
 // decodeJSON decodes a JSON document in unpadded base64url.
@@ -52,34 +54,41 @@ func decodeJSON(text string, into any) error {
 	return json.Unmarshal(data, into)
 }
 
-// verifyIDToken returns the user and the nonce of a token from the provider.
-func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (caller api.Caller, nonce string, err error) {
+// verifyIDToken returns the user of a bearer token from the provider.
+func (a *Authenticator) verifyIDToken(ctx context.Context, text string) (api.Caller, error) {
 	cfg := a.settings().OIDC
-	token, err := a.providers.verify(ctx, &cfg, text)
+	token, claims, err := a.readIDToken(ctx, &cfg, text)
 	if err != nil {
-		return api.Caller{}, "", err
+		return api.Caller{}, err
 	}
-	var claims map[string]any
+	return a.lookUpClaimed(ctx, &cfg, token, claims)
+}
+
+// readIDToken verifies that the provider has issued a token to this client.
+func (a *Authenticator) readIDToken(ctx context.Context, cfg *settings.OIDC, text string) (*oidc.IDToken, claimSet, error) {
+	token, err := a.providers.verify(ctx, cfg, text)
+	if err != nil {
+		return nil, nil, err
+	}
+	var claims claimSet
 	if err := token.Claims(&claims); err != nil {
-		return api.Caller{}, "", err
+		return nil, nil, err
 	}
-	claim, _ := claims[cfg.UserClaim].(string)
-	name, hasSuffix := strings.CutSuffix(claim, cfg.UserSuffix)
-	party, hasParty := claims["azp"]
-	switch {
-	case party != cfg.ClientID && (hasParty || len(token.Audience) > 1): // OpenID Connect Core, section 3.1.3.7
-		return api.Caller{}, "", fmt.Errorf("the ID token was issued to another client: its azp claim must be %q", cfg.ClientID)
-	case name == "":
-		return api.Caller{}, "", fmt.Errorf("the ID token has no user name in the claim %q", cfg.UserClaim)
-	case !hasSuffix:
-		return api.Caller{}, "", fmt.Errorf("user %q does not end with %q", claim, cfg.UserSuffix)
-	case cfg.UserClaim == "email" && claims["email_verified"] != true:
-		return api.Caller{}, "", fmt.Errorf("the provider has not verified the address %q", claim)
+	if party, hasParty := claims["azp"]; party != cfg.ClientID && (hasParty || len(token.Audience) > 1) { // OpenID Connect Core, section 3.1.3.7
+		return nil, nil, fmt.Errorf("the ID token was issued to another client: its azp claim must be %q", cfg.ClientID)
+	}
+	return token, claims, nil
+}
+
+// lookUpClaimed returns the user whom the claims of a verified token name.
+func (a *Authenticator) lookUpClaimed(ctx context.Context, cfg *settings.OIDC, token *oidc.IDToken, claims claimSet) (api.Caller, error) {
+	name, err := claims.userName(cfg)
+	if err != nil {
+		return api.Caller{}, err
 	}
 	issued := job.Time(max(token.IssuedAt.UnixMilli(), 0))
 	origin := job.Origin{{Role: job.RoleProvider, Name: cfg.Issuer}, {Role: job.RoleUser, Name: name, Issued: issued}}
-	caller, err = a.lookUpExternal(ctx, name, origin, cfg.SystemUsers)
-	return caller, token.Nonce, err
+	return a.lookUpExternal(ctx, name, origin, cfg.SystemUsers)
 }
 
 // oauthConfig returns the client's configuration. It reads the secret each time, so that it can be rotated.
@@ -112,6 +121,9 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 			return nil, api.Errorf(api.ErrUnavailable, "read web.oidc_client_secret_file: %v", err)
 		}
 		config.ClientSecret = strings.TrimSpace(string(secret))
+	} else {
+		// RFC 6749, section 4.1.3. The library would first try an empty password, which may use up the code.
+		config.Endpoint.AuthStyle = oauth2.AuthStyleInParams
 	}
 	return config, nil
 }
@@ -142,7 +154,7 @@ func (a *Authenticator) exchangeCode(r *http.Request, req *pages.SignInRequest) 
 		return api.Caller{}, errors.New("the sign-in was started in another browser")
 	}
 	if reason := callback.Get("error"); reason != "" {
-		return api.Caller{}, fmt.Errorf("the provider refused: %.100q", reason)
+		return api.Caller{}, fmt.Errorf("the provider refused: %.100q %.300q", reason, callback.Get("error_description"))
 	}
 	config, err := a.oauthConfig(r)
 	if err != nil {
@@ -153,14 +165,24 @@ func (a *Authenticator) exchangeCode(r *http.Request, req *pages.SignInRequest) 
 		return api.Caller{}, fmt.Errorf("exchange the authorization code: %w", err)
 	}
 	text, _ := tokens.Extra("id_token").(string)
-	caller, nonce, err := a.verifyIDToken(r.Context(), text)
+	cfg := a.settings().OIDC
+	token, claims, err := a.readIDToken(r.Context(), &cfg, text)
 	if err != nil {
 		return api.Caller{}, err
 	}
-	if nonce != derive("nonce", req.Verifier) {
+	if token.Nonce != derive("nonce", req.Verifier) {
 		return api.Caller{}, errors.New("the ID token belongs to another sign-in")
 	}
-	return caller, nil
+	if !claims.isComplete(&cfg) {
+		info, err := a.providers.userInfo(r.Context(), &cfg, tokens)
+		if err != nil {
+			return api.Caller{}, err
+		}
+		if err := claims.complete(&cfg, info); err != nil {
+			return api.Caller{}, err
+		}
+	}
+	return a.lookUpClaimed(r.Context(), &cfg, token, claims)
 }
 
 // concealOIDCError logs why single sign-on has failed, and returns an error for the anonymous client. err may be nil.

@@ -8,10 +8,12 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"sync/atomic"
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
 
 	"muster/api"
 	"muster/conf/settings"
@@ -84,13 +86,43 @@ func (c *providerCache) verify(ctx context.Context, cfg *settings.OIDC, text str
 	return nil, fmt.Errorf("the ID token lacks a valid signature of the provider, or the audience %q", cfg.ClientID)
 }
 
+// userInfo returns the claims of the provider's UserInfo endpoint, or none if it has no such endpoint.
+func (c *providerCache) userInfo(ctx context.Context, cfg *settings.OIDC, tokens *oauth2.Token) (claimSet, error) {
+	d, err := c.discover(ctx, cfg)
+	if err != nil || d.provider.UserInfoEndpoint() == "" {
+		return nil, err
+	}
+	info, err := d.provider.UserInfo(withProviderClient(ctx), oauth2.StaticTokenSource(tokens))
+	if _, isUnreachable := errors.AsType[*url.Error](err); isUnreachable {
+		return nil, c.unavailable(err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("the ID token lacks a claim, and the request for UserInfo failed: %.300v", err)
+	}
+	var claims claimSet
+	err = info.Claims(&claims)
+	return claims, err
+}
+
 func (c *providerCache) unavailable(cause error) error {
 	c.log.Warn("failed to reach the OpenID Connect provider", "err", cause)
 	return api.Errorf(api.ErrUnavailable, "the identity provider is unavailable; the controller's log has the cause")
 }
 
 func withProviderClient(ctx context.Context) context.Context {
-	return oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout})
+	return oidc.ClientContext(ctx, &http.Client{Timeout: providerTimeout, Transport: boundedTransport{}})
+}
+
+// boundedTransport is an http.RoundTripper that limits responses to maxDocumentBytes.
+type boundedTransport struct{}
+
+// RoundTrip implements http.RoundTripper.
+func (boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := http.DefaultTransport.RoundTrip(r)
+	if err == nil {
+		response.Body = http.MaxBytesReader(nil, response.Body, maxDocumentBytes)
+	}
+	return response, err
 }
 
 // pacedFetcher is an http.RoundTripper for GET requests of one document. It repeats its latest response
@@ -133,7 +165,7 @@ func (f *pacedFetcher) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func fetch(url string) ([]byte, error) {
-	response, err := (&http.Client{Timeout: providerTimeout}).Get(url)
+	response, err := (&http.Client{Timeout: providerTimeout, Transport: boundedTransport{}}).Get(url)
 	if err != nil {
 		return nil, err
 	}
@@ -141,5 +173,5 @@ func fetch(url string) ([]byte, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("get %s: %s", url, response.Status)
 	}
-	return io.ReadAll(http.MaxBytesReader(nil, response.Body, maxDocumentBytes))
+	return io.ReadAll(response.Body)
 }

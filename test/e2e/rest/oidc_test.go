@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -27,6 +28,9 @@ import (
 
 type claims map[string]any
 
+// profile holds the claims of a user. Providers differ in which they put in the ID token, and which they leave to UserInfo.
+type profile struct{ idToken, userInfo claims }
+
 // provider is an OpenID Connect provider. Its authorization codes are the query of the authorization request.
 type provider struct {
 	oidctest.Server
@@ -34,6 +38,8 @@ type provider struct {
 	issuer string
 	user   string
 	isDown atomic.Bool
+	// profile, if set, decides what a sign-in reveals about the user.
+	profile atomic.Pointer[profile]
 }
 
 func newProvider(t *testing.T) *provider {
@@ -67,7 +73,22 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, query.Get("redirect_uri")+"?"+url.Values{"state": {query.Get("state")}, "code": {r.URL.RawQuery}}.Encode(), http.StatusFound)
 		return
 	}
-	if r.Method != http.MethodPost {
+	w.Header().Set("Content-Type", "application/json")
+	shown := cmp.Or(p.profile.Load(), &profile{})
+	switch {
+	case r.URL.Path == "/.well-known/openid-configuration":
+		json.NewEncoder(w).Encode(claims{
+			"issuer": p.issuer, "authorization_endpoint": p.issuer + "/auth", "token_endpoint": p.issuer + "/token", "jwks_uri": p.issuer + "/keys",
+			"userinfo_endpoint": p.issuer + "/userinfo", "id_token_signing_alg_values_supported": p.Algorithms,
+		})
+		return
+	case r.URL.Path == "/userinfo" && (r.Header.Get("Authorization") != "Bearer x" || shown.userInfo == nil):
+		http.Error(w, "invalid_token", http.StatusUnauthorized)
+		return
+	case r.URL.Path == "/userinfo":
+		json.NewEncoder(w).Encode(shown.userInfo)
+		return
+	case r.Method != http.MethodPost:
 		p.Server.ServeHTTP(w, r)
 		return
 	}
@@ -77,17 +98,22 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "invalid_grant", http.StatusBadRequest)
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(claims{"access_token": "x", "id_token": p.idToken(claims{"nonce": request.Get("nonce")})})
+	own := claims{"nonce": request.Get("nonce")}
+	maps.Copy(own, shown.idToken)
+	json.NewEncoder(w).Encode(claims{"access_token": "x", "token_type": "bearer", "id_token": p.idToken(own)})
 }
 
 func newOIDCSite(t *testing.T, p *provider) *site {
+	return newOIDCSiteWith(t, p, "oidc_user_claim = 'preferred_username'")
+}
+
+func newOIDCSiteWith(t *testing.T, p *provider, keys string) *site {
 	secretFile := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secretFile, []byte("hunter2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return newSite(t, fmt.Sprintf("[web]\noidc_issuer = %q\noidc_client_id = 'muster'\noidc_client_secret_file = %q\n"+
-		"oidc_user_claim = 'preferred_username'\noidc_system_users = [%q]\n", p.issuer, secretFile, p.user))
+		"oidc_system_users = [%q]\n%s\n", p.issuer, secretFile, p.user, keys))
 }
 
 func TestOIDC_BearerToken(t *testing.T) {
@@ -154,4 +180,40 @@ func TestOIDC_BrowserSignIn(t *testing.T) {
 			s.send(t, 200, "GET", "/api/v1/session", s.signIn(t, signIn), nil)
 		})
 	}
+}
+
+func TestOIDC_SignsInOnlyVerifiedAddresses(t *testing.T) {
+	t.Parallel()
+	p := newProvider(t)
+	s := newOIDCSiteWith(t, p, "oidc_user_claim = 'email'\noidc_user_suffix = '@example.org'")
+	address := p.user + "@example.org"
+	thin := claims{"email": address}
+	for name, c := range map[string]struct {
+		profile
+		want int
+	}{
+		"complete ID token":        {profile{claims{"email": address, "email_verified": true}, nil}, 200},
+		"string and capitals":      {profile{claims{"email": p.user + "@Example.ORG", "email_verified": "true"}, nil}, 200},
+		"thin ID token":            {profile{thin, claims{"sub": "1", "email": address, "email_verified": true}}, 200},
+		"ID token without address": {profile{nil, claims{"sub": "1", "email": address, "email_verified": "true"}}, 200},
+		"never verified":           {profile{thin, claims{"sub": "1", "email": address}}, 401},
+		"UserInfo of another user": {profile{thin, claims{"sub": "2", "email": address, "email_verified": true}}, 401},
+		"UserInfo refuses":         {profile{thin, nil}, 401},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p.profile.Store(&c.profile)
+			var flow pages.SingleSignOn
+			_, body := s.send(t, 200, "POST", "/api/v1/session/sso", nil, nil)
+			if err := json.Unmarshal([]byte(body), &flow); err != nil {
+				t.Fatal(err)
+			}
+			authorization, err := url.Parse(flow.URL)
+			if err != nil {
+				t.Fatal(err)
+			}
+			callback := url.Values{"state": {authorization.Query().Get("state")}, "code": {authorization.RawQuery}}
+			s.send(t, c.want, "POST", "/api/v1/session", nil, pages.SignInRequest{Verifier: flow.Verifier, Callback: callback.Encode()})
+		})
+	}
+	s.send(t, 401, "GET", "/api/v1/session", headers{"Authorization": "Bearer " + p.idToken(thin)}, nil)
 }
