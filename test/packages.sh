@@ -85,8 +85,20 @@ if [ ! -x "$kubernetes/bin/helm" ]; then
 		echo "could not install them (installing needs micromamba); tests that need them are skipped"
 fi
 
+# The mail programs are only unpacked: installing them would start a mail server, and give the clusters of all tests a
+# /bin/mail that sends. ctld/leader/mail looks for them in the same directory.
+mail=${XDG_CACHE_HOME:-$HOME/.cache}/muster/mail
+if [ ! -x "$mail/usr/bin/s-nail" ]; then
+	echo "unpacking s-nail, bsd-mailx and Mailutils in $mail"
+	[ "$(id -u)" != 0 ] || apt-get update -qq
+	(mkdir -p "$mail" && cd "$mail" && apt-get download -qq bsd-mailx mailutils s-nail &&
+		for archive in *.deb; do dpkg -x "$archive" . && rm "$archive" || exit; done) ||
+		echo "could not unpack them (that needs apt-get); tests that need them are skipped"
+fi
+mail_libraries=$(apt-cache depends --important bsd-mailx mailutils s-nail 2>/dev/null | sed -n 's/^ *Depends: \(lib[^:]*\)$/\1/p' | sort -u)
+
 missing=
-for package in gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
+for package in $mail_libraries gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \
 	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
 	systemd-container mmdebstrap podman containernetworking-plugins iptables busybox-static openssl lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do

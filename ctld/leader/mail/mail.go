@@ -36,11 +36,12 @@ type Sender struct {
 	sent    []uint64 // mails that were sent but are not yet removed from the state
 }
 
-// Message holds the arguments and environment for one run of the mail program.
+// Message holds the arguments and environment for the mail program.
 type Message struct {
-	Program, Subject, To string
-	Env                  []string
-	Body                 string // for its standard input
+	Program, Subject string
+	To               []string
+	Env              []string
+	Body             string // for its standard input
 }
 
 // Run sends mails until ctx is canceled. It then kills the running mail programs and waits for
@@ -129,7 +130,7 @@ func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queu
 			continue
 		}
 		next := queuedMail{number: n, event: e}
-		if s.Env.Guard.Do("mail composition", func() { next.message = *compose(snap.Cluster(), e) }) {
+		if s.Env.Guard.Do("mail composition", func() { next.message = *compose(snap, e) }) {
 			return next
 		}
 		inProgress[n] = true
@@ -166,10 +167,8 @@ func (s *Sender) send(ctx context.Context, m *queuedMail) {
 			s.Env.Log.Warn("failed to explain a job for its mail", "job", m.event.Job, "err", err)
 		}
 	}
-	runCtx, cancel := context.WithTimeout(ctx, programTimeout)
-	defer cancel()
-	if err := s.Deliver(runCtx, &m.message); err != nil && ctx.Err() == nil {
-		s.Env.Log.Error("failed to send mail", "to", m.message.To, "subject", m.message.Subject, "program", m.message.Program, "err", err)
+	if err := s.Deliver(ctx, &m.message); err != nil && ctx.Err() == nil {
+		s.Env.Log.Error("failed to send mail", "subject", m.message.Subject, "program", m.message.Program, "err", err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
+	"muster/internal/bitset"
 	"muster/internal/clock"
 	"muster/internal/panics"
 	"muster/job"
@@ -154,7 +155,7 @@ func TestSender_SendsEachMailOnce(t *testing.T) {
 	stop := startSender(c, &Sender{Deliver: func(_ context.Context, m *Message) error {
 		mu.Lock()
 		defer mu.Unlock()
-		sent = append(sent, m.To+" "+m.Subject)
+		sent = append(sent, m.To[0]+" "+m.Subject)
 		if len(sent)%3 == 0 {
 			return errors.New("the program failed") // must not be retried
 		}
@@ -257,15 +258,14 @@ func TestSender_RetriesCommit(t *testing.T) {
 	}
 }
 
-// The program gets the subject and address as arguments and Slurm's variables in its environment.
-// Its output is included in errors, and cancellation kills it and its children.
 // Only safe addresses reach the mail program. Without any, mail goes to the job's user.
 //
 // Verifies: sbatch option mail-user
 func TestCompose_Recipients(t *testing.T) {
-	cluster := &settings.Cluster{Mail: settings.Mail{Domain: "example.org"}}
+	snap := newFakeCore(t).Snapshot()
 	for given, want := range map[string]string{
-		"a@x.org, b@x.org": "a@x.org,b@x.org",
+		"a@x.org, b@x.org": "a@x.org b@x.org",
+		"a@x.org,a@x.org":  "a@x.org",
 		"<a@x.org>":        "a@x.org",
 		"-oQ/tmp,a@x.org":  "a@x.org",
 		"<-oQ@x.org>":      "anna@example.org",
@@ -275,13 +275,51 @@ func TestCompose_Recipients(t *testing.T) {
 		"|reboot":          "anna@example.org",
 		"a b":              "anna@example.org",
 	} {
-		m := compose(cluster, &job.MailEvent{Event: job.MailEnd, Owner: "anna", Recipient: given})
-		if m.To != want {
+		m := compose(snap, &job.MailEvent{Event: job.MailEnd, Owner: "anna", Recipient: given})
+		if strings.Join(m.To, " ") != want {
 			t.Errorf("--mail-user=%q: mail goes to %q, want %q", given, m.To, want)
+		}
+	}
+	if m := compose(snap, &job.MailEvent{Event: job.MailEnd, Owner: "anna@ad.example.org"}); m.To[0] != "anna@ad.example.org" {
+		t.Errorf("the mail of a qualified user name goes to %q", m.To)
+	}
+}
+
+func TestCompose_SharesTheVariablesOfTheEpilog(t *testing.T) {
+	c := newFakeCore(t)
+	c.apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
+	submit := func() job.ID {
+		request := job.Request{Name: "sim", Comment: "note", Partitions: []string{"main"}, Mail: job.Mail{Types: job.MailEnd}}
+		request.Batch.WorkDir, request.Batch.Stdout = "/work", "/work/log"
+		return c.apply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "anna"}, Request: request}}})[0].Jobs[0]
+	}
+	ran, waited := submit(), submit()
+	n := c.Snapshot().NodeByName("n1").ID
+	c.apply(&state.Start{Job: ran, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{Partition: "main", CPUs: 1, BatchNode: n,
+		Nodes: []job.Share{{Node: n, Name: "n1", CPUs: 1, Cores: bitset.Of(0)}}}})
+	c.apply(&state.Terminate{Targets: []state.Target{{Job: ran}, {Job: waited}}, FinalState: job.Cancelled})
+	const ofRequest = "SLURM_JOB_WORK_DIR=/work SLURM_JOB_STDOUT=/work/log SLURM_JOB_COMMENT=note SLURM_JOB_PARTITION=main "
+	for name, tt := range map[string]struct {
+		id           job.ID
+		attempt      uint32
+		want, absent string
+	}{
+		"job that ran":    {ran, 0, ofRequest + "SLURM_JOB_NODELIST=n1 SLURM_JOB_EXIT_CODE2=", "SLURM_SCRIPT_CONTEXT="},
+		"job that waited": {waited, 0, ofRequest + "SLURM_JOB_END_TIME=", "SLURM_JOB_NODELIST="},
+		"another attempt": {ran, 1, ofRequest, "SLURM_JOB_NODELIST= SLURM_JOB_EXIT_CODE2="},
+		"purged job":      {99, 0, "SLURM_JOBID=99 SLURM_JOB_UID=1000", "SLURM_JOB_WORK_DIR="},
+	} {
+		env := strings.Join(compose(c.Snapshot(), &job.MailEvent{Event: job.MailEnd, Job: tt.id, Attempt: tt.attempt, UID: 1000, Owner: "anna"}).Env, "\n")
+		for _, variable := range strings.Fields(tt.want + " " + tt.absent) {
+			if want := strings.Contains(tt.want, variable); strings.Contains(env, variable) != want {
+				t.Errorf("%s: having %s should be %t in\n%s", name, variable, want, env)
+			}
 		}
 	}
 }
 
+// The program gets the subject and address as arguments and Slurm's variables in its environment.
+// Its output is included in errors, and cancellation kills it and its children.
 func TestRunProgram(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "mail")
@@ -291,14 +329,15 @@ func TestRunProgram(t *testing.T) {
 		}
 	}
 	e := &job.MailEvent{Event: job.MailFail, Job: 4, Task: job.NoTask, Name: "a b", Owner: "anna", Recipient: "bert", State: job.Failed, MinStatus: 512, MaxStatus: 512, HasSeconds: true, Seconds: 9}
-	m := compose(&settings.Cluster{Name: "c", Mail: settings.Mail{Program: script, Domain: "example.org"}}, e)
-	write("{ for a in \"$@\"; do echo \"[$a]\"; done; env | grep SLURM | sort; cat; } >" + dir + "/out\n")
+	m := compose(newFakeCore(t).Snapshot(), e)
+	m.Program = script
+	write("{ for a in \"$@\"; do echo \"[$a]\"; done; env | grep -e SLURM -e LANG | LC_ALL=C sort; cat; } >" + dir + "/out\n")
 	if err := runProgram(context.Background(), m); err != nil {
 		t.Fatal(err)
 	}
 	got, _ := os.ReadFile(dir + "/out")
-	want := "[-s]\n[Slurm Job_id=4 Name=a b Failed, Run time 00:00:09, FAILED, ExitCode 2]\n[bert]\nSLURM_CLUSTER_NAME=c\nSLURM_JOB_EXIT_CODE_MAX=2\nSLURM_JOB_ID=4\n" +
-		"SLURM_JOB_MAIL_TYPE=Failed\nSLURM_JOB_NAME=a b\nSLURM_JOB_RUN_TIME=00:00:09\nSLURM_JOB_STATE=FAILED\nSLURM_JOB_USER=anna\n"
+	want := "[-s]\n[Slurm Job_id=4 Name=a b Failed, Run time 00:00:09, FAILED, ExitCode 2]\n[bert]\nLANG=C.UTF-8\nSLURM_CLUSTER_NAME=c\nSLURM_JOBID=4\nSLURM_JOB_EXIT_CODE_MAX=2\nSLURM_JOB_ID=4\n" +
+		"SLURM_JOB_MAIL_TYPE=Failed\nSLURM_JOB_NAME=a b\nSLURM_JOB_RUN_TIME=00:00:09\nSLURM_JOB_STATE=FAILED\nSLURM_JOB_UID=0\nSLURM_JOB_USER=anna\n"
 	if string(got) != want {
 		t.Errorf("the program received\n%s\nwant\n%s", got, want)
 	}
@@ -319,7 +358,7 @@ func TestRunProgram(t *testing.T) {
 	if err := runProgram(ctx, m); !errors.Is(err, context.Canceled) {
 		t.Errorf("hanging program: got %v, want context.Canceled", err)
 	}
-	m.To = "-oops"
+	m.To = []string{"-oops"}
 	if err := runProgram(context.Background(), m); err == nil {
 		t.Error("an address that looks like an option was passed to the program")
 	}
@@ -330,12 +369,27 @@ func TestRunProgram_PassesNoCommandInTheBody(t *testing.T) {
 	if err := executable.Write(script, []byte("#!/bin/sh\ncat >\"$0.body\"\n")); err != nil {
 		t.Fatal(err)
 	}
-	m := &Message{Program: script, To: "anna", Env: []string{"PATH=/usr/bin:/bin"}, Body: "~! id\nsee ~/out\n~r /etc/passwd\n"}
+	long := strings.Repeat("x", maxLineBytes)
+	m := &Message{Program: script, To: []string{"anna"}, Env: []string{"PATH=/usr/bin:/bin"}, Body: "~! id\nsee ~/out\n~r /etc/passwd\n\n.\na\r~\x00\xff\n" + long + "~."}
 	if err := runProgram(t.Context(), m); err != nil {
 		t.Fatal(err)
 	}
-	const want = " ~! id\nsee ~/out\n ~r /etc/passwd\n"
+	want := " ~! id\nsee ~/out\n ~r /etc/passwd\n\n .\na ~ \ufffd\n" + long + "\n ~.\n"
 	if got, err := os.ReadFile(script + ".body"); err != nil || string(got) != want {
 		t.Errorf("the program received %q (%v), want %q", got, err, want)
+	}
+}
+
+func TestRunProgram_RefusedRecipientDoesNotStopTheOthers(t *testing.T) {
+	script := filepath.Join(t.TempDir(), "mail")
+	// Like s-nail, it refuses a list in one argument.
+	if err := executable.Write(script, []byte("#!/bin/sh\ncase $3 in *,*|gone) exit 4;; esac\necho \"$# $3\" >>\"$0.out\"\n")); err != nil {
+		t.Fatal(err)
+	}
+	m := compose(newFakeCore(t).Snapshot(), &job.MailEvent{Event: job.MailEnd, Recipient: "anna,gone,zoe"})
+	m.Program = script
+	err := runProgram(t.Context(), m)
+	if got, _ := os.ReadFile(script + ".out"); string(got) != "3 anna\n3 zoe\n" || err == nil || !strings.Contains(err.Error(), "gone") {
+		t.Errorf("the program recorded %q, and the error is %v", got, err)
 	}
 }

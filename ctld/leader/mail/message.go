@@ -5,32 +5,57 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"muster/conf/settings"
+	"muster/ctld/leader/prolog"
+	"muster/internal/english"
 	"muster/internal/siteprogram"
 	"muster/job"
 	"muster/slurm"
+	"muster/state"
+)
+
+const (
+	// maxLineBytes keeps a line below the 998 bytes that mail servers accept (RFC 5322, section 2.1.1). Only some mail
+	// programs fold or encode a longer one.
+	maxLineBytes = 900
+	// maxNameBytes bounds the job's name in the subject, for the same reason.
+	maxNameBytes = 512
 )
 
 // compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
 // to its mail program (MailProg in slurm.conf(5)).
-func compose(c *settings.Cluster, e *job.MailEvent) *Message {
-	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(e)}
-	m.To, _ = slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
-	if m.To == "" {
-		m.To = e.Owner
-		if c.Mail.Domain != "" {
-			m.To += "@" + c.Mail.Domain
-		}
+func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
+	c := snap.Cluster()
+	short := *e
+	short.Name, _ = cutAt(english.Printable(e.Name), maxNameBytes)
+	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(&short), To: recipients(&c.Mail, e)}
+	m.Env = []string{
+		siteprogram.PathEnv(),
+		"LANG=C.UTF-8",   // otherwise s-nail refuses a body that is not ASCII, and bsd-mailx mislabels it
+		"DEAD=/dev/null", // otherwise a mail that fails is saved, with the job's output, in the controller's home directory
 	}
-	set := func(name, value string) { m.Env = append(m.Env, name+"="+value) }
-	m.Env = []string{siteprogram.PathEnv()}
+	if j := snap.Job(e.Job); j != nil && j.Owner.UID == e.UID {
+		m.Env = append(m.Env, prolog.MailEnv(snap, j, e.Attempt)...)
+	}
+	// The event has the last word, because the job may have changed or been purged since.
+	unset := func(name string) {
+		m.Env = slices.DeleteFunc(m.Env, func(pair string) bool { return strings.HasPrefix(pair, name+"=") })
+	}
+	set := func(name, value string) {
+		unset(name)
+		m.Env = append(m.Env, name+"="+value)
+	}
+	unset("SLURM_ARRAY_TASK_ID")
 	set("SLURM_CLUSTER_NAME", c.Name)
 	set("SLURM_JOB_ID", strconv.Itoa(int(e.Job)))
-	set("SLURM_JOB_NAME", e.Name)
+	set("SLURM_JOBID", strconv.Itoa(int(e.Job)))
+	set("SLURM_JOB_UID", strconv.Itoa(int(e.UID)))
+	set("SLURM_JOB_NAME", strings.ReplaceAll(e.Name, "\x00", " ")) // no environment can hold NUL
 	set("SLURM_JOB_USER", e.Owner)
 	set("SLURM_JOB_STATE", e.State.String())
 	set("SLURM_JOB_MAIL_TYPE", slurm.MailType(e))
@@ -58,25 +83,69 @@ func compose(c *settings.Cluster, e *job.MailEvent) *Message {
 	return m
 }
 
-// tildeEscape matches the start of a line that mail(1) takes for a command. GNU Mailutils before 3.13 obeys it even
-// without a terminal (CVE-2021-32749), and a body quotes text that the job's owner has chosen.
-var tildeEscape = regexp.MustCompile(`(?m)^~`)
+// recipients returns the distinct addresses of --mail-user, or else that of the job's owner.
+func recipients(c *settings.Mail, e *job.MailEvent) []string {
+	list, _ := slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
+	switch {
+	case list != "":
+		return slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
+	case c.Domain == "" || strings.Contains(e.Owner, "@"): // a directory may qualify its user names
+		return []string{e.Owner}
+	}
+	return []string{e.Owner + "@" + c.Domain}
+}
 
-// runProgram runs the mail program for m and waits for it. If ctx is canceled, it kills the
-// program's whole process group.
-func runProgram(ctx context.Context, m *Message) error {
-	if m.To == "" || !slurm.ValidMailUser(m.To) {
-		return errors.New("invalid recipient address")
+// cutAt splits valid UTF-8 before the first character that ends beyond limit bytes.
+func cutAt(text string, limit int) (head, rest string) {
+	if len(text) <= limit {
+		return text, ""
 	}
-	err := siteprogram.Run(ctx, programTimeout, []string{m.Program, "-s", m.Subject, m.To}, func(cmd *exec.Cmd) {
-		cmd.Env = m.Env
-		cmd.Dir = "/"
-		if m.Body != "" {
-			cmd.Stdin = strings.NewReader(tildeEscape.ReplaceAllString(m.Body, " ~"))
+	for !utf8.RuneStart(text[limit]) {
+		limit--
+	}
+	return text[:limit], text[limit:]
+}
+
+// plainBody returns a body that every mail program takes for text. It quotes what the job's owner has chosen.
+func plainBody(body string) string {
+	var out strings.Builder
+	for line := range strings.Lines(english.PrintableLines(body)) {
+		line = strings.TrimSuffix(line, "\n")
+		for more := true; more; more = line != "" {
+			var head string
+			head, line = cutAt(line, maxLineBytes)
+			// GNU Mailutils before 3.13 takes a tilde for a command even without a terminal (CVE-2021-32749), and
+			// sendmail ends the mail at a lone dot unless it is told otherwise.
+			if strings.HasPrefix(head, "~") || head == "." {
+				out.WriteByte(' ')
+			}
+			out.WriteString(head + "\n")
 		}
-	})
-	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return err
+	return out.String()
+}
+
+// runProgram runs the mail program once for each recipient of m, because s-nail refuses a list in one argument, and a
+// site's program may read only $3. If ctx is canceled, it kills the program's whole process group.
+func runProgram(ctx context.Context, m *Message) error {
+	body := plainBody(m.Body)
+	var errs []error
+	for _, to := range m.To {
+		if to == "" || strings.Contains(to, ",") || !slurm.ValidMailUser(to) {
+			errs = append(errs, fmt.Errorf("%q is not a mail address; use --mail-user", to))
+			continue
+		}
+		err := siteprogram.Run(ctx, programTimeout, []string{m.Program, "-s", m.Subject, to}, func(cmd *exec.Cmd) {
+			cmd.Env = m.Env
+			cmd.Dir = "/"
+			cmd.Stdin = strings.NewReader(body)
+		})
+		if err != nil && ctx.Err() != nil {
+			return fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("send to %s: %w", to, err))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -59,6 +59,31 @@ func controllerEnv(snap *state.Snapshot, j *job.Job) []string {
 	} else {
 		e.set("SLURM_SCRIPT_CONTEXT", "prolog_slurmctld")
 	}
+	e.addIdentity(snap, j)
+	return e
+}
+
+// MailEnv returns the variables that the mail program shares with PrologSlurmctld and EpilogSlurmctld, for a mail about
+// an attempt of j. If j has been requeued since, its nodes, times and exit codes are omitted, because they are another attempt's.
+func MailEnv(snap *state.Snapshot, j *job.Job, attempt uint32) []string {
+	j = j.AsRun()
+	e := requestEnv(snap, j)
+	e.addIdentity(snap, j)
+	isCurrent := j.Attempt.Number == attempt
+	hasRun := isCurrent && j.Alloc != nil && len(j.Alloc.Nodes) > 0
+	if hasRun {
+		e.addAllocation(j)
+	} else {
+		e.set("SLURM_JOB_PARTITION", strings.Join(j.Request.Partitions, ","))
+	}
+	if hasRun || isCurrent && j.State.HasEnded() {
+		e.addProgress(j)
+	}
+	return e
+}
+
+// addIdentity adds the variables that only the controller's programs get.
+func (e *environment) addIdentity(snap *state.Snapshot, j *job.Job) {
 	e.set("SLURM_JOB_NAME", j.Request.Name)
 	e.set("SLURM_JOB_GROUP", j.Owner.Group)
 	e.set("SLURM_WCKEY", j.Request.WCKey)
@@ -79,11 +104,18 @@ func controllerEnv(snap *state.Snapshot, j *job.Job) []string {
 			e.set(prefix+"_NODELIST", nodes)
 		}
 	}
-	return e
 }
 
 // commonEnv returns the variables that all prologs and epilogs get.
 func commonEnv(snap *state.Snapshot, j *job.Job) environment {
+	e := requestEnv(snap, j)
+	e.addAllocation(j)
+	e.addProgress(j)
+	return e
+}
+
+// requestEnv returns the variables of commonEnv that a job has before it starts.
+func requestEnv(snap *state.Snapshot, j *job.Job) environment {
 	var e environment
 	req := j.Request
 	e.set("SLURM_CLUSTER_NAME", snap.Cluster().Name)
@@ -113,8 +145,6 @@ func commonEnv(snap *state.Snapshot, j *job.Job) environment {
 	for _, o := range req.Options {
 		e.set(opt.SiteVariable(o.Name), o.Value)
 	}
-	e.addAllocation(j)
-	e.addProgress(j)
 	return e
 }
 
