@@ -82,6 +82,7 @@ func TestMetrics_SameOnAllControllers(t *testing.T) {
 		`muster_cpus{state="allocated"} 1`,
 		`muster_cpus{state="free"} 7`,
 		`muster_cpus{state="unavailable"} 8`,
+		`muster_raft_members 3`,
 		`muster_raft_voters 3`,
 		`slurm_jobs 6`,
 		`slurm_jobs_hold 5`,

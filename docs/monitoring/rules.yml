@@ -90,21 +90,32 @@ groups:
   - name: muster-controllers
     rules:
       - alert: MusterMetricsAbsent
-        expr: absent(muster_leading)
+        # The second part finds one of several clusters, whose targets may have vanished too.
+        expr: |
+          absent(muster_leading)
+          or
+          (max by (cluster) (max_over_time(muster_leading{cluster!=""}[1d])) unless on (cluster) muster_leading) and on () muster_leading
         for: 2m
         labels:
           severity: critical
         annotations:
-          summary: 'Prometheus reaches no Muster controller.'
+          summary: 'Prometheus reaches no Muster controller{{ with $labels.cluster }} of {{ . }}{{ end }}.'
           description: 'Check that the controllers run, and that port 6820 is open.'
 
       - alert: MusterControllerDown
-        expr: up{job="muster-controller"} == 0
+        # A pod without an address is no target, so it has no series up, and a site may name the job otherwise.
+        # The second part therefore counts the controllers that report. Release 0.1.0 has only muster_raft_voters.
+        expr: |
+          up{job="muster-controller"} == 0
+          or
+          count by (cluster, namespace) (count by (cluster, namespace, instance) (muster_raft_voters))
+          < max by (cluster, namespace) (muster_raft_members or muster_raft_voters)
+          unless on (cluster, namespace) up{job="muster-controller"} == 0
         for: 2m
         labels:
           severity: warning
         annotations:
-          summary: 'Controller {{ $labels.instance }} does not respond.'
+          summary: '{{ with $labels.instance }}Controller {{ . }}{{ else }}A controller{{ end }} does not respond.'
           description: 'The cluster works as long as a majority of the controllers does. Run `scontrol ping`.'
 
       - alert: MusterNoLeader

@@ -205,6 +205,94 @@ tests:
               summary: 'Controller c1 does not respond.'
               description: 'The cluster works as long as a majority of the controllers does. Run `scontrol ping`.'
 
+  - name: MusterControllerDown for a pod that is no target, although the others are scraped twice
+    interval: 1m
+    input_series:
+      - series: muster_raft_voters{namespace="a",instance="c1",job="pods"}
+        values: 3x10
+      - series: muster_raft_voters{namespace="a",instance="c1",job="other"}
+        values: 3x10
+      - series: muster_raft_voters{namespace="a",instance="c2",job="pods"}
+        values: 3x10
+      - series: muster_raft_voters{namespace="a",instance="c3",job="pods"}
+        values: 3 3 stale
+      - series: muster_raft_voters{namespace="b",instance="c4",job="pods"}
+        values: 1x10
+    alert_rule_test:
+      - alertname: MusterControllerDown
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: MusterControllerDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {namespace: a, severity: warning}
+            exp_annotations:
+              summary: 'A controller does not respond.'
+              description: 'The cluster works as long as a majority of the controllers does. Run `scontrol ping`.'
+
+  - name: MusterControllerDown although a controller without a vote reports
+    interval: 1m
+    input_series:
+      - series: muster_raft_voters{cluster="a",instance="c1"}
+        values: 1x10
+      - series: muster_raft_members{cluster="a",instance="c1"}
+        values: 2x10
+      - series: muster_raft_voters{cluster="a",instance="c2"}
+        values: 1 1 stale
+      - series: muster_raft_members{cluster="a",instance="c2"}
+        values: 2 2 stale
+    alert_rule_test:
+      - alertname: MusterControllerDown
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: MusterControllerDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: 'A controller does not respond.'
+              description: 'The cluster works as long as a majority of the controllers does. Run `scontrol ping`.'
+
+  - name: MusterControllerDown fires once for a target that is down
+    interval: 1m
+    input_series:
+      - series: muster_raft_voters{cluster="a",instance="c1"}
+        values: 2x10
+      - series: muster_raft_voters{cluster="a",instance="c2"}
+        values: 2 2 stale
+      - series: up{cluster="a",instance="c2",job="muster-controller"}
+        values: 1 1 0x10
+    alert_rule_test:
+      - alertname: MusterControllerDown
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: MusterControllerDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: c2, job: muster-controller, severity: warning}
+            exp_annotations:
+              summary: 'Controller c2 does not respond.'
+              description: 'The cluster works as long as a majority of the controllers does. Run `scontrol ping`.'
+
+  - name: MusterMetricsAbsent for one of several clusters
+    interval: 1m
+    input_series:
+      - series: muster_leading{cluster="a",instance="c1"}
+        values: 1 1 stale
+      - series: muster_leading{cluster="b",instance="c1"}
+        values: 1x10
+    alert_rule_test:
+      - alertname: MusterMetricsAbsent
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: MusterMetricsAbsent
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: 'Prometheus reaches no Muster controller of a.'
+              description: 'Check that the controllers run, and that port 6820 is open.'
+
   - name: MusterNoLeader
     interval: 1m
     input_series:

@@ -55,8 +55,8 @@ func (e *Exporter) gatherCluster(ctx context.Context, f *families) ([]*dto.Metri
 
 func (e *Exporter) collectController(f *families, snap *state.Snapshot) {
 	raft := e.Store.RaftStatus()
-	voters := 0
-	for _, m := range e.Store.Members() {
+	members, voters := e.Store.Members(), 0
+	for _, m := range members {
 		if m.Votes {
 			voters++
 		}
@@ -74,6 +74,8 @@ func (e *Exporter) collectController(f *families, snap *state.Snapshot) {
 		add(float64(raft.Term))
 	f.gauge("muster_raft_commit_index", "Last Raft index that this controller knows to be committed.").
 		add(float64(raft.CommitIndex))
+	f.gauge("muster_raft_members", "Controllers, with or without a vote.").
+		add(float64(len(members)))
 	f.gauge("muster_raft_voters", "Voting controllers.").
 		add(float64(voters))
 	f.gauge("muster_index", "Raft index of this controller's state.").

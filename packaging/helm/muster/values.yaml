@@ -57,6 +57,8 @@ poolDefaults:
   resources: {}
   # GPUs per pod. Needed only if the device plugin's resource has an unusual name; 0 takes the number from the limits.
   gpus: 0
+  # The pod's claims for dynamic resource allocation, which resources.claims refers to. The pool must then set gpus, even to 0.
+  resourceClaims: []
   # Time that jobs have to save after their node's pod is evicted or deleted.
   graceSeconds: 120
   # Keys of the pool's [[node]] table in cluster.toml, such as weight or features.
@@ -72,11 +74,13 @@ poolDefaults:
       drop: [MKNOD, NET_RAW]
   runtimeClassName: ""
   # For a cloud's workload identity, which all jobs on the node then share. Its Kubernetes token is not mounted.
+  # Azure also needs podLabels: {azure.workload.identity/use: "true"}.
   serviceAccountName: ""
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  podLabels: {}
   podAnnotations: {}
   extraEnv: []
   extraVolumes: []
@@ -109,9 +113,11 @@ controller:
     storageClass: ""
   resources:
     requests: {cpu: 250m, memory: 512Mi}
+  serviceAccountName: "" # for a cloud's workload identity, which the site's programs on the controllers then have
   priorityClassName: ""
   nodeSelector: {}
   tolerations: []
+  podLabels: {}
   podAnnotations: {}
   # For example, for the files that config.web names.
   extraVolumes: []
@@ -132,6 +138,7 @@ login:
   nodeSelector: {}
   tolerations: []
   affinity: {}
+  podLabels: {}
   podAnnotations: {}
   extraVolumes: []
   extraVolumeMounts: []

@@ -68,7 +68,8 @@ type object struct {
 	Data     map[string]string
 	Spec     struct {
 		Template struct {
-			Spec struct {
+			Metadata struct{ Labels map[string]string }
+			Spec     struct {
 				Affinity struct {
 					NodeAffinity map[string]any `yaml:"nodeAffinity"`
 					Apart        struct {
@@ -77,9 +78,13 @@ type object struct {
 						} `yaml:"requiredDuringSchedulingIgnoredDuringExecution"`
 					} `yaml:"podAntiAffinity"`
 				}
-				HasToken *bool  `yaml:"automountServiceAccountToken"`
-				Account  string `yaml:"serviceAccountName"`
-				Volumes  []struct {
+				HasToken   *bool                   `yaml:"automountServiceAccountToken"`
+				Account    string                  `yaml:"serviceAccountName"`
+				Claims     []struct{ Name string } `yaml:"resourceClaims"`
+				Containers []struct {
+					Resources struct{ Claims []struct{ Name string } }
+				}
+				Volumes []struct {
 					Secret struct{ Items []struct{ Key string } }
 				}
 			}
@@ -158,7 +163,13 @@ func TestChart_RejectsBadValues(t *testing.T) {
 		`groups: {g: {gid: 2000}}`:                           "groups.g: a user or another group has its name or gid",
 		`groups: {g: {gid: 3000, members: [bob]}}`:           "groups.g: the member bob is not among the users",
 		`sharedVolumes: {data: {mountPath: /data}}`:          "/sharedVolumes/data",
-		`config: {controller: [{name: c1}]}`:                 "/config/controller",
+		`login: {podLabels: {a: true}}`:                      "/login/podLabels/a",
+		`login: {podLabels: {a: "b c"}}`:                     "/login/podLabels/a",
+		`login: {podLabels: {app.kubernetes.io/name: x}}`:    "the chart sets app.kubernetes.io/name itself",
+		`pools: {g: {resourceClaims: [{name: a}]}}`:          "name them in resources.claims",
+		`pools: {g: {resources: {claims: [{name: a}]}}}`:     "which resourceClaims lacks",
+		`pools: {g: {resourceClaims: [{name: a}], resources: {claims: [{name: a}]}}}`: "set gpus",
+		`config: {controller: [{name: c1}]}`:                                          "/config/controller",
 	} {
 		if out, err := helm(t, "template", values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("%s: got %v, want an error with %q:\n%.500s", values, err, want, out)
@@ -281,13 +292,37 @@ func TestChart_KeepsNodesThatOfferTheirHostApart(t *testing.T) {
 
 func TestChart_SetsServiceAccounts(t *testing.T) {
 	got := map[string]string{}
-	for _, o := range render(t, "pools: {cpu: {serviceAccountName: jobs}}\nlogin: {serviceAccountName: users}") {
-		if o.Kind == "StatefulSet" {
+	for _, o := range render(t, "pools: {cpu: {serviceAccountName: jobs}}\nlogin: {serviceAccountName: users}\ncontroller: {serviceAccountName: site}") {
+		if o.Kind == "StatefulSet" || o.Kind == "Job" {
 			got[strings.TrimPrefix(o.Metadata.Name, "release-name-")] = o.Spec.Template.Spec.Account
 		}
 	}
-	if want := map[string]string{"controller": "", "cpu": "jobs", "login": "users"}; !reflect.DeepEqual(got, want) {
+	if want := map[string]string{"controller": "site", "cpu": "jobs", "login": "users", "install": "release-name-install", "prepare": "", "finish": ""}; !reflect.DeepEqual(got, want) {
 		t.Errorf("the service accounts are %v, want %v", got, want)
+	}
+}
+
+func TestChart_LabelsPods(t *testing.T) {
+	const own = `{podLabels: {azure.workload.identity/use: "true"}}`
+	var got []string
+	for _, o := range render(t, fmt.Sprintf("pools: {cpu: %[1]s, other: {}}\nlogin: %[1]s\ncontroller: %[1]s", own)) {
+		if labels := o.Spec.Template.Metadata.Labels; labels["azure.workload.identity/use"] == "true" {
+			got = append(got, labels["app.kubernetes.io/name"]+"/"+labels["app.kubernetes.io/component"]+"/"+labels["muster/pool"])
+		}
+	}
+	slices.Sort(got)
+	if want := []string{"muster/controller/", "muster/login/", "muster/node/cpu"}; !slices.Equal(got, want) {
+		t.Errorf("the pods with the label are %q, want %q", got, want)
+	}
+}
+
+func TestChart_PassesResourceClaims(t *testing.T) {
+	for _, gpus := range []int{0, 8} {
+		objects := render(t, fmt.Sprintf("pools: {dra: {gpus: %d, resourceClaims: [{name: a, resourceClaimTemplateName: b}], resources: {claims: [{name: a}]}}}", gpus))
+		pod := objects[slices.IndexFunc(objects, func(o object) bool { return strings.HasSuffix(o.Metadata.Name, "-dra") })].Spec.Template.Spec
+		if len(pod.Claims) != 1 || !slices.Equal(pod.Containers[0].Resources.Claims, pod.Claims) {
+			t.Errorf("the pod has the claims %v and the containers %v, want one claim in both", pod.Claims, pod.Containers)
+		}
 	}
 }
 

@@ -47,6 +47,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
   {{- range $key, $value := $own }}
     {{- $_ := set $pool $key $value }}
   {{- end }}
+  {{- include "muster.checkClaims" (list $name $pool (hasKey $own "gpus")) }}
   {{- $limits := $pool.resources.limits | default dict }}
   {{- if not (and $limits.cpu $limits.memory) }}
     {{- $_ := set $pool "affinity" (include "muster.aloneOnHost" (list $ $pool.affinity) | fromYaml) }}
@@ -54,6 +55,27 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
   {{- $_ := set $pools $name $pool }}
 {{- end }}
 {{- toYaml $pools }}
+{{- end }}
+
+{{/* Fails unless a pool's node would get the devices that it claims. Takes its name, its values, and whether it sets gpus itself. */}}
+{{- define "muster.checkClaims" -}}
+{{- $name := first . }}
+{{- $pool := index . 1 }}
+{{- $declared := list }}
+{{- range $pool.resourceClaims }}
+  {{- $declared = append $declared .name }}
+{{- end }}
+{{- range $pool.resources.claims }}
+  {{- if not (has .name $declared) }}
+    {{- fail (printf "pools.%s: resources.claims names %s, which resourceClaims lacks; add it there" $name .name) }}
+  {{- end }}
+{{- end }}
+{{- if and $declared (not $pool.resources.claims) }}
+  {{- fail (printf "pools.%s: the node gets no device of resourceClaims; name them in resources.claims" $name) }}
+{{- end }}
+{{- if and $declared (not (last .)) (eq (include "muster.gpuCount" $pool) "0") }}
+  {{- fail (printf "pools.%s: the chart cannot tell how many GPUs resourceClaims provide; set gpus, to 0 if there are none" $name) }}
+{{- end }}
 {{- end }}
 
 {{/*
@@ -98,7 +120,7 @@ dnsConfig:
 {{- with $root.Values.imagePullSecrets }}
 imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- range $key, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" "runtimeClassName" "serviceAccountName" }}
+{{- range $key, $value := pick (last .) "nodeSelector" "tolerations" "affinity" "priorityClassName" "runtimeClassName" "serviceAccountName" "resourceClaims" }}
 {{- if $value }}
 {{ dict $key $value | toYaml }}
 {{- end }}
@@ -162,6 +184,18 @@ capabilities: {drop: [ALL]}
 {{- range $name, $volume := .Values.sharedVolumes }}
 - {name: shared-{{ $name }}, mountPath: {{ quote $volume.mountPath }}}
 {{- end }}
+{{- end }}
+
+{{/* A pod's labels. Takes the root context, the pod's values and the labels that tell it from the chart's other pods. */}}
+{{- define "muster.podLabels" -}}
+{{- $labels := include "muster.labels" (first .) | fromYaml | merge (last .) }}
+{{- range $key, $value := (index . 1).podLabels }}
+  {{- if or (hasKey $labels $key) (eq $key "muster/pool") }}
+    {{- fail (printf "podLabels: the chart sets %s itself, and selects pods by such labels; remove it" $key) }}
+  {{- end }}
+  {{- $_ := set $labels $key $value }}
+{{- end }}
+{{- toYaml $labels }}
 {{- end }}
 
 {{/* A pod's annotations. Takes the root context, the pod's values and its port for metrics. */}}

@@ -27,9 +27,7 @@ spec:
           requests: {storage: {{ .Values.controller.storage.size }}}
   template:
     metadata:
-      labels:
-        {{- include "muster.labels" . | nindent 8 }}
-        app.kubernetes.io/component: controller
+      labels: {{- include "muster.podLabels" (list . .Values.controller (dict "app.kubernetes.io/component" "controller")) | nindent 8 }}
       annotations:
         kubectl.kubernetes.io/default-container: controller
         {{- /* Without root, a controller cannot change its /etc/passwd. */}}

@@ -44,7 +44,7 @@ spec:
         {{- include "muster.labels" $ | nindent 8 }}
         app.kubernetes.io/component: hook
     spec:
-      {{- include "muster.podSpec" (list $ $.Values.controller) | nindent 6 }}
+      {{- include "muster.podSpec" (list $ (omit $.Values.controller "serviceAccountName")) | nindent 6 }}
       restartPolicy: Never
       terminationGracePeriodSeconds: 1
       automountServiceAccountToken: {{ $createsSecret }}

@@ -18,9 +18,7 @@ spec:
       app.kubernetes.io/component: login
   template:
     metadata:
-      labels:
-        {{- include "muster.labels" . | nindent 8 }}
-        app.kubernetes.io/component: login
+      labels: {{- include "muster.podLabels" (list . .Values.login (dict "app.kubernetes.io/component" "login")) | nindent 8 }}
       annotations: {{- toYaml .Values.login.podAnnotations | nindent 8 }}
     spec:
       {{- include "muster.podSpec" (list . .Values.login) | nindent 6 }}

@@ -18,4 +18,9 @@ spec:
         - sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component]
           targetLabel: job
           replacement: muster-$1
+        # They tell clusters apart by this label, and name a daemon by its instance, which would be a changing address.
+        - targetLabel: cluster
+          replacement: {{ quote .Values.config.name }}
+        - sourceLabels: [__meta_kubernetes_pod_name]
+          targetLabel: instance
 {{- end }}

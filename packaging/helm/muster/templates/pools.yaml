@@ -22,10 +22,7 @@ spec:
       muster/pool: {{ quote $name }}
   template:
     metadata:
-      labels:
-        {{- include "muster.labels" $ | nindent 8 }}
-        app.kubernetes.io/component: node
-        muster/pool: {{ quote $name }}
+      labels: {{- include "muster.podLabels" (list $ $pool (dict "app.kubernetes.io/component" "node" "muster/pool" $name)) | nindent 8 }}
       annotations: {{- include "muster.podAnnotations" (list $ $pool "6821") | nindent 8 }}
     spec:
       {{- include "muster.podSpec" (list $ $pool) | nindent 6 }}
