@@ -32,7 +32,9 @@ func TestParseTimeLimit(t *testing.T) {
 func TestParseMegabytes(t *testing.T) {
 	for text, want := range map[string]string{
 		"300": "300", "2048K": "2", "1K": "1", "300M": "300", "1g": "1024", "3G": "3072", "2gb": "2048", "1T": "1048576", "0": "0",
-		"": "bad", "ab": "bad", "5X": "bad", "-1": "bad", "12Q": "bad", "4GiB": "bad", "G": "bad", "99999999999999999999": "bad", "999999999999T": "bad",
+		"4GiB": "4096", "3.0G": "3072", "1.5G": "1536", ".5g": "512", "0.1G": "103", "0.125T": "131072", "010G": "10240",
+		"0.5": "bad", "1.5M": "bad", "1.500G": "bad", "1,5G": "bad", "1..5G": "bad", ".G": "bad", "4Gi": "4096", "4iB": "bad",
+		"": "bad", "ab": "bad", "5X": "bad", "-1": "bad", "12Q": "bad", "G": "bad", "99999999999999999999": "bad", "999999999999T": "bad",
 	} {
 		n, err := ParseMegabytes(text)
 		got := fmt.Sprint(n)

@@ -53,7 +53,7 @@ func TestHintHelp(t *testing.T) {
 func TestClientSideErrors(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
-		"ok.sh": "#!/bin/sh\n", "noshebang.sh": "echo\n", "empty.sh": "", "dos.sh": "#!/bin/sh\r\n",
+		"ok.sh": "#!/bin/sh\n", "noshebang.sh": "echo\n", "empty.sh": "", "dos.sh": "#!/bin/sh\r\n", "mixed.sh": "#!/bin/sh\ncd\r\n",
 		"badopt.sh": "#!/bin/sh\n#SBATCH --nosuchoption=1\n", "badn.sh": "#!/bin/sh\n#SBATCH -n abc\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
@@ -65,22 +65,23 @@ func TestClientSideErrors(t *testing.T) {
 		code int
 		text string
 	}{
-		"sbatch --mem=12Q ok.sh":             {255, "sbatch: error: Invalid --mem specification\n"},
+		"sbatch --mem=12Q ok.sh":             {255, "sbatch: error: Invalid --mem specification\nsbatch: invalid size \"12Q\": use a number with an optional K, M, G or T suffix, such as 500M or 1.5G\n"},
 		"sbatch --time=abc ok.sh":            {255, "sbatch: error: Invalid --time specification\nsbatch: give minutes, HOURS:MM:SS or DAYS-HH:MM:SS\n"},
 		"sbatch noshebang.sh":                {1, "sbatch: error: This does not look like a batch script.  The first\nsbatch: error: line must start with #! followed by the path to an interpreter.\nsbatch: error: For instance: #!/bin/sh\n"},
 		"sbatch empty.sh":                    {1, "sbatch: error: Batch script is empty!\n"},
-		"sbatch dos.sh":                      {1, "sbatch: error: Batch script contains DOS line breaks (\\r\\n)\nsbatch: error: instead of expected UNIX line breaks (\\n).\n"},
+		"sbatch dos.sh":                      {1, "sbatch: error: Batch job submission failed: no agent in this test\n"},
+		"sbatch mixed.sh":                    {1, "sbatch: error: Batch script contains DOS line breaks (\\r\\n)\nsbatch: error: instead of expected UNIX line breaks (\\n).\nsbatch: line 2 ends in CRLF, which the interpreter would take for part of a word; convert the script with dos2unix\n"},
 		"sbatch .":                           {1, "sbatch: error: Batch script is empty!\n"},
 		"sbatch missing.sh":                  {1, "sbatch: error: Unable to open file missing.sh\n"},
-		"sbatch badopt.sh":                   {255, "sbatch: unrecognized option '--nosuchoption=1'" + try},
+		"sbatch badopt.sh":                   {255, "sbatch: unrecognized option '--nosuchoption=1'" + try + "sbatch: the option is on line 2 of the script\n"},
 		"sbatch --nosuchoption ok.sh":        {255, "sbatch: unrecognized option '--nosuchoption'" + try},
-		"sbatch badn.sh":                     {1, "sbatch: error: Invalid numeric value \"abc\" for --ntasks.\n"},
+		"sbatch badn.sh":                     {1, "sbatch: error: Invalid numeric value \"abc\" for --ntasks.\nsbatch: the option is on line 2 of the script\n"},
 		"sbatch --segment=3 -N4 ok.sh":       {1, "sbatch: fatal: --segment=3 does not fit the job size (4): node count must be evenly divisible by segment size\n"},
 		"sbatch -n0 ok.sh":                   {1, "sbatch: error: Invalid numeric value \"0\" for --ntasks.\n"},
 		"sbatch -N0 ok.sh":                   {1, "sbatch: error: Batch job submission failed: Node count specification invalid\n"},
 		"sbatch --begin=yesterdayish ok.sh":  {255, "Invalid time specification (pos=0): yesterdayish\nsbatch: error: Invalid --begin specification\n"},
-		"sbatch --mail-type=SOMETIME ok.sh":  {255, "sbatch: error: Invalid --mail-type specification\n"},
-		"sbatch --signal=FOO@60 ok.sh":       {255, "sbatch: error: Invalid --signal specification\n"},
+		"sbatch --mail-type=SOMETIME ok.sh":  {255, "sbatch: error: Invalid --mail-type specification\nsbatch: \"SOMETIME\" is not valid for --mail-type=LIST (send email on these events, e.g. BEGIN, END, FAIL, REQUEUE, TIME_LIMIT, ALL)\n"},
+		"sbatch --signal=FOO@60 ok.sh":       {255, "sbatch: error: Invalid --signal specification\nsbatch: \"FOO@60\" is not valid for --signal=SPEC (send a signal before the time limit: [{R|B}:]SIGNAL[@SECONDS] (default 60 seconds))\n"},
 		"sbatch --uid=bob ok.sh":             {255, "sbatch: error: --uid only permitted by root user\n"},
 		"sbatch --wrap=true ok.sh":           {1, "sbatch: error: Script arguments not permitted with --wrap option\n"},
 		"sbatch --account= ok.sh":            {1, "sbatch: error: Batch job submission failed: Invalid account or account/partition combination specified\n"},
@@ -96,15 +97,15 @@ func TestClientSideErrors(t *testing.T) {
 		"sbatch -N1:2 ok.sh":                 {255, "sbatch: error: \"1:2\" is not a valid node count\n"},
 		"sbatch -N3,a ok.sh":                 {255, "sbatch: error: \"a\" is not a valid node count\n"},
 		"sbatch -N4- ok.sh":                  {255, "sbatch: error: Maximum node count -1 is less than minimum node count 4\n"},
-		"sbatch --open-mode=x ok.sh":         {255, "sbatch: error: Invalid --open-mode specification\n"},
+		"sbatch --open-mode=x ok.sh":         {255, "sbatch: error: Invalid --open-mode specification\nsbatch: \"x\" is not valid for --open-mode=MODE (open the output and error files in append or truncate mode)\n"},
 		"sbatch --open-mode=app ok.sh":       {1, "sbatch: error: Batch job submission failed: no agent in this test\n"},
 		"sbatch --priority=4294967294 ok.sh": {255, "sbatch: error: Priority must be < 4294967294\n"},
 		"sbatch --tasks-per-node=0 ok.sh":    {1, "sbatch: error: Invalid numeric value \"0\" for --ntasks-per-node.\n"},
 		"sbatch --tres-per-task=cpu=x ok.sh": {1, "sbatch: fatal: Invalid --tres-per-task=cpu=0\n"},
 		"sbatch --tres-per-task=foo=1 ok.sh": {1, "sbatch: error: Batch job submission failed: Invalid Trackable RESource (TRES) specification\n"},
 		"sbatch --requeue=expedite ok.sh":    {1, "sbatch: error: Batch job submission failed: no agent in this test\n"},
-		"sbatch --segment=0x2 ok.sh":         {255, "sbatch: error: Invalid --segment specification\n"},
-		"sbatch --segment=65534 ok.sh":       {255, "sbatch: error: Invalid --segment specification\n"},
+		"sbatch --segment=0x2 ok.sh":         {255, "sbatch: error: Invalid --segment specification\nsbatch: \"0x2\" is not valid for --segment=SIZE (allocate nodes in groups of this size, each within one topology block)\n"},
+		"sbatch --segment=65534 ok.sh":       {255, "sbatch: error: Invalid --segment specification\nsbatch: \"65534\" is not valid for --segment=SIZE (allocate nodes in groups of this size, each within one topology block)\n"},
 		"sbatch --segment=0 ok.sh":           {1, "sbatch: error: Batch job submission failed: no agent in this test\n"},
 		"scancel -u nosuchuser":              {1, "scancel: error: Invalid user name: nosuchuser\n"},
 		"scontrol update":                    {1, "too few arguments for update keyword\n"},

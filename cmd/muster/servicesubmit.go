@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -52,7 +51,7 @@ func withSbatchInput(parse func(*opt.Input) error) error {
 	if err != nil {
 		return fmt.Errorf("get the working directory: %w", err)
 	}
-	input := &opt.Input{Program: opt.Sbatch, Now: time.Now(), Dir: dir, UID: uint32(os.Getuid()), ReadFile: os.ReadFile}
+	input := &opt.Input{Program: opt.Sbatch, Now: time.Now(), Dir: dir, UID: uint32(os.Getuid()), ReadFile: opt.ReadNodeFile, Getenv: os.LookupEnv}
 	err = parse(input)
 	var config api.ConfigReply
 	if sbatch.IsUnknownOption(err) && invoke(api.MethodConfig, nil, &config) == nil {
@@ -61,10 +60,7 @@ func withSbatchInput(parse func(*opt.Input) error) error {
 		}
 		err = parse(input)
 	}
-	if e, ok := errors.AsType[*opt.Error](err); ok && e.Hint != "" {
-		return fmt.Errorf("%w: %s", err, e.Hint)
-	}
-	return err
+	return opt.WithHint(err)
 }
 
 func submitService(c *cli.Context, isNew bool) error {
@@ -101,10 +97,7 @@ func readService(c *cli.Context, input *opt.Input, isNew bool) (args *serviceArg
 	edit := &api.JobEdit{}
 	if len(args.script) > 0 {
 		edit.Command, edit.Args = args.script[0], args.script[1:]
-		if edit.Script, err = os.ReadFile(edit.Command); err != nil {
-			return nil, nil, fmt.Errorf("read the script: %w", err)
-		}
-		if err := opt.CheckScript(edit.Script); err != nil {
+		if edit.Script, err = opt.ReadScript(edit.Command); err != nil {
 			return nil, nil, err
 		}
 	}

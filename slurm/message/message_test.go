@@ -83,8 +83,8 @@ func TestSubmitEqualsSbatch(t *testing.T) {
 
 func TestSubmitWarnings(t *testing.T) {
 	for fields, want := range map[string]string{
-		`"bogus": 1`:                               `unknown field "job/bogus"`,
-		`"rlimits": {"bogus": 1}`:                  `unknown field "job/rlimits/bogus"`,
+		`"bogus": 1`:              `unknown field "job/bogus"`,
+		`"rlimits": {"bogus": 1}`: `unknown field "job/rlimits/bogus"`,
 		`"script": "#!/bin/sh\n#SBATCH --bogus\n"`: "Ignoring #SBATCH lines",
 		`"x11": ["BATCH_NODE"]`:                    "only to interactive jobs",
 		`"network": "x"`:                           "--network has no effect",

@@ -4,40 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"strings"
+	"unicode"
 
+	"muster/internal/english"
+	"muster/internal/textfile"
 	"muster/slurm"
 )
-
-// ScriptError reports an invalid batch script. sbatch prints each of Lines after "sbatch: error: "
-// and exits with Code.
-type ScriptError struct {
-	Lines []string
-	Code  int
-}
-
-// Error returns the lines joined by newlines.
-func (e *ScriptError) Error() string { return strings.Join(e.Lines, "\n") }
-
-func scriptError(lines ...string) error { return &ScriptError{lines, 1} }
-
-// CheckScript returns a *ScriptError with Slurm's text if script is empty, lacks a #! line, or
-// contains NUL bytes or DOS line endings.
-func CheckScript(script []byte) error {
-	switch {
-	case len(script) == 0:
-		return scriptError("Batch script is empty!")
-	case len(bytes.TrimSpace(script)) == 0:
-		return scriptError("Batch script contains only whitespace!")
-	case !bytes.HasPrefix(script, []byte("#!")):
-		return scriptError("This does not look like a batch script.  The first",
-			"line must start with #! followed by the path to an interpreter.", "For instance: #!/bin/sh")
-	case bytes.IndexByte(script, 0) >= 0:
-		return scriptError("The Slurm controller does not allow scripts that", "contain a NULL character '\\0'.")
-	case bytes.Contains(script, []byte("\r\n")):
-		return scriptError("Batch script contains DOS line breaks (\\r\\n)", "instead of expected UNIX line breaks (\\n).")
-	}
-	return nil
-}
 
 // Directives holds the options in a batch script, grouped by heterogeneous job component. There is
 // always at least one component.
@@ -50,7 +22,7 @@ type Directives struct {
 // ignorePBS is set, its #PBS and #BSUB lines. name is the script's name for error messages, and
 // site lists the site-defined options. An unknown option is an error.
 func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*Directives, error) {
-	r := &directiveReader{file: name, words: [][]string{nil}}
+	r := &directiveReader{file: name, site: site, words: [][]word{nil}}
 	number := 0
 	for line := range bytes.Lines(script) {
 		number++
@@ -60,23 +32,16 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 		}
 		if !more {
 			if late := findLateDirective(script, number); late != 0 {
-				r.warnings = append(r.warnings, fmt.Sprintf("warning: #SBATCH on line %d is ignored, because it follows the command on line %d", late, number))
+				r.warn("#SBATCH on line %d is ignored, because it follows the command on line %d", late, number)
 			}
 			break
 		}
 	}
-	d := &Directives{Warnings: r.warnings}
-	var flags []Flag
-	if len(r.words) > 1 || len(r.words[0]) > 0 {
-		flags = append(Flags(Sbatch), site...)
-	}
+	d := new(Directives)
 	for i, words := range r.words {
-		given, rest, err := Getopt(words, flags, true)
+		given, err := r.parse(words)
 		if err != nil {
 			return nil, err
-		}
-		if len(rest) > 0 {
-			return nil, &ScriptError{[]string{"Invalid directive found in batch script: " + rest[0]}, 255}
 		}
 		if i == 0 && !ignorePBS {
 			foreign, err := foreignDirectives(script)
@@ -87,6 +52,7 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 		}
 		d.Components = append(d.Components, given)
 	}
+	d.Warnings = r.warnings
 	return d, nil
 }
 
@@ -96,6 +62,7 @@ func findLateDirective(script []byte, firstCommand int) int {
 	var number, singleQuotes, doubleQuotes int
 	for line := range bytes.Lines(script) {
 		number++
+		line = bytes.TrimLeftFunc(line, textfile.IsBlank)
 		isQuoted := singleQuotes%2 != 0 || doubleQuotes%2 != 0
 		switch {
 		case number < firstCommand:
@@ -115,13 +82,36 @@ func findLateDirective(script []byte, firstCommand int) int {
 // directiveReader collects the arguments of the #SBATCH lines, by component.
 type directiveReader struct {
 	file     string
-	words    [][]string
+	site     []Flag
+	table    []Flag // see flags
+	words    [][]word
 	warnings []string
+}
+
+// maxDirectiveWarnings bounds the warnings about a generated script that repeats a mistake.
+const maxDirectiveWarnings = 20
+
+func (r *directiveReader) warn(format string, args ...any) {
+	if len(r.warnings) < maxDirectiveWarnings {
+		r.warnings = append(r.warnings, "warning: "+fmt.Sprintf(format, args...))
+	}
+}
+
+// flags builds the table on first use, because many scripts have no directive.
+func (r *directiveReader) flags() []Flag {
+	if r.table == nil {
+		r.table = append(Flags(Sbatch), r.site...)
+	}
+	return r.table
 }
 
 // readLine processes one script line. It returns false at the first command, where directives end.
 func (r *directiveReader) readLine(line string, number int) (bool, error) {
-	rest, ok := strings.CutPrefix(line, "#SBATCH")
+	text := strings.TrimLeftFunc(line, textfile.IsBlank)
+	rest, ok := strings.CutPrefix(text, "#SBATCH")
+	if ok && text != line && !startsDirective(rest) { // an indented comment about directives
+		return true, nil
+	}
 	if !ok {
 		rest, ok = strings.CutPrefix(line, "#SLURM")
 		if ok {
@@ -129,90 +119,125 @@ func (r *directiveReader) readLine(line string, number int) (bool, error) {
 		}
 	}
 	if !ok {
-		text := strings.TrimLeft(line, " \t\r\v\f")
+		r.warnOfMisspelling(text, number)
 		return text == "" || text[0] == '#', nil
 	}
-	text := strings.TrimLeft(rest, " \t\r\v\f")
-	if after, word := cutSeparator(text); word != "" {
-		if word == "packjob" {
-			r.warnings = append(r.warnings, `warning: The "packjob" component separator is deprecated. Please use "hetjob" instead.`)
+	text = strings.TrimLeftFunc(rest, textfile.IsBlank)
+	if after, separator := cutSeparator(text); separator != "" {
+		if separator == "packjob" {
+			r.warn(`The "packjob" component separator is deprecated. Please use "hetjob" instead.`)
 		}
 		r.words = append(r.words, nil)
 		text = after
 	}
-	words, err := splitDirective(text, fmt.Sprintf("%s: line %d", r.file, number))
-	if err != nil {
-		return false, err
+	words, err := scanWords(text, fmt.Sprintf("%s: line %d", r.file, number))
+	for _, w := range joinWords(words) {
+		w.line = number
+		r.words[len(r.words)-1] = append(r.words[len(r.words)-1], w)
 	}
-	last := len(r.words) - 1
-	r.words[last] = append(r.words[last], words...)
-	return true, nil
+	return err == nil, err
+}
+
+// startsDirective reports whether the text after a keyword begins with an option or a component separator.
+func startsDirective(text string) bool {
+	text = strings.TrimSpace(textfile.Plain(text))
+	_, separator := cutSeparator(text)
+	return separator != "" || len(text) > 1 && text[0] == '-' && text[1] != ' '
+}
+
+// warnOfMisspelling names a line that would be a directive if its keyword were right. It is not honored, because
+// scripts that ran on Slurm may rely on that.
+func (r *directiveReader) warnOfMisspelling(line string, number int) {
+	end := strings.IndexFunc(line, unicode.IsSpace)
+	if end < 0 || !isMisspelledKeyword(line[:end]) || !startsDirective(line[end:]) {
+		return
+	}
+	// A comment that shows how to submit the script has more than options.
+	words, err := scanWords(line[end:], "")
+	if err != nil {
+		return
+	}
+	if _, rest, _ := Getopt(textsOf(joinWords(words)), r.flags(), true); len(rest) > 0 {
+		return
+	}
+	r.warn("line %d is ignored, because it starts with %s%s instead of #SBATCH", number, line[:end], remarkOn(line[:end]))
+}
+
+// isMisspelledKeyword reports whether a line's first word is nearly #SBATCH. People disable a line by putting
+// something between the # and the keyword, so such a word is not.
+func isMisspelledKeyword(word string) bool {
+	const keyword = "#SBATCH"
+	if len(word) > 4*len(keyword) {
+		return false
+	}
+	// EditDistance counts bytes.
+	upper := strings.Map(func(r rune) rune { return min(unicode.ToUpper(r), '~') }, textfile.Plain(word))
+	switch isComment := strings.HasPrefix(upper, "#"); {
+	case isComment && strings.Contains(upper[min(2, len(upper)):], keyword[1:]):
+		return false
+	case !isComment && strings.Contains(word, "sbatch"): // the command
+		return false
+	}
+	for i := range len(keyword) - 1 {
+		if upper == keyword[:i]+keyword[i+1:i+2]+keyword[i:i+1]+keyword[i+2:] {
+			return true
+		}
+	}
+	return english.EditDistance(upper, keyword) <= 1
 }
 
 // cutSeparator cuts a leading "hetjob" or "packjob", which starts the next component. word is ""
 // if there is none.
 func cutSeparator(text string) (rest, word string) {
 	for _, word := range []string{"hetjob", "packjob"} {
-		if rest, ok := slurm.CutPrefixFold(text, word); ok && (rest == "" || strings.ContainsRune(" \t\r", rune(rest[0]))) {
+		if rest, ok := slurm.CutPrefixFold(text, word); ok && (rest == "" || strings.IndexFunc(rest, textfile.IsBlank) == 0) {
 			return rest, word
 		}
 	}
 	return text, ""
 }
 
-// splitDirective splits a directive into arguments. Quotes group, a backslash escapes the next
-// byte, and # starts a comment. Variables are not expanded. location prefixes error messages.
-func splitDirective(text, location string) ([]string, error) {
-	var words []string
-	for {
-		whole := text
-		text = strings.TrimLeft(text, " \t\r\v\f")
-		if text == "" || text[0] == '#' {
-			return words, nil
+// parse returns the options of one component.
+func (r *directiveReader) parse(words []word) (given []ParsedFlag, err error) {
+	args := textsOf(words)
+	for i := 0; i < len(args); {
+		w := words[i]
+		if w.text == "" || w.text == "--" && i == len(args)-1 {
+			i++
+			continue
 		}
-		if text[0] == ':' {
-			return nil, fatalf("%s: Unexpected `:` in [%s]", location, whole)
+		more, used, err := nextOptions(args[i:], r.flags())
+		switch {
+		case err != nil:
+			return nil, onLine(err, w.line)
+		case used == 0:
+			return nil, &ScriptError{Lines: []string{"Invalid directive found in batch script: " + w.text}, Code: 255,
+				Hint: fmt.Sprintf("line %d: %q%s is not an option; quote a value that has spaces, and start a comment with #", w.line, english.Clip(w.text, 80), remarkOn(w.text))}
 		}
-		word, rest, quote := scanWord(text)
-		if quote != 0 {
-			return nil, fatalf("%s: Unmatched `%c` in [%s]", location, quote, whole)
+		last, g := words[i+used-1], &more[len(more)-1]
+		if used == 2 && !last.isQuoted && looksLikeOption(last.text, last.line != w.line) {
+			return nil, &UsageError{Text: fmt.Sprintf("option '%s' requires an argument", w.text),
+				Hint: fmt.Sprintf("line %d: it would take %s for its value; give a value, or remove the option", w.line, english.Clip(last.text, 80))}
 		}
-		if word == "" { // a bare "" ends the line, as in Slurm
-			return words, nil
+		switch {
+		case g.Flag.Name == "wrap":
+			r.warn("--wrap on line %d is ignored, because it works only on the command line", w.line)
+		case last.endsAtComment && g.HasValue && g.Flag.holdsText():
+			r.warn("the value of --%s on line %d ends at the #, which starts a comment; quote the value to keep the rest", g.Flag.Name, last.line)
 		}
-		words = append(words, word)
-		text = rest
+		for k := range more {
+			more[k].Line = w.line
+		}
+		given = append(given, more...)
+		i += used
 	}
+	return given, nil
 }
 
-// scanWord scans one argument from text. quote is the unmatched quote character, or 0. A backslash
-// is dropped and the byte after it is taken literally.
-func scanWord(text string) (word, rest string, quote byte) {
-	var b []byte
-	i := 0
-	for ; i < len(text); i++ {
-		c := text[i]
-		switch {
-		case c == '\\':
-			i++
-			if i < len(text) {
-				b = append(b, text[i])
-			}
-			continue
-		case quote != 0:
-			if c == quote {
-				quote = 0
-				continue
-			}
-		case c == '"' || c == '\'':
-			quote = c
-			continue
-		case c == '#':
-			return string(b), "", 0
-		case strings.IndexByte(" \t\r\v\f", c) >= 0:
-			return string(b), text[i:], 0
-		}
-		b = append(b, c)
-	}
-	return string(b), "", quote
+// looksLikeOption reports whether a word in the place of a value is rather the next option. A negative number is a value.
+func looksLikeOption(text string, startsLine bool) bool {
+	text = textfile.Plain(text)
+	name := strings.TrimLeft(text, "-")
+	dashes := len(text) - len(name)
+	return strings.IndexFunc(name, unicode.IsLetter) == 0 && (dashes == 2 || dashes == 1 && startsLine)
 }

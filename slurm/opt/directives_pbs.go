@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"muster/internal/textfile"
 	"muster/slurm"
 )
 
@@ -19,9 +20,14 @@ func foreignDirectives(script []byte) ([]ParsedFlag, error) {
 		return nil, nil
 	}
 	var pbs, bsub []string
-	commands := 0
+	commands, isHeader := 0, true
 	for line := range bytes.Lines(script) {
 		text := strings.TrimRight(string(line), "\r\n")
+		unindented := strings.TrimLeftFunc(text, textfile.IsBlank)
+		isHeader = isHeader && (unindented == "" || unindented[0] == '#')
+		if isHeader && startsDirective(strings.TrimLeftFunc(unindented, func(r rune) bool { return !textfile.IsBlank(r) })) {
+			text = unindented
+		}
 		if rest, ok := strings.CutPrefix(text, "#PBS"); ok {
 			words, err := splitDirective(rest, "#PBS")
 			if err != nil {
@@ -66,7 +72,7 @@ func translate(words []string, flags string, option func(byte, string) ([]Parsed
 		return nil, err
 	}
 	if len(rest) > 0 {
-		return nil, scriptError("Invalid argument: " + rest[0])
+		return nil, scriptError("", "Invalid argument: "+rest[0])
 	}
 	var out []ParsedFlag
 	for _, g := range given {
@@ -249,7 +255,7 @@ func bsubOption(letter byte, value string) ([]ParsedFlag, error) {
 			value = max
 		}
 		if value == "" {
-			return nil, scriptError(fmt.Sprintf("#BSUB -n format not correct given: '%s'", value))
+			return nil, scriptError("", fmt.Sprintf("#BSUB -n format not correct given: '%s'", value))
 		}
 		return sbatchOption("ntasks", value), nil
 	case 'x':

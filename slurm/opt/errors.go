@@ -1,6 +1,9 @@
 package opt
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // HelpError is returned for a value that requests help, such as --hint=help. The command prints
 // Text instead of submitting a job and, like Slurm, exits with 1.
@@ -23,6 +26,8 @@ type Error struct {
 	TestOnlyReason string
 	Fatal          bool // print "fatal:" instead of "error:"
 	Code           int  // exit code: 1 where Slurm's number parser exits, otherwise 255
+
+	hidesValue bool // Text names neither the value nor what is wrong with it
 }
 
 // Error returns Slurm's text, preceded by the details if there are any.
@@ -35,7 +40,12 @@ func (e *Error) Error() string {
 
 // invalidValue returns Slurm's generic error for an invalid value of the named option.
 func invalidValue(option string) error {
-	return &Error{Text: "Invalid --" + option + " specification", Code: 255}
+	return &Error{Text: "Invalid --" + option + " specification", Code: 255, hidesValue: true}
+}
+
+// invalidBecause is like invalidValue for a value whose parser has said what is wrong with it.
+func invalidBecause(option string, cause error) error {
+	return &Error{Text: "Invalid --" + option + " specification", Hint: cause.Error(), Code: 255}
 }
 
 // fatalf returns an Error that is printed as "fatal:" and has exit code 1.
@@ -54,4 +64,46 @@ func (o *Options) submitError(reason string) error {
 		prefix = "Job submit/allocate failed"
 	}
 	return &Error{Text: prefix + ": " + reason, TestOnlyReason: reason, Code: 1}
+}
+
+// hintField returns the Hint of an error of this package, or nil for another error.
+func hintField(err error) *string {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return &e.Hint
+	}
+	if e, ok := errors.AsType[*UsageError](err); ok {
+		return &e.Hint
+	}
+	if e, ok := errors.AsType[*ScriptError](err); ok {
+		return &e.Hint
+	}
+	return nil
+}
+
+// Hint returns the line that a command prints below Slurm's text of err, or "".
+func Hint(err error) string {
+	if hint := hintField(err); hint != nil {
+		return *hint
+	}
+	return ""
+}
+
+// WithHint returns err with its hint in the text, for callers that show only that.
+func WithHint(err error) error {
+	if hint := Hint(err); hint != "" {
+		return fmt.Errorf("%v: %s", err, hint) // not wrapped, so that a second call adds nothing
+	}
+	return err
+}
+
+// onLine adds a line of the script to the hint of err. line is 0 for an option from elsewhere.
+func onLine(err error, line int) error {
+	switch hint := hintField(err); {
+	case hint == nil || line == 0:
+	case *hint == "":
+		*hint = fmt.Sprintf("the option is on line %d of the script", line)
+	default:
+		*hint = fmt.Sprintf("line %d: %s", line, *hint)
+	}
+	return err
 }

@@ -2,7 +2,12 @@ package opt
 
 import (
 	"fmt"
+	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"muster/internal/english"
+	"muster/internal/textfile"
 )
 
 // Arg specifies whether an option takes a value.
@@ -38,13 +43,15 @@ type ParsedFlag struct {
 	Flag     *Flag
 	Value    string
 	HasValue bool
+	Line     int // of the script; 0 if the option is not from an #SBATCH line
 }
 
 // UsageError is a syntax error in a command line or directive. The text matches glibc's, because
 // programs parse it.
 type UsageError struct {
 	Text        string
-	UnknownLong bool // the error is a long option that matches no flag
+	Hint        string // the cause, where Text hides it
+	UnknownLong bool   // the error is a long option that matches no flag
 }
 
 // Error returns the message without the command name.
@@ -57,40 +64,71 @@ func (e *UsageError) Error() string { return e.Text }
 // If inOrder is true, parsing stops at the first non-option argument. Otherwise options and other
 // arguments may be mixed, which is glibc's default.
 func Getopt(args []string, flags []Flag, inOrder bool) (given []ParsedFlag, rest []string, err error) {
-	for i := 0; i < len(args); i++ {
-		a := args[i]
-		switch {
-		case a == "--":
-			return given, append(rest, args[i+1:]...), nil
-		case len(a) < 2 || a[0] != '-':
-			if inOrder {
-				return given, args[i:], nil
-			}
-			rest = append(rest, a)
-		case a[1] == '-':
-			g, used, err := parseLongOption(args[i:], flags)
-			if err != nil {
-				return nil, nil, err
-			}
-			given = append(given, g)
-			i += used - 1
-		default:
-			more, used, err := parseShortOptions(args[i:], flags)
-			if err != nil {
-				return nil, nil, err
-			}
-			given = append(given, more...)
-			i += used - 1
+	for len(args) > 0 {
+		if args[0] == "--" {
+			return given, append(rest, args[1:]...), nil
 		}
+		more, used, err := nextOptions(args, flags)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case used > 0:
+			given = append(given, more...)
+		case inOrder:
+			return given, args, nil
+		default:
+			rest, used = append(rest, args[0]), 1
+		}
+		args = args[used:]
 	}
 	return given, rest, nil
 }
 
-// parseLongOption parses --name[=value] at args[0]. It also returns the number of arguments
+// nextOptions parses the option or the bundle at args[0]. It also returns the number of arguments consumed, which
+// is 0 if that is no option.
+func nextOptions(args []string, flags []Flag) (given []ParsedFlag, used int, err error) {
+	word := plainOption(args[0], flags)
+	switch {
+	case len(word) < 2 || word[0] != '-' || word == "--":
+		return nil, 0, nil
+	case word[1] == '-':
+		given = make([]ParsedFlag, 1)
+		given[0], used, err = parseLongOption(word, args[1:], flags)
+	default:
+		given, used, err = parseShortOptions(word, args[1:], flags)
+	}
+	if usage, ok := err.(*UsageError); ok && usage.Hint == "" && textfile.Suspect(word) != "" {
+		usage.Hint = "the option has " + textfile.Suspect(word)
+	}
+	return given, used, err
+}
+
+// plainOption returns an argument with hyphens in place of the dashes that word processors put into an option's
+// name. One dash may stand for two hyphens. An argument that does not become an option that way is unchanged.
+func plainOption(word string, flags []Flag) string {
+	name, _, _ := strings.Cut(word, "=")
+	if !strings.ContainsFunc(name, func(r rune) bool { return r >= utf8.RuneSelf }) {
+		return word
+	}
+	plain := strings.TrimSpace(textfile.Plain(name))
+	bare := strings.TrimLeft(plain, "-")
+	first, size := utf8.DecodeRuneInString(word)
+	switch dashes := len(plain) - len(bare); {
+	case dashes == 0 || bare == "":
+		return word
+	case len(bare) > 1 && (dashes > 1 || first != '-') && slices.ContainsFunc(flags, func(f Flag) bool { return strings.HasPrefix(f.Name, bare) }):
+		return "--" + bare + word[len(name):]
+	case dashes == 1 && textfile.ASCII(first) == '-' && findShort(bare[0], flags) != nil:
+		return "-" + word[size:]
+	}
+	return word
+}
+
+// parseLongOption parses --name[=value] in word, which the arguments in next follow. It also returns the number of arguments
 // consumed.
-func parseLongOption(args []string, flags []Flag) (ParsedFlag, int, error) {
-	name, value, hasValue := strings.Cut(args[0][2:], "=")
-	f, err := findLong(args[0], name, flags)
+func parseLongOption(word string, next []string, flags []Flag) (ParsedFlag, int, error) {
+	name, value, hasValue := strings.Cut(word[2:], "=")
+	f, err := findLong(word, name, flags)
 	if err != nil {
 		return ParsedFlag{}, 0, err
 	}
@@ -98,12 +136,12 @@ func parseLongOption(args []string, flags []Flag) (ParsedFlag, int, error) {
 	case f.Arg == NoArg && hasValue && !f.IgnoreValue:
 		return ParsedFlag{}, 0, &UsageError{Text: fmt.Sprintf("option '--%s' doesn't allow an argument", f.Name)}
 	case f.Arg == RequiredArg && !hasValue:
-		if len(args) < 2 {
+		if len(next) == 0 {
 			return ParsedFlag{}, 0, &UsageError{Text: fmt.Sprintf("option '--%s' requires an argument", f.Name)}
 		}
-		return ParsedFlag{f, args[1], true}, 2, nil
+		return ParsedFlag{Flag: f, Value: next[0], HasValue: true}, 2, nil
 	}
-	return ParsedFlag{f, value, hasValue}, 1, nil
+	return ParsedFlag{Flag: f, Value: value, HasValue: hasValue}, 1, nil
 }
 
 // findLong returns the flag with the given name, or the only flag of which name is a prefix. word
@@ -124,7 +162,7 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 	}
 	switch {
 	case len(matches) == 0:
-		return nil, &UsageError{Text: fmt.Sprintf("unrecognized option '%s'", word), UnknownLong: true}
+		return nil, &UsageError{Text: fmt.Sprintf("unrecognized option '%s'", word), Hint: suggestLong(name, flags), UnknownLong: true}
 	case len(matches) == 1:
 		return matches[0], nil
 	}
@@ -135,34 +173,68 @@ func findLong(word, name string, flags []Flag) (*Flag, error) {
 	return nil, &UsageError{Text: fmt.Sprintf("option '%s' is ambiguous; possibilities:%s", word, strings.Join(names, ""))}
 }
 
+// suggestLong returns a hint if name is a long option but for its case, its underscores or one letter.
+func suggestLong(name string, flags []Flag) string {
+	folded := strings.ReplaceAll(strings.ToLower(english.Clip(name, 64)), "_", "-")
+	for distance := range 2 {
+		for _, f := range flags {
+			if len(f.Name) > 3 && f.Unsupported == "" && english.EditDistance(folded, f.Name) == distance {
+				return "did you mean --" + f.Name + "?"
+			}
+		}
+	}
+	return ""
+}
+
 // isSynonym reports whether f and other are two long names of one option. As in glibc, a prefix of
 // both is not ambiguous.
 func (f *Flag) isSynonym(other *Flag) bool {
 	return f.Short != 0 && f.Short == other.Short && f.Arg == other.Arg
 }
 
-// parseShortOptions parses a bundle such as -abc at args[0]. The last option may take a value.
-func parseShortOptions(args []string, flags []Flag) (given []ParsedFlag, used int, err error) {
-	word := args[0]
+// parseShortOptions is like parseLongOption for a bundle such as -abc. The last option may take a value.
+func parseShortOptions(word string, next []string, flags []Flag) (given []ParsedFlag, used int, err error) {
 	for i := 1; i < len(word); i++ {
 		f := findShort(word[i], flags)
 		if f == nil {
-			return nil, 0, &UsageError{Text: fmt.Sprintf("invalid option -- '%c'", word[i])}
+			letter, _ := utf8.DecodeRuneInString(word[i:])
+			return nil, 0, &UsageError{Text: fmt.Sprintf("invalid option -- '%c'", letter), Hint: secondDashHint(word, flags)}
 		}
 		switch rest := word[i+1:]; {
 		case f.Arg == NoArg:
 			given = append(given, ParsedFlag{Flag: f})
+		case rest != "" && secondDashHint(word, flags) != "":
+			return nil, 0, &UsageError{Text: fmt.Sprintf("option '%s' would mean -%c with the value '%s'", word, f.Short, rest), Hint: secondDashHint(word, flags)}
 		case rest != "":
-			return append(given, ParsedFlag{f, rest, true}), 1, nil
+			if len(rest) > 1 && !strings.EqualFold(f.Name, "format") { // only a format can begin with an equals sign
+				rest = strings.TrimPrefix(rest, "=")
+			}
+			return append(given, ParsedFlag{Flag: f, Value: rest, HasValue: true}), 1, nil
 		case f.Arg == OptionalArg:
 			return append(given, ParsedFlag{Flag: f}), 1, nil
-		case len(args) < 2:
+		case len(next) == 0:
 			return nil, 0, &UsageError{Text: fmt.Sprintf("option requires an argument -- '%c'", word[i])}
 		default:
-			return append(given, ParsedFlag{f, args[1], true}), 2, nil
+			return append(given, ParsedFlag{Flag: f, Value: next[0], HasValue: true}), 2, nil
 		}
 	}
 	return given, 1, nil
+}
+
+// secondDashHint returns a hint if a word with one dash spells a long option, or abbreviates one before a value.
+func secondDashHint(word string, flags []Flag) string {
+	name, _, hasValue := strings.Cut(word[1:], "=")
+	if len(name) < 3 || name == "help" { // -help prints the help as it is
+		return ""
+	}
+	at := slices.IndexFunc(flags, func(f Flag) bool { return f.Name == name })
+	if at < 0 && hasValue {
+		at = slices.IndexFunc(flags, func(f Flag) bool { return strings.HasPrefix(f.Name, name) })
+	}
+	if at < 0 {
+		return ""
+	}
+	return "a long option needs two dashes: --" + flags[at].Name
 }
 
 func findShort(c byte, flags []Flag) *Flag {

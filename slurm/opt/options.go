@@ -40,7 +40,8 @@ type Input struct {
 	Dir      string    // working directory of the command
 	UID      uint32
 	InJob    bool                              // srun runs in an allocation, so the options describe a step
-	ReadFile func(name string) ([]byte, error) // for --nodefile and --export-file
+	ReadFile func(name string) ([]byte, error) // for --nodefile
+	Getenv   func(name string) (string, bool)  // for ~ and variables in paths; nil if there is no environment
 	Site     []Flag                            // site-defined options
 }
 
@@ -125,13 +126,17 @@ func (o *Options) Apply(given []ParsedFlag, from Source) error {
 			continue
 		}
 		if err := o.apply(opt, g.Value, from); err != nil {
-			return err
+			return onLine(err, g.Line)
 		}
 	}
 	return nil
 }
 
 func (o *Options) apply(opt *Option, value string, from Source) error {
+	value, err := o.cleanValue(&opt.Flag, value, from)
+	if err != nil {
+		return err
+	}
 	if err := opt.checkAllowed(value, o.in.UID); err != nil {
 		return err
 	}
@@ -143,7 +148,7 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 	}
 	o.from = from
 	if err := opt.Set(o, value); err != nil {
-		return err
+		return explainValue(err, &opt.Flag, value)
 	}
 	o.set[opt.Name] = from
 	if opt.AliasOf != "" {

@@ -29,7 +29,7 @@ func setField(o *Options, f *field.Field, v string) error {
 	case field.Megabytes:
 		mb, err := slurm.ParseMegabytes(v)
 		if err != nil {
-			return invalidValue(f.Option.Name)
+			return invalidBecause(f.Option.Name, err)
 		}
 		*at(&o.Job) = mb
 	case field.Number, field.Signal, field.Formatted:

@@ -25,9 +25,12 @@ func setStdout(o *Options, v string) error { return setFile(&o.Job.Batch.Stdout,
 
 func setStderr(o *Options, v string) error { return setFile(&o.Job.Batch.Stderr, v) }
 
+// maxPathLength is PATH_MAX, which includes the final NUL.
+const maxPathLength = 4096
+
 // setFile stores an I/O file name. As in Slurm, "none" means /dev/null.
 func setFile(field *string, v string) error {
-	if len(v) > 4095 {
+	if len(v) >= maxPathLength {
 		return &Error{Text: "A file name is longer than 4095 bytes", Code: 1}
 	}
 	if strings.EqualFold(v, "none") {

@@ -42,7 +42,7 @@ func memorySetter(option string) func(*Options, string) error {
 	return func(o *Options, v string) error {
 		mb, err := slurm.ParseMegabytes(v)
 		if err != nil {
-			return invalidValue(option)
+			return invalidBecause(option, err)
 		}
 		if mb == 0 && per == job.MemoryPerCPU {
 			o.memory[option] = job.Memory{Per: job.MemoryPerNode} // same as --mem=0: all of the node's memory

@@ -12,6 +12,7 @@ import (
 	"muster/api"
 	"muster/internal/hostlist"
 	"muster/internal/strerror"
+	"muster/internal/textfile"
 	"muster/job"
 	"muster/slurm"
 )
@@ -316,6 +317,9 @@ func (o *Options) expandNodeList(list *[]string, include bool) error {
 	return nil
 }
 
+// ReadNodeFile is the Input.ReadFile of a command, which reads its user's own files.
+func ReadNodeFile(name string) ([]byte, error) { return textfile.ReadFile(name, textfile.Limit) }
+
 // readNodeFile reads node names from a file of hostlists separated by white space or commas. A #
 // starts a comment, and NAME*N repeats a name.
 func (o *Options) readNodeFile(name string) ([]string, error) {
@@ -325,7 +329,7 @@ func (o *Options) readNodeFile(name string) ([]string, error) {
 	}
 	var names []string
 	for line := range bytes.Lines(data) {
-		text, _, _ := strings.Cut(string(line), "#")
+		text, _, _ := strings.Cut(textfile.Plain(string(line)), "#")
 		for _, word := range strings.Fields(text) {
 			more, err := expandRepeated(word)
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/internal/textfile"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
@@ -65,10 +66,15 @@ type Remote struct {
 // Request validates the submission as sbatch does and returns its request, with warnings for the
 // user. Every error describes a mistake in the submission.
 func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
+	script, err := opt.CleanScript(r.Script)
+	if err != nil {
+		return nil, nil, opt.WithHint(err)
+	}
+	r.Script = script
 	if err := r.check(); err != nil {
 		return nil, nil, err
 	}
-	input := &opt.Input{Program: opt.Sbatch, Now: r.Now, Dir: r.Dir, UID: r.UID, ReadFile: refuseFile}
+	input := &opt.Input{Program: opt.Sbatch, Now: r.Now, Dir: r.Dir, UID: r.UID, ReadFile: refuseFile, Getenv: r.pathVariable}
 	jobs, warnings, err := r.resolve(input)
 	if IsUnknownOption(err) && r.SiteOptions != nil {
 		for _, o := range r.SiteOptions() {
@@ -77,7 +83,7 @@ func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
 		jobs, warnings, err = r.resolve(input)
 	}
 	if err != nil {
-		return nil, nil, withHint(err)
+		return nil, nil, opt.WithHint(err)
 	}
 	for _, o := range jobs {
 		more, err := r.checkClientOptions(o)
@@ -113,9 +119,6 @@ func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
 
 // check validates the values that sbatch gets from the operating system, and bounds the input.
 func (r *Remote) check() error {
-	if err := opt.CheckScript(r.Script); err != nil {
-		return err
-	}
 	if !path.IsAbs(r.Dir) {
 		return fmt.Errorf("the working directory must be an absolute path, not %.80q", r.Dir)
 	}
@@ -169,6 +172,7 @@ type directiveSize struct {
 func measureDirectives(script []byte) directiveSize {
 	var size directiveSize
 	for line := range bytes.Lines(script) {
+		line = bytes.TrimLeftFunc(line, textfile.IsBlank)
 		for _, prefix := range []string{"#SBATCH", "#SLURM", "#PBS", "#BSUB"} {
 			rest, isDirective := bytes.CutPrefix(line, []byte(prefix))
 			if !isDirective {
@@ -176,7 +180,7 @@ func measureDirectives(script []byte) directiveSize {
 			}
 			size.lines++
 			size.bytes += len(rest)
-			text := bytes.ToLower(bytes.TrimSpace(rest))
+			text := bytes.ToLower(bytes.TrimLeftFunc(rest, textfile.IsBlank))
 			if bytes.HasPrefix(text, []byte("hetjob")) || bytes.HasPrefix(text, []byte("packjob")) {
 				size.separators++
 			}
@@ -270,6 +274,14 @@ func (r *Remote) inputVariable(name string) (string, bool) {
 	return lookUpVariable(r.original.Invocation.Variables, name)
 }
 
+// pathVariable looks up a variable in a path. A job that is submitted again may have exported none of them.
+func (r *Remote) pathVariable(name string) (string, bool) {
+	if value, ok := r.inputVariable(name); ok {
+		return value, true
+	}
+	return r.getenv(name)
+}
+
 func (r *Remote) getenv(name string) (string, bool) { return lookUpVariable(r.Environment, name) }
 
 func lookUpVariable(entries []string, name string) (string, bool) {
@@ -294,11 +306,3 @@ func (r *Remote) umask() (uint32, error) {
 }
 
 func refuseFile(string) ([]byte, error) { return nil, errNoFiles }
-
-// withHint appends the advice that sbatch prints after an option error.
-func withHint(err error) error {
-	if e, ok := errors.AsType[*opt.Error](err); ok && e.Hint != "" {
-		return fmt.Errorf("%w: %s", err, e.Hint)
-	}
-	return err
-}

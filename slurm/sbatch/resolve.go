@@ -43,15 +43,13 @@ func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) 
 	}
 	warnings = directives.Warnings
 	invocation := &job.Invocation{Options: formatOptions(s.CommandLine), Independent: s.Independent, IgnoreDirectives: s.IgnoreDirectives}
-	getenv := func(name string) (string, bool) {
-		value, ok := s.Getenv(name)
-		if entry := name + "=" + value; ok && !slices.Contains(invocation.Variables, entry) {
-			invocation.Variables = append(invocation.Variables, entry)
-		}
-		return value, ok
+	getenv := recording(s.Getenv, &invocation.Variables)
+	input := *s.Input
+	if input.Getenv != nil {
+		input.Getenv = recording(input.Getenv, &invocation.Variables)
 	}
 	for i := range max(len(directives.Components), len(s.CommandLine)) {
-		o := opt.NewOptions(s.Input)
+		o := opt.NewOptions(&input)
 		err := s.resolveComponent(o, directives.Components, i, getenv)
 		if err == nil && s.Check != nil {
 			err = s.Check(o)
@@ -64,6 +62,17 @@ func (s *Sources) Resolve() (jobs []*opt.Options, warnings []string, err error) 
 	}
 	jobs[0].Job.Invocation = invocation
 	return jobs, warnings, nil
+}
+
+// recording returns a getenv that also adds each variable that it finds to entries, so that the job can be submitted again.
+func recording(getenv func(string) (string, bool), entries *[]string) func(string) (string, bool) {
+	return func(name string) (string, bool) {
+		value, ok := getenv(name)
+		if entry := name + "=" + value; ok && !slices.Contains(*entries, entry) {
+			*entries = append(*entries, entry)
+		}
+		return value, ok
+	}
 }
 
 // componentSeparator separates the options of heterogeneous job components, as on the command line.

@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -28,7 +27,7 @@ func parseSbatchOptions(args []string, named trace.NameResolver) (*trace.Submiss
 	if len(rest) > 0 {
 		return nil, errors.New(rest[0] + " is not an sbatch option")
 	}
-	o := opt.NewOptions(&opt.Input{Program: opt.Sbatch, Now: time.Unix(0, 0).UTC(), Dir: "/", UID: 1000, ReadFile: os.ReadFile})
+	o := opt.NewOptions(&opt.Input{Program: opt.Sbatch, Now: time.Unix(0, 0).UTC(), Dir: "/", UID: 1000, ReadFile: opt.ReadNodeFile})
 	if err := o.Apply(given, opt.FromCommandLine); err != nil {
 		return nil, err
 	}

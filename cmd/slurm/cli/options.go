@@ -27,6 +27,7 @@ func (in *Invocation) ParseOptions(flags []opt.Flag, usageCode int) (given []opt
 		if in.Name != "sacct" && in.Name != "sstat" { // Slurm's sacct and sstat print no such hint
 			fmt.Fprintf(in.Stderr, "Try \"%s --help\" for more information\n", in.Name)
 		}
+		in.PrintHint(err)
 		return nil, nil, false, usageCode
 	}
 	for i := range given {
@@ -41,6 +42,18 @@ func (in *Invocation) ParseOptions(flags []opt.Flag, usageCode int) (given []opt
 		}
 	}
 	return given, rest, true, 0
+}
+
+// PrintHint prints the cause of an error in the options, if Slurm's text hides it.
+func (in *Invocation) PrintHint(err error) {
+	if hint := opt.Hint(err); hint != "" {
+		fmt.Fprintf(in.Stderr, "%s: %s\n", in.Name, hint)
+	}
+}
+
+// OptionInput returns the context in which this command's job options are read.
+func (in *Invocation) OptionInput(p opt.Program) *opt.Input {
+	return &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: opt.ReadNodeFile, Getenv: in.Getenv}
 }
 
 // selectDataParser applies the value of --json or --yaml, which selects a data_parser version and

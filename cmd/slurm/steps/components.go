@@ -3,7 +3,6 @@ package steps
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"muster/api"
@@ -18,7 +17,8 @@ import (
 // per-component carry over to later components. For an invalid option value it returns the
 // affected component along with the error.
 func parseStepCommand(in *cli.Invocation, p opt.Program) (*StepCommand, error) {
-	input := &opt.Input{Program: p, Now: in.Now(), Dir: in.Dir, UID: in.UID, InJob: jobIDFromEnv(in) != "", ReadFile: os.ReadFile}
+	input := in.OptionInput(p)
+	input.InJob = jobIDFromEnv(in) != ""
 	var first *StepCommand
 	err := in.WithSiteOptions(input, func() (err error) {
 		first, err = parseComponents(in, input)

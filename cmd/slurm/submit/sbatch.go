@@ -24,9 +24,7 @@ import (
 
 // Sbatch implements sbatch(1), which submits a batch job.
 func Sbatch(in *cli.Invocation) int {
-	s := &Submission{In: in, input: &opt.Input{
-		Program: opt.Sbatch, Now: in.Now(), Dir: in.Dir, UID: in.UID, ReadFile: os.ReadFile,
-	}}
+	s := &Submission{In: in, input: in.OptionInput(opt.Sbatch)}
 	if err := in.WithSiteOptions(s.input, s.parseCommandLine); err != nil {
 		return s.Fail(err)
 	}
@@ -112,7 +110,7 @@ func (s *Submission) parseCommandLine() error {
 }
 
 // readScript reads the script from its file, from --wrap or from standard input.
-func (s *Submission) readScript() error {
+func (s *Submission) readScript() (err error) {
 	switch {
 	case s.early.Client.Wrapped:
 		s.scriptName = "wrap"
@@ -140,7 +138,8 @@ func (s *Submission) readScript() error {
 		s.script = data
 		s.args[0] = s.scriptNameForRecord(s.args[0], path)
 	}
-	return opt.CheckScript(s.script)
+	s.script, err = opt.CleanScript(s.script)
+	return err
 }
 
 // scriptNameForError returns the name under which Slurm reports a script that cannot be opened:
@@ -234,6 +233,13 @@ func (s *Submission) FlushWarnings(quiet bool) {
 // Fail prints pending warnings and err as Slurm does, and returns the exit code.
 func (s *Submission) Fail(err error) int {
 	s.FlushWarnings(s.early != nil && s.early.Client.Quiet)
+	code := s.printError(err)
+	s.In.PrintHint(err)
+	return code
+}
+
+// printError prints Slurm's text of err, and returns the exit code.
+func (s *Submission) printError(err error) int {
 	var usage *opt.UsageError
 	var script *opt.ScriptError
 	var option *opt.Error
@@ -266,9 +272,6 @@ func (s *Submission) Fail(err error) int {
 			fmt.Fprintf(s.In.Stderr, "%s: fatal: %s\n", s.In.Name, option.Text)
 		} else {
 			s.In.Errorf("%s", option.Text)
-		}
-		if option.Hint != "" {
-			fmt.Fprintf(s.In.Stderr, "%s: %s\n", s.In.Name, option.Hint)
 		}
 		return option.Code
 	}

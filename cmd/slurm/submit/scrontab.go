@@ -317,7 +317,7 @@ func (c *crontabCommand) buildRequest(text string, entries []opt.CronEntry) (*ap
 // buildJob builds the job for one crontab entry.
 func (c *crontabCommand) buildJob(e *opt.CronEntry, host string) (*api.SubmitJob, error) {
 	in := c.in
-	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.user.Home, UID: in.UID, ReadFile: os.ReadFile}
+	input := &opt.Input{Program: opt.Sbatch, Now: in.Now(), Dir: c.user.Home, UID: in.UID, ReadFile: opt.ReadNodeFile, Getenv: in.Getenv}
 	o := opt.NewOptions(input)
 	var given []opt.ParsedFlag
 	var rest []string

@@ -199,7 +199,7 @@ func (s *submission) checkScriptAndEnvironment(req *api.SubmitRequest) error {
 			Hint: "export fewer variables, for example with --export=NONE"}
 	}
 	if err := opt.CheckScript(req.Script); err != nil {
-		return api.Invalid(err.Error())
+		return &api.Error{Kind: api.ErrInvalid, Text: err.Error(), Hint: opt.Hint(err)}
 	}
 	return nil
 }
