@@ -14,6 +14,7 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
 	"muster/slurm"
+	"muster/slurm/opt"
 	"muster/slurm/sbatch"
 )
 
@@ -65,11 +66,8 @@ func rerunJob(c *cli.Context) error {
 		return fmt.Errorf("--tasks is empty; give indexes such as 3,7-9")
 	}
 	if c.IsSet("script") {
-		if rerun.Script, err = os.ReadFile(c.Path("script")); err != nil {
+		if rerun.Script, err = opt.ReadScript(c.Path("script")); err != nil {
 			return err
-		}
-		if len(rerun.Script) == 0 {
-			return fmt.Errorf("the script %s is empty", c.Path("script"))
 		}
 	}
 	var original api.Original
