@@ -96,7 +96,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/NVIDIA/go-nvml":               "cmd/muster-nvml",
 		"golang.org/x/sys":                        "agent api/why noded/... internal/... agent/hostcheck cmd/muster/... cmd/musterd cmd/slurm/steps ctld/store ctld/leader/schedule test/framework/daemons test/framework/machines test/robustness/vm/init test/robustness/requestfuzz/flood",
 		"golang.org/x/crypto":                     "cmd/muster cmd/muster/tunnel noded/steps/sshserver internal/duplex",
-		"golang.org/x/text":                       "internal/table internal/textfile",
+		"golang.org/x/text":                       "internal/table internal/textfile internal/textfile/textfiletest",
 		"golang.org/x/term":                       "api cmd/muster/setup cmd/muster/tunnel cmd/slurm/steps internal/stdio internal/table",
 		"github.com/pkg/sftp":                     "noded/steps/sshserver",
 		"github.com/creack/pty":                   "noded/steps/sshserver",
@@ -122,7 +122,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/hanwen/go-fuse":               "test/framework/faultfs",
 		"github.com/anishathalye/porcupine":       "test/robustness/chaos",
 		"github.com/google/go-cmp":                "test/...",
-		"pgregory.net/rapid":                      "sched/internal/schedtest",
+		"pgregory.net/rapid":                      "sched/internal/schedtest internal/textfile/textfiletest",
 		"github.com/rogpeppe/go-internal":         "test/e2e/scripts",
 	}
 }
