@@ -36,7 +36,7 @@
 # make bench-wide      benchmark the life of one job on up to 2,048 simulated nodes
 # make bench-packages  run the Go benchmarks
 # make chaos-selftest  check that test/robustness/chaos detects deliberately injected bugs
-# make ui              rebuild the web UI's bundle and check its types (needs Node.js and npm)
+# make ui              rebuild the web UI's bundle and check its types (needs Node.js 26)
 # make ui-check        check its types, and that the committed bundle is reproducible
 # make docs            build the documentation site in dist/docs (needs micromamba, or set MKDOCS)
 # make record-logs     record the tests' Raft logs for an unreleased cluster version, and check their coverage

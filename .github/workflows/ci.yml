@@ -28,6 +28,9 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false # its one cache would be that of the job that ends first
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: ctld/http/web/ui/package.json
       - uses: actions/cache@v4
         with:
           path: /tmp/ci-cache

@@ -46,7 +46,7 @@ interface TimeChartProps {
 /** Draws values over time. The legend shows the values under the pointer, or else the latest. */
 export function TimeChart({ label, times, series, format = formatCount, max = 1, height = 200 }: TimeChartProps) {
   const [container, width] = useWidth<HTMLDivElement>();
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot | undefined>(undefined);
   const [hovered, setHovered] = useState<number | null>(null);
   const theme = useTheme();
   const data: uPlot.AlignedData = [times.map(Date.parse), ...series.map((s) => s.values)];

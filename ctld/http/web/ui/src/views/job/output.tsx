@@ -39,7 +39,7 @@ export function OutputCard({ path, job }: { path: string; job: Schemas["Job"] })
   useEffect(() => void (files.data && files.reload()), [state, restarts, job.step_count]);
 
   // The viewer stays on a file with content, even if the default changes.
-  const settled = useRef<string>();
+  const settled = useRef<string | undefined>(undefined);
   const list = files.data;
   if (list?.items.some((file) => file.name === list.default && file.size_bytes > 0)) {
     settled.current ??= list.default;
@@ -82,7 +82,7 @@ function FileChooser({ list, name, cursors, onMove, onChoose }: { list: Files; n
 /** Loads xterm.js, and shows the end of a file in the element of the returned ref. */
 function usePager(path: string, name: string) {
   const element = useRef<HTMLDivElement>(null);
-  const pager = useRef<Pager>();
+  const pager = useRef<Pager | undefined>(undefined);
   const [state, setState] = useState<PagerState>({ start: 0, end: 0, isFollowing: false, isLoading: true });
   useEffect(() => {
     const closed = new AbortController();
@@ -182,7 +182,7 @@ interface Found {
 /** Searches the whole file on its node. The children follow the search field. */
 function Search({ path, name, onChoose, children }: { path: string; name: string; onChoose(offset: number): void; children: ComponentChildren }) {
   const [found, setFound] = useState<Found>();
-  const abort = useRef<AbortController>();
+  const abort = useRef<AbortController | undefined>(undefined);
   useEffect(() => () => abort.current?.abort(), []);
   const search = async (text: string, cursor?: string) => {
     abort.current?.abort();

@@ -38,7 +38,7 @@ export function SubmitView() {
  */
 export function useSubmitJob(): (path: string, body: Submission | Schemas["JobRerun"]) => Promise<string> {
   const { route } = useLocation();
-  const unanswered = useRef<{ input: string; key: string }>();
+  const unanswered = useRef<{ input: string; key: string } | undefined>(undefined);
   return async (path, body) => {
     const input = JSON.stringify([path, body]);
     if (unanswered.current?.input !== input) {
