@@ -100,7 +100,7 @@ mail_libraries=$(apt-cache depends --important bsd-mailx mailutils s-nail 2>/dev
 missing=
 for package in $mail_libraries gcc libpmi2-0-dev mpich libmpich-dev openmpi-bin libopenmpi-dev libpmix-dev pkg-config keyutils strace make time nodejs \
 	chromium libnss-extrausers qemu-system-x86 qemu-system-arm cpio iproute2 nftables e2fsprogs procps python3 python3-tqdm tzdata xvfb xauth x11-utils \
-	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rsync tmux prometheus prometheus-alertmanager \
+	lua5.1 lua5.2 lua5.3 lua5.4 fio iperf3 jq sqlite3 runc squashfs-tools fuse3 openssh-server rclone rsync tmux prometheus prometheus-alertmanager \
 	systemd-container mmdebstrap podman containernetworking-plugins iptables busybox-static openssl lintian rpm man-db gcc-aarch64-linux-gnu libc6-dev-arm64-cross; do
 	dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'ok installed' || missing="$missing $package"
 done

@@ -25,6 +25,7 @@ import (
 type object struct {
 	Path    string
 	Size    int64
+	IsDir   bool
 	ModTime time.Time // when the server got it, if the server tells
 	Hashes  map[string]string
 }
@@ -48,11 +49,11 @@ type sharedSave struct {
 }
 
 // saveShared is save for a submission with several writers.
-func (r *rclone) saveShared(ctx context.Context, result, destination string, m *meter) error {
-	s := &sharedSave{rclone: r, destination: asPrefix(destination)}
+func (r *rclone) saveShared(ctx context.Context, res *result, destination string, m *meter) error {
+	s := &sharedSave{rclone: r, destination: destination}
 	s.copies = fmt.Sprintf("%sjob-%d-copies/", s.destination, r.keeper.submission.Job)
 	s.own = s.copies + r.keeper.writer + "/"
-	if err := r.upload(ctx, result, s.own, m); err != nil {
+	if err := r.upload(ctx, res, s.own, m); err != nil {
 		return err
 	}
 	s.onDirectory(ctx, "mkdir", s.own) // on a file system, an empty result has created nothing to list
@@ -68,24 +69,15 @@ func (r *rclone) saveShared(ctx context.Context, result, destination string, m *
 	return s.removeCopies(ctx, own)
 }
 
-// commandFor returns a command that is limited to the objects with the given names, unless that is nil.
-func (s *sharedSave) commandFor(ctx context.Context, names []string, args []string, paths ...string) *exec.Cmd {
-	if names != nil {
-		args = append(args, "--no-traverse", "--files-from-raw=-")
-	}
-	args = append(args, "--")
-	for _, p := range paths {
-		args = append(args, rclonePath(p))
-	}
-	cmd := s.command(ctx, s.destination, args...)
-	cmd.Env = append(cmd.Env, keepLinks)
-	cmd.Stdin = strings.NewReader(strings.Join(names, "\n") + "\n")
-	return cmd
-}
-
 // list returns the objects below a prefix by their names. names is as for commandFor.
 func (s *sharedSave) list(ctx context.Context, prefix string, names []string) (map[string]object, error) {
-	text, err := s.output(s.commandFor(ctx, names, []string{"lsjson", "--recursive", "--files-only", "--no-mimetype", "--use-server-modtime", "--hash"}, prefix))
+	args := []string{"lsjson", "--recursive", "--files-only", "--no-mimetype", "--use-server-modtime", "--hash"}
+	return s.decodeListing(s.commandFor(ctx, s.destination, names, args, prefix))
+}
+
+// decodeListing runs rclone lsjson, and returns the entries by their names. That of a directory ends with a slash.
+func (r *rclone) decodeListing(cmd *exec.Cmd) (map[string]object, error) {
+	text, err := r.output(cmd)
 	if err != nil {
 		return nil, err
 	}
@@ -95,6 +87,9 @@ func (s *sharedSave) list(ctx context.Context, prefix string, names []string) (m
 	}
 	objects := make(map[string]object, len(list))
 	for _, o := range list {
+		if o.IsDir {
+			o.Path += "/"
+		}
 		objects[o.Path] = o
 	}
 	return objects, nil
@@ -117,24 +112,40 @@ func (s *sharedSave) publish(ctx context.Context, own map[string]object) error {
 		}
 	}
 	if len(free) > 0 {
-		if err := s.run(s.commandFor(ctx, free, []string{"copy", "--ignore-times"}, s.own, s.destination), nil); err != nil {
+		if err := s.run(s.commandFor(ctx, s.destination, free, s.withinFlags(s.own, "copy"), s.own, s.destination), nil); err != nil {
 			return err
 		}
 	}
-	if len(taken) == 0 {
+	if taken = s.withoutIdentical(ctx, taken, s.destination); len(taken) == 0 {
 		return nil
 	}
 	suffix, err := s.unusedSuffix(ctx, taken)
 	if err != nil {
 		return err
 	}
-	if err := s.run(s.commandFor(ctx, taken, []string{"copy", "--ignore-times", "--suffix=" + suffix}, s.own, s.destination), nil); err != nil {
+	if err := s.run(s.commandFor(ctx, s.destination, taken, s.withinFlags(s.own, "copy", "--suffix="+suffix), s.own, s.destination), nil); err != nil {
 		return err
 	}
 	for _, name := range taken {
 		s.keeper.note(s.destination+name, name+suffix)
 	}
 	return nil
+}
+
+// withoutIdentical removes the names whose objects below a prefix have the contents of this writer's. On an S3 server, equal
+// objects may have different ETags. rclone reads only objects of the same size, and stops at the first difference.
+func (s *sharedSave) withoutIdentical(ctx context.Context, names []string, prefix string) []string {
+	if len(names) == 0 || !s.isS3(prefix) {
+		return names
+	}
+	report, err := s.compare(ctx, s.destination, names, []string{"--download"}, s.own, prefix)
+	if err != nil {
+		return names // in doubt, both are kept
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, isSame := slices.BinarySearch(report.same, name)
+		return isSame
+	})
 }
 
 // unusedSuffix returns a suffix with which none of the names exists. An earlier try may have used the first.
@@ -157,15 +168,22 @@ func (s *sharedSave) removeCopies(ctx context.Context, own map[string]object) er
 	if err != nil {
 		return err
 	}
+	conflicts := map[string][]string{} // by the other writer
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		writer, name, _ := strings.Cut(path, "/")
 		if mine, isShared := own[name]; isShared && writer != s.keeper.writer && !mine.equals(all[path]) {
+			conflicts[writer] = append(conflicts[writer], name)
+		}
+	}
+	for _, writer := range slices.Sorted(maps.Keys(conflicts)) {
+		names := slices.DeleteFunc(conflicts[writer], func(name string) bool { return own[name].Path == "" })
+		for _, name := range s.withoutIdentical(ctx, names, s.copies+writer) {
 			delete(own, name)
-			s.keeper.note(s.own+name, s.copies+path)
+			s.keeper.note(s.own+name, s.copies+writer+"/"+name)
 		}
 	}
 	if len(own) > 0 {
-		if err := s.run(s.commandFor(ctx, slices.Collect(maps.Keys(own)), []string{"delete"}, s.own), nil); err != nil {
+		if err := s.run(s.commandFor(ctx, s.destination, slices.Collect(maps.Keys(own)), []string{"delete"}, s.own), nil); err != nil {
 			s.warn(err.Error()) // the results are saved, and the user may lack the right to delete
 		}
 	}
@@ -177,6 +195,6 @@ func (s *sharedSave) removeCopies(ctx context.Context, own map[string]object) er
 // onDirectory runs a command on a directory, if the remote has such. It may fail, as when other writers still use that.
 func (s *sharedSave) onDirectory(ctx context.Context, verb, path string) {
 	if !strings.HasPrefix(path, job.S3Scheme) {
-		s.commandFor(ctx, nil, []string{verb}, path).Run()
+		s.commandFor(ctx, s.destination, nil, []string{verb}, path).Run()
 	}
 }

@@ -35,20 +35,27 @@ var (
 // rclone is the engine for buckets and the user's remotes. It runs with the job's environment, so it finds the same
 // credentials as in the job's script.
 type rclone struct {
-	path   string
-	env    map[string]string
-	warn   func(text string)
-	keeper *keeper // nil if no other results of the submission can be in the way
+	*reporter
+	path      string
+	env       map[string]string
+	s3Remotes map[string]bool // has the remotes that have been checked, by their names in lower case
+	scratch   string
+	umask     fs.FileMode
+	writer    string  // see Request.Writer
+	keeper    *keeper // nil if no other results of the submission can be in the way
 }
 
 // unsafeSettings match the variables that would make rclone skip files, follow links, log secrets or change its output.
-var unsafeSettings = regexp.MustCompile(`^RCLONE_(DRY_RUN|INTERACTIVE|M(AX|IN)_(AGE|SIZE|DEPTH)|(METADATA_)?(EXCLUDE|INCLUDE|FILTER).*|FILES_FROM.*|` +
-	`HASH_FILTER|IGNORE_EXISTING|UPDATE|SIZE_ONLY|COMPARE_DEST|(LOCAL_|SKIP_)?LINKS|DUMP.*|LOG.*|SYSLOG|VERBOSE|QUIET|PROGRESS|STATS.*|RC|RC_.*)$`)
+var unsafeSettings = regexp.MustCompile(`^RCLONE_(DRY_RUN|INTERACTIVE|M(AX|IN)_(AGE|SIZE|DEPTH)|(EXCLUDE|INCLUDE|FILTER).*|FILES_FROM.*|` +
+	`METADATA.*|BACKUP_DIR|SUFFIX.*|ERROR_ON_NO_TRANSFER|HASH_FILTER|IGNORE_EXISTING|UPDATE|SIZE_ONLY|COMPARE_DEST|(LOCAL_|SKIP_)?LINKS|DUMP.*|LOG.*|SYSLOG|VERBOSE|QUIET|PROGRESS|STATS.*|RC|RC_.*)$`)
 
 // findRclone looks for rclone in the job's PATH, and then in that of this process.
-func findRclone(jobEnv []string, warn func(string)) (*rclone, error) {
-	r := &rclone{env: map[string]string{}, warn: warn}
-	for _, entry := range slices.Concat(os.Environ(), jobEnv) {
+func findRclone(req *Request, reporter *reporter) (*rclone, error) {
+	r := &rclone{
+		reporter: reporter, env: map[string]string{}, s3Remotes: map[string]bool{},
+		scratch: req.Scratch, umask: fs.FileMode(req.User.Umask), writer: cmp.Or(req.Writer, req.Attempt+"."+req.Node),
+	}
+	for _, entry := range slices.Concat(os.Environ(), req.User.Env) {
 		if name, value, ok := strings.Cut(entry, "="); ok && !unsafeSettings.MatchString(name) {
 			r.env[name] = value
 		}
@@ -78,6 +85,14 @@ func (r *rclone) command(ctx context.Context, remote string, args ...string) *ex
 			defaults["RCLONE_S3_PROVIDER"] = "Other"
 		}
 	}
+	// With AWS_CA_BUNDLE, rclone 1.60 refuses to use S3 at all. Its own option replaces the system's authorities, which
+	// other services need, while SSL_CERT_FILE adds to those in the system's directories.
+	const caBundle = "AWS_CA_BUNDLE"
+	if r.isS3(remote) {
+		defaults["RCLONE_CA_CERT"] = r.env[caBundle]
+	} else {
+		defaults["SSL_CERT_FILE"] = r.env[caBundle] // for a remote that wraps one of S3
+	}
 	cmd := exec.CommandContext(ctx, r.path, append([]string{"--use-json-log"}, args...)...)
 	for name, value := range defaults {
 		if value != "" {
@@ -85,9 +100,29 @@ func (r *rclone) command(ctx context.Context, remote string, args ...string) *ex
 		}
 	}
 	for name, value := range r.env { // a later entry wins
-		cmd.Env = append(cmd.Env, name+"="+value)
+		if name != caBundle {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
 	}
 	cmd.WaitDelay = time.Second // leftover children may hold the pipes open
+	return cmd
+}
+
+// commandFor returns a command on paths that is limited to the objects with the given names, unless that is nil.
+func (r *rclone) commandFor(ctx context.Context, remote string, names, args []string, paths ...string) *exec.Cmd {
+	args = slices.Clone(args)
+	if names != nil {
+		args = append(args, "--no-traverse", "--files-from-raw=-")
+	}
+	args = append(args, "--")
+	for _, p := range paths {
+		args = append(args, rclonePath(p))
+	}
+	cmd := r.command(ctx, remote, args...)
+	if r.isSaving() {
+		cmd.Env = append(cmd.Env, keepLinks)
+	}
+	cmd.Stdin = strings.NewReader(strings.Join(names, "\n") + "\n")
 	return cmd
 }
 
@@ -113,20 +148,38 @@ var busyStatus = regexp.MustCompile(`(?i)status ?code: (408|429|50[0234])\b`)
 
 // run runs a command and returns the first error that it has logged, which names the object. m may be nil.
 func (r *rclone) run(cmd *exec.Cmd, m *meter) error {
+	if m == nil {
+		m = new(meter)
+	}
+	before := m.done.Load()
+	return r.runLogged(cmd, func(record *logRecord) {
+		if record.Stats != nil {
+			m.done.Store(before + record.Stats.Bytes)
+			m.total.Store(max(m.total.Load(), before+record.Stats.TotalBytes)) // it leaves out files that have failed
+		}
+	})
+}
+
+// runLogged is run with a function that sees each line of the log. For a command that compares, errors are expected, and
+// are no warnings.
+func (r *rclone) runLogged(cmd *exec.Cmd, observe func(*logRecord)) error {
 	var first, other string
 	cmd.Stderr = &LineWriter{Handle: func(line []byte) {
 		var record logRecord
-		switch err := json.Unmarshal(line, &record); {
-		case err != nil:
+		if err := json.Unmarshal(line, &record); err != nil {
 			other = string(line)
-		case record.Stats != nil && m != nil:
-			m.done.Store(record.Stats.Bytes)
-			m.total.Store(max(m.total.Load(), record.Stats.TotalBytes)) // it leaves out files that have failed
+			return
+		}
+		observe(&record)
+		switch {
+		case record.Stats != nil, record.Level == "debug":
 		case record.Level != "error":
 			other = record.Msg
 		case first == "":
 			first = strings.TrimPrefix(record.Object+": "+record.Msg, ": ")
-			r.warn(r.redact(first))
+			if !slices.Contains(cmd.Args, reportFlag) {
+				r.warn(r.redact(first))
+			}
 		}
 	}}
 	err := cmd.Run()
@@ -134,13 +187,18 @@ func (r *rclone) run(cmd *exec.Cmd, m *meter) error {
 		return nil
 	}
 	if text := cmp.Or(first, other); text != "" && cmd.ProcessState.ExitCode() > 0 {
-		err := fmt.Errorf("rclone: %s", r.redact(text))
-		if busyStatus.MatchString(text) {
-			return &retry.TransientError{Err: err}
-		}
-		return err
+		return r.failure(text)
 	}
 	return fmt.Errorf("rclone: %w", describeKill(cmd.ProcessState, err))
+}
+
+// failure returns the error for a message of rclone.
+func (r *rclone) failure(text string) error {
+	err := fmt.Errorf("rclone: %s", r.redact(text))
+	if busyStatus.MatchString(text) {
+		return &retry.TransientError{Err: err}
+	}
+	return err
 }
 
 var (
@@ -169,28 +227,64 @@ func (r *rclone) output(cmd *exec.Cmd) (string, error) {
 
 // checkRemote returns errNoRemote unless the user has configured a remote.
 func (r *rclone) checkRemote(ctx context.Context, name string) error {
-	list, err := r.output(r.command(ctx, "", "listremotes"))
-	for remote := range strings.Lines(list) {
-		if strings.EqualFold(strings.TrimSpace(remote), name+":") { // names in variables have no case
+	list, err := r.output(r.command(ctx, "", "listremotes", "--long"))
+	for line := range strings.Lines(list) {
+		if remote, details, _ := strings.Cut(line, ":"); strings.EqualFold(remote, name) { // names in variables have no case
+			kind, _, _ := strings.Cut(strings.TrimSpace(details), " ")
+			isS3 := kind == "s3"
+			if kind == "alias" {
+				target, err := r.describeRemote(ctx, name)
+				if err != nil {
+					return err
+				}
+				isS3 = strings.HasPrefix(target.String, "S3 ")
+			}
+			r.s3Remotes[strings.ToLower(name)] = isS3
 			return nil
 		}
 	}
 	return cmp.Or(err, fmt.Errorf("%w as %q; see rclone listremotes", errNoRemote, name))
 }
 
-func (r *rclone) copyCommand(ctx context.Context, verb, remote, from, to string) *exec.Cmd {
-	return r.command(ctx, remote, verb, "--stats=500ms", "--stats-log-level=NOTICE", "--", from, to)
-}
+// progressFlags make a copy log its progress.
+var progressFlags = []string{"--stats=500ms", "--stats-log-level=NOTICE"}
 
 func (r *rclone) fetch(ctx context.Context, source, dir string, m *meter) error {
 	to := filepath.Join(dir, job.StagedName(source))
-	if err := r.run(r.copyCommand(ctx, "copyto", source, rclonePath(source), to), m); err != nil {
+	m.done.Store(0)
+	var err error
+	if r.isS3(source) {
+		err = r.fetchS3(ctx, source, to, m)
+	} else {
+		err = r.download(ctx, source, to, m)
+	}
+	if err != nil {
 		return err
+	}
+	return restoreLinks(to)
+}
+
+// download copies an object or a prefix to the name to.
+func (r *rclone) download(ctx context.Context, source, to string, m *meter, flags ...string) error {
+	cmd := r.commandFor(ctx, source, nil, slices.Concat([]string{"copyto"}, progressFlags, flags), source, to)
+	if err := r.run(cmd, m); err != nil {
+		return err
+	}
+	if info, err := os.Lstat(to); err == nil && !info.IsDir() {
+		return nil
+	}
+	// copyto leaves out empty directories. A bucket may have one under the name of a file.
+	// Some servers keep those of saveShared, which are no results.
+	flags = append(slices.Clip(noFiles), "--exclude=job-[0-9]*-copies/**")
+	if err := r.run(r.commandFor(ctx, source, nil, flags, source, to), nil); retry.IsTransient(err) || ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	} else if err != nil {
+		r.log(fmt.Sprintf("warning: --stage-in: empty directories of %s may be missing: %v", source, err))
 	}
 	if _, err := os.Lstat(to); err != nil { // in a bucket, a mistyped prefix is just empty
 		return errNoObject
 	}
-	return restoreLinks(to)
+	return nil
 }
 
 // linkSuffix ends the name of an object that holds the target of a symbolic link.
@@ -204,12 +298,20 @@ func restoreLinks(dir string) error {
 		if err != nil || !isLink || !d.Type().IsRegular() || name == dir {
 			return err
 		}
-		if info, err := d.Info(); err != nil || info.Size() >= unix.PathMax {
+		info, err := d.Info()
+		if err != nil || info.Size() == 0 || info.Size() >= unix.PathMax {
 			return err
 		}
 		target, err := os.ReadFile(name)
 		if err == nil && !descends(string(target)) {
 			return nil // the link would be trusted as the user's own
+		}
+		// Another program, or a user who may not delete, can leave two forms of a name. The newer one gets it.
+		if other, statErr := os.Lstat(link); err == nil && statErr == nil {
+			if other.IsDir() && hasFiles(link) || !other.IsDir() && other.ModTime().After(info.ModTime()) {
+				return nil
+			}
+			err = os.RemoveAll(link)
 		}
 		if err == nil {
 			err = os.Symlink(string(target), link)
@@ -221,16 +323,58 @@ func restoreLinks(dir string) error {
 	})
 }
 
+// hasFiles reports whether a directory may hold anything but directories. A server can keep those after their objects are gone.
+func hasFiles(dir string) bool {
+	return filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			return fs.ErrExist
+		}
+		return err
+	}) != nil
+}
+
 // save copies a file, or the contents of a directory, below a prefix.
-func (r *rclone) save(ctx context.Context, result, destination string, m *meter) error {
-	if r.keeper != nil {
-		return r.saveShared(ctx, result, destination, m)
+func (r *rclone) save(ctx context.Context, name, destination string, m *meter) error {
+	res, err := examineResult(name)
+	if err != nil {
+		return err
 	}
-	return r.upload(ctx, result, destination, m)
+	destination = asPrefix(destination)
+	m.done.Store(0)
+	if r.keeper != nil {
+		err = r.saveShared(ctx, res, destination, m)
+	} else {
+		err = r.upload(ctx, res, destination, m)
+	}
+	if err != nil || len(res.types) == 0 {
+		return err
+	}
+	if len(res.emptyDirs) > 0 {
+		if err := r.saveEmptyDirs(ctx, res, destination); err != nil {
+			r.notify(fmt.Sprintf("empty directories are missing from %s: %v", destination, err))
+		}
+	}
+	if err := r.removeOtherForms(ctx, res, destination); err != nil { // the results are saved, and the user may lack the right
+		r.notify(fmt.Sprintf("%s may still hold an earlier file, link or directory under the name of a result: %v", destination, err))
+	}
+	return ctx.Err()
+}
+
+// noFiles limits a copy to directories.
+var noFiles = []string{"copy", "--create-empty-src-dirs", "--max-size=0", "--min-size=1B"}
+
+func (r *rclone) saveEmptyDirs(ctx context.Context, res *result, destination string) error {
+	if r.isS3(destination) {
+		return r.markDirectories(ctx, res.emptyDirs, destination)
+	}
+	return r.run(r.commandFor(ctx, destination, nil, noFiles, res.path, destination), nil)
 }
 
 // keepLinks makes rclone copy the links of a file system, which it would skip.
 const keepLinks = "RCLONE_LOCAL_LINKS=true"
+
+// skipLinks overrides keepLinks, with which rclone cannot read a regular file whose name ends with linkSuffix.
+const skipLinks = "RCLONE_LOCAL_LINKS=false"
 
 // asPrefix returns a remote path to which a name can be appended.
 func asPrefix(p string) string {
@@ -240,19 +384,36 @@ func asPrefix(p string) string {
 	return p + "/"
 }
 
-// upload is save without regard for existing objects.
-func (r *rclone) upload(ctx context.Context, result, destination string, m *meter) error {
-	from, err := filepath.EvalSymlinks(result)
-	if err != nil {
-		return err
+// upload copies a result's files and links below a prefix, without regard for existing objects.
+func (r *rclone) upload(ctx context.Context, res *result, prefix string, m *meter) error {
+	if len(res.linkFiles) > 0 {
+		var flags []string
+		if r.isS3(prefix) {
+			flags = uploadFlags
+		}
+		cmd := r.commandFor(ctx, prefix, res.linkFiles, slices.Concat([]string{"copy", "--ignore-times"}, flags), res.path, prefix)
+		cmd.Env = append(cmd.Env, skipLinks)
+		if err := r.run(cmd, nil); err != nil {
+			return err
+		}
 	}
-	to := rclonePath(destination)
-	if isDir(from) {
-		cmd := r.copyCommand(ctx, "copy", destination, from, to)
-		cmd.Env = append(cmd.Env, keepLinks)
+	if r.isS3(prefix) {
+		return r.uploadS3(ctx, res, prefix, m)
+	}
+	return r.copyOut(ctx, res, prefix, nil, m, nil)
+}
+
+// copyOut runs one copy of a result. names is as for commandFor, and applies only to a directory.
+func (r *rclone) copyOut(ctx context.Context, res *result, prefix string, names []string, m *meter, flags []string) error {
+	if res.fileName != "" {
+		cmd := r.commandFor(ctx, prefix, nil, slices.Concat([]string{"copyto"}, progressFlags, flags), res.path, prefix+res.fileName)
+		cmd.Env = append(cmd.Env, skipLinks)
 		return r.run(cmd, m)
 	}
-	return r.run(r.copyCommand(ctx, "copyto", destination, from, asPrefix(to)+filepath.Base(result)), m)
+	if names == nil {
+		flags = slices.Concat(flags, res.withoutLinkFiles())
+	}
+	return r.run(r.commandFor(ctx, prefix, names, slices.Concat([]string{"copy"}, progressFlags, flags), res.path, prefix), m)
 }
 
 // summarize lists a source. The summary covers the names, sizes and times of its objects, and their hashes where the
@@ -280,15 +441,29 @@ func (r *rclone) storesHashes(ctx context.Context, source string) (bool, error) 
 		return true, nil
 	}
 	remote, _, _ := job.SplitRemote(source)
-	text, err := r.output(r.command(ctx, source, "backend", "features", "--", remote+":"))
+	backend, err := r.describeRemote(ctx, remote)
 	if err != nil {
 		return false, err
 	}
-	var backend struct{ Features struct{ SlowHash bool } }
-	if err := json.Unmarshal([]byte(text), &backend); err != nil {
-		return false, fmt.Errorf("decode the features of rclone's remote %q: %w", remote, err)
-	}
 	return !backend.Features.SlowHash, nil
+}
+
+// backend describes the storage behind a remote.
+type backend struct {
+	String   string // such as "S3 bucket data"
+	Features struct{ SlowHash bool }
+}
+
+func (r *rclone) describeRemote(ctx context.Context, remote string) (*backend, error) {
+	text, err := r.output(r.command(ctx, remote+":", "backend", "features", "--", remote+":"))
+	if err != nil {
+		return nil, err
+	}
+	var b backend
+	if err := json.Unmarshal([]byte(text), &b); err != nil {
+		return nil, fmt.Errorf("decode the features of rclone's remote %q: %w", remote, err)
+	}
+	return &b, nil
 }
 
 // summarizeListing reads the output of rclone lsjson, whose order varies.

@@ -73,6 +73,8 @@ func newReporter(req *Request, out io.Writer) *reporter {
 	return &reporter{req: req, interval: 500 * time.Millisecond, out: json.NewEncoder(out)}
 }
 
+func (r *reporter) isSaving() bool { return len(r.req.Staging.Out) > 0 }
+
 func (r *reporter) send(e Event) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,7 +122,7 @@ func (r *reporter) track(path string, run func(*meter) error) error {
 	start := time.Now()
 	sample := func() *api.Transfer {
 		status := progress.Status{Done: m.done.Load(), Total: m.total.Load(), ElapsedMS: time.Since(start).Milliseconds()}
-		return &api.Transfer{Node: r.req.Node, IsOut: len(r.req.Staging.Out) > 0, Path: path, Status: status}
+		return &api.Transfer{Node: r.req.Node, IsOut: r.isSaving(), Path: path, Status: status}
 	}
 	result := make(chan error, 1)
 	go func() { result <- run(&m) }()

@@ -113,7 +113,7 @@ func (s *stager) engineFor(ctx context.Context, p string) (engine, error) {
 	}
 	var err error
 	if s.rclone == nil {
-		s.rclone, err = findRclone(s.req.User.Env, s.reporter.warn)
+		s.rclone, err = findRclone(s.req, s.reporter)
 	}
 	if err == nil && !s.req.IsAlone {
 		s.rclone.keeper = s.keeper

@@ -30,6 +30,7 @@ const secretKey = "secret-key-of-the-test"
 
 // store is an S3 server behind a proxy that counts the bytes of objects that are read.
 type store struct {
+	quirks
 	t         testing.TB
 	bin, dir  string
 	firstPort int
@@ -53,12 +54,16 @@ func newStore(t testing.TB, buckets ...string) *store {
 		if r.Request.Method == http.MethodGet && strings.Count(r.Request.URL.Path, "/") > 1 && r.StatusCode/100 == 2 {
 			s.readBytes.Add(r.ContentLength)
 		}
+		s.changeResponse(r)
 		return nil
 	}
-	s.proxy = httptest.NewServer(proxy)
+	s.proxy = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		s.changeRequest(req)
+		proxy.ServeHTTP(w, req)
+	}))
 	t.Cleanup(s.proxy.Close)
 	config := filepath.Join(s.dir, "rclone.conf")
-	writeFile(t, config, "[store]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = "+s.proxy.URL+"\n")
+	writeFile(t, config, "[store]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = "+s.proxy.URL+"\n[short]\ntype = alias\nremote = store:data\n")
 	s.env = []string{
 		"PATH=" + cluster.BinDir(t) + ":" + bin + ":/usr/bin:/bin", "RCLONE_CONFIG=" + config, "AWS_ENDPOINT_URL=" + s.proxy.URL,
 		"AWS_ACCESS_KEY_ID=test-access-key", "AWS_SECRET_ACCESS_KEY=" + secretKey, "AWS_EC2_METADATA_DISABLED=true",
