@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	oci "github.com/opencontainers/runtime-spec/specs-go"
@@ -49,16 +50,17 @@ func (e *Edits) RunCreateHooks(ctx context.Context, root, workDir string) error 
 	if err := os.WriteFile(filepath.Join(workDir, "config.json"), config, 0o600); err != nil {
 		return fmt.Errorf("prepare CDI hooks: %w", err)
 	}
-	return runHooks(ctx, slices.Concat(e.Hooks.CreateRuntime, e.Hooks.CreateContainer), oci.StateCreating, workDir)
+	return runHooks(ctx, slices.Concat(e.Hooks.CreateRuntime, e.Hooks.CreateContainer), oci.StateCreating, workDir, "")
 }
 
-// RunStartHooks runs the hooks that follow pivot_root(2), on a thread inside the container.
-func (e *Edits) RunStartHooks(ctx context.Context) error {
-	return runHooks(ctx, e.Hooks.StartContainer, oci.StateCreated, "/")
+// RunStartHooks runs the hooks that belong inside the complete container, with root as their root directory. If that is "",
+// they keep the one of the calling thread.
+func (e *Edits) RunStartHooks(ctx context.Context, root string) error {
+	return runHooks(ctx, e.Hooks.StartContainer, oci.StateCreated, "/", root)
 }
 
 // runHooks starts each hook from the calling thread, so that it inherits the thread's namespaces.
-func runHooks(ctx context.Context, hooks []oci.Hook, status oci.ContainerState, bundle string) error {
+func runHooks(ctx context.Context, hooks []oci.Hook, status oci.ContainerState, bundle, root string) error {
 	state, err := json.Marshal(oci.State{
 		Version: oci.Version,
 		ID:      fmt.Sprintf("muster-%d", os.Getpid()),
@@ -70,14 +72,14 @@ func runHooks(ctx context.Context, hooks []oci.Hook, status oci.ContainerState, 
 		return err
 	}
 	for _, hook := range hooks {
-		if err := runHook(ctx, hook, state, bundle); err != nil {
+		if err := runHook(ctx, hook, state, bundle, root); err != nil {
 			return fmt.Errorf("CDI hook %s: %w", describeHook(hook), err)
 		}
 	}
 	return nil
 }
 
-func runHook(ctx context.Context, hook oci.Hook, state []byte, dir string) error {
+func runHook(ctx context.Context, hook oci.Hook, state []byte, dir, root string) error {
 	timeout := defaultHookTimeout
 	if hook.Timeout != nil && *hook.Timeout > 0 {
 		timeout = time.Duration(*hook.Timeout) * time.Second
@@ -92,6 +94,7 @@ func runHook(ctx context.Context, hook oci.Hook, state []byte, dir string) error
 	}
 	cmd.Env = append([]string{"PATH=" + container.DefaultPath}, hook.Env...)
 	cmd.Dir = dir
+	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root}
 	cmd.Stdin = bytes.NewReader(state)
 	cmd.Stdout = &output
 	cmd.Stderr = &output

@@ -52,7 +52,7 @@ func TestRunStartHooks_ReportsFailure(t *testing.T) {
 			hooks := shellHook(tt.script)
 			hooks[0].Timeout = new(1)
 			edits := &Edits{Hooks: oci.Hooks{StartContainer: hooks}}
-			wantError(t, edits.RunStartHooks(t.Context()), "CDI hook /bin/sh", tt.want)
+			wantError(t, edits.RunStartHooks(t.Context(), ""), "CDI hook /bin/sh", tt.want)
 		})
 	}
 }

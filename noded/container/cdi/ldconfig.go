@@ -46,7 +46,7 @@ func Ldconfig(ctx context.Context, root string, args ...string) error {
 	if !ok {
 		return ErrNoLdconfig
 	}
-	if err := runHook(ctx, hook, nil, "/"); err != nil {
+	if err := runHook(ctx, hook, nil, "/", ""); err != nil {
 		return fmt.Errorf("%s: %w", hook.Path, err)
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 
 // addDriver applies the CDI edits that precede pivot_root(2), and records the files that they add as
 // transient. It runs before the user's mounts exist, so that it cannot change files of the host.
-func (m mounter) addDriver(ctx context.Context, root *rootFS, edits *cdi.Edits) error {
+func (m mounter) addDriver(ctx context.Context, root *rootFS, edits *cdi.Edits, s *settings) error {
 	for _, entry := range edits.Mounts {
 		if err := m.mount(entry); err != nil {
 			return err
@@ -36,12 +36,11 @@ func (m mounter) addDriver(ctx context.Context, root *rootFS, edits *cdi.Edits) 
 	if len(edits.LibraryDirs()) == 0 && !edits.HasCreateHooks() {
 		return nil
 	}
-	hookDir := filepath.Join(root.temp.Dir, "hooks")
 	cache, err := m.resolve(loaderCache)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(os.Mkdir(hookDir, 0o700), root.markTransient(transientCache, m.root+loaderCache)); err != nil {
+	if err := root.markTransient(transientCache, m.root+loaderCache); err != nil {
 		return err
 	}
 	oldCache, _ := os.Stat(cache)
@@ -50,7 +49,9 @@ func (m mounter) addDriver(ctx context.Context, root *rootFS, edits *cdi.Edits) 
 		m.createMountPoint(configDir, true) // only a later ldconfig needs it
 	}
 
-	err = edits.RunCreateHooks(ctx, root.path, hookDir)
+	if edits.HasCreateHooks() {
+		err = m.isolateHooks(root, s, func(root, workDir string) error { return edits.RunCreateHooks(ctx, root, workDir) })
+	}
 	newCache, statErr := os.Stat(cache)
 	isUpdatedByHook := statErr == nil && !os.SameFile(oldCache, newCache)
 	if err == nil && !isUpdatedByHook {
@@ -88,7 +89,7 @@ func (m mounter) updateLoaderCache(ctx context.Context, edits *cdi.Edits) error 
 	return atomicfile.Write(config, []byte(strings.Join(dirs, "\n")+"\n"), 0o644)
 }
 
-// driverFiles returns the files among the container's changes that hooks and ldconfig may have created for a
+// driverFiles returns the files among the container's changes that updateLoaderCache may have created for a
 // driver: the loader's configuration, and links that lead to a mount.
 func (m mounter) driverFiles(root *rootFS, mounts []job.ContainerMount) map[string]transientKind {
 	var targets []string

@@ -124,7 +124,7 @@ func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root 
 		return err
 	}
 	libraryPath := inst.Edits.LibraryPath
-	if err := m.addDriver(ctx, root, inst.Edits); err != nil {
+	if err := m.addDriver(ctx, root, inst.Edits, s); err != nil {
 		return fmt.Errorf("add device driver: %w", err)
 	}
 	if spec.Options.Name != "" { // a job without GPUs may share the container, and rebuild the loader's cache
@@ -136,11 +136,13 @@ func (inst *instance) enterRoot(ctx context.Context, spec *container.Spec, root 
 	}
 	m.createHome(containerHome(spec, s))
 	m.createDir(inst.WorkDir)
+	if len(inst.Edits.Hooks.StartContainer) > 0 {
+		if err := m.isolateHooks(root, s, func(root, _ string) error { return inst.Edits.RunStartHooks(ctx, root) }); err != nil {
+			return err
+		}
+	}
 	if err := pivotRoot(root.path); err != nil {
 		return fmt.Errorf("change the root directory: %w", err)
-	}
-	if err := inst.Edits.RunStartHooks(ctx); err != nil {
-		return err
 	}
 	if inst.Settings.Writable {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -91,27 +92,10 @@ func (r *rootFS) mountOverlay(newPaths []string) error {
 		return fmt.Errorf("create the container's writable layer: %w", err)
 	}
 	if len(r.image.Layers) == 1 {
-		shadowDirs(upper, r.image.Layers[0], newPaths)
-	}
-
-	// Descriptor numbers as paths keep the options within the kernel's limit of one page, and need no
-	// escaping.
-	if err := os.Chdir("/proc/self/fd"); err != nil {
-		return err
-	}
-	defer os.Chdir("/")
-	var paths []string
-	for _, name := range append([]string{upper, work}, r.image.Layers...) {
-		dir, err := os.Open(name)
-		if err != nil {
-			return fmt.Errorf("open image layer: %w", err)
-		}
-		defer dir.Close()
-		paths = append(paths, strconv.Itoa(int(dir.Fd())))
+		shadowDirs(upper, r.image.Layers[0], slices.Concat(newPaths, foreignConfigPaths(r.image.Layers[0])))
 	}
 	// Without volatile, the end of a step would wait for all dirty data on the cache's file system.
-	options := fmt.Sprintf("userxattr,volatile,upperdir=%s,workdir=%s,lowerdir=%s", paths[0], paths[1], strings.Join(paths[2:], ":"))
-	err := unix.Mount("overlay", r.path, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)
+	err := mountOverlay(r.path, upper, work, r.image.Layers, "volatile")
 	switch {
 	case err == nil:
 		return nil
@@ -120,6 +104,42 @@ func (r *rootFS) mountOverlay(newPaths []string) error {
 	default:
 		return fmt.Errorf("mount overlay with changes in %s: %w: containers need Linux 5.12 or later, and a cache on a local file system such as ext4 or XFS", r.changesDir, err)
 	}
+}
+
+// mountOverlay mounts an overlay on target. lower is topmost first.
+func mountOverlay(target, upper, work string, lower []string, options ...string) error {
+	// Descriptor numbers as paths keep the options within the kernel's limit of one page, and need no
+	// escaping.
+	if err := os.Chdir("/proc/self/fd"); err != nil {
+		return err
+	}
+	defer os.Chdir("/")
+	var paths []string
+	for _, name := range append([]string{upper, work}, lower...) {
+		dir, err := os.Open(name)
+		if err != nil {
+			return fmt.Errorf("open image layer: %w", err)
+		}
+		defer dir.Close()
+		paths = append(paths, strconv.Itoa(int(dir.Fd())))
+	}
+	options = append(options, "userxattr", "upperdir="+paths[0], "workdir="+paths[1], "lowerdir="+strings.Join(paths[2:], ":"))
+	return unix.Mount("overlay", target, "overlay", unix.MS_NOSUID|unix.MS_NODEV, strings.Join(options, ","))
+}
+
+// foreignConfigPaths returns a path in each directory below /etc, if the user cannot change that in an image directory. CDI
+// hooks write there, under names that only they know.
+func foreignConfigPaths(image string) (paths []string) {
+	if info, err := os.Lstat(filepath.Join(image, "etc")); err != nil || !info.IsDir() || unix.Access(filepath.Join(image, "etc"), unix.W_OK) == nil {
+		return nil
+	}
+	fs.WalkDir(os.DirFS(image), "etc", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && unix.Access(filepath.Join(image, name), unix.R_OK|unix.X_OK) == nil {
+			paths = append(paths, "/"+name+"/any")
+		}
+		return nil
+	})
+	return paths
 }
 
 // shadowDirs creates in upper the parents that the given paths have in lower. An image directory may belong

@@ -25,7 +25,7 @@ type transientKind byte
 
 const (
 	transientMountPoint transientKind = 'm' // an empty file or directory; it stays once it has contents
-	transientLink       transientKind = 'l' // a symbolic link to a driver file
+	transientLink       transientKind = 'l' // a symbolic link to a driver file, or to placeholderTarget
 	transientDriverFile transientKind = 'f'
 	transientCache      transientKind = 'c' // loaderCache, which must be rebuilt without the driver
 )
@@ -40,18 +40,27 @@ func (r *rootFS) markTransient(kind transientKind, path string) error {
 	return errors.Join(err, f.Close())
 }
 
-// transientPaths returns the recorded paths that the user has not since put to another use, with each
-// directory after its contents. It must run outside the container's mount namespace.
-func (r *rootFS) transientPaths(root *os.Root) (paths []string, staleCache bool, err error) {
+// transientKinds returns the records by their paths.
+func (r *rootFS) transientKinds() (map[string]transientKind, error) {
 	data, err := os.ReadFile(filepath.Join(r.changesDir, transientFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, false, err
+		return nil, err
 	}
 	kinds := map[string]transientKind{}
 	for record := range strings.SplitSeq(string(data), "\x00") {
 		if len(record) > 1 {
 			kinds[record[1:]] = transientKind(record[0])
 		}
+	}
+	return kinds, nil
+}
+
+// transientPaths returns the recorded paths that the user has not since put to another use, with each
+// directory after its contents. It must run outside the container's mount namespace.
+func (r *rootFS) transientPaths(root *os.Root) (paths []string, staleCache bool, err error) {
+	kinds, err := r.transientKinds()
+	if err != nil {
+		return nil, false, err
 	}
 	for _, path := range slices.Backward(slices.Sorted(maps.Keys(kinds))) {
 		info, err := root.Lstat(path)

@@ -1,9 +1,11 @@
 package containers
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"muster/test/framework/images"
@@ -71,6 +73,83 @@ func TestDriverLoadsAndIsNotKept(t *testing.T) {
 				step --container-image=./saved.sqsh sh -c "$TRACES"
 				step $GPUS --container-name=$NAME sh -c "$LOADS"
 				step $GPUS --container-image=./saved.sqsh sh -c "$LOADS"`, "/kept\n/kept")
+		}
+	})
+}
+
+// profileSpec has hooks that write under names which Muster cannot know.
+const profileSpec = `
+cdiVersion: 0.6.0
+kind: vendor.example/gpu
+devices:
+  - name: "0"
+    containerEdits: {env: [GPU=gpu0], hooks: [{hookName: createContainer, path: DIR/hook, args: [hook, gpu0]}]}
+  - name: "1"
+    containerEdits: {env: [GPU=gpu1], hooks: [{hookName: createContainer, path: DIR/hook, args: [hook, gpu1]}]}
+containerEdits:
+  hooks: [{hookName: startContainer, path: /bin/sh, args: [sh, -c, "cat /etc/vendor/rc.d/mask > /started"]}]
+`
+
+// profileHook writes the step's GPU, as update-application-profile of nvidia-cdi-hook does. It also replaces a file
+// of the image, and uses the step's mounts.
+const profileHook = `#!/bin/sh -e
+cd $(sed 's/.*"path":"\([^"]*\)".*/\1/' config.json)
+test -c dev/null
+mkdir -p etc/vendor/rc.d
+echo $1 > etc/vendor/rc.d/mask.new
+mv etc/vendor/rc.d/mask.new etc/vendor/rc.d/mask
+ln -s $1 etc/vendor/link
+echo $1 > etc/vendor/old.new
+mv etc/vendor/old.new etc/vendor/old
+echo $1 > run/params
+`
+
+const profilePrelude = `
+SHOW='echo $GPU $(cat /etc/vendor/rc.d/mask /started /etc/vendor/old /run/params 2>/dev/null)'
+step() { (srun -Q -w n1 "$@" || echo failed) | sed -E 's/^(gpu.)( \1){4}$/its GPU/'; }
+`
+
+func TestFilesOfHooksBelongToTheStep(t *testing.T) {
+	t.Parallel()
+	requirePrograms(t, "mksquashfs")
+	s := newSite(t, "")
+	writeFile(t, filepath.Join(s.dir, "hook"), profileHook)
+	writeFile(t, filepath.Join(s.dir, "cdi", "gpu.yaml"), strings.ReplaceAll(profileSpec, "DIR", s.dir))
+	files := images.Files{"/etc/vendor/old": {Data: "image\n"}}
+	image := s.registry.Push(t, "profile:1", images.New(t, images.Config{}, images.Layer(t, files)))
+	directory := filepath.Join(sharedTempDir(t), "root") // of another owner, if the test runs as root
+	images.WriteRoot(t, directory, files)
+	if err := os.Chmod(directory+"/root", 0o755); err != nil { // saving reads everything
+		t.Fatal(err)
+	}
+	sources := map[string]string{"layers": image, "directory": directory}
+	if os.Getuid() == 0 { // the kernel stacks no third overlay
+		dir := sharedTempDir(t)
+		err := errors.Join(os.Mkdir(dir+"/empty", 0o755), os.Mkdir(dir+"/root", 0o755))
+		if err := errors.Join(err, syscall.Mount("overlay", dir+"/root", "overlay", 0, "lowerdir="+directory+":"+dir+"/empty")); err == nil {
+			t.Cleanup(func() { syscall.Unmount(dir+"/root", syscall.MNT_DETACH) })
+			sources["overlay"] = dir + "/root"
+		} else {
+			t.Logf("not testing an image on an overlay: %v", err)
+		}
+	}
+	forEachUser(t, func(t *testing.T, uid int) {
+		for name, image := range sources {
+			sh := s.newShell(t, uid)
+			sh.export("IMAGE", image)
+			sh.export("NAME", name)
+			sh.expect(profilePrelude+`
+				mkfifo ready go
+				step -G1 --container-image=$IMAGE --container-name=$NAME --container-mounts=.:/here --container-save=saved.sqsh \
+					sh -c "echo mine > /etc/vendor/rc.d/own; echo > /here/ready; read x < /here/go; $SHOW" &
+				read x < ready
+				step -G1 --container-name=$NAME sh -c "$SHOW"
+				step --container-name=$NAME sh -c "$SHOW; test ! -e /started"
+				echo > go; wait $!
+				step --container-name=$NAME sh -c "$SHOW; ls /etc/vendor /etc/vendor/rc.d | grep -v :"
+				step --container-image=./saved.sqsh sh -c "$SHOW; ls /etc/vendor /etc/vendor/rc.d | grep -v :"
+				step -G1 --container-image=$IMAGE --container-readonly sh -c "$SHOW; test -L /etc/vendor/link && ! touch /started 2>/dev/null"`,
+				"its GPU\nimage\nits GPU\n"+strings.Repeat("image\nold\nrc.d\n\nown\n", 2)+"its GPU")
 		}
 	})
 }
