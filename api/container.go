@@ -22,4 +22,5 @@ type ContainerStore struct {
 	SharedMaxBytes     int64    `wire:"4"` // for each user
 	InsecureRegistries []string `wire:"5"`
 	Mirrors            []string `wire:"6"` // see settings.Containers
+	InternalRegistries []string `wire:"7,since=2"`
 }

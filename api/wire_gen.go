@@ -474,6 +474,7 @@ func (c *ContainerStore) Code(coder *wire.Coder) {
 	coder.Int64(4, &c.SharedMaxBytes)
 	wire.Texts(coder, 5, &c.InsecureRegistries)
 	wire.Texts(coder, 6, &c.Mirrors)
+	coder.Since(2, "api.ContainerStore.InternalRegistries", func() { wire.Texts(coder, 7, &c.InternalRegistries) })
 }
 
 // Code implements wire.Message.

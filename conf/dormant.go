@@ -82,7 +82,7 @@ func (b *builder) prerequisites() []prerequisite {
 		{"health.repair", "reset_services", slices.Contains(repair.Steps, health.StepReset), "reset in steps"},
 		{"health.repair", "steps", programs.Reboot != "" || !slices.Contains(repair.Steps, health.StepReboot), "reboot in [programs], for its step reboot"},
 		{"health.repair", "steps", repair.Program != "" || !slices.Contains(repair.Steps, health.StepProgram), "the key program, for its step program"},
-		{"containers", "mount_home remap_root writable scope mounts cdi_dirs insecure_registries mirrors", !c.Access.NoContainers, "containers = true in [access]"},
+		{"containers", "mount_home remap_root writable scope mounts cdi_dirs insecure_registries internal_registries mirrors", !c.Access.NoContainers, "containers = true in [access]"},
 		{"web", "url cert_file key_file session_lifetime oidc_issuer", hasHTTP, "a controller whose http_port is not 0"},
 		{"web", "http_trusted_networks http_ignore_private_data", hasMetrics, "metrics = true in [access]"},
 		{"web", "http_ignore_private_data", len(c.Policy.Permissions.PrivateData) > 0, "private_data in [policy]"},

@@ -11,7 +11,8 @@ type Containers struct {
 
 	Mounts             []job.ContainerMount `wire:"4" toml:"containers.mounts" type:"mount" doc:"Mounts for every container, each in the syntax of one entry of --container-mounts, such as \"/data:/data:ro\". They precede the job's own mounts."`
 	CDIDirs            []string             `wire:"5" toml:"containers.cdi_dirs" type:"directory" doc:"Directories on the nodes with Container Device Interface specifications, which list the driver files of GPUs. Defaults to /etc/cdi and /var/run/cdi."`
-	InsecureRegistries []string             `wire:"6" toml:"containers.insecure_registries" type:"registry" doc:"Registries, as HOST or HOST:PORT, that may be reached over plain HTTP."`
+	InsecureRegistries []string             `wire:"6" toml:"containers.insecure_registries" type:"registry" doc:"Registries, as HOST or HOST:PORT, that may be reached over plain HTTP. They also count as internal_registries."`
+	InternalRegistries []string             `wire:"9,since=2" since:"2" toml:"containers.internal_registries" type:"registry" doc:"Registries, as HOST or HOST:PORT, that may redirect to a private IP address, or name a token service at one."`
 	Mirrors            []string             `wire:"8" toml:"containers.mirrors" type:"mirror" doc:"Mirrors that nodes try in order before a registry, each as REGISTRY=HOST[:PORT][/PREFIX], such as \"docker.io=cache.example.com:5000\". A mirror receives no credentials."`
 }
 

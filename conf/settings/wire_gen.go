@@ -81,6 +81,7 @@ func (c *Containers) Code(coder *wire.Coder) {
 	wire.Texts(coder, 6, &c.InsecureRegistries)
 	coder.Bool(7, &c.JobScope)
 	wire.Texts(coder, 8, &c.Mirrors)
+	coder.Since(2, "settings.Containers.InternalRegistries", func() { wire.Texts(coder, 9, &c.InternalRegistries) })
 }
 
 // Code implements wire.Message.

@@ -129,6 +129,7 @@ type Site struct {
 	Mounts             []job.ContainerMount
 	CDIDirs            []string
 	InsecureRegistries []string
+	InternalRegistries []string
 	Mirrors            []string
 }
 

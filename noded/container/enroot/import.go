@@ -58,10 +58,11 @@ func importImage(ctx context.Context, in *invocation) error {
 		defer dirtree.Remove(store.Dir)
 		store.MaxBytes = math.MaxInt64 / 2
 	}
+	req := &sandbox.SaveRequest{Store: *store, Image: uri, Arch: arch, Output: output}
 	if isEnabled("ENROOT_ALLOW_HTTP") {
-		store.InsecureRegistries = append(store.InsecureRegistries, registry)
+		req.PlainHTTP = registry
 	}
-	return (&sandbox.SaveRequest{Store: *store, Image: uri, Arch: arch, Output: output}).Run(ctx)
+	return req.Run(ctx)
 }
 
 // outputPath returns the absolute path of a file to write.

@@ -7,11 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
 	"path"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -32,33 +35,57 @@ type client struct {
 	ref       reference
 	transport *http.Transport
 	guard     *guardedTransport
-	// credentials and puller are evaluated on first use, which a cached image may not need.
+	// credentials is evaluated on first use, which a cached image may not need.
 	credentials func() (authn.Authenticator, error)
-	puller      func() (*remote.Puller, error)
+
+	mu         sync.Mutex
+	authorized http.RoundTripper // nil until the registry has answered
 }
 
 func newClient(ctx context.Context, ref reference, opts Options) *client {
 	c := &client{ref: ref, transport: http.DefaultTransport.(*http.Transport).Clone()}
+	host := ref.repository.RegistryStr()
+	c.guard = &guardedTransport{
+		next: c.transport, registry: &url.URL{Host: host}, plainHTTP: ref.plainHTTP, stallTimeout: opts.stallTimeout,
+		isInternal: isListed(host, opts.InternalRegistries) || isListed(host, opts.InsecureRegistries),
+	}
 	c.transport.ResponseHeaderTimeout = opts.stallTimeout
-	c.guard = &guardedTransport{next: c.transport, plainHTTP: ref.plainHTTP, stallTimeout: opts.stallTimeout}
+	c.transport.DialContext = (&net.Dialer{Timeout: dialTimeout, ControlContext: c.guard.checkDial}).DialContext
 	c.credentials = sync.OnceValues(func() (authn.Authenticator, error) {
 		return findCredentials(ctx, ref, opts.Notify)
 	})
-	c.puller = sync.OnceValues(func() (*remote.Puller, error) {
-		auth, err := c.credentials()
-		if err != nil {
-			return nil, err
-		}
-		return remote.NewPuller(
-			remote.WithAuth(auth),
-			remote.WithTransport(c.guard),
-			remote.WithUserAgent("muster"),
-			remote.WithJobs(parallelLayers),
-			remote.WithRetryPredicate(func(error) bool { return false }),
-			remote.WithRetryStatusCodes(),
-		)
-	})
 	return c
+}
+
+// dialTimeout is that of http.DefaultTransport.
+const dialTimeout = 30 * time.Second
+
+// signIn returns a transport that authenticates to the repository, and renews its token when that expires.
+func (c *client) signIn(ctx context.Context) (http.RoundTripper, error) {
+	auth, err := c.credentials()
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.authorized == nil {
+		repository := c.ref.repository
+		c.authorized, err = transport.NewWithContext(ctx, repository.Registry, auth, transport.NewUserAgent(c.guard, "muster"),
+			[]string{repository.Scope(transport.PullScope)})
+		if err != nil {
+			return nil, c.explain(err)
+		}
+	}
+	return c.authorized, nil
+}
+
+// puller returns a reader of manifests. The library adds no retries to a transport that it has authorized.
+func (c *client) puller(ctx context.Context) (*remote.Puller, error) {
+	authorized, err := c.signIn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return remote.NewPuller(remote.WithTransport(authorized))
 }
 
 // resolve returns the digest of a manifest, which also proves that the user may pull it. The manifest is
@@ -68,7 +95,7 @@ func (c *client) resolve(ctx context.Context, digest string) (string, error) {
 	if digest != "" {
 		ref = c.ref.repository.Digest(digest)
 	}
-	puller, err := c.puller()
+	puller, err := c.puller(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -87,9 +114,9 @@ func (c *client) resolve(ctx context.Context, digest string) (string, error) {
 	return manifest.Digest.String(), nil
 }
 
-// openManifest implements blobSource.
+// openManifest is as in blobSource.
 func (c *client) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {
-	puller, err := c.puller()
+	puller, err := c.puller(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -101,31 +128,80 @@ func (c *client) openManifest(ctx context.Context, digest v1.Hash) (io.ReadClose
 	return verifyBlob(io.NopCloser(bytes.NewReader(manifest.Manifest)), digest, maxMetadataBytes, c.explain)
 }
 
-// openBlob implements blobSource. It never follows the URLs of a foreign layer, with which an image
-// could make the node send requests to any address.
-func (c *client) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
-	puller, err := c.puller()
+// openBlob returns the unverified contents of a blob from offset on. It never follows the URLs of a foreign layer, with
+// which an image could make the node send requests to any address.
+func (c *client) openBlob(ctx context.Context, digest v1.Hash, offset int64) (*blobBody, error) {
+	resp, err := c.requestBlob(ctx, digest, offset)
 	if err != nil {
 		return nil, err
 	}
-	layer, err := puller.Layer(ctx, c.ref.repository.Digest(desc.Digest.String()))
-	if err != nil {
-		return nil, c.explain(err)
+	var first int64
+	_, rangeErr := fmt.Sscanf(resp.Header.Get("Content-Range"), "bytes %d-", &first)
+	switch status := resp.StatusCode; {
+	case status == http.StatusPartialContent && rangeErr == nil && first == offset:
+		return &blobBody{ReadCloser: resp.Body}, nil
+	case offset > 0 && slices.Contains(rangeFailures, status):
+		resp.Body.Close()
+		if resp, err = c.requestBlob(ctx, digest, 0); err != nil {
+			return nil, err
+		}
 	}
-	body, err := layer.Compressed()
-	if statusCode(err) == http.StatusNotFound {
+	if resp.StatusCode == http.StatusOK {
+		return &blobBody{ReadCloser: resp.Body, skip: offset, isWhole: resp.ContentLength >= 0}, nil
+	}
+	resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
 		return nil, errors.New("the registry lacks this part of the image, and external URLs are not followed; " +
 			"push the image again with all its layers")
 	}
+	if host := resp.Request.URL.Host; resp.StatusCode == http.StatusForbidden && !c.guard.isRegistry(resp.Request.URL) {
+		return nil, fmt.Errorf("registry %s redirects to %s, which refuses the download (403 Forbidden); check that the node's proxy "+
+			"permits that host, or ask the registry's operator", c.ref.repository.RegistryStr(), host)
+	}
+	return nil, c.explain(&transport.Error{StatusCode: resp.StatusCode})
+}
+
+// rangeFailures are the statuses with which servers refuse a range, or send another one.
+var rangeFailures = []int{http.StatusPartialContent, http.StatusBadRequest, http.StatusRequestedRangeNotSatisfiable, http.StatusNotImplemented}
+
+// requestBlob always asks the registry, because the signed URL of an earlier redirect may have expired.
+func (c *client) requestBlob(ctx context.Context, digest v1.Hash, offset int64) (*http.Response, error) {
+	authorized, err := c.signIn(ctx)
+	if err != nil {
+		return nil, err
+	}
+	repository := c.ref.repository
+	location := url.URL{Scheme: repository.Scheme(), Host: repository.RegistryStr(), Path: "/v2/" + repository.RepositoryStr() + "/blobs/" + digest.String()}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if offset > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
+	follow := func(*http.Request, []*http.Request) error { return nil } // guardedTransport judges redirects
+	resp, err := (&http.Client{Transport: authorized, CheckRedirect: follow}).Do(req)
 	if err != nil {
 		return nil, c.explain(err)
 	}
-	// The library verifies the digest.
-	return &checkedReader{source: body, limit: desc.Size, explain: func(err error) error {
-		_, isInterrupted := errors.AsType[interruptedError](err) // or else the contents are wrong
-		return &retry.TransientError{Doubtful: !isInterrupted, Err: fmt.Errorf("the download from %s failed: %w; "+
-			"check the node's network and the registry, and try again", c.ref.repository.RegistryStr(), err)}
-	}}, nil
+	return resp, nil
+}
+
+// blobBody is a response with the rest of a blob, or with a part of that.
+type blobBody struct {
+	io.ReadCloser
+	skip    int64 // bytes to drop, if the server has ignored the range
+	isWhole bool  // io.EOF is the end of the blob as the server has it
+}
+
+func (r *blobBody) Read(p []byte) (int, error) {
+	if r.skip > 0 {
+		skipped, err := io.CopyN(io.Discard, r.ReadCloser, r.skip)
+		if r.skip -= skipped; err != nil {
+			return 0, err
+		}
+	}
+	return r.ReadCloser.Read(p)
 }
 
 // statusCode returns the HTTP status of a registry's error response, or 0 for other errors.
@@ -148,9 +224,20 @@ func isDenial(err error) bool {
 // which may contain tokens.
 func (c *client) explain(err error) error {
 	registry := c.ref.repository.RegistryStr()
+	if refusal, ok := errors.AsType[referralError](err); ok {
+		return refusal
+	}
+	host := "registry " + registry
+	referred, isReferred := errors.AsType[*referredError](err)
+	if isReferred {
+		host = fmt.Sprintf("%s, to which registry %s refers,", referred.host, registry)
+	}
 	if invalid, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("cannot verify the certificate of registry %s: %w; install its certificate authority on "+
-			"the node, or name it in SSL_CERT_FILE", registry, invalid.Err)
+		return fmt.Errorf("cannot verify the certificate of %s: %w; install its certificate authority on "+
+			"the node, or name it in SSL_CERT_FILE", strings.TrimSuffix(host, ","), invalid.Err)
+	}
+	if _, ok := errors.AsType[tls.RecordHeaderError](err); isReferred && (ok || errors.Is(err, http.ErrSchemeMismatch)) {
+		return fmt.Errorf("%s does not speak TLS; ask the registry's operator to correct the URL", host)
 	}
 	if isDenial(err) {
 		return deniedError{c.explainStatus(statusCode(err))}
@@ -172,9 +259,13 @@ func (c *client) explain(err error) error {
 	case !isInterrupted && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("invalid response from registry %s: %w", registry, err)
 	}
+	exists := c.guard.exists.Load()
+	if isReferred {
+		exists = referred.exists
+	}
 	return &retry.TransientError{
-		Err:      fmt.Errorf("registry %s is unreachable: %w; check its name, the node's network and HTTPS_PROXY", registry, err),
-		Doubtful: !c.guard.exists.Load() && !suggestsOverload(err),
+		Err:      fmt.Errorf("%s is unreachable: %w; check its name, the node's network and HTTPS_PROXY", host, err),
+		Doubtful: !exists && !suggestsOverload(err),
 	}
 }
 
@@ -200,6 +291,7 @@ func (c *client) explainStatus(status int) error {
 	case status == http.StatusTooManyRequests:
 		return &retry.TransientError{After: c.guard.retryAfter(), Err: fmt.Errorf("registry %s %w (%s); add credentials to %s, or try "+
 			"again later", registry, errThrottled, response, credentialsPath())}
+	case status == http.StatusNotImplemented || status == http.StatusHTTPVersionNotSupported:
 	case status == http.StatusRequestTimeout || status >= http.StatusInternalServerError:
 		return &retry.TransientError{After: c.guard.retryAfter(), Err: fmt.Errorf("registry %s is unavailable (%s); try again later", registry, response)}
 	}
@@ -217,14 +309,29 @@ type interruptedError struct{ error }
 
 func (e interruptedError) Unwrap() error { return e.error }
 
-// guardedTransport enforces TLS, the size limit of manifests and the stall timeout. The library alone
+// referredError is a failure to reach a host to which the registry has referred.
+type referredError struct {
+	error
+	host   string
+	exists bool // it has responded before
+}
+
+func (e *referredError) Unwrap() error { return e.error }
+
+// Timeout lets os.IsTimeout see the cause.
+func (e *referredError) Timeout() bool { return os.IsTimeout(e.error) }
+
+// guardedTransport enforces TLS, the policy for referrals, the size limit of manifests and the stall timeout. The library alone
 // would fall back to plain HTTP for every private address, and its errors omit the response's headers.
 type guardedTransport struct {
 	next         http.RoundTripper
+	registry     *url.URL // has only a host
 	plainHTTP    bool
+	isInternal   bool // the registry may refer to private addresses
 	stallTimeout time.Duration
 
 	exists      atomic.Bool  // the host has responded, to this node or another
+	referred    sync.Map     // has the hosts that have responded as keys
 	notBeforeMS atomic.Int64 // Unix time of the latest Retry-After
 }
 
@@ -242,16 +349,24 @@ func parseRetryAfter(value string, now time.Time) (time.Time, error) {
 }
 
 func (t *guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if req.URL.Scheme != "https" && !t.plainHTTP {
-		return nil, errPlainHTTP
-	}
 	ctx, cancel := context.WithCancelCause(req.Context())
-	resp, err := t.next.RoundTrip(req.WithContext(ctx))
+	req, err := t.admit(ctx, req)
 	if err != nil {
 		cancel(nil)
 		return nil, err
 	}
+	resp, err := t.next.RoundTrip(req)
+	if err != nil {
+		cancel(nil)
+		if !t.isRegistry(req.URL) {
+			_, exists := t.referred.Load(req.URL.Host)
+			err = &referredError{error: err, host: req.URL.Host, exists: exists}
+		}
+		return nil, err
+	}
 	t.exists.Store(true)
+	t.referred.Store(req.URL.Host, true)
+	t.hideAddresses(resp.Header)
 	if at, err := parseRetryAfter(resp.Header.Get("Retry-After"), time.Now()); err == nil {
 		t.notBeforeMS.Store(at.UnixMilli())
 	}

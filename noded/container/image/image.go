@@ -28,7 +28,10 @@ type Options struct {
 	SharedMaxBytes     int64  // bounds the user's part of SharedDir
 	UID                uint32 // the user's ID on the host, which may differ from the ID in the user namespace
 	InsecureRegistries []string
+	InternalRegistries []string
 	Mirrors            []string // see settings.Containers
+	// PlainHTTP is a registry for which the user allows plain HTTP. That grants nothing else of InsecureRegistries.
+	PlainHTTP string
 	// Pin returns the job's digest for a fully qualified tag. It calls resolve only if the job has none
 	// yet. If Pin is nil, every Open resolves the tag.
 	Pin func(reference string, resolve func() (digest string, err error)) (digest string, err error)
@@ -51,6 +54,14 @@ type Options struct {
 	// Tests shorten these intervals. Zero selects the defaults.
 	retries      retry.Policy
 	stallTimeout time.Duration
+}
+
+// insecure returns the registries that may be reached over plain HTTP.
+func (o *Options) insecure() []string {
+	if o.PlainHTTP == "" {
+		return o.InsecureRegistries
+	}
+	return append(slices.Clip(o.InsecureRegistries), o.PlainHTTP)
 }
 
 // warn reports a problem that many nodes may have at once, so only some of them print it.

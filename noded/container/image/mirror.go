@@ -31,6 +31,7 @@ type endpoints struct {
 	registry *client
 	// patience is how long a mirror may throttle the pull. If all nodes left it at once, they would flood the registry.
 	patience time.Duration
+	retries  retry.Policy
 	warn     func(string)
 }
 
@@ -43,7 +44,7 @@ type mirror struct {
 }
 
 func newEndpoints(ctx context.Context, ref reference, opts Options) (*endpoints, error) {
-	e := &endpoints{registry: newClient(ctx, ref, opts), patience: opts.retries.Patience / 2, warn: opts.warn}
+	e := &endpoints{registry: newClient(ctx, ref, opts), patience: opts.retries.Patience / 2, retries: opts.retries, warn: opts.warn}
 	hosts := network.System()
 	for _, entry := range opts.Mirrors {
 		registry, location, _ := strings.Cut(entry, "=")
@@ -51,7 +52,7 @@ func newEndpoints(ctx context.Context, ref reference, opts Options) (*endpoints,
 			continue
 		}
 		host, prefix, _ := strings.Cut(location, "/")
-		mirrored, err := parseReference(host+"#"+path.Join(prefix, ref.repository.RepositoryStr())+":"+ref.tag, opts.InsecureRegistries)
+		mirrored, err := parseReference(host+"#"+path.Join(prefix, ref.repository.RepositoryStr())+":"+ref.tag, opts.insecure())
 		if err != nil {
 			return nil, fmt.Errorf("mirror %s: %w", location, err)
 		}
@@ -61,6 +62,7 @@ func newEndpoints(ctx context.Context, ref reference, opts Options) (*endpoints,
 		c.transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) {
 			return hosts.DialTimeout(ctx, address, mirrorDialTimeout)
 		}
+		c.guard.isInternal = true // the administrator has listed it
 		c.guard.next = mirrorTransport{next: c.transport, registry: registry}
 		e.mirrors = append(e.mirrors, &mirror{client: c, firstThrottled: sync.OnceValue(time.Now)})
 	}
@@ -119,19 +121,11 @@ func (e *endpoints) skip(m *mirror, cause error) {
 	}
 }
 
+// openManifest implements blobSource. If a mirror sends wrong contents, the retry goes to the next endpoint.
 func (e *endpoints) openManifest(ctx context.Context, digest v1.Hash) (io.ReadCloser, error) {
-	return e.open(ctx, func(c *client) (io.ReadCloser, error) { return c.openManifest(ctx, digest) })
-}
-
-func (e *endpoints) openBlob(ctx context.Context, desc v1.Descriptor) (io.ReadCloser, error) {
-	return e.open(ctx, func(c *client) (io.ReadCloser, error) { return c.openBlob(ctx, desc) })
-}
-
-// open starts a download. If a mirror breaks it off or sends wrong contents, the retry goes to the next endpoint.
-func (e *endpoints) open(ctx context.Context, request func(*client) (io.ReadCloser, error)) (io.ReadCloser, error) {
 	var body io.ReadCloser
 	m, err := e.try(ctx, func(c *client) (err error) {
-		body, err = request(c)
+		body, err = c.openManifest(ctx, digest)
 		return err
 	})
 	if m == nil {

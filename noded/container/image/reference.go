@@ -55,7 +55,8 @@ func parseReference(source string, insecureRegistries []string) (reference, erro
 		rest = rest[at+1:]
 	}
 	host, rest := splitRegistry(rest)
-	ref.plainHTTP = allowsPlainHTTP(host, insecureRegistries)
+	// Unlike in Docker, localhost is no exception: any user of a node can listen there.
+	ref.plainHTTP = isListed(host, insecureRegistries)
 	var options []name.Option
 	if ref.plainHTTP {
 		options = append(options, name.Insecure)
@@ -94,10 +95,9 @@ func canonicalRegistry(host string) string {
 	return host
 }
 
-// allowsPlainHTTP reports whether a registry is listed, with or without its port. Unlike in Docker, localhost is no
-// exception: any user of a node can listen there.
-func allowsPlainHTTP(registry string, insecureRegistries []string) bool {
-	return slices.Contains(insecureRegistries, registry) || slices.Contains(insecureRegistries, stripPort(registry))
+// isListed reports whether a registry is in a list, with or without its port.
+func isListed(registry string, list []string) bool {
+	return slices.Contains(list, registry) || slices.Contains(list, stripPort(registry))
 }
 
 func stripPort(registry string) string {

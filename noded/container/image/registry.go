@@ -27,7 +27,7 @@ type registryPull struct {
 }
 
 func openRegistry(ctx context.Context, source string, opts Options) (*Image, error) {
-	ref, err := parseReference(source, opts.InsecureRegistries)
+	ref, err := parseReference(source, opts.insecure())
 	if err != nil {
 		return nil, err
 	}

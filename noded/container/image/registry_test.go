@@ -178,8 +178,8 @@ func TestOpen_RegistryFaults(t *testing.T) {
 		{"huge manifest", "GET /v2/app/manifests/", always, text(strings.Repeat(" ", maxMetadataBytes+1)), "exceeds 4.0 MiB"},
 		{"wrong manifest", "GET /v2/app/manifests/", always, text("{}"), "does not match"},
 		{"damaged layer once", layer.Hex, 1, text("damaged"), ""},
-		{"damaged layer", layer.Hex, always, text("damaged"), "checksum"},
-		{"valid archive with another digest", layer.Hex, always, text(""), "checksum"},
+		{"damaged layer", layer.Hex, always, text("damaged"), "do not match the digest"},
+		{"valid archive with another digest", layer.Hex, always, text(""), "do not match the digest"},
 		{"oversized layer", layer.Hex, always, text(strings.Repeat("\x00", 1<<20)), "larger than declared"},
 		{"missing layer", layer.Hex, always, status(404), "lacks this part"},
 	}

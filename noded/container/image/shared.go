@@ -224,6 +224,17 @@ func (s *sharedCache) download(partial *os.File, name string, fetch func() (io.R
 	return s.root.Open(name)
 }
 
+// registryReader marks its failures as registryErrors.
+type registryReader struct{ io.Reader }
+
+func (r registryReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		err = registryError{err}
+	}
+	return n, err
+}
+
 func copyDownload(file *os.File, fetch func() (io.ReadCloser, error)) error {
 	if err := file.Truncate(0); err != nil {
 		return err
@@ -233,11 +244,7 @@ func copyDownload(file *os.File, fetch func() (io.ReadCloser, error)) error {
 		return registryError{err}
 	}
 	defer blob.Close()
-	_, err = io.Copy(file, blob)
-	if retry.IsTransient(err) {
-		return registryError{err}
-	}
-	if err != nil {
+	if _, err := io.Copy(file, registryReader{blob}); err != nil {
 		return err
 	}
 	return file.Sync()

@@ -85,7 +85,7 @@ func decompress(blob io.Reader) (io.ReadCloser, error) {
 	switch {
 	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
 		return gzip.NewReader(r)
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}):
+	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}), isSkippableFrame(magic):
 		decoder, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 		if err != nil {
 			return nil, err
@@ -93,6 +93,11 @@ func decompress(blob io.Reader) (io.ReadCloser, error) {
 		return decoder.IOReadCloser(), nil
 	}
 	return io.NopCloser(r), nil
+}
+
+// isSkippableFrame reports whether magic begins one of zstd's frames for metadata (RFC 8878, section 3.1.2), as pzstd writes.
+func isSkippableFrame(magic []byte) bool {
+	return len(magic) == 4 && magic[0]&0xf0 == 0x50 && bytes.Equal(magic[1:], []byte{0x2a, 0x4d, 0x18})
 }
 
 func invalidArchive(err error) error {
@@ -179,7 +184,7 @@ func (u *unpacker) extract(header *tar.Header, data io.Reader) error {
 	case tar.TypeChar, tar.TypeBlock:
 		return nil
 	default:
-		return invalidArchive(fmt.Errorf("unknown file type %q", header.Typeflag))
+		return fmt.Errorf("unknown file type %q; rebuild the image without this file", header.Typeflag)
 	}
 	if err != nil {
 		return err
@@ -319,7 +324,8 @@ func (u *unpacker) link(target, name string) error {
 	}
 	err = u.create(path.Base(name), func() error { return u.root.Link(target, name) })
 	if errors.Is(err, unix.ENOENT) {
-		return invalidArchive(fmt.Errorf("the target %q of the hard link is not in the layer", target))
+		return fmt.Errorf("it is a hard link to %.200q, which is not in the same layer; rebuild the image with a copy or a symbolic "+
+			"link in its place, or flatten the image into one layer", target)
 	}
 	return explainEscape(err)
 }

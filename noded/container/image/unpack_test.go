@@ -149,6 +149,26 @@ func TestUnpackLayer_Attributes(t *testing.T) {
 	}
 }
 
+func TestUnpackLayer_SkippableFrames(t *testing.T) {
+	encoder, err := zstd.NewWriter(nil)
+	must(t, err)
+	for _, first := range []byte{0x50, 0x5f} {
+		frame := []byte{first, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 'h', 'i'}
+		blob := slices.Concat(frame, frame, encoder.EncodeAll(archive(t, fileEntry("a", 0o644)), nil), frame)
+		dir := filepath.Join(t.TempDir(), "root")
+		_, err = unpackLayer(t.Context(), bytes.NewReader(blob), dir, &quota{limit: 1 << 20})
+		must(t, err)
+		wantFile(t, dir, "a", "\x00")
+	}
+}
+
+func TestUnpackLayer_HardLinkToLowerLayer(t *testing.T) {
+	_, err := unpackLayer(t.Context(), bytes.NewReader(archive(t, linkEntry("b", "lower"))), t.TempDir()+"/root", &quota{limit: 1 << 20})
+	if err == nil || !strings.Contains(err.Error(), "flatten the image") || strings.Contains(err.Error(), "zstd") {
+		t.Errorf("got %v, want advice on the link", err)
+	}
+}
+
 func TestUnpackLayer_SparseBomb(t *testing.T) {
 	// The tar writer drops GNU.sparse records, so they are written under another name of the same length.
 	header := tar.Header{Name: "a", PAXRecords: map[string]string{

@@ -30,6 +30,7 @@ type SaveRequest struct {
 	Store     api.ContainerStore
 	Image     string // a reference; "" if Container is set
 	Arch      string // see image.Options
+	PlainHTTP string // see image.Options
 	Container string // see container.Spec.Name
 	Output    string // absolute path; "" only brings Image into the cache
 }
@@ -116,6 +117,8 @@ func Save(encoded string) error {
 		SharedMaxBytes:     r.Store.SharedMaxBytes,
 		UID:                uint32(os.Getuid()),
 		InsecureRegistries: r.Store.InsecureRegistries,
+		InternalRegistries: r.Store.InternalRegistries,
+		PlainHTTP:          r.PlainHTTP,
 		Mirrors:            r.Store.Mirrors,
 		Display:            image.Display{Terminal: stdio.IsTerminal(os.Stderr)},
 		Arch:               r.Arch,

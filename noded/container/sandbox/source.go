@@ -33,6 +33,7 @@ func newImageSource(spec *container.Spec, notify func(string)) (*imageSource, er
 		SharedMaxBytes:     spec.Cache.SharedMaxBytes,
 		UID:                spec.User.UID,
 		InsecureRegistries: spec.Site.InsecureRegistries,
+		InternalRegistries: spec.Site.InternalRegistries,
 		Mirrors:            spec.Site.Mirrors,
 		PinsDigests:        spec.WantsSpares && spec.FirstNode,
 		Pin:                s.pin,

@@ -51,6 +51,7 @@ func describeStore(c container.Cache, site *settings.Containers) *api.ContainerS
 		SharedDir:          c.SharedDir,
 		SharedMaxBytes:     c.SharedMaxBytes,
 		InsecureRegistries: site.InsecureRegistries,
+		InternalRegistries: site.InternalRegistries,
 		Mirrors:            site.Mirrors,
 	}
 }

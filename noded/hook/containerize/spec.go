@@ -78,6 +78,7 @@ func siteSettings(c *settings.Containers) container.Site {
 		Mounts:             c.Mounts,
 		CDIDirs:            c.CDIDirs,
 		InsecureRegistries: c.InsecureRegistries,
+		InternalRegistries: c.InternalRegistries,
 		Mirrors:            c.Mirrors,
 	}
 }

@@ -4,44 +4,20 @@ package containers
 
 import (
 	"fmt"
-	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"muster/test/framework/images"
 	"muster/test/framework/poll"
-	"muster/test/framework/ports"
 )
 
 func TestMirror_PullThroughCacheDistributesImages(t *testing.T) {
 	t.Parallel()
-	requirePrograms(t, "docker-registry")
 	upstream := images.NewRegistry(t)
-	address := fmt.Sprint("127.0.0.1:", ports.Reserve(t))
 	dir := t.TempDir()
-	writeFile(t, dir+"/config.yml", fmt.Sprintf(`version: 0.1
-storage: {filesystem: {rootdirectory: %q}}
-http: {addr: %q}
-proxy: {remoteurl: "http://%s"}
-`, dir, address, upstream.Host))
-	proxy := exec.Command("docker-registry", "serve", dir+"/config.yml")
-	proxy.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := proxy.Start(); err != nil {
-		t.Fatal(err)
-	}
-	stop := func() {
-		proxy.Process.Kill()
-		proxy.Wait()
-	}
-	defer stop()
-	poll.Until(t, "the proxy listens", func() bool {
-		response, err := http.Get("http://" + address)
-		return err == nil && response.Body.Close() == nil
-	})
+	address, stop := startRegistry(t, dir, fmt.Sprintf(`proxy: {remoteurl: "http://%s"}`, upstream.Host))
 	sh := newSiteWith(t, fmt.Sprintf(`mirrors = ["%s=%s"]`, upstream.Host, address), "").newShell(t, os.Getuid())
 
 	image, layer := pushNamed(t, upstream, "public")
