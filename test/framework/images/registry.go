@@ -1,6 +1,7 @@
 package images
 
 import (
+	"bytes"
 	"io"
 	"log"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
@@ -126,8 +128,21 @@ func (r *Registry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	case stall != nil:
 		r.serveStalled(w, req, stall)
 	default:
-		r.backend.ServeHTTP(w, req)
+		r.serve(w, req)
 	}
+}
+
+// serve answers ranges as real registries do. The backend refuses one without an end, with which a download continues.
+func (r *Registry) serve(w http.ResponseWriter, req *http.Request) {
+	if req.Header.Get("Range") != "" {
+		whole, response := req.Clone(req.Context()), httptest.NewRecorder()
+		whole.Header.Del("Range")
+		if r.backend.ServeHTTP(response, whole); response.Code == http.StatusOK {
+			http.ServeContent(w, req, "", time.Time{}, bytes.NewReader(response.Body.Bytes()))
+			return
+		}
+	}
+	r.backend.ServeHTTP(w, req)
 }
 
 // admit counts and authenticates a request, and returns the Stall that applies to it, if any.
@@ -152,7 +167,7 @@ func (r *Registry) admit(req *http.Request) (stall *Stall, authorized bool) {
 
 func (r *Registry) serveStalled(w http.ResponseWriter, req *http.Request, stall *Stall) {
 	response := httptest.NewRecorder()
-	r.backend.ServeHTTP(response, req)
+	r.serve(response, req)
 	maps.Copy(w.Header(), response.Header())
 	w.WriteHeader(response.Code)
 	// Write errors mean that the client has disconnected, which the select below detects.
