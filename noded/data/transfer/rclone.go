@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,13 +37,13 @@ var (
 // credentials as in the job's script.
 type rclone struct {
 	*reporter
-	path      string
-	env       map[string]string
-	s3Remotes map[string]bool // has the remotes that have been checked, by their names in lower case
-	scratch   string
-	umask     fs.FileMode
-	writer    string  // see Request.Writer
-	keeper    *keeper // nil if no other results of the submission can be in the way
+	path    string
+	env     map[string]string
+	types   map[string]string // of the remotes that have been checked, by their names in lower case
+	scratch string
+	umask   fs.FileMode
+	writer  string  // see Request.Writer
+	keeper  *keeper // nil if no other results of the submission can be in the way
 }
 
 // unsafeSettings match the variables that would make rclone skip files, follow links, log secrets or change its output.
@@ -52,7 +53,7 @@ var unsafeSettings = regexp.MustCompile(`^RCLONE_(DRY_RUN|INTERACTIVE|M(AX|IN)_(
 // findRclone looks for rclone in the job's PATH, and then in that of this process.
 func findRclone(req *Request, reporter *reporter) (*rclone, error) {
 	r := &rclone{
-		reporter: reporter, env: map[string]string{}, s3Remotes: map[string]bool{},
+		reporter: reporter, env: map[string]string{}, types: map[string]string{},
 		scratch: req.Scratch, umask: fs.FileMode(req.User.Umask), writer: cmp.Or(req.Writer, req.Attempt+"."+req.Node),
 	}
 	for _, entry := range slices.Concat(os.Environ(), req.User.Env) {
@@ -231,15 +232,14 @@ func (r *rclone) checkRemote(ctx context.Context, name string) error {
 	for line := range strings.Lines(list) {
 		if remote, details, _ := strings.Cut(line, ":"); strings.EqualFold(remote, name) { // names in variables have no case
 			kind, _, _ := strings.Cut(strings.TrimSpace(details), " ")
-			isS3 := kind == "s3"
 			if kind == "alias" {
 				target, err := r.describeRemote(ctx, name)
 				if err != nil {
 					return err
 				}
-				isS3 = strings.HasPrefix(target.String, "S3 ")
+				kind, _, _ = strings.Cut(strings.ToLower(target.String), " ")
 			}
-			r.s3Remotes[strings.ToLower(name)] = isS3
+			r.types[strings.ToLower(name)] = kind
 			return nil
 		}
 	}
@@ -341,6 +341,15 @@ func (r *rclone) save(ctx context.Context, name, destination string, m *meter) e
 	}
 	destination = asPrefix(destination)
 	m.done.Store(0)
+	if r.typeOf(destination) == "local" {
+		// rclone 1.60 writes a file through an earlier link of its name, into another result.
+		files := &result{types: maps.Clone(res.types)}
+		maps.DeleteFunc(files.types, func(_ string, form fs.FileMode) bool { return form == fs.ModeSymlink })
+		r.commandFor(ctx, destination, nil, []string{"mkdir"}, destination).Run() // listing it reports any problem
+		if err := r.removeOtherForms(ctx, files, destination); err != nil {
+			return err
+		}
+	}
 	if r.keeper != nil {
 		err = r.saveShared(ctx, res, destination, m)
 	} else {
@@ -448,9 +457,18 @@ func (r *rclone) storesHashes(ctx context.Context, source string) (bool, error) 
 	return !backend.Features.SlowHash, nil
 }
 
+// typeOf returns the type of the remote in a path, such as "s3" or "local".
+func (r *rclone) typeOf(p string) string {
+	if strings.HasPrefix(p, job.S3Scheme) {
+		return "s3"
+	}
+	remote, _, _ := job.SplitRemote(p)
+	return r.types[strings.ToLower(remote)]
+}
+
 // backend describes the storage behind a remote.
 type backend struct {
-	String   string // such as "S3 bucket data"
+	String   string // such as "S3 bucket data" or "Local file system at /data"
 	Features struct{ SlowHash bool }
 }
 

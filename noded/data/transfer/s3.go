@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"muster/internal/retry"
-	"muster/job"
 )
 
 // rclone takes an ETag for the MD5 sum of its object, and deletes a copy that does not match it. Under SSE-KMS and on some
@@ -23,10 +22,7 @@ import (
 // server refuses damaged data before it replaces an object.
 
 // isS3 reports whether a source or destination is on an S3 server.
-func (r *rclone) isS3(p string) bool {
-	remote, _, _ := job.SplitRemote(p)
-	return strings.HasPrefix(p, job.S3Scheme) || r.s3Remotes[strings.ToLower(remote)]
-}
+func (r *rclone) isS3(p string) bool { return r.typeOf(p) == "s3" }
 
 // s3Copy is a copy between a local directory and a prefix.
 type s3Copy struct {

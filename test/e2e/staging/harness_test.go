@@ -63,7 +63,7 @@ func newStore(t testing.TB, buckets ...string) *store {
 	}))
 	t.Cleanup(s.proxy.Close)
 	config := filepath.Join(s.dir, "rclone.conf")
-	writeFile(t, config, "[store]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = "+s.proxy.URL+"\n[short]\ntype = alias\nremote = store:data\n")
+	writeFile(t, config, "[store]\ntype = s3\nprovider = Other\nenv_auth = true\nendpoint = "+s.proxy.URL+"\n[short]\ntype = alias\nremote = store:data\n[disk]\ntype = local\n")
 	s.env = []string{
 		"PATH=" + cluster.BinDir(t) + ":" + bin + ":/usr/bin:/bin", "RCLONE_CONFIG=" + config, "AWS_ENDPOINT_URL=" + s.proxy.URL,
 		"AWS_ACCESS_KEY_ID=test-access-key", "AWS_SECRET_ACCESS_KEY=" + secretKey, "AWS_EC2_METADATA_DISABLED=true",

@@ -71,6 +71,13 @@ func TestResultsSurviveTheRoundTrip(t *testing.T) {
 			`srun sh -c 'cd $MUSTER_SCRATCH/old; mkdir empty; echo 1 >run; chmod +x run'`))
 		s.wantTree("--stage-in-cached=s3://data/new", "empty dr-x", "last lrwxv2", "link.rclonelink -r--", "run -r-x")
 
+		disk := "disk:" + t.TempDir() + "/results"
+		s.complete(s.save(disk, "mkdir empty; echo 1 >last; ln -s last first; echo 1 >kept; ln -s kept over"))
+		s.complete(s.save(disk, "echo 2 >first; ln -s first last; echo 3 >over"))
+		if got := s.store.rclone("lsf", "--links", disk); got != "empty/\nfirst\nkept\nlast.rclonelink\nover\n" || s.store.rclone("cat", disk+"/kept") != "1\n" {
+			t.Errorf("a remote with real links holds %q", got)
+		}
+
 		s.complete(s.save("s3://data/odd", `mkdir 'a [b]' 'a [b]/é*'; echo >'a [b]/#c'; echo >"$(printf 'x\ty')"; chmod +x x* a*/#c`))
 		s.wantTree("--stage-in=s3://data/odd", "a [b] drwx", "a [b]/#c -rwx", "a [b]/é* drwx", "x\ty -rwx")
 
