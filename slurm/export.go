@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Export is a parsed --export value.
@@ -28,6 +29,7 @@ func ParseExport(text string) (Export, error) {
 	}
 	e := Export{UserEnv: true}
 	for _, part := range splitQuoted(text) {
+		part = strings.TrimLeftFunc(part, unicode.IsSpace)
 		name, _, _ := strings.Cut(part, "=")
 		switch {
 		case part == "":

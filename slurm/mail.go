@@ -3,6 +3,7 @@ package slurm
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -29,7 +30,7 @@ var mailTypes = []struct {
 func ParseMailTypes(text string) (uint32, error) {
 	var types uint32
 	for word := range strings.SplitSeq(text, ",") {
-		switch {
+		switch word = strings.TrimSpace(word); {
 		case strings.EqualFold(word, "NONE"):
 			return 0, nil
 		case strings.EqualFold(word, "ALL"):
@@ -45,6 +46,14 @@ func ParseMailTypes(text string) (uint32, error) {
 		return 0, errors.New("use NONE, BEGIN, END, FAIL, REQUEUE, ALL, INVALID_DEPEND, STAGE_OUT, TIME_LIMIT, TIME_LIMIT_90, _80, _50 or ARRAY_TASKS")
 	}
 	return types, nil
+}
+
+// UnknownMailTypes returns the words that ParseMailTypes skips in a list that has valid ones too, as Slurm does.
+func UnknownMailTypes(text string) []string {
+	return slices.DeleteFunc(strings.Split(text, ","), func(word string) bool {
+		_, err := ParseMailTypes(word)
+		return err == nil || strings.TrimSpace(word) == ""
+	})
 }
 
 // FormatMailTypes formats a mail event mask as scontrol prints it.

@@ -44,7 +44,7 @@ func ReadDirectives(script []byte, name string, ignorePBS bool, site ...Flag) (*
 			return nil, err
 		}
 		if i == 0 && !ignorePBS {
-			foreign, err := foreignDirectives(script)
+			foreign, err := r.foreignDirectives(script)
 			if err != nil {
 				return nil, err
 			}
@@ -118,6 +118,9 @@ func (r *directiveReader) readLine(line string, number int) (bool, error) {
 			r.warnings = append(r.warnings, "Change from #SLURM to #SBATCH in your script and verify the options are valid in sbatch")
 		}
 	}
+	if ok || number == 1 {
+		r.warnOfJoinedLine(text, number)
+	}
 	if !ok {
 		r.warnOfMisspelling(text, number)
 		return text == "" || text[0] == '#', nil
@@ -143,6 +146,14 @@ func startsDirective(text string) bool {
 	text = strings.TrimSpace(textfile.Plain(text))
 	_, separator := cutSeparator(text)
 	return separator != "" || len(text) > 1 && text[0] == '-' && text[1] != ' '
+}
+
+// warnOfJoinedLine names a directive that has lost the line break before it, as happens in pasting.
+func (r *directiveReader) warnOfJoinedLine(line string, number int) {
+	before, after, ok := strings.Cut(line[min(1, len(line)):], "#SBATCH")
+	if ok && !strings.Contains(before, "#") && startsDirective(after) {
+		r.warn("the #SBATCH in the middle of line %d is ignored; start a new line for it", number)
+	}
 }
 
 // warnOfMisspelling names a line that would be a directive if its keyword were right. It is not honored, because
@@ -222,6 +233,8 @@ func (r *directiveReader) parse(words []word) (given []ParsedFlag, err error) {
 		switch {
 		case g.Flag.Name == "wrap":
 			r.warn("--wrap on line %d is ignored, because it works only on the command line", w.line)
+		case last.lostBackslash:
+			r.warn("the backslash in the value of --%s on line %d is dropped; separate directories with /, or write \\\\ to keep it", g.Flag.Name, last.line)
 		case last.endsAtComment && g.HasValue && g.Flag.holdsText():
 			r.warn("the value of --%s on line %d ends at the #, which starts a comment; quote the value to keep the rest", g.Flag.Name, last.line)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"muster/internal/english"
 	"muster/internal/textfile"
 	"muster/slurm"
 )
@@ -14,50 +15,59 @@ import (
 const maxForeignScanLines = 100
 
 // foreignDirectives translates a script's #PBS and #BSUB lines into sbatch options (sbatch(1),
-// --ignore-pbs). As in Slurm, they override #SBATCH lines.
-func foreignDirectives(script []byte) ([]ParsedFlag, error) {
-	if !bytes.Contains(script, []byte("#PBS")) && !bytes.Contains(script, []byte("#BSUB")) {
-		return nil, nil
-	}
-	var pbs, bsub []string
-	commands, isHeader := 0, true
+// --ignore-pbs). As in Slurm, they override #SBATCH lines, and #BSUB overrides #PBS.
+func (r *directiveReader) foreignDirectives(script []byte) ([]ParsedFlag, error) {
+	var pbs, bsub []ParsedFlag
+	number, commands, isHeader := 0, 0, true
 	for line := range bytes.Lines(script) {
-		text := strings.TrimRight(string(line), "\r\n")
-		unindented := strings.TrimLeftFunc(text, textfile.IsBlank)
-		isHeader = isHeader && (unindented == "" || unindented[0] == '#')
-		if isHeader && startsDirective(strings.TrimLeftFunc(unindented, func(r rune) bool { return !textfile.IsBlank(r) })) {
-			text = unindented
-		}
-		if rest, ok := strings.CutPrefix(text, "#PBS"); ok {
-			words, err := splitDirective(rest, "#PBS")
-			if err != nil {
-				return nil, err
-			}
-			pbs = append(pbs, words...)
-		} else if rest, ok := strings.CutPrefix(text, "#BSUB"); ok {
-			words, err := splitDirective(rest, "#BSUB")
-			if err != nil {
-				return nil, err
-			}
-			bsub = append(bsub, words...)
-		} else if !strings.HasPrefix(text, "#") {
-			commands++
-			if commands > maxForeignScanLines {
+		number++
+		unindented := bytes.TrimLeftFunc(line, textfile.IsBlank)
+		isHeader = isHeader && (len(unindented) == 0 || unindented[0] == '#')
+		if line[0] != '#' {
+			if commands++; commands > maxForeignScanLines {
 				break
 			}
 		}
+		var err error
+		switch keyword, rest := cutForeignKeyword(unindented); {
+		case keyword == "", line[0] != '#' && !(isHeader && startsDirective(rest)):
+		case keyword == "#PBS":
+			pbs, err = r.translate(pbs, number, keyword, rest, pbsFlags, pbsOption)
+		case keyword == "#BSUB":
+			bsub, err = r.translate(bsub, number, keyword, rest, bsubFlags, bsubOption)
+		case isHeader && startsDirective(rest):
+			r.warn("line %d is ignored, because it starts with %s instead of %s", number, keyword, strings.ToUpper(keyword))
+		}
+		if err != nil {
+			return nil, onLine(err, number)
+		}
 	}
-	out, err := translate(pbs, pbsFlags, pbsOption)
-	if err != nil {
-		return nil, err
-	}
-	more, err := translate(bsub, bsubFlags, bsubOption)
-	return append(out, more...), err
+	return append(pbs, bsub...), nil
 }
 
-// translate parses words according to the getopt(3) option string flags and converts each result
-// with option.
-func translate(words []string, flags string, option func(byte, string) ([]ParsedFlag, error)) ([]ParsedFlag, error) {
+// cutForeignKeyword cuts #PBS or #BSUB, in any case, from a line. keyword is "" if it starts with neither.
+func cutForeignKeyword(line []byte) (keyword, rest string) {
+	for _, k := range []string{"#PBS", "#BSUB"} {
+		if len(line) >= len(k) && bytes.EqualFold(line[:len(k)], []byte(k)) {
+			return string(line[:len(k)]), strings.TrimRight(string(line[len(k):]), "\r\n")
+		}
+	}
+	return "", ""
+}
+
+// translation is what an option of another system means to sbatch.
+type translation struct {
+	options []ParsedFlag
+	ignored []string // its parts that have no equivalent
+}
+
+func (t *translation) add(name, value string) {
+	t.options = append(t.options, ParsedFlag{Flag: &lookupOption(name, Sbatch).Flag, Value: value, HasValue: value != ""})
+}
+
+// translate parses the text of a directive according to the getopt(3) option string flags, converts each result
+// with option, and appends it to out.
+func (r *directiveReader) translate(out []ParsedFlag, line int, keyword, text, flags string, option func(*translation, byte, string) error) ([]ParsedFlag, error) {
 	var table []Flag
 	for i := 0; i < len(flags); i++ {
 		f := Flag{Short: flags[i]}
@@ -67,28 +77,31 @@ func translate(words []string, flags string, option func(byte, string) ([]Parsed
 		}
 		table = append(table, f)
 	}
+	words, err := splitDirective(text, keyword)
+	if err != nil {
+		return nil, err
+	}
 	given, rest, err := Getopt(words, table, true)
 	if err != nil {
 		return nil, err
 	}
 	if len(rest) > 0 {
-		return nil, scriptError("", "Invalid argument: "+rest[0])
+		return nil, scriptError(fmt.Sprintf("%q%s is not an option; remove the spaces from a value", english.Clip(rest[0], 80), remarkOn(rest[0])), "Invalid argument: "+rest[0])
 	}
-	var out []ParsedFlag
+	var t translation
 	for _, g := range given {
-		more, err := option(g.Flag.Short, g.Value)
-		if err != nil {
+		if err := option(&t, g.Flag.Short, g.Value); err != nil {
 			return nil, err
 		}
-		out = append(out, more...)
+	}
+	for _, part := range t.ignored {
+		r.warn("%s %s on line %d is ignored, because sbatch has no equivalent", keyword, english.Clip(part, 80), line)
+	}
+	for _, g := range t.options {
+		g.Line = line
+		out = append(out, g)
 	}
 	return out, nil
-}
-
-// sbatchOption returns the named sbatch option with the given value, as a one-element list.
-func sbatchOption(name, value string) []ParsedFlag {
-	o := lookupOption(name, Sbatch)
-	return []ParsedFlag{{Flag: &o.Flag, Value: value, HasValue: value != ""}}
 }
 
 // getopt(3) option strings of qsub and bsub. A colon marks an option that takes a value.
@@ -104,24 +117,25 @@ var pbsEquivalents = [256]string{
 	'M': "mail-user", 'N': "job-name", 'p': "nice", 'q': "partition", 'v': "export",
 }
 
-// pbsOption translates one qsub option. As in Slurm, options without an equivalent are ignored.
-func pbsOption(letter byte, value string) ([]ParsedFlag, error) {
-	if name := pbsEquivalents[letter]; name != "" {
-		return sbatchOption(name, value), nil
+// pbsOption translates one qsub option.
+func pbsOption(t *translation, letter byte, value string) error {
+	dependency, isDependency := slurm.CutPrefixFold(value, "depend=")
+	switch name := pbsEquivalents[letter]; {
+	case name != "":
+		t.add(name, value)
+	case letter == 'h':
+		t.add("hold", "")
+	case letter == 'l':
+		return pbsResources(t, textfile.Plain(value))
+	case letter == 'm':
+		t.add("mail-type", pbsMail(value))
+	case letter == 'W' && isDependency:
+		t.add("dependency", dependency)
+	case letter == 'V', letter == 'j' && value == "oe": // sbatch does that by default
+	default:
+		t.ignored = append(t.ignored, strings.TrimSpace(fmt.Sprintf("-%c %s", letter, value)))
 	}
-	switch letter {
-	case 'h':
-		return sbatchOption("hold", ""), nil
-	case 'l':
-		return pbsResources(value)
-	case 'm':
-		return sbatchOption("mail-type", pbsMail(value)), nil
-	case 'W':
-		if dep, ok := slurm.CutPrefixFold(value, "depend="); ok {
-			return sbatchOption("dependency", dep), nil
-		}
-	}
-	return nil, nil
+	return nil
 }
 
 // pbsMail translates the argument of qsub -m into a --mail-type list.
@@ -145,18 +159,20 @@ func pbsMail(letters string) string {
 
 // pbsResourceOption returns the sbatch option for a qsub -l resource name, or "" if there is none.
 func pbsResourceOption(name string) string {
-	switch name {
+	switch name = strings.ToLower(name); name {
 	case "walltime", "cput", "pcput":
 		return "time"
 	case "mem", "nice":
 		return name
+	case "gpus", "ngpus", "naccelerators":
+		return "gpus-per-node"
 	case "file":
 		return "tmp"
 	case "proc":
 		return "constraint"
 	case "ncpus":
 		return "mincpus"
-	case "mpiprocs":
+	case "mpiprocs", "ppn":
 		return "ntasks-per-node"
 	case "select":
 		return "nodes"
@@ -165,42 +181,43 @@ func pbsResourceOption(name string) string {
 }
 
 // pbsResources translates a qsub -l list, such as walltime=1:00,nodes=2:ppn=4 or select=2:ncpus=8.
-func pbsResources(list string) ([]ParsedFlag, error) {
-	var out []ParsedFlag
+func pbsResources(t *translation, list string) error {
 	for part := range strings.SplitSeq(list, ",") {
-		if spec, ok := strings.CutPrefix(part, "nodes="); ok {
-			out = append(out, pbsNodes(spec)...)
-			continue
-		}
-		for i, item := range strings.Split(part, ":") {
-			if strings.HasPrefix(part, "walltime=") || strings.HasPrefix(part, "cput=") || strings.HasPrefix(part, "pcput=") {
-				if i > 0 {
-					break // these colons belong to a time value
-				}
-				item = part
-			}
-			key, value, ok := strings.Cut(item, "=")
-			switch name := pbsResourceOption(key); {
-			case !ok:
-			case key == "ppn":
-				out = append(out, sbatchOption("ntasks-per-node", value)...)
-			case key == "accelerator" && strings.EqualFold(value, "true"):
-				out = append(out, sbatchOption("gpus-per-node", "1")...)
-			case key == "naccelerators":
-				out = append(out, sbatchOption("gpus-per-node", value)...)
-			case name != "":
-				out = append(out, sbatchOption(name, value)...)
+		key, value, hasValue := strings.Cut(part, "=")
+		switch {
+		case part == "":
+		case !hasValue:
+			return scriptError(fmt.Sprintf("%q is not NAME=VALUE; a comma separates resources, so write a fraction with a point", english.Clip(part, 80)), "Invalid argument: "+list)
+		case strings.EqualFold(key, "nodes"):
+			pbsNodes(t, value)
+		case pbsResourceOption(key) == "time": // its colons belong to the value
+			t.add("time", value)
+		default:
+			for item := range strings.SplitSeq(part, ":") {
+				pbsResource(t, item)
 			}
 		}
 	}
-	return out, nil
+	return nil
+}
+
+// pbsResource translates one NAME=VALUE.
+func pbsResource(t *translation, item string) {
+	key, value, hasValue := strings.Cut(item, "=")
+	switch name := pbsResourceOption(key); {
+	case strings.EqualFold(item, "accelerator=true"):
+		t.add("gpus-per-node", "1")
+	case name != "" && hasValue:
+		t.add(name, value)
+	default:
+		t.ignored = append(t.ignored, "-l "+item)
+	}
 }
 
 // pbsNodes translates the value of nodes=, such as 2:ppn=4:gpus=1 or n1:ppn=2+n2:ppn=2. Like Slurm,
 // it treats + and : alike, adds up the node counts and the ppn values, and takes any other word
 // for a node name.
-func pbsNodes(spec string) []ParsedFlag {
-	var out []ParsedFlag
+func pbsNodes(t *translation, spec string) {
 	var names []string
 	var nodes, tasksPerNode int64
 	for _, item := range strings.FieldsFunc(spec, func(r rune) bool { return r == '+' || r == ':' }) {
@@ -212,54 +229,50 @@ func pbsNodes(spec string) []ParsedFlag {
 			nodes += count
 		case !hasValue:
 			names = append(names, item)
-		case key == "ppn" && isNumber:
+		case !strings.EqualFold(key, "ppn"):
+			pbsResource(t, item)
+		case isNumber:
 			tasksPerNode += perNode
-		case key == "ppn":
-			out = append(out, sbatchOption("ntasks", value)...) // reports the invalid number
-		case key == "gpus":
-			out = append(out, sbatchOption("gpus-per-node", value)...)
-		case pbsResourceOption(key) != "":
-			out = append(out, sbatchOption(pbsResourceOption(key), value)...)
+		default:
+			t.add("ntasks", value) // reports the invalid number
 		}
 	}
 	if nodes > 0 {
-		out = append(out, sbatchOption("nodes", fmt.Sprint(nodes))...)
+		t.add("nodes", fmt.Sprint(nodes))
 	}
 	if tasksPerNode > 0 {
-		out = append(out, sbatchOption("ntasks", fmt.Sprint(tasksPerNode*max(nodes, 1)))...)
+		t.add("ntasks", fmt.Sprint(tasksPerNode*max(nodes, 1)))
 	}
 	if len(names) > 0 {
-		out = append(out, sbatchOption("nodelist", strings.Join(names, ","))...)
+		t.add("nodelist", strings.Join(names, ","))
 	}
-	return out
 }
 
 // bsubEquivalents maps bsub options to the sbatch options with the same meaning.
 var bsubEquivalents = [256]string{'c': "chdir", 'e': "error", 'J': "job-name", 'o': "output", 'q': "partition", 'W': "time"}
 
 // bsubOption translates one bsub option.
-func bsubOption(letter byte, value string) ([]ParsedFlag, error) {
-	if name := bsubEquivalents[letter]; name != "" {
-		return sbatchOption(name, value), nil
-	}
+func bsubOption(t *translation, letter byte, value string) error {
 	switch letter {
 	case 'm':
-		return sbatchOption("nodelist", strings.ReplaceAll(value, " ", ",")), nil
+		t.add("nodelist", strings.ReplaceAll(value, " ", ","))
 	case 'M':
 		if slurm.AllDigits(value) {
 			value += "K" // LSF's default unit
 		}
-		return sbatchOption("mem-per-cpu", value), nil
+		t.add("mem-per-cpu", value)
 	case 'n':
 		if _, max, ok := strings.Cut(value, ","); ok {
 			value = max
 		}
 		if value == "" {
-			return nil, scriptError("", fmt.Sprintf("#BSUB -n format not correct given: '%s'", value))
+			return scriptError("", fmt.Sprintf("#BSUB -n format not correct given: '%s'", value))
 		}
-		return sbatchOption("ntasks", value), nil
+		t.add("ntasks", value)
 	case 'x':
-		return sbatchOption("exclusive", ""), nil
+		t.add("exclusive", "")
+	default:
+		t.add(bsubEquivalents[letter], value)
 	}
-	return nil, nil
+	return nil
 }

@@ -14,6 +14,7 @@ type word struct {
 	line          int
 	isQuoted      bool // a part of it is
 	endsAtComment bool // in the middle of what looks like one word
+	lostBackslash bool // before a character that needs none, as in a Windows path
 }
 
 func textsOf(words []word) []string {
@@ -65,6 +66,7 @@ func scanWord(text string) (w word, rest string, quote rune) {
 		case r == '\\':
 			b.WriteString(text[size : size+nextSize])
 			size += nextSize
+			w.lostBackslash = w.lostBackslash || unicode.In(next, unicode.L, unicode.N)
 		case quote == 0 && (ascii == '"' || ascii == '\'') && !isApostrophe:
 			quote, w.isQuoted = r, true
 		case closes(quote, r, text[size:]) && !isApostrophe:
@@ -111,7 +113,7 @@ func joinWords(words []word) []word {
 			lacksValue = startsValue && next.text == "="
 			parts, last = append(parts, next.text), next
 		}
-		joined = append(joined, word{text: strings.Join(parts, ""), isQuoted: first.isQuoted, endsAtComment: last.endsAtComment})
+		joined = append(joined, word{text: strings.Join(parts, ""), isQuoted: first.isQuoted, endsAtComment: last.endsAtComment, lostBackslash: last.lostBackslash})
 	}
 	return joined
 }

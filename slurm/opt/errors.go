@@ -98,12 +98,20 @@ func WithHint(err error) error {
 
 // onLine adds a line of the script to the hint of err. line is 0 for an option from elsewhere.
 func onLine(err error, line int) error {
+	if line == 0 {
+		return err
+	}
+	return withOrigin(err, fmt.Sprint("line ", line), fmt.Sprintf("the option is on line %d of the script", line))
+}
+
+// withOrigin puts the origin of a value before the hint of err, or makes sentence its hint if it has none.
+func withOrigin(err error, origin, sentence string) error {
 	switch hint := hintField(err); {
-	case hint == nil || line == 0:
+	case hint == nil:
 	case *hint == "":
-		*hint = fmt.Sprintf("the option is on line %d of the script", line)
+		*hint = sentence
 	default:
-		*hint = fmt.Sprintf("line %d: %s", line, *hint)
+		*hint = origin + ": " + *hint
 	}
 	return err
 }

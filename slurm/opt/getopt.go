@@ -178,7 +178,7 @@ func suggestLong(name string, flags []Flag) string {
 	folded := strings.ReplaceAll(strings.ToLower(english.Clip(name, 64)), "_", "-")
 	for distance := range 2 {
 		for _, f := range flags {
-			if len(f.Name) > 3 && f.Unsupported == "" && english.EditDistance(folded, f.Name) == distance {
+			if len(f.Name) > 3*distance && f.Unsupported == "" && english.EditDistance(folded, f.Name) == distance {
 				return "did you mean --" + f.Name + "?"
 			}
 		}

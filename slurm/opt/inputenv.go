@@ -30,7 +30,7 @@ func (o *Options) ApplyEnvironment(lookup func(string) (string, bool)) error {
 				}
 			}
 			if err := o.apply(opt, value, FromEnvironment); err != nil {
-				return err
+				return withOrigin(err, name, "the value is from the variable "+name)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/english"
 	"muster/job"
 	"muster/slurm"
 )
@@ -52,6 +53,9 @@ func setMailType(o *Options, v string) error {
 	types, err := slurm.ParseMailTypes(v)
 	if err != nil {
 		return invalidValue("mail-type")
+	}
+	for _, word := range slurm.UnknownMailTypes(v) {
+		o.warnIgnored("mail-type="+english.Clip(word, 80), "there is no such event; the usual ones are BEGIN, END, FAIL and ALL")
 	}
 	if strings.Contains(strings.ToUpper(v), "STAGE_OUT") {
 		o.warnIgnored("mail-type=STAGE_OUT", reasonNoBurstBuffers)

@@ -26,6 +26,7 @@ func (o *Options) cleanValue(f *Flag, value string, from Source) (string, error)
 	if isVerbatim || from == FromEnvironment && o.in.InJob {
 		return value, nil
 	}
+	value = strings.TrimSuffix(value, "\r") // of a file from Windows that the shell has read
 	if plain := textfile.Plain(value); plain != value {
 		if at := strings.Index(plain, " -"); from == FromCommandLine && at >= 0 && !strings.Contains(value, " ") && looksLikeOption(plain[at+1:], true) {
 			return "", &Error{Text: "Invalid --" + f.Name + " specification", Code: 255,
@@ -36,7 +37,7 @@ func (o *Options) cleanValue(f *Flag, value string, from Source) (string, error)
 			value = textfile.Plain(value)
 		}
 	}
-	if !strings.ContainsAny(value, "~$") {
+	if !strings.ContainsAny(value, "~$`") {
 		return value, nil
 	}
 	return o.expandPaths(f.Name, value, from)
@@ -104,18 +105,18 @@ func (p pathValue) expand(path string) (string, error) {
 		return "", p.errorf("%s is not expanded; give an absolute path, or ./%s/%s for a directory of that name", first, first, rest)
 	}
 	for p.isDirective {
-		before, name, after := cutVariable(path)
-		if name == "" {
+		before, reference, after := cutVariable(path)
+		if reference == "" {
 			break
 		}
 		isFileName := p.isPattern && p.option != "stage-out" && !strings.Contains(after, "/")
-		value, ok := p.lookUp(name)
+		value, ok := p.lookUp(strings.Trim(reference, "${}"))
 		switch {
 		case isFileName: // scripts that ran on Slurm expect the literal name
-			p.o.warnOnce(fmt.Sprintf("warning: $%s is not expanded in the file name of --%s; use a pattern such as %%j, %%x or %%u", name, p.option))
+			p.o.warnOnce(fmt.Sprintf("warning: %s is not expanded in the file name of --%s; use a pattern such as %%j, %%x or %%u", reference, p.option))
 			return out.String() + path, nil
 		case !ok:
-			return "", p.errorf("$%s has no value when the job is submitted; write the directory's name, or a pattern such as %%j in --output", name)
+			return "", p.errorf("%s has no value when the job is submitted; write the directory's name, or a pattern such as %%j in --output", reference)
 		}
 		out.WriteString(before + value)
 		path = after
@@ -139,26 +140,28 @@ func (p pathValue) errorf(format string, args ...any) error {
 	return &Error{Text: "Invalid --" + p.option + " specification", Hint: fmt.Sprintf(format, args...), Code: 255}
 }
 
-// cutVariable cuts text around its first $NAME or ${NAME}. name is "" if there is none.
-func cutVariable(text string) (before, name, after string) {
-	for at := 0; ; {
-		i := strings.IndexByte(text[at:], '$')
-		if i < 0 {
-			return text, "", ""
-		}
-		before, at = text[:at+i], at+i+1
-		rest, isBraced := strings.CutPrefix(text[at:], "{")
-		after = strings.TrimLeftFunc(rest, func(r rune) bool { return r == '_' || r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r)) })
-		name = rest[:len(rest)-len(after)]
-		if isBraced && strings.HasPrefix(after, "}") {
-			after = after[1:]
-		} else if isBraced {
+// cutVariable cuts text around the first part that a shell would replace: $NAME, ${...} or the output of a command.
+// reference is "" if there is none.
+func cutVariable(text string) (before, reference, after string) {
+	for at := range len(text) {
+		rest := text[at+1:]
+		switch {
+		case text[at] == '`':
+			_, after, _ = strings.Cut(rest, "`")
+		case text[at] != '$':
 			continue
+		case strings.HasPrefix(rest, "{"):
+			_, after, _ = strings.Cut(rest, "}")
+		case strings.HasPrefix(rest, "("):
+			_, after, _ = strings.Cut(rest, ")")
+		default:
+			after = strings.TrimLeftFunc(rest, func(r rune) bool { return r == '_' || r < utf8.RuneSelf && unicode.In(r, unicode.L, unicode.N) })
 		}
-		if name != "" {
-			return before, name, after
+		if after != rest {
+			return text[:at], text[at : len(text)-len(after)], after
 		}
 	}
+	return text, "", ""
 }
 
 // explainValue adds the value and the accepted forms to an error that has only Slurm's text.

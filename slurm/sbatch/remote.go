@@ -52,6 +52,7 @@ type Remote struct {
 	Dir         string // absolute path of the submit directory
 	DefaultName string // job name if no option sets it; "" means "sbatch"
 	SubmitLine  string
+	Home        func() string // looks up the user's home directory for ~ in a path; may be nil or return ""
 	UID         uint32
 	Now         time.Time // base of relative times, in the time zone of absolute times
 	// SiteOptions returns the site-defined options. It is called only for an unknown option, and may
@@ -279,7 +280,11 @@ func (r *Remote) pathVariable(name string) (string, bool) {
 	if value, ok := r.inputVariable(name); ok {
 		return value, true
 	}
-	return r.getenv(name)
+	if value, ok := r.getenv(name); ok || name != "HOME" || r.Home == nil {
+		return value, ok
+	}
+	home := r.Home()
+	return home, home != ""
 }
 
 func (r *Remote) getenv(name string) (string, bool) { return lookUpVariable(r.Environment, name) }

@@ -45,6 +45,9 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 		in.Errorf("Option %s%s=%s does not accept [+|-]= syntax", typed, p.Op, p.Value)
 		return false
 	}
+	if megabytes, err := slurm.ParseMegabytes(p.Value); err == nil && strings.HasPrefix(p.Name, "MinMemory") {
+		p.Value = strconv.FormatUint(megabytes, 10)
+	}
 	if bits := jobFieldBits(p.Name); bits != 0 {
 		if _, err := strconv.ParseUint(p.Value, 10, bits); err != nil {
 			in.Errorf("Invalid %s value: %s", p.Name, p.Value)
@@ -66,7 +69,7 @@ func checkJobField(in *cli.Invocation, p *api.Pair, typed string) bool {
 			return false
 		}
 	case "MailType":
-		if _, err := slurm.ParseMailTypes(p.Value); err != nil {
+		if _, err := slurm.ParseMailTypes(p.Value); err != nil || len(slurm.UnknownMailTypes(p.Value)) > 0 {
 			fmt.Fprintf(in.Stderr, "Invalid MailType: %s\n", p.Value)
 			return false
 		}

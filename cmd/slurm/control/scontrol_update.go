@@ -84,10 +84,7 @@ func joinSeparateValues(pairs []api.Pair) []api.Pair {
 
 // scontrolUpdate changes a job, node, partition or reservation.
 func scontrolUpdate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
-	pairs := make([]api.Pair, len(args))
-	for i, w := range args {
-		pairs[i] = splitPair(w)
-	}
+	pairs := splitPairs(args)
 	entity := findUpdateEntity(joinSeparateValues(pairs))
 	if entity == 0 {
 		if code, done := updateOther(in, o, pairs); done {
@@ -149,8 +146,7 @@ func parseEntityName(word string) slurm.Entity {
 func scontrolCreate(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	pairs := make([]api.Pair, 0, len(args))
 	entity := slurm.Entity(0)
-	for i, w := range args {
-		p := splitPair(w)
+	for i, p := range splitPairs(args) {
 		if i == 0 && p.Op == "!" {
 			entity = parseEntityName(p.Name)
 			continue
@@ -290,7 +286,7 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 		return p, false, false
 	}
 	typed := p.Name
-	p.Name = name
+	p.Name, p.Value = name, cleanValue(in, name, p.Value)
 	if entity == slurm.UpdateReservation && !checkUsersAndGroups(in, action, &p) {
 		return p, false, false
 	}

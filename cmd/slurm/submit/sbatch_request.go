@@ -1,6 +1,7 @@
 package submit
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/internal/rlimit"
+	"muster/internal/textfile"
 	"muster/slurm"
 	"muster/slurm/opt"
 	"muster/slurm/sbatch"
@@ -65,11 +67,31 @@ func readExportFile(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var env []byte
-	for _, v := range slurm.SplitEnvironment(data) {
-		if key, _, ok := strings.Cut(v, "="); ok && key != "" {
-			env = slurm.JoinEnvironment(env, v)
+	env, err := parseExportFile(textfile.Decode(data))
+	if err != nil {
+		return nil, &opt.Error{Text: "Invalid --export-file specification", Hint: name + ": " + err.Error(), Code: 1}
+	}
+	return env, nil
+}
+
+// parseExportFile refuses the lines that people write into such a file: a value may span lines too, and nothing tells
+// whether its quotes are meant for a shell.
+func parseExportFile(data []byte) (env []byte, err error) {
+	isText := bytes.IndexByte(data, 0) < 0
+	if isText {
+		data = bytes.TrimRight(data, "\r\n")
+	}
+	for _, entry := range slurm.SplitEnvironment(data) {
+		name, _, hasValue := strings.Cut(entry, "=")
+		switch {
+		case textfile.Trim(entry) == "":
+			continue
+		case isText && strings.ContainsAny(entry, "\r\n"):
+			return nil, errors.New(`its entries must end in NUL bytes instead of line breaks; write it with env -0, or convert it with tr '\n' '\0'`)
+		case !hasValue || name == "" || strings.ContainsFunc(name, textfile.IsBlank):
+			return nil, fmt.Errorf("the entry that starts with %.40q is not NAME=VALUE", name)
 		}
+		env = slurm.JoinEnvironment(env, entry)
 	}
 	return env, nil
 }

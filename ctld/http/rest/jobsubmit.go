@@ -145,9 +145,13 @@ func parseSubmission(ctx context.Context, submission *v1.JobSubmission, submitLi
 	}
 	var fetchErr error
 	remote := &sbatch.Remote{
-		Script:      []byte(submission.Script),
-		Options:     [][]string{sbatchOptions(submission)},
-		Dir:         dir,
+		Script:  []byte(submission.Script),
+		Options: [][]string{sbatchOptions(submission)},
+		Dir:     dir,
+		Home: func() (home string) {
+			home, fetchErr = submitDirectory(ctx, client, new(v1.JobSubmission))
+			return home
+		},
 		SubmitLine:  submitLine,
 		UID:         client.Caller.UID,
 		Now:         time.Now(),
