@@ -81,7 +81,7 @@ func TestRemoteErrors(t *testing.T) {
 func TestRemote_ExpandsTheHomeOfAUserWithoutEnvironment(t *testing.T) {
 	r := &Remote{Script: []byte("#!/bin/sh\n#SBATCH -o ~/out\n"), Dir: "/work", Home: func() string { return "/home/ann" }}
 	request, _, err := r.Request()
-	if err != nil || request.Jobs[0].Batch.Stdout != "/home/ann/out" {
+	if err != nil || request.Jobs[0].Request.Batch.Stdout != "/home/ann/out" {
 		t.Errorf("got %+v, %v", request, err)
 	}
 }

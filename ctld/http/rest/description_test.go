@@ -16,7 +16,6 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/oasdiff/oasdiff/checker"
 	"github.com/oasdiff/oasdiff/diff"
-	"github.com/oasdiff/oasdiff/load"
 
 	v1 "muster/api/v1"
 )
@@ -62,7 +61,7 @@ func loadStable(t *testing.T, file string) *openapi3.T {
 // breakingChanges lists what could break a client of the older description.
 func breakingChanges(t *testing.T, older, newer *openapi3.T) (changes []string) {
 	t.Helper()
-	difference, sources, err := diff.GetWithOperationsSourcesMap(diff.NewConfig(), &load.SpecInfo{Spec: older}, &load.SpecInfo{Spec: newer})
+	difference, err := diff.Get(diff.NewConfig(), older, newer)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,7 +76,7 @@ func breakingChanges(t *testing.T, older, newer *openapi3.T) (changes []string) 
 		stricter[id] = checker.ERR
 	}
 	config := checker.NewConfig(checker.GetAllChecks(), checker.WithSeverityLevels(stricter))
-	for _, change := range checker.CheckBackwardCompatibility(config, difference, sources) {
+	for _, change := range checker.CheckBackwardCompatibility(config, difference) {
 		changes = append(changes, change.GetOperation()+" "+change.GetPath()+": "+change.GetUncolorizedText(checker.NewDefaultLocalizer()))
 	}
 	return changes

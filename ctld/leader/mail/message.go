@@ -33,7 +33,7 @@ func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
 	c := snap.Cluster()
 	short := *e
 	short.Name, _ = cutAt(english.Printable(e.Name), maxNameBytes)
-	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(&short), To: recipients(&c.Mail, e)}
+	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(&short), To: recipients(c, e)}
 	m.Env = []string{
 		siteprogram.PathEnv(),
 		"LANG=C.UTF-8",   // otherwise s-nail refuses a body that is not ASCII, and bsd-mailx mislabels it
@@ -84,15 +84,15 @@ func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
 }
 
 // recipients returns the distinct addresses of --mail-user, or else that of the job's owner.
-func recipients(c *settings.Mail, e *job.MailEvent) []string {
+func recipients(c *settings.Cluster, e *job.MailEvent) []string {
 	list, _ := slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
 	switch {
 	case list != "":
 		return slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
-	case c.Domain == "" || strings.Contains(e.Owner, "@"): // a directory may qualify its user names
+	case c.Mail.Domain == "" || strings.Contains(e.Owner, "@"): // a directory may qualify its user names
 		return []string{e.Owner}
 	}
-	return []string{e.Owner + "@" + c.Domain}
+	return []string{e.Owner + "@" + c.Mail.Domain}
 }
 
 // cutAt splits valid UTF-8 before the first character that ends beyond limit bytes.
