@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/naming"
 	"muster/partition"
 )
 
@@ -251,8 +252,12 @@ func (r *Registry) buildTree() map[string][]*Association {
 
 // IsWithin reports whether account is ancestor itself or one of its descendants.
 func (r *Registry) IsWithin(account, ancestor string) bool {
+	return r.isWithin(account, func(name string) bool { return name == ancestor })
+}
+
+func (r *Registry) isWithin(account string, isAncestor func(string) bool) bool {
 	for n := 0; account != "" && n <= len(r.Assocs); n++ {
-		if account == ancestor {
+		if isAncestor(account) {
 			return true
 		}
 		a := r.Assoc(account, "", "")
@@ -262,6 +267,32 @@ func (r *Registry) IsWithin(account, ancestor string) bool {
 		account = a.Parent
 	}
 	return false
+}
+
+// IsWithinNamed is like IsWithin for an ancestor whose name a person has written, in any case.
+func (r *Registry) IsWithinNamed(account, ancestor string) bool {
+	return r.isWithin(account, func(name string) bool { return strings.EqualFold(name, ancestor) })
+}
+
+// Knows reports whether there is an account, user or QOS with the given name, in any case.
+func (r *Registry) Knows(kind naming.Kind, name string) bool {
+	switch kind {
+	case naming.Account:
+		return r.Account(name) != nil || slices.ContainsFunc(r.Accounts, func(a *Account) bool { return strings.EqualFold(a.Name, name) })
+	case naming.User:
+		return r.User(name) != nil || slices.ContainsFunc(r.Users, func(u *User) bool { return strings.EqualFold(u.Name, name) })
+	case naming.QOS:
+		return slices.ContainsFunc(r.QOS, func(q *QOS) bool { return strings.EqualFold(q.Name, name) })
+	}
+	return false
+}
+
+// CheckName is naming.Check, but accepts a name that the registry has, because an earlier release or an import may have stored it.
+func (r *Registry) CheckName(kind naming.Kind, name string) error {
+	if err := naming.Check(kind, name); err != nil && !r.Knows(kind, name) {
+		return err
+	}
+	return nil
 }
 
 // Coordinators returns the direct coordinators of an account: those named explicitly and, with

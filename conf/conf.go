@@ -26,6 +26,8 @@ import (
 
 	"muster/conf/scriptfile"
 	"muster/conf/settings"
+	"muster/conf/tomltext"
+	"muster/internal/textfile"
 	"muster/internal/wire"
 )
 
@@ -40,7 +42,9 @@ type File struct {
 	Need wire.Need
 	// Dormant lists the keys that have no effect. They do not make the file invalid, because daemons must start with the
 	// files that earlier releases have accepted. Whoever takes a new file refuses them; see CheckDormant.
-	Dormant  []DormantKey
+	Dormant []DormantKey
+	// Names lists the names that the keys refer to. For the same reason, an invalid one is left to CheckNames.
+	Names    []Name
 	schema   *schema
 	settings []setting // for Diff
 	// implicitPartition holds the settings of the partition that a file without any gets.
@@ -160,6 +164,9 @@ func (e *Error) Error() string {
 // Load reads and parses the cluster file at path. It returns either an I/O error or an *Error.
 func Load(path string) (*File, error) {
 	text, err := scriptfile.ReadClusterFile(path)
+	if errors.Is(err, textfile.ErrBinary) { // as after a crash, when a controller falls back on its last valid copy
+		return nil, &Error{Name: path, Problems: []Problem{{0, textfile.ErrBinary.Error()}}}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read cluster file: %w", err)
 	}
@@ -210,9 +217,9 @@ func ParseDefaults(word string) (settings.Defaults, error) {
 }
 
 func parseText(name string, text []byte, defaults settings.Defaults, strict bool) (*File, error) {
-	var raw map[string]any
-	if _, err := toml.Decode(string(text), &raw); err != nil {
-		return nil, syntaxError(name, err)
+	raw, err := decodeTOML(name, string(text))
+	if err != nil {
+		return nil, err
 	}
 	if strict && len(raw) == 0 {
 		return nil, &Error{Name: name, Problems: []Problem{{0, "the file is empty; muster conf init writes a starter file"}}}
@@ -229,29 +236,48 @@ func parseText(name string, text []byte, defaults settings.Defaults, strict bool
 	file := b.build()
 	if strict && len(d.problems) > 0 {
 		slices.SortStableFunc(d.problems, func(a, b Problem) int { return a.Line - b.Line })
-		return nil, &Error{Name: name, Problems: d.problems}
+		return nil, &Error{Name: name, Problems: withSuspects(d.problems, string(text))}
 	}
 	file.Cluster.Source = string(text)
 	file.Need = d.need
+	file.Names = d.names
 	file.schema = &s
 	file.settings = decoded
 	return file, nil
 }
 
-// syntaxError converts an error from the TOML parser into an *Error.
-func syntaxError(name string, err error) error {
-	var p toml.ParseError
-	if errors.As(err, &p) {
-		return &Error{Name: name, Problems: []Problem{{p.Position.Line, p.Message}}}
+// decodeTOML is the only caller of the TOML parser, which has no limits of its own. Errors are of type *Error.
+func decodeTOML(name, text string) (map[string]any, error) {
+	if line, err := tomltext.CheckLimits(text); err != nil {
+		return nil, &Error{Name: name, Problems: []Problem{{line, err.Error()}}}
 	}
-	return &Error{Name: name, Problems: []Problem{{0, err.Error()}}}
+	values := map[string]any{}
+	_, err := toml.Decode(text, &values)
+	if p, ok := errors.AsType[toml.ParseError](err); ok {
+		return nil, &Error{Name: name, Problems: withSuspects([]Problem{{p.Position.Line, p.Message}}, text)}
+	}
+	if err != nil {
+		return nil, &Error{Name: name, Problems: []Problem{{0, err.Error()}}}
+	}
+	return values, nil
+}
+
+// withSuspects adds to each problem the character on its line that a reader would overlook, if there is one.
+func withSuspects(problems []Problem, text string) []Problem {
+	lines := strings.Split(text, "\n")
+	for i, p := range problems {
+		if p.Line < 1 || p.Line > len(lines) {
+			continue
+		}
+		code, _, _ := strings.Cut(strings.TrimSuffix(lines[p.Line-1], "\r"), "#")
+		if suspect := textfile.Suspect(code); suspect != "" {
+			problems[i].Text += "; the line contains " + suspect
+		}
+	}
+	return problems
 }
 
 // Values returns the keys and values of a cluster file as nested maps, without validating them or adding defaults.
 func Values(text string) (map[string]any, error) {
-	values := map[string]any{}
-	if _, err := toml.Decode(text, &values); err != nil {
-		return nil, fmt.Errorf("decode cluster file: %w", err)
-	}
-	return values, nil
+	return decodeTOML("cluster file", text)
 }

@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
+
+	"muster/internal/textfile"
 )
 
 // Declaration is the hardware that a node reports instead of probing its host. It lets many nodes
@@ -34,7 +35,7 @@ type DeclaredGRES struct {
 
 // LoadDeclaration reads a Declaration from a JSON file. Unknown keys are errors.
 func LoadDeclaration(path string) (*Declaration, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, textfile.Limit)
 	if err != nil {
 		return nil, fmt.Errorf("read node declaration: %w", err)
 	}

@@ -9,9 +9,13 @@ import (
 	"strconv"
 
 	"muster/conf/settings"
+	"muster/internal/naming"
 	"muster/internal/version"
 	"muster/internal/wire"
 )
+
+// maxProblems bounds the error about a file, which may be no cluster file at all.
+const maxProblems = 1000
 
 // decoder stores parsed TOML values in the schema and collects problems with them.
 type decoder struct {
@@ -20,7 +24,8 @@ type decoder struct {
 	need     wire.Need // of the keys so far
 	defaults settings.Defaults
 	assumed  map[string]assumption // by path
-	stated   map[string]bool       // by path: whether the file gives the key another value than a default
+	names    []Name
+	stated   map[string]bool // by path: whether the file gives the key another value than a default
 }
 
 func (d *decoder) noteStated(path string, differsFromDefaults bool) {
@@ -38,7 +43,9 @@ func (d *decoder) isStated(path string) bool {
 
 // fail records a problem at a key path such as "node#0.names".
 func (d *decoder) fail(path, format string, args ...any) {
-	d.problems = append(d.problems, Problem{d.lines.lookup(path), fmt.Sprintf(format, args...)})
+	if len(d.problems) < maxProblems {
+		d.problems = append(d.problems, Problem{d.lines.lookup(path), fmt.Sprintf(format, args...)})
+	}
 }
 
 // hasFailed reports whether the line of a key path has a problem.
@@ -74,6 +81,9 @@ func (d *decoder) decodeKeys(path string, raw map[string]any, keys []key, into r
 			continue
 		}
 		out[i].stated = value
+		if kind := k.Tag.Get("names"); kind != "" {
+			value = d.decodeNames(at, k, naming.Kind(kind), value)
+		}
 		since, _ := strconv.Atoi(k.Tag.Get("since")) // 0 if it is missing
 		if version.Cluster(since) > d.need.Version {
 			d.need = wire.Need{Version: version.Cluster(since), Field: "the key " + k.name + inTableSuffix(cmp.Or(path, k.table))}

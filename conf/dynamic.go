@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/BurntSushi/toml"
-
 	"muster/gres"
 	"muster/partition"
 )
@@ -53,9 +51,9 @@ type NodeDefiner struct {
 
 // NewNodeDefiner returns a NodeDefiner for the text of a file that the cluster has accepted.
 func NewNodeDefiner(source string) (*NodeDefiner, error) {
-	var raw map[string]any
-	if _, err := toml.Decode(source, &raw); err != nil {
-		return nil, syntaxError("the active configuration", err)
+	raw, err := decodeTOML("the active configuration", source)
+	if err != nil {
+		return nil, err
 	}
 	definer := new(NodeDefiner)
 	new(decoder).decodeTable("", raw, &definer.schema)

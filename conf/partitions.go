@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/partition"
 )
@@ -56,8 +57,8 @@ func (b *builder) checkPartitionName(path, name string) bool {
 	if name == "" {
 		return b.checkName(path, "partition", name)
 	}
-	if !partition.IsValidName(name) {
-		b.fail(path, "partition name %s: want up to 64 letters, digits and characters of %s", describe(name), partition.NamePunctuation)
+	if !naming.FitsPartition(name) {
+		b.fail(path, "partition name %s: want up to 64 letters, digits and characters of %s", describe(name), naming.PartitionPunctuation)
 		return false
 	}
 	return true

@@ -135,11 +135,11 @@ type partitionTable struct {
 	MaxCPUsNode   *uint32      `toml:"max_cpus_per_node" doc:"Maximum CPUs of a node that this partition's jobs may use together. If unset, there is no limit."`
 	MaxCPUsSocket *uint32      `toml:"max_cpus_per_socket" doc:"Like max_cpus_per_node, for each socket (MaxCPUsPerSocket)."`
 	OverSubscribe string       `toml:"oversubscribe" default:"NO" doc:"Whether jobs share cores (OverSubscribe): NO; YES:4 (up to four jobs per core, if they use --oversubscribe); FORCE:4 (up to four jobs per core, regardless of their options); EXCLUSIVE (jobs get whole nodes); USER (only jobs of the same user share a node). Memory and GRES are never shared."`
-	AllowAccounts []string     `toml:"allow_accounts" doc:"Only these accounts and their subaccounts may use the partition."`
-	DenyAccounts  []string     `toml:"deny_accounts" doc:"These accounts and their subaccounts may not use the partition."`
-	AllowGroups   []string     `toml:"allow_groups" doc:"Only members of these groups may use the partition."`
-	AllowQOS      []string     `toml:"allow_qos" doc:"Only jobs with these QOS may use the partition."`
-	DenyQOS       []string     `toml:"deny_qos" doc:"Jobs with these QOS may not use the partition."`
+	AllowAccounts []string     `toml:"allow_accounts" names:"account" doc:"Only these accounts and their subaccounts may use the partition."`
+	DenyAccounts  []string     `toml:"deny_accounts" names:"account" doc:"These accounts and their subaccounts may not use the partition."`
+	AllowGroups   []string     `toml:"allow_groups" names:"group" doc:"Only members of these groups may use the partition."`
+	AllowQOS      []string     `toml:"allow_qos" names:"QOS" doc:"Only jobs with these QOS may use the partition."`
+	DenyQOS       []string     `toml:"deny_qos" names:"QOS" doc:"Jobs with these QOS may not use the partition."`
 	AllocNodes    string       `toml:"alloc_nodes" doc:"Only these hosts may submit jobs to the partition, as a hostlist expression of the names with which they joined the cluster. Requests to the REST API count as coming from the client's IP address (AllocNodes)."`
 	ReqResv       bool         `toml:"req_resv" default:"false" doc:"Only jobs in a reservation may use the partition (ReqResv)."`
 	Fence         string       `toml:"fence" default:"node_timeout" doc:"When a job on an unresponsive node may be restarted elsewhere. node_timeout: after [timers] node_timeout, by which time the node has frozen the job; if half of the nodes are silent, they keep running their jobs, and the controllers wait for proof. lease: after [timers] lease plus 10%, by which time the node has frozen the job; jobs that cannot be requeued are treated as with proof. proof: only after the node reports that the job has ended, or comes back with a new boot ID. none: after [timers] node_timeout, even though the job may still be running there. Jobs that recover in place always use a lease."`
@@ -150,7 +150,7 @@ type partitionTable struct {
 	PreemptMode   string       `toml:"preempt_mode" doc:"How this partition's jobs are preempted: OFF, CANCEL, REQUEUE or SUSPEND (PreemptMode). Defaults to the [policy] setting."`
 	GraceTime     uint32       `toml:"grace_time" type:"seconds" default:"0" doc:"Time that a preempted job keeps running after its tasks have received SIGTERM. It is then terminated like a canceled job (GraceTime)."`
 	LLN           bool         `toml:"lln" default:"false" doc:"Prefer the least loaded nodes (LLN)."`
-	QOS           string       `toml:"qos" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). Add the QOS with sacctmgr first."`
+	QOS           string       `toml:"qos" names:"QOS" doc:"QOS whose limits apply to all jobs in the partition, taking precedence over the job's own QOS and association limits (PartitionQOS). Add the QOS with sacctmgr first."`
 	Billing       []string     `toml:"tres_billing_weights" recommended:"cpu=1,mem=0.125G,gres/gpu=8" doc:"Billing weight per unit of each TRES, such as cpu=1, mem=0.25G or gres/gpu=2 (TRESBillingWeights). With [], jobs are billed for their CPUs. By default, a declared accelerator weighs as much as the most CPUs that a node has for each."`
 	Alternate     string       `toml:"alternate" doc:"Partition that receives new jobs while this one is DRAIN or INACTIVE."`
 

@@ -7,6 +7,7 @@ import (
 
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/job"
 )
 
@@ -23,14 +24,14 @@ type Requester struct {
 
 // AccountTree answers questions about the account hierarchy.
 type AccountTree interface {
-	// IsWithin reports whether account is top or one of its descendants.
-	IsWithin(account, top string) bool
+	// IsWithinNamed reports whether account is top or one of its descendants. The case of top does not matter.
+	IsWithinNamed(account, top string) bool
 }
 
 // inAccount reports whether the requester's account is the named account or a descendant of it.
 // Account lists include subaccounts (slurm.conf(5), AllowAccounts; scontrol(1), Accounts).
 func (a *Requester) inAccount(name string) bool {
-	return a.Account == name || a.Accounts != nil && a.Accounts.IsWithin(a.Account, name)
+	return strings.EqualFold(a.Account, name) || a.Accounts != nil && a.Accounts.IsWithinNamed(a.Account, name)
 }
 
 // WaivedLimits lists the partition limits that a job's QOS overrides with the flags
@@ -117,7 +118,7 @@ func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 	case len(p.AllowAccounts) > 0 && !containsOrAll(p.AllowAccounts, requester.Account) && !slices.ContainsFunc(p.AllowAccounts, requester.inAccount),
 		slices.ContainsFunc(p.DenyAccounts, requester.inAccount):
 		return job.ReasonAccountNotAllowed, fmt.Sprintf("partition %s is not open to account %s", p.Name, requester.Account)
-	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), slices.Contains(p.DenyQOS, requester.QOS):
+	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), naming.Contains(p.DenyQOS, requester.QOS):
 		return job.ReasonQOSNotAllowed, fmt.Sprintf("partition %s is not open to QOS %s", p.Name, requester.QOS)
 	case !p.AllowsGroups(requester) && requester.Groups == nil:
 		return job.ReasonSystemFailure, GroupsUnknown(requester.User)
@@ -150,7 +151,7 @@ func (p *Partition) AllowsSubmitHost(host string) bool {
 
 // containsOrAll reports whether list contains name or the wildcard ALL.
 func containsOrAll(list []string, name string) bool {
-	return slices.ContainsFunc(list, func(x string) bool { return x == name || strings.EqualFold(x, "ALL") })
+	return naming.Contains(list, name) || naming.Contains(list, "ALL")
 }
 
 func containsAnyOrAll(list, names []string) bool {

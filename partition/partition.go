@@ -1,26 +1,11 @@
 package partition
 
 import (
-	"strings"
-	"unicode"
-
 	"muster/job"
 )
 
 // MaxPartitions is the maximum number of partitions. The scheduler indexes them with 16 bits.
 const MaxPartitions = 10_000
-
-// NamePunctuation lists the characters other than letters and digits that a partition name may
-// contain.
-const NamePunctuation = "-_.+:@%=~^/#&!()"
-
-// IsValidName reports whether a partition may have the given name.
-func IsValidName(name string) bool {
-	isInvalid := func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(NamePunctuation, r)
-	}
-	return name != "" && len(name) <= 64 && !strings.ContainsFunc(name, isInvalid)
-}
 
 // Partition is a set of nodes with the limits and access rules for jobs queued on it. Most fields
 // match the partition parameters of slurm.conf(5).

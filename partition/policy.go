@@ -76,7 +76,7 @@ type TaskPolicy struct {
 
 // Permissions says who may change the cluster, and what users may see of each other.
 type Permissions struct {
-	Administrators []string `wire:"19" toml:"policy.administrators" common:"true" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
+	Administrators []string `wire:"19" toml:"policy.administrators" names:"user" common:"true" doc:"Users who, like root and sacctmgr administrators, may change accounts and the configuration. Their jobs get no extra privileges."`
 	PrivateData    []string `wire:"7" toml:"policy.private_data" values:"accounts,events,jobs,nodes,partitions,reservations,usage,users" doc:"Information hidden from other users: jobs, usage, accounts, users, nodes, partitions, reservations, events (PrivateData). Root and operators see everything; coordinators see the jobs and usage of their accounts. Nodes and partitions are hidden entirely, so sinfo lists no partitions. nodes and events also hide the node and health events of muster events, and the reliability report. Users see only the reservations they may use."`
 }
 

@@ -33,7 +33,7 @@ type PartitionPower struct {
 // SuspendExclusions lists the nodes that are not suspended for being idle.
 type SuspendExclusions struct {
 	Nodes      string   `wire:"1" toml:"power.suspend_exc_nodes" doc:"Nodes or node sets that suspend_time does not apply to. With a count, only that many usable nodes stay on: \"n[1-8]:2,gpu1\" (SuspendExcNodes)."`
-	Partitions []string `wire:"2" toml:"power.suspend_exc_parts" doc:"Partitions whose nodes suspend_time does not apply to (SuspendExcParts)."`
+	Partitions []string `wire:"2" toml:"power.suspend_exc_parts" names:"partition" doc:"Partitions whose nodes suspend_time does not apply to (SuspendExcParts)."`
 	States     []string `wire:"3" toml:"power.suspend_exc_states" type:"suspend state" doc:"Node states in which suspend_time does not apply: CLOUD, DOWN, DRAIN, DYNAMIC_FUTURE, DYNAMIC_NORM, FAIL, INVALID_REG, MAINTENANCE, NOT_RESPONDING, PLANNED or RESERVED (SuspendExcStates)."`
 }
 

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +10,8 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/textfile"
+	"muster/slurm/dumpfile"
 )
 
 func accountsCommand() *cli.Command {
@@ -58,7 +59,7 @@ func renameUser(c *cli.Context) error {
 // loadAccounts prints the changes in an accounts file, which are made if commit is set.
 func loadAccounts(c *cli.Context, commit bool) error {
 	path := c.Args().First()
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, dumpfile.MaxBytes)
 	if err != nil {
 		return fmt.Errorf("read accounts file: %w", err)
 	}

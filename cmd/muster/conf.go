@@ -3,12 +3,14 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sys/unix"
@@ -19,6 +21,8 @@ import (
 	"muster/conf"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/naming"
+	"muster/internal/nss"
 )
 
 func confCommand() *cli.Command {
@@ -102,9 +106,10 @@ func confInit(c *cli.Context) error {
 func confCheck(c *cli.Context) error {
 	file, err := conf.Load(c.Args().First())
 	if err == nil {
-		err = file.CheckDormant(c.Args().First())
+		err = errors.Join(file.CheckNames(c.Args().First(), naming.Check), file.CheckDormant(c.Args().First()))
 	}
 	if err == nil {
+		warnOfUnknownNames(c, file)
 		err = checkSubmitScript(file.Cluster.JobSubmit, c.App.ErrWriter)
 		for _, k := range file.Dormant {
 			fmt.Fprintf(c.App.ErrWriter, "Note: line %d: %s.\n", k.Line, k)
@@ -123,6 +128,31 @@ func confCheck(c *cli.Context) error {
 		english.Count(len(file.Cluster.Nodes), "node"), english.Count(len(file.Cluster.Partitions), "partition"))
 	printDefaults(c.App.Writer, file)
 	return nil
+}
+
+// nameLookupTimeout bounds all lookups for one file.
+const nameLookupTimeout = 10 * time.Second
+
+// warnOfUnknownNames reports the users and groups in a file that this host does not know. That is no error, because
+// the controllers may have another name service.
+func warnOfUnknownNames(c *cli.Context, file *conf.File) {
+	ctx, cancel := context.WithTimeout(c.Context, nameLookupTimeout)
+	defer cancel()
+	for _, n := range file.Names {
+		var err error
+		switch {
+		case n.Kind == naming.User:
+			_, err = nss.System{}.UserByName(ctx, n.Text)
+		case n.Kind == naming.Group && !strings.EqualFold(n.Text, "ALL"):
+			_, err = nss.System{}.Group(ctx, n.Text)
+		}
+		if errors.Is(err, nss.ErrUnknown) {
+			fmt.Fprintf(c.App.ErrWriter, "Warning: line %d: %s: this host knows no %s %q; check its spelling and case.\n", n.Line, n.Key, n.Kind, n.Text)
+		} else if err != nil {
+			fmt.Fprintf(c.App.ErrWriter, "Warning: the users and groups of the file were not checked: %v.\n", err)
+			return
+		}
+	}
 }
 
 // printDefaults says under which defaults a file was read, and what they give the keys that it omits.

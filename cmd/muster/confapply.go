@@ -97,6 +97,9 @@ func requestFromFile(c *cli.Context) (*api.ConfigureRequest, error) {
 		return nil, fmt.Errorf("read cluster file: %w", err)
 	}
 	request := &api.ConfigureRequest{Name: c.Args().First(), Source: string(text)}
+	if file, err := conf.ParseDaemons(request.Name, text); err == nil { // the controller reports what is invalid
+		warnOfUnknownNames(c, file)
+	}
 	if conf.KeepsDefaults(request.Source) {
 		err = resolveKeep(request)
 	}

@@ -12,6 +12,7 @@ import (
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/gres"
+	"muster/internal/naming"
 	"muster/partition"
 )
 
@@ -139,7 +140,7 @@ func (c *Cluster) InPartition(p *partition.Partition) []Setting {
 	if c.Registry == nil {
 		return f.found
 	}
-	f.checkQOS("qos", p.QOS)
+	f.check("qos", isName(p.QOS), c.Registry.LookupQOS(p.QOS) != nil, NeedsName, fmt.Sprintf("the QOS %q, which does not exist", p.QOS)) // its case matters
 	f.checkQOS("allow_qos", p.AllowQOS...)
 	f.checkQOS("deny_qos", p.DenyQOS...)
 	f.checkAccounts("allow_accounts", p.AllowAccounts...)
@@ -179,16 +180,16 @@ func (c *Cluster) inRule(r *settings.SubmitRule) []Setting {
 // isName reports whether an entry of a list names something.
 func isName(entry string) bool { return entry != "" && !strings.EqualFold(entry, "ALL") }
 
-func (f *finder) checkQOS(key string, names ...string) {
-	for _, name := range names {
-		f.check(key, isName(name), f.Registry.LookupQOS(name) != nil, NeedsName, fmt.Sprintf("the QOS %q, which does not exist", name))
+func (f *finder) checkQOS(key string, list ...string) {
+	for _, name := range list {
+		f.check(key, isName(name), f.Registry.Knows(naming.QOS, name), NeedsName, fmt.Sprintf("the QOS %q, which does not exist", name))
 	}
 }
 
-func (f *finder) checkAccounts(key string, names ...string) {
-	for _, name := range names {
+func (f *finder) checkAccounts(key string, list ...string) {
+	for _, name := range list {
 		isLabel := !f.checksAccounts() && !f.Registry.HasAccounts()
-		f.check(key, isName(name), isLabel || f.Registry.Account(name) != nil, NeedsName, fmt.Sprintf("the account %q, which does not exist", name))
+		f.check(key, isName(name), isLabel || f.Registry.Knows(naming.Account, name), NeedsName, fmt.Sprintf("the account %q, which does not exist", name))
 	}
 }
 

@@ -8,12 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"muster/conf/tomltext"
+	"muster/internal/textfile"
 )
 
 // maxBytes bounds the size of a script.
@@ -26,15 +28,15 @@ const (
 	embeddedPattern = `^\s*embedded\s*=`
 )
 
-// ReadClusterFile returns the text of the cluster file at path. If a [submit] or [[template]] table names a script,
+// ReadClusterFile returns the text of the cluster file at path, as tomltext.Plain does. If a [submit] or [[template]] table names a script,
 // the key embedded is set to that file's content. A cluster file that already has the key, such as one
 // that muster join has written, keeps it on a host that lacks the script.
 func ReadClusterFile(path string) ([]byte, error) {
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, tomltext.MaxBytes)
 	if err != nil {
 		return nil, err
 	}
-	lines := strings.Split(string(text), "\n")
+	lines := strings.Split(tomltext.Plain(string(text)), "\n")
 	for _, t := range slices.Backward(findTables(lines)) { // an insertion moves the later lines
 		if t.script == "" || t.name != "submit" && t.name != "template" {
 			continue
@@ -65,7 +67,7 @@ func (t *table) readScript(dir string) (string, error) {
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(dir, name)
 	}
-	source, err := os.ReadFile(name)
+	source, err := textfile.ReadFile(name, textfile.Limit)
 	switch {
 	case err != nil:
 		return "", err

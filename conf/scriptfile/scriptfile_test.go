@@ -3,6 +3,7 @@ package scriptfile_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"muster/conf"
@@ -49,7 +50,7 @@ func TestReadClusterFile(t *testing.T) {
 		write(path, string(text))
 	}
 	write(script, awkward)
-	check(awkward)
+	check(strings.ReplaceAll(awkward, "\r\n", "\n"))
 	write(script, "edited")
 	check("edited")
 	if err := os.Remove(script); err != nil {

@@ -19,6 +19,7 @@
 //   - default, min and max are written like the value. hint is added to the error for a value beyond min or max.
 //   - recommended replaces default in a cluster with [RecommendedDefaults]. Commas separate the items of a list. The rules by
 //     which it yields to other keys are in recommended.go of package conf.
+//   - names is the kind of names that the key holds; see package naming. Commas separate them too, even within an item.
 //   - empty makes an empty list differ from an omitted one, which is nil.
 //   - common puts the key at the top of the reference page, and subject below a heading within its table. The subject of
 //     a struct applies to its fields.

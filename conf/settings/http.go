@@ -23,7 +23,7 @@ type OIDC struct {
 	ClientSecretFile string   `wire:"3" toml:"web.oidc_client_secret_file" type:"path" doc:"File on every controller that contains the client secret. Omit it for a public client."`
 	UserClaim        string   `wire:"4" toml:"web.oidc_user_claim" doc:"Claim that holds the user name; required with oidc_issuer. The provider must not let users change it, and must never reassign a value."`
 	UserSuffix       string   `wire:"5" toml:"web.oidc_user_suffix" doc:"Suffix that the claim must have, and that is removed to get the user name, such as @example.org for the email claim."`
-	SystemUsers      []string `wire:"6" toml:"web.oidc_system_users" doc:"System accounts (UID below 1000, and nobody) for which the provider may act. It can never act for root or for the controllers' own system account."`
+	SystemUsers      []string `wire:"6" toml:"web.oidc_system_users" names:"user" doc:"System accounts (UID below 1000, and nobody) for which the provider may act. It can never act for root or for the controllers' own system account."`
 }
 
 // IdentifiesLike reports whether o and other accept the same tokens, as the same users.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"muster/gres"
+	"muster/internal/naming"
 	"muster/job"
 )
 
@@ -13,19 +14,19 @@ import (
 // sets some of its fields.
 type SubmitRule struct {
 	Name       string      `wire:"1" toml:"name" doc:"Rule name. Required."`
-	Users      []string    `wire:"2" toml:"users" doc:"Condition: the job's user is in this list."`
-	Groups     []string    `wire:"3" toml:"groups" doc:"Condition: one of the user's groups is in this list."`
-	Accounts   []string    `wire:"4" toml:"accounts" doc:"Condition: the job's account, requested or default, is in this list."`
-	Partitions []string    `wire:"5" toml:"partitions" doc:"Condition: one of the job's partitions, requested or default, is in this list."`
-	QOS        []string    `wire:"6" toml:"qos" doc:"Condition: the job's QOS, requested or default, is in this list."`
+	Users      []string    `wire:"2" toml:"users" names:"user" doc:"Condition: the job's user is in this list."`
+	Groups     []string    `wire:"3" toml:"groups" names:"group" doc:"Condition: one of the user's groups is in this list."`
+	Accounts   []string    `wire:"4" toml:"accounts" names:"account" doc:"Condition: the job's account, requested or default, is in this list."`
+	Partitions []string    `wire:"5" toml:"partitions" names:"partition" doc:"Condition: one of the job's partitions, requested or default, is in this list."`
+	QOS        []string    `wire:"6" toml:"qos" names:"QOS" doc:"Condition: the job's QOS, requested or default, is in this list."`
 	Device     string      `wire:"7" toml:"device" doc:"Condition: the job requests a GRES with this name, such as gpu."`
 	NodesOver  uint32      `wire:"8" toml:"nodes_over" type:"count" doc:"Condition: the job requests more nodes than this, through a node count (the upper bound of a range), a node list, or tasks per node. A task count alone does not match, because the number of nodes is only known when the job starts."`
 	TimeOver   job.Minutes `wire:"9" toml:"time_over" type:"minutes" doc:"Condition: the job's time limit, requested or default, is longer than this."`
 
 	Reject        string   `wire:"10" toml:"refuse" doc:"Reject the job and show the user this one-line message."`
-	SetPartitions []string `wire:"11" toml:"set_partitions" doc:"Set the job's partitions."`
-	SetAccount    string   `wire:"12" toml:"set_account" doc:"Set the job's account."`
-	SetQOS        string   `wire:"13" toml:"set_qos" doc:"Set the job's QOS."`
+	SetPartitions []string `wire:"11" toml:"set_partitions" names:"partition" doc:"Set the job's partitions."`
+	SetAccount    string   `wire:"12" toml:"set_account" names:"account" doc:"Set the job's account."`
+	SetQOS        string   `wire:"13" toml:"set_qos" names:"QOS" doc:"Set the job's QOS."`
 }
 
 // RuleInput holds the job attributes that submit rules match and modify.
@@ -66,8 +67,8 @@ func ApplyRules(rules []SubmitRule, a *RuleInput) *SubmitRule {
 
 // matches reports whether a job satisfies all conditions of the rule.
 func (r *SubmitRule) matches(a *RuleInput) bool {
-	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && matchesAny(r.Accounts, a.Account) &&
-		matchesAny(r.Partitions, a.Partitions...) && matchesAny(r.QOS, a.QOS) &&
+	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && (len(r.Accounts) == 0 || naming.Contains(r.Accounts, a.Account)) &&
+		matchesAny(r.Partitions, a.Partitions...) && (len(r.QOS) == 0 || naming.Contains(r.QOS, a.QOS)) &&
 		(r.Device == "" || slices.Contains(a.Devices, r.Device)) &&
 		(r.NodesOver == 0 || a.Nodes > r.NodesOver) &&
 		(r.TimeOver == 0 || a.Limit > r.TimeOver)

@@ -1,11 +1,16 @@
 package dumpfile
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"muster/accounting"
+	"muster/internal/textfile"
+	"muster/internal/textfile/textfiletest"
 )
 
 // Parse accepts the output of Slurm 26.05, including quotes, colons in text and typed GRES.
@@ -36,7 +41,7 @@ func TestParse_SlurmDump(t *testing.T) {
 func TestParse_Errors(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"\nFoo - 'x'", "line(2)"}, {"User - ''", "without a name"}, {"User - 'x':Zork", `"Zork": want OPTION=VALUE`},
-		{"User - 'x':Description='open", "not closed"}, {"Account x", "want QOS"}, {"User - '" + strings.Repeat("x", maxLine) + "'", "longer"},
+		{"User - 'x':Description='open", "not closed"}, {"Account x", "want QOS"}, {"User - ‘x", "U+2018"}, {"User - x:Comment='a' # b", "a line of its own"}, {"User - '" + strings.Repeat("x", maxLine) + "'", "longer"},
 	} {
 		if _, err := Parse(c.text); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%.40q: got %v, want an error with %q", c.text, err, c.want)
@@ -77,6 +82,46 @@ User - 'alice':Partition='debug':DefaultAccount='phys':Coordinator='lab':Default
 	if got.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", got.String(), want)
 	}
+}
+
+func TestParse_AcceptsTypographicQuotes(t *testing.T) {
+	for pasted, clean := range map[string]string{
+		"User – ‘carol’:Fairshare=2":                      "User - 'carol':Fairshare=2",
+		"Account - „lab“ : Description=‘it’s Ann's: – x’": "Account - lab:Description='it’s Ann''s: – x'",
+		"User - carol:MaxJobs=–1:Comment=Ann’s":           "User - carol:MaxJobs=-1:Comment='Ann’s'",
+	} {
+		want, _ := Parse(clean)
+		if got, err := Parse(pasted); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %v, %v", pasted, got, err)
+		}
+	}
+}
+
+func TestParse_DoesNotDependOnHowTheFileWasSaved(t *testing.T) {
+	const clean = "Cluster - 'c'\n# teams\n\nAccount - lab : GrpTRES = gres/gpu:a100=4\nUser - 'ann' : Fairshare = 2\n"
+	want, err := Parse(clean)
+	if err != nil {
+		t.Fatal(err)
+	}
+	textfiletest.Check(t, func(t *rapid.T) {
+		text, err := textfile.Text([]byte(textfiletest.Saved(t, textfiletest.Pasted(t, clean))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := Parse(string(text)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %v, %v", got, err)
+		}
+	})
+}
+
+func TestParse_KeepsWhatWasWritten(t *testing.T) {
+	textfiletest.Check(t, func(t *rapid.T) {
+		text := rapid.StringOf(rapid.RuneFrom([]rune("a :=-'\"‘’“”–\u00a0\u200b\r\n$"))).Draw(t, "text")
+		got, err := Parse("Account - lab:Description=" + quote(text) + ":Fairshare=1")
+		if err != nil || len(got[0].Options) != 2 || got[0].Options[0].Value != text {
+			t.Fatalf("got %v, %v", got, err)
+		}
+	})
 }
 
 // FuzzParse checks that no input makes Parse panic.

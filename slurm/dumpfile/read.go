@@ -5,7 +5,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"muster/internal/textfile"
 )
+
+// MaxBytes is the size of the largest file, which has to fit into one request.
+const MaxBytes = 16<<20 - 64<<10
 
 // maxLine is the maximum length of a line in bytes.
 const maxLine = 1 << 20
@@ -16,13 +22,13 @@ func Parse(text string) ([]Line, error) {
 	n := 0
 	for raw := range strings.Lines(text) {
 		n++
-		raw = strings.TrimSpace(raw)
+		raw = textfile.Trim(raw)
 		if raw == "" || raw[0] == '#' {
 			continue
 		}
 		l, err := parseLine(raw)
 		if err != nil {
-			return nil, fmt.Errorf("line(%d) %w", n, err)
+			return nil, fmt.Errorf("line(%d) %w%s", n, err, textfile.Note(raw))
 		}
 		l.Number = n
 		out = append(out, l)
@@ -34,7 +40,7 @@ func parseLine(raw string) (Line, error) {
 	if len(raw) > maxLine {
 		return Line{}, fmt.Errorf("is longer than %d bytes", maxLine)
 	}
-	kind, rest, ok := strings.Cut(raw, "-")
+	kind, rest, ok := strings.Cut(plainSyntax(raw), "-")
 	kind = strings.TrimSpace(kind)
 	at := slices.IndexFunc(lineKinds(), func(k string) bool { return strings.EqualFold(k, kind) })
 	if !ok || at < 0 {
@@ -57,9 +63,60 @@ func parseLine(raw string) (Line, error) {
 		if !ok || name == "" {
 			return Line{}, fmt.Errorf("%q: want OPTION=VALUE", f)
 		}
+		if value = strings.TrimSpace(value); value != "" && isQuote(rune(value[0])) && !isQuote(rune(value[len(value)-1])) {
+			return Line{}, fmt.Errorf("%.60q: text follows the closing quotation mark; a comment needs a line of its own", f)
+		}
 		l.Options = append(l.Options, Option{Name: name, Value: unquote(value)})
 	}
 	return l, nil
+}
+
+func isQuote(r rune) bool { return r == '\'' || r == '"' }
+
+// plainSyntax replaces the pasted spaces, quotes and dashes of a line. What is in quotes stays as it is.
+func plainSyntax(line string) string {
+	var plain strings.Builder
+	for line != "" {
+		at := strings.IndexFunc(line, func(r rune) bool { return isQuote(textfile.ASCII(r)) })
+		if at < 0 {
+			return plain.String() + textfile.Plain(line)
+		}
+		before := textfile.Plain(line[:at])
+		plain.WriteString(before)
+		opening, size := utf8.DecodeRuneInString(line[at:])
+		line = line[at+size:]
+		quote := string(textfile.ASCII(opening))
+		switch before = strings.TrimSpace(before); {
+		case isQuote(opening):
+			content, rest, isClosed := strings.Cut(line, quote)
+			plain.WriteString(quote + content)
+			if line = rest; isClosed {
+				plain.WriteString(quote)
+			}
+		case strings.HasSuffix(before, "-") || strings.HasSuffix(before, "="):
+			content, rest, isClosed := cutPastedQuote(line, textfile.ASCII(opening))
+			plain.WriteString(quote + strings.ReplaceAll(content, quote, quote+quote))
+			if line = rest; isClosed {
+				plain.WriteString(quote)
+			}
+		default: // an apostrophe
+			plain.WriteRune(opening)
+		}
+	}
+	return plain.String()
+}
+
+// cutPastedQuote cuts s at the first form of a quotation mark that ends a field. One within the field is an apostrophe.
+func cutPastedQuote(s string, quote rune) (content, rest string, found bool) {
+	for i, r := range s {
+		if textfile.ASCII(r) != quote {
+			continue
+		}
+		if rest = strings.TrimLeftFunc(s[i+utf8.RuneLen(r):], textfile.IsBlank); rest == "" || rest[0] == ':' {
+			return s[:i], rest, true
+		}
+	}
+	return s, "", false
 }
 
 func lineKinds() []string { return []string{"QOS", "Cluster", "Parent", "Account", "User", "Resource"} }
@@ -91,7 +148,7 @@ func splitFields(s string) ([]string, error) {
 // inGRES reports whether a colon after s separates a GRES name from its type, as in
 // GrpTRES=gres/gpu:a100=4. That is the case if s ends in a gres/ item that has no count yet.
 func inGRES(s string) bool {
-	item := s[strings.LastIndexAny(s, ",=")+1:]
+	item := strings.TrimSpace(s[strings.LastIndexAny(s, ",=")+1:])
 	return strings.HasPrefix(item, "gres/")
 }
 

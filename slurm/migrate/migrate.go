@@ -17,6 +17,7 @@ import (
 
 	"muster/conf"
 	"muster/conf/settings"
+	"muster/internal/naming"
 	"muster/slurm/slurmconf"
 )
 
@@ -64,6 +65,7 @@ func FromSlurm(path, zone string) (*Result, error) {
 	file, err := conf.Parse("new cluster file", text)
 	if err == nil {
 		m.noteDormant(file)
+		err = file.CheckNames("new cluster file", naming.Check)
 	}
 	return &Result{File: text, Notes: m.sortedNotes()}, err
 }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm"
@@ -84,7 +85,7 @@ func (m *migration) importPartitions(index *nodeIndex, topologies *topologyNames
 		t := m.addTable("partition")
 		name := partitionName(p.Name())
 		if name != p.Name() {
-			m.noteLost(p.Params[0], "renamed to "+name+", because a name has at most 64 letters, digits and characters of "+partition.NamePunctuation)
+			m.noteLost(p.Params[0], "renamed to "+name+", because a name has at most 64 letters, digits and characters of "+naming.PartitionPunctuation)
 		}
 		t.setString("name", name)
 		t.setString("nodes", m.nodeList(p.Params.Get("Nodes"), index))
@@ -98,7 +99,7 @@ func (m *migration) importPartitions(index *nodeIndex, topologies *topologyNames
 
 // partitionName returns the name of a Slurm partition in Muster.
 func partitionName(name string) string {
-	if partition.IsValidName(name) {
+	if naming.FitsPartition(name) {
 		return name
 	}
 	return safeName(name)

@@ -20,6 +20,7 @@ import (
 	"muster/conf"
 	"muster/conf/settings"
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/internal/nss"
 	proc "muster/internal/process"
 	"muster/partition"
@@ -75,6 +76,9 @@ func adaptConfig(o Options) ([]byte, error) {
 	}
 	given, err := conf.Load(o.Conf)
 	if err != nil {
+		return nil, err
+	}
+	if err := given.CheckNames(o.Conf, naming.Check); err != nil {
 		return nil, err
 	}
 	if err := given.CheckDormant(o.Conf); err != nil && !strings.EqualFold(o.Defaults, settings.SlurmDefaults.String()) {

@@ -21,6 +21,7 @@ import (
 	"muster/conf"
 	"muster/internal/atomicfile"
 	"muster/internal/english"
+	"muster/internal/naming"
 	"muster/internal/network"
 	"muster/internal/wire"
 )
@@ -207,7 +208,8 @@ func (h *Host) create(o *Options, s *settings, secret *Secret) error {
 	if conf.HasControllerData(h.dataDir(o)) || identity.HasCertificate(h.Layout.Certs) {
 		return errSetUpMeanwhile
 	}
-	if err := o.File.CheckDormant("the file for the new cluster"); err != nil {
+	const fileName = "the file for the new cluster"
+	if err := errors.Join(o.File.CheckNames(fileName, naming.Check), o.File.CheckDormant(fileName)); err != nil {
 		return err
 	}
 	now := time.Now()

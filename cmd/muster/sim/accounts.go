@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -11,6 +10,8 @@ import (
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/ctld/handler/accounts"
+	"muster/internal/textfile"
+	"muster/slurm/dumpfile"
 )
 
 func accountsFlag() cli.Flag {
@@ -26,7 +27,7 @@ func loadAccounts(path string, registry *accounting.Registry, cluster *settings.
 	if p := &cluster.Policy; len(p.Enforce) == 0 && !p.EnforceDefined && p.Priority.FairShare == 0 {
 		return nil, errors.New(`--accounts has no effect on this cluster; set enforce_defined = true under [policy] in the cluster file`)
 	}
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, dumpfile.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("--accounts: %w", err)
 	}

@@ -1,20 +1,17 @@
 package accounts
 
 import (
+	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"strings"
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/internal/sharedpath"
+	"muster/internal/textfile"
+	"muster/slurm/dumpfile"
 )
-
-// maxDumpFileSize is the size in bytes of the largest file that "sacctmgr load" accepts. The file
-// must fit in one message.
-const maxDumpFileSize = api.MaxFrame - 64<<10
 
 // dumpFileHeader is the comment at the top of a dump file.
 const dumpFileHeader = `# The accounts, users and QOS of a cluster, written by sacctmgr dump and read by sacctmgr load.
@@ -109,17 +106,9 @@ func runLoad(in *cli.Invocation, list []string, o *tableOptions) int {
 }
 
 func readDumpFile(name string) (string, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		if e, ok := err.(*fs.PathError); ok {
-			err = e.Err
-		}
-		return "", err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxDumpFileSize+1))
-	if err == nil && len(b) > maxDumpFileSize {
-		err = fmt.Errorf("file is larger than %d bytes", maxDumpFileSize)
+	b, err := textfile.ReadFile(name, dumpfile.MaxBytes)
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
 	}
 	return string(b), err
 }

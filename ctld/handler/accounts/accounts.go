@@ -13,11 +13,11 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"unicode"
 
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/state"
 )
@@ -507,14 +507,15 @@ func (tx *transaction) names(extra ...string) []string {
 	return append(out, extra...)
 }
 
-// checkName rejects an invalid name. kind, such as "a user", is used in the message.
-func checkName(kind, name string) error {
-	hasSign := strings.HasPrefix(name, "+") || strings.HasPrefix(name, "-")
-	isQuoted := strings.Trim(name, `"'`) != name // splitNames could never select it
-	// Scripts build paths from $SLURM_JOB_ACCOUNT, which a coordinator can choose.
-	leavesDirectory := slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool { return part == "." || part == ".." })
-	if len(name) > service.MaxTextLen || strings.ContainsAny(name, "|,= ") || strings.ContainsFunc(name, unicode.IsControl) || hasSign || isQuoted || leavesDirectory {
-		return api.Invalid(fmt.Sprintf(" %q is not a valid name for %s", name, kind))
+// checkName rejects an invalid name, unless the registry has it.
+func (tx *transaction) checkName(kind naming.Kind, name string) error {
+	return indented(tx.registry.CheckName(kind, name))
+}
+
+// indented returns the refusal of sacctmgr for err, which may be nil.
+func indented(err error) error {
+	if err != nil {
+		return api.Invalid(" " + err.Error())
 	}
 	return nil
 }

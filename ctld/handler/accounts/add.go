@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 )
 
 // addAccounts implements sacctmgr add account.
@@ -40,7 +41,7 @@ func (tx *transaction) addAccounts() error {
 		}
 	}
 	for _, name := range names {
-		if err := checkName("an account", name); err != nil {
+		if err := tx.checkName(naming.Account, name); err != nil {
 			return err
 		}
 		if tx.registry.Account(name) != nil {
@@ -162,10 +163,15 @@ func (tx *transaction) addAssocs(names, accounts, partitions, keys []string, ass
 	if err := tx.checkAdditions(len(names) * (len(accounts)*len(partitions) + len(keys))); err != nil {
 		return err
 	}
+	for _, name := range partitions {
+		if err := tx.checkName(naming.Partition, name); err != nil && name != "" {
+			return err
+		}
+	}
 	var newUsers []string
 	var lines strings.Builder
 	for _, name := range names {
-		if err := checkName("a user", name); err != nil {
+		if err := tx.checkName(naming.User, name); err != nil {
 			return err
 		}
 		u := *userTemplate
@@ -268,7 +274,7 @@ func (tx *transaction) addQOS() error {
 		return api.Invalid(" Need name of qos to add.")
 	}
 	for _, name := range names {
-		if err := checkName("a QOS", name); err != nil {
+		if err := tx.checkName(naming.QOS, name); err != nil {
 			return err
 		}
 		if tx.registry.LookupQOS(name) != nil {

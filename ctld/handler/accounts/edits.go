@@ -9,6 +9,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 	"muster/internal/wire"
 )
 
@@ -72,8 +73,12 @@ func sameRecord[R any, M interface {
 }
 
 func (ed *editor) apply(e *api.AccountingEdit) error {
-	for _, name := range []string{e.Account, e.User, e.Partition, e.QOS} {
-		if err := checkName("an account, user, partition or QOS", name); err != nil {
+	kinds := []naming.Kind{naming.Account, naming.User, naming.Partition, naming.QOS}
+	for i, name := range []string{e.Account, e.User, e.Partition, e.QOS} {
+		if name == "" || kinds[i] == naming.Partition && ed.tx.registry.Assoc(e.Account, e.User, name) != nil {
+			continue
+		}
+		if err := ed.tx.checkName(kinds[i], name); err != nil {
 			return err
 		}
 		if name != strings.ToLower(name) {
@@ -322,7 +327,7 @@ func (tx *transaction) setUserField(u *accounting.User, p api.Pair) error {
 	case "wckeys", "defaultwckey":
 		keys := splitNames(p.Value)
 		for _, key := range keys {
-			if err := checkName("a wckey", key); err != nil {
+			if err := indented(naming.Check(naming.WCKey, key)); err != nil {
 				return err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 	"muster/slurm/dumpfile"
 )
 
@@ -253,7 +254,7 @@ func (l *loader) name(kind nameKind, name string) (string, error) {
 	if l.tx.exists(kind, name) || l.mode.replace && !strings.ContainsAny(name[:1], "+-") {
 		return name, nil
 	}
-	return name, checkName([...]string{accountName: "an account", userName: "a user", qosName: "a QOS"}[kind], name)
+	return name, l.tx.checkName([...]naming.Kind{accountName: naming.Account, userName: naming.User, qosName: naming.QOS}[kind], name)
 }
 
 func (l *loader) fold(kind nameKind, name string) string {

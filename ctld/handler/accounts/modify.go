@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 )
 
 // conditions holds the parsed where clause of a modify or delete request. An empty list matches
@@ -277,7 +278,7 @@ func (tx *transaction) renameUser(names []string, to string) error {
 	case tx.registry.User(to) != nil:
 		return tx.errorWithOutput(api.ErrInvalid, fmt.Sprintf(" Error with request: user %s already exists", to))
 	}
-	if err := checkName("a user", to); err != nil {
+	if err := tx.checkName(naming.User, to); err != nil {
 		return err
 	}
 	old := tx.registry.User(names[0])

@@ -11,6 +11,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/naming"
 	"muster/internal/timezone"
 	"muster/job"
 	"muster/slurm"
@@ -112,7 +113,7 @@ func (c *jobAmendment) parseSet(set []api.Pair) error {
 			c.needsOperator = true
 		case is("newwckey", 1):
 			key := strings.ToLower(p.Value)
-			if err := checkName("a wckey", key); err != nil {
+			if err := indented(naming.Check(naming.WCKey, key)); err != nil {
 				return err
 			}
 			c.set.WCKey = &key

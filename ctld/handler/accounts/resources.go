@@ -10,6 +10,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 )
 
 // defaultResourceServer is Slurm's server name for a resource that gives none.
@@ -19,7 +20,7 @@ func checkResourceName(r *accounting.Resource) error {
 	if strings.ContainsAny(r.LicenseName(), ":;*") {
 		return api.Invalid(fmt.Sprintf(" %q is not a valid name for a resource", r.LicenseName()))
 	}
-	return checkName("a resource", r.LicenseName())
+	return indented(naming.Check(naming.Resource, r.LicenseName()))
 }
 
 // changeResources implements sacctmgr add, modify and delete resource.

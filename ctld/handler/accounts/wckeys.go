@@ -6,6 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/internal/naming"
 )
 
 // textWCKeysMissing is Slurm's error for a default WCKey that some of the users do not have.
@@ -30,7 +31,7 @@ func withWCKeys(u accounting.User, keys []string, def string) *accounting.User {
 // the output lines for them.
 func (tx *transaction) addWCKeys(names, keys []string, def string) (lines string, err error) {
 	for _, k := range keys {
-		if err := checkName("a wckey", k); err != nil {
+		if err := indented(naming.Check(naming.WCKey, k)); err != nil {
 			return "", err
 		}
 	}

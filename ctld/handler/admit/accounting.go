@@ -9,6 +9,7 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/sched/fit"
 	"muster/state"
@@ -20,6 +21,9 @@ func (s *submission) resolveAssociation(req *job.Request) error {
 	registry := s.snap.Registry()
 	rules := s.snap.Rules()
 	account, qos := s.account, s.qos
+	if err := s.checkNames(); err != nil {
+		return err
+	}
 	s.account, s.qos = s.withDefaultAccount(req, s.account, s.qos)
 	assoc := s.association(req, s.account)
 	if assoc == nil && rules.Associations {
@@ -40,6 +44,25 @@ func (s *submission) resolveAssociation(req *job.Request) error {
 		s.noteLabel("QOS", qos, s.qos, !unknown)
 	}
 	return s.checkDefinedNames(req, assoc, qos != "")
+}
+
+// checkNames applies the rule for names to the account and QOS, unless the job or its service has them already.
+func (s *submission) checkNames() error {
+	if s.isOfStoredTemplate {
+		return nil
+	}
+	registry := s.snap.Registry()
+	if s.account != "" && (s.old == nil || s.account != s.old.Account) {
+		if err := registry.CheckName(naming.Account, s.account); err != nil {
+			return api.Reject(api.ErrDenied, api.CodeAccount).WithHint(err.Error())
+		}
+	}
+	if s.qos != "" && (s.old == nil || s.qos != s.old.QOS) {
+		if err := registry.CheckName(naming.QOS, s.qos); err != nil {
+			return api.Reject(api.ErrDenied, api.CodeQOS).WithHint(err.Error())
+		}
+	}
+	return nil
 }
 
 // noteLabel tells the user about a name that means nothing in this cluster. resolved is what the job has instead.

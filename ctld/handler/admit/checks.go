@@ -14,6 +14,7 @@ import (
 	"muster/conf/settings"
 	"muster/ctld/service"
 	"muster/gres"
+	"muster/internal/naming"
 	"muster/internal/setof"
 	"muster/job"
 	"muster/partition"
@@ -41,8 +42,15 @@ func (s *submission) checkValues(req *job.Request) error {
 			return api.Invalid(fmt.Sprintf("The value of --%s is longer than %d bytes or contains a line break", o.Name, maxPath))
 		}
 	}
-	if strings.HasPrefix(req.WCKey, "*") && (s.old == nil || req.WCKey != s.old.Request.WCKey) {
-		return api.Reject(api.ErrInvalid, api.CodeWCKey)
+	if req.WCKey != "" && (s.old == nil || req.WCKey != s.old.Request.WCKey) {
+		if strings.HasPrefix(req.WCKey, "*") {
+			return api.Reject(api.ErrInvalid, api.CodeWCKey)
+		}
+		user := s.snap.Registry().User(s.owner.User)
+		isStored := s.isOfStoredTemplate || user != nil && naming.Contains(user.WCKeys, req.WCKey)
+		if err := naming.Check(naming.WCKey, req.WCKey); err != nil && !isStored {
+			return api.Reject(api.ErrInvalid, api.CodeWCKey).WithHint(err.Error())
+		}
 	}
 	return cmp.Or(checkTexts(req, field.Note), checkText(strings.Join(req.Partitions, ","), field.Note, ""))
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -121,7 +122,7 @@ func TestConfigure_RefusesOnlyNewSettingsWithoutEffect(t *testing.T) {
 	}
 	for keys, missing := range map[string]string{
 		"qos = 'shrot'":                                                 `"shrot"`,
-		"deny_accounts = ['lab,vision']":                                `"lab,vision"`,
+		"deny_accounts = ['lab,vision']":                                `"vision"`,
 		"tres_billing_weights = ['gpu=2']":                              `"gpu"`,
 		"[policy]\nprices = ['license/cad=1']":                          `"cad"`,
 		"[[switch]]\nname = 's'\nnodes = 'n1'":                          `topology = "default"`,
@@ -163,5 +164,33 @@ func TestConfigure_BehavesAsBeforeUntilTheUpgradeIsFinalized(t *testing.T) {
 	err = s.Call(t, 0, api.MethodConfigure, &api.ConfigureRequest{Source: "defaults = 'recommended'\n" + plainConfig}, &reply)
 	if err != nil || !strings.Contains(strings.Join(reply.Warnings, "\n"), "muster upgrade finalize") {
 		t.Errorf("the preview of a new key: %q, %v", reply.Warnings, err)
+	}
+}
+
+func TestConfigure_RefusesOnlyNewInvalidNames(t *testing.T) {
+	const old = plainConfig + "allow_groups = ['a|b']\n"
+	s := newPlainSite(t, old)
+	if err := s.apply(api.ConfigureRequest{Source: old + "max_time = 5\n"}); err != nil {
+		t.Errorf("a name that the cluster has already: %v", err)
+	}
+	if err := s.apply(api.ConfigureRequest{Source: old + "[policy]\nadministrators = ['“ann”']"}); err == nil || !strings.Contains(err.Error(), "U+201C") {
+		t.Errorf("a new name in the file: %v", err)
+	}
+	if err := s.scontrol("update PartitionName=main AllowGroups=“lab”"); err == nil || !strings.Contains(err.Error(), "U+201C") {
+		t.Errorf("a new name from scontrol: %v", err)
+	}
+}
+
+func TestConfigure_SplitsAListThatAnEarlierReleaseStoredAsOneName(t *testing.T) {
+	s := newPlainSite(t, plainConfig+"allow_groups = 'a,b'\n")
+	stored := *s.Snapshot().Cluster()
+	stored.Partitions = slices.Clone(stored.Partitions)
+	stored.Partitions[0].AllowGroups = []string{"a,b"}
+	s.MustApply(t, &state.Configure{Cluster: stored})
+	if err := s.apply(api.ConfigureRequest{Source: stored.Source}); err != nil {
+		t.Fatal(err)
+	}
+	if got := s.Snapshot().Partition("main").AllowGroups; !slices.Equal(got, []string{"a", "b"}) {
+		t.Errorf("got the groups %q", got)
 	}
 }

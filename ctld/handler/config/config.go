@@ -81,6 +81,9 @@ func configure(ctx context.Context, core service.Core, r *service.Request, req *
 	if err := p.compute(); err != nil {
 		return nil, api.Invalid(req.Name + ": " + err.Error())
 	}
+	if err := p.checkNames(req.Name); err != nil {
+		return nil, api.Invalid(err.Error())
+	}
 	if after.Need.Version > snap.Version() {
 		p.notes = append(p.notes, after.Need.Field+" cannot be applied until the upgrade is finished with muster upgrade finalize")
 	}

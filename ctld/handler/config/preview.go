@@ -10,6 +10,7 @@ import (
 	"muster/conf/settings"
 	"muster/internal/english"
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -18,8 +19,8 @@ import (
 // preview computes the differences between the active configuration and a new file, and their
 // consequences.
 type preview struct {
-	snap  *state.Snapshot
-	after *conf.File
+	snap          *state.Snapshot
+	before, after *conf.File
 	// newControllers allows the [[controller]] tables to differ from the active ones.
 	newControllers bool
 	isUndo         bool
@@ -38,6 +39,7 @@ func (p *preview) compute() error {
 	if err != nil {
 		return err
 	}
+	p.before = before
 	if before.Cluster.Name != p.after.Cluster.Name {
 		return errFixedName
 	}
@@ -52,6 +54,7 @@ func (p *preview) compute() error {
 		p.noteDaemonEffects(&c)
 	}
 	p.noteShorterRetention(&before.Cluster.Limits.Retention, &p.after.Cluster.Limits.Retention)
+	p.noteSplitNames()
 	p.noteRevocations()
 	p.noteLosses()
 	if err := p.noteNodeTables(); err != nil {
@@ -63,6 +66,37 @@ func (p *preview) compute() error {
 	d := findDrift(p.snap, before, p.after)
 	p.noteDrift(d)
 	return p.checkDormant(before, d.next)
+}
+
+// checkNames refuses the invalid names that the file adds to those that the cluster has.
+func (p *preview) checkNames(fileName string) error {
+	if p.isUndo {
+		return nil
+	}
+	return p.after.CheckNames(fileName, func(kind naming.Kind, name string) error {
+		err := p.snap.Registry().CheckName(kind, name)
+		if err != nil && slices.ContainsFunc(p.before.Names, func(n conf.Name) bool { return n.Kind == kind && n.Text == name }) {
+			return nil
+		}
+		return err
+	})
+}
+
+// noteSplitNames reports the lists that an earlier release has stored as one name. They change even if the text does not.
+func (p *preview) noteSplitNames() {
+	c := p.snap.Cluster()
+	stored := slices.Concat(c.Policy.Permissions.Administrators, c.HTTP.OIDC.SystemUsers)
+	for _, t := range c.Partitions {
+		stored = slices.Concat(stored, t.AllowAccounts, t.DenyAccounts, t.AllowGroups, t.AllowQOS, t.DenyQOS)
+	}
+	for _, r := range c.Rules {
+		stored = slices.Concat(stored, r.Users, r.Groups, r.Accounts, r.QOS)
+	}
+	for _, name := range stored {
+		if items := naming.Split(name); len(items) > 0 && items[0] != name {
+			p.changes = append(p.changes, fmt.Sprintf("~ %q was taken for one name, and now means %s", name, strings.Join(items, ", ")))
+		}
+	}
 }
 
 // noteDrift reports the changes made with scontrol: those that the file drops, and the states of partitions, which it keeps.

@@ -12,6 +12,7 @@ import (
 	"muster/conf/dormant"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
+	"muster/internal/naming"
 	"muster/job"
 	"muster/partition"
 	"muster/slurm"
@@ -52,8 +53,8 @@ func updatePartition(ctx context.Context, core service.Core, r *service.Request,
 				p.Topology = other.Topology
 			}
 		}
-		if !partition.IsValidName(names[0]) {
-			return nil, api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(prefix)
+		if err := naming.Check(naming.Partition, p.Name); err != nil {
+			return nil, api.Reject(api.ErrInvalid, api.CodePartition).WithPrefix(prefix).WithHint(err.Error())
 		}
 		if n := len(slices.Collect(snap.Partitions())); n >= partition.MaxPartitions {
 			return nil, api.Errorf(api.ErrInvalid, "%sthe cluster already has %d partitions and the maximum is %d", prefix, n, partition.MaxPartitions)
@@ -108,9 +109,14 @@ func checkDormant(snap *state.Snapshot, before, after *partition.Partition) (war
 // setPartitionField applies one Name=Value assignment to v. An error without a code is one that
 // Slurm's scontrol finds itself, and prints without a prefix.
 func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair) error {
-	list := func(field *[]string) error {
-		*field = strings.FieldsFunc(f.Value, func(r rune) bool { return r == ',' })
-		if slices.ContainsFunc(*field, func(s string) bool { return strings.EqualFold(s, "ALL") }) {
+	list := func(kind naming.Kind, field *[]string) error {
+		items := naming.Split(f.Value)
+		for _, name := range items {
+			if err := snap.Registry().CheckName(kind, name); err != nil && !slices.Contains(*field, name) {
+				return api.Invalid(f.Name + ": " + err.Error())
+			}
+		}
+		if *field = items; naming.Contains(items, "ALL") {
 			*field = nil
 		}
 		return nil
@@ -162,20 +168,20 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 	case "LLN":
 		return setYesNo(&v.LLN, f)
 	case "AllowAccounts":
-		return list(&v.AllowAccounts)
+		return list(naming.Account, &v.AllowAccounts)
 	case "DenyAccounts":
-		return list(&v.DenyAccounts)
+		return list(naming.Account, &v.DenyAccounts)
 	case "AllowGroups":
-		return list(&v.AllowGroups)
+		return list(naming.Group, &v.AllowGroups)
 	case "AllowQos", "DenyQos":
 		field := &v.AllowQOS
 		if f.Name == "DenyQos" {
 			field = &v.DenyQOS
 		}
-		if err := list(field); err != nil {
+		if err := list(naming.QOS, field); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(*field, func(q string) bool { return snap.Registry().LookupQOS(q) == nil }) {
+		if slices.ContainsFunc(*field, func(q string) bool { return !snap.Registry().Knows(naming.QOS, q) }) {
 			return api.Reject(api.ErrInvalid, api.CodeQOS)
 		}
 		return nil
