@@ -18,6 +18,7 @@ import (
 	"golang.org/x/term"
 
 	"muster/internal/retry"
+	"muster/internal/textfile"
 	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
@@ -120,7 +121,7 @@ func Connect() (*Client, error) {
 		path = DefaultSocket
 	}
 	c := New(path)
-	c.token = os.Getenv(TokenEnv)
+	c.token = textfile.Trim(os.Getenv(TokenEnv))
 	c.inJob = os.Getenv("SLURM_JOB_ID") != ""
 	c.atTerminal = c.inJob && term.IsTerminal(syscall.Stdin)
 	c.onWait = func(reason string) {

@@ -95,8 +95,31 @@ func TestParseTime(t *testing.T) {
 			t.Errorf("%s: %v, want pos=%d", text, err, pos)
 		}
 	}
-	if _, err := ParseTime("yesterdayish", now, Future); !errors.As(err, &e) || e.Error() != "Invalid time specification (pos=0): yesterdayish" {
+	if _, err := ParseTime("yesterdayish", now, Future); !errors.As(err, &e) || e.Error() != "Invalid time specification (pos=0): yesterdayish\n"+timeForms {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestParseTime_RefusesWhatItWouldMisread(t *testing.T) {
+	now := time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
+	for text, want := range map[string]string{
+		"2027-02-30": "February 2027 has only 28 days", "02/29": "28 days", "0431": "April 2027 has only 30 days", "06.31.28T10:00": "30 days",
+		"2027-03-04T09:00:00-05:00": "without a zone", "2027-03-04T09:00-0501": "without a zone", "2027-03-04 2027-03-05": "pos=11", "２１:00": "U+FF12",
+	} {
+		if at, err := ParseTime(text, now, Future); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, %v, want %q", text, at, err, want)
+		}
+	}
+}
+
+func TestParseTime_SaysHowItReadsAnAmbiguousDate(t *testing.T) {
+	now := time.Date(2027, 1, 8, 12, 0, 0, 0, time.UTC)
+	for text, want := range map[string]string{
+		"04.03.27": "April 3, 2027", "4/3 10:00": "April 3, 2027", "04/13/27": "", "04.04.27": "", "0403": "", "2028–02–29\u00a010:00": "",
+	} {
+		if _, note, err := ParseTimeNoting(text, now, Future); err != nil || (note == "") != (want == "") || !strings.Contains(note, want) {
+			t.Errorf("%s: got %q, %v, want %q", text, note, err, want)
+		}
 	}
 }
 

@@ -1,10 +1,12 @@
 package slurm
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
 
+	"muster/internal/textfile"
 	"muster/internal/timezone"
 )
 
@@ -13,11 +15,16 @@ import (
 type TimeError struct {
 	Text string
 	Pos  int // byte offset at which parsing failed
+	// Cause is what is wrong with a time that has an accepted form.
+	Cause string
 }
 
-// Error returns Slurm's message.
+const timeForms = "write a time as 2027-03-04, 2027-03-04T21:00[:00], MM/DD[/YY], 21:00, 9:00pm, tomorrow or now+2hours " +
+	"(or seconds, minutes, days, weeks), in local time and without a zone"
+
+// Error returns Slurm's message, and the cause or the accepted forms on a second line.
 func (e *TimeError) Error() string {
-	return fmt.Sprintf("Invalid time specification (pos=%d): %s", e.Pos, e.Text)
+	return fmt.Sprintf("Invalid time specification (pos=%d): %s\n%s", e.Pos, e.Text, cmp.Or(e.Cause, timeForms+textfile.Note(e.Text)))
 }
 
 // Direction selects whether an incomplete time is resolved toward the future or the past.
@@ -44,7 +51,22 @@ var namedTimes = []struct {
 //
 // Missing parts are filled in from now, in now's time zone. An empty text gives the zero time.
 func ParseTime(text string, now time.Time, dir Direction) (time.Time, error) {
-	r := timeParser{text: text, now: now, dir: dir, hour: -1, month: -1, year: -1}
+	t, _, err := ParseTimeNoting(text, now, dir)
+	return t, err
+}
+
+// ParseTimeNoting is ParseTime for a caller that has a user to tell. If many people would read the date in text
+// differently, as with 04.03.27, note says how it was read.
+func ParseTimeNoting(text string, now time.Time, dir Direction) (t time.Time, note string, err error) {
+	r := timeParser{text: textfile.Plain(text), now: now, dir: dir, hour: -1, month: -1, year: -1}
+	if t, err = r.parse(); err == nil && r.isAmbiguous {
+		note = fmt.Sprintf("%s is read with the month first, as %s; write YYYY-MM-DD to leave no doubt", r.text, t.Format("January 2, 2006"))
+	}
+	return t, note, err
+}
+
+func (r *timeParser) parse() (time.Time, error) {
+	text := r.text
 	if rest, ok := CutPrefixFold(text, "uts"); ok {
 		n, valid := ParseDigits(rest)
 		if !valid && len(rest) == 10 {
@@ -54,14 +76,14 @@ func ParseTime(text string, now time.Time, dir Direction) (time.Time, error) {
 			valid = ok1 && ok2
 		}
 		if !valid || n < 1000000 {
-			return time.Time{}, &TimeError{text, 0}
+			return time.Time{}, &TimeError{Text: text}
 		}
-		return time.Unix(n, 0).In(now.Location()), nil
+		return time.Unix(n, 0).In(r.now.Location()), nil
 	}
 	for r.pos < len(text) {
 		start := r.pos
 		if !r.parseKeyword() && (r.pos != start || !r.parseNumeric()) { // if a keyword matched only partly, do not try a number
-			return time.Time{}, &TimeError{text, r.pos}
+			return time.Time{}, &TimeError{Text: text, Pos: r.pos}
 		}
 	}
 	return r.resolve()
@@ -76,6 +98,9 @@ type timeParser struct {
 	pos                  int
 	hour, minute, second int
 	year, month, day     int
+	hasClock, hasDate    bool // in digits; a second one, such as the zone in 09:00-05:00, is an error
+	dayPos               int
+	isAmbiguous          bool
 }
 
 // parseKeyword consumes a separator or keyword at the current position and reports whether it
@@ -203,12 +228,21 @@ func (r *timeParser) parseNumeric() bool {
 		return false
 	}
 	if byteAt(rest, 1) == ':' || byteAt(rest, 2) == ':' {
-		return r.parseClock()
+		isFirst := !r.hasClock
+		r.hasClock = true
+		return isFirst && r.parseClock()
 	}
+	start, isSecond := r.pos, r.hasDate
+	r.hasDate = true
+	parseDate := r.parseShortDate
 	if byteAt(rest, 4) == '-' && byteAt(rest, 7) == '-' {
-		return r.parseISODate()
+		parseDate = r.parseISODate
 	}
-	return r.parseShortDate()
+	ok := parseDate()
+	if ok && isSecond {
+		r.pos = start
+	}
+	return ok && !isSecond
 }
 
 // byteAt returns s[i], or 0 if i is past the end.
@@ -296,6 +330,7 @@ func (r *timeParser) parseISODate() bool {
 	if !ok || !r.skip("-") {
 		return false
 	}
+	r.dayPos = r.pos
 	d, ok := r.readInRange(1, 1, 31)
 	if !ok {
 		return false
@@ -312,7 +347,8 @@ func (r *timeParser) parseShortDate() bool {
 	if !ok {
 		return false
 	}
-	r.skip("./")
+	isSeparated := r.skip("./")
+	r.dayPos = r.pos
 	d, ok := r.readInRange(1, 1, 31)
 	if !ok {
 		return false
@@ -325,6 +361,7 @@ func (r *timeParser) parseShortDate() bool {
 		}
 		r.year = 2000 + y
 	}
+	r.isAmbiguous = isSeparated && d <= 12 && d != m
 	r.month = m
 	r.day = d
 	return true
@@ -350,6 +387,9 @@ func (r *timeParser) resolve() (time.Time, error) {
 	}
 	if r.year < 0 {
 		r.year = r.nearestYear()
+	}
+	if last := time.Date(r.year, time.Month(r.month)+1, 0, 0, 0, 0, 0, time.UTC); r.day > last.Day() {
+		return time.Time{}, &TimeError{r.text, r.dayPos, fmt.Sprintf("%s has only %d days", last.Format("January 2006"), last.Day())}
 	}
 	return timezone.Date(r.year, time.Month(r.month), r.day, r.hour, r.minute, r.second, 0, r.now.Location()), nil
 }

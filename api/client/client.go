@@ -43,7 +43,9 @@ const hostCAFile = "/etc/muster/ca.pem"
 // FromEnvironment reads URLs from MUSTER_URL, Token from SLURM_JWT and CAFile from MUSTER_CA_FILE. On a host of the
 // cluster, CAFile defaults to the cluster's certificate.
 func FromEnvironment() Config {
-	config := Config{Token: os.Getenv("SLURM_JWT"), CAFile: os.Getenv("MUSTER_CA_FILE")}
+	// A token that was pasted, or read from a file, may have blanks and a byte order mark around it.
+	token := strings.TrimFunc(os.Getenv("SLURM_JWT"), func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Cf, r) })
+	config := Config{Token: token, CAFile: os.Getenv("MUSTER_CA_FILE")}
 	if address := os.Getenv("MUSTER_URL"); address != "" {
 		config.URLs = []string{address}
 	}

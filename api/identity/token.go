@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"muster/internal/textfile"
 )
 
 // Token is a join token. A new host presents it to obtain a certificate, and uses it to
@@ -81,7 +83,8 @@ var errInvalidToken = errors.New("invalid join token: want the whole token that 
 
 // ParseToken parses the text form that Token.String returns. Surrounding white space is ignored.
 func ParseToken(text string) (*Token, error) {
-	rest, ok := strings.CutPrefix(strings.TrimSpace(text), tokenPrefix)
+	text = strings.TrimSpace(textfile.Plain(text))
+	rest, ok := strings.CutPrefix(text, tokenPrefix)
 	raw, err := tokenEncoding.DecodeString(strings.ToUpper(rest))
 	t := new(Token)
 	if !ok || err != nil || len(raw) != len(t.ID)+len(t.Secret)+len(t.Authority) {
@@ -90,7 +93,7 @@ func ParseToken(text string) (*Token, error) {
 	n := copy(t.ID[:], raw)
 	n += copy(t.Secret[:], raw[n:])
 	copy(t.Authority[:], raw[n:])
-	if t.String() != strings.TrimSpace(text) {
+	if t.String() != text {
 		return nil, errInvalidToken // not in canonical form
 	}
 	return t, nil

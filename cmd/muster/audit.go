@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -13,7 +12,6 @@ import (
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/job"
-	"muster/slurm"
 )
 
 func auditCommand() *cli.Command {
@@ -45,9 +43,9 @@ func audit(c *cli.Context) error {
 		if !c.IsSet(name) {
 			continue
 		}
-		t, err := slurm.ParseTime(c.String(name), time.Now(), slurm.Past)
+		t, err := pastTime(c, name)
 		if err != nil {
-			return fmt.Errorf("--%s: %w", name, err)
+			return err
 		}
 		*at = job.NewTime(t)
 	}

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"os"
 	"strings"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -19,8 +17,8 @@ import (
 	"muster/cmd/muster/sim"
 	"muster/conf/settings"
 	"muster/internal/luaproc"
+	"muster/internal/textfile"
 	"muster/job"
-	"muster/slurm"
 	"muster/slurm/submitfilter"
 	"muster/state"
 )
@@ -47,7 +45,7 @@ func confTestCommand() *cli.Command {
 }
 
 func testPolicy(c *cli.Context) error {
-	text, err := os.ReadFile(c.Args().First())
+	text, err := textfile.ReadFile(c.Args().First(), textfile.Limit)
 	if err != nil {
 		return err
 	}
@@ -64,9 +62,9 @@ func testPolicy(c *cli.Context) error {
 	if err := runner.Check(script, snap); err != nil {
 		return fmt.Errorf("%s: %w", c.Args().First(), err)
 	}
-	since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
+	since, err := pastTime(c, "since")
 	if err != nil {
-		return fmt.Errorf("--since: %w", err)
+		return err
 	}
 	list := new(api.JobList)
 	if err := invoke(api.MethodAccounting, &api.AcctQuery{From: job.NewTime(since), Filter: api.JobQuery{Fields: api.JobRequest}}, list); err != nil {

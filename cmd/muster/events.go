@@ -18,7 +18,6 @@ import (
 	"muster/internal/retry"
 	"muster/internal/wire"
 	"muster/job"
-	"muster/slurm"
 )
 
 const (
@@ -76,10 +75,9 @@ func runEvents(c *cli.Context) error {
 func parseEventFilter(c *cli.Context) (event.Filter, error) {
 	filter := event.Filter{Types: c.StringSlice("type"), Nodes: c.String("node")}
 	if c.IsSet("since") {
-		now := time.Now()
-		since, err := slurm.ParseTime(c.String("since"), now, slurm.Past)
+		since, err := pastTime(c, "since")
 		if err != nil {
-			return filter, fmt.Errorf("--since: %w", err)
+			return filter, err
 		}
 		filter.Since = job.NewTime(since)
 	}

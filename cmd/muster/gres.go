@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"muster/gres/topo"
 	"muster/internal/stdio"
 	"muster/internal/table"
+	"muster/internal/textfile"
 )
 
 func gresCommand() *cli.Command {
@@ -96,13 +96,9 @@ func loadMachine(file string) (*topo.Machine, error) {
 		defer f.Close()
 		in = f
 	}
-	const maxBytes = 16 << 20 // the largest known topology file is 0.2 MB
-	text, err := io.ReadAll(io.LimitReader(in, maxBytes+1))
+	text, err := textfile.Read(in, topo.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	if len(text) > maxBytes {
-		return nil, fmt.Errorf("%s: larger than %d MiB", file, maxBytes>>20)
 	}
 	m, err := topo.Parse(text)
 	if err != nil {

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -12,7 +11,6 @@ import (
 	"muster/cmd/muster/cmdline"
 	"muster/cmd/muster/view"
 	"muster/job"
-	"muster/slurm"
 )
 
 func healthCommand() *cli.Command {
@@ -39,9 +37,9 @@ func healthCommand() *cli.Command {
 }
 
 func showHealth(c *cli.Context) error {
-	since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
+	since, err := pastTime(c, "since")
 	if err != nil {
-		return fmt.Errorf("--since: %w", err)
+		return err
 	}
 	if c.Uint("limit") > api.MaxHealthHistory {
 		return fmt.Errorf("--limit: want at most %d", api.MaxHealthHistory)

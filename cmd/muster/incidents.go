@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -63,9 +62,9 @@ func parseIncidentQuery(c *cli.Context) (*api.IncidentQuery, error) {
 	}
 	q := &api.IncidentQuery{Nodes: c.String("node"), User: c.String("user")}
 	if c.IsSet("since") {
-		since, err := slurm.ParseTime(c.String("since"), time.Now(), slurm.Past)
+		since, err := pastTime(c, "since")
 		if err != nil {
-			return nil, fmt.Errorf("--since: %w", err)
+			return nil, err
 		}
 		q.Since = job.NewTime(since)
 	}

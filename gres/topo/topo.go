@@ -14,6 +14,7 @@ import (
 	"muster/gres"
 	"muster/gres/gpumon"
 	"muster/internal/bitset"
+	"muster/internal/textfile"
 )
 
 // maxDevices limits the total number of GPUs and NICs in a topology.
@@ -43,6 +44,9 @@ type Slice struct {
 	Instance   int    // GPU instance ID
 }
 
+// MaxBytes bounds the size of a topology file. The largest known one has 0.2 MB.
+const MaxBytes = 16 << 20
+
 // Parse detects the format of a topology description and parses it. It accepts the output of
 // `nvidia-smi topo -m`, an NCCL or RCCL topology file, and hwloc XML.
 func Parse(text []byte) (*Machine, error) {
@@ -53,7 +57,7 @@ func Parse(text []byte) (*Machine, error) {
 	case bytes.Contains(head, []byte("<topology")):
 		return parseHwloc(text)
 	case bytes.Contains(text, []byte("GPU0")):
-		return parseMatrix(string(text))
+		return parseMatrix(textfile.Plain(string(text)))
 	}
 	return nil, errors.New("unknown topology format; want the output of nvidia-smi topo -m, an NCCL topology file or hwloc XML")
 }

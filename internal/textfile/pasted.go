@@ -53,6 +53,39 @@ func Spaces(s string) string {
 	})
 }
 
+// Words is like Spaces for a line of words that may be quoted. What is in quotes stays as it is, and typographic quotes
+// that start a word or a value become straight ones.
+func Words(line string) string {
+	var words strings.Builder
+	for {
+		at := strings.IndexFunc(line, func(r rune) bool { return ASCII(r) == '"' || ASCII(r) == '\'' })
+		if at < 0 {
+			return words.String() + Spaces(line)
+		}
+		before := Spaces(line[:at])
+		opening, size := utf8.DecodeRuneInString(line[at:])
+		line = line[at+size:]
+		end := -1
+		switch {
+		case strings.HasSuffix(before, `\`):
+		case opening < utf8.RuneSelf:
+			end = strings.IndexRune(line, opening)
+		case before == "" || strings.ContainsAny(before[len(before)-1:], " \t="):
+			if end = strings.IndexFunc(line, func(r rune) bool { return ASCII(r) == ASCII(opening) }); end < 0 {
+				return words.String() + before + string(opening) + Spaces(line)
+			}
+		}
+		if end < 0 {
+			words.WriteString(before + string(opening))
+			continue
+		}
+		_, size = utf8.DecodeRuneInString(line[end:])
+		quote := string(ASCII(opening))
+		words.WriteString(before + quote + line[:end] + quote)
+		line = line[end+size:]
+	}
+}
+
 // mapVisible is like strings.Map, but drops invisible characters and keeps bytes that are not UTF-8.
 func mapVisible(s string, mapping func(rune) rune) string {
 	var mapped strings.Builder

@@ -4,12 +4,14 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -85,6 +87,41 @@ func Text(data []byte) ([]byte, error) {
 // Decode returns data without its byte order mark, and converted to UTF-8 if the mark is that of UTF-16. Data without
 // a mark keeps every byte.
 func Decode(data []byte) []byte {
+	if len(data) == 0 || data[0] < utf8.RuneSelf { // spares a large trace the copy
+		return data
+	}
 	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // the decoders replace what is invalid, and do not fail
 	return text
+}
+
+// NewDecoder returns a reader of r that does what Decode does. It waits for the first three bytes, so it does not suit a terminal.
+func NewDecoder(r io.Reader) io.Reader {
+	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
+}
+
+// ReadLine returns the next line of r without its LF, CRLF or CR, for input that may stay open. At the end of the input
+// it returns io.EOF. Other errors include ErrBinary and *TooLargeError.
+func ReadLine(r *bufio.Reader, limit int64) (string, error) {
+	var line []byte
+	for {
+		switch c, err := r.ReadByte(); {
+		case err == io.EOF && len(line) > 0:
+			return string(line), nil
+		case err != nil:
+			return "", err
+		case c == '\r':
+			if next, _ := r.Peek(1); string(next) == "\n" { // an error recurs with the next line
+				r.Discard(1)
+			}
+			return string(line), nil
+		case c == '\n':
+			return string(line), nil
+		case c == 0:
+			return "", ErrBinary
+		case int64(len(line)) == limit:
+			return "", &TooLargeError{limit}
+		default:
+			line = append(line, c)
+		}
+	}
 }

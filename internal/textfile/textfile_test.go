@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"bufio"
 	"errors"
 	"io/fs"
 	"strings"
@@ -75,4 +76,35 @@ func TestSuspect_NamesWhatAReaderOverlooks(t *testing.T) {
 			t.Errorf("%q gives %q, want %q", text, got, want)
 		}
 	}
+}
+
+func TestWords_ChangesOnlyWhatIsOutsideQuotes(t *testing.T) {
+	if got, want := Words("a\u00a0–b=‘c\u00a0d’ it’s\u3000'“e”\u00a0' “f"), "a –b='c\u00a0d' it’s '“e”\u00a0' “f"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestReadLine_AcceptsAnyLineEndUpToTheLimit(t *testing.T) {
+	r := bufio.NewReader(NewDecoder(strings.NewReader(utf16LE("a\r\n\nb\rc\nlong"))))
+	for _, want := range []string{"a", "", "b", "c"} {
+		if got, err := ReadLine(r, 3); got != want || err != nil {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+	if _, err := ReadLine(r, 3); !errors.As(err, new(*TooLargeError)) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// FuzzPasted checks that the replacements leave ASCII alone.
+func FuzzPasted(f *testing.F) {
+	f.Add("a\u00a0=‘b’ \\'c\"")
+	f.Fuzz(func(t *testing.T, text string) {
+		isASCII := !strings.ContainsFunc(text, func(r rune) bool { return r > 0x7f })
+		for _, got := range []string{Plain(text), Spaces(text), Words(text), string(Decode([]byte(text)))} {
+			if isASCII && got != text {
+				t.Errorf("got %q", got)
+			}
+		}
+	})
 }

@@ -3,8 +3,10 @@ package opt
 import (
 	"fmt"
 	"strings"
+	"unicode"
 
 	"muster/internal/crontime"
+	"muster/internal/textfile"
 )
 
 // CronEntry is one entry of a crontab (scrontab(1)): its schedule, its command with variables
@@ -36,7 +38,7 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 	entry := CronEntry{}
 	first := -1
 	for n, line := range strings.Split(text, "\n") {
-		trimmed := strings.TrimLeft(line, " \t")
+		trimmed := textfile.Trim(line)
 		switch {
 		case trimmed == "":
 			continue
@@ -52,18 +54,24 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 			entry.Script += line + "\n"
 			continue
 		case trimmed[0] == '#':
+			if words := strings.Fields(textfile.Plain(trimmed)); len(words) > 1 && words[1][0] == '-' && isNearlySCRON(words[0]) {
+				return nil, &CronError{n, n, fmt.Sprintf("%.20q would be a comment; write #SCRON, or ##SCRON to disable the line", words[0]) + textfile.Note(trimmed)}
+			}
 			continue
 		}
-		if name, value, ok := parseCronVariable(trimmed); ok {
+		if name, value, ok := parseCronVariable(textfile.Words(trimmed)); ok {
+			if name == "CRON_TZ" || name == "TZ" && !strings.Contains(text, "$TZ") {
+				return nil, &CronError{n, n, name + " is not supported: entries run in the cluster's time zone, so convert their times and remove this line"}
+			}
 			variables = setVariable(variables, name, value)
 			continue
 		}
-		spec, command, ok := crontime.Cut(trimmed)
+		spec, command, ok := crontime.Cut(plainSchedule(trimmed))
 		if !ok {
-			return nil, &CronError{max(first, n), n, "neither an entry (five time fields and a command) nor a variable (NAME=value)"}
+			return nil, &CronError{max(first, n), n, "neither an entry (five time fields and a command) nor a variable (NAME=value)" + textfile.Note(trimmed)}
 		}
 		if _, err := crontime.Parse(spec); err != nil {
-			return nil, &CronError{n, n, err.Error()}
+			return nil, &CronError{n, n, err.Error() + textfile.Note(spec)}
 		}
 		entry.Spec = spec
 		entry.Command = expandVariables(command, variables)
@@ -82,6 +90,25 @@ func ParseCrontab(text string) ([]CronEntry, error) {
 		first = -1
 	}
 	return entries, nil
+}
+
+// isNearlySCRON reports whether the first word of a comment was meant to start a directive.
+func isNearlySCRON(word string) bool {
+	return strings.EqualFold(word, "#SCRON") || strings.EqualFold(word, "#SBATCH") || strings.EqualFold(word, "#CRON")
+}
+
+// plainSchedule replaces the pasted spaces and dashes in the time fields of an entry. The command stays as it is.
+func plainSchedule(line string) string {
+	fields := 5
+	if strings.HasPrefix(line, "@") {
+		fields = 1
+	}
+	command := line
+	for range fields {
+		command = strings.TrimLeftFunc(command, func(r rune) bool { return !unicode.IsSpace(r) })
+		command = strings.TrimLeftFunc(command, textfile.IsBlank)
+	}
+	return textfile.Plain(line[:len(line)-len(command)]) + command
 }
 
 // parseCronVariable parses a NAME=value line. Blanks around the equals sign and quotes around the

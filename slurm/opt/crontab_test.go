@@ -5,6 +5,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
+
+	"muster/internal/textfile"
+	"muster/internal/textfile/textfiletest"
 )
 
 func TestParseCrontab(t *testing.T) {
@@ -47,6 +52,10 @@ func TestParseCrontab_Errors(t *testing.T) {
 		"@often run":                  "line 1:",
 		"99 * * * * run":              "line 1: minute",
 		"#SCRON --comment='x\n@daily": "line 1: #SCRON: Unmatched",
+		"CRON_TZ=Asia/Tokyo":          "line 1: CRON_TZ is not supported",
+		"TZ = UTC":                    "line 1: TZ is not supported",
+		"#scron -p high":              `line 1: "#scron" would be a comment`,
+		"\n#SBATCH -p high":           `line 2: "#SBATCH" would be a comment`,
 		"X='a":                        "line 1: neither",
 		strings.Repeat("@daily x\n", maxCronEntries+1): "line 1001: a crontab has at most",
 	} {
@@ -56,6 +65,20 @@ func TestParseCrontab_Errors(t *testing.T) {
 			t.Errorf("%.40q: %v, want %q", text, err, want)
 		}
 	}
+}
+
+func TestParseCrontab_DoesNotDependOnHowTheFileWasSaved(t *testing.T) {
+	textfiletest.Check(t, func(t *rapid.T) {
+		text, err := textfile.Text([]byte(textfiletest.Saved(t, textfiletest.Pasted(t, "D = “/x”\n\n#SCRON -p high\n0 8–17 * * * $D/a–b\u00a0c\n"))))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := ParseCrontab(string(text))
+		if err != nil || len(got) != 1 || got[0].Command != "/x/a–b\u00a0c" || !slices.Equal(got[0].Options, []string{"-p", "high"}) ||
+			!slices.Equal(strings.Fields(got[0].Spec), []string{"0", "8-17", "*", "*", "*"}) {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+	})
 }
 
 func TestPrefixLines(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"muster/api/identity"
 	"muster/internal/stdio"
+	"muster/internal/textfile"
 )
 
 // tokenLabel is the prompt for a token, and precedes the tokens that Init prints. If such a line is pasted into a shell by
@@ -20,22 +21,25 @@ const tokenLabel = "Token: "
 
 var errNoToken = errors.New("no token was given; paste it when asked in a terminal, or pass it on standard input")
 
-// readToken reads a join token from the first line of in. If in is a terminal, it prompts on out and does not echo.
+// maxSecretBytes bounds a file with a secret, and the input that may precede a token.
+const maxSecretBytes = 1 << 20
+
+// readToken reads a join token from the first line of in that is not blank. If in is a terminal, it prompts on out and does not echo.
 func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
 	line, err := readSecretLine(in, out)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("read the token: %w", err)
-	}
-	line = strings.TrimSpace(line)
-	if line == "" {
+	if errors.Is(err, io.EOF) {
 		return nil, errNoToken
 	}
-	return identity.ParseToken(strings.TrimPrefix(line, tokenLabel))
+	if err != nil {
+		return nil, fmt.Errorf("read the token: %w", err)
+	}
+	return identity.ParseToken(strings.TrimPrefix(line, strings.TrimSpace(tokenLabel)))
 }
 
 func readSecretLine(in io.Reader, out io.Writer) (string, error) {
 	if !stdio.IsTerminal(in) {
-		return bufio.NewReader(in).ReadString('\n')
+		lines := bufio.NewReader(textfile.NewDecoder(io.LimitReader(in, maxSecretBytes)))
+		return skipBlankLines(func() (string, error) { return textfile.ReadLine(lines, maxSecretBytes) })
 	}
 	file := in.(*os.File)
 	// In raw mode, Ctrl-C ends the input instead of the process, which would leave the echo off.
@@ -44,8 +48,18 @@ func readSecretLine(in io.Reader, out io.Writer) (string, error) {
 		return "", err
 	}
 	defer term.Restore(int(file.Fd()), saved)
-	return term.NewTerminal(struct {
+	terminal := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
-	}{in, out}, "").ReadPassword(tokenLabel)
+	}{in, out}, "")
+	return skipBlankLines(func() (string, error) { return terminal.ReadPassword(tokenLabel) })
+}
+
+func skipBlankLines(next func() (string, error)) (string, error) {
+	for {
+		line, err := next()
+		if line = textfile.Trim(line); line != "" || err != nil {
+			return line, err
+		}
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"muster/api/identity"
 	"muster/internal/atomicfile"
 	"muster/internal/sharedpath"
+	"muster/internal/textfile"
 	"muster/internal/wire"
 )
 
@@ -40,7 +41,7 @@ func secretPath(dir string, role identity.Role) string {
 // ReadSecret reads the secret of a role from a file.
 func ReadSecret(path string, role identity.Role) (*Secret, error) {
 	const remedy = "copy it from the directory that muster secrets generate has written"
-	text, err := os.ReadFile(path)
+	text, err := textfile.ReadFile(path, maxSecretBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read the %s secret: %w; %s", role, err, remedy)
 	}
@@ -69,7 +70,7 @@ func (h *Host) warnReadableSecrets(dir string) {
 }
 
 func parseSecret(text []byte) (s *Secret, ok bool) {
-	line, rest, hasBlocks := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	line, rest, hasBlocks := bytes.Cut(bytes.TrimFunc(text, textfile.IsBlank), []byte("\n"))
 	token, err := identity.ParseToken(string(line))
 	s = &Secret{Token: token}
 	if err != nil || !hasBlocks {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
@@ -91,7 +90,7 @@ func simFaults(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	history, err := faults.Parse(bytes.NewReader(data))
+	history, err := faults.Parse(data)
 	if err != nil {
 		return fmt.Errorf("parse %s as a fault trace: %w", c.String("trace"), err)
 	}

@@ -172,5 +172,8 @@ func loadWorkload(path, kind string) (*trace.Workload, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse %s as %s: %w", filepath.Base(path), kind, err)
 	}
+	if len(w.Jobs) == 0 {
+		return nil, fmt.Errorf("%s, read as %s, has no job that ran; check that it is the right file, and the period of its export", filepath.Base(path), kind)
+	}
 	return w, nil
 }

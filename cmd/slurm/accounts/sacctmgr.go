@@ -291,7 +291,7 @@ func resolveJobConditions(in *cli.Invocation, req *api.AccountingChange) error {
 			continue
 		}
 		if p.Name != "" && (strings.HasPrefix("endtime", p.Name) || strings.HasPrefix("starttime", p.Name)) {
-			at, err := slurm.ParseTime(p.Value, in.Now(), slurm.Past)
+			at, err := in.ParseTime(p.Value, in.Now(), slurm.Past)
 			if err != nil {
 				return err
 			}

@@ -29,7 +29,7 @@ func (q *showQuery) setPeriod(in *cli.Invocation, start, end string) error {
 		if t.text == "" {
 			continue
 		}
-		at, err := slurm.ParseTime(t.text, now, slurm.Past)
+		at, err := in.ParseTime(t.text, now, slurm.Past)
 		if err != nil {
 			return err
 		}

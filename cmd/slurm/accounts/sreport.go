@@ -282,9 +282,9 @@ func (r *usageReport) parseArgs(in *cli.Invocation, list []string, o *tableOptio
 		}
 		switch {
 		case key != "" && hasValue && strings.HasPrefix("start", key):
-			from, err = slurm.ParseTime(value, now, slurm.Past)
+			from, err = in.ParseTime(value, now, slurm.Past)
 		case key != "" && hasValue && strings.HasPrefix("end", key):
-			to, err = slurm.ParseTime(value, now, slurm.Past)
+			to, err = in.ParseTime(value, now, slurm.Past)
 		case key != "" && hasValue && strings.HasPrefix("clusters", key):
 			r.cluster = value
 		case key != "" && !hasValue && strings.HasPrefix("all_clusters", key): // there is only one cluster

@@ -8,7 +8,11 @@ import (
 	"strings"
 
 	"muster/internal/stdio"
+	"muster/internal/textfile"
 )
+
+// maxCommandBytes bounds a line of the interactive mode.
+const maxCommandBytes = 4 << 20
 
 // RunInteractive implements the interactive mode of scontrol(1) and sacctmgr(1). It reads one
 // command per line and passes it to run, until end of input, "quit" or "exit". "!!" repeats the
@@ -17,6 +21,9 @@ import (
 // failed.
 func (in *Invocation) RunInteractive(run func(words []string) int) int {
 	isTerminal := stdio.IsTerminal(os.Stdin)
+	if !isTerminal {
+		in.Stdin = textfile.NewDecoder(in.Stdin)
+	}
 	lines := bufio.NewReader(in.Stdin)
 	in.Stdin = lines
 	code, last := 0, ""
@@ -26,8 +33,8 @@ func (in *Invocation) RunInteractive(run func(words []string) int) int {
 			in.Errorf("write output: %v", err)
 			return 1
 		}
-		text, err := lines.ReadString('\n')
-		if err != nil && text == "" {
+		text, err := textfile.ReadLine(lines, maxCommandBytes)
+		if err != nil {
 			fmt.Fprintln(in.Stdout)
 			if err != io.EOF {
 				in.Errorf("read command: %v", err)
@@ -35,7 +42,7 @@ func (in *Invocation) RunInteractive(run func(words []string) int) int {
 			}
 			return code
 		}
-		line := strings.TrimSpace(text)
+		line := strings.TrimSpace(textfile.Words(text))
 		if !isTerminal {
 			fmt.Fprintln(in.Stdout, line)
 			in.Stdout.Flush()

@@ -11,6 +11,7 @@ import (
 	"muster/api"
 	"muster/cmd/slurm/cli"
 	"muster/internal/hostlist"
+	"muster/internal/textfile"
 	"muster/slurm"
 )
 
@@ -44,12 +45,14 @@ func expandHosts(in *cli.Invocation, list string) (names []string, code int) {
 	return names, 0
 }
 
+const maxHostFileBytes = 4 << 20
+
 // readHostFile reads a file of host names; "-" means standard input.
 func readHostFile(in *cli.Invocation, file string) ([]byte, error) {
 	if file == "-" {
-		return cli.ReadBounded(in.Stdin, "Host list from STDIN")
+		return textfile.Read(in.Stdin, maxHostFileBytes)
 	}
-	return os.ReadFile(file)
+	return textfile.ReadFile(file, maxHostFileBytes)
 }
 
 // showHostlist implements "scontrol show hostlist" and "hostlistsorted". If list contains a slash
@@ -65,7 +68,7 @@ func showHostlist(in *cli.Invocation, list string, sorted bool) int {
 			fmt.Fprintf(in.Stderr, "unable to read %s: %v\n", list, err)
 			return 1
 		}
-		list = strings.Join(strings.Fields(string(data)), ",")
+		list = strings.Join(strings.Fields(textfile.Plain(string(data))), ",")
 		if list == "" {
 			fmt.Fprintln(in.Stdout)
 			return 0

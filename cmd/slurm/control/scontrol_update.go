@@ -300,7 +300,7 @@ func resolvePair(in *cli.Invocation, action string, entity slurm.Entity, p api.P
 	if !isTime || isUnset {
 		return p, true, true
 	}
-	t, err := slurm.ParseTime(p.Value, in.Now(), slurm.Future)
+	t, err := in.ParseTime(p.Value, in.Now(), slurm.Future)
 	if err != nil || t.IsZero() {
 		if err != nil {
 			fmt.Fprintln(in.Stderr, err)

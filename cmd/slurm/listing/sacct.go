@@ -370,7 +370,7 @@ func (o *sacctOptions) applyDefaults(in *cli.Invocation) (int, bool) {
 		if t.text == "" {
 			continue
 		}
-		at, err := slurm.ParseTime(t.text, now, slurm.Past)
+		at, err := in.ParseTime(t.text, now, slurm.Past)
 		if err != nil {
 			fmt.Fprintln(in.Stderr, err)
 			return 1, true

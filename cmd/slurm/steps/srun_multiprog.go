@@ -3,6 +3,7 @@ package steps
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +14,10 @@ import (
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
+	"muster/internal/textfile"
 )
+
+const maxMultiProgBytes = 16 << 20
 
 // multiProgError is an error in the --multi-prog file, as opposed to a rejection of the step.
 type multiProgError struct{ err error }
@@ -59,12 +63,14 @@ func (s *stepRunner) assignPrograms(tasks uint32) error {
 	named := map[uint32]bool{}
 	sawWildcard := false // a "*" line was seen
 	for n, line := range s.cmd.multiProgLines {
-		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' {
 			continue
 		}
 		invalid := fmt.Errorf("Line %d of configuration file %s invalid", n+1, s.cmd.args[0])
 		words := cli.SplitWords(line)
+		if suspect := textfile.Suspect(strings.Join(words[:min(len(words), 1)], "")); suspect != "" {
+			invalid = fmt.Errorf("%w\nits task range contains %s; write one such as 0,2-3 or *", invalid, suspect)
+		}
 		if len(words) < 2 {
 			return invalid
 		}
@@ -94,11 +100,35 @@ func (s *stepRunner) assignPrograms(tasks uint32) error {
 
 // readMultiProgLines reads a --multi-prog file and joins lines that end in a backslash.
 func readMultiProgLines(name string) ([]string, error) {
-	data, err := os.ReadFile(name)
-	if err != nil {
+	data, err := textfile.ReadFile(name, maxMultiProgBytes)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("Could not open multi_prog config file %s", name)
 	}
-	return strings.Split(strings.ReplaceAll(string(data), "\\\n", " "), "\n"), nil
+	if err != nil {
+		return nil, fmt.Errorf("Could not open multi_prog config file %s\n%w", name, err)
+	}
+	return splitMultiProg(string(data)), nil
+}
+
+// splitMultiProg returns the lines of a --multi-prog file, without pasted blanks and with plain ranks. A continued line is
+// followed by empty ones, so that the others keep their numbers.
+func splitMultiProg(text string) []string {
+	physical := strings.Split(text, "\n")
+	lines := make([]string, len(physical))
+	var joined strings.Builder
+	first := 0
+	for i, line := range physical {
+		if start, isContinued := strings.CutSuffix(strings.TrimRightFunc(line, textfile.IsBlank), `\`); isContinued && i+1 < len(physical) {
+			joined.WriteString(start + " ")
+			continue
+		}
+		line = strings.TrimSpace(textfile.Words(joined.String() + line))
+		end := strings.IndexAny(line+" ", " \t")
+		lines[first] = textfile.Plain(line[:end]) + line[end:]
+		joined.Reset()
+		first = i + 1
+	}
+	return lines
 }
 
 // loadMultiProg reads the --multi-prog file. Without an explicit task count, the count is the

@@ -13,6 +13,7 @@ import (
 	"muster/cmd/slurm/cli"
 	"muster/internal/nss"
 	"muster/internal/stdio"
+	"muster/internal/textfile"
 	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
@@ -129,18 +130,24 @@ func parseScrontabArgs(in *cli.Invocation) (*scrontabOptions, int) {
 	return o, 0
 }
 
+// maxCrontabBytes bounds what scrontab reads. The controller enforces the limit on what it stores.
+const maxCrontabBytes = 4 << 20
+
 func readCrontabFile(in *cli.Invocation, name string) (string, error) {
-	if name == "-" {
-		data, err := cli.ReadBounded(in.Stdin, "Crontab")
-		return string(data), err
+	file := in.Stdin
+	if name != "-" {
+		f, err := os.Open(name)
+		if err != nil {
+			return "", fmt.Errorf("failed to open %s", name)
+		}
+		defer f.Close()
+		file = f
 	}
-	f, err := os.Open(name)
+	text, err := textfile.Read(file, maxCrontabBytes)
 	if err != nil {
-		return "", fmt.Errorf("failed to open %s", name)
+		return "", fmt.Errorf("read the crontab: %w", err)
 	}
-	defer f.Close()
-	data, err := cli.ReadBounded(f, "Crontab")
-	return string(data), err
+	return string(text), nil
 }
 
 // crontabCommand is one run of scrontab on behalf of a user.
@@ -268,7 +275,7 @@ func (c *crontabCommand) runEditor(text string) (string, error) {
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("editor returned non-zero exit code: %w", err)
 	}
-	data, err := os.ReadFile(name)
+	data, err := textfile.ReadFile(name, maxCrontabBytes)
 	if err != nil {
 		return "", fmt.Errorf("error reopening temp crontab file: %w", err)
 	}

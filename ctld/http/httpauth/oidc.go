@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"muster/api/pages"
 	"muster/conf/settings"
 	"muster/internal/httpserver"
+	"muster/internal/textfile"
 	"muster/job"
 )
 
@@ -116,7 +116,7 @@ func (a *Authenticator) oauthConfig(r *http.Request) (*oauth2.Config, error) {
 		Scopes:      []string{oidc.ScopeOpenID, "profile", "email"},
 	}
 	if file := settings.OIDC.ClientSecretFile; file != "" {
-		secret, err := os.ReadFile(file)
+		secret, err := textfile.ReadFile(file, maxDocumentBytes)
 		if err != nil {
 			return nil, api.Errorf(api.ErrUnavailable, "read web.oidc_client_secret_file: %v", err)
 		}

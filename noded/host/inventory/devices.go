@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,12 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"cmp"
-
 	"muster/api/pb"
 	"muster/gres"
 	"muster/gres/topo"
 	"muster/internal/bitset"
+	"muster/internal/textfile"
 	"muster/slurm/env"
 )
 
@@ -180,7 +180,7 @@ func (inv *Inventory) CoresNear(d Device) (near, socket *bitset.Set) {
 
 // loadTopology reads a topology description from a file.
 func loadTopology(file string) (*topo.Machine, error) {
-	text, err := os.ReadFile(file)
+	text, err := textfile.ReadFile(file, topo.MaxBytes)
 	if err != nil {
 		return nil, fmt.Errorf("read device topology: %w", err)
 	}

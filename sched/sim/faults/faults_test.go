@@ -12,7 +12,7 @@ func lemonTrace(t *testing.T) *Trace {
 	for day := 1; day < 20; day += 2 {
 		text += fmt.Sprintf("%d.5,%d.75,lemon,GPU\n", day, day)
 	}
-	trace, err := Parse(strings.NewReader(text))
+	trace, err := Parse([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,15 +46,25 @@ func TestForecast(t *testing.T) {
 func TestParse_Errors(t *testing.T) {
 	const header = "node,start_day,end_day\n"
 	for text, want := range map[string]string{
-		"":                        "read header",
+		"":                        "want a header",
 		"a,b\n":                   "line 1",
 		header:                    "no faults",
 		header + "n1,2,1\n":       "line 2",
 		header + "n1,1,2\nn,1\n":  "line 3",
 		header + "n1,NaN,1e300\n": "line 2",
 	} {
-		if _, err := Parse(strings.NewReader(text)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Parse(%q) = %v, want an error with %q", text, err, want)
 		}
 	}
+}
+
+// FuzzParse checks that an accepted trace has faults.
+func FuzzParse(f *testing.F) {
+	f.Add([]byte("node,start_day,end_day\nn1,1,2.5\n"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if trace, err := Parse(data); err == nil {
+			trace.End()
+		}
+	})
 }

@@ -6,14 +6,13 @@ package faults
 
 import (
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 
 	"muster/job"
+	"muster/sched/sim/trace"
 )
 
 // Day is one day of trace time.
@@ -40,38 +39,27 @@ func (t *Trace) End() job.Time { return t.Faults[len(t.Faults)-1].Start }
 // Parse reads a CSV file whose header names the columns start_day, end_day and node, as the
 // InfiniteHBD trace does (arXiv 2502.03885). Days count from 0 and may have a fraction. Other
 // columns are ignored.
-func Parse(r io.Reader) (*Trace, error) {
-	rows := csv.NewReader(r)
-	header, err := rows.Read()
-	if err != nil {
-		return nil, fmt.Errorf("read header: %w", err)
-	}
-	startColumn := slices.Index(header, "start_day")
-	endColumn := slices.Index(header, "end_day")
-	nodeColumn := slices.Index(header, "node")
-	if min(startColumn, endColumn, nodeColumn) < 0 {
-		return nil, errors.New("line 1: want a header with the columns start_day, end_day and node")
-	}
+func Parse(data []byte) (*Trace, error) {
 	t := &Trace{}
 	numbers := map[string]int{}
-	for {
-		row, err := rows.Read()
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return nil, err
-		}
-		start, startOK := parseDay(row[startColumn])
-		end, endOK := parseDay(row[endColumn])
+	err := trace.EachRow(data, []string{"start_day", "end_day", "node"}, func(r *trace.Row) error {
+		start, startOK := parseDay(r.Text("start_day"))
+		end, endOK := parseDay(r.Text("end_day"))
 		if !startOK || !endOK || end < start {
-			line, _ := rows.FieldPos(0)
-			return nil, fmt.Errorf("line %d: days %q to %q: want numbers from 0 to %d in ascending order", line, row[startColumn], row[endColumn], maxDays)
+			return fmt.Errorf("days %q to %q: want numbers such as 1.5, from 0 to %d and in ascending order", r.Text("start_day"), r.Text("end_day"), maxDays)
 		}
-		if _, known := numbers[row[nodeColumn]]; !known {
-			numbers[row[nodeColumn]] = len(numbers)
+		node := r.Text("node")
+		if node == "" {
+			return errors.New("the node is missing")
 		}
-		t.Faults = append(t.Faults, Fault{Node: numbers[row[nodeColumn]], Start: start, End: end})
+		if _, known := numbers[node]; !known {
+			numbers[node] = len(numbers)
+		}
+		t.Faults = append(t.Faults, Fault{Node: numbers[node], Start: start, End: end})
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	if len(t.Faults) == 0 {
 		return nil, errors.New("the trace has no faults")

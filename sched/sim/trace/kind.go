@@ -2,28 +2,30 @@ package trace
 
 import (
 	"bytes"
-	"slices"
-	"strings"
+
+	"muster/internal/textfile"
 )
 
-// DetectFormat returns the format of a trace, judging by its first non-empty line: "swf", "sacct",
+// DetectFormat returns the format of a trace, judging by its header or its first non-empty line: "swf", "sacct",
 // "openb" or "scenario".
 func DetectFormat(data []byte) string {
-	for raw := range bytes.Lines(data) {
-		line := bytes.TrimSpace(raw)
-		if len(line) == 0 {
-			continue
+	var first []byte
+	for line := range bytes.Lines(data) {
+		if first = bytes.TrimFunc(line, textfile.IsBlank); len(first) > 0 {
+			break
 		}
-		var v [swfColumns]int64
-		switch {
-		case line[0] == ';', swfRow(line, &v) == nil:
-			return "swf"
-		case slices.Contains(strings.Split(string(line), "|"), "JobID"):
-			return "sacct"
-		case bytes.HasPrefix(line, []byte("name,cpu_milli,")):
-			return "openb"
-		}
-		return "scenario"
+	}
+	var v [swfColumns]int64
+	_, notSWF := swfRow(plainLine(first), &v)
+	h := findHeader(data, "JobID")
+	isSacct := h != nil && (h.has("Submit") || h.line == 1 && first[0] != '#') // a comment may mention the word
+	switch {
+	case findHeader(data, "cpu_milli") != nil:
+		return "openb"
+	case notSWF == nil, bytes.HasPrefix(first, []byte(";")) && !isSacct:
+		return "swf"
+	case isSacct, bytes.HasPrefix(first, []byte("JobID ")), bytes.Contains(first, []byte("|")) && !bytes.ContainsAny(first, "# "):
+		return "sacct" // ParseSacct reports a missing header
 	}
 	return "scenario"
 }

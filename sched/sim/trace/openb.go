@@ -1,15 +1,9 @@
 package trace
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/csv"
 	"errors"
-	"fmt"
-	"io"
 	"slices"
-	"strconv"
-	"strings"
 
 	"muster/gres"
 	"muster/job"
@@ -88,66 +82,4 @@ func ParseOpenb(data []byte) (*Workload, error) {
 		return nil, errors.New("the pod list has no creation and deletion times; use go run ./test/baselines fgd for such lists")
 	}
 	return w, nil
-}
-
-// Row is one line of a table, with fields accessible by column name.
-type Row struct {
-	columns map[string]int
-	values  []string
-	err     error // first parse error from number
-}
-
-// Text returns the value in a column, or "" if the table has no such column.
-func (r *Row) Text(column string) string {
-	at, ok := r.columns[column]
-	if !ok || at >= len(r.values) {
-		return ""
-	}
-	return strings.TrimSpace(r.values[at])
-}
-
-// number parses a column as a non-negative integer. An empty field is 0.
-func (r *Row) number(column string) int64 {
-	text := r.Text(column)
-	if text == "" {
-		return 0
-	}
-	n, err := strconv.ParseInt(text, 10, 64)
-	if (err != nil || n < 0) && r.err == nil {
-		r.err = fmt.Errorf("%s is %q, want a non-negative integer", column, text)
-	}
-	return n
-}
-
-// EachRow calls f for each row of a CSV table, after checking that the header has the required
-// columns.
-func EachRow(data []byte, required []string, f func(*Row) error) error {
-	c := csv.NewReader(bytes.NewReader(data))
-	c.ReuseRecord = true
-	header, err := c.Read()
-	if err != nil {
-		return fmt.Errorf("read header: %w", err)
-	}
-	r := Row{columns: map[string]int{}}
-	for i, name := range header {
-		r.columns[strings.TrimSpace(name)] = i
-	}
-	for _, name := range required {
-		if _, ok := r.columns[name]; !ok {
-			return fmt.Errorf("the header has no column %s", name)
-		}
-	}
-	for {
-		r.values, err = c.Read()
-		if err == io.EOF {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		if err := f(&r); err != nil {
-			line, _ := c.FieldPos(0)
-			return fmt.Errorf("line %d: %w", line, err)
-		}
-	}
 }

@@ -2,12 +2,16 @@ package trace
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"muster/gres"
+	"muster/internal/textfile"
 	"muster/job"
 )
 
@@ -19,48 +23,55 @@ import (
 // Steps and jobs that never started are skipped. Array tasks with the same submit time and request
 // become one job with an Array; sacct does not report the array's throttle. Errors name the line.
 func ParseSacct(data []byte) (*Workload, error) {
+	h := findHeader(data, "JobID")
+	switch {
+	case h == nil:
+		return nil, errors.New("want the header of sacct -P, with the field JobID; export the trace with -P and without -n")
+	case !h.has("ElapsedRaw") && !(h.has("Start") && h.has("End")) && h.has("Submit"):
+		return nil, fmt.Errorf("line %d: the header has neither ElapsedRaw nor Start and End, so the run times are unknown", h.line)
+	}
 	w := &Workload{}
-	var r *Row
 	arrays := map[string]int{} // array key to index in w.Jobs
-	err := eachLine(data, func(n int, line []byte) error {
-		fields := strings.Split(string(line), "|")
-		switch {
-		case len(bytes.TrimSpace(line)) == 0:
-			return nil
-		case r == nil:
-			r = &Row{columns: map[string]int{}}
-			for i, name := range fields {
-				r.columns[name] = i
+	jobs := map[string]bool{}
+	orphans := map[string]int{} // job ID to the line of a step that precedes the job
+	var last *Row
+	err := EachRow(data, []string{"JobID", "Submit"}, func(r *Row) error {
+		last = r
+		id, _, isStep := strings.Cut(r.Text("JobID"), ".")
+		if id == "" || id[0] < '0' || id[0] > '9' {
+			return fmt.Errorf("JobID is %q, want a number", r.Text("JobID"))
+		}
+		if isStep {
+			if !jobs[id] {
+				orphans[strings.Clone(id)] = r.line
 			}
-			return requireColumns(r, "JobID", "Submit")
+			return nil
 		}
-		r.values = fields
-		r.err = nil
-		if strings.Contains(r.Text("JobID"), ".") {
-			return nil // skip steps
-		}
+		jobs[strings.Clone(id)] = true
+		delete(orphans, id)
 		j, ran, err := sacctJob(r)
 		if err != nil {
-			return fmt.Errorf("line %d: job %s: %w", n, r.Text("JobID"), err)
+			return fmt.Errorf("job %s: %w", id, err)
 		}
 		if ran && !mergeArrayTask(w, arrays, r, &j) {
 			w.Jobs = append(w.Jobs, j)
 		}
 		return nil
 	})
-	if err == nil && r == nil {
-		err = fmt.Errorf("empty input, want the header of sacct -P")
+	if err != nil {
+		return nil, err
 	}
-	return w, err
-}
-
-func requireColumns(r *Row, names ...string) error {
-	for _, name := range names {
-		if _, ok := r.columns[name]; !ok {
-			return fmt.Errorf("the header has no field %s", name)
+	if len(orphans) > 0 {
+		return nil, fmt.Errorf("line %d: JobID has a dot as that of a step does, but the job is missing; if a program has turned IDs such as 1 into 1.0, export the trace again",
+			slices.Min(slices.Collect(maps.Values(orphans))))
+	}
+	// sacct ends each line, and lists the nodes in the TRES of each job.
+	if column := h.columns[len(h.columns)-1]; last != nil && strings.HasSuffix(column, "tres") && !bytes.HasSuffix(data, []byte("\n")) {
+		if tres := last.Text(column); tres != "" && !strings.Contains(tres, "node=") {
+			return nil, fmt.Errorf("line %d: the file ends within the TRES %q; if it was cut short, export it again", last.line, tres)
 		}
 	}
-	return nil
+	return w, nil
 }
 
 // firstValue returns the first of the named fields that is neither empty nor a placeholder such as
@@ -135,7 +146,7 @@ func sacctTime(text string) (int64, error) {
 	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
 		return n, nil // SLURM_TIME_FORMAT=%s
 	}
-	t, err := time.Parse("2006-01-02T15:04:05", text)
+	t, err := time.Parse("2006-01-02T15:04:05", strings.Replace(textfile.Plain(text), " ", "T", 1))
 	if err != nil {
 		return 0, fmt.Errorf("time %q, want 2006-01-02T15:04:05 or seconds", text)
 	}
@@ -145,7 +156,7 @@ func sacctTime(text string) (int64, error) {
 // sacctRun returns a job's run time in seconds, or 0 if it did not start.
 func sacctRun(r *Row) (int64, error) {
 	if text := r.firstValue("ElapsedRaw"); text != "" {
-		return strconv.ParseInt(text, 10, 64)
+		return sacctNumber(r, "ElapsedRaw")
 	}
 	from := r.firstValue("Start")
 	to := r.firstValue("End")
@@ -179,7 +190,7 @@ func sacctLimit(r *Row) (int64, error) {
 		rest = text
 	}
 	var d, h, m, s int64
-	if _, err := fmt.Sscanf(days+" "+rest, "%d %d:%d:%d", &d, &h, &m, &s); err != nil {
+	if _, err := fmt.Sscanf(days+" "+rest, "%d %d:%d:%d", &d, &h, &m, &s); err != nil || strings.Trim(text, "0123456789-:") != "" {
 		return 0, fmt.Errorf("Timelimit is %q, want days-hours:minutes:seconds", text)
 	}
 	return ((d*24+h)*60+m)*60 + s, nil
@@ -205,10 +216,9 @@ func sacctTRES(text string, nodes uint64, q *job.Request) error {
 	kind := ""
 	for item := range strings.SplitSeq(text, ",") {
 		name, value, ok := strings.Cut(item, "=")
-		if !ok {
-			continue
-		}
-		switch {
+		switch name = strings.TrimSpace(name); {
+		case !ok && name != "":
+			return fmt.Errorf("the TRES list has %q, want NAME=COUNT", item)
 		case name == "mem":
 			mb, err := parseMegabytes(value)
 			if err != nil {

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"muster/internal/textfile"
 	"muster/job"
 )
 
@@ -29,12 +30,12 @@ func ParseScenario(data []byte, options func(words []string, resolve NameResolve
 	w := &Workload{}
 	s := scenarioParser{w: w, options: options, names: map[string][]int{}}
 	err := eachLine(data, func(n int, line []byte) error {
-		words, err := splitWords(string(line))
+		words, err := splitWords(string(plainLine(line)))
 		if err == nil && len(words) > 0 {
 			err = s.parseLine(words)
 		}
 		if err != nil {
-			return fmt.Errorf("line %d: %w", n, err)
+			return fmt.Errorf("line %d: %w%s", n, err, textfile.Note(string(line)))
 		}
 		return nil
 	})

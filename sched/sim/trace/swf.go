@@ -2,6 +2,7 @@ package trace
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -26,9 +27,9 @@ const (
 func ParseSWF(data []byte) (*Workload, error) {
 	w := &Workload{Jobs: make([]Job, 0, bytes.Count(data, []byte{'\n'}))}
 	users := map[int64]string{}
-	nodes := 0
+	nodes, firstColumns := 0, 0
 	err := eachLine(data, func(n int, line []byte) error {
-		line = bytes.TrimSpace(line)
+		line = bytes.TrimSpace(plainLine(line))
 		switch {
 		case len(line) == 0:
 			return nil
@@ -37,8 +38,12 @@ func ParseSWF(data []byte) (*Workload, error) {
 			return nil
 		}
 		var v [swfColumns]int64
-		if err := swfRow(line, &v); err != nil {
+		columns, err := swfRow(line, &v)
+		if err != nil {
 			return fmt.Errorf("line %d: %w", n, err)
+		}
+		if firstColumns = cmp.Or(firstColumns, columns); columns < firstColumns {
+			return fmt.Errorf("line %d: got %d columns, but the first job has %d; check whether the file was cut short", n, columns, firstColumns)
 		}
 		user, ok := users[v[swfUser]]
 		if !ok {
@@ -67,21 +72,21 @@ func firstPositive(a, b int64) int {
 
 // swfHeader sets procs or nodes if line is a MaxProcs or MaxNodes header.
 func swfHeader(line []byte, procs, nodes *int) {
-	name, value, _ := strings.Cut(strings.TrimLeft(string(line), "; "), ":")
+	name, value, _ := strings.Cut(strings.TrimLeft(string(line), "; \t"), ":")
 	n, err := strconv.Atoi(strings.TrimSpace(value))
 	if err != nil || n <= 0 {
 		return
 	}
-	switch name {
-	case "MaxProcs":
+	switch columnKey(name) {
+	case "maxprocs":
 		*procs = n
-	case "MaxNodes":
+	case "maxnodes":
 		*nodes = n
 	}
 }
 
-// swfRow parses a data line into v. Missing columns are -1, and fractions are truncated.
-func swfRow(line []byte, v *[swfColumns]int64) error {
+// swfRow parses a data line into v, and returns its number of columns. Missing ones are -1, and fractions are truncated.
+func swfRow(line []byte, v *[swfColumns]int64) (int, error) {
 	for i := range v {
 		v[i] = -1
 	}
@@ -99,14 +104,14 @@ func swfRow(line []byte, v *[swfColumns]int64) error {
 		}
 		n, ok := swfNumber(line[start:at])
 		if !ok {
-			return fmt.Errorf("column %d is %q, want a number", column+1, line[start:at])
+			return 0, fmt.Errorf("column %d is %q, want a number", column+1, line[start:at])
 		}
 		v[column] = n
 	}
 	if column <= swfAllocated {
-		return fmt.Errorf("got %d columns, want %d", column, swfColumns)
+		return 0, fmt.Errorf("got %d columns, want %d", column, swfColumns)
 	}
-	return nil
+	return column, nil
 }
 
 // swfNumber parses a decimal number, truncating any fraction.

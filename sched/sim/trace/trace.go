@@ -4,15 +4,19 @@
 package trace
 
 import (
+	"bufio"
 	"bytes"
 	"compress/gzip"
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"unicode/utf8"
 
 	"github.com/klauspost/compress/zstd"
 
 	"muster/internal/taskset"
+	"muster/internal/textfile"
 	"muster/job"
 )
 
@@ -62,14 +66,20 @@ func (j *Job) Estimate() int64 {
 // maxSize is the maximum decompressed size of a trace, in bytes.
 const maxSize = 4 << 30
 
-// Load reads a file, decompressing it if it starts with a gzip or zstd magic number.
+// Load returns the text of a file as textfile.Text does, decompressing it if it starts with a gzip or zstd magic number.
 func Load(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("open trace: %w", err)
 	}
 	defer f.Close()
+	if info, err := f.Stat(); err == nil && info.Size() > maxSize {
+		return nil, fmt.Errorf("read trace %s: %w", path, &textfile.TooLargeError{Limit: maxSize})
+	}
 	data, err := decompress(f)
+	if err == nil {
+		data, err = textfile.Text(data)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read trace %s: %w", path, err)
 	}
@@ -95,20 +105,21 @@ func decompress(r io.Reader) ([]byte, error) {
 	case bytes.Equal(head, []byte{0x28, 0xb5, 0x2f, 0xfd}):
 		return decompressZstd(r)
 	}
-	data, err := io.ReadAll(io.LimitReader(r, maxSize+1))
-	if err != nil {
+	buffered := bufio.NewReader(r)
+	start, err := buffered.Peek(buffered.Size())
+	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	if len(data) > maxSize {
-		return nil, fmt.Errorf("decompressed size exceeds %d bytes", int64(maxSize))
+	if _, err := textfile.Text(start); err != nil { // before a checkpoint that was named by mistake fills the memory
+		return nil, err
 	}
-	return data, nil
+	return textfile.ReadBytes(buffered, maxSize)
 }
 
 // decompressZstd decodes in one call, which uses a third of the memory of streaming if the frame
 // records its size.
 func decompressZstd(r io.Reader) ([]byte, error) {
-	compressed, err := io.ReadAll(r)
+	compressed, err := textfile.ReadBytes(r, maxSize)
 	if err != nil {
 		return nil, err
 	}
@@ -131,4 +142,12 @@ func eachLine(data []byte, f func(n int, line []byte) error) error {
 		}
 	}
 	return nil
+}
+
+// plainLine applies textfile.Plain to the rare line that needs it.
+func plainLine(line []byte) []byte {
+	if slices.ContainsFunc(line, func(c byte) bool { return c >= utf8.RuneSelf }) {
+		return []byte(textfile.Plain(string(line)))
+	}
+	return line
 }

@@ -3,6 +3,7 @@ package trace
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/csv"
 	"errors"
 	"os"
 	"path/filepath"
@@ -11,7 +12,10 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+	"pgregory.net/rapid"
 
+	"muster/internal/textfile"
+	"muster/internal/textfile/textfiletest"
 	"muster/job"
 )
 
@@ -19,7 +23,7 @@ func TestSWF(t *testing.T) {
 	text := "; Version: 2.2\r\n;   MaxNodes: 100\n; MaxProcs: 128\n\n" +
 		"    1        0 964980  97225   56     -1    -1   64 210000    -1  1   7   1  -1 -1 -1 -1 -1\r\n" +
 		"2 5 -1 10.75 4 1.5 -1 -1 -1 -1 1 7 1 -1 -1 -1 -1 -1\n" +
-		"3 6 -1 -1 -1\n"
+		"3 6" + strings.Repeat(" -1", 16) + "\n"
 	w, err := ParseSWF([]byte(text))
 	if err != nil {
 		t.Fatal(err)
@@ -44,6 +48,7 @@ func TestSWF(t *testing.T) {
 func TestSWFRefusesBadLines(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"; x\n1 2 three 4 5\n", `line 2: column 3 is "three", want a number`},
+		{"1 2 3 4 5 6\n1 2 3 4 5", "line 2: got 5 columns, but the first job has 6"},
 		{"1 2 3\n", "line 1: got 3 columns, want 18"},
 		{"1 2 3 4 5.x\n", `column 5 is "5.x"`},
 		{"1 2 3 4 -\n", `column 5 is "-"`},
@@ -127,6 +132,8 @@ func TestParseOpenb_RunTimes(t *testing.T) {
 // The parsers must not panic on any input.
 func FuzzReaders(f *testing.F) {
 	f.Add([]byte("1 2 3 4 5\n"))
+	f.Add([]byte(sacctText))
+	f.Add([]byte("at=1m run=2h id=a -- -n '4' # b\n"))
 	f.Add([]byte("name,cpu_milli,memory_mib,num_gpu,gpu_milli\np,1,2,3,4\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if w, err := ParseSWF(data); err == nil {
@@ -136,7 +143,11 @@ func FuzzReaders(f *testing.F) {
 				}
 			}
 		}
-		_, _ = ParseOpenbPods(data)
+		DetectFormat(data)
+		_, _ = ParseOpenb(data)
+		_, _ = ParseOpenbNodes(data)
+		_, _ = ParseSacct(data)
+		_, _ = ParseScenario(data, func([]string, NameResolver) (*Submission, error) { return nil, errors.ErrUnsupported })
 		_, _ = decompress(bytes.NewReader(data))
 	})
 }
@@ -170,6 +181,49 @@ func TestSacct(t *testing.T) {
 	w, err = ParseSacct([]byte(raw))
 	if err != nil || w.Jobs[0].Submit != 1000 || w.Jobs[0].Run != 60 || w.Jobs[0].Limit != 300 || w.Jobs[0].Procs != 1 {
 		t.Errorf("raw fields: %+v, %v", w, err)
+	}
+}
+
+func TestSacct_DoesNotDependOnHowTheFileWasSaved(t *testing.T) {
+	want, err := ParseSacct([]byte(sacctText))
+	if err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "trace")
+	textfiletest.Check(t, func(t *rapid.T) {
+		var text strings.Builder
+		text.WriteString(rapid.SampledFrom([]string{"", "Jobs of January\n\n", "$ sacct -P -o JobID,Submit\n"}).Draw(t, "title"))
+		w := csv.NewWriter(&text)
+		w.Comma = rapid.SampledFrom([]rune("|,;\t")).Draw(t, "separator")
+		header, rows, _ := strings.Cut(sacctText, "\n")
+		header = rapid.SampledFrom([]string{header, strings.ToUpper(header), strings.ToLower(header)}).Draw(t, "header")
+		for line := range strings.Lines(header + "\n" + rows + "||\n" + header) {
+			w.Write(strings.Split(strings.TrimSpace(line), "|"))
+		}
+		w.Flush()
+		if err := os.WriteFile(path, []byte(textfiletest.Saved(t, text.String())), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		data, err := Load(path)
+		if err != nil || DetectFormat(data) != "sacct" {
+			t.Fatalf("read as %s, %v", DetectFormat(data), err)
+		}
+		if got, err := ParseSacct(data); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+	})
+}
+
+func TestSacct_KeepsTheSeparatorInAConstraint(t *testing.T) {
+	w, err := ParseSacct([]byte("JobID|Constraints|Submit|ElapsedRaw\n1|a100|h100|5|60\n"))
+	if err != nil || w.Jobs[0].Request.Placement.Constraint != "a100|h100" || w.Jobs[0].Run != 60 {
+		t.Errorf("got %+v, %v", w, err)
+	}
+}
+
+func TestLoad_RefusesBinaryDataAtOnce(t *testing.T) {
+	if _, err := Load("/dev/zero"); !errors.Is(err, textfile.ErrBinary) {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -212,7 +266,13 @@ func TestSacct_MergesArrayTasks(t *testing.T) {
 func TestSacctRefusesBadLines(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"", "want the header"},
-		{"JobID|User\n", "no field Submit"},
+		{"JobID|User\n", "no column Submit"},
+		{"JobID|Submit|Elapsed\n", "neither ElapsedRaw nor Start and End"},
+		{"JobID|Submit|ElapsedRaw\n1.0|1|1\n2_1|1|1\n", "line 2: JobID has a dot"},
+		{"JobID|Submit|ElapsedRaw|NCPUS\n1|1|1|4\n2|1|1", "line 3: wrong number of fields"},
+		{"JobID|Submit|ElapsedRaw|ReqTRES\n1|1|1|cpu=1,mem=4", "line 2: the file ends within"},
+		{"JobID,Submit,ElapsedRaw,ReqTRES\n1,1,1,cpu=1,mem=4G\n", "needs quotes"},
+		{"JobID|JobName|Constraints|Submit|ElapsedRaw\n1|a|b|c|1|1\n", "another separator"},
 		{"JobID|Submit|ElapsedRaw\n5|yesterday|1\n", `line 2: job 5: time "yesterday"`},
 		{"JobID|Submit|ElapsedRaw|NCPUS\n5|1|1|x\n", `NCPUS`},
 		{"JobID|Submit|ElapsedRaw|Timelimit\n5|1|1|soon\n", `Timelimit is "soon"`},
