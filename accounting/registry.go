@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"muster/internal/naming"
 	"muster/partition"
 )
 
@@ -274,25 +273,14 @@ func (r *Registry) IsWithinNamed(account, ancestor string) bool {
 	return r.isWithin(account, func(name string) bool { return strings.EqualFold(name, ancestor) })
 }
 
-// Knows reports whether there is an account, user or QOS with the given name, in any case.
-func (r *Registry) Knows(kind naming.Kind, name string) bool {
-	switch kind {
-	case naming.Account:
-		return r.Account(name) != nil || slices.ContainsFunc(r.Accounts, func(a *Account) bool { return strings.EqualFold(a.Name, name) })
-	case naming.User:
-		return r.User(name) != nil || slices.ContainsFunc(r.Users, func(u *User) bool { return strings.EqualFold(u.Name, name) })
-	case naming.QOS:
-		return slices.ContainsFunc(r.QOS, func(q *QOS) bool { return strings.EqualFold(q.Name, name) })
-	}
-	return false
+// HasAccountNamed reports whether there is an account with the given name, in any case.
+func (r *Registry) HasAccountNamed(name string) bool {
+	return r.Account(name) != nil || slices.ContainsFunc(r.Accounts, func(a *Account) bool { return strings.EqualFold(a.Name, name) })
 }
 
-// CheckName is naming.Check, but accepts a name that the registry has, because an earlier release or an import may have stored it.
-func (r *Registry) CheckName(kind naming.Kind, name string) error {
-	if err := naming.Check(kind, name); err != nil && !r.Knows(kind, name) {
-		return err
-	}
-	return nil
+// HasQOSNamed reports whether there is a QOS with the given name, in any case.
+func (r *Registry) HasQOSNamed(name string) bool {
+	return slices.ContainsFunc(r.QOS, func(q *QOS) bool { return strings.EqualFold(q.Name, name) })
 }
 
 // Coordinators returns the direct coordinators of an account: those named explicitly and, with

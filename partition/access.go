@@ -7,7 +7,6 @@ import (
 
 	"muster/internal/english"
 	"muster/internal/hostlist"
-	"muster/internal/naming"
 	"muster/job"
 )
 
@@ -118,7 +117,7 @@ func (p *Partition) CheckAccess(requester *Requester) (job.Reason, string) {
 	case len(p.AllowAccounts) > 0 && !containsOrAll(p.AllowAccounts, requester.Account) && !slices.ContainsFunc(p.AllowAccounts, requester.inAccount),
 		slices.ContainsFunc(p.DenyAccounts, requester.inAccount):
 		return job.ReasonAccountNotAllowed, fmt.Sprintf("partition %s is not open to account %s", p.Name, requester.Account)
-	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), naming.Contains(p.DenyQOS, requester.QOS):
+	case len(p.AllowQOS) > 0 && !containsOrAll(p.AllowQOS, requester.QOS), ListsName(p.DenyQOS, requester.QOS):
 		return job.ReasonQOSNotAllowed, fmt.Sprintf("partition %s is not open to QOS %s", p.Name, requester.QOS)
 	case !p.AllowsGroups(requester) && requester.Groups == nil:
 		return job.ReasonSystemFailure, GroupsUnknown(requester.User)
@@ -149,9 +148,14 @@ func (p *Partition) AllowsSubmitHost(host string) bool {
 	return err == nil && slices.Contains(hosts, host)
 }
 
+// ListsName reports whether a list of accounts or QOS has name. As in sacctmgr, their case does not matter.
+func ListsName(list []string, name string) bool {
+	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, name) })
+}
+
 // containsOrAll reports whether list contains name or the wildcard ALL.
 func containsOrAll(list []string, name string) bool {
-	return naming.Contains(list, name) || naming.Contains(list, "ALL")
+	return ListsName(list, name) || ListsName(list, "ALL")
 }
 
 func containsAnyOrAll(list, names []string) bool {

@@ -12,7 +12,6 @@ import (
 	"muster/accounting"
 	"muster/conf/settings"
 	"muster/gres"
-	"muster/internal/naming"
 	"muster/partition"
 )
 
@@ -182,14 +181,14 @@ func isName(entry string) bool { return entry != "" && !strings.EqualFold(entry,
 
 func (f *finder) checkQOS(key string, list ...string) {
 	for _, name := range list {
-		f.check(key, isName(name), f.Registry.Knows(naming.QOS, name), NeedsName, fmt.Sprintf("the QOS %q, which does not exist", name))
+		f.check(key, isName(name), f.Registry.HasQOSNamed(name), NeedsName, fmt.Sprintf("the QOS %q, which does not exist", name))
 	}
 }
 
 func (f *finder) checkAccounts(key string, list ...string) {
 	for _, name := range list {
 		isLabel := !f.checksAccounts() && !f.Registry.HasAccounts()
-		f.check(key, isName(name), isLabel || f.Registry.Knows(naming.Account, name), NeedsName, fmt.Sprintf("the account %q, which does not exist", name))
+		f.check(key, isName(name), isLabel || f.Registry.HasAccountNamed(name), NeedsName, fmt.Sprintf("the account %q, which does not exist", name))
 	}
 }
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"muster/gres"
-	"muster/internal/naming"
 	"muster/job"
+	"muster/partition"
 )
 
 // SubmitRule is a declarative site policy for submitted and updated jobs, the counterpart of a
@@ -67,8 +67,8 @@ func ApplyRules(rules []SubmitRule, a *RuleInput) *SubmitRule {
 
 // matches reports whether a job satisfies all conditions of the rule.
 func (r *SubmitRule) matches(a *RuleInput) bool {
-	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && (len(r.Accounts) == 0 || naming.Contains(r.Accounts, a.Account)) &&
-		matchesAny(r.Partitions, a.Partitions...) && (len(r.QOS) == 0 || naming.Contains(r.QOS, a.QOS)) &&
+	return matchesAny(r.Users, a.User) && matchesAny(r.Groups, a.Groups...) && (len(r.Accounts) == 0 || partition.ListsName(r.Accounts, a.Account)) &&
+		matchesAny(r.Partitions, a.Partitions...) && (len(r.QOS) == 0 || partition.ListsName(r.QOS, a.QOS)) &&
 		(r.Device == "" || slices.Contains(a.Devices, r.Device)) &&
 		(r.NodesOver == 0 || a.Nodes > r.NodesOver) &&
 		(r.TimeOver == 0 || a.Limit > r.TimeOver)

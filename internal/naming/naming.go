@@ -96,8 +96,3 @@ func Split(list string) []string {
 	}
 	return items
 }
-
-// Contains reports whether a list of accounts or QOS has name. As in sacctmgr, their case does not matter.
-func Contains(list []string, name string) bool {
-	return slices.ContainsFunc(list, func(item string) bool { return strings.EqualFold(item, name) })
-}

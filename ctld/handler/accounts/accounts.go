@@ -509,7 +509,7 @@ func (tx *transaction) names(extra ...string) []string {
 
 // checkName rejects an invalid name, unless the registry has it.
 func (tx *transaction) checkName(kind naming.Kind, name string) error {
-	return indented(tx.registry.CheckName(kind, name))
+	return indented(service.CheckName(tx.registry, kind, name))
 }
 
 // indented returns the refusal of sacctmgr for err, which may be nil.

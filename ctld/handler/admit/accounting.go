@@ -53,12 +53,12 @@ func (s *submission) checkNames() error {
 	}
 	registry := s.snap.Registry()
 	if s.account != "" && (s.old == nil || s.account != s.old.Account) {
-		if err := registry.CheckName(naming.Account, s.account); err != nil {
+		if err := service.CheckName(registry, naming.Account, s.account); err != nil {
 			return api.Reject(api.ErrDenied, api.CodeAccount).WithHint(err.Error())
 		}
 	}
 	if s.qos != "" && (s.old == nil || s.qos != s.old.QOS) {
-		if err := registry.CheckName(naming.QOS, s.qos); err != nil {
+		if err := service.CheckName(registry, naming.QOS, s.qos); err != nil {
 			return api.Reject(api.ErrDenied, api.CodeQOS).WithHint(err.Error())
 		}
 	}

@@ -47,7 +47,7 @@ func (s *submission) checkValues(req *job.Request) error {
 			return api.Reject(api.ErrInvalid, api.CodeWCKey)
 		}
 		user := s.snap.Registry().User(s.owner.User)
-		isStored := s.isOfStoredTemplate || user != nil && naming.Contains(user.WCKeys, req.WCKey)
+		isStored := s.isOfStoredTemplate || user != nil && slices.Contains(user.WCKeys, strings.ToLower(req.WCKey))
 		if err := naming.Check(naming.WCKey, req.WCKey); err != nil && !isStored {
 			return api.Reject(api.ErrInvalid, api.CodeWCKey).WithHint(err.Error())
 		}

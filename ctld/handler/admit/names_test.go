@@ -15,9 +15,13 @@ func TestNames_HaveOneRuleAtEveryEntrance(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{`a"x`, "a|b", "bad\xff", "‘lab’", "lab\u200b", "../lab"} {
-		for _, key := range []string{"account", "qos", "wckey"} {
-			if _, _, err := s.sbatch(aliceUID, "--"+key+"="+name); err == nil {
-				t.Errorf("sbatch accepts the %s %q", key, name)
+		for key, set := range map[string]func(*api.SubmitJob){
+			"account": func(j *api.SubmitJob) { j.Request.Account = name },
+			"QOS":     func(j *api.SubmitJob) { j.Request.QOS = name },
+			"wckey":   func(j *api.SubmitJob) { j.Request.WCKey = name },
+		} {
+			if _, err := s.Submit(t, aliceUID, set); err == nil {
+				t.Errorf("a submission may have the %s %q", key, name)
 			}
 		}
 		for _, key := range []string{"Account", "QOS"} {

@@ -8,6 +8,7 @@ import (
 
 	"muster/conf"
 	"muster/conf/settings"
+	"muster/ctld/service"
 	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/internal/naming"
@@ -74,7 +75,7 @@ func (p *preview) checkNames(fileName string) error {
 		return nil
 	}
 	return p.after.CheckNames(fileName, func(kind naming.Kind, name string) error {
-		err := p.snap.Registry().CheckName(kind, name)
+		err := service.CheckName(p.snap.Registry(), kind, name)
 		if err != nil && slices.ContainsFunc(p.before.Names, func(n conf.Name) bool { return n.Kind == kind && n.Text == name }) {
 			return nil
 		}

@@ -112,11 +112,11 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 	list := func(kind naming.Kind, field *[]string) error {
 		items := naming.Split(f.Value)
 		for _, name := range items {
-			if err := snap.Registry().CheckName(kind, name); err != nil && !slices.Contains(*field, name) {
+			if err := service.CheckName(snap.Registry(), kind, name); err != nil && !slices.Contains(*field, name) {
 				return api.Invalid(f.Name + ": " + err.Error())
 			}
 		}
-		if *field = items; naming.Contains(items, "ALL") {
+		if *field = items; partition.ListsName(items, "ALL") {
 			*field = nil
 		}
 		return nil
@@ -181,7 +181,7 @@ func setPartitionField(snap *state.Snapshot, v *partition.Partition, f api.Pair)
 		if err := list(naming.QOS, field); err != nil {
 			return err
 		}
-		if slices.ContainsFunc(*field, func(q string) bool { return !snap.Registry().Knows(naming.QOS, q) }) {
+		if slices.ContainsFunc(*field, func(q string) bool { return !snap.Registry().HasQOSNamed(q) }) {
 			return api.Reject(api.ErrInvalid, api.CodeQOS)
 		}
 		return nil

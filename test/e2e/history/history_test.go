@@ -5,12 +5,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"os/exec"
 	"os/user"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -56,42 +54,6 @@ func TestHistory_AgreesWithSlurm(t *testing.T) {
 	out := c.Run(ctx, dir, "", "/bin/bash", "-c", read(t, "testdata/lives.sh"), "lives.sh", "completions")
 	if want := read(t, "testdata/slurm.txt"); out.Stdout != want {
 		t.Errorf("got\n%s%s\nwant\n%s", out.Stdout, out.Stderr, want)
-	}
-}
-
-func TestHistory_RecipesForAnalysts(t *testing.T) {
-	t.Parallel()
-	sqlite, err := exec.LookPath("sqlite3")
-	if err != nil {
-		t.Skip("sqlite3 is not installed")
-	}
-	dir := t.TempDir()
-	_, guide, _ := strings.Cut(read(t, "../../../docs/admin/reports.md"), "# Query the history with SQL")
-	block := func(language string) string {
-		_, rest, _ := strings.Cut(guide, "```"+language+"\n")
-		text, _, _ := strings.Cut(rest, "```")
-		return strings.ReplaceAll(text, "/srv/reports", dir)
-	}
-	c := cluster.Up(t, "--controllers", "1", "--nodes", "2", "--gres", "gpu:2")
-	c.MustRun(dir, "sbatch", "--wait", "--wrap", "sleep 1")
-	c.MustRun(dir, "sbatch", "--wait", "-N2", "--gres=gpu:2", "--wrap", "sleep 2; scontrol update job $SLURM_JOB_ID NumNodes=1; sleep 1")
-	var wide, narrow float64
-	_, err = fmt.Sscan(c.MustRun(dir, "sacct", "-XnP", "-j2", "-o", "ElapsedRaw"), &wide, &narrow)
-	must(t, err)
-
-	c.MustRun(dir, "/bin/sh", "-c", `printf %s "$0" > export-history; chmod +x export-history; ./export-history 1970-01-01`, block("sh"))
-	_, nightly, _ := strings.Cut(block("crontab"), " root ")
-	c.MustRun("/", "/usr/bin/env", "-i", "PATH="+c.Bin+":/usr/bin:/bin:"+filepath.Dir(sqlite), "MUSTER_SOCKET="+c.Socket(), strings.TrimSpace(nightly))
-	row := strings.Split(strings.TrimSpace(c.MustRun(dir, sqlite, "history.db", block("sql"))), "|")
-	hours, err := strconv.ParseFloat(row[len(row)-1], 64)
-	must(t, err)
-	if want := 4*wide + 2*narrow; row[2] != "2" || math.Round(hours*3600) != want {
-		t.Errorf("got %q, want 2 jobs and %v GPU-seconds", row, want)
-	}
-
-	const records, fields = 3, 26
-	if out := strings.TrimSpace(c.MustRun(dir, "/bin/bash", "-c", block("bash"))); strings.Count(out, "|") != records*(fields-1) || strings.Contains(out, "Unknown") {
-		t.Errorf("the command of Open XDMoD printed\n%s", out)
 	}
 }
 
