@@ -22,6 +22,7 @@ func (m *migration) importCluster() error {
 		return err
 	}
 	m.importNodes(devices)
+	m.noteUnusedGRESLines(devices)
 	m.importVisibleDevices(devices)
 	topologies, err := m.importTopologies()
 	if err != nil {

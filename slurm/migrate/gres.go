@@ -116,6 +116,7 @@ type gresLine struct {
 	params slurmconf.Line
 	nodes  map[string]bool // nil means all nodes
 	files  []string        // one per device
+	isUsed bool            // a node that it applies to has its resource
 }
 
 func (l *gresLine) appliesTo(node string) bool { return l.nodes == nil || l.nodes[node] }
@@ -184,6 +185,10 @@ func (m *migration) noteGRESParam(p slurmconf.Param) {
 func (m *migration) deviceFiles(c *gresConf, node string, items []gresItem) string {
 	var entries, done []string
 	for _, item := range items {
+		for i := range c.lines {
+			line := &c.lines[i]
+			line.isUsed = line.isUsed || line.appliesTo(node) && line.params.Get("Name").Value == item.name
+		}
 		if gres.IsShard(item.name) { // they have the files of the GPUs
 			m.noteUnevenShards(c, node, item, items)
 			continue
@@ -200,6 +205,15 @@ func (m *migration) deviceFiles(c *gresConf, node string, items []gresItem) stri
 		return ""
 	}
 	return "{ " + strings.Join(entries, ", ") + " }"
+}
+
+// noteUnusedGRESLines reports the lines of gres.conf that describe no resource of any node. It needs the nodes.
+func (m *migration) noteUnusedGRESLines(c *gresConf) {
+	for _, line := range c.lines {
+		if p := cmp.Or(line.params.Get("Name"), line.params.Get("File"), line.params.Get("Type")); p.IsSet() && !line.isUsed {
+			m.noteLost(p, "the line is omitted, because none of its nodes has a resource with its Name; compare it with Gres in slurm.conf")
+		}
+	}
 }
 
 // noteUnevenShards reports the lines of gres.conf that give a GPU more or fewer shards than the average.

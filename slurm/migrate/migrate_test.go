@@ -210,6 +210,25 @@ func TestImport_ReportsUnknownKeysOfYAMLFiles(t *testing.T) {
 	}
 }
 
+func TestImport_ReportsALineOfGRESConfThatNoNodeUses(t *testing.T) {
+	r, err := importFiles(t.TempDir(), map[string]string{
+		"slurm.conf": "ClusterName=c\nGresTypes=gpu\nNodeName=n1 Gres=gpu:1",
+		"gres.conf":  "AutoDetect=nvml\nName=gpu File=/dev/nvidia0\nName=gup File=/dev/nvidia1\nNodeName=n2 Name=gpu File=/dev/nvidia2",
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lines []int
+	for _, n := range r.Notes {
+		if n.Kind.IsChange() && filepath.Base(n.File) == "gres.conf" && strings.HasPrefix(n.Parameter, "Name") {
+			lines = append(lines, n.Line)
+		}
+	}
+	if !slices.Equal(lines, []int{3, 4}) {
+		t.Errorf("got notes on the lines %v in %v", lines, r.Notes)
+	}
+}
+
 // FuzzCompanions is FuzzSlurmConf for the files next to slurm.conf.
 func FuzzCompanions(f *testing.F) {
 	names := []string{"gres.conf", "cgroup.conf", "topology.conf", "topology.yaml", "namespace.yaml", "slurmdbd.conf", "plugstack.conf", "enroot.conf"}

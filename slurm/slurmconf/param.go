@@ -3,6 +3,7 @@ package slurmconf
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -43,6 +44,10 @@ func (p Param) Bool() bool {
 		return true
 	}
 	return false
+}
+
+func (p Param) isBoolean() bool {
+	return p.Bool() || slices.Contains([]string{"no", "down", "false", "0"}, strings.ToLower(p.Value))
 }
 
 // Uint parses the value as Slurm parses numbers: a leading 0 means octal, 0x means hexadecimal,

@@ -142,8 +142,7 @@ func normalizePartitionValue(p Param) (value, want string) {
 		}
 		return "", "UP, DOWN, DRAIN or INACTIVE"
 	}
-	isFalse := slices.Contains([]string{"NO", "DOWN", "FALSE", "0"}, upper)
-	if slices.ContainsFunc(partitionBooleans, p.Is) && !p.Bool() && !isFalse {
+	if slices.ContainsFunc(partitionBooleans, p.Is) && !p.isBoolean() {
 		return "", "YES or NO"
 	}
 	return p.Value, ""

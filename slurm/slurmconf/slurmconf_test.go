@@ -111,6 +111,8 @@ func TestLoad_Errors(t *testing.T) {
 		"PrivateData=jobs\xa0":                 "the byte 0xA0",
 		"PrivateData=jobs, usage":              "after the value of PrivateData; remove the spaces",
 		"PrivateData=\"jobs":                   "is not closed",
+		"ConstrainDevices=yes.":                "want YES or NO",
+		"NodeName=":                            "want the names of nodes",
 		"include %c.conf":                      "needs a ClusterName",
 		"NodeName=n[1-2]\nNodeName=n2":         "node n2 is already defined",
 		"NodeName=n[1-3] NodeAddr=a[1-2]":      "2 values for 3 nodes",

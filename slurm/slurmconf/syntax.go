@@ -31,6 +31,8 @@ var (
 	includeRE    = regexp.MustCompile(`(?i)^\s*include\s+(\S+)\s*$`)
 	escapeRE     = regexp.MustCompile(`(?s)\\(.)`)
 	quotedPathRE = regexp.MustCompile(`"/[^"]*"`)
+	// booleanRE matches the names of the parameters outside partitions for which a misspelled yes must not pass for no.
+	booleanRE = regexp.MustCompile(`(?i)^(Constrain(Cores|Devices|RAMSpace|SwapSpace)|Archive(Event|Job|Resv|Step|Suspend|TXN|Usage)s?|DisableRootJobs|PriorityFavorSmall|TrackWCKey)$`)
 	// freeTextRE matches the names of the parameters in whose values any character may be meant.
 	freeTextRE = regexp.MustCompile(`(?i)^(reason|comment|extra)$|pass|params$|parameters$`)
 )
@@ -229,6 +231,12 @@ func (c *Config) parseLine(at Param, text string) (Line, error) {
 		}
 		if bare := textfile.Plain(match[4]); strings.HasPrefix(bare, `"`) && strings.Count(bare, `"`) == 1 {
 			return nil, fmt.Errorf("%s:%d: the quotation mark after %s= is not closed; a # starts a comment even in quotes, unless it is written \\#", p.File, p.Line, p.Name)
+		}
+		if booleanRE.MatchString(p.Name) && !p.isBoolean() {
+			return nil, p.errorf("want YES or NO")
+		}
+		if p.Is("NodeName") && p.Value == "" {
+			return nil, p.errorf("want the names of nodes")
 		}
 		if p.Is("ClusterName") {
 			c.clusterName = strings.ToLower(p.Value)
