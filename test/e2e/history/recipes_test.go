@@ -66,7 +66,7 @@ func TestHistory_ExportToSQLLosesNoJob(t *testing.T) {
 	c.MustRun(dir, "muster", "migrate", "import", slurmarchive.Write(t, dir, time.Now(), strings.ReplaceAll(table, ",", "\x1f"), nil))
 	must(t, os.WriteFile(filepath.Join(dir, "export-history"), []byte(recipe(t, "sh", dir)), 0o644))
 	c.MustRun(dir, "/bin/sh", "-e", "export-history", "1970-01-01")
-	got := c.MustRun(dir, "/usr/bin/env", "sqlite3", "history.db", "SELECT account FROM jobs WHERE seconds = 60 AND tres = 'cpu=1' ORDER BY id")
+	got := c.MustRun(dir, "/usr/bin/env", "sqlite3", "history.db", "SELECT account FROM jobs WHERE seconds = 60 AND tres = 'cpu=1,node=1' ORDER BY id")
 	if want := strings.Join(accounts, "\n"); strings.TrimSpace(got) != want {
 		t.Errorf("got the accounts\n%s\nwant\n%s", got, want)
 	}
