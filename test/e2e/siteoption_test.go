@@ -39,7 +39,7 @@ func TestSiteOption(t *testing.T) {
 	if o := s.Run(t.Context(), s.dir, "", "salloc", "--image=e", "sh", "-c", show); o.Stdout != "e \n" {
 		t.Errorf("salloc: %+v", o)
 	}
-	if o := s.Run(t.Context(), s.dir, "", "sbatch", "--imag=x", "--wrap", "true"); o.Code != 255 || o.Stderr != "sbatch: unrecognized option '--imag=x'\nTry \"sbatch --help\" for more information\n" {
+	if o := s.Run(t.Context(), s.dir, "", "sbatch", "--imag=x", "--wrap", "true"); o.Code != 255 || o.Stderr != "sbatch: unrecognized option '--imag=x'\nTry \"sbatch --help\" for more information\nsbatch: did you mean --image?\n" {
 		t.Errorf("unknown option: got %+v, want exit code 255 and the usage error", o)
 	}
 }
