@@ -54,6 +54,7 @@ func listGPUs(lib nvml.Interface, has features, proc fs.FS) ([]*gpu, []gpumon.De
 		if has("VbiosVersion") {
 			g.firmware, _ = device.GetVbiosVersion()
 		}
+		g.isNUMANode = isNUMANode(device, has, proc, info.BusID)
 		if !info.MIG { // with MIG, the counters belong to the slices
 			g.gpm = openGPM(lib, device, has)
 		}
@@ -98,17 +99,29 @@ func describeGPU(d nvml.Device) (g gpumon.Device, err error) {
 	return g, nil
 }
 
+// isNUMANode reports whether Linux manages a GPU's memory, as on Grace systems. The driver's file stands in where NVML
+// lacks the query or fails it.
+func isNUMANode(d nvml.Device, has features, proc fs.FS, bus string) bool {
+	if has("NumaNodeId") {
+		if node, r := d.GetNumaNodeId(); r == nvml.SUCCESS && int32(node) >= 0 {
+			return true
+		}
+	}
+	_, err := fs.Stat(proc, "driver/nvidia/gpus/"+bus+"/numa_status")
+	return err == nil
+}
+
 // busID formats a PCI address as sysfs does.
 func busID(p nvml.PciInfo) string { return fmt.Sprintf("%04x:%02x:%02x.0", p.Domain, p.Bus, p.Device) }
 
-// listNVLinks returns the indexes of a GPU's NVLinks, and the active ones counted by remote device.
-func listNVLinks(d nvml.Device, has features) (indexes []int, out []gpumon.Peer) {
+// listNVLinks returns a GPU's NVLinks without their state, and the active ones counted by remote device.
+func listNVLinks(d nvml.Device, has features) (links []gpumon.Link, out []gpumon.Peer) {
 	for i := range nvml.NVLINK_MAX_LINKS {
 		state, r := d.GetNvLinkState(i)
 		if r != nvml.SUCCESS {
 			continue
 		}
-		indexes = append(indexes, i)
+		links = append(links, gpumon.Link{Index: i})
 		if state != nvml.FEATURE_ENABLED {
 			continue
 		}
@@ -119,6 +132,7 @@ func listNVLinks(d nvml.Device, has features) (indexes []int, out []gpumon.Peer)
 				continue
 			}
 			to = busID(p)
+			links[len(links)-1].Peer = to
 		}
 		at := 0
 		for at < len(out) && out[at].BusID != to {
@@ -129,7 +143,7 @@ func listNVLinks(d nvml.Device, has features) (indexes []int, out []gpumon.Peer)
 		}
 		out[at].Lanes++
 	}
-	return indexes, out
+	return links, out
 }
 
 func endsAtSwitch(d nvml.Device, link int) bool {
@@ -188,13 +202,24 @@ func describeMIGDevice(part nvml.Device, minor int, proc fs.FS) (s gpumon.Slice,
 		return s, fmt.Errorf("get GPU instance ID: %w", r)
 	}
 	s.Instance = instance
-	s.File, err = capabilityFile(proc, minor, instance)
+	dir := fmt.Sprintf("gpu%d/mig/gi%d", minor, instance)
+	if partialProfile.MatchString(s.Profile) { // others may share the GPU instance, so its file does not identify this one
+		compute, r := part.GetComputeInstanceId()
+		if r != nvml.SUCCESS {
+			return s, fmt.Errorf("get compute instance ID: %w", r)
+		}
+		dir += fmt.Sprintf("/ci%d", compute)
+	}
+	s.File, err = capabilityFile(proc, dir)
 	return s, err
 }
 
-// capabilityFile returns the device file that grants access to a MIG instance.
-func capabilityFile(proc fs.FS, minor, instance int) (string, error) {
-	name := fmt.Sprintf("driver/nvidia/capabilities/gpu%d/mig/gi%d/access", minor, instance)
+// partialProfile matches the profile of a compute instance that has only a part of its GPU instance, such as 1c.3g.40gb.
+var partialProfile = regexp.MustCompile(`^\d+c\.`)
+
+// capabilityFile returns the device file that grants access to the MIG instance with a directory among the driver's capabilities.
+func capabilityFile(proc fs.FS, dir string) (string, error) {
+	name := "driver/nvidia/capabilities/" + dir + "/access"
 	text, err := fs.ReadFile(proc, name)
 	if err != nil {
 		return "", fmt.Errorf("find capability device file: %w", err)

@@ -104,7 +104,7 @@ func TestRun_PrintsInventoryAndSamplesThenEvents(t *testing.T) {
 	want := `{"inventory":[{"bus_id":"0000:10:00.0","uuid":"GPU-a","file":"/dev/nvidia0","model":"NVIDIA A100","peers":[{"lanes":1}]},` +
 		`{"bus_id":"0000:20:00.0","uuid":"GPU-b","file":"/dev/nvidia1","model":"NVIDIA V100","peers":[{"bus_id":"0000:10:00.0","lanes":2}]}],` +
 		`"samples":[{"index":0,"uuid":"GPU-a","bus_id":"0000:10:00.0","model":"NVIDIA A100","resets":0,"links":[{"index":0,"up":true}]},` +
-		`{"index":1,"uuid":"GPU-b","bus_id":"0000:20:00.0","model":"NVIDIA V100","resets":0,"links":[{"index":0,"up":true},{"index":1,"up":true}]},` +
+		`{"index":1,"uuid":"GPU-b","bus_id":"0000:20:00.0","model":"NVIDIA V100","resets":0,"links":[{"index":0,"up":true,"peer":"0000:10:00.0"},{"index":1,"up":true,"peer":"0000:10:00.0"}]},` +
 		`{"index":2,"bus_id":"0000:30:00.0","lost":"ERROR_GPU_IS_LOST"}]}
 {"event":{"index":1,"xid":13}}
 `

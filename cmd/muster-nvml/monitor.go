@@ -171,7 +171,7 @@ func (p *poller) receive(ctx context.Context) bool {
 	return true
 }
 
-// registerEvents subscribes to the Xid errors of the GPUs that respond.
+// registerEvents subscribes to the Xid errors of the GPUs that respond. A GPU that refuses says so in its samples.
 func registerEvents(lib nvml.Interface, gpus []*gpu) (nvml.EventSet, error) {
 	set, r := lib.EventSetCreate()
 	if r != nvml.SUCCESS {
@@ -183,7 +183,8 @@ func registerEvents(lib nvml.Interface, gpus []*gpu) (nvml.EventSet, error) {
 		}
 		r := g.device.RegisterEvents(nvml.EventTypeXidCriticalError, set)
 		if r != nvml.SUCCESS && r != nvml.ERROR_NOT_SUPPORTED && !isLost(r) {
-			return nil, fmt.Errorf("register for Xid errors of GPU %d: %v", g.index, r)
+			// The kernel's log has its Xids too, and the samples show whether it works.
+			g.faults = []gpumon.Fault{{Severity: "info", Text: fmt.Sprintf("cannot register for its Xid errors: %v", r)}}
 		}
 	}
 	return set, nil

@@ -28,6 +28,7 @@ var optionalFunctions = []string{
 	"NvLinkState", "PcieReplayCounter", "PowerUsage", "RemappedRows", "Temperature", "TemperatureThreshold",
 	"TotalEccErrors", "TotalEnergyConsumption", "UtilizationRates", "VbiosVersion", "GpuFabricInfoV",
 	"CurrPcieLinkGeneration", "MaxPcieLinkGeneration", "PcieThroughput", "SramEccErrorStatus", "nvmlSystemGetDriverVersion",
+	"PerformanceState", "DisplayActive", "NumaNodeId", "RetiredPagesPendingStatus", "UnrepairableMemoryFlag_v1",
 	"nvmlGpmQueryDeviceSupport", "nvmlGpmSampleAlloc", "nvmlGpmSampleGet", "nvmlGpmMetricsGet",
 }
 
@@ -50,7 +51,10 @@ type gpu struct {
 	info   gpumon.Device // read at the start, since a lost GPU answers no query
 	err    error         // why device is nil
 	has    features
-	links  []int // indexes of its NVLinks, whether they are up or not
+	links  []gpumon.Link // its NVLinks, whether they are up or not
+
+	isNUMANode bool
+	faults     []gpumon.Fault // found at the start
 
 	driver, firmware string // versions; "" if unknown
 
@@ -110,12 +114,18 @@ func (g *gpu) sample() gpumon.Sample {
 		r.sample.Lost = g.err.Error()
 		return r.sample
 	}
+	r.sample.IsNUMANode = g.isNUMANode
+	r.sample.Faults = g.faults
 	g.readActivity(r) // first, because it can take 40 ms, and errors should be current
 	g.readUsage(r)
 	g.readSensors(r)
 	g.readErrors(r)
+	// The modes explain the state of the links, and can change while that is read.
+	g.readModes(r)
 	g.readLinks(r)
 	g.readFabric(r)
+	g.readModes(r)
+	g.readDisplay(r)
 	g.readFields(r)
 	g.deriveLinkRates(&r.sample, time.Now())
 	_, result := g.device.GetPciInfo() // the only query that every driver has
@@ -132,6 +142,29 @@ func (g *gpu) sample() gpumon.Sample {
 	r.sample.Recovery = g.recovery
 	r.sample.Resets = new(g.resets)
 	return r.sample
+}
+
+// readModes reads the performance state and the MIG mode. Of several calls, the slowest state counts, and MIG if any saw it.
+func (g *gpu) readModes(r *reading) {
+	s := &r.sample
+	if g.has("PerformanceState") {
+		state, result := g.device.GetPerformanceState()
+		if r.ok(result) && state != nvml.PSTATE_UNKNOWN && (s.PerformanceState == nil || uint64(state) > *s.PerformanceState) {
+			s.PerformanceState = new(uint64(state))
+		}
+	}
+	if g.has("MigMode") {
+		if mode, _, result := g.device.GetMigMode(); r.ok(result) && (s.MIG == nil || !*s.MIG) {
+			s.MIG = new(mode == nvml.DEVICE_MIG_ENABLE)
+		}
+	}
+}
+
+func (g *gpu) readDisplay(r *reading) {
+	if g.has("DisplayActive") {
+		state, result := g.device.GetDisplayActive()
+		r.sample.HasDisplay = r.ok(result) && state == nvml.FEATURE_ENABLED
+	}
 }
 
 func (g *gpu) readUsage(r *reading) {
@@ -256,6 +289,14 @@ func (g *gpu) readErrors(r *reading) {
 			s.RemapFailed = failed
 		}
 	}
+	if g.has("RetiredPagesPendingStatus") { // before Ampere
+		state, result := d.GetRetiredPagesPendingStatus()
+		s.RetirementPending = r.ok(result) && state == nvml.FEATURE_ENABLED
+	}
+	if g.has("UnrepairableMemoryFlag_v1") {
+		status, result := d.GetUnrepairableMemoryFlag_v1()
+		s.MemoryUnrepairable = r.ok(result) && status.BUnrepairableMemory != 0
+	}
 	if g.has("SramEccErrorStatus") {
 		if status, result := d.GetSramEccErrorStatus(); r.ok(result) {
 			s.SRAMThresholdExceeded = new(status.BThresholdExceeded != 0)
@@ -278,9 +319,10 @@ func (g *gpu) readLinks(r *reading) {
 	if g.has("PcieReplayCounter") {
 		s.PCIeReplays = r.int(d.GetPcieReplayCounter())
 	}
-	for _, index := range g.links {
-		if state, result := d.GetNvLinkState(index); r.ok(result) {
-			s.Links = append(s.Links, gpumon.Link{Index: index, Up: state == nvml.FEATURE_ENABLED})
+	for _, link := range g.links {
+		if state, result := d.GetNvLinkState(link.Index); r.ok(result) {
+			link.Up = state == nvml.FEATURE_ENABLED
+			s.Links = append(s.Links, link)
 		}
 	}
 }

@@ -48,7 +48,7 @@ type Slice struct {
 	UUID     string `json:"uuid"`
 	Instance int    `json:"instance"` // GPU instance ID
 	Profile  string `json:"profile"`  // such as 1g.10gb
-	File     string `json:"file"`     // capability file that controls access to the slice
+	File     string `json:"file"`     // capability file of its GPU instance or, if it has only a part of that, of its compute instance
 }
 
 // Sample holds the readings of one physical GPU. A nil field was not measured.
@@ -70,6 +70,12 @@ type Sample struct {
 	Faults []Fault `json:"faults,omitempty"`
 	// Resets increases when the GPU has been reset, which clears the faults that need a reset.
 	Resets *uint64 `json:"resets,omitempty"`
+
+	// The following states explain readings that would otherwise look like faults.
+	PerformanceState *uint64 `json:"performance_state,omitempty"` // from 0, the fastest, to 15
+	MIG              *bool   `json:"mig,omitempty"`               // the GPU is in MIG mode now
+	HasDisplay       bool    `json:"display,omitempty"`           // it drives a screen, so it cannot be reset
+	IsNUMANode       bool    `json:"numa_node,omitempty"`         // Linux manages its memory, and may use it without any process
 
 	Utilization       *uint64 `json:"utilization_percent,omitempty"`
 	MemoryUtilization *uint64 `json:"memory_utilization_percent,omitempty"` // time spent reading or writing
@@ -104,6 +110,9 @@ type Sample struct {
 	RowsUncorrectable *uint64 `json:"remapped_rows_uncorrectable,omitempty"`
 	RemapPending      bool    `json:"remap_pending,omitempty"`
 	RemapFailed       bool    `json:"remap_failed,omitempty"`
+	// RetirementPending is RemapPending for GPUs that retire whole pages. Unlike the others, they do not contain errors.
+	RetirementPending  bool `json:"retirement_pending,omitempty"`
+	MemoryUnrepairable bool `json:"memory_unrepairable,omitempty"`
 	// SRAMThresholdExceeded is true once the on-chip memory has had so many errors that the vendor replaces the GPU.
 	SRAMThresholdExceeded *bool `json:"sram_threshold_exceeded,omitempty"`
 
@@ -201,6 +210,7 @@ type Link struct {
 	Index  int     `json:"index"`
 	Up     bool    `json:"up"`
 	Errors *uint64 `json:"errors,omitempty"` // counter
+	Peer   string  `json:"peer,omitempty"`   // PCI address of the GPU at the other end; empty for a switch, or if unknown
 }
 
 // Event is an error that the driver reported for a GPU.

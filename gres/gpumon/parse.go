@@ -96,11 +96,12 @@ func (s *Sample) Normalize() error {
 		}
 	}
 	var seen [MaxLinks]bool
-	for _, link := range s.Links {
+	for i, link := range s.Links {
 		if link.Index < 0 || link.Index >= MaxLinks || seen[link.Index] {
 			return fmt.Errorf("link index %d is repeated or not between 0 and %d", link.Index, MaxLinks-1)
 		}
 		seen[link.Index] = true
+		s.Links[i].Peer = normalizeBusID(link.Peer)
 	}
 	return errors.Join(
 		checkIndex(s.Index),
