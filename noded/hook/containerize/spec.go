@@ -92,8 +92,7 @@ func jobDevices(inv *inventory.Inventory, allocation *pb.NodeResources) containe
 func describeDevices(devices []inventory.Device) []container.Device {
 	var described []container.Device
 	for _, d := range devices {
-		files := slices.DeleteFunc([]string{d.File, d.Parent}, func(file string) bool { return file == "" })
-		described = append(described, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: files})
+		described = append(described, container.Device{Name: d.Name, Index: int(d.Index), UUID: d.UUID, Files: d.Files()})
 	}
 	return described
 }

@@ -303,27 +303,16 @@ func (inv *Inventory) DeniedToJob(allocation *pb.NodeResources) []string {
 	for _, d := range inv.HeldDevices(allocation.GetDevices()) {
 		further = append(further, instanceFiles(d)...)
 	}
+	var ofDevices []string // unneededFiles has decided on these
+	for i := range inv.Devices {
+		ofDevices = append(ofDevices, inv.Devices[i].Files()...)
+	}
 	for _, file := range further {
-		if !slices.Contains(denied, file) && !slices.ContainsFunc(inv.Devices, func(d Device) bool { return d.File == file }) {
+		if !slices.Contains(denied, file) && !slices.Contains(ofDevices, file) {
 			denied = append(denied, inv.filesOf(&Device{File: file})...)
 		}
 	}
 	return denied
-}
-
-// instanceFiles returns the files of all instances that the GPU of a MIG slice can have, or nil for another device. Their numbers
-// are fixed; see "/dev based nvidia-capabilities" in NVIDIA's MIG user guide.
-func instanceFiles(d Device) []string {
-	const format, maxInstances, filesPerInstance = "/dev/nvidia-caps/nvidia-cap%d", 15, 9
-	var own int
-	if _, err := fmt.Sscanf(d.File, format, &own); err != nil || d.Parent == "" {
-		return nil
-	}
-	var files []string
-	for instance := range maxInstances {
-		files = append(files, fmt.Sprintf(format, own+(instance-d.Instance)*filesPerInstance))
-	}
-	return files
 }
 
 // DeniedToStep returns the device files that a job may open but its step, with fewer devices, may

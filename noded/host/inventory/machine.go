@@ -27,7 +27,11 @@ func detectMachine() (*Inventory, error) {
 	if memory.MemTotal == nil {
 		return nil, errors.New("/proc/meminfo lacks MemTotal")
 	}
-	inv := &Inventory{Shape: machine.Shape(), Machine: machine, MemoryMB: *memory.MemTotal / 1024, BootTime: time.Unix(int64(stat.BootTime), 0)}
+	hostKB, err := withoutGPUMemory(os.DirFS("/"), *memory.MemTotal)
+	if err != nil {
+		return nil, err
+	}
+	inv := &Inventory{Shape: machine.Shape(), Machine: machine, MemoryMB: hostKB / 1024, BootTime: time.Unix(int64(stat.BootTime), 0)}
 	inv.Layout, inv.LayoutErr = machine.Map(inv.Shape)
 	inv.TmpDiskMB, _ = DiskMB(TmpDir) // 0 if unknown
 	return inv, nil

@@ -60,7 +60,10 @@ func (inv *Inventory) filesOf(d *Device) []string {
 			return []string{d.File, channel}
 		}
 	}
-	return slices.DeleteFunc([]string{d.File, d.Parent, inv.primaryNodes[d.File]}, func(file string) bool { return file == "" })
+	if primary := inv.primaryNodes[d.File]; primary != "" {
+		return append(d.Files(), primary)
+	}
+	return d.Files()
 }
 
 // isGRES reports whether a NIC is allocated to jobs as a GRES.
