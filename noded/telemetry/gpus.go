@@ -204,8 +204,8 @@ func (t *gpuTable) recordEvent(event gpumon.Event) GPU {
 	return gpus[at]
 }
 
-// monitorIndex returns the monitor's index of the named GPU. It fails for a GPU that the monitor
-// has not reported, whose index may belong to another GPU.
+// monitorIndex returns the monitor's index with which to reset the named GPU. It fails for a GPU that the monitor
+// has not reported, whose index may belong to another GPU, and for one whose configuration a reset would destroy.
 func (t *gpuTable) monitorIndex(name string) (int, error) {
 	for _, gpu := range t.list() {
 		if gpu.Name != name || gpu.Sample.Index == noIndex {
@@ -213,6 +213,9 @@ func (t *gpuTable) monitorIndex(name string) (int, error) {
 		}
 		if t.sampledAt.IsZero() || gpu.Sample.Lost == notReported {
 			return 0, fmt.Errorf("cannot reset %s: it is %s", name, notReported)
+		}
+		if gpu.InMIGMode() {
+			return 0, fmt.Errorf("cannot reset %s: that would destroy its MIG configuration; drain the node, reset the GPU with nvidia-smi, and partition it again", name)
 		}
 		return gpu.Sample.Index, nil
 	}

@@ -97,3 +97,13 @@ func TestJobMap(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestGPUTable_DoesNotResetInMIGMode(t *testing.T) {
+	for _, isInMIGMode := range []bool{false, true} {
+		table := gpuTable{expected: oneGPU()}
+		table.update([]gpumon.Sample{{MIG: &isInMIGMode}}, time.Now())
+		if _, err := table.monitorIndex("gpu0"); (err != nil) != isInMIGMode || table.list()[0].HasChangedMode() != isInMIGMode {
+			t.Errorf("in MIG mode: %t; got %v and %+v", isInMIGMode, err, table.list())
+		}
+	}
+}

@@ -46,7 +46,7 @@ type GPU struct {
 	Number   int       // position among the GPUs of the host, such as 3
 	GRES     string    // GRES name, usually "gpu"; empty if jobs cannot be given this GPU
 	Indexes  []uint32  // GRES device indexes: one for a whole GPU, several for its MIG slices
-	IsSliced bool      // the GPU is in MIG mode
+	IsSliced bool      // the node's inventory has it in MIG mode
 	PCI      *PCIState // nil if the GPU was not found on the bus, or the bus cannot be read
 	LastXid  uint32    // the most recent Xid since the GPU was reset; 0 if none
 	// Sample.Resets never decreases within one process, and counts the resets by ResetGPU too.
@@ -55,6 +55,17 @@ type GPU struct {
 
 // HasMonitor reports whether the node's GPU monitor is responsible for the GPU.
 func (g *GPU) HasMonitor() bool { return g.Sample.Index != noIndex }
+
+// InMIGMode reports whether the GPU is in MIG mode now, as far as that is known.
+func (g *GPU) InMIGMode() bool {
+	if g.Sample.MIG != nil {
+		return *g.Sample.MIG
+	}
+	return g.IsSliced
+}
+
+// HasChangedMode reports whether MIG has been turned on or off since the node adopted its inventory.
+func (g *GPU) HasChangedMode() bool { return g.GRES != "" && g.InMIGMode() != g.IsSliced }
 
 // Port is the state of a network interface or an InfiniBand port.
 type Port struct {

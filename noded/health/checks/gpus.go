@@ -51,7 +51,8 @@ func reportResets(p *poll, gpus []telemetry.GPU, errors *gpuErrors) {
 }
 
 // probeGPUs checks the samples of the GPUs that can be allocated to jobs.
-func probeGPUs(p *poll, gpus []telemetry.GPU) {
+func probeGPUs(p *poll, gpus []telemetry.GPU, hasJob func(*telemetry.GPU) bool) {
+	unlinked := unlinkedByMIG(p, gpus)
 	for i := range gpus {
 		gpu := &gpus[i]
 		switch {
@@ -75,10 +76,12 @@ func probeGPUs(p *poll, gpus []telemetry.GPU) {
 			probeMemory(p, gpu)
 			probeMemoryWear(p, gpu)
 			probeSlowdown(p, gpu)
-			probePCIeGeneration(p, gpu, gpus)
-			probePCIe(p, gpu, gpus)
-			probeLinks(p, gpu, gpus)
-			probeFabric(p, gpu)
+			probePCIeGeneration(p, gpu, gpus, hasJob(gpu))
+			probePCIe(p, gpu, gpus, hasJob(gpu))
+			probeLinks(p, gpu, gpus, unlinked)
+			if !gpu.InMIGMode() { // the driver leaves the fabric for MIG
+				probeFabric(p, gpu)
+			}
 			probeDriverState(p, gpu)
 		}
 	}
@@ -127,6 +130,11 @@ func probeMemory(p *poll, gpu *telemetry.GPU) {
 	switch {
 	case s.RemapFailed:
 		f = gpuFinding(gpu, health.CheckRowRemap, broken, "memory row remapping failed")
+	case s.MemoryUnrepairable:
+		f = gpuFinding(gpu, health.CheckRowRemap, broken, "GPU has memory that cannot be repaired")
+	case s.RetirementPending && !s.RemapPending:
+		p.add(gpuFinding(gpu, health.CheckRowRemap, degraded, "memory page retirement needs a GPU reset"))
+		return
 	case s.RemapPending:
 		f = gpuFinding(gpu, health.CheckRowRemap, degraded, "memory row remapping needs a GPU reset")
 	default:
@@ -169,6 +177,7 @@ func probeSlowdown(p *poll, gpu *telemetry.GPU) {
 	limit := valueOf(s.SlowdownTemperature)
 	isTooHot := limit > 0 && valueOf(s.Temperature) >= limit
 	var f health.Finding
+	var isUnexplained bool
 	switch {
 	case isTooHot || slices.Contains(s.Throttle, gpumon.ThrottleThermal):
 		f = gpuFinding(gpu, health.CheckThermal, degraded, "GPU is slowed down by heat")
@@ -176,6 +185,7 @@ func probeSlowdown(p *poll, gpu *telemetry.GPU) {
 		f = gpuFinding(gpu, health.CheckGPUSlowdown, degraded, "GPU is slowed down by the power brake")
 	case slices.Contains(s.Throttle, gpumon.ThrottleHardware):
 		f = gpuFinding(gpu, health.CheckGPUSlowdown, degraded, "GPU is slowed down by its hardware")
+		isUnexplained = true
 	case slices.Contains(s.Throttle, gpumon.ThrottleSoftwareThermal):
 		f = gpuFinding(gpu, health.CheckThermal, info, "the driver lowers the clock to hold the temperature")
 		f.ErrorCode = health.CodeMild
@@ -184,15 +194,24 @@ func probeSlowdown(p *poll, gpu *telemetry.GPU) {
 	}
 	f.Evidence = fmt.Sprintf("%d C (slowdown at %d C), clock %d MHz, throttle reasons %v",
 		valueOf(s.Temperature), limit, valueOf(s.SMClock), s.Throttle)
-	p.addConfirmed(f)
+	if !isUnexplained || p.last == nil || p.previousSeverity(&f) != 0 {
+		p.addConfirmed(f)
+		return
+	}
+	// NVML also gives this reason during a change of the performance state, so it must last within one state.
+	inState := f
+	inState.ErrorCode = uint32(valueOf(s.PerformanceState))
+	if p.duration(&inState) >= confirmDelay {
+		p.add(f)
+	}
 }
 
 // minBusyPercent is the utilization from which a GPU must use all its PCIe lanes. An idle one may turn some off.
 const minBusyPercent = 10
 
-// probePCIe checks the width of the GPU's PCIe link. The speed is ignored, because it drops whenever
-// the GPU is idle.
-func probePCIe(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
+// probePCIe checks the width of the GPU's PCIe link. A monitor that gives no utilization leaves no way to tell
+// whether the GPU is idle, so its link is judged at any time.
+func probePCIe(p *poll, gpu *telemetry.GPU, all []telemetry.GPU, hasJob bool) {
 	s := &gpu.Sample
 	if s.PCIeReplays != nil {
 		f := gpuFinding(gpu, health.CheckPCIeErrors, degraded, "PCIe replays are rising")
@@ -220,9 +239,12 @@ func probePCIe(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
 	baseline := "pcie-narrow-resets/" + gpu.Name
 	resets, wasNarrow := p.reporter.Baseline(baseline)
 	stands := p.previousSeverity(&f) != 0 && wasNarrow && resets == valueOf(s.Resets)
-	isBusy := s.Utilization == nil || *s.Utilization >= minBusyPercent
+	isOnlyRecorded := s.HasDisplay && width >= uint64(p.config.Checks.MinPCIeWidth)
+	isBusy := !savesPower(s) && (s.Utilization == nil || hasJob && *s.Utilization >= minBusyPercent)
 	switch {
-	case width < expected && (isBusy || stands):
+	case width < expected && isBusy && isOnlyRecorded:
+		f.Evidence += "; " + displayNote
+	case width < expected && (isBusy || stands) && !isOnlyRecorded:
 		p.reporter.SetBaseline(baseline, report.Baseline{Value: valueOf(s.Resets), PerBoot: true})
 		p.addConfirmed(f)
 		return
@@ -240,11 +262,12 @@ func probePCIe(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
 }
 
 // probeLinks checks the links that have ever been up. The others may not be connected, so they are only compared
-// with those of identical GPUs.
-func probeLinks(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
-	if len(gpu.Sample.Links) == 0 || gpu.IsSliced {
+// with those of identical GPUs. unlinked is the result of unlinkedByMIG.
+func probeLinks(p *poll, gpu *telemetry.GPU, all []telemetry.GPU, unlinked []*telemetry.GPU) {
+	if len(gpu.Sample.Links) == 0 || slices.Contains(unlinked, gpu) {
 		return
 	}
+	excused := linksTo(p, gpu, unlinked)
 	name := linksUpBaseline + gpu.Name
 	wereUp, _ := p.reporter.Baseline(name) // one bit per link
 	var down []int
@@ -254,7 +277,7 @@ func probeLinks(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
 		bit := uint64(1) << uint(link.Index)
 		if link.Up {
 			wereUp |= bit
-		} else if wereUp&bit != 0 {
+		} else if wereUp&^excused&bit != 0 {
 			down = append(down, link.Index)
 		}
 	}
@@ -262,6 +285,7 @@ func probeLinks(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) {
 	p.addLinkErrors(errorCount, gpuFinding(gpu, health.CheckLinkErrors, degraded, "NVLink errors are rising"))
 	switch {
 	case !hasUsableLinks(gpu):
+	case len(down) == 0 && len(unlinked) > 0 && (excused != 0 || hasDirectLinks(gpu)): // some may end at such a GPU
 	case len(down) == 0:
 		compareLinks(p, gpu, all)
 	default:

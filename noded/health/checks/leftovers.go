@@ -126,7 +126,8 @@ func (u gpuUse) judge() (users []outsider, isUsed bool) {
 		return users, true
 	}
 	used := named
-	if u.countsUnnamed && !u.isHeld {
+	// On a NUMA node, Linux keeps the pages of ended processes, and its own data, until a program needs the space.
+	if u.countsUnnamed && !u.isHeld && !u.sample.IsNUMANode {
 		used = max(named, valueOf(u.sample.MemoryUsed))
 	}
 	if isHarmless := used < max(valueOf(u.sample.MemoryTotal)/4, minOtherMemory); isHarmless {

@@ -106,7 +106,7 @@ func (m *Monitor) checkSnapshot(s *telemetry.Snapshot) {
 	case m.gpuSource.isOlderThan(s.GPUsAt):
 		m.gpuSource.run(s.GPUsAt, func(p *poll) {
 			reportResets(p, s.GPUs, m.gpuErrors)
-			probeGPUs(p, s.GPUs)
+			probeGPUs(p, s.GPUs, m.hasJob)
 		})
 	case s.MonitorError == "" && !slices.ContainsFunc(s.GPUs, func(gpu telemetry.GPU) bool { return gpu.HasMonitor() }): // monitoring may have been turned off
 		m.cfg.Reporter.Set(m.gpuSource.name, nil)
@@ -114,11 +114,14 @@ func (m *Monitor) checkSnapshot(s *telemetry.Snapshot) {
 	if m.portSource.isOlderThan(s.PortsAt) {
 		m.portSource.run(s.PortsAt, func(p *poll) { m.ports.run(p, s.Ports, m.fabricNICs.Load()) })
 		m.pciSource.run(s.PortsAt, func(p *poll) {
-			probePCI(p, s, func(address string) bool { return m.host.Exists(pciDevices + "/" + address) })
+			probePCI(p, s, m.hasJob, func(address string) bool { return m.host.Exists(pciDevices + "/" + address) })
 			p.reporter.SetFacts(slices.Concat(m.hostFacts, deviceFacts(p, s)))
 		})
 	}
 }
+
+// hasJob reports whether a job holds a GPU.
+func (m *Monitor) hasJob(gpu *telemetry.GPU) bool { return m.cfg.WasHeldSince(gpu.Number, time.Now()) }
 
 // HandleEvent reports an error that the GPU monitor has seen.
 func (m *Monitor) HandleEvent(gpu telemetry.GPU, event gpumon.Event) {

@@ -179,6 +179,15 @@ func TestMonitor_FindsPolledFaults(t *testing.T) {
 			s.RemapPending = true
 		}), 1, []string{"ecc gpu1 degraded", "row-remap gpu1 degraded"}},
 		{"remap failed", gpu(func(s *gpumon.Sample) { s.RemapFailed = true }), 1, []string{"row-remap gpu1 broken"}},
+		{"page retirement", gpu(func(s *gpumon.Sample) { s.RetirementPending = true }), 1, []string{"row-remap gpu1 degraded"}},
+		{"ecc on a retired page", gpu(func(s *gpumon.Sample) {
+			s.ECCUncorrected = new(uint64(1))
+			s.RetirementPending = true
+		}), 1, []string{"ecc gpu1 broken", "row-remap gpu1 degraded"}},
+		{"unrepairable", gpu(func(s *gpumon.Sample) { s.MemoryUnrepairable = true }), 1, []string{"row-remap gpu1 broken"}},
+		{"hardware slowdown", gpu(func(s *gpumon.Sample) {
+			s.Throttle[0], s.PerformanceState = gpumon.ThrottleHardware, new(uint64(2))
+		}), 2, []string{"gpu-slowdown gpu1 degraded"}},
 		{"temperature", gpu(func(s *gpumon.Sample) { *s.Temperature = 89 }), 2, []string{"thermal gpu1 degraded"}},
 		{"throttle", gpu(func(s *gpumon.Sample) { s.Throttle[0] = gpumon.ThrottleThermal }), 2, []string{"thermal gpu1 degraded"}},
 		{"mild throttle", gpu(func(s *gpumon.Sample) { s.Throttle[0] = gpumon.ThrottleSoftwareThermal }), 2, []string{"thermal gpu1 info"}},
@@ -428,6 +437,7 @@ func TestKernelLog_OldMessagesCountOnlyIfTheDeviceIsStillDown(t *testing.T) {
 
 func TestPCIe_WidthCountsOnlyUnderLoad(t *testing.T) {
 	h := newHost(t)
+	h.holdGPUs(true)
 	s := &h.snapshot.GPUs[0].Sample
 	h.sample(1)
 	*s.PCIeWidth = 8

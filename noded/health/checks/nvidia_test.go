@@ -109,6 +109,7 @@ func TestPCIeGeneration(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := newHost(t)
+			h.holdGPUs(true)
 			s, peer := &h.snapshot.GPUs[0].Sample, &h.snapshot.GPUs[1].Sample
 			s.PCIeMaxGeneration, peer.PCIeMaxGeneration, peer.PCIeGeneration = new(uint64(5)), new(uint64(5)), &tt.peer
 			run := func(l link, seconds int) {

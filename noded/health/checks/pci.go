@@ -21,7 +21,7 @@ const pciPresentBaseline = "pci-present/"
 
 // probePCI checks what can be known about an accelerator of any vendor, also without a GPU monitor. isOnBus reports
 // whether a PCI address has a device.
-func probePCI(p *poll, s *telemetry.Snapshot, isOnBus func(address string) bool) {
+func probePCI(p *poll, s *telemetry.Snapshot, hasJob func(*telemetry.GPU) bool, isOnBus func(address string) bool) {
 	onBus := withBusReadings(s.GPUs)
 	for i := range s.GPUs {
 		gpu := &s.GPUs[i]
@@ -47,8 +47,8 @@ func probePCI(p *poll, s *telemetry.Snapshot, isOnBus func(address string) bool)
 			hang.NeedsReboot = true
 			p.add(hang)
 		case needsLinkCheck(s, gpu):
-			probePCIe(p, &onBus[i], onBus)
-			probePCIeGeneration(p, &onBus[i], onBus)
+			probePCIe(p, &onBus[i], onBus, hasJob(gpu))
+			probePCIeGeneration(p, &onBus[i], onBus, hasJob(gpu))
 		}
 	}
 	// A daemon that starts after the loss does not know the device.

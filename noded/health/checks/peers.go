@@ -68,7 +68,7 @@ func usualWidth(p *poll, gpu *telemetry.GPU, all []telemetry.GPU) uint64 {
 // hasUsableLinks reports whether the state of a GPU's links says something about their health. MIG turns the links
 // off, and they train while the GPU joins its fabric.
 func hasUsableLinks(gpu *telemetry.GPU) bool {
-	return len(gpu.Sample.Links) > 0 && !gpu.IsSliced && gpu.Sample.Fabric != gpumon.FabricPending
+	return len(gpu.Sample.Links) > 0 && !gpu.InMIGMode() && gpu.Sample.Fabric != gpumon.FabricPending
 }
 
 func countLinksUp(gpu *telemetry.GPU) uint64 {

@@ -89,6 +89,14 @@ func (m *Machine) StartChecks(ctx context.Context) {
 		return
 	}
 	first := m.discovery.checks.Request()
+	var hadChanged bool
+	m.Sampler.OnSnapshot(func(s *telemetry.Snapshot) { // only a new listing shows what has become of a GPU whose MIG mode has changed
+		hasChanged := slices.ContainsFunc(s.GPUs, func(gpu telemetry.GPU) bool { return gpu.HasChangedMode() })
+		if hasChanged && !hadChanged {
+			m.discovery.checks.Request()
+		}
+		hadChanged = hasChanged
+	})
 	backoff := retry.Backoff{Min: minRetry, Max: maxRetry}
 	interval := func() time.Duration {
 		var isFaulty, mayChange bool
@@ -282,11 +290,16 @@ func isPartitioned(gpu inventory.GPU) bool {
 	return len(gpu.Devices) > 1 || gpu.Devices[0].Parent != ""
 }
 
-// checkPartitions lists the devices again if held includes a part of a GPU, and fails if that GPU is now divided otherwise than
-// the inventory says. The driver lets an administrator replace idle MIG instances at any time, and tells nobody.
+func (m *Machine) hasChangedMode(number int) bool {
+	s := m.Sampler.Latest()
+	return s != nil && slices.ContainsFunc(s.GPUs, func(gpu telemetry.GPU) bool { return gpu.Number == number && gpu.HasChangedMode() })
+}
+
+// checkPartitions lists the devices again if held includes a part of a GPU or one whose MIG mode has changed, and fails if that GPU is now
+// divided otherwise than the inventory says. The driver lets an administrator replace idle MIG instances at any time, and tells nobody.
 func (m *Machine) checkPartitions(ctx context.Context, held []*pb.AllocatedGres) error {
 	gpus := slices.DeleteFunc(m.physicalGPUs(), func(gpu inventory.GPU) bool {
-		return !isPartitioned(gpu) || len(telemetry.Assign(0, held, []inventory.GPU{gpu})) == 0
+		return !isPartitioned(gpu) && !m.hasChangedMode(gpu.Number) || len(telemetry.Assign(0, held, []inventory.GPU{gpu})) == 0
 	})
 	if len(gpus) == 0 || m.cfg.IsDeclared {
 		return nil

@@ -7,6 +7,7 @@ import (
 	"encoding/csv"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -75,6 +76,10 @@ var descriptions = map[uint32]string{
 	120: "GSP error",
 }
 
+// displayErrors are the Xids of the display engine, which jobs do not use. The catalog refers to support because it takes
+// them to be unused, but desktops log them. If CUDA suffers too, the probe of the driver finds that.
+var displayErrors = []uint32{15, 16, 19, 56, 112, 113, 114, 115, 116, 117, 118}
+
 // IsKnown reports whether the catalog lists the Xid.
 func IsKnown(code uint32) bool { return xidRows()[code] != nil }
 
@@ -95,6 +100,8 @@ func Classify(code uint32, text string) health.Finding {
 	switch {
 	case code == recoveryAction:
 		action, description = decodeRecoveryAction(text)
+	case slices.Contains(displayErrors, code):
+		action = "IGNORE"
 	case code == cleanup && followsFault(text):
 		action = "RESTART_APP"
 	case code == nvlinkError && isHarmlessLinkError(text):

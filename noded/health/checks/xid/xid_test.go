@@ -2,6 +2,7 @@ package xid
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -24,7 +25,7 @@ func TestClassify_FollowsCatalog(t *testing.T) {
 		45: info, 48: broken, 54: degraded, 78: degraded, 151: broken, 154: info, 159: degraded,
 		74: info, 144: info, 145: info, 146: info, 147: info, 148: info, 149: info, 150: info, // without a message
 	}
-	for code := uint32(1); code <= 172; code++ {
+	for code := uint32(1); code <= 186; code++ {
 		if !IsKnown(code) {
 			t.Fatalf("Xid %d is missing", code)
 		}
@@ -32,6 +33,9 @@ func TestClassify_FollowsCatalog(t *testing.T) {
 		want, ok := byAction[action]
 		if !ok {
 			want = byCode[code]
+		}
+		if slices.Contains(displayErrors, code) {
+			want = info
 		}
 		f := Classify(code, "")
 		if f.Severity != want || f.NeedsReboot != (code == 79 || code == 151) {
