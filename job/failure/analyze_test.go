@@ -48,6 +48,13 @@ func TestAnalyze(t *testing.T) {
 			"Exception raised from checkTimeout at ProcessGroupNCCL.cpp:629 (most recent call first):\n" + strings.Repeat("frame #0: c10::Error::Error() + 0x96\n", 200), "collective_timeout?"},
 		{"NCCL", Exit{Code: 1}, frames + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.hpp:275, unhandled system error\n" +
 			"ncclSystemError: System call (e.g. socket, malloc) or external library call failed or device error.\nLast error:\nCall to ibv_reg_mr failed\n", "nccl_error?"},
+		{"NCCL without a fabric manager", Exit{Code: 1}, frames + "torch.distributed.DistBackendError: NCCL error in: NCCLUtils.cpp:93, unhandled cuda error\n" +
+			"ncclUnhandledCudaError: Call to CUDA function failed.\nLast error:\nFailed to bind NVLink SHARP (NVLS) Multicast memory of size 2097152 : CUDA error 401\n", "nvlink_fabric?"},
+		{"the same in nccl-tests", Exit{Code: 1}, "gpu46:78367:78492 [0] transport/nvls.cc:244 NCCL WARN Cuda failure 1 'invalid argument'\n" +
+			"gpu46: Test NCCL failure common.cu:1005 'unhandled cuda error (run with NCCL_DEBUG=INFO for details)'\n", "nvlink_fabric?"},
+		{"CUDA without a fabric manager", Exit{Code: 1}, frames + "RuntimeError: Unexpected error from cudaGetDeviceCount(). Error 802: system not yet initialized\n", "nvlink_fabric"},
+		{"ROCm's bad pointer", abort, "Memory access fault by GPU node-2 (Agent handle: 0x55d0) on address 0x7f00. Reason: Page not present or supervisor privilege.\n", "rocm_error?"},
+		{"ROCm's hang", abort, "HW Exception by GPU node-1 (Agent handle: 0x1b0fc990) reason :GPU Hang\n", "rocm_error?"},
 		{"Gloo with Debian's hosts file", Exit{Code: 1}, frames + "RuntimeError: Gloo connectFullMesh failed with [pair.cc:152] timed out connecting: " +
 			"SO_ERROR: Connection refused, remote=[127.0.1.1]:4999$3\n", "loopback_address"},
 		{"a node name that does not resolve", Exit{Code: 1}, frames +

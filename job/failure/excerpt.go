@@ -50,7 +50,8 @@ func toneOf(l *line, text string) tone {
 	isMeasure := g.measure.MatchString(text)
 	isComplaint := slices.ContainsFunc(complaintWords, func(word string) bool { return strings.Contains(words, word) }) && !isMeasure
 	report := g.errorReport.FindStringIndex(text)
-	isWarning := l.role == harmless || g.recovery.MatchString(text) || g.warning.MatchString(text[:append(report, len(text))[0]])
+	isMulticastError := strings.Contains(text, "transport/nvls.cc") && strings.Contains(text, "Cuda failure") // NCCL logs it with WARN
+	isWarning := l.role == harmless || g.recovery.MatchString(text) || g.warning.MatchString(text[:append(report, len(text))[0]]) && !isMulticastError
 	switch {
 	case l.role == exception && (g.wrapper.MatchString(text) || g.disconnect.MatchString(text)), l.role != exception && g.consequence.MatchString(text):
 		return consequence

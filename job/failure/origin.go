@@ -29,6 +29,13 @@ func (a *Analyzer) exceptionAt(entries []entry, at int) *pythonError {
 	if s := a.match(r.message, 1); s != nil {
 		r.signature = *s
 	}
+	if r.signature.Name == ncclError { // PyTorch adds NCCL's own message some lines later
+		for _, e := range entries[at+1 : min(at+1+maxDetails, len(entries))] {
+			if s := a.match(e.body+e.rest, 1); s != nil && s.Name == nvlinkFabric {
+				r.signature = *s
+			}
+		}
+	}
 	return r
 }
 

@@ -40,6 +40,8 @@ const (
 	TeardownFailed   = "teardown_failed"
 	ProgramError     = "program_error"
 	stepRefused      = "step_refused"
+	ncclError        = "nccl_error"
+	nvlinkFabric     = "nvlink_fabric"
 	mpiAbort         = "mpi_abort"
 	mpiError         = "mpi_error"
 	mpiEarlyExit     = "mpi_early_exit"
@@ -97,6 +99,13 @@ var builtin = []Signature{
 		pattern: `(?i)uncorrectable (ECC|NVLink) error|fallen off the bus`,
 	},
 	{
+		Name: nvlinkFabric, Title: "NVLink fabric not working", Phrase: "could not use its node's NVLink fabric",
+		Advice: "This is usually a fault of the node, whose fabric manager has stopped or was restarted. " +
+			"Tell an administrator, and run it again with --exclude for that node, or with NCCL_NVLS_ENABLE=0.",
+		pattern: `Failed to bind NVLink SHARP|error in the Fabric Manager or NVSwitches|transport/nvls\.cc:\d+ .*Cuda failure (1 |401 |'invalid argument)|` +
+			`system not yet initialized|CUDA_ERROR_SYSTEM_NOT_READY|cudaErrorSystemNotReady`,
+	},
+	{
 		Name: "no_gpu", Title: "GPU not available", Phrase: "could not find a GPU that it tried to use",
 		Advice:  "Request enough GPUs with --gpus, and number them from 0 within each task.",
 		pattern: `No (CUDA|HIP) GPUs are available|no CUDA-capable device|Found no NVIDIA driver|invalid device ordinal`,
@@ -110,6 +119,11 @@ var builtin = []Signature{
 		Name: "cuda_error", Title: "CUDA error", Phrase: "had a CUDA error",
 		Advice:  "Run it with CUDA_LAUNCH_BLOCKING=1 to find the call at fault. An index out of range is the usual cause.",
 		pattern: `(CUDA|HIP) error: |device-side assert triggered|an illegal memory access was encountered|CUBLAS_STATUS_|cuDNN error`,
+	},
+	{
+		Name: "rocm_error", Title: "ROCm error", Phrase: "had an error on its AMD GPU",
+		Advice:  "Run it with AMD_SERIALIZE_KERNEL=3 to find the kernel at fault. If it recurs only on one node, tell an administrator.",
+		pattern: `(Memory access fault|HW Exception) by GPU node-\d`,
 	},
 	{
 		Name: "port_in_use", Title: "Port in use", Phrase: "could not listen on a port that was in use",
@@ -143,7 +157,7 @@ var builtin = []Signature{
 		isSecondary: true,
 	},
 	{
-		Name: "nccl_error", Title: "NCCL error", Phrase: "had an NCCL error",
+		Name: ncclError, Title: "NCCL error", Phrase: "had an NCCL error",
 		Advice:  "Run it with NCCL_DEBUG=INFO to see the cause. If it recurs only on certain nodes, tell an administrator.",
 		pattern: `NCCL error|nccl(System|Internal|UnhandledCuda)Error|ncclInvalid(Usage|Argument)`,
 	},
