@@ -171,6 +171,7 @@ func TestResolve_NVIDIAWithoutSpecification(t *testing.T) {
 	writeFile(t, host+"/opt/driver/libcuda.so.570.1", strings.ReplaceAll(string(library), "libc.so.6\x00", "libA.so.1\x00"))
 	writeFile(t, host+"/opt/driver/libnvidia-ml.so.570.1", strings.ReplaceAll(string(library), "libc.so.6\x00", "libB.so.1\x00"))
 	writeFile(t, host+"/opt/driver/libnvidia-ml.so.535.1", string(library))
+	writeFile(t, host+"/opt/driver/libnvidia-nvvm70.so.4", strings.ReplaceAll(string(library), "libc.so.6\x00", "libC.so.4\x00"))
 	writeFile(t, host+"/etc/ld.so.cache", "libcuda.so.1\x00/opt/driver/libcuda.so.1\x00")
 	writeFile(t, host+"/usr/bin/nvidia-smi", "")
 	edits, err = resolve([]string{host}, devices, host)
@@ -186,6 +187,7 @@ func TestResolve_NVIDIAWithoutSpecification(t *testing.T) {
 		"libcuda.so.570.1 /usr/local/nvidia/lib64/libA.so.1",
 		"libcuda.so.570.1 /usr/local/nvidia/lib64/libcuda.so",
 		"libnvidia-ml.so.570.1 /usr/local/nvidia/lib64/libB.so.1",
+		"libnvidia-nvvm70.so.4 /usr/local/nvidia/lib64/libC.so.4",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("mounts %q, want %q", got, want)

@@ -85,7 +85,8 @@ func findDriverLibraries(hostRoot, version string) []string {
 	for _, dir := range libraryDirs(hostRoot) {
 		if _, ok := readSoname(filepath.Join(dir, "libcuda.so."+version)); ok {
 			libraries, _ := filepath.Glob(filepath.Join(dir, "lib*.so."+version))
-			return libraries
+			legacy, _ := filepath.Glob(filepath.Join(dir, "libnvidia-nvvm70.so.*")) // its name lacks the driver's version
+			return append(libraries, legacy...)
 		}
 	}
 	return nil
