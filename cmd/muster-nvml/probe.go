@@ -54,6 +54,12 @@ func probe(lib nvml.Interface, proc fs.FS) *gpumon.Probe {
 		p.NVMLError = err.Error()
 		return p
 	}
+	// As a client of MPS, the probe would wait for the jobs of other users to end. CUDA runs without it if it finds no daemon,
+	// and nobody can create this directory.
+	if err := os.Setenv("CUDA_MPS_PIPE_DIRECTORY", "/proc/no-mps"); err != nil {
+		p.CUDAError = fmt.Sprintf("bypass MPS: %v", err)
+		return p
+	}
 	var problem *C.char
 	if result := int(C.init_cuda(&problem)); problem != nil {
 		p.CUDAError = fmt.Sprintf("load CUDA: %s; install the driver's compute libraries", C.GoString(problem))

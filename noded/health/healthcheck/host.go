@@ -22,6 +22,10 @@ type Host struct {
 	HostName string
 }
 
+// withoutMPS keeps a check that starts CUDA from becoming a client of MPS, which would make it wait for the jobs of other
+// users to end. Nobody can create the directory.
+const withoutMPS = "CUDA_MPS_PIPE_DIRECTORY=/proc/no-mps"
+
 // ErrTimeout means that a program did not exit in time and was sent SIGKILL.
 var ErrTimeout = errors.New("killed after its timeout")
 
@@ -62,7 +66,7 @@ func (h Host) runOnThread(ctx context.Context, path string, timeout time.Duratio
 	}
 	return siteprogram.Run(ctx, timeout, []string{path}, func(cmd *exec.Cmd) {
 		cmd.Dir = "/"
-		cmd.Env = append([]string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + h.Node, "MUSTER_SOCKET=" + h.Socket}, env...)
+		cmd.Env = append([]string{siteprogram.PathEnv(), "SLURMD_NODENAME=" + h.Node, "MUSTER_SOCKET=" + h.Socket, withoutMPS}, env...)
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL // the next daemon starts a run of its own
 	})
 }
