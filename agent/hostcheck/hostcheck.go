@@ -91,6 +91,7 @@ func (h Host) check(ctx context.Context, request *api.HostCheck) *api.HostReport
 	}
 	if h.Root != "" {
 		found.checkGPUs(h.Root, h.NVML, h.ForeignGPUs...)
+		found.checkResets(h.Root)
 		found.checkUserNamespaces(h.Root)
 		found.checkSystemCalls(hasSystemCall)
 		found.checkRestrictions(h.Root)

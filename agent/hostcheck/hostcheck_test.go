@@ -97,6 +97,9 @@ func TestKernel(t *testing.T) {
 		{append(nvidia, "proc/driver/nvidia/version=1", "dev/nvidiactl=", "muster-nvml=", "dev/nvidia-uvm="), ""},
 		{[]string{device + "vendor=0x1002", device + "class=0x120000"}, "/dev/kfd"},
 		{[]string{device + "vendor=0x1002", device + "class=0x030000"}, ""},
+		{[]string{"sys/module/nvidia_drm/parameters/modeset=N"}, ""},
+		{[]string{"sys/module/nvidia_drm/parameters/modeset=Y"}, "must unload it"},
+		{[]string{"sys/module/nvidia_drm/parameters/modeset=Y", "sys/bus/pci/drivers/nvidia/0000:17:00.0/drm/card0/card0-DP-1/enabled=enabled"}, "drives a screen"},
 		{[]string{"proc/sys/user/max_user_namespaces=0"}, "user.max_user_namespaces is 0"},
 		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1"}, "profile muster-user-helper"},
 		{[]string{"proc/sys/kernel/apparmor_restrict_unprivileged_userns=1", "etc/apparmor.d/muster-user-helper="}, ""},
@@ -114,6 +117,7 @@ func TestKernel(t *testing.T) {
 		}
 		var found problems
 		found.checkGPUs(root, filepath.Join(root, "muster-nvml"))
+		found.checkResets(root)
 		found.checkUserNamespaces(root)
 		wantProblem(t, found, test.want)
 	}

@@ -32,16 +32,21 @@ const (
 func runReset(index string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer stop()
-	return resetGPU(ctx, index, strings.Fields(os.Getenv(gpumon.ResetServicesVariable)), "/proc")
+	return resetGPU(ctx, index, strings.Fields(os.Getenv(gpumon.ResetServicesVariable)), "/")
 }
 
 // resetGPU resets the GPU with an NVML index, which is also nvidia-smi's. NVML has no function for
 // this. The library must not be initialized here, because its open device files block the reset.
 //
 // Persistence mode and the given systemd units block it too. They are turned off, and restored even if ctx is canceled.
-func resetGPU(ctx context.Context, index string, services []string, procDir string) (err error) {
+// So is drmModule, if it turns out to be in the way. root contains proc and sys.
+func resetGPU(ctx context.Context, index string, services []string, root string) (err error) {
 	if _, err := strconv.ParseUint(index, 10, 16); err != nil {
 		return fmt.Errorf("reset: %q is not a GPU index", index)
+	}
+	details, _ := runTool(ctx, "nvidia-smi", "-q", "-i", index) // a faulty GPU may not answer
+	if drivesScreen(root, details) {
+		return fmt.Errorf("GPU %s drives a screen, so it is not reset; reboot the node", index)
 	}
 	var undo [][]string
 	defer func() { err = errors.Join(err, restore(undo)) }()
@@ -54,12 +59,14 @@ func resetGPU(ctx context.Context, index string, services []string, procDir stri
 		_, err := runTool(ctx, off...)
 		failures = append(failures, err)
 	}
-	device := devicePattern(ctx, index)
 	if mode == "Enabled" {
 		turnOff([]string{"nvidia-smi", "-i", index, "-pm", "0"}, []string{"nvidia-smi", "-i", index, "-pm", "1"})
 	}
 	// Stopping one unit may stop another, so all are checked first.
 	active := slices.DeleteFunc(slices.Clone(services), func(unit string) bool {
+		if strings.Contains(unit, "fabricmanager") { // after its restart, all other GPUs would need a reset too
+			return true
+		}
 		_, err := runTool(ctx, "systemctl", "is-active", "--quiet", unit)
 		return err != nil
 	})
@@ -67,11 +74,29 @@ func resetGPU(ctx context.Context, index string, services []string, procDir stri
 		turnOff([]string{"systemctl", "stop", unit}, []string{"systemctl", "start", unit})
 	}
 
-	if _, err = runTool(ctx, "nvidia-smi", "--gpu-reset", "-i", index); err == nil {
+	reset := []string{"nvidia-smi", "--gpu-reset", "-i", index}
+	if _, err = runTool(ctx, reset...); err == nil {
 		return nil
 	}
-	if holders := findHolders(procDir, device); len(holders) > 0 {
-		err = fmt.Errorf("GPU %s is open in %s; end that, or add its service to [health.repair] reset_services: %w", index, strings.Join(holders, ", "), err)
+	holders := findHolders(filepath.Join(root, "proc"), devicePattern(details))
+	names := strings.Join(holders, ", ")
+	const avoidModule = "reboot the node, and on a server set the module's option modeset=0"
+	switch {
+	case strings.Contains(names, `"nv-fabricmanage"`):
+		err = fmt.Errorf("GPU %s is open in %s; the fabric manager must keep running, so reboot the node: %w", index, names, err)
+	case len(holders) > 0:
+		err = fmt.Errorf("GPU %s is open in %s; end that, or add its service to [health.repair] reset_services: %w", index, names, err)
+	case !drmHoldsGPUs(root) || ctx.Err() != nil:
+	case whyDRMStays(root) != "":
+		err = fmt.Errorf("GPU %s is held by the kernel module %s, which %s; %s: %w", index, drmModule, whyDRMStays(root), avoidModule, err)
+	default:
+		// modprobe -r would go on to unload the driver, and the other GPUs would lose their settings.
+		undo = append(undo, []string{"modprobe", drmModule, "modeset=1"})
+		if _, err = runTool(ctx, "rmmod", drmModule); err != nil {
+			err = fmt.Errorf("GPU %s is held by the kernel module %s; %s: %w", index, drmModule, avoidModule, err)
+		} else if _, err = runTool(ctx, reset...); err == nil {
+			return nil
+		}
 	}
 	return errors.Join(err, errors.Join(failures...))
 }
@@ -115,12 +140,11 @@ func runTool(ctx context.Context, args ...string) (string, error) {
 	}
 }
 
-// devicePattern returns a filepath.Match pattern for a GPU's device file, whose number need not be its index. If the GPU
-// does not tell, the pattern matches all GPUs.
-func devicePattern(ctx context.Context, index string) string {
-	details, err := runTool(ctx, "nvidia-smi", "-q", "-i", index)
+// devicePattern returns a filepath.Match pattern for a GPU's device file, whose number need not be its index. If details,
+// the output of nvidia-smi -q, does not tell, the pattern matches all GPUs.
+func devicePattern(details string) string {
 	minor := regexp.MustCompile(`Minor Number : (\d+)`).FindStringSubmatch(details)
-	if err != nil || minor == nil {
+	if minor == nil {
 		return "/dev/nvidia[0-9]*"
 	}
 	return "/dev/nvidia" + minor[1]

@@ -192,6 +192,10 @@ func (m *Monitor) resetAMDGPU(ctx context.Context, d *device) error {
 	if at < 0 {
 		return errors.New("the GPU has no DRM device")
 	}
+	card := dir + "/drm/" + names[at]
+	if slices.ContainsFunc(m.host.Names(card), func(output string) bool { return m.host.Text(card+"/"+output+"/enabled") == "enabled" }) {
+		return errors.New("the GPU drives a screen, so it is not reset; reboot the node")
+	}
 	file := path.Join("sys/kernel/debug/dri", strings.TrimPrefix(names[at], "card"), "amdgpu_gpu_recover")
 	result := make(chan error, 1)
 	go func() { // the read cannot be interrupted

@@ -359,6 +359,13 @@ func TestReset(t *testing.T) {
 	}
 }
 
+func TestReset_SparesAGPUWithAScreen(t *testing.T) {
+	host := amdHost("amdgpu", map[string]string{"drm/card3/card3-DP-1/enabled": "enabled\n"})
+	if err := New(host, gres.AMD, gpusAt("0000:05:00.0")).Reset(t.Context(), 0); err == nil || !strings.Contains(err.Error(), "screen") {
+		t.Errorf("got %v, want a refusal that names the screen", err)
+	}
+}
+
 func TestRead_DeviceThatIsNotOnTheBus(t *testing.T) {
 	for name, tt := range map[string]struct{ table, file, want string }{
 		"absent":      {strings.Join(strings.SplitAfter(ascendDuoTable, "\n")[:5], ""), "", "lost"},
