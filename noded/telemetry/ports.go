@@ -17,6 +17,9 @@ import (
 // poll.
 const counterInterval = 5 * time.Second
 
+// LinkDownsCounter is the name of an RDMA port's LinkDowns in its FullCounters.
+const LinkDownsCounter = "link_downed"
+
 // Directories of the network interfaces and of the RDMA devices.
 const (
 	netClass  = "sys/class/net"
@@ -150,12 +153,21 @@ func (r *portReader) portsOf(device string) []string {
 func (r *portReader) isInternal(device string) bool {
 	isInternal, isKnown := r.internal[device]
 	if !isKnown {
-		const mellanox = "0x15b3" // other vendors' devices may hang when their product data is read
-		dir := path.Join(rdmaClass, device, "device")
-		isInternal = r.host.Text(dir+"/vendor") == mellanox && strings.Contains(r.host.Text(dir+"/vpd"), "SW_MNG")
+		isInternal = isNVSwitchBridge(r.host, device)
 		r.internal[device] = isInternal
 	}
 	return isInternal
+}
+
+func isNVSwitchBridge(host hostio.Host, device string) bool {
+	const mellanox = "0x15b3" // other vendors' devices may hang when their product data is read
+	dir := path.Join(rdmaClass, device, "device")
+	return host.Text(dir+"/vendor") == mellanox && strings.Contains(host.Text(dir+"/vpd"), "SW_MNG")
+}
+
+// HasNVSwitchBridge reports whether the host manages NVSwitches through an RDMA device. It is slow.
+func HasNVSwitchBridge(host hostio.Host) bool {
+	return slices.ContainsFunc(host.Names(rdmaClass), func(device string) bool { return isNVSwitchBridge(host, device) })
 }
 
 // readRDMA returns the InfiniBand, RoCE and EFA ports.
@@ -203,9 +215,17 @@ func (r *portReader) readCounters(p *Port) {
 	}
 	p.ReceivedBytes = traffic("port_rcv_data", "rx_bytes")
 	p.SentBytes = traffic("port_xmit_data", "tx_bytes")
-	p.Errors = sum(counter("symbol_error"), counter("port_rcv_errors"), counter("link_error_recovery"),
-		counter("local_link_integrity_errors"), counter("excessive_buffer_overrun_errors"))
-	p.LinkDowns = counter("link_downed")
+	// These counters are narrow, and stay at their maximum (Linux, drivers/infiniband/core/sysfs.c).
+	narrow := func(name string, bits int) *uint64 {
+		value := counter(name)
+		if value != nil && *value == 1<<bits-1 {
+			p.FullCounters = append(p.FullCounters, name)
+		}
+		return value
+	}
+	p.Errors = sum(narrow("symbol_error", 16), narrow("port_rcv_errors", 16), narrow("link_error_recovery", 8),
+		narrow("local_link_integrity_errors", 4), narrow("excessive_buffer_overrun_errors", 4))
+	p.LinkDowns = narrow(LinkDownsCounter, 8)
 }
 
 // sum adds the counters that are not nil. It returns nil if there are none.

@@ -86,4 +86,6 @@ type Port struct {
 
 	// Counters since boot. A nil counter was not measured.
 	ReceivedBytes, SentBytes, Errors, LinkDowns *uint64
+	// FullCounters names the error counters of an RDMA port that have reached their maximum, and no longer count.
+	FullCounters []string `json:",omitempty"`
 }

@@ -68,6 +68,18 @@ func TestPortReader(t *testing.T) {
 	}
 }
 
+func TestPortReader_NamesFullCounters(t *testing.T) {
+	const dir = rdmaClass + "/mlx5_0/ports/1/"
+	host, _ := fakeHost(map[string]string{
+		dir + "state": "4: ACTIVE", dir + "counters/symbol_error": "65535", dir + "counters/port_rcv_errors": "255",
+		dir + "counters/local_link_integrity_errors": "15", dir + "counters/link_downed": "255",
+	})
+	want := []string{"symbol_error", "local_link_integrity_errors", "link_downed"}
+	if diff := cmp.Diff(want, newPortReader(host, ignoreNone).read(time.Now())[0].FullCounters); diff != "" {
+		t.Errorf("full counters (-want +got):\n%s", diff)
+	}
+}
+
 func TestPortReader_DoesNotTouchSkippedPorts(t *testing.T) {
 	files := map[string]string{rdmaClass + "/mlx5_2/device/vendor": "0x15b3", rdmaClass + "/mlx5_2/device/vpd": "\x82SMDL=SW_MNG"}
 	for _, n := range []string{"0", "1", "2"} {

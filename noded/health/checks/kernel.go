@@ -25,6 +25,7 @@ type kernelLog struct {
 	cfg       *Config
 	gpuErrors *gpuErrors
 	firmware  firmwareRecords
+	disks     *diskMap // nil if every disk counts
 
 	next uint64 // sequence number of the first record that has not been handled
 	live bool   // the records that existed at the start have been read
@@ -62,6 +63,9 @@ func (k *kernelLog) handleRecord(record kmsg.Record) {
 	}
 	if !ok {
 		return
+	}
+	if k.disks != nil {
+		k.disks.excuse(&m.finding, k.cfg.Reporter.Config().Mounts)
 	}
 	o := report.Occurrence{Finding: m.finding, Reset: m.reset, Cursor: k.next}
 	if !k.live {

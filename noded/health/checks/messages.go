@@ -32,7 +32,7 @@ var (
 	offBusPattern = regexp.MustCompile(`^NVRM: (?:GPU (?:at )?|The NVIDIA GPU )` + busPart +
 		`(?:: GPU has| has|\\x0aNVRM: \(PCI ID: [0-9a-f:]+\) installed in this system has\\x0aNVRM:) fallen off the bus`)
 	amdResetPattern = regexp.MustCompile(`^` + amdgpuPrefix + `GPU reset(?:\(\d+\))? succeeded`)
-	// Errors of disk images and removable media are not faults of the node, and users can cause them.
+	// Errors of disk images and optical media are not faults of the node, and users can cause them. For other disks, see diskMap.
 	removablePattern = regexp.MustCompile(`^(?:loop|nbd|sr|fd|ram|zram|ublkb)\d`)
 )
 
@@ -78,6 +78,9 @@ var messageRules = []messageRule{
 
 	{health.CheckAMDGPU, 1, broken, false, "uncorrectable GPU error",
 		anchored(amdgpuPrefix + `(?:\{\d+\})?uncorrectable hardware error`)},
+	// The driver logs this in place of a failed reset.
+	{health.CheckAMDGPU, 3, broken, true, "the GPU has too many bad memory pages, and must be replaced",
+		anchored(amdgpuPrefix + `This GPU is in BAD status`)},
 	{health.CheckAMDGPU, 2, application, false, "the driver is resetting the GPU", anchored(amdgpuPrefix + `GPU reset begin`)},
 	{health.CheckAMDGPU, 3, broken, true, "the driver failed to reset the GPU",
 		anchored(amdgpuPrefix + `(?:GPU reset\(\d+\) failed|ASIC reset failed|GPU Recovery Failed)`)},
@@ -119,7 +122,7 @@ var messageRules = []messageRule{
 	{health.CheckDisk, 6, degraded, false, "disk medium error",
 		anchored(`(?:blk_update_request: )?critical medium error, dev ` + devicePart + `, sector `)},
 	// One path of a multipath device can fail like this without harm.
-	{health.CheckDisk, 7, info, false, "disk I/O error",
+	{health.CheckDisk, codeOtherDiskError, info, false, "disk I/O error",
 		anchored(`(?:blk_update_request: )?I/O error, dev ` + devicePart + `, sector `)},
 
 	// The mount-hang check takes the node out of service, and returns it when the server is back.

@@ -114,6 +114,7 @@ func TestClassifyMessage_OtherWordings(t *testing.T) {
 		`NVRM: The NVIDIA GPU 0000:b3:00.0\x0aNVRM: (PCI ID: 10de:26b5) installed in this system has\x0aNVRM: fallen off the bus`: "xid broken",
 		"mlx5_core 0000:0c:00.0: print_health_info:423:(pid 0): synd 0x8: unrecoverable hardware error":                           "nic broken",
 		"amdgpu 0000:03:00.0: amdgpu: GPU reset(2) succeeded!":                                                                    "reset",
+		"amdgpu 0000:03:00.0: amdgpu: This GPU is in BAD status.":                                                                 "amdgpu broken",
 		"amdgpu 0000:03:00.0: amdgpu: GPU reset(2) failed":                                                                        "amdgpu broken",
 		"amdgpu 0000:03:00.0: amdgpu: [gfxhub0] no-retry page fault (src_id:0 ring:24)":                                           "amdgpu application",
 		"XFS (dm-1): Filesystem has been shut down due to log error (0x2).":                                                       "read-only degraded",

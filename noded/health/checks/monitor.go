@@ -35,6 +35,7 @@ const (
 // Config connects a Monitor to its node. Its functions are called from several goroutines.
 type Config struct {
 	HostRoot string // directory that contains sys, proc and dev/kmsg; "" means /
+	DataDir  string // the node's data directory, on whose disk it depends
 	Reporter *report.Reporter
 	// Snapshot returns the latest telemetry, or nil if there is none yet.
 	Snapshot func() *telemetry.Snapshot
@@ -54,6 +55,7 @@ type Monitor struct {
 	host       hostio.Host
 	hostFacts  health.Facts
 	gpuErrors  *gpuErrors
+	disks      *diskMap
 	clock      leaderClock
 	ready      chan struct{}
 	probes     []*periodicProbe
@@ -83,10 +85,21 @@ func newMonitor(cfg Config, host hostio.Host) *Monitor {
 		monitorSource: source{name: "gpu-monitor", reporter: cfg.Reporter},
 		gpuSource:     source{name: "gpus", reporter: cfg.Reporter},
 		portSource:    source{name: "ports", reporter: cfg.Reporter},
-		ports:         portProbe{started: time.Now(), flaps: map[string][]time.Time{}},
+		ports:         portProbe{started: time.Now(), flaps: map[string][]time.Time{}, errors: map[string]uint64{}},
 	}
+	m.disks = newDiskMap(host, m.ownDirs)
 	m.probes = m.periodicProbes()
 	return m
+}
+
+// ownDirs returns the directories in which the node keeps files, and whether the leader has named them all yet.
+func (m *Monitor) ownDirs() ([]string, bool) {
+	dirs := []string{m.cfg.DataDir}
+	scratch := m.scratch.Load()
+	if scratch != nil {
+		dirs = append(dirs, *scratch)
+	}
+	return slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" }), scratch != nil
 }
 
 // SetFabricNICs names the NICs that carry the traffic of jobs. Each must have an active port.
@@ -155,12 +168,16 @@ func (m *Monitor) periodicProbes() []*periodicProbe {
 		return cfg.Reporter.Config().Checks.MountInterval()
 	}
 	mounts := &mountProbe{hostRoot: cfg.HostRoot, log: cfg.Log, pending: map[string]*mountQuery{}}
+	fabricManager := &fabricManagerProbe{host: m.host}
 	return []*periodicProbe{
 		{name: "mounts", interval: mountInterval, explainsCrashes: true, run: mounts.run},
 		{name: "scratch", interval: every(time.Second), run: func(_ context.Context, p *poll) { probeScratch(p, m.scratch.Load()) }},
 		{name: "leftovers", interval: every(5 * time.Second), run: func(ctx context.Context, p *poll) { probeLeftovers(ctx, p, cfg) }},
 		{name: "edac", interval: every(2 * time.Second), explainsCrashes: true,
 			run: func(_ context.Context, p *poll) { probeEDAC(p, m.host) }},
+		{name: "disks", interval: every(30 * time.Second), run: func(_ context.Context, p *poll) { m.disks.refresh(p.config.Mounts) }},
+		{name: "fabric-manager", interval: every(5 * time.Second), explainsCrashes: true,
+			run: func(_ context.Context, p *poll) { fabricManager.run(p, cfg.Snapshot()) }},
 		// A large server has hundreds of PCIe devices.
 		{name: "aer", interval: every(30 * time.Second), explainsCrashes: true,
 			run: func(_ context.Context, p *poll) { probeAER(p, m.host, cfg.Snapshot()) }},
@@ -179,7 +196,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	caughtUp := signalOnce()
 	running.Go(func() {
 		m.cfg.Panics.Restart(ctx, "kernel log check", func(ctx context.Context) {
-			log := &kernelLog{cfg: &m.cfg, gpuErrors: m.gpuErrors}
+			log := &kernelLog{cfg: &m.cfg, gpuErrors: m.gpuErrors, disks: m.disks}
 			log.follow(ctx, caughtUp)
 		})
 	})

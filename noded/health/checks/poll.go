@@ -151,6 +151,11 @@ func (p *poll) addIfRising(counter uint64, f health.Finding) {
 	}
 }
 
+// hasHadBurst reports whether, at the last run, the counter of f had risen too fast in the last whole window.
+func (p *poll) hasHadBurst(f *health.Finding) bool {
+	return p.last != nil && p.last.rates[f.Key()].excess > 0
+}
+
 // addLinkErrors is like addIfRising, but also records a single burst of errors, which may have crashed a job.
 func (p *poll) addLinkErrors(counter uint64, f health.Finding) {
 	p.addIfRising(counter, f)

@@ -25,6 +25,8 @@ const (
 	portRateBaseline    = "port-rate/"    // highest rate; exists if the port has ever been up
 	portPresentBaseline = "port-present/" // exists if an RDMA port has been up in this boot
 	portDownsBaseline   = "port-downs/"
+	portFullBaseline    = "port-full/"    // the number of full error counters
+	portOverrunBaseline = "port-overrun/" // 1 if errors that were too frequent have filled one of those
 )
 
 // portProbe checks the RDMA ports that have ever been up, and the fabric NICs. Other ports may have
@@ -32,6 +34,7 @@ const (
 type portProbe struct {
 	started time.Time
 	flaps   map[string][]time.Time // recent flaps of each port, at most maxFlaps
+	errors  map[string]uint64      // the last reading of each port
 }
 
 // run checks the ports. fabricNICs names the NICs with the fabric role, or is nil if they are not
@@ -105,10 +108,51 @@ func (pp *portProbe) checkActive(p *poll, port *telemetry.Port) {
 		p.add(f)
 	}
 	if port.Errors != nil {
-		p.addLinkErrors(*port.Errors, finding(health.CheckLinkErrors, "port errors are rising"))
+		pp.checkErrors(p, port, finding(health.CheckLinkErrors, "port errors are rising"))
 	}
 	if port.LinkDowns != nil {
 		pp.checkFlaps(p, port)
+	}
+}
+
+// checkErrors adds f while the errors of a port are rising. A full counter hides that, so f stays if such errors have filled it.
+// One that was found full, or has filled up over months, is only recorded.
+func (pp *portProbe) checkErrors(p *poll, port *telemetry.Port, f health.Finding) {
+	const readingsPerMinute = 12
+	full := uint64(len(port.FullCounters))
+	if slices.Contains(port.FullCounters, telemetry.LinkDownsCounter) {
+		full--
+	}
+	last, wasRead := pp.errors[port.Name]
+	pp.errors[port.Name] = *port.Errors
+	isFast := wasRead && *port.Errors > last && (*port.Errors-last)*readingsPerMinute > uint64(p.config.Checks.MaxErrorsPerMinute)
+	wereFull, _ := p.reporter.Baseline(portFullBaseline + port.Name)
+	overrun, _ := p.reporter.Baseline(portOverrunBaseline + port.Name)
+	switch {
+	case full < wereFull:
+		overrun = 0
+	case full > wereFull && (isFast || p.previousSeverity(&f) != 0 || p.hasHadBurst(&f)):
+		overrun = 1
+	}
+	p.reporter.SetBaseline(portFullBaseline+port.Name, report.Baseline{Value: full, PerBoot: true})
+	p.reporter.SetBaseline(portOverrunBaseline+port.Name, report.Baseline{Value: overrun, PerBoot: true})
+
+	names := strings.Join(port.FullCounters, ", ")
+	const howToReset = "reset the port's counters, as with perfquery -R"
+	if overrun != 0 {
+		f.Summary = "port errors have filled their counter"
+		f.Evidence = fmt.Sprintf("%s no longer counts; check the cable, and then %s", names, howToReset)
+		p.add(f)
+		return
+	}
+	p.addLinkErrors(*port.Errors, f)
+	// A burst has the same key, and comes first.
+	if names != "" {
+		f.ErrorCode = health.CodeMild
+		f.Severity = info
+		f.Summary = "a counter of the port is full, so its errors are unknown"
+		f.Evidence = fmt.Sprintf("%s no longer counts; %s", names, howToReset)
+		p.add(f)
 	}
 }
 
@@ -136,7 +180,11 @@ func (pp *portProbe) checkFlaps(p *poll, port *telemetry.Port) {
 	}
 	flaps := pp.flaps[port.Name]
 	isFlapping := len(flaps) == maxFlaps && p.now.Sub(flaps[0]) < flapWindow
-	isUndecided := p.now.Sub(pp.started) < flapWindow && p.previousSeverity(&f) != 0
+	isBlind := slices.Contains(port.FullCounters, telemetry.LinkDownsCounter)
+	if isBlind {
+		f.Evidence = "its counter is full; check the cable, and then reset the port's counters, as with perfquery -R"
+	}
+	isUndecided := (isBlind || p.now.Sub(pp.started) < flapWindow) && p.previousSeverity(&f) != 0
 	if isFlapping || isUndecided {
 		p.add(f)
 	}

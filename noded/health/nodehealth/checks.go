@@ -86,6 +86,7 @@ func OpenChecks(cfg ChecksConfig) *Checks {
 	reporter := report.Open(report.Config{Path: filepath.Join(cfg.DataDir, "health.json"), BootID: cfg.BootID, LeaderNow: cfg.LeaderNow, Log: cfg.Log})
 	monitor := checks.NewMonitor(checks.Config{
 		HostRoot:     cfg.HostRoot,
+		DataDir:      cfg.DataDir,
 		Reporter:     reporter,
 		Snapshot:     cfg.Sampler.Latest,
 		JobPIDs:      cfg.JobPIDs,
