@@ -34,7 +34,7 @@ func (st *step) createCgroup() error {
 		memory = allocation.GetMemoryMb()
 	}
 	var err error
-	withheld := st.runner.cfg.Inventory().DeniedToStep(allocation.GetDevices(), st.devices())
+	withheld := st.runner.cfg.Inventory().DeniedToStep(allocation.GetDevices(), st.withSharedNumbering(st.devices()))
 	st.cgroup, err = jobGroup.CreateStepGroup(st.cgroupName(), memory, withheld)
 	return err
 }

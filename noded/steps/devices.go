@@ -44,12 +44,10 @@ func (t *task) deviceEnv() []string {
 		out = append(out, "SLURM_GPUS_ON_NODE"+unsetSuffix, "SLURM_STEP_GPUS"+unsetSuffix)
 	}
 	accessible := t.step.devices()
-	given := t.deviceFilter()
 	if len(t.deniedDevices()) > 0 {
 		accessible = t.devices()
-		given = nil
 	}
-	for _, v := range t.step.runner.visibleDevicesEnv(accessible, given) {
+	for _, v := range t.step.runner.visibleDevicesEnv(t.step.withSharedNumbering(accessible), assigned) {
 		name, _, _ := strings.Cut(v, "=")
 		out = slices.DeleteFunc(out, func(e string) bool { return e == name+unsetSuffix })
 		out = append(out, v)
@@ -134,7 +132,38 @@ func (t *task) deniedDevices() []string {
 	if t.step.cgroup == nil || !t.step.isolatesTaskDevices() || !t.step.runner.cfg.RestrictsDevices {
 		return nil
 	}
-	return t.step.runner.cfg.Inventory().DeniedToStep(t.step.devices(), t.devices())
+	return t.step.runner.cfg.Inventory().DeniedToStep(t.step.devices(), t.step.withSharedNumbering(t.devices()))
+}
+
+// withSharedNumbering returns the devices that a process of the step must be able to open in order to use own.
+//
+// Outside the host's mount namespace, Ascend's driver numbers the chips once for each namespace, by what its first process can open
+// (uda_find_ns_node in Huawei's uda_access.c). All processes there must therefore open the same ones, and select theirs by position.
+func (st *step) withSharedNumbering(own []*pb.AllocatedGres) []*pb.AllocatedGres {
+	switch {
+	case st.start.Container != nil:
+		return addAscendChips(st.runner.cfg.Inventory(), own, st.devices())
+	case !st.job.Hooks.MountNamespace.IsEmpty():
+		return addAscendChips(st.runner.cfg.Inventory(), own, st.job.Launch.GetResources().GetDevices())
+	}
+	return own
+}
+
+// addAscendChips adds the Ascend chips in shared to own, unless that has none.
+func addAscendChips(inv *inventory.Inventory, own, shared []*pb.AllocatedGres) []*pb.AllocatedGres {
+	isChip := func(d inventory.Device) bool {
+		return d.Name != gres.Shard && strings.HasPrefix(d.File, "/dev/davinci")
+	}
+	if !slices.ContainsFunc(inv.HeldDevices(own), isChip) {
+		return own
+	}
+	own = slices.Clone(own)
+	for _, d := range inv.HeldDevices(shared) {
+		if isChip(d) {
+			own = append(own, &pb.AllocatedGres{Name: d.Name, Index: []uint32{d.Index}})
+		}
+	}
+	return own
 }
 
 // boundGPUs returns the GPUs among ids that bind assigns to the task, based on the task's cores.

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/api/pb"
 	"muster/internal/bitset"
 	"muster/job"
 	"muster/noded/host/inventory"
@@ -35,6 +36,28 @@ func TestAssignedDevices(t *testing.T) {
 		st := &step{runner: runner, grant: &api.Grant{GPUBind: c.bind}, nodeGrant: &api.GrantNode{Devices: devices, PerTask: c.perTask}, bindings: c.cores[:]}
 		if acked := fmt.Sprint((&task{step: st}).assignedDevices("gpu"), (&task{step: st, local: 1}).assignedDevices("gpu")); acked != c.want {
 			t.Errorf("%s: %s, want %s", name, acked, c.want)
+		}
+	}
+}
+
+func TestAscendChipsOfOneNamespaceAreSelectedByPosition(t *testing.T) {
+	for _, c := range []struct{ name, file, wantDenied, wantVariable string }{
+		{"npu", "/dev/davinci", "[]", "ASCEND_RT_VISIBLE_DEVICES=1"},
+		{"gpu", "/dev/nvidia", "[/dev/nvidia1]", "CUDA_VISIBLE_DEVICES=0"},
+	} {
+		inv := &inventory.Inventory{}
+		for i := range uint32(4) {
+			inv.Devices = append(inv.Devices, inventory.Device{Name: c.name, Index: i, File: fmt.Sprint(c.file, i)})
+		}
+		shared := []*pb.AllocatedGres{{Name: c.name, Index: []uint32{1, 3}}}
+		open := addAscendChips(inv, []*pb.AllocatedGres{{Name: c.name, Index: []uint32{3}}}, shared)
+		denied := fmt.Sprint(inv.DeniedToStep(shared, open))
+		variables := inv.VisibleEnv(open, func(_ string, index int) bool { return index == 3 }, true)
+		if denied != c.wantDenied || variables[0] != c.wantVariable {
+			t.Errorf("%s: denied %s and set %q, want %s and %s", c.name, denied, variables, c.wantDenied, c.wantVariable)
+		}
+		if open := addAscendChips(inv, nil, shared); len(open) > 0 {
+			t.Errorf("%s: a step without devices may open %v", c.name, open)
 		}
 	}
 }
