@@ -56,6 +56,7 @@ func TestHealthPolicy_Invalid(t *testing.T) {
 		{"[health.checks]\nsample_interval = \"6s\"", "sample_interval: want"},
 		{"[health]\nmove_score = 0.001", "move_score: want a fault score from 0.01"},
 		{"[health]\nmove_score = nan", "move_score: want a fault score from 0.01"},
+		{"[health.repair]\nreset_services = \"nvidia-dcgm,nvidia-fabricmanager.service\"", "reset_services: nvidia-fabricmanager.service must keep running"},
 		{"[health]\nmove_score = true", "move_score: want a fault score from 0.01"},
 		{"[health]\nmounts = \"scratch\"", `mounts: "scratch" is not an absolute path`},
 	} {
