@@ -110,7 +110,8 @@ func (fp *fabricManagerProbe) judge(p *poll, gpu *telemetry.GPU) {
 
 // hasSwitches reports whether this system drives NVSwitches, itself or through the bridge of a B200 or later board.
 func (fp *fabricManagerProbe) hasSwitches() bool {
-	if len(fp.host.Names("proc/driver/nvidia-nvswitch/devices")) > 0 || fp.host.Exists("dev/nvidia-nvswitch0") {
+	isAddress := func(name string) bool { return strings.Contains(name, ":") }
+	if slices.ContainsFunc(slices.Concat(fp.host.Names("sys/bus/pci/drivers/nvidia-nvswitch"), fp.host.Names("proc/driver/nvidia-nvswitch/devices")), isAddress) {
 		return true
 	}
 	if fp.hasBridge == nil {

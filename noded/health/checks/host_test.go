@@ -123,14 +123,14 @@ func TestPorts_FlappingOutlastsItsCounter(t *testing.T) {
 	h.want()
 }
 
-// board is a host whose GPUs have joined a fabric.
-type board struct {
+// hgx is a host whose GPUs have joined a fabric.
+type hgx struct {
 	*host
 	probe *fabricManagerProbe
 }
 
-func newBoard(t *testing.T, hasSwitches, seesHost bool) *board {
-	b := &board{host: newHost(t)}
+func newHGX(t *testing.T, hasSwitches, seesHost bool) *hgx {
+	b := &hgx{host: newHost(t)}
 	b.probe = &fabricManagerProbe{host: b.Monitor.host}
 	for i := range b.snapshot.GPUs {
 		b.snapshot.GPUs[i].Sample.Fabric = gpumon.FabricReady
@@ -144,13 +144,13 @@ func newBoard(t *testing.T, hasSwitches, seesHost bool) *board {
 	return b
 }
 
-func (b *board) startManager(pid, parent, uid int) {
+func (b *hgx) startManager(pid, parent, uid int) {
 	b.write(fmt.Sprint("proc/", pid, "/stat"), fmt.Sprintf("%d (nv-fabricmanage) S %d %s%d 0\n", pid, parent, strings.Repeat("0 ", 17), pid*10))
 	b.write(fmt.Sprint("proc/", pid, "/status"), fmt.Sprintf("Name:\tnv-fabricmanage\nUid:\t%d\t%[1]d\n", uid))
 }
 
 // check runs the probe and compares its findings, each written as "DEVICE ACTION".
-func (b *board) check(want ...string) {
+func (b *hgx) check(want ...string) {
 	b.t.Helper()
 	b.sample(1)
 	b.newSource().run(b.now, func(p *poll) { b.probe.run(p, &b.snapshot) })
@@ -167,7 +167,7 @@ func (b *board) check(want ...string) {
 }
 
 func TestFabricManager_DiesAndIsRestarted(t *testing.T) {
-	b := newBoard(t, true, true)
+	b := newHGX(t, true, true)
 	b.startManager(100, 1, 0)
 	b.startManager(101, 100, 0)
 	b.check()
@@ -188,7 +188,7 @@ func TestFabricManager_DiesAndIsRestarted(t *testing.T) {
 }
 
 func TestFabricManager_A100OutlivesARestart(t *testing.T) {
-	b := newBoard(t, true, true)
+	b := newHGX(t, true, true)
 	b.snapshot.GPUs = b.snapshot.GPUs[:1]
 	b.snapshot.GPUs[0].Sample.Fabric = ""
 	b.startManager(100, 1, 0)
@@ -200,10 +200,10 @@ func TestFabricManager_A100OutlivesARestart(t *testing.T) {
 }
 
 func TestFabricManager_IsMissedOnlyWhereItWouldBeSeen(t *testing.T) {
-	newBoard(t, true, true).check("gpu0 drain", "gpu1 drain")
-	newBoard(t, true, false).check() // a container
-	newBoard(t, false, true).check() // a virtual machine without the switches
-	rack := newBoard(t, false, true)
+	newHGX(t, true, true).check("gpu0 drain", "gpu1 drain")
+	newHGX(t, true, false).check() // a container
+	newHGX(t, false, true).check() // a virtual machine without the switches
+	rack := newHGX(t, false, true)
 	for i := range rack.snapshot.GPUs {
 		rack.snapshot.GPUs[i].Sample.Domain = "rack.1"
 	}
