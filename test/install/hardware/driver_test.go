@@ -145,6 +145,22 @@ func TestMIG_ChangeWaitsForRunningJobs(t *testing.T) {
 	wantGRES(t, h, "gpu:a100:1,gpu:7g.80gb:1")
 }
 
+func TestMIG_ChangeNextToAJobIsNoBrokenLink(t *testing.T) {
+	t.Parallel()
+	m := twoA100s()
+	for _, bus := range []string{firstBus, secondBus} {
+		m.Files["/proc/driver/nvidia/gpus/"+bus+"/nvlinks"] = "12"
+	}
+	h := initNode(t, m)
+	finish := holdFirstGPU(t, h)
+	h.Add(machines.New().SetMIG(secondBus, 1, "7g.80gb"))
+	awaitOutput(t, h, "muster health lab", "has been reconfigured")
+	finish()
+	wantGRES(t, h, "gpu:a100:1,gpu:7g.80gb:1")
+	awaitOutput(t, h, "muster health", "1 healthy")
+	h.Root("! muster health lab | grep NVLink")
+}
+
 func TestDrainedNode_ReleasesTheDriver(t *testing.T) {
 	t.Parallel()
 	h := initNode(t, twoA100s().SetMIG(firstBus, 0, "1g.10gb", "1g.10gb", "1g.10gb"))

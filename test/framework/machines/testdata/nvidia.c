@@ -54,6 +54,12 @@ static void read_slices(gpu *g) {
 	}
 }
 
+// From Hopper on, the mode can change while the library is open.
+static int is_in_mig_mode(gpu *g) {
+	char text[1024];
+	return read_setting(g, "mig", text, sizeof text);
+}
+
 typedef struct { u32 pid; u64 memory; u32 instance, compute_instance; } process;
 
 // Each line of the file processes is "PID MiB TYPE", and counts while that process exists. list_processes stores up to *n of
@@ -115,9 +121,9 @@ QUERY(MemoryInfo, u32 n = 0; v[0] = 24ULL << 30; v[2] = list_processes(g, 0, &n,
 QUERY(ComputeRunningProcesses_v3, u32 room = *n; list_processes(g, 'C', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
 QUERY(GraphicsRunningProcesses_v3, u32 room = *n; list_processes(g, 'G', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
 QUERY(Temperature, *v = 40, int sensor, u32 *v)
-QUERY(NvLinkState, if (link >= g->links) return NOT_SUPPORTED; *up = !g->mig, u32 link, u32 *up)
+QUERY(NvLinkState, if (link >= g->links) return NOT_SUPPORTED; *up = !is_in_mig_mode(g), u32 link, u32 *up)
 QUERY(NvLinkRemoteDeviceType, *v = 2 /* a switch */, u32 link, u32 *v)
-QUERY(MigMode, *current = *pending = g->mig, u32 *current, u32 *pending)
+QUERY(MigMode, *current = *pending = is_in_mig_mode(g), u32 *current, u32 *pending)
 QUERY(MaxMigDeviceCount, *v = 7, u32 *v)
 QUERY(MigDeviceHandleByIndex, if (i >= g->slices) return NOT_FOUND; *s = &slices[g - gpus][i], u32 i, gpu **s)
 QUERY(GpuInstanceId, *v = g->instance, u32 *v)
