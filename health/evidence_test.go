@@ -28,7 +28,7 @@ var evidenceOf = map[Check]evidence{
 	CheckGPUSlowdown:  {"The throttling", "That it is no change of the performance state", "`nvmlDeviceGetCurrentClocksEventReasons`, as `nvml.h` describes it"},
 	CheckPCIeDegraded: {"", "From the link's past and its peers, under a job's load in P0 to P2", "The link in NVML or sysfs. NVIDIA shows how it follows the performance state in [its driver's tracker](https://github.com/NVIDIA/open-gpu-kernel-modules/issues/731)."},
 	CheckNVLinkDown:   {"That a link is down", "That it should be up, from its past, its peers and the MIG mode at both ends", "`nvmlDeviceGetNvLinkState`, or AMD's `gpu_metrics`. The driver's `kernel_mig_manager.c` turns links off for MIG."},
-	CheckNVLinkFabric: {"A failure to join; the fabric's health", "That joining takes too long", "`nvmlDeviceGetGpuFabricInfoV`; the kernel's log"},
+	CheckNVLinkFabric: {"A failure to join; the fabric's health", "That joining takes too long; that the fabric manager has stopped or restarted", "`nvmlDeviceGetGpuFabricInfoV`; the kernel's log; the process `nv-fabricmanager`"},
 	CheckLeftover:     {"", "From the memory in use outside jobs", "NVML's processes and `nvmlDeviceGetMemoryInfo`, with the note on NUMA nodes in `nvml.h`"},
 	CheckOpenLogins:   {"", "From Muster's own failure to restrict them", "The cgroup `user.slice`"},
 
@@ -44,7 +44,7 @@ var evidenceOf = map[Check]evidence{
 
 	CheckMountHang: {"An error of the file system", "A timeout, or a missing mount", "Muster's queries of the mount points"},
 	CheckNFS:       {"All", "", kernelLog},
-	CheckDisk:      {"The error", "That jobs depend on the disk", kernelLog},
+	CheckDisk:      {"The error", "That the node depends on the disk", kernelLog},
 	CheckReadOnly:  {"All", "", kernelLog},
 	CheckDiskSpace: {"", "From thresholds", "`statfs`"},
 	CheckContainer: {"", "From a trial", "A test container"},

@@ -59,7 +59,7 @@ func (fp *fabricManagerProbe) run(p *poll, s *telemetry.Snapshot) {
 		}
 		isOnBoard := sample.Fabric == gpumon.FabricReady && sample.Domain == ""
 		switch {
-		case gpu.GRES == "" || gpu.IsSliced: // MIG turns the links off
+		case gpu.GRES == "" || gpu.InMIGMode(): // MIG turns the links off
 		case sample.Failure() != "" || sample.Unmonitored != "":
 			p.keepDevice(gpu.Name)
 		case sample.Fabric == gpumon.FabricPending, sample.Fabric == gpumon.FabricFailed: // probeFabric reports these

@@ -31,7 +31,11 @@ func (m *Monitor) Site() Site {
 func CheckOnce(host hostio.Host, site Site, s *telemetry.Snapshot, kernelMessages []string) ([]health.Finding, health.Facts) {
 	reporter := report.Open(report.Config{LeaderNow: time.Now, Log: slog.New(slog.DiscardHandler)}) // never run, so never saved
 	reporter.Configure(health.NodeConfig{Checks: site.Checks})
-	m := newMonitor(Config{Reporter: reporter, Snapshot: func() *telemetry.Snapshot { return s }}, host)
+	m := newMonitor(Config{
+		Reporter:     reporter,
+		Snapshot:     func() *telemetry.Snapshot { return s },
+		WasHeldSince: func(int, time.Time) bool { return true }, // the jobs are unknown, so any load counts as theirs
+	}, host)
 	m.SetFabricNICs(site.FabricNICs)
 	m.checkSnapshot(s)
 	counters := &source{name: "counters", reporter: reporter}

@@ -250,3 +250,13 @@ func TestKernelLog_XidsOfNewDriversEndJobs(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckOnce_JudgesLinksWithoutKnowingTheJobs(t *testing.T) {
+	m := newMachine(t, 1, func(s *gpumon.Sample) { setState(s, 0, 99) })
+	m.sample(1)
+	site := m.Site()
+	site.Checks.MinPCIeWidth = 32
+	if got, _ := CheckOnce(m.Monitor.host, site, &m.snapshot, nil); len(got) != 1 || got[0].Severity != degraded {
+		t.Errorf("got %+v, want a narrow link", got)
+	}
+}
