@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -61,9 +63,21 @@ func checkIsolation(gpus []health.BuiltinGPU) (string, error) {
 
 func isNVIDIA(g health.BuiltinGPU) bool { return strings.HasPrefix(g.File, "/dev/nvidia") }
 
+// selectedChip narrows the Ascend chips that a task has opened to the one at a position. The tasks of one mount namespace can all
+// open the same chips, because the driver numbers them once for all.
+func selectedChip(gpus []health.BuiltinGPU, opened []int, position string) []int {
+	at, err := strconv.Atoi(position)
+	isOther := func(i int) bool { return !strings.HasPrefix(gpus[i].File, "/dev/davinci") }
+	if err != nil || at < 0 || at >= len(opened) || slices.ContainsFunc(opened, isOther) {
+		return opened
+	}
+	return opened[at : at+1]
+}
+
 // look returns the calling task's sight in JSON.
 func look(gpus []health.BuiltinGPU, probes bool) (string, error) {
 	opened, err := openable(gpus)
+	opened = selectedChip(gpus, opened, os.Getenv("ASCEND_RT_VISIBLE_DEVICES"))
 	s := sight{Opened: opened, Probed: probes && len(opened) == 1 && isNVIDIA(gpus[opened[0]])}
 	if s.Probed {
 		s.Listed, err = probe()
@@ -162,6 +176,9 @@ func judge(gpus []health.BuiltinGPU, sights []sight) (string, error) {
 	}
 	if probed > 0 {
 		return "NVML and CUDA start, and see only the allocated one of " + english.Count(probed, "GPU"), nil
+	}
+	if len(gpus) > 0 && strings.HasPrefix(gpus[0].File, "/dev/davinci") {
+		return "each task gets its own of " + english.Count(len(gpus), "GPU"), nil
 	}
 	return "each task opens only its own of " + english.Count(len(gpus), "GPU"), nil
 }
