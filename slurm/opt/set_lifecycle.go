@@ -11,21 +11,19 @@ import (
 	"muster/slurm"
 )
 
-func setBegin(o *Options, v string) error {
-	t, err := slurm.ParseTime(v, o.in.Now, slurm.Future)
-	if err != nil || t.IsZero() {
-		return timeOptionError("begin", err)
-	}
-	o.Job.Timing.Begin = job.NewTime(t)
-	return nil
-}
+func setBegin(o *Options, v string) error { return o.setTime("begin", v, &o.Job.Timing.Begin) }
 
-func setDeadline(o *Options, v string) error {
-	t, err := slurm.ParseTime(v, o.in.Now, slurm.Future)
+func setDeadline(o *Options, v string) error { return o.setTime("deadline", v, &o.Job.Timing.Deadline) }
+
+func (o *Options) setTime(option, value string, field *job.Time) error {
+	t, note, err := slurm.ParseTimeNoting(value, o.in.Now, slurm.Future)
 	if err != nil || t.IsZero() {
-		return timeOptionError("deadline", err)
+		return timeOptionError(option, err)
 	}
-	o.Job.Timing.Deadline = job.NewTime(t)
+	if note != "" {
+		o.warnOnce("warning: --" + option + ": " + note)
+	}
+	*field = job.NewTime(t)
 	return nil
 }
 

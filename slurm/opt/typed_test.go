@@ -83,6 +83,7 @@ func TestDirectives_WarnOnlyOfLinesThatWereMeant(t *testing.T) {
 		"#SBATCH --mail-type=BEGIN,FAILED": "--mail-type=FAILED has no effect",
 		"#pbs -l nodes=2":                  "starts with #pbs instead of #PBS",
 		"#PBS -l walltme=10":               "#PBS -l walltme=10 on line 2 is ignored",
+		"#SBATCH --begin=04.03.27":         "is read with the month first, as April 3, 2027",
 		"#PBS -V -j oe":                    "",
 		"#SBATCH -J a ##SBATCH -t 10":      "",
 		"#SBATCH -J a # was #SBATCH -J b":  "",

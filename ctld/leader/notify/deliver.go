@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
 	"regexp"
 	"slices"
@@ -18,6 +17,7 @@ import (
 
 	"muster/event"
 	"muster/internal/siteprogram"
+	"muster/internal/textfile"
 )
 
 // postWebhook posts body to the configured webhook. The URL may contain a secret, so errors name at
@@ -25,11 +25,11 @@ import (
 func postWebhook(ctx context.Context, config *event.NotifyConfig, body []byte) error {
 	address := config.Webhook
 	if config.WebhookFile != "" {
-		content, err := os.ReadFile(config.WebhookFile)
+		content, err := textfile.ReadFile(config.WebhookFile, textfile.Limit)
 		if err != nil {
 			return fmt.Errorf("read notify.webhook_file: %w", err)
 		}
-		address = strings.TrimSpace(string(content))
+		address = textfile.Trim(string(content))
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
 	if err != nil || request.URL.Host == "" {
