@@ -316,9 +316,7 @@ func (n *Node) openCgroups() {
 		log.Info("cgroups unavailable; tracking jobs by process group and polling their memory")
 		return
 	}
-	if !n.tree.HasCpusets() {
-		n.treeErr = errors.New("the cpuset controller is not mounted")
-	}
+	n.treeErr = n.tree.LimitsError()
 	if err := n.tree.DeviceRulesError(); err != nil {
 		log.Warn("cannot confine jobs to their devices", "err", err)
 	}

@@ -136,7 +136,7 @@ func hasSystemCall(number uintptr) bool {
 	return errno != unix.ENOSYS
 }
 
-// CgroupProblem describes a node whose daemon could not create cgroups, or has no cpusets. Its jobs still run.
+// CgroupProblem describes a node whose daemon could not create cgroups, or lacks a controller. Its jobs still run.
 func CgroupProblem(cause error) api.HostProblem {
 	// The directory has the node's name, which would give each node a finding of its own.
 	if failed, ok := errors.AsType[*fs.PathError](cause); ok && failed.Op == "mkdir" {
@@ -146,6 +146,6 @@ func CgroupProblem(cause error) api.HostProblem {
 		Check: CheckCgroups,
 		Text:  "jobs can use more than they were allocated: " + cause.Error(),
 		Fix: "Run muster-noded as root with Delegate=yes, on a host where /sys/fs/cgroup is writable and " +
-			"has the cpu, cpuset, memory and pids controllers; then restart it. A container needs the capability SYS_ADMIN.",
+			"has the cpuset, memory and pids controllers; then restart it. A container needs the capability SYS_ADMIN.",
 	}
 }

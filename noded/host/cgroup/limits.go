@@ -32,6 +32,12 @@ func (l *Limits) needsDeviceRules() bool {
 
 // applyLimits sets the limits of a new group.
 func (t *Tree) applyLimits(g *Group, l Limits) error {
+	if !t.has("cpuset") {
+		l.CPUs = ""
+	}
+	if !t.has("pids") {
+		l.PIDs = 0
+	}
 	if err := g.setResourceLimits(l); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/opencontainers/cgroups"
@@ -26,6 +27,8 @@ type Tree struct {
 	// unified is true if the controllers are in v2 and there is no v1.
 	unified bool
 	leaf    string // v2 cgroup that took the processes of the base directory's parent, if unified
+	// v2Controllers are those that jobs get, if unified.
+	v2Controllers []string
 	// deviceRulesErr is why device access cannot be restricted, or nil.
 	deviceRulesErr error
 }
@@ -86,12 +89,31 @@ func Open(parent, name string, saved []string) (*Tree, error) {
 	if t.v2 == "" && len(t.v1) == 0 {
 		return nil, fmt.Errorf("%w: no hierarchy is mounted", ErrUnavailable)
 	}
-	t.deviceRulesErr = t.probeDeviceRules()
+	t.probe()
 	return t, nil
 }
 
-// HasCpusets reports whether Limits.CPUs is enforced.
-func (t *Tree) HasCpusets() bool { return t.unified || t.v1["cpuset"] != "" }
+// has reports whether jobs get the controller.
+func (t *Tree) has(controller string) bool {
+	return t.v1[controller] != "" || slices.Contains(t.v2Controllers, controller)
+}
+
+// LimitsError returns which of a job's limits are not enforced for lack of a controller, or nil if all are.
+func (t *Tree) LimitsError() error {
+	missing := slices.DeleteFunc([]string{"cpuset", "memory", "pids"}, t.has)
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these controllers are not available: %s", strings.Join(missing, ", "))
+}
+
+// probe finds out what the tree can enforce.
+func (t *Tree) probe() {
+	if t.unified {
+		t.v2Controllers = strings.Fields(string(readControlFile(filepath.Join(t.v2, "cgroup.subtree_control"))))
+	}
+	t.deviceRulesErr = t.probeDeviceRules()
+}
 
 // existingDir returns the directory of a cgroup in the hierarchy mounted at mount, or "" if the path is
 // empty or does not exist.
@@ -172,10 +194,14 @@ func (t *Tree) delegate(parent, name string, pids []int) (err error) {
 		}
 	}()
 	for _, d := range []string{parent, t.v2} {
-		for _, c := range []string{"memory", "pids", "cpuset", "cpu"} {
-			if err := write(filepath.Join(d, "cgroup.subtree_control"), "+"+c); err != nil {
-				return fmt.Errorf("enable %s controller: %w", c, err)
-			}
+		file := filepath.Join(d, "cgroup.subtree_control")
+		if err := write(file, "+memory"); err != nil {
+			return fmt.Errorf("enable memory controller: %w", err)
+		}
+		// Jobs can do without these; see LimitsError. No limit needs cpu, which a kernel with real-time group
+		// scheduling refuses while a real-time process is outside the root cgroup.
+		for _, c := range []string{"pids", "cpuset", "cpu"} {
+			_ = write(file, "+"+c)
 		}
 	}
 	return nil
@@ -254,7 +280,7 @@ func reopen(saved []string) *Tree {
 	if t.v2 == "" && len(t.v1) == 0 {
 		return nil
 	}
-	t.deviceRulesErr = t.probeDeviceRules()
+	t.probe()
 	return t
 }
 

@@ -116,7 +116,7 @@ func TestNoCpusets_DoctorReportsIt(t *testing.T) {
 	h := machines.Boot(t, "lab", machines.New())
 	unmountCpusets(t, h)
 	h.Init("")
-	wantText(t, h.Try("root", "muster doctor").Stdout, "the cpuset controller is not mounted")
+	wantText(t, h.Try("root", "muster doctor").Stdout, "controllers are not available: cpuset")
 }
 
 func unmountCpusets(t *testing.T, h *machines.Host) {
