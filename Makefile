@@ -201,7 +201,9 @@ install: $(shell test -x $(BIN)/musterd || test -n "$$SUDO_USER" || echo build)
 	install -D -m 644 packaging/systemd/logind.conf $(DESTDIR)$(PREFIX)/lib/systemd/logind.conf.d/50-muster.conf
 	install -D -t $(DESTDIR)$(PREFIX)/share/muster/apparmor packaging/apparmor/load-profile
 	sed 's,/usr/lib/muster/bin,$(PREFIX)/bin,' packaging/apparmor/muster-user-helper > $(DESTDIR)$(PREFIX)/share/muster/apparmor/muster-user-helper
-	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ]; then $(PREFIX)/share/muster/apparmor/load-profile; fi
+	install -D -t $(DESTDIR)$(PREFIX)/share/muster/selinux packaging/selinux/load-module
+	install -m 644 -t $(DESTDIR)$(PREFIX)/share/muster/selinux packaging/selinux/muster.cil
+	@if [ -z "$(DESTDIR)" ] && [ "$$(id -u)" = 0 ]; then $(PREFIX)/share/muster/apparmor/load-profile && $(PREFIX)/share/muster/selinux/load-module; fi
 	@packaging/generate.sh $(BIN) $(DESTDIR)$(PREFIX)/share zsh/site-functions $(notdir $(wildcard $(INSTALL_FROM)/muster*)) $(COMMANDS)
 	@for f in packaging/systemd/*.service; do \
 		sed 's,/usr/local/bin,$(PREFIX)/bin,' $$f > $(DESTDIR)$(PREFIX)/lib/systemd/system/$${f##*/} || exit 1; \

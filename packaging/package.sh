@@ -91,6 +91,8 @@ stage_core() {
 	install -D -m 644 "$repo/packaging/systemd/muster.sysusers" root/usr/lib/sysusers.d/muster.conf
 	install -D -m 644 -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/muster-user-helper"
 	install -t root/usr/share/muster/apparmor "$repo/packaging/apparmor/load-profile"
+	install -D -m 644 -t root/usr/share/muster/selinux "$repo/packaging/selinux/muster.cil"
+	install -t root/usr/share/muster/selinux "$repo/packaging/selinux/load-module"
 	for script in postinstall preremove postremove; do
 		add_script $script $script
 	done

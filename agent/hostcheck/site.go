@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
+	"muster/api"
 	"muster/internal/nss"
 )
 
@@ -25,6 +28,23 @@ func (p *problems) checkSite(root string) {
 		p.checkBootOrder(root)
 		p.checkLogins(root)
 	}
+	p.checkSELinux(root, selinuxLabel(filepath.Join(root, filepath.Dir(api.NodeSocket))))
+}
+
+// checkSELinux reports a policy that keeps sshd from asking the node daemon. label is that of the directory of its socket.
+func (p *problems) checkSELinux(root, label string) {
+	adopts := strings.Contains(withoutComments(readValue(root, "etc/pam.d/sshd")), "muster adopt")
+	if adopts && readValue(root, "sys/fs/selinux/enforce") == "1" && !strings.Contains(label, ":muster_runtime_t:") {
+		p.addError(CheckLogins, "Run /usr/share/muster/selinux/load-module as root. After make install, it is below /usr/local.",
+			"only exempt users can log in, because SELinux is enforcing and lacks the module that lets sshd run muster adopt")
+	}
+}
+
+// selinuxLabel returns the label of a file, or "" if it has none.
+func selinuxLabel(path string) string {
+	var label [256]byte
+	size, _ := unix.Getxattr(path, "security.selinux", label[:])
+	return string(label[:max(size, 0)])
 }
 
 // checkBootOrder reports units that a site has copied and changed, or kept from an installation by hand.

@@ -87,15 +87,16 @@ func TestCheckSite_FindsTraps(t *testing.T) {
 		"etc/pam.d/sshd":                               "@include common-session\n" + adopt + "# pam_systemd.so",
 	}
 	for want, change := range map[string]map[string]string{
-		"":                    {},
-		"RemoveIPC":           {"etc/systemd/logind.conf.d/90-site.conf": "RemoveIPC = yes"},
-		"systemd-run":         {"etc/systemd/system/user@.service": "[Unit]"},
-		"pam_systemd moves":   {"etc/pam.d/sshd": adopt + "@include common-session"},
-		"before network file": {"etc/systemd/system/muster-noded.service": "After=nss-user-lookup.target"},
-		"before the name":     {"etc/systemd/system/muster-noded.service": "After=a remote-fs.target"},
-		"busy at shutdown":    {"etc/systemd/system/muster-jobs.service": "[Unit]"},
-		"/etc/fstab: /home":   {"etc/fstab": "s:/home /home nfs rw", "proc/self/mountinfo": ""},
-		"SSSD is not running": {"etc/nsswitch.conf": "passwd: sss", "etc/sssd/sssd.conf": ""},
+		"":                     {},
+		"RemoveIPC":            {"etc/systemd/logind.conf.d/90-site.conf": "RemoveIPC = yes"},
+		"systemd-run":          {"etc/systemd/system/user@.service": "[Unit]"},
+		"pam_systemd moves":    {"etc/pam.d/sshd": adopt + "@include common-session"},
+		"before network file":  {"etc/systemd/system/muster-noded.service": "After=nss-user-lookup.target"},
+		"before the name":      {"etc/systemd/system/muster-noded.service": "After=a remote-fs.target"},
+		"busy at shutdown":     {"etc/systemd/system/muster-jobs.service": "[Unit]"},
+		"/etc/fstab: /home":    {"etc/fstab": "s:/home /home nfs rw", "proc/self/mountinfo": ""},
+		"SELinux is enforcing": {"sys/fs/selinux/enforce": "1"},
+		"SSSD is not running":  {"etc/nsswitch.conf": "passwd: sss", "etc/sssd/sssd.conf": ""},
 	} {
 		var found problems
 		found.checkSite(newRoot(t, asDocumented, change))

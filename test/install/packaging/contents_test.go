@@ -105,6 +105,7 @@ func TestMakeInstall(t *testing.T) {
 		"bin/musterd", "bin/muster-shepherd", "bin/sbatch", "bin/enroot", "lib/systemd/system/muster-jobs.service", "lib/sysusers.d/muster.conf",
 		"share/man/man1/sbatch.1", "share/man/man5/cluster.toml.5", "share/man/man8/musterd.8",
 		"share/bash-completion/completions/muster", "share/zsh/site-functions/_squeue", "share/muster/apparmor/load-profile",
+		"share/muster/selinux/load-module", "share/muster/selinux/muster.cil",
 	} {
 		if info, err := os.Stat(filepath.Join(root, "usr/local", file)); err != nil || info.Size() == 0 {
 			t.Errorf("%s is missing or empty (error: %v)", file, err)

@@ -40,7 +40,7 @@ srun --quiet --nodes=2 echo ran`
 // installArchive has the commands of docs/admin/packages.md.
 const installArchive = "cd " + hosts.PackageDir + ` && sha256sum --check --ignore-missing SHA256SUMS &&
 tar -xf muster-*-linux-` + runtime.GOARCH + `.tar.gz -C /usr/local --strip-components=1 --no-overwrite-dir &&
-/usr/local/share/muster/apparmor/load-profile && systemctl daemon-reload && systemd-sysusers`
+/usr/local/share/muster/apparmor/load-profile && /usr/local/share/muster/selinux/load-module && systemctl daemon-reload && systemd-sysusers`
 
 // shell runs a script in dir and returns its output. It fails the test if the script fails.
 func shell(t *testing.T, dir, script string, args ...string) string {

@@ -47,6 +47,18 @@ func suites() map[string]string {
 
 func TestNoded_PureCgroupV2(t *testing.T) {
 	t.Parallel()
+	runSuites(t, "hugepages=8", suites())
+}
+
+func TestNoded_MissingControllersCostOnlyTheirLimits(t *testing.T) {
+	t.Parallel()
+	runSuites(t, "cgroup_disable=cpu,cpuset,pids", map[string]string{
+		"noded": "^(TestScriptRunsAndReports|TestDevices_UnallocatedAreDenied|TestSuspend_FreezesJob|TestOrphans_KilledWithJob|TestOutOfMemory)$",
+	})
+}
+
+// runSuites boots a machine with only cgroup v2 and the given options of the kernel, and runs tests in it.
+func runSuites(t *testing.T, options string, suites map[string]string) {
 	for _, tool := range []string{"qemu-system-x86_64", "cpio", "gzip"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("needs %s (packages qemu-system-x86, cpio, gzip)", tool)
@@ -54,9 +66,9 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 	}
 	kernel := debianKernel(t, t.TempDir())
 	root := t.TempDir()
-	buildRootFS(t, root, "amd64", suites())
+	buildRootFS(t, root, "amd64", suites)
 	copyGuestPrograms(t, root)
-	boot(t, root, "qemu-system-x86_64", "-cpu", "max", "-kernel", kernel, "-append", "console=ttyS0 quiet hugepages=8 panic=-1")
+	boot(t, root, "qemu-system-x86_64", "-cpu", "max", "-kernel", kernel, "-append", "console=ttyS0 quiet panic=-1 "+options)
 }
 
 // boot runs a machine with root as its initramfs, and checks that all programs in /tests pass.

@@ -1,7 +1,6 @@
 # With the setup of docs/admin/ssh.md, an SSH login cannot start a process outside its job.
 sh -e /ssh-setup.sh
-as_user sh -c "mkdir -m 700 .ssh && ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519 && cp .ssh/id_ed25519.pub .ssh/authorized_keys"
-login() { as_user ssh -o StrictHostKeyChecking=accept-new vm "$@"; }
+create_ssh_key
 escape() { login systemd-run --user --wait cp /proc/self/cgroup escaped; }
 
 id=$(as_user sbatch --parsable --mem=200M --wrap 'touch started; sleep infinity')
