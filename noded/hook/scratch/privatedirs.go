@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"muster/api/pb"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
@@ -148,7 +150,22 @@ func (m *mounts) createSources() error {
 			return err
 		}
 	}
+	for _, mount := range a.MountNamespace.Mounts {
+		if slices.Contains(m.sources, mount.Source) {
+			copySELinuxLabel(mount.Target, mount.Source)
+		}
+	}
 	return nil
+}
+
+// copySELinuxLabel lets confined programs use a private directory like the one that it replaces, as sshd does for a forwarded
+// agent. Most hosts have no labels, and jobs run without them.
+func copySELinuxLabel(from, to string) {
+	const attribute = "security.selinux"
+	var label [256]byte
+	if size, err := unix.Getxattr(from, attribute, label[:]); err == nil {
+		_ = unix.Lsetxattr(to, attribute, label[:size], 0)
+	}
 }
 
 // Teardown implements hook.Hook. It delivers or sets aside the files that the job has left. The rest is removed with
