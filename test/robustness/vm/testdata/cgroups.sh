@@ -2,7 +2,15 @@
 # No driver has this major number, so opening an allowed device gives ENXIO, and a denied one EPERM.
 mknod -m 666 /dev/accel0 c 4000 0
 mknod -m 666 /dev/accel1 c 4000 1
-muster conf show | sed '/^names *= *"vm"/a gres = ["gpu:2"]\ndevices = {gpu = "/dev/accel[0-1]"}' >/root/devices.toml
+muster conf show >/root/devices.toml
+cat >>/root/devices.toml <<END
+[[node]]
+names = "vm"
+cores = 1
+memory = "1G"
+gres = ["gpu:2"]
+devices = {gpu = "/dev/accel[0-1]"}
+END
 muster conf apply /root/devices.toml
 await sh -c 'test "$(sinfo -h -o %t,%G)" = idle,gpu:2'
 
