@@ -28,17 +28,17 @@ id=$(as_user sbatch --parsable --mem=200M --gpus=1 -o /dev/null --wrap '
 await test -e holder
 job=/sys/fs/cgroup$(sed 's/^0:://; s,\(/job_[^/]*\).*,\1,' "/proc/$(cat holder)/cgroup")
 
-# A service in user.slice stands for a login of another user.
-as_other_user() { systemd-run --quiet --pipe --wait --slice=user.slice --uid=nobody "$@"; }
+# A scope in user.slice stands for a login of another user.
+login_opens() { test "$(systemd-run --quiet --scope --slice=user.slice --uid=nobody open-devices)" = "$1"; }
 check_job() {
 	: >ask
 	test "$(cat answer)" = '10 00'
-	test "$(as_other_user open-devices)" = 01
+	login_opens 01
 	test "$(cat "$job/memory.max")" = 209715200
 	test "$(cat "$job/cpuset.cpus")" = 0
 	test "$(cat "$job/pids.max")" != max
 }
-await sh -c 'test "$(systemd-run --quiet --pipe --wait --slice=user.slice --uid=nobody open-devices)" = 01'
+await login_opens 01
 check_job
 
 scontrol suspend "$id"
@@ -54,7 +54,7 @@ check_job
 
 scancel "$id"
 await test ! -e "$job"
-await sh -c 'test "$(systemd-run --quiet --pipe --wait --slice=user.slice --uid=nobody open-devices)" = 11'
+await login_opens 11
 
 # A job that starts afterward is confined too.
 test "$(as_user srun --mem=100M open-devices)" = 00
