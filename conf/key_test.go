@@ -108,7 +108,7 @@ func TestKeys_BoundsMatchConstants(t *testing.T) {
 
 func TestParse_ReportsOneProblemPerMistake(t *testing.T) {
 	for text, want := range map[string]string{
-		"[web]\ncert_file = 'c'\nkey_file = '/k'": `c:2: cert_file: "c": want an absolute path or an empty names string`,
+		"[web]\ncert_file = 'c'\nkey_file = '/k'": `c:2: cert_file: "c": want an absolute path or an empty string`,
 		"[limits]\nmax_script = 4097":             "c:2: max_script: want 1M to 13M, got 4097",
 		"[health]\nattempts = 1":                  "c:2: unknown key attempts in [health]; it belongs in [health.repair]",
 		"[health]\nbreaker_max_nodes = 2001":      "c:2: breaker_max_nodes: want at most 2000, got 2001; set breaker = false to disable the breaker",
