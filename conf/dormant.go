@@ -80,6 +80,8 @@ func (b *builder) prerequisites() []prerequisite {
 		{"health.preflight", "timeout", c.Health.Node.Preflight.Program != "", "program"},
 		{"health.repair", "attempts recurrence_window max_concurrent timeout", len(repair.Steps) > 0, "steps"},
 		{"health.repair", "reset_services", slices.Contains(repair.Steps, health.StepReset), "reset in steps"},
+		{"health.repair", "reset_services", !strings.Contains(strings.Join(repair.ResetServices, " "), "fabricmanager"),
+			"a list that omits the fabric manager, which is never stopped because its restart breaks NCCL"},
 		{"health.repair", "steps", programs.Reboot != "" || !slices.Contains(repair.Steps, health.StepReboot), "reboot in [programs], for its step reboot"},
 		{"health.repair", "steps", repair.Program != "" || !slices.Contains(repair.Steps, health.StepProgram), "the key program, for its step program"},
 		{"containers", "mount_home remap_root writable scope mounts cdi_dirs insecure_registries internal_registries mirrors", !c.Access.NoContainers, "containers = true in [access]"},

@@ -99,9 +99,6 @@ func parseSystemdUnits(list string) ([]string, error) {
 		if strings.HasPrefix(name, "-") || strings.ContainsAny(name, "*?[/") {
 			return nil, fmt.Errorf("%q: want the name of a systemd unit, such as nvidia-dcgm", name)
 		}
-		if strings.Contains(name, "fabricmanager") {
-			return nil, fmt.Errorf("%s must keep running, because its restart breaks NCCL on all GPUs of the node; remove it from the list", name)
-		}
 	}
 	return names, nil
 }

@@ -56,7 +56,6 @@ func TestHealthPolicy_Invalid(t *testing.T) {
 		{"[health.checks]\nsample_interval = \"6s\"", "sample_interval: want"},
 		{"[health]\nmove_score = 0.001", "move_score: want a fault score from 0.01"},
 		{"[health]\nmove_score = nan", "move_score: want a fault score from 0.01"},
-		{"[health.repair]\nreset_services = \"nvidia-dcgm,nvidia-fabricmanager.service\"", "reset_services: nvidia-fabricmanager.service must keep running"},
 		{"[health]\nmove_score = true", "move_score: want a fault score from 0.01"},
 		{"[health]\nmounts = \"scratch\"", `mounts: "scratch" is not an absolute path`},
 	} {
@@ -82,5 +81,16 @@ func TestHealth_DerivedTimes(t *testing.T) {
 		if interval := h.Node.Checks.MountInterval(); h.Repair.RetryDelay != c.retryDelay || interval != c.mountInterval {
 			t.Errorf("%q: got %d s and %v, want %d s and %v", c.text, h.Repair.RetryDelay, interval, c.retryDelay, c.mountInterval)
 		}
+	}
+}
+
+// A controller reads its file at each start, so one that an earlier release has accepted must still parse.
+func TestResetServices_FabricManagerIsRefusedOnlyInANewFile(t *testing.T) {
+	file, err := Parse("c", []byte("[health.repair]\nreset_services = \"nvidia-dcgm,nvidia-fabricmanager.service\""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := file.CheckDormant("c"); err == nil || !strings.Contains(err.Error(), "omits the fabric manager") {
+		t.Errorf("got %v", err)
 	}
 }
