@@ -79,7 +79,7 @@ func TestClientSideErrors(t *testing.T) {
 		"sbatch --segment=3 -N4 ok.sh":       {1, "sbatch: fatal: --segment=3 does not fit the job size (4): node count must be evenly divisible by segment size\n"},
 		"sbatch -n0 ok.sh":                   {1, "sbatch: error: Invalid numeric value \"0\" for --ntasks.\n"},
 		"sbatch -N0 ok.sh":                   {1, "sbatch: error: Batch job submission failed: Node count specification invalid\n"},
-		"sbatch --begin=yesterdayish ok.sh":  {255, "Invalid time specification (pos=0): yesterdayish\nwrite a time as 2027-03-04, 2027-03-04T21:00[:00], MM/DD[/YY], 21:00, 9:00pm, tomorrow or now+2hours (or seconds, minutes, days, weeks), in local time and without a zone\nsbatch: error: Invalid --begin specification\n"},
+		"sbatch --begin=yesterdayish ok.sh":  {255, "Invalid time specification (pos=0): yesterdayish\nsbatch: error: Invalid --begin specification\nsbatch: write a time as 2027-03-04, 2027-03-04T21:00[:00], MM/DD[/YY], 21:00, 9:00pm, tomorrow or now+2hours (or seconds, minutes, days, weeks), in local time and without a zone\n"},
 		"sbatch --mail-type=SOMETIME ok.sh":  {255, "sbatch: error: Invalid --mail-type specification\nsbatch: \"SOMETIME\" is not valid for --mail-type=LIST (send email on these events, e.g. BEGIN, END, FAIL, REQUEUE, TIME_LIMIT, ALL)\n"},
 		"sbatch --signal=FOO@60 ok.sh":       {255, "sbatch: error: Invalid --signal specification\nsbatch: \"FOO@60\" is not valid for --signal=SPEC (send a signal before the time limit: [{R|B}:]SIGNAL[@SECONDS] (default 60 seconds))\n"},
 		"sbatch --uid=bob ok.sh":             {255, "sbatch: error: --uid only permitted by root user\n"},

@@ -30,7 +30,7 @@ func (o *Options) setTime(option, value string, field *job.Time) error {
 func timeOptionError(option string, err error) error {
 	e := &Error{Text: "Invalid --" + option + " specification", Code: 255}
 	if err != nil {
-		e.Preamble = err.Error()
+		e.Preamble, e.Hint, _ = strings.Cut(err.Error(), "\n") // the cause goes below all of Slurm's lines
 	}
 	return e
 }

@@ -58,6 +58,7 @@ func changeDifferences() []knownDifference {
 		{where: "code|stderr|record:Dependency", key: `waiting: .*Dependency=(afterok:1|singleton)`, reason: "Job 1 exists in the test cluster, and Muster immediately clears a dependency that has no running job to wait for."},
 		{where: "record:EligibleTime", key: `waiting: .*StartTime=2020-01-01`, reason: "In Muster, a held job has no eligible time."},
 		{where: "record:Partition", key: `waiting: .*Partition=debug,short`, reason: "Muster lists the partitions in the order given."},
+		{where: "code|stderr|record:(MinMemory.*|ReqTRES)", key: `.*scontrol update .*MinMemory(Node|CPU)=\d+[GM]`, reason: "Muster accepts a unit of memory here, as sbatch does."},
 		{where: "record:TimeLimit", key: `waiting: scontrol update jobname=base timelimit=5`, reason: "Timing: an earlier job with the same name may or may not have ended."},
 		{where: "code|stdout|stderr|record:.*", key: `accounts: .*(adminlevel=(x|bogus)|maxtres=(bogus=4|cpu=x)|(maxjobs|maxwall|fairshare)=x|defaultqos=nosuch)`, reason: badValueReason},
 		{where: "code|stdout|stderr", key: `accounts: .*modify account t1 set parent=.*`, reason: "Muster exits with an error if an account would become its own descendant or have no parent."},
