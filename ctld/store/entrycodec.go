@@ -27,6 +27,7 @@ func (c *entryEncoder) encode(e *state.Entry) []byte {
 	if len(c.plain) < minCompressBytes {
 		return bytes.Clone(c.plain)
 	}
+	//lint:ignore SA1019 S2 is the stored format, which controllers of earlier releases must read too.
 	c.compressed = s2.Encode(c.compressed[:cap(c.compressed)], c.plain)
 	return append([]byte{compressedEntryMarker}, c.compressed...)
 }
