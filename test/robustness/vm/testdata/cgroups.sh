@@ -1,7 +1,7 @@
 # Limits, device rules and freezing hold while systemd reloads and re-executes itself.
 # No driver has this major number, so opening an allowed device gives ENXIO, and a denied one EPERM.
-mknod -m 666 /dev/accel0 c 4000 0
-mknod -m 666 /dev/accel1 c 4000 1
+mknod -m 666 /dev/accel0 c 400 0
+mknod -m 666 /dev/accel1 c 400 1
 muster conf show >/root/devices.toml
 cat >>/root/devices.toml <<END
 [[node]]
