@@ -23,6 +23,8 @@ func triagedDifferences() []knownDifference {
 	for _, r := range [][2]string{
 		{`sbatch .*--time(-min)?=(-5|2147483647|4294967294|99999999999)( .*)?`, "Muster rejects a time limit that is negative or too large; Slurm gives the job an unrelated limit."},
 		{`sbatch --(begin|deadline)=now\+99999999999 .*`, outOfRangeReason},
+		{`sbatch --(begin|deadline)=2035-02-30 .*`, "Muster rejects an impossible date; Slurm takes it for one in the next month."},
+		{`sbatch '?--wckey=a[ ,]b'? .*`, "Muster applies one rule to all names, which excludes the separators of lists."},
 		{`sbatch --signal=(-1|65|99|USR1@) .*`, "Muster rejects a signal that does not exist or lacks its lead time; in Slurm the job gets no warning before its time limit."},
 		{`sbatch --priority=(|1\.5|abc|x+….*)( .*)?`, "Muster rejects a priority that is not an integer; Slurm reads most such values as 0, which holds the job."},
 		{`sbatch --gpus-per-task=(abc|gpu|gpu:gpu:1|a100|a:b:c|1:|x+….*)( .*)?`, "Muster rejects a malformed GPU count; Slurm runs the job without GPUs."},
@@ -37,6 +39,9 @@ func triagedDifferences() []knownDifference {
 	out = append(out, listingDifferences()...)
 	out = append(out, changeDifferences()...)
 	return append(out, []knownDifference{
+		{where: "code|stdout|stderr", key: `sbatch --(mem|mem-per-[cg]pu|tmp)=(1GiB|1\.5G) .*`, reason: "Muster accepts a fraction and a binary unit."},
+		{where: "code|stdout|stderr", key: `sbatch '--mail-type= END' .*`, reason: "Muster accepts spaces around the items of this list."},
+		{where: "record:(Std(In|Out|Err)|WorkDir)", key: `sbatch '--(chdir|input|output|error)=~.*`, reason: "Muster expands `~`; Slurm takes it for the name of a directory."},
 		{where: "code|stdout|stderr", key: `sbatch --acctg-freq=0 .*`, reason: "Muster samples usage at the interval set in cluster.toml, regardless of `--acctg-freq`."},
 		{where: "code|stdout|stderr", key: `sbatch .*=6553[2-6] .*`, reason: "Slurm stores these counts in 16 bits and gives the five highest values special meanings."},
 		{where: "code|stdout|stderr", options: []string{"resv-ports"}, want: "1||.*step management must be enabled.*", reason: "Muster accepts `--resv-ports` for a job, like Slurm with `enable_stepmgr`, and reserves ports per step."},
