@@ -290,7 +290,7 @@ func TestCompose_SharesTheVariablesOfTheEpilog(t *testing.T) {
 	c.apply(&state.NodeRegister{Name: "n1", BootID: "b", Journal: "j"})
 	submit := func() job.ID {
 		request := job.Request{Name: "sim", Comment: "note", Partitions: []string{"main"}, Mail: job.Mail{Types: job.MailEnd}}
-		request.Batch.WorkDir, request.Batch.Stdout = "/work", "/work/log"
+		request.Batch.WorkDir, request.Batch.Stdout = "/data/run", "/data/run/log"
 		return c.apply(&state.Submit{Jobs: []state.NewJob{{Owner: job.Owner{UID: 1000, User: "anna"}, Request: request}}})[0].Jobs[0]
 	}
 	ran, waited := submit(), submit()
@@ -298,7 +298,7 @@ func TestCompose_SharesTheVariablesOfTheEpilog(t *testing.T) {
 	c.apply(&state.Start{Job: ran, Task: job.NoTask, Limit: 10, Alloc: job.Allocation{Partition: "main", CPUs: 1, BatchNode: n,
 		Nodes: []job.Share{{Node: n, Name: "n1", CPUs: 1, Cores: bitset.Of(0)}}}})
 	c.apply(&state.Terminate{Targets: []state.Target{{Job: ran}, {Job: waited}}, FinalState: job.Cancelled})
-	const ofRequest = "SLURM_JOB_WORK_DIR=/work SLURM_JOB_STDOUT=/work/log SLURM_JOB_COMMENT=note SLURM_JOB_PARTITION=main "
+	const ofRequest = "SLURM_JOB_WORK_DIR=/data/run SLURM_JOB_STDOUT=/data/run/log SLURM_JOB_COMMENT=note SLURM_JOB_PARTITION=main "
 	for name, tt := range map[string]struct {
 		id           job.ID
 		attempt      uint32
