@@ -191,7 +191,7 @@ const (
 // openStream opens a stream to node i, which lasts until ctx is canceled, and sends the start message. If resume is set,
 // it asks the node to resume a step it already has.
 func (r *stepRun) openStream(ctx context.Context, i int, resume bool) (pb.Node_StepClient, error) {
-	conn, release, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.grant.Nodes[i].Route()})
+	conn, release, err := r.c.agent.nodes.get(nodeAddr{r.grant.Nodes[i].Name, r.unreachable.route(&r.grant.Nodes[i])})
 	if err != nil {
 		return nil, err
 	}

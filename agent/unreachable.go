@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ const stepCheckInterval = 3 * time.Second
 type unreachableNodes struct {
 	mu         sync.Mutex
 	nodes      map[int]*unreachableNode
+	routes     map[string]string // by node name; newer than those of the grant
 	isReported bool // the user has been told since nodes was last empty
 	isChecked  bool // checkNodes is running
 }
@@ -39,6 +41,13 @@ func (u *unreachableNodes) remove(i int) {
 	u.isReported = u.isReported && len(u.nodes) > 0
 }
 
+// route returns the addresses at which to try a node.
+func (u *unreachableNodes) route(n *api.GrantNode) string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return cmp.Or(u.routes[n.Name], n.Route())
+}
+
 // awaitNode records that a try to reach node i has failed with err. It returns "" if the controllers want another.
 func (r *stepRun) awaitNode(i int, err error) (lost string) {
 	isLaunch := r.isLaunching(i)
@@ -49,6 +58,7 @@ func (r *stepRun) awaitNode(i int, err error) (lost string) {
 		n = &unreachableNode{since: time.Now(), isLaunch: isLaunch}
 		if u.nodes == nil {
 			u.nodes = map[int]*unreachableNode{}
+			u.routes = map[string]string{}
 		}
 		u.nodes[i] = n
 	}
@@ -90,12 +100,15 @@ func (r *stepRun) checkNodes() {
 		if len(asked) == 0 {
 			return
 		}
-		lost := r.c.agent.CheckStep(r.ctx, request)
+		reply := r.c.agent.checkStep(r.ctx, request)
 		u.mu.Lock()
-		for _, l := range lost {
+		for _, l := range reply.Lost {
 			if n := asked[l.Node]; n != nil {
 				n.verdict = l.Reason
 			}
+		}
+		for _, n := range reply.Routes {
+			u.routes[n.Node] = n.Route
 		}
 		u.mu.Unlock()
 	}
@@ -104,14 +117,18 @@ func (r *stepRun) checkNodes() {
 // CheckStep returns those of a step's lost connections that the controllers have given up: none if they do not answer, and
 // all if they no longer trust this host.
 func (a *Agent) CheckStep(ctx context.Context, request *api.StepCheckRequest) []api.LostNode {
-	var reply api.StepCheckReply
-	end, err := a.callAsHost(ctx, api.MethodCheckStep.NewCall(request), &reply)
+	return a.checkStep(ctx, request).Lost
+}
+
+func (a *Agent) checkStep(ctx context.Context, request *api.StepCheckRequest) *api.StepCheckReply {
+	reply := new(api.StepCheckReply)
+	end, err := a.callAsHost(ctx, api.MethodCheckStep.NewCall(request), reply)
 	if err == nil && end.Err.IsDenial() {
 		for _, d := range request.Nodes {
 			reply.Lost = append(reply.Lost, api.LostNode{Node: d.Node, Reason: end.Err.Text})
 		}
 	}
-	return reply.Lost
+	return reply
 }
 
 // sendHeartbeats tells the leader that this host is alive and which allocations it holds, until ctx is canceled. Any others end.

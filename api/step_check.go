@@ -45,6 +45,15 @@ type Disconnection struct {
 // StepCheckReply lists the connections for which there is no point in waiting.
 type StepCheckReply struct {
 	Lost []LostNode `wire:"1"`
+	// Routes tells srun's agent where the other nodes of the request listen now. A daemon that restarts takes another
+	// port than the one in the grant if some program has taken that meanwhile.
+	Routes []NodeRoute `wire:"2,since=2"`
+}
+
+// NodeRoute holds the addresses of a node's daemon.
+type NodeRoute struct {
+	Node  string `wire:"1"`
+	Route string `wire:"2"` // as GrantNode.Route returns it
 }
 
 // LostNode says why the controllers have given up the connection to a node.

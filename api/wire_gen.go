@@ -1408,6 +1408,12 @@ func (n *NodeResume) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (n *NodeRoute) Code(coder *wire.Coder) {
+	coder.String(1, &n.Node)
+	coder.String(2, &n.Route)
+}
+
+// Code implements wire.Message.
 func (n *NodeRun) Code(coder *wire.Coder) {
 	coder.String(1, &n.Nodes)
 	wire.Uint(coder, 2, &n.CPUs)
@@ -2144,6 +2150,7 @@ func (s *StatsUser) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *StepCheckReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &s.Lost)
+	coder.Since(2, "api.StepCheckReply.Routes", func() { wire.Slice(coder, 2, &s.Routes) })
 }
 
 // Code implements wire.Message.

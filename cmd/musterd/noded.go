@@ -333,7 +333,7 @@ func serveSteps(ctx context.Context, cfg *noded.Config, addr string, transport r
 }
 
 // listenSteps listens on addr. With port 0 it first tries the port of the previous run, so that
-// the clients of running steps can reconnect.
+// the clients of running steps can reconnect at once.
 func listenSteps(cfg *noded.Config, addr string, transport rpc.Transport) (*rpc.Listener, error) {
 	file := filepath.Join(cfg.DataDir, "steps.port")
 	host, port, err := net.SplitHostPort(addr)
@@ -341,14 +341,14 @@ func listenSteps(cfg *noded.Config, addr string, transport rpc.Transport) (*rpc.
 		if l, err := transport.ListenNode(net.JoinHostPort(host, strings.TrimSpace(string(before))), cfg.Log); err == nil {
 			return l, nil
 		}
-		cfg.Log.Warn("previous step port is in use; running steps lose their connection", "port", string(before))
+		cfg.Log.Warn("previous step port is in use; running steps reconnect once the controllers know the new one", "port", string(before))
 	}
 	l, err := transport.ListenNode(addr, cfg.Log)
 	if err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(file, []byte(strconv.Itoa(l.Addr().(*net.TCPAddr).Port)), 0o600); err != nil {
-		cfg.Log.Warn("failed to save the step port; running steps will lose their connection when noded restarts", "err", err)
+		cfg.Log.Warn("failed to save the step port; running steps will take longer to reconnect when noded restarts", "err", err)
 	}
 	return l, nil
 }

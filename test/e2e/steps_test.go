@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -500,6 +502,36 @@ while :; do sleep 0.05; done`)
 	})
 	if out := s.read("out"); !strings.Contains(out, "saved") {
 		t.Errorf("the task was killed before KillWait had passed:\n%s", out)
+	}
+}
+
+// The daemon's port is an ephemeral one, which any program can get while the daemon is down.
+func TestStep_FollowsNodedToAnotherPort(t *testing.T) {
+	t.Parallel()
+	for name, launcher := range map[string][]string{
+		"srun runs on the node":     {"sbatch", "--wait"},
+		"srun runs on a login host": {"salloc", "sh"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startWithSettings(t, longKillWait)
+			s.startBackgroundStep(launcher, "srun sh -c 'echo ready; until [ -e finish ]; do sleep 0.05; done; echo finished'")
+			node := strings.TrimSpace(s.MustRun(s.dir, "squeue", "-h", "-o", "%N"))
+			port, err := os.ReadFile(filepath.Join(s.Dir, "noded", node, "data", "steps.port"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.stopNoded(node)
+			// If this fails, another program has the port, which serves the test as well.
+			if other, err := net.Listen("tcp", ":"+string(port)); err == nil {
+				server := &http.Server{}
+				go server.Serve(other)
+				defer server.Close()
+			}
+			s.Start("noded/" + node)
+			s.script("finish", "")
+			s.await("the task's output arrives", func() bool { return strings.Contains(s.read("out"), "finished") })
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -54,6 +55,8 @@ func checkStep(ctx context.Context, core service.Core, r *service.Request, req *
 	for _, d := range req.Nodes {
 		if reason := c.whyLost(d, hosts.Presence(snap, job.Host{Role: string(identity.Compute), Name: d.Node})); reason != "" {
 			reply.Lost = append(reply.Lost, api.LostNode{Node: d.Node, Reason: reason})
+		} else if addresses := service.NodeAddresses(snap.NodeByName(d.Node)); !req.FromNode && len(addresses) > 0 {
+			reply.Routes = append(reply.Routes, api.NodeRoute{Node: d.Node, Route: strings.Join(addresses, ",")})
 		}
 	}
 	if len(reply.Lost) == 0 || !c.endsStep() {
