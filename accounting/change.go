@@ -21,7 +21,8 @@ type Change struct {
 	Assoc       *Association    `wire:"4"`
 	QOS         *QOS            `wire:"5"`
 	Resource    *Resource       `wire:"255"`
-	Deleted     *DeletedAccount `wire:"8"` // only for restoring a registry
+	Deleted     *DeletedAccount `wire:"8"`         // only for restoring a registry
+	Removed     *RemovedAssoc   `wire:"9,since=2"` // likewise
 }
 
 // With returns a new registry with the changes applied atomically. References between records are
@@ -30,6 +31,7 @@ func (r *Registry) With(changes []Change) (*Registry, error) {
 	next := &Registry{
 		Serial: r.Serial + 1, Accounts: slices.Clone(r.Accounts), Users: slices.Clone(r.Users),
 		Assocs: slices.Clone(r.Assocs), QOS: slices.Clone(r.QOS), Resources: slices.Clone(r.Resources), Deleted: slices.Clone(r.Deleted),
+		Removed: slices.Clone(r.Removed),
 	}
 	for i := range changes {
 		if err := next.applyChange(&changes[i]); err != nil {
@@ -48,6 +50,8 @@ func (r *Registry) applyChange(c *Change) error {
 		return upsertOrDelete(&r.Users, c.User, c.Delete)
 	case c.Deleted != nil:
 		return upsertOrDelete(&r.Deleted, c.Deleted, c.Delete)
+	case c.Removed != nil:
+		return upsertOrDelete(&r.Removed, c.Removed, c.Delete)
 	case c.Assoc != nil:
 		if old := r.Assoc(c.Assoc.Account, "", ""); c.Delete && c.Assoc.User == "" && old != nil {
 			if err := upsertOrDelete(&r.Deleted, &DeletedAccount{old.Account, old.Parent}, false); err != nil {
@@ -99,7 +103,7 @@ func (r *Registry) validate() error {
 		}
 	}
 	for _, u := range r.Users {
-		if u.DefaultAccount != "" && !r.isMember(u.Name, u.DefaultAccount) {
+		if u.DefaultAccount != "" && !r.IsMember(u.Name, u.DefaultAccount) {
 			return fmt.Errorf("user %s is not a member of their default account %s", u.Name, u.DefaultAccount)
 		}
 		if u.DefaultWCKey != "" && !slices.Contains(u.WCKeys, u.DefaultWCKey) {
@@ -121,8 +125,8 @@ func (r *Registry) validate() error {
 	return r.validateGuarantees()
 }
 
-// isMember reports whether user has an association with the account, for any partition.
-func (r *Registry) isMember(user, account string) bool {
+// IsMember reports whether user has an association with the account, for any partition.
+func (r *Registry) IsMember(user, account string) bool {
 	at, _ := slices.BinarySearchFunc(r.Assocs, [3]string{account, user}, compareKey[*Association])
 	return at < len(r.Assocs) && r.Assocs[at].Account == account && r.Assocs[at].User == user
 }
@@ -133,6 +137,8 @@ func (r *Registry) validateAssoc(a *Association) error {
 		return fmt.Errorf("account %s does not exist", a.Account)
 	case a.User != "" && r.User(a.User) == nil:
 		return fmt.Errorf("user %s does not exist", a.User)
+	case a.User != "" && len(a.Groups) > 0:
+		return fmt.Errorf("%s: only accounts have Groups; set them on account %s", a, a.Account)
 	case a.User == "" && a.Account == RootAccount && a.Parent != "":
 		return fmt.Errorf("the root account cannot have a parent")
 	case a.User == "" && a.Account != RootAccount && !r.IsWithin(a.Parent, RootAccount):

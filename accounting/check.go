@@ -18,6 +18,8 @@ type limitCheck struct {
 	levels   levels
 	unplaced bool // the job has no node selection yet
 	isolated bool // assume no other jobs and no past usage
+
+	isRunning bool // the job has started, and req.Wall is its run time
 }
 
 // checkStart checks all limits that can keep a job from starting, beginning with those that do not

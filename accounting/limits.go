@@ -98,6 +98,9 @@ type Limits struct {
 
 	GrpJobsAccrue Bound `wire:"14"` // pending jobs that may accrue age priority at once
 	MaxJobsAccrue Bound `wire:"15"` // like GrpJobsAccrue; associations only
+
+	Budget       TRESList     `wire:"16,since=2"` // TRES-seconds in each period; associations only
+	BudgetPeriod BudgetPeriod `wire:"17,since=2"` // see Period
 }
 
 // NamedLimit is a limit that is set, under its name in sacctmgr. It has either a Bound or TRES.
@@ -117,6 +120,7 @@ func (l *Limits) Named() []NamedLimit {
 		{"MaxSubmitJobs", l.MaxSubmit, nil}, {"MaxWall", l.MaxWall, nil},
 		{"GrpTRES", 0, l.GrpTRES}, {"GrpTRESMins", 0, l.GrpTRESMins}, {"GrpTRESRunMins", 0, l.GrpTRESRunMins},
 		{"MaxTRESMins", 0, l.MaxTRESMins}, {"MaxTRES", 0, l.MaxTRES}, {"MaxTRESPerNode", 0, l.MaxTRESPerNode},
+		{"BudgetHours", 0, l.Budget},
 	}, NamedLimit.isUnset)
 }
 

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"muster/job"
+	"muster/partition"
 )
 
 // checkJobMinutes checks the job's usage over its full time limit against MaxTRESMins.
@@ -12,10 +13,21 @@ func (c *limitCheck) checkJobMinutes(l *Level) Refusal {
 	for _, a := range l.Limits.MaxTRESMins {
 		if want := c.projectedUsage(a.Name); want.Compare(NewTRESSeconds(a.Count, 60)) > 0 {
 			return Refusal{minuteReasons(a.Name)[l.pickKind(qosJobMinutes, assocJobMinutes)],
-				fmt.Sprintf("%s: a job is limited to %d %s minutes, this job could use %d", l, a.Count, a.Name, want.Seconds()/60)}
+				fmt.Sprintf("%s: a job is limited to %d %s minutes, %s", l, a.Count, a.Name, c.describeJobMinutes(want))}
 		}
 	}
 	return Refusal{}
+}
+
+// describeJobMinutes says what a job uses of MaxTRESMins.
+func (c *limitCheck) describeJobMinutes(want TRESSeconds) string {
+	switch {
+	case c.isRunning:
+		return fmt.Sprintf("this job has used %d", want.Seconds()/60)
+	case c.req.Wall == job.Unlimited:
+		return "this job has no time limit"
+	}
+	return fmt.Sprintf("this job could use %d", want.Seconds()/60)
 }
 
 // CheckJobMinutes checks a request against MaxTRESMins alone.
@@ -29,30 +41,113 @@ func (r *Rules) CheckJobMinutes(req *LimitRequest) Refusal {
 	return Refusal{}
 }
 
-// checkGrpMinutes checks past usage against GrpTRESMins. With safe limits a job starts only if it
+// usageCap is a limit on the past usage of one resource: an entry of GrpTRESMins or of a budget.
+type usageCap struct {
+	TRESCount
+	isBudget bool
+}
+
+// usageCaps yields the limits on the past usage of resources.
+func (l *Limits) usageCaps(yield func(usageCap) bool) {
+	for _, a := range l.GrpTRESMins {
+		if !yield(usageCap{TRESCount: a}) {
+			return
+		}
+	}
+	for _, a := range l.Budget {
+		if !yield(usageCap{TRESCount: a, isBudget: true}) {
+			return
+		}
+	}
+}
+
+func (u usageCap) limit() TRESSeconds {
+	if u.isBudget {
+		return NewTRESSeconds(u.Count, 1)
+	}
+	return NewTRESSeconds(u.Count, 60)
+}
+
+// describe names an amount of the resource in the unit of the limit.
+func (u usageCap) describe(amount TRESSeconds) string {
+	if u.isBudget {
+		return FormatHours(amount.Seconds()) + " " + u.Name + " hours"
+	}
+	return fmt.Sprintf("%d %s minutes", amount.Seconds()/60, u.Name)
+}
+
+func (u usageCap) reason(l *Level) job.Reason {
+	if u.isBudget {
+		return job.ReasonAssocBudgetLimit
+	}
+	return minuteReasons(u.Name)[l.pickKind(qosMinutes, assocMinutes)]
+}
+
+// capUsage returns what counts against a limit of a level.
+func (c *limitCheck) capUsage(l *Level, u usageCap) TRESSeconds {
+	switch {
+	case c.isolated, c.isUncharged():
+		return TRESSeconds{}
+	case u.isBudget:
+		return c.rules.Spending.Spent(l.Assoc).Get(u.Name)
+	}
+	return c.pastUsage(l, c.levelUsage(l).Get(u.Name))
+}
+
+// describeCap says how much of a limit is used, and when it returns.
+func (c *limitCheck) describeCap(l *Level, u usageCap) string {
+	if u.isBudget {
+		return new(c.balance(l, u.TRESCount)).String()
+	}
+	return fmt.Sprintf("%s: %d of %s used (GrpTRESMins%s)", l, c.levelUsage(l).Get(u.Name).Seconds()/60, u.describe(u.limit()), c.rules.describeReset())
+}
+
+// describeReset continues the name of a limit on past usage.
+func (r *Rules) describeReset() string {
+	return [...]string{
+		partition.ResetDaily:     ", reset at midnight",
+		partition.ResetWeekly:    ", reset on Sunday",
+		partition.ResetMonthly:   ", reset on the first of the month",
+		partition.ResetQuarterly: ", reset on the first day of the quarter",
+		partition.ResetYearly:    ", reset on January 1",
+	}[r.Reset]
+}
+
+// describeWant says what a job needs of a limit, for which it has to run to its time limit.
+func (c *limitCheck) describeWant(amount string) string {
+	if c.req.Wall == job.Unlimited {
+		return "the job has no time limit"
+	}
+	return "the job could use " + amount
+}
+
+// checkGrpMinutes checks past usage against GrpTRESMins and the budget. With safe limits a job starts only if it
 // and all running jobs can reach their time limits. Usage accrued since the last usage update
 // counts as neither past nor remaining.
 func (c *limitCheck) checkGrpMinutes(l *Level) Refusal {
-	var used *Usage
-	for _, a := range l.Limits.GrpTRESMins {
-		if a.Name != Energy && c.req.Want.Get(a.Name) == 0 { // all jobs consume energy
+	for u := range l.Limits.usageCaps {
+		if u.Name != Energy && c.req.Want.Get(u.Name) == 0 { // all jobs consume energy
 			continue
 		}
-		if used == nil {
-			used = c.levelUsage(l)
-		}
-		have := c.pastUsage(l, used.Get(a.Name))
+		have, want := c.capUsage(l, u), c.projectedUsage(u.Name)
 		left := TRESSeconds{}
-		if c.isUncharged() {
-			have = TRESSeconds{}
-		} else if c.rules.Safe && !c.isolated {
+		if c.rules.Safe && !c.isolated && !c.isUncharged() {
 			use := c.levelUse(l)
-			left = use.RemainingAt(a.Name, c.req.Now)
+			left = use.RemainingAt(u.Name, c.req.Now)
 		}
-		if c.exceedsBudget(have, left, c.projectedUsage(a.Name), NewTRESSeconds(a.Count, 60)) {
-			return Refusal{minuteReasons(a.Name)[l.pickKind(qosMinutes, assocMinutes)],
-				fmt.Sprintf("%s: %d of %d %s minutes used", l, have.Seconds()/60, a.Count, a.Name)}
+		isDenied := !u.isBudget && c.isDenied(want, u.limit()) // a job that outlasts a budget can continue in the next period
+		if !isDenied && !c.exceedsLimit(have, left, want, u.limit()) {
+			continue
 		}
+		switch {
+		case c.isolated && u.Count == 0:
+			return Refusal{u.reason(l), fmt.Sprintf("%s is limited to %s in all", l, u.describe(u.limit()))}
+		case c.isolated:
+			return Refusal{u.reason(l), fmt.Sprintf("%s is limited to %s in all, and %s", l, u.describe(u.limit()), c.describeWant(u.describe(want)))}
+		case have.Compare(u.limit()) >= 0:
+			return Refusal{u.reason(l), c.describeCap(l, u)}
+		}
+		return Refusal{u.reason(l), fmt.Sprintf("%s; running jobs could use another %s, and %s", c.describeCap(l, u), u.describe(left), c.describeWant(u.describe(want)))}
 	}
 	return Refusal{}
 }
@@ -63,26 +158,36 @@ func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 	if !ok {
 		return Refusal{}
 	}
-	if have := c.pastUsage(l, c.levelUsage(l).Wall); c.exceedsBudget(have, TRESSeconds{}, NewTRESSeconds(uint64(c.req.Wall), 60), NewTRESSeconds(n, 60)) {
-		return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], fmt.Sprintf("%s: %d of %d minutes used (GrpWall)", l, have.Seconds()/60, n)}
+	used, want, limit := c.levelUsage(l).Wall, NewTRESSeconds(uint64(c.req.Wall), 60), NewTRESSeconds(n, 60)
+	have := c.pastUsage(l, used)
+	if !c.isDenied(want, limit) && !c.exceedsLimit(have, TRESSeconds{}, want, limit) {
+		return Refusal{}
 	}
-	return Refusal{}
+	detail := fmt.Sprintf("%s: %d of %d minutes used (GrpWall%s)", l, used.Seconds()/60, n, c.rules.describeReset())
+	if c.isolated {
+		detail = fmt.Sprintf("%s is limited to %d minutes of run time in all (GrpWall)", l, n)
+	}
+	if have.Compare(limit) < 0 {
+		detail += ", and " + c.describeWant(fmt.Sprintf("%d minutes", c.req.Wall))
+	}
+	return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], detail}
 }
 
 // CheckRunning returns a refusal if a running job must be terminated: a group it belongs to has
-// exhausted its budget (sacctmgr(1), GrpTRESMins and GrpWall), or the job has exceeded the current
+// exhausted its budget, GrpTRESMins or GrpWall (sacctmgr(1)), or the job has exceeded the current
 // MaxTRESMins. req.Wall is the job's elapsed time.
 //
-// With safe limits a started job always runs to completion. As in Slurm, usage limits on the root
+// With safe limits a started job always runs to completion. As in Slurm, Slurm's usage limits on the root
 // account block new jobs but never terminate one.
 func (r *Rules) CheckRunning(req *LimitRequest) Refusal {
 	if !r.Limits || r.Safe {
 		return Refusal{}
 	}
 	c := r.newLimitCheck(emptyCluster{}, req)
+	c.isRunning = true
 	for l := range c.levels.each {
 		if l.Assoc != nil && l.Assoc.User == "" && l.Assoc.Account == RootAccount {
-			break
+			l.Limits = Limits{Budget: l.Limits.Budget}
 		}
 		for _, checkFn := range []func(*Level) Refusal{c.checkGrpMinutes, c.checkGrpWall, c.checkJobMinutes} {
 			if refusal := checkFn(&l); refusal.Refused() {
@@ -93,14 +198,16 @@ func (r *Rules) CheckRunning(req *LimitRequest) Refusal {
 	return Refusal{}
 }
 
-// exceedsBudget reports whether a usage limit has been reached. With safe limits it also reports
-// whether the request plus the remaining use of running jobs would exceed it. When checking in
-// isolation, only the request counts.
-func (c *limitCheck) exceedsBudget(have, left, want, limit TRESSeconds) bool {
-	if c.isolated {
-		return want.Compare(limit) > 0
-	}
+// exceedsLimit reports whether a usage limit has been reached. With safe limits it also reports
+// whether the request plus the remaining use of running jobs would exceed it.
+func (c *limitCheck) exceedsLimit(have, left, want, limit TRESSeconds) bool {
 	return have.Compare(limit) >= 0 || c.rules.Safe && have.Add(left).Add(c.charged(want)).Compare(limit) > 0
+}
+
+// isDenied reports whether DenyOnLimit refuses a submission that could use more than a whole usage limit. As in Slurm,
+// it does so even if the scheduler would start the job.
+func (c *limitCheck) isDenied(want, limit TRESSeconds) bool {
+	return c.isolated && c.req.IsAdmission && c.levels.hasFlag(DenyOnLimit) && want.Compare(limit) > 0
 }
 
 // checkRunMinutes checks the remaining use of running jobs, plus the job's full use, against

@@ -24,6 +24,11 @@ type Registry struct {
 	QOS       []*QOS
 	Resources []*Resource
 	Deleted   []*DeletedAccount
+	Removed   []*RemovedAssoc
+
+	forJobs    *Registry // see ForJobs; nil if nothing is in Removed
+	hasBudgets bool
+	hasGroups  bool
 
 	children map[string][]*Association // see Tree
 	// byAccount holds subslices of Assocs. It is nil until buildIndex has run.
@@ -84,6 +89,8 @@ type Association struct {
 	// GuaranteedTRES is the capacity that the account and its sub-accounts can count on. Only account
 	// associations have it, and it is not inherited. See package sched/quota.
 	GuaranteedTRES TRESList `wire:"70"`
+	// Groups holds the sorted names of the Unix groups whose members are the account's users. Only account associations have it.
+	Groups []string `wire:"10,since=2"`
 }
 
 // SharesOfParent is the value of Association.Shares that means Fairshare=parent: the association
@@ -231,7 +238,10 @@ func (r *Registry) buildIndex() {
 			r.byAccount[a.Account] = r.Assocs[first : i+1]
 			first = i + 1
 		}
+		r.hasBudgets = r.hasBudgets || len(a.Limits.Budget) > 0
+		r.hasGroups = r.hasGroups || len(a.Groups) > 0
 	}
+	r.forJobs = r.withRemoved()
 }
 
 func (r *Registry) buildTree() map[string][]*Association {

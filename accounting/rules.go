@@ -18,8 +18,10 @@ type Rules struct {
 	QOS          bool // jobs need a QOS that their association allows
 	Defined      bool // policy.enforce_defined; see defined.go
 	Limits       bool
-	Safe         bool               // a job starts only if its limits let it run to completion
-	Decays       bool               // past usage decays over time
+	Safe         bool // a job starts only if its limits let it run to completion
+	Decays       bool // past usage decays over time
+	Reset        partition.UsageReset
+	Spending     SpendingSource     // required if Limits is set
 	Usage        UsageSource        // past usage; required if Limits is set
 	Partitions   PartitionQOSSource // nil if no partition has a QOS
 	Fair         FairShareSource    // nil disables UsageThreshold
@@ -39,6 +41,7 @@ type PartitionQOSSource interface {
 func RulesOf(reg *Registry, policy *partition.Policy) *Rules {
 	r := NewRules(reg, policy.Enforce)
 	r.Defined = policy.EnforceDefined
+	r.Reset = policy.Priority.Reset
 	r.Limits = r.Limits || r.Defined && !reg.IsUnchanged() // which spares a cluster without limits their cost
 	return r
 }
@@ -46,7 +49,7 @@ func RulesOf(reg *Registry, policy *partition.Policy) *Rules {
 // NewRules returns the rules for the keywords of policy.enforce. "limits", "qos" and "safe" each
 // imply "associations", and "safe" implies "limits".
 func NewRules(reg *Registry, enforce []string) *Rules {
-	r := &Rules{Registry: reg, Usage: noUsage{}}
+	r := &Rules{Registry: reg, Usage: noUsage{}, Spending: noUsage{}}
 	for _, w := range enforce {
 		r.Associations = true
 		r.QOS = r.QOS || w == "qos"
@@ -65,6 +68,7 @@ type LimitRequest struct {
 	AfterHalfLife                 bool        // count decaying past usage at half its value
 	QOSGranted                    bool        // an operator assigned the QOS, so the user needs no access to it
 	IsHealthTest                  bool        // the controller has created the job, so it needs no association
+	IsAdmission                   bool        // the job is being submitted or updated
 }
 
 // EnforcedUse returns the part of u that counts against limits. CPUs are exempt if an operator set
@@ -344,8 +348,14 @@ type emptyCluster struct{}
 // InUse implements InUseSource.
 func (emptyCluster) InUse(UsageKey) InUse { return InUse{} }
 
-// noUsage is a UsageSource without any past usage.
+// noUsage is a UsageSource and SpendingSource without any past usage.
 type noUsage struct{}
 
 // Usage implements UsageSource.
 func (noUsage) Usage(string, string, string, string) *Usage { return &Usage{} }
+
+// Spent implements SpendingSource.
+func (noUsage) Spent(*Association) *Usage { return &Usage{} }
+
+// Month implements SpendingSource.
+func (noUsage) Month() Month { return 0 }

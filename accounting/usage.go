@@ -1,6 +1,7 @@
 package accounting
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 
 // Usage is the decayed past usage of one association or one QOS (slurm.conf(5),
 // PriorityDecayHalfLife). The usage of an account is the sum over the associations below it,
-// plus a record of its own that holds the usage of deleted ones.
+// including deleted ones. A record with a Period holds spending instead.
 type Usage struct {
 	// Account, User and Partition identify an association.
 	Account   string `wire:"1"`
@@ -24,6 +25,12 @@ type Usage struct {
 	// Imported marks a copy of the part of the usage that came from another workload manager. A later
 	// import replaces that part.
 	Imported bool `wire:"255"`
+
+	// Period marks what an association has spent in the current period of that kind, with everything below it. The
+	// records of the longer periods lack the current month.
+	Period BudgetPeriod `wire:"8,since=2"`
+	// Announced holds, for each TRES of a budget with that period, the Balance.Threshold of which its users have been told.
+	Announced TRESList `wire:"9,since=2"`
 }
 
 // TRESUsage is the past usage of one resource.
@@ -32,9 +39,11 @@ type TRESUsage struct {
 	Used TRESSeconds `wire:"2"`
 }
 
-// Compare orders usages by QOS, account, user and partition, with the Imported ones last.
+// Compare orders usages by QOS, account, user and partition. The Imported ones follow the others, and spending comes last.
 func (u *Usage) Compare(o *Usage) int {
 	switch {
+	case u.Period != o.Period:
+		return cmp.Compare(u.Period, o.Period)
 	case u.Imported && !o.Imported:
 		return 1
 	case o.Imported && !u.Imported:

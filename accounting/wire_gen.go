@@ -26,6 +26,7 @@ func (a *Association) Code(coder *wire.Coder) {
 	wire.Texts(coder, 7, &a.QOS)
 	coder.String(8, &a.DefaultQOS)
 	wire.Struct(coder, 9, &a.Limits)
+	coder.Since(2, "accounting.Association.Groups", func() { wire.Texts(coder, 10, &a.Groups) })
 	wire.Slice(coder, 70, (*[]TRESCount)(&a.GuaranteedTRES))
 	coder.String(100, &a.Comment)
 }
@@ -67,6 +68,29 @@ func (a *AuditPart) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (b *Balance) Code(coder *wire.Coder) {
+	coder.String(1, &b.Account)
+	coder.String(2, &b.User)
+	coder.String(3, &b.Partition)
+	coder.String(4, &b.TRES)
+	coder.SinceValue(2, "accounting.Yearly", b.Period == 3, func() {
+		coder.SinceValue(2, "accounting.Quarterly", b.Period == 2, func() {
+			coder.SinceValue(2, "accounting.Monthly", b.Period == 1, func() { wire.Uint(coder, 5, &b.Period) })
+		})
+	})
+	wire.Uint(coder, 6, &b.Month)
+	coder.Uint64(7, &b.Amount)
+	coder.Uint64(8, &b.Used)
+}
+
+// Code implements wire.Message.
+func (c *Calendar) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &c.Month)
+	wire.Int(coder, 2, &c.Start)
+	wire.Int(coder, 3, &c.End)
+}
+
+// Code implements wire.Message.
 func (c *Change) Code(coder *wire.Coder) {
 	coder.Bool(1, &c.Delete)
 	wire.Pointer(coder, 2, &c.Account)
@@ -76,6 +100,7 @@ func (c *Change) Code(coder *wire.Coder) {
 	coder.Bool(6, &c.ResetUsage)
 	coder.String(7, &c.RenamedFrom)
 	wire.Pointer(coder, 8, &c.Deleted)
+	coder.Since(2, "accounting.Change.Removed", func() { wire.Pointer(coder, 9, &c.Removed) })
 	wire.Pointer(coder, 255, &c.Resource)
 }
 
@@ -135,6 +160,14 @@ func (l *Limits) Code(coder *wire.Coder) {
 	wire.Uint(coder, 13, &l.MinPrio)
 	wire.Uint(coder, 14, &l.GrpJobsAccrue)
 	wire.Uint(coder, 15, &l.MaxJobsAccrue)
+	coder.Since(2, "accounting.Limits.Budget", func() { wire.Slice(coder, 16, (*[]TRESCount)(&l.Budget)) })
+	coder.Since(2, "accounting.Limits.BudgetPeriod", func() {
+		coder.SinceValue(2, "accounting.Yearly", l.BudgetPeriod == 3, func() {
+			coder.SinceValue(2, "accounting.Quarterly", l.BudgetPeriod == 2, func() {
+				coder.SinceValue(2, "accounting.Monthly", l.BudgetPeriod == 1, func() { wire.Uint(coder, 17, &l.BudgetPeriod) })
+			})
+		})
+	})
 }
 
 // Code implements wire.Message.
@@ -177,6 +210,11 @@ func (r *Record) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 6, &r.Correction)
 	wire.Pointer(coder, 7, &r.Health)
 	wire.Pointer(coder, 140, &r.Incident)
+}
+
+// Code implements wire.Message.
+func (r *RemovedAssoc) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &r.Assoc)
 }
 
 // Code implements wire.Message.
@@ -228,6 +266,14 @@ func (u *Usage) Code(coder *wire.Coder) {
 	wire.Struct(coder, 5, &u.Raw)
 	wire.Struct(coder, 6, &u.Wall)
 	wire.Slice(coder, 7, &u.TRES)
+	coder.Since(2, "accounting.Usage.Period", func() {
+		coder.SinceValue(2, "accounting.Yearly", u.Period == 3, func() {
+			coder.SinceValue(2, "accounting.Quarterly", u.Period == 2, func() {
+				coder.SinceValue(2, "accounting.Monthly", u.Period == 1, func() { wire.Uint(coder, 8, &u.Period) })
+			})
+		})
+	})
+	coder.Since(2, "accounting.Usage.Announced", func() { wire.Slice(coder, 9, (*[]TRESCount)(&u.Announced)) })
 	coder.Bool(255, &u.Imported)
 }
 

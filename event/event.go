@@ -53,7 +53,7 @@ type Job struct {
 	FailedNode string `wire:"16"`
 	Requeuing  bool   `wire:"17"` // the job will return to the queue
 
-	// These are set only for JobInterrupted and JobRecovered, with FailedNode.
+	// These are set only for JobInterrupted and JobRecovered, with FailedNode. JobEnded has the Cause of a usage limit.
 	Cause       job.Cause   `wire:"140"`
 	Outcome     job.Outcome `wire:"141"`
 	Replacement string      `wire:"142"`

@@ -30,6 +30,7 @@ const (
 	CauseRequeue
 	CauseCancel
 	CauseNodeStop
+	CauseUsageLimit // since version 2
 )
 
 // causeNames maps each cause to its name in command output, metric labels and the checkpoint file.
@@ -59,6 +60,7 @@ var causeNames = [...]string{
 	CauseRequeue:          "requeue",
 	CauseCancel:           "cancel",
 	CauseNodeStop:         "node_stop",
+	CauseUsageLimit:       "usage_limit",
 }
 
 // String returns the name of the cause, such as "not_responding".
@@ -75,7 +77,9 @@ func (c Cause) IsNodeFailure() bool {
 }
 
 // IsPlanned reports whether a checkpoint warning announces the cause.
-func (c Cause) IsPlanned() bool { return c >= CauseDrain && c <= CausePreemption }
+func (c Cause) IsPlanned() bool {
+	return c >= CauseDrain && c <= CausePreemption || c == CauseUsageLimit
+}
 
 // Action is what an interruption leads to.
 type Action uint8

@@ -232,7 +232,7 @@ type Cancel struct {
 	Cause      Cause  `wire:"4"`
 	Requested  Action `wire:"7"` // what the requester wants to follow; Attempt.Ending has the decision
 	Reason     Reason `wire:"5"` // reason to record for the attempt
-	Grace      uint32 `wire:"6"` // seconds that a preempted job keeps running before it is terminated
+	Grace      uint32 `wire:"6"` // seconds that the job keeps running before it is terminated
 	// SkipKillWait is set if Grace takes the place of KillWait, so that SIGKILL follows it at once.
 	SkipKillWait bool `wire:"135"`
 	// ByUser is the name of By, or "" if it is not known.

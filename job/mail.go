@@ -43,6 +43,14 @@ type MailEvent struct {
 	UID      uint32 `wire:"186"` // of the job's owner
 	// IsRedirected is Mail.IsRedirected.
 	IsRedirected bool `wire:"187"`
+	// Notice is set for a mail that is not about a job. Of the other fields, only Owner is set then.
+	Notice *MailNotice `wire:"188,since=2"`
+}
+
+// MailNotice is a message for a user.
+type MailNotice struct {
+	Subject string `wire:"1"`
+	Text    string `wire:"2"`
 }
 
 // ReportsFailure reports whether the mail announces an end other than success.

@@ -229,6 +229,7 @@ const (
 	ReasonMpiPortsBusy
 	ReasonAssocGuaranteeLimit // not in Slurm: the job would have to borrow, but cannot be requeued
 	ReasonStageOutFailed      // not in Slurm: its results were not saved
+	ReasonAssocBudgetLimit    // since version 2; not in Slurm: a budget is used up
 )
 
 // reasonNames maps each Reason to its Slurm name.
@@ -451,6 +452,7 @@ var reasonNames = [...]string{
 	ReasonMpiPortsBusy:                    "MpiPortsBusy",
 	ReasonAssocGuaranteeLimit:             "AssocGuaranteeLimit",
 	ReasonStageOutFailed:                  "StageOutFailed",
+	ReasonAssocBudgetLimit:                "AssocBudgetLimit",
 }
 
 // IsReason reports whether name is the name of a reason, ignoring case.
@@ -474,7 +476,7 @@ func (r Reason) IsPolicyLimit() bool {
 		within(ReasonMaxBBPerAccount, ReasonMaxSubmitJobsPerAccount) ||
 		within(ReasonMaxMemPerLimit, ReasonQOSMinBilling) ||
 		within(ReasonMaxBBRunMinsPerAccount, ReasonMaxPoweredUpNodes) ||
-		r == ReasonQOSNotAllowed || r == ReasonAssocGuaranteeLimit
+		r == ReasonQOSNotAllowed || r == ReasonAssocGuaranteeLimit || r == ReasonAssocBudgetLimit
 }
 
 // String returns the name that squeue prints for %r.

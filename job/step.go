@@ -67,7 +67,7 @@ func (j *Job) StepIndex(id StepID) int {
 	return -1
 }
 
-// InGraceTime reports whether the job has been preempted but is still running out its grace time.
+// InGraceTime reports whether the job has been preempted or has reached a usage limit, but is still running out its grace time.
 // It may still create steps, for example to write a checkpoint.
 func (j *Job) InGraceTime() bool {
 	return j.State.IsActive() && j.Attempt.Cancel != nil && j.Attempt.Cancel.Grace > 0

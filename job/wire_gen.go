@@ -151,8 +151,8 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.By)
 	wire.Int(coder, 2, &c.At)
 	wire.Uint(coder, 3, &c.FinalState)
-	wire.Uint(coder, 4, &c.Cause)
-	wire.Uint(coder, 5, &c.Reason)
+	coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 4, &c.Cause) })
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", c.Reason == 218, func() { wire.Uint(coder, 5, &c.Reason) })
 	wire.Uint(coder, 6, &c.Grace)
 	wire.Uint(coder, 7, &c.Requested)
 	coder.Bool(135, &c.SkipKillWait)
@@ -168,7 +168,7 @@ func (c *Capacity) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (c *CauseTally) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &c.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 1, &c.Cause) })
 	wire.Uint(coder, 2, &c.Total)
 	wire.Uint(coder, 3, &c.InRow)
 	wire.Int(coder, 4, &c.Since)
@@ -277,7 +277,7 @@ func (d *DrainWarning) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Ending) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &e.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", e.Cause == 26, func() { wire.Uint(coder, 1, &e.Cause) })
 	wire.Uint(coder, 2, &e.Action)
 	coder.Bool(3, &e.IsRestart)
 	coder.Bool(4, &e.IsUncertain)
@@ -461,7 +461,7 @@ func (i *Incident) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &i.UID)
 	coder.String(9, &i.User)
 	coder.String(10, &i.Account)
-	wire.Uint(coder, 11, &i.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 11, &i.Cause) })
 	coder.String(12, &i.Node)
 	coder.String(13, &i.Evidence)
 	wire.Texts(coder, 14, &i.OtherNodes)
@@ -488,7 +488,7 @@ func (i *IncidentLog) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (i *Interruption) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &i.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
 	coder.String(2, &i.Node)
 	coder.String(3, &i.Evidence)
 	wire.Int(coder, 4, &i.FaultAt)
@@ -517,7 +517,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Struct(coder, 8, &j.Attempt)
 	wire.Uint(coder, 9, &j.Priority)
 	wire.Uint(coder, 10, &j.Hold)
-	wire.Uint(coder, 11, &j.Reason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", j.Reason == 218, func() { wire.Uint(coder, 11, &j.Reason) })
 	coder.String(12, &j.Detail)
 	wire.Slice(coder, 13, &j.Deps)
 	coder.Bool(14, &j.AnyDep)
@@ -604,6 +604,13 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	wire.Uint(coder, 185, &m.Attempt)
 	wire.Uint(coder, 186, &m.UID)
 	coder.Bool(187, &m.IsRedirected)
+	coder.Since(2, "job.MailEvent.Notice", func() { wire.Pointer(coder, 188, &m.Notice) })
+}
+
+// Code implements wire.Message.
+func (m *MailNotice) Code(coder *wire.Coder) {
+	coder.String(1, &m.Subject)
+	coder.String(2, &m.Text)
 }
 
 // Code implements wire.Message.
@@ -674,7 +681,7 @@ func (p *PendingResize) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (p *Period) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Status)
-	wire.Uint(coder, 2, &p.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", p.Cause == 26, func() { wire.Uint(coder, 2, &p.Cause) })
 	coder.Bool(3, &p.Continues)
 	wire.Uint(coder, 4, &p.ExitCode)
 	wire.Uint(coder, 5, &p.Signal)
@@ -1176,7 +1183,7 @@ func (w *WaitTimes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &w.Resources)
 	wire.Uint(coder, 3, &w.Unavailable)
 	wire.Uint(coder, 4, &w.Limits)
-	wire.Uint(coder, 5, &w.LastReason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", w.LastReason == 218, func() { wire.Uint(coder, 5, &w.LastReason) })
 }
 
 // Code implements wire.Message.

@@ -1,16 +1,18 @@
 package state
 
 import (
+	"cmp"
 	"sync"
 
 	"muster/accounting"
 )
 
-// accountUsageCache holds the total usage of each account including its descendants. It is
-// computed on first use and shared by all snapshots with the same usage and registry.
+// accountUsageCache holds the usage of each account. It is computed on first use and shared by all snapshots with the same
+// usage and registry.
 type accountUsageCache struct {
-	once sync.Once
-	sums map[string]*accounting.Usage
+	once      sync.Once
+	sums      map[string]*accounting.Usage // including the descendants
+	inherited map[string]*accounting.Usage // from deleted associations
 }
 
 // invalidateAccountUsage discards the cached account totals.
@@ -18,23 +20,38 @@ func (t *tables) invalidateAccountUsage() { t.work.accountUsage = &accountUsageC
 
 // SubtreeUsage returns the total usage of an account and all its descendants.
 func (s *Snapshot) SubtreeUsage(account string) *accounting.Usage {
+	return cmp.Or(s.sumAccountUsage().sums[account], &accounting.Usage{})
+}
+
+// inheritedUsage returns the usage of the deleted associations whose heir is the given account.
+func (s *Snapshot) inheritedUsage(account string) *accounting.Usage {
+	return cmp.Or(s.sumAccountUsage().inherited[account], &accounting.Usage{Account: account})
+}
+
+func (s *Snapshot) sumAccountUsage() *accountUsageCache {
 	c := s.accountUsage
 	c.once.Do(func() {
-		c.sums = map[string]*accounting.Usage{}
+		c.sums, c.inherited = map[string]*accounting.Usage{}, map[string]*accounting.Usage{}
+		add := func(sums map[string]*accounting.Usage, account string, u *accounting.Usage) {
+			if sums[account] == nil {
+				sums[account] = &accounting.Usage{Account: account}
+			}
+			sums[account].Add(u)
+		}
+		registry := s.registry.ForJobs()
 		for u := range s.Usages() {
 			if u.QOS != "" || u.Imported {
 				continue
 			}
-			for a := s.registry.Assoc(u.Account, "", ""); a != nil; a = s.registry.ParentAssoc(a) {
-				if c.sums[a.Account] == nil {
-					c.sums[a.Account] = &accounting.Usage{}
-				}
-				c.sums[a.Account].Add(u)
+			account := u.Account
+			if u.User == "" || isOrphan(registry, u) {
+				account = registry.Heir(account)
+				add(c.inherited, account, u)
+			}
+			for a := registry.Assoc(account, "", ""); a != nil; a = registry.ParentAssoc(a) {
+				add(c.sums, a.Account, u)
 			}
 		}
 	})
-	if sum := c.sums[account]; sum != nil {
-		return sum
-	}
-	return &accounting.Usage{}
+	return c
 }

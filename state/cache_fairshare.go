@@ -25,7 +25,7 @@ func (t *tables) invalidateFairShares() {
 }
 
 // FairShare returns the fair-share factor of a user association as of the last DecayUsage. a must
-// belong to this snapshot's registry.
+// belong to this snapshot's registry, or to its ForJobs.
 func (s *Snapshot) FairShare(a *accounting.Association) accounting.Fraction {
 	return s.fairShares.FairShare(a)
 }
@@ -42,7 +42,8 @@ func (s *Snapshot) FairShares() interface {
 func (s *fairShareCache) FairShare(a *accounting.Association) accounting.Fraction {
 	s.once.Do(func() {
 		s.factors = map[*accounting.Association]accounting.Fraction{}
-		for _, share := range accounting.ComputeShares(s.registry, &Snapshot{usage: s.usage}, s.priority) {
+		usage := &Snapshot{registry: s.registry, usage: s.usage, accountUsage: &accountUsageCache{}}
+		for _, share := range accounting.ComputeShares(s.registry.ForJobs(), usage, s.priority) {
 			s.factors[share.Assoc] = share.Factor
 		}
 	})

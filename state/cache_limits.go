@@ -23,10 +23,10 @@ func (t *tables) invalidateAbsoluteLimits() { t.work.absoluteLimits = &absoluteL
 // absolute.
 func (s *Snapshot) effectiveRegistry() *accounting.Registry {
 	if !s.registry.HasRelativeQOS() {
-		return s.registry
+		return s.registry.ForJobs()
 	}
 	c := s.absoluteLimits
-	c.once.Do(func() { c.registry = s.registry.ResolveRelative(s.relativeLimitBase) })
+	c.once.Do(func() { c.registry = s.registry.ForJobs().ResolveRelative(s.relativeLimitBase) })
 	return c.registry
 }
 

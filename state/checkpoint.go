@@ -191,7 +191,7 @@ func (r *jobRow) outstandingWarning(at job.Time, isNearLimit bool) (cause job.Ca
 		}
 	}
 	if r.InGraceTime() {
-		consider(job.CausePreemption, r.Attempt.Cancel.At)
+		consider(r.Attempt.Cancel.Cause, r.Attempt.Cancel.At)
 	}
 	if warnedAt := r.limitWarningTime(); isNearLimit && warnedAt <= at {
 		consider(job.CauseTimeLimit, warnedAt)
@@ -262,10 +262,13 @@ func (m *Machine) withdrawPreemption(r *jobRow, c *AttemptReport, end job.Time) 
 	if cancel == nil {
 		return
 	}
+	if cancel.Cause == job.CauseUsageLimit {
+		r.Attempt.Result.SystemComment = ""
+	}
 	r.Attempt.Cancel = nil
 	r.setEnding(job.Ending{})
 	m.endExited(r, c, end)
-	if r.IsStagingOut() { // the preemptor still waits
+	if r.IsStagingOut() && cancel.Cause != job.CauseUsageLimit { // the preemptor still waits
 		m.cancelStageOut(r, cancel)
 	} else {
 		r.Preemption = nil
@@ -294,6 +297,9 @@ func (m *Machine) answerByRequeue(r *jobRow) bool {
 // stopForWarning interrupts an attempt that has answered a warning at the given time. The caller stores the row.
 func (m *Machine) stopForWarning(r *jobRow, cause job.Cause, at job.Time) {
 	e := lifecycle.Event{At: at, Comment: fmt.Sprintf("stopped after the checkpoint warning (%s)", cause)}
+	if cause == job.CauseUsageLimit {
+		e.Comment = "" // it describes the limit already
+	}
 	if cause == job.CauseDrain {
 		isLeaving := false
 		for _, share := range r.Alloc.Nodes {
@@ -315,11 +321,16 @@ func (m *Machine) stopForWarning(r *jobRow, cause job.Cause, at job.Time) {
 	m.terminate(r, &job.Cancel{Cause: cause}, e)
 }
 
-// grantTimeToSave turns the wait between SIGTERM and SIGKILL into a grace time for a job with
-// --checkpoint-signal that is preempted without a grace time. The preemptor's longest wait stays the same.
+// grantTimeToSave gives a job with --checkpoint-signal a grace time. If it is preempted without one, that replaces the wait between
+// SIGTERM and SIGKILL, so that the preemptor's longest wait stays the same. At a usage limit it is the time that the job has asked for,
+// within a bound, because the job spends what is no longer there.
 func (m *Machine) grantTimeToSave(r *jobRow, c *job.Cancel) {
-	if r.Request.WantsCheckpointWarnings() && r.IsUndisturbed() && c.Cause == job.CausePreemption && c.Grace == 0 {
+	switch {
+	case !r.Request.WantsCheckpointWarnings() || !r.IsUndisturbed():
+	case c.Cause == job.CausePreemption && c.Grace == 0:
 		c.Grace = m.work.cluster.Timers.KillWait
 		c.SkipKillWait = true
+	case c.Cause == job.CauseUsageLimit:
+		c.Grace = max(1, min(uint32(r.Request.Recovery.CheckpointSignal.Before), uint32(maxMoveTime/time.Second)))
 	}
 }

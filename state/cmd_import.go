@@ -67,8 +67,8 @@ func (c *ImportJobs) apply(m *Machine) Result {
 	if len(c.Usage) > 0 && c.UsageAt > m.work.counters.UsageReset {
 		c.replaceUsage(m)
 	}
-	halfLife := m.work.cluster.Policy.Priority.HalfLife
-	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, imported: true, sums: map[usageKey]*accounting.Usage{}}
+	batch := m.newUsageBatch()
+	batch.imported = true
 	for i := range c.Jobs {
 		r := &jobRow{Job: c.Jobs[i]}
 		r.SLUID = m.nextSLUID()
@@ -90,7 +90,7 @@ func (c *ImportJobs) apply(m *Machine) Result {
 			batch.charge(&r.Job, r.Alloc, r.Times.Start, r.Times.End)
 		}
 	}
-	batch.flush()
+	m.flushUsage(batch)
 	m.invalidateFairShares()
 	return Result{}
 }
@@ -98,9 +98,10 @@ func (c *ImportJobs) apply(m *Machine) Result {
 // replaceUsage exchanges the imported part of the usage, and keeps what jobs of this cluster added.
 func (c *ImportJobs) replaceUsage(m *Machine) {
 	m.updateUsage(m.work.now) // so that old and new figures have decayed up to the same time
+	m.bequeathImportedUsage()
 	age := uint64(max(0, m.work.now.Unix()-c.UsageAt.Unix()))
 	decay := accounting.DecayFactor(m.work.cluster.Policy.Priority.HalfLife, age)
-	batch := &usageBatch{tables: &m.tables, sums: map[usageKey]*accounting.Usage{}}
+	batch := m.newUsageBatch()
 	for i := range c.Usage {
 		next := c.Usage[i].Clone()
 		if q := m.work.registry.LookupQOS(next.QOS); q == nil || !q.Flags.Has(accounting.NoDecay) {
@@ -116,7 +117,7 @@ func (c *ImportJobs) replaceUsage(m *Machine) {
 		*imported = k.usage()
 		imported.Add(next)
 	}
-	batch.flush()
+	m.flushUsage(batch)
 }
 
 // validateImport returns why a job record cannot be imported, or "" if it can.

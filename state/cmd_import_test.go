@@ -88,6 +88,9 @@ func TestDeletedAssociationLeavesItsUsage(t *testing.T) {
 	if got := h.m.Snapshot().SubtreeUsage("acct").Raw.Seconds(); got != 500 {
 		t.Errorf("the parent has %d, want 500", got)
 	}
+	if listed := h.m.Snapshot().ImportedUsage(); len(listed) != 1 || listed[0].Account != "acct" || listed[0].User != "" {
+		t.Errorf("the imported usage is listed as %+v", listed)
+	}
 	h.must(&ImportJobs{Usage: []accounting.Usage{{Account: "acct", Raw: accounting.NewTRESSeconds(1, 600)}}, UsageAt: h.now})
 	if got := h.m.Snapshot().SubtreeUsage("acct").Raw.Seconds(); got != 600 {
 		t.Errorf("after a later import the parent has %d, want 600", got)

@@ -35,6 +35,9 @@ func (c *UpdateRegistry) apply(m *Machine) Result {
 	if reason := m.checkDeletable(c.Changes); reason != "" {
 		return Result{Code: InUse, Text: reason}
 	}
+	if m.work.Version() >= 2 {
+		next = next.Retaining(old, m.work.HasJobs)
+	}
 	m.setRegistry(next)
 	for i := range c.Changes {
 		if a := c.Changes[i].Assoc; a != nil && c.Changes[i].RenamedFrom != "" {
@@ -75,7 +78,7 @@ func (m *Machine) adoptPendingJobs() {
 // adoptedNames returns the account and QOS that a pending job must have now. They differ from its own if it was submitted
 // before its user had an account. It would otherwise escape the account's limits, or never start if associations are enforced.
 func (m *Machine) adoptedNames(j *job.Job) (account, qos string) {
-	registry := m.work.registry
+	registry := m.work.registry.ForJobs()
 	if m.work.cluster.Policy.EnforceDefined && !registry.IsUnchanged() {
 		return registry.Reassign(j)
 	}
@@ -105,19 +108,14 @@ func (m *Machine) adoptDefaultAccount(r *jobRow) {
 	}
 }
 
-// checkDeletable returns an error text if changes delete an association or QOS that still has
-// jobs, and "" otherwise.
+// checkDeletable returns an error text if jobs keep changes from deleting a record, and "" otherwise.
 func (m *Machine) checkDeletable(changes []accounting.Change) string {
+	retainsAssocs := m.work.RetainsAssocs(changes)
 	for i := range changes {
 		switch c := &changes[i]; {
 		case !c.Delete:
 		case c.Assoc != nil && c.Assoc.User != "":
-			key := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: c.Assoc.Account, User: c.Assoc.User}
-			if c.Assoc.Partition != "" {
-				key.Kind = accounting.HeldByPartition
-				key.Partition = c.Assoc.Partition
-			}
-			if u := m.work.InUse(key); !u.IsEmpty() {
+			if !retainsAssocs && m.work.HasJobs(c.Assoc) {
 				return c.Assoc.String() + " has jobs"
 			}
 		case c.QOS != nil:
@@ -127,4 +125,33 @@ func (m *Machine) checkDeletable(changes []accounting.Change) string {
 		}
 	}
 	return ""
+}
+
+// RetainsAssocs reports whether changes may delete associations that have jobs; see accounting.RemovedAssoc. A rename may
+// not, because the jobs would be charged under a name whose usage has moved.
+func (s *Snapshot) RetainsAssocs(changes []accounting.Change) bool {
+	return s.Version() >= 2 && !slices.ContainsFunc(changes, func(c accounting.Change) bool { return c.RenamedFrom != "" })
+}
+
+// HasJobs reports whether a user's association has unfinished jobs.
+func (s *Snapshot) HasJobs(a *accounting.Association) bool {
+	key := accounting.UsageKey{Kind: accounting.HeldByAssoc, Account: a.Account, User: a.User}
+	if a.Partition != "" {
+		key.Kind = accounting.HeldByPartition
+		key.Partition = a.Partition
+	}
+	use := s.InUse(key)
+	return !use.IsEmpty()
+}
+
+// dropIdleRemoved forgets the removed associations whose jobs have ended.
+func (m *Machine) dropIdleRemoved() {
+	old := m.work.registry
+	if len(old.Removed) == 0 {
+		return
+	}
+	if next := old.Retaining(old, m.work.HasJobs); next != old {
+		m.setRegistry(next)
+		m.invalidateFairShares()
+	}
 }

@@ -194,7 +194,8 @@ func TestUpdateRegistry(t *testing.T) {
 	}
 	id := h.submit(withQOS)
 	all := []accounting.Change{{Delete: true, Assoc: h.m.Snapshot().Registry().Assoc("acct", "user", "")}, {Delete: true, User: h.m.Snapshot().Registry().User("user")}}
-	h.mustFail(InUse, h.registryUpdate(all...))
+	renamed := []accounting.Change{{User: &accounting.User{Name: "new"}}, {Assoc: &accounting.Association{Account: "acct", User: "new"}, RenamedFrom: "user"}}
+	h.mustFail(InUse, h.registryUpdate(append(renamed, all...)...))
 	h.cancel(Target{Job: id})
 	h.must(h.registryUpdate(all...))
 	if h.m.Snapshot().Registry().User("user") != nil {

@@ -53,6 +53,12 @@ func (m *Machine) requeueJob(r *jobRow, c *Requeue) *Skip {
 		return newSkip(r, NoSuchJob, "was removed from its array")
 	case m.work.trust.IsDisabled(r.Owner.User):
 		return newSkip(r, NotRequeueable, "belongs to a disabled user")
+	case r.IsTerminal() && m.work.registry.IsRemoved(r.Account, r.Owner.User, r.Request.Partitions):
+		if r.Request.Cron.Spec != "" {
+			m.disableCronEntry(r)
+			m.put(r)
+		}
+		return newSkip(r, NotRequeueable, "belongs to an association that has been removed; submit it again")
 	case r.Request.Interactive:
 		return newSkip(r, NotBatchJob, "has no batch script")
 	case r.Request.IsReplica():

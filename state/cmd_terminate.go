@@ -25,6 +25,8 @@ type Terminate struct {
 	// allows it. Both are recorded in job.Job.Preemption.
 	Preemptor job.ID           `wire:"75"`
 	Cause     job.PreemptCause `wire:"76"`
+	// AtUsageLimit ends running jobs with job.CauseUsageLimit. Detail describes the limit.
+	AtUsageLimit bool `wire:"9,since=2"`
 }
 
 // Kind implements Command.
@@ -106,7 +108,11 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 	}
 	m.grantTimeToSave(r, cancel)
 	m.recordPreemption(r, c)
-	if c.Detail != "" {
+	switch {
+	case c.AtUsageLimit && earlier.Cause != 0 && !lifecycle.Supersedes(cancel.Cause, earlier.Cause):
+	case c.AtUsageLimit:
+		r.Attempt.Result.SystemComment = c.Detail
+	case c.Detail != "":
 		r.Detail = c.Detail
 	}
 	m.terminate(r, cancel, lifecycle.Event{})
@@ -118,6 +124,8 @@ func (m *Machine) newCancel(r *jobRow, c *Terminate) *job.Cancel {
 	switch {
 	case c.FinalState == job.Preempted:
 		cancel.Cause = job.CausePreemption
+	case c.AtUsageLimit:
+		cancel.Cause = job.CauseUsageLimit
 	case c.Then.Requeues():
 		cancel.Cause = job.CauseRequeue
 	case c.FinalState == job.Timeout && r.Times.LimitEnd != 0 && r.Times.LimitEnd <= m.work.now: // and not a usage limit

@@ -12,6 +12,8 @@ type DecayUsage struct {
 	// (PriorityUsageResetPeriod), computed in the cluster's time zone, or 0 for never. Usage is
 	// cleared when Reset is later than in the previous command.
 	Reset job.Time `wire:"1"`
+	// Calendar is the current month. It is nil before cluster version 2, which counts no spending.
+	Calendar *accounting.Calendar `wire:"2,since=2"`
 }
 
 // Kind implements Command.
@@ -20,6 +22,9 @@ func (*DecayUsage) Kind() Kind { return KindDecayUsage }
 // apply resets, decays and adds usage, in the same order as Slurm's priority/multifactor.
 func (c *DecayUsage) apply(m *Machine) Result {
 	count := &m.work.counters
+	if c.Calendar != nil {
+		m.turnCalendar(c.Calendar)
+	}
 	if c.Reset > count.UsageReset {
 		if count.UsageReset != 0 {
 			m.resetUsage()
@@ -27,23 +32,24 @@ func (c *DecayUsage) apply(m *Machine) Result {
 		count.UsageReset = c.Reset
 	}
 	m.updateUsage(m.work.now)
+	m.announceBudgets()
+	m.dropIdleRemoved()
 	return Result{}
 }
 
 // updateUsage decays past usage and charges the running jobs up to the given time.
 func (m *Machine) updateUsage(to job.Time) {
 	count := &m.work.counters
-	halfLife := m.work.cluster.Policy.Priority.HalfLife
-	batch := &usageBatch{tables: &m.tables, halfLife: halfLife, sums: map[usageKey]*accounting.Usage{}}
+	batch := m.newUsageBatch()
 	if from := count.UsageAt; from != 0 && to > from {
-		batch.decay(accounting.DecayFactor(halfLife, uint64(to.Unix()-from.Unix())))
+		batch.decay(accounting.DecayFactor(batch.halfLife, uint64(to.Unix()-from.Unix())))
 	}
 	for j := range m.work.AllocatedJobs() {
 		if j.State.IsActive() && !j.Alloc.AwaitsPower {
-			batch.charge(j, j.Alloc, m.chargedUntil(j), j.ConfirmedUntil(to))
+			batch.charge(j, j.Alloc, m.work.chargedUntil(j), j.ConfirmedUntil(to))
 		}
 	}
-	batch.flush()
+	m.flushUsage(batch)
 	count.UsageAt = to
 	m.invalidateFairShares()
 }

@@ -65,10 +65,10 @@ func (m *Machine) removeNodes(r *jobRow, leaves func(job.NodeID) bool) bool {
 // chargeResize settles a job's usage before its allocation is replaced by next. If split is set,
 // it also writes an accounting record for the old size.
 func (m *Machine) chargeResize(r *jobRow, next *job.Allocation, split bool) {
-	batch := &usageBatch{tables: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
+	batch := m.newUsageBatch()
 	next.SettledUntil = r.ConfirmedUntil(m.work.now)
-	batch.charge(&r.Job, r.Alloc, m.chargedUntil(&r.Job), next.SettledUntil)
-	batch.flush()
+	batch.charge(&r.Job, r.Alloc, m.work.chargedUntil(&r.Job), next.SettledUntil)
+	m.flushUsage(batch)
 	if split {
 		m.recordResize(r, next)
 	}

@@ -100,9 +100,9 @@ func (m *Machine) confirmAttempt(r *jobRow, asked, at job.Time) {
 			chargedUntil += lag
 		}
 	}
-	batch := &usageBatch{tables: &m.tables, halfLife: m.work.cluster.Policy.Priority.HalfLife, sums: map[usageKey]*accounting.Usage{}}
-	batch.charge(&r.Job, r.Alloc, chargedUntil, m.chargedUntil(&r.Job))
-	batch.flush()
+	batch := m.newUsageBatch()
+	batch.charge(&r.Job, r.Alloc, chargedUntil, m.work.chargedUntil(&r.Job))
+	m.flushUsage(batch)
 }
 
 // postpone moves the times of a running attempt and its running steps that are not after until

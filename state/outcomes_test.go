@@ -26,7 +26,7 @@ var outcomePhases = strings.Fields("booting staging-in new stable suspended with
 
 // outcomeEvents lists what can happen to a job whose script runs on n1.
 var outcomeEvents = strings.Fields(`
-	cancel requeue preempt preempt-cancel limit-warning limit drain shrink grow
+	cancel requeue preempt preempt-cancel limit-warning limit usage-limit drain shrink grow
 	down broken node-fault rejected launch-fails hang exit-0 exit-1 exit-75`)
 
 func setOutcomeMode(q *job.Request, mode string) {
@@ -123,6 +123,8 @@ func (r *outcomeRun) happen(event string) {
 			c.Then = job.ActionRequeue
 		}
 		r.do(c)
+	case "usage-limit":
+		r.do(&Terminate{Targets: targets, Attempt: &r.attempt, FinalState: job.Timeout, Reason: job.ReasonAssocBudgetLimit, AtUsageLimit: true})
 	case "limit-warning":
 		r.now = max(r.now, j.Times.LimitEnd.Add(-time.Minute))
 		r.exit.WarnedOfTimeLimit = j.Request.WantsCheckpointWarnings()

@@ -70,7 +70,8 @@ func (s *Snapshot) terms(j *job.Job, isComplete bool) job.Terms {
 // setBillingTerms sets the accounts that pay for a job, and its prices.
 func (s *Snapshot) setBillingTerms(terms *job.Terms, j *job.Job) {
 	var parents []string
-	for a := s.registry.Assoc(j.Account, "", ""); a != nil && a.Parent != "" && a.Parent != accounting.RootAccount; a = s.registry.ParentAssoc(a) {
+	registry := s.registry.ForJobs()
+	for a := registry.Assoc(j.Account, "", ""); a != nil && a.Parent != "" && a.Parent != accounting.RootAccount; a = registry.ParentAssoc(a) {
 		parents = append(parents, a.Parent)
 	}
 	slices.Reverse(parents)

@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"pgregory.net/rapid"
+
+	"muster/accounting"
 	"muster/conf/settings"
 	"muster/internal/bitset"
 	"muster/internal/taskset"
 	"muster/job"
 	"muster/partition"
-
-	"pgregory.net/rapid"
 )
 
 // generator draws random commands that are mostly valid for the current state.
@@ -372,7 +373,8 @@ func (g *generator) housekeepingCmd() Command {
 	case 0, 1:
 		return g.mailCmd()
 	case 2:
-		return &DecayUsage{Reset: testStart + g.h.now/3_600_000*3_600_000}
+		hour := g.h.now / 3_600_000 // it stands for a month too
+		return &DecayUsage{Reset: testStart + hour*3_600_000, Calendar: &accounting.Calendar{Month: accounting.Month(hour), Start: hour * 3_600_000, End: (hour + 1) * 3_600_000}}
 	}
 	return &Tick{}
 }

@@ -175,9 +175,10 @@ func loadBreakers(s *restorer, b []byte) error {
 }
 
 func writeUsage(sw *snapshotWriter, s *Snapshot) {
-	for u := range s.Usages() {
-		sw.put(tableUsage, u)
-	}
+	btreeOf(s.usage).Scan(func(row *usageRow) bool {
+		sw.put(tableUsage, &row.Usage)
+		return true
+	})
 }
 
 func loadUsage(s *restorer, b []byte) error {

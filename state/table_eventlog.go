@@ -172,6 +172,9 @@ func describeJob(j *job.Job, eventType event.Type) *event.Job {
 		out.Signal = j.Attempt.Result.Signal
 		out.FailedNode = j.Attempt.Result.FailedNode
 		out.Requeuing = j.Flags&job.RequeueFlags != 0
+		if j.Attempt.Ending.Cause == job.CauseUsageLimit {
+			out.Cause = job.CauseUsageLimit
+		}
 	}
 	return out
 }

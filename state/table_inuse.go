@@ -35,7 +35,8 @@ func (s *Snapshot) InUse(key accounting.UsageKey) accounting.InUse {
 // SubtreeInUse returns the jobs and resources that currently count against an account and all its
 // descendants. It scans the accounts that have jobs, which are few even in a large cluster.
 func (s *Snapshot) SubtreeInUse(account string) accounting.InUse {
-	if !slices.ContainsFunc(s.registry.Children(account), func(a *accounting.Association) bool { return a.User == "" }) {
+	registry := s.registry.ForJobs()
+	if !slices.ContainsFunc(registry.Children(account), func(a *accounting.Association) bool { return a.User == "" }) {
 		return s.InUse(accounting.UsageKey{Kind: accounting.HeldByAccount, Account: account})
 	}
 	var sum accounting.InUse
@@ -43,7 +44,7 @@ func (s *Snapshot) SubtreeInUse(account string) accounting.InUse {
 		if row.key.Kind != accounting.HeldByAccount {
 			return false
 		}
-		if s.registry.IsWithin(row.key.Account, account) {
+		if registry.IsWithin(row.key.Account, account) {
 			sum.Add(&row.use)
 		}
 		return true

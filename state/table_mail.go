@@ -172,14 +172,25 @@ func toSeconds(t job.Time) uint32 { return uint32(max(t, 0) / 1000) }
 // queueMail queues e as an event of the given type, if types includes that type and a mail program
 // is configured.
 func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
-	if types&eventType == 0 || t.work.cluster.Mail.Program == "" {
+	if types&eventType != 0 {
+		e.Event = eventType
+		t.appendMail(e)
+	}
+}
+
+// queueNotice queues a mail to a user that is not about a job, if a mail program is configured.
+func (t *tables) queueNotice(user string, n *job.MailNotice) {
+	t.appendMail(job.MailEvent{Owner: user, Notice: n})
+}
+
+func (t *tables) appendMail(e job.MailEvent) {
+	if t.work.cluster.Mail.Program == "" {
 		return
 	}
 	if t.work.mails.Len() >= maxQueuedMails {
 		t.work.counters.MailDropped++
 		return
 	}
-	e.Event = eventType
 	t.work.counters.Mail++
 	n := t.work.counters.Mail
 	row := &mailRow{event: e}

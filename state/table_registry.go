@@ -8,7 +8,7 @@ import (
 	"muster/partition"
 )
 
-// Registry returns the accounts, users, associations and QOS.
+// Registry returns the accounts, users, associations and QOS. For the jobs in the queue, use its ForJobs.
 func (s *Snapshot) Registry() *accounting.Registry { return s.registry }
 
 // Licenses returns the licenses of the configuration, followed by the resources that the cluster has
@@ -49,6 +49,7 @@ func (s *Snapshot) EnforcesAccounting() bool {
 func (s *Snapshot) Rules() *accounting.Rules {
 	rules := accounting.RulesOf(s.effectiveRegistry(), &s.cluster.Policy)
 	rules.Usage = s
+	rules.Spending = s
 	rules.Decays = s.cluster.Policy.Priority.HalfLife > 0
 	if slices.ContainsFunc(s.partitions, func(p *partitionRow) bool { return p.QOS != "" }) {
 		rules.Partitions = s
@@ -108,6 +109,9 @@ func registryRecords(registry *accounting.Registry) []wire.Message {
 	for _, r := range registry.Deleted {
 		out = append(out, r)
 	}
+	for _, r := range registry.Removed {
+		out = append(out, r)
+	}
 	for _, r := range registry.Assocs {
 		out = append(out, r)
 	}
@@ -126,6 +130,8 @@ func toChange(r wire.Message) accounting.Change {
 		c.Account = r
 	case *accounting.DeletedAccount:
 		c.Deleted = r
+	case *accounting.RemovedAssoc:
+		c.Removed = r
 	case *accounting.User:
 		c.User = r
 	case *accounting.QOS:

@@ -103,6 +103,9 @@ type counters struct {
 	Service    job.ServiceID `wire:"275"` // ID of the most recently created service
 
 	Witnesses *partition.Witnesses `wire:"310,since=2"` // replaced, never modified; nil before the first
+
+	Calendar      *accounting.Calendar `wire:"311,since=2"` // replaced, never modified; nil until spending is counted
+	SpendingSince job.Time             `wire:"312,since=2"` // see Snapshot.SpendingSince
 }
 
 // firstPriority is the value from which default job priorities count down, as in Slurm.

@@ -163,10 +163,9 @@ func TestUsage_PeriodicReset(t *testing.T) {
 	h.exitAfter(h.run("n1", 1000), 5000)
 	h.must(h.registryUpdate(accounting.Change{Delete: true, Assoc: &accounting.Association{Account: "acct", User: "user"}},
 		accounting.Change{User: &accounting.User{Name: "user"}}))
+	h.must(&DecayUsage{Reset: day + 2*86_400_000})
 	for u := range h.m.Snapshot().Usages() {
-		if u.User != "" {
-			t.Errorf("deleted association still has usage %+v", u)
-		}
+		t.Errorf("a reset has left the usage of a deleted association: %+v", u)
 	}
 }
 

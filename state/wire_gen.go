@@ -213,6 +213,7 @@ func (c *Crontab) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (d *DecayUsage) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &d.Reset)
+	coder.Since(2, "state.DecayUsage.Calendar", func() { wire.Pointer(coder, 2, &d.Calendar) })
 }
 
 // Code implements wire.Message.
@@ -878,11 +879,12 @@ func (t *Terminate) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &t.Targets)
 	wire.Uint(coder, 2, &t.FinalState)
 	wire.Uint(coder, 3, &t.Then)
-	wire.Uint(coder, 4, &t.Reason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", t.Reason == 218, func() { wire.Uint(coder, 4, &t.Reason) })
 	coder.String(5, &t.Detail)
 	wire.OptUint(coder, 6, &t.Attempt)
 	wire.Uint(coder, 7, &t.Grace)
 	coder.Bool(8, &t.EvenInGrace)
+	coder.Since(2, "state.Terminate.AtUsageLimit", func() { coder.Bool(9, &t.AtUsageLimit) })
 	wire.Uint(coder, 75, &t.Preemptor)
 	wire.Uint(coder, 76, &t.Cause)
 }
@@ -1037,6 +1039,8 @@ func (c *counters) Code(coder *wire.Coder) {
 	wire.Int(coder, 255, &c.ExportedAt)
 	wire.Uint(coder, 275, &c.Service)
 	coder.Since(2, "state.counters.Witnesses", func() { wire.Pointer(coder, 310, &c.Witnesses) })
+	coder.Since(2, "state.counters.Calendar", func() { wire.Pointer(coder, 311, &c.Calendar) })
+	coder.Since(2, "state.counters.SpendingSince", func() { wire.Int(coder, 312, &c.SpendingSince) })
 }
 
 // Code implements wire.Message.

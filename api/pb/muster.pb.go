@@ -6327,9 +6327,10 @@ type Termination struct {
 	Reclaim  bool `protobuf:"varint,135,opt,name=reclaim" json:"reclaim,omitempty"` // with grace_s: the preemptor takes back guaranteed resources
 	// The latest end of the stage-out, on the attempt clock. Without it, an immediate termination that does not keep
 	// data allows none, because the resources may already belong to another job.
-	StageOutEndMs int64 `protobuf:"varint,160,opt,name=stage_out_end_ms,json=stageOutEndMs" json:"stage_out_end_ms,omitempty"`
-	LacksResults  bool  `protobuf:"varint,161,opt,name=lacks_results,json=lacksResults" json:"lacks_results,omitempty"` // the job fails unless some node has its Report.missing_results
-	Quiet         bool  `protobuf:"varint,6,opt,name=quiet" json:"quiet,omitempty"`                                     // Muster's options resume the job, so its output gets none of Slurm's messages
+	StageOutEndMs int64  `protobuf:"varint,160,opt,name=stage_out_end_ms,json=stageOutEndMs" json:"stage_out_end_ms,omitempty"`
+	LacksResults  bool   `protobuf:"varint,161,opt,name=lacks_results,json=lacksResults" json:"lacks_results,omitempty"` // the job fails unless some node has its Report.missing_results
+	Quiet         bool   `protobuf:"varint,6,opt,name=quiet" json:"quiet,omitempty"`                                     // Muster's options resume the job, so its output gets none of Slurm's messages
+	UsageLimit    string `protobuf:"bytes,7,opt,name=usage_limit,json=usageLimit" json:"usage_limit,omitempty"`          // since version 2; describes the budget or other usage limit that stops the job
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6425,6 +6426,13 @@ func (x *Termination) GetQuiet() bool {
 		return x.Quiet
 	}
 	return false
+}
+
+func (x *Termination) GetUsageLimit() string {
+	if x != nil {
+		return x.UsageLimit
+	}
+	return ""
 }
 
 // Launch holds everything that a node needs to run its part of an attempt.
@@ -8964,7 +8972,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
 	"\x05fault\x18\x03 \x01(\rR\x05fault\x12\x14\n" +
-	"\x05plain\x18\x04 \x01(\bR\x05plain\"\x8d\x02\n" +
+	"\x05plain\x18\x04 \x01(\bR\x05plain\"\xae\x02\n" +
 	"\vTermination\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
@@ -8974,7 +8982,9 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\areclaim\x18\x87\x01 \x01(\bR\areclaim\x12(\n" +
 	"\x10stage_out_end_ms\x18\xa0\x01 \x01(\x03R\rstageOutEndMs\x12$\n" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
-	"\x05quiet\x18\x06 \x01(\bR\x05quiet\"\x80\n" +
+	"\x05quiet\x18\x06 \x01(\bR\x05quiet\x12\x1f\n" +
+	"\vusage_limit\x18\a \x01(\tR\n" +
+	"usageLimit\"\x80\n" +
 	"\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +

@@ -140,6 +140,10 @@ var rules = [...]Rule{
 		rank: rankLimit, Outcome: job.Timeout, Reason: job.ReasonTimeLimit, Requeue: IfWarned, Budget: Own,
 		Text: "The job reaches its time limit, or stops after the warning of it.",
 	},
+	job.CauseUsageLimit: {
+		rank: rankLimit, Outcome: job.Timeout, Requeue: IfWarned, KeepsPlace: true,
+		Text: "The job uses up a budget, `GrpTRESMins`, `GrpWall` or `MaxTRESMins`. A requeued job waits until the limit allows it.",
+	},
 	job.CauseOverLimit: {rank: rankLimit, Outcome: job.Failed, Text: "The job exceeds a limit on a node, such as that on scratch space."},
 	job.CauseCulprit:   {rank: rankLimit, Outcome: job.Failed, Text: "A GPU error follows the job to another device."},
 
@@ -151,7 +155,7 @@ var rules = [...]Rule{
 	job.CauseExitCode:  {rank: rankRequest, Text: "The script exits with a status in `requeue_exit` or `requeue_exit_hold`."},
 	job.CauseComponent: {rank: rankRequest, Budget: Neutral, Text: "Another component of a heterogeneous job is requeued, or has failed."},
 	job.CauseRequeue:   {rank: rankRequest, Outcome: job.Cancelled, Text: "`scontrol requeue`, unless it answers a checkpoint warning."},
-	job.CauseCancel:    {rank: rankRequest, Outcome: job.Cancelled, Text: "`scancel`, or the controller ends the job, as for a usage limit."},
+	job.CauseCancel:    {rank: rankRequest, Outcome: job.Cancelled, Text: "`scancel`, or the controller ends the job, as at its `--deadline`."},
 }
 
 func faultRule(holdAfter uint32, text string) Rule {

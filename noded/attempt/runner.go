@@ -1,6 +1,7 @@
 package attempt
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -160,11 +161,11 @@ func (a *runner) act(action lifecycle.Action) {
 	case lifecycle.ReportLimit:
 		a.expire(job.Timeout)
 	case lifecycle.ReportGraceEnd:
-		a.expire(job.Preempted)
+		a.expire(cmp.Or(job.State(a.deadlines.Grace.GetState()), job.Preempted))
 	case lifecycle.SendWarning:
 		a.signal(lifecycle.WarningRoute(a.launch.Signal), unix.Signal(a.launch.Signal.Number), nil)
-	case lifecycle.WarnOfPreempt, lifecycle.WarnOfReclaim:
-		a.hooks.WarnOfPreemption(action == lifecycle.WarnOfReclaim)
+	case lifecycle.WarnOfPreempt:
+		a.hooks.WarnOfPreemption(a.deadlines.Grace)
 	case lifecycle.TermGraceTime:
 		s.Steps.AnnounceSIGTERM(a.key, nil, steps.ReasonPreempted)
 		a.signal(lifecycle.RouteGraceTime, unix.SIGTERM, nil)

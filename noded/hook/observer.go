@@ -45,8 +45,8 @@ type Fence interface {
 
 // PreemptionWarner is implemented by an Observer that announces a grace time, in place of SIGTERM.
 type PreemptionWarner interface {
-	// WarnOfPreemption is called once, when the grace time begins. isReclaim is pb.Termination.Reclaim.
-	WarnOfPreemption(isReclaim bool)
+	// WarnOfPreemption is called once, when the grace time of a request begins.
+	WarnOfPreemption(*pb.Termination)
 }
 
 // Reporter is implemented by an Observer that adds to the report of the attempt's end.
@@ -153,9 +153,9 @@ func (a *Attempt) WarnsOfPreemption() bool {
 }
 
 // WarnOfPreemption has the hooks announce a grace time.
-func (a *Attempt) WarnOfPreemption(isReclaim bool) {
+func (a *Attempt) WarnOfPreemption(request *pb.Termination) {
 	for _, w := range implementing[PreemptionWarner](a.attached) {
-		w.WarnOfPreemption(isReclaim)
+		w.WarnOfPreemption(request)
 	}
 }
 

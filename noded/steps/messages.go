@@ -28,6 +28,9 @@ func TerminationLine(l *pb.Launch, subject, node string, e *pb.Termination, now 
 		return fmt.Sprintf("slurmstepd: error: *** %s ON %s FAILED (non-zero exit code or other failure mode) ***\n", subject, node)
 	case job.Timeout, job.Deadline:
 		reason = ReasonTimeLimit
+		if e.UsageLimit != "" {
+			reason = " DUE TO USAGE LIMIT: " + e.UsageLimit
+		}
 	case job.Preempted:
 		reason = ReasonPreempted
 	case job.NodeFail:

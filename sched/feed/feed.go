@@ -103,7 +103,7 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 	}
 	f.updateRunning(snap)
 	f.view.Limits = nil
-	f.view.Registry = snap.Registry()
+	f.view.Registry = snap.Registry().ForJobs()
 	f.view.Usage = nil
 	if f.cluster.Policy.Priority.TakeTurns {
 		f.view.Usage = snap

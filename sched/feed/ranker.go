@@ -15,7 +15,7 @@ func NewRanker(snap *state.Snapshot) *priority.Ranker {
 		return nil
 	}
 	parts := slices.Collect(snap.Partitions())
-	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry(), snap.FairShares())
+	r := priority.New(weights, parts, snap.TotalCPUs(), snap.Registry().ForJobs(), snap.FairShares())
 	r.Nodes = snap.NodeCount()
 	if len(weights.TRES) > 0 || weights.JobSize > 0 {
 		r.MeasurePartitions(snap.Cluster(), snap.Licenses(), snap.Node)

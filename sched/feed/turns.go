@@ -14,7 +14,7 @@ type Turns struct {
 
 // NewTurns returns the Turns of a snapshot.
 func NewTurns(snap *state.Snapshot) *Turns {
-	t := &Turns{registry: snap.Registry(), places: map[accounting.Holder]uint32{}}
+	t := &Turns{registry: snap.Registry().ForJobs(), places: map[accounting.Holder]uint32{}}
 	if snap.Cluster().Policy.Priority.TakeTurns {
 		for _, s := range snap.Shares() {
 			t.places[s.Assoc.Holder()] = s.Turn

@@ -171,9 +171,9 @@ func (c *subjectLimits) addLevel(l *accounting.Limits, all int) {
 	c.addCounter(perJobBucket, 0, l.MaxTRES)
 	c.addCounter(all, l.GrpJobs, l.GrpTRES)
 	c.exact = c.exact && l.GrpWall == 0
-	c.addMinuteLimits(slices.Concat(l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins))
+	c.addMinuteLimits(slices.Concat(l.GrpTRESMins, l.MaxTRESMins, l.GrpTRESRunMins, l.Budget))
 	limitsJobs := l.GrpJobs != 0 || l.MaxJobs != 0 || l.GrpWall != 0
-	if limitsJobs || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins) > 0 {
+	if limitsJobs || len(l.GrpTRES)+len(l.GrpTRESRunMins)+len(l.GrpTRESMins)+len(l.Budget) > 0 {
 		c.shared = append(c.shared, all)
 	}
 }

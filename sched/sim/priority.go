@@ -31,7 +31,7 @@ func (s *simulation) updatePriorities() {
 			cpus += uint64(n.Size().CPUs)
 		}
 		parts := slices.Collect(snap.Partitions())
-		r.ranker = priority.New(weights, parts, cpus, snap.Registry(), snap.FairShares())
+		r.ranker = priority.New(weights, parts, cpus, snap.Registry().ForJobs(), snap.FairShares())
 		r.ranker.Nodes = snap.NodeCount()
 		r.ranker.MeasurePartitions(snap.Cluster(), snap.Licenses(), snap.Node)
 	}

@@ -294,7 +294,8 @@ func Association(a *accounting.Association) []Field {
 	return append([]Field{
 		{"Account", a.Account}, {"User", a.User}, {"Partition", a.Partition}, {"Parent", a.Parent}, {"Fairshare", FormatUint(a.Shares)},
 		{"Priority", formatBound(a.Priority)}, {"QOS", FormatList(a.QOS)}, {"DefaultQOS", a.DefaultQOS}, {"Comment", a.Comment},
-		{"GuaranteedTRES", formatTRES(a.GuaranteedTRES)},
+		{"GuaranteedTRES", formatTRES(a.GuaranteedTRES)}, {"Groups", FormatList(a.Groups)},
+		{"BudgetHours", accounting.FormatBudget(a.Limits.Budget)}, {"BudgetPeriod", a.Limits.BudgetPeriod.String()},
 	}, limitFields(&a.Limits)...)
 }
 

@@ -51,7 +51,6 @@ const (
 	ReportGraceEnd  Action = "report grace end" // report the end of the grace time, and call Terminate
 	SendWarning     Action = "send warning"     // send the --signal signal
 	WarnOfPreempt   Action = "warn of preempt"  // have the hooks announce the grace time
-	WarnOfReclaim   Action = "warn of reclaim"  // the same, if the preemptor takes back guaranteed resources
 	TermGraceTime   Action = "term grace time"  // announce and send SIGTERM on RouteGraceTime
 	CancelLaunch    Action = "cancel launch"    // cancel the preparation or the input transfers
 	AbortStart      Action = "abort start"      // kill a script that hangs opening its files
@@ -95,6 +94,7 @@ type Deadlines struct {
 	TimedOut    bool  `wire:"6"` // this node enforces the time limit, and that has terminated the attempt
 
 	Ending *pb.Termination `wire:"-"` // the request that terminates the attempt; nil if there is none
+	Grace  *pb.Termination `wire:"-"` // the request that has begun the grace time; nil after a restart, until the leader repeats it
 
 	resumePending bool             `wire:"-"` // a resume arrived while the attempt was fenced
 	limitPending  bool             `wire:"-"` // the time limit or its warning fell due while the attempt was fenced
@@ -264,9 +264,10 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 	return actions
 }
 
-// beginGraceTime notifies a preempted attempt, and has it terminated when the grace time ends, or at
+// beginGraceTime notifies an attempt that is preempted or has reached a usage limit, and has it terminated when the grace time ends, or at
 // its time limit if that comes first. Until then it can still start steps.
 func (d *Deadlines) beginGraceTime(f Facts, e *pb.Termination) []Action {
+	d.Grace = e
 	if d.GraceEndMS != 0 {
 		return nil // the leader repeats the request after each reconnect
 	}
@@ -283,8 +284,6 @@ func (d *Deadlines) beginGraceTime(f Facts, e *pb.Termination) []Action {
 		actions = append(actions, SendWarning)
 	}
 	switch {
-	case f.HookWarns && e.Reclaim:
-		actions = append(actions, WarnOfReclaim)
 	case f.HookWarns:
 		actions = append(actions, WarnOfPreempt)
 	case !isWarned:

@@ -115,6 +115,7 @@ type notice struct {
 	Reason   string `json:"reason"`
 	Deadline int64  `json:"deadline,omitempty"` // Unix seconds on this node's clock
 	Node     string `json:"node,omitempty"`
+	Limit    string `json:"limit,omitempty"` // describes a usage limit
 }
 
 // mayEndScript reports whether the job's options ask for the rule of script.go.
@@ -180,13 +181,16 @@ func (w *warner) Observe(e hook.Event) {
 }
 
 // WarnOfPreemption implements hook.PreemptionWarner. The LimitSet event that follows sends the signal.
-func (w *warner) WarnOfPreemption(isReclaim bool) {
-	reason := job.CausePreemption.String()
-	if isReclaim {
-		reason = "quota_reclaim"
+func (w *warner) WarnOfPreemption(request *pb.Termination) {
+	n := notice{Reason: job.CausePreemption.String()}
+	switch {
+	case request.Reclaim:
+		n.Reason = "quota_reclaim"
+	case request.UsageLimit != "":
+		n = notice{Reason: job.CauseUsageLimit.String(), Limit: request.UsageLimit}
 	}
 	s := w.runner.Status()
-	w.warn(s, notice{Reason: reason}, s.Deadlines.GraceEndMS)
+	w.warn(s, n, s.Deadlines.GraceEndMS)
 }
 
 func (w *warner) save() { w.runner.SaveState(stateName, &w.given, nil) }
@@ -289,6 +293,9 @@ func (w *warner) warn(s hook.Status, n notice, deadlineMS int64) {
 		left := s.Until(deadlineMS)
 		n.Deadline = time.Now().Add(left).Unix()
 		detail += fmt.Sprintf(" in %s", left.Round(time.Second))
+	}
+	if n.Limit != "" {
+		detail += " (" + n.Limit + ")"
 	}
 	text, err := json.Marshal(n)
 	if err == nil {

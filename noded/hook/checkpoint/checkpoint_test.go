@@ -122,7 +122,7 @@ func TestDrain_WaitsWhileFrozen(t *testing.T) {
 func TestPreemption_WaitsForHandlerAndSupersedesLimit(t *testing.T) {
 	_, r := start(t)
 	r.State.Deadlines.GraceEndMS = hooktest.StartMS + 90_000
-	r.Hooks.WarnOfPreemption(false)
+	r.Hooks.WarnOfPreemption(&pb.Termination{})
 	r.Hooks.Observe(hook.LimitSet)
 	r.Advance(4 * time.Second)
 	r.Want(prefix + "preemption in 1m30s\n")
