@@ -173,6 +173,8 @@ type RevokeReply struct {
 	Canceled        []SubmittedJob `wire:"7"`
 	MoreCanceled    uint32         `wire:"8"`
 	DeletedServices []string       `wire:"9"`
+	// Reservations lists those that name the disabled user. They are kept, because they may be meant for others too.
+	Reservations []string `wire:"10,since=2"`
 }
 
 // SubmittedJob describes a job, a whole array or a crontab entry.

@@ -79,6 +79,16 @@ type AccountingList struct {
 	ImportedUsage []accounting.Usage `wire:"256"`
 	UsageAt       job.Time           `wire:"257"`
 	UsageReset    job.Time           `wire:"258"`
+
+	Budgets []BudgetRecord `wire:"259,since=2"` // with ListQuotas; in tree order, then by TRES
+}
+
+// BudgetRecord is the balance of a budget, including what running jobs have used until now.
+type BudgetRecord struct {
+	accounting.Balance `wire:"1"`
+	// Start is the beginning of the period, or when the cluster began to count if that is later.
+	Start job.Time `wire:"2"`
+	End   job.Time `wire:"3"`
 }
 
 // WithSubaccounts returns accounts extended by all their descendants in l.Associations.
@@ -96,6 +106,11 @@ type AccountRecord struct {
 	accounting.Account `wire:"1"`
 	GuaranteedTRES     accounting.TRESList `wire:"2"`
 	Deleted            bool                `wire:"3"`
+
+	// These are from the account's association.
+	Groups       []string                `wire:"4,since=2"`
+	Budget       accounting.TRESList     `wire:"5,since=2"`
+	BudgetPeriod accounting.BudgetPeriod `wire:"6,since=2"`
 }
 
 // UserRecord is a user of the registry.

@@ -15,6 +15,15 @@ func (a *AccountRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &a.Account)
 	wire.Slice(coder, 2, (*[]accounting.TRESCount)(&a.GuaranteedTRES))
 	coder.Bool(3, &a.Deleted)
+	coder.Since(2, "api.AccountRecord.Groups", func() { wire.Texts(coder, 4, &a.Groups) })
+	coder.Since(2, "api.AccountRecord.Budget", func() { wire.Slice(coder, 5, (*[]accounting.TRESCount)(&a.Budget)) })
+	coder.Since(2, "api.AccountRecord.BudgetPeriod", func() {
+		coder.SinceValue(2, "accounting.Yearly", a.BudgetPeriod == 3, func() {
+			coder.SinceValue(2, "accounting.Quarterly", a.BudgetPeriod == 2, func() {
+				coder.SinceValue(2, "accounting.Monthly", a.BudgetPeriod == 1, func() { wire.Uint(coder, 6, &a.BudgetPeriod) })
+			})
+		})
+	})
 }
 
 // Code implements wire.Message.
@@ -77,6 +86,7 @@ func (a *AccountingList) Code(coder *wire.Coder) {
 	wire.Slice(coder, 256, &a.ImportedUsage)
 	wire.Int(coder, 257, &a.UsageAt)
 	wire.Int(coder, 258, &a.UsageReset)
+	coder.Since(2, "api.AccountingList.Budgets", func() { wire.Slice(coder, 259, &a.Budgets) })
 }
 
 // Code implements wire.Message.
@@ -231,6 +241,13 @@ func (b *BrokenLink) Code(coder *wire.Coder) {
 	coder.String(1, &b.From)
 	coder.String(2, &b.To)
 	coder.Bool(3, &b.PassesSmallPackets)
+}
+
+// Code implements wire.Message.
+func (b *BudgetRecord) Code(coder *wire.Coder) {
+	wire.Struct(coder, 1, &b.Balance)
+	wire.Int(coder, 2, &b.Start)
+	wire.Int(coder, 3, &b.End)
 }
 
 // Code implements wire.Message.
@@ -963,7 +980,7 @@ func (i *IncidentQuery) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (i *IncidentTotals) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &i.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
 	coder.Uint64(2, &i.Count)
 	coder.Uint64(3, &i.Open)
 	coder.Uint64(4, &i.Resumed)
@@ -1091,7 +1108,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	coder.String(9, &j.Account)
 	coder.String(10, &j.QOS)
 	coder.String(11, &j.Reservation)
-	wire.Uint(coder, 12, &j.Reason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", j.Reason == 218, func() { wire.Uint(coder, 12, &j.Reason) })
 	coder.String(13, &j.Detail)
 	coder.String(14, &j.Nodes)
 	coder.String(15, &j.BatchHost)
@@ -1110,7 +1127,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	wire.Struct(coder, 28, &j.Used)
 	coder.String(29, &j.SchedNodes)
 	wire.Pointer(coder, 30, &j.End)
-	wire.Uint(coder, 31, &j.LastPendingReason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", j.LastPendingReason == 218, func() { wire.Uint(coder, 31, &j.LastPendingReason) })
 	wire.Int(coder, 32, &j.Preemptable)
 	wire.Int(coder, 33, &j.Preempted)
 	wire.Slice(coder, 34, &j.Ranks)
@@ -1140,7 +1157,7 @@ func (j *JobRecovery) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &j.MaxRestarts)
 	wire.Pointer(coder, 7, &j.Current)
 	coder.String(8, &j.FailedNodes)
-	wire.Uint(coder, 30, &j.Cause)
+	coder.SinceValue(2, "job.CauseUsageLimit", j.Cause == 26, func() { wire.Uint(coder, 30, &j.Cause) })
 	coder.Bool(80, &j.RestartOnFailure)
 	wire.Uint(coder, 130, &j.OnStraggler)
 	wire.Pointer(coder, 290, &j.Elastic)
@@ -1890,6 +1907,7 @@ func (r *RevokeReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &r.Canceled)
 	wire.Uint(coder, 8, &r.MoreCanceled)
 	wire.Texts(coder, 9, &r.DeletedServices)
+	coder.Since(2, "api.RevokeReply.Reservations", func() { wire.Texts(coder, 10, &r.Reservations) })
 }
 
 // Code implements wire.Message.
@@ -2910,7 +2928,7 @@ func (w *WhyPreemption) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (w *WhyReason) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &w.Reason)
+	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", w.Reason == 218, func() { wire.Uint(coder, 1, &w.Reason) })
 	coder.String(2, &w.Detail)
 }
 

@@ -224,6 +224,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 	r.Storage = c.storage
 	r.OnFollower = !c.isLeader()
+	r.Names = c.names
 	r.OtherNames = c.authorizer.OtherNames(ctx, &r.Caller)
 	if !m.Public {
 		c.authorizer.AddGroups(ctx, &r.Caller)
@@ -293,7 +294,7 @@ func (c *Controller) runHandler(ctx context.Context, r *service.Request, m servi
 	}
 	if err != nil {
 		end.Err = toAPIError(err)
-		end.MayBeApplied = r.Index != 0 || end.Err.Kind == api.ErrUnavailable || end.Err.Kind == api.ErrInternal
+		end.MayBeApplied = r.Index != 0 && !r.WasRefused() || end.Err.Kind == api.ErrUnavailable || end.Err.Kind == api.ErrInternal
 	}
 	// The controller that was asked logs a failed join or sign-in, with the client's address.
 	if (end.Err.IsDenial() || r.IsPartlyDenied) && !m.ControllersOnly {

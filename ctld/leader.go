@@ -19,6 +19,7 @@ import (
 	"muster/ctld/leader/healthtest"
 	"muster/ctld/leader/liveness"
 	"muster/ctld/leader/mail"
+	"muster/ctld/leader/members"
 	"muster/ctld/leader/notify"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/power"
@@ -49,6 +50,7 @@ type leader struct {
 	history    *history.Leader
 	gateways   replicas.Gateways
 	hosts      *liveness.HostMonitor
+	follower   *members.Follower
 	attachNode nodeconn.AttachFunc // connects a node to the dispatcher
 }
 
@@ -82,6 +84,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 		history: c.ledger.NewLeader(c.guard, isApplied, func() int { return len(c.members.List()) }),
 	}
 	l.hosts = liveness.NewHostMonitor(env, l.dispatcher, func() bool { return c.store.Health().Stall != store.NoStall })
+	l.follower = &members.Follower{Env: env, Source: c.names.Source, State: c}
 	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
 		return l.dispatcher.Attach(hello, out)
 	})
@@ -115,6 +118,14 @@ func (c *Controller) HostMonitor() (service.HostMonitor, error) {
 		return nil, api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
 	}
 	return l.hosts, nil
+}
+
+// AccountProblems implements service.Core.
+func (c *Controller) AccountProblems() []api.HostProblem {
+	if l := c.leader.Load(); l != nil {
+		return l.follower.Problems()
+	}
+	return nil
 }
 
 // taskEnv returns the environment of the leader's tasks.
@@ -161,6 +172,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"configuration monitor": monitor.WatchConfig,
 		"history tasks":         l.history.Run,
 		"group updates":         func(ctx context.Context) { groupUpdater.Run(ctx, markUpdated) },
+		"account members":       l.follower.Run,
 		"mail sender":           (&mail.Sender{Env: env, Explain: c.explainToOwner}).Run,
 		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
 		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,

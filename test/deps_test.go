@@ -52,7 +52,7 @@ func importRules() []importRule {
 		{"ctld/store ctld/store/wal", protocol + " state ctld/store/wal", "the store replicates commands without interpreting requests"},
 		{"ctld/service ctld/flowcontrol", control + " ctld/flowcontrol ctld/nodes/nodecmd slurm/submitfilter", "the controller's foundation does not depend on what is built on it"},
 		{"ctld/auth/...", control + " ctld/auth/... ctld/service ctld/store", "callers are identified without the handlers or HTTP"},
-		{"ctld/handler/... ctld/read/readmodel", control + " ctld/handler/... ctld/service ctld/flowcontrol ctld/read/readmodel ctld/nodes/nodecmd ctld/leader/reservation ctld/leader/testjob slurm/submitfilter agent/hostcheck",
+		{"ctld/handler/... ctld/read/readmodel", control + " ctld/handler/... ctld/service ctld/flowcontrol ctld/read/readmodel ctld/nodes/nodecmd ctld/leader/members ctld/leader/reservation ctld/leader/testjob slurm/submitfilter agent/hostcheck",
 			"handlers use the controller only through ctld/service"},
 		{"ctld/read/readmodel ctld/read/metrics", control + " ctld/read/readmodel ctld/service ctld/nodes/nodecmd ctld/history ctld/store", "records and metrics do not depend on the handlers"},
 		{"ctld/leader/...", control + " ctld/leader/... ctld/service ctld/nodes/...", "the leader's tasks do not depend on the handlers or on Raft"},

@@ -46,6 +46,8 @@ func eventJob(j *event.Job, eventType event.Type) *v1.EventJob {
 	}
 	if j.Cause != 0 {
 		out.Cause = j.Cause.String()
+	}
+	if j.Cause != 0 && eventType != event.JobEnded {
 		out.Outcome = j.Outcome.String()
 		out.Replacement = j.Replacement
 	}

@@ -55,7 +55,7 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	if j.Nodes != "" {
 		text += " on " + j.Nodes
 	}
-	if j.Cause != 0 {
+	if j.Cause != 0 && eventType != event.JobEnded {
 		return text + ": " + describeIncident(j)
 	}
 	if j.Resize != nil {
@@ -67,6 +67,9 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	text += fmt.Sprintf(": %s, exit code %d:%d", j.State, j.ExitCode, j.Signal)
 	if j.FailedNode != "" {
 		text += ", " + j.FailedNode + " failed"
+	}
+	if j.Cause != 0 {
+		text += ", " + j.Cause.String()
 	}
 	if j.Requeuing {
 		text += ", will be requeued"

@@ -1,5 +1,7 @@
 package pages
 
+import v1 "muster/api/v1"
+
 // TeamsQuery selects the resource of Teams, and the account whose users it lists.
 type TeamsQuery struct {
 	TRES    string `query:"tres" doc:"One of the resources in tres_choices. The default is the first."`
@@ -17,6 +19,8 @@ type Teams struct {
 	IsPartial        bool       `json:"is_partial" doc:"Accounts or usage are private, so other accounts may be missing."`
 	Accounts         []Team     `json:"accounts" doc:"In tree order."`
 	Users            []TeamUser `json:"users" doc:"The users of the requested account."`
+
+	Budgets []v1.Budget `json:"budgets" doc:"Of all accounts and users, and all TRES, in tree order."`
 }
 
 // Team describes an account. Its figures include its sub-accounts.

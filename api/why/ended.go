@@ -155,6 +155,8 @@ func (e *ending) decide() {
 		e.explainCompletion()
 	case j.State == job.Cancelled:
 		e.explainCancellation()
+	case j.State == job.Timeout && j.Attempt.Ending.Cause == job.CauseUsageLimit:
+		e.explainUsageLimit()
 	case j.State == job.Timeout:
 		e.explainTimeout()
 	case j.State == job.Preempted:
@@ -247,6 +249,22 @@ func (e *ending) explainCancellation() {
 
 // userName names a user whose name may not have been recorded.
 func userName(name string, uid uint32) string { return cmp.Or(name, fmt.Sprint("UID ", uid)) }
+
+func (e *ending) explainUsageLimit() {
+	j := e.job
+	e.conclude("usage_limit", "Reached a usage limit", "was stopped at a usage limit: %s", e.systemComment())
+	if j.IsRequeuing() {
+		return
+	}
+	if j.Reason == job.ReasonAssocBudgetLimit {
+		e.advise("Submit it again, and it waits for the budget; or ask a coordinator for more. muster quota %s shows the balance.", j.Account)
+	} else {
+		e.advise("Ask an administrator to raise the limit. A longer --time does not help.")
+	}
+	if !j.Request.WantsCheckpointWarnings() {
+		e.advise("With --checkpoint-signal, a job saves at such a limit, and continues when the limit allows it.")
+	}
+}
 
 func (e *ending) explainTimeout() {
 	j := e.job

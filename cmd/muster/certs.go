@@ -233,6 +233,9 @@ func printStopped(p *linePrinter, user string, reply *api.RevokeReply) {
 	for _, name := range reply.DeletedServices {
 		p.printf("Deleted service %s.", printable(name))
 	}
+	for _, name := range reply.Reservations {
+		p.printf("Reservation %s names the user, and still holds its resources. If nobody else needs it, run scontrol delete ReservationName=%[1]s.", printable(name))
+	}
 	if len(reply.Canceled) == 0 {
 		p.printf("The user has no jobs or crontab entries.")
 		return

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -9,10 +11,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
+	"muster/internal/setof"
 	"muster/internal/table"
 	"muster/slurm"
 )
@@ -20,10 +24,15 @@ import (
 func quotaCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "quota",
-		Usage:     "show what each account is guaranteed, uses, borrows and lends",
-		UsageText: "muster quota [--jobs] [--json] [ACCOUNT...]",
-		Description: `Prints the account tree, or the given accounts and their sub-accounts, for each
-TRES that some account is guaranteed. An account's figures include its sub-accounts.
+		Usage:     "show the budget of each account, and what it is guaranteed, borrows and lends",
+		UsageText: "muster quota [--budgets | --jobs] [--json] [ACCOUNT...]",
+		Description: `Prints the budgets and guarantees of all accounts, or of the given ones and their
+sub-accounts. An account's figures include its sub-accounts.
+
+A budget is in hours of a TRES. USED includes the running jobs, and RENEWED is the
+date on which the whole budget is available again.
+
+Guarantees are shown as the account tree, for each TRES that has any:
 
 GUARANTEED  its GuaranteedTRES, or else the sum of its sub-accounts'
 USED        held or made unusable by its running jobs
@@ -37,70 +46,114 @@ a guarantee covers it (STANDING), and from when it can be reclaimed. While an ac
 is over its guarantee, every job that it can spare is Borrowing, but only as many are
 reclaimed as it takes to return the excess.
 
+Set a budget with:    sacctmgr modify account NAME set BudgetHours=gres/gpu=5000
 Set a guarantee with: sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=16`,
 		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "budgets", Usage: "list only the budgets"},
 			&cli.BoolFlag{Name: "jobs", Usage: "list the running jobs with their charge and standing"},
-			&cli.BoolFlag{Name: "json", Usage: "print JSON, with one item per account and TRES, or per job; the TRES mem counts MiB"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON, with one item per guaranteed account and TRES, per budget, or per job; the TRES mem counts MiB"},
 		},
 		Action: showQuota,
 	}
 }
 
 func showQuota(c *cli.Context) error {
-	query := &api.AccountingListQuery{Kinds: api.ListQuotas}
-	if c.Bool("jobs") {
-		query.Kinds |= api.ListQuotaJobs
+	if c.Bool("budgets") && c.Bool("jobs") {
+		return errors.New("--budgets and --jobs list different things; give one of them")
 	}
-	var list api.AccountingList
-	if err := invoke(api.MethodAccountingList, query, &list); err != nil {
+	list, err := fetchQuotas(c)
+	if err != nil {
 		return err
 	}
 	rows := convert.Quotas(list.Quotas).Items
-	if c.Args().Present() {
-		var err error
-		rows, err = selectSubtrees(rows, c.Args().Slice())
-		if err != nil {
-			return err
-		}
-		isSelected := map[string]bool{}
-		for _, r := range rows {
-			isSelected[r.Account] = true
-		}
-		list.QuotaJobs = slices.DeleteFunc(list.QuotaJobs, func(j api.QuotaJobRecord) bool { return !isSelected[j.Account] })
-	}
 	switch {
 	case c.Bool("json") && c.Bool("jobs"):
 		return cmdline.PrintJSON(c, convert.QuotaJobs(list.QuotaJobs))
+	case c.Bool("json") && c.Bool("budgets"):
+		return cmdline.PrintJSON(c, convert.Budgets(list.Budgets))
 	case c.Bool("json"):
 		return cmdline.PrintJSON(c, v1.NewList(rows))
 	case c.Bool("jobs"):
 		return writeQuotaJobs(c.App.Writer, list.QuotaJobs, time.Now())
-	case len(rows) == 0:
-		fmt.Fprintln(c.App.ErrWriter, "muster quota: no guarantees to show; set one with sacctmgr modify account NAME set GuaranteedTRES=gres/gpu=16")
+	case len(rows)+len(list.Budgets) == 0:
+		fmt.Fprintln(c.App.ErrWriter, "muster quota: no budgets or guarantees to show; muster quota --help says how to set them")
 		return nil
+	}
+	if err := writeBudgets(c.App.Writer, list.Budgets); err != nil {
+		return err
+	}
+	if len(rows) > 0 && len(list.Budgets) > 0 {
+		fmt.Fprintln(c.App.Writer)
 	}
 	return writeQuotaTables(c.App.Writer, rows)
 }
 
-// selectSubtrees returns the rows of the named accounts and their descendants. rows must be in
-// tree order.
-func selectSubtrees(rows []v1.Quota, accounts []string) ([]v1.Quota, error) {
-	selected := map[string]bool{}
-	for _, name := range accounts {
-		name = strings.ToLower(name)
-		if !slices.ContainsFunc(rows, func(r v1.Quota) bool { return r.Account == name }) {
-			return nil, fmt.Errorf("account %s has no guarantee and uses no guaranteed TRES; list the accounts with sacctmgr show account", name)
-		}
-		selected[name] = true
+// fetchQuotas returns the records that the command line asks for.
+func fetchQuotas(c *cli.Context) (*api.AccountingList, error) {
+	query := &api.AccountingListQuery{Kinds: api.ListQuotas}
+	if c.Bool("jobs") {
+		query.Kinds = api.ListQuotaJobs
 	}
-	var out []v1.Quota
-	for _, r := range rows {
-		if selected[r.Account] || selected[r.Parent] {
-			selected[r.Account] = true
-			out = append(out, r)
+	if c.Args().Present() {
+		query.Kinds |= api.ListAssociations
+	}
+	list := new(api.AccountingList)
+	if err := invoke(api.MethodAccountingList, query, list); err != nil {
+		return nil, err
+	}
+	if c.Bool("budgets") {
+		list.Quotas = nil
+	}
+	if c.Args().Present() {
+		return list, selectSubtrees(list, c.Args().Slice())
+	}
+	return list, nil
+}
+
+// selectSubtrees reduces list to the named accounts and their descendants, and the budgets that their jobs draw on.
+func selectSubtrees(list *api.AccountingList, accounts []string) error {
+	parents := map[string]string{}
+	for _, a := range list.Associations {
+		parents[a.Account] = cmp.Or(parents[a.Account], a.Parent)
+	}
+	isAbove := map[string]bool{}
+	for i, name := range accounts {
+		if _, exists := parents[name]; !exists {
+			accounts[i] = strings.ToLower(name)
+		}
+		if _, exists := parents[accounts[i]]; !exists {
+			return fmt.Errorf("account %s does not exist or is private; list the accounts with sacctmgr show account", name)
+		}
+		for parent := parents[accounts[i]]; parent != ""; parent = parents[parent] {
+			isAbove[parent] = true
 		}
 	}
-	return out, nil
+	isSelected := setof.List(list.WithSubaccounts(accounts))
+	list.Quotas = slices.DeleteFunc(list.Quotas, func(q api.QuotaRecord) bool { return !isSelected[q.Account] })
+	list.QuotaJobs = slices.DeleteFunc(list.QuotaJobs, func(j api.QuotaJobRecord) bool { return !isSelected[j.Account] })
+	list.Budgets = slices.DeleteFunc(list.Budgets, func(b api.BudgetRecord) bool { return !isSelected[b.Account] && (b.User != "" || !isAbove[b.Account]) })
+	return nil
+}
+
+// writeBudgets prints one line for each budget, if there are any.
+func writeBudgets(out io.Writer, budgets []api.BudgetRecord) error {
+	if len(budgets) == 0 {
+		return nil
+	}
+	t := table.NewWriter(out, 1)
+	fmt.Fprintln(t, "Budgets, in hours")
+	fmt.Fprintln(t, "ACCOUNT\tUSER\tTRES\tPERIOD\tBUDGET\tUSED\tLEFT\tRENEWED")
+	for _, b := range budgets {
+		user := cmp.Or(b.User, "-")
+		if b.Partition != "" {
+			user += " in " + b.Partition
+		}
+		_, next := b.Period.Span(b.Month)
+		used := b.Used - b.Used%accounting.BudgetStep // as it is shown, so that the columns add up
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", printable(b.Account), printable(user), printable(b.TRES), b.Period,
+			accounting.FormatHours(b.Amount), accounting.FormatHours(used), accounting.FormatHours(b.Amount-min(b.Amount, used)), next.FirstDay())
+	}
+	return t.Flush()
 }
 
 // writeQuotaTables prints one table for each TRES, with accounts indented by their depth.

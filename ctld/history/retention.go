@@ -6,6 +6,7 @@ import (
 
 	"muster/accounting"
 	"muster/conf/settings"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
@@ -18,7 +19,7 @@ const maintenanceInterval = 10 * time.Minute
 func (l *Ledger) maintenanceLoop(ctx context.Context) error {
 	for l.sleep(ctx, maintenanceInterval) {
 		snap := l.cfg.Core.Snapshot()
-		if err := l.file.Purge(ctx, clusterZone(snap)); err != nil && ctx.Err() == nil {
+		if err := l.file.Purge(ctx, service.ClusterZone(snap)); err != nil && ctx.Err() == nil {
 			l.cfg.Log.Warn("failed to purge expired ledger records", "err", err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"muster/accounting/ledger"
 	"muster/accounting/rollup"
 	"muster/api"
+	"muster/ctld/service"
 	"muster/job"
 	"muster/state"
 )
@@ -24,14 +25,6 @@ const (
 	rollupWaitTimeout  = 30 * time.Second
 	rollupPollInterval = 100 * time.Millisecond
 )
-
-// clusterZone returns the time zone of the rollup periods, falling back to UTC.
-func clusterZone(snap *state.Snapshot) *time.Location {
-	if z, err := time.LoadLocation(snap.Cluster().TimeZone); err == nil {
-		return z
-	}
-	return time.UTC
-}
 
 // rollupLoop warms the page cache and then rolls up new records until ctx is done. As in
 // writeLoop, a failed disk stops the controller.
@@ -48,7 +41,7 @@ func (l *Ledger) rollupLoop(ctx context.Context) error {
 		}
 		for more := true; more; {
 			var err error
-			more, err = l.file.RollUp(ctx, clusterZone(l.cfg.Core.Snapshot()))
+			more, err = l.file.RollUp(ctx, service.ClusterZone(l.cfg.Core.Snapshot()))
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -64,7 +57,7 @@ func (l *Ledger) rollupLoop(ctx context.Context) error {
 func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Report, uint64, error) {
 	timeout := l.cfg.Clock.After(rollupWaitTimeout)
 	for {
-		u, through, err := l.file.Usage(ctx, clusterZone(l.cfg.Core.Snapshot()), from.Unix(), to.Unix())
+		u, through, err := l.file.Usage(ctx, service.ClusterZone(l.cfg.Core.Snapshot()), from.Unix(), to.Unix())
 		if !errors.Is(err, ledger.ErrRollupBehind) {
 			return u, through, err
 		}

@@ -106,7 +106,11 @@ func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blo
 			}
 			return result, api.Errorf(api.ErrInternal, "%v", err)
 		}
+		isRefused := result.Code != state.OK && result.Code != state.Incomplete && r.Index == r.refusedAt
 		r.Index = max(r.Index, index)
+		if isRefused {
+			r.refusedAt = r.Index
+		}
 		if result.Code != state.Incomplete {
 			result.Jobs = append(earlier.Jobs, result.Jobs...)
 			result.Skipped = append(earlier.Skipped, result.Skipped...)
@@ -116,6 +120,9 @@ func (r *Request) Propose(ctx context.Context, core State, e state.Envelope, blo
 		earlier.Skipped = append(earlier.Skipped, result.Skipped...)
 	}
 }
+
+// WasRefused reports whether the state machine has refused all commands of the request, which has thus changed nothing.
+func (r *Request) WasRefused() bool { return r.Index != 0 && r.Index == r.refusedAt }
 
 // admitGrowth charges the caller for what the command in e and its blobs add to the controllers' disks.
 func (r *Request) admitGrowth(core State, e *state.Envelope, blobs []state.Blob) error {

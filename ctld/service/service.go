@@ -22,6 +22,7 @@ import (
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/health"
+	"muster/internal/nss"
 	"muster/internal/version"
 	"muster/job"
 	"muster/sched"
@@ -129,6 +130,8 @@ type Administration interface {
 	Backup(ctx context.Context, send func(*api.BackupPart) error) error
 	// CheckController checks the host of the named controller, or of this one if name is "".
 	CheckController(ctx context.Context, name string, request *api.HostCheck) (*api.HostReport, error)
+	// AccountProblems lists what keeps accounts from following their Unix groups. Only the leader knows any.
+	AccountProblems() []api.HostProblem
 	// Authority returns the certificate authority, which issues certificates and tokens.
 	Authority() Authority
 	// Sign signs message with the controller's key and returns the certificate needed to verify
@@ -300,6 +303,8 @@ type Request struct {
 	Caller api.Caller
 	// OtherNames is set with an authorized Caller; see Owns.
 	OtherNames *OtherNames
+	// Names is the controller's name service.
+	Names *nss.Resolver
 	// StrongerHost, if set in a write, names a node on which a job could gain authority that the caller lacks. See
 	// CheckMayRun.
 	StrongerHost string
@@ -318,6 +323,8 @@ type Request struct {
 	Index uint64
 
 	digest uint64 // cached result of retryDigest; 0 until it is computed
+	// refusedAt is the Index as of which the state machine has refused all of the request's commands.
+	refusedAt uint64
 	// OnFollower is set if this controller is not the leader, and so cannot reach the nodes.
 	OnFollower bool
 }

@@ -25,6 +25,13 @@ type Group struct {
 	Name string
 }
 
+// Roster is a group with the users that its entry lists. It lacks those for whom it is the primary group, and some
+// directories omit others or all of them; see Source.ListGroupIDs.
+type Roster struct {
+	Group
+	Members []string
+}
+
 // Errors that those of a lookup wrap.
 var (
 	ErrUnknown     = errors.New("not found in the name service")
@@ -38,4 +45,13 @@ type Source interface {
 	GroupByID(ctx context.Context, gid uint32) (Group, error)
 	// GroupIDs returns the groups that a login would give u, including the primary one, in ascending order.
 	GroupIDs(ctx context.Context, u User) ([]uint32, error)
+
+	// The following methods look up many entries at once. They omit the unknown ones.
+
+	// ListUsers returns the named users. A directory that ignores case may spell a name differently.
+	ListUsers(ctx context.Context, names []string) ([]User, error)
+	// ListGroups is like ListUsers for groups.
+	ListGroups(ctx context.Context, names []string) ([]Roster, error)
+	// ListGroupIDs returns the GroupIDs of each user, by name.
+	ListGroupIDs(ctx context.Context, users []User) (map[string][]uint32, error)
 }

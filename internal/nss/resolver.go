@@ -44,6 +44,8 @@ func (a *Account) PrimaryGroup(requested uint32) uint32 {
 
 // Resolver caches the answers of a Source. It is safe for concurrent use.
 type Resolver struct {
+	Source Source // for lookups without a cache
+
 	lookups    *lookups
 	stop       context.CancelFunc
 	users      *cache[uint32, User]
@@ -61,6 +63,7 @@ func NewResolver(source Source, now func() time.Time) *Resolver {
 		l.edited = editable.EditTime()
 	}
 	r := &Resolver{
+		Source:     source,
 		lookups:    l,
 		stop:       stop,
 		users:      newCache(l, MembershipTTL, source.UserByID),

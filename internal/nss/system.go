@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,9 +32,10 @@ const (
 const (
 	// lookupTimeout bounds one run of getent. A cold cache and hundreds of groups can take many seconds.
 	lookupTimeout = 30 * time.Second
-	// maxOutputBytes holds the largest possible list of groups, or the passwd entries of maxKeys users.
-	maxOutputBytes = 1 << 20
-	maxKeys        = 1000
+	// maxOutputBytes holds maxKeys groups of 10,000 members each.
+	maxOutputBytes = 32 << 20
+	// maxKeys is what a directory with a cold cache answers well within lookupTimeout.
+	maxKeys = 100
 )
 
 // System is the host's name service. It reads /etc/passwd and /etc/group, and runs getent(1) for all other
@@ -88,44 +88,6 @@ func (s System) CurrentUser(ctx context.Context) (User, error) {
 	return s.UserByID(ctx, uint32(os.Getuid()))
 }
 
-// Users returns the named users, and omits those that are unknown. After an error, it returns the users that it
-// has found so far.
-func (System) Users(ctx context.Context, names []string) (map[string]User, error) {
-	users := map[string]User{}
-	wanted := map[string]bool{}
-	for _, name := range names {
-		wanted[name] = isValidKey(name)
-	}
-	add := func(entries string) {
-		for line := range strings.Lines(entries) {
-			if u, err := parseUser(line); err == nil && wanted[u.Name] {
-				users[u.Name] = u
-				delete(wanted, u.Name)
-			}
-		}
-	}
-	add(readFile(passwdDB))
-	var remaining []string
-	for name, isValid := range wanted {
-		if !isValid {
-			continue
-		}
-		key, err := passwdKey(ctx, name)
-		if err != nil {
-			return users, err
-		}
-		remaining = append(remaining, key)
-	}
-	for batch := range slices.Chunk(remaining, maxKeys) {
-		entries, err := getent(ctx, passwdDB, batch...)
-		add(entries)
-		if err != nil && !errors.Is(err, ErrUnknown) {
-			return users, err
-		}
-	}
-	return users, nil
-}
-
 // Group returns the group with a name or else a numeric ID. It finds a name that consists of digits only in
 // /etc/group, because no standard program asks a directory for one.
 func (System) Group(ctx context.Context, key string) (Group, error) {
@@ -137,15 +99,8 @@ func findGroup(ctx context.Context, key string, columns ...int) (Group, error) {
 	if err != nil {
 		return Group{}, fmt.Errorf("group %.64s: %w", key, err)
 	}
-	f := strings.SplitN(line, ":", 4)
-	if len(f) != 4 || f[0] == "" {
-		return Group{}, malformed(groupDB, line)
-	}
-	gid, err := parseID(f[2])
-	if err != nil {
-		return Group{}, malformed(groupDB, line)
-	}
-	return Group{GID: gid, Name: f[0]}, nil
+	roster, err := parseGroup(line)
+	return roster.Group, err
 }
 
 // GroupByID implements Source.
@@ -154,42 +109,12 @@ func (System) GroupByID(ctx context.Context, gid uint32) (Group, error) {
 }
 
 // GroupIDs implements Source.
-func (System) GroupIDs(ctx context.Context, u User) ([]uint32, error) {
-	fields, err := listMemberships(ctx, u.Name)
+func (s System) GroupIDs(ctx context.Context, u User) ([]uint32, error) {
+	gids, err := s.ListGroupIDs(ctx, []User{u})
 	if err != nil {
 		return nil, fmt.Errorf("groups of user %s: %w", u.Name, err)
 	}
-	gids := []uint32{u.GID}
-	for _, field := range fields {
-		gid, err := parseID(field)
-		if err != nil {
-			return nil, malformed(initgroupsDB, field)
-		}
-		gids = append(gids, gid)
-	}
-	slices.Sort(gids)
-	return slices.Compact(gids), nil
-}
-
-// listMemberships returns the numeric IDs of the groups that list a user as a member.
-func listMemberships(ctx context.Context, name string) (gids []string, err error) {
-	if !hasGetent() {
-		for line := range strings.Lines(readFile(groupDB)) {
-			if f := strings.Split(strings.TrimSpace(line), ":"); len(f) == 4 && slices.Contains(strings.Split(f[3], ","), name) {
-				gids = append(gids, f[2])
-			}
-		}
-		return gids, nil
-	}
-	// initgroups(3) skips a source that fails. Its daemon may stop or start meanwhile, so check twice.
-	if err := CheckDaemons("/"); err != nil {
-		return nil, err
-	}
-	line, err := getent(ctx, initgroupsDB, name)
-	if err != nil {
-		return nil, err
-	}
-	return strings.Fields(strings.TrimPrefix(line, name)), CheckDaemons("/")
+	return gids[u.Name], nil
 }
 
 // findEntry returns the line of passwdDB or groupDB that has key in one of the columns, which it tries in order.
@@ -261,7 +186,7 @@ func getent(ctx context.Context, database string, keys ...string) (string, error
 	}
 	out, status, err := run(ctx, "getent", append([]string{database}, keys...)...)
 	switch {
-	case out.Truncated && database != groupDB: // a group's members are not needed
+	case out.Truncated:
 		return "", fmt.Errorf("%w: getent %s printed more than %d bytes", ErrUnavailable, database, out.Max)
 	case status == exitNotFound: // also the status for a source that fails
 		return string(out.Bytes), cmp.Or(CheckDaemons("/"), ErrUnknown)
@@ -302,6 +227,19 @@ func parseUser(line string) (User, error) {
 	}
 	fullName, _, _ := strings.Cut(f[4], ",")
 	return User{UID: uid, GID: gid, Name: f[0], FullName: fullName, Home: f[5], Shell: f[6]}, nil
+}
+
+func parseGroup(line string) (Roster, error) {
+	f := strings.SplitN(strings.TrimSuffix(line, "\n"), ":", 4)
+	if len(f) != 4 || f[0] == "" {
+		return Roster{}, malformed(groupDB, line)
+	}
+	gid, err := parseID(f[2])
+	if err != nil {
+		return Roster{}, malformed(groupDB, line)
+	}
+	members := strings.FieldsFunc(f[3], func(r rune) bool { return r == ',' })
+	return Roster{Group: Group{GID: gid, Name: f[0]}, Members: members}, nil
 }
 
 func malformed(database, text string) error {

@@ -174,9 +174,12 @@ func QOSOptions(q *accounting.QOS) []Option {
 func AssociationOptions(a *accounting.Association) []Option {
 	var o options
 	l := &a.Limits
+	o.add("BudgetHours", accounting.FormatBudget(l.Budget))
+	o.add("BudgetPeriod", l.BudgetPeriod.String())
 	o.addQuoted("Comment", a.Comment)
 	o.addQuoted("DefaultQOS", a.DefaultQOS)
 	o.add("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
+	o.addQuoted("Groups", strings.Join(a.Groups, ","))
 	o.add("GrpTRESMins", formatTRES(l.GrpTRESMins))
 	o.add("GrpTRESRunMins", formatTRES(l.GrpTRESRunMins))
 	o.add("GrpTRES", formatTRES(l.GrpTRES))

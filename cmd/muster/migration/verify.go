@@ -72,7 +72,7 @@ type objects map[string]Row
 func (o objects) addOptions(name string, options []dumpfile.Option) {
 	o[name] = Row{}
 	for _, option := range options {
-		if option.Name != "GuaranteedTRES" { // which Slurm lacks
+		if !slices.Contains([]string{"BudgetHours", "BudgetPeriod", "Groups", "GuaranteedTRES"}, option.Name) { // which Slurm lacks
 			o[name][option.Name] = option.Value
 		}
 	}

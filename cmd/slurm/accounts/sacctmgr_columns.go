@@ -54,6 +54,7 @@ func optionalColumns() []column {
 	list := []column{{"NodeName", -15, "nodes", ""}, {"NodeCount", 9, "nodecount", ""}, {"ID", 6, "id", ""}, {"QOS_RAW", 10, "qosraw", ""}, {"Descr", 20, "description", ""}, {"Def WCKey", 10, "defwckey", "defaultwckey"}, {"TRES", 20, "tres", ""}, {"ParentName", 10, "parentname", ""}, {"LimitFactor", 11, "limitfactor", ""}, {"MinPrioThres", 12, "minprio", "minpriothreshold"},
 		{"Comment", 20, "comment", ""}, {"Flags", 20, "flags", ""}, {"Duration", 13, "duration", ""}, {"Event", 7, "event", ""}, {"Class", 9, "classification", ""}, {"GrpJobsAccrue", 13, "grpjobsaccrue", ""}, {"MaxJobsAccrue", 13, "maxjobsaccrue", ""},
 		{"MaxJobsAccruePA", 15, "maxjobsaccruepa", "maxjobsaccrueperaccount maxjobsaccrueperacct"}, {"MaxJobsAccruePU", 15, "maxjobsaccruepu", "maxjobsaccrueperuser"},
+		{"BudgetHours", 20, "budgethours", ""}, {"BudgetPeriod", 12, "budgetperiod", ""}, {"Groups", 20, "groups", ""},
 		{"GuaranteedTRES", 20, "guaranteedtres", ""}, {"Allowed", 8, "allowed", ""}}
 	for _, s := range singleTRESColumns() {
 		list = append(list, s.column)

@@ -28,6 +28,7 @@ func formatFields() []formatField {
 		{"GrpCPUs", 8, "grpcpus/6"}, {"GrpCPUMins", 11, "grpcpumins/7"}, {"GrpCPURunMins", 13, "grpcpurunmins/7"}, {"GrpTRES", 13, "grptres/7"},
 		{"GrpTRESMins", 13, "grptresmins/7"}, {"GrpTRESRunMins", 13, "grptresrunmins/7"}, {"GrpJobs", 7, "grpjobs/4"}, {"GrpJobsAccrue", 13, "grpjobsaccrue/8"},
 		{"GrpMem", 7, "grpmemory/4"}, {"GrpNodes", 8, "grpnodes/4"}, {"GrpSubmit", 9, "grpsubmitjobs/4"}, {"GrpWall", 11, "grpwall/4"}, {"GuaranteedTRES", 20, "guaranteedtres/4"},
+		{"BudgetHours", 20, "budgethours/3"}, {"BudgetPeriod", 12, "budgetperiod/7"}, {"Groups", 20, "groups/3"},
 		{"ID", 6, "id/2"}, {"Info", 20, "info/3"}, {"InstanceId", 20, "instanceid/9"}, {"InstanceType", 20, "instancetype/9"}, {"Lineage", -20, "lineage/1"},
 		{"MaxCPUMins", 11, "maxcpuminsperjob/7"}, {"MaxCPUs", 8, "maxcpusperjob/7"}, {"MaxCPUsPU", 9, "maxcpusperuser/11 maxcpuspu/9"},
 		{"MaxTRES", 13, "maxtres/7 maxtrespj/9 maxtresperjob/11"}, {"MaxTRESPerNode", 14, "maxtrespernode/11 maxtrespn/9"}, {"MaxTRESMins", 13, "maxtresminsperjob/8 maxtresminspj/13"},

@@ -40,8 +40,10 @@ func accountRow(a *api.AccountRecord) row {
 			return flagText(a.Deleted, map[bool]string{true: "UsersAreCoords"}[a.UsersAreCoords])
 		case "guaranteedtres":
 			return slurm.FormatTRESLimits(a.GuaranteedTRES)
+		case "groups":
+			return strings.Join(a.Groups, ",")
 		}
-		return ""
+		return limitText(&accounting.QOS{Limits: accounting.Limits{Budget: a.Budget, BudgetPeriod: a.BudgetPeriod}}, field)
 	}
 }
 
@@ -113,6 +115,8 @@ func associationRow(cluster string, a *api.AssociationRecord, account *api.Accou
 			return a.Comment
 		case "guaranteedtres":
 			return slurm.FormatTRESLimits(a.GuaranteedTRES)
+		case "groups":
+			return strings.Join(a.Groups, ",")
 		}
 		return limitText(&accounting.QOS{Limits: a.Limits}, field)
 	}
@@ -174,6 +178,13 @@ func qosRow(q *api.QOSRecord) row {
 func limitText(q *accounting.QOS, field string) string {
 	l := &q.Limits
 	switch field {
+	case "budgethours":
+		return accounting.FormatBudget(l.Budget)
+	case "budgetperiod":
+		if len(l.Budget) > 0 {
+			return l.Period().String()
+		}
+		return l.BudgetPeriod.String()
 	case "grpjobs":
 		return slurm.FormatBound(l.GrpJobs)
 	case "grpjobsaccrue":

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"muster/api"
 	"muster/internal/nss"
 	"muster/slurm/opt"
 )
@@ -23,6 +24,15 @@ func UserExists(name string) bool {
 	}
 	_, err := nss.System{}.User(context.Background(), name)
 	return !errors.Is(err, nss.ErrUnknown)
+}
+
+// KnowsUser is like UserExists, but also accepts a user who has been deleted and still has jobs in the queue.
+func (in *Invocation) KnowsUser(name string) bool {
+	if UserExists(name) {
+		return true
+	}
+	var list api.JobList
+	return Fetch(in, api.MethodJobs, &api.JobQuery{Users: []string{name}, AnyState: true}, &list) == nil && len(list.Jobs) > 0
 }
 
 // GroupExists is like UserExists for a group.

@@ -183,7 +183,7 @@ func (o *scancelOptions) applyOption(in *cli.Invocation, name, value string) (in
 	case "reservation":
 		setSingle(&r.Reservations)
 	case "user":
-		if !cli.UserExists(value) {
+		if _, notUID := strconv.ParseUint(value, 10, 32); notUID != nil && !in.KnowsUser(value) {
 			in.Errorf("Invalid user name: %s", value)
 			return 1, false
 		}

@@ -41,7 +41,7 @@ func (o *sacctOptions) checkUnknownUsers(in *cli.Invocation) int {
 	if len(o.unknownUsers) == 0 {
 		return 0
 	}
-	list, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListUsers})
+	list, code := in.FetchAccounting(api.AccountingListQuery{Kinds: api.ListUsers, Deleted: true})
 	if code != 0 {
 		return code
 	}

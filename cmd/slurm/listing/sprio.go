@@ -220,7 +220,7 @@ func Sprio(in *cli.Invocation) int {
 		rest = rest[1:]
 	}
 	for _, u := range o.users {
-		if !cli.UserExists(u) {
+		if !in.KnowsUser(u) {
 			in.Errorf("Invalid user: %s\n", u)
 		}
 	}

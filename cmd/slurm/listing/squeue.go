@@ -335,7 +335,7 @@ func (o *squeueOptions) setUsers(in *cli.Invocation, list string) {
 	o.query.NotUser = false
 	o.noUser = false
 	for _, u := range cli.SplitList(list) {
-		if !cli.UserExists(u) {
+		if !in.KnowsUser(u) {
 			in.Errorf("Invalid user: %s\n", u)
 			continue
 		}

@@ -16,8 +16,10 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/ctld/leader/members"
 	"muster/ctld/service"
 	"muster/internal/naming"
+	"muster/internal/nss"
 	"muster/job"
 	"muster/state"
 )
@@ -48,6 +50,7 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request, re
 	for range maxConflictRetries {
 		snap := core.Snapshot()
 		tx := &transaction{registry: snap.Registry(), cluster: snap.Cluster().Name, req: req, isOperator: r.IsOperator(snap), licenseUse: snap.LicenseUse, now: core.Now()}
+		tx.useNameService(ctx, r.Names.Source)
 		if err := tx.checkRequestSize(r.Body); err != nil {
 			return nil, err
 		}
@@ -61,9 +64,13 @@ func handleChange(ctx context.Context, core service.Core, r *service.Request, re
 		if err := tx.build(); err != nil {
 			return nil, err
 		}
+		if err := tx.followGroups(ctx); err != nil {
+			return nil, err
+		}
 		if err := tx.validate(snap, r); err != nil {
 			return nil, err
 		}
+		tx.warnOfRetainedAssocs(snap)
 		tx.warnUnenforcedLimits(snap)
 		reply := &api.AccountingChangeReply{NothingChanged: len(tx.changes) == 0 && !tx.noopOK, UpToDate: len(tx.changes) == 0 && tx.noopOK}
 		if tx.load != nil {
@@ -177,7 +184,7 @@ func (tx *transaction) commit(ctx context.Context, core service.Core, r *service
 	if result.Code == state.InUse {
 		text = api.CodeJobsActive.Text() + tx.listBlockingJobs(core.Snapshot())
 		if tx.load != nil {
-			text += "\n Keep their associations and QOS in the file until they have ended; MaxSubmitJobs=0 refuses new jobs"
+			text += "\n Keep what they use in the file until they have ended; MaxSubmitJobs=0 refuses new jobs"
 		}
 	}
 	return false, &api.Error{Kind: api.ErrState, Text: " Error with request: " + text}
@@ -197,6 +204,10 @@ type transaction struct {
 	mixedCase  map[foldedName]string // see stored
 	load       *loadMode             // nil unless the changes come from a file
 	noopOK     bool                  // report success even if there are no changes
+
+	nameService nss.Source                    // nil without a cluster
+	findUsers   func([]string) *members.Users // likewise
+	spellings   map[string]string             // see lookUpUsers
 }
 
 // changesAdminLevel reports whether the changes alter an existing user's admin level or add an
@@ -301,11 +312,9 @@ func (tx *transaction) isOwnDefaultQOS(c *accounting.Change, caller string) bool
 // that users may not change, and if so prints "Nothing modified". Slurm treats that as a no-op,
 // but denies the same request for other users' associations.
 func (tx *transaction) ignoreOwnLimits(caller string) bool {
-	names := tx.names()
 	where := tx.req.Where
-	extra, _ := extractOption(&where, "name", 1)
-	users, _ := extractOption(&where, "user", 1)
-	for _, name := range slices.Concat(names, extra, users) {
+	names := tx.userNames(&where)
+	for _, name := range names {
 		if name != caller {
 			return false
 		}
@@ -316,7 +325,7 @@ func (tx *transaction) ignoreOwnLimits(caller string) bool {
 			return false
 		}
 	}
-	if len(tx.req.Set) == 0 || len(names)+len(extra)+len(users) == 0 {
+	if len(tx.req.Set) == 0 || len(names) == 0 {
 		return false
 	}
 	tx.printf(" Modified user associations...\n  Nothing modified\n")
@@ -461,12 +470,21 @@ func extractAccounts(list *[]api.Pair, minLen int) []string {
 // extractOption removes from list all pairs named name, which may be plural or abbreviated to
 // minLen letters, and returns their values in lower case. ok is false if there are none.
 func extractOption(list *[]api.Pair, name string, minLen int) (values []string, ok bool) {
+	values, ok = extractVerbatim(list, name, minLen)
+	for i := range values {
+		values[i] = strings.ToLower(values[i])
+	}
+	return values, ok
+}
+
+// extractVerbatim is like extractOption, but keeps the case of the values.
+func extractVerbatim(list *[]api.Pair, name string, minLen int) (values []string, ok bool) {
 	*list = slices.DeleteFunc(slices.Clone(*list), func(p api.Pair) bool {
 		single := strings.TrimSuffix(p.Name, "s")
 		if len(single) < minLen || !strings.HasPrefix(name, single) {
 			return false
 		}
-		values = append(values, splitNames(p.Value)...)
+		values = append(values, splitList(p.Value)...)
 		ok = true
 		return true
 	})

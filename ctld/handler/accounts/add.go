@@ -110,8 +110,7 @@ func setAccountField(a *accounting.Account, p api.Pair) bool {
 // addUsers implements sacctmgr add user.
 func (tx *transaction) addUsers() error {
 	set := tx.req.Set
-	extra, _ := extractOption(&set, "name", 1)
-	users, _ := extractOption(&set, "user", 1)
+	names := tx.userNames(&set)
 	accounts := tx.allStored(accountName, extractAccounts(&set, 2))
 	partitions, _ := extractOption(&set, "partition", 1)
 	defaults, _ := extractOption(&set, "defaultaccount", 8)
@@ -134,7 +133,6 @@ func (tx *transaction) addUsers() error {
 			accounts = append(accounts, u.DefaultAccount)
 		}
 	}
-	names := tx.allStored(userName, append(tx.names(extra...), users...))
 	switch {
 	case len(names) == 0:
 		return api.Invalid(" Need name of user to add.")

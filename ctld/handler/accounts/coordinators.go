@@ -13,13 +13,11 @@ import (
 // Either list may be empty.
 func (tx *transaction) parseCoordinatorArgs() (accounts, users []string, err error) {
 	list := append(slices.Clone(tx.req.Where), tx.req.Set...)
-	extra, _ := extractOption(&list, "name", 1)
-	more, _ := extractOption(&list, "user", 1)
+	users = tx.userNames(&list)
 	accounts = tx.allStored(accountName, extractAccounts(&list, 1))
 	if len(list) > 0 {
 		return nil, nil, api.Invalid(fmt.Sprintf(" Unknown condition: %s=%s", list[0].Name, list[0].Value))
 	}
-	users = tx.allStored(userName, append(tx.names(extra...), more...))
 	for _, name := range accounts {
 		if tx.registry.Account(name) == nil {
 			return nil, nil, api.Invalid(fmt.Sprintf(" You specified a non-existent account '%s'.", name))
@@ -167,6 +165,9 @@ func (tx *transaction) checkCoordinatorLimits() error {
 				return tx.deniedError()
 			}
 		}
+		if err := tx.checkBudgetsKept(a); err != nil {
+			return err
+		}
 		current := tx.registry.ParentAssoc(a)
 		if old := tx.registry.Assoc(a.Account, a.User, a.Partition); old != nil {
 			current = old
@@ -176,6 +177,7 @@ func (tx *transaction) checkCoordinatorLimits() error {
 		}
 		old := tx.registry.EffectiveLimits(current)
 		next := tx.registry.EffectiveLimits(a)
+		next.Budget = nil // which may be for another period than its parent's
 		if name := next.FirstRaised(&old); name != "" {
 			return tx.errorWithOutput(api.ErrDenied, fmt.Sprintf("sacctmgr: error: %s of %s exceeds the current limit\n Error with request: Coordinators can not increase job limits beyond the parent ones", name, a))
 		}

@@ -73,12 +73,26 @@ func (tx *transaction) checkNotDefaultQOS(names []string) error {
 		" Please either remove the qos' listed above from list and resubmit,\n or change the default qos to remove the qos.\n Changes Discarded")
 }
 
+// warnOfRetainedAssocs says which of the deleted associations stay for their jobs.
+func (tx *transaction) warnOfRetainedAssocs(snap *state.Snapshot) {
+	var busy []accounting.Member
+	for _, c := range tx.changes {
+		if a := c.Assoc; c.Delete && a != nil && a.User != "" && snap.HasJobs(a) {
+			busy = append(busy, accounting.Member{Account: a.Account, User: a.User})
+		}
+	}
+	if len(busy) > 0 && snap.RetainsAssocs(tx.changes) {
+		tx.warnings = append(tx.warnings, "these users can submit no more jobs there, but the jobs that they have go on unless you cancel them: "+describeMembers(slices.Compact(busy)))
+	}
+}
+
 // listBlockingJobs formats the unfinished jobs that prevent the deletion of accounts, users or
 // QOS.
 func (tx *transaction) listBlockingJobs(snap *state.Snapshot) string {
 	var out strings.Builder
 	n := 0
-	deletions := slices.DeleteFunc(slices.Clone(tx.changes), func(c accounting.Change) bool { return !c.Delete })
+	retainsAssocs := snap.RetainsAssocs(tx.changes)
+	deletions := slices.DeleteFunc(slices.Clone(tx.changes), func(c accounting.Change) bool { return !c.Delete || c.Assoc != nil && retainsAssocs })
 	for j := range snap.Jobs() {
 		if j.AsPending().State.HasEnded() || !slices.ContainsFunc(deletions, func(c accounting.Change) bool { return deletesRecordOf(&c, j) }) {
 			continue

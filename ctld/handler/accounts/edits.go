@@ -35,6 +35,11 @@ func (tx *transaction) applyEdits() error {
 		tx: tx, accounts: map[string]*accounting.Account{}, users: map[string]*accounting.User{},
 		assocs: map[[3]string]*accounting.Association{}, qos: map[string]*accounting.QOS{},
 	}
+	var users []string
+	for _, e := range tx.req.Edits {
+		users = append(users, e.User)
+	}
+	tx.lookUpUsers(users)
 	for i := range tx.req.Edits {
 		if err := ed.apply(&tx.req.Edits[i]); err != nil {
 			return err
@@ -81,7 +86,7 @@ func (ed *editor) apply(e *api.AccountingEdit) error {
 		if err := ed.tx.checkName(kinds[i], name); err != nil {
 			return err
 		}
-		if name != strings.ToLower(name) {
+		if name != strings.ToLower(name) && kinds[i] != naming.User {
 			return api.Invalid(fmt.Sprintf(" The name %q must be in lower case", name))
 		}
 	}
@@ -250,7 +255,7 @@ func (ed *editor) editAccount(e *api.AccountingEdit) error {
 	for _, p := range e.Set {
 		switch {
 		case p.Name == "coordinators":
-			tx.setCoordinators(a, tx.allStored(userName, splitNames(p.Value)), e.IsListed)
+			tx.setCoordinators(a, tx.allStored(userName, splitList(p.Value)), e.IsListed)
 		case p.Value == "" && old == nil:
 		case !setAccountField(a, p):
 			return unknownOptionError(p)
@@ -297,7 +302,7 @@ func (ed *editor) editUser(e *api.AccountingEdit) error {
 // renameUser renames the user that e.Set[at] names to e.User.
 func (ed *editor) renameUser(e *api.AccountingEdit, at int) error {
 	tx := ed.tx
-	name := tx.stored(userName, strings.ToLower(e.Set[at].Value))
+	name := tx.stored(userName, e.Set[at].Value)
 	old := tx.registry.User(name)
 	if !tx.isOperator {
 		return tx.deniedError()

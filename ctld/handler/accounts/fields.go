@@ -145,6 +145,12 @@ func (tx *transaction) setAssoc(a *accounting.Association, p api.Pair) error {
 	}
 	is := func(name string, minLen int) bool { return isField(p.Name, name, minLen) }
 	switch {
+	case is("budgethours", 3):
+		return setBudget(&a.Limits.Budget, p)
+	case is("budgetperiod", 7):
+		return setBudgetPeriod(&a.Limits.BudgetPeriod, p)
+	case listOption(p.Name) == "groups":
+		return setGroups(a, p)
 	case is("priority", 2):
 		return setBound(&a.Priority, p)
 	case is("fairshare", 1), is("shares", 1):
@@ -292,14 +298,22 @@ func setFactor(b *accounting.Bound, p api.Pair, decimals int) error {
 		*b = 0
 		return nil
 	}
-	whole, rest, _ := strings.Cut(p.Value, ".")
-	rest = strings.TrimRight(rest, "0")
-	n, err := strconv.ParseUint(whole+(rest + "000000")[:decimals], 10, 31)
-	if err != nil || len(rest) > decimals || p.Op != "" {
+	n, err := parseDecimal(p.Value, decimals, 31)
+	if err != nil || p.Op != "" {
 		return badValueError(p, fmt.Errorf("want a number with at most %d decimals, such as 0.5", decimals))
 	}
 	*b = accounting.AtMost(n)
 	return nil
+}
+
+// parseDecimal returns a number with at most the given decimals, of which there may be six, as an integer of that scale.
+func parseDecimal(text string, decimals, bits int) (uint64, error) {
+	whole, rest, _ := strings.Cut(text, ".")
+	rest = strings.TrimRight(rest, "0")
+	if len(rest) > decimals || strings.Trim(text, ".") == "" {
+		return 0, strconv.ErrSyntax
+	}
+	return strconv.ParseUint(whole+(rest + "000000")[:decimals], 10, bits)
 }
 
 // setBound parses a numeric limit. -1 removes the limit.
@@ -344,6 +358,25 @@ func parseWall(text string) (job.Minutes, error) {
 // setTRES updates a TRES list from a value such as cpu=4,gres/gpu=2. Per TRES, -1 removes the
 // entry and += and -= adjust it, with a floor of 0. Energy is accepted only if allowEnergy is set.
 func setTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool) error {
+	return editTRES(l, p, allowEnergy, parseTRESCount)
+}
+
+func parseTRESCount(name, text string) (uint64, error) {
+	n, err := strconv.ParseUint(text, 10, 62)
+	if err != nil && name == "mem" {
+		n, err = slurm.ParseMegabytes(text)
+	}
+	if err != nil && name == "mem" { // sacctmgr dump writes 1.50T and 2P
+		n, err = slurm.ParseSize(strings.ToUpper(text), slurm.Mega)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%s: %q is not a valid count", name, text)
+	}
+	return n, nil
+}
+
+// editTRES is setTRES for amounts that parse reads. Each must be below 2^62.
+func editTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool, parse func(name, text string) (uint64, error)) error {
 	if p.Value == "-1" || p.Value == "" {
 		*l = nil
 		return nil
@@ -370,15 +403,9 @@ func setTRES(l *accounting.TRESList, p api.Pair, allowEnergy bool) error {
 			next = next.Without(name)
 			continue
 		}
-		n, err := strconv.ParseUint(text, 10, 62)
-		if err != nil && name == "mem" {
-			n, err = slurm.ParseMegabytes(text)
-		}
-		if err != nil && name == "mem" { // sacctmgr dump writes 1.50T and 2P
-			n, err = slurm.ParseSize(strings.ToUpper(text), slurm.Mega)
-		}
+		n, err := parse(name, text)
 		if err != nil {
-			return badValueError(p, fmt.Errorf("%s: %q is not a valid count", name, text))
+			return badValueError(p, err)
 		}
 		have, _ := next.Get(name)
 		switch sign {

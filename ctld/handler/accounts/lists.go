@@ -23,10 +23,13 @@ type listItem struct {
 
 // parseListEdit parses the value of a list option. A sign before a name means the same as += or -=
 // and takes precedence over them. As in Slurm, a plain = cannot mix signed and unsigned names.
-func parseListEdit(p api.Pair) (listEdit, error) {
+func parseListEdit(p api.Pair) (listEdit, error) { return newListEdit(p, splitNames(p.Value)) }
+
+// newListEdit is parseListEdit for a value that has been split.
+func newListEdit(p api.Pair, names []string) (listEdit, error) {
 	var edit listEdit
 	relative := 0
-	for _, name := range splitNames(p.Value) {
+	for _, name := range names {
 		op := p.Op
 		if name[0] == '+' || name[0] == '-' {
 			op = name[:1]
@@ -78,6 +81,8 @@ func listOption(word string) string {
 		return "preempt"
 	case isField(word, "flags", 2):
 		return "flags"
+	case isField(word, "groups", 3):
+		return "groups"
 	}
 	return ""
 }

@@ -133,6 +133,7 @@ func (l *loader) read(lines []dumpfile.Line) error {
 		l.users.next[root] = initial.User("root")
 		l.assocs.next[recordKey{accounting.RootAccount, "root"}] = initial.Assoc(accounting.RootAccount, "root", "")
 	}
+	l.keepMembers()
 	return l.applyCoordinators()
 }
 
@@ -145,6 +146,15 @@ func (l *loader) readTree(tree []dumpfile.Line) error {
 	qos := slices.SortedFunc(maps.Values(l.qos.next), func(a, b *accounting.QOS) int { return strings.Compare(a.Name, b.Name) })
 	tx.registry = &accounting.Registry{Accounts: current.Accounts, Users: current.Users, QOS: qos}
 	tx.mixedCase = nil
+	if !l.mode.replace {
+		var users []string
+		for _, x := range tree {
+			if x.Kind == "User" {
+				users = append(users, x.Name)
+			}
+		}
+		tx.lookUpUsers(users)
+	}
 	for i := range tree {
 		if err := l.loadLine(&tree[i]); err != nil {
 			return lineError(&tree[i], err)
@@ -261,7 +271,7 @@ func (l *loader) fold(kind nameKind, name string) string {
 	if l.mode.replace || l.tx.exists(kind, name) {
 		return name
 	}
-	return l.tx.stored(kind, strings.ToLower(name))
+	return l.tx.stored(kind, name)
 }
 
 // setAll calls set for each option of an object. With replace, an option or list item that set
@@ -479,7 +489,9 @@ func (l *loader) loadAssoc(key recordKey, parent string, set []api.Pair) error {
 	switch old := l.assocs.old[key]; {
 	case old == nil:
 	case l.mode.replace:
-		next.GuaranteedTRES = old.GuaranteedTRES // which Slurm lacks
+		// Slurm lacks these.
+		next.GuaranteedTRES, next.Groups = old.GuaranteedTRES, old.Groups
+		next.Limits.Budget, next.Limits.BudgetPeriod = old.Limits.Budget, old.Limits.BudgetPeriod
 	case !l.mode.clean:
 		next = *old
 	}

@@ -89,19 +89,32 @@ func (tx *transaction) previewLoad(snap *state.Snapshot, reply *api.AccountingCh
 	return nil
 }
 
-// describeTruncation reports deletions so large that the file may have been cut off.
+// A file needs force to delete more than maxDeletedAccounts accounts, or more than a tenth of the associations if those are
+// more than maxDeletedAssocs. A script that writes it may have got a partial answer from a directory.
+const (
+	maxDeletedAccounts = 2
+	maxDeletedAssocs   = 10
+)
+
+// describeTruncation reports deletions so large that the file may be incomplete.
 func (tx *transaction) describeTruncation(next *accounting.Registry) []string {
+	var accounts []string
 	deleted := 0
 	for _, c := range tx.changes {
-		if c.Delete && c.Assoc != nil {
+		switch {
+		case c.Delete && c.Assoc != nil:
 			deleted++
+		case c.Delete && c.Account != nil:
+			accounts = append(accounts, c.Account.Name)
 		}
 	}
-	switch {
+	switch total := len(tx.registry.Assocs); {
 	case len(next.Accounts) == 1 && len(tx.registry.Accounts) > 1:
 		return []string{"the file deletes all accounts, and may be incomplete"}
-	case 2*deleted > len(tx.registry.Assocs):
-		return []string{fmt.Sprintf("the file deletes %d of %d associations, and may be incomplete", deleted, len(tx.registry.Assocs))}
+	case 2*deleted > total, deleted > maxDeletedAssocs && 10*deleted > total:
+		return []string{fmt.Sprintf("the file deletes %d of %d associations, and may be incomplete", deleted, total)}
+	case len(accounts) > maxDeletedAccounts:
+		return []string{fmt.Sprintf("the file deletes %d accounts, such as %s, and may be incomplete", len(accounts), accounts[0])}
 	}
 	return nil
 }

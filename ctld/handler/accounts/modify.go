@@ -20,8 +20,11 @@ type conditions struct {
 
 func (tx *transaction) parseConditions() (conditions, error) {
 	where := tx.req.Where
-	extra, _ := extractOption(&where, "name", 1)
-	c := conditions{names: tx.names(extra...)}
+	var c conditions
+	if tx.req.Entity == "qos" || tx.req.Entity == "account" {
+		extra, _ := extractOption(&where, "name", 1)
+		c.names = tx.names(extra...)
+	}
 	if tx.req.Entity == "qos" {
 		more, _ := extractOption(&where, "qoslevel", 1)
 		c.names = tx.allStored(qosName, append(c.names, more...))
@@ -53,13 +56,13 @@ func (tx *transaction) parseConditions() (conditions, error) {
 // extractAssocConditions moves the conditions on associations from where to c.
 func (tx *transaction) extractAssocConditions(c *conditions, where *[]api.Pair) {
 	c.accounts = tx.allStored(accountName, extractAccounts(where, 1))
-	c.users, _ = extractOption(where, "user", 1)
-	c.users = tx.allStored(userName, c.users)
 	if tx.req.Entity == "account" {
+		c.users, _ = extractVerbatim(where, "user", 1)
+		c.users = tx.allStored(userName, c.users)
 		c.names = append(tx.allStored(accountName, c.names), c.accounts...)
 		c.accounts = c.names
 	} else {
-		c.names = append(tx.allStored(userName, c.names), c.users...)
+		c.names = tx.userNames(where)
 		c.users = c.names
 	}
 	var hasPartition bool
@@ -220,7 +223,7 @@ func (tx *transaction) modifyEntities(c *conditions, set []api.Pair) error {
 		if len(set) > 1 {
 			return api.Invalid(" NewName cannot be combined with other changes; rename the user first")
 		}
-		return tx.renameUser(c.names, strings.ToLower(set[at].Value))
+		return tx.renameUser(c.names, tx.spellNewUser(set[at].Value))
 	}
 	for _, name := range c.names {
 		if a := tx.registry.Account(name); a != nil && tx.req.Entity == "account" {

@@ -36,6 +36,9 @@ func formatSettings(a *accounting.Association, parent string) string {
 	default:
 		text("Fairshare", strconv.FormatUint(uint64(a.Shares), 10))
 	}
+	text("BudgetHours", accounting.FormatBudget(l.Budget))
+	text("BudgetPeriod", l.BudgetPeriod.String())
+	text("Groups", strings.Join(a.Groups, ","))
 	bound("GrpJobs", l.GrpJobs)
 	bound("GrpJobsAccrue           ", l.GrpJobsAccrue)
 	bound("GrpSubmitJobs", l.GrpSubmit)

@@ -40,6 +40,11 @@ func stopUser(ctx context.Context, core service.Core, r *service.Request, snap *
 	}
 	reply.Canceled = jobs[:min(len(jobs), maxListedJobs)]
 	reply.MoreCanceled = uint32(len(jobs) - len(reply.Canceled))
+	for reserved := range snap.Reservations() {
+		if slices.Contains(reserved.Users, user) {
+			reply.Reservations = append(reply.Reservations, reserved.Name)
+		}
+	}
 	for v := range snap.Services() {
 		if v.User != user {
 			continue

@@ -143,7 +143,11 @@ func (s *submission) checkQOSFlags(req *job.Request) error {
 // that has one, falling back to the association without a partition. It returns nil if there is
 // none.
 func (s *submission) association(req *job.Request, account string) *accounting.Association {
-	return s.snap.Registry().AssocForAny(account, s.owner.User, req.Partitions)
+	registry := s.snap.Registry()
+	if s.old != nil && s.old.Account == account { // its association may have been removed since
+		registry = registry.ForJobs()
+	}
+	return registry.AssocForAny(account, s.owner.User, req.Partitions)
 }
 
 // defaultTimeLimit gives a job that requests no time limit the longest that its limits allow.
@@ -192,8 +196,21 @@ func (s *submission) checkLimits(req *job.Request) error {
 	}
 	if len(obstacles) > 0 && len(obstacles) == len(req.Partitions) {
 		s.warnCannotStart(obstacles[0].Detail)
+	} else if s.old == nil {
+		s.warnOfBudgets(rules, &limitReq)
 	}
 	return nil
+}
+
+// warnOfBudgets tells the user about the budgets of a new job that are low or used up.
+func (s *submission) warnOfBudgets(rules *accounting.Rules, limitReq *accounting.LimitRequest) {
+	for _, b := range rules.LowBudgets(limitReq) {
+		if b.Threshold() == accounting.BudgetUsedUp {
+			s.notify("warning: the job has to wait, because " + b.String())
+		} else {
+			s.notify("warning: " + b.String())
+		}
+	}
 }
 
 // checkAllocationAlone applies the limits to what the job would get, which exceeds its request if it takes whole
@@ -216,6 +233,7 @@ func (s *submission) limitRequestIn(name string, req *job.Request, limitReq acco
 	p := s.snap.Partition(name)
 	submitted := limitReq.Want.Submitted
 	limitReq.Partition = name
+	limitReq.IsAdmission = true
 	limitReq.Want = accounting.EnforcedUse(req, accounting.MinRequested(req, p, &s.cluster.Policy))
 	limitReq.Want.Submitted = submitted
 	if p != nil && !req.Timing.ByAdmin {

@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/conf/settings"
+	"muster/ctld/leader/members"
 	"muster/ctld/service"
 	"muster/job"
 	"muster/slurm"
@@ -72,6 +73,12 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 		reply.Submitted = identifyFirst(snap, result.Jobs)
 		reply.Messages = announceAddress(snap, r, req, result.Jobs)
 		return reply, nil
+	}
+	for i := range req.Jobs {
+		var err error
+		if snap, err = members.Enroll(ctx, core, snap, r, req.Jobs[i].Request.Account); err != nil {
+			return nil, err
+		}
 	}
 	s := &submission{core: core, r: r, snap: snap, cluster: snap.Cluster(), now: core.Now(), immediate: req.Immediate, keep: req.Keep, testOnly: req.TestOnly,
 		components: len(req.Jobs)}

@@ -105,7 +105,7 @@ func (c *checker) checkHosts(ctx context.Context, core service.Core, r *service.
 		if err != nil {
 			return err
 		}
-		reports[at].Problems = append(reports[at].Problems, problems...)
+		reports[at].Problems = slices.Concat(reports[at].Problems, problems, core.AccountProblems())
 	}
 	if err := send(&api.HostReports{Hosts: reports}); err != nil {
 		return err

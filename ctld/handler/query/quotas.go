@@ -10,10 +10,11 @@ import (
 	"muster/sched/quota"
 )
 
-// quotas lists the balances of accounts, which reveal both the accounts and their usage.
+// quotas lists the balances of guarantees and budgets, which reveal both the accounts and their usage.
 func (t *registryLister) quotas() {
 	isVisible := t.visible("usage", "accounts")
 	t.out.Quotas = slices.DeleteFunc(t.quotaRecords(), func(q api.QuotaRecord) bool { return !isVisible(q.Account, "") })
+	t.out.Budgets = readmodel.VisibleBudgets(t.snap, t.request, readmodel.Budgets(t.snap, t.core.Now()))
 }
 
 // quotaJobs lists the running jobs that count against guarantees.

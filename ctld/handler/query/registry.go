@@ -109,7 +109,8 @@ func (t *registryLister) accounts() {
 	var list []api.AccountRecord
 	coordinators := t.coordinators()
 	for _, a := range t.registry.Accounts {
-		record := api.AccountRecord{Account: *a, GuaranteedTRES: t.registry.Assoc(a.Name, "", "").GuaranteedTRES}
+		own := t.registry.Assoc(a.Name, "", "")
+		record := api.AccountRecord{Account: *a, GuaranteedTRES: own.GuaranteedTRES, Groups: own.Groups, Budget: own.Limits.Budget, BudgetPeriod: own.Limits.BudgetPeriod}
 		record.Coordinators = coordinators[a.Name]
 		list = append(list, record)
 	}
@@ -257,11 +258,7 @@ func (t *registryLister) resources() {
 func (t *registryLister) importedUsage() {
 	t.out.UsageAt = t.snap.UsageAt()
 	t.out.UsageReset = t.snap.UsageResetAt()
-	for u := range t.snap.Usages() {
-		if u.Imported {
-			t.out.ImportedUsage = append(t.out.ImportedUsage, *u)
-		}
-	}
+	t.out.ImportedUsage = t.snap.ImportedUsage()
 }
 
 func (t *registryLister) wckeys() {

@@ -199,6 +199,7 @@ var reasonTexts = map[job.Reason]string{
 	job.ReasonAccountNotAllowed:        "The partition does not allow its account",
 	job.ReasonQOSNotAllowed:            "The partition does not allow its QOS",
 	job.ReasonAccountingPolicy:         "Blocked by an accounting policy",
+	job.ReasonAssocBudgetLimit:         "The budget is used up",
 	job.ReasonAssocGuaranteeLimit:      "Exceeds the account's guarantee",
 	job.ReasonJobLaunchFailure:         why.HeldAfterFailure,
 	job.ReasonSystemFailure:            "System failure",

@@ -10,6 +10,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/pages"
 	"muster/api/viewrpc"
 	"muster/ctld/read/readmodel"
@@ -43,7 +44,9 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 	}
 	table, err := h.tables.Get(snap, tres, func() (*teamTable, error) {
 		days, usageErr := h.usage.read(ctx, core)
-		return newTeamTable(snap, readmodel.NewLoads(core, snap), tres, readmodel.Guarantees(core, snap).Balances[tres], days, usageErr), ctx.Err()
+		table := newTeamTable(snap, readmodel.NewLoads(core, snap), tres, readmodel.Guarantees(core, snap).Balances[tres], days, usageErr)
+		table.budgets = readmodel.Budgets(snap, core.Now())
+		return table, ctx.Err()
 	})
 	if err != nil {
 		return nil, err
@@ -57,6 +60,7 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 		IsPartial:        !access.accounts.SeesAll() || !access.usage.SeesAll(),
 		Accounts:         []pages.Team{},
 		Users:            []pages.TeamUser{},
+		Budgets:          convert.Budgets(readmodel.VisibleBudgets(snap, r, table.budgets)).Items,
 	}
 	selected := strings.ToLower(q.Account)
 	for _, team := range table.accounts {
@@ -148,6 +152,7 @@ type teamTable struct {
 	usageError string
 	accounts   []pages.Team
 	users      map[string][]pages.TeamUser // by account
+	budgets    []api.BudgetRecord          // of all TRES
 }
 
 // member identifies a user in an account, or the whole account if user is "".

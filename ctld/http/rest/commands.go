@@ -40,6 +40,7 @@ func commandDocuments() map[string]any {
 		"muster open":                 v1.List[v1.JobTemplate]{},
 		"muster open TEMPLATE":        v1.ReadyJob{},
 		"muster quota":                v1.List[v1.Quota]{},
+		"muster quota --budgets":      v1.List[v1.Budget]{},
 		"muster quota --jobs":         v1.List[v1.QuotaJob]{},
 		"muster report":               v1.Report{},
 		"muster rerun":                v1.SubmittedJob{},

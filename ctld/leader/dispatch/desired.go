@@ -33,6 +33,7 @@ type termination struct {
 	at            job.Time
 	grace         uint32
 	stageOutEndMS int64
+	usageLimit    string
 
 	immediate, keepData, reclaim, lacksResults, quiet bool
 }
@@ -117,6 +118,9 @@ func terminationOf(j *job.Job) termination {
 	default: // the job has ended on its own, or continues without this node
 		t = termination{at: j.Times.End, immediate: j.State.IsActive(), quiet: j.State.IsActive() && j.Request.Recovery.Elastic}
 	}
+	if ending.Cause == job.CauseUsageLimit {
+		t.usageLimit = j.Attempt.Result.SystemComment
+	}
 	isAnnounced := lifecycle.RuleFor(ending.Cause).IsIncident && j.HasRecoveryOptions() || ending.Cause.IsPlanned() && j.Request.WantsCheckpointWarnings()
 	t.quiet = t.quiet || ending.Action.IsInPlace() || isAnnounced && ending.Action == job.ActionRequeue
 	return t
@@ -132,6 +136,7 @@ func (s *Session) encodeDesired(snap *state.Snapshot, j *job.Job, d *desired) *p
 		out.Termination = &pb.Termination{
 			State: uint32(t.state), AtMs: int64(t.at), GraceS: t.grace, StageOutEndMs: t.stageOutEndMS,
 			Immediate: t.immediate, KeepData: t.keepData, Reclaim: t.reclaim, LacksResults: t.lacksResults, Quiet: t.quiet,
+			UsageLimit: t.usageLimit,
 		}
 	}
 	if d.runsEpilog {

@@ -1,5 +1,5 @@
-// Package mail sends the notifications that users request with --mail-type. It runs only on the
-// leader.
+// Package mail sends the notifications that users request with --mail-type, and the notices about
+// budgets. It runs only on the leader.
 //
 // The queue of due mails is part of the replicated state. A mail is removed from it only after the
 // mail program has exited, so a leader change may send a mail twice but never loses one.

@@ -31,14 +31,21 @@ const (
 // to its mail program (MailProg in slurm.conf(5)).
 func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
 	c := snap.Cluster()
-	short := *e
-	short.Name, _ = cutAt(english.Printable(e.Name), maxNameBytes)
-	m := &Message{Program: c.Mail.Program, Subject: slurm.MailSubject(&short), To: recipients(c, e)}
+	m := &Message{Program: c.Mail.Program, To: recipients(c, e)}
 	m.Env = []string{
 		siteprogram.PathEnv(),
 		"LANG=C.UTF-8",   // otherwise s-nail refuses a body that is not ASCII, and bsd-mailx mislabels it
 		"DEAD=/dev/null", // otherwise a mail that fails is saved, with the job's output, in the controller's home directory
 	}
+	if n := e.Notice; n != nil {
+		m.Subject, _ = cutAt(english.Printable(n.Subject), maxNameBytes)
+		m.Body = n.Text
+		m.Env = append(m.Env, "SLURM_CLUSTER_NAME="+c.Name)
+		return m
+	}
+	short := *e
+	short.Name, _ = cutAt(english.Printable(e.Name), maxNameBytes)
+	m.Subject = slurm.MailSubject(&short)
 	if j := snap.Job(e.Job); j != nil && j.Owner.UID == e.UID {
 		m.Env = append(m.Env, prolog.MailEnv(snap, j, e.Attempt)...)
 	}

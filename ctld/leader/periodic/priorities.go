@@ -26,7 +26,7 @@ func (r *Runner) RunPriorities(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-r.Env.Core.Changed(snap):
-		case <-r.Env.Clock.After(max(r.untilUsageUpdate(snap), time.Second)):
+		case <-r.Env.Clock.After(max(r.untilNextPass(snap), time.Second)):
 		}
 	}
 }
@@ -36,6 +36,8 @@ type PriorityUpdater struct {
 	runner *Runner
 	prev   *state.Snapshot // snapshot of the previous update
 	ranker *priority.Ranker
+
+	budgetsCheckedAt job.Time
 }
 
 // NewPriorityUpdater returns an updater whose first update examines all pending jobs.
@@ -48,7 +50,7 @@ func (r *Runner) NewPriorityUpdater() *PriorityUpdater { return &PriorityUpdater
 func (u *PriorityUpdater) Update(ctx context.Context) *state.Snapshot {
 	r := u.runner
 	prev := u.prev
-	snap := r.updateUsage(ctx, r.Env.Core.Snapshot())
+	snap := u.updateUsage(ctx, r.Env.Core.Snapshot())
 	policyChanged := prev == nil || prev.Registry() != snap.Registry() || prev.Cluster() != snap.Cluster()
 	all := policyChanged || prev.UsageAt() != snap.UsageAt()
 	if policyChanged {

@@ -6,36 +6,65 @@ import (
 
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
+	"muster/ctld/service"
 	"muster/internal/timezone"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
 )
 
-// updateUsage decays fair-share usage and enforces usage limits if priority.calc_period has passed
-// since any leader last did so. It returns the snapshot to continue with.
-func (r *Runner) updateUsage(ctx context.Context, snap *state.Snapshot) *state.Snapshot {
+// budgetCheckInterval bounds how long running jobs can use a budget after it has run out, without being told.
+const budgetCheckInterval = 5 * time.Second
+
+// updateUsage decays fair-share usage and enforces usage limits if priority.calc_period has passed since any leader last did so,
+// if a month has ended, or if a budget has reached a threshold. It returns the snapshot to continue with.
+func (u *PriorityUpdater) updateUsage(ctx context.Context, snap *state.Snapshot) *state.Snapshot {
+	r := u.runner
+	now := r.Env.Core.Now()
 	if r.untilUsageUpdate(snap) > 0 {
-		return snap
+		if now.Sub(u.budgetsCheckedAt) < budgetCheckInterval {
+			return snap
+		}
+		u.budgetsCheckedAt = now
+		if !snap.HasBudgetNews(now) {
+			return snap
+		}
 	}
-	if r.Env.Propose(ctx, "usage decay", &state.DecayUsage{Reset: lastUsageReset(snap.Cluster(), r.Env.Core.Now())}) == task.Uncommitted {
+	update := &state.DecayUsage{Reset: lastUsageReset(snap.Cluster(), now)}
+	if snap.Version() >= 2 {
+		update.Calendar = service.CalendarAt(now, service.ClusterZone(snap))
+	}
+	if r.Env.Propose(ctx, "usage decay", update) == task.Uncommitted {
 		return snap
 	}
 	r.enforceUsageLimits(ctx, r.Env.Core.Snapshot())
 	return r.Env.Core.Snapshot()
 }
 
+// untilNextPass returns the time until updateUsage may have something to do.
+func (r *Runner) untilNextPass(snap *state.Snapshot) time.Duration {
+	if snap.Registry().ForJobs().HasBudgets() {
+		return min(r.untilUsageUpdate(snap), budgetCheckInterval)
+	}
+	return r.untilUsageUpdate(snap)
+}
+
 // untilUsageUpdate returns the time until the next usage update is due.
 func (r *Runner) untilUsageUpdate(snap *state.Snapshot) time.Duration {
 	period := time.Duration(max(1, snap.Cluster().Policy.Priority.CalcPeriod)) * time.Second
-	if snap.UsageAt() == 0 {
+	calendar := snap.Calendar()
+	if snap.UsageAt() == 0 || calendar == nil && snap.Version() >= 2 {
 		return 0
 	}
 	// An outage counts as an update. A reset that it has skipped must not wait, or it would erase the usage that the nodes report next.
 	if _, end := snap.LastOutage(); end == snap.UsageAt() && lastUsageReset(snap.Cluster(), end) > snap.UsageResetAt() {
 		return 0
 	}
-	return max(0, snap.UsageAt().Add(period).Sub(r.Env.Core.Now()))
+	due := snap.UsageAt().Add(period)
+	if calendar != nil {
+		due = min(due, calendar.End)
+	}
+	return max(0, due.Sub(r.Env.Core.Now()))
 }
 
 // lastUsageReset returns the latest time at or before now at which usage is to be reset

@@ -10,7 +10,7 @@ import (
 )
 
 // enforceUsageLimits terminates running jobs whose association, account or QOS has exhausted a
-// usage limit (GrpTRESMins and GrpWall in sacctmgr(1)). It is called after each usage update.
+// budget or another usage limit, such as GrpTRESMins. It is called after each usage update.
 func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
 	list := jobsOverUsageLimits(snap, r.Env.Core.Now())
 	for _, e := range list {
@@ -52,6 +52,10 @@ func jobsOverUsageLimits(snap *state.Snapshot, now job.Time) []*state.Terminate 
 		if violation := rules.CheckRunning(&req); violation.Refused() {
 			end := timeoutCommand(j)
 			end.Detail = violation.Detail
+			if snap.Version() >= 2 {
+				end.AtUsageLimit = true
+				end.Reason = violation.Reason
+			}
 			list = append(list, end)
 		}
 	}

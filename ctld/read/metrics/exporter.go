@@ -44,7 +44,7 @@ type Endpoint struct {
 	Gather func(context.Context) ([]*dto.MetricFamily, error)
 }
 
-// Endpoints returns Muster's own endpoint followed by those of Slurm.
+// Endpoints returns Muster's own endpoints followed by those of Slurm.
 func (e *Exporter) Endpoints() []Endpoint {
 	slurm := func(path string, collect func(context.Context, *families)) Endpoint {
 		return Endpoint{Path: path, Gather: func(ctx context.Context) ([]*dto.MetricFamily, error) {
@@ -57,6 +57,7 @@ func (e *Exporter) Endpoints() []Endpoint {
 	users.NamesUsers = true
 	return []Endpoint{
 		{Path: "/metrics", Gather: e.gatherNative},
+		{Path: "/metrics/budgets", Gather: e.gatherBudgets, NamesUsers: true},
 		slurm("/metrics/jobs", e.collectSlurmJobs),
 		slurm("/metrics/nodes", e.collectSlurmNodes),
 		slurm("/metrics/partitions", e.collectSlurmPartitions),

@@ -282,7 +282,7 @@ func (s *site) get(url, token string) *http.Response {
 func (s *search) routes() []string {
 	base := s.URL()
 	var urls []string
-	for _, path := range strings.Fields("/ /metrics /metrics/jobs /metrics/jobs-users-accts /metrics/nodes /metrics/partitions /metrics/scheduler /sd/nodes") {
+	for _, path := range strings.Fields("/ /metrics /metrics/budgets /metrics/jobs /metrics/jobs-users-accts /metrics/nodes /metrics/partitions /metrics/scheduler /sd/nodes") {
 		urls = append(urls, base+path)
 	}
 	var nodes []struct{ Targets []string }

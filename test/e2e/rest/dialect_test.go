@@ -82,6 +82,7 @@ func TestDocuments(t *testing.T) {
 		{"incidents", "", "incidents"},
 		{"incidents", id, "incidents?job=" + id},
 		{"quota", "", "quotas"},
+		{"quota --budgets", "", "budgets"},
 		{"service list", "", "services"},
 		{"service show", "chat", "services/chat"},
 		{"top", "", "telemetry"},

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"muster/accounting"
 	"muster/accounting/rollup"
@@ -21,6 +22,7 @@ import (
 	"muster/gres"
 	"muster/health"
 	"muster/internal/bitset"
+	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/partition"
@@ -30,6 +32,7 @@ import (
 	"muster/slurm/submitfilter"
 	"muster/state"
 	"muster/test/framework/entrylog"
+	"muster/test/framework/nsstest"
 )
 
 // Core is a fake service.Core that applies proposals synchronously. The embedded interface is nil,
@@ -41,9 +44,14 @@ type Core struct {
 	Time    job.Time
 	Signals []service.Signal // signals sent to jobs so far
 	Members []service.Controller
-	index   uint64
-	filter  *submitfilter.Runner
+	// Directory is the name service. It is empty at first.
+	Directory nsstest.Directory
+	index     uint64
+	filter    *submitfilter.Runner
 }
+
+// AccountProblems implements service.Core.
+func (c *Core) AccountProblems() []api.HostProblem { return nil }
 
 // Aggregates implements service.Core. It shares nothing, so that results do not depend on timing.
 func (c *Core) Aggregates() *service.Aggregates { return &service.Aggregates{} }
@@ -258,6 +266,8 @@ func (c *Core) NewRequestID() state.RequestID {
 func (c *Core) handle(t testing.TB, outer service.Core, caller api.Caller, call api.Call, reply wire.Message) error {
 	t.Helper()
 	r := &service.Request{Caller: caller, Call: call, NewID: c.NewRequestID, Send: func(b []byte) error { return wire.Decode(b, reply) }}
+	r.Names = nss.NewResolver(&c.Directory, func() time.Time { return c.Time.Std() })
+	defer r.Names.Close()
 	for _, m := range c.Methods {
 		if m.Name == call.Method {
 			return m.Handle(context.Background(), outer, r)

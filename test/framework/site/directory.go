@@ -86,6 +86,16 @@ chown -R %[2]d:%[2]d %[1]s`, name, id, serverDir, exportDir))
 	return err
 }
 
+// DeleteUser deletes a user's entry, and removes the user from some groups.
+func (d *Directory) DeleteUser(name string, groups ...string) error {
+	for _, group := range groups {
+		if err := d.RemoveMember(group, name); err != nil {
+			return err
+		}
+	}
+	return d.modify("dn: uid=" + name + ",dc=site\nchangetype: delete")
+}
+
 // AddGroups adds groups that all have the same members.
 func (d *Directory) AddGroups(names []string, members ...string) error {
 	var ldif strings.Builder

@@ -32,6 +32,7 @@ var operationPages = []string{
 	"docs/admin/configuration.md",
 	"docs/admin/nodes.md",
 	"docs/admin/accounts.md",
+	"docs/admin/budgets.md",
 	"docs/admin/partitions.md",
 	"docs/admin/backup.md",
 	"docs/admin/upgrading.md",

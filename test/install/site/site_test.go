@@ -28,6 +28,7 @@ func TestSite(t *testing.T) {
 	}{
 		{"QueueSurvivesRebootsAndDirectoryOutage", site.Config{Controllers: 3, Nodes: 3}, queueSurvivesRebootsAndDirectoryOutage},
 		{"RemovedMemberLosesGroup", withPartitionFor("physics"), removedMemberLosesGroup},
+		{"AccountsFollowTheDirectory", site.Config{Nodes: 1}, accountsFollowTheDirectory},
 		{"ModulesLoadWithoutExportedEnvironment", site.Config{Nodes: 1}, modulesLoadWithoutExportedEnvironment},
 		{"ManyGroupsInSlowDirectory", withPartitionFor("biology"), manyGroupsInSlowDirectory},
 		{"JobsWaitForLateMount", site.Config{Nodes: 1}, jobsWaitForLateMount},

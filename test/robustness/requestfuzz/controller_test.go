@@ -25,6 +25,7 @@ import (
 	"muster/ctld/service"
 	"muster/ctld/store"
 	"muster/internal/clock"
+	"muster/internal/nss"
 	"muster/internal/panics"
 	"muster/internal/setof"
 	"muster/internal/version"
@@ -35,6 +36,7 @@ import (
 	"muster/sched/quota"
 	"muster/state"
 	"muster/test/framework/handlertest"
+	"muster/test/framework/nsstest"
 )
 
 // allMethods returns the handlers of all client RPCs except for the views, whose requests are JSON.
@@ -139,7 +141,8 @@ func (c *controller) commit(purpose string, entry *state.Entry) (results []state
 func (c *controller) serve(ctx context.Context, u user, call api.Call) (reply []byte, err error) {
 	at := slices.IndexFunc(c.Methods, func(m service.Method) bool { return m.Name == call.Method })
 	method := c.Methods[at]
-	r := &service.Request{Call: call, Caller: u.caller(), NewID: c.NewRequestID}
+	r := &service.Request{Call: call, Caller: u.caller(), NewID: c.NewRequestID, Names: nss.NewResolver(new(nsstest.Directory), time.Now)}
+	defer r.Names.Close()
 	r.Send = func(chunk []byte) error {
 		c.meter.measure(unmetered, func() {
 			c.checker.checkResponse(u, call.Method, chunk)

@@ -24,6 +24,7 @@ import (
 	"muster/ctld/leader/task"
 	"muster/ctld/service"
 	"muster/internal/panics"
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/sched"
@@ -76,6 +77,7 @@ func newController(t *testing.T) *controller {
 	c.Time = c.Now()
 	file, err := conf.Parse("cluster.toml", []byte(config))
 	must(t, err)
+	c.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	c.Configure(t, file.Cluster)
 	c.EnforceAccounts(t)
 	time.Sleep(time.Second) // each of those commands took a millisecond

@@ -13,6 +13,9 @@ import (
 // replicaStartup is long, so that a handover spans several passes of the leader.
 const replicaStartup = 45 * time.Minute
 
+// saveTime is how long the training takes to save after a warning.
+const saveTime = time.Minute
+
 // run is an attempt as its nodes have seen it. Its times come from their clock, never from the state.
 type run struct {
 	id         job.ID
@@ -21,6 +24,8 @@ type run struct {
 	ready      job.Time // when a replica began to answer
 	lag        job.Time // of the attempt clock behind state time
 	isWarned   bool     // it saves a checkpoint at its time limit
+
+	hasReachedLimit bool // it has been told to save, because of a usage limit
 }
 
 // nodes stands in for the dispatcher, the node daemons and the jobs' processes.
@@ -59,6 +64,11 @@ func (n *nodes) serve(j *job.Job) {
 	switch r := n.running[j.ID]; {
 	case r == nil:
 		n.launch(j)
+	case j.InGraceTime() && r.end > now:
+		if !r.hasReachedLimit {
+			r.hasReachedLimit, r.isWarned = true, false
+			r.end = now.Add(saveTime)
+		}
 	case r.end <= now || j.Attempt.Cancel != nil:
 		r.end = min(r.end, now)
 		for i := range j.Alloc.Nodes {

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -150,10 +151,14 @@ func (s *site) newRequest(name string) *api.SubmitRequest {
 	return req
 }
 
-func (s *site) startWorkloads() {
+func (s *site) submitTraining() {
 	training := s.newRequest("training")
 	training.Jobs[0].Request.Recovery = job.RecoveryOptions{CheckpointSignal: job.Signal{Number: 10, Before: 120, Shell: true}, MaxRestarts: new(uint32(100))}
 	s.call(alice, api.MethodSubmit, training, new(api.SubmitReply))
+}
+
+func (s *site) startWorkloads() {
+	s.submitTraining()
 	service := &api.ServiceRequest{Name: "service", Create: true, Submit: s.newRequest("service"), StartupTimeoutMS: new(uint32(2 * replicaStartup.Milliseconds()))}
 	s.call(bob, api.MethodChangeService, service, new(api.ServiceReply))
 
@@ -195,20 +200,30 @@ type figures map[string]float64
 // rounding is the largest error of a cell.
 const rounding = 0.0101
 
-// checkReports compares the reports of a period with the nodes' tally, and returns the compared cells.
-func (s *site) checkReports(period string, from, to time.Time) figures {
-	source := report.Source{Usage: func(m api.Method[*api.UsageQuery, *api.UsageReply], q *api.UsageQuery, reply *api.UsageReply) error {
+func (s *site) reportSource() report.Source {
+	return report.Source{Usage: func(m api.Method[*api.UsageQuery, *api.UsageReply], q *api.UsageQuery, reply *api.UsageReply) error {
 		return s.CallOn(s.t, s.controller, root, m, q, reply)
 	}}
+}
+
+// cellsOf returns the cells of a report under the keys of figures.
+func cellsOf(r *report.Report) map[string]string {
+	cells := map[string]string{}
+	for _, row := range r.Rows {
+		for i, column := range r.Columns {
+			cells[row[r.Labels-1]+" "+column] = row[i]
+		}
+	}
+	return cells
+}
+
+// checkReports compares the reports of a period with the nodes' tally, and returns the compared cells.
+func (s *site) checkReports(period string, from, to time.Time) figures {
 	cells := map[string]string{}
 	for _, name := range []string{"usage", "chargeback", "utilization"} {
-		r, err := report.Fetch(source, name, period, false, s.Now().Std())
+		r, err := report.Fetch(s.reportSource(), name, period, false, s.Now().Std())
 		must(s.t, err)
-		for _, row := range r.Rows {
-			for i, column := range r.Columns {
-				cells[row[r.Labels-1]+" "+column] = row[i]
-			}
-		}
+		maps.Copy(cells, cellsOf(r))
 	}
 	want := figures{"cpu reported_hours": 4 * 16 * to.Sub(from).Hours()}
 	for user, uid := range map[string]uint32{"alice": alice, "bob": bob} {
@@ -274,8 +289,10 @@ func (s *site) stateSize() int {
 // checkLevel compares the smallest size of each quarter, because a sample may include jobs that await their purge.
 func (s *site) checkLevel(sizes []int) {
 	s.t.Logf("bytes of state by month: %v", sizes)
+	// The five associations have a row of spending for the quarter only once its first month has ended.
+	const quarterRowsBytes = 5 * 100
 	for quarter := range slices.Chunk(sizes, 3) {
-		if slices.Min(quarter) > slices.Min(sizes[:3])*103/100 {
+		if slices.Min(quarter) > slices.Min(sizes[:3])*103/100+quarterRowsBytes {
 			s.t.Errorf("the state has grown from %v to %v bytes", sizes[:3], quarter)
 		}
 	}

@@ -22,8 +22,10 @@ import (
 	"muster/cmd/slurm/listing"
 	"muster/cmd/slurm/submit"
 	"muster/ctld/service"
+	"muster/internal/nss"
 	"muster/internal/wire"
 	"muster/slurm"
+	"muster/test/framework/nsstest"
 )
 
 // programs returns the commands that a scenario can run.
@@ -136,6 +138,7 @@ func (h *loginHost) serve(conn io.ReadWriteCloser, caller api.Caller, interactiv
 			return
 		}
 		request := &service.Request{
+			Names:  nss.NewResolver(new(nsstest.Directory), time.Now), // starts nothing while no account has groups
 			Caller: caller,
 			Send:   func(chunk []byte) error { return api.WriteFrame(conn, api.FrameChunk, chunk) },
 		}

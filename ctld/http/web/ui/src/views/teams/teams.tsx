@@ -5,6 +5,7 @@ import { Empty, Load, Notice } from "../../components/states";
 import { Table, type Column } from "../../components/table";
 import { formatCount, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
+import { Budgets } from "./budgets";
 import { BalanceBar, BalanceLegend, FairShare, UsageChart, type UsageSeries } from "./graphics";
 import "./teams.css";
 import { sum, unitOf } from "./units";
@@ -35,7 +36,7 @@ export function TeamsView() {
   return (
     <Page
       title={account ?? "Teams"}
-      subtitle={account ? selected?.description !== account && selected?.description : "Guarantees, borrowing, fair share and usage of each account"}
+      subtitle={account ? selected?.description !== account && selected?.description : "Budgets, guarantees, fair share and usage of each account"}
       parent={account ? { href: withParams("/teams", { tres: query.tres }), label: "Teams" } : undefined}
       actions={actions}
     >
@@ -69,6 +70,7 @@ function AllTeams({ teams }: { teams: Teams }) {
         </div>
       )}
       <Accounts title="Accounts" teams={teams} accounts={accounts} />
+      <Budgets budgets={teams.budgets.filter((budget) => !budget.user)} />
       {!hasGuarantees && !teams.is_partial && (
         <Notice tone="neutral">
           No account has a guarantee of {teams.tres}. A guarantee is a team's own share of the cluster, which others may borrow while it is unused:{" "}
@@ -129,6 +131,12 @@ function TeamPage({ teams, team, isLoading }: { teams: Teams; team?: Team; isLoa
       subtree.add(other.account);
     }
   }
+  const above = new Set([team.parent]);
+  for (const other of teams.accounts.toReversed()) {
+    if (above.has(other.account)) {
+      above.add(other.parent);
+    }
+  }
   const accounts = teams.accounts.filter((other) => subtree.has(other.account));
   const users = isLoading ? [] : teams.users;
   const children = accounts.filter((other) => other.parent === team.account);
@@ -147,6 +155,7 @@ function TeamPage({ teams, team, isLoading }: { teams: Teams; team?: Team; isLoa
         <DemandStat team={team} teams={teams} />
       </div>
       <Accounts title={accounts.length > 1 ? "Account and sub-accounts" : "Account"} teams={teams} accounts={accounts} />
+      <Budgets budgets={teams.budgets.filter((budget) => (budget.user ? budget.account === team.account : subtree.has(budget.account) || above.has(budget.account)))} />
       {users.length > 0 && (
         <Card title="Users" flush>
           <Table label="Users" columns={userColumns} rows={users} rowKey={(user) => user.user} />
