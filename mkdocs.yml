@@ -80,6 +80,7 @@ nav:
           - Partitions and reservations: docs/admin/partitions.md
           - Accounts and limits: docs/admin/accounts.md
           - Queue order and fair share: docs/admin/queue-order.md
+          - Budgets: docs/admin/budgets.md
           - Team quotas: docs/admin/quotas.md
           - Job submit policy: docs/admin/job-submit-policy.md
           - Simulator: docs/admin/simulator.md

@@ -26,6 +26,12 @@ scrape_configs:
       - url: http://c2:6820/sd/nodes
       - url: http://c3:6820/sd/nodes
 
+  # Any controller will do. This host must be in http_trusted_networks.
+  - job_name: muster-budgets
+    metrics_path: /metrics/budgets
+    static_configs:
+      - targets: [c1:6820]
+
   # Only dashboards that were written for Slurm need this job. They expect a single source, and any
   # controller will do. /metrics/jobs-users-accts needs this host in http_trusted_networks.
   - job_name: slurm
