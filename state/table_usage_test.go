@@ -163,7 +163,7 @@ func TestUsage_PeriodicReset(t *testing.T) {
 	h.exitAfter(h.run("n1", 1000), 5000)
 	h.must(h.registryUpdate(accounting.Change{Delete: true, Assoc: &accounting.Association{Account: "acct", User: "user"}},
 		accounting.Change{User: &accounting.User{Name: "user"}}))
-	h.must(&DecayUsage{Reset: day + 2*86_400_000})
+	h.must(&DecayUsage{Reset: testStart + 2*day})
 	for u := range h.m.Snapshot().Usages() {
 		t.Errorf("a reset has left the usage of a deleted association: %+v", u)
 	}

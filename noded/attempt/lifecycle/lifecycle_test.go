@@ -228,9 +228,9 @@ func TestDeadlines(t *testing.T) {
 		{"hook announces the grace time", func(s *sim) {
 			s.f.HookWarns = true
 			s.run()
-			s.terminate(&pb.Termination{GraceS: 60, Reclaim: true})
+			s.terminate(&pb.Termination{GraceS: 60})
 			s.enter(Finishing)
-		}, []string{"0: warn of reclaim, save"}},
+		}, []string{"0: warn of preempt, save"}},
 		{"fenced attempt gets no grace time and no SIGTERM", func(s *sim) {
 			s.run()
 			s.f.Fenced = true

@@ -102,6 +102,14 @@ var acceptedDifferences = []struct {
 		},
 	},
 	{
+		"MaxMemPerCPU also applies to --mem-per-gpu, so each task gets the CPUs that its part of the memory needs. Slurm ignores the limit.",
+		func(c comparison, d difference) bool {
+			job, tasks := c.muster[jobPart], sumCounts(c.muster[scriptPart].Env["SLURM_TASKS_PER_NODE"])
+			return c.site.partition == maxMemPerCPU && c.has("mem-per-gpu") && d.is("SLURM_CPUS_PER_TASK") && job.Memory == c.slurm[jobPart].Memory &&
+				tasks > 0 && sumCounts(d.muster) == (job.Memory+tasks*memoryLimit-1)/(tasks*memoryLimit)
+		},
+	},
+	{
 		"Without --cpus-per-task, MaxMemPerCPU adds only the CPUs that the memory needs. Slurm rounds up for each task.",
 		func(c comparison, d difference) bool {
 			job := c.muster[jobPart]
