@@ -45,6 +45,34 @@ func startSleeper(t *testing.T, j *Job) *member {
 	return m
 }
 
+// test/robustness/vm runs this on kernels that lack controllers.
+func TestJob_RunsTasksWhicheverControllersAreMissing(t *testing.T) {
+	tree := openTree(t)
+	step, err := createJob(t, tree, Limits{MemoryMB: 500, PIDs: 100}).CreateStepGroup("0", 400, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	task, err := step.CreateTaskGroup("0", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := joinAt(t, task.V1Dirs(), task.V2Dir(), "memory 1")
+	m.readLine()
+	if pids, err := step.PIDs(); err != nil || !slices.Contains(pids, m.cmd.Process.Pid) {
+		t.Errorf("the step has the processes %v and error %v, want its task", pids, err)
+	}
+	m.wait()
+
+	options, _ := os.ReadFile("/proc/cmdline") // a sandbox may hide it
+	_, disabled, _ := strings.Cut(string(options), "cgroup_disable=")
+	disabled, _, _ = strings.Cut(strings.TrimSpace(disabled), " ")
+	for c := range strings.SplitSeq(disabled, ",") {
+		if err := tree.LimitsError(); slices.Contains(limitControllers, c) && (err == nil || !strings.Contains(err.Error(), c)) {
+			t.Errorf("the lack of the controller %s is reported as %v", c, err)
+		}
+	}
+}
+
 // A step that hits the job's memory limit is charged with the kill, and the batch script is not.
 func TestJob_CountsOOMKillsPerStep(t *testing.T) {
 	if raceEnabled {

@@ -35,6 +35,9 @@ func (t *Tree) applyLimits(g *Group, l Limits) error {
 	if !t.has("cpuset") {
 		l.CPUs = ""
 	}
+	if !t.has("memory") {
+		l.MemoryMB = 0
+	}
 	if !t.has("pids") {
 		l.PIDs = 0
 	}

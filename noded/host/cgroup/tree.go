@@ -36,6 +36,9 @@ type Tree struct {
 // v1Controllers lists the v1 controllers that are used if they are mounted.
 var v1Controllers = []string{"memory", "pids", "cpuset", "devices", "freezer", "cpuacct", "hugetlb"}
 
+// limitControllers lists the controllers that enforce the limits of every job, the most important first.
+var limitControllers = []string{"memory", "pids", "cpuset"}
+
 // ErrUnavailable is returned by Open if cgroups cannot be created on this host.
 var ErrUnavailable = errors.New("cgroups are unavailable")
 
@@ -100,7 +103,7 @@ func (t *Tree) has(controller string) bool {
 
 // LimitsError returns which of a job's limits are not enforced for lack of a controller, or nil if all are.
 func (t *Tree) LimitsError() error {
-	missing := slices.DeleteFunc([]string{"cpuset", "memory", "pids"}, t.has)
+	missing := slices.DeleteFunc(slices.Sorted(slices.Values(limitControllers)), t.has)
 	if len(missing) == 0 {
 		return nil
 	}
@@ -139,13 +142,18 @@ func (t *Tree) openV2Delegated(parent, name string) error {
 
 // openV2 creates the base directory below own in the v2 hierarchy mounted at mount. In unified
 // mode only a cgroup without processes can delegate controllers. If own is shared with other
-// processes, as in a login session, the nearest ancestor that can delegate is used instead.
+// processes, as in a login session, or lacks the host's mainController, the
+// nearest ancestor that can delegate is used instead.
 func (t *Tree) openV2(mount, own, name string) error {
 	if !t.unified {
 		return t.createBaseV2(own, name)
 	}
+	nearest := own
+	for len(nearest) > len(mount) && mainController(nearest) != mainController(mount) {
+		nearest = filepath.Dir(nearest)
+	}
 	var firstErr error
-	for parent := own; ; parent = filepath.Dir(parent) {
+	for parent := nearest; ; parent = filepath.Dir(parent) {
 		var pids []int
 		if parent == own && parent != mount {
 			pids = []int{os.Getpid()}
@@ -195,16 +203,30 @@ func (t *Tree) delegate(parent, name string, pids []int) (err error) {
 	}()
 	for _, d := range []string{parent, t.v2} {
 		file := filepath.Join(d, "cgroup.subtree_control")
-		if err := write(file, "+memory"); err != nil {
-			return fmt.Errorf("enable memory controller: %w", err)
-		}
-		// Jobs can do without these; see LimitsError. No limit needs cpu, which a kernel with real-time group
+		// Jobs can do without any of these; see LimitsError. No limit needs cpu, which a kernel with real-time group
 		// scheduling refuses while a real-time process is outside the root cgroup.
-		for _, c := range []string{"pids", "cpuset", "cpu"} {
-			_ = write(file, "+"+c)
+		canDelegate := false
+		for _, c := range []string{"memory", "pids", "cpuset", "cpu"} {
+			err := write(file, "+"+c)
+			canDelegate = canDelegate || err == nil
+			isUnfit := errors.Is(err, unix.EBUSY) || errors.Is(err, unix.EOPNOTSUPP) // it has other processes, or is threaded
+			if isUnfit && !canDelegate {
+				return fmt.Errorf("enable %s controller: %w", c, err)
+			}
 		}
 	}
 	return nil
+}
+
+// mainController returns the first of limitControllers that a v2 cgroup can enable for its children, or "".
+func mainController(dir string) string {
+	offered := strings.Fields(string(readControlFile(filepath.Join(dir, "cgroup.controllers"))))
+	for _, c := range limitControllers {
+		if slices.Contains(offered, c) {
+			return c
+		}
+	}
+	return ""
 }
 
 func leafName(name string) string { return name + "_daemon" }

@@ -52,9 +52,19 @@ func TestNoded_PureCgroupV2(t *testing.T) {
 
 func TestNoded_MissingControllersCostOnlyTheirLimits(t *testing.T) {
 	t.Parallel()
-	runSuites(t, "cgroup_disable=cpu,cpuset,pids", map[string]string{
-		"noded": "^(TestScriptRunsAndReports|TestDevices_UnallocatedAreDenied|TestSuspend_FreezesJob|TestOrphans_KilledWithJob|TestOutOfMemory)$",
-	})
+	const unaffected = "TestScriptRunsAndReports|TestDevices_UnallocatedAreDenied|TestSuspend_FreezesJob|TestOrphans_KilledWithJob|" +
+		"TestStep_SharesEnvironmentAndArguments"
+	for missing, limits := range map[string]string{
+		"cpu,cpuset,pids": "TestOutOfMemory",
+		"memory":          "TestCPUs_LimitedToAllocation|TestMaxPIDs_StopsForkBomb",
+	} {
+		t.Run(missing, func(t *testing.T) {
+			runSuites(t, "cgroup_disable="+missing, map[string]string{
+				"noded/host/cgroup": "^(TestJob_RunsTasksWhicheverControllersAreMissing|TestDevices_DeniedToTask)$",
+				"noded":             "^(" + unaffected + "|" + limits + ")$",
+			})
+		})
+	}
 }
 
 // runSuites boots a machine with only cgroup v2 and the given options of the kernel, and runs tests in it.
