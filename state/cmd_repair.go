@@ -2,7 +2,9 @@ package state
 
 import (
 	"fmt"
+	"slices"
 
+	"muster/gres"
 	"muster/health"
 	"muster/job"
 	"muster/partition"
@@ -58,7 +60,7 @@ func (s *Snapshot) PlanRepairs(c *AdvanceRepair, now job.Time) health.RepairPlan
 		BootID:    n.BootID,
 		MayStart:  c.MayStart && !n.IsOff() && n.Stop == nil && n.Flags&administratorFlags == 0 && (n.State == partition.NodeUp || isLost),
 		Reachable: !isLost && n.IsResponsive(),
-		CanReboot: !isLost && s.cluster.Programs.Reboot != "",
+		CanReboot: !isLost && s.cluster.Programs.Reboot != "" && (s.Version() < 2 || !hasSlices(n)),
 		IsIdle:    func(r *health.Repair) bool { return s.isIdleForRepair(n, r) },
 	}
 	switch running := n.Health.RunningRepair(); {
@@ -73,6 +75,11 @@ func (s *Snapshot) PlanRepairs(c *AdvanceRepair, now job.Time) health.RepairPlan
 		ctx.Error = c.Error
 	}
 	return n.Health.PlanRepairs(ctx)
+}
+
+// hasSlices reports whether a node has MIG instances, which a reboot would destroy.
+func hasSlices(n *partition.Node) bool {
+	return slices.ContainsFunc(n.GRES.Devices, func(d gres.Device) bool { return gres.IsSliceType(d.Type) })
 }
 
 // administratorFlags mark a node that an administrator has taken out of service. Repairs skip it.

@@ -56,6 +56,17 @@ func TestRepair_WaitsForJobs(t *testing.T) {
 	h.wantRunningRepair(health.StepReboot)
 }
 
+func TestRepair_NeverRebootsANodeWithMIGInstances(t *testing.T) {
+	h, advance := newRepairHarness(t, health.StepReboot, health.StepProgram)
+	c := testCluster("n1", "n2", "n3", "n4")
+	c.Programs = h.m.Snapshot().Cluster().Programs
+	c.Health = h.m.Snapshot().Cluster().Health
+	c.Nodes[0].GRES.Devices[1].Type = "a100_7g.80gb" // not the GPU that is lost
+	h.must(&Configure{Cluster: c})
+	h.must(advance)
+	h.wantRunningRepair(health.StepProgram)
+}
+
 func TestRepair_RespectsAdministrator(t *testing.T) {
 	for _, state := range []string{"DRAIN", "FAIL", "DOWN"} {
 		t.Run(state, func(t *testing.T) {
