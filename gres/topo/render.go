@@ -3,6 +3,7 @@ package topo
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +18,8 @@ const (
 	renderDir = "/dev/dri/"
 	kfdNodes  = "sys/class/kfd/kfd/topology/nodes"
 	kfdXGMI   = 11 // CRAT_IOLINK_TYPE_XGMI in kfd_crat.h
+	// kfdHopWeight is KFD_CRAT_XGMI_WEIGHT in kfd_crat.h, the weight of each XGMI link on the way between two whole GPUs.
+	kfdHopWeight = 15
 )
 
 // kfdNode is a GPU, or a partition of one.
@@ -146,7 +149,10 @@ func (h *Host) primaryNodes() map[string]string {
 	return nodes
 }
 
-// addXGMILinks records the links between AMD's GPUs. Those within a card count double, so that a job's partitions share one.
+// addXGMILinks records the direct links between AMD's GPUs. Those within a card count double, so that a job's partitions share one.
+//
+// kfd lists a link between any two GPUs of a hive, although on an MI250 some reach each other only through others, and some have
+// several links (kfd_fill_gpu_xgmi_link_to_gpu in kfd_crat.c).
 func (h *Host) addXGMILinks(t *pciTree) {
 	indexes := map[string]int{} // by the name of the node
 	for _, n := range h.kfd {
@@ -158,12 +164,14 @@ func (h *Host) addXGMILinks(t *pciTree) {
 		dir := kfdNodes + "/" + name + "/io_links"
 		for _, link := range h.names(dir, "") {
 			p := h.readProperties(dir + "/" + link)
+			isIndirect := p["weight"] > kfdHopWeight && p["weight"]%kfdHopWeight == 0 // partitions of two cards have 41
 			switch to, ok := indexes[strconv.FormatUint(p["node_to"], 10)]; {
-			case !ok || to == from || p["type"] != kfdXGMI:
+			case !ok || to == from || p["type"] != kfdXGMI || isIndirect:
 			case t.gpus[from].bus == t.gpus[to].bus:
 				t.addLink(from, to, gres.NewLink(gres.XGMI, 2))
 			default:
-				t.addLink(from, to, gres.NewLink(gres.XGMI, 1))
+				bonded := p["max_bandwidth"] / max(p["min_bandwidth"], 1) // the lowest is that of one link; both may be 0
+				t.addLink(from, to, gres.NewLink(gres.XGMI, uint8(min(max(bonded, 1), math.MaxUint8))))
 			}
 		}
 	}

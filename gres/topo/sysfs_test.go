@@ -1,7 +1,9 @@
 package topo
 
 import (
+	"fmt"
 	"io/fs"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -68,6 +70,32 @@ NIC1 PHB PHB PHB SYS PHB X`
 	}
 	if m.NICs[0].Name != "mlx5_0" || !m.NICs[0].RDMA || m.NICs[1].Name != "eth0" || m.NICs[1].RDMA {
 		t.Errorf("cards %+v", m.NICs)
+	}
+}
+
+func TestDetect_CountsOnlyDirectXGMILinks(t *testing.T) {
+	const kfd = "class/kfd/kfd/topology/nodes/"
+	files, links := map[string]string{}, map[string]string{}
+	for i, link := range []string{
+		"", // the GPU at which the links start
+		"weight 15\nmin_bandwidth 50000\nmax_bandwidth 200000", // the other die of an MI250
+		"weight 15\nmin_bandwidth 50000\nmax_bandwidth 50000",
+		"weight 30\nmin_bandwidth 0\nmax_bandwidth 0", // two hops
+		"weight 41\nmin_bandwidth 0\nmax_bandwidth 0", // a partition of another MI300X
+	} {
+		bus := fmt.Sprintf("0000:%02x:00.0", i+1)
+		dir := "devices/pci0000:00/0000:00:01.0/" + bus
+		links["bus/pci/devices/"+bus] = "../../../" + dir
+		files[dir+"/class"], files[dir+"/vendor"] = "0x038000", "0x1002"
+		files[fmt.Sprint(kfd, i, "/properties")] = fmt.Sprintf("domain 0\nlocation_id %d\ndrm_render_minor %d", (i+1)<<8, 128+i)
+		files[fmt.Sprint(kfd, "0/io_links/", i, "/properties")] = fmt.Sprintf("type 11\nnode_from 0\nnode_to %d\n%s", i, link)
+	}
+	m, err := Detect(fakeSysfs(files, links), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, want := cells(t, m), "GPU0 X XGMI4 XGMI1 PIX XGMI1"; !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant the row %s", got, want)
 	}
 }
 
