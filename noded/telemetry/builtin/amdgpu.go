@@ -92,11 +92,12 @@ func readAMDDevice(host hostio.Host, dir string, s *gpumon.Sample) error {
 	s.MemoryUsed = host.Number(dir + "/mem_info_vram_used")
 	s.MemoryTotal = host.Number(dir + "/mem_info_vram_total")
 	s.PCIeReplays = host.Number(dir + "/pcie_replay_count")
+	s.HasDisplay = drivesScreen(host, dir)
 	if sensors := host.Names(dir + "/hwmon"); len(sensors) > 0 {
 		readAMDSensors(host, dir+"/hwmon/"+sensors[0]+"/", s)
 	}
 	if metrics, err := fs.ReadFile(host.FS, dir+"/gpu_metrics"); err == nil {
-		addXGMILinks(metrics, s)
+		addAMDMetrics(metrics, s)
 	}
 	if err := readRAS(host, dir+"/ras", s); err != nil {
 		return err
@@ -173,12 +174,36 @@ func readAMDSensors(host hostio.Host, dir string, s *gpumon.Sample) {
 	if s.Power == nil {
 		s.Power = divide(host.Number(dir+"power1_input"), 1000)
 	}
-	s.Energy = divide(host.Number(dir+"energy1_input"), 1000)
 	s.SMClock = divide(host.Number(dir+"freq1_input"), 1_000_000)
 	s.MemoryClock = divide(host.Number(dir+"freq2_input"), 1_000_000)
-	if isPositive(s.SlowdownTemperature) && *s.Temperature >= *s.SlowdownTemperature {
+	// The firmware also slows the GPU down when only its memory is too hot.
+	if reaches(s.Temperature, s.SlowdownTemperature) || reaches(s.MemoryTemperature, divide(host.Number(dir+"temp3_crit"), 1000)) {
 		s.Throttle = []gpumon.ThrottleReason{gpumon.ThrottleThermal}
 	}
+}
+
+// reaches reports whether a temperature is at its limit. The driver shows an unknown limit as 0.
+func reaches(temperature, limit *uint64) bool {
+	return temperature != nil && isPositive(limit) && *temperature >= *limit
+}
+
+// drmCard returns the name of the DRM device of the GPU in dir, such as card1, or "".
+func drmCard(host hostio.Host, dir string) string {
+	for _, name := range host.Names(dir + "/drm") {
+		if strings.HasPrefix(name, "card") {
+			return name
+		}
+	}
+	return ""
+}
+
+// drivesScreen reports whether the kernel shows a picture on the GPU in dir.
+func drivesScreen(host hostio.Host, dir string) bool {
+	card := drmCard(host, dir)
+	isEnabled := func(output string) bool {
+		return strings.HasPrefix(output, card+"-") && host.Text(path.Join(dir, "drm", card, output, "enabled")) == "enabled"
+	}
+	return card != "" && slices.ContainsFunc(host.Names(dir+"/drm/"+card), isEnabled)
 }
 
 // resetAMDGPU resets a GPU, and with it the others on its XGMI links, by reading a file of debugfs. So does amd-smi.
@@ -187,16 +212,14 @@ func (m *Monitor) resetAMDGPU(ctx context.Context, d *device) error {
 	if dir == "" {
 		return errors.New("the GPU is not bound to its driver")
 	}
-	names := m.host.Names(dir + "/drm")
-	at := slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, "card") })
-	if at < 0 {
+	card := drmCard(m.host, dir)
+	if card == "" {
 		return errors.New("the GPU has no DRM device")
 	}
-	card := dir + "/drm/" + names[at]
-	if slices.ContainsFunc(m.host.Names(card), func(output string) bool { return m.host.Text(card+"/"+output+"/enabled") == "enabled" }) {
+	if drivesScreen(m.host, dir) {
 		return errors.New("the GPU drives a screen, so it is not reset; reboot the node")
 	}
-	file := path.Join("sys/kernel/debug/dri", strings.TrimPrefix(names[at], "card"), "amdgpu_gpu_recover")
+	file := path.Join("sys/kernel/debug/dri", strings.TrimPrefix(card, "card"), "amdgpu_gpu_recover")
 	result := make(chan error, 1)
 	go func() { // the read cannot be interrupted
 		text, err := fs.ReadFile(m.host.FS, file)

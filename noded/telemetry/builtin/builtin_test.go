@@ -282,6 +282,26 @@ func TestAMDGPU_Readings(t *testing.T) {
 	}
 }
 
+func TestAMDGPU_HotMemoryIsASlowdown(t *testing.T) {
+	for limit, isSlowed := range map[string]bool{"94000": true, "95000": false, "0": false} {
+		files := map[string]string{
+			"hwmon/hwmon4/temp2_input": "80000", "hwmon/hwmon4/temp2_crit": "100000", "hwmon/hwmon4/temp3_input": "94000", "hwmon/hwmon4/temp3_crit": limit,
+		}
+		if got := Read(t.Context(), amdHost("amdgpu", files), gres.AMD, gpusAt("0000:05:00.0"))[0].Throttle; (got != nil) != isSlowed {
+			t.Errorf("94 C with the limit %s: got %v", limit, got)
+		}
+	}
+}
+
+func TestAMDGPU_ReportsItsScreen(t *testing.T) {
+	for _, state := range []string{"enabled", "disabled"} {
+		host := amdHost("amdgpu", map[string]string{"drm/card3/card3-DP-1/enabled": state + "\n"})
+		if got := Read(t.Context(), host, gres.AMD, gpusAt("0000:05:00.0"))[0].HasDisplay; got != (state == "enabled") {
+			t.Errorf("an output that is %s: got %t", state, got)
+		}
+	}
+}
+
 func TestAMDGPU_GPUThatAwaitsItsDriverIsNotLost(t *testing.T) {
 	host := amdHost("amdgpu", map[string]string{"gpu_busy_percent": "0"})
 	if got := Read(t.Context(), host, gres.AMD, gpusAt("0000:05:00.0", "0000:46:00.0"))[1]; verdict(got) != "unresponsive" {
@@ -309,7 +329,7 @@ func TestAMDGPU_ErrorsOfAllBlocks(t *testing.T) {
 	}
 }
 
-func TestAMDGPU_XGMILinks(t *testing.T) {
+func TestAMDGPU_MetricsHaveEnergyAndXGMILinks(t *testing.T) {
 	pack := func(data []byte, values ...any) []byte {
 		for _, value := range values {
 			data, _ = binary.Append(data, binary.NativeEndian, value)
@@ -319,16 +339,20 @@ func TestAMDGPU_XGMILinks(t *testing.T) {
 	read := [8]uint64{math.MaxUint64, 1, 2}
 	written := [8]uint64{math.MaxUint64, 4}
 	status := [8]uint16{0xffff, 1, 0, 2, 0xffff, 0xffff, 0xffff, 0xffff}
+	const energy = uint64(7 << 15) // 3.5 J
 	key := func(kind, id, count uint64) uint64 { return kind<<20 | id<<10 | count }
-	fixed := func(minor byte) []byte { return pack([]byte{0, 0, 1, minor}, [132]byte{}, read, written, status) }
-	attributes := pack([]byte{0, 0, 1, 9}, int32(4), key(2, 0, 1), uint16(55), key(6, 29, 8), read, key(6, 30, 8), written, key(2, 31, 8), status)
-	const links = `{"index":0,"links":[{"index":1,"up":true},{"index":2,"up":false}],"link_received_bytes":3072,"link_sent_bytes":4096}`
+	fixed := func(minor byte) []byte {
+		return pack([]byte{0, 0, 1, minor}, [20]byte{}, energy, [104]byte{}, read, written, status)
+	}
+	attributes := pack([]byte{0, 0, 1, 9}, int32(5), key(2, 0, 1), uint16(55), key(6, 7, 1), energy,
+		key(6, 29, 8), read, key(6, 30, 8), written, key(2, 31, 8), status)
+	const links = `{"index":0,"energy_millijoules":3500,"links":[{"index":1,"up":true},{"index":2,"up":false}],"link_received_bytes":3072,"link_sent_bytes":4096}`
 	for _, tt := range []struct {
 		data []byte
 		want string
 	}{{fixed(7), links}, {fixed(8), links}, {attributes, links}, {fixed(6), `{"index":0}`}, {fixed(7)[:270], `{"index":0}`}, {attributes[:60], `{"index":0}`}} {
 		var s gpumon.Sample
-		addXGMILinks(tt.data, &s)
+		addAMDMetrics(tt.data, &s)
 		wantJSON(t, s, tt.want)
 	}
 }

@@ -10,15 +10,21 @@ import (
 // The file gpu_metrics holds one of the structures gpu_metrics_v* of Linux's
 // drivers/gpu/drm/amd/include/kgd_pp_interface.h. It shows the XGMI links from version 1.7 on.
 
-// xgmiMetrics holds an element for each link. One that has all bits set was not measured.
-type xgmiMetrics struct {
+// amdMetrics holds the energy, and an element for each link. A value that has all bits set was not measured.
+type amdMetrics struct {
+	energy        []byte // uint64, in 2^-16 J
 	read, written []byte // uint64, in KiB
 	status        []byte // uint16: 0 is down and 1 is up; other values mean that the link is disabled or hidden
 }
 
-// addXGMILinks adds the state and the traffic of the links in the content of gpu_metrics to s.
-func addXGMILinks(data []byte, s *gpumon.Sample) {
-	metrics := findXGMIMetrics(data)
+// addAMDMetrics adds the energy, and the state and the traffic of the links, in the content of gpu_metrics to s.
+func addAMDMetrics(data []byte, s *gpumon.Sample) {
+	metrics := findAMDMetrics(data)
+	if len(metrics.energy) == 8 {
+		if n := binary.NativeEndian.Uint64(metrics.energy); n != math.MaxUint64 {
+			s.Energy = new(uint64(float64(n) / (1 << 16) * 1000))
+		}
+	}
 	for i := range len(metrics.status) / 2 {
 		if status := binary.NativeEndian.Uint16(metrics.status[2*i:]); status <= 1 {
 			s.Links = append(s.Links, gpumon.Link{Index: i, Up: status == 1})
@@ -30,37 +36,39 @@ func addXGMILinks(data []byte, s *gpumon.Sample) {
 	}
 }
 
-// findXGMIMetrics returns the zero value if the version of data is unknown.
-func findXGMIMetrics(data []byte) xgmiMetrics {
+// findAMDMetrics returns the zero value if the version of data is unknown.
+func findAMDMetrics(data []byte) amdMetrics {
 	const headerSize = 8 // the size, the two parts of the version and, in 1.9, the number of attributes
 	if len(data) < headerSize || data[2] != 1 {
-		return xgmiMetrics{}
+		return amdMetrics{}
 	}
-	const readAt, writtenAt, statusAt, end = 136, 200, 264, 280
+	const energyAt, readAt, writtenAt, statusAt, end = 24, 136, 200, 264, 280
 	switch minor := data[3]; {
 	case (minor == 7 || minor == 8) && len(data) >= end:
-		return xgmiMetrics{data[readAt:writtenAt], data[writtenAt:statusAt], data[statusAt:end]}
+		return amdMetrics{data[energyAt : energyAt+8], data[readAt:writtenAt], data[writtenAt:statusAt], data[statusAt:end]}
 	case minor == 9:
-		return findXGMIAttributes(data[headerSize:])
+		return findAMDAttributes(data[headerSize:])
 	}
-	return xgmiMetrics{}
+	return amdMetrics{}
 }
 
-// findXGMIAttributes searches the packed attributes of version 1.9. Each is a key of AMDGPU_METRICS_ENC_ATTR and an array.
-func findXGMIAttributes(data []byte) xgmiMetrics {
+// findAMDAttributes searches the packed attributes of version 1.9. Each is a key of AMDGPU_METRICS_ENC_ATTR and an array.
+func findAMDAttributes(data []byte) amdMetrics {
 	const keySize, maxType = 8, 7
-	const readID, writtenID, statusID = 29, 30, 31
-	var metrics xgmiMetrics
+	const energyID, readID, writtenID, statusID = 7, 29, 30, 31
+	var metrics amdMetrics
 	for len(data) >= keySize {
 		key := binary.NativeEndian.Uint64(data)
 		kind, id, count := key>>20&0xf, key>>10&0x3ff, int(key&0x3ff)
 		width := 1 << (kind / 2) // the types are U8, S8, U16 and so on
 		if kind > maxType || keySize+width*count > len(data) {
-			return xgmiMetrics{}
+			return amdMetrics{}
 		}
 		value := data[keySize : keySize+width*count]
 		data = data[keySize+len(value):]
 		switch {
+		case id == energyID && width == 8:
+			metrics.energy = value
 		case id == readID && width == 8:
 			metrics.read = value
 		case id == writtenID && width == 8:
