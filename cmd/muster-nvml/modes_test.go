@@ -60,6 +60,25 @@ func TestSample_DisplayAndMemoryFlags(t *testing.T) {
 	}
 }
 
+func TestSample_PendingRepairIsAFaultUntilTheReset(t *testing.T) {
+	var status nvml.RepairStatus
+	var banks nvml.EccBankRemapperStatus_v1
+	device := mockGPU(0, "B200", 0)
+	device.GetRepairStatusFunc = func() (nvml.RepairStatus, nvml.Return) { return status, nvml.SUCCESS }
+	device.GetBankRemapperStatus_v1Func = func() (nvml.EccBankRemapperStatus_v1, nvml.Return) { return banks, nvml.SUCCESS }
+	g := &gpu{device: device, has: hasOnly("RepairStatus", "BankRemapperStatus_v1")}
+	for part, flag := range map[string]*uint32{"channel": &status.BChannelRepairPending, "compute": &status.BTpcRepairPending, "bank": &banks.BPending} {
+		*flag = 1
+		if got := g.sample().Faults; len(got) != 1 || got[0].Severity != "degraded" || !strings.Contains(got[0].Text, part) {
+			t.Errorf("%s: got %+v", part, got)
+		}
+		*flag = 0
+		if got := g.sample().Faults; got != nil {
+			t.Errorf("%s: got %+v after the reset", part, got)
+		}
+	}
+}
+
 func TestRun_GPUThatRefusesEventsLeavesAllSampled(t *testing.T) {
 	refusing := mockGPU(0, "H100", 0)
 	refusing.RegisterEventsFunc = func(uint64, nvml.EventSet) nvml.Return { return nvml.ERROR_UNKNOWN }

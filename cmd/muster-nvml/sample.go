@@ -12,6 +12,7 @@ import (
 	"github.com/NVIDIA/go-nvml/pkg/nvml"
 
 	"muster/gres/gpumon"
+	"muster/internal/english"
 )
 
 // features reports whether the library exports one of optionalFunctions.
@@ -29,6 +30,7 @@ var optionalFunctions = []string{
 	"TotalEccErrors", "TotalEnergyConsumption", "UtilizationRates", "VbiosVersion", "GpuFabricInfoV",
 	"CurrPcieLinkGeneration", "MaxPcieLinkGeneration", "PcieThroughput", "SramEccErrorStatus", "nvmlSystemGetDriverVersion",
 	"PerformanceState", "DisplayActive", "NumaNodeId", "RetiredPagesPendingStatus", "UnrepairableMemoryFlag_v1",
+	"RepairStatus", "BankRemapperStatus_v1",
 	"nvmlGpmQueryDeviceSupport", "nvmlGpmSampleAlloc", "nvmlGpmSampleGet", "nvmlGpmMetricsGet",
 }
 
@@ -120,6 +122,7 @@ func (g *gpu) sample() gpumon.Sample {
 	g.readUsage(r)
 	g.readSensors(r)
 	g.readErrors(r)
+	g.readRepairs(r)
 	// The modes explain the state of the links, and can change while that is read.
 	g.readModes(r)
 	g.readLinks(r)
@@ -301,6 +304,32 @@ func (g *gpu) readErrors(r *reading) {
 		if status, result := d.GetSramEccErrorStatus(); r.ok(result) {
 			s.SRAMThresholdExceeded = new(status.BThresholdExceeded != 0)
 		}
+	}
+}
+
+// codeRepairPending is the code of the fault that readRepairs reports.
+const codeRepairPending = 1
+
+// readRepairs reports the faulty parts, other than rows and pages, that stay in use until a reset puts spares in their place.
+func (g *gpu) readRepairs(r *reading) {
+	var parts []string
+	if g.has("RepairStatus") {
+		status, result := g.device.GetRepairStatus()
+		if r.ok(result) && status.BChannelRepairPending != 0 {
+			parts = append(parts, "a memory channel")
+		}
+		if r.ok(result) && status.BTpcRepairPending != 0 {
+			parts = append(parts, "a compute unit")
+		}
+	}
+	if g.has("BankRemapperStatus_v1") {
+		if status, result := g.device.GetBankRemapperStatus_v1(); r.ok(result) && status.BPending != 0 {
+			parts = append(parts, "a memory bank")
+		}
+	}
+	if parts != nil {
+		fault := gpumon.Fault{Code: codeRepairPending, Severity: "degraded", Text: "a reset must replace " + english.List(parts)}
+		r.sample.Faults = append(slices.Clip(r.sample.Faults), fault)
 	}
 }
 
