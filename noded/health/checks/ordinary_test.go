@@ -18,12 +18,13 @@ func (h *host) holdGPUs(isHeld bool) {
 	h.cfg.WasHeldSince = func(int, time.Time) bool { return isHeld }
 }
 
-// machine is a host with GPUs only, on which the probe of outside use runs too.
+// machine is a host with GPUs only, on which the probes of outside use and of the fabric manager run too.
 type machine struct {
 	*host
-	leftovers *source
+	probes    *source
 	log       *kernelLog
 	tolerates func(*health.Finding) bool
+	manager   *fabricManagerProbe
 }
 
 func newMachine(t *testing.T, gpus int, readings func(*gpumon.Sample)) *machine {
@@ -37,8 +38,8 @@ func newMachine(t *testing.T, gpus int, readings func(*gpumon.Sample)) *machine 
 		h.snapshot.GPUs = append(h.snapshot.GPUs, gpu)
 	}
 	return &machine{
-		host: h, leftovers: h.newSource(), log: &kernelLog{cfg: &h.cfg, gpuErrors: h.gpuErrors, live: true},
-		tolerates: func(*health.Finding) bool { return false },
+		host: h, probes: h.newSource(), log: &kernelLog{cfg: &h.cfg, gpuErrors: h.gpuErrors, live: true},
+		tolerates: func(*health.Finding) bool { return false }, manager: &fabricManagerProbe{host: h.Monitor.host},
 	}
 }
 
@@ -51,7 +52,10 @@ func (m *machine) live(d time.Duration) {
 			m.now = m.now.Add(29 * time.Second)
 		}
 		m.sample(1)
-		m.leftovers.run(m.now, func(p *poll) { probeLeftovers(context.Background(), p, &m.cfg) })
+		m.probes.run(m.now, func(p *poll) {
+			probeLeftovers(context.Background(), p, &m.cfg)
+			m.manager.run(p, &m.snapshot)
+		})
 		events := m.cfg.Reporter.Report().Events
 		findings := slices.Concat(m.cfg.Reporter.Active("gpus"), m.cfg.Reporter.Active("pci"), m.cfg.Reporter.Active("test"))
 		for _, e := range events {
@@ -202,6 +206,62 @@ func TestOrdinaryDay_MIGChanges(t *testing.T) {
 				gpu.IsSliced = *gpu.Sample.MIG // the node adopts the change
 			})
 		})
+	}
+}
+
+func TestOrdinaryDay_HGX(t *testing.T) {
+	m := newBoard(t, true)
+	board := &hgx{host: m.host, probe: m.manager}
+	m.write("proc/driver/nvidia-nvswitch/devices/0000:05:00.0/information", "")
+	m.write("proc/2/comm", "kthreadd\n")
+	board.startManager(300, 1, 0)
+	m.spendDay(func(random *rand.Rand) {
+		m.holdGPUs(random.IntN(2) == 0)
+		gpu := &m.snapshot.GPUs[random.IntN(4)]
+		gpu.Sample.PerformanceState, gpu.Sample.Utilization = new(uint64), new(random.Uint64N(101))
+		switch random.IntN(6) {
+		case 0: // an administrator asks for the version, which starts a second process for a moment
+			board.startManager(400, 1, 0)
+			m.live(time.Second)
+			m.remove("proc/400")
+		case 1: // the GPU registers again, as after a reset by an administrator
+			m.tolerates = func(f *health.Finding) bool { return f.Device == gpu.Name && f.Response().Basis == health.Expected }
+			gpu.Sample.Fabric = gpumon.FabricPending
+			m.live(20 * time.Second)
+			gpu.Sample.Fabric = gpumon.FabricReady
+			m.live(time.Second)
+			m.want()
+		case 2: // the node daemon restarts
+			m.restart("boot-1")
+			m.probes, m.manager = m.newSource(), &fabricManagerProbe{host: m.Monitor.host}
+		}
+	})
+	m.remove("proc/300")
+	board.check("gpu0 drain", "gpu1 drain", "gpu2 drain", "gpu3 drain")
+}
+
+func TestOrdinaryDay_MPS(t *testing.T) {
+	m := newMachine(t, 1, func(s *gpumon.Sample) { s.MemoryTotal = new(uint64(80 << 30)) })
+	m.write(fmt.Sprintf("proc/%d/status", pidOfMPS), "Name:\t"+mpsServer+"\nUid:\t1000\t1000\t1000\t1000\nVmSize:\t100 kB\n")
+	m.cfg.UserName = func(context.Context, uint32) (string, error) { return "alice", nil }
+	s := &m.snapshot.GPUs[0].Sample
+	serve := func(bytes uint64) {
+		s.Processes, s.MemoryUsed = []gpumon.Process{{PID: pidOfMPS, MemoryUsed: bytes}}, &bytes
+	}
+	m.spendDay(func(random *rand.Rand) {
+		m.holdGPUs(true)
+		serve(random.Uint64N(80 << 30)) // before Volta, its clients' memory is the server's
+		m.live(time.Duration(1+random.IntN(600)) * time.Second)
+		m.holdGPUs(false)
+		m.live(3 * time.Second) // it takes a moment to release that
+		serve(30 << 20)
+		if random.IntN(4) == 0 { // it makes way for the server of another user
+			s.Processes, s.MemoryUsed = nil, new(uint64)
+		}
+	})
+	serve(9 << 30)
+	if got := m.Leftovers(t.Context()); len(got) != 1 {
+		t.Errorf("a client outside any job: got %v, want a finding", got)
 	}
 }
 

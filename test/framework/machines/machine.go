@@ -58,6 +58,8 @@ func (m *Machine) AddPCI(d PCIDevice) string {
 // libraries fail to initialize, as the real ones do after an upgrade.
 const NVIDIAVersionFile = "/proc/driver/nvidia/version"
 
+const nvidiaGPUs = "/proc/driver/nvidia/gpus/"
+
 // CUDAFile may hold the result of cuInit, and the seconds that it takes.
 const CUDAFile = "/proc/driver/nvidia/cuda"
 
@@ -77,7 +79,7 @@ func (m *Machine) AddNVIDIA(d PCIDevice, model string, minor uint32) {
 	d.Vendor, d.Driver = 0x10de, "nvidia"
 	m.AddPCI(d)
 	m.Files[NVIDIAVersionFile] = "NVRM version: NVIDIA UNIX x86_64 Kernel Module  570.86.15\n"
-	m.Files["/proc/driver/nvidia/gpus/"+d.Bus+"/information"] = fmt.Sprintf(
+	m.Files[gpuFile(d.Bus, "information")] = fmt.Sprintf(
 		"Model: \t\t %s\nGPU UUID: \t GPU-%08x-0000-0000-0000-000000000000\nBus Location: \t %s\nDevice Minor: \t %d\n", model, minor, d.Bus, minor)
 	m.Files[processesFile(d.Bus)] = ""
 	m.Devices[fmt.Sprintf("/dev/nvidia%d", minor)] = Device{Major: nvidiaMajor, Minor: minor}
@@ -100,7 +102,9 @@ func UseGPU(bus string, mebibytes int, t ProcessType) string {
 	return fmt.Sprintf("read -r pid _ </proc/self/stat; echo $pid %d %s >>%s", mebibytes, t, processesFile(bus)) // systemd would expand $$
 }
 
-func processesFile(bus string) string { return "/proc/driver/nvidia/gpus/" + bus + "/processes" }
+func processesFile(bus string) string { return gpuFile(bus, "processes") }
+
+func gpuFile(bus, name string) string { return nvidiaGPUs + bus + "/" + name }
 
 // SetMIG puts an NVIDIA GPU into MIG mode, with an instance for each profile. The capabilities are numbered as in NVIDIA's MIG user guide.
 func (m *Machine) SetMIG(bus string, minor uint32, profiles ...string) *Machine {
@@ -112,7 +116,7 @@ func (m *Machine) SetMIG(bus string, minor uint32, profiles ...string) *Machine 
 		m.Files[fmt.Sprintf("/proc/driver/nvidia/capabilities/gpu%d/mig/gi%d/access", minor, instance)] = fmt.Sprintln("DeviceFileMinor:", capability)
 		m.Devices[fmt.Sprint("/dev/nvidia-caps/nvidia-cap", capability)] = Device{Major: capabilityMajor, Minor: capability}
 	}
-	m.Files["/proc/driver/nvidia/gpus/"+bus+"/mig"] = list.String()
+	m.Files[gpuFile(bus, "mig")] = list.String()
 	return m
 }
 

@@ -49,7 +49,7 @@ func (m *Machine) addRDMA(d PCIDevice, prefix string, number int) {
 func (m *Machine) addSXM(d PCIDevice, device uint32, model string, minor, links int) {
 	d.Device, d.Class = device, 0x030200
 	m.AddNVIDIA(d, model, uint32(minor))
-	m.Files["/proc/driver/nvidia/gpus/"+d.Bus+"/nvlinks"] = fmt.Sprintln(links)
+	m.Files[gpuFile(d.Bus, "nvlinks")] = fmt.Sprintln(links)
 	m.AddPCI(PCIDevice{Bus: address(4), Vendor: 0x10de, Class: 0x068000, Driver: "nvidia-nvswitch"})
 }
 
@@ -86,13 +86,16 @@ func DGXA100() *Machine {
 }
 
 // GraceHopper has eight NUMA nodes without CPUs (bytedance/xpu-perf issue 129), and its GPU in a PCI domain of its own.
+// The first of them is the memory of the GPU.
 func GraceHopper() *Machine {
 	m := New().SetCPUs([]string{"0", "1"})
-	for node := range 9 {
+	for node, gigabytes := range [9]int{480, 96} {
+		m.Files[fmt.Sprintf("/sys/devices/system/node/node%d/meminfo", node)] = fmt.Sprintf("Node %d MemTotal: %d kB\n", node, gigabytes<<20)
 		m.Files[fmt.Sprintf("/sys/devices/system/node/node%d/cpulist", node)] = "\n"
 	}
 	m.Files["/sys/devices/system/node/node0/cpulist"] = "0-1\n"
 	m.AddNVIDIA(PCIDevice{Bus: "0009:01:00.0", Bridges: []string{"0009:00:00.0"}, Device: 0x2342, Class: 0x030200, CPUs: "0-1"}, "NVIDIA GH200 480GB", 0)
+	m.Files[gpuFile("0009:01:00.0", "numa_status")] = "Node: 1\nStatus: online\n"
 	return m
 }
 

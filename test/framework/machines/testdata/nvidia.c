@@ -1,5 +1,6 @@
 // A stand-in for libnvidia-ml.so.1 and libcuda.so.1. Like the real ones, it lists the GPUs in /proc/driver/nvidia whose
-// device files the process may open, in the order of the bus. The files mig, nvlinks, processes and cuda there are our own.
+// device files the process may open, in the order of the bus. The files there other than version and information are
+// our own, and the Go files describe them.
 #include <errno.h>
 #include <fcntl.h>
 #include <glob.h>
@@ -40,6 +41,23 @@ static int read_setting(gpu *g, const char *name, char *text, size_t size) {
 	return read_file(text, text, size);
 }
 
+static int has_setting(gpu *g, const char *name) {
+	char text[1024];
+	return read_setting(g, name, text, sizeof text);
+}
+
+enum { STATE, UTILIZATION, GENERATION, WIDTH }; // the numbers in the file power
+
+// read_number stores one of the first four numbers of a file. It returns 0 if there is no such number.
+static int read_number(gpu *g, const char *name, int position, u32 *v) {
+	char text[1024];
+	u32 n[4];
+	read_setting(g, name, text, sizeof text);
+	if (sscanf(text, "%u %u %u %u", n, n + 1, n + 2, n + 3) <= position) return 0;
+	*v = n[position];
+	return 1;
+}
+
 static void read_slices(gpu *g) {
 	char text[1024], profile[16];
 	u32 instance, capability;
@@ -55,10 +73,7 @@ static void read_slices(gpu *g) {
 }
 
 // From Hopper on, the mode can change while the library is open.
-static int is_in_mig_mode(gpu *g) {
-	char text[1024];
-	return read_setting(g, "mig", text, sizeof text);
-}
+static int is_in_mig_mode(gpu *g) { return has_setting(g, "mig"); }
 
 typedef struct { u32 pid; u64 memory; u32 instance, compute_instance; } process;
 
@@ -116,13 +131,22 @@ QUERY(PciInfo_v3, *p = ((pci){.domain = g->domain, .bus = g->bus, .device = g->d
 QUERY(UUID, snprintf(text, size, "%s", g->uuid), char *text, u32 size)
 QUERY(Name, snprintf(text, size, "%s", g->model), char *text, u32 size)
 QUERY(MinorNumber, *v = g->minor, u32 *v)
-QUERY(UtilizationRates, v[0] = v[1] = 0, u32 *v)
+QUERY(UtilizationRates, v[0] = v[1] = 0; read_number(g, "power", UTILIZATION, v), u32 *v)
+QUERY(PerformanceState, if (!read_number(g, "power", STATE, v)) return NOT_SUPPORTED, u32 *v)
+QUERY(CurrPcieLinkGeneration, if (!read_number(g, "power", GENERATION, v)) return NOT_SUPPORTED, u32 *v)
+QUERY(CurrPcieLinkWidth, if (!read_number(g, "power", WIDTH, v)) return NOT_SUPPORTED, u32 *v)
+QUERY(MaxPcieLinkGeneration, if (!has_setting(g, "power")) return NOT_SUPPORTED; *v = 4, u32 *v)
+QUERY(MaxPcieLinkWidth, if (!has_setting(g, "power")) return NOT_SUPPORTED; *v = 16, u32 *v)
+QUERY(DisplayActive, *v = has_setting(g, "display"), u32 *v)
+QUERY(TotalEccErrors, u32 n; if (!read_number(g, "ecc", 0, &n)) return NOT_SUPPORTED; *v = is_uncorrected ? n : 0, int is_uncorrected, int counter, u64 *v)
 QUERY(MemoryInfo, u32 n = 0; v[0] = 24ULL << 30; v[2] = list_processes(g, 0, &n, NULL); v[1] = v[0] - v[2], u64 *v)
 QUERY(ComputeRunningProcesses_v3, u32 room = *n; list_processes(g, 'C', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
 QUERY(GraphicsRunningProcesses_v3, u32 room = *n; list_processes(g, 'G', n, p); if (*n > room) return INSUFFICIENT_SIZE, u32 *n, process *p)
 QUERY(Temperature, *v = 40, int sensor, u32 *v)
 QUERY(NvLinkState, if (link >= g->links) return NOT_SUPPORTED; *up = !is_in_mig_mode(g), u32 link, u32 *up)
 QUERY(NvLinkRemoteDeviceType, *v = 2 /* a switch */, u32 link, u32 *v)
+typedef struct { char cluster[16]; u32 status, clique; unsigned char state; } fabric;
+QUERY(GpuFabricInfo, *f = ((fabric){.state = has_setting(g, "fabric") ? 3 /* completed */ : 0}), fabric *f)
 QUERY(MigMode, *current = *pending = is_in_mig_mode(g), u32 *current, u32 *pending)
 QUERY(MaxMigDeviceCount, *v = 7, u32 *v)
 QUERY(MigDeviceHandleByIndex, if (i >= g->slices) return NOT_FOUND; *s = &slices[g - gpus][i], u32 i, gpu **s)
@@ -132,7 +156,20 @@ int nvmlEventSetCreate(void **set) { *set = gpus; return SUCCESS; }
 int nvmlDeviceRegisterEvents(gpu *g, u64 types, void *set) { return SUCCESS; }
 int nvmlEventSetWait_v2(void *set, void *event, u32 timeout) { usleep(timeout * 1000); return TIMEOUT; }
 
+// The file mps starts with the UID of the server, and gets that of each client. Those of other users wait until the server ends.
+static void connect_to_mps(void) {
+	const char *file = "/proc/driver/nvidia/mps", *pipes = getenv("CUDA_MPS_PIPE_DIRECTORY");
+	if (pipes && access(pipes, F_OK) < 0) return;
+	int fd = open(file, O_WRONLY | O_APPEND);
+	if (fd < 0) return;
+	dprintf(fd, "%u\n", getuid());
+	close(fd);
+	char text[64];
+	while (read_file(file, text, sizeof text) && atoi(text) != getuid()) usleep(100000);
+}
+
 int cuInit(u32 flags) {
+	connect_to_mps();
 	char text[64];
 	int result = nvmlInit_v2(), planted = 0, seconds = 0;
 	read_file("/proc/driver/nvidia/cuda", text, sizeof text);
