@@ -142,8 +142,8 @@ func (t *Tree) openV2Delegated(parent, name string) error {
 
 // openV2 creates the base directory below own in the v2 hierarchy mounted at mount. In unified
 // mode only a cgroup without processes can delegate controllers. If own is shared with other
-// processes, as in a login session, or lacks the host's mainController, the
-// nearest ancestor that can delegate is used instead.
+// processes, as in a login session, or lacks the host's mainController, the nearest ancestor that
+// can delegate is used instead.
 func (t *Tree) openV2(mount, own, name string) error {
 	if !t.unified {
 		return t.createBaseV2(own, name)
