@@ -179,7 +179,7 @@ type Node struct {
 	inherited []journal.Record // launch records left by the previous noded process
 	spool     *spool.Dir
 	tree      *cgroup.Tree // nil if cgroups are unavailable
-	treeErr   error        // why tree is nil or does not confine CPUs
+	treeErr   error        // why tree is nil or lacks a controller
 	cache     *cache.Manager
 	usage     *jobusage.Recorder
 

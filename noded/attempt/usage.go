@@ -36,18 +36,20 @@ type usageState struct {
 type monitoredAttempt struct {
 	a       *runner
 	tracker launch.Tracker
-	pid     int // of the batch script; 0 if it runs elsewhere
+	pid     int    // of the batch script; 0 if it runs elsewhere
+	limitMB uint64 // of its memory; 0 means none
 
 	exitedReadKB, exitedWrittenKB uint64 // I/O of the tasks that have exited
 	isProfiled                    bool   // its I/O is read with every sample
 }
 
 // MonitorUsage samples the resource usage of running jobs, and looks for processes that survive SIGKILL,
-// until ctx is canceled. Without cgroups it also enforces the jobs' memory limits. It runs outside the
-// event loop.
+// until ctx is canceled. Where no cgroup does so, it also enforces the jobs' memory limits. It runs
+// outside the event loop.
 func (s *Set) MonitorUsage(ctx context.Context) {
+	pollsMemory := s.cfg.Preparer.PollsMemory()
 	interval := time.Second
-	if !s.cfg.Steps.HasCgroups {
+	if pollsMemory {
 		interval = memoryPollInterval
 	}
 	var lastSample, lastMetered, lastLoad time.Time
@@ -65,14 +67,15 @@ func (s *Set) MonitorUsage(ctx context.Context) {
 		var sample bool
 		collected := s.cfg.Loop.Call(ctx, func() {
 			every := seconds(s.Settings.Timers.SampleInterval)
-			if !s.cfg.Steps.HasCgroups { // nothing else records peaks
+			if pollsMemory { // nothing else records peaks
 				every = min(every, time.Second)
 			}
 			sample = every > 0 && time.Since(lastSample) >= every
 			s.checkKilledSteps()
 			for _, a := range s.runners {
 				if a.phase.IsActive() && a.tracker != nil {
-					list = append(list, monitoredAttempt{a, a.tracker, a.pid, a.usage.exitedTasks.ReadKb, a.usage.exitedTasks.WrittenKb, a.launch.Profile != nil})
+					list = append(list, monitoredAttempt{a, a.tracker, a.pid, launch.MemoryLimitMB(a.launch),
+						a.usage.exitedTasks.ReadKb, a.usage.exitedTasks.WrittenKb, a.launch.Profile != nil})
 				}
 			}
 		})
@@ -118,12 +121,22 @@ func (m monitoredAttempt) sampleLoad(ctx context.Context) bool {
 	return true
 }
 
-// checkUsage enforces the memory limit of an attempt whose script runs here and, if sample is set,
-// records the attempt's usage.
+// isOverLimit reports whether the attempt exceeds a memory limit that the kernel does not enforce.
+// Without cgroups, only an attempt whose script runs here is checked.
+func (m monitoredAttempt) isOverLimit() bool {
+	switch tracker := m.tracker.(type) {
+	case *procs.Tracker:
+		return m.pid != 0 && tracker.IsOverLimit()
+	case *cgroup.Job:
+		return tracker.IsOverLimit(m.limitMB)
+	}
+	return false
+}
+
+// checkUsage enforces a polled memory limit and, if sample is set, records the attempt's usage.
 func (m monitoredAttempt) checkUsage(ctx context.Context, sample bool) {
 	cfg := &m.a.set.cfg
-	tracker, isPolled := m.tracker.(*procs.Tracker)
-	overLimit := isPolled && m.pid != 0 && tracker.IsOverLimit()
+	overLimit := m.isOverLimit()
 	if sample || overLimit { // killed processes are not waited for, so no exit record has their peak
 		stats := m.tracker.Stats()
 		script := steps.ScriptUsage(m.tracker, m.pid, &m.a.usage.scriptMemory).Usage
@@ -134,8 +147,8 @@ func (m monitoredAttempt) checkUsage(ctx context.Context, sample bool) {
 		})
 	}
 	if overLimit {
-		err := tracker.KillForMemory(ctx)
-		cfg.Log.Info("killed job for exceeding its memory limit", "job", m.a.key.Job, "limit_mb", tracker.LimitMB, "err", err)
+		err := m.tracker.KillForMemory(ctx)
+		cfg.Log.Info("killed job for exceeding its memory limit", "job", m.a.key.Job, "limit_mb", m.limitMB, "err", err)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"muster/internal/wire"
 	"muster/job"
 	"muster/noded/host/cgroup"
-	"muster/noded/host/procs"
 	"muster/noded/shepherd"
 )
 
@@ -117,8 +116,8 @@ func (st *step) usage() []api.TaskUsage {
 
 // memory reads the memory of the task, which has the given processes.
 func (t *task) memory(pids []uint32) cgroup.Memory {
-	if t.cgroup == nil {
-		return procs.Memory(pids)
+	if t.cgroup == nil || t.cgroup.IsPolled() {
+		return cgroup.ProcessMemory(pids)
 	}
 	return t.cgroup.Memory()
 }

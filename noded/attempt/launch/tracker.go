@@ -31,6 +31,8 @@ type Tracker interface {
 	FinalStats() cgroup.Stats
 	// OOMKills returns how many processes were killed for exceeding the memory limit.
 	OOMKills() uint64
+	// KillForMemory is like Kill, and counts as such a kill.
+	KillForMemory(ctx context.Context) error
 	// Remove releases the tracker. It returns cgroup.ErrBusy while processes remain.
 	Remove() error
 	// NonStepPIDs returns the processes that do not belong to a step.
@@ -50,7 +52,7 @@ type Tracker interface {
 func (p *Preparer) newTracker(a *hook.Attempt) (Tracker, error) {
 	l := a.Launch
 	if p.cfg.Tree == nil {
-		return p.procs.NewTracker(a.Key(), memoryLimitMB(l)), nil
+		return p.procs.NewTracker(a.Key(), MemoryLimitMB(l)), nil
 	}
 	if _, err := p.cfg.Inventory().CPUList(l.GetResources()); err != nil {
 		return nil, err
@@ -75,7 +77,7 @@ func trackerID(tracker Tracker) string {
 // it no longer exists.
 func (p *Preparer) FindTracker(r journal.Record) Tracker {
 	if p.cfg.Tree == nil {
-		return p.procs.NewTracker(hook.KeyOf(r.Launch.Attempt), memoryLimitMB(r.Launch))
+		return p.procs.NewTracker(hook.KeyOf(r.Launch.Attempt), MemoryLimitMB(r.Launch))
 	}
 	if group := p.cfg.Tree.FindJob(r.TrackerID); group != nil {
 		return group
@@ -109,8 +111,11 @@ func (p *Preparer) RestrictsDevices() bool {
 	return p.cfg.Tree != nil && p.cfg.Tree.DeviceRulesError() == nil
 }
 
-// memoryLimitMB returns the memory limit of an attempt on this node, or 0 if it has none.
-func memoryLimitMB(l *pb.Launch) uint64 {
+// PollsMemory reports whether no cgroup measures and limits the memory of jobs.
+func (p *Preparer) PollsMemory() bool { return p.cfg.Tree == nil || !p.cfg.Tree.HasMemory() }
+
+// MemoryLimitMB returns the memory limit of an attempt on this node, or 0 if it has none.
+func MemoryLimitMB(l *pb.Launch) uint64 {
 	if l.GetResources().GetUnconstrainedMemory() {
 		return 0
 	}
@@ -119,7 +124,7 @@ func memoryLimitMB(l *pb.Launch) uint64 {
 
 // cgroupLimits returns the limits for an attempt's cgroup.
 func (p *Preparer) cgroupLimits(l *pb.Launch) cgroup.Limits {
-	lim := cgroup.Limits{MemoryMB: memoryLimitMB(l), PIDs: p.cfg.MaxPIDs}
+	lim := cgroup.Limits{MemoryMB: MemoryLimitMB(l), PIDs: p.cfg.MaxPIDs}
 	lim.CPUs, _ = p.cfg.Inventory().CPUList(l.GetResources()) // on an error, newTracker refuses the attempt
 	held := l.GetResources().GetDevices()
 	lim.DeniedDevices = p.cfg.Inventory().DeniedToJob(l.GetResources())

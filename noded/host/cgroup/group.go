@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -23,6 +24,10 @@ type Group struct {
 	dirs    map[string]string // v1 directories, by controller
 	v2      string            // v2 directory; "" without a v2 hierarchy
 	unified bool              // the controllers are in v2 (see Tree)
+	// lacksMemory is set if the host has no memory controller. killedForMemory then holds the
+	// names of the steps' groups that KillForMemory has hit. Only a job's group has them.
+	lacksMemory     bool
+	killedForMemory sync.Map
 
 	job *Group // the job's group, if this is a step's
 	// removed is set once Remove has succeeded. The job's next attempt may then reuse the
@@ -36,7 +41,7 @@ func (g *Group) isRemoved() bool { return g.removed.Load() || g.job != nil && g.
 // Create creates the cgroups of a job and sets their limits.
 // It returns an error that matches fs.ErrExist, and changes nothing, if one of them exists.
 func (t *Tree) Create(name string, l Limits) (*Group, error) {
-	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified}
+	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified, lacksMemory: !t.HasMemory()}
 	for _, c := range v1Controllers {
 		if t.v1[c] == "" || !t.needsController(c, l) {
 			continue
@@ -92,7 +97,7 @@ func (t *Tree) needsController(controller string, l Limits) bool {
 
 // Find returns the existing cgroups with the given name, or nil if there are none.
 func (t *Tree) Find(name string) *Group {
-	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified}
+	g := &Group{name: name, dirs: map[string]string{}, unified: t.unified, lacksMemory: !t.HasMemory()}
 	found := false
 	for c, base := range t.v1 {
 		if dir := filepath.Join(base, name); cgroups.PathExists(dir) {

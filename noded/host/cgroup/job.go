@@ -53,7 +53,7 @@ func (t *Tree) CreateJob(name string, l Limits, batch bool) (*Job, error) {
 		return nil, err
 	}
 	j := &Job{Group: g, tree: t}
-	if t.unified && t.has("memory") { // lets steps have memory limits and counters
+	if t.unified && t.HasMemory() { // lets steps have memory limits and counters
 		err = write(filepath.Join(g.v2, "cgroup.subtree_control"), "+memory")
 	}
 	if err == nil && batch {

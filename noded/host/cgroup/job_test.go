@@ -101,6 +101,27 @@ func TestJob_CountsOOMKillsPerStep(t *testing.T) {
 	}
 }
 
+func TestJob_PollsMemoryWithoutItsController(t *testing.T) {
+	j := createJob(t, openTree(t), Limits{})
+	j.lacksMemory = true
+	idle, err := j.CreateStepGroup("0", 0, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 8 { // each has more than 128 kB of its own
+		startSleeper(t, j)
+	}
+	if kb := j.Stats().RSSKB; !j.IsOverLimit(1) || j.IsOverLimit(10_000) || j.IsOverLimit(0) || kb <= 1<<10 {
+		t.Errorf("with %d kB, the job must be over a limit of 1 MB, and not over 10 GB or no limit", kb)
+	}
+	if err := j.KillForMemory(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if script, step := j.FinalStats().OOMKills, idle.OOMKills(); script != 1 || step != 0 {
+		t.Errorf("the script has %d kills and a step without processes %d, want 1 and 0", script, step)
+	}
+}
+
 func TestJob_AddProcess(t *testing.T) {
 	j := createJob(t, openTree(t), Limits{MemoryMB: 500})
 	pid := startSleeper(t, j).cmd.Process.Pid

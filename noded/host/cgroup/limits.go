@@ -35,7 +35,7 @@ func (t *Tree) applyLimits(g *Group, l Limits) error {
 	if !t.has("cpuset") {
 		l.CPUs = ""
 	}
-	if !t.has("memory") {
+	if !t.HasMemory() {
 		l.MemoryMB = 0
 	}
 	if !t.has("pids") {

@@ -11,12 +11,16 @@ type Memory struct {
 	UsedKB uint64
 	// CacheKB is the rest of the kernel's charge. It grows up to the limit in any job that reads enough files.
 	CacheKB uint64
-	// MaxChargeKB is the highest sum of the two so far. It is 0 without cgroups, and with v2 before Linux 5.19.
+	// MaxChargeKB is the highest sum of the two so far. It is 0 without the memory controller, and with v2 before Linux 5.19.
 	MaxChargeKB uint64
 }
 
 // Memory reads the memory of the group, including nested cgroups. A group that has never held 4 MB reports its peak.
 func (g *Group) Memory() Memory {
+	if g.IsPolled() {
+		pids, _ := g.PIDs() // on error the usage reads as 0
+		return ProcessMemory(pids)
+	}
 	const negligible = 4 << 20 // not worth three more reads at the end of every trivial job
 	maxCharge := g.maxCharge()
 	if maxCharge > 0 && maxCharge < negligible {

@@ -53,6 +53,11 @@ func (g *Group) FinalStats() Stats {
 // OOMKills returns only Stats.OOMKills, which is cheap because the kernel need not aggregate
 // anything. A kill counts for the victim's cgroup, even if the limit was that of an ancestor.
 func (g *Group) OOMKills() uint64 {
+	if g.job != nil {
+		if _, isKilled := g.job.killedForMemory.Load(g.name); isKilled {
+			return 1
+		}
+	}
 	var kills uint64
 	if g.unified {
 		readKeyed(filepath.Join(g.v2, "memory.events"), map[string]*uint64{"oom_kill": &kills})

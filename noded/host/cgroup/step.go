@@ -15,9 +15,8 @@ import (
 // it has no cgroup of its own, its parent's applies.
 type StepGroup struct {
 	Group
-	v1Dirs    []string
-	hasMemory bool   // the host has the memory controller
-	memoryMB  uint64 // its own limit, or 0
+	v1Dirs   []string
+	memoryMB uint64 // its own limit, or 0
 }
 
 // step returns the cgroup of the named step, whether or not it exists.
@@ -53,7 +52,6 @@ func (j *Job) CreateStepGroup(name string, memoryMB uint64, deny []string) (*Ste
 	}
 	j.onlyBatch.Store(false)
 	p := j.step(name)
-	p.hasMemory = j.tree.has("memory")
 	if err := p.create(memoryMB, deny); err != nil {
 		return nil, errors.Join(err, p.Remove())
 	}
@@ -81,7 +79,7 @@ func (p *StepGroup) create(memoryMB uint64, deny []string) error {
 			return err
 		}
 	}
-	if memoryMB == 0 || !p.hasMemory {
+	if memoryMB == 0 || p.IsPolled() {
 		return nil
 	}
 	return p.setResourceLimits(Limits{MemoryMB: memoryMB})
@@ -92,7 +90,6 @@ func (p *StepGroup) create(memoryMB uint64, deny []string) error {
 func (p *StepGroup) CreateTaskGroup(task string, deny []string) (*StepGroup, error) {
 	name := "task_" + task
 	t := &StepGroup{Group: Group{name: p.name + "/" + name, dirs: map[string]string{}, unified: p.unified, job: p.job}, v1Dirs: slices.Clone(p.v1Dirs)}
-	t.hasMemory = p.hasMemory
 	for c, dir := range p.dirs {
 		if c == "memory" || c == "devices" && len(deny) > 0 {
 			t.dirs[c] = filepath.Join(dir, name)
@@ -102,7 +99,7 @@ func (p *StepGroup) CreateTaskGroup(task string, deny []string) (*StepGroup, err
 	if p.unified {
 		t.v2 = filepath.Join(p.v2, name)
 	}
-	if p.unified && p.hasMemory {
+	if p.unified && !p.IsPolled() {
 		if err := write(filepath.Join(p.v2, "cgroup.subtree_control"), "+memory"); err != nil {
 			return nil, err
 		}

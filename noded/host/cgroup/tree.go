@@ -101,13 +101,20 @@ func (t *Tree) has(controller string) bool {
 	return t.v1[controller] != "" || slices.Contains(t.v2Controllers, controller)
 }
 
-// LimitsError returns which of a job's limits are not enforced for lack of a controller, or nil if all are.
+// HasMemory reports whether jobs get the memory controller. Without it, their memory must be polled.
+func (t *Tree) HasMemory() bool { return t.has("memory") }
+
+// LimitsError returns which of a job's limits the kernel does not enforce for lack of a controller, or nil if there are none.
 func (t *Tree) LimitsError() error {
 	missing := slices.DeleteFunc(slices.Sorted(slices.Values(limitControllers)), t.has)
 	if len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("these controllers are not available: %s", strings.Join(missing, ", "))
+	fallback := ""
+	if !t.HasMemory() {
+		fallback = "; memory limits are enforced by polling, which misses short peaks and files in tmpfs"
+	}
+	return fmt.Errorf("these controllers are not available: %s%s", strings.Join(missing, ", "), fallback)
 }
 
 // probe finds out what the tree can enforce.

@@ -2,10 +2,6 @@ package procs
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"strconv"
-	"strings"
 
 	"muster/noded/host/cgroup"
 )
@@ -29,7 +25,7 @@ func (t *Tracker) Stats() cgroup.Stats {
 	list, _ := t.Processes(MaxScanAge) // on error the usage reads as 0
 	s := t.FinalStats()
 	for _, p := range list {
-		s.RSSKB += usedKB(p.PID)
+		s.RSSKB += cgroup.ProcessMemory([]int{p.PID}).UsedKB
 	}
 	return s
 }
@@ -57,31 +53,7 @@ func (t *Tracker) IsOverLimit() bool {
 }
 
 // NonStepMemory reads the memory of the processes that do not belong to a step.
-func (t *Tracker) NonStepMemory() cgroup.Memory { return Memory(t.NonStepPIDs()) }
-
-// Memory reads the memory of processes that have no cgroup. It misses files in tmpfs that none of them maps.
-func Memory[PID int | uint32](pids []PID) (m cgroup.Memory) {
-	for _, pid := range pids {
-		m.UsedKB += usedKB(int(pid))
-	}
-	return m
-}
-
-// usedKB returns a process's proportional set size (proc_pid_smaps(5)) without the page cache, which Linux lists
-// since 5.3. It falls back to the RSS, which is 0 if the process has exited.
-func usedKB(pid int) uint64 {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/smaps_rollup")
-	if err != nil {
-		now, _ := readStat(pid)
-		return now.rssKB
-	}
-	field := func(name string) (kb uint64) {
-		_, rest, _ := strings.Cut(string(text), "\n"+name+":")
-		fmt.Sscan(rest, &kb)
-		return kb
-	}
-	return field("Pss") - field("Pss_File")
-}
+func (t *Tracker) NonStepMemory() cgroup.Memory { return cgroup.ProcessMemory(t.NonStepPIDs()) }
 
 // KillForMemory is like Kill but also counts an OOM kill.
 func (t *Tracker) KillForMemory(ctx context.Context) error {

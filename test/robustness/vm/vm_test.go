@@ -56,11 +56,11 @@ func TestNoded_MissingControllersCostOnlyTheirLimits(t *testing.T) {
 		"TestStep_SharesEnvironmentAndArguments"
 	for missing, limits := range map[string]string{
 		"cpu,cpuset,pids": "TestOutOfMemory",
-		"memory":          "TestCPUs_LimitedToAllocation|TestMaxPIDs_StopsForkBomb",
+		"memory":          "TestCPUs_LimitedToAllocation|TestMaxPIDs_StopsForkBomb|TestOutOfMemory",
 	} {
 		t.Run(missing, func(t *testing.T) {
 			runSuites(t, "cgroup_disable="+missing, map[string]string{
-				"noded/host/cgroup": "^(TestJob_RunsTasksWhicheverControllersAreMissing|TestDevices_DeniedToTask)$",
+				"noded/host/cgroup": "^(TestJob_RunsTasksWhicheverControllersAreMissing|TestJob_PollsMemoryWithoutItsController|TestDevices_DeniedToTask)$",
 				"noded":             "^(" + unaffected + "|" + limits + ")$",
 			})
 		})
