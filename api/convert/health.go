@@ -113,10 +113,16 @@ func newHealthTestResult(r *health.TestResult) v1.HealthTestResult {
 	return out
 }
 
+// IsSilent reports whether a node should be running but does not respond, so that its checks report nothing.
+func IsSilent(n *api.NodeHealth) bool {
+	const off = api.NodePoweredDown | api.NodePoweringDown | api.NodePoweringUp
+	return n.Flags&off == 0 && n.Base != api.NodeFuture && (n.Flags&api.NodeNoResponse != 0 || n.Base == api.NodeUnknown)
+}
+
 // HealthOf returns the worst value of v1.HealthNode.Health that applies to a node.
 func HealthOf(n *api.NodeHealth) string {
 	switch {
-	case n.Blocked:
+	case n.Blocked, IsSilent(n):
 		return v1.HealthBlocked
 	case n.Status.Any((*health.Condition).Blocks), n.Status.ContainerFault() != nil:
 		return v1.HealthPartial

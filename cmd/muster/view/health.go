@@ -14,6 +14,7 @@ import (
 	v1 "muster/api/v1"
 	"muster/health"
 	"muster/internal/english"
+	"muster/internal/hostlist"
 	"muster/internal/table"
 	"muster/job"
 	"muster/slurm/format"
@@ -141,7 +142,11 @@ func nodeState(n *api.NodeHealth) string { return format.NodeState(n.Base, n.Fla
 func (p *healthPrinter) printProblems(nodes []api.NodeHealth) {
 	first := true
 	for i := range nodes {
-		if nodes[i].Problem == "" {
+		problem := nodes[i].Problem
+		if convert.IsSilent(&nodes[i]) {
+			problem = "it does not respond, so its checks report nothing; run muster doctor"
+		}
+		if problem == "" {
 			continue
 		}
 		if first {
@@ -149,7 +154,7 @@ func (p *healthPrinter) printProblems(nodes []api.NodeHealth) {
 			p.row("NODE", "NOT READY")
 			first = false
 		}
-		p.row(nodes[i].Name, nodes[i].Problem)
+		p.row(nodes[i].Name, problem)
 	}
 }
 
@@ -169,9 +174,10 @@ func (p *healthPrinter) printConditions(nodes []api.NodeHealth) {
 	}
 }
 
-// printRepairs lists the repairs that are not done.
+// printRepairs lists the repairs that are not done, and says what to do about those that have no step left.
 func (p *healthPrinter) printRepairs(nodes []api.NodeHealth) {
 	first := true
+	var exhausted []string
 	for i := range nodes {
 		for _, r := range nodes[i].Status.Repairs {
 			if r.Phase == health.PhaseDone {
@@ -183,7 +189,13 @@ func (p *healthPrinter) printRepairs(nodes []api.NodeHealth) {
 				first = false
 			}
 			p.row(nodes[i].Name, r.Device, p.date(r.Since), r.String())
+			if r.Phase == health.PhaseExhausted && r.Device == "" {
+				exhausted = append(exhausted, nodes[i].Name)
+			}
 		}
+	}
+	if len(exhausted) > 0 {
+		p.line("Reboot %s or repair the hardware. If the condition of an event remains after that, run muster health clear %[1]s", hostlist.Compress(exhausted))
 	}
 }
 
