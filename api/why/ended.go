@@ -347,9 +347,7 @@ func (e *ending) addRecord() {
 	if comment := j.Attempt.Result.SystemComment; comment != "" && !e.quotedSystem && j.Reason != job.ReasonStageOutFailed {
 		e.note("System comment: %s", english.Printable(comment))
 	}
-	for _, f := range j.FaultsAfter(0) {
-		e.note("At %s: %s", e.format.date(f.At), english.Printable(f.Message()))
-	}
+	e.noteFaults()
 	if j.Alloc == nil || j.Times.Start == 0 {
 		e.note("It ended as %s at %s, without having started.", j.State, e.format.date(j.Times.End))
 		return

@@ -19,6 +19,13 @@ func summarizeRunning(r *api.WhyReply) Summary {
 	}
 	p := newPrinter(r)
 	s := p.describeActivity(r)
+	silent := ""
+	if r.Waits != nil && a.Activity == api.ActivityRunning {
+		silent = r.Waits.Silent
+	}
+	if silent != "" {
+		s = summarizeSilence(r.Job, silent)
+	}
 	if r.Staging != nil {
 		for i := range r.Staging.Transfers {
 			t := &r.Staging.Transfers[i]
@@ -29,7 +36,7 @@ func summarizeRunning(r *api.WhyReply) Summary {
 		s.Evidence = append(s.Evidence, fmt.Sprintf("Step %s is %s.", slurm.StepName(w.Step), w))
 	}
 	if a.Usage != nil {
-		if b := findBottleneck(a.Usage); b != nil && a.Wait == nil { // a wait explains idle GPUs
+		if b := findBottleneck(a.Usage); b != nil && a.Wait == nil && silent == "" { // a wait or a silent node explains idle GPUs
 			s = Summary{Cause: b.cause, Title: b.title, IsLikely: b.isLikely, Evidence: b.evidence, NextSteps: b.nextSteps}
 			s.Sentence = fmt.Sprintf("Job %s is running, but %s.", r.Job, b.clause)
 			if r.Now-a.Since < startupTime {
@@ -47,10 +54,22 @@ func summarizeRunning(r *api.WhyReply) Summary {
 	if a.IsSample {
 		s.Evidence = append(s.Evidence, "Only some of its nodes were asked.")
 	}
-	if a.Unreachable != "" {
+	if a.Unreachable != "" && a.Unreachable != silent {
 		s.Evidence = append(s.Evidence, "No answer came from "+a.Unreachable+".")
 	}
 	return s
+}
+
+// summarizeSilence returns the summary of a running job whose nodes in the hostlist silent do not respond.
+func summarizeSilence(id, silent string) Summary {
+	return Summary{
+		Cause: "node_not_responding", Title: "A node does not respond",
+		Sentence: fmt.Sprintf("Job %s may no longer be running on %s, from which nothing is heard; its state is RUNNING.", id, silent),
+		NextSteps: []string{
+			"Wait. If a node stays silent, that counts as a node failure, not as a failure of the job.",
+			"If the node is off, an administrator can end the wait: scontrol update NodeName=" + silent + " State=FENCED",
+		},
+	}
 }
 
 // startupTime is how long a job may well be loading its program and data.

@@ -107,3 +107,25 @@ func TestSummarize_MaintenanceHasItsTimes(t *testing.T) {
 		t.Errorf("got %+v, want %q", s, want)
 	}
 }
+
+func TestSummarize_SilentNodeIsTheCause(t *testing.T) {
+	u := busyJob()
+	u.Load.Idle = 32 // the other nodes wait for it
+	r := &api.WhyReply{
+		Job: "7", State: job.Running, Now: 3_600_000, Waits: &api.NodeWaits{Silent: "n3"},
+		Activity: &api.WhyActivity{Activity: api.ActivityRunning, Nodes: "n[1-4]", Usage: u, Unreachable: "n3"},
+	}
+	if s, text := Summarize(r), Format(r); s.Cause != "node_not_responding" || !strings.Contains(text, "NodeName=n3 State=FENCED") {
+		t.Errorf("got cause %s in\n%s", s.Cause, text)
+	}
+}
+
+func TestTrouble_NodeFaultInTheOutputIsNotTheJobs(t *testing.T) {
+	j := &job.Job{State: job.Running, Faults: []job.Fault{{Number: 1, Text: "node n1: gpu0: GPU is lost"}}}
+	j.Attempt.Phase = job.PhaseRunning
+	output := &job.Finding{Errors: 1, Excerpt: []string{"slurmstepd: error: " + j.Faults[0].Message()}}
+	s := Trouble(&Unfinished{Job: j}, &Reader{JobID: "7", MayReadOutput: true, Output: output})
+	if text := strings.Join(s.Evidence, "\n"); !strings.Contains(text, "not of the job") || !strings.Contains(text, "gpu0: GPU is lost") {
+		t.Errorf("got %+v, want the fault, and that it is the node's", s)
+	}
+}

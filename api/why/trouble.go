@@ -30,6 +30,7 @@ func Trouble(u *Unfinished, reader *Reader) *Summary {
 			e.noteStep("Earlier", step)
 		}
 		e.showUnexplainedOutput()
+		e.noteNodeFaults()
 		e.noteUnusedNodes("has")
 	}
 	e.noteInterruptions(u.Earlier)
@@ -103,6 +104,22 @@ func (e *ending) showUnexplainedOutput() {
 		e.quoteOutput(f)
 	case e.job.State.IsFailure():
 		e.quoteOutput(f)
+	}
+}
+
+// noteNodeFaults lists the faults under a running attempt. Those of all attempts are reported in the job's
+// output, where they look like errors of the job.
+func (e *ending) noteNodeFaults() {
+	if len(e.job.Faults) > 0 && len(e.Output) > 0 {
+		e.note("A line about a health check or a node failure reports a fault of the node, not of the job.")
+	}
+	e.noteFaults()
+}
+
+// noteFaults lists what the health checks have found under the attempt.
+func (e *ending) noteFaults() {
+	for _, f := range e.job.FaultsAfter(0) {
+		e.note("At %s: %s", e.format.date(f.At), english.Printable(f.Message()))
 	}
 }
 

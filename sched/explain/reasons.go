@@ -48,7 +48,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		case r.Unavailable > 0 && hasOutsideUse(c, demands):
 			add(r.Reason.Withf("it needs nodes that are down or drained, or whose GPUs are used outside Muster: %s", r.Detail))
 		case r.Unavailable > 0:
-			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R says why", r.Detail))
+			add(r.Reason.Withf("it needs nodes that are down or drained: %s; sinfo -R or muster health says why", r.Detail))
 		default:
 			add(r)
 		}
