@@ -184,6 +184,10 @@ func judgeNodes(r *Report, nodes []api.NodeRecord) (running []*api.NodeRecord) {
 			r.add(Error, checkNodes, n.Name, "the node does not respond, and jobs wait until it is certain that they have stopped there",
 				"Start or reboot the node. If it is off, confirm that with scontrol update NodeName=NAME State=FENCED.")
 			continue
+		case n.Flags&api.NodeNoResponse != 0 && (n.Base == api.NodeMixed || n.Base == api.NodeAllocated):
+			r.add(Error, checkNodes, n.Name, "the node does not respond, and has jobs",
+				"Run muster doctor on the node. If it is off, scontrol update NodeName=NAME State=FENCED lets its jobs recover at once.")
+			continue
 		case n.Flags&api.NodeNoResponse != 0:
 			r.add(Error, checkNodes, n.Name, "the node does not respond", "Run muster doctor on the node.")
 			continue

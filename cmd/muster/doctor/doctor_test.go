@@ -93,6 +93,9 @@ func TestFindings(t *testing.T) {
 			}
 			judgeNodes(r, nodes)
 		}, []string{"ERROR [nodes] n[1-10000]: the node does not respond"}},
+		{"silent node with jobs", func(r *Report) {
+			judgeNodes(r, []api.NodeRecord{{Name: "n1", Started: 1, Base: api.NodeMixed, Flags: api.NodeNoResponse}})
+		}, []string{"ERROR [nodes] n1: the node does not respond, and has jobs"}},
 		{"blocks that agree, apart from a node without a domain", blocks("n[1-3]", "n[4-5]"), nil},
 		{"block in two domains", blocks("n[1-2,4]", "n[3,5]"), []string{"ERROR [topology] c1: block r1 spans NVLink domains: n[1-2] in nvl-a and n4 in nvl-b"}},
 		{"domain in two blocks", blocks("n1", "n2"), []string{"WARNING [topology] c1: blocks r1 and r2 are parts of one NVLink domain, nvl-a"}},
