@@ -15,6 +15,7 @@ func (t *registryLister) assocManager() {
 			out.Users = append(out.Users, *u)
 		}
 	}
+	registry := t.registry.ForJobs()
 	names := trackedTRES(t.snap)
 	now := max(t.core.Now(), t.snap.Now())
 	describe := func(name string, use accounting.InUse, used *accounting.Usage) api.GroupUse {
@@ -26,9 +27,9 @@ func (t *registryLister) assocManager() {
 		}
 	}
 	for _, s := range t.snap.Shares() {
-		if a := s.Assoc; isVisible(a.Account, a.User) && !t.registry.IsImplicit(a.Holder()) {
+		if a := s.Assoc; isVisible(a.Account, a.User) && !registry.IsImplicit(a.Holder()) {
 			out.Associations = append(out.Associations, api.AssociationUse{
-				Association: t.association(t.registry.Effective(a), s.Depth), Share: t.shareRecord(s),
+				Association: t.association(registry.Effective(a), s.Depth), Share: t.shareRecord(s),
 				LevelShares: t.levelShares(a), Use: describe("", t.inUse(a), &s.Usage),
 			})
 		}
@@ -45,7 +46,7 @@ func (t *registryLister) assocManager() {
 			held := t.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByQOS, QOS: q.Name})
 			record.Use = describe("", held, t.snap.Usage("", "", "", q.Name))
 		}
-		for _, a := range t.registry.Accounts {
+		for _, a := range registry.Accounts {
 			record.Accounts = add(record.Accounts, a.Name, accounting.UsageKey{Kind: accounting.HeldByQOSAccount, QOS: q.Name, Account: a.Name})
 		}
 		for _, u := range t.registry.Users {
@@ -60,7 +61,7 @@ func (t *registryLister) assocManager() {
 func (t *registryLister) inUse(a *accounting.Association) accounting.InUse {
 	switch {
 	case a.User == "":
-		return t.registry.SubtreeInUse(t.snap, a.Account)
+		return t.registry.ForJobs().SubtreeInUse(t.snap, a.Account)
 	case a.Partition != "":
 		return t.snap.InUse(accounting.UsageKey{Kind: accounting.HeldByPartition, Account: a.Account, User: a.User, Partition: a.Partition})
 	}
@@ -69,11 +70,12 @@ func (t *registryLister) inUse(a *accounting.Association) accounting.InUse {
 
 // levelShares returns the total shares of an association and its siblings.
 func (t *registryLister) levelShares(a *accounting.Association) (sum uint32) {
-	above := t.registry.ParentAssoc(a)
+	registry := t.registry.ForJobs()
+	above := registry.ParentAssoc(a)
 	if above == nil {
 		return 1
 	}
-	for _, b := range t.registry.Children(above.Account) {
+	for _, b := range registry.Children(above.Account) {
 		if b.Shares != accounting.SharesOfParent {
 			sum += b.Shares
 		}

@@ -212,7 +212,7 @@ func (t *registryLister) associations() {
 }
 
 func (t *registryLister) association(a *accounting.Association, depth int) api.AssociationRecord {
-	record := api.AssociationRecord{Association: *a, Depth: uint32(depth), Lineage: lineage(t.registry, a)}
+	record := api.AssociationRecord{Association: *a, Depth: uint32(depth), Lineage: lineage(t.registry.ForJobs(), a)}
 	if u := t.registry.User(a.User); u != nil {
 		record.DefaultAccount = u.DefaultAccount
 		record.DefaultWCKey = u.DefaultWCKey

@@ -9,7 +9,9 @@ import (
 	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
+	"muster/internal/version"
 	"muster/internal/wire"
+	"muster/job"
 	"muster/state"
 )
 
@@ -94,6 +96,24 @@ func TestListDeleted_KeepsValues(t *testing.T) {
 	want := []api.QOSRecord{{QOS: accounting.QOS{Name: "huge"}, Deleted: true}, {QOS: *c.m.Snapshot().Registry().QOS[0]}, {QOS: qos, Deleted: true}}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func TestListManager_HasADeletedAccountWhileItHasJobs(t *testing.T) {
+	c := newSharesCore(t)
+	c.mustApply(t, &state.RaiseVersion{To: version.Newest})
+	c.start(t, c.submit(t, func(j *state.NewJob) { j.Account, j.Owner.User = "phys", "alice" }), job.NoTask, "n1")
+	r := c.m.Snapshot().Registry()
+	c.mustApply(t, &state.UpdateRegistry{BaseSerial: r.Serial, Changes: []accounting.Change{
+		{Delete: true, Assoc: r.Assoc("phys", "alice", "")}, {Delete: true, User: r.User("alice")},
+		{Delete: true, Assoc: r.Assoc("phys", "bob", "")}, {Delete: true, User: r.User("bob")},
+		{Delete: true, Assoc: r.Assoc("phys", "", "")}, {Delete: true, Account: r.Account("phys")},
+	}})
+	got := describe(c.list(t, "root", api.AccountingListQuery{Kinds: api.ListManager | api.ListShares}).Manager.Associations, func(a *api.AssociationUse) string {
+		return fmt.Sprintf("%s=%d", a.Association.Lineage, a.Use.Jobs)
+	})
+	if want := "/=1 /0-root/=0 /bio/=0 /phys/=1 /phys/0-alice/=1"; got != want {
+		t.Errorf("got the running jobs %q, want %q", got, want)
 	}
 }
 

@@ -75,6 +75,7 @@ func ratio(r *big.Rat) api.Ratio {
 // counted from the last usage update. It is summed for each association and its ancestors. Jobs
 // without a limit are left out.
 func (t *registryLister) remainingUsage() map[*accounting.Association]*accounting.Usage {
+	registry := t.registry.ForJobs()
 	left := map[*accounting.Association]*accounting.Usage{}
 	for j := range t.snap.AllocatedJobs() {
 		seconds := j.Times.LimitEnd.Unix() - max(t.snap.UsageAt(), j.Times.Start).Unix()
@@ -82,7 +83,7 @@ func (t *registryLister) remainingUsage() map[*accounting.Association]*accountin
 			continue
 		}
 		use := accounting.AllocationUsage(j.Alloc, uint64(seconds))
-		for a := t.registry.AssocForJob(j.Account, j.Owner.User, j.Alloc.Partition); a != nil; a = t.registry.ParentAssoc(a) {
+		for a := registry.AssocForJob(j.Account, j.Owner.User, j.Alloc.Partition); a != nil; a = registry.ParentAssoc(a) {
 			if left[a] == nil {
 				left[a] = &accounting.Usage{}
 			}

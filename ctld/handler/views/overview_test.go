@@ -20,6 +20,7 @@ import (
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
 	"muster/gres"
+	"muster/internal/version"
 	"muster/job"
 	"muster/sched"
 	"muster/state"
@@ -190,6 +191,27 @@ func TestTeams(t *testing.T) {
 				t.Errorf("got  %q\nwant %q", got, test.want)
 			}
 		})
+	}
+}
+
+func TestTeams_ListADeletedAccountWhileItHasJobs(t *testing.T) {
+	c := newOverviewCore(t)
+	c.MustApply(t, &state.RaiseVersion{To: version.Newest})
+	for _, line := range []string{"delete user alice", "delete account phys"} {
+		if _, err := c.Sacctmgr(t, 0, line); err != nil {
+			t.Fatal(err)
+		}
+	}
+	teams, err := new(teamsHandler).listTeams(t.Context(), c, requestAs("root"), &pages.TeamsQuery{TRES: "cpu"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	used := map[string]uint64{}
+	for _, team := range teams.Accounts {
+		used[team.Account] = team.Used
+	}
+	if want := map[string]uint64{"root": 1, "bio": 0, "phys": 1}; !reflect.DeepEqual(used, want) {
+		t.Errorf("got the CPUs in use %v, want %v", used, want)
 	}
 }
 

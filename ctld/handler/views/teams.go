@@ -159,7 +159,7 @@ type teamTable struct {
 type member struct{ account, user string }
 
 func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, balances map[string]quota.Balance, days []usageDay, usageErr error) *teamTable {
-	registry := snap.Registry()
+	registry := snap.Registry().ForJobs()
 	table := &teamTable{days: []string{}, users: map[string][]pages.TeamUser{}}
 	table.capacity, _ = snap.Capacity().Get(tres)
 	for _, day := range days {
@@ -240,7 +240,7 @@ func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, day
 		sum.Jobs.Requested += uint64(j.TaskCount()) * requestedTRES(snap, j, tres)
 	}
 
-	registry := snap.Registry()
+	registry := snap.Registry().ForJobs()
 	all := &teamSums{days: len(days), byMember: maps.Clone(users.byMember)}
 	for key, sum := range users.byMember {
 		// As in the reports, the root includes jobs without an account.

@@ -63,7 +63,7 @@ func accountsFollowTheDirectory(t *testing.T, s *site.Site) {
 		t.Errorf("the outage has changed the members from %q to %q", before, after)
 	}
 
-	admin("touch " + site.SharedDir + "/finish")
+	s.Login.MustRun(t, "root", "touch "+site.SharedDir+"/finish")
 	awaitCompleted(t, s, moved, 1)
 	change(s.Directory.AddMember("physics", "bob"))
 	awaitMembers("biology|bob biology|dave physics|Frank physics|bob physics|carol")
