@@ -257,7 +257,7 @@ func (e *ending) explainUsageLimit() {
 		return
 	}
 	if j.Reason == job.ReasonAssocBudgetLimit {
-		e.advise("Submit it again, and it waits for the budget; or ask a coordinator for more. muster quota %s shows the balance.", j.Account)
+		e.advise("Submit it again, and it waits for the budget; or ask for more. muster quota %s shows the balance.", j.Account)
 	} else {
 		e.advise("Ask an administrator to raise the limit. A longer --time does not help.")
 	}

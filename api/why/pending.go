@@ -95,6 +95,8 @@ func (p *printer) pendingCause(r *api.WhyReply) (s Summary, because string) {
 			return s, " because the resources that it needs are taken by " + others
 		}
 		return s, detail
+	case reason == job.ReasonAssocBudgetLimit:
+		return summary("limit", "Waiting for a budget", "Wait until it is renewed, ask for more, or use another account with scontrol update job "+r.Job+" Account=NAME. muster quota --budgets shows the balances."), detail
 	case len(r.Blockers) > 0 && r.Blockers[0].Holds != "":
 		return summary("limit", "Waiting for room under a limit", "Wait for the jobs that hold the limit, or ask an administrator to raise it."), detail
 	case r.IsPartial:

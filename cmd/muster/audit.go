@@ -78,7 +78,11 @@ func writeAudits(out io.Writer, list *api.AuditList, asJSON bool) error {
 // Client-supplied strings are quoted if they contain control characters.
 func writeAudit(out io.Writer, a *api.AuditRecord) error {
 	p := &linePrinter{out: out}
-	p.printf("%s %s(%d)@%s: %s", a.At.Std().Local().Format("2006-01-02T15:04:05"), printable(a.User), a.UID, printable(a.Host), printable(a.Request))
+	actor := fmt.Sprintf("%s(%d)", printable(a.User), a.UID)
+	if a.Host != "" {
+		actor += "@" + printable(a.Host)
+	}
+	p.printf("%s %s: %s", a.At.Std().Local().Format("2006-01-02T15:04:05"), actor, printable(a.Request))
 	for i := range a.Parts {
 		part := &a.Parts[i]
 		name := part.Kind + " " + printable(part.Objects)

@@ -9,7 +9,7 @@ type HTTP struct {
 	KeyFile         string `wire:"172" toml:"web.key_file" type:"path" doc:"PEM file with the private key of cert_file."`
 	SessionLifetime uint32 `wire:"173" toml:"web.session_lifetime" type:"seconds" default:"12h" min:"1s" doc:"Time after which a browser must sign in again."`
 
-	TrustedNetworks   []string `wire:"2" toml:"web.http_trusted_networks" type:"network" doc:"Networks, such as 10.1.0.0/24, or single addresses whose HTTP clients may see the names of users, accounts and jobs in /metrics/jobs-users-accts. Clients on the loopback interface always may."`
+	TrustedNetworks   []string `wire:"2" toml:"web.http_trusted_networks" type:"network" doc:"Networks, such as 10.1.0.0/24, or single addresses whose HTTP clients may see the names of users, accounts and jobs in /metrics/jobs-users-accts and /metrics/budgets. Clients on the loopback interface always may."`
 	IgnorePrivateData bool     `wire:"3" toml:"web.http_ignore_private_data" default:"false" doc:"Serve complete metrics and service discovery to clients on the loopback interface and in http_trusted_networks, despite private_data (MetricsParameters=ignore_private_data)."`
 
 	Endpoints []HTTPEndpoint `wire:"1"` // one for each controller that serves HTTP

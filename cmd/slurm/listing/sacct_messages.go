@@ -50,7 +50,7 @@ func (o *sacctOptions) checkUnknownUsers(in *cli.Invocation) int {
 		known[list.Users[i].Name] = true
 	}
 	for _, name := range o.unknownUsers {
-		if !known[name] {
+		if !known[name] && !in.KnowsUser(name) {
 			in.Errorf("Invalid user id: %s", name)
 			return 1
 		}

@@ -55,7 +55,7 @@ func (tx *transaction) followGroups(ctx context.Context) error {
 		}
 	}
 	if len(regrouped) > 0 && !tx.isOperator {
-		return tx.deniedError()
+		return api.Denied("sacctmgr: error: only operators may set the Groups of an account\n Error with request: " + api.CodeDenied.Text())
 	}
 	if len(regrouped) == 0 && !tx.registry.HasGroups() {
 		return nil

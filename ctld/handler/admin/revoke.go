@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/identity"
 	"muster/ctld/service"
@@ -33,6 +35,11 @@ func revoke(ctx context.Context, core service.Core, r *service.Request, req *api
 	}
 	if err := checkDisabling(core.Snapshot(), r, req); err != nil {
 		return nil, err
+	}
+	if req.Role == job.RoleUser && !req.Enable {
+		if err := checkSpelling(ctx, core.Snapshot(), req.Name); err != nil {
+			return nil, err
+		}
 	}
 	if req.Enable {
 		commandLine := new(service.CommandLine).Add("muster", "certs", "enable", req.Name).String()
@@ -143,9 +150,25 @@ func revocationRecords(trust *state.Trust) []api.RevocationRecord {
 func isKnown(ctx context.Context, snap *state.Snapshot, req *api.RevokeRequest) bool {
 	if req.Role == job.RoleUser {
 		_, err := nss.System{}.UserByName(ctx, req.Name)
-		return err == nil
+		return err == nil || snap.Registry().User(req.Name) != nil
 	}
 	return snap.Trust().Host(req.Role, req.Name) != nil || req.Role == roleCompute && snap.NodeByName(req.Name) != nil
+}
+
+// checkSpelling refuses a name that differs from a user's only in case. Revoking it would seem to work, and stop nobody.
+func checkSpelling(ctx context.Context, snap *state.Snapshot, name string) error {
+	meant := name
+	if u, err := (nss.System{}).UserByName(ctx, name); err == nil {
+		meant = u.Name
+	} else if registry := snap.Registry(); registry.User(name) == nil {
+		if at := slices.IndexFunc(registry.Users, func(u *accounting.User) bool { return strings.EqualFold(u.Name, name) }); at >= 0 {
+			meant = registry.Users[at].Name
+		}
+	}
+	if meant != name && strings.EqualFold(meant, name) {
+		return api.Errorf(api.ErrInvalid, "nothing was revoked: the user's name is spelled %s; repeat the command with that name", meant)
+	}
+	return nil
 }
 
 // checkRevocation validates a request. A current Raft member cannot be revoked: it would still count

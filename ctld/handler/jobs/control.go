@@ -278,12 +278,25 @@ func (c *controlCall) requeue(t *service.JobTarget) (state.Command, *api.Error) 
 	case pending == len(t.Records):
 		return nil, refuse(api.CodePending)
 	}
+	if j := t.Records[0]; j.IsTerminal() && hasLostAccount(c.finder.Snapshot, j) {
+		return nil, refuse(api.CodeAccount)
+	}
 	begin := c.core.Snapshot().Cluster().Policy.BeginAfterRequeue(c.core.Now())
 	cmd := &state.Requeue{Targets: []state.Target{t.State}, Special: c.req.Special, OnlyActive: c.req.Incomplete, Begin: begin}
 	if c.req.Verb == "requeuehold" {
 		cmd.Hold = job.HeldByUser // also when an operator asks, as in Slurm
 	}
 	return cmd, nil
+}
+
+// hasLostAccount reports whether the user of a job may no longer use its account, so that another run would be charged to a different one.
+func hasLostAccount(snap *state.Snapshot, j *job.Job) bool {
+	registry := snap.Registry()
+	if j.Account == "" || !snap.Cluster().Policy.EnforceDefined || registry.IsUnchanged() {
+		return false
+	}
+	account, _ := registry.Reassign(j)
+	return account != j.Account
 }
 
 // checkWholeGroups refuses a requeue that names only some of the tasks of an ended meta record. They

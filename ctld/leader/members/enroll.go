@@ -59,7 +59,7 @@ func lacksGroupAccount(registry *accounting.Registry, user, account string) bool
 // changeMembers commits changes to a registry in the controller's name, and returns a snapshot from after that. If the registry
 // is out of date, nothing changes, which is no error.
 func changeMembers(ctx context.Context, core service.State, registry *accounting.Registry, joined, left []accounting.Member) (*state.Snapshot, error) {
-	e := state.NewEnvelope(&state.UpdateRegistry{BaseSerial: registry.Serial, Changes: registry.ChangeMembers(joined, left)}, state.Actor{}, state.RequestID{})
+	e := state.NewEnvelope(&state.UpdateRegistry{BaseSerial: registry.Serial, Changes: registry.ChangeMembers(joined, left)}, state.Actor{User: "controller"}, state.RequestID{})
 	e.AuditText = "follow the Unix groups of accounts"
 	result, index, err := core.Propose(ctx, e)
 	if err != nil {

@@ -2,8 +2,10 @@ package periodic
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"muster/accounting"
 	"muster/conf/settings"
 	"muster/ctld/leader/task"
 	"muster/ctld/service"
@@ -27,6 +29,10 @@ func (u *PriorityUpdater) updateUsage(ctx context.Context, snap *state.Snapshot)
 		}
 		u.budgetsCheckedAt = now
 		if !snap.HasBudgetNews(now) {
+			// A job that was suspended or out of reach when its budget ran out may be running again.
+			if slices.ContainsFunc(snap.Balances(now), func(b accounting.Balance) bool { return b.Left() == 0 }) {
+				r.enforceUsageLimits(ctx, snap)
+			}
 			return snap
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // enforceUsageLimits terminates running jobs whose association, account or QOS has exhausted a
-// budget or another usage limit, such as GrpTRESMins. It is called after each usage update.
+// budget or another usage limit, such as GrpTRESMins. A suspended job is left until it runs again, when it can save.
 func (r *Runner) enforceUsageLimits(ctx context.Context, snap *state.Snapshot) {
 	list := jobsOverUsageLimits(snap, r.Env.Core.Now())
 	for _, e := range list {

@@ -88,7 +88,7 @@ function Explanation({ why, isArray }: { why: Why; isArray: boolean }) {
 
 function Summary({ why, isArray }: { why: Why; isArray: boolean }) {
   const [decisive] = why.pending ? why.reasons : [];
-  const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state) && why.cause !== "dead_task";
+  const isCalm = ["RUNNING", "COMPLETED", "CANCELLED"].includes(why.state) && why.cause !== "dead_task" && why.cause !== "node_not_responding";
   const output = why.output && <pre class="why-output" aria-label="From its output">{why.output.join("\n")}</pre>;
   return (
     <>
