@@ -24,7 +24,7 @@ func (c *limitCheck) describeJobMinutes(want TRESSeconds) string {
 	switch {
 	case c.isRunning:
 		return fmt.Sprintf("this job has used %d", want.Seconds()/60)
-	case c.req.Wall == job.Unlimited:
+	case c.req.Wall == job.Unlimited && !c.rules.IsBrief:
 		return "this job has no time limit"
 	}
 	return fmt.Sprintf("this job could use %d", want.Seconds()/60)
@@ -140,6 +140,8 @@ func (c *limitCheck) checkGrpMinutes(l *Level) Refusal {
 			continue
 		}
 		switch {
+		case c.rules.IsBrief:
+			return Refusal{u.reason(l), fmt.Sprintf("%s: %d of %s used", l, have.Seconds()/60, u.describe(u.limit()))}
 		case c.isolated && u.Count == 0:
 			return Refusal{u.reason(l), fmt.Sprintf("%s is limited to %s in all", l, u.describe(u.limit()))}
 		case c.isolated:
@@ -163,6 +165,10 @@ func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 	if !c.isDenied(want, limit) && !c.exceedsLimit(have, TRESSeconds{}, want, limit) {
 		return Refusal{}
 	}
+	reason := minuteReasons("")[l.pickKind(qosWall, assocWall)]
+	if c.rules.IsBrief {
+		return Refusal{reason, fmt.Sprintf("%s: %d of %d minutes used (GrpWall)", l, have.Seconds()/60, n)}
+	}
 	detail := fmt.Sprintf("%s: %d of %d minutes used (GrpWall%s)", l, used.Seconds()/60, n, c.rules.describeReset())
 	if c.isolated {
 		detail = fmt.Sprintf("%s is limited to %d minutes of run time in all (GrpWall)", l, n)
@@ -170,7 +176,7 @@ func (c *limitCheck) checkGrpWall(l *Level) Refusal {
 	if have.Compare(limit) < 0 {
 		detail += ", and " + c.describeWant(fmt.Sprintf("%d minutes", c.req.Wall))
 	}
-	return Refusal{minuteReasons("")[l.pickKind(qosWall, assocWall)], detail}
+	return Refusal{reason, detail}
 }
 
 // CheckRunning returns a refusal if a running job must be terminated: a group it belongs to has

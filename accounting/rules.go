@@ -20,6 +20,7 @@ type Rules struct {
 	Limits       bool
 	Safe         bool // a job starts only if its limits let it run to completion
 	Decays       bool // past usage decays over time
+	IsBrief      bool // word refusals as the state machine of cluster version 1 must store them
 	Reset        partition.UsageReset
 	Spending     SpendingSource     // required if Limits is set
 	Usage        UsageSource        // past usage; required if Limits is set

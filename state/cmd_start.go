@@ -414,6 +414,7 @@ func (m *Machine) checkStartLimits(r *jobRow, c *Start) string {
 		return ""
 	}
 	rules := m.work.Rules()
+	rules.IsBrief = m.work.Version() < 2
 	req := accounting.LimitRequest{Account: r.Account, User: r.Owner.User, Partition: c.Alloc.Partition, QOS: r.QOS, QOSGranted: r.Request.QOSByAdmin,
 		Want: accounting.EnforcedUse(r.Request, accounting.AllocationInUse(&c.Alloc)), Wall: c.Limit, Now: m.work.now, IsHealthTest: r.Request.HealthTest != nil}
 	if r.Request.Timing.ByAdmin {
