@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"muster/api"
@@ -84,11 +85,13 @@ func (e *ending) showUnexplainedOutput() {
 	f := cmp.Or(e.reader.Output, &e.script().Finding)
 	step := e.postmortem.Step
 	isNoted := !e.job.HasOutcome() && step != nil && step.First != nil && f.Line != "" && step.First.Finding.Line == f.Line
+	// As in Slurm, the text of scontrol notify is marked as an error in the output.
+	isNotice := e.job.Notice != nil && f.Errors <= 1 && f.Line == strings.TrimSpace("slurmstepd: error: "+e.job.Notice.Text)
 	switch {
 	case e.FirstFailure != nil, isNoted, !e.reader.MayReadOutput:
 	case f.IsUnread:
 		e.note("Its output could not be read.")
-	case f.Errors > 0 || f.Signature != "":
+	case (f.Errors > 0 || f.Signature != "") && !isNotice:
 		if f.IsException {
 			e.Sentence += " Its output ends in a traceback: " + e.quote(f) + "."
 		} else {
