@@ -182,7 +182,7 @@ func transitionSize(t *health.Transition) int {
 	}
 	size := len(t.Detail) + 4*len(t.Jobs)
 	if c := t.Condition; c != nil {
-		size += baseSize + len(c.Finding.Device) + len(c.Finding.Summary) + len(c.Finding.Evidence)
+		size += baseSize + len(c.Finding.Device) + len(c.Finding.Serial) + len(c.Finding.Summary) + len(c.Finding.Evidence)
 	}
 	return size
 }

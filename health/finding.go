@@ -101,6 +101,8 @@ type Finding struct {
 	Evidence string   `wire:"8"` // the kernel message or readings that the probe saw
 	// NeedsReboot means that resetting the device cannot repair the fault.
 	NeedsReboot bool `wire:"9"`
+	// Serial identifies a GPU to its vendor: its serial number or, if the monitor reports none, its UUID.
+	Serial string `wire:"10,since=2" json:",omitzero"`
 }
 
 // Key identifies a finding on its node. Repeated findings with the same key are one condition.

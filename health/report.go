@@ -49,6 +49,7 @@ func (f *Finding) Sanitize() {
 	}
 	f.Device = sanitizeText(f.Device, MaxText)
 	f.GRES = sanitizeText(f.GRES, maxNameBytes)
+	f.Serial = sanitizeText(f.Serial, MaxText)
 	f.Summary = sanitizeText(f.Summary, MaxText)
 	f.Evidence = sanitizeText(f.Evidence, MaxText)
 	f.Severity = min(max(f.Severity, SeverityInfo), SeverityBroken)

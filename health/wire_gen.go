@@ -99,6 +99,7 @@ func (f *Finding) Code(coder *wire.Coder) {
 	coder.String(7, &f.Summary)
 	coder.String(8, &f.Evidence)
 	coder.Bool(9, &f.NeedsReboot)
+	coder.Since(2, "health.Finding.Serial", func() { coder.String(10, &f.Serial) })
 }
 
 // Code implements wire.Message.

@@ -89,6 +89,7 @@ func HealthCondition(c *health.Condition) *v1.HealthCondition {
 		Check:       string(f.Check),
 		Code:        f.ErrorCode,
 		Device:      f.Device,
+		Serial:      f.Serial,
 		GRES:        f.GRES,
 		Indexes:     f.Indexes,
 		Severity:    f.Severity.String(),

@@ -70,6 +70,7 @@ type HealthCondition struct {
 	Check       string   `json:"check"`
 	Code        uint32   `json:"code,omitempty"`
 	Device      string   `json:"device,omitempty"`
+	Serial      string   `json:"serial,omitempty" doc:"The serial number of a GPU or, if that is unknown, its UUID."`
 	GRES        string   `json:"gres,omitempty"`
 	Indexes     []uint32 `json:"indexes,omitempty"`
 	Severity    string   `json:"severity"`

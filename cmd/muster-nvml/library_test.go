@@ -91,7 +91,7 @@ func TestLibrary_ReadingsAndFaults(t *testing.T) {
 		t.Errorf("links: %+v; want 18, with 3 errors on link 5", sample.Links)
 	}
 	sample.Links = nil
-	checkJSON(t, sample, `{"index":2,"uuid":"GPU-2","bus_id":"0000:30:00.0","model":"NVIDIA H100 80GB HBM3",`+
+	checkJSON(t, sample, `{"index":2,"uuid":"GPU-2","serial":"1652923000001","bus_id":"0000:30:00.0","model":"NVIDIA H100 80GB HBM3",`+
 		`"driver_version":"570.86.15","firmware_version":"96.00.74.00.01","resets":0,`+
 		`"utilization_percent":92,"memory_utilization_percent":40,"memory_used_bytes":32212254720,"memory_total_bytes":85899345920,`+
 		`"processes":[{"pid":4002}],"sm_activity_percent":2,"sm_occupancy_percent":3,"tensor_activity_percent":5,`+
@@ -108,7 +108,7 @@ func TestLibrary_ReadingsAndFaults(t *testing.T) {
 	fmt.Fprintln(stdin, "3 79")
 	checkJSON(t, waitFor(func(m *gpumon.Message) bool { return m.Event != nil }).Event, `{"index":3,"xid":79}`)
 	later := waitFor(func(m *gpumon.Message) bool { return m.Samples != nil && m.Samples[3].Lost != "" })
-	checkJSON(t, later.Samples[3], `{"index":3,"uuid":"GPU-3","bus_id":"0000:40:00.0","model":"NVIDIA H100 80GB HBM3",`+
+	checkJSON(t, later.Samples[3], `{"index":3,"uuid":"GPU-3","serial":"1652923000001","bus_id":"0000:40:00.0","model":"NVIDIA H100 80GB HBM3",`+
 		`"driver_version":"570.86.15","firmware_version":"96.00.74.00.01","lost":"GPU is lost","resets":0}`)
 	if s := later.Samples[4]; s.Lost != "" || *s.Utilization != 94 {
 		t.Errorf("GPU 4 is affected by the loss of GPU 3: %+v", s)

@@ -51,6 +51,9 @@ func listGPUs(lib nvml.Interface, has features, proc fs.FS) ([]*gpu, []gpumon.De
 			continue
 		}
 		g.device = device
+		if has("Serial") {
+			g.serial, _ = device.GetSerial()
+		}
 		if has("VbiosVersion") {
 			g.firmware, _ = device.GetVbiosVersion()
 		}

@@ -25,7 +25,7 @@ var optionalFunctions = []string{
 	"GraphicsRunningProcesses", "GraphicsRunningProcesses_v2", "GraphicsRunningProcesses_v3",
 	"CurrPcieLinkWidth", "CurrentClocksEventReasons", "CurrentClocksThrottleReasons", "FieldValues",
 	"GpuFabricInfo", "MaxPcieLinkWidth", "MemoryInfo", "MemoryInfo_v2", "MigMode", "NvLinkRemoteDeviceType",
-	"NvLinkState", "PcieReplayCounter", "PowerUsage", "RemappedRows", "Temperature", "TemperatureThreshold",
+	"NvLinkState", "PcieReplayCounter", "PowerUsage", "RemappedRows", "Serial", "Temperature", "TemperatureThreshold",
 	"TotalEccErrors", "TotalEnergyConsumption", "UtilizationRates", "VbiosVersion", "GpuFabricInfoV",
 	"CurrPcieLinkGeneration", "MaxPcieLinkGeneration", "PcieThroughput", "SramEccErrorStatus", "nvmlSystemGetDriverVersion",
 	"PerformanceState", "DisplayActive", "NumaNodeId", "RetiredPagesPendingStatus", "UnrepairableMemoryFlag_v1",
@@ -57,6 +57,7 @@ type gpu struct {
 	faults     []gpumon.Fault // found at the start
 
 	driver, firmware string // versions; "" if unknown
+	serial           string // "" if the board has none
 
 	gpm                    *gpm // nil if the GPU lacks it
 	linkReceived, linkSent counterRate
@@ -72,7 +73,7 @@ func isLost(r nvml.Return) bool {
 
 // identity returns a sample without readings.
 func (g *gpu) identity() gpumon.Sample {
-	return gpumon.Sample{Index: g.index, UUID: g.info.UUID, BusID: g.info.BusID, Model: g.info.Model, Driver: g.driver, Firmware: g.firmware}
+	return gpumon.Sample{Index: g.index, UUID: g.info.UUID, Serial: g.serial, BusID: g.info.BusID, Model: g.info.Model, Driver: g.driver, Firmware: g.firmware}
 }
 
 // reading is a sample under construction.

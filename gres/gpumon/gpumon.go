@@ -55,6 +55,7 @@ type Slice struct {
 type Sample struct {
 	Index    int    `json:"index"` // the monitor's number for the GPU, from 0
 	UUID     string `json:"uuid,omitempty"`
+	Serial   string `json:"serial,omitempty"` // the serial number on the board
 	BusID    string `json:"bus_id,omitempty"` // PCI address, such as "0000:18:00.0"
 	Model    string `json:"model,omitempty"`
 	Driver   string `json:"driver_version,omitempty"`

@@ -68,7 +68,7 @@ func (d *Device) normalize() {
 // Normalize validates a sample, and converts its strings as Parse does.
 func (s *Sample) Normalize() error {
 	s.BusID = normalizeBusID(s.BusID)
-	truncate(&s.UUID, &s.Model, &s.Lost, &s.Unresponsive, &s.Unmonitored, &s.FabricError, &s.Domain, &s.Driver, &s.Firmware)
+	truncate(&s.UUID, &s.Serial, &s.Model, &s.Lost, &s.Unresponsive, &s.Unmonitored, &s.FabricError, &s.Domain, &s.Driver, &s.Firmware)
 	if len(s.Faults) > MaxFaults {
 		return fmt.Errorf("has %d faults, want at most %d", len(s.Faults), MaxFaults)
 	}

@@ -55,6 +55,7 @@ QUERY(PcieReplayCounter, *v = 2, u32 *v)
 QUERY(CurrPcieLinkGeneration, *v = 5, u32 *v)
 QUERY(MaxPcieLinkGeneration, *v = 5, u32 *v)
 QUERY(PcieThroughput, *v = counter == 0 ? 1 : 2, int counter, u32 *v)
+QUERY(Serial, snprintf(text, size, "1652923000001"), char *text, u32 size)
 QUERY(VbiosVersion, snprintf(text, size, "96.00.74.00.01"), char *text, u32 size)
 int nvmlSystemGetDriverVersion(char *text, u32 size) { snprintf(text, size, "570.86.15"); return SUCCESS; }
 

@@ -62,6 +62,7 @@ func WriteHealth(out io.Writer, list *api.HealthList, detailed bool) error {
 	p.printDrift()
 	if detailed {
 		p.printEvidence(list.Nodes)
+		p.printSerials(list.Nodes)
 		p.printFacts(list.Nodes)
 		p.printTestResults(list.Nodes)
 	}
@@ -206,6 +207,25 @@ func (p *healthPrinter) printEvidence(nodes []api.NodeHealth) {
 				first = false
 			}
 			p.row(nodes[i].Name, c.Finding.Device, string(c.Finding.Check), c.Finding.Evidence)
+		}
+	}
+}
+
+// printSerials names the GPUs with conditions as their vendor knows them.
+func (p *healthPrinter) printSerials(nodes []api.NodeHealth) {
+	type gpu struct{ node, device, serial string }
+	isPrinted := map[gpu]bool{}
+	for i := range nodes {
+		for _, c := range nodes[i].Status.Conditions {
+			g := gpu{nodes[i].Name, c.Finding.Device, c.Finding.Serial}
+			if g.serial == "" || isPrinted[g] {
+				continue
+			}
+			if len(isPrinted) == 0 {
+				p.line("\nSerial numbers or UUIDs:")
+			}
+			isPrinted[g] = true
+			p.row(g.node, g.device, g.serial)
 		}
 	}
 }

@@ -163,6 +163,7 @@ func (a *alert) describeCondition(t *health.Transition) {
 	}
 	a.Annotations.set("summary", strings.TrimSpace(t.Node+" "+f.Device)+": "+f.Summary)
 	a.Annotations.set("description", f.Evidence)
+	a.Annotations.set("serial", f.Serial)
 	a.Annotations.set("action", c.Action.String())
 	a.Annotations.set("withheld", c.Withheld.String())
 	ids := make([]string, len(t.Jobs))

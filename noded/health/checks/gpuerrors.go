@@ -146,5 +146,6 @@ func onGPU(gpu *telemetry.GPU, f health.Finding) health.Finding {
 	f.Device = gpu.Name
 	f.GRES = gpu.GRES
 	f.Indexes = gpu.Indexes
+	f.Serial = cmp.Or(gpu.Sample.Serial, gpu.Sample.UUID)
 	return f
 }

@@ -83,6 +83,7 @@ func (m *Monitor) readAMDGPU(_ context.Context, busIDs []string) ([]device, erro
 // readAMDDevice adds the readings in a GPU's PCI device directory to s.
 func readAMDDevice(host hostio.Host, dir string, s *gpumon.Sample) error {
 	s.Model = host.Text(dir + "/product_name")
+	s.Serial = host.Text(dir + "/serial_number")
 	s.Firmware = host.Text(dir + "/vbios_version")
 	if id := host.Text(dir + "/unique_id"); id != "" {
 		s.UUID = "GPU-" + id // as in ROCR_VISIBLE_DEVICES

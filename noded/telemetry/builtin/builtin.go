@@ -226,7 +226,7 @@ func (d *device) markUnmonitored(err error) {
 	hasFault := slices.ContainsFunc(s.Faults, func(f gpumon.Fault) bool { return f.Severity != info })
 	hasErrors := isPositive(s.ECCUncorrected) || s.RemapFailed
 	if !hasFault && !hasErrors && s.Failure() == "" {
-		*s = gpumon.Sample{BusID: s.BusID, UUID: s.UUID, Model: s.Model, Driver: s.Driver, Firmware: s.Firmware, Unmonitored: err.Error()}
+		*s = gpumon.Sample{BusID: s.BusID, UUID: s.UUID, Serial: s.Serial, Model: s.Model, Driver: s.Driver, Firmware: s.Firmware, Unmonitored: err.Error()}
 	}
 }
 

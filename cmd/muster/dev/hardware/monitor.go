@@ -3,6 +3,8 @@ package hardware
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"os"
@@ -111,7 +113,7 @@ func (s *state) identity(index int) gpumon.Sample {
 	g := s.GPUs[index]
 	return gpumon.Sample{
 		Index: index, UUID: g.UUID, BusID: g.BusID + ".0", Model: g.Model, Resets: new(g.Resets),
-		Driver: "570.133.20", Firmware: "96.00.99.00.01",
+		Driver: "570.133.20", Firmware: "96.00.99.00.01", Serial: fmt.Sprintf("165%010d", crc32.ChecksumIEEE([]byte(g.UUID))),
 	}
 }
 

@@ -346,6 +346,7 @@ func (r *Reporter) logFinding(f *health.Finding) {
 // sanitize returns f with texts that are printable and within the bounds of a report.
 func sanitize(f health.Finding) health.Finding {
 	f.Device = sanitizeText(f.Device)
+	f.Serial = sanitizeText(f.Serial)
 	f.Summary = sanitizeText(f.Summary)
 	f.Evidence = sanitizeText(f.Evidence)
 	return f
