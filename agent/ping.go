@@ -134,7 +134,10 @@ func mergePings(results []pingResult) *api.PingReply {
 		}
 		return status
 	}
-	status := &api.PingReply{Cluster: best.reply.Cluster, Controllers: slices.Clone(best.reply.Controllers), MissingGateway: best.reply.MissingGateway}
+	status := &api.PingReply{
+		Cluster: best.reply.Cluster, Controllers: slices.Clone(best.reply.Controllers), MissingGateway: best.reply.MissingGateway,
+		NoBackupSince: best.reply.NoBackupSince, HasBackup: best.reply.HasBackup,
+	}
 	for _, r := range results {
 		if r.reply != nil {
 			status.BrokenLinks = append(status.BrokenLinks, r.reply.BrokenLinks...)

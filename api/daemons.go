@@ -39,6 +39,8 @@ type LogLevelRequest struct {
 type LogsRequest struct {
 	Job   job.ID   `wire:"1"`
 	Nodes []string `wire:"2"` // nodes to query in addition to the controllers
+	// ForBundle asks for the controllers' latest lines without secrets, instead of those about a job.
+	ForBundle bool `wire:"3,since=2"`
 }
 
 // LogsReply holds the matching lines that the daemons still have buffered, oldest first.

@@ -248,6 +248,9 @@ var (
 	// MethodBackup streams a backup; see BackupDecoder.
 	MethodBackup = Method[*Empty, *BackupPart]{
 		Name: "backup", LeaderOnly: true, ClusterWide: true, Unbuffered: true}
+	// MethodRecordBackup notes that the caller has written and verified a backup; since version 2.
+	MethodRecordBackup = Method[*Empty, *Empty]{
+		Name: "backup.record", LeaderOnly: true, ClusterWide: true}
 	// MethodStats returns the statistics of sdiag.
 	MethodStats = Method[*Empty, *StatsReply]{
 		Name: "stats", ReadOnly: true, Read: ReadLive, AllowsTokens: true}
@@ -266,7 +269,7 @@ var (
 	// MethodLocalLogLevel sets the log level of the called controller.
 	MethodLocalLogLevel = Method[*LogLevelRequest, *ChangeReply]{
 		Name: "log.level.of", ControllersOnly: true}
-	// MethodLogs collects the daemons' log lines about a job.
+	// MethodLogs collects the daemons' log lines about a job, or the controllers' for a support bundle.
 	MethodLogs = Method[*LogsRequest, *LogsReply]{
 		Name: "log.job", ReadOnly: true, Read: ReadLive, LeaderOnly: true, ClusterWide: true, AllowsTokens: true}
 	// MethodLocalLogs returns those of the called controller.
@@ -316,7 +319,7 @@ var methods = []AnyMethod{
 	MethodCheckHosts, MethodCheckLocalHost, MethodBundle,
 	MethodAccountingChange, MethodAccountingList, MethodAccounting, MethodUsage, MethodReliability, MethodIncidents,
 	MethodAudit, MethodEvents, MethodImport,
-	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodConfirmTime, MethodBackup,
+	MethodPing, MethodConfig, MethodConfigure, MethodConfigHistory, MethodControllers, MethodConfirmTime, MethodBackup, MethodRecordBackup,
 	MethodStats, MethodResetStats, MethodLiveMetrics, MethodLogLevel, MethodLocalLogLevel, MethodLogs,
 	MethodLocalLogs, MethodLocalLoadHistory, MethodVersions, MethodLocalVersions, MethodFinalize, MethodUpgradeDrain,
 	MethodTokens, MethodJoin, MethodRevoke, MethodRenameUser, MethodUserToken, MethodWebLink, MethodWebSession, MethodWatchRoutes,

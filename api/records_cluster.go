@@ -15,6 +15,10 @@ type PingReply struct {
 	// MissingGateway is the host of the gateways' URL if there are services, and no gateway has reported to the leader for
 	// 15 seconds. Otherwise it is empty.
 	MissingGateway string `wire:"4"`
+	// NoBackupSince is the time of the last backup if HasBackup is set, and otherwise when the cluster began to record
+	// backups. It is 0 if the cluster does not record them yet.
+	NoBackupSince job.Time `wire:"5,since=2"`
+	HasBackup     bool     `wire:"6,since=2"`
 }
 
 // BrokenLink is a path between two controllers that does not work.

@@ -123,6 +123,7 @@ type WhyReservation struct {
 	End           job.Time `wire:"3"` // 0 if it has none
 	IsMaintenance bool     `wire:"4"`
 	Recurs        bool     `wire:"5"`
+	Comment       string   `wire:"6,since=2"`
 }
 
 // WhyStaging describes a job's staging, and the files that it has left on its nodes.

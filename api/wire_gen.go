@@ -1263,6 +1263,7 @@ func (l *LogsReply) Code(coder *wire.Coder) {
 func (l *LogsRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &l.Job)
 	wire.Texts(coder, 2, &l.Nodes)
+	coder.Since(2, "api.LogsRequest.ForBundle", func() { coder.Bool(3, &l.ForBundle) })
 }
 
 // Code implements wire.Message.
@@ -1656,6 +1657,8 @@ func (p *PingReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 2, &p.Controllers)
 	wire.Slice(coder, 3, &p.BrokenLinks)
 	coder.String(4, &p.MissingGateway)
+	coder.Since(2, "api.PingReply.NoBackupSince", func() { wire.Int(coder, 5, &p.NoBackupSince) })
+	coder.Since(2, "api.PingReply.HasBackup", func() { coder.Bool(6, &p.HasBackup) })
 }
 
 // Code implements wire.Message.
@@ -2993,6 +2996,7 @@ func (w *WhyReservation) Code(coder *wire.Coder) {
 	wire.Int(coder, 3, &w.End)
 	coder.Bool(4, &w.IsMaintenance)
 	coder.Bool(5, &w.Recurs)
+	coder.Since(2, "api.WhyReservation.Comment", func() { coder.String(6, &w.Comment) })
 }
 
 // Code implements wire.Message.

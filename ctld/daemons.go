@@ -17,6 +17,8 @@ import (
 	"muster/ctld/flowcontrol"
 	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/service"
+	"muster/internal/logbuf"
+	"muster/internal/redact"
 	"muster/job"
 )
 
@@ -77,19 +79,46 @@ func (c *Controller) SetLogLevels(ctx context.Context, level slog.Level) error {
 }
 
 // LocalLogs implements service.Core.
-func (c *Controller) LocalLogs(id job.ID) []api.LogLine {
+func (c *Controller) LocalLogs(q *api.LogsRequest) []api.LogLine {
 	if c.cfg.Lines == nil {
 		return nil
 	}
+	var lines []logbuf.Line
+	if q.ForBundle {
+		lines = bundleLines(c.cfg.Lines.Lines())
+	} else {
+		lines = c.cfg.Lines.Find("job", strconv.FormatUint(uint64(q.Job), 10))
+	}
 	var out []api.LogLine
-	for _, l := range c.cfg.Lines.Find("job", strconv.FormatUint(uint64(id), 10)) {
+	for _, l := range lines {
 		out = append(out, api.LogLine{At: job.NewTime(l.At), From: c.cfg.Name, Text: l.Text})
 	}
 	return out
 }
 
+// maxBundleLogBytes bounds the part of one controller's log in a support bundle.
+const maxBundleLogBytes = 256 << 10
+
+// bundleLines returns the latest lines that a support bundle may hold.
+func bundleLines(lines []logbuf.Line) (kept []logbuf.Line) {
+	size := 0
+	for _, l := range slices.Backward(lines) {
+		text, ok := redact.LogLine(l.Text)
+		if !ok {
+			continue
+		}
+		size += len(text)
+		if size > maxBundleLogBytes {
+			break
+		}
+		kept = append(kept, logbuf.Line{At: l.At, Text: text})
+	}
+	slices.Reverse(kept)
+	return kept
+}
+
 // Logs implements service.Core.
-func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string) {
+func (c *Controller) Logs(ctx context.Context, q *api.LogsRequest) (lines []api.LogLine, unreachable []string) {
 	ctx, cancel := context.WithTimeout(ctx, nodecmd.DefaultTimeout)
 	defer cancel()
 	type daemon struct {
@@ -100,16 +129,16 @@ func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines
 	for _, name := range c.peers.Names() {
 		daemons = append(daemons, daemon{name, true})
 	}
-	for _, name := range nodes {
+	for _, name := range q.Nodes {
 		daemons = append(daemons, daemon{name, false})
 	}
 	replies := nodecmd.FanOut(daemons, func(d daemon) ([]api.LogLine, error) {
 		if d.isController {
-			return c.fetchPeerLogs(ctx, d.name, id)
+			return c.fetchPeerLogs(ctx, d.name, q)
 		}
-		return nodecmd.Logs(id).Exchange(ctx, c, d.name)
+		return nodecmd.Logs(q.Job).Exchange(ctx, c, d.name)
 	})
-	lines = c.LocalLogs(id)
+	lines = c.LocalLogs(q)
 	for i, reply := range replies {
 		lines = append(lines, reply.Result...)
 		if reply.Err != nil {
@@ -123,10 +152,10 @@ func (c *Controller) Logs(ctx context.Context, id job.ID, nodes []string) (lines
 	return lines, unreachable
 }
 
-// fetchPeerLogs returns another controller's log lines about a job.
-func (c *Controller) fetchPeerLogs(ctx context.Context, name string, id job.ID) ([]api.LogLine, error) {
+// fetchPeerLogs returns another controller's log lines.
+func (c *Controller) fetchPeerLogs(ctx context.Context, name string, q *api.LogsRequest) ([]api.LogLine, error) {
 	var reply api.LogsReply
-	err := callPeer(ctx, c, name, api.MethodLocalLogs, &api.LogsRequest{Job: id}, &reply)
+	err := callPeer(ctx, c, name, api.MethodLocalLogs, &api.LogsRequest{Job: q.Job, ForBundle: q.ForBundle}, &reply)
 	return reply.Lines, err
 }
 

@@ -26,6 +26,9 @@ type RaiseVersion struct {
 func (*RaiseVersion) Kind() Kind { return KindRaiseVersion }
 
 func (c *RaiseVersion) apply(m *Machine) Result {
+	if m.work.Version() < 2 && c.To >= 2 {
+		m.work.counters.Backups = Backups{Since: m.work.now}
+	}
 	m.work.counters.Version = max(m.work.counters.Version, c.To)
 	return Result{}
 }

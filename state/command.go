@@ -85,6 +85,9 @@ const (
 	KindReleaseFenced Kind = 89 // since version 2
 )
 
+// KindRecordBackup is the kind of RecordBackup.
+const KindRecordBackup Kind = 99 // since version 2
+
 // Command kinds of dynamic nodes.
 const (
 	KindCreateNodes Kind = 75
@@ -193,6 +196,7 @@ var commandConstructors = [...]func() Command{
 	KindRaiseVersion:        func() Command { return new(RaiseVersion) },
 	KindSetWitnesses:        func() Command { return new(SetWitnesses) },
 	KindReleaseFenced:       func() Command { return new(ReleaseFenced) },
+	KindRecordBackup:        func() Command { return new(RecordBackup) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindOverrideHealth:      func() Command { return new(OverrideHealth) },
 	KindResetBreaker:        func() Command { return new(ResetBreaker) },

@@ -109,6 +109,9 @@ func (g *generator) command() Command {
 		}
 		return &WarnOfDrains{Jobs: []job.ID{g.anyJob(), g.anyJob()}}
 	case 27:
+		if g.pick("backup", 8) == 0 {
+			return &RecordBackup{}
+		}
 		return &PinImage{Job: g.anyJob(), Pin: testPin(fmt.Sprint("image:", g.pick("tag", 2)), fmt.Sprint(g.pick("digest", 2)))}
 	}
 	return g.housekeepingCmd()

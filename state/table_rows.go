@@ -97,6 +97,8 @@ type counters struct {
 	WebhookCursor uint64 `wire:"77"` // see alertCursor
 	ProgramCursor uint64 `wire:"78"`
 
+	Backups Backups `wire:"330,since=2"`
+
 	DaemonAlerts []event.DaemonAlert `wire:"79"` // replaced, never modified
 
 	ExportedAt job.Time      `wire:"255"` // see Snapshot.ExportedAt

@@ -115,6 +115,12 @@ func (a *AuditEvent) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (b *Backups) Code(coder *wire.Coder) {
+	coder.Since(2, "state.Backups.Since", func() { wire.Int(coder, 1, &b.Since) })
+	coder.Since(2, "state.Backups.IsTaken", func() { coder.Bool(2, &b.IsTaken) })
+}
+
+// Code implements wire.Message.
 func (b *Blob) Code(coder *wire.Coder) {
 	coder.Fixed(1, b.Hash[:])
 	coder.BytesNoCopy(2, &b.Data)
@@ -253,8 +259,10 @@ func (e *Entry) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-		coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+	coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+		coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+			coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+		})
 	})
 	coder.BytesNoCopy(2, &e.Body)
 	wire.Struct(coder, 3, &e.Actor)
@@ -765,8 +773,10 @@ func (s *Sharing) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-		coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+	coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+		coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+			coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+		})
 	})
 	wire.Uint(coder, 2, &s.Jobs)
 }
@@ -1041,6 +1051,7 @@ func (c *counters) Code(coder *wire.Coder) {
 	coder.Since(2, "state.counters.Witnesses", func() { wire.Pointer(coder, 310, &c.Witnesses) })
 	coder.Since(2, "state.counters.Calendar", func() { wire.Pointer(coder, 311, &c.Calendar) })
 	coder.Since(2, "state.counters.SpendingSince", func() { wire.Int(coder, 312, &c.SpendingSince) })
+	coder.Since(2, "state.counters.Backups", func() { wire.Struct(coder, 330, &c.Backups) })
 }
 
 // Code implements wire.Message.

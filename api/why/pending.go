@@ -116,9 +116,28 @@ func nameBlockers(r *api.WhyReply) string {
 	return english.List(names)
 }
 
+// MaintenanceNotice returns the line that tells the submitter of a job that a reservation delays it. shorterLimit is the
+// suggestion with which it would run before the reservation, or "".
+func MaintenanceNotice(jobID string, r *api.WhyReservation, shorterLimit, zone string) string {
+	p := newPrinter(&api.WhyReply{Zone: zone})
+	// The controller does not know the submitter's time zone, so the line names the one that it uses.
+	text := fmt.Sprintf("job %s is delayed by %s (%s)", jobID, p.describeReservation(r), p.zone)
+	if shorterLimit != "" {
+		text += "; it would run before that with " + shorterLimit
+	}
+	return text
+}
+
+// maxComment bounds the part of a reservation's comment that a sentence quotes, in bytes.
+const maxComment = 300
+
 // describeReservation returns a phrase such as "maintenance reservation m, from ... until ...".
 func (p *printer) describeReservation(r *api.WhyReservation) string {
-	text := "reservation " + english.Printable(r.Name) + ", from " + p.date(r.Start)
+	text := "reservation " + english.Printable(r.Name)
+	if r.Comment != "" {
+		text += ` ("` + english.Truncate(english.Printable(r.Comment), maxComment) + `")`
+	}
+	text += ", from " + p.date(r.Start)
 	if r.IsMaintenance {
 		text = "maintenance " + text
 	}

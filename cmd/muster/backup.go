@@ -71,6 +71,12 @@ func backup(c *cli.Context) error {
 	if err := sharedpath.InParent(path, save); err != nil {
 		return explainFullDisk(fmt.Errorf("%w; no backup was written, and %s is unchanged", err, path))
 	}
+	if head.Version >= 2 {
+		record := func() error { return invoke(api.MethodRecordBackup, &api.Empty{}, &api.Empty{}) }
+		if err := cmdline.Await(c.Context, record); err != nil {
+			fmt.Fprintf(c.App.ErrWriter, "muster: warning: %s is complete, but the cluster has not recorded it, and may report that a backup is overdue: %v\n", path, err)
+		}
+	}
 	_, err := fmt.Fprintf(c.App.Writer, "backup of cluster %s as of index %d\n", head.Name, head.First)
 	return err
 }

@@ -18,6 +18,7 @@ import (
 	"muster/api"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/doctor"
 	"muster/conf"
 	"muster/internal/english"
 	"muster/internal/hostlist"
@@ -195,16 +196,14 @@ func confShow(c *cli.Context) error {
 	if c.Bool("defaults") {
 		return printClusterFile(c, conf.Defaults())
 	}
-	var history, current api.ConfigHistoryReply
-	if err := invoke(api.MethodConfigHistory, &api.ConfigHistoryRequest{}, &history); err != nil {
+	client, err := api.Connect()
+	if err != nil {
 		return err
 	}
-	if len(history.Configs) == 0 {
-		return errors.New("the cluster has no configuration yet")
-	}
-	request := &api.ConfigHistoryRequest{Serial: history.Configs[len(history.Configs)-1].Serial}
-	if err := invoke(api.MethodConfigHistory, request, &current); err != nil {
+	defer client.Close()
+	text, err := doctor.CurrentConfiguration(client)
+	if err != nil {
 		return err
 	}
-	return printClusterFile(c, current.Source)
+	return printClusterFile(c, text)
 }

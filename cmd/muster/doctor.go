@@ -24,19 +24,20 @@ func doctorCommand() *cli.Command {
 		Usage:     "check this host and the cluster for common mistakes, and explain how to fix them",
 		UsageText: "muster doctor [--local] [--user NAME …] [--json]\nmuster doctor --bundle FILE [--node NAME]",
 		Description: "It checks services, the state of each controller, quorum, gateways, ports, name resolution, clocks, user IDs,\n" +
-			"versions, certificates, tokens, disk space, configured programs,\n" +
+			"versions, certificates, tokens, backups, disk space, configured programs,\n" +
 			"cgroups, GPU drivers, user namespaces, health conditions, drift between like nodes, clones and rollbacks, and changes\n" +
 			"nothing. For root on a controller and for operators it checks all nodes, and for other users a sample. The\n" +
 			"exit status is 1 if it finds an error or a check cannot run, and 0 if it finds only warnings or nothing.\n\n" +
-			"With --bundle, it instead records what a node's hardware reports, how Muster interprets that, its versions\n" +
-			"and its recent logs in one JSON file without secrets. Attach it to a report of a wrong reading. This requires\n" +
-			"operator rights, or root on that node.",
+			"With --bundle, it writes one JSON file without secrets, to attach to a report of a problem: the findings, the\n" +
+			"configuration, recent events and the controllers' recent logs. Run it as an administrator. With --node too, the\n" +
+			"file instead holds what that node's hardware reports, how Muster interprets that, its versions and its recent\n" +
+			"logs. This requires operator rights, or root on that node.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "local", Usage: "check only this host, without contacting the cluster"},
 			&cli.StringSliceFlag{Name: "user", DefaultText: "you, and some users from /etc/passwd and /home", Usage: "compare the IDs of the user `NAME` on all hosts; repeatable"},
 			&cli.BoolFlag{Name: "json", Usage: "print the findings as JSON"},
-			&cli.StringFlag{Name: "bundle", Usage: "write the support bundle of a node to `FILE`"},
-			&cli.StringFlag{Name: "node", DefaultText: "this host", Usage: "with --bundle, the node `NAME`"},
+			&cli.StringFlag{Name: "bundle", Usage: "write the support bundle of the cluster, or of --node, to `FILE`"},
+			&cli.StringFlag{Name: "node", Usage: "with --bundle, record the hardware of the node `NAME`"},
 			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with --dir"},
 		},
 		Action: cmdline.NoArgs(runDoctor),
@@ -56,7 +57,7 @@ func runDoctor(c *cli.Context) error {
 		d.Host.Services = setup.Systemd{}
 	}
 	if c.IsSet("bundle") || c.IsSet("node") {
-		return writeBundle(c, socket)
+		return writeBundle(c, d, socket)
 	}
 	if !c.Bool("local") {
 		d.Client = api.New(socket)
@@ -78,7 +79,7 @@ func runDoctor(c *cli.Context) error {
 // bundleTimeout exceeds the time for which the leader waits for the node.
 const bundleTimeout = time.Minute
 
-func writeBundle(c *cli.Context, socket string) error {
+func writeBundle(c *cli.Context, d *doctor.Doctor, socket string) error {
 	file := c.String("bundle")
 	if file == "" {
 		return errors.New("--bundle: want the name of the file to write")
@@ -90,9 +91,34 @@ func writeBundle(c *cli.Context, socket string) error {
 	}
 	client := api.New(socket)
 	defer client.Close()
-	return saveBundle(c.App.Writer, client, c.String("node"), func() (*os.File, error) {
-		return sharedpath.OpenFile(file, os.O_TRUNC, 0o600)
-	})
+	create := func() (*os.File, error) { return sharedpath.OpenFile(file, os.O_TRUNC, 0o600) }
+	if c.IsSet("node") {
+		return saveBundle(c.App.Writer, client, c.String("node"), create)
+	}
+	d.Client = client
+	bundle := d.RecordBundle(c.Context)
+	data, err := bundle.Encode()
+	if err != nil {
+		return err
+	}
+	if _, err := writeCreated(create, data); err != nil {
+		return err
+	}
+	for _, part := range bundle.Missing {
+		fmt.Fprintf(c.App.ErrWriter, "muster: warning: the bundle lacks %s\n", part)
+	}
+	_, err = fmt.Fprintf(c.App.Writer, "Wrote the bundle of the cluster to %s. It includes the names of hosts, users and jobs; read it before you publish it.\n", file)
+	return err
+}
+
+// writeCreated writes data to the file that create returns, and returns its name.
+func writeCreated(create func() (*os.File, error), data []byte) (string, error) {
+	f, err := create()
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(data)
+	return f.Name(), errors.Join(err, f.Close())
 }
 
 // saveBundle records the support bundle of a node in the file that create returns, and tells w its name.
@@ -102,14 +128,10 @@ func saveBundle(w io.Writer, client *api.Client, node string, create func() (*os
 	if err := api.MethodBundle.Invoke(client, &api.BundleRequest{Node: node}, &reply); err != nil {
 		return fmt.Errorf("record the bundle: %w", err)
 	}
-	f, err := create()
+	name, err := writeCreated(create, reply.JSON)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(reply.JSON)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(w, "Wrote the bundle of node %s to %s. It includes host names and serial numbers; read it before you publish it.\n", reply.Node, f.Name())
+	_, err = fmt.Fprintf(w, "Wrote the bundle of node %s to %s. It includes host names and serial numbers; read it before you publish it.\n", reply.Node, name)
 	return err
 }

@@ -143,11 +143,11 @@ type Administration interface {
 	SetLogLevel(ctx context.Context, level slog.Level) error
 	// SetLogLevels sets the log level of all controllers until they restart.
 	SetLogLevels(ctx context.Context, level slog.Level) error
-	// Logs collects the buffered log lines about a job from the controllers and the given nodes,
+	// Logs collects the buffered log lines that q asks for from the controllers and its nodes,
 	// and lists the hosts that did not respond. Only the leader can query nodes.
-	Logs(ctx context.Context, id job.ID, nodes []string) (lines []api.LogLine, unreachable []string)
-	// LocalLogs returns this controller's buffered log lines about a job.
-	LocalLogs(id job.ID) []api.LogLine
+	Logs(ctx context.Context, q *api.LogsRequest) (lines []api.LogLine, unreachable []string)
+	// LocalLogs returns this controller's buffered log lines that q asks for.
+	LocalLogs(q *api.LogsRequest) []api.LogLine
 	// Counters returns the statistics shown by sdiag and exported as metrics.
 	Counters() Counters
 	// ResetCounters resets the statistics to zero.

@@ -7,23 +7,23 @@ groups:
     rules:
       - alert: MusterHardwareFault
         expr: |
-          max by (cluster, node, check, code, device) (muster_node_condition{severity="broken"} and on (cluster, instance) muster_state_age_seconds < 30)
+          max by (cluster, node, check, code, device, serial) (muster_node_condition{severity="broken"} and on (cluster, instance) muster_state_age_seconds < 30)
         labels:
           severity: critical
         annotations:
-          summary: 'Node {{ $labels.node }} has a fault: {{ $labels.check }}{{ with $labels.code }} {{ . }}{{ end }}{{ with $labels.device }} on {{ . }}{{ end }}.'
+          summary: 'Node {{ $labels.node }} has a fault: {{ $labels.check }}{{ with $labels.code }} {{ . }}{{ end }}{{ with $labels.device }} on {{ . }}{{ end }}{{ with $labels.serial }} ({{ . }}){{ end }}.'
           description: 'Run `muster health {{ $labels.node }}` for the evidence and the state of the repair.'
 
       - alert: MusterHardwareDegraded
         expr: |
-          max by (cluster, node, check, code, device) (muster_node_condition{severity="degraded"} and on (cluster, instance) muster_state_age_seconds < 30)
+          max by (cluster, node, check, code, device, serial) (muster_node_condition{severity="degraded"} and on (cluster, instance) muster_state_age_seconds < 30)
           or
-          max by (cluster, node, check, code, device) (muster_node_condition{severity!="broken", action!="record"} and on (cluster, instance) muster_state_age_seconds < 30)
+          max by (cluster, node, check, code, device, serial) (muster_node_condition{severity!="broken", action!="record"} and on (cluster, instance) muster_state_age_seconds < 30)
           unless on (check, code) muster_node_condition{check="nvlink-fabric", code="3"}
         labels:
           severity: warning
         annotations:
-          summary: 'Node {{ $labels.node }} is degraded: {{ $labels.check }}{{ with $labels.code }} {{ . }}{{ end }}{{ with $labels.device }} on {{ . }}{{ end }}.'
+          summary: 'Node {{ $labels.node }} is degraded: {{ $labels.check }}{{ with $labels.code }} {{ . }}{{ end }}{{ with $labels.device }} on {{ . }}{{ end }}{{ with $labels.serial }} ({{ . }}){{ end }}.'
           description: 'Run `muster health {{ $labels.node }}` for the evidence.'
 
       - alert: MusterRepairExhausted
@@ -207,6 +207,17 @@ groups:
         annotations:
           summary: 'A {{ $labels.kind }} expires soon or has expired.'
           description: 'Run `muster doctor` as root on a controller for the date and the remedy.'
+
+      - alert: MusterBackupOverdue
+        # muster doctor has the same rule.
+        expr: |
+          max by (cluster) (muster_backup_age_seconds and on (cluster, instance) muster_state_age_seconds < 30) > 3 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The cluster has not been backed up for more than 3 days.'
+          description: 'Run `muster backup` as root on a controller, and check the job that takes the nightly backup.'
 
       - alert: MusterDiskSpaceLow
         expr: muster_data_free_bytes < 5 * 2^30 and muster_data_free_bytes < muster_data_size_bytes / 2

@@ -10,7 +10,7 @@ tests:
     input_series:
       - series: muster_state_age_seconds{cluster="a",instance="c1"}
         values: 0x60
-      - series: muster_node_condition{cluster="a",instance="c1",node="n1",check="xid",code="79",device="gpu3",severity="broken",action="fail"}
+      - series: muster_node_condition{cluster="a",instance="c1",node="n1",check="xid",code="79",device="gpu3",serial="1652923000001",severity="broken",action="fail"}
         values: _ _ 1x10
       - series: muster_node_condition{cluster="a",instance="c1",node="n1",check="xid",code="31",device="gpu0",severity="application",action="record"}
         values: 1x12
@@ -21,9 +21,9 @@ tests:
       - alertname: MusterHardwareFault
         eval_time: 2m
         exp_alerts:
-          - exp_labels: {cluster: a, node: n1, check: xid, code: '79', device: gpu3, severity: critical}
+          - exp_labels: {cluster: a, node: n1, check: xid, code: '79', device: gpu3, serial: '1652923000001', severity: critical}
             exp_annotations:
-              summary: 'Node n1 has a fault: xid 79 on gpu3.'
+              summary: 'Node n1 has a fault: xid 79 on gpu3 (1652923000001).'
               description: 'Run `muster health n1` for the evidence and the state of the repair.'
 
   - name: MusterHardwareDegraded
@@ -564,6 +564,33 @@ tests:
             exp_annotations:
               summary: 'A join-token expires soon or has expired.'
               description: 'Run `muster doctor` as root on a controller for the date and the remedy.'
+
+  - name: MusterBackupOverdue
+    interval: 1m
+    input_series:
+      - series: muster_state_age_seconds{cluster="a",instance="c1"}
+        values: 0x30
+      - series: muster_backup_age_seconds{cluster="a",instance="c1"}
+        values: 259000+60x14 0+60x15
+      # A controller that has lost contact does not learn of the new backup.
+      - series: muster_state_age_seconds{cluster="a",instance="c2"}
+        values: 600x30
+      - series: muster_backup_age_seconds{cluster="a",instance="c2"}
+        values: 259000+60x30
+    alert_rule_test:
+      - alertname: MusterBackupOverdue
+        eval_time: 3m
+        exp_alerts: []
+      - alertname: MusterBackupOverdue
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: 'The cluster has not been backed up for more than 3 days.'
+              description: 'Run `muster backup` as root on a controller, and check the job that takes the nightly backup.'
+      - alertname: MusterBackupOverdue
+        eval_time: 25m
+        exp_alerts: []
 
   - name: MusterDiskSpaceLow
     interval: 1m

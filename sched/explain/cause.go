@@ -23,6 +23,7 @@ type Reservation struct {
 	Start, End    job.Time // End is 0 if it has none
 	IsMaintenance bool
 	Recurs        bool
+	Comment       string
 }
 
 // cause is what a job really waits for.
@@ -261,7 +262,9 @@ func (q *inquiry) suspectReservations() []Reservation {
 				start, end, ok = current.Occurrence(c.Now, view.EndOf(q.start, d.limit))
 			}
 			if ok {
-				suspects = append(suspects, Reservation{Name: resv.Name, Start: start, End: end, IsMaintenance: resv.IsMaintenance(), Recurs: resv.Recurs()})
+				suspects = append(suspects, Reservation{
+					Name: resv.Name, Start: start, End: end, IsMaintenance: resv.IsMaintenance(), Recurs: resv.Recurs(), Comment: resv.Comment,
+				})
 				break
 			}
 		}

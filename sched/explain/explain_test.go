@@ -180,7 +180,7 @@ func TestBlockers_FollowPendingJobsToARunningOne(t *testing.T) {
 	wantBlockers(t, x,
 		explain.Blocker{Job: 1, Running: true, Nodes: "n1", End: in(30)},
 		explain.Blocker{Job: wide, Nodes: "n[1-2]", Start: in(30), End: in(40)})
-	want := []explain.Suggestion{{Change: "a time limit of 30 minutes or less (--time=00:30:00)", Start: now}}
+	want := []explain.Suggestion{{Change: "a time limit of 30 minutes or less (--time=00:30:00)", Start: now, IsShorter: true}}
 	if diff := cmp.Diff(want, x.Suggestions); diff != "" || x.Ahead != 1 || x.Planned != in(40) {
 		t.Errorf("%d ahead, planned at %v, want 1 and %v; suggestions (-want +got):\n%s", x.Ahead, x.Planned, in(40), diff)
 	}

@@ -13,9 +13,10 @@ import (
 
 // Suggestion is a change to a job's request and the start that it would give.
 type Suggestion struct {
-	Change   string // such as "2 nodes instead of 3 (--nodes)"
-	Start    job.Time
-	Reclaims bool // running jobs would make way for it
+	Change    string // such as "2 nodes instead of 3 (--nodes)"
+	Start     job.Time
+	Reclaims  bool // running jobs would make way for it
+	IsShorter bool // the change is a shorter time limit
 }
 
 // longestLimit bounds the search for a time limit. If this one helps, any does.
@@ -153,12 +154,16 @@ func (s *suggester) tryShorterLimit() {
 		r.Timing.Limit = job.Minutes(minutes)
 		r.Timing.MinLimit = min(r.Timing.MinLimit, r.Timing.Limit)
 	}
+	first := len(s.found)
 	s.tryLargest(int(min(s.demand.limit-1, longestLimit)), set, func(minutes int) string {
 		if minutes == longestLimit {
 			return "any time limit (--time)"
 		}
 		return fmt.Sprintf("a time limit of %s or less (--time=%s)", english.Minutes(minutes), formatTimeOption(minutes))
 	})
+	for i := first; i < len(s.found); i++ {
+		s.found[i].IsShorter = true
+	}
 }
 
 // formatTimeOption formats minutes in the syntax of --time.

@@ -14,6 +14,7 @@ import (
 	"muster/api"
 	"muster/internal/english"
 	"muster/internal/wire"
+	"muster/job"
 )
 
 // checkCluster checks the controllers and nodes. configured lists the controllers that this host was
@@ -37,6 +38,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 	judgeQuorum(r, &status)
 	judgeLinks(r, &status)
 	judgeClusterTime(r, &status)
+	judgeBackups(r, &status, job.NewTime(time.Now()))
 	if status.MissingGateway != "" {
 		r.add(Error, checkGateways, status.MissingGateway, api.NoGatewayProblem, api.NoGatewayRemedy)
 	}

@@ -16,7 +16,7 @@ func judgeHealth(r *Report, list *api.HealthList) {
 			switch {
 			case c.Finding.Check == health.CheckUnmonitored:
 				r.add(Warning, checkHealth, n.Name, c.Finding.String(),
-					"Install the vendor's tool, or set gpu_monitor. If the tool works, report the problem with muster doctor --bundle.")
+					"Install the vendor's tool, or set gpu_monitor. If the tool works, report the problem with muster doctor --bundle FILE --node NAME.")
 			case c.Finding.Check == health.CheckOpenLogins:
 				r.add(Warning, checkHealth, n.Name, c.Finding.String(), "Correct that. Until then, a login can take the memory of a GPU that a job holds.")
 			case c.Blocks():

@@ -26,6 +26,7 @@ const (
 	checkQuorum      = "quorum"
 	checkControllers = "controllers"
 	checkGateways    = "gateways"
+	checkBackups     = "backups"
 	checkKeys        = "keys"
 	checkPorts       = "ports"
 	checkNodes       = "nodes"

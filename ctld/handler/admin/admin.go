@@ -15,6 +15,7 @@ func Methods() []service.Method {
 	return []service.Method{
 		service.Unary(api.MethodImport, imports.importJobs),
 		service.Stream(api.MethodBackup, backup),
+		service.Unary(api.MethodRecordBackup, recordBackup),
 		service.Unary(api.MethodControllers, changeControllers),
 		service.Unary(api.MethodConfirmTime, confirmTime),
 		service.Unary(api.MethodVersions, listVersions),

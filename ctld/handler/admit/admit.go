@@ -20,9 +20,10 @@ import (
 
 // Methods returns the RPCs that submit jobs, update them and install crontabs.
 func Methods() []service.Method {
+	notices := new(maintenanceNotices)
 	return []service.Method{
-		service.Unary(api.MethodSubmit, submit),
-		service.Unary(api.MethodAllocate, submit),
+		service.Unary(api.MethodSubmit, notices.submit),
+		service.Unary(api.MethodAllocate, notices.submit),
 		service.Unary(api.MethodUpdateJob, updateJob),
 		service.Unary(api.MethodSetCrontab, setCrontab),
 	}

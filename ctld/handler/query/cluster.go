@@ -22,7 +22,7 @@ import (
 func ping(_ context.Context, core service.Core, r *service.Request, _ *api.Empty) (*api.PingReply, error) {
 	snap := core.Snapshot()
 	r.Index = snap.Index()
-	reply := api.PingReply{Cluster: snap.Cluster().Name}
+	reply := api.PingReply{Cluster: snap.Cluster().Name, NoBackupSince: snap.Backups().Since, HasBackup: snap.Backups().IsTaken}
 	if snap.LacksGateway() {
 		gateway, err := url.Parse(snap.Cluster().Gateway.URL)
 		if err != nil {

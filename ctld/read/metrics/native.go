@@ -48,6 +48,7 @@ func (e *Exporter) gatherCluster(ctx context.Context, f *families) ([]*dto.Metri
 	collectHealth(f, snap, nodes)
 	collectRepairs(f, nodes)
 	collectRecoveries(f, jobs)
+	collectBackups(f, snap.Backups(), e.Core.Now())
 	collectLive(f, live)
 	recorded, err := e.Recorder.registry.Gather()
 	return append(f.list, recorded...), err
@@ -113,6 +114,14 @@ func collectExpiries(f *families, list []api.Expiry, now job.Time) {
 	}
 	for _, kind := range slices.Sorted(maps.Keys(due)) {
 		expiring.add(due[kind], label("kind", string(kind)))
+	}
+}
+
+// collectBackups adds the age of the last backup. It has no series while the cluster does not record backups.
+func collectBackups(f *families, backups state.Backups, now job.Time) {
+	age := f.gauge("muster_backup_age_seconds", "Time since the last backup or, without one, since the cluster began to record backups.")
+	if backups.Since != 0 {
+		age.add(max(0, now.Sub(backups.Since).Seconds()))
 	}
 }
 
@@ -270,14 +279,16 @@ func collectNodes(f *families, sums *nodeSums) {
 }
 
 func collectGPUs(f *families, gpus readmodel.GPUCounts) {
-	f.gauge("muster_gpus", "GPUs: the sum of the allocated, free and unavailable ones.").
+	f.gauge("muster_gpus", "GPUs: the sum of the allocated, free, reserved and unavailable ones.").
 		add(gpus.Total)
 	f.gauge("muster_gpus_allocated", "GPUs that jobs hold.").
 		add(gpus.Allocated)
 	f.gauge("muster_gpus_free", "GPUs that a new job can get.").
 		add(gpus.Free)
-	f.gauge("muster_gpus_unavailable", "Unallocated GPUs that are out of service, reserved or used outside Muster.").
-		add(gpus.Unavailable)
+	f.gauge("muster_gpus_reserved", "Unallocated GPUs that work, but are kept for a waiting job, a reservation or a spare pool.").
+		add(gpus.Reserved)
+	f.gauge("muster_gpus_unavailable", "Unallocated GPUs that are out of service or used outside Muster.").
+		add(gpus.Unavailable - gpus.Reserved)
 	f.gauge("muster_gpus_fragmented", "Free GPUs that the next job is expected to be unable to use, averaged over pending and running jobs.").
 		add(gpus.Fragmented)
 }
@@ -319,7 +330,8 @@ func collectHealth(f *families, snap *state.Snapshot, nodes *nodeSums) {
 				code = strconv.FormatUint(uint64(c.Finding.ErrorCode), 10)
 			}
 			perNode.add(1, label("node", n.Name), label("check", k.check), label("code", code),
-				label("device", c.Finding.Device), label("owner", c.Owner.String()), label("severity", k.severity), label("action", k.action))
+				label("device", c.Finding.Device), label("serial", c.Finding.Serial),
+				label("owner", c.Owner.String()), label("severity", k.severity), label("action", k.action))
 		}
 	}
 	keys := slices.SortedFunc(maps.Keys(counts), func(a, b key) int {

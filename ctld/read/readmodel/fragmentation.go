@@ -85,6 +85,7 @@ type GPUCounts struct {
 	Allocated   float64
 	Free        float64
 	Unavailable float64 // not allocated, but out of service, reserved or used outside Muster
+	Reserved    float64 // the part of Unavailable that works, but is kept for a reservation or for other jobs
 	Fragmented  float64 // the part of Free that the next job is expected to be unable to use
 	Types       []api.GPUCount
 }
@@ -100,11 +101,12 @@ func CountGPUs(snap *state.Snapshot, plan Planner) GPUCounts {
 		nodeFragmented, _ := f.evaluate(n, states)
 		fragmented += nodeFragmented
 	}
-	var free, allocated, unavailable uint64
+	var free, allocated, unavailable, reserved uint64
 	for _, c := range types {
 		free += c.Free
 		allocated += c.Allocated
 		unavailable += c.Unavailable()
+		reserved += c.Reserved
 	}
 	gpus := func(thousandths uint64) float64 { return float64(thousandths) / gres.WholeDevice }
 	return GPUCounts{
@@ -112,6 +114,7 @@ func CountGPUs(snap *state.Snapshot, plan Planner) GPUCounts {
 		Allocated:   gpus(allocated),
 		Free:        gpus(free),
 		Unavailable: gpus(unavailable),
+		Reserved:    gpus(reserved),
 		Fragmented:  gpus(uint64(fragmented)),
 		Types:       types,
 	}

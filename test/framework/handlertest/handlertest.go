@@ -27,6 +27,7 @@ import (
 	"muster/job"
 	"muster/partition"
 	"muster/sched"
+	"muster/sched/explain"
 	"muster/sched/feed"
 	"muster/sched/probe"
 	"muster/slurm/submitfilter"
@@ -48,6 +49,11 @@ type Core struct {
 	Directory nsstest.Directory
 	index     uint64
 	filter    *submitfilter.Runner
+}
+
+// Explain implements service.Core. There is no scheduler, so an analysis never finishes.
+func (c *Core) Explain(context.Context, uint32, job.ID) (*explain.Explanation, bool, error) {
+	return nil, false, service.ErrUnfinished
 }
 
 // AccountProblems implements service.Core.
