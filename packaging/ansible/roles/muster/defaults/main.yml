@@ -10,3 +10,7 @@ muster_force: false # apply files that end jobs or remove nodes
 
 muster_controller_addresses: "{{ muster_declared_addresses.split() }}" # HOST or HOST:PORT
 muster_timeout: 5m # how long a host waits for the others
+
+# The nightly backups on each controller.
+muster_backup_dir: /var/backups/muster
+muster_backup_days: 14 # how long they are kept

@@ -36,3 +36,6 @@
 - name: Keep a copy of it
   ansible.builtin.copy: {content: "{{ muster_current.stdout }}", dest: /etc/muster/cluster.toml, mode: "0644"}
   when: not ansible_check_mode
+
+- name: Set up nightly backups
+  ansible.builtin.import_tasks: backups.yml
