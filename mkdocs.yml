@@ -87,6 +87,7 @@ nav:
       - Change the cluster:
           - Configuration: docs/admin/configuration.md
           - Nodes: docs/admin/nodes.md
+          - Drivers and kernels: docs/admin/rolling-updates.md
           - Controllers: docs/admin/controllers.md
           - Upgrading: docs/admin/upgrading.md
       - Watch it:

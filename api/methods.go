@@ -245,6 +245,9 @@ var (
 	// MethodUpgradeDrain drains nodes until their old shepherds have been replaced.
 	MethodUpgradeDrain = Method[*UpgradeDrainRequest, *Empty]{
 		Name: "upgrade.drain", LeaderOnly: true, ClusterWide: true}
+	// MethodChangeRollout starts, pauses, resumes or cancels the rolling update of nodes; since version 2.
+	MethodChangeRollout = Method[*RolloutRequest, *Empty]{
+		Name: "rollout.change", LeaderOnly: true, ClusterWide: true}
 	// MethodBackup streams a backup; see BackupDecoder.
 	MethodBackup = Method[*Empty, *BackupPart]{
 		Name: "backup", LeaderOnly: true, ClusterWide: true, Unbuffered: true}
@@ -311,7 +314,7 @@ var methods = []AnyMethod{
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodCheckStep, MethodHostHeartbeat, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,
 	MethodNodes, MethodUpdateNode, MethodNodeSteps, MethodPartitions, MethodUpdatePartition, MethodReservations,
-	MethodUpdateReservation, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
+	MethodUpdateReservation, MethodChangeRollout, MethodLicenses, MethodTop, MethodCacheList, MethodCachePrune,
 	MethodHealth, MethodClearHealth, MethodOverrideHealth, MethodResetBreaker, MethodTestPlan, MethodTestSubmit, MethodTestStatus,
 	MethodCheckHosts, MethodCheckLocalHost, MethodBundle,
 	MethodAccountingChange, MethodAccountingList, MethodAccounting, MethodUsage, MethodReliability, MethodIncidents,

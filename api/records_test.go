@@ -15,7 +15,7 @@ func TestRecordCodecs(t *testing.T) {
 		new(JobCount), new(job.Period), new(NodeQuery), new(NodeList), new(NodeRecord), new(partition.Hardware),
 		new(PartitionQuery), new(PartitionList), new(PartitionRecord), new(PingReply), new(ControllerRecord), new(ConfigReply),
 		new(ConfigPair), new(ScriptRequest), new(ScriptReply), new(OriginalRequest), new(Original), new(NameQuery), new(ReservationList), new(ReservationRecord),
-		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply),
+		new(HealthQuery), new(HealthList), new(ClearHealthRequest), new(ClearHealthReply), new(BreakerRequest), new(BreakerReply), new(RolloutRequest),
 		new(OverrideHealthRequest), new(OverrideHealthReply),
 		new(WhyRequest), new(WhyReply), new(WhyReason), new(WhyBlocker), new(WhySuggestion),
 		new(TopQuery), new(TopReply), new(NodeLoad), new(GPUReadings), new(CacheRequest), new(CacheReply),

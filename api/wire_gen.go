@@ -1922,6 +1922,15 @@ func (r *RevokeRequest) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RolloutRequest) Code(coder *wire.Coder) {
+	coder.Since(2, "api.RolloutRequest.Action", func() { coder.String(1, &r.Action) })
+	coder.Since(2, "api.RolloutRequest.Nodes", func() { coder.String(2, &r.Nodes) })
+	coder.Since(2, "api.RolloutRequest.MaxConcurrent", func() { wire.Uint(coder, 3, &r.MaxConcurrent) })
+	coder.Since(2, "api.RolloutRequest.Program", func() { coder.String(4, &r.Program) })
+	coder.Since(2, "api.RolloutRequest.TimeoutSeconds", func() { wire.Uint(coder, 5, &r.TimeoutSeconds) })
+}
+
+// Code implements wire.Message.
 func (r *Route) Code(coder *wire.Coder) {
 	coder.String(1, &r.Label)
 	wire.Uint(coder, 2, &r.OwnerUID)

@@ -27,6 +27,7 @@ import (
 	"muster/ctld/leader/prolog"
 	"muster/ctld/leader/repair"
 	"muster/ctld/leader/replicas"
+	"muster/ctld/leader/rollout"
 	"muster/ctld/leader/schedule"
 	"muster/ctld/leader/straggler"
 	"muster/ctld/leader/task"
@@ -181,6 +182,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"hang detection":        (&hang.Detector{Env: env, Nodes: l.dispatcher}).Run,
 		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
 		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
+		"rolling update":        (&rollout.Runner{Env: env}).Run,
 		"services":              c.newReplicaRunner(env, &l.gateways).Run,
 		"daemon alerts":         c.newWatchdog(env, &l.gateways).Run,
 		"power saving":          c.newPowerRunner(env, scheduler.NeededNodes()).Run,

@@ -232,6 +232,8 @@ const (
 	NodePowerUp      // powers up as soon as the resume rate allows
 	NodePoweringUp   // has not registered since the resume program was started; accepts jobs
 	NodeUpgradeDrain // NodeDrain is set only to replace an old shepherd
+	NodeRolloutDrain // since version 2; NodeDrain is set only for a rolling update
+	NodeRolloutTests // since version 2; qualifies NodeRolloutDrain: the node is updated, and may run its tests
 )
 
 // ActiveFeatures returns the features that the node currently offers.
@@ -271,6 +273,10 @@ func (n *Node) AvailableForTest(trigger job.TestTrigger) bool {
 	flags := n.Flags & unavailableFlags
 	if trigger == job.TriggerRequest {
 		flags &^= NodeDrain | NodeFail | NodeMaint
+	}
+	// An updated node stays drained during its tests, so that no other job can start between them and their verdict.
+	if trigger == job.TriggerRepair && n.Flags&NodeRolloutTests != 0 {
+		flags &^= NodeDrain
 	}
 	// Only a test that an operator requested powers up a node.
 	if n.IsPoweringDown() || n.Stop != nil || n.IsOff() && trigger != job.TriggerRequest {

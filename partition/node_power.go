@@ -64,7 +64,7 @@ func (n *Node) BeginPowerDown(resume bool, now job.Time) {
 	case resume && n.State != NodeFuture:
 		n.Resume(true)
 	case n.Power.Undrain && n.Flags&NodeDrain != 0:
-		n.Flags &^= NodeDrain
+		n.Flags &^= NodeDrain | rolloutFlags
 		n.withdrawReason(CausePowerDownASAP)
 	}
 	n.clearPowerDownRequest()

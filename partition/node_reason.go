@@ -17,6 +17,7 @@ const (
 	CauseRebootTimedOut
 	CauseRebootComplete
 	CauseUpgrade
+	CauseRollout // since version 2
 )
 
 // ControllerUser is shown as the author of the reasons that the controller sets, as in Slurm.

@@ -19,12 +19,24 @@ func (n *Node) IsRebooting() bool { return n.Flags&(NodeRebootRequested|NodeRebo
 func (n *Node) RequestReboot(after Reboot, drain bool, by string, now job.Time) {
 	n.Flags = n.Flags&^NodeRebootIssued | NodeRebootRequested
 	n.Reboot = Reboot{Resume: after.Resume, Down: after.Down, Drained: n.Reboot.Drained}
-	if drain {
+	if drain && !n.IsDrainedForRollout() {
 		n.Reboot.Drained = n.Reboot.Drained || !n.HasLastingDrain()
 		n.Drain()
 		n.setDefaultReason(CauseOther, "Reboot ASAP", by, now)
 	}
 	n.setDefaultReason(CauseOther, "reboot requested", by, now)
+}
+
+// IsDrainedApartFromReboot reports whether the node has a drain that no reboot request has made, and that does not end
+// by itself.
+func (n *Node) IsDrainedApartFromReboot() bool {
+	return n.HasLastingDrain() && !n.Reboot.Drained || n.Flags&NodeFail != 0
+}
+
+// KeepDrainAfterReboot makes the node's drain outlast a reboot that was requested earlier.
+func (n *Node) KeepDrainAfterReboot() {
+	n.Reboot.Drained = false
+	n.Reboot.Resume = false
 }
 
 // CancelReboot withdraws a reboot that is requested and not yet issued.
@@ -71,7 +83,7 @@ func (n *Node) CompleteReboot(now job.Time) {
 	n.Flags &^= NodeRebootRequested | NodeRebootIssued
 	n.Reboot = Reboot{}
 	if request.Drained || request.Resume || request.Down {
-		n.Flags &^= NodeDrain
+		n.Flags &^= NodeDrain | rolloutFlags
 	}
 	switch {
 	case request.Down:

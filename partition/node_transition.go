@@ -2,13 +2,13 @@ package partition
 
 import "muster/job"
 
-// The methods in this file and its siblings for reboots and power are the only code that changes the
+// The methods in this file and its siblings for reboots, rolling updates and power are the only code that changes the
 // State and Flags of a configured node. Call them on a copy of the stored node.
 
 // SetDown takes the node out of service until an administrator resumes it.
 func (n *Node) SetDown() {
 	n.State = NodeDown
-	n.Flags &^= NodeLost
+	n.Flags &^= NodeLost | rolloutFlags // a rolling update must not return the node to service
 	if n.Reboot.Repair {
 		n.Reboot.Down = true // the end of the reboot must not undo this
 	}
@@ -26,7 +26,9 @@ func (n *Node) Arrive() {
 
 // Drain keeps new jobs off the node.
 func (n *Node) Drain() {
-	n.EndUpgradeDrain() // this drain must outlast it
+	// This drain must outlast the temporary ones.
+	n.EndUpgradeDrain()
+	n.Flags &^= rolloutFlags
 	n.Flags |= NodeDrain
 }
 
@@ -47,15 +49,17 @@ func (n *Node) EndUpgradeDrain() {
 	}
 }
 
-// HasLastingDrain reports whether Drain, rather than DrainForUpgrade, is in effect.
-func (n *Node) HasLastingDrain() bool { return n.Flags&(NodeDrain|NodeUpgradeDrain) == NodeDrain }
+// HasLastingDrain reports whether Drain, rather than DrainForUpgrade or DrainForRollout, is in effect.
+func (n *Node) HasLastingDrain() bool {
+	return n.Flags&(NodeDrain|NodeUpgradeDrain|rolloutFlags) == NodeDrain
+}
 
 // Fail is like Drain for a node that is expected to fail soon.
-func (n *Node) Fail() { n.Flags |= NodeFail }
+func (n *Node) Fail() { n.Flags = n.Flags&^rolloutFlags | NodeFail }
 
 // Undrain undoes Drain and Fail. A node that is down keeps its reason.
 func (n *Node) Undrain() {
-	n.Flags &^= NodeDrain | NodeUpgradeDrain | NodeFail
+	n.Flags &^= NodeDrain | NodeUpgradeDrain | rolloutFlags | NodeFail
 	if n.State != NodeDown {
 		n.ClearReason()
 	}
@@ -70,7 +74,7 @@ func (n Node) WithoutDrain() *Node {
 // Resume returns the node to service and withdraws any reboot. hasPowerSaving tells whether the cluster
 // can power nodes up.
 func (n *Node) Resume(hasPowerSaving bool) {
-	n.Flags &^= NodeDrain | NodeUpgradeDrain | NodeFail | NodeLost | NodeRebootRequested | NodeRebootIssued
+	n.Flags &^= NodeDrain | NodeUpgradeDrain | rolloutFlags | NodeFail | NodeLost | NodeRebootRequested | NodeRebootIssued
 	n.Reboot = Reboot{}
 	if n.State == NodeDown || n.State == NodeFuture {
 		n.State = NodeUp
@@ -94,8 +98,12 @@ func (n *Node) SetProblem(problem string, now job.Time) {
 		n.Flags |= NodeInvalidReg
 	}
 	hasOtherReason := n.IsDisabled() && n.Reason != "" && n.ReasonCause != CauseProblem
-	if (wasInvalid || problem != "") && !hasOtherReason {
+	// A problem during a rolling update is probably its result, and says more than the update's own reason.
+	if (wasInvalid || problem != "") && (!hasOtherReason || n.IsDrainedForRollout()) {
 		n.setReason(CauseProblem, problem, "", now)
+	}
+	if n.IsDrainedForRollout() {
+		n.setDefaultReason(CauseRollout, reasonRollout, ControllerUser, now)
 	}
 }
 

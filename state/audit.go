@@ -26,6 +26,7 @@ type auditor struct {
 	config       Configuration
 	trust        *Trust
 	service      *Service
+	rollout      *Rollout
 }
 
 // beginAudit captures the objects that c is about to change. It returns nil if the command is not
@@ -38,6 +39,7 @@ func (m *Machine) beginAudit(e *Envelope, c Command) *auditor {
 		text: english.Truncate(e.AuditText, accounting.MaxAuditRequestBytes), command: c,
 		jobs: map[job.ID]*job.Job{}, metas: map[job.ID]*job.Job{},
 		partitions: m.work.partitions, reservations: m.work.reservations, registry: m.work.registry, config: m.work.Configuration(), trust: m.work.trust,
+		rollout: m.work.rollout,
 	}
 	if c, ok := c.(*ChangeService); ok {
 		a.service = m.work.ServiceByName(c.UID, c.Name)
@@ -101,6 +103,8 @@ func (a *auditor) finish(m *Machine, res *Result) *accounting.Audit {
 		a.addObject(out, accounting.AuditReservation, c.Value.Name, m.reservationFields(old), m.reservationFields(m.work.Reservation(c.Value.Name)))
 	case *ChangeService:
 		a.addObject(out, accounting.AuditService, c.Name, serviceFields(a.service), serviceFields(m.work.ServiceByName(c.UID, c.Name)))
+	case *ChangeRollout:
+		a.addRollout(out, m.work.rollout)
 	case *Configure:
 		a.addConfiguration(out, m.work.Configuration())
 	case *UpdateRegistry:
@@ -179,6 +183,21 @@ func (a *auditor) addNodes(m *Machine, out *accounting.Audit, names []string) {
 		}
 	}
 	g.AppendTo(out)
+}
+
+// addRollout adds the change to the state of the rolling update, as a change to all of its nodes.
+func (a *auditor) addRollout(out *accounting.Audit, updated *Rollout) {
+	if updated == a.rollout {
+		return
+	}
+	before := ""
+	if a.rollout != nil {
+		before = a.rollout.State.String()
+	}
+	p := accounting.AuditPart{Kind: accounting.AuditNode}
+	p.SetObjects(hostlist.Compress(updated.Names(func(*RolloutNode) bool { return true })), len(updated.Nodes))
+	p.AddChange("Rollout", before, updated.State.String())
+	out.Add(p)
 }
 
 // addJobs adds the changes to the given jobs. A record that was split off an array is compared

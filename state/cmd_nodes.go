@@ -332,6 +332,9 @@ func (m *Machine) updateNode(n *partition.Node, c *UpdateNodes) Result {
 		n.FencedAt = m.work.now
 	case "DRAIN":
 		n.Drain()
+		if m.work.Version() >= 2 {
+			n.KeepDrainAfterReboot()
+		}
 	case "FAIL":
 		n.Fail()
 	case "UNDRAIN":

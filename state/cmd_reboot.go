@@ -14,7 +14,7 @@ type Reboot struct {
 	Reason string   `wire:"2"` // "" keeps the current reason or sets a default
 	ASAP   bool     `wire:"3"` // drain the nodes until they have rebooted
 	Force  bool     `wire:"4"` // terminate the jobs on the nodes
-	Resume bool     `wire:"5"` // return the nodes to service afterwards, even if they were drained
+	Resume bool     `wire:"5"` // return the nodes to service afterwards; see RebootKeepsDrain
 	Down   bool     `wire:"6"` // leave the nodes DOWN afterwards
 	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
 	// nodes that did not come back in time.
@@ -59,12 +59,19 @@ func CanReboot(n *partition.Node, force bool) bool {
 	return force || !n.IsRebooting()
 }
 
+// RebootKeepsDrain reports whether a request to reboot n leaves its drain and its reason as they are. A request for
+// many nodes would otherwise return one to service that waits for a repair.
+func (s *Snapshot) RebootKeepsDrain(n *partition.Node) bool {
+	return s.Version() >= 2 && (n.IsDrainedApartFromReboot() || n.IsDrainedForRollout())
+}
+
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
 func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
-	if c.Reason != "" {
+	keepsDrain := m.work.RebootKeepsDrain(n)
+	if c.Reason != "" && !keepsDrain {
 		n.SetReason(c.Reason, m.actor.User, m.work.now)
 	}
-	n.RequestReboot(partition.Reboot{Resume: c.Resume, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
+	n.RequestReboot(partition.Reboot{Resume: c.Resume && !keepsDrain, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
 	m.putNode(*n)
 	if c.Force {
 		m.evictJobs(n, n.Flags&partition.NodeNotResponding != 0)

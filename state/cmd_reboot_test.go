@@ -34,7 +34,7 @@ func TestReboot(t *testing.T) {
 		{"as soon as possible", Reboot{ASAP: true}, false, "UP+DRAIN+REBOOT_REQUESTED Reboot ASAP", "DOWN+DRAIN+REBOOT_ISSUED Reboot ASAP : reboot issued", "UP"},
 		{"with a reason, then down", Reboot{Reason: "kernel", Down: true}, false, "UP+REBOOT_REQUESTED kernel", issued + "kernel : reboot issued", "DOWN kernel : reboot issued : reboot complete"},
 		{"drained stays drained", Reboot{ASAP: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP+DRAIN disk : reboot issued"},
-		{"drained, to resume", Reboot{Resume: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP"},
+		{"drained keeps its reason and is not resumed", Reboot{Resume: true, Reason: "kernel"}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP+DRAIN disk : reboot issued"},
 	} {
 		h := newHarness(t)
 		id := h.submit(nil)
@@ -61,6 +61,14 @@ func TestReboot(t *testing.T) {
 			t.Errorf("%s: booted: %s, want %s", c.name, got, c.booted)
 		}
 	}
+}
+
+func TestReboot_KeepsALaterDrain(t *testing.T) {
+	h := newHarness(t)
+	h.must(&Reboot{Names: []string{"n1"}, ASAP: true, Resume: true})
+	h.must(&UpdateNodes{Names: []string{"n1"}, State: "DRAIN", Reason: new("disk")})
+	h.register("n1", "boot2")
+	wantEqual(t, "after the reboot", h.condition("n1"), "UP+DRAIN disk")
 }
 
 func TestReboot_CancelAndTimeout(t *testing.T) {

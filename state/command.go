@@ -124,6 +124,12 @@ const (
 	KindUpdateReplicas
 )
 
+// Command kinds of rolling updates.
+const (
+	KindChangeRollout  Kind = 100 // since version 2
+	KindAdvanceRollout Kind = 101 // since version 2
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -204,6 +210,9 @@ var commandConstructors = [...]func() Command{
 	KindChangeService:  func() Command { return new(ChangeService) },
 	KindAddReplica:     func() Command { return new(AddReplica) },
 	KindUpdateReplicas: func() Command { return new(UpdateReplicas) },
+
+	KindChangeRollout:  func() Command { return new(ChangeRollout) },
+	KindAdvanceRollout: func() Command { return new(AdvanceRollout) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

@@ -37,6 +37,7 @@ const (
 	tableWakeups     = 32 // deferred reevaluations of dependencies
 	tableBreaker     = 33 // the health policy's circuit breaker
 	tableServices    = 34
+	tableRollout     = 35 // since version 2
 	tableEvents      = 64 // accounting events in the outbox
 	tableAudits      = 65 // audit records in the outbox
 	tableCorrections = 66 // history corrections in the outbox

@@ -75,9 +75,14 @@ func (e *healthEdit) beginProbation(c *health.Condition) {
 	if config.ProbationSeconds > 0 {
 		e.status.ProbationUntil = e.m.work.now.Add(time.Duration(config.ProbationSeconds) * time.Second)
 	}
-	if !c.Finding.Check.StartsTests() {
-		return
+	if c.Finding.Check.StartsTests() {
+		e.requireTests()
 	}
+}
+
+// requireTests keeps other jobs off the node until it has run the tests that follow a repair.
+func (e *healthEdit) requireTests() {
+	config := &e.m.work.cluster.Health
 	e.status.RepairedAt = e.m.work.now
 	e.status.PendingTests = nil
 	for i := range config.Tests {

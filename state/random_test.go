@@ -280,7 +280,12 @@ func (g *generator) nodeCmd() Command {
 	if n == nil {
 		return &Tick{}
 	}
-	switch g.pick("node change", 12) {
+	switch g.pick("node change", 14) {
+	case 12:
+		action := RolloutAction(1 + g.pick("rollout action", 4))
+		return &ChangeRollout{Action: action, Names: []string{name, g.node()}, MaxConcurrent: uint32(1 + g.pick("at once", 2))}
+	case 13:
+		return &AdvanceRollout{}
 	case 10:
 		return &CreateNodes{Nodes: []partition.Node{dynamicDefinition("x"+name, 0, 4)}}
 	case 11:

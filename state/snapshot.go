@@ -53,6 +53,7 @@ type Snapshot struct {
 	registry       *accounting.Registry
 	trust          *Trust
 	breakers       health.Breakers
+	rollout        *Rollout // nil until the first one starts
 	inUse          tree[*inUseRow]
 	usage          tree[*usageRow]
 	fairShares     *fairShareCache

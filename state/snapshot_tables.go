@@ -33,6 +33,7 @@ var storedTables = []struct {
 	{tableAlerts, writeAlerts, loadAlert},
 	{tableWakeups, writeWakeups, loadWakeup},
 	{tablePromises, writePromises, loadPromise},
+	{tableRollout, writeRollout, loadRollout},
 }
 
 // cutKey splits what putNumbered has written.
@@ -312,4 +313,16 @@ func loadPromise(s *restorer, b []byte) error {
 	row.hash = s.addToHash(tablePromises, uint64(row.Job), b)
 	s.t.work.promises = append(s.t.work.promises, row)
 	return nil
+}
+
+func writeRollout(sw *snapshotWriter, s *Snapshot) {
+	if s.rollout != nil {
+		sw.put(tableRollout, s.rollout)
+	}
+}
+
+func loadRollout(s *restorer, b []byte) error {
+	s.t.work.rollout = &Rollout{}
+	s.addToHash(tableRollout, 0, b)
+	return wire.DecodeStrict(b, s.t.work.rollout)
 }

@@ -54,6 +54,13 @@ func (a *AdvanceRepair) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (a *AdvanceRollout) Code(coder *wire.Coder) {
+	coder.Since(2, "state.AdvanceRollout.Node", func() { coder.String(1, &a.Node) })
+	coder.Since(2, "state.AdvanceRollout.Since", func() { wire.Int(coder, 2, &a.Since) })
+	coder.Since(2, "state.AdvanceRollout.Error", func() { coder.String(3, &a.Error) })
+}
+
+// Code implements wire.Message.
 func (a *AnnounceAbsence) Code(coder *wire.Coder) {
 	coder.String(1, &a.Node)
 	coder.String(2, &a.BootID)
@@ -128,6 +135,23 @@ func (c *ChangePower) Code(coder *wire.Coder) {
 	wire.Ints(coder, 4, &c.TimedOut)
 	wire.Slice(coder, 5, &c.Exited)
 	wire.Slice(coder, 6, &c.Tokens)
+}
+
+// Code implements wire.Message.
+func (c *ChangeRollout) Code(coder *wire.Coder) {
+	coder.Since(2, "state.ChangeRollout.Action", func() {
+		coder.SinceValue(2, "state.CancelRollout", c.Action == 4, func() {
+			coder.SinceValue(2, "state.ResumeRollout", c.Action == 3, func() {
+				coder.SinceValue(2, "state.PauseRollout", c.Action == 2, func() {
+					coder.SinceValue(2, "state.StartRollout", c.Action == 1, func() { wire.Uint(coder, 1, &c.Action) })
+				})
+			})
+		})
+	})
+	coder.Since(2, "state.ChangeRollout.Names", func() { wire.Texts(coder, 2, &c.Names) })
+	coder.Since(2, "state.ChangeRollout.MaxConcurrent", func() { wire.Uint(coder, 3, &c.MaxConcurrent) })
+	coder.Since(2, "state.ChangeRollout.Program", func() { coder.String(4, &c.Program) })
+	coder.Since(2, "state.ChangeRollout.TimeoutSeconds", func() { wire.Uint(coder, 5, &c.TimeoutSeconds) })
 }
 
 // Code implements wire.Message.
@@ -253,8 +277,12 @@ func (e *Entry) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-		coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+	coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
+		coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
+			coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+				coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+			})
+		})
 	})
 	coder.BytesNoCopy(2, &e.Body)
 	wire.Struct(coder, 3, &e.Actor)
@@ -628,6 +656,76 @@ func (r *Revocation) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *Rollout) Code(coder *wire.Coder) {
+	coder.Since(2, "state.Rollout.State", func() {
+		coder.SinceValue(2, "state.RolloutCompleted", r.State == 5, func() {
+			coder.SinceValue(2, "state.RolloutCanceled", r.State == 4, func() {
+				coder.SinceValue(2, "state.RolloutStopped", r.State == 3, func() {
+					coder.SinceValue(2, "state.RolloutPaused", r.State == 2, func() {
+						coder.SinceValue(2, "state.RolloutRunning", r.State == 1, func() { wire.Uint(coder, 1, &r.State) })
+					})
+				})
+			})
+		})
+	})
+	coder.Since(2, "state.Rollout.StartedBy", func() { coder.String(2, &r.StartedBy) })
+	coder.Since(2, "state.Rollout.Started", func() { wire.Int(coder, 3, &r.Started) })
+	coder.Since(2, "state.Rollout.MaxConcurrent", func() { wire.Uint(coder, 4, &r.MaxConcurrent) })
+	coder.Since(2, "state.Rollout.Program", func() { coder.String(5, &r.Program) })
+	coder.Since(2, "state.Rollout.TimeoutSeconds", func() { wire.Uint(coder, 6, &r.TimeoutSeconds) })
+	coder.Since(2, "state.Rollout.IsProven", func() { coder.Bool(7, &r.IsProven) })
+	coder.Since(2, "state.Rollout.Nodes", func() { wire.Slice(coder, 8, &r.Nodes) })
+}
+
+// Code implements wire.Message.
+func (r *RolloutNode) Code(coder *wire.Coder) {
+	coder.Since(2, "state.RolloutNode.Name", func() { coder.String(1, &r.Name) })
+	coder.Since(2, "state.RolloutNode.Phase", func() {
+		coder.SinceValue(2, "state.PhaseSkipped", r.Phase == 9, func() {
+			coder.SinceValue(2, "state.PhaseFailed", r.Phase == 8, func() {
+				coder.SinceValue(2, "state.PhaseUpdated", r.Phase == 7, func() {
+					coder.SinceValue(2, "state.PhaseTesting", r.Phase == 6, func() {
+						coder.SinceValue(2, "state.PhaseChecking", r.Phase == 5, func() {
+							coder.SinceValue(2, "state.PhaseRebooting", r.Phase == 4, func() {
+								coder.SinceValue(2, "state.PhaseProgram", r.Phase == 3, func() {
+									coder.SinceValue(2, "state.PhaseDraining", r.Phase == 2, func() {
+										coder.SinceValue(2, "state.PhaseQueued", r.Phase == 1, func() { wire.Uint(coder, 2, &r.Phase) })
+									})
+								})
+							})
+						})
+					})
+				})
+			})
+		})
+	})
+	coder.Since(2, "state.RolloutNode.Since", func() { wire.Int(coder, 3, &r.Since) })
+	coder.Since(2, "state.RolloutNode.BootID", func() { coder.String(4, &r.BootID) })
+	coder.Since(2, "state.RolloutNode.Cause", func() {
+		coder.SinceValue(2, "state.RolloutTestFailed", r.Cause == 10, func() {
+			coder.SinceValue(2, "state.RolloutRebootFailed", r.Cause == 9, func() {
+				coder.SinceValue(2, "state.RolloutCannotReboot", r.Cause == 8, func() {
+					coder.SinceValue(2, "state.RolloutProgramFailed", r.Cause == 7, func() {
+						coder.SinceValue(2, "state.RolloutNodeResumed", r.Cause == 6, func() {
+							coder.SinceValue(2, "state.RolloutNodeNotReady", r.Cause == 5, func() {
+								coder.SinceValue(2, "state.RolloutNodeUnhealthy", r.Cause == 4, func() {
+									coder.SinceValue(2, "state.RolloutNodeDisabled", r.Cause == 3, func() {
+										coder.SinceValue(2, "state.RolloutNodeOff", r.Cause == 2, func() {
+											coder.SinceValue(2, "state.RolloutNodeRemoved", r.Cause == 1, func() { wire.Uint(coder, 5, &r.Cause) })
+										})
+									})
+								})
+							})
+						})
+					})
+				})
+			})
+		})
+	})
+	coder.Since(2, "state.RolloutNode.Detail", func() { coder.String(6, &r.Detail) })
+}
+
+// Code implements wire.Message.
 func (r *Run) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	wire.Uint(coder, 2, &r.Attempt)
@@ -765,8 +863,12 @@ func (s *Sharing) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-		coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+	coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
+		coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
+			coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+				coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+			})
+		})
 	})
 	wire.Uint(coder, 2, &s.Jobs)
 }

@@ -25,6 +25,7 @@ type NodeMap struct {
 	Grouping   string           `json:"grouping" enum:"block,switch,partition,name" doc:"What the groups are."`
 	Groups     []NodeGroup      `json:"groups"`
 	Nodes      []v1.NodeSummary `json:"nodes"`
+	Rollout    *v1.Rollout      `json:"rollout,omitempty" doc:"The rolling update, until it has ended."`
 }
 
 // NotMeasured stands for a missing measurement in a NodeGroup.

@@ -56,6 +56,8 @@ var (
 	MethodNodeMap = View[pages.NodeMapQuery, pages.NodeMap]{Name: "view.node_map", Read: api.ReadLive}
 	// MethodNode describes one node.
 	MethodNode = View[NodeQuery, v1.Node]{Name: "view.node", Read: api.ReadLive}
+	// MethodRollout describes the latest rolling update of nodes; since version 2.
+	MethodRollout = View[struct{}, v1.Rollout]{Name: "view.rollout", Read: api.ReadLinearizable}
 	// MethodPlan returns the scheduler's plan.
 	MethodPlan = View[pages.PlanQuery, pages.Plan]{Name: "view.plan", Read: api.ReadLinearizable}
 	// MethodTeams returns the teams' quotas and usage.

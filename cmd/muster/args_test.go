@@ -85,6 +85,7 @@ var notQueries = []string{
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
 	"manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token revoke", "upgrade drain", "upgrade finalize", "web",
+	"rollout cancel", "rollout pause", "rollout resume", "rollout start",
 }
 
 func TestEveryQueryHasJSON(t *testing.T) {

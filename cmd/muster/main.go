@@ -99,6 +99,7 @@ func commandGroups() []commandGroup {
 			accountsCommand(),
 			controllersCommand(),
 			upgradeCommand(),
+			rolloutCommand(),
 			certsCommand(),
 			backupCommand(),
 			restoreCommand(),

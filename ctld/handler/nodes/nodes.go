@@ -1,5 +1,5 @@
 // Package nodes handles the RPCs that create, update and delete nodes and partitions, and that
-// reboot nodes and override their health conditions.
+// reboot nodes, control their rolling updates and override their health conditions.
 package nodes
 
 import (
@@ -15,5 +15,6 @@ func Methods() []service.Method {
 		service.Unary(api.MethodClearHealth, clearHealth),
 		service.Unary(api.MethodOverrideHealth, overrideHealth),
 		service.Unary(api.MethodResetBreaker, resetBreaker),
+		service.Unary(api.MethodChangeRollout, changeRollout),
 	}
 }

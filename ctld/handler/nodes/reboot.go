@@ -48,18 +48,27 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 			return nil, service.InvalidValueError(p)
 		}
 	}
-	var skipped []string
+	var skipped, drained []string
 	for _, name := range names {
-		if state.CanReboot(snap.NodeByName(name), cmd.Force) {
-			cmd.Names = append(cmd.Names, name)
-		} else {
+		n := snap.NodeByName(name)
+		if !state.CanReboot(n, cmd.Force) {
 			skipped = append(skipped, name)
+			continue
+		}
+		cmd.Names = append(cmd.Names, name)
+		if snap.RebootKeepsDrain(n) && (cmd.Resume || cmd.Reason != "") {
+			drained = append(drained, name)
 		}
 	}
 	reply := &api.ChangeReply{}
 	if len(skipped) > 0 {
 		slices.Sort(skipped)
 		reply.Failures = []api.Failure{{UsageError: true, Text: "Skipping reboot of nodes " + hostlist.Compress(skipped) + " due to current node state."}}
+	}
+	if len(drained) > 0 {
+		hostlist.Sort(drained)
+		reply.Failures = append(reply.Failures, api.Failure{UsageError: true, Text: "Nodes " + hostlist.Compress(drained) +
+			" were already drained. They will reboot, but keep their reason and stay out of service until scontrol update State=RESUME."})
 	}
 	if len(cmd.Names) > 0 {
 		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeReboot(req)))

@@ -11,6 +11,20 @@ import (
 	"muster/state"
 )
 
+func TestReboot_SaysWhichNodesStayDrained(t *testing.T) {
+	c := newCore(t)
+	cluster := *c.Snapshot().Cluster()
+	cluster.Programs.Reboot = "/sbin/reboot"
+	c.MustApply(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DRAIN", Reason: new("RMA")})
+	req := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "ALL"}, {Name: "NextState", Value: "RESUME"}}}
+	var reply api.ChangeReply
+	err := c.Call(t, 0, api.MethodUpdateNode, req, &reply)
+	if err != nil || len(reply.Failures) != 1 || !strings.HasPrefix(reply.Failures[0].Text, "Nodes n2 were already drained") {
+		t.Errorf("got %+v, %v, want a note about n2", reply, err)
+	}
+}
+
 // Only administrators may reboot nodes, and only if a reboot program is configured.
 func TestReboot_Permissions(t *testing.T) {
 	c := newCore(t)

@@ -29,6 +29,7 @@ func nodeMethods() []service.Method {
 		service.View(viewrpc.MethodNodes, lister.list),
 		service.View(viewrpc.MethodNodeMap, lister.nodeMap),
 		service.View(viewrpc.MethodNode, describeNode),
+		service.View(viewrpc.MethodRollout, showRollout),
 	}
 }
 
@@ -282,6 +283,9 @@ func (l *nodeLister) nodeMap(_ context.Context, core service.Core, r *service.Re
 		Partitions: selected.table.partitions,
 		Grouping:   selected.table.grouping,
 		Groups:     []pages.NodeGroup{},
+	}
+	if !snap.Rollout().HasEnded() {
+		m.Rollout = describeRollout(snap, r, core.Now())
 	}
 	if q.Format != "table" {
 		m.Groups = groupNodes(selected.nodes, selected.table.groups)

@@ -55,6 +55,7 @@ func commandDocuments() map[string]any {
 		"muster service scale":        v1.ChangedService{},
 		"muster service show":         v1.Service{},
 		"muster service update":       v1.ChangedService{},
+		"muster rollout status":       v1.Rollout{},
 		"muster token create":         v1.CreatedToken{},
 		"muster token list":           v1.List[v1.Token]{},
 		"muster top":                  v1.Telemetry{},

@@ -204,10 +204,11 @@ func (p *Planner) suspendCandidates(snap *state.Snapshot, nodes []*partition.Nod
 
 // mustStayOn reports whether an idle node is never suspended automatically. A faulty machine has to be
 // on to be repaired and checked, unless it is a cloud node, for which suspension is a replacement.
+// A node in a rolling update has to be on as well.
 func mustStayOn(n *partition.Node) bool {
 	awaitsRepair := n.BlockedByHealth() && n.Flags&partition.NodeCloud == 0
 	hasUnknownSize := n.AwaitsHardware() // it could never get a job that powers it up
-	return n.State == partition.NodeFuture || hasUnknownSize || awaitsRepair || n.Health.RunningRepair() != nil
+	return n.State == partition.NodeFuture || hasUnknownSize || awaitsRepair || n.Health.RunningRepair() != nil || n.IsDrainedForRollout()
 }
 
 // suspendAt returns when a node without jobs reaches its suspend time.
