@@ -81,7 +81,7 @@ var argumentListers = map[string]lister{
 		jobs, err := listJobWords()
 		return append(jobs, webPages...), err
 	},
-	"top": listNodeNames, "upgrade drain": listNodeNames, "health": listNodeNames, "health clear": listNodeNames,
+	"top": listNodeNames, "upgrade drain": listNodeNames, "rollout start": listNodeNames, "health": listNodeNames, "health clear": listNodeNames,
 	"health override": listNodeNames, "health test": listNodeNames, "health breaker apply": listNodeNames,
 	"service show": listServiceNames, "service update": listServiceNames, "service scale": listServiceNames,
 	"service delete": listServiceNames, "service key create": listServiceNames, "service key revoke": listServiceNames,

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/internal/version"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -13,6 +14,7 @@ import (
 
 func TestReboot_SaysWhichNodesStayDrained(t *testing.T) {
 	c := newCore(t)
+	c.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	cluster := *c.Snapshot().Cluster()
 	cluster.Programs.Reboot = "/sbin/reboot"
 	c.MustApply(t, &state.Configure{Cluster: cluster})
