@@ -175,6 +175,17 @@ func TestNode_DrainAndResume(t *testing.T) {
 	p.waitForStatus("Idle")
 }
 
+func TestNodes_ShowTheRollingUpdate(t *testing.T) {
+	s := newSite(t, "1", "[programs]\nreboot = \"/bin/true\"")
+	p := s.signIn(t, s.admin, "nodes")
+	s.MustRun(s.dir, "muster", "rollout", "start", "--program", "/bin/false", "n[1-2]")
+	p.waitForText("0 of 2 nodes updated. The update failed on n1.")
+	p.waitForText("the program failed: exit status 1")
+	p.capture("rollout")
+	s.MustRun(s.dir, "muster", "rollout", "cancel")
+	p.check(p.WaitFor(`!document.body.innerText.includes("nodes updated")`))
+}
+
 // The page's own controller is the leader in one case, and a follower in the other.
 func TestFailover(t *testing.T) {
 	for _, servedByLeader := range []bool{true, false} {

@@ -12,6 +12,7 @@ import { NodeSetActions } from "./actions";
 import { NodeCards } from "./cards";
 import { NodeGrid } from "./grid";
 import "./nodes.css";
+import { RolloutCard } from "./rollout";
 import { formatCelsius, hasProblem, measurement, NodeState, nodeStates, scales, stepColor, stepOf, type Coloring, type Metric, type NodeSummary } from "./scales";
 
 type NodeList = Schemas["NodeMap"];
@@ -48,6 +49,7 @@ export function NodesView() {
   );
   return (
     <Page title="Nodes" subtitle={list && summarize(list, Object.values(filters).some(Boolean))} actions={actions}>
+      {list?.rollout && <RolloutCard rollout={list.rollout} />}
       <div class="row">
         <Filters list={list} />
         <span class="spacer" />
