@@ -79,7 +79,7 @@ func (p *StepGroup) create(memoryMB uint64, deny []string) error {
 			return err
 		}
 	}
-	if memoryMB == 0 {
+	if memoryMB == 0 || p.IsPolled() {
 		return nil
 	}
 	return p.setResourceLimits(Limits{MemoryMB: memoryMB})
@@ -98,6 +98,8 @@ func (p *StepGroup) CreateTaskGroup(task string, deny []string) (*StepGroup, err
 	}
 	if p.unified {
 		t.v2 = filepath.Join(p.v2, name)
+	}
+	if p.unified && !p.IsPolled() {
 		if err := write(filepath.Join(p.v2, "cgroup.subtree_control"), "+memory"); err != nil {
 			return nil, err
 		}
