@@ -16,6 +16,8 @@ type Reboot struct {
 	Force  bool     `wire:"4"` // terminate the jobs on the nodes
 	Resume bool     `wire:"5"` // return the nodes to service afterwards, even if they were drained
 	Down   bool     `wire:"6"` // leave the nodes DOWN afterwards
+	// SparesDrained exempts the nodes that are drained already from Reason and Resume.
+	SparesDrained bool `wire:"20,since=2"`
 	// Issue lists nodes to reboot now, provided they are still idle. TimedOut lists rebooting
 	// nodes that did not come back in time.
 	Issue    []job.NodeID `wire:"7"`
@@ -59,12 +61,18 @@ func CanReboot(n *partition.Node, force bool) bool {
 	return force || !n.IsRebooting()
 }
 
+// KeepsDrain reports whether the request leaves the drain of n and its reason as they are.
+func (c *Reboot) KeepsDrain(n *partition.Node) bool {
+	return c.SparesDrained && n.IsDrainedApartFromReboot() || n.IsDrainedForRollout()
+}
+
 // requestReboot marks a node to be rebooted once it is idle. With Force, its jobs are ended.
 func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
-	if c.Reason != "" {
+	keepsDrain := c.KeepsDrain(n)
+	if c.Reason != "" && !keepsDrain {
 		n.SetReason(c.Reason, m.actor.User, m.work.now)
 	}
-	n.RequestReboot(partition.Reboot{Resume: c.Resume, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
+	n.RequestReboot(partition.Reboot{Resume: c.Resume && !keepsDrain, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
 	m.putNode(*n)
 	if c.Force {
 		m.evictJobs(n, n.Flags&partition.NodeNotResponding != 0)

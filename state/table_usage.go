@@ -288,3 +288,9 @@ func (t *tables) setUsage(u *accounting.Usage, drop bool) {
 	t.work.hash.add(row.hash)
 	btreeOf(t.work.usage).Set(row)
 }
+
+// isOrphan reports whether a row holds the decaying usage of a deleted association.
+func isOrphan(registry *accounting.Registry, u *accounting.Usage) bool {
+	return u.QOS == "" && registry.Assoc(u.Account, u.User, u.Partition) == nil &&
+		!registry.IsImplicit(accounting.Holder{Account: u.Account, User: u.User, Partition: u.Partition})
+}

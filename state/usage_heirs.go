@@ -59,12 +59,6 @@ func (t *tables) pruneUsage(old *accounting.Registry) {
 	t.flushUsage(heirs)
 }
 
-// isOrphan reports whether a row holds the decaying usage of a deleted association.
-func isOrphan(registry *accounting.Registry, u *accounting.Usage) bool {
-	return u.QOS == "" && registry.Assoc(u.Account, u.User, u.Partition) == nil &&
-		!registry.IsImplicit(accounting.Holder{Account: u.Account, User: u.User, Partition: u.Partition})
-}
-
 // bequeathUsage moves the usage of the deleted associations that match to their heirs in a registry.
 func (t *tables) bequeathUsage(registry *accounting.Registry, match func(*accounting.Usage) bool) {
 	heirs := t.newUsageBatch()

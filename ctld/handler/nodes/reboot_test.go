@@ -6,10 +6,32 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/internal/version"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
 )
+
+func TestReboot_SaysWhichNodesStayDrained(t *testing.T) {
+	c := newCore(t)
+	c.MustApply(t, &state.RaiseVersion{To: version.Newest})
+	cluster := *c.Snapshot().Cluster()
+	cluster.Programs.Reboot = "/sbin/reboot"
+	c.MustApply(t, &state.Configure{Cluster: cluster})
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "DRAIN", Reason: new("RMA")})
+	req := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "ALL"}, {Name: "NextState", Value: "RESUME"}}}
+	var reply api.ChangeReply
+	err := c.Call(t, 0, api.MethodUpdateNode, req, &reply)
+	if err != nil || len(reply.Failures) != 1 || !strings.HasPrefix(reply.Failures[0].Text, "Nodes n2 were already drained") {
+		t.Errorf("got %+v, %v, want a note about n2", reply, err)
+	}
+
+	c.MustApply(t, &state.UpdateNodes{Names: []string{"n2"}, State: "CANCEL_REBOOT"})
+	req.Pairs[0].Value = "n2"
+	if err := c.Call(t, 0, api.MethodUpdateNode, req, new(api.ChangeReply)); err != nil || !c.Snapshot().NodeByName("n2").Reboot.Resume {
+		t.Errorf("a request for only the drained node does not resume it (%v)", err)
+	}
+}
 
 // Only administrators may reboot nodes, and only if a reboot program is configured.
 func TestReboot_Permissions(t *testing.T) {
