@@ -24,8 +24,8 @@ type unreachableNodes struct {
 	mu         sync.Mutex
 	nodes      map[int]*unreachableNode
 	routes     map[string]string // by node name; newer than those of the grant
-	isReported bool // the user has been told since nodes was last empty
-	isChecked  bool // checkNodes is running
+	isReported bool              // the user has been told since nodes was last empty
+	isChecked  bool              // checkNodes is running
 }
 
 type unreachableNode struct {
