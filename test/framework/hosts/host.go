@@ -184,12 +184,28 @@ func (h *Host) Shutdown() error {
 	if err := systemd.Signal(haltSignal); err != nil {
 		return errors.Join(fmt.Errorf("shut down %s: %w", h.Name, err), h.awaitExit())
 	}
+	return h.awaitShutdown(systemd)
+}
+
+func (h *Host) awaitShutdown(systemd *os.Process) error {
 	cutPower := time.AfterFunc(bootTimeout, func() { systemd.Kill() })
 	err := h.awaitExit()
 	if !cutPower.Stop() {
 		return fmt.Errorf("shut down %s: still on after %v\n%s", h.Name, bootTimeout, h.Console())
 	}
 	return err
+}
+
+// AwaitReboot waits until a program on the host has shut it down, and then calls PowerOn, as firmware would.
+func (h *Host) AwaitReboot() error {
+	systemd := h.systemd.Swap(nil)
+	if systemd == nil {
+		return fmt.Errorf("wait for the reboot of %s: the host is off", h.Name)
+	}
+	if err := h.awaitShutdown(systemd); err != nil {
+		return err
+	}
+	return h.PowerOn()
 }
 
 // Reboot calls Shutdown and PowerOn.

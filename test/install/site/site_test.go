@@ -38,6 +38,7 @@ func TestSite(t *testing.T) {
 		{"JobsWaitForLateNameService", site.Config{Nodes: 1}, jobsWaitForLateNameService},
 		{"JobsWaitForStoppedNameService", site.Config{Nodes: 1}, jobsWaitForStoppedNameService},
 		{"ShutdownRequeuesJobAndUnmounts", site.Config{Nodes: 1}, shutdownRequeuesJobAndUnmounts},
+		{"RollingUpdateRebootsHosts", withRebootAndTest(), rollingUpdateRebootsHosts},
 		{"DisklessNodeRejoinsAfterCrash", site.Config{Nodes: 1}, disklessNodeRejoinsAfterCrash},
 		{"JobsRunOnOldKernel", site.Config{Nodes: 1, HostSetup: map[string]string{"n1": oldKernelSetup}}, jobsRunOnOldKernel},
 		{"LogoutKeepsFilesOfJob", site.Config{Nodes: 1}, logoutKeepsFilesOfJob},
