@@ -205,7 +205,7 @@ func listTemplateNames() ([]string, error) {
 		return nil, err
 	}
 	defer client.Close()
-	choices, err := readView(client, viewrpc.MethodSubmitChoices, &struct{}{})
+	choices, err := cmdline.ReadView(client, viewrpc.MethodSubmitChoices, &struct{}{})
 	if err != nil {
 		return nil, err
 	}

@@ -164,7 +164,7 @@ func (r *logReader) eachFile(visit func(*v1.JobOutputFileList, v1.JobOutputFile)
 	query := &viewrpc.JobOutputFilesQuery{JobQuery: r.job, File: r.c.String("file")}
 	var first *v1.JobOutputFileList
 	for {
-		list, err := readView(r.client, viewrpc.MethodJobOutputFiles, query)
+		list, err := cmdline.ReadView(r.client, viewrpc.MethodJobOutputFiles, query)
 		if err != nil {
 			return nil, err
 		}
@@ -266,7 +266,7 @@ func (r *logReader) printFile(list *v1.JobOutputFileList, file v1.JobOutputFile)
 	position.attempt = list.Attempt
 	position.query.File = file.Name
 	for end := int64(-1); ; {
-		part, err := readView(r.client, viewrpc.MethodJobOutput, &position.query)
+		part, err := cmdline.ReadView(r.client, viewrpc.MethodJobOutput, &position.query)
 		switch {
 		case err != nil, part.Path != file.Path: // a new attempt has taken over the name
 			return err
@@ -310,7 +310,7 @@ func (r *logReader) findTail(query viewrpc.JobOutputQuery, lines uint) (int64, e
 	query.Offset = -1
 	query.Raw = true
 	for end := int64(math.MaxInt64); ; {
-		part, err := readView(r.client, viewrpc.MethodJobOutput, &query)
+		part, err := cmdline.ReadView(r.client, viewrpc.MethodJobOutput, &query)
 		if err != nil {
 			return 0, err
 		}

@@ -100,7 +100,7 @@ func openTemplate(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	choices, err := readView(client, viewrpc.MethodSubmitChoices, &struct{}{})
+	choices, err := cmdline.ReadView(client, viewrpc.MethodSubmitChoices, &struct{}{})
 	if err != nil {
 		return err
 	}

@@ -88,7 +88,7 @@ func runRollout(c *cli.Context, change *api.RolloutRequest) error {
 			return err
 		}
 	}
-	status, err := readView(client, viewrpc.MethodRollout, &struct{}{})
+	status, err := cmdline.ReadView(client, viewrpc.MethodRollout, &struct{}{})
 	if err != nil {
 		return err
 	}

@@ -1,13 +1,9 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
-	"fmt"
 
 	"muster/api"
-	"muster/api/viewrpc"
 	"muster/internal/wire"
 )
 
@@ -50,21 +46,4 @@ func (p *poller) close() {
 	if p.client != nil {
 		p.client.Close()
 	}
-}
-
-// readView sends a view RPC through the local agent.
-func readView[Query, Reply any](client *api.Client, view viewrpc.View[Query, Reply], query *Query) (*Reply, error) {
-	body, err := json.Marshal(query)
-	if err != nil {
-		return nil, err
-	}
-	chunks, _, err := client.ReadAll(&api.Call{Method: view.Name, Read: view.Read, Body: body})
-	if err != nil {
-		return nil, err
-	}
-	reply := new(Reply)
-	if err := json.Unmarshal(bytes.Join(chunks, nil), reply); err != nil {
-		return nil, fmt.Errorf("decode response to %s: %w", view.Name, err)
-	}
-	return reply, nil
 }

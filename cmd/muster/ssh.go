@@ -165,7 +165,7 @@ func printSSHConfig(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	session, err := readView(client, viewrpc.MethodSession, &struct{}{})
+	session, err := cmdline.ReadView(client, viewrpc.MethodSession, &struct{}{})
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -39,7 +40,9 @@ func adviseCommand(c *cli.Context, name string) string {
 	names := commandNames(c.Command.Subcommands)
 	slices.SortStableFunc(names, func(a, b string) int { return english.EditDistance(name, a) - english.EditDistance(name, b) })
 	if len(names) > 0 && english.EditDistance(name, names[0]) <= min(2, len(name)/2) {
-		return fmt.Sprintf("did you mean %s %s?", c.Command.HelpName, names[0])
+		closest := english.EditDistance(name, names[0])
+		names = slices.DeleteFunc(names, func(n string) bool { return english.EditDistance(name, n) > closest })
+		return fmt.Sprintf("did you mean %s %s?", c.Command.HelpName, strings.Join(names, " or "))
 	}
 	return fmt.Sprintf("see %s --help", c.Command.HelpName)
 }

@@ -114,7 +114,7 @@ func printExplanationJSON(c *cli.Context, jobID string) error {
 	defer client.Close()
 	var document *v1.JobWhy
 	err = awaitAnalysis(c, func() (isPartial bool, err error) {
-		document, err = readView(client, viewrpc.MethodJobWhy, &viewrpc.JobWhyQuery{JobQuery: viewrpc.JobQuery{ID: jobID}, Zone: conf.HostZone()})
+		document, err = cmdline.ReadView(client, viewrpc.MethodJobWhy, &viewrpc.JobWhyQuery{JobQuery: viewrpc.JobQuery{ID: jobID}, Zone: conf.HostZone()})
 		return err == nil && document.Partial, err
 	})
 	if err != nil {

@@ -61,6 +61,7 @@ func (d *Doctor) checkCluster(ctx context.Context, r *Report, configured []strin
 		judgeClones(r, &nodes)
 		judgeRollback(r, &nodes, status.Leader())
 	}
+	d.checkRollout(r, status.Leader())
 	d.checkBlocks(r)
 	d.checkServiceKeys(r)
 	var conditions api.HealthList

@@ -104,7 +104,7 @@ func summarizeRollout(r *state.Rollout) string {
 	case r.State == state.RolloutPaused:
 		return "No further node is taken until muster rollout resume." + finishing
 	case r.State == state.RolloutStopped:
-		return "The update failed on " + inPhase(state.PhaseFailed) + ". Go on with muster rollout resume, or end it with muster rollout cancel." + finishing
+		return "The update failed on " + inPhase(state.PhaseFailed) + ". Go on with muster rollout resume, which leaves out the nodes that are still drained, or end it with muster rollout cancel." + finishing
 	case r.State == state.RolloutCanceled:
 		return "No further node is taken." + finishing
 	case r.State == state.RolloutCompleted && inPhase(state.PhaseSkipped) != "":
