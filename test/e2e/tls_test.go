@@ -16,6 +16,7 @@ import (
 
 	"muster/conf"
 	"muster/test/framework/cluster"
+	"muster/test/framework/poll"
 )
 
 // listeningPorts returns the TCP ports on which the process listens.
@@ -86,10 +87,12 @@ func metricsPorts(t *testing.T, c *cluster.Cluster) map[string]bool {
 func TestDaemons_RejectPlaintext(t *testing.T) {
 	t.Parallel()
 	c := cluster.Up(t, "--controllers", "3", "--nodes", "1")
-	exempt := metricsPorts(t, c)
-	if len(exempt) != 4 {
-		t.Fatalf("service discovery lists the ports %v, want one for each controller and node", exempt)
-	}
+	var exempt map[string]bool
+	// The controller that answers may be a follower, which learns of the node a moment later.
+	poll.Until(t, "service discovery lists a port for each controller and node", func() bool {
+		exempt = metricsPorts(t, c)
+		return len(exempt) == 4
+	})
 	found := 0
 	for _, name := range []string{"c1", "c2", "c3", "n1", "login"} {
 		for _, port := range listeningPorts(t, c.PID(name)) {
