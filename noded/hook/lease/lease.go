@@ -109,7 +109,8 @@ func (p *Provider) Renew(sentNS int64) {
 		if !h.hasLease() {
 			continue
 		}
-		if d := h.runner.Status().Deadlines; d.Suspended || d.Ending.GetImmediate() {
+		// A suspension takes effect when the launch has ended, which it never would in a frozen cgroup.
+		if s := h.runner.Status(); s.Deadlines.Suspended && !s.Phase.IsLaunching() || s.Deadlines.Ending.GetImmediate() {
 			renewal.KeepFrozen = append(renewal.KeepFrozen, k)
 		}
 	}

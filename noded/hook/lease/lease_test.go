@@ -7,6 +7,7 @@ import (
 	"muster/api/pb"
 	"muster/conf/settings"
 	"muster/internal/version"
+	"muster/noded/attempt/lifecycle"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
 	"muster/test/framework/hooktest"
@@ -73,6 +74,15 @@ func TestLease_RunsFromSendTime(t *testing.T) {
 	if n.provider.Timestamp() != 0 {
 		t.Error("a node without attempts requests renewals")
 	}
+}
+
+func TestLease_ThawsAnAttemptThatWasSuspendedDuringItsLaunch(t *testing.T) {
+	n := start(t, 10)
+	n.Want("heartbeat")
+	n.State.Phase = lifecycle.Starting
+	n.State.Deadlines.Suspended = true
+	n.provider.Renew(n.provider.Timestamp())
+	n.Want("renew, keep []", "unfence")
 }
 
 func TestLease_AddedAfterRenewalAndSurvivesRestart(t *testing.T) {
