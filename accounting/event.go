@@ -22,6 +22,13 @@ type Event struct {
 	IdleSpare bool `wire:"116"`
 	// Blocked is the part of TRES that health conditions kept from jobs while the node was in service.
 	Blocked TRESList `wire:"80"`
+
+	// The next three belong to an Overlap.
+	OfJob       bool   `wire:"10,since=2"` // a job held TRES
+	IsReversed  bool   `wire:"11,since=2"` // two other overlaps have both deducted TRES, so it is added again
+	Reservation string `wire:"13,since=2"` // TRES is deducted from this reservation, and not from the node's own event
+
+	GPUs []GPUTime `wire:"12,since=2"` // of GPUsSampled
 }
 
 // EventKind is the node state or reservation that an event records. The numeric values are
@@ -41,6 +48,11 @@ const (
 	// empty if the leader did not change.
 	ControllersDown
 	NodePoweredDown // by power saving, whatever its other state; counts as planned down
+	// Overlap is a time in which resources of a node count twice in the other records, as when a job runs on a drained
+	// node. They are deducted from the time in maintenance if Maint is set, and otherwise from the time down.
+	Overlap // since version 2
+	// GPUsSampled sums up the leader's samples of all GPUs.
+	GPUsSampled // since version 2
 )
 
 // IsOutage reports whether events of the kind describe reliability rather than capacity.
@@ -63,6 +75,10 @@ func (k EventKind) String() string {
 		return "NOT_RESPONDING"
 	case ControllersDown:
 		return "CONTROLLERS_DOWN"
+	case Overlap:
+		return "OVERLAP"
+	case GPUsSampled:
+		return "GPUS_SAMPLED"
 	}
 	return "UNKNOWN"
 }

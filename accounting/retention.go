@@ -1,6 +1,7 @@
 package accounting
 
 import (
+	"slices"
 	"time"
 
 	"muster/job"
@@ -79,6 +80,7 @@ func (r Retention) Reduce(rec *Record) Record {
 		e.Reason = ""
 		e.User = ""
 		e.Nodes = nil
+		e.GPUs = LargestGPUTimes(slices.Clone(e.GPUs), 0)
 		return Record{Event: &e}
 	case rec.UsageOnly != nil && !keepUsage, rec.Job != nil && end < r.Jobs && !keepUsage:
 		return Record{PurgedEnd: end}

@@ -130,7 +130,9 @@ func (d *DeletedAccount) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Event) Code(coder *wire.Coder) {
-	wire.Uint(coder, 1, &e.Kind)
+	coder.SinceValue(2, "accounting.GPUsSampled", e.Kind == 9, func() {
+		coder.SinceValue(2, "accounting.Overlap", e.Kind == 8, func() { wire.Uint(coder, 1, &e.Kind) })
+	})
 	coder.String(2, &e.Name)
 	wire.Int(coder, 3, &e.From)
 	wire.Int(coder, 4, &e.To)
@@ -139,8 +141,46 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, (*[]TRESCount)(&e.TRES))
 	wire.Texts(coder, 8, &e.Nodes)
 	coder.Bool(9, &e.Maint)
+	coder.Since(2, "accounting.Event.OfJob", func() { coder.Bool(10, &e.OfJob) })
+	coder.Since(2, "accounting.Event.IsReversed", func() { coder.Bool(11, &e.IsReversed) })
+	coder.Since(2, "accounting.Event.GPUs", func() { wire.Slice(coder, 12, &e.GPUs) })
+	coder.Since(2, "accounting.Event.Reservation", func() { coder.String(13, &e.Reservation) })
 	wire.Slice(coder, 80, (*[]TRESCount)(&e.Blocked))
 	coder.Bool(116, &e.IdleSpare)
+}
+
+// Code implements wire.Message.
+func (g *GPUParty) Code(coder *wire.Coder) {
+	coder.Since(2, "accounting.GPUParty.Job", func() { wire.Uint(coder, 1, &g.Job) })
+	coder.Since(2, "accounting.GPUParty.Account", func() { coder.String(2, &g.Account) })
+	coder.Since(2, "accounting.GPUParty.User", func() { coder.String(3, &g.User) })
+	coder.Since(2, "accounting.GPUParty.Node", func() { coder.String(4, &g.Node) })
+	coder.Since(2, "accounting.GPUParty.Reservation", func() { coder.String(5, &g.Reservation) })
+	coder.Since(2, "accounting.GPUParty.SparePool", func() { coder.String(6, &g.SparePool) })
+	coder.Since(2, "accounting.GPUParty.Type", func() { coder.String(7, &g.Type) })
+}
+
+// Code implements wire.Message.
+func (g *GPUTime) Code(coder *wire.Coder) {
+	coder.Since(2, "accounting.GPUTime.Use", func() {
+		coder.SinceValue(2, "accounting.GPUUnknown", g.Use == 9, func() {
+			coder.SinceValue(2, "accounting.GPUDown", g.Use == 8, func() {
+				coder.SinceValue(2, "accounting.GPUWithoutDemand", g.Use == 7, func() {
+					coder.SinceValue(2, "accounting.GPUWithheld", g.Use == 6, func() {
+						coder.SinceValue(2, "accounting.GPUKept", g.Use == 5, func() {
+							coder.SinceValue(2, "accounting.GPUStranded", g.Use == 4, func() {
+								coder.SinceValue(2, "accounting.GPUShared", g.Use == 3, func() {
+									coder.SinceValue(2, "accounting.GPUAllocatedIdle", g.Use == 2, func() { coder.SinceValue(2, "accounting.GPUUsed", g.Use == 1, func() { wire.Uint(coder, 1, &g.Use) }) })
+								})
+							})
+						})
+					})
+				})
+			})
+		})
+	})
+	coder.Since(2, "accounting.GPUTime.By", func() { wire.Struct(coder, 2, &g.By) })
+	coder.Since(2, "accounting.GPUTime.MS", func() { coder.Uint64(3, &g.MS) })
 }
 
 // Code implements wire.Message.

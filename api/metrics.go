@@ -1,12 +1,17 @@
 package api
 
-import "muster/job"
+import (
+	"muster/accounting"
+	"muster/job"
+)
 
 // LiveMetrics holds the figures for metrics that are not in the replicated state.
 type LiveMetrics struct {
 	Stats StatsReply   `wire:"1"` // without Calls and Users
 	GPUs  GPULoad      `wire:"2"` // summed over all nodes
 	Nodes []NodeMemory `wire:"3"` // nodes that have sent a heartbeat
+	// GPUUses is the latest sample of all GPUs, as if it lasted for a second. Its parties are accounts.
+	GPUUses []accounting.GPUTime `wire:"4,since=2"`
 }
 
 // NodeMemory is the free memory that a node last reported.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"muster/accounting"
 	"muster/job"
 	"muster/partition"
 )
@@ -16,6 +17,8 @@ type UsageQuery struct {
 	// RunningGPUs includes the GPU use of running jobs, which only the leader knows. It needs ReadLive.
 	RunningGPUs bool `wire:"175"`
 	OmitEvents  bool `wire:"176"`
+	// GPUTimes requests UsageReply.GPUTimes. It needs RunningGPUs.
+	GPUTimes bool `wire:"177,since=2"`
 }
 
 // UsageFilter restricts the jobs counted in UsageReply.Sizes. An empty list matches all jobs.
@@ -45,6 +48,8 @@ type UsageReply struct {
 	IsPartial   bool               `wire:"175"` // PrivateData hides the usage of other users
 	// SilentJobs counts the running jobs whose GPU use is incomplete because a node is not reporting.
 	SilentJobs uint32 `wire:"176"`
+	// GPUTimes divides the time of all GPUs by its use, and names the largest parties that the caller may see.
+	GPUTimes []accounting.GPUTime `wire:"177,since=2"`
 }
 
 // UsagePartition identifies a user association that is specific to one partition.

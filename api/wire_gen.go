@@ -1226,6 +1226,7 @@ func (l *LiveMetrics) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &l.Stats)
 	wire.Struct(coder, 2, &l.GPUs)
 	wire.Slice(coder, 3, &l.Nodes)
+	coder.Since(2, "api.LiveMetrics.GPUUses", func() { wire.Slice(coder, 4, &l.GPUUses) })
 }
 
 // Code implements wire.Message.
@@ -2739,6 +2740,7 @@ func (u *UsageQuery) Code(coder *wire.Coder) {
 	wire.Struct(coder, 5, &u.Filter)
 	coder.Bool(175, &u.RunningGPUs)
 	coder.Bool(176, &u.OmitEvents)
+	coder.Since(2, "api.UsageQuery.GPUTimes", func() { coder.Bool(177, &u.GPUTimes) })
 }
 
 // Code implements wire.Message.
@@ -2757,6 +2759,7 @@ func (u *UsageReply) Code(coder *wire.Coder) {
 	wire.Slice(coder, 13, &u.Partitioned)
 	coder.Bool(175, &u.IsPartial)
 	wire.Uint(coder, 176, &u.SilentJobs)
+	coder.Since(2, "api.UsageReply.GPUTimes", func() { wire.Slice(coder, 177, &u.GPUTimes) })
 }
 
 // Code implements wire.Message.

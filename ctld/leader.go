@@ -7,12 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/api/identity"
 	"muster/api/pb"
 	"muster/conf"
 	"muster/ctld/history"
 	"muster/ctld/leader/dispatch"
+	"muster/ctld/leader/gpumeter"
 	"muster/ctld/leader/groups"
 	"muster/ctld/leader/hang"
 	"muster/ctld/leader/healthcheck"
@@ -52,6 +54,7 @@ type leader struct {
 	gateways   replicas.Gateways
 	hosts      *liveness.HostMonitor
 	follower   *members.Follower
+	gpus       *gpumeter.Meter
 	attachNode nodeconn.AttachFunc // connects a node to the dispatcher
 }
 
@@ -86,6 +89,7 @@ func (c *Controller) runLeader(ctx context.Context, term uint64) {
 	}
 	l.hosts = liveness.NewHostMonitor(env, l.dispatcher, func() bool { return c.store.Health().Stall != store.NoStall })
 	l.follower = &members.Follower{Env: env, Source: c.names.Source, State: c}
+	l.gpus = &gpumeter.Meter{Env: env, Sample: func(snap *state.Snapshot) []accounting.GPUTime { return readmodel.SampleGPUs(c, snap) }}
 	l.attachNode = guardAttach(c.guard, func(hello *pb.Hello, out nodeconn.Outbox) nodeconn.Receiver {
 		return l.dispatcher.Attach(hello, out)
 	})
@@ -119,6 +123,15 @@ func (c *Controller) HostMonitor() (service.HostMonitor, error) {
 		return nil, api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
 	}
 	return l.hosts, nil
+}
+
+// GPUMeter implements service.Core.
+func (c *Controller) GPUMeter() (service.GPUMeter, error) {
+	l := c.leader.Load()
+	if l == nil {
+		return nil, api.Errorf(api.ErrUnavailable, "controller %s is not the leader", c.cfg.Name)
+	}
+	return l.gpus, nil
 }
 
 // AccountProblems implements service.Core.
@@ -181,6 +194,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"preflight checks":      (&preflight.Runner{Env: env, Check: l.dispatcher.Preflight}).Run,
 		"hang detection":        (&hang.Detector{Env: env, Nodes: l.dispatcher}).Run,
 		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
+		"samples of GPUs":       l.gpus.Run,
 		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
 		"rolling update":        (&rollout.Runner{Env: env}).Run,
 		"services":              c.newReplicaRunner(env, &l.gateways).Run,

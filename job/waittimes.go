@@ -18,20 +18,46 @@ func (w *WaitTimes) RecordReason(r Reason) {
 	}
 }
 
-// Add attributes seconds of pending time to the cause that r belongs to. Reasons that make a job
-// ineligible are ignored.
-func (w *WaitTimes) Add(r Reason, seconds uint32) {
+// WaitCause is a group of pending reasons, for which WaitTimes has a field.
+type WaitCause uint8
+
+// Causes of waits.
+const (
+	WaitIneligible WaitCause = iota // the job is held, or waits for another job or a time
+	WaitPriority
+	WaitResources
+	WaitUnavailable
+	WaitLimits
+)
+
+// WaitCause returns the group of a pending reason.
+func (r Reason) WaitCause() WaitCause {
 	switch r {
 	case ReasonNone, ReasonDependency, ReasonDependencyNeverSatisfied, ReasonBeginTime,
 		ReasonJobHeldUser, ReasonJobHeldAdmin, ReasonJobLaunchFailure, ReasonJobHoldMaxRequeue:
+		return WaitIneligible
 	case ReasonPriority:
-		w.Priority += seconds
+		return WaitPriority
 	case ReasonResources, ReasonLicenses:
-		w.Resources += seconds
+		return WaitResources
 	case ReasonReqNodeNotAvail, ReasonNodeDown, ReasonPartitionDown, ReasonPartitionInactive,
 		ReasonReservation, ReasonReservationDeleted, ReasonReservationInvalid, ReasonCleaning:
+		return WaitUnavailable
+	}
+	return WaitLimits
+}
+
+// Add attributes seconds of pending time to the cause that r belongs to. Reasons that make a job
+// ineligible are ignored.
+func (w *WaitTimes) Add(r Reason, seconds uint32) {
+	switch r.WaitCause() {
+	case WaitPriority:
+		w.Priority += seconds
+	case WaitResources:
+		w.Resources += seconds
+	case WaitUnavailable:
 		w.Unavailable += seconds
-	default:
+	case WaitLimits:
 		w.Limits += seconds
 	}
 }

@@ -88,6 +88,9 @@ const (
 // KindRecordBackup is the kind of RecordBackup.
 const KindRecordBackup Kind = 99 // since version 2
 
+// KindRecordGPUTime is the kind of RecordGPUTime.
+const KindRecordGPUTime Kind = 106 // since version 2
+
 // Command kinds of dynamic nodes.
 const (
 	KindCreateNodes Kind = 75
@@ -202,6 +205,7 @@ var commandConstructors = [...]func() Command{
 	KindRaiseVersion:        func() Command { return new(RaiseVersion) },
 	KindSetWitnesses:        func() Command { return new(SetWitnesses) },
 	KindReleaseFenced:       func() Command { return new(ReleaseFenced) },
+	KindRecordGPUTime:       func() Command { return new(RecordGPUTime) },
 	KindRecordBackup:        func() Command { return new(RecordBackup) },
 	KindPinImage:            func() Command { return new(PinImage) },
 	KindOverrideHealth:      func() Command { return new(OverrideHealth) },

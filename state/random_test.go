@@ -112,6 +112,9 @@ func (g *generator) command() Command {
 		if g.pick("backup", 8) == 0 {
 			return &RecordBackup{}
 		}
+		if g.pick("samples", 8) == 0 {
+			return &RecordGPUTime{From: 1, To: job.Time(g.pick("end", 3)) * 1000, Times: []accounting.GPUTime{{Use: accounting.GPUKept, MS: 1}}}
+		}
 		return &PinImage{Job: g.anyJob(), Pin: testPin(fmt.Sprint("image:", g.pick("tag", 2)), fmt.Sprint(g.pick("digest", 2)))}
 	}
 	return g.housekeepingCmd()

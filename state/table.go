@@ -124,6 +124,7 @@ func (t *tables) putJob(r *jobRow) bool {
 	}
 	r.hashed = false
 	t.updateAllocated(before, &r.Job)
+	t.recordReleasedOverlaps(before, &r.Job)
 	t.updateArrayCounts(old, r)
 	t.updateInUse(old, r)
 	t.updateFinishIndex(before, &r.Job)

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 
 	"muster/accounting"
@@ -15,7 +16,12 @@ import (
 // accounting state. If that state or its size has changed, it records the interval that just ended as an
 // accounting event.
 func (t *tables) trackNodeInterval(old, updated *partition.Node) {
-	if sameInterval(old.WithHealth(), updated.WithHealth()) {
+	// An overlap depends on which devices are blocked, and not only on how many.
+	isSwapped := func(d gres.Device) bool {
+		return old.Health.BlocksDevice(d.Name, d.Index) != updated.Health.BlocksDevice(d.Name, d.Index)
+	}
+	swapsDevices := t.work.Version() >= 2 && old.Health != updated.Health && IsInService(old) && slices.ContainsFunc(old.GRES.Devices, isSwapped)
+	if !swapsDevices && sameInterval(old.WithHealth(), updated.WithHealth()) {
 		updated.Since = old.Since
 		return
 	}
@@ -27,6 +33,7 @@ func (t *tables) trackNodeInterval(old, updated *partition.Node) {
 func (t *tables) recordNodeEvent(n *partition.Node) {
 	if e := NodeEvent(n, t.work.now); e != nil {
 		t.recordEvent(e)
+		t.recordOverlaps(n, "")
 	}
 }
 
@@ -113,6 +120,11 @@ func nodeEventKind(n *partition.Node) accounting.EventKind {
 	return accounting.NodeInService
 }
 
+// IsInService reports whether the accounting counts a node as in service, apart from its blocked devices.
+func IsInService(n *partition.Node) bool {
+	return nodeEventKind(n.WithHealth()) == accounting.NodeInService
+}
+
 // sameInterval reports whether two versions of a node belong to the same accounting interval.
 func sameInterval(a, b *partition.Node) bool {
 	kind := nodeEventKind(a)
@@ -162,9 +174,24 @@ func blockedTRES(n *partition.Node) accounting.TRESList {
 // recordReservationEvent records the interval during which a reservation was in effect in its
 // current form, up to now.
 func (t *tables) recordReservationEvent(v *partition.Reservation) {
-	if e := t.work.ReservationEvent(v, t.work.now); e != nil {
-		t.recordEvent(e)
+	e := t.work.ReservationEvent(v, t.work.now)
+	if e == nil {
+		return
 	}
+	t.recordEvent(e)
+	if e.Maint {
+		for _, id := range v.Nodes {
+			t.recordOverlaps(t.work.Node(id), v.Name)
+		}
+	}
+}
+
+// reservedInterval returns the time until now in which a reservation has been in effect in its current form. It may be empty.
+func reservedInterval(v *partition.Reservation, now job.Time) (from, to job.Time) {
+	if v.FloatOffset != 0 { // a floating reservation never starts
+		return 0, 0
+	}
+	return max(v.Start, v.Since), min(now, cmp.Or(v.End, now))
 }
 
 // continuesInterval reports whether an updated reservation holds the same resources as before and
@@ -181,11 +208,8 @@ func continuesInterval(old, changed *partition.Reservation, now job.Time) bool {
 // ReservationEvent returns the accounting event for a reservation, as if it were changed or
 // deleted at time to. It returns nil if the reservation has not started by then.
 func (s *Snapshot) ReservationEvent(v *partition.Reservation, to job.Time) *accounting.Event {
-	from := max(v.Start, v.Since)
-	if v.End != 0 {
-		to = min(to, v.End)
-	}
-	if from >= to || v.FloatOffset != 0 { // a floating reservation never starts
+	from, to := reservedInterval(v, to)
+	if from >= to {
 		return nil
 	}
 	e := &accounting.Event{Kind: accounting.Reserved, Name: v.Name, From: from, To: to, User: v.CreatedBy, Maint: v.IsMaintenance()}

@@ -285,9 +285,11 @@ func (e *Entry) Code(coder *wire.Coder) {
 func (e *Envelope) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
 		coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
-			coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
-				coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-					coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+			coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
+				coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+					coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+						coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+					})
 				})
 			})
 		})
@@ -579,6 +581,13 @@ func (r *RecordBroadcast) Code(coder *wire.Coder) {
 func (r *RecordClone) Code(coder *wire.Coder) {
 	coder.String(1, &r.Node)
 	wire.Struct(coder, 2, &r.Clone)
+}
+
+// Code implements wire.Message.
+func (r *RecordGPUTime) Code(coder *wire.Coder) {
+	coder.Since(2, "state.RecordGPUTime.From", func() { wire.Int(coder, 1, &r.From) })
+	coder.Since(2, "state.RecordGPUTime.To", func() { wire.Int(coder, 2, &r.To) })
+	coder.Since(2, "state.RecordGPUTime.Times", func() { wire.Slice(coder, 3, &r.Times) })
 }
 
 // Code implements wire.Message.
@@ -874,9 +883,11 @@ func (s *Sharing) Code(coder *wire.Coder) {
 func (s *Skipped) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
 		coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
-			coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
-				coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-					coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+			coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
+				coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+					coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+						coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+					})
 				})
 			})
 		})

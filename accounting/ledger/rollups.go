@@ -161,7 +161,7 @@ func (l *Ledger) RollUp(ctx context.Context, zone *time.Location) (more bool, er
 	through := min(last, meta.Through+rollupBatchSize)
 	err = l.forEachRecord(ctx, meta.Through+1, through, func(n uint64, r *accounting.Record) {
 		batch.Add(r)
-		if r.Event != nil && r.Event.To >= retention.Events {
+		if r.Event != nil && r.Event.Kind != accounting.GPUsSampled && r.Event.To >= retention.Events {
 			events[n] = r.Event
 		}
 		if r.Correction != nil {
@@ -387,12 +387,7 @@ func addEvents(tx *transaction, u *rollup.Report, cutoff job.Time) error {
 		if err := wire.Decode(v, &e); err != nil {
 			return err
 		}
-		switch {
-		case e.Kind.IsOutage():
-			u.AddOutage(&e)
-		case e.From.Unix() < u.To:
-			u.Events = append(u.Events, e)
-		}
+		u.ListEvent(&e)
 	}
 	return nil
 }

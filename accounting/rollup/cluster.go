@@ -1,6 +1,8 @@
 package rollup
 
 import (
+	"slices"
+
 	"muster/accounting"
 	"muster/job"
 )
@@ -14,10 +16,25 @@ type ClusterTotals struct {
 	Maint     accounting.TRESList `wire:"4"`   // reservations with the MAINT flag, and powered-down nodes
 	Pending   accounting.TRESList `wire:"5"`   // CPUs requested by eligible pending jobs
 	Spare     accounting.TRESList `wire:"116"` // nodes in spare pools while they have no jobs
+
+	// The parts of Down and Maint that also count in an earlier field; see accounting.Overlap.
+	DownOverlap  accounting.TRESList `wire:"6,since=2"`
+	MaintOverlap accounting.TRESList `wire:"7,since=2"`
+
+	GPUs []accounting.GPUTime `wire:"8,since=2"` // the leader's samples
 }
 
 func (c *ClusterTotals) lists() []*accounting.TRESList {
-	return []*accounting.TRESList{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Pending, &c.Spare}
+	return []*accounting.TRESList{&c.Reported, &c.Allocated, &c.Down, &c.Maint, &c.Pending, &c.Spare, &c.DownOverlap, &c.MaintOverlap}
+}
+
+// resources returns the names of the TRES that the cluster had or jobs held.
+func (c *ClusterTotals) resources() (names []string) {
+	for _, a := range slices.Concat(c.Reported, c.Allocated) {
+		names = append(names, a.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Add adds o to the totals.
@@ -27,9 +44,10 @@ func (c *ClusterTotals) Add(o *ClusterTotals) {
 	for i := range dst {
 		addAll(dst[i], *src[i], 1)
 	}
+	c.GPUs = accounting.SumGPUTimes(append(c.GPUs, o.GPUs...))
 }
 
-// negated returns totals that cancel these when added.
+// negated returns totals that cancel these when added. They must come from jobs.
 func (c *ClusterTotals) negated() *ClusterTotals {
 	out := &ClusterTotals{}
 	to := out.lists()
@@ -48,8 +66,7 @@ type Utilization struct {
 }
 
 // Utilization breaks down one hour (sreport(1), cluster Utilization). The parts add up to
-// Reported. Where they overlap, as on a drained node that still runs jobs, Allocated takes
-// precedence over Down.
+// Reported. Cluster version 1 has recorded no overlaps, so each part is also limited to what the earlier ones leave.
 func (c *ClusterTotals) Utilization(resource string) Utilization {
 	get := func(l accounting.TRESList) uint64 {
 		n, _ := l.Get(resource)
@@ -57,9 +74,9 @@ func (c *ClusterTotals) Utilization(resource string) Utilization {
 	}
 	p := Utilization{Reported: get(c.Reported), Allocated: get(c.Allocated)}
 	left := p.Reported - min(p.Reported, p.Allocated)
-	p.Down = min(left, get(c.Down))
+	p.Down = min(left, get(c.Down)-min(get(c.Down), get(c.DownOverlap)))
 	left -= p.Down
-	p.PlannedDown = min(left, get(c.Maint))
+	p.PlannedDown = min(left, get(c.Maint)-min(get(c.Maint), get(c.MaintOverlap)))
 	left -= p.PlannedDown
 	p.Spare = min(left, get(c.Spare))
 	p.Planned = min(left, get(c.Pending))
@@ -86,6 +103,16 @@ func (p Utilization) Add(o Utilization) Utilization {
 // addEvent adds the given number of seconds of an event, all within one hour.
 func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 	switch {
+	case e.Kind == accounting.GPUsSampled:
+		for _, t := range e.GPUs {
+			t.MS = scale(t.MS, seconds, uint64(e.To.Unix()-e.From.Unix()))
+			c.GPUs = append(c.GPUs, t)
+		}
+		c.GPUs = accounting.SumGPUTimes(c.GPUs)
+	case e.Kind == accounting.Overlap && e.Maint:
+		addAll(&c.MaintOverlap, e.TRES, signed(seconds, e.IsReversed))
+	case e.Kind == accounting.Overlap:
+		addAll(&c.DownOverlap, e.TRES, signed(seconds, e.IsReversed))
 	case e.Kind == accounting.Reserved && e.Maint:
 		addAll(&c.Maint, e.TRES, seconds)
 	case e.Kind == accounting.Reserved || e.Kind.IsOutage():
@@ -102,6 +129,14 @@ func (c *ClusterTotals) addEvent(e *accounting.Event, seconds uint64) {
 			addAll(&c.Spare, e.TRES, seconds)
 		}
 	}
+}
+
+// signed returns n, or a number that subtracts n when it is added.
+func signed(n uint64, isNegative bool) uint64 {
+	if isNegative {
+		return -n
+	}
+	return n
 }
 
 // waitInterval returns the interval during which a job was eligible but not running, and the number of CPUs it was

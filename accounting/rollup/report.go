@@ -15,6 +15,7 @@ type Report struct {
 	Totals   map[Key]*Totals
 	Events   []accounting.Event // events that overlap the range, sorted by end time
 	Outages  []accounting.Event // like Events, for the kinds that are outages
+	Overlaps []accounting.Event // like Events, for the kind Overlap
 	hours    *Batch
 }
 
@@ -82,17 +83,11 @@ func (r *Report) AddHour(start int64, c *ClusterTotals) { r.hours.hourTotals(sta
 
 // Add adds a record that is not in the rollups yet.
 func (r *Report) Add(rec *accounting.Record) {
-	if e := rec.Event; e != nil && e.Kind.IsOutage() {
-		r.AddOutage(e)
-		return
-	}
 	if e := rec.Event; e != nil {
 		if from, to := r.clip(e.From.Unix(), e.To.Unix()); from < to {
 			r.hours.eachPeriod(Hour, from, to, func(start int64, seconds uint64) { r.hours.hourTotals(start).addEvent(e, seconds) })
 		}
-		if max(e.From.Unix(), r.From) < min(e.To.Unix(), r.To) {
-			r.Events = append(r.Events, *e)
-		}
+		r.ListEvent(e)
 		return
 	}
 	if j := rec.JobForUsage(); j != nil {
@@ -103,11 +98,17 @@ func (r *Report) Add(rec *accounting.Record) {
 	}
 }
 
-// AddOutage adds e to Outages if it overlaps the range. Most elections take less than a second, so
-// unlike other events it is not rounded to seconds first.
-func (r *Report) AddOutage(e *accounting.Event) {
-	if e.From.Unix() < r.To && e.To.Unix() >= r.From {
+// ListEvent adds e to the list for its kind if it overlaps the range. It changes no totals.
+func (r *Report) ListEvent(e *accounting.Event) {
+	from, to := e.From.Unix(), e.To.Unix()
+	switch {
+	case e.Kind.IsOutage() && from < r.To && to >= r.From: // most elections take less than a second
 		r.Outages = append(r.Outages, *e)
+	case e.Kind.IsOutage(), e.Kind == accounting.GPUsSampled, max(from, r.From) >= min(to, r.To):
+	case e.Kind == accounting.Overlap:
+		r.Overlaps = append(r.Overlaps, *e)
+	default:
+		r.Events = append(r.Events, *e)
 	}
 }
 
@@ -168,10 +169,8 @@ func (r *Report) clip(from, to int64) (int64, int64) { return max(from, r.Begin)
 func (r *Report) Resources() []string {
 	seen := map[string]bool{}
 	for _, h := range r.hours.Hours {
-		for _, l := range []accounting.TRESList{h.Reported, h.Allocated} {
-			for _, a := range l {
-				seen[a.Name] = true
-			}
+		for _, name := range h.resources() {
+			seen[name] = true
 		}
 	}
 	return slices.Sorted(maps.Keys(seen))

@@ -14,6 +14,9 @@ func (c *ClusterTotals) Code(coder *wire.Coder) {
 	wire.Slice(coder, 3, (*[]accounting.TRESCount)(&c.Down))
 	wire.Slice(coder, 4, (*[]accounting.TRESCount)(&c.Maint))
 	wire.Slice(coder, 5, (*[]accounting.TRESCount)(&c.Pending))
+	coder.Since(2, "rollup.ClusterTotals.DownOverlap", func() { wire.Slice(coder, 6, (*[]accounting.TRESCount)(&c.DownOverlap)) })
+	coder.Since(2, "rollup.ClusterTotals.MaintOverlap", func() { wire.Slice(coder, 7, (*[]accounting.TRESCount)(&c.MaintOverlap)) })
+	coder.Since(2, "rollup.ClusterTotals.GPUs", func() { wire.Slice(coder, 8, &c.GPUs) })
 	wire.Slice(coder, 116, (*[]accounting.TRESCount)(&c.Spare))
 }
 

@@ -43,7 +43,8 @@ func Fetch(source Source, name, period string, reprice bool, now time.Time) (*Re
 	}
 	method := api.MethodUsage
 	q := usageQuery(p.From, p.To)
-	q.RunningGPUs = hasGPUReadings(name)
+	q.GPUTimes = dividesGPUs(name)
+	q.RunningGPUs = hasGPUReadings(name) || q.GPUTimes
 	if q.RunningGPUs {
 		method = method.At(api.ReadLive)
 	}
@@ -67,3 +68,6 @@ func usageQuery(from, to time.Time) *api.UsageQuery {
 func hasGPUReadings(name string) bool {
 	return name == "usage" || name == "efficiency" || name == "waste"
 }
+
+// dividesGPUs reports whether the named report divides the time of all GPUs by its use.
+func dividesGPUs(name string) bool { return name == "utilization" || name == "gpus" }

@@ -37,6 +37,9 @@ func (r *Report) Chart() Chart {
 	var rows [][]string
 	for i, row := range r.Rows {
 		isTotal := r.outlineOf(i).IsTotal || r.Name == Reliability && row[0] == scopeCluster
+		if r.Name == "gpus" { // the chart compares the uses, and not their parties
+			isTotal = r.Outline[i].Depth > 0 || row[0] == totalLabel
+		}
 		if value(row, r.Bars) > 0 && !isTotal {
 			rows = append(rows, row)
 		}

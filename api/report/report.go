@@ -13,7 +13,7 @@ import (
 
 // Names returns the names of the available reports.
 func Names() []string {
-	return []string{"usage", "efficiency", "waste", "waits", "utilization", "chargeback", Reliability}
+	return []string{"usage", "efficiency", "waste", "waits", "utilization", "gpus", "chargeback", Reliability}
 }
 
 // Formats returns the names of the output formats.
@@ -39,7 +39,7 @@ type Report struct {
 	Columns               []string
 	Labels                int // number of leading label columns; the rest are numeric
 	Rows                  [][]string
-	Outline               []Outline // for each row; nil unless the report is by account
+	Outline               []Outline // for each row; nil unless the report has subtotals
 	Notes                 []string  // sentences about what the figures cover
 	Bars                  int       // index of the column shown in the chart
 	Parts                 []int     // indexes of the columns shown as bar segments
@@ -49,7 +49,7 @@ type Report struct {
 	documentRows    [][]string
 }
 
-// Outline is the place of a row in the account tree.
+// Outline is the place of a row among the subtotals.
 type Outline struct {
 	Depth   int  // the number of subtotals that include the row
 	IsTotal bool // the row sums up other rows
@@ -73,13 +73,16 @@ func New(name string, p Period, use *api.UsageReply) *Report {
 		r.waits(use)
 	case "utilization":
 		r.utilization(use)
+		r.noteGPUTotals(use.GPUTimes)
+	case "gpus":
+		r.gpus(use)
 	case "chargeback":
 		r.chargeback(use)
 	}
 	if purged := use.From.Std().In(p.From.Location()); purged.After(p.From) && p.From.Unix() >= 0 {
 		r.Notes = append(r.Notes, "Usage before "+purged.Format(time.RFC3339)+" has been purged (keep_usage).")
 	}
-	if use.IsPartial && name != "utilization" {
+	if use.IsPartial && !dividesGPUs(name) {
 		r.Notes = append(r.Notes, "Usage is private on this cluster. The rows and totals cover only you and the accounts that you coordinate.")
 	}
 	if use.SilentJobs > 0 {

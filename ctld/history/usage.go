@@ -116,7 +116,10 @@ func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now jo
 			u.Add(&accounting.Record{Event: e})
 		}
 		if e := state.UnresponsiveEvent(n, now); e != nil {
-			u.AddOutage(e)
+			u.ListEvent(e)
+		}
+		for _, e := range snap.OpenOverlaps(n, now) {
+			u.Add(&accounting.Record{Event: e})
 		}
 	}
 	for v := range snap.Reservations() {

@@ -89,8 +89,18 @@ type Nodes interface {
 	ReportLoad(*api.LoadReport) error
 	// HostMonitor returns the monitor of the current term. Leader only.
 	HostMonitor() (HostMonitor, error)
+	// GPUMeter returns the meter of the current term. Leader only.
+	GPUMeter() (GPUMeter, error)
 	// ExportLoadHistory encodes all of those samples for another controller.
 	ExportLoadHistory() []byte
+}
+
+// GPUMeter has the leader's samples of what every GPU is doing.
+type GPUMeter interface {
+	// Latest returns the latest sample, as if it lasted for a second. The result is shared.
+	Latest() []accounting.GPUTime
+	// Unrecorded returns the event for the samples that have not been recorded, or nil.
+	Unrecorded(now job.Time) *accounting.Event
 }
 
 // ErrUnfinished reports that Scheduler.Explain has used up its time budget.

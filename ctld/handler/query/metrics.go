@@ -2,7 +2,9 @@ package query
 
 import (
 	"context"
+	"slices"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
@@ -21,8 +23,23 @@ func LiveMetrics(core service.Core) *api.LiveMetrics {
 		}
 		return live
 	})
+	if meter, err := core.GPUMeter(); err == nil { // a former leader reports none
+		live.GPUUses = usesByAccount(meter.Latest(), !slices.Contains(snap.Cluster().Policy.Permissions.PrivateData, "usage"))
+	}
 	live.Stats = schedulerStats(snap, &counters, core.Now())
 	return &live
+}
+
+// usesByAccount sums up a sample by use and, if accounts may be shown, by account.
+func usesByAccount(sample []accounting.GPUTime, showsAccounts bool) (uses []accounting.GPUTime) {
+	for _, t := range sample {
+		sum := accounting.GPUTime{Use: t.Use, MS: t.MS}
+		if showsAccounts {
+			sum.By.Account = t.By.Account
+		}
+		uses = append(uses, sum)
+	}
+	return accounting.SumGPUTimes(uses)
 }
 
 // getLiveMetrics serves the followers' metrics endpoints.

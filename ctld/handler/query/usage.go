@@ -44,6 +44,11 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 	if q.RunningGPUs {
 		reply.SilentJobs = addRunningGPUs(core, snap, u, vis)
 	}
+	if q.GPUTimes {
+		if reply.GPUTimes, err = gpuTimes(core, r, snap, u); err != nil {
+			return nil, err
+		}
+	}
 	reply.Rows = usageRows(u, vis)
 	for _, a := range snap.Registry().Assocs {
 		if a.Partition != "" && vis.CanSeeUsage(a.Account, a.User) {
@@ -85,17 +90,17 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 	return &reply, nil
 }
 
-// addRunningGPUs adds the GPU use of the visible jobs that hold nodes, and returns for how many of them it is
+// addRunningGPUs adds the GPU use of the jobs that hold nodes, and returns for how many of the visible ones it is
 // incomplete.
 func addRunningGPUs(core service.Core, snap *state.Snapshot, u *rollup.Report, vis service.Visibility) (silent uint32) {
 	loads := readmodel.NewLoads(core, snap)
 	for j := range snap.UnrecordedJobs() {
-		if j.Times.Start.Unix() >= u.To || !vis.CanSeeUsage(j.Account, j.Owner.User) {
+		if j.Times.Start.Unix() >= u.To {
 			continue
 		}
 		usage, isComplete := loads.GPUUsage(j)
 		u.AddGPUUsage(j, j.Period(core.Now()), usage)
-		if !isComplete {
+		if !isComplete && vis.CanSeeUsage(j.Account, j.Owner.User) {
 			silent++
 		}
 	}

@@ -43,6 +43,17 @@ func report(ctx context.Context, core service.Core, r *service.Request, q *api.R
 	return reply, nil
 }
 
+// busyUntil returns when the last of the jobs that ran during an event ended, or else the event's start.
+func busyUntil(e *accounting.Event, jobs []interval) job.Time {
+	end := e.From
+	for _, j := range jobs {
+		if e.From <= j.from && j.to <= e.To {
+			end = max(end, j.to)
+		}
+	}
+	return end
+}
+
 // load reads the records that are relevant to the period.
 func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, now job.Time) error {
 	// Rollups take whole seconds, so round the end up.
@@ -50,8 +61,21 @@ func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.S
 	if err != nil {
 		return err
 	}
-	for i := range usage.Events {
-		h.addEvent(&usage.Events[i], now)
+	// As in Slurm, a draining node is down only from the end of its last job.
+	busy := map[string][]interval{}
+	for _, e := range usage.Overlaps {
+		if e.OfJob && !e.Maint {
+			busy[e.Name] = append(busy[e.Name], interval{e.From, e.To})
+		}
+	}
+	for _, e := range usage.Events {
+		if end := busyUntil(&e, busy[e.Name]); e.Kind == accounting.NodeDrained && end > e.From {
+			h.addEvent(&accounting.Event{Kind: accounting.NodeInService, Name: e.Name, From: e.From, To: end}, now)
+			e.From = end
+		}
+		if e.From < e.To {
+			h.addEvent(&e, now)
+		}
 	}
 	for i := range usage.Outages {
 		h.addEvent(&usage.Outages[i], now)

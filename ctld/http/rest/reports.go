@@ -28,7 +28,7 @@ func registerReports(spec huma.API) {
 }
 
 type reportInput struct {
-	Name   string `path:"name" doc:"usage, efficiency, waste, waits, utilization, chargeback or reliability."`
+	Name   string `path:"name" doc:"usage, efficiency, waste, waits, utilization, gpus, chargeback or reliability."`
 	Period string `query:"period" default:"yesterday" maxLength:"64" doc:"As for muster report, such as last-month, 2026-10 or 2026-10-01..2026-10-15."`
 	Format string `query:"format" default:"json" enum:"json,csv"`
 }

@@ -45,6 +45,7 @@ func (e *Exporter) gatherCluster(ctx context.Context, f *families) ([]*dto.Metri
 	nodes := e.sumNodes(snap, live)
 	collectNodes(f, nodes)
 	collectGPUs(f, readmodel.SharedGPUCounts(e.Core, snap))
+	collectGPUUses(f, live)
 	collectHealth(f, snap, nodes)
 	collectRepairs(f, nodes)
 	collectRecoveries(f, jobs)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/gres"
@@ -28,6 +29,7 @@ type promisedShare struct {
 	start job.Time
 	kind  int // index in gres.Inventory.Kinds
 	count int
+	job   job.ID
 }
 
 // GPUState is the state of one GPU, MIG slice or other accelerator.
@@ -35,6 +37,10 @@ type GPUState struct {
 	*gres.Device
 	Unallocated uint64 // in units of gres.WholeDevice
 	Obstacle    api.GPUObstacle
+	// With the obstacle GPUReserved, IsStranded is set if jobs have taken the GPU's cores or memory. Otherwise, KeptFor says for
+	// which job, reservation or spare pool it is kept.
+	IsStranded bool
+	KeptFor    accounting.GPUParty
 }
 
 // Planner is the part of service.Core that knows the scheduler's plan.
@@ -58,7 +64,7 @@ func NewGPUs(snap *state.Snapshot, plan Planner) *GPUs {
 		if !p.Tentative {
 			for _, share := range p.Nodes {
 				for k, count := range share.GRES {
-					g.promises[share.Node] = append(g.promises[share.Node], promisedShare{p.Start, k, int(count)})
+					g.promises[share.Node] = append(g.promises[share.Node], promisedShare{p.Start, k, int(count), p.Job})
 				}
 			}
 		}
@@ -69,7 +75,7 @@ func NewGPUs(snap *state.Snapshot, plan Planner) *GPUs {
 		}
 		d, _ := plan.Diagnosis(id) // without one, nothing is kept for the job
 		for _, kept := range d.Kept {
-			g.promises[kept.Node] = append(g.promises[kept.Node], promisedShare{view.Never, int(kept.Kind), int(kept.Count)})
+			g.promises[kept.Node] = append(g.promises[kept.Node], promisedShare{view.Never, int(kept.Kind), int(kept.Count), id})
 		}
 	}
 	return g
@@ -78,18 +84,22 @@ func NewGPUs(snap *state.Snapshot, plan Planner) *GPUs {
 // States returns the state of each of a node's accelerators.
 func (g *GPUs) States(n *partition.Node) []GPUState {
 	var obstacle api.GPUObstacle
-	isWhole := func(r *partition.Reservation) bool { return len(r.Cores) == 0 }
+	var keptFor accounting.GPUParty
+	whole := slices.IndexFunc(g.reservations[n.ID], func(r *partition.Reservation) bool { return len(r.Cores) == 0 })
 	switch {
 	case !n.Available():
 		obstacle = api.GPUOutOfService
-	case n.SpareState.IsReady() || slices.ContainsFunc(g.reservations[n.ID], isWhole):
-		obstacle = api.GPUReserved
+	case n.SpareState.IsReady():
+		obstacle, keptFor.SparePool = api.GPUReserved, n.SparePool
+	case whole >= 0:
+		obstacle, keptFor.Reservation = api.GPUReserved, g.reservations[n.ID][whole].Name
 	}
 	var states []GPUState
 	shards := n.GRES.Shards()
 	for i := range n.GRES.Devices {
 		if d := &n.GRES.Devices[i]; gres.IsAccelerator(d.Name) {
-			states = append(states, GPUState{d, unallocated(d, g.snap.NodeUse(n.ID), &shards), max(obstacle, healthObstacle(n.Health, d))})
+			states = append(states, GPUState{Device: d, Unallocated: unallocated(d, g.snap.NodeUse(n.ID), &shards),
+				Obstacle: max(obstacle, healthObstacle(n.Health, d)), KeptFor: keptFor})
 		}
 	}
 	if len(g.reservations[n.ID])+len(g.promises[n.ID]) > 0 {
@@ -119,7 +129,7 @@ func (g *GPUs) reserveStarved(n *partition.Node, states []GPUState) {
 		left.Cores -= each.Cores
 		left.MemoryMB -= each.MemoryMB
 		if left.Cores < 0 || each.MemoryMB > 0 && left.MemoryMB < 0 {
-			states[i].Obstacle = api.GPUReserved
+			states[i].Obstacle, states[i].IsStranded = api.GPUReserved, true
 		}
 	}
 }
@@ -165,29 +175,33 @@ func worstOfDevice(status *health.Status, d *gres.Device) (worst *health.Conditi
 
 // reserveByCount marks as many free GPUs as reservations and planned starts need. These name no particular devices.
 func (g *GPUs) reserveByCount(n *partition.Node, states []GPUState) {
-	reserve := func(it gres.Item, count int) {
+	reserve := func(it gres.Item, count int, keptFor accounting.GPUParty) {
 		for i := len(states) - 1; i >= 0 && count > 0; i-- {
 			if s := &states[i]; s.Obstacle == 0 && s.Unallocated == gres.WholeDevice && accepts(it, s.Name, s.Type) {
-				s.Obstacle = api.GPUReserved
+				s.Obstacle, s.KeptFor = api.GPUReserved, keptFor
 				count--
 			}
 		}
 	}
 	for _, resv := range g.reservations[n.ID] {
 		for _, it := range resv.GRESOn(n.ID) {
-			reserve(it, int(it.Count)-g.countHeld(n, it, func(j *job.Job) bool { return j.Alloc.Reservation == resv.Name }))
+			held := g.countHeld(n, it, func(j *job.Job) bool { return j.Alloc.Reservation == resv.Name })
+			reserve(it, int(it.Count)-held, accounting.GPUParty{Reservation: resv.Name})
 		}
 	}
 	for k, kind := range n.GRES.Kinds() {
 		it := gres.Item{Name: kind.Name, Type: cmp.Or(kind.Type, gres.NoType)}
 		lacking := 0 // beyond the GPUs that jobs will have returned by then
+		var waiting job.ID
 		for _, p := range g.promises[n.ID] {
 			if p.kind == k && p.count > lacking {
 				endsInTime := func(j *job.Job) bool { return j.Times.LimitEnd != 0 && j.Times.LimitEnd <= p.start }
-				lacking = max(lacking, p.count-g.countHeld(n, it, endsInTime))
+				if more := p.count - g.countHeld(n, it, endsInTime); more > lacking {
+					lacking, waiting = more, p.job
+				}
 			}
 		}
-		reserve(it, lacking)
+		reserve(it, lacking, jobParty(g.snap.Job(waiting)))
 	}
 }
 

@@ -19,6 +19,7 @@ const reports: [string, string][] = [
   ["efficiency", "Efficiency"],
   ["waits", "Waits"],
   ["utilization", "Utilization"],
+  ["gpus", "GPU hours"],
   ["reliability", "Reliability"],
 ];
 const periods = ["today", "yesterday", "this-week", "last-week", "this-month", "last-month", "this-year", "last-year"];
@@ -113,7 +114,7 @@ function arrange(report: Report, level: string, sort?: string): Row[] {
 function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) {
   const [query, setQuery] = useQuery();
   const { sort } = query;
-  const hasTeams = report.rows.slice(0, -1).some((row) => row.is_total);
+  const hasTeams = report.report !== "gpus" && report.rows.slice(0, -1).some((row) => row.is_total);
   const level = hasTeams && query.level === "teams" ? "teams" : "";
   const rows = arrange(report, level, sort);
   const limit = Number(query.rows) || pageSize;
