@@ -8,6 +8,9 @@ type LoadReport struct {
 	Replicas []ReplicaLoad `wire:"2"` // all replicas that it has a route to, or open requests on
 	// UsedKeys lists keys that were used after their RouteKey.RenewFrom, until the gateway learns of their renewal.
 	UsedKeys []UsedKey `wire:"3,since=2"`
+	// Wanted lists the labels of the routes with StartsOnRequest that have a request, other than a probe, or had one in
+	// the last seconds.
+	Wanted []string `wire:"4,since=2"`
 }
 
 // MaxUsedKeys bounds LoadReport.UsedKeys. Further keys follow in later reports.

@@ -42,6 +42,10 @@ type Route struct {
 	HasAffinity bool `wire:"9"`
 	// Silent lists the jobs that are missing from Replicas because a node of theirs does not respond.
 	Silent []job.ID `wire:"10"`
+	// StartsOnRequest is set if the service has replicas only while it is in LoadReport.Wanted.
+	StartsOnRequest bool `wire:"11,since=2"`
+	// ReadyPath is that of the replicas' readiness probe, without a query. It is set only with StartsOnRequest.
+	ReadyPath string `wire:"12,since=2"`
 }
 
 // RouteKey is a key of one service.

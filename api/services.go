@@ -92,6 +92,8 @@ type ServiceRecord struct {
 	ReadyPath        string       `wire:"14"`
 	StartupTimeoutMS uint64       `wire:"15"`
 	HasAffinity      bool         `wire:"21"`
+	// IsIdle is set while the service is to have no replica until the next request.
+	IsIdle bool `wire:"25,since=2"`
 	// Notes says what keeps the service from its desired state, in sentences without a period.
 	Notes []string `wire:"16"`
 

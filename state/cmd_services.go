@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"muster/internal/version"
 	"muster/internal/wire"
 	"muster/job"
 	"muster/state/auditfields"
@@ -85,7 +86,7 @@ func (s *Snapshot) changedService(c *ChangeService, now job.Time) (*Service, Res
 		v.addRevision(*c.Template)
 	}
 	if c.Scale != nil {
-		if err := c.Scale.check(); err != nil {
+		if err := c.Scale.check(s.Version()); err != nil {
 			return nil, Result{Code: Invalid, Text: err.Error()}
 		}
 		v.Scale = *c.Scale
@@ -133,17 +134,20 @@ func (v *Service) addRevision(t Template) {
 	v.Current = t
 }
 
-func (s *Scale) check() error {
+func (s *Scale) check(cluster version.Cluster) error {
 	switch {
 	case s.Min > s.Max || s.Max > MaxReplicas:
 		return fmt.Errorf("invalid number of replicas %d-%d: want MIN or MIN-MAX, up to %d", s.Min, s.Max, MaxReplicas)
-	case s.Min == 0 && s.Max > 0:
+	case s.StartsOnRequest() && cluster < 2:
 		return fmt.Errorf("a service cannot scale up from 0 replicas; use 1-%d, or 0 to stop it", s.Max)
 	case s.Target == 0:
 		return fmt.Errorf("the target of open requests per replica must be at least 1")
 	}
 	return nil
 }
+
+// StartsOnRequest reports whether the service has no replica while it is idle. A stopped service has a Max of 0 instead.
+func (s *Scale) StartsOnRequest() bool { return s.Min == 0 && s.Max > 0 }
 
 // Clamp returns the number of replicas within the bounds that is closest to n.
 func (s *Scale) Clamp(n uint32) uint32 { return min(max(n, s.Min), s.Max) }

@@ -135,6 +135,23 @@ func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
 	h.mustFail(Invalid, c)
 }
 
+func TestService_StartsOnRequestFromVersion2(t *testing.T) {
+	h := newHarness(t)
+	c := newServiceCmd("web", 1)
+	c.Scale = &Scale{Min: 0, Max: 2, Target: 1}
+	h.mustFail(Invalid, c)
+	h.must(&RaiseVersion{To: 2})
+	h.must(c)
+	if v := h.m.Snapshot().Service(1); !v.IsIdle() || !strings.Contains(h.m.Snapshot().WhyNoReplica(v), "idle") {
+		t.Errorf("a new service wants %d replicas: %s", v.Desired, h.m.Snapshot().WhyNoReplica(v))
+	}
+	h.must(&ChangeService{UID: 1000, Name: "web", Scale: &Scale{Target: 1}})
+	h.must(&UpdateReplicas{Service: 1, Version: h.m.Snapshot().Service(1).Version, Desired: new(uint32(1))})
+	if v := h.m.Snapshot().Service(1); v.IsIdle() || v.Desired != 0 {
+		t.Errorf("a stopped service wants %d replicas, and IsIdle is %t", v.Desired, v.IsIdle())
+	}
+}
+
 func TestAddReplica_KeepsARefusalUntilOneIsAdded(t *testing.T) {
 	h := newHarness(t)
 	h.must(newServiceCmd("web", 1))

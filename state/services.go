@@ -112,6 +112,9 @@ func (s *Snapshot) Readiness(j *job.Job) string {
 	return j.Readiness()
 }
 
+// IsIdle reports whether a service is to have no replica until the next request.
+func (v *Service) IsIdle() bool { return v.Desired == 0 && v.Scale.StartsOnRequest() }
+
 // WhyNoReplica says why a service has no replica that takes requests, or returns "" if it has one. The text is for
 // everyone who may call the service, and does not depend on the time.
 func (s *Snapshot) WhyNoReplica(v *Service) string {
@@ -127,6 +130,8 @@ func (s *Snapshot) WhyNoReplica(v *Service) string {
 	}
 	problem := v.Serving().Status.Problem()
 	switch {
+	case v.IsIdle():
+		return "the service is idle, and the controllers have not started a replica"
 	case v.Desired == 0:
 		return "the service is scaled to 0 replicas"
 	case best == nil && problem == "":

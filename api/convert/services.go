@@ -20,7 +20,7 @@ func Services(records []api.ServiceRecord) v1.List[v1.Service] {
 func Service(s *api.ServiceRecord) v1.Service {
 	out := v1.Service{
 		ID: uint64(s.ID), Name: s.Name, User: s.User, UID: s.UID, Account: s.Account, URL: s.URL, CreateTime: Time(s.Created),
-		Revision: s.Revision, Updating: s.IsUpdating, Range: v1.ReplicaRange(s.Range), Desired: s.Desired, Ready: s.Ready,
+		Revision: s.Revision, Updating: s.IsUpdating, Range: v1.ReplicaRange(s.Range), Desired: s.Desired, Ready: s.Ready, Idle: s.IsIdle,
 		TargetRequests: s.Target, ReadyPath: s.ReadyPath, StartupTimeout: Milliseconds(s.StartupTimeoutMS), Affinity: s.HasAffinity,
 		Command: s.Command, Options: s.Options, WorkingDirectory: s.WorkDir,
 		Notes:          append([]string{}, s.Notes...),

@@ -59,6 +59,7 @@ type Service struct {
 	Range          ReplicaRange `json:"range"`
 	Desired        uint32       `json:"desired" doc:"The number of replicas that it should have now."`
 	Ready          uint32       `json:"ready" doc:"The number of replicas that get requests."`
+	Idle           bool         `json:"idle" doc:"It has scaled to 0 replicas for lack of requests, and the next request starts one."`
 	TargetRequests uint32       `json:"target_requests"`
 	ReadyPath      string       `json:"ready_path"`
 	StartupTimeout Seconds      `json:"startup_timeout_seconds"`

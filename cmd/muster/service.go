@@ -56,7 +56,7 @@ func serviceCommand() *cli.Command {
 				Action:          func(c *cli.Context) error { return submitService(c, false) },
 			},
 			{
-				Name: "scale", Usage: "change the number of replicas; 0 stops the service", UsageText: "muster service scale [options] NAME MIN[-MAX]",
+				Name: "scale", Usage: "change the number of replicas; 0 stops the service, and 0-MAX runs it only while it has requests", UsageText: "muster service scale [options] NAME MIN[-MAX]",
 				Flags:  []cli.Flag{&cli.StringFlag{Name: "replicas", Usage: "`MIN[-MAX]`, in place of the argument"}, owner, cmdline.JSONFlag()},
 				Action: scaleService,
 			},
@@ -221,6 +221,9 @@ func printService(out *linePrinter, v *api.ServiceRecord) {
 		}
 	}
 	replicas := fmt.Sprintf("%d of %d ready", v.Ready, v.Desired)
+	if v.IsIdle {
+		replicas = "none while idle, until the next request"
+	}
 	if v.Range.Min < v.Range.Max {
 		replicas += fmt.Sprintf("; %s, for %s each", formatReplicas(v.Range), english.Count(v.Target, "open request"))
 	}

@@ -25,7 +25,7 @@ import (
 // serviceFlags returns the options of muster service create and update. They are parsed together with those of sbatch.
 func serviceFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "replicas", Usage: "keep `MIN[-MAX]` replicas, depending on the load (default: 1)"},
+		&cli.StringFlag{Name: "replicas", Usage: "keep `MIN[-MAX]` replicas, depending on the load; with 0-MAX, a request starts the first (default: 1)"},
 		&cli.StringFlag{Name: "ready", Usage: "a replica is ready while a GET of `PATH` succeeds (default: while it accepts connections)"},
 		&cli.StringFlag{Name: "startup-timeout", Usage: "replace a replica that is not ready `TIME` after its start, such as 90s or 20m (default: 15m)"},
 		&cli.StringFlag{Name: "target-requests", Usage: "scale to `N` open requests per replica (default: 8)"},

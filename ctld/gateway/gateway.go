@@ -1,7 +1,8 @@
 // Package gateway is the reverse proxy of musterd gateway, which gives services and exposed jobs a stable address.
 //
 // It keeps a copy of the routes and revocations that a controller streams to it, and checks credentials against that copy
-// and the cluster's CA. No request involves a controller. It reaches a replica only through the daemon of the replica's node.
+// and the cluster's CA. No request involves a controller, unless it waits for an idle service to start. It reaches a
+// replica only through the daemon of the replica's node.
 package gateway
 
 import (
@@ -81,6 +82,8 @@ type server struct {
 	metrics *metrics
 	buffers bufferPool
 	https   *httpserver.Certificates
+
+	replicaWait time.Duration
 }
 
 func newServer(cfg Config, connect connector) *server {
@@ -96,6 +99,8 @@ func newServer(cfg Config, connect connector) *server {
 		memory:  budget.NewPool(func() int64 { return requestBudget }),
 		metrics: newMetrics(t),
 		https:   &httpserver.Certificates{Files: files, Fallback: cfg.Identity.Certificate(), Log: cfg.Log},
+
+		replicaWait: replicaWait,
 	}
 }
 
@@ -161,7 +166,7 @@ func (s *server) handle(w http.ResponseWriter, r *http.Request) *refusal {
 		return refuse(http.StatusNotFound, "the paths under %s belong to the gateway", reservedPrefix)
 	case caller.grant == nil || !httpserver.InterceptLink(w, r, to.origin):
 		e := &exchange{server: s, to: to, caller: caller, isGuest: !caller.isKey && caller.user.UID != route.OwnerUID}
-		e.run(w, r)
+		e.run(w, r, route)
 	}
 	return nil
 }

@@ -193,10 +193,11 @@ func (l *link) reportLoad(ctx context.Context) error {
 		case <-l.table.changed:
 		}
 		loads, hasServices := l.table.takeLoad()
+		wanted := l.table.wanted(time.Now())
 		if isIdle && !hasServices {
 			continue
 		}
-		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads, UsedKeys: l.table.keysToRenew(time.Now())})
+		err := l.sendReport(ctx, turn, &api.LoadReport{Gateway: name, Replicas: loads, UsedKeys: l.table.keysToRenew(time.Now()), Wanted: wanted})
 		if isRejection(err) {
 			return errRejected
 		}

@@ -14,6 +14,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"muster/api"
 )
 
 const (
@@ -59,12 +61,15 @@ type exchange struct {
 	caller *caller
 	// isGuest is set if the caller is a user other than the service's owner.
 	isGuest bool
+	isProbe bool
+	// waitUntil ends the wait for a service that starts on request. It is zero if the request may not wait.
+	waitUntil time.Time
 
 	replica *replica // the one that the request counts against, or nil
 	status  int
 }
 
-func (e *exchange) run(w http.ResponseWriter, r *http.Request) {
+func (e *exchange) run(w http.ResponseWriter, r *http.Request, route *api.Route) {
 	// Uploads and streams take any time. The budget bounds those that stall.
 	controller := http.NewResponseController(w)
 	controller.SetReadDeadline(time.Time{})
@@ -75,6 +80,13 @@ func (e *exchange) run(w http.ResponseWriter, r *http.Request) {
 	recheck := time.AfterFunc(recheckInterval, func() { e.server.auth.cancelWhenRefused(ctx, cancel, e.caller, e.to.label) })
 	defer recheck.Stop()
 	start := time.Now()
+	e.isProbe = isProbe(r, e.to.path, route)
+	if route.IsService && !e.isProbe {
+		if e.server.table.beginDemand(route) <= maxWaiting {
+			e.waitUntil = start.Add(e.server.replicaWait)
+		}
+		defer func() { e.server.table.endDemand(route.Label, time.Now()) }()
+	}
 	defer func() { // the proxy panics to abort a response
 		e.release()
 		e.server.metrics.observe(e.to.label, e.status, time.Since(start))
@@ -131,17 +143,20 @@ func (e *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
 	table := e.server.table
 	var tried []*replica
 	var failure *refusal
-	for range maxTries {
+	for len(tried) < maxTries {
+		route := table.lookUp(e.to.label) // first, so that awaitReplica misses no update
 		replica, reason := table.acquire(e.to.label, e.caller, tried, time.Now())
 		switch {
 		case replica == nil && reason == "" && failure != nil:
 			return nil, failure
 		case replica == nil:
-			return nil, refuse(http.StatusServiceUnavailable, "%s has no ready replica: %s", e.to.label, reason)
+			if err := e.awaitReplica(r.Context(), route, reason); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		e.replica = replica
 		r.Header.Set("Authorization", "Bearer "+replica.spec.Secret)
-		route := table.lookUp(e.to.label)
 		hasAlternative := route != nil && len(tried)+1 < min(len(route.Replicas), maxTries)
 		response, err := e.send(r.WithContext(context.WithValue(r.Context(), hasAlternativeKey{}, hasAlternative)))
 		if err == nil || isConnected.Load() && err != errSilenced || r.Context().Err() != nil {

@@ -20,7 +20,7 @@ const avoidTime = 5 * time.Second
 type table struct {
 	connect connector
 	loaded  chan struct{} // closed by the first update
-	changed chan struct{} // receives a value when the set of routed replicas has changed
+	changed chan struct{} // receives a value when the set of routed replicas has changed, or a service has become wanted
 
 	mu        sync.Mutex
 	index     uint64
@@ -33,12 +33,14 @@ type table struct {
 	picks     uint64
 	pins      map[pinKey]pin       // for routes with affinity
 	usedKeys  map[api.UsedKey]bool // see api.LoadReport.UsedKeys
+	demands   map[string]demand    // by label
 	sweptAt   time.Time            // when expired pins were last removed
 }
 
 type route struct {
 	spec     *api.Route // immutable
 	replicas []*replica
+	outdated chan struct{} // closed when an update replaces or removes the route
 }
 
 // replica is an attempt of a job that the gateway sends, or has sent, requests to.
@@ -67,6 +69,7 @@ func newTable(connect connector) *table {
 		replicas: map[api.RouteReplica]*replica{},
 		pins:     map[pinKey]pin{},
 		usedKeys: map[api.UsedKey]bool{},
+		demands:  map[string]demand{},
 	}
 }
 
@@ -98,6 +101,7 @@ func (t *table) apply(update *api.RouteUpdate, isFirst bool) {
 		if old := t.routes[label]; old != nil {
 			previous = append(previous, old.replicas...)
 			delete(t.routes, label)
+			close(old.outdated)
 		}
 	}
 	for _, r := range previous {
@@ -119,7 +123,7 @@ func (t *table) apply(update *api.RouteUpdate, isFirst bool) {
 }
 
 func (t *table) addLocked(spec *api.Route) {
-	added := &route{spec: spec}
+	added := &route{spec: spec, outdated: make(chan struct{})}
 	for _, at := range spec.Replicas {
 		r := t.replicas[at]
 		if r == nil {

@@ -161,6 +161,10 @@ func serviceRoute(snap *state.Snapshot, v *state.Service) *api.Route {
 		IsService:   true,
 		HasAffinity: v.HasAffinity,
 	}
+	if v.Scale.StartsOnRequest() {
+		route.StartsOnRequest = true
+		route.ReadyPath, _, _ = strings.Cut(v.Serving().ReadyPath, "?")
+	}
 	addReplicas(route, snap, snap.Replicas(v)...)
 	for _, key := range snap.ValidKeys(v) {
 		route.Keys = append(route.Keys, api.RouteKey{Hash: key.Hash, Expires: key.Expires, RenewFrom: snap.RenewFrom(&key)})

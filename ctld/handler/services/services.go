@@ -132,6 +132,9 @@ func (c *serviceChange) prepare(ctx context.Context) error {
 		if req.Target != nil {
 			scale.Target = *req.Target
 		}
+		if scale.StartsOnRequest() && c.snap.Version() < 2 {
+			return api.Invalid("a service cannot scale up from 0 replicas until an administrator finishes the upgrade with muster upgrade finalize")
+		}
 		c.cmd.Scale = &scale
 	}
 	if err := c.setSharing(); err != nil {

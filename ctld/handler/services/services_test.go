@@ -142,3 +142,13 @@ func TestExpose(t *testing.T) {
 	req.Jobs = append(req.Jobs, req.Jobs[0])
 	wantError(t, c.Call(t, alice, api.MethodSubmit, req, &reply), "heterogeneous")
 }
+
+func TestScale_FromZeroNeedsFinalizedUpgrade(t *testing.T) {
+	c := newCore(t)
+	req := api.ServiceRequest{Name: "llm", Replicas: &api.ReplicaRange{Max: 2}}
+	wantError(t, c.change(t, alice, req), "muster upgrade finalize")
+	c.MustApply(t, &state.RaiseVersion{To: 2})
+	if err := c.change(t, alice, req); err != nil {
+		t.Error(err)
+	}
+}

@@ -24,6 +24,7 @@ type report struct {
 	at       job.Time
 	replicas map[job.ID]api.ReplicaLoad
 	usedKeys []api.UsedKey
+	wanted   []string
 }
 
 // Gateways collects the gateways' reports during one term of leadership. It is safe for concurrent use, and its zero
@@ -35,7 +36,7 @@ type Gateways struct {
 
 // Record stores a report. It returns an error if there are too many gateways.
 func (g *Gateways) Record(r *api.LoadReport, now job.Time) error {
-	next := report{at: now, replicas: make(map[job.ID]api.ReplicaLoad, len(r.Replicas)), usedKeys: r.UsedKeys}
+	next := report{at: now, replicas: make(map[job.ID]api.ReplicaLoad, len(r.Replicas)), usedKeys: r.UsedKeys, wanted: r.Wanted}
 	for _, replica := range r.Replicas {
 		next.replicas[replica.Job] = replica
 	}
@@ -56,11 +57,14 @@ func (g *Gateways) load(since, now job.Time) *load {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	maps.DeleteFunc(g.reports, func(_ string, r report) bool { return now.Sub(r.at) > gatewayTimeout })
-	l := &load{isComplete: now.Sub(since) >= gatewayTimeout, usedKeys: map[api.UsedKey]bool{}}
+	l := &load{isComplete: now.Sub(since) >= gatewayTimeout, usedKeys: map[api.UsedKey]bool{}, wanted: map[string]bool{}}
 	for _, r := range g.reports {
 		l.reports = append(l.reports, r)
 		for _, key := range r.usedKeys {
 			l.usedKeys[key] = true
+		}
+		for _, label := range r.wanted {
+			l.wanted[label] = true
 		}
 	}
 	return l
@@ -85,6 +89,7 @@ func (g *Gateways) AreMissing(snap *state.Snapshot, since, now job.Time) (areMis
 type load struct {
 	reports  []report
 	usedKeys map[api.UsedKey]bool
+	wanted   map[string]bool // see api.LoadReport.Wanted
 	// isComplete is set once the gateways and nodes have had time to report to this leader.
 	isComplete bool
 }

@@ -288,10 +288,14 @@ func (p *planner) compareProgress(a, b *job.Job) int {
 // the lists sorted from the most useful.
 func (p *planner) retireExcess() {
 	slices.SortStableFunc(p.keepers, p.compareProgress)
+	cause := "was no longer needed"
+	if p.desired == 0 && p.service.Scale.StartsOnRequest() {
+		cause = "had no requests"
+	}
 	keep := func(jobs []*job.Job, n int) []*job.Job {
 		n = min(n, len(jobs))
 		for _, j := range jobs[n:] {
-			p.retire(j, "was no longer needed", false)
+			p.retire(j, cause, false)
 		}
 		return jobs[:n]
 	}
@@ -404,10 +408,24 @@ func (p *planner) addMissing() {
 		}
 	}
 	surge := (p.desired + 3) / 4
-	p.add(p.service.Serving(), min(missing, missing+surge-outdated))
+	if !p.startsWithTrial() {
+		p.add(p.service.Serving(), min(missing, missing+surge-outdated))
+	}
 	if p.service.Previous != nil {
 		p.add(&p.service.Current, min(p.desired, 1)-len(p.trials))
 	}
+}
+
+// startsWithTrial reports whether a service that was updated while it was idle starts only the new template for now. With
+// room for one replica, the previous template would otherwise take that room at every start.
+func (p *planner) startsWithTrial() bool {
+	v := p.service
+	if !v.Scale.StartsOnRequest() || v.Previous == nil || len(p.keepers)+len(p.leavers) > 0 || v.Current.Status.Problem() != "" {
+		return false
+	}
+	return !slices.ContainsFunc(p.trials, func(j *job.Job) bool {
+		return j.State == job.Pending && p.now.Sub(j.Times.Submit) >= capacityWait
+	})
 }
 
 func (p *planner) add(t *state.Template, n int) {

@@ -9,6 +9,7 @@ import (
 
 	"muster/api"
 	"muster/internal/bitset"
+	"muster/internal/version"
 	"muster/job"
 	"muster/state"
 	"muster/test/framework/handlertest"
@@ -28,6 +29,7 @@ type world struct {
 	limit   job.Minutes
 	startup time.Duration
 	open    uint32 // requests on each routed replica
+	wanted  bool   // the gateway has requests other than probes
 	stuck   bool   // those on retired replicas never finish
 
 	leastReady, mostJobs int
@@ -40,6 +42,7 @@ func newWorld(t *testing.T, least, most uint32, edits ...func(*world)) *world {
 	for _, edit := range edits {
 		edit(w)
 	}
+	w.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	w.since = w.Time
 	w.change(state.ChangeService{Create: true, Template: template("good"), Scale: &state.Scale{Min: least, Max: most, Target: 4}})
 	w.run(w.startup + 2*time.Second)
@@ -82,6 +85,9 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) reconcile() {
 	report := &api.LoadReport{Gateway: "g"}
+	if w.wanted {
+		report.Wanted = []string{w.service().Label()}
+	}
 	for _, j := range w.jobs() {
 		if j.IsRoutable() || w.stuck && j.IsReady() {
 			report.Replicas = append(report.Replicas, api.ReplicaLoad{Job: j.ID, Open: w.open, IsRouted: j.IsRoutable()})
@@ -93,7 +99,7 @@ func (w *world) reconcile() {
 	v := w.service()
 	l := w.gateways.load(w.since, w.Time)
 	var desired uint32
-	desired, w.low = scale(v, l, w.low, w.Time)
+	desired, w.low = scale(w.Snapshot(), v, l, w.low, w.Time)
 	p := decide(newCluster(w.Snapshot(), func(job.ID) []job.PendingReason { return w.reasons }), v, desired, l, w.Time)
 	w.MustApply(w.t, &p.update)
 	for i, revision := range p.submit {
@@ -473,7 +479,7 @@ func TestScaling_IsFastUpAndSlowDown(t *testing.T) {
 
 func TestScaling_HoldsWithoutReports(t *testing.T) {
 	v := &state.Service{Desired: 3, Scale: state.Scale{Min: 1, Max: 3, Target: 1}}
-	if got, _ := scale(v, &load{isComplete: true}, lull{since: 1, peak: 1}, 1e9); got != 3 {
+	if got, _ := scale(nil, v, &load{isComplete: true}, lull{since: 1, peak: 1}, 1e9); got != 3 {
 		t.Errorf("scaled to %d", got)
 	}
 }

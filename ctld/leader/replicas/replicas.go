@@ -53,7 +53,7 @@ func (r *Runner) Run(ctx context.Context) {
 		c := newCluster(snap, r.PendingReasons)
 		for v := range snap.Services() {
 			var desired uint32
-			desired, nextLulls[v.ID] = scale(v, load, lulls[v.ID], now)
+			desired, nextLulls[v.ID] = scale(snap, v, load, lulls[v.ID], now)
 			p := decide(c, v, desired, load, now)
 			p.update.RenewKeys = load.keysToRenew(snap, v, now)
 			if !p.update.IsEmpty() {

@@ -21,6 +21,7 @@ func Service(ctx context.Context, core service.Core, snap *state.Snapshot, r *se
 		ID: v.ID, Name: v.Name, User: v.User, UID: v.UID, Account: v.Current.Account, URL: snap.Cluster().Gateway.Address(v.Label()),
 		Created: v.Created, Revision: v.Current.Revision, Range: api.ReplicaRange{Min: v.Scale.Min, Max: v.Scale.Max},
 		Desired: v.Desired, Target: v.Scale.Target, StartupTimeoutMS: uint64(v.Current.StartupTimeoutMS), HasAffinity: v.HasAffinity,
+		IsIdle: v.IsIdle(),
 	}
 	jobs := NewJobs(core, snap, api.JobResources)
 	visibility := r.Visibility(snap, "jobs")
@@ -74,7 +75,7 @@ func serviceNotes(ctx context.Context, jobs *Jobs, r *service.Request, v *state.
 		notes = append(notes, fmt.Sprintf("revision %d serves until a replica of revision %d is ready", v.Previous.Revision, v.Current.Revision))
 	}
 	for _, t := range v.Templates() {
-		if problem := jobs.problem(ctx, r, t.Status); problem != "" && v.Desired > 0 {
+		if problem := jobs.problem(ctx, r, t.Status); problem != "" && v.Scale.Max > 0 {
 			notes = append(notes, fmt.Sprintf("revision %d: %s", t.Revision, english.Printable(problem)))
 		} else if err := snap.Trust().CheckOrigin(t.Owner.Origin); err != nil {
 			notes = append(notes, fmt.Sprintf("revision %d gets no new replicas: %v; submit the script again with muster service update --reset", t.Revision, err))

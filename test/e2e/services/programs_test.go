@@ -49,7 +49,8 @@ func (s *site) awaitAnswer(url string) {
 	})
 }
 
-func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
+// newModelService creates the service chat from examples/serving/model.sh. chat calls it with the OpenAI client.
+func newModelService(t *testing.T, replicas string) (s *site, chat func(key string) (string, error)) {
 	s, bin := newServingSite(t)
 	model := filepath.Join(s.dir, "model.gguf")
 	python := filepath.Join(bin, "python")
@@ -57,23 +58,70 @@ func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
 		t.Fatalf("generate the model: %v\n%s", err, out)
 	}
 	s.Cluster = s.WithEnv("MODEL=" + model)
-	s.service("create", "chat", "--replicas=2", "--ready=/health", s.example("model.sh"))
-	key := s.service("key", "create", "chat")
+	s.service("create", "chat", "--replicas="+replicas, "--ready=/health", s.example("model.sh"))
 	url := s.serviceURL("chat")
-	s.awaitAnswer(url + "/health")
-
-	chat := func(key string) (string, error) {
+	return s, func(key string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), python, "testdata/chat.py")
 		cmd.Env = []string{"OPENAI_BASE_URL=" + url + "/v1", "OPENAI_API_KEY=" + key}
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
+}
+
+func TestOpenAIClient_StreamsFromModelServer(t *testing.T) {
+	s, chat := newModelService(t, "2")
+	key := s.service("key", "create", "chat")
+	s.awaitAnswer(s.serviceURL("chat") + "/health")
 	if out, err := chat(key); err != nil || strings.Count(out, "\n") < 8 {
 		t.Errorf("want 8 chunks: %v\n%s", err, out)
 	}
 	if out, err := chat("wrong"); err == nil || !strings.Contains(out, "AuthenticationError") {
 		t.Errorf("with a wrong key: %v\n%s", err, out)
 	}
+}
+
+func TestModelServer_GoesFromZeroToOneReplicaAndBack(t *testing.T) {
+	t.Parallel() // it mostly waits
+	s, chat := newModelService(t, "0-2")
+	key := s.service("key", "create", "chat")
+	url := s.serviceURL("chat")
+	jobs := func(states string) string {
+		return s.asOwner("squeue", "--noheader", "--states="+states, "--format=%i")
+	}
+
+	// That nothing starts can only be seen over some of the gateway's reports.
+	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		for _, c := range []struct{ path, key, status string }{{"/v1/models", "", "401"}, {"/v1/models", key + "x", "401"}, {"/health", key, "503"}} {
+			if _, err := call(http.MethodGet, url+c.path, c.key); err == nil || !strings.HasPrefix(err.Error(), c.status) {
+				t.Fatalf("%s: got %v, want status %s", c.path, err, c.status)
+			}
+		}
+	}
+	if shown := s.service("show", "chat"); jobs("all") != "" || !strings.Contains(shown, "none while idle") {
+		t.Fatalf("the jobs %q exist before the first request:\n%s", jobs("all"), shown)
+	}
+
+	wake := func() {
+		t.Helper()
+		start := time.Now()
+		if out, err := chat(key); err != nil || strings.Count(out, "\n") < 8 {
+			t.Fatalf("want 8 chunks: %v\n%s", err, out)
+		}
+		t.Logf("the client got its answer after %s", time.Since(start).Round(time.Millisecond))
+	}
+	wake()
+	replica := jobs("all")
+	if len(strings.Fields(replica)) != 1 {
+		t.Fatalf("the request started the jobs %q, want one", replica)
+	}
+	s.await("the replica has ended in spite of health checks", 7*time.Minute, func() bool {
+		_, err := call(http.MethodGet, url+"/health", key)
+		return err != nil && jobs("cancelled") == replica
+	})
+	if why := s.asOwner("muster", "why", replica); !strings.Contains(why, "had no requests") {
+		t.Errorf("muster why printed:\n%s", why)
+	}
+	wake()
 }
 
 // Verifies: sbatch option expose

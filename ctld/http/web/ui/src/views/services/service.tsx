@@ -49,7 +49,7 @@ export function ServiceView({ name }: { name: string }) {
     <Page key={service.service_id} title={service.name} parent={parent} status={<ServiceState service={service} />} subtitle={subtitle} actions={actions}>
       {problems.length > 0 && <Notice tone={service.ready === 0 && service.desired > 0 ? "bad" : "warn"}>{problems.map((text) => <div>{text}</div>)}</Notice>}
       <div class="stats">
-        <Stat label="Ready replicas" value={`${service.ready} of ${service.desired}`} />
+        <Stat label="Ready replicas" value={`${service.ready} of ${service.desired}`} detail={service.idle && "The next request starts one"} />
         <Stat label="Bounds" value={formatRange(service.range)} detail={service.range.min < service.range.max && `Aims at ${pluralize(service.target_requests, "open request")} for each`} />
         <Stat label="Revision" value={String(service.revision)} detail={service.updating && "Earlier replicas are still in use"} />
       </div>
@@ -95,7 +95,7 @@ function Scale({ service }: { service: Service }) {
   );
   const body = (
     <>
-      <p>Between the bounds, the number of replicas follows the open requests.</p>
+      <p>Between the bounds, the number of replicas follows the open requests. With a minimum of 0, an idle service has none. A maximum of 0 stops it.</p>
       {field("min", "Minimum replicas")}
       {field("max", "Maximum replicas")}
     </>

@@ -11,7 +11,10 @@ export function servicePath({ name, user }: { name: string; user: string }, acti
 }
 
 export function ServiceState({ service }: { service: Service }) {
-  const { ready, desired, updating } = service;
+  const { ready, desired, updating, idle } = service;
+  if (idle) {
+    return <Badge tone="neutral">Idle</Badge>;
+  }
   if (ready === 0) {
     return desired === 0 ? <Badge tone="neutral">Stopped</Badge> : <Badge tone="bad">Not ready</Badge>;
   }
