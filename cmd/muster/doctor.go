@@ -22,7 +22,7 @@ func doctorCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "doctor",
 		Usage:     "check this host and the cluster for common mistakes, and explain how to fix them",
-		UsageText: "muster doctor [--local] [--user NAME …] [--json]\nmuster doctor --bundle FILE [--node NAME]",
+		UsageText: "muster doctor [--local] [--user NAME …] [--json]\nmuster doctor --bundle FILE [--node NAME] [--force]",
 		Description: "It checks services, the state of each controller, quorum, gateways, ports, name resolution, clocks, user IDs,\n" +
 			"versions, certificates, tokens, backups, disk space, configured programs,\n" +
 			"cgroups, GPU drivers, user namespaces, health conditions, drift between like nodes, clones and rollbacks, and changes\n" +
@@ -38,6 +38,7 @@ func doctorCommand() *cli.Command {
 			&cli.BoolFlag{Name: "json", Usage: "print the findings as JSON"},
 			&cli.StringFlag{Name: "bundle", Usage: "write the support bundle of the cluster, or of --node, to `FILE`"},
 			&cli.StringFlag{Name: "node", Usage: "with --bundle, record the hardware of the node `NAME`"},
+			&cli.BoolFlag{Name: "force", Usage: "with --bundle, replace FILE if it exists"},
 			&cli.StringFlag{Name: "dir", Usage: "`DIR` of a host that was set up with --dir"},
 		},
 		Action: cmdline.NoArgs(runDoctor),
@@ -56,7 +57,7 @@ func runDoctor(c *cli.Context) error {
 	} else if setup.HasSystemd() {
 		d.Host.Services = setup.Systemd{}
 	}
-	if c.IsSet("bundle") || c.IsSet("node") {
+	if c.IsSet("bundle") || c.IsSet("node") || c.IsSet("force") {
 		return writeBundle(c, d, socket)
 	}
 	if !c.Bool("local") {
@@ -91,7 +92,7 @@ func writeBundle(c *cli.Context, d *doctor.Doctor, socket string) error {
 	}
 	client := api.New(socket)
 	defer client.Close()
-	create := func() (*os.File, error) { return sharedpath.OpenFile(file, os.O_TRUNC, 0o600) }
+	create := func() (*os.File, error) { return createBundleFile(file, c.Bool("force")) }
 	if c.IsSet("node") {
 		return saveBundle(c.App.Writer, client, c.String("node"), create)
 	}
@@ -109,6 +110,27 @@ func writeBundle(c *cli.Context, d *doctor.Doctor, socket string) error {
 	}
 	_, err = fmt.Fprintf(c.App.Writer, "Wrote the bundle of the cluster to %s. It includes the names of hosts, users and jobs; read it before you publish it.\n", file)
 	return err
+}
+
+// createBundleFile opens a file for a bundle. Without force, it accepts an existing one only if nothing is lost, as with
+// /dev/stdout or a file from mktemp.
+func createBundleFile(path string, force bool) (*os.File, error) {
+	if force {
+		return sharedpath.OpenFile(path, os.O_TRUNC, 0o600)
+	}
+	f, err := sharedpath.OpenFile(path, 0, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		err = fmt.Errorf("%s already exists; use --force to replace it", path)
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return f, nil
 }
 
 // writeCreated writes data to the file that create returns, and returns its name.

@@ -37,11 +37,27 @@ const maxBundleEvents = 1000
 func (d *Doctor) RecordBundle(ctx context.Context) *Bundle {
 	b := &Bundle{Version: version.Number, Time: time.Now().UTC(), Doctor: d.Run(ctx).DoctorReport}
 	d.Client.SetTimeout(queryTimeout)
+	if err := checkLeader(d.Client); err != nil { // each part would wait for its timeout
+		b.noteMissing("the configuration, events and the controllers' logs", err)
+		return b
+	}
 	b.noteMissing("the configuration", b.addConfiguration(d.Client))
 	b.noteMissing("events", b.addEvents(d.Client))
 	d.Client.SetTimeout(checkTimeout) // the leader waits for the controllers that do not respond
 	b.noteMissing("the controllers' logs", b.addLogs(d.Client))
 	return b
+}
+
+// checkLeader returns an error unless the cluster has a leader.
+func checkLeader(client *api.Client) error {
+	var status api.PingReply
+	if err := api.MethodPing.Invoke(client, nil, &status); err != nil {
+		return err
+	}
+	if status.Leader() == "" {
+		return errors.New("the cluster has no leader; attach the controllers' journals instead")
+	}
+	return nil
 }
 
 func (b *Bundle) noteMissing(part string, err error) {

@@ -89,7 +89,7 @@ var disturbances = []*disturbance{
 	{name: "quota-change", everywhere: true, delays: true,
 		apply: asAdmin("sacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=1\nsleep 3\nsacctmgr -i modify account owners,guests set GrpTRES=gres/gpu=-1")},
 	{name: "required-version", apply: requireVersion},
-	{name: "support-bundle", apply: asAdmin("muster doctor --bundle $dir/bundle --node $node\nsleep 2")},
+	{name: "support-bundle", apply: asAdmin("muster doctor --bundle $dir/bundle --node $node --force\nsleep 2")},
 	{name: upgradeName, everywhere: true, needsSite: true, restarts: true, apply: advanceUpgrade},
 	{name: "backup", everywhere: true, apply: asAdmin("muster backup --no-certs --force $dir/backup")},
 
