@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"muster/api"
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/dev"
 	"muster/ctld/store/restore"
 	"muster/internal/atomicfile"
 	"muster/internal/sharedpath"
@@ -34,7 +36,7 @@ func backupCommand() *cli.Command {
 			"Run as root on a controller's host. The backup is a consistent snapshot that includes every\n" +
 			"acknowledged change. It contains the certificate authority's private key, so keep it secret.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "certs", Value: defaultCertsDir, Usage: "the controller's certificate `DIR`, which holds ca.pem and ca-key.pem"},
+			&cli.StringFlag{Name: "certs", DefaultText: defaultCertsDir + ", or that of a development cluster", Usage: "the controller's certificate `DIR`, which holds ca.pem and ca-key.pem"},
 			&cli.BoolFlag{Name: "no-certs", Usage: "omit the certificate authority from the backup"},
 			&cli.BoolFlag{Name: "force", Usage: "replace FILE if it exists; the old file stays intact until the new backup is complete and verified"},
 		},
@@ -138,8 +140,9 @@ func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
 		return errors.New("the controller sent an empty backup")
 	}
 	if !c.Bool("no-certs") {
+		dir := cmp.Or(c.String("certs"), devAuthorityDir(), defaultCertsDir)
 		for _, name := range []string{"ca.pem", "ca-key.pem"} {
-			data, err := os.ReadFile(filepath.Join(c.String("certs"), name))
+			data, err := os.ReadFile(filepath.Join(dir, name))
 			if err != nil {
 				return fmt.Errorf("read certificate authority: %w; name its directory with --certs, or use --no-certs", err)
 			}
@@ -149,4 +152,26 @@ func writeBackup(c *cli.Context, out io.Writer, head *api.BackupPart) error {
 		}
 	}
 	return w.Close()
+}
+
+// devAuthorityDir returns the directory of the certificate authority if commands reach a development cluster, and
+// otherwise "". The socket decides, because a stale variable must not put another cluster's key into a backup.
+func devAuthorityDir() string {
+	socket, err := os.Stat(cmp.Or(os.Getenv(api.SocketEnv), api.DefaultSocket))
+	if err != nil {
+		return ""
+	}
+	for _, dir := range []string{os.Getenv(api.DevDirEnv), filepath.Dir(os.Getenv(api.ConfEnv))} {
+		if !filepath.IsAbs(dir) { // an unset variable would name the current directory
+			continue
+		}
+		cluster, err := dev.Read(dir)
+		if err != nil {
+			continue
+		}
+		if login, err := os.Stat(cluster.LoginSocket()); err == nil && os.SameFile(socket, login) {
+			return cluster.AuthorityDir()
+		}
+	}
+	return ""
 }

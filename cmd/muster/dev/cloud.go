@@ -52,7 +52,7 @@ func (c *Cluster) createMachine(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	if token == "" {
-		ca, err := identity.LoadAuthority(c.path("ca"))
+		ca, err := identity.LoadAuthority(c.AuthorityDir())
 		if err != nil {
 			return err
 		}

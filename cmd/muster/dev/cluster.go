@@ -183,6 +183,9 @@ func (c *Cluster) Socket(daemon string) string { return filepath.Join(c.Sockets,
 // LoginSocket returns the path of the socket that users' commands connect to.
 func (c *Cluster) LoginSocket() string { return c.Socket(kindLogin) }
 
+// AuthorityDir returns the directory that holds the certificate authority.
+func (c *Cluster) AuthorityDir() string { return c.path("ca") }
+
 // File returns the path of cluster.toml.
 func (c *Cluster) File() string { return c.path("cluster.toml") }
 

@@ -152,7 +152,7 @@ func (c *Cluster) addCreatedNode(target string, notFound error) (*Daemon, error)
 	if err != nil {
 		return nil, err
 	}
-	ca, err := identity.LoadAuthority(c.path("ca"))
+	ca, err := identity.LoadAuthority(c.AuthorityDir())
 	if err != nil {
 		return nil, err
 	}

@@ -196,7 +196,7 @@ func (c *Cluster) addMissingDaemons() error {
 	if len(added) == 0 {
 		return nil
 	}
-	ca, err := identity.LoadAuthority(c.path("ca"))
+	ca, err := identity.LoadAuthority(c.AuthorityDir())
 	if err != nil {
 		return err
 	}

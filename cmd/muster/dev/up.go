@@ -135,10 +135,10 @@ func (c *Cluster) create(o Options) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.path("ca"), 0o700); err != nil {
+	if err := os.MkdirAll(c.AuthorityDir(), 0o700); err != nil {
 		return err
 	}
-	if err := ca.Save(c.path("ca")); err != nil {
+	if err := ca.Save(c.AuthorityDir()); err != nil {
 		return err
 	}
 	for _, d := range c.Daemons {
