@@ -1238,6 +1238,7 @@ func (l *LoadReport) Code(coder *wire.Coder) {
 	coder.String(1, &l.Gateway)
 	wire.Slice(coder, 2, &l.Replicas)
 	coder.Since(2, "api.LoadReport.UsedKeys", func() { wire.Slice(coder, 3, &l.UsedKeys) })
+	coder.Since(2, "api.LoadReport.Wanted", func() { wire.Texts(coder, 4, &l.Wanted) })
 }
 
 // Code implements wire.Message.
@@ -1945,6 +1946,8 @@ func (r *Route) Code(coder *wire.Coder) {
 	coder.Bool(8, &r.IsService)
 	coder.Bool(9, &r.HasAffinity)
 	wire.Ints(coder, 10, &r.Silent)
+	coder.Since(2, "api.Route.StartsOnRequest", func() { coder.Bool(11, &r.StartsOnRequest) })
+	coder.Since(2, "api.Route.ReadyPath", func() { coder.String(12, &r.ReadyPath) })
 }
 
 // Code implements wire.Message.
@@ -2057,6 +2060,7 @@ func (s *ServiceRecord) Code(coder *wire.Coder) {
 	wire.Texts(coder, 22, &s.Command)
 	wire.Texts(coder, 23, &s.Options)
 	coder.String(24, &s.WorkDir)
+	coder.Since(2, "api.ServiceRecord.IsIdle", func() { coder.Bool(25, &s.IsIdle) })
 }
 
 // Code implements wire.Message.
