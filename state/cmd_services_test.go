@@ -125,7 +125,7 @@ func TestService_KeysAreUniqueAndBounded(t *testing.T) {
 
 func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
 	h := newHarness(t)
-	for _, scale := range []Scale{{3, 2, 1}, {1, MaxReplicas + 1, 1}, {0, 2, 1}} {
+	for _, scale := range []Scale{{3, 2, 1}, {1, MaxReplicas + 1, 1}} {
 		c := newServiceCmd("web", 1)
 		c.Scale = &scale
 		h.mustFail(Invalid, c)
@@ -135,12 +135,10 @@ func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
 	h.mustFail(Invalid, c)
 }
 
-func TestService_StartsOnRequestFromVersion2(t *testing.T) {
+func TestService_IsIdleUnlessStopped(t *testing.T) {
 	h := newHarness(t)
 	c := newServiceCmd("web", 1)
 	c.Scale = &Scale{Min: 0, Max: 2, Target: 1}
-	h.mustFail(Invalid, c)
-	h.must(&RaiseVersion{To: 2})
 	h.must(c)
 	if v := h.m.Snapshot().Service(1); !v.IsIdle() || !strings.Contains(h.m.Snapshot().WhyNoReplica(v), "idle") {
 		t.Errorf("a new service wants %d replicas: %s", v.Desired, h.m.Snapshot().WhyNoReplica(v))
