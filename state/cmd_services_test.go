@@ -125,7 +125,7 @@ func TestService_KeysAreUniqueAndBounded(t *testing.T) {
 
 func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
 	h := newHarness(t)
-	for _, scale := range []Scale{{3, 2, 1}, {1, MaxReplicas + 1, 1}, {0, 2, 1}} {
+	for _, scale := range []Scale{{3, 2, 1}, {1, MaxReplicas + 1, 1}} {
 		c := newServiceCmd("web", 1)
 		c.Scale = &scale
 		h.mustFail(Invalid, c)
@@ -133,6 +133,21 @@ func TestService_RejectsInvalidScaleAndForeignTemplate(t *testing.T) {
 	c := newServiceCmd("web", 1)
 	c.Template.Owner.UID++
 	h.mustFail(Invalid, c)
+}
+
+func TestService_IsIdleUnlessStopped(t *testing.T) {
+	h := newHarness(t)
+	c := newServiceCmd("web", 1)
+	c.Scale = &Scale{Min: 0, Max: 2, Target: 1}
+	h.must(c)
+	if v := h.m.Snapshot().Service(1); !v.IsIdle() || !strings.Contains(h.m.Snapshot().WhyNoReplica(v), "idle") {
+		t.Errorf("a new service wants %d replicas: %s", v.Desired, h.m.Snapshot().WhyNoReplica(v))
+	}
+	h.must(&ChangeService{UID: 1000, Name: "web", Scale: &Scale{Target: 1}})
+	h.must(&UpdateReplicas{Service: 1, Version: h.m.Snapshot().Service(1).Version, Desired: new(uint32(1))})
+	if v := h.m.Snapshot().Service(1); v.IsIdle() || v.Desired != 0 {
+		t.Errorf("a stopped service wants %d replicas, and IsIdle is %t", v.Desired, v.IsIdle())
+	}
 }
 
 func TestAddReplica_KeepsARefusalUntilOneIsAdded(t *testing.T) {
