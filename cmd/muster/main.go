@@ -52,7 +52,11 @@ func run(ctx context.Context, app *cli.App, args []string) error {
 	}
 	var errUnknown error
 	app.CommandNotFound = func(c *cli.Context, name string) { errUnknown = unknownCommand(c, name) }
-	if err := app.RunContext(ctx, cmdline.HoistFlags(app.Commands, args)); err != nil {
+	args = cmdline.HoistFlags(app.Commands, args)
+	if err := cmdline.CheckDurations(app.Commands, args); err != nil {
+		return err
+	}
+	if err := app.RunContext(ctx, args); err != nil {
 		return err
 	}
 	return errUnknown
