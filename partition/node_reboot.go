@@ -9,6 +9,8 @@ type Reboot struct {
 	Resume  bool     `wire:"3"`  // resume the node afterwards, even if it was already drained
 	Down    bool     `wire:"4"`  // keep the node down afterwards
 	Repair  bool     `wire:"43"` // the reboot is a step of the repair ladder
+	// KeepsReason is set if the request has spared the node's drain, whose reason then says nothing of the reboot.
+	KeepsReason bool `wire:"44,since=2"`
 }
 
 // IsRebooting reports whether a reboot is requested or issued.
@@ -18,7 +20,7 @@ func (n *Node) IsRebooting() bool { return n.Flags&(NodeRebootRequested|NodeRebo
 // drain, it gets no jobs meanwhile. by is the author of the default reason.
 func (n *Node) RequestReboot(after Reboot, drain bool, by string, now job.Time) {
 	n.Flags = n.Flags&^NodeRebootIssued | NodeRebootRequested
-	n.Reboot = Reboot{Resume: after.Resume, Down: after.Down, Drained: n.Reboot.Drained}
+	n.Reboot = Reboot{Resume: after.Resume, Down: after.Down, KeepsReason: after.KeepsReason, Drained: n.Reboot.Drained}
 	if drain && !n.IsDrainedForRollout() {
 		n.Reboot.Drained = n.Reboot.Drained || !n.HasLastingDrain()
 		n.Drain()
@@ -54,7 +56,9 @@ func (n *Node) IssueReboot(now job.Time) {
 	n.IssueRebootForJob(now)
 	n.Flags &^= NodeLost
 	n.State = NodeDown
-	n.appendReason(CauseRebootIssued, "reboot issued", now)
+	if !n.Reboot.KeepsReason {
+		n.appendReason(CauseRebootIssued, "reboot issued", now)
+	}
 }
 
 // IssueRebootForJob makes the daemon reboot a node that stays allocated to a starting job.

@@ -72,7 +72,8 @@ func (m *Machine) requestReboot(n *partition.Node, c *Reboot) {
 	if c.Reason != "" && !keepsDrain {
 		n.SetReason(c.Reason, m.actor.User, m.work.now)
 	}
-	n.RequestReboot(partition.Reboot{Resume: c.Resume && !keepsDrain, Down: c.Down}, c.ASAP || c.Force, m.actor.User, m.work.now)
+	after := partition.Reboot{Resume: c.Resume && !keepsDrain, Down: c.Down, KeepsReason: c.SparesDrained && n.IsDrainedApartFromReboot()}
+	n.RequestReboot(after, c.ASAP || c.Force, m.actor.User, m.work.now)
 	m.putNode(*n)
 	if c.Force {
 		m.evictJobs(n, n.Flags&partition.NodeNotResponding != 0)

@@ -35,7 +35,7 @@ func TestReboot(t *testing.T) {
 		{"with a reason, then down", Reboot{Reason: "kernel", Down: true}, false, "UP+REBOOT_REQUESTED kernel", issued + "kernel : reboot issued", "DOWN kernel : reboot issued : reboot complete"},
 		{"drained stays drained", Reboot{ASAP: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP+DRAIN disk : reboot issued"},
 		{"drained, to resume", Reboot{Resume: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP"},
-		{"drained and spared", Reboot{Resume: true, Reason: "kernel", SparesDrained: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk : reboot issued", "UP+DRAIN disk : reboot issued"},
+		{"drained and spared", Reboot{Resume: true, Reason: "kernel", SparesDrained: true}, true, "UP+DRAIN+REBOOT_REQUESTED disk", "DOWN+DRAIN+REBOOT_ISSUED disk", "UP+DRAIN disk"},
 	} {
 		h := newHarness(t)
 		id := h.submit(nil)

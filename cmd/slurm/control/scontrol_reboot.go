@@ -60,7 +60,10 @@ func scontrolReboot(in *cli.Invocation, o *ScontrolOptions, args []string) int {
 	if code := sendChange(in, updateMethod(slurm.UpdateNode), request, &reply); code != 0 {
 		return code
 	}
-	for _, f := range reply.Failures { // nodes that already have a reboot pending, or keep their drain
+	if reply.Output != "" { // about nodes that keep their drain
+		fmt.Fprintln(in.Stdout, reply.Output)
+	}
+	for _, f := range reply.Failures { // nodes that already have a reboot pending
 		in.Errorf("%s", f.Text)
 	}
 	return 0

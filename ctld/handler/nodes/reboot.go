@@ -69,8 +69,8 @@ func rebootNodes(ctx context.Context, core service.Core, r *service.Request, req
 	}
 	if len(drained) > 0 {
 		hostlist.Sort(drained)
-		reply.Failures = append(reply.Failures, api.Failure{UsageError: true, Text: "Nodes " + hostlist.Compress(drained) +
-			" were already drained. They will reboot, but keep their reason and stay out of service until scontrol update State=RESUME."})
+		reply.Output = "Nodes " + hostlist.Compress(drained) +
+			" were already drained. They will reboot, but keep their reason and stay out of service until scontrol update State=RESUME."
 	}
 	if len(cmd.Names) > 0 {
 		result, err := r.Propose(ctx, core, r.NewAuditedEnvelope(core, cmd, describeReboot(req)))

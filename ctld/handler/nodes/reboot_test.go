@@ -22,7 +22,7 @@ func TestReboot_SaysWhichNodesStayDrained(t *testing.T) {
 	req := &api.UpdateRequest{Action: "reboot", Pairs: []api.Pair{{Name: "NodeName", Value: "ALL"}, {Name: "NextState", Value: "RESUME"}}}
 	var reply api.ChangeReply
 	err := c.Call(t, 0, api.MethodUpdateNode, req, &reply)
-	if err != nil || len(reply.Failures) != 1 || !strings.HasPrefix(reply.Failures[0].Text, "Nodes n2 were already drained") {
+	if err != nil || len(reply.Failures) != 0 || !strings.HasPrefix(reply.Output, "Nodes n2 were already drained") {
 		t.Errorf("got %+v, %v, want a note about n2", reply, err)
 	}
 
