@@ -17,6 +17,8 @@ const (
 
 	AlertController AlertName = "MusterControllerUnhealthy"
 	AlertNoGateway  AlertName = "MusterNoGateway"
+
+	AlertRollout AlertName = "MusterRolloutStopped" // since version 2
 )
 
 // Alert reports that a problem has begun or ended. It is immutable once it is stored.

@@ -70,6 +70,8 @@ func (c *ChangeRollout) start(m *Machine) Result {
 	case old.State == RolloutCanceled:
 		active := hostlist.Compress(old.Names((*RolloutNode).IsActive))
 		return Result{Code: Exists, Text: "the canceled rolling update is still finishing " + active + "; wait for that, or drain those nodes with scontrol"}
+	case old.State != RolloutRunning:
+		return Result{Code: Exists, Text: fmt.Sprintf("another rolling update is %s; see muster rollout status, and then go on with muster rollout resume, or end it with muster rollout cancel", old.State)}
 	default:
 		return Result{Code: Exists, Text: fmt.Sprintf("another rolling update is %s; let it complete, or end it with muster rollout cancel", old.State)}
 	}

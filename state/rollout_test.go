@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/conf/settings"
+	"muster/event"
 	"muster/health"
 	"muster/job"
 )
@@ -274,4 +275,26 @@ func TestRollout_PauseResumeAndCancel(t *testing.T) {
 	h.bootUpdated("n1")
 	h.wantRollout("canceled: updated queued queued queued")
 	h.must(start)
+}
+
+func TestRollout_AlertsWhileAFailureHasStoppedIt(t *testing.T) {
+	for _, action := range []RolloutAction{ResumeRollout, CancelRollout} {
+		h := newRolloutHarness(t, func(c *settings.Cluster) { c.Notify.Webhook = "http://alerts.example.org" })
+		h.startRollout(1, "/update")
+		h.wantRollout("running: program queued queued queued")
+		h.endProgram(1, "exit status 1")
+		open := h.m.Snapshot().OpenAlerts()
+		if len(open) != 1 || open[0].Name != event.AlertRollout || open[0].Node != "n1" {
+			t.Fatalf("got the open alerts %+v", open)
+		}
+		refusal := h.do(&ChangeRollout{Action: StartRollout, Names: []string{"n2"}, MaxConcurrent: 1})
+		wantEqual(t, "the refusal names the remedy", strings.Contains(refusal.Text, "muster rollout resume"), true)
+		h.must(&ChangeRollout{Action: action})
+		var ended []bool
+		for _, a := range h.m.Snapshot().RetainedAlerts() {
+			ended = append(ended, a.End != 0)
+		}
+		wantEqual(t, "ends of the queued alerts", ended, []bool{false, true})
+		wantEqual(t, "open alerts", len(h.m.Snapshot().OpenAlerts()), 0)
+	}
 }

@@ -67,6 +67,9 @@ func (s *Snapshot) OpenAlerts() []*event.Alert {
 	for _, d := range s.counters.DaemonAlerts {
 		add(event.Alert{Name: d.Name, Severity: health.SeverityBroken, Start: d.Start, Daemon: &d})
 	}
+	if a := s.rollout.alert(); a != nil {
+		add(*a)
+	}
 	return open
 }
 
@@ -110,6 +113,17 @@ func (t *tables) queueNodeAlert(name event.AlertName, node string, before, after
 		t.queueAlert(&event.Alert{Name: name, Severity: health.SeverityBroken, Node: node, Start: after})
 	case before != 0 && after == 0:
 		t.queueAlert(&event.Alert{Name: name, Severity: health.SeverityBroken, Node: node, Start: before, End: t.work.now})
+	}
+}
+
+// queueRolloutAlert queues an alert if the rolling update has stopped, or is no longer stopped.
+func (t *tables) queueRolloutAlert(before, after *event.Alert) {
+	switch {
+	case before == nil && after != nil:
+		t.queueAlert(after)
+	case before != nil && after == nil:
+		before.End = t.work.now
+		t.queueAlert(before)
 	}
 }
 

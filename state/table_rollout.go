@@ -3,6 +3,8 @@ package state
 import (
 	"slices"
 
+	"muster/event"
+	"muster/health"
 	"muster/job"
 )
 
@@ -137,6 +139,20 @@ func (r *Rollout) HasEnded() bool {
 	return r == nil || r.State == RolloutCompleted || r.State == RolloutCanceled && r.Names((*RolloutNode).IsActive) == nil
 }
 
+// alert returns the alert about the first failure, or nil unless that has stopped the rolling update. r may be nil.
+func (r *Rollout) alert() *event.Alert {
+	if r == nil || r.State != RolloutStopped {
+		return nil
+	}
+	var first *event.Alert
+	for _, n := range r.Nodes {
+		if n.Phase == PhaseFailed && (first == nil || n.Since < first.Start) {
+			first = &event.Alert{Name: event.AlertRollout, Severity: health.SeverityBroken, Node: n.Name, Start: n.Since}
+		}
+	}
+	return first
+}
+
 // clone returns a copy whose nodes may be modified.
 func (r *Rollout) clone() *Rollout {
 	next := *r
@@ -152,6 +168,7 @@ func (t *tables) putRollout(r *Rollout) {
 	if old := t.work.rollout; old != nil {
 		t.work.hash.sub(t.hasher.hashRecord(tableRollout, 0, old))
 	}
+	t.queueRolloutAlert(t.work.rollout.alert(), r.alert())
 	t.work.rollout = r
 	t.work.hash.add(t.hasher.hashRecord(tableRollout, 0, r))
 }

@@ -131,6 +131,9 @@ func newAlert(cluster string, a *event.Alert) alert {
 		out.Annotations.set("summary", a.Node+" was set down because it does not respond")
 	case event.AlertRepair:
 		out.Annotations.set("summary", "automatic repair of "+a.Node+" gave up; see muster health "+a.Node)
+	case event.AlertRollout:
+		out.Annotations.set("summary", "the rolling update has stopped, because "+a.Node+" has failed")
+		out.Annotations.set("description", "See muster rollout status. Then go on with muster rollout resume, or end it with muster rollout cancel.")
 	case event.AlertController:
 		state := api.ControllerState(a.Daemon.State)
 		_, remedy := state.Explain()
