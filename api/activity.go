@@ -105,6 +105,8 @@ type WhyUsage struct {
 	Stragglers string  `wire:"5"` // hostlist; see job.Allocation.Stragglers
 	// Nodes has all of the job's nodes or, of a large job, those that stand out and a sample of the others.
 	Nodes []NodeActivity `wire:"6"`
+	// Idle says for how long the GPUs of Load.Idle have been idle. It lacks those of nodes that run an older release.
+	Idle job.IdleGPUs `wire:"340,since=2"`
 }
 
 // StacksReply holds the state of a running job's processes, in the form of a hang report.

@@ -7,6 +7,8 @@ type LiveMetrics struct {
 	Stats StatsReply   `wire:"1"` // without Calls and Users
 	GPUs  GPULoad      `wire:"2"` // summed over all nodes
 	Nodes []NodeMemory `wire:"3"` // nodes that have sent a heartbeat
+	// IdleSeconds covers the idle GPUs of the jobs that are expected to use them.
+	IdleSeconds job.IdleTimes `wire:"340,since=2"`
 }
 
 // NodeMemory is the free memory that a node last reported.

@@ -52,6 +52,9 @@ type JobLoad struct {
 	// GPUUsage is nil if no GPU was measured. It is set only in the load of a single node.
 	GPUUsage *job.GPUUsage `wire:"175"`
 
+	// IdleSeconds has an element for each of GPUs.Idle, unless the node runs an older release.
+	IdleSeconds job.IdleTimes `wire:"340,since=2"`
+
 	Pace Pace `wire:"130"` // set only in the load of a single node
 	// FailedAt is the time of the last of NodeActivity.Failures, or 0. It is set only in the load of a single node.
 	FailedAt job.Time `wire:"9"`
@@ -74,6 +77,7 @@ func (l *JobLoad) Add(other *JobLoad) {
 	l.CPUHundredths += other.CPUHundredths
 	l.RSSKB += other.RSSKB
 	l.GPUs.Add(&other.GPUs)
+	l.IdleSeconds = append(l.IdleSeconds, other.IdleSeconds...)
 	l.CPUMicroseconds += other.CPUMicroseconds
 	l.ReadKB += other.ReadKB
 	l.WrittenKB += other.WrittenKB

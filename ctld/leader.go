@@ -17,6 +17,7 @@ import (
 	"muster/ctld/leader/hang"
 	"muster/ctld/leader/healthcheck"
 	"muster/ctld/leader/healthtest"
+	"muster/ctld/leader/idlegpus"
 	"muster/ctld/leader/liveness"
 	"muster/ctld/leader/mail"
 	"muster/ctld/leader/members"
@@ -181,6 +182,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"preflight checks":      (&preflight.Runner{Env: env, Check: l.dispatcher.Preflight}).Run,
 		"hang detection":        (&hang.Detector{Env: env, Nodes: l.dispatcher}).Run,
 		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
+		"idle GPU notices":      (&idlegpus.Reporter{Env: env, Use: c.jobUse}).Run,
 		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
 		"rolling update":        (&rollout.Runner{Env: env}).Run,
 		"services":              c.newReplicaRunner(env, &l.gateways).Run,
@@ -191,6 +193,11 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		tasks["alerts to "+receiver.String()] = (&notify.Sender{Env: env, Receiver: receiver}).Run
 	}
 	return tasks
+}
+
+// jobUse returns the current use of an active job.
+func (c *Controller) jobUse(snap *state.Snapshot, j *job.Job) api.TopJob {
+	return readmodel.NewLoads(c, snap).Job(j)
 }
 
 // newPowerRunner returns the power saving task of one term.

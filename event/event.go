@@ -59,6 +59,10 @@ type Job struct {
 	Replacement string      `wire:"142"`
 
 	Resize *job.Resize `wire:"290"` // set only for JobResized
+
+	// These are set only for JobGPUsIdle: the GPUs that the job holds, and those that have been idle for long.
+	GPUs uint64        `wire:"340,since=2"`
+	Idle *job.IdleGPUs `wire:"341,since=2"`
 }
 
 // Node describes a node just after an event.
@@ -106,6 +110,9 @@ const (
 	JobRecovered   Type = "job.recovered"
 	JobResized     Type = "job.resized"
 
+	JobGPUsIdle Type = "job.gpus-idle" // since version 2
+	JobGPUsUsed Type = "job.gpus-used" // since version 2
+
 	NodeUp            Type = "node.up"
 	NodeDown          Type = "node.down"
 	NodeNotResponding Type = "node.not-responding"
@@ -140,6 +147,7 @@ func Types() []Type {
 	}
 	return slices.Concat(
 		[]Type{JobSubmitted, JobHeld, JobReleased, JobStarted, JobSuspended, JobResumed, JobEnded, JobRequeued, JobInterrupted, JobRecovered, JobResized},
+		[]Type{JobGPUsIdle, JobGPUsUsed},
 		[]Type{NodeUp, NodeDown, NodeNotResponding, NodeResponding, NodeDrained, NodeResumed, NodeInvalid, NodeRebooted, NodeRemoved},
 		[]Type{NodePoweringDown, NodePoweredDown, NodePoweringUp, NodePoweredUp},
 		healthTypes,

@@ -27,6 +27,8 @@ type Attempt struct {
 	Drains *DrainWarning `wire:"13"`
 	// Delivery is the best outcome of a checkpoint signal on any of its nodes.
 	Delivery Delivery `wire:"22"`
+	// Idle is what has been reported about its idle GPUs.
+	Idle IdleStage `wire:"340,since=2"`
 	// WaitTimes breaks down the wait for the allocation. It is nil if there was none, or the reasons are unknown.
 	WaitTimes *WaitTimes `wire:"14"`
 	// Postmortem is nil unless something has failed.

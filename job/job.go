@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"slices"
 
 	"muster/internal/bitset"
 	"muster/internal/taskset"
@@ -90,10 +91,34 @@ type Job struct {
 	IsSurplus bool `wire:"276"`
 }
 
-// Notice is a message sent to a running job with scontrol notify.
+// Notice is a message for the user of a running job, such as that of scontrol notify.
 type Notice struct {
 	Number uint32 `wire:"1"` // per-job sequence number
 	Text   string `wire:"2"`
+	// IsAdvice is set for a message from Muster itself, which the output does not mark as an error.
+	IsAdvice bool `wire:"3,since=2"`
+	// Earlier holds the texts of a few notices before this one, so that muster why can tell them from errors.
+	Earlier []string `wire:"4,since=2"`
+}
+
+// maxEarlierNotices bounds Notice.Earlier.
+const maxEarlierNotices = 7
+
+// Next returns the notice that follows n, which may be nil.
+func (n *Notice) Next(text string) *Notice {
+	if n == nil {
+		return &Notice{Number: 1, Text: text}
+	}
+	texts := n.Texts()
+	return &Notice{Number: n.Number + 1, Text: text, Earlier: texts[max(len(texts)-maxEarlierNotices, 0):]}
+}
+
+// Texts returns the known texts of n, which may be nil, and of the notices before it.
+func (n *Notice) Texts() []string {
+	if n == nil {
+		return nil
+	}
+	return slices.Concat(n.Earlier, []string{n.Text})
 }
 
 // Delay records that a job's promised start was postponed.

@@ -112,11 +112,10 @@ func (m *Machine) updateJob(r *jobRow, c *Update) *Skip {
 		r.QOS = *c.QOS
 	}
 	if c.Notice != nil {
-		next := job.Notice{Number: 1, Text: *c.Notice}
-		if r.Notice != nil {
-			next.Number = r.Notice.Number + 1
+		r.Notice = r.Notice.Next(*c.Notice)
+		if m.work.Version() < 2 {
+			r.Notice.Earlier = nil
 		}
-		r.Notice = &next
 	}
 	switch {
 	case c.Stopped == job.Yes && r.State == job.Running:

@@ -133,6 +133,9 @@ const (
 	KindAdvanceRollout Kind = 101 // since version 2
 )
 
+// KindReportIdleGPUs is the kind of ReportIdleGPUs.
+const KindReportIdleGPUs Kind = 104 // since version 2
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -217,6 +220,8 @@ var commandConstructors = [...]func() Command{
 
 	KindChangeRollout:  func() Command { return new(ChangeRollout) },
 	KindAdvanceRollout: func() Command { return new(AdvanceRollout) },
+
+	KindReportIdleGPUs: func() Command { return new(ReportIdleGPUs) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

@@ -38,6 +38,7 @@ const (
 	tableBreaker     = 33 // the health policy's circuit breaker
 	tableServices    = 34
 	tableRollout     = 35 // since version 2
+	tableIdleNotices = 40 // since version 2
 	tableEvents      = 64 // accounting events in the outbox
 	tableAudits      = 65 // audit records in the outbox
 	tableCorrections = 66 // history corrections in the outbox

@@ -469,6 +469,10 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 	case 1:
 		return &FirstProgress{Run: RunOf(j), At: g.h.now}
 	case 2:
+		if g.pick("idle GPUs", 2) == 0 {
+			idle := job.IdleGPUs{Count: uint32(g.pick("idle", 3)), ShortestSeconds: 1800, LongestSeconds: 1800}
+			return &ReportIdleGPUs{Findings: []IdleFinding{{Run: RunOf(j), Idle: idle}}}
+		}
 		slow := Straggler{Node: share.Node, Evidence: "slow"}
 		return &ReportStragglers{Run: RunOf(j), Slow: []Straggler{slow}}
 	case 3:

@@ -53,7 +53,8 @@ type Snapshot struct {
 	registry       *accounting.Registry
 	trust          *Trust
 	breakers       health.Breakers
-	rollout        *Rollout // nil until the first one starts
+	rollout        *Rollout     // nil until the first one starts
+	idleNotices    *idleNotices // nil until the first one
 	inUse          tree[*inUseRow]
 	usage          tree[*usageRow]
 	fairShares     *fairShareCache

@@ -34,6 +34,7 @@ var storedTables = []struct {
 	{tableWakeups, writeWakeups, loadWakeup},
 	{tablePromises, writePromises, loadPromise},
 	{tableRollout, writeRollout, loadRollout},
+	{tableIdleNotices, writeIdleNotices, loadIdleNotices},
 }
 
 // cutKey splits what putNumbered has written.
@@ -325,4 +326,16 @@ func loadRollout(s *restorer, b []byte) error {
 	s.t.work.rollout = &Rollout{}
 	s.addToHash(tableRollout, 0, b)
 	return wire.DecodeStrict(b, s.t.work.rollout)
+}
+
+func writeIdleNotices(sw *snapshotWriter, s *Snapshot) {
+	if s.idleNotices != nil {
+		sw.put(tableIdleNotices, s.idleNotices)
+	}
+}
+
+func loadIdleNotices(s *restorer, b []byte) error {
+	s.t.work.idleNotices = &idleNotices{}
+	s.addToHash(tableIdleNotices, 0, b)
+	return wire.DecodeStrict(b, s.t.work.idleNotices)
 }

@@ -51,6 +51,9 @@ func eventJob(j *event.Job, eventType event.Type) *v1.EventJob {
 		out.Outcome = j.Outcome.String()
 		out.Replacement = j.Replacement
 	}
+	if j.Idle != nil {
+		out.IdleGPUs = IdleGPUs(*j.Idle, j.GPUs)
+	}
 	if r := j.Resize; r != nil {
 		out.Cause = r.Cause.String()
 		out.FromNodeCount = r.From

@@ -189,7 +189,16 @@ func newTelemetryJob(j *api.TopJob) v1.TelemetryJob {
 		Read:               valueIfMeasured(reporting, v1.Bytes(j.Load.ReadKB)*v1.KiB),
 		Written:            valueIfMeasured(reporting, v1.Bytes(j.Load.WrittenKB)*v1.KiB),
 		GPUs:               newTelemetryGPUSet(j.GPUs, &j.Load.GPUs),
+		IdleGPUs:           IdleGPUs(j.Load.IdleSeconds.AtLeast(0), j.GPUs),
 	}
+}
+
+// IdleGPUs converts the idle GPUs of a job that holds the given number. It returns nil if none is idle.
+func IdleGPUs(idle job.IdleGPUs, allocated uint64) *v1.IdleGPUs {
+	if idle.Count == 0 {
+		return nil
+	}
+	return &v1.IdleGPUs{Count: idle.Count, Allocated: allocated, Shortest: v1.Seconds(idle.ShortestSeconds), Longest: v1.Seconds(idle.LongestSeconds)}
 }
 
 // TelemetryGPU converts the reading of a GPU.

@@ -58,6 +58,9 @@ func describeJob(j *event.Job, eventType event.Type) string {
 	if j.Cause != 0 && eventType != event.JobEnded {
 		return text + ": " + describeIncident(j)
 	}
+	if j.Idle != nil {
+		return text + " " + j.Idle.Describe(j.GPUs)
+	}
 	if j.Resize != nil {
 		return text + ": " + j.Resize.String()
 	}

@@ -44,6 +44,8 @@ type EventJob struct {
 	FromNodeCount uint32  `json:"from_node_count,omitempty"`
 	ToNodeCount   uint32  `json:"to_node_count,omitempty"`
 	Replacement   string  `json:"replacement,omitempty"`
+
+	IdleGPUs *IdleGPUs `json:"idle_gpus,omitempty" doc:"Set for job.gpus-idle. It counts only the GPUs that have been idle for idle_gpu_notice."`
 }
 
 // Some values of Event.Type. docs/reference/events.md lists all.

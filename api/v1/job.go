@@ -125,6 +125,7 @@ type JobWhy struct {
 	FirstFailure *JobFirstFailure `json:"first_failure,omitempty"`
 	Output       []string         `json:"output,omitempty" doc:"The relevant lines of the failed process's output, without control characters. Only for the job's owner and root."`
 
+	IdleGPUs   *IdleGPUs      `json:"idle_gpus,omitempty" doc:"Set if the job is running and has not used some of its GPUs for a minute, unless its usage is private."`
 	ShortShare *JobShortShare `json:"short_share,omitempty" doc:"Set if the job, or one of its tasks or components, got much less than the default share of its GPUs."`
 
 	Time            Time               `json:"time" doc:"When the explanation was requested. The analysis may be up to a minute older."`

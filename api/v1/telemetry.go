@@ -100,6 +100,17 @@ type TelemetryJob struct {
 	Read               *Bytes          `json:"read_bytes,omitempty"`
 	Written            *Bytes          `json:"written_bytes,omitempty"`
 	GPUs               TelemetryGPUSet `json:"gpus"`
+
+	IdleGPUs *IdleGPUs `json:"idle_gpus,omitempty" doc:"Set if the job has not used some of its GPUs for a minute."`
+}
+
+// IdleGPUs says for how long a job has not used some of its GPUs. Time in which it was suspended, or in which a GPU was
+// not measured, does not count.
+type IdleGPUs struct {
+	Count     uint32  `json:"count"`
+	Allocated uint64  `json:"allocated" doc:"All GPUs of the job."`
+	Shortest  Seconds `json:"shortest_seconds" doc:"Each of the idle GPUs has been unused for at least this long."`
+	Longest   Seconds `json:"longest_seconds"`
 }
 
 // TelemetryGPU is the latest sample of one physical GPU.

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"muster/api"
-	"muster/internal/english"
 	"muster/internal/hostlist"
 	"muster/job"
 )
@@ -102,13 +101,13 @@ func findStraggler(u *api.WhyUsage) *bottleneck {
 }
 
 func unusedGPUs(u *api.WhyUsage) *bottleneck {
-	which := fmt.Sprintf("%d of its %d GPUs", u.Load.Idle, u.GPUs)
-	if u.GPUs == 1 {
-		which = "its GPU"
+	idle := u.Idle
+	if idle.Count < u.Load.Idle { // a node with an older release only says that they are idle
+		idle = job.IdleGPUs{Count: u.Load.Idle, ShortestSeconds: job.GPUIdleTime / 1000, LongestSeconds: job.GPUIdleTime / 1000}
 	}
 	return &bottleneck{
 		cause: "gpus_unused", title: "Unused GPUs",
-		clause:   fmt.Sprintf("it has not used %s for at least %s", which, english.Minutes(job.GPUIdleTime/60_000)),
+		clause:   "it " + idle.Describe(u.GPUs),
 		evidence: []string{"The unused GPUs are on " + u.IdleNodes + "; muster top --job lists them."},
 		nextSteps: []string{
 			"Check that the program uses all GPUs in CUDA_VISIBLE_DEVICES, for example with one process for each.",

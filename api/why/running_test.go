@@ -53,7 +53,7 @@ func TestSummarize_Bottleneck(t *testing.T) {
 		},
 		"all unused": {
 			all: []func(node){func(n node) { n.Usage.GPUPercent = 0 }}, edit: func(u *api.WhyUsage) { u.Load.Idle = 32 },
-			cause: "gpus_unused", text: "32 of its 32 GPUs",
+			cause: "gpus_unused", text: "any of its 32 GPUs",
 		},
 		"CPUs":                     {all: []func(node){starved, saturated}, cause: "cpus_saturated", text: "15.9 of 16 CPUs busy"},
 		"I/O":                      {all: []func(node){starved, saturated, func(n node) { n.Usage.IOStall = 45 }}, cause: "io_pressure", text: "I/O 45% of the time"},

@@ -86,13 +86,11 @@ func (e *ending) showUnexplainedOutput() {
 	f := cmp.Or(e.reader.Output, &e.script().Finding)
 	step := e.postmortem.Step
 	isNoted := !e.job.HasOutcome() && step != nil && step.First != nil && f.Line != "" && step.First.Finding.Line == f.Line
-	// As in Slurm, the text of scontrol notify is marked as an error in the output.
-	isNotice := e.job.Notice != nil && f.Errors <= 1 && f.Line == strings.TrimSpace("slurmstepd: error: "+e.job.Notice.Text)
 	switch {
 	case e.FirstFailure != nil, isNoted, !e.reader.MayReadOutput:
 	case f.IsUnread:
 		e.note("Its output could not be read.")
-	case (f.Errors > 0 || f.Signature != "") && !isNotice:
+	case (f.Errors > 0 || f.Signature != "") && !hasOnlyNotices(f, e.job.Notice):
 		if f.IsException {
 			e.Sentence += " Its output ends in a traceback: " + e.quote(f) + "."
 		} else {
@@ -108,6 +106,19 @@ func (e *ending) showUnexplainedOutput() {
 	case e.job.State.IsFailure():
 		e.quoteOutput(f)
 	}
+}
+
+// hasOnlyNotices reports whether the errors of a finding are all messages of scontrol notify, which are marked as errors
+// in the output, as in Slurm. latest may be nil.
+func hasOnlyNotices(f *job.Finding, latest *job.Notice) bool {
+	isNotice := func(line string) bool {
+		return slices.ContainsFunc(latest.Texts(), func(text string) bool {
+			rest, ok := strings.CutPrefix(line, strings.TrimSpace("slurmstepd: error: "+text))
+			return ok && (rest == "" || strings.HasPrefix(rest, "  [")) // an excerpt counts similar lines
+		})
+	}
+	notices := len(slices.DeleteFunc(slices.Clone(f.Excerpt), func(line string) bool { return !isNotice(line) }))
+	return isNotice(f.Line) && int(f.Errors) <= max(notices, 1)
 }
 
 // noteNodeFaults lists the faults under a running attempt. Those of all attempts are reported in the job's

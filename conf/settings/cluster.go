@@ -31,6 +31,7 @@ type Cluster struct {
 
 	Policy     partition.Policy `wire:"9"`
 	Mail       Mail             `wire:"16" subject:"Mail"`
+	IdleGPUs   IdleGPUs         `wire:"340,since=2" subject:"Idle GPUs"`
 	Pricing    Pricing          `wire:"17" subject:"Prices"`
 	Completion Completion       `wire:"18" subject:"Export of finished jobs"`
 

@@ -87,6 +87,15 @@ groups:
           summary: 'More than a quarter of the allocated GPUs have been idle for an hour.'
           description: 'Run `muster top` to find the jobs.'
 
+      - alert: MusterGPUsIdleForHours
+        expr: max by (cluster) (muster_gpus_idle_for{at_least="6h"} and on (cluster, instance) muster_state_age_seconds < 30) > 0
+        for: 5m
+        labels:
+          severity: info
+        annotations:
+          summary: 'A job has left a GPU unused for six hours.'
+          description: 'Run `muster top --idle` to find the jobs.'
+
   - name: muster-controllers
     rules:
       - alert: MusterMetricsAbsent

@@ -171,6 +171,27 @@ tests:
               summary: 'More than a quarter of the allocated GPUs have been idle for an hour.'
               description: 'Run `muster top` to find the jobs.'
 
+  - name: MusterGPUsIdleForHours
+    interval: 1m
+    input_series:
+      - series: muster_state_age_seconds{cluster="a",instance="c1"}
+        values: 0x20
+      - series: muster_gpus_idle_for{cluster="a",instance="c1",at_least="1h"}
+        values: 2x20
+      - series: muster_gpus_idle_for{cluster="a",instance="c1",at_least="6h"}
+        values: 0x9 2x10
+    alert_rule_test:
+      - alertname: MusterGPUsIdleForHours
+        eval_time: 14m
+        exp_alerts: []
+      - alertname: MusterGPUsIdleForHours
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: info}
+            exp_annotations:
+              summary: 'A job has left a GPU unused for six hours.'
+              description: 'Run `muster top --idle` to find the jobs.'
+
   - name: MusterMetricsAbsent
     interval: 1m
     input_series:

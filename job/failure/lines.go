@@ -91,9 +91,9 @@ var grammar = sync.OnceValue(func() (g struct {
 		`(execution|compilation) (halted|terminated|aborted|failed)|^\W*(aborting|exiting|stopping)\W*$|exiting (because|now|due)|\d+ errors? generated|errors occurred|is not recoverable|` +
 		`^error in rule |did not complete successfully|^\[\S+:\d+\] (Signal|Failing)`)
 	g.hint = regexp.MustCompile(`(?i)%\||^\++ |^\W*(note|hint|tip|help|wandb):|^srun: [^ef]|^(cuda kernel errors|compile with|search for|exception raised from|see|try|please (check|see|report|refer)|for more|for debugging|set the env|for simplicity)\b|^make\S*: (enter|leav)|^[EI]\d{4} |^\S+ \S+: [EIW] `)
-	// What srun, Muster and torchrun say about the end of a task or a short share, which the answer has in its own words.
+	// What srun, Muster and torchrun say about the end of a task, a short share or idle GPUs, which the answer has in its own words.
 	g.launcher = regexp.MustCompile(`^srun: (error: \S+: tasks? [\d,-]+: |error: rank \d+: process aborted|Terminating |Job step aborted|Force Term)|error: \*\*\* (JOB|STEP) .* CANCELLED AT |` +
-		`^(slurmstepd|srun|salloc): Job \S+ got only |` +
+		`^(slurmstepd|srun|salloc): Job \S+ (got only|has not used) |` +
 		`^  (time|host|rank|exitcode|error_file|traceback) *: |^(\[\d+\]:|Failures:|Root Cause \(first.*|  <NO_OTHER_FAILURES>|\S+\.py FAILED|\S+\.ChildFailedError:)$|Sending process \d+ closing signal|\] (\*\*\* (Process received signal|End of error message) |Signal code:  \(-)`)
 	g.boilerplate = regexp.MustCompile(`^(MPI_ABORT was invoked|Primary job +terminated|\w+(\.\w+)? (detected that one or more|noticed that process|has exited due to))`)
 	g.stepExit = regexp.MustCompile(`^srun: error: (\S+: tasks? [\d,-]+: |task \d+ launch failed)`)

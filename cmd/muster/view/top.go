@@ -232,6 +232,10 @@ func (v *Top) jobTable() *section {
 	if hasGPUs {
 		t.header = slices.Concat(t.header, []string{"GPUS"}, gpuColumns())
 	}
+	hasIdle := slices.ContainsFunc(v.Jobs, func(j v1.TelemetryJob) bool { return j.IdleGPUs != nil })
+	if hasIdle {
+		t.header = append(t.header, "IDLE_FOR")
+	}
 	for i := range v.Jobs {
 		j := &v.Jobs[i]
 		nodes := fmt.Sprint(j.NodeCount)
@@ -250,10 +254,25 @@ func (v *Top) jobTable() *section {
 			row = append(row, fmt.Sprint(j.GPUs.Allocated))
 			row = append(row, gpuCells(&j.GPUs)...)
 		}
+		if hasIdle {
+			row = append(row, formatIdleTime(j.IdleGPUs))
+		}
 		t.rows = append(t.rows, row)
 	}
 	t.insertActivity(len(t.header), func(row int) *v1.GPUActivity { return &v.Jobs[row].GPUs.Activity })
 	return t
+}
+
+// formatIdleTime returns the time for which all of a job's idle GPUs have been idle, followed by the longest if that
+// differs by a minute. idle may be nil.
+func formatIdleTime(idle *v1.IdleGPUs) string {
+	switch {
+	case idle == nil:
+		return "-"
+	case idle.Longest-idle.Shortest >= 60:
+		return idle.Shortest.Duration().String() + ".." + idle.Longest.Duration().String()
+	}
+	return idle.Shortest.Duration().String()
 }
 
 func (v *Top) gpuTable() *section {

@@ -125,11 +125,12 @@ func Redactor(snap *state.Snapshot, r *service.Request) func(*event.Event) *even
 type view struct {
 	snap       *state.Snapshot
 	jobs       service.Visibility
+	usage      service.Visibility
 	hidesNodes bool
 }
 
 func newView(snap *state.Snapshot, r *service.Request) view {
-	return view{snap: snap, jobs: r.Visibility(snap, "jobs"), hidesNodes: r.HidesNodeHistory(snap)}
+	return view{snap: snap, jobs: r.Visibility(snap, "jobs"), usage: r.Visibility(snap, "usage"), hidesNodes: r.HidesNodeHistory(snap)}
 }
 
 // redact returns e as the caller may see it, or nil if it is hidden.
@@ -139,6 +140,8 @@ func (v view) redact(e *event.Event) *event.Event {
 	case v.hidesNodes && (category == event.Nodes || category == event.Health):
 		return nil
 	case e.Job != nil && !v.jobs.CanSeeJobOf(e.Job.UID, e.Job.User, e.Job.Account):
+		return nil
+	case (e.Type == event.JobGPUsIdle || e.Type == event.JobGPUsUsed) && !v.usage.CanSeeJobOf(e.Job.UID, e.Job.User, e.Job.Account):
 		return nil
 	case e.Health != nil && !v.jobs.SeesAll():
 		transition := *e.Health

@@ -80,6 +80,16 @@ func TestRedact_HidesAffectedJobsOfOthers(t *testing.T) {
 	}
 }
 
+func TestRedact_HidesIdleGPUsIfUsageIsPrivate(t *testing.T) {
+	snap := newCore(t, "'usage'").Snapshot()
+	e := &event.Event{Type: event.JobGPUsIdle, Job: &event.Job{ID: 1, UID: alice}}
+	for uid, want := range map[uint32]bool{alice: true, bob: false} {
+		if got := newView(snap, &service.Request{Caller: api.Caller{Authority: api.AuthorityLogin, UID: uid}}).redact(e); (got != nil) != want {
+			t.Errorf("user %d sees %+v", uid, got)
+		}
+	}
+}
+
 func TestListEvents_Pages(t *testing.T) {
 	core := newCore(t, "")
 	const jobs = 5000

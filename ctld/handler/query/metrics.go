@@ -14,6 +14,7 @@ func LiveMetrics(core service.Core) *api.LiveMetrics {
 	counters := core.Counters()
 	live := readmodel.Shared(core, snap, func() api.LiveMetrics {
 		live := api.LiveMetrics{GPUs: readmodel.SumGPUs(core, snap).Load}
+		live.IdleSeconds = readmodel.NewLoads(core, snap).IdleTimes()
 		for node := range snap.Nodes() {
 			if status, ok := core.Live(node.Name); ok {
 				live.Nodes = append(live.Nodes, api.NodeMemory{Node: node.ID, FreeMB: status.FreeMemory})

@@ -72,6 +72,9 @@ func fillSummary(document *v1.JobWhy, reply *api.WhyReply) {
 	document.Evidence = append([]string{}, s.Evidence...)
 	document.NextSteps = append([]string{}, s.NextSteps...)
 	document.Output = s.Output
+	if a := reply.Activity; a != nil && a.Usage != nil {
+		document.IdleGPUs = convert.IdleGPUs(a.Usage.Idle, a.Usage.GPUs)
+	}
 	if f := s.FirstFailure; f != nil {
 		document.FirstFailure = &v1.JobFirstFailure{
 			Step: f.Step, Launcher: f.Launcher, Rank: f.Rank, Node: f.Node, Time: convert.Time(f.At), ExitCode: f.ExitCode, Signal: f.Signal,

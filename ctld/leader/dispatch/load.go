@@ -22,7 +22,7 @@ func decodeLoad(encoded []byte) *api.NodeLoad {
 	}
 	isSorted := slices.IsSortedFunc(load.Jobs, func(a, b api.JobLoad) int { return cmp.Compare(a.Job, b.Job) })
 	hasInvalidJob := slices.ContainsFunc(load.Jobs, func(j api.JobLoad) bool {
-		return !isValidLoad(&j.GPUs) || j.GPUUsage != nil && !j.GPUUsage.IsValid()
+		return !isValidLoad(&j.GPUs) || len(j.IdleSeconds) > int(j.GPUs.Idle) || j.GPUUsage != nil && !j.GPUUsage.IsValid()
 	})
 	if len(load.Jobs) > api.MaxLoadJobs || !isSorted || hasInvalidJob || !isValidLoad(&load.GPUs) {
 		return nil

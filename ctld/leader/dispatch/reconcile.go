@@ -106,7 +106,7 @@ func (s *Session) sendNotices(j *job.Job, i int, t *sentAttempt) {
 	}
 	if number := lastNotice(j); number != t.notice {
 		t.notice = number
-		send(&pb.Notice{Attempt: toAttempt(j), Text: j.Notice.Text})
+		send(&pb.Notice{Attempt: toAttempt(j), Text: j.Notice.Text, Plain: j.Notice.IsAdvice})
 	}
 	if notice := j.RecoveryNotice(); notice.Number > t.recoveryNotice && j.Alloc.BatchNode == s.node {
 		t.recoveryNotice = notice.Number

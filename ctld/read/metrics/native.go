@@ -50,6 +50,7 @@ func (e *Exporter) gatherCluster(ctx context.Context, f *families) ([]*dto.Metri
 	collectRecoveries(f, jobs)
 	collectBackups(f, snap.Backups(), e.Core.Now())
 	collectLive(f, live)
+	collectIdleTimes(f, live)
 	recorded, err := e.Recorder.registry.Gather()
 	return append(f.list, recorded...), err
 }

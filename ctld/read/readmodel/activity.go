@@ -156,6 +156,7 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 	usage = &api.WhyUsage{NodeCount: uint32(len(shares))}
 	var nodes []measured
 	var idle, slow []string
+	var idleTimes job.IdleTimes
 	failedAt := map[*job.Share]job.Time{}
 	oldestStep := slices.IndexFunc(j.Attempt.Steps, func(s job.Step) bool { return s.ID != job.BatchStep && s.ID != job.ExternStep })
 	for _, s := range shares {
@@ -175,12 +176,14 @@ func (v *Loads) survey(j *job.Job, shares []*job.Share) (usage *api.WhyUsage, ou
 			continue
 		}
 		usage.Load.Add(&load.GPUs)
+		idleTimes = append(idleTimes, load.IdleSeconds...)
 		if load.GPUs.Idle > 0 {
 			idle = append(idle, s.Name)
 		}
 		// A clock of 0 was not measured, and wraps to the maximum.
 		nodes = append(nodes, measured{s, load.GPUs.UtilizationSum / uint64(load.GPUs.Measured), uint64(load.Pace.ClockMHz - 1)})
 	}
+	usage.Idle = idleTimes.AtLeast(0)
 	usage.IdleNodes = hostlist.Compress(idle)
 	usage.Stragglers = hostlist.Compress(slow)
 	outliers = append(slices.SortedFunc(maps.Keys(failedAt), func(a, b *job.Share) int { return cmp.Compare(failedAt[a], failedAt[b]) }), outliers...)

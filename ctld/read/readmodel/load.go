@@ -133,6 +133,35 @@ func (v *Loads) IdleGPUs(j *job.Job) uint32 {
 	return v.Job(j).Load.GPUs.Idle
 }
 
+// IdleTimes returns the idle times of the GPUs of all jobs that are expected to use them.
+func (v *Loads) IdleTimes() job.IdleTimes {
+	var times job.IdleTimes
+	isExpected := map[job.ID]bool{} // finding out takes a look at all of a job's nodes
+	for n := range v.snap.Nodes() {
+		load := v.nodeLoad(n.Name)
+		if load == nil {
+			continue
+		}
+		for i := range load.Jobs {
+			l := &load.Jobs[i]
+			if len(l.IdleSeconds) == 0 {
+				continue
+			}
+			j := v.snap.Job(l.Job)
+			if j == nil || j.Attempt.Number != l.Attempt {
+				continue
+			}
+			if _, isKnown := isExpected[j.ID]; !isKnown {
+				isExpected[j.ID] = j.IsExpectedToUseGPUs()
+			}
+			if isExpected[j.ID] {
+				times = append(times, l.IdleSeconds...)
+			}
+		}
+	}
+	return times
+}
+
 // GPUUsage returns the GPU summary of an attempt that holds nodes: the part that is already in its record, and
 // the part that its nodes have measured so far. The summary is nil if there is neither. isComplete is false
 // if a node with GPUs of the attempt has sent no recent heartbeat.

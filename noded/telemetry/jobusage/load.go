@@ -38,8 +38,9 @@ func (r *Recorder) Load(s *telemetry.Snapshot, jobs []Job) *api.NodeLoad {
 		pace.GPUModel, pace.ClockMHz = slowestClock(gpus)
 		for _, g := range gpus {
 			l := gpuLoad(g)
-			if l.Measured > l.Busy && r.unusedTime(j.Key, g.Name) >= idleTime {
+			if unused := r.unusedTime(j.Key, g.Name); l.Measured > l.Busy && unused >= idleTime {
 				l.Idle = 1
+				load.Jobs[at].IdleSeconds = append(load.Jobs[at].IdleSeconds, uint32(unused/time.Second))
 			}
 			load.Jobs[at].GPUs.Add(l)
 		}

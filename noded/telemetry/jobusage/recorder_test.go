@@ -260,7 +260,8 @@ func TestLoad(t *testing.T) {
 	f.RecordIO(f.job.Key, 1, 1)
 	want := api.JobLoad{
 		Job: 7, CPUHundredths: 150, RSSKB: 2048, CPUMicroseconds: 3690e6, ReadKB: 5, WrittenKB: 6,
-		GPUs: api.GPULoad{Measured: 2, Busy: 1, Idle: 1, UtilizationSum: 80, MemoryUsedMB: 800, MemoryTotalMB: 2000},
+		GPUs:        api.GPULoad{Measured: 2, Busy: 1, Idle: 1, UtilizationSum: 80, MemoryUsedMB: 800, MemoryTotalMB: 2000},
+		IdleSeconds: job.IdleTimes{60},
 	}
 	want.GPUUsage = f.Summary(f.job.Key)
 	if load := f.Load(f.latest, []Job{f.job}); load.GPUs.Measured != 3 || !reflect.DeepEqual(load.Jobs, []api.JobLoad{want}) || want.GPUUsage.IdleMS != 60_000 {
