@@ -1060,6 +1060,7 @@ func (j *JobLoad) Code(coder *wire.Coder) {
 	wire.Int(coder, 9, &j.FailedAt)
 	wire.Struct(coder, 130, &j.Pace)
 	wire.Pointer(coder, 175, &j.GPUUsage)
+	coder.Since(2, "api.JobLoad.IdleSeconds", func() { wire.Ints(coder, 340, (*[]uint32)(&j.IdleSeconds)) })
 }
 
 // Code implements wire.Message.
@@ -1226,6 +1227,7 @@ func (l *LiveMetrics) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &l.Stats)
 	wire.Struct(coder, 2, &l.GPUs)
 	wire.Slice(coder, 3, &l.Nodes)
+	coder.Since(2, "api.LiveMetrics.IdleSeconds", func() { wire.Ints(coder, 340, (*[]uint32)(&l.IdleSeconds)) })
 }
 
 // Code implements wire.Message.
@@ -3055,6 +3057,7 @@ func (w *WhyUsage) Code(coder *wire.Coder) {
 	coder.String(4, &w.IdleNodes)
 	coder.String(5, &w.Stragglers)
 	wire.Slice(coder, 6, &w.Nodes)
+	coder.Since(2, "api.WhyUsage.Idle", func() { wire.Struct(coder, 340, &w.Idle) })
 }
 
 // Code implements wire.Message.

@@ -8,7 +8,7 @@ import (
 
 // Code implements wire.Message.
 func (a *Alert) Code(coder *wire.Coder) {
-	wire.Text(coder, 1, &a.Name)
+	coder.SinceValue(2, "event.AlertRollout", a.Name == "MusterRolloutStopped", func() { wire.Text(coder, 1, &a.Name) })
 	wire.Uint(coder, 2, &a.Severity)
 	wire.Int(coder, 3, &a.Start)
 	wire.Int(coder, 4, &a.End)
@@ -25,7 +25,7 @@ func (c *Controller) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (d *DaemonAlert) Code(coder *wire.Coder) {
-	wire.Text(coder, 1, &d.Name)
+	coder.SinceValue(2, "event.AlertRollout", d.Name == "MusterRolloutStopped", func() { wire.Text(coder, 1, &d.Name) })
 	coder.String(2, &d.Controller)
 	coder.String(3, &d.State)
 	wire.Int(coder, 4, &d.Start)
@@ -35,7 +35,9 @@ func (d *DaemonAlert) Code(coder *wire.Coder) {
 func (e *Event) Code(coder *wire.Coder) {
 	coder.Uint64(1, &e.Cursor)
 	wire.Int(coder, 2, &e.At)
-	wire.Text(coder, 3, &e.Type)
+	coder.SinceValue(2, "event.JobGPUsUsed", e.Type == "job.gpus-used", func() {
+		coder.SinceValue(2, "event.JobGPUsIdle", e.Type == "job.gpus-idle", func() { wire.Text(coder, 3, &e.Type) })
+	})
 	wire.Pointer(coder, 4, &e.Job)
 	wire.Pointer(coder, 5, &e.Node)
 	wire.Pointer(coder, 6, &e.Health)
@@ -74,6 +76,8 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 141, &j.Outcome)
 	coder.String(142, &j.Replacement)
 	wire.Pointer(coder, 290, &j.Resize)
+	coder.Since(2, "event.Job.GPUs", func() { coder.Uint64(340, &j.GPUs) })
+	coder.Since(2, "event.Job.Idle", func() { wire.Pointer(coder, 341, &j.Idle) })
 }
 
 // Code implements wire.Message.

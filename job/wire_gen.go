@@ -101,6 +101,13 @@ func (a *Attempt) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 20, &a.Earlier)
 	coder.Bool(21, &a.HasOwnRecord)
 	wire.Uint(coder, 22, &a.Delivery)
+	coder.Since(2, "job.Attempt.Idle", func() {
+		coder.SinceValue(2, "job.WhollyIdle", a.Idle == 3, func() {
+			coder.SinceValue(2, "job.PartlyIdle", a.Idle == 2, func() {
+				coder.SinceValue(2, "job.NoLongerIdle", a.Idle == 1, func() { coder.SinceValue(2, "job.NeverIdle", a.Idle == 0, func() { wire.Uint(coder, 340, &a.Idle) }) })
+			})
+		})
+	})
 }
 
 // Code implements wire.Message.
@@ -444,6 +451,13 @@ func (h *Host) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (i *IdleGPUs) Code(coder *wire.Coder) {
+	coder.Since(2, "job.IdleGPUs.Count", func() { wire.Uint(coder, 1, &i.Count) })
+	coder.Since(2, "job.IdleGPUs.ShortestSeconds", func() { wire.Uint(coder, 2, &i.ShortestSeconds) })
+	coder.Since(2, "job.IdleGPUs.LongestSeconds", func() { wire.Uint(coder, 3, &i.LongestSeconds) })
+}
+
+// Code implements wire.Message.
 func (i *ImagePin) Code(coder *wire.Coder) {
 	coder.String(1, &i.Reference)
 	coder.String(2, &i.Digest)
@@ -639,6 +653,8 @@ func (n *Need) Code(coder *wire.Coder) {
 func (n *Notice) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &n.Number)
 	coder.String(2, &n.Text)
+	coder.Since(2, "job.Notice.IsAdvice", func() { coder.Bool(3, &n.IsAdvice) })
+	coder.Since(2, "job.Notice.Earlier", func() { wire.Texts(coder, 4, &n.Earlier) })
 }
 
 // Code implements wire.Message.

@@ -347,6 +347,7 @@ func (r *Reboot) Code(coder *wire.Coder) {
 	coder.Bool(3, &r.Resume)
 	coder.Bool(4, &r.Down)
 	coder.Bool(43, &r.Repair)
+	coder.Since(2, "partition.Reboot.KeepsReason", func() { coder.Bool(44, &r.KeepsReason) })
 }
 
 // Code implements wire.Message.

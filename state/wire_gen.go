@@ -283,11 +283,13 @@ func (e *Entry) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
-		coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
-			coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
-				coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-					coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+	coder.SinceValue(2, "state.KindReportIdleGPUs", e.Kind == 104, func() {
+		coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
+			coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
+				coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+					coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+						coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+					})
 				})
 			})
 		})
@@ -323,6 +325,12 @@ func (h *HealthReport) Code(coder *wire.Coder) {
 	coder.String(1, &h.Node)
 	coder.String(2, &h.BootID)
 	wire.Struct(coder, 3, &h.Report)
+}
+
+// Code implements wire.Message.
+func (i *IdleFinding) Code(coder *wire.Coder) {
+	coder.Since(2, "state.IdleFinding.Run", func() { wire.Struct(coder, 1, &i.Run) })
+	coder.Since(2, "state.IdleFinding.Idle", func() { wire.Struct(coder, 2, &i.Idle) })
 }
 
 // Code implements wire.Message.
@@ -615,6 +623,11 @@ func (r *ReportHang) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ReportIdleGPUs) Code(coder *wire.Coder) {
+	coder.Since(2, "state.ReportIdleGPUs.Findings", func() { wire.Slice(coder, 1, &r.Findings) })
+}
+
+// Code implements wire.Message.
 func (r *ReportStragglers) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &r.Run)
 	wire.Slice(coder, 2, &r.Slow)
@@ -872,11 +885,13 @@ func (s *Sharing) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
-		coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
-			coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
-				coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-					coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+	coder.SinceValue(2, "state.KindReportIdleGPUs", s.Original == 104, func() {
+		coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
+			coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
+				coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+					coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+						coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+					})
 				})
 			})
 		})
@@ -1162,6 +1177,18 @@ func (d *deferredWakeup) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &d.keys)
 	coder.Uint64(2, &d.nextKey)
 	coder.Uint64(3, &d.nextJob)
+}
+
+// Code implements wire.Message.
+func (i *idleNotice) Code(coder *wire.Coder) {
+	coder.Since(2, "state.idleNotice.User", func() { coder.String(1, &i.User) })
+	coder.Since(2, "state.idleNotice.At", func() { wire.Int(coder, 2, &i.At) })
+	coder.Since(2, "state.idleNotice.Submissions", func() { wire.Ints(coder, 3, &i.Submissions) })
+}
+
+// Code implements wire.Message.
+func (i *idleNotices) Code(coder *wire.Coder) {
+	coder.Since(2, "state.idleNotices.Users", func() { wire.Slice(coder, 1, &i.Users) })
 }
 
 // Code implements wire.Message.

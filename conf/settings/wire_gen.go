@@ -63,6 +63,7 @@ func (c *Cluster) Code(coder *wire.Coder) {
 	wire.Struct(coder, 212, &c.Access)
 	wire.Struct(coder, 270, &c.Gateway)
 	wire.Slice(coder, 271, &c.Templates)
+	coder.Since(2, "settings.Cluster.IdleGPUs", func() { wire.Struct(coder, 340, &c.IdleGPUs) })
 }
 
 // Code implements wire.Message.
@@ -116,6 +117,11 @@ func (h *HealthCheck) Code(coder *wire.Coder) {
 	wire.Uint(coder, 2, &h.Interval)
 	wire.Uint(coder, 3, &h.Timeout)
 	wire.Uint(coder, 4, &h.States)
+}
+
+// Code implements wire.Message.
+func (i *IdleGPUs) Code(coder *wire.Coder) {
+	coder.Since(2, "settings.IdleGPUs.NoticeMinutes", func() { wire.Uint(coder, 1, &i.NoticeMinutes) })
 }
 
 // Code implements wire.Message.
