@@ -478,6 +478,9 @@ func TestDefaults(t *testing.T) {
 	got := parse(t, Defaults()+"\n"+minimalConfig).Cluster
 	want := parse(t, minimalConfig).Cluster
 	got.Source, want.Source = "", ""
+	if got.IdleGPUs.NoticeSeconds() == want.IdleGPUs.NoticeSeconds() { // a key of version 2 stores its default only if it is written
+		got.IdleGPUs = want.IdleGPUs
+	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
