@@ -12,6 +12,8 @@ type LiveMetrics struct {
 	Nodes []NodeMemory `wire:"3"` // nodes that have sent a heartbeat
 	// GPUUses is the latest sample of all GPUs, as if it lasted for a second. Its parties are accounts.
 	GPUUses []accounting.GPUTime `wire:"4,since=2"`
+	// IdleSeconds covers the idle GPUs of the jobs that are expected to use them.
+	IdleSeconds job.IdleTimes `wire:"340,since=2"`
 }
 
 // NodeMemory is the free memory that a node last reported.

@@ -19,6 +19,7 @@ import (
 	"muster/ctld/leader/hang"
 	"muster/ctld/leader/healthcheck"
 	"muster/ctld/leader/healthtest"
+	"muster/ctld/leader/idlegpus"
 	"muster/ctld/leader/liveness"
 	"muster/ctld/leader/mail"
 	"muster/ctld/leader/members"
@@ -195,6 +196,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"hang detection":        (&hang.Detector{Env: env, Nodes: l.dispatcher}).Run,
 		"straggler detection":   (&straggler.Detector{Env: env, Live: c.Live}).Run,
 		"samples of GPUs":       l.gpus.Run,
+		"idle GPU notices":      (&idlegpus.Reporter{Env: env, Use: c.jobUse}).Run,
 		"repairs":               (&repair.Runner{Env: env, Nodes: l.dispatcher}).Run,
 		"rolling update":        (&rollout.Runner{Env: env}).Run,
 		"services":              c.newReplicaRunner(env, &l.gateways).Run,
@@ -205,6 +207,11 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		tasks["alerts to "+receiver.String()] = (&notify.Sender{Env: env, Receiver: receiver}).Run
 	}
 	return tasks
+}
+
+// jobUse returns the current use of an active job.
+func (c *Controller) jobUse(snap *state.Snapshot, j *job.Job) api.TopJob {
+	return readmodel.NewLoads(c, snap).Job(j)
 }
 
 // newPowerRunner returns the power saving task of one term.
