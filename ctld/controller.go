@@ -333,6 +333,7 @@ func (c *Controller) run(ctx context.Context, listener *rpc.Listener) error {
 		cancel(errors.New("the process that starts the job submit script has exited"))
 	}
 	c.log.Info("controller shutting down", "reason", context.Cause(ctx))
+	c.prepareToStepDown()
 	// Close the store first, so that it hands over leadership while RPCs are still served.
 	err := c.store.Close()
 	cancel(nil)

@@ -134,6 +134,9 @@ func (c *Controller) ConfirmTime(ctx context.Context) {
 
 // ChangeMember implements service.Core.
 func (c *Controller) ChangeMember(ctx context.Context, change service.MemberChange) error {
+	if change.Op == service.Transfer {
+		c.prepareToStepDown()
+	}
 	return c.members.Change(ctx, change)
 }
 

@@ -135,6 +135,13 @@ func (c *Controller) GPUMeter() (service.GPUMeter, error) {
 	return l.gpus, nil
 }
 
+// prepareToStepDown saves what only the leader knows, if this controller leads.
+func (c *Controller) prepareToStepDown() {
+	if l := c.leader.Load(); l != nil {
+		l.gpus.Flush(l.ctx)
+	}
+}
+
 // AccountProblems implements service.Core.
 func (c *Controller) AccountProblems() []api.HostProblem {
 	if l := c.leader.Load(); l != nil {

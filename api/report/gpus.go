@@ -52,7 +52,7 @@ func (r *Report) gpus(use *api.UsageReply) {
 	r.Labels, r.Bars = 3, 3
 	totals, all := gpuTotals(use.GPUTimes)
 	if all == 0 {
-		r.Notes = append(r.Notes, "The cluster had no GPUs in this period.")
+		r.Notes = append(r.Notes, "The cluster had no GPUs in this period. For a new cluster, choose the period today.")
 		return
 	}
 	add := func(o Outline, name, party, account string, ms uint64) {
@@ -70,7 +70,7 @@ func (r *Report) gpus(use *api.UsageReply) {
 			}
 		}
 		if total.use == accounting.GPUUnknown {
-			r.Notes = append(r.Notes, "The unknown hours were unallocated while no samples were recorded, as before an upgrade or a failover, or their node was not responding.")
+			r.Notes = append(r.Notes, "The unknown hours were unallocated at a time without samples, as before an upgrade or a leader's crash, or their node was not responding.")
 		}
 	}
 	add(Outline{IsTotal: true}, totalLabel, totalLabel, "", all)

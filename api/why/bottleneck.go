@@ -108,7 +108,7 @@ func unusedGPUs(u *api.WhyUsage) *bottleneck {
 	return &bottleneck{
 		cause: "gpus_unused", title: "Unused GPUs",
 		clause:   "it " + idle.Describe(u.GPUs),
-		evidence: []string{"The unused GPUs are on " + u.IdleNodes + "; muster top --job lists them."},
+		evidence: []string{"The unused GPUs are on " + u.IdleNodes + "; muster top --idle lists them."},
 		nextSteps: []string{
 			"Check that the program uses all GPUs in CUDA_VISIBLE_DEVICES, for example with one process for each.",
 			"If it needs fewer GPUs, request fewer.",

@@ -102,6 +102,9 @@ func (e *exchange) awaitReplica(ctx context.Context, route *api.Route, reason st
 	case e.waitUntil.IsZero():
 		reason += "; too many requests are waiting for one"
 	case table.awaitChange(ctx, route, e.waitUntil):
+		if table.lookUp(e.to.label) == nil {
+			return refuse(http.StatusServiceUnavailable, "%s was deleted while the request waited for a replica", e.to.label)
+		}
 		// The caller may have lost access, or the label may now be that of another service.
 		if _, refused := table.authorize(e.caller, e.to.label, time.Now()); refused != nil {
 			return refused

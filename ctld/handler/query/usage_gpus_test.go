@@ -95,6 +95,10 @@ func TestSampleGPUs_FindsPlantedCauses(t *testing.T) {
 		}, "1 used, 12 no_demand, 3 down"},
 		{"silent node", func(c *fakeCore) { c.mustApply(t, &state.NodeUnresponsive{Nodes: []job.NodeID{1}}) }, "12 no_demand, 4 unknown"},
 		{"reservation", reserve(), "4 kept r, 12 no_demand"},
+		{"coming maintenance", func(c *fakeCore) {
+			c.mustApply(t, &state.SetReservation{Create: true, Value: partition.Reservation{Name: "r", Nodes: []job.NodeID{1}, Start: c.now + 600_000, Flags: []string{"MAINT"}}})
+			c.waitForGPUs(t, 4, job.ReasonReqNodeNotAvail, onN1)
+		}, "4 kept r, 12 no_demand"},
 		{"maintenance", reserve("MAINT"), "12 no_demand, 4 down"},
 	} {
 		c := newCore(t)

@@ -21,9 +21,10 @@ const (
 	recordInterval = job.Time(5 * 60 * 1000)
 	// recordedParties is how many parties a record names for each use.
 	recordedParties = 5
+	flushTimeout    = time.Second
 )
 
-// Meter runs during one term of leadership. What it has not recorded when the term ends is lost.
+// Meter runs during one term of leadership. Unless Flush is called, what it has not recorded when the term ends is lost.
 type Meter struct {
 	Env *task.Env
 	// Sample returns the present use of every GPU, as if it lasted for a second.
@@ -47,9 +48,7 @@ func (m *Meter) Run(ctx context.Context) {
 		m.mu.Lock()
 		record := m.open.add(sample, m.Env.Core.Now())
 		m.mu.Unlock()
-		if record != nil && snap.Version() >= 2 {
-			m.Env.Propose(ctx, "time of GPUs", record)
-		}
+		m.propose(ctx, record)
 	})
 }
 
@@ -89,6 +88,27 @@ func (v *interval) record(end job.Time) *state.RecordGPUTime {
 		return nil
 	}
 	return &state.RecordGPUTime{From: v.from, To: min(end, v.sampledAt.Add(maxSampleAge)), Times: times}
+}
+
+// Flush records the samples so far, for a leader that is about to step down. It waits for at most flushTimeout.
+func (m *Meter) Flush(ctx context.Context) {
+	now := m.Env.Core.Now()
+	m.mu.Lock()
+	record := m.open.record(now)
+	if record != nil {
+		m.open.from, m.open.sampledAt, m.open.sums = now, now, nil
+	}
+	m.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	defer cancel()
+	m.propose(ctx, record)
+}
+
+// propose commits a record, which may be nil. It is not retried, because it must not count twice.
+func (m *Meter) propose(ctx context.Context, record *state.RecordGPUTime) {
+	if record != nil && m.Env.Core.Snapshot().Version() >= 2 {
+		m.Env.Propose(ctx, "time of GPUs", record)
+	}
 }
 
 // Unrecorded returns the event for the time since the last record, or nil if there is none.

@@ -26,6 +26,9 @@ type gpuSample struct {
 	fleet *demand.Fleet
 	uses  []accounting.GPUTime
 	free  map[job.NodeID]*freeGPUs
+
+	records  *Jobs
+	upcoming map[job.NodeID]*partition.Reservation // the next one of each node
 }
 
 // freeGPUs are the GPUs of a node that nothing keeps from new jobs.
@@ -40,6 +43,7 @@ type freeGPUs struct {
 // SampleGPUs returns the present use of every GPU, as if it lasted for a second. Only the leader knows it.
 func SampleGPUs(core service.Core, snap *state.Snapshot) []accounting.GPUTime {
 	s := &gpuSample{snap: snap, fleet: demand.NewFleet(snap.Nodes()), free: map[job.NodeID]*freeGPUs{}}
+	s.records, s.upcoming = NewJobs(core, snap, 0), upcomingReservations(snap, core.Now())
 	gpus, loads := NewGPUs(snap, core), NewLoads(core, snap)
 	for n := range snap.Nodes() {
 		if states := gpus.States(n); len(states) > 0 && n.State != partition.NodeUnknown && n.State != partition.NodeFuture {
@@ -47,7 +51,7 @@ func SampleGPUs(core service.Core, snap *state.Snapshot) []accounting.GPUTime {
 		}
 	}
 	if len(s.free) > 0 && s.fleet != nil {
-		for _, d := range s.demands(NewJobs(core, snap, 0)) {
+		for _, d := range s.demands() {
 			s.meet(d)
 		}
 	}
@@ -55,6 +59,27 @@ func SampleGPUs(core service.Core, snap *state.Snapshot) []accounting.GPUTime {
 		s.add(accounting.GPUWithoutDemand, accounting.GPUParty{Type: f.name}, f.left)
 	}
 	return accounting.SumGPUTimes(s.uses)
+}
+
+func upcomingReservations(snap *state.Snapshot, now job.Time) map[job.NodeID]*partition.Reservation {
+	next := map[job.NodeID]*partition.Reservation{}
+	for v := range snap.Reservations() {
+		for i := 0; v.Start > now && i < len(v.Nodes); i++ {
+			if known := next[v.Nodes[i]]; known == nil || v.Start < known.Start {
+				next[v.Nodes[i]] = v
+			}
+		}
+	}
+	return next
+}
+
+// keptFor returns the party for which GPUs of a node are kept. If that is a job which only waits because it would not end before
+// the node's next reservation, it is the reservation instead.
+func (s *gpuSample) keptFor(n *partition.Node, by accounting.GPUParty) accounting.GPUParty {
+	if v, j := s.upcoming[n.ID], s.snap.Job(by.Job); v != nil && j != nil && s.records.Reason(j) == job.ReasonReqNodeNotAvail {
+		return accounting.GPUParty{Reservation: v.Name}
+	}
+	return by
 }
 
 func (g *GPUs) isInMaintenance(n *partition.Node) bool {
@@ -87,7 +112,7 @@ func (s *gpuSample) addNode(n *partition.Node, states []GPUState, load *api.Node
 		case g.IsStranded || g.Obstacle == 0 && (free.cpus <= 0 || free.memoryMB <= 0):
 			stranded += g.Unallocated
 		case g.Obstacle != 0:
-			s.add(accounting.GPUKept, g.KeptFor, g.Unallocated)
+			s.add(accounting.GPUKept, s.keptFor(n, g.KeptFor), g.Unallocated)
 		default:
 			free.total += g.Unallocated
 			free.name = strings.TrimSuffix(g.Name+":"+g.Type, ":")
@@ -162,7 +187,7 @@ type gpuDemand struct {
 }
 
 // demands returns what the first waiting jobs want. Those at a limit come last, because they could not take GPUs that the others wait for.
-func (s *gpuSample) demands(records *Jobs) (list []*gpuDemand) {
+func (s *gpuSample) demands() (list []*gpuDemand) {
 	type key struct {
 		perNode                   gres.Demand
 		use                       accounting.GPUUse
@@ -179,7 +204,7 @@ func (s *gpuSample) demands(records *Jobs) (list []*gpuDemand) {
 		if k.perNode.Count == 0 || j.Request.Reservation != "" { // the GPUs of a reservation are not free
 			continue
 		}
-		switch reason := records.Reason(j); {
+		switch reason := s.records.Reason(j); {
 		case reason.WaitCause() == job.WaitLimits:
 			k.use, k.account, k.user = accounting.GPUWithheld, j.Account, j.Owner.User
 		case reason.WaitCause() == job.WaitPriority, reason.WaitCause() == job.WaitResources, reason == job.ReasonReqNodeNotAvail:
@@ -217,7 +242,7 @@ func (s *gpuSample) meet(d *gpuDemand) {
 			f.left -= taken
 			d.wanted -= taken
 			if hasRoom {
-				s.add(d.use, by, taken)
+				s.add(d.use, s.keptFor(f.node, by), taken)
 			} else {
 				s.add(accounting.GPUStranded, s.strander(f.node), taken)
 			}
