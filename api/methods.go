@@ -31,6 +31,12 @@ var (
 	// MethodOriginal returns what is needed to submit a job again.
 	MethodOriginal = Method[*OriginalRequest, *Original]{
 		Name: "job.original", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
+	// MethodStages says whether jobs or their pipelines have finished; since version 2.
+	MethodStages = Method[*StagesQuery, *StagesReply]{
+		Name: "job.stages", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
+	// MethodPlanResume says how the jobs behind a failed one continue with its rerun; since version 2.
+	MethodPlanResume = Method[*ResumeRequest, *ResumePlan]{
+		Name: "job.plan-resume", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
 	// MethodWhy explains a job in any state.
 	MethodWhy = Method[*WhyRequest, *WhyReply]{
 		Name: "job.why", ReadOnly: true, Read: ReadLinearizable, AllowsTokens: true}
@@ -312,7 +318,7 @@ var MethodWatchRoutes = Method[*RouteRequest, *RouteUpdate]{
 // methods lists the declarations above.
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
-	MethodFindJobs, MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodFindJobs, MethodScript, MethodOriginal, MethodStages, MethodPlanResume, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
 	MethodServices, MethodChangeService, MethodReportLoad,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodCheckStep, MethodHostHeartbeat, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,

@@ -17,6 +17,8 @@ type SubmitRequest struct {
 	// Fingerprint stands for the content of a submission whose request ID a user has chosen. A request that repeats the ID
 	// with another fingerprint is rejected, instead of being answered with the first job.
 	Fingerprint []byte `wire:"7"`
+	// MustBeAbleToStart refuses a job that could never start, instead of queuing it with a warning.
+	MustBeAbleToStart bool `wire:"380,since=2"`
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in
@@ -64,6 +66,8 @@ type Original struct {
 	// For an array, SilentTasks holds the tasks concerned.
 	SilentNodes string       `wire:"12,since=2"`
 	SilentTasks *taskset.Set `wire:"13,since=2"`
+
+	Terms *RerunTerms `wire:"380,since=2"` // set with the environment, except by the controllers of release 0.1
 }
 
 // SubmitReply is the response to a SubmitRequest. Messages are lines for the user's stderr.

@@ -44,6 +44,8 @@ type WhyReply struct {
 	MaxShortness uint32 `wire:"153"`
 	// Turn is the place of the job's user among the waiting users, from 1. It is 0 unless users take turns.
 	Turn uint32 `wire:"154"`
+	// Pipeline is set if dependencies connect the job with others.
+	Pipeline *WhyPipeline `wire:"380,since=2"`
 	// Booting is the hostlist of the nodes that an allocated job waits for until they have powered up.
 	Booting string `wire:"230"`
 	// Likely is the wait from Now that is predicted from past run times. It ends by Latest.

@@ -571,6 +571,21 @@ func (d *DaemonBuild) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DependencyCause) Code(coder *wire.Coder) {
+	coder.Since(2, "api.DependencyCause.Root", func() { wire.Uint(coder, 1, &d.Root) })
+	coder.Since(2, "api.DependencyCause.Kind", func() { wire.Uint(coder, 2, &d.Kind) })
+	coder.Since(2, "api.DependencyCause.Via", func() { wire.Uint(coder, 3, &d.Via) })
+	coder.Since(2, "api.DependencyCause.Links", func() { wire.Uint(coder, 4, &d.Links) })
+	coder.Since(2, "api.DependencyCause.State", func() { wire.Uint(coder, 5, &d.State) })
+	coder.Since(2, "api.DependencyCause.HasFailed", func() { coder.Bool(6, &d.HasFailed) })
+	coder.Since(2, "api.DependencyCause.Tasks", func() { coder.String(7, &d.Tasks) })
+	coder.Since(2, "api.DependencyCause.IsOwn", func() { coder.Bool(8, &d.IsOwn) })
+	coder.Since(2, "api.DependencyCause.RerunAs", func() { wire.Uint(coder, 9, &d.RerunAs) })
+	coder.Since(2, "api.DependencyCause.Sentence", func() { coder.String(10, &d.Sentence) })
+	coder.Since(2, "api.DependencyCause.IsPlural", func() { coder.Bool(11, &d.IsPlural) })
+}
+
+// Code implements wire.Message.
 func (d *Destination) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &d.Node)
 	coder.Uint64(2, &d.FenceSeq)
@@ -1177,6 +1192,12 @@ func (j *JobRef) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (j *JobSample) Code(coder *wire.Coder) {
+	coder.Since(2, "api.JobSample.Count", func() { wire.Uint(coder, 1, &j.Count) })
+	coder.Since(2, "api.JobSample.First", func() { wire.Ints(coder, 2, &j.First) })
+}
+
+// Code implements wire.Message.
 func (j *JobShape) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &j.Workers)
 	coder.String(2, &j.Spares)
@@ -1500,6 +1521,7 @@ func (o *Original) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 11, &o.Tasks)
 	coder.Since(2, "api.Original.SilentNodes", func() { coder.String(12, &o.SilentNodes) })
 	coder.Since(2, "api.Original.SilentTasks", func() { wire.Pointer(coder, 13, &o.SilentTasks) })
+	coder.Since(2, "api.Original.Terms", func() { wire.Pointer(coder, 380, &o.Terms) })
 }
 
 // Code implements wire.Message.
@@ -1848,6 +1870,15 @@ func (r *ReplicaRecord) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *RerunTerms) Code(coder *wire.Coder) {
+	coder.Since(2, "api.RerunTerms.RerunOf", func() { wire.Uint(coder, 1, &r.RerunOf) })
+	coder.Since(2, "api.RerunTerms.Unsuccessful", func() { wire.Pointer(coder, 2, &r.Unsuccessful) })
+	coder.Since(2, "api.RerunTerms.Repeated", func() { wire.Pointer(coder, 3, &r.Repeated) })
+	coder.Since(2, "api.RerunTerms.RepeatedAs", func() { wire.Uint(coder, 4, &r.RepeatedAs) })
+	coder.Since(2, "api.RerunTerms.Waits", func() { wire.Slice(coder, 5, &r.Waits) })
+}
+
+// Code implements wire.Message.
 func (r *ReservationList) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &r.Now)
 	coder.String(2, &r.Cluster)
@@ -1886,6 +1917,27 @@ func (r *ReservationRecord) Code(coder *wire.Coder) {
 	wire.Uint(coder, 19, &r.MaxStartDelay)
 	coder.Int64(20, &r.PurgeSeconds)
 	wire.Texts(coder, 105, &r.AllowedPartitions)
+}
+
+// Code implements wire.Message.
+func (r *ResumePlan) Code(coder *wire.Coder) {
+	coder.Since(2, "api.ResumePlan.Steps", func() { wire.Slice(coder, 1, &r.Steps) })
+}
+
+// Code implements wire.Message.
+func (r *ResumeRequest) Code(coder *wire.Coder) {
+	coder.Since(2, "api.ResumeRequest.Original", func() { wire.Uint(coder, 1, &r.Original) })
+	coder.Since(2, "api.ResumeRequest.Rerun", func() { wire.Uint(coder, 2, &r.Rerun) })
+}
+
+// Code implements wire.Message.
+func (r *ResumeStep) Code(coder *wire.Coder) {
+	coder.Since(2, "api.ResumeStep.Job", func() { wire.Uint(coder, 1, &r.Job) })
+	coder.Since(2, "api.ResumeStep.IsArray", func() { coder.Bool(2, &r.IsArray) })
+	coder.Since(2, "api.ResumeStep.IsPending", func() { coder.Bool(3, &r.IsPending) })
+	coder.Since(2, "api.ResumeStep.New", func() { wire.Struct(coder, 4, &r.New) })
+	coder.Since(2, "api.ResumeStep.As", func() { wire.Uint(coder, 5, &r.As) })
+	coder.Since(2, "api.ResumeStep.Obstacle", func() { coder.String(6, &r.Obstacle) })
 }
 
 // Code implements wire.Message.
@@ -2132,6 +2184,41 @@ func (s *SiteProgram) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *StacksReply) Code(coder *wire.Coder) {
 	coder.Bytes(1, &s.Text)
+}
+
+// Code implements wire.Message.
+func (s *Stage) Code(coder *wire.Coder) {
+	coder.Since(2, "api.Stage.Job", func() { wire.Struct(coder, 1, &s.Job) })
+	coder.Since(2, "api.Stage.Name", func() { coder.String(2, &s.Name) })
+	coder.Since(2, "api.Stage.IsArray", func() { coder.Bool(3, &s.IsArray) })
+	coder.Since(2, "api.Stage.Outcome", func() {
+		coder.SinceValue(2, "pipeline.Replaced", s.Outcome == 7, func() {
+			coder.SinceValue(2, "pipeline.Skipped", s.Outcome == 6, func() {
+				coder.SinceValue(2, "pipeline.Never", s.Outcome == 5, func() {
+					coder.SinceValue(2, "pipeline.Failed", s.Outcome == 4, func() {
+						coder.SinceValue(2, "pipeline.Succeeded", s.Outcome == 3, func() {
+							coder.SinceValue(2, "pipeline.Running", s.Outcome == 2, func() {
+								coder.SinceValue(2, "pipeline.Waiting", s.Outcome == 1, func() { wire.Uint(coder, 4, &s.Outcome) })
+							})
+						})
+					})
+				})
+			})
+		})
+	})
+	coder.Since(2, "api.Stage.ExitStatus", func() { wire.Uint(coder, 5, &s.ExitStatus) })
+	coder.Since(2, "api.Stage.After", func() { wire.Ints(coder, 6, &s.After) })
+}
+
+// Code implements wire.Message.
+func (s *StagesQuery) Code(coder *wire.Coder) {
+	coder.Since(2, "api.StagesQuery.Jobs", func() { wire.Slice(coder, 1, &s.Jobs) })
+	coder.Since(2, "api.StagesQuery.Pipeline", func() { coder.Bool(2, &s.Pipeline) })
+}
+
+// Code implements wire.Message.
+func (s *StagesReply) Code(coder *wire.Coder) {
+	coder.Since(2, "api.StagesReply.Stages", func() { wire.Slice(coder, 1, &s.Stages) })
 }
 
 // Code implements wire.Message.
@@ -2430,6 +2517,7 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.Keep)
 	coder.Bool(6, &s.Immediate)
 	coder.Bytes(7, &s.Fingerprint)
+	coder.Since(2, "api.SubmitRequest.MustBeAbleToStart", func() { coder.Bool(380, &s.MustBeAbleToStart) })
 }
 
 // Code implements wire.Message.
@@ -2446,6 +2534,13 @@ func (t *TRESFactor) Code(coder *wire.Coder) {
 	coder.String(1, &t.Name)
 	coder.Uint64(2, &t.Points)
 	coder.Uint64(3, &t.Hundredths)
+}
+
+// Code implements wire.Message.
+func (t *TaskDependencies) Code(coder *wire.Coder) {
+	coder.Since(2, "api.TaskDependencies.Tasks", func() { wire.Pointer(coder, 1, &t.Tasks) })
+	coder.Since(2, "api.TaskDependencies.Deps", func() { wire.Slice(coder, 2, &t.Deps) })
+	coder.Since(2, "api.TaskDependencies.AnyDep", func() { coder.Bool(3, &t.AnyDep) })
 }
 
 // Code implements wire.Message.
@@ -2941,6 +3036,19 @@ func (w *WhyFailure) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (w *WhyPipeline) Code(coder *wire.Coder) {
+	coder.Since(2, "api.WhyPipeline.Cause", func() { wire.Pointer(coder, 1, &w.Cause) })
+	coder.Since(2, "api.WhyPipeline.SomeTasks", func() { coder.String(2, &w.SomeTasks) })
+	coder.Since(2, "api.WhyPipeline.Awaited", func() { wire.Uint(coder, 3, &w.Awaited) })
+	coder.Since(2, "api.WhyPipeline.AwaitedPending", func() { coder.Bool(4, &w.AwaitedPending) })
+	coder.Since(2, "api.WhyPipeline.Waiting", func() { wire.Struct(coder, 5, &w.Waiting) })
+	coder.Since(2, "api.WhyPipeline.Blocked", func() { wire.Struct(coder, 6, &w.Blocked) })
+	coder.Since(2, "api.WhyPipeline.Dropped", func() { wire.Struct(coder, 7, &w.Dropped) })
+	coder.Since(2, "api.WhyPipeline.RerunAs", func() { wire.Uint(coder, 8, &w.RerunAs) })
+	coder.Since(2, "api.WhyPipeline.IsArray", func() { coder.Bool(9, &w.IsArray) })
+}
+
+// Code implements wire.Message.
 func (w *WhyPreemption) Code(coder *wire.Coder) {
 	wire.Int(coder, 1, &w.At)
 	coder.String(2, &w.By)
@@ -2999,6 +3107,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	coder.String(230, &w.Booting)
 	wire.Pointer(coder, 275, &w.Endpoint)
 	wire.Pointer(coder, 290, &w.Elastic)
+	coder.Since(2, "api.WhyReply.Pipeline", func() { wire.Pointer(coder, 380, &w.Pipeline) })
 }
 
 // Code implements wire.Message.

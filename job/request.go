@@ -96,6 +96,9 @@ type Invocation struct {
 	// Exported is the number of variables at the start of the job's environment that are the submitter's own.
 	// The rest follow from the options.
 	Exported uint32 `wire:"5"`
+	// RerunOf is set if the job takes the place of one that did not succeed. In a series of reruns, it is always the first job.
+	// The submitter chooses it, so it must only be used among that user's jobs.
+	RerunOf ID `wire:"380,since=2"`
 }
 
 // Staging lists the files to copy between a job's scratch directory on its nodes ($MUSTER_SCRATCH)

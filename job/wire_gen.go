@@ -517,6 +517,7 @@ func (i *Invocation) Code(coder *wire.Coder) {
 	coder.Bool(3, &i.Independent)
 	coder.Bool(4, &i.IgnoreDirectives)
 	wire.Uint(coder, 5, &i.Exported)
+	coder.Since(2, "job.Invocation.RerunOf", func() { wire.Uint(coder, 380, &i.RerunOf) })
 }
 
 // Code implements wire.Message.
@@ -564,6 +565,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.String(275, &j.RetiredFor)
 	coder.Bool(276, &j.IsSurplus)
 	wire.Slice(coder, 290, &j.Resizes)
+	coder.Since(2, "job.Job.After", func() { wire.Ints(coder, 380, &j.After) })
 }
 
 // Code implements wire.Message.

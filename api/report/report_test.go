@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"muster/accounting"
 	"muster/api"
 	"muster/job"
 	"muster/partition"
@@ -70,7 +71,12 @@ func sample() (Period, *api.UsageReply) {
 			{Account: "lab", User: "ann", Partition: "main", QOS: "normal", Allocated: held(7200, 0, 0), Totals: api.UsageTotals{Jobs: 1, CPUHeld: 7200, CPUMeasured: 7200, CPUUsed: 9000}},
 			{Account: "lab", User: "ann", Partition: "long", QOS: "normal", Allocated: held(1800, 0, 0)},
 		},
-		Tariffs:     []partition.Tariff{{Currency: "EUR", Prices: []partition.Price{{TRES: "cpu", Millionths: 12_500}, {TRES: "mem", Millionths: 1_000_000}, {TRES: "gres/gpu", Millionths: 500_000}, {TRES: "gres/gpu:a100", Millionths: 2_004_500}}}},
+		Tariffs: []partition.Tariff{{Currency: "EUR", Prices: []partition.Price{{TRES: "cpu", Millionths: 12_500}, {TRES: "mem", Millionths: 1_000_000}, {TRES: "gres/gpu", Millionths: 500_000}, {TRES: "gres/gpu:a100", Millionths: 2_004_500}}}},
+		GPUTimes: []accounting.GPUTime{
+			{Use: accounting.GPUUsed, MS: 7200_000},
+			{Use: accounting.GPUStranded, By: accounting.GPUParty{Job: 12, Account: "lab", User: "<b>"}, MS: 5400_000},
+			{Use: accounting.GPUStranded, MS: 1800_000},
+		},
 		Utilization: []api.Utilization{{Resource: "cpu", Allocated: 12600, Down: 3600, Idle: 1800, Reported: 18000}, {Resource: "billing", Allocated: 5}},
 	}
 	return Period{"2026-10", from, from.AddDate(0, 1, 0)}, use
@@ -273,5 +279,28 @@ func TestWaits_AreInSecondsOnlyInJSON(t *testing.T) {
 	row := r.Document().Rows[0]
 	if r.Rows[0][3] != "1.5" || row["mean_wait_seconds"] != json.Number("90.5") || row["priority_seconds"] != json.Number("1.0") {
 		t.Errorf("got the cells %q and the JSON row %v", r.Rows[0], row)
+	}
+}
+
+func TestGPUs_ListTheLargestPartiesBelowEachUse(t *testing.T) {
+	p, use := sample()
+	var out strings.Builder
+	if err := New("gpus", p, use).Write(&out, "csv"); err != nil {
+		t.Fatal(err)
+	}
+	const want = `use,due_to,account,gpu_hours,percent
+used,,,2.00,50.0
+allocated_idle,,,0.00,0.0
+stranded,(all),,2.00,50.0
+stranded,job 12 of <b>,lab,1.50,37.5
+stranded,(others),,0.50,12.5
+kept,,,0.00,0.0
+withheld,,,0.00,0.0
+no_demand,,,0.00,0.0
+down,,,0.00,0.0
+(all),(all),,4.00,100.0
+`
+	if out.String() != want {
+		t.Errorf("got\n%s\nwant\n%s", &out, want)
 	}
 }

@@ -36,13 +36,50 @@ type JobRerun struct {
 	Options []string `json:"options,omitzero" required:"false" maxItems:"1000" doc:"Replaces the options of JobScript."`
 	Failed  bool     `json:"failed,omitempty" doc:"Run only the array's failed tasks."`
 	Tasks   string   `json:"tasks,omitempty" doc:"Run only these tasks of the array, as in sbatch --array."`
-	Force   bool     `json:"force,omitempty" doc:"Submit the job although it may still be running on the silent_nodes of JobScript."`
+	Force   bool     `json:"force,omitempty" doc:"Submit the job although it may still be running on the silent_nodes of JobScript, or the new job could never start."`
+
+	LeaveDependents bool `json:"leave_dependents,omitempty" doc:"Do not let the new job take the place of one that did not succeed."`
 }
 
 // SubmittedJob is the result of a JobSubmission or a JobRerun.
 type SubmittedJob struct {
 	ID       string   `json:"id"`
 	Warnings []string `json:"warnings"`
+
+	Resumed []ResumedJob `json:"resumed,omitempty" doc:"After a rerun, what has become of the jobs that depended on the original."`
+}
+
+// ResumedJob is a job, or some tasks of an array, behind a job that was submitted again.
+type ResumedJob struct {
+	ID         string `json:"id" doc:"Such as 12 or 12_[1,3]."`
+	Action     string `json:"action" doc:"moved if it is pending and has got a new dependency, resubmitted if it had been canceled, or left."`
+	NewID      string `json:"new_id,omitempty" doc:"Set if it was resubmitted."`
+	Dependency string `json:"dependency,omitempty" doc:"Its dependency now, unless it was left."`
+	Problem    string `json:"problem,omitempty" doc:"Why it was left, or still cannot start."`
+}
+
+// Values of ResumedJob.Action.
+const (
+	ResumeMoved       = "moved"
+	ResumeResubmitted = "resubmitted"
+	ResumeLeft        = "left"
+)
+
+// WaitResult is the output of muster wait.
+type WaitResult struct {
+	Succeeded bool        `json:"succeeded"`
+	TimedOut  bool        `json:"timed_out"`
+	Jobs      []WaitedJob `json:"jobs"`
+}
+
+// WaitedJob is a job, an array or a task that muster wait has waited for.
+type WaitedJob struct {
+	ID       string `json:"id"`
+	Name     string `json:"name"`
+	Outcome  string `json:"outcome" doc:"succeeded, failed, never if it cannot start, or after a timeout waiting or running. In a pipeline also skipped if it was to run only after a failure, and replaced if it was submitted again."`
+	ExitCode uint32 `json:"exit_code,omitempty" doc:"The highest exit code, if it has failed."`
+	Cause    string `json:"cause,omitempty" doc:"As in JobWhy. Only the first 20 jobs that need an explanation have one."`
+	Sentence string `json:"sentence,omitempty"`
 }
 
 // JobEstimate says when and where a job would start if it were submitted now.

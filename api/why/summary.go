@@ -15,6 +15,7 @@ type Summary = api.WhySummary
 // Summarize returns the cause of a job's state in one sentence, with the evidence and the next steps.
 func Summarize(r *api.WhyReply) Summary {
 	s := summarizeState(r)
+	notePipeline(&s, r)
 	if r.ShortShare != nil {
 		s.Evidence = slices.Concat([]string{r.ShortShare.String()}, s.Evidence)
 	}

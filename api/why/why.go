@@ -19,6 +19,7 @@ func Format(r *api.WhyReply) string {
 	p.printFindings(&summary)
 	p.printEndpoint(r.Endpoint)
 	switch {
+	case isBlockedByDependency(r):
 	case r.State == job.Pending:
 		p.printPending(r)
 	case r.Booting == "":
@@ -98,7 +99,7 @@ func Notes(r *api.WhyReply) []string {
 		p.line("%s", describeBoot(r))
 	case r.NeedsNodes() || r.Elastic != nil && r.State.IsActive():
 		p.printRunning(r)
-	case r.State != job.Pending:
+	case r.State != job.Pending, isBlockedByDependency(r):
 	case r.Planned != 0 && !r.Never:
 		p.printPostponement(r)
 		p.printCaveats(r)

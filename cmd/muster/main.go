@@ -73,6 +73,7 @@ func commandGroups() []commandGroup {
 		{"For users", []*cli.Command{
 			whyCommand(),
 			logsCommand(),
+			waitCommand(),
 			rerunCommand(),
 			openCommand(),
 			sshCommand(),

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"strings"
@@ -11,8 +13,11 @@ import (
 
 	"muster/api"
 	"muster/api/convert"
+	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/english"
+	"muster/internal/wire"
+	"muster/job"
 	"muster/slurm"
 	"muster/slurm/opt"
 	"muster/slurm/sbatch"
@@ -22,21 +27,24 @@ func rerunCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
 		Usage:     "submit one of your jobs again, or the failed tasks of an array",
-		UsageText: "muster rerun [--failed | --tasks INDEXES] [--script FILE] [--force] JOB [-- SBATCH_OPTION...]",
+		UsageText: "muster rerun [--failed | --tasks INDEXES] [--script FILE] [--no-dependents] [--force] JOB [-- SBATCH_OPTION...]",
 		Description: "Submits a new job with the stored script of JOB and its arguments, options, working directory,\n" +
 			"environment, umask and resource limits. Options of sbatch after -- override the original's, as in\n" +
 			"muster rerun 12 -- --mem=64G. JOB is a name, or the ID of a job, an array or a task such as 12_3.\n\n" +
+			"If JOB did not succeed, the new job takes its place: your waiting jobs depend on it instead, and those\n" +
+			"that were canceled because of JOB are submitted again. Dependencies that were fulfilled are dropped.\n\n" +
 			"Tasks that run again keep the array's limit on running tasks, and SLURM_ARRAY_TASK_COUNT, _MIN, _MAX\n" +
 			"and _STEP. Canceled tasks do not count as failed.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "failed", Usage: "run only the array's failed tasks"},
 			&cli.StringFlag{Name: "tasks", Usage: "run only the array's tasks with these `INDEXES`, such as 3,7-9"},
 			&cli.PathFlag{Name: "script", Usage: "run the script in `FILE` instead of the stored one"},
-			&cli.BoolFlag{Name: "force", Usage: "submit it although JOB may still be running on a node that does not respond"},
+			&cli.BoolFlag{Name: "force", Usage: "submit it although JOB may still be running on a node that does not respond, or the new job cannot start"},
+			&cli.BoolFlag{Name: "no-dependents", Usage: "leave the jobs that depend on JOB as they are"},
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
 			cmdline.JSONFlag(),
 		},
-		Action: cmdline.WithArgs(1, math.MaxInt, "a job's ID or name", rerunJob),
+		Action: withJSONError(cmdline.WithArgs(1, math.MaxInt, "a job's ID or name", rerunJob)),
 	}
 }
 
@@ -54,7 +62,8 @@ func rerunJob(c *cli.Context) error {
 	}
 	const maxSubmitLine = 4096
 	rerun := &sbatch.Rerun{
-		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), Force: c.Bool("force"), UID: uint32(os.Getuid()), Now: time.Now(),
+		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), Force: c.Bool("force"), LeavesDependents: c.Bool("no-dependents"),
+		UID: uint32(os.Getuid()), Now: time.Now(),
 		SubmitLine: english.Clip("muster "+strings.Join(os.Args[1:], " "), maxSubmitLine),
 		SiteOptions: func() []api.SiteOption {
 			var config api.ConfigReply
@@ -82,23 +91,78 @@ func rerunJob(c *cli.Context) error {
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
 		return err
 	}
-	switch {
-	case c.Bool("json") && request.TestOnly:
+	if c.Bool("json") && request.TestOnly {
 		return cmdline.PrintJSON(c, convert.JobEstimate(&reply, warnings))
-	case c.Bool("json"):
-		return cmdline.PrintJSON(c, convert.SubmittedJob(&reply, warnings))
-	}
-	for _, warning := range append(warnings, reply.Messages...) {
-		fmt.Fprintln(c.App.ErrWriter, "muster:", english.Printable(warning))
 	}
 	out := &linePrinter{out: c.App.Writer}
+	if !c.Bool("json") {
+		for _, warning := range append(warnings, reply.Messages...) {
+			fmt.Fprintln(c.App.ErrWriter, "muster:", english.Printable(warning))
+		}
+	}
 	switch {
 	case request.TestOnly:
 		out.printf("The job would start at %s on %s", reply.Test.Start.Std().Local().Format(time.DateTime), reply.Test.Nodes)
+		return out.err
 	case c.Bool("parsable"):
 		out.printf("%d", reply.Jobs[0])
-	default:
+	case !c.Bool("json"):
 		out.printf("Submitted batch job %d", reply.Jobs[0])
 	}
-	return out.err
+	submitted := convert.SubmittedJob(&reply, warnings)
+	submitted.Resumed, err = resume(rerun, &original, request, reply.Jobs[0])
+	if err != nil {
+		err = &statusError{fmt.Sprintf("job %d was submitted, but not all jobs behind job %s were resumed: %v", reply.Jobs[0], original.Job, err), 1}
+	}
+	if c.Bool("json") {
+		return cmp.Or(cmdline.PrintJSON(c, submitted), err)
+	}
+	printResumed(c.App.ErrWriter, submitted.Resumed)
+	return cmp.Or(out.err, err)
+}
+
+func resume(rerun *sbatch.Rerun, original *api.Original, request *api.SubmitRequest, id job.ID) ([]v1.ResumedJob, error) {
+	client, err := api.Connect()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	client.KeepWaiting() // half a pipeline is worse than a wait for the next leader
+	cluster := sbatch.Cluster{
+		Plan: caller(client, api.MethodPlanResume), Original: caller(client, api.MethodOriginal),
+		Submit: caller(client, api.MethodSubmit), Update: caller(client, api.MethodUpdateJob),
+	}
+	return rerun.Resume(cluster, original, request, id)
+}
+
+func caller[Request, Reply wire.Message](client *api.Client, m api.Method[Request, Reply]) func(Request, Reply) error {
+	return func(request Request, reply Reply) error { return m.Invoke(client, request, reply) }
+}
+
+// printResumed says what has become of the jobs behind the original. It belongs on standard error, because scripts
+// take the new job's ID from the end of the output.
+func printResumed(w io.Writer, resumed []v1.ResumedJob) {
+	const maxListed = 20
+	listed := 0
+	for _, j := range resumed {
+		if j.Problem == "" {
+			if listed++; listed > maxListed {
+				continue
+			}
+		}
+		id, dependency := english.Clip(j.ID, 80), english.Clip(j.Dependency, 80)
+		switch {
+		case j.Action == v1.ResumeLeft:
+			fmt.Fprintf(w, "Job %s was not resumed: %s\n", id, english.Printable(j.Problem))
+		case j.Action == v1.ResumeResubmitted:
+			fmt.Fprintf(w, "Job %s had been canceled, and is submitted again as job %s\n", id, j.NewID)
+		case j.Problem != "":
+			fmt.Fprintf(w, "Job %s now waits for %s, but still cannot start, because %s\n", id, dependency, j.Problem)
+		default:
+			fmt.Fprintf(w, "Job %s now waits for %s\n", id, dependency)
+		}
+	}
+	if listed > maxListed {
+		fmt.Fprintf(w, "Resumed %s as well; --json lists all\n", english.Count(listed-maxListed, "other job"))
+	}
 }

@@ -41,7 +41,7 @@ func whyCommand() *cli.Command {
 			&cli.BoolFlag{Name: "wait", Usage: "wait for the whole analysis of a pending job, which takes seconds on a large cluster"},
 			&cli.BoolFlag{Name: "stacks", Usage: "also show the processes of a running job and their stacks (owner and operators; once in 30 seconds)"},
 		},
-		Action: withJob(explainJob),
+		Action: withJSONError(withJob(explainJob)),
 	}
 }
 

@@ -22,7 +22,9 @@ type Rerun struct {
 	More    []string // arguments of sbatch that override those of every component
 	Failed  bool     // run only the failed tasks of an array
 	Tasks   string   // run only these tasks, as in --array
-	Force   bool     // run although the original may still be running on a silent node
+	Force   bool     // run although the original may still be running on a silent node, or the new job cannot start
+	// LeavesDependents keeps the new job from taking the place of an original that did not succeed.
+	LeavesDependents bool
 	// Replaces drops the options that More gives again, which would pile up over a series of changes.
 	Replaces bool
 
@@ -31,6 +33,8 @@ type Rerun struct {
 	UID         uint32
 	Now         time.Time
 	SiteOptions func() []api.SiteOption
+
+	planned *api.TaskDependencies // replaces the original's dependencies, for a step of Resume
 }
 
 // CheckRerun returns why the caller cannot submit a job again, or nil.
@@ -104,7 +108,11 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if tasks != "" || wasPartial && slices.Contains(original.Request.Invocation.Options, "--array="+first.Array) {
 		first.Bounds = original.Array.Bounds
 	}
-	warnings = slices.Concat(warnings, exportWarnings, RerunNotes(original))
+	pipelineWarnings, err := r.placeInPipeline(original, request, tasks)
+	if err != nil {
+		return nil, nil, err
+	}
+	warnings = slices.Concat(warnings, exportWarnings, pipelineWarnings, RerunNotes(original))
 	if first.Hold && !slices.Contains(r.More, "--hold") && !slices.Contains(r.More, "-H") {
 		warnings = append(warnings, "the new job is held, because it has the option --hold; start it with scontrol release")
 	}
@@ -169,6 +177,11 @@ func (r *Rerun) selectTasks(original *api.Original) (string, error) {
 		return "", fmt.Errorf("job %s is not an array, so it has no tasks to select", original.Job)
 	case r.Failed && original.Failed.Empty():
 		return "", fmt.Errorf("array %s has no failed tasks", original.Job)
+	case r.Failed && original.Terms != nil:
+		if tasks = original.Failed.Without(original.Terms.Repeated); tasks.Empty() {
+			return "", fmt.Errorf("the failed tasks of array %s have already been submitted again, as array %d; to repeat some once more, select them by their indexes",
+				original.Job, original.Terms.RepeatedAs)
+		}
 	case r.Failed:
 		tasks = original.Failed
 	case r.Tasks != "":

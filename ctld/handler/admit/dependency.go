@@ -1,13 +1,18 @@
 package admit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
 	"muster/api"
+	"muster/api/why"
+	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
+	"muster/internal/taskset"
 	"muster/job"
+	"muster/job/pipeline"
 	"muster/slurm"
 	"muster/state"
 )
@@ -21,6 +26,27 @@ func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out 
 	out.Deps = list
 	out.AnyDep = anyOf
 	return nil
+}
+
+// checkAbleToStart refuses jobs that could never start, because of their request or of a dependency.
+func (s *submission) checkAbleToStart(ctx context.Context, jobs []state.NewJob) error {
+	if s.cannotStart != "" {
+		return &api.Error{Kind: api.ErrState, Text: "the new job could not start: " + s.cannotStart, Hint: "change its options, or force the submission"}
+	}
+	p := readmodel.NewPipelines(ctx, s.core, s.snap, s.r)
+	for i := range jobs {
+		n := &jobs[i]
+		w := pipeline.Wait{Tasks: cmp.Or(n.Tasks, taskset.Of(0)), Deps: n.Deps, AnyDep: n.AnyDep}
+		if cause := p.Evaluate(n.Tasks != nil, &w).Cause; cause != nil && p.Err() == nil {
+			described := p.Describe(cause)
+			hint := "give it another --dependency"
+			if described.HasFailed && described.IsOwn {
+				hint = fmt.Sprintf("submit job %d again instead, which resumes the jobs behind it", described.Root)
+			}
+			return &api.Error{Kind: api.ErrState, Text: "the new job could never start, because " + why.DescribeCause(described), Hint: hint}
+		}
+	}
+	return p.Err()
 }
 
 // resolveDependencies parses a dependency list and also reports whether any one condition

@@ -112,6 +112,11 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 	if err := checkSizes(snap, cmd.Jobs); err != nil {
 		return nil, err
 	}
+	if req.MustBeAbleToStart && !req.TestOnly {
+		if err := s.checkAbleToStart(ctx, cmd.Jobs); err != nil {
+			return nil, err
+		}
+	}
 	reply.Messages = s.messages
 	if req.TestOnly {
 		test, err := s.estimateStart(ctx, &cmd.Jobs[0])

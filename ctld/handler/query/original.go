@@ -65,6 +65,9 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 		return original, nil
 	}
 	original.Environment = environment
+	if original.Terms, err = rerunTerms(ctx, core, snap, r, j); err != nil {
+		return nil, err
+	}
 	var all, failed []*taskset.Set
 	for _, task := range records {
 		if task.Array.JobID == 0 {

@@ -21,6 +21,8 @@ func Methods() []service.Method {
 		service.Unary(api.MethodFindJobs, findJobs),
 		service.Unary(api.MethodScript, getScript),
 		service.Unary(api.MethodOriginal, getOriginal),
+		service.Unary(api.MethodStages, listStages),
+		service.Unary(api.MethodPlanResume, planResume),
 		service.Stream(api.MethodNodes, listNodes),
 		service.Unary(api.MethodPartitions, listPartitions),
 		service.Unary(api.MethodReservations, listReservations),

@@ -12,6 +12,7 @@ import (
 	"net/http"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
@@ -116,7 +117,7 @@ func (a *Authenticator) signOut(w http.ResponseWriter, r *http.Request, reject E
 		return
 	}
 	if _, err := a.commit(r.Context(), httprpc.FromContext(r.Context()).Caller, &api.WebSessionRequest{End: session.SignIn}); err != nil {
-		reject(w, r, httprpc.HTTPStatus(err), &api.Error{Text: "failed to sign out: " + err.Error()})
+		reject(w, r, convert.HTTPStatus(err), &api.Error{Text: "failed to sign out: " + err.Error()})
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)

@@ -8,9 +8,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
 	"muster/api"
@@ -149,29 +147,4 @@ func ViewJSON[Query, Reply any](ctx context.Context, c *Client, view viewrpc.Vie
 		return c.Memory.ChargeResponse(2 * len(chunk)) // append leaves spare capacity
 	})
 	return reply, err
-}
-
-// HTTPStatus returns the status code for the error of an RPC.
-func HTTPStatus(err error) int {
-	rejection, ok := errors.AsType[*api.Error](err)
-	if !ok {
-		return http.StatusInternalServerError
-	}
-	switch rejection.Kind {
-	case api.ErrInvalid:
-		return http.StatusBadRequest
-	case api.ErrDenied:
-		return http.StatusForbidden
-	case api.ErrNotFound:
-		return http.StatusNotFound
-	case api.ErrState:
-		return http.StatusConflict
-	case api.ErrTooLarge:
-		return http.StatusRequestEntityTooLarge
-	case api.ErrBusy:
-		return http.StatusTooManyRequests
-	case api.ErrUnavailable, api.ErrTooOld:
-		return http.StatusServiceUnavailable
-	}
-	return http.StatusInternalServerError
 }

@@ -38,6 +38,7 @@ func commandDocuments() map[string]any {
 		"muster logs --list":          v1.JobOutputFileList{},
 		"muster migrate verify":       v1.MigrationVerification{},
 		"muster open":                 v1.List[v1.JobTemplate]{},
+		"muster wait":                 v1.WaitResult{},
 		"muster open TEMPLATE":        v1.ReadyJob{},
 		"muster quota":                v1.List[v1.Quota]{},
 		"muster quota --budgets":      v1.List[v1.Budget]{},

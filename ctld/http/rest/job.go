@@ -13,6 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
@@ -105,7 +106,7 @@ func downloadOutput(ctx context.Context, in *viewrpc.JobOutputFileQuery) (*huma.
 func readPatiently(ctx context.Context, client *httprpc.Client, query *viewrpc.JobOutputQuery) (*v1.JobOutput, error) {
 	for try := 0; ; try++ {
 		part, err := httprpc.View(ctx, client, viewrpc.MethodJobOutput, query)
-		if httprpc.HTTPStatus(err) != http.StatusTooManyRequests || try == maxDownloadRetries || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
+		if convert.HTTPStatus(err) != http.StatusTooManyRequests || try == maxDownloadRetries || pause(ctx, outputPollDelay+rand.N(outputPollDelay)) != nil {
 			return part, err
 		}
 	}

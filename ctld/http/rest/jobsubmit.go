@@ -22,6 +22,8 @@ import (
 	v1 "muster/api/v1"
 	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
+	"muster/internal/wire"
+	"muster/job"
 	"muster/slurm"
 	"muster/slurm/sbatch"
 )
@@ -34,6 +36,7 @@ type submissionInput struct {
 type submittedOutput struct {
 	Location string `header:"Location"`
 	Body     v1.SubmittedJob
+	job      job.ID
 }
 
 type estimateOutput struct{ Body v1.JobEstimate }
@@ -104,7 +107,7 @@ func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
 	}
 	var fetchErr error
 	rerun := &sbatch.Rerun{
-		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks, Force: in.Body.Force,
+		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks, Force: in.Body.Force, LeavesDependents: in.Body.LeaveDependents,
 		SubmitLine: "POST " + v1.Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
 		SiteOptions: siteOptions(ctx, &fetchErr),
 	}
@@ -112,7 +115,26 @@ func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
 	if err != nil {
 		return nil, cmp.Or(fetchErr, api.Invalid(err.Error()))
 	}
-	return submit(ctx, in.client(ctx), in, request, warnings)
+	out, err := submit(ctx, in.client(ctx), in, request, warnings)
+	if err != nil {
+		return nil, err
+	}
+	// These calls need no idempotency key, because a repeated plan holds only what remains to be done.
+	cluster := sbatch.Cluster{
+		Plan: caller(ctx, api.MethodPlanResume), Original: caller(ctx, api.MethodOriginal),
+		Submit: caller(ctx, api.MethodSubmit), Update: caller(ctx, api.MethodUpdateJob),
+	}
+	if out.Body.Resumed, err = rerun.Resume(cluster, original, request, out.job); err != nil {
+		out.Body.Warnings = append(out.Body.Warnings, fmt.Sprintf("not all jobs behind job %s were resumed: %v", original.Job, err))
+	}
+	return out, nil
+}
+
+// caller returns a function that calls a method as the request's user.
+func caller[Request, Reply wire.Message](ctx context.Context, m api.Method[Request, Reply]) func(Request, Reply) error {
+	return func(request Request, reply Reply) error {
+		return httprpc.Invoke(ctx, httprpc.FromContext(ctx), m, request, reply)
+	}
 }
 
 func submitJob(ctx context.Context, in *submissionInput) (*submittedOutput, error) {
@@ -185,7 +207,7 @@ func submit(ctx context.Context, client *httprpc.Client, input any, request *api
 		return nil, err
 	}
 	submitted := convert.SubmittedJob(&reply, warnings)
-	return &submittedOutput{Location: v1.Prefix + "/jobs/" + submitted.ID, Body: submitted}, nil
+	return &submittedOutput{Location: v1.Prefix + "/jobs/" + submitted.ID, Body: submitted, job: reply.Jobs[0]}, nil
 }
 
 // submitDirectory returns the directory against which a submission's relative paths are resolved.

@@ -12,8 +12,8 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/convert"
 	v1 "muster/api/v1"
-	"muster/ctld/http/httprpc"
 	"muster/internal/english"
 )
 
@@ -32,8 +32,7 @@ func (p *problem) ContentType(string) string { return v1.ErrorMediaType }
 // Limits on an error response, which often quotes the request.
 const (
 	maxProblemFields = 10
-	maxProblemText   = 1 << 10 // bytes of the detail and of the hint
-	maxFieldText     = 256     // bytes of a field's name and of its message
+	maxFieldText     = 256 // bytes of a field's name and of its message
 )
 
 func problemResponse(spec huma.API) *huma.Response {
@@ -50,41 +49,11 @@ func toProblem(err error) *problem {
 	if !ok {
 		rejection = &api.Error{Text: err.Error()}
 	}
-	return newProblem(httprpc.HTTPStatus(err), rejection)
+	return newProblem(convert.HTTPStatus(err), rejection)
 }
 
 func newProblem(status int, err *api.Error) *problem {
-	p := &problem{
-		Status: status, Title: http.StatusText(status), Code: errorCode(status),
-		Detail: english.Truncate(err.Error(), maxProblemText), Hint: english.Truncate(err.Hint, maxProblemText),
-	}
-	if err.MayBeApplied {
-		p.Code = v1.CodeOutcomeUnknown
-	}
-	return p
-}
-
-func errorCode(status int) string {
-	switch status {
-	case http.StatusUnauthorized:
-		return v1.CodeUnauthenticated
-	case http.StatusForbidden:
-		return v1.CodeDenied
-	case http.StatusNotFound:
-		return v1.CodeNotFound
-	case http.StatusConflict:
-		return v1.CodeConflict
-	case http.StatusRequestEntityTooLarge:
-		return v1.CodeTooLarge
-	case http.StatusTooManyRequests:
-		return v1.CodeBusy
-	case http.StatusServiceUnavailable:
-		return v1.CodeUnavailable
-	}
-	if status < http.StatusInternalServerError {
-		return v1.CodeInvalid
-	}
-	return v1.CodeInternal
+	return (*problem)(convert.Rejection(status, err))
 }
 
 // newValidationProblem converts huma's own errors. It omits the offending values, because huma repeats the whole

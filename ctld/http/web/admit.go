@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"muster/api"
+	"muster/api/convert"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/http/httpauth"
 	"muster/ctld/http/httprpc"
@@ -36,7 +37,7 @@ func admit(next http.Handler, cfg Config, reject httpauth.ErrorWriter) http.Hand
 			if !ok {
 				rejection = api.Errorf(api.ErrInvalid, "read the request: %v", err)
 			}
-			reject(w, r, httprpc.HTTPStatus(rejection), rejection)
+			reject(w, r, convert.HTTPStatus(rejection), rejection)
 		}
 		client := httprpc.FromContext(r.Context())
 		httpserver.SetUser(r, client.Caller.User)

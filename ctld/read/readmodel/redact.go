@@ -46,7 +46,7 @@ func displayID(j *job.Job) string {
 
 // RedactReason returns the detail of a pending reason as the caller should see it.
 func RedactReason(snap *state.Snapshot, r *service.Request, reason job.PendingReason) string {
-	if reason.Reason == job.ReasonDependency {
+	if reason.Reason == job.ReasonDependency || reason.Reason == job.ReasonDependencyNeverSatisfied {
 		return RedactStored(snap, r, reason.Detail)
 	}
 	return Redact(snap, r, reason.Detail)

@@ -18,19 +18,23 @@ import (
 	"muster/state"
 )
 
-// Why explains a job in any state and of any age, within what the caller may see. For a job that is pending, or waits
-// for nodes while it runs, it calls core.Explain.
-func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, error) {
+// explainJob is Why without the pipeline. It also returns the records that q names.
+func explainJob(ctx context.Context, core service.Core, r *service.Request, q *api.WhyRequest) (*api.WhyReply, []*job.Job, error) {
 	snap := core.Snapshot()
-	ref := &q.Job
-	zone := cmp.Or(q.Zone, snap.Cluster().TimeZone)
 	r.Index = snap.Index()
 	v := NewJobs(core, snap, api.JobPlanned)
-	vis := r.Visibility(snap, "jobs")
-	found, err := v.latestRecords(ctx, ref, vis)
+	found, err := v.latestRecords(ctx, &q.Job, r.Visibility(snap, "jobs"))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	reply, err := v.explainRecords(ctx, r, q, found)
+	return reply, found, err
+}
+
+func (v *Jobs) explainRecords(ctx context.Context, r *service.Request, q *api.WhyRequest, found []*job.Job) (_ *api.WhyReply, err error) {
+	core, snap, ref := v.core, v.snap, &q.Job
+	zone := cmp.Or(q.Zone, snap.Cluster().TimeZone)
+	vis := r.Visibility(snap, "jobs")
 	j := unfinishedRecord(found)
 	if j == nil {
 		var final *job.Finding
