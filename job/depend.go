@@ -1,5 +1,7 @@
 package job
 
+import "slices"
+
 // DependKind is the type of a job dependency (sbatch(1), --dependency).
 type DependKind uint8
 
@@ -48,4 +50,21 @@ func (j *Job) UnfulfilledDeps() []Dependency {
 		}
 	}
 	return open
+}
+
+// MaxAfter bounds Job.After, which every task of an array repeats.
+const MaxAfter = 32
+
+// DependedOn returns the value of After for a job that starts.
+func (j *Job) DependedOn() []ID {
+	if len(j.Deps) == 0 {
+		return j.After // from an earlier attempt
+	}
+	var ids []ID
+	for i := 0; i < len(j.Deps) && len(ids) < MaxAfter; i++ {
+		if on := j.Deps[i].On; on != 0 && !slices.Contains(ids, on) {
+			ids = append(ids, on)
+		}
+	}
+	return ids
 }

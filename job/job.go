@@ -31,8 +31,10 @@ type Job struct {
 	Detail   string       `wire:"12"` // human-readable explanation of Reason
 	Deps     []Dependency `wire:"13"`
 	AnyDep   bool         `wire:"14"` // one fulfilled dependency suffices (Deps were joined by "?")
-	Times    Times        `wire:"15"`
-	Alloc    *Allocation  `wire:"16"` // resources of the current or most recent attempt
+	// After lists the first MaxAfter jobs that were in Deps when the job started, so that its pipeline can still be found.
+	After []ID        `wire:"380,since=2"`
+	Times Times       `wire:"15"`
+	Alloc *Allocation `wire:"16"` // resources of the current or most recent attempt
 
 	Account string `wire:"21"` // account that is charged, with the default resolved
 	QOS     string `wire:"22"`

@@ -107,6 +107,9 @@ func (m *Machine) beginAttempt(r *jobRow, c *Start) {
 	r.Expedited = false
 	r.MoveDeadline = 0
 	r.Alloc = alloc
+	if m.work.Version() >= 2 {
+		r.After = r.DependedOn()
+	}
 	r.Deps = nil // fulfilled for good, and every task of an array would repeat them
 	r.AnyDep = false
 	alloc.PrologPending = m.runsControllerPrograms() && len(m.work.cluster.Programs.PrologSlurmctld) > 0
