@@ -19,6 +19,7 @@ import (
 	"muster/ctld/leader/task"
 	"muster/event"
 	"muster/internal/retry"
+	"muster/internal/webhook"
 	"muster/job"
 	"muster/state"
 )
@@ -195,7 +196,7 @@ func (s *Sender) send(ctx context.Context, cluster *settings.Cluster, g *group) 
 	}
 	now := s.Env.Core.Now()
 	log := s.Env.Log.With("receiver", s.Receiver.String(), "group", m.GroupLabels.String(), "status", m.Status, "alerts", len(alerts))
-	answer, hasAnswered := errors.AsType[*statusError](err)
+	answer, hasAnswered := errors.AsType[*webhook.StatusError](err)
 	isRecent := func(a *event.Alert) bool { return now.Sub(max(a.Start, a.End)) <= maxAlertAge }
 	switch {
 	case err == nil:
@@ -210,11 +211,11 @@ func (s *Sender) send(ctx context.Context, cluster *settings.Cluster, g *group) 
 		log.Error("failed to send alerts; will retry", "err", err)
 	}
 	s.Env.CountError(ctx)
-	p.failedAt, p.isRefused = now, hasAnswered && answer.isRefusal()
+	p.failedAt, p.isRefused = now, hasAnswered && answer.IsRefusal()
 	if !p.isRefused {
 		s.retryAt = now.Add(s.backoff.Next())
 		if hasAnswered {
-			s.pausedTo = now.Add(min(answer.retryAfter, groupInterval))
+			s.pausedTo = now.Add(min(answer.RetryAfter, groupInterval))
 		}
 	}
 	return p.isRefused
