@@ -55,6 +55,7 @@ nav:
       - Follow jobs:
           - Pending jobs: docs/user/pending-jobs.md
           - Failed and finished jobs: docs/user/failed-jobs.md
+          - Notifications: docs/user/notifications.md
           - Web interface: docs/user/web.md
       - Integrate:
           - REST API: docs/user/rest-api.md

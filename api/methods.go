@@ -52,6 +52,16 @@ var (
 		Name: "crontab.set", LeaderOnly: true, AllowsTokens: true}
 )
 
+// Users' destinations for messages.
+var (
+	// MethodDestination describes the caller's destination, since version 2.
+	MethodDestination = Method[*Empty, *DestinationReply]{
+		Name: "destination.show", ReadOnly: true, Read: ReadLinearizable, OwnerOnly: true, AllowsTokens: true}
+	// MethodChangeDestination sets, tests or deletes it, since version 2. A destination ends when the token that has set it is revoked.
+	MethodChangeDestination = Method[*DestinationRequest, *DestinationReply]{
+		Name: "destination.change", LeaderOnly: true, AllowsTokens: true, MaxRequestBytes: 64 << 10}
+)
+
 // Services.
 var (
 	// MethodServices lists services.
@@ -313,6 +323,7 @@ var MethodWatchRoutes = Method[*RouteRequest, *RouteUpdate]{
 var methods = []AnyMethod{
 	MethodSubmit, MethodCancel, MethodUpdateJob, MethodControlJob, MethodWaitJob, MethodJobs,
 	MethodFindJobs, MethodScript, MethodOriginal, MethodWhy, MethodTransfers, MethodStacks, MethodPinImage, MethodCrontab, MethodSetCrontab,
+	MethodDestination, MethodChangeDestination,
 	MethodServices, MethodChangeService, MethodReportLoad,
 	MethodAllocate, MethodReady, MethodComplete, MethodStep, MethodStepEnd, MethodStepLimit,
 	MethodDiagnoseStep, MethodCheckStep, MethodHostHeartbeat, MethodRecordBroadcast, MethodRun, MethodAdopt, MethodContainerStore,

@@ -49,6 +49,7 @@ func (b *builder) prerequisites() []prerequisite {
 	check := &programs.HealthCheck
 	hasHTTP := len(b.file.Cluster.HTTP.Endpoints) > 0
 	hasMetrics := !c.Access.NoMetrics
+	hasAlerts := c.Notify.Webhook+c.Notify.WebhookFile+c.Notify.Program != ""
 	return []prerequisite{
 		{"timers", "reboot_timeout", programs.Reboot != "", "reboot in [programs]"},
 		{"programs", "prolog_epilog_timeout", hooks > 0, "a prolog or epilog"},
@@ -74,7 +75,8 @@ func (b *builder) prerequisites() []prerequisite {
 		{"priority", "billing", slices.ContainsFunc(b.file.Cluster.Partitions, func(p partition.Partition) bool { return len(p.Billing) > 0 }),
 			"tres_billing_weights in a [[partition]]"},
 		{"gres", "visible", b.declaresVisibleGRES(), "each of its names in the gres of a [[node]]"},
-		{"notify", "min_severity timeout", c.Notify.Webhook+c.Notify.WebhookFile+c.Notify.Program != "", "webhook, webhook_file or program"},
+		{"notify", "min_severity", hasAlerts, "webhook, webhook_file or program"},
+		{"notify", "timeout", hasAlerts || len(c.Notify.UserWebhookHosts) > 0, "webhook, webhook_file or program"},
 		{"health", "breaker_percent breaker_max_nodes", b.schema.Breaker, "breaker = true"},
 		{"health.preflight", "program", c.Health.Node.Preflight.Enabled, "enabled = true"},
 		{"health.preflight", "timeout", c.Health.Node.Preflight.Program != "", "program"},

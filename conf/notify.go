@@ -3,6 +3,8 @@ package conf
 import (
 	"errors"
 	"net/url"
+
+	"muster/internal/urlhost"
 )
 
 func (b *builder) checkNotify() {
@@ -17,4 +19,9 @@ func parseWebhook(text string) (string, error) {
 		return text, nil
 	}
 	return "", errors.New("want a URL that begins with http:// or https:// and names a host")
+}
+
+func parseWebhookHost(entry string) (string, error) {
+	_, err := urlhost.Parse(entry)
+	return entry, err
 }

@@ -68,6 +68,7 @@ var valueTypes = map[string]valueType{
 	"time zone":           textType(parseTimeZone),
 	"TRES weight":         textType(parseTRESWeight),
 	"webhook":             textType(optional(parseWebhook)),
+	"webhook host":        textType(parseWebhookHost),
 }
 
 func parseHostlist(text string) (string, error) {

@@ -196,6 +196,7 @@ func (c *Controller) leaderTasks(env *task.Env, l *leader) map[string]func(conte
 		"group updates":         func(ctx context.Context) { groupUpdater.Run(ctx, markUpdated) },
 		"account members":       l.follower.Run,
 		"mail sender":           (&mail.Sender{Env: env, Explain: c.explainToOwner}).Run,
+		"messages to users":     (&mail.Sender{Env: env, Explain: c.explainToOwner, Inspect: c.inspectForOwner}).RunDestinations,
 		"prologs and epilogs":   (&prolog.Runner{Env: env}).Run,
 		"health tests":          (&healthtest.Runner{Env: env, Jobs: c, Envelope: c.internalEnvelope}).Run,
 		"health check program":  (&healthcheck.Runner{Env: env, Nodes: l.dispatcher}).Run,
@@ -306,4 +307,13 @@ func (d dispatchCore) Submit(e state.Envelope, done func(state.Result, uint64, e
 
 func (c *Controller) explainToOwner(ctx context.Context, e *job.MailEvent) (string, error) {
 	return readmodel.ExplainToOwner(ctx, c, e)
+}
+
+func (c *Controller) inspectForOwner(ctx context.Context, j *job.Job) (*api.WhyReply, error) {
+	ref := api.JobRef{ID: j.ID}
+	if j.Array.JobID != 0 {
+		ref = api.JobRef{ID: j.Array.JobID, Task: j.Array.Task, HasTask: true}
+	}
+	owner := &service.Request{Caller: api.Caller{UID: j.Owner.UID, User: j.Owner.User, Authority: api.AuthorityUser}}
+	return readmodel.Why(ctx, c, owner, &api.WhyRequest{Job: ref})
 }

@@ -77,6 +77,8 @@ type NotifyConfig struct {
 	Program     string          `wire:"3" toml:"notify.program" type:"path" doc:"Program that the leader runs, as its own user, with the same JSON on standard input. If it fails, it receives the same alerts again."`
 	MinSeverity health.Severity `wire:"4" toml:"notify.min_severity" type:"severity" default:"degraded" doc:"Lowest severity of a node condition that is sent: info, application, degraded or broken. All other alerts count as broken."`
 	Timeout     uint32          `wire:"5" toml:"notify.timeout" type:"seconds" default:"10s" min:"1s" doc:"Time limit for one request or one run of the program."`
+
+	UserWebhookHosts []string `wire:"360,since=2" since:"2" toml:"notify.user_webhook_hosts" type:"webhook host" doc:"Hosts on which users may set a webhook with muster notify, as HOST, HOST:PORT or *.DOMAIN, such as hooks.slack.com. They are reached by HTTPS, unless the entry begins with http://. The messages quote the output of jobs. If empty, users can choose only mail."`
 }
 
 // Has reports whether a receiver is configured.

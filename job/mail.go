@@ -1,5 +1,7 @@
 package job
 
+import "slices"
+
 // Bits of Mail.Types, which select the events that trigger mail (sbatch(1), --mail-type).
 const (
 	MailInvalidDepend uint32 = 1 << iota
@@ -43,8 +45,38 @@ type MailEvent struct {
 	UID      uint32 `wire:"186"` // of the job's owner
 	// IsRedirected is Mail.IsRedirected.
 	IsRedirected bool `wire:"187"`
-	// Notice is set for a mail that is not about a job. Of the other fields, only Owner is set then.
+	// Notice is set for a mail that is not one of --mail-type. If Event is set too, the job's explanation precedes its text.
 	Notice *MailNotice `wire:"188,since=2"`
+	// ForDestination is set for a notice that goes to the destination that its user has set with muster notify. UID and
+	// QueuedAt are then set too. IsTest is set if the user has asked for it.
+	ForDestination bool `wire:"360,since=2"`
+	QueuedAt       Time `wire:"361,since=2"`
+	IsTest         bool `wire:"362,since=2"`
+}
+
+// Medium is the kind of a user's destination, which decides the format of its messages.
+type Medium uint8
+
+// The media. All but mail are webhooks.
+const (
+	ByMail  Medium = iota + 1 // since version 2
+	BySlack                   // since version 2
+	ByTeams                   // since version 2
+	ByNtfy                    // since version 2
+)
+
+// MediumNames returns the names of the media, in the order of their values.
+func MediumNames() []string { return []string{"mail", "slack", "teams", "ntfy"} }
+
+// ParseMedium returns the medium with the given name, or 0 if there is none.
+func ParseMedium(name string) Medium { return Medium(slices.Index(MediumNames(), name) + 1) }
+
+// String returns the medium's name, or "" for an invalid one.
+func (m Medium) String() string {
+	if names := MediumNames(); m >= 1 && int(m) <= len(names) {
+		return names[m-1]
+	}
+	return ""
 }
 
 // MailNotice is a message for a user.

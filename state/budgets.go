@@ -143,7 +143,7 @@ func (m *Machine) announceBudgets() {
 		}
 		notice := m.work.budgetNotice(&b)
 		for _, user := range m.work.budgetReaders(&b, submitters) {
-			m.queueNotice(user, notice)
+			m.queueNotice(user, m.work.destinationByName(user), notice)
 		}
 	}
 }

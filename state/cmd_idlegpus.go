@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,9 +100,6 @@ func describeIdleJob(j *job.Job, idle job.IdleGPUs) string {
 	return fmt.Sprintf("Job %s %s.", id, idle.Describe(j.Listed().GPUs()))
 }
 
-// submissionOf returns the ID that all tasks of an array, or all components of a heterogeneous job, have in common.
-func submissionOf(j *job.Job) job.ID { return cmp.Or(j.Array.JobID, j.Het.Leader, j.ID) }
-
 // isIdleMailDue reports whether the owner of j has yet to be mailed about its submission, and may get a mail now.
 func (s *Snapshot) isIdleMailDue(j *job.Job, idle job.IdleGPUs, now job.Time) bool {
 	if idle.Count == 0 || s.idleNotices == nil {
@@ -114,7 +110,7 @@ func (s *Snapshot) isIdleMailDue(j *job.Job, idle job.IdleGPUs, now job.Time) bo
 		return true
 	}
 	told := &s.idleNotices.Users[at]
-	_, isCovered := slices.BinarySearch(told.Submissions, submissionOf(j))
+	_, isCovered := slices.BinarySearch(told.Submissions, SubmissionOf(j))
 	return !isCovered && now.Sub(told.At) >= idleMailInterval
 }
 
@@ -129,11 +125,12 @@ func (m *Machine) mailIdleNotices(byUser map[string][]IdleFinding) {
 		told := &next.Users[at]
 		told.At = m.work.now
 		for _, f := range byUser[user] {
-			told.Submissions = append(told.Submissions, submissionOf(m.work.Job(f.Run.Job)))
+			told.Submissions = append(told.Submissions, SubmissionOf(m.work.Job(f.Run.Job)))
 		}
 		slices.Sort(told.Submissions)
 		told.Submissions = slices.Compact(told.Submissions)
-		m.queueNotice(user, m.work.idleMail(byUser[user]))
+		owner := m.work.Job(byUser[user][0].Run.Job).Owner
+		m.queueNotice(user, m.work.Destination(owner.UID, user), m.work.idleMail(byUser[user]))
 	}
 	m.putIdleNotices(next)
 }
@@ -173,7 +170,7 @@ func (s *Snapshot) idleMail(findings []IdleFinding) *job.MailNotice {
 		fmt.Fprintf(&text, "The same goes for %s.\n", english.Count(more, "other job"))
 	}
 	text.WriteString("\nMuster does not end a job for this. muster top --idle lists such jobs, muster why JOB explains one, and scancel JOB ends it.\n" +
-		"You get no further mail about these jobs, or about other tasks of their arrays.\n")
+		"You get no further message about these jobs, or about other tasks of their arrays.\n")
 	return &job.MailNotice{
 		Subject: fmt.Sprintf("%s: %d of your jobs %s idle GPUs", s.cluster.Name, len(findings), english.Choose(len(findings), "has", "have")),
 		Text:    text.String(),

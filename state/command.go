@@ -139,6 +139,13 @@ const (
 // KindReportIdleGPUs is the kind of ReportIdleGPUs.
 const KindReportIdleGPUs Kind = 104 // since version 2
 
+// Command kinds of messages to users' destinations.
+const (
+	KindChangeDestination Kind = 109 // since version 2
+	KindQueueDigest       Kind = 110 // since version 2
+	KindRecordDelivery    Kind = 111 // since version 2
+)
+
 // commandConstructors maps each kind to a function that returns an empty command of that kind.
 var commandConstructors = [...]func() Command{
 	KindConfigure:           func() Command { return new(Configure) },
@@ -226,6 +233,10 @@ var commandConstructors = [...]func() Command{
 	KindAdvanceRollout: func() Command { return new(AdvanceRollout) },
 
 	KindReportIdleGPUs: func() Command { return new(ReportIdleGPUs) },
+
+	KindChangeDestination: func() Command { return new(ChangeDestination) },
+	KindQueueDigest:       func() Command { return new(QueueDigest) },
+	KindRecordDelivery:    func() Command { return new(RecordDelivery) },
 }
 
 // newCommand returns an empty command of the given kind, or nil if this version of the program

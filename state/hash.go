@@ -33,17 +33,19 @@ const (
 	tableUsage
 	tableConfigurations
 	tableTrust
-	tableSteps            // ended steps of a running job; written before the job
-	tableWakeups     = 32 // deferred reevaluations of dependencies
-	tableBreaker     = 33 // the health policy's circuit breaker
-	tableServices    = 34
-	tableRollout     = 35 // since version 2
-	tableIdleNotices = 40 // since version 2
-	tableEvents      = 64 // accounting events in the outbox
-	tableAudits      = 65 // audit records in the outbox
-	tableCorrections = 66 // history corrections in the outbox
-	tableTransitions = 67 // health transitions in the outbox
-	tableIncidents   = 68 // incidents in the outbox
+	tableSteps             // ended steps of a running job; written before the job
+	tableWakeups      = 32 // deferred reevaluations of dependencies
+	tableBreaker      = 33 // the health policy's circuit breaker
+	tableServices     = 34
+	tableRollout      = 35 // since version 2
+	tableIdleNotices  = 40 // since version 2
+	tableDestinations = 41 // since version 2
+	tableEndings      = 42 // since version 2
+	tableEvents       = 64 // accounting events in the outbox
+	tableAudits       = 65 // audit records in the outbox
+	tableCorrections  = 66 // history corrections in the outbox
+	tableTransitions  = 67 // health transitions in the outbox
+	tableIncidents    = 68 // incidents in the outbox
 
 	// These are stored but not hashed; see ring.
 	tableEventLog = 76

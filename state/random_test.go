@@ -412,8 +412,20 @@ func (g *generator) configureCmd() Command {
 	return c
 }
 
-// mailCmd returns a command that acknowledges queued mails or queues time limit mails.
+// mailCmd returns a command that acknowledges or queues mails, or changes a user's destination.
 func (g *generator) mailCmd() Command {
+	uid := uint32(1000 + g.pick("uid", 2))
+	switch g.pick("destination", 10) {
+	case 0, 1:
+		return &ChangeDestination{UID: uid, User: "user", Set: &Destination{Medium: job.ByMail}}
+	case 2:
+		return &ChangeDestination{UID: uid, User: "user", Test: g.pick("test", 2) == 0}
+	case 3:
+		numbers, _ := g.h.endings()
+		return &QueueDigest{Endings: numbers, Warned: []job.ID{g.anyJob()}, Mail: &job.MailEvent{UID: uid, Owner: "user", Notice: &job.MailNotice{Subject: "s"}}}
+	case 4:
+		return &RecordDelivery{Number: g.h.m.Snapshot().counters.Mail, Failure: "refused", IsKept: g.pick("kept", 2) == 0}
+	}
 	done := &AckMail{}
 	for n := range g.h.m.Snapshot().Mails() {
 		if g.pick("sent", 2) == 0 {

@@ -44,6 +44,8 @@ type Snapshot struct {
 	outbox         paged.Table[outboxRow]
 	results        paged.Table[resultRow]
 	mails          paged.Table[mailRow]
+	endings        paged.Table[mailRow]
+	destinations   []*destinationRow // sorted by UID
 	events         eventLog
 	alerts         ring[event.Alert, *event.Alert]
 	crontabs       []*crontabRow // sorted by UID

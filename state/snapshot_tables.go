@@ -35,6 +35,8 @@ var storedTables = []struct {
 	{tablePromises, writePromises, loadPromise},
 	{tableRollout, writeRollout, loadRollout},
 	{tableIdleNotices, writeIdleNotices, loadIdleNotices},
+	{tableDestinations, writeDestinations, loadDestination},
+	{tableEndings, writeEndings, loadEnding},
 }
 
 // cutKey splits what putNumbered has written.
@@ -257,6 +259,39 @@ func loadMail(s *restorer, b []byte) error {
 	}
 	mail.hash = s.addToHash(tableMails, n, b)
 	paged.Set(&s.t.work.mails, s.t.epoch, n, mail)
+	return nil
+}
+
+func writeDestinations(sw *snapshotWriter, s *Snapshot) {
+	for d := range s.Destinations() {
+		sw.put(tableDestinations, d)
+	}
+}
+
+func loadDestination(s *restorer, b []byte) error {
+	row := &destinationRow{}
+	if err := wire.DecodeStrict(b, &row.Destination); err != nil {
+		return err
+	}
+	row.hash = s.addToHash(tableDestinations, uint64(row.UID), b)
+	s.t.work.destinations = append(s.t.work.destinations, row)
+	return nil
+}
+
+func writeEndings(sw *snapshotWriter, s *Snapshot) {
+	for n, row := range paged.All(&s.endings) {
+		sw.putNumbered(tableEndings, n, &row.event)
+	}
+}
+
+func loadEnding(s *restorer, b []byte) error {
+	n, b := cutKey(b)
+	row := &mailRow{}
+	if err := wire.DecodeStrict(b, &row.event); err != nil {
+		return err
+	}
+	row.hash = s.addToHash(tableEndings, n, b)
+	paged.Set(&s.t.work.endings, s.t.epoch, n, row)
 	return nil
 }
 

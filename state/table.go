@@ -141,6 +141,9 @@ func (t *tables) putJob(r *jobRow) bool {
 		t.wakeDependents(r, before == nil || before.State == job.Pending)
 	}
 	t.queueTransitionMail(before, r)
+	if ended {
+		t.recordEnding(r)
+	}
 	t.emitJobEvent(before, r)
 	return true
 }

@@ -7,6 +7,7 @@ type listRow interface{ rowHash() Hash }
 
 func (r *configurationRow) rowHash() Hash { return r.hash }
 func (r *crontabRow) rowHash() Hash       { return r.hash }
+func (r *destinationRow) rowHash() Hash   { return r.hash }
 func (r *partitionRow) rowHash() Hash     { return r.hash }
 func (v *reservationRow) rowHash() Hash   { return v.hash }
 

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"muster/internal/paged"
 	"muster/job"
 )
@@ -178,13 +180,26 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
 	}
 }
 
-// queueNotice queues a mail to a user that is not about a job, if a mail program is configured.
-func (t *tables) queueNotice(user string, n *job.MailNotice) {
+// queueNotice queues a message that is not about a job. It goes to the user's destination d or, if that is nil, by mail.
+func (t *tables) queueNotice(user string, d *Destination, n *job.MailNotice) {
+	if d != nil {
+		t.queueFor(d, job.MailEvent{Notice: n})
+		return
+	}
 	t.appendMail(job.MailEvent{Owner: user, Notice: n})
 }
 
+// queueFor queues a message for a destination.
+func (t *tables) queueFor(d *Destination, e job.MailEvent) {
+	e.ForDestination = true
+	e.UID = d.UID
+	e.Owner = cmp.Or(e.Owner, d.User)
+	e.QueuedAt = t.work.now
+	t.appendMail(e)
+}
+
 func (t *tables) appendMail(e job.MailEvent) {
-	if t.work.cluster.Mail.Program == "" {
+	if t.work.cluster.Mail.Program == "" && !e.ForDestination {
 		return
 	}
 	if t.work.mails.Len() >= maxQueuedMails {

@@ -74,6 +74,7 @@ func commandGroups() []commandGroup {
 			whyCommand(),
 			logsCommand(),
 			rerunCommand(),
+			notifyCommand(),
 			openCommand(),
 			sshCommand(),
 			portForwardCommand(),

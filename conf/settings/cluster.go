@@ -1,6 +1,8 @@
 package settings
 
 import (
+	"strings"
+
 	"muster/event"
 	"muster/health"
 	"muster/job"
@@ -166,4 +168,12 @@ type Pricing struct {
 type Completion struct {
 	File    string `wire:"1" toml:"policy.completion_file" type:"path" doc:"File to which each controller appends one JSON line per finished job; see docs/admin/reports.md for the fields (JobCompType, JobCompLoc). Disabled if empty."`
 	Program string `wire:"2" toml:"policy.completion_program" type:"path" doc:"Program that the leader runs, as its own user, with batches of those JSON lines on standard input. If it fails, it receives the same lines again (JobCompType=jobcomp/script)."`
+}
+
+// DefaultAddress returns the address of a user who has given none.
+func (m *Mail) DefaultAddress(user string) string {
+	if m.Domain == "" || strings.Contains(user, "@") { // a directory may qualify its user names
+		return user
+	}
+	return user + "@" + m.Domain
 }

@@ -8,6 +8,7 @@ import (
 	"muster/ctld/handler/admin"
 	"muster/ctld/handler/admit"
 	"muster/ctld/handler/config"
+	"muster/ctld/handler/destinations"
 	"muster/ctld/handler/events"
 	"muster/ctld/handler/healthtest"
 	"muster/ctld/handler/hosts"
@@ -28,5 +29,6 @@ import (
 func Methods() []service.Method {
 	return slices.Concat(admit.Methods(), jobs.Methods(), steps.Methods(), nodes.Methods(), reservations.Methods(),
 		accounts.Methods(), config.Methods(), admin.Methods(), query.Methods(), healthtest.Methods(),
-		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods(), services.Methods(), views.Methods(), routes.Methods())
+		events.Methods(), reliability.Methods(), nodecache.Methods(), hosts.Methods(), services.Methods(), views.Methods(), routes.Methods(),
+		destinations.Methods())
 }

@@ -26,7 +26,7 @@ const maxSecretBytes = 1 << 20
 
 // readToken reads a join token from the first line of in that is not blank. If in is a terminal, it prompts on out and does not echo.
 func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
-	line, err := readSecretLine(in, out)
+	line, err := ReadSecretLine(in, out, tokenLabel)
 	if errors.Is(err, io.EOF) {
 		return nil, errNoToken
 	}
@@ -36,7 +36,8 @@ func readToken(in io.Reader, out io.Writer) (*identity.Token, error) {
 	return identity.ParseToken(strings.TrimPrefix(line, strings.TrimSpace(tokenLabel)))
 }
 
-func readSecretLine(in io.Reader, out io.Writer) (string, error) {
+// ReadSecretLine returns the first line of in that is not blank. If in is a terminal, it prompts on out and does not echo.
+func ReadSecretLine(in io.Reader, out io.Writer, prompt string) (string, error) {
 	if !stdio.IsTerminal(in) {
 		lines := bufio.NewReader(textfile.NewDecoder(io.LimitReader(in, maxSecretBytes)))
 		return skipBlankLines(func() (string, error) { return textfile.ReadLine(lines, maxSecretBytes) })
@@ -52,7 +53,7 @@ func readSecretLine(in io.Reader, out io.Writer) (string, error) {
 		io.Reader
 		io.Writer
 	}{in, out}, "")
-	return skipBlankLines(func() (string, error) { return terminal.ReadPassword(tokenLabel) })
+	return skipBlankLines(func() (string, error) { return terminal.ReadPassword(prompt) })
 }
 
 func skipBlankLines(next func() (string, error)) (string, error) {

@@ -3,10 +3,10 @@ package admit
 import (
 	"fmt"
 	"math"
-	"os/exec"
 	"slices"
 
 	"muster/accounting"
+	"muster/ctld/service"
 	"muster/gres"
 	"muster/job"
 	"muster/partition"
@@ -62,10 +62,12 @@ func (s *submission) dormantOptions(req *job.Request) (texts []string) {
 		return texts
 	}
 	// The leader, which admits jobs, also sends the mail.
-	if program := s.cluster.Mail.Program; program == "" {
-		texts = append(texts, "--mail-type"+noEffect+"no mail will be sent, because mail_prog is empty in [policy]")
-	} else if _, err := exec.LookPath(program); err != nil {
-		texts = append(texts, "--mail-type"+noEffect+"no mail will be sent, because the controller lacks the mail program "+program+" (mail_prog in [policy])")
+	if err := service.CheckMailProgram(s.cluster); err != nil {
+		text := "--mail-type" + noEffect + "no mail will be sent, because " + err.Error()
+		if len(s.cluster.Notify.UserWebhookHosts) > 0 {
+			text += "; muster notify can send messages to a webhook instead"
+		}
+		texts = append(texts, text)
 	}
 	return texts
 }

@@ -49,6 +49,7 @@ func New(index func() (applied uint64, isCurrent bool)) *API {
 	registerJobList(a.spec)
 	registerJob(a.spec)
 	registerServices(a.spec)
+	registerDestination(a.spec)
 	registerNodes(a.spec)
 	registerOverview(a.spec)
 	registerSchedule(a.spec)

@@ -1,14 +1,16 @@
-// Package mail sends the notifications that users request with --mail-type, and the notices about
-// budgets. It runs only on the leader.
+// Package mail sends the mail that users request with --mail-type, and Muster's own messages about jobs, budgets and idle
+// GPUs. Those go to the destination that a user has set with muster notify, which may be a webhook. It runs only on the leader.
 //
-// The queue of due mails is part of the replicated state. A mail is removed from it only after the
-// mail program has exited, so a leader change may send a mail twice but never loses one.
+// The queue of due mails is part of the replicated state. A mail is removed from it only after its
+// delivery has been tried, so a leader change may send a mail twice but never loses one.
 package mail
 
 import (
 	"context"
+	"sync"
 	"time"
 
+	"muster/api"
 	"muster/ctld/leader/task"
 	"muster/internal/clock"
 	"muster/job"
@@ -22,6 +24,8 @@ const (
 	programTimeout = 30 * time.Second
 	// limitCheckInterval is how often time limit thresholds are checked.
 	limitCheckInterval = time.Second
+	// passInterval is how often the messages for destinations are composed and sent.
+	passInterval = time.Second
 )
 
 // Sender sends mails during one term of leadership.
@@ -31,6 +35,8 @@ type Sender struct {
 	Deliver func(ctx context.Context, m *Message) error
 	// Explain returns the body of a mail that reports a failure. If it is nil, no mail has a body.
 	Explain func(ctx context.Context, e *job.MailEvent) (string, error)
+	// Inspect explains a running job to its owner. If it is nil, nobody is told about failed tasks.
+	Inspect func(ctx context.Context, j *job.Job) (*api.WhyReply, error)
 
 	dropped uint64   // count of dropped mails when it was last logged
 	sent    []uint64 // mails that were sent but are not yet removed from the state
@@ -71,6 +77,25 @@ func (s *Sender) Run(ctx context.Context) {
 			running--
 		}
 	}
+}
+
+// RunDestinations composes and sends the messages for users' destinations, until ctx is canceled.
+func (s *Sender) RunDestinations(ctx context.Context) {
+	if s.Deliver == nil {
+		s.Deliver = runProgram
+	}
+	var routines sync.WaitGroup
+	deadTasks := make(chan news, 1)
+	routines.Go(func() {
+		s.Env.Guard.Restart(ctx, "digests", func(ctx context.Context) { s.runDigests(ctx, deadTasks) })
+	})
+	if s.Inspect != nil {
+		routines.Go(func() {
+			s.Env.Guard.Restart(ctx, "failed tasks", func(ctx context.Context) { s.findDeadTasks(ctx, deadTasks) })
+		})
+	}
+	s.Env.Guard.Restart(ctx, "deliveries", s.runCourier)
+	routines.Wait()
 }
 
 // queuedMail is a mail together with its number in the state's queue.
@@ -126,7 +151,7 @@ func (s *Sender) changedIfIdle(snap *state.Snapshot, busy bool) <-chan struct{} 
 // mail whose composition panics is dropped, so that it does not block the queue.
 func (s *Sender) nextMail(snap *state.Snapshot, inProgress map[uint64]bool) queuedMail {
 	for n, e := range snap.Mails() {
-		if inProgress[n] {
+		if inProgress[n] || e.ForDestination {
 			continue
 		}
 		next := queuedMail{number: n, event: e}

@@ -27,22 +27,34 @@ const (
 	maxNameBytes = 512
 )
 
-// compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
-// to its mail program (MailProg in slurm.conf(5)).
-func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
-	c := snap.Cluster()
+// newMessage returns a mail without a subject and a body.
+func newMessage(c *settings.Cluster, e *job.MailEvent) *Message {
 	m := &Message{Program: c.Mail.Program, To: recipients(c, e)}
 	m.Env = []string{
 		siteprogram.PathEnv(),
 		"LANG=C.UTF-8",   // otherwise s-nail refuses a body that is not ASCII, and bsd-mailx mislabels it
 		"DEAD=/dev/null", // otherwise a mail that fails is saved, with the job's output, in the controller's home directory
 	}
-	if n := e.Notice; n != nil {
-		m.Subject, _ = cutAt(english.Printable(n.Subject), maxNameBytes)
-		m.Body = n.Text
-		m.Env = append(m.Env, "SLURM_CLUSTER_NAME="+c.Name)
-		return m
+	return m
+}
+
+// composeNotice builds the mail for an event with a Notice.
+func composeNotice(c *settings.Cluster, e *job.MailEvent) *Message {
+	m := newMessage(c, e)
+	m.Subject, _ = cutAt(english.Printable(e.Notice.Subject), maxNameBytes)
+	m.Body = e.Notice.Text
+	m.Env = append(m.Env, "SLURM_CLUSTER_NAME="+c.Name)
+	return m
+}
+
+// compose builds the mail for an event, with Slurm's subject and the environment that Slurm passes
+// to its mail program (MailProg in slurm.conf(5)).
+func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
+	c := snap.Cluster()
+	if e.Notice != nil {
+		return composeNotice(c, e)
 	}
+	m := newMessage(c, e)
 	short := *e
 	short.Name, _ = cutAt(english.Printable(e.Name), maxNameBytes)
 	m.Subject = slurm.MailSubject(&short)
@@ -93,13 +105,10 @@ func compose(snap *state.Snapshot, e *job.MailEvent) *Message {
 // recipients returns the distinct addresses of --mail-user, or else that of the job's owner.
 func recipients(c *settings.Cluster, e *job.MailEvent) []string {
 	list, _ := slurm.MailRecipients(e.Recipient) // the submitting command warned about the skipped entries
-	switch {
-	case list != "":
-		return slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
-	case c.Mail.Domain == "" || strings.Contains(e.Owner, "@"): // a directory may qualify its user names
-		return []string{e.Owner}
+	if list == "" {
+		return []string{c.Mail.DefaultAddress(e.Owner)}
 	}
-	return []string{e.Owner + "@" + c.Mail.Domain}
+	return slices.Compact(slices.Sorted(strings.SplitSeq(list, ",")))
 }
 
 // cutAt splits valid UTF-8 before the first character that ends beyond limit bytes.
