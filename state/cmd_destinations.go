@@ -79,7 +79,7 @@ func (c *ChangeDestination) test(m *Machine) Result {
 	if m.work.mails.Len() >= maxQueuedMails {
 		return Result{Code: InUse, Text: "the cluster's queue of messages is full; try again later"}
 	}
-	m.queueFor(d, job.MailEvent{IsTest: true, Notice: &job.MailNotice{
+	m.queueFor(d, job.MailEvent{Owner: c.User, IsTest: true, Notice: &job.MailNotice{
 		Subject: m.work.cluster.Name + ": test message",
 		Text:    "Messages about the jobs of " + c.User + " will arrive here.\n",
 	}})

@@ -1,8 +1,6 @@
 package state
 
 import (
-	"cmp"
-
 	"muster/internal/paged"
 	"muster/job"
 )
@@ -183,17 +181,16 @@ func (t *tables) queueMail(types uint32, e job.MailEvent, eventType uint32) {
 // queueNotice queues a message that is not about a job. It goes to the user's destination d or, if that is nil, by mail.
 func (t *tables) queueNotice(user string, d *Destination, n *job.MailNotice) {
 	if d != nil {
-		t.queueFor(d, job.MailEvent{Notice: n})
+		t.queueFor(d, job.MailEvent{Owner: user, Notice: n})
 		return
 	}
 	t.appendMail(job.MailEvent{Owner: user, Notice: n})
 }
 
-// queueFor queues a message for a destination.
+// queueFor queues a message for a destination. e.Owner is the user's present name, which may be newer than d.User.
 func (t *tables) queueFor(d *Destination, e job.MailEvent) {
 	e.ForDestination = true
 	e.UID = d.UID
-	e.Owner = cmp.Or(e.Owner, d.User)
 	e.QueuedAt = t.work.now
 	t.appendMail(e)
 }

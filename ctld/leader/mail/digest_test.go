@@ -18,6 +18,7 @@ import (
 	"muster/ctld/leader/task"
 	"muster/internal/clock"
 	"muster/internal/panics"
+	"muster/internal/version"
 	"muster/job"
 	"muster/state"
 	"muster/test/framework/statetest"
@@ -38,6 +39,7 @@ type site struct {
 func inSite(t *testing.T, test func(s *site)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &site{t: t, Cluster: statetest.NewCluster(t, 1, func(c *settings.Cluster) { c.Mail.Program = "/bin/sh" })}
+		s.MustApply(&state.RaiseVersion{To: version.Newest})
 		for uid, user := range map[uint32]string{1000: "alice", 1001: "bob"} {
 			s.MustApply(&state.ChangeDestination{UID: uid, User: user, Set: &state.Destination{Medium: job.ByMail, LongSeconds: 600}})
 		}
@@ -203,6 +205,8 @@ func TestDigest_CompletesDespiteAnUnusedHandlerAndPurgedStages(t *testing.T) {
 			s.run(id, time.Minute, 0)
 		}
 		s.want()
+		_, next := s.Snapshot().OutboxRange()
+		s.MustApply(&state.AckOutbox{Through: next - 1})
 		s.MustApply(&state.Purge{Jobs: []job.ID{root, a, b}})
 		s.run(last, time.Minute, 0)
 		s.want("a pipeline of 5 jobs has completed with job 4 (last)")

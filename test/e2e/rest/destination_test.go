@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -76,7 +78,9 @@ func TestDestination(t *testing.T) {
 	join := owner.sbatch("-J", "join", "-d", "afterok:"+array+":"+side, "--wrap", "true")
 	owner.run("scontrol", "release", prepare)
 	wantMessage("array "+array+" (train) failed in a pipeline of 4 jobs", "&lt;!channel&gt; no data")
-	owner.run("touch", "fixed")
+	if err := os.WriteFile(filepath.Join(s.dir, "fixed"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
 	again := owner.sbatch("--hold", "--array=2", "--wrap", train)
 	owner.run("scontrol", "update", "job", join, "Dependency=afterok:"+again)
 	owner.run("scontrol", "release", again)
