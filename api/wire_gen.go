@@ -577,6 +577,42 @@ func (d *Destination) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *DestinationReply) Code(coder *wire.Coder) {
+	coder.Since(2, "api.DestinationReply.Medium", func() {
+		coder.SinceValue(2, "job.ByNtfy", d.Medium == 4, func() {
+			coder.SinceValue(2, "job.ByTeams", d.Medium == 3, func() {
+				coder.SinceValue(2, "job.BySlack", d.Medium == 2, func() { coder.SinceValue(2, "job.ByMail", d.Medium == 1, func() { wire.Uint(coder, 1, &d.Medium) }) })
+			})
+		})
+	})
+	coder.Since(2, "api.DestinationReply.Place", func() { coder.String(2, &d.Place) })
+	coder.Since(2, "api.DestinationReply.LongSeconds", func() { wire.Uint(coder, 3, &d.LongSeconds) })
+	coder.Since(2, "api.DestinationReply.SentAt", func() { wire.Int(coder, 4, &d.SentAt) })
+	coder.Since(2, "api.DestinationReply.FailedAt", func() { wire.Int(coder, 5, &d.FailedAt) })
+	coder.Since(2, "api.DestinationReply.Failure", func() { coder.String(6, &d.Failure) })
+	coder.Since(2, "api.DestinationReply.Queued", func() { wire.Uint(coder, 7, &d.Queued) })
+	coder.Since(2, "api.DestinationReply.IsTesting", func() { coder.Bool(8, &d.IsTesting) })
+	coder.Since(2, "api.DestinationReply.Problem", func() { coder.String(9, &d.Problem) })
+	coder.Since(2, "api.DestinationReply.WebhookHosts", func() { wire.Texts(coder, 10, &d.WebhookHosts) })
+	coder.Since(2, "api.DestinationReply.HasMail", func() { coder.Bool(11, &d.HasMail) })
+}
+
+// Code implements wire.Message.
+func (d *DestinationRequest) Code(coder *wire.Coder) {
+	coder.Since(2, "api.DestinationRequest.Medium", func() {
+		coder.SinceValue(2, "job.ByNtfy", d.Medium == 4, func() {
+			coder.SinceValue(2, "job.ByTeams", d.Medium == 3, func() {
+				coder.SinceValue(2, "job.BySlack", d.Medium == 2, func() { coder.SinceValue(2, "job.ByMail", d.Medium == 1, func() { wire.Uint(coder, 1, &d.Medium) }) })
+			})
+		})
+	})
+	coder.Since(2, "api.DestinationRequest.Address", func() { coder.String(2, &d.Address) })
+	coder.Since(2, "api.DestinationRequest.LongSeconds", func() { wire.OptUint(coder, 3, &d.LongSeconds) })
+	coder.Since(2, "api.DestinationRequest.Test", func() { coder.Bool(4, &d.Test) })
+	coder.Since(2, "api.DestinationRequest.Delete", func() { coder.Bool(5, &d.Delete) })
+}
+
+// Code implements wire.Message.
 func (d *DiagnoseStepReply) Code(coder *wire.Coder) {
 	wire.Texts(coder, 1, &d.FailedNodes)
 }

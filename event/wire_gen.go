@@ -100,4 +100,5 @@ func (n *NotifyConfig) Code(coder *wire.Coder) {
 	coder.String(3, &n.Program)
 	wire.Uint(coder, 4, &n.MinSeverity)
 	wire.Uint(coder, 5, &n.Timeout)
+	coder.Since(2, "event.NotifyConfig.UserWebhookHosts", func() { wire.Texts(coder, 360, &n.UserWebhookHosts) })
 }

@@ -564,6 +564,7 @@ func (j *Job) Code(coder *wire.Coder) {
 	coder.String(275, &j.RetiredFor)
 	coder.Bool(276, &j.IsSurplus)
 	wire.Slice(coder, 290, &j.Resizes)
+	coder.Since(2, "job.Job.After", func() { wire.Ints(coder, 380, &j.After) })
 }
 
 // Code implements wire.Message.
@@ -619,6 +620,9 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	wire.Uint(coder, 186, &m.UID)
 	coder.Bool(187, &m.IsRedirected)
 	coder.Since(2, "job.MailEvent.Notice", func() { wire.Pointer(coder, 188, &m.Notice) })
+	coder.Since(2, "job.MailEvent.ForDestination", func() { coder.Bool(360, &m.ForDestination) })
+	coder.Since(2, "job.MailEvent.QueuedAt", func() { wire.Int(coder, 361, &m.QueuedAt) })
+	coder.Since(2, "job.MailEvent.IsTest", func() { coder.Bool(362, &m.IsTest) })
 }
 
 // Code implements wire.Message.

@@ -134,6 +134,14 @@ func (b *Blob) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (c *ChangeDestination) Code(coder *wire.Coder) {
+	coder.Since(2, "state.ChangeDestination.UID", func() { wire.Uint(coder, 1, &c.UID) })
+	coder.Since(2, "state.ChangeDestination.User", func() { coder.String(2, &c.User) })
+	coder.Since(2, "state.ChangeDestination.Set", func() { wire.Pointer(coder, 3, &c.Set) })
+	coder.Since(2, "state.ChangeDestination.Test", func() { coder.Bool(4, &c.Test) })
+}
+
+// Code implements wire.Message.
 func (c *ChangePower) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &c.Suspend)
 	wire.Ints(coder, 2, &c.PoweredDown)
@@ -259,6 +267,28 @@ func (d *Dependencies) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (d *Destination) Code(coder *wire.Coder) {
+	coder.Since(2, "state.Destination.UID", func() { wire.Uint(coder, 1, &d.UID) })
+	coder.Since(2, "state.Destination.User", func() { coder.String(2, &d.User) })
+	coder.Since(2, "state.Destination.Origin", func() { wire.Slice(coder, 3, (*[]job.Credential)(&d.Origin)) })
+	coder.Since(2, "state.Destination.Medium", func() {
+		coder.SinceValue(2, "job.ByNtfy", d.Medium == 4, func() {
+			coder.SinceValue(2, "job.ByTeams", d.Medium == 3, func() {
+				coder.SinceValue(2, "job.BySlack", d.Medium == 2, func() { coder.SinceValue(2, "job.ByMail", d.Medium == 1, func() { wire.Uint(coder, 4, &d.Medium) }) })
+			})
+		})
+	})
+	coder.Since(2, "state.Destination.Address", func() { coder.String(5, &d.Address) })
+	coder.Since(2, "state.Destination.LongSeconds", func() { wire.Uint(coder, 6, &d.LongSeconds) })
+	coder.Since(2, "state.Destination.SetAt", func() { wire.Int(coder, 7, &d.SetAt) })
+	coder.Since(2, "state.Destination.SentAt", func() { wire.Int(coder, 8, &d.SentAt) })
+	coder.Since(2, "state.Destination.FailedAt", func() { wire.Int(coder, 9, &d.FailedAt) })
+	coder.Since(2, "state.Destination.Failure", func() { coder.String(10, &d.Failure) })
+	coder.Since(2, "state.Destination.RestedAt", func() { wire.Int(coder, 11, &d.RestedAt) })
+	coder.Since(2, "state.Destination.Warned", func() { wire.Ints(coder, 12, &d.Warned) })
+}
+
+// Code implements wire.Message.
 func (e *Election) Code(coder *wire.Coder) {
 	coder.String(1, &e.Leader)
 	wire.Int(coder, 2, &e.LastContact)
@@ -283,13 +313,19 @@ func (e *Entry) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReportIdleGPUs", e.Kind == 104, func() {
-		coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
-			coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+	coder.SinceValue(2, "state.KindRecordDelivery", e.Kind == 111, func() {
+		coder.SinceValue(2, "state.KindQueueDigest", e.Kind == 110, func() {
+			coder.SinceValue(2, "state.KindChangeDestination", e.Kind == 109, func() {
+				coder.SinceValue(2, "state.KindReportIdleGPUs", e.Kind == 104, func() {
+					coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
+						coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
+							coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
+								coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+									coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+										coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+									})
+								})
+							})
 						})
 					})
 				})
@@ -556,6 +592,13 @@ func (p *Purge) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (q *QueueDigest) Code(coder *wire.Coder) {
+	coder.Since(2, "state.QueueDigest.Endings", func() { wire.Ints(coder, 1, &q.Endings) })
+	coder.Since(2, "state.QueueDigest.Mail", func() { wire.Pointer(coder, 2, &q.Mail) })
+	coder.Since(2, "state.QueueDigest.Warned", func() { wire.Ints(coder, 3, &q.Warned) })
+}
+
+// Code implements wire.Message.
 func (q *QueueLimitMail) Code(coder *wire.Coder) {
 	wire.Slice(coder, 1, &q.List)
 }
@@ -589,6 +632,14 @@ func (r *RecordBroadcast) Code(coder *wire.Coder) {
 func (r *RecordClone) Code(coder *wire.Coder) {
 	coder.String(1, &r.Node)
 	wire.Struct(coder, 2, &r.Clone)
+}
+
+// Code implements wire.Message.
+func (r *RecordDelivery) Code(coder *wire.Coder) {
+	coder.Since(2, "state.RecordDelivery.Number", func() { coder.Uint64(1, &r.Number) })
+	coder.Since(2, "state.RecordDelivery.SetAt", func() { wire.Int(coder, 2, &r.SetAt) })
+	coder.Since(2, "state.RecordDelivery.Failure", func() { coder.String(3, &r.Failure) })
+	coder.Since(2, "state.RecordDelivery.IsKept", func() { coder.Bool(4, &r.IsKept) })
 }
 
 // Code implements wire.Message.
@@ -894,13 +945,19 @@ func (s *Sharing) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "state.KindReportIdleGPUs", s.Original == 104, func() {
-		coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
-			coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+	coder.SinceValue(2, "state.KindRecordDelivery", s.Original == 111, func() {
+		coder.SinceValue(2, "state.KindQueueDigest", s.Original == 110, func() {
+			coder.SinceValue(2, "state.KindChangeDestination", s.Original == 109, func() {
+				coder.SinceValue(2, "state.KindReportIdleGPUs", s.Original == 104, func() {
+					coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
+						coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
+							coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
+								coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+									coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+										coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+									})
+								})
+							})
 						})
 					})
 				})
