@@ -179,6 +179,22 @@ func TestDigest_ReportsAResumedPipelineTwice(t *testing.T) {
 	}
 }
 
+func TestDigest_FollowsADependencyThatChangedJustBeforeTheStart(t *testing.T) {
+	inSite(t, func(s *site) {
+		first := s.submit("first", nil)
+		last := s.submit("last", afterOK(first))
+		s.run(first, time.Minute, 1)
+		s.want("job 1 (first) failed in a pipeline of 2 jobs")
+		time.Sleep(passInterval / 2)
+		again := s.submit("first", nil)
+		s.MustApply(&state.Update{Target: state.Target{Job: last}, Deps: &state.Dependencies{List: afterOK(again)}})
+		s.run(again, 0, 0)
+		s.run(last, 0, 0)
+		s.want("a pipeline of 3 jobs has finished with job 2 (last), after 1 failure")
+		s.wantNothingLeft()
+	})
+}
+
 func TestDigest_ReportsAFailedFanOnce(t *testing.T) {
 	inSite(t, func(s *site) {
 		root := s.submit("root", nil)

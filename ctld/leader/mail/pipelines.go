@@ -33,10 +33,12 @@ type stageKey struct {
 
 // stage is a member of a pipeline. It outlives its job records, which are purged long before a pipeline ends.
 type stage struct {
-	pipeline  *pipeline
-	deps      []job.Dependency // the list that was last followed
-	isSeen    bool             // unless it is only known as a dependency
-	hasFailed bool
+	pipeline    *pipeline
+	deps        []job.Dependency // the list that was last followed
+	after       []job.ID         // likewise for job.Job.After
+	isSingleton bool
+	isSeen      bool // unless it is only known as a dependency
+	hasFailed   bool
 }
 
 // ending is a state.Snapshot.Ending with its number.
@@ -120,7 +122,9 @@ func (ps *pipelines) follow(snap *state.Snapshot, s *stage, j *job.Job) {
 	switch {
 	case len(j.Deps) > 0 && (len(s.deps) == 0 || &s.deps[0] != &j.Deps[0]): // lists are immutable, and tasks share theirs
 		s.deps = j.Deps
-	case len(j.After) > 0 && len(s.deps) == 0: // it had started when it was first seen
+	case len(j.Deps) == 0 && !slices.Equal(s.after, j.After): // it may have been submitted or changed just before it started
+		s.after = j.After
+		s.deps = nil
 		for _, id := range j.After {
 			s.deps = append(s.deps, job.Dependency{Kind: job.DependAfterAny, On: id})
 		}
@@ -128,6 +132,7 @@ func (ps *pipelines) follow(snap *state.Snapshot, s *stage, j *job.Job) {
 		return
 	}
 	for _, d := range s.deps {
+		s.isSingleton = s.isSingleton || d.Kind == job.DependSingleton
 		if other := snap.Job(d.On); other == nil || other.Owner.UID == ps.owner.UID {
 			ps.merge(s.pipeline, ps.stage(parentKey(snap, j.Request.Name, d)).pipeline)
 		}
@@ -213,9 +218,9 @@ func (ps *pipelines) noteSuccess(snap *state.Snapshot, e *ending) {
 	p := s.pipeline
 	followsFailure := func(d job.Dependency) bool {
 		parent := ps.stages[parentKey(snap, e.Name, d)]
-		return d.Kind == job.DependSingleton || parent != nil && parent.hasFailed
+		return parent != nil && parent.hasFailed
 	}
-	if p.hasFailed() && (s.hasFailed || slices.ContainsFunc(s.deps, followsFailure)) {
+	if p.hasFailed() && (s.hasFailed || s.isSingleton || slices.ContainsFunc(s.deps, followsFailure)) {
 		p.resumedAt = max(p.failedAt, e.QueuedAt)
 	}
 	s.hasFailed = false

@@ -258,6 +258,8 @@ func summarize(e *state.Envelope) string {
 		for i := range c.Jobs {
 			text += fmt.Sprintf("name=%.60s array_tasks=%d dependencies=%d ", c.Jobs[i].Request.Name, c.Jobs[i].Tasks.Len(), len(c.Jobs[i].Deps))
 		}
+	case *state.ChangeDestination: // its address is a secret
+		text = fmt.Sprintf("UID=%d set=%t test=%t", c.UID, c.Set != nil, c.Test)
 	default:
 		text = cmp.Or(e.AuditText, string(appendFields(nil, "", reflect.ValueOf(c))))
 	}
