@@ -621,6 +621,9 @@ func (m *MailEvent) Code(coder *wire.Coder) {
 	wire.Uint(coder, 186, &m.UID)
 	coder.Bool(187, &m.IsRedirected)
 	coder.Since(2, "job.MailEvent.Notice", func() { wire.Pointer(coder, 188, &m.Notice) })
+	coder.Since(2, "job.MailEvent.ForDestination", func() { coder.Bool(360, &m.ForDestination) })
+	coder.Since(2, "job.MailEvent.QueuedAt", func() { wire.Int(coder, 361, &m.QueuedAt) })
+	coder.Since(2, "job.MailEvent.IsTest", func() { coder.Bool(362, &m.IsTest) })
 }
 
 // Code implements wire.Message.

@@ -75,6 +75,7 @@ func commandGroups() []commandGroup {
 			logsCommand(),
 			waitCommand(),
 			rerunCommand(),
+			notifyCommand(),
 			openCommand(),
 			sshCommand(),
 			portForwardCommand(),
