@@ -3925,7 +3925,7 @@ type OutputRequest struct {
 	Gid        uint32                 `protobuf:"varint,5,opt,name=gid" json:"gid,omitempty"`                                     // the node adds the user's other groups
 	User       string                 `protobuf:"bytes,6,opt,name=user" json:"user,omitempty"`                                    // the name of uid, which must be the same on the node
 	Search     []byte                 `protobuf:"bytes,170,opt,name=search" json:"search,omitempty"`                              // if set, the lines from offset on that contain this text are returned instead of data
-	Stat       [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, these files are described instead of reading path
+	Stat       [][]byte               `protobuf:"bytes,171,rep,name=stat" json:"stat,omitempty"`                                  // if set, the last limit bytes of these files are read instead of path
 	IsRootsOwn bool                   `protobuf:"varint,185,opt,name=is_roots_own,json=isRootsOwn" json:"is_roots_own,omitempty"` // root asks for the output of a job of its own
 	// The job and its latest attempt, in whose private directories the files may be.
 	Job           uint32 `protobuf:"varint,186,opt,name=job" json:"job,omitempty"`         // since version 2

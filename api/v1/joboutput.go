@@ -55,3 +55,17 @@ type JobOutputMatch struct {
 	Offset int64  `json:"offset" doc:"In bytes."`
 	Text   string `json:"text" doc:"Untrusted, but without control characters and escape sequences."`
 }
+
+// TaskOutput is the state and the last line of an array task, or of the tasks that have not started.
+type TaskOutput struct {
+	ID           string  `json:"id" doc:"Such as 12_3. For the tasks that have not started, it is the array's ID."`
+	Index        *uint32 `json:"index,omitempty" doc:"Omitted if pending_tasks is set."`
+	PendingTasks string  `json:"pending_tasks,omitempty" doc:"The array indexes that have not started, as squeue prints them: 4-9%2."`
+	State        string  `json:"state" doc:"As squeue prints it, such as PENDING or NODE_FAIL."`
+	PeakMemory   Bytes   `json:"peak_memory_bytes,omitempty" doc:"Of the latest attempt, as in seff. Omitted if it was not measured."`
+	Path         string  `json:"path,omitempty" doc:"The file of last_line. Omitted if the task has not started."`
+	Status       string  `json:"status,omitempty" enum:"ok,missing,denied,not_regular,unknown" doc:"Of that file. unknown means that no node has answered in time."`
+	LastLine     string  `json:"last_line" doc:"The last line that is not blank, within the file's last 2 KiB. Untrusted, but without control characters and escape sequences."`
+
+	ModifiedAfterEnd bool `json:"modified_after_end,omitempty" doc:"The file was modified well after the task ended, so it may hold another job's output."`
+}

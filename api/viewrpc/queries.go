@@ -17,6 +17,13 @@ type JobOutputFilesQuery struct {
 	Cursor string `json:"cursor" query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }
 
+// TaskOutputQuery selects the last lines of an array's tasks.
+type TaskOutputQuery struct {
+	JobQuery
+	File   string `json:"file" query:"file" enum:"stdout,stderr" doc:"The default is stderr for a task that has failed and written to it, and otherwise stdout."`
+	Cursor string `json:"cursor" query:"cursor" maxLength:"512" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
+}
+
 // JobOutputFileQuery names an output file of a job.
 type JobOutputFileQuery struct {
 	JobQuery

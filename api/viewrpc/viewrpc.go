@@ -48,6 +48,8 @@ var (
 	MethodJobOutputFiles = View[JobOutputFilesQuery, v1.JobOutputFileList]{Name: "view.job.output.files", Read: api.ReadLive, OwnerOnly: true}
 	// MethodJobOutputSearch searches one of a job's output files.
 	MethodJobOutputSearch = View[JobOutputSearch, v1.JobOutputMatchList]{Name: "view.job.output.search", Read: api.ReadLive, OwnerOnly: true}
+	// MethodTaskOutput returns the last line of each task of an array; since version 2.
+	MethodTaskOutput = View[TaskOutputQuery, v1.List[v1.TaskOutput]]{Name: "view.job.output.tasks", Read: api.ReadLive, OwnerOnly: true}
 	// MethodSubmitChoices returns what the caller can choose when submitting a job.
 	MethodSubmitChoices = View[struct{}, pages.SubmitChoices]{Name: "view.submit_choices", Read: api.ReadLocal}
 	// MethodNodes lists nodes.

@@ -32,11 +32,12 @@ func logsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "logs",
 		Usage:     "show or follow the output of a job",
-		UsageText: "muster logs [-f] [--tail LINES] [--file NAME] [JOB]\nmuster logs --list [JOB]\nmuster logs --daemons [JOB]",
+		UsageText: "muster logs [-f] [--tail LINES] [--file NAME] [JOB]\nmuster logs [--file stdout|stderr] ARRAY\nmuster logs --list [JOB]\nmuster logs --daemons [JOB]",
 		Description: "Prints the output files of a job of any age: the batch script's output and errors, and the files of\n" +
 			"srun --output and --error. If there are several, each has a header. JOB is a name or an ID such as 12,\n" +
 			"12_3 or 12+1, and defaults to your latest job. The files are read on the job's nodes with your rights,\n" +
 			"and only for the job's owner and operators.\n\n" +
+			"For a whole array, it prints a table with the state, the peak memory and the last line of each task.\n\n" +
 			"Colors and progress bars are kept. Other control sequences are removed, unless --raw is given.\n\n" +
 			"--daemons shows operators what the controllers and nodes have logged about the job instead. Each daemon\n" +
 			"keeps its last few megabytes of log lines in memory, including those below its log level.",
@@ -46,7 +47,7 @@ func logsCommand() *cli.Command {
 			&cli.StringFlag{Name: "file", Usage: "show only the file `NAME` of --list, such as stderr or 0.stdout.3, or all files of a step, such as 0"},
 			&cli.BoolFlag{Name: "list", Aliases: []string{"l"}, Usage: "list the files with their names and sizes"},
 			&cli.BoolFlag{Name: "raw", Usage: "print the exact bytes, which can control your terminal"},
-			&cli.BoolFlag{Name: "json", Usage: "print JSON: one document for --list, and otherwise a line for each part of the output"},
+			&cli.BoolFlag{Name: "json", Usage: "print JSON: one document for --list or an array, and otherwise a line for each part of the output"},
 			&cli.BoolFlag{Name: "daemons", Usage: "show the daemons' recent log lines about the job (operators only)"},
 		},
 		Action: withJob(showLogs),
@@ -78,6 +79,9 @@ func showLogs(c *cli.Context, jobID string) error {
 		return reader.printList()
 	}
 	err = reader.run()
+	if mayBeArray(c, err) {
+		return showArrayLogs(c, client, jobID, err)
+	}
 	return errors.Join(err, reader.endFile())
 }
 

@@ -72,6 +72,7 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"For users", []*cli.Command{
 			whyCommand(),
+			jobsCommand(),
 			logsCommand(),
 			rerunCommand(),
 			openCommand(),

@@ -18,7 +18,7 @@ var slurmEquivalents = []struct {
 	{[]string{"submit", "batch", "sbatch"}, "to submit a job, use sbatch"},
 	{[]string{"run", "exec", "launch", "srun"}, "to run a command on a node, use srun"},
 	{[]string{"alloc", "shell", "interactive", "salloc"}, "for an interactive job, use salloc; to enter a running one, muster ssh"},
-	{[]string{"queue", "status", "jobs", "job", "ps", "list", "ls", "squeue"}, "to list jobs, use squeue; muster why explains one"},
+	{[]string{"queue", "status", "job", "ps", "list", "ls", "squeue"}, "to list jobs, use squeue or muster jobs; muster why explains one"},
 	{[]string{"cancel", "kill", "stop", "delete", "rm", "scancel"}, "to cancel a job, use scancel"},
 	{[]string{"nodes", "node", "partitions", "info", "sinfo"}, "to list nodes and partitions, use sinfo"},
 	{[]string{"gpus", "gpu"}, "to see which GPUs are free, use muster top"},

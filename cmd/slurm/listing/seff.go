@@ -63,7 +63,11 @@ func Seff(in *cli.Invocation) int {
 				return in.ReportRPCError("slurmdb_jobs_get", err)
 			}
 			in.Stdout.Write(format.AppendEfficiency(nil, records, list.Cluster))
-			return printETTR(in, c, r)
+			code := printETTR(in, c, r)
+			if r.Array.JobID == refs[0].ID && !refs[0].HasTask {
+				in.Stdout.Write(format.AppendArrayEfficiency(nil, list.Jobs))
+			}
+			return code
 		}
 	}
 	fmt.Fprintln(in.Stderr, "Job not found.")

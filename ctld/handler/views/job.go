@@ -38,6 +38,7 @@ func jobMethods() []service.Method {
 		service.View(viewrpc.MethodJobOutput, readJobOutput),
 		service.View(viewrpc.MethodJobOutputFiles, listJobOutput),
 		service.View(viewrpc.MethodJobOutputSearch, searchJobOutput),
+		service.View(viewrpc.MethodTaskOutput, listTaskOutput),
 	}
 }
 
@@ -81,7 +82,7 @@ func findJob(ctx context.Context, core service.Core, r *service.Request, id stri
 func findSingleJob(ctx context.Context, core service.Core, r *service.Request, id string) (*foundJob, error) {
 	found, err := findJob(ctx, core, r, id)
 	if err == nil && len(found.attempts) == 0 {
-		array := found.members[0].Array
+		array := slices.MinFunc(found.members, byAttention).Array
 		task := int(array.Task)
 		if !array.Pending.Empty() {
 			task = array.Pending.Next(0)
@@ -238,16 +239,18 @@ func describeArray(tasks []*job.Job, summarizer *jobSummarizer) *v1.JobArray {
 	for _, s := range slices.Sorted(maps.Keys(counts)) {
 		array.States = append(array.States, v1.JobArrayState{State: s.String(), Count: counts[s]})
 	}
-	slices.SortFunc(tasks, func(a, b *job.Job) int {
-		return cmp.Or(cmp.Compare(taskRank(a.State), taskRank(b.State)), cmp.Compare(a.Array.Task, b.Array.Task))
-	})
+	slices.SortFunc(tasks, byAttention)
 	for _, j := range tasks[:min(len(tasks), maxPageTasks)] {
 		array.Tasks = append(array.Tasks, summarizer.summarize(j))
 	}
 	return array
 }
 
-// taskRank orders the tasks of an array by how much attention they need.
+// byAttention orders the tasks of an array by how much attention they need.
+func byAttention(a, b *job.Job) int {
+	return cmp.Or(cmp.Compare(taskRank(a.State), taskRank(b.State)), cmp.Compare(a.Array.Task, b.Array.Task))
+}
+
 func taskRank(s job.State) int {
 	switch {
 	case s.IsFailure():

@@ -50,6 +50,9 @@ func registerJob(spec huma.API) {
 	registerView(spec, viewrpc.MethodJobOutputFiles, huma.Operation{
 		OperationID: "listJobOutputFiles", Path: "/jobs/{id}/output/files", Summary: "List the output files of a job and its steps",
 	})
+	registerView(spec, viewrpc.MethodTaskOutput, huma.Operation{
+		OperationID: "listTaskOutput", Path: "/jobs/{id}/output/tasks", Summary: "List the state and the last line of each task of an array",
+	})
 	registerView(spec, viewrpc.MethodJobOutputSearch, huma.Operation{
 		OperationID: "searchJobOutput", Path: "/jobs/{id}/output/search", Summary: "Find the lines of an output file that contain a text",
 		Description: "A request ends after 100 matches or about two seconds. Follow next_cursor to search the rest of the file.",

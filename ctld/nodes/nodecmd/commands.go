@@ -149,6 +149,7 @@ func ReadOutput(request *pb.OutputRequest) Command[*pb.OutputChunk] {
 				chunk.Offset <= chunk.Size && int64(len(chunk.Data)) <= chunk.Size-chunk.Offset
 			isValid = isValid && len(chunk.Matches) <= maxOutputMatches &&
 				!slices.ContainsFunc(chunk.Matches, func(m *pb.OutputMatch) bool { return len(m.Line) > maxOutputMatchBytes }) &&
+				!slices.ContainsFunc(chunk.Files, func(f *pb.OutputChunk) bool { return len(f.Data) > int(request.Limit) }) &&
 				(len(chunk.Files) == len(request.Stat) || chunk.Status != pb.OutputChunk_STATUS_OK)
 			if !isValid {
 				return nil, invalid(node, "job output")

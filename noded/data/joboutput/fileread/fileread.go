@@ -30,7 +30,7 @@ type Request struct {
 	Limit  int64
 	// Search, if set, asks for the lines from Offset on that contain it, ignoring the case of ASCII letters.
 	Search []byte
-	// Stat, if set, asks for the status and size of these files instead.
+	// Stat, if set, asks for the status, the size and the last Limit bytes of each of these files instead.
 	Stat [][]byte
 }
 
@@ -73,7 +73,7 @@ func Serve(in io.Reader, out io.Writer) error {
 		response, err = withStatus(read(request))
 	}
 	for _, path := range request.Stat {
-		file, statErr := withStatus(read(Request{Path: path}))
+		file, statErr := withStatus(read(Request{Path: path, Offset: -1, Limit: min(request.Limit, MaxBytes/int64(len(request.Stat)))}))
 		err = errors.Join(err, statErr)
 		response.Files = append(response.Files, file)
 	}
