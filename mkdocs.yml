@@ -51,6 +51,7 @@ nav:
           - Fault-tolerant training: docs/user/fault-tolerant-training.md
           - More recovery options: docs/user/recovery-options.md
           - Elastic training: docs/user/elastic.md
+          - A trainer and its server: docs/user/trainer-and-server.md
           - Services: docs/user/services.md
       - Follow jobs:
           - Pending jobs: docs/user/pending-jobs.md

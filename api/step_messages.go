@@ -84,6 +84,8 @@ type StepStart struct {
 	SharesOutput bool `wire:"43,since=2"`
 	// RequiresDir fails a task that cannot enter Dir.
 	RequiresDir bool `wire:"44,since=2"`
+	// IsSpared keeps the job's checkpoint signal from the tasks (--no-checkpoint-signal).
+	IsSpared bool `wire:"370,since=2"`
 }
 
 // Special values of StepStart.StdinRank.

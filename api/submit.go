@@ -17,6 +17,8 @@ type SubmitRequest struct {
 	// Fingerprint stands for the content of a submission whose request ID a user has chosen. A request that repeats the ID
 	// with another fingerprint is rejected, instead of being answered with the first job.
 	Fingerprint []byte `wire:"7"`
+	// From is the job with --checkpoint-signal in which sbatch runs, or 0.
+	From job.ID `wire:"370,since=2"`
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in

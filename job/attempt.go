@@ -25,6 +25,8 @@ type Attempt struct {
 	StepBytes uint32 `wire:"12"`
 	// Drains is nil unless the attempt has been warned to leave some nodes.
 	Drains *DrainWarning `wire:"13"`
+	// Answered is the cause of a checkpoint warning that the script has answered by submitting itself again, or 0.
+	Answered Cause `wire:"370,since=2"`
 	// Delivery is the best outcome of a checkpoint signal on any of its nodes.
 	Delivery Delivery `wire:"22"`
 	// Idle is what has been reported about its idle GPUs.

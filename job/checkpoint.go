@@ -10,6 +10,10 @@ const ExitSaved = 75
 // the latest checkpoint warning. The file does not exist before the first warning.
 const CheckpointFileVariable = "MUSTER_CHECKPOINT_FILE"
 
+// CheckpointJobVariable is the environment variable with the ID of the job that gets the warnings. It is set only from
+// cluster version 2 on, and so tells sbatch that the controllers accept api.SubmitRequest.From.
+const CheckpointJobVariable = "MUSTER_CHECKPOINT_JOB"
+
 // Delivery is what has become of a checkpoint signal. Greater values are better. None of them shows that a checkpoint
 // was saved. The values are persisted.
 type Delivery uint8

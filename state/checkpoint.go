@@ -46,14 +46,22 @@ func (c *WarnOfDrains) apply(m *Machine) Result {
 		if c.HasPlace {
 			r.MoveDeadline = moveDeadline(j, m.work.now)
 		}
-		earlier := cmp.Or(r.Attempt.Drains, &job.DrainWarning{Since: m.work.now})
-		r.Attempt.Drains = &job.DrainWarning{
-			Nodes: slices.Concat(earlier.Nodes, nodes), Since: earlier.Since, Deadline: m.work.firstStop(nodes, earlier.Deadline),
+		m.addDrainWarning(r, nodes)
+		for _, other := range m.work.warnedWith(j) {
+			m.addDrainWarning(m.edit(other.ID), nodes)
 		}
-		m.put(r)
 		res.Jobs = append(res.Jobs, id)
 	}
 	return res
+}
+
+// addDrainWarning warns an attempt of nodes, which may be those of another component. It stores r.
+func (m *Machine) addDrainWarning(r *jobRow, nodes []job.NodeID) {
+	earlier := cmp.Or(r.Attempt.Drains, &job.DrainWarning{Since: m.work.now})
+	r.Attempt.Drains = &job.DrainWarning{
+		Nodes: slices.Concat(earlier.Nodes, nodes), Since: earlier.Since, Deadline: m.work.firstStop(nodes, earlier.Deadline),
+	}
+	m.put(r)
 }
 
 // firstStop returns the earliest of deadline and the times at which some of the nodes stop. 0 stands for never.
@@ -109,6 +117,7 @@ func (s *Snapshot) NewDrains(j *job.Job, now job.Time, hasPlace bool) []job.Node
 
 // acceptsDrainWarnings is false for a job that could not be resumed, because saving would end it.
 func (s *Snapshot) acceptsDrainWarnings(j *job.Job) bool {
+	j = cmp.Or(s.decidingLeader(j), j)
 	return j.Request.WantsCheckpointWarnings() && j.IsUndisturbed() && s.decide(j, lifecycle.For(job.CauseDrain)).Ending.Action != job.ActionEnd
 }
 
@@ -193,7 +202,7 @@ func (r *jobRow) outstandingWarning(at job.Time, isNearLimit bool) (cause job.Ca
 	if r.InGraceTime() {
 		consider(r.Attempt.Cancel.Cause, r.Attempt.Cancel.At)
 	}
-	if warnedAt := r.limitWarningTime(); isNearLimit && warnedAt <= at {
+	if warnedAt := limitWarningTime(&r.Job); isNearLimit && warnedAt <= at {
 		consider(job.CauseTimeLimit, warnedAt)
 	} else if isNearLimit { // the limit has been raised since
 		consider(job.CauseTimeLimit, r.Times.Start)
@@ -207,8 +216,13 @@ func (r *jobRow) outstandingWarning(at job.Time, isNearLimit bool) (cause job.Ca
 	return cause, since
 }
 
-func (r *jobRow) limitWarningTime() job.Time {
-	return r.Times.LimitEnd.Add(-time.Duration(r.Request.Recovery.CheckpointSignal.Before) * time.Second)
+func limitWarningTime(j *job.Job) job.Time {
+	return j.Times.LimitEnd.Add(-time.Duration(j.Request.Recovery.CheckpointSignal.Before) * time.Second)
+}
+
+// isNearLimit reports whether the warning of a job's time limit is due at the given time.
+func isNearLimit(j *job.Job, at job.Time) bool {
+	return j.Times.LimitEnd != 0 && limitWarningTime(j) <= at
 }
 
 // hasFinished reports whether the exit of a script shows that its work is done, despite a warning at the given time.
@@ -239,8 +253,11 @@ func (m *Machine) applyCheckpointExit(r *jobRow, c *AttemptReport, n *partition.
 		return false
 	}
 	end := m.reportedEnd(r, c)
-	cause, since := r.outstandingWarning(end, c.WarnedOfTimeLimit)
-	if cause == 0 || r.hasFinished(c, since) {
+	// The nodes of another component may have given the warning first.
+	isOtherNearLimit := slices.ContainsFunc(m.work.warnedWith(&r.Job), func(other *job.Job) bool { return isNearLimit(other, end) })
+	cause, since := r.outstandingWarning(end, c.WarnedOfTimeLimit || isOtherNearLimit)
+	cause = cmp.Or(cause, r.Attempt.Answered)
+	if cause == 0 || r.Attempt.Answered == 0 && m.work.withStepsOfComponents(r).hasFinished(c, since) {
 		m.withdrawPreemption(r, c, end)
 		return false
 	}
@@ -267,6 +284,7 @@ func (m *Machine) withdrawPreemption(r *jobRow, c *AttemptReport, end job.Time) 
 	}
 	r.Attempt.Cancel = nil
 	r.setEnding(job.Ending{})
+	m.withdrawGraceOfComponents(&r.Job)
 	m.endExited(r, c, end)
 	if r.IsStagingOut() && cancel.Cause != job.CauseUsageLimit { // the preemptor still waits
 		m.cancelStageOut(r, cancel)
@@ -282,11 +300,12 @@ func (m *Machine) answerByRequeue(r *jobRow) bool {
 		return false
 	}
 	resumesAtLimit := m.work.cluster.Recovery.ResumeAfterTimeLimit
-	if cause := r.Attempt.Ending.Cause; r.State.HasEnded() { // another rank has answered, or the time is up
+	answerer := cmp.Or(m.work.decidingLeader(&r.Job), &r.Job)
+	if cause := answerer.Attempt.Ending.Cause; answerer.State.HasEnded() { // another rank has answered, or the time is up
 		return cause.IsPlanned() && (cause != job.CauseTimeLimit || resumesAtLimit)
 	}
 	now := m.work.now
-	cause, _ := r.outstandingWarning(now, resumesAtLimit && r.Times.LimitEnd != 0 && r.limitWarningTime() <= now+eventClockSlack)
+	cause, _ := r.outstandingWarning(now, resumesAtLimit && isNearLimit(&r.Job, now+eventClockSlack))
 	if cause != 0 && !r.Alloc.Recovery.StopsAllNodes() {
 		m.stopForWarning(r, cause, now)
 		m.store(r)
@@ -316,9 +335,26 @@ func (m *Machine) stopForWarning(r *jobRow, cause job.Cause, at job.Time) {
 		if isLeaving {
 			return
 		}
-		e.Why = job.Interruption{Node: r.Alloc.NodeName(r.Attempt.Drains.Nodes[0]), Evidence: "the drain has been canceled"}
+		e.Why = m.work.explainDrainElsewhere(&r.Job)
 	}
 	m.terminate(r, &job.Cancel{Cause: cause}, e)
+}
+
+// explainDrainElsewhere returns why a job stops after the warning of a drain, although none of its own nodes is draining.
+func (s *Snapshot) explainDrainElsewhere(j *job.Job) job.Interruption {
+	first := j.Attempt.Drains.Nodes[0]
+	name := j.Alloc.NodeName(first)
+	for _, other := range s.warnedWith(j) {
+		for _, share := range other.Alloc.Nodes {
+			if evidence := s.drainCause(other, &share, s.now); evidence != "" {
+				return job.Interruption{Node: share.Name, Evidence: evidence}
+			}
+			if share.Node == first {
+				name = share.Name
+			}
+		}
+	}
+	return job.Interruption{Node: name, Evidence: "the drain has been canceled"}
 }
 
 // grantTimeToSave gives a job with --checkpoint-signal a grace time. If it is preempted without one, that replaces the wait between

@@ -65,6 +65,10 @@ func (h *harness) applyCheckpointEvents(id job.ID, events string) {
 			h.must(&WarnOfDrains{Jobs: []job.ID{id}})
 		case "preempt":
 			h.must(&Terminate{Targets: []Target{{Job: id}}, FinalState: job.Preempted, Then: job.ActionRequeue, Preemptor: 99})
+		case "submits-itself":
+			h.must(&ResumeInsteadOfCopy{Job: id, Attempt: exit.Attempt})
+		case "may-copy-itself":
+			h.mustFail(WrongState, &ResumeInsteadOfCopy{Job: id, Attempt: exit.Attempt})
 		case "cancel":
 			h.cancel(Target{Job: id})
 		case "step-75", "step-1", "step-0", "step-killed":
@@ -91,6 +95,10 @@ func TestCheckpoint_DecidesOutcome(t *testing.T) {
 		want   string // recorded attempts, and PENDING if the job is requeued
 	}{
 		{"no warning", "exit-75", "FAILED"},
+		{"a copy before any warning", "may-copy-itself exit-0", "COMPLETED"},
+		{"resumed in place of its copy", "near-limit unhandled submits-itself exit-0", "TIMEOUT PENDING"},
+		{"a trap that outlasts the limit", "near-limit limit submits-itself exit-1", "TIMEOUT PENDING"},
+		{"a copy after the last restart", "near-limit exit-1 start near-limit may-copy-itself exit-1", "TIMEOUT TIMEOUT"},
 		{"saved at the time limit", "near-limit exit-75", "TIMEOUT PENDING"},
 		{"saved before SIGKILL", "near-limit limit exit-75", "TIMEOUT PENDING"},
 		{"finished after the warning", "near-limit unhandled exit-0", "COMPLETED"},

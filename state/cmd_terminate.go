@@ -117,6 +117,9 @@ func (m *Machine) requestCancel(r *jobRow, c *Terminate) {
 	}
 	m.terminate(r, cancel, lifecycle.Event{})
 	m.store(r)
+	if c.AtUsageLimit && r.InGraceTime() {
+		m.shareUsageLimit(&r.Job, c)
+	}
 }
 
 func (m *Machine) newCancel(r *jobRow, c *Terminate) *job.Cancel {

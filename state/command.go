@@ -91,6 +91,9 @@ const KindRecordBackup Kind = 99 // since version 2
 // KindRecordGPUTime is the kind of RecordGPUTime.
 const KindRecordGPUTime Kind = 106 // since version 2
 
+// KindResumeInsteadOfCopy is the kind of ResumeInsteadOfCopy.
+const KindResumeInsteadOfCopy Kind = 112 // since version 2
+
 // Command kinds of dynamic nodes.
 const (
 	KindCreateNodes Kind = 75
@@ -185,6 +188,7 @@ var commandConstructors = [...]func() Command{
 	KindPreflightExit:       func() Command { return new(PreflightExit) },
 	KindAdvanceRepair:       func() Command { return new(AdvanceRepair) },
 	KindReshape:             func() Command { return new(Reshape) },
+	KindResumeInsteadOfCopy: func() Command { return new(ResumeInsteadOfCopy) },
 	KindWarnOfDrains:        func() Command { return new(WarnOfDrains) },
 	KindReportHang:          func() Command { return new(ReportHang) },
 	KindReportStragglers:    func() Command { return new(ReportStragglers) },

@@ -77,13 +77,14 @@ func (m *Machine) recordCrash(r *jobRow) {
 	}
 	exit := newScriptExit(&r.Attempt.Result, r.Times.End)
 	why, isExplained := explainByOwnAction(r, exit)
+	whole := m.work.withStepsOfComponents(r)
 	switch {
 	case isExplained:
 		m.interrupt(r, lifecycle.Event{Why: why, At: exit.at, Comment: why.Evidence})
 	case !m.wantsRestart(r, exit):
-	case whyNoCrash(r, exit) != "":
+	case whyNoCrash(whole, exit) != "":
 		m.openIncident(r, exit.interruption())
-		r.addComment("not restarted: " + whyNoCrash(r, exit))
+		r.addComment("not restarted: " + whyNoCrash(whole, exit))
 	default:
 		m.interrupt(r, lifecycle.Event{Why: exit.interruption(), At: exit.at})
 	}

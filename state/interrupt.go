@@ -19,6 +19,7 @@ func (s *Snapshot) decide(j *job.Job, e lifecycle.Event) lifecycle.Decision {
 		MaxRestarts:          config.MaxRestartsFor(j.Request),
 		MaxBackoff:           time.Duration(config.MaxBackoff) * time.Second,
 		ResumeAfterTimeLimit: config.ResumeAfterTimeLimit,
+		FollowsLeader:        s.decidingLeader(j) != nil,
 	}
 	return lifecycle.Decide(j, e, policy, s.now)
 }

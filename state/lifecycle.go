@@ -172,6 +172,7 @@ func (m *Machine) finish(r *jobRow) {
 	m.endComponents(r)
 	m.finishAlone(r)
 	m.failWithComponent(r) // once r is stored, or its leader would end it again
+	m.stopWithComponent(r)
 }
 
 // finishAlone is finish without ending the other components of a heterogeneous job. It serves a component that

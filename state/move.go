@@ -21,9 +21,10 @@ type Move struct {
 	NeedsWarning bool         // it has not been warned of all the nodes
 }
 
-// MoveOf returns the move of a job that waits for a place to go to, or is saving to go there.
+// MoveOf returns the move of a job that waits for a place to go to, or is saving to go there. A heterogeneous job does
+// not move, because the scheduler cannot keep a place for all of its components.
 func (s *Snapshot) MoveOf(j *job.Job) (Move, bool) {
-	if !s.acceptsDrainWarnings(j) {
+	if j.Het.Leader != 0 || !s.acceptsDrainWarnings(j) {
 		return Move{}, false
 	}
 	move := Move{InPlace: s.staysInPlace(j, lifecycle.For(job.CauseDrain))}

@@ -107,6 +107,9 @@ func (g *generator) command() Command {
 		if g.pick("groups", 2) == 0 {
 			return &SetGroups{UID: 1000, Names: []string{fmt.Sprint("g", g.pick("group", 2))}, Jobs: []job.ID{g.anyJob(), g.anyJob()}}
 		}
+		if g.pick("copy", 4) == 0 {
+			return &ResumeInsteadOfCopy{Job: g.anyJob()}
+		}
 		return &WarnOfDrains{Jobs: []job.ID{g.anyJob(), g.anyJob()}}
 	case 27:
 		if g.pick("backup", 8) == 0 {

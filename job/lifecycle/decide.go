@@ -32,6 +32,8 @@ type Policy struct {
 	MaxRestarts          uint32
 	MaxBackoff           time.Duration
 	ResumeAfterTimeLimit bool
+	// FollowsLeader is set for a component of a heterogeneous job that is resumed after a warning only if its leader is.
+	FollowsLeader bool
 }
 
 // Decision is the response to an event.
@@ -110,7 +112,7 @@ func chooseAction(j *job.Job, e *Event, cause job.Cause, past tallies, p Policy)
 		return e.Requested, ""
 	case rule.Requeue == OnRequest:
 		return job.ActionEnd, ""
-	case rule.Requeue == IfWarned && (!j.Request.WantsCheckpointWarnings() || j.Attempt.Phase < job.PhaseRunning):
+	case rule.Requeue == IfWarned && (!j.Request.WantsCheckpointWarnings() || j.Attempt.Phase < job.PhaseRunning || p.FollowsLeader):
 		return job.ActionEnd, ""
 	case isLimited(j, rule):
 		refusal = past.checkBudget(cause, p.MaxRestarts)

@@ -119,7 +119,14 @@ func (h hookRunner) InspectProcesses() ([]procs.Details, error) {
 	return slices.DeleteFunc(procs.Inspect(pids), func(p procs.Details) bool { return p.UID != h.a.launch.Uid }), err
 }
 
-func (h hookRunner) Roots() (script int, tasks []int) { return h.a.pid, h.a.taskPIDs() }
+func (h hookRunner) Roots() (script int, tasks []int) {
+	for _, s := range h.a.set.Steps.RunningSteps(h.a.key, nil) {
+		if !s.IsSpared {
+			tasks = append(tasks, s.TaskPIDs...)
+		}
+	}
+	return h.a.pid, tasks
+}
 
 func (h hookRunner) SignalProcesses(pids []int, sig unix.Signal) {
 	if slices.ContainsFunc(pids, func(pid int) bool { return pid != h.a.pid }) {

@@ -81,7 +81,8 @@ type Runner interface {
 	Signal(r lifecycle.Route, sig unix.Signal)
 	// InspectProcesses describes those of Processes that belong to the job's user. It is called like Processes.
 	InspectProcesses() ([]procs.Details, error)
-	// Roots returns the PIDs of the batch script, or 0 if it is not running here, and of the tasks.
+	// Roots returns the PIDs of the batch script, or 0 if it is not running here, and of the tasks, except for
+	// those of steps with --no-checkpoint-signal.
 	Roots() (script int, tasks []int)
 	// SignalProcesses sends sig to processes that InspectProcesses has just returned.
 	SignalProcesses(pids []int, sig unix.Signal)

@@ -15,29 +15,32 @@ type RunningStep struct {
 	// ListPIDs returns all processes of the step. It is nil if a previous noded process started the
 	// step and its srun has not reconnected.
 	ListPIDs func() []int
+	// IsSpared is set for a step with --no-checkpoint-signal. Like ListPIDs, it is known only once srun has connected.
+	IsSpared bool
 }
 
 // RunningSteps returns one step or, if only is nil, all steps of the attempt, keyed by
 // shepherd.Key.Step.
 func (r *Runner) RunningSteps(attempt shepherd.Key, only *uint32) map[uint64]RunningStep {
 	out := map[uint64]RunningStep{}
-	add := func(k shepherd.Key, pid int, listPIDs func() []int) {
+	add := func(k shepherd.Key, pid int, listPIDs func() []int, isSpared bool) {
 		s := out[k.Step]
 		s.Tasks = append(s.Tasks, k)
 		if pid != 0 {
 			s.TaskPIDs = append(s.TaskPIDs, pid)
 		}
 		s.ListPIDs = listPIDs
+		s.IsSpared = isSpared
 		out[k.Step] = s
 	}
 	for k, o := range r.orphans {
 		if matchesStep(k, attempt, only) && o.last.Started != nil {
-			add(k, o.last.Started.PID, nil)
+			add(k, o.last.Started.PID, nil, false)
 		}
 	}
 	for k, t := range r.tasks {
 		if matchesStep(k, attempt, only) {
-			add(k, t.loopPID, t.step.pids)
+			add(k, t.loopPID, t.step.pids, t.step.start.IsSpared)
 		}
 	}
 	return out

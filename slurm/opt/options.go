@@ -221,6 +221,7 @@ type StepOptions struct {
 
 	KillOnBadExit string // --kill-on-bad-exit: "" if not given, "0" for no, anything else for yes
 	WaitChildren  bool   // --wait-for-children
+	IsSpared      bool   // --no-checkpoint-signal
 	Wait          uint32 // seconds to wait after the first task exits; 0 means forever
 
 	DisableStatus   bool    // --disable-status

@@ -48,6 +48,8 @@ var stepTable = sync.OnceValue(func() []Option {
 			setIgnoreSignals).only(Srun),
 		withValue("msg-timeout", 0, "SECONDS", "message timeout (ignored; a lost node is detected by its connection)",
 			validateNumber("msg-timeout", 0, 1<<30), "SLURM_MSG_TIMEOUT").only(Srun),
+		srunFlag("no-checkpoint-signal", 0, "keep the job's --checkpoint-signal from this step, such as a server that the trainer needs",
+			func(s *StepOptions) { s.IsSpared = true }).extension(),
 		srunFlag("quit-on-interrupt", 0, "terminate the step on the first SIGINT (Ctrl-C)",
 			func(s *StepOptions) { s.QuitOnInterrupt = true }, "SLURM_QUIT_ON_INTERRUPT"),
 		withValue("treewidth", 0, "COUNT", "fan-out of messages to the nodes",

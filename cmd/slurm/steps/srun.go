@@ -6,10 +6,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"muster/api"
 	"muster/cmd/slurm/cli"
@@ -70,6 +72,9 @@ func Srun(in *cli.Invocation) int {
 		if in.Env("SLURM_JOB_NODELIST") == "" {
 			c.opts.Step.HetGroup = "0"
 		}
+	}
+	if !slices.ContainsFunc(c.components(), func(c *StepCommand) bool { return !c.opts.Step.IsSpared }) {
+		signal.Ignore(syscall.Signal(job.SignalOfSparedStep))
 	}
 	several := len(c.others) > 0 || c.opts.Step.HetGroup != ""
 	switch {

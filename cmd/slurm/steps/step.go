@@ -2,6 +2,7 @@ package steps
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -119,6 +120,10 @@ func (s *stepRunner) prepare(environ []string) error {
 	st.Terminal = o.Step.Terminal && !s.cmd.terminalTaken && checkTerminal(in)
 	st.Unbuffered = o.Step.Unbuffered
 	st.WaitForChildren = o.Step.WaitChildren
+	st.IsSpared = o.Step.IsSpared
+	if st.IsSpared && info.Submission == nil {
+		return errors.New("--no-checkpoint-signal needs cluster version 2 on the job's nodes; ask an administrator to finish the upgrade")
+	}
 	st.KillOnBadExit = o.Step.KillOnBadExit != "" && o.Step.KillOnBadExit != "0"
 	st.OOMKillStep = o.Job.OOMKillStep == job.Yes
 	st.Dist = o.Job.Placement.Dist

@@ -295,6 +295,9 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		}
 		markDirectories(results)
 	}
+	if id, err := strconv.ParseUint(in.Env(job.CheckpointJobVariable), 10, 32); err == nil {
+		request.From = job.ID(id)
+	}
 	client, err := in.Connect() // not closed: leaving that to process exit is cheaper and prints the job ID sooner
 	if err != nil {
 		in.Errorf("Batch job submission failed: %v", err)

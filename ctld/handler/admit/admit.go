@@ -56,7 +56,7 @@ func (s *submission) admit(req *job.Request) error {
 		{true, s.unlessFailedBefore(s.checkSiteAccess)},
 		{true, s.checkValues},
 		{true, s.unlessFailedBefore(s.checkLaunch, s.checkHangDetection, checkScriptCall, s.checkNumbers, s.checkReboot,
-			s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes, s.checkEndpoint, checkRecovery, s.checkRestartLimit)},
+			s.checkGRES, checkGRESCounts, s.checkLicenses, s.checkFeatures, s.checkNodes, s.checkEndpoint, s.checkRecovery, s.checkRestartLimit)},
 		{!isNew && s.hasNewShape, s.checkResize},
 		{s.hasNewAssociation, s.resolveAssociation},
 		{s.hasNewAssociation || req.WCKey != s.old.Request.WCKey, s.resolveWCKey},

@@ -24,14 +24,8 @@ func checkComponents(jobs []api.SubmitJob) error {
 		if len(jobs) > 1 && req.Recovery.Elastic {
 			return api.Invalid("--elastic is not supported for heterogeneous jobs")
 		}
-		if len(jobs) > 1 && req.WantsCheckpointWarnings() {
-			return api.Invalid("--checkpoint-signal is not supported for heterogeneous jobs; use --signal")
-		}
 		if perTask, _ := taskLicenses(req); i > 0 && req.Licenses+perTask != "" { // admit rejects a malformed list
 			return api.Reject(api.ErrInvalid, api.CodeLicense).WithPrefix(fmt.Sprintf("%d: license request allowed only on leader job\n", i))
-		}
-		if len(jobs) > 1 && req.Recovery.RestartOnFailure {
-			return api.Invalid("--restart-on-failure is not supported for heterogeneous jobs")
 		}
 		if len(jobs) > 1 && req.Recovery.HangTimeout != 0 {
 			return api.Invalid("--hang-timeout is not supported for heterogeneous jobs")
@@ -50,11 +44,52 @@ func checkComponents(jobs []api.SubmitJob) error {
 	return nil
 }
 
+// shareRestartOptions gives all components of a new heterogeneous job the options that restart it as a whole, whichever
+// of them has those. Such a job restarts through the queue.
+func (s *submission) shareRestartOptions(jobs []api.SubmitJob) error {
+	if len(jobs) < 2 {
+		return nil
+	}
+	var whole job.RecoveryOptions
+	for i := range jobs {
+		o := &jobs[i].Request.Recovery
+		whole.CheckpointSignal = cmp.Or(whole.CheckpointSignal, o.CheckpointSignal)
+		whole.RestartOnFailure = whole.RestartOnFailure || o.RestartOnFailure
+		whole.MaxRestarts = cmp.Or(whole.MaxRestarts, o.MaxRestarts)
+	}
+	if whole.CheckpointSignal == (job.Signal{}) && !whole.RestartOnFailure {
+		return nil
+	}
+	if s.snap.Version() < 2 {
+		return api.Invalid("--checkpoint-signal and --restart-on-failure need cluster version 2 in a heterogeneous job; ask an administrator to finish the upgrade")
+	}
+	for i := range jobs {
+		o := &jobs[i].Request.Recovery
+		switch {
+		case cmp.Or(o.CheckpointSignal, whole.CheckpointSignal) != whole.CheckpointSignal:
+			return api.Invalid("--checkpoint-signal applies to all components of a heterogeneous job: give it once, and spare a step with srun --no-checkpoint-signal")
+		case o.MaxRestarts != nil && *o.MaxRestarts != *whole.MaxRestarts:
+			return api.Invalid("--max-restarts applies to all components of a heterogeneous job: give it once")
+		case whole.RestartOnFailure && jobs[i].Requeue == job.No:
+			return api.Invalid("--restart-on-failure requeues a heterogeneous job, which contradicts --no-requeue")
+		}
+		o.CheckpointSignal, o.RestartOnFailure, o.MaxRestarts = whole.CheckpointSignal, whole.RestartOnFailure, whole.MaxRestarts
+		if o.RestartOnFailure {
+			o.OnNodeFail = cmp.Or(o.OnNodeFail, job.NodeFailRequeue)
+		}
+	}
+	return nil
+}
+
 // checkUpdatedComponent validates an updated component against the other components of its job.
 func (s *submission) checkUpdatedComponent(req *job.Request) error {
 	leader := s.snap.Job(s.old.Het.Leader)
 	if leader == nil {
 		return nil
+	}
+	before, after := &s.old.Request.Recovery, &req.Recovery
+	if before.CheckpointSignal != after.CheckpointSignal || before.RestartOnFailure != after.RestartOnFailure {
+		return api.Invalid("CheckpointSignal and RestartOnFailure of a heterogeneous job cannot be changed; submit it again with muster rerun")
 	}
 	var pending []state.NewJob
 	components := make([]api.SubmitJob, len(leader.Het.IDs))
@@ -85,6 +120,9 @@ func (s *submission) checkComponentsTogether(components []state.NewJob) error {
 	var trials []fit.Trial
 	for i := range components {
 		c := &components[i]
+		if c.Request.WantsCheckpointWarnings() && s.shortestTimeLimit(&c.Request) != s.shortestTimeLimit(&components[0].Request) {
+			return api.Invalid("--checkpoint-signal warns all components of a heterogeneous job at once: give them the same --time")
+		}
 		waived := s.snap.Registry().LookupQOS(c.QOS).WaivedLimits()
 		trial := s.trial(&c.Request, s.snap.Partition(c.Request.Partitions[0]), waived)
 		trial.Reservation = s.confiningReservation(&c.Request)

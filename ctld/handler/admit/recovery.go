@@ -18,7 +18,14 @@ func (s *submission) deriveRecovery(req *job.Request) {
 }
 
 // checkRecovery validates the job's response to a node failure.
-func checkRecovery(req *job.Request) error {
+func (s *submission) checkRecovery(req *job.Request) error {
+	if s.components > 1 && req.Recovery.RestartOnFailure { // see shareRestartOptions
+		if req.Recovery.OnNodeFail != job.NodeFailRequeue {
+			return api.Invalid("--restart-on-failure requeues a heterogeneous job, so it needs --on-node-fail=requeue")
+		}
+		req = new(*req)
+		req.Recovery.RestartOnFailure = false
+	}
 	if err := req.ValidateRecovery(); err != nil {
 		return api.Invalid(err.Error())
 	}

@@ -85,6 +85,13 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 	if err := s.checkRequest(req); err != nil {
 		return nil, err
 	}
+	original, err := s.findResumedOriginal(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if original != nil {
+		return s.resumeInsteadOfCopy(ctx, original, reply)
+	}
 	for i := range req.Jobs {
 		req.Jobs[i].Request.Cron = job.Cron{} // only crontab.set creates recurring jobs
 	}
@@ -222,7 +229,10 @@ func (s *submission) checkJobs(req *api.SubmitRequest) error {
 			return api.Reject(api.ErrInvalid, api.CodeArray)
 		}
 	}
-	return checkComponents(req.Jobs)
+	if err := checkComponents(req.Jobs); err != nil {
+		return err
+	}
+	return s.shareRestartOptions(req.Jobs)
 }
 
 // checkJobCount checks that the cluster has room for n more job records.

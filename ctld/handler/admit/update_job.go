@@ -458,7 +458,7 @@ func withLifetime(req *job.Request, limit job.Minutes, requeue bool) *job.Reques
 
 // newConflicts returns the errors of the checks between options that before passes and after fails.
 func (u *jobUpdate) newConflicts(before, after *job.Request) (conflicts []error) {
-	for _, check := range []func(*job.Request) error{u.checkHangDetection, checkRecovery, u.checkCheckpointSignal} {
+	for _, check := range []func(*job.Request) error{u.checkHangDetection, u.checkRecovery, u.checkCheckpointSignal} {
 		if err := check(after); err != nil && check(before) == nil {
 			conflicts = append(conflicts, err)
 		}

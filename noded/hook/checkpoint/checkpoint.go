@@ -37,12 +37,15 @@ type Provider struct {
 
 // Bind implements hook.Provider.
 func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
-	a.Unset = append(a.Unset, job.CheckpointFileVariable)
+	a.Unset = append(a.Unset, job.CheckpointFileVariable, job.CheckpointJobVariable)
 	if a.Launch.CheckpointSignal == nil {
 		return nil
 	}
 	w := &warner{provider: p, attempt: a, file: "checkpoint-" + a.Key().String() + ".json"}
 	a.ProcessEnv = append(a.ProcessEnv, job.CheckpointFileVariable+"="+filepath.Join(p.Spool.Path, w.file))
+	if a.Launch.Submission != nil {
+		a.ProcessEnv = append(a.ProcessEnv, fmt.Sprint(job.CheckpointJobVariable, "=", a.Launch.Attempt.Job))
+	}
 	return w
 }
 
@@ -130,7 +133,7 @@ func (w *warner) EditScript(text []byte) []byte {
 		return text
 	}
 	w.endsScript.Store(true)
-	return addExitTraps(text, w.signalNumber())
+	return job.AddExitTraps(text, uint8(w.signalNumber()))
 }
 
 // keepScratch keeps the attempt's scratch directory if the commands that would have saved it may be skipped. Only the

@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/job"
 	"muster/noded/host/procs"
 )
 
@@ -120,6 +121,9 @@ func findRecipients(processes []procs.Details, script int, tasks []int, sig unix
 // visit searches a branch, and returns the processes in it that a shell above has to await. isAwaited says that
 // everything above p is waiting for its children.
 func (s *search) visit(p *procs.Details, isAwaited bool) (awaited []int) {
+	if p.Name == "srun" && p.Ignored.Has(job.SignalOfSparedStep) {
+		return nil
+	}
 	role := roleOf(p, s.sig)
 	s.hasNodeJS = s.hasNodeJS || isNodeJS(p)
 	for _, child := range s.children[p.PID] {

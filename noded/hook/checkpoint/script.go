@@ -1,10 +1,7 @@
 package checkpoint
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strings"
 
@@ -17,37 +14,10 @@ import (
 // A program that saves on the warning usually exits with 0, and its script would go on to the next stage with unfinished
 // work. So the shells above a warned program are stopped until it exits, which also leaves its exit status to be read.
 // If that is 0, they are made to exit.
-//
-// No ordinary signal lets every shell run its traps and then nothing else: dash has no EXIT trap for a signal, and a
-// script goes on after a trap. The node's copy of the script therefore gets traps for two signals that nothing else uses.
 const (
-	sigExit         unix.Signal = 63
-	sigTrapThenExit unix.Signal = 64 // the script's trap for the checkpoint signal runs first
+	sigExit         unix.Signal = job.SignalExit
+	sigTrapThenExit unix.Signal = job.SignalTrapThenExit
 )
-
-// addExitTraps returns a script for sh, dash or bash with the traps. They precede its first command on the same line,
-// so that line numbers stay, and so do the directives of a script that submits itself. Other scripts are unchanged.
-func addExitTraps(script []byte, sig unix.Signal) []byte {
-	first, _, _ := bytes.Cut(script, []byte("\n"))
-	words := strings.Fields(strings.TrimPrefix(string(first), "#!"))
-	if len(words) > 1 && path.Base(words[0]) == "env" {
-		words = slices.DeleteFunc(words[1:], func(word string) bool { return word == "-S" })
-	}
-	if len(words) == 0 || !slices.Contains([]string{"sh", "dash", "bash"}, path.Base(words[0])) || sig >= sigExit {
-		return script
-	}
-	// Only bash itself can tell whether it has a trap for the signal besides one for EXIT.
-	traps := fmt.Sprintf(`trap '[ -z "${BASH_VERSION-}" ] || [ -z "$(trap -p %[1]d)" ] || kill -%[1]d $$; exit %[2]d' %[3]d; trap 'kill -%[1]d $$; exit %[2]d' %[4]d; `,
-		sig, job.ExitSaved, sigExit, sigTrapThenExit)
-	offset := 0
-	for line := range bytes.Lines(script) {
-		if text := bytes.TrimSpace(line); len(text) > 0 && text[0] != '#' {
-			return slices.Concat(script[:offset], []byte(traps), script[offset:])
-		}
-		offset += len(line)
-	}
-	return script
-}
 
 // scriptHold is the part of a batch script that waits for warned programs.
 type scriptHold struct {

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"muster/job"
 	"muster/noded/host/procs"
 )
 
@@ -19,13 +20,13 @@ func TestAddExitTraps_KeepsLinesAndOtherLanguages(t *testing.T) {
 		"#!/bin/tcsh\nrun\n":                             "",
 		"":                                               "",
 	} {
-		got := string(addExitTraps([]byte(script), unix.SIGUSR1))
+		got := string(job.AddExitTraps([]byte(script), uint8(unix.SIGUSR1)))
 		if wantPrefix == "" && got != script || !strings.HasPrefix(got, wantPrefix) || strings.Count(got, "\n") != strings.Count(script, "\n") {
 			t.Errorf("%q became %q", script, got)
 		}
 	}
 	const script = "#!/bin/sh\nrun\n"
-	if got := string(addExitTraps([]byte(script), sigExit)); got != script {
+	if got := string(job.AddExitTraps([]byte(script), job.SignalExit)); got != script {
 		t.Errorf("the traps take the job's own checkpoint signal: %q", got)
 	}
 }
