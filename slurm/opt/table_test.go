@@ -8,7 +8,7 @@ import (
 )
 
 func TestOwnOptions_AreDeclaredAsFields(t *testing.T) {
-	stepOptions := []string{"auto-resume"} // not part of a job's request
+	stepOptions := []string{"auto-resume", "no-checkpoint-signal"} // not part of a job's request
 	for o := range optionsFor(allPrograms) {
 		if !o.Extension || o.Note == notePyxis || slices.Contains(stepOptions, o.Name) {
 			continue

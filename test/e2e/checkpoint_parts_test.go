@@ -74,6 +74,7 @@ func upForParts(t *testing.T) *cluster.Cluster {
 	return cluster.Up(t, "--controllers=1", "--nodes=4", "--cpus=16", "--mem=8000", "--gres=gpu:4")
 }
 
+// Verifies: srun option no-checkpoint-signal
 func TestGuide_TrainerAndServerStopAndRestartTogether(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("python3"); err != nil {

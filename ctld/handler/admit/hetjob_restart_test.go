@@ -6,12 +6,15 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/internal/version"
 	"muster/job"
+	"muster/state"
 	"muster/test/framework/handlertest"
 )
 
 func TestHetJob_SharesItsRestartOptions(t *testing.T) {
 	c := newCore(t)
+	c.MustApply(t, &state.RaiseVersion{To: version.Newest})
 	usr1, term := job.Signal{Number: 10, Before: 30}, job.Signal{Number: 15, Before: 30}
 	for _, tt := range []struct {
 		first, second job.RecoveryOptions
