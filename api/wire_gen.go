@@ -2390,6 +2390,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	wire.Ints(coder, 90, &s.X11Nodes)
 	wire.Pointer(coder, 150, &s.Container)
 	coder.Bool(155, &s.StderrIsTerminal)
+	coder.Since(2, "api.StepStart.IsSpared", func() { coder.Bool(370, &s.IsSpared) })
 }
 
 // Code implements wire.Message.
@@ -2430,6 +2431,7 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.Keep)
 	coder.Bool(6, &s.Immediate)
 	coder.Bytes(7, &s.Fingerprint)
+	coder.Since(2, "api.SubmitRequest.From", func() { wire.Uint(coder, 370, &s.From) })
 }
 
 // Code implements wire.Message.

@@ -108,6 +108,9 @@ func (a *Attempt) Code(coder *wire.Coder) {
 			})
 		})
 	})
+	coder.Since(2, "job.Attempt.Answered", func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", a.Answered == 26, func() { wire.Uint(coder, 370, &a.Answered) })
+	})
 }
 
 // Code implements wire.Message.

@@ -286,10 +286,12 @@ func (e *Envelope) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindReportIdleGPUs", e.Kind == 104, func() {
 		coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
 			coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+				coder.SinceValue(2, "state.KindResumeInsteadOfCopy", e.Kind == 112, func() {
+					coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
+						coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+							coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+								coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+							})
 						})
 					})
 				})
@@ -670,6 +672,12 @@ func (r *Reshape) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (r *ResumeInsteadOfCopy) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &r.Job)
+	wire.Uint(coder, 2, &r.Attempt)
+}
+
+// Code implements wire.Message.
 func (r *Retirement) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &r.Job)
 	coder.String(2, &r.Cause)
@@ -897,10 +905,12 @@ func (s *Skipped) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindReportIdleGPUs", s.Original == 104, func() {
 		coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
 			coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+				coder.SinceValue(2, "state.KindResumeInsteadOfCopy", s.Original == 112, func() {
+					coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
+						coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+							coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+								coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+							})
 						})
 					})
 				})
