@@ -17,8 +17,12 @@ type SubmitRequest struct {
 	// Fingerprint stands for the content of a submission whose request ID a user has chosen. A request that repeats the ID
 	// with another fingerprint is rejected, instead of being answered with the first job.
 	Fingerprint []byte `wire:"7"`
-	// MustBeAbleToStart refuses a job that could never start, instead of queuing it with a warning.
-	MustBeAbleToStart bool `wire:"380,since=2"`
+	// A job that could never start is queued with a warning, unless these refuse it: the first because of its request, and the
+	// second because of a dependency.
+	RefuseImpossible bool `wire:"380,since=2"`
+	RefuseBlocked    bool `wire:"381,since=2"`
+	// From is the job with --checkpoint-signal in which sbatch runs, or 0.
+	From job.ID `wire:"370,since=2"`
 }
 
 // SubmitJob is one component of a submission. Its times are absolute; the client resolves them in
@@ -41,6 +45,8 @@ type OriginalRequest struct {
 	Job JobRef `wire:"1"`
 	// ForRerun also asks for the environment and the outcome of an array's tasks, which only the owner gets.
 	ForRerun bool `wire:"2"`
+	// IsPlanned leaves out the RerunTerms that depend on other jobs. A ResumePlan has settled those for all its jobs at once.
+	IsPlanned bool `wire:"380,since=2"`
 }
 
 // Original describes the submission of a job, an array or a whole heterogeneous job.

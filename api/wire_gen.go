@@ -1564,6 +1564,7 @@ func (o *Original) Code(coder *wire.Coder) {
 func (o *OriginalRequest) Code(coder *wire.Coder) {
 	wire.Struct(coder, 1, &o.Job)
 	coder.Bool(2, &o.ForRerun)
+	coder.Since(2, "api.OriginalRequest.IsPlanned", func() { coder.Bool(380, &o.IsPlanned) })
 }
 
 // Code implements wire.Message.
@@ -2513,6 +2514,7 @@ func (s *StepStart) Code(coder *wire.Coder) {
 	wire.Ints(coder, 90, &s.X11Nodes)
 	wire.Pointer(coder, 150, &s.Container)
 	coder.Bool(155, &s.StderrIsTerminal)
+	coder.Since(2, "api.StepStart.IsSpared", func() { coder.Bool(370, &s.IsSpared) })
 }
 
 // Code implements wire.Message.
@@ -2553,7 +2555,9 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 	coder.Bool(5, &s.Keep)
 	coder.Bool(6, &s.Immediate)
 	coder.Bytes(7, &s.Fingerprint)
-	coder.Since(2, "api.SubmitRequest.MustBeAbleToStart", func() { coder.Bool(380, &s.MustBeAbleToStart) })
+	coder.Since(2, "api.SubmitRequest.From", func() { wire.Uint(coder, 370, &s.From) })
+	coder.Since(2, "api.SubmitRequest.RefuseImpossible", func() { coder.Bool(380, &s.RefuseImpossible) })
+	coder.Since(2, "api.SubmitRequest.RefuseBlocked", func() { coder.Bool(381, &s.RefuseBlocked) })
 }
 
 // Code implements wire.Message.

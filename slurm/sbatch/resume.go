@@ -27,7 +27,8 @@ func (r *Rerun) placeInPipeline(original *api.Original, request *api.SubmitReque
 	if err != nil {
 		return nil, err
 	}
-	request.MustBeAbleToStart = !r.Force
+	request.RefuseImpossible = !r.Force
+	request.RefuseBlocked = !r.Force && r.planned == nil // for each job of a chain, that would take quadratic time
 	if r.takesPlace(original, request, selected) {
 		for i := range request.Jobs {
 			invocation := *request.Jobs[i].Request.Invocation
@@ -196,7 +197,7 @@ func isRefusal(err error) bool {
 func (r *resumption) resubmit(step *api.ResumeStep, result *v1.ResumedJob) error {
 	r.ids[step.As] = 0
 	var original api.Original
-	if err := r.cluster.Original(&api.OriginalRequest{Job: api.JobRef{ID: step.Job}, ForRerun: true}, &original); err != nil {
+	if err := r.cluster.Original(&api.OriginalRequest{Job: api.JobRef{ID: step.Job}, ForRerun: true, IsPlanned: true}, &original); err != nil {
 		return err
 	}
 	again := &Rerun{SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, planned: &step.New}

@@ -28,11 +28,8 @@ func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out 
 	return nil
 }
 
-// checkAbleToStart refuses jobs that could never start, because of their request or of a dependency.
-func (s *submission) checkAbleToStart(ctx context.Context, jobs []state.NewJob) error {
-	if s.cannotStart != "" {
-		return &api.Error{Kind: api.ErrState, Text: "the new job could not start: " + s.cannotStart, Hint: "change its options, or force the submission"}
-	}
+// checkNotBlocked refuses jobs that could never start because of a dependency.
+func (s *submission) checkNotBlocked(ctx context.Context, jobs []state.NewJob) error {
 	p := readmodel.NewPipelines(ctx, s.core, s.snap, s.r)
 	for i := range jobs {
 		n := &jobs[i]

@@ -85,6 +85,13 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 	if err := s.checkRequest(req); err != nil {
 		return nil, err
 	}
+	original, err := s.findResumedOriginal(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if original != nil {
+		return s.resumeInsteadOfCopy(ctx, original, reply)
+	}
 	for i := range req.Jobs {
 		req.Jobs[i].Request.Cron = job.Cron{} // only crontab.set creates recurring jobs
 	}
@@ -112,8 +119,11 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 	if err := checkSizes(snap, cmd.Jobs); err != nil {
 		return nil, err
 	}
-	if req.MustBeAbleToStart && !req.TestOnly {
-		if err := s.checkAbleToStart(ctx, cmd.Jobs); err != nil {
+	if req.RefuseImpossible && !req.TestOnly && s.cannotStart != "" {
+		return nil, &api.Error{Kind: api.ErrState, Text: "the new job could not start: " + s.cannotStart, Hint: "change its options, or force the submission"}
+	}
+	if req.RefuseBlocked && !req.TestOnly {
+		if err := s.checkNotBlocked(ctx, cmd.Jobs); err != nil {
 			return nil, err
 		}
 	}
@@ -227,7 +237,10 @@ func (s *submission) checkJobs(req *api.SubmitRequest) error {
 			return api.Reject(api.ErrInvalid, api.CodeArray)
 		}
 	}
-	return checkComponents(req.Jobs)
+	if err := checkComponents(req.Jobs); err != nil {
+		return err
+	}
+	return s.shareRestartOptions(req.Jobs)
 }
 
 // checkJobCount checks that the cluster has room for n more job records.

@@ -65,7 +65,7 @@ func getOriginal(ctx context.Context, core service.Core, r *service.Request, q *
 		return original, nil
 	}
 	original.Environment = environment
-	if original.Terms, err = rerunTerms(ctx, core, snap, r, j); err != nil {
+	if original.Terms, err = rerunTerms(ctx, core, snap, r, j, q.IsPlanned); err != nil {
 		return nil, err
 	}
 	var all, failed []*taskset.Set

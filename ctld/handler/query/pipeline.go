@@ -102,7 +102,7 @@ func describeStage(p *readmodel.Pipelines, part pipeline.Part, inPipeline bool) 
 }
 
 // rerunTerms returns how a rerun of the stage with a record would fit into its pipeline.
-func rerunTerms(ctx context.Context, core service.Core, snap *state.Snapshot, r *service.Request, j *job.Job) (*api.RerunTerms, error) {
+func rerunTerms(ctx context.Context, core service.Core, snap *state.Snapshot, r *service.Request, j *job.Job, isPlanned bool) (*api.RerunTerms, error) {
 	p := readmodel.NewPipelines(ctx, core, snap, r)
 	s, err := p.Find(j.ID)
 	if err != nil {
@@ -111,6 +111,9 @@ func rerunTerms(ctx context.Context, core service.Core, snap *state.Snapshot, r 
 	terms := &api.RerunTerms{Unsuccessful: s.Failed}
 	if snap.Version() >= 2 {
 		terms.RerunOf = s.Family()
+	}
+	if isPlanned {
+		return terms, nil
 	}
 	if len(s.Waits) > 0 || s.IsArray && !s.Failed.Empty() {
 		if err := p.LinkAll(j); err != nil {

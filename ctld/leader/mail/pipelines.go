@@ -92,6 +92,7 @@ func (ps *pipelines) update(snap *state.Snapshot, before, after *job.Job) {
 	if after != nil {
 		s.pipeline.count(after, 1)
 		ps.follow(snap, s, after)
+		ps.joinOriginal(s, after)
 	}
 	p := s.pipeline
 	hasEnded := after != nil && after.IsTerminal() && (before == nil || !before.IsTerminal())
@@ -136,6 +137,16 @@ func (ps *pipelines) follow(snap *state.Snapshot, s *stage, j *job.Job) {
 		if other := snap.Job(d.On); other == nil || other.Owner.UID == ps.owner.UID {
 			ps.merge(s.pipeline, ps.stage(parentKey(snap, j.Request.Name, d)).pipeline)
 		}
+	}
+}
+
+// joinOriginal adds a rerun to the pipeline of the job that it replaces. No dependency does so for the last job of a pipeline.
+func (ps *pipelines) joinOriginal(s *stage, j *job.Job) {
+	if s.isSeen || j.Request.Invocation == nil || j.Request.Invocation.RerunOf == 0 {
+		return
+	}
+	if original := ps.stages[stageKey{id: j.Request.Invocation.RerunOf}]; original != nil && original.pipeline.jobs > 1 {
+		ps.merge(s.pipeline, original.pipeline)
 	}
 }
 
