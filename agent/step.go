@@ -45,12 +45,15 @@ type stepRun struct {
 	connecting chan struct{}               // see maxConnecting
 	finished   sync.WaitGroup              // streams that stay open for dismissNodes
 
-	mu         sync.Mutex // guards the fields below and writes to the client
-	nodes      []api.NodeResume
-	exited     map[uint32]bool // ranks of the tasks that have exited
-	succeeded  map[int]int     // number of tasks that exited with status 0, by node
-	end        api.StepEndRequest
-	flushTimer *time.Timer // flushes buffered events; nil if there are none
+	mu        sync.Mutex // guards the fields below and writes to the client
+	nodes     []api.NodeResume
+	exited    map[uint32]bool // ranks of the tasks that have exited
+	succeeded map[int]int     // number of tasks that exited with status 0, by node
+	end       api.StepEndRequest
+	// firstSuccess is the first task that has exited with status 0, at firstSuccessAt.
+	firstSuccess   uint32
+	firstSuccessAt time.Time
+	flushTimer     *time.Timer // flushes buffered events; nil if there are none
 
 	failures    nodeFailures
 	endChecks   coalesce.Group[bool] // see checkEnding
@@ -401,6 +404,9 @@ func (r *stepRun) recordEvent(i int, e *api.StepEvent) (duplicate bool) {
 		r.exited[e.Exit.Task] = true
 		if e.Exit.Status == 0 && e.Exit.Signal == 0 {
 			r.countSuccess(i)
+			if r.firstSuccessAt.IsZero() {
+				r.firstSuccess, r.firstSuccessAt = e.Exit.Task, time.Now()
+			}
 		}
 		r.end.Add(uint32(i), e.Exit)
 	}
@@ -415,6 +421,11 @@ func (r *stepRun) reportEnd() {
 	}
 	if len(r.exited) < int(r.grant.Tasks) && r.end.ExitCode == 0 {
 		r.end.Signal = max(r.end.Signal, 9)
+	}
+	r.end.EarlyExit = nil
+	isStopped := r.ending.Load() || r.end.Signal != 0
+	if seconds := time.Since(r.firstSuccessAt).Seconds(); r.grant.ReportsEarlyExit && isStopped && !r.firstSuccessAt.IsZero() && seconds >= job.MinEarlyExitSeconds {
+		r.end.EarlyExit = &job.EarlyExit{Task: r.firstSuccess, Seconds: uint32(seconds)}
 	}
 	// The tasks may have been killed for a node failure that the watch has not reported yet.
 	var reply api.StepEndReply

@@ -39,6 +39,8 @@ type NodeActivity struct {
 	Wait *StepWait `wire:"8"`
 	// Failures has at most MaxStepFailures. They quote the job's output, so the controller does not pass them on.
 	Failures []StepFailure `wire:"9"`
+	// MemoryKills lists up to MaxStepFailures running steps, or job.BatchStep, that have lost a process for lack of memory.
+	MemoryKills []job.StepID `wire:"350,since=2"`
 }
 
 // StepFailure is the first failure among some of a step's tasks.

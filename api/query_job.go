@@ -15,7 +15,7 @@ type JobFields uint32
 const (
 	JobRequest    JobFields = 1 << iota // Request, Deps, SchedEval
 	JobAllocated                        // Alloc
-	JobSteps                            // Steps
+	JobSteps                            // Steps and WaitingSteps
 	JobResources                        // Requested and Used
 	JobPlanned                          // SchedNodes and the planned start
 	JobEnding                           // End

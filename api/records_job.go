@@ -10,53 +10,54 @@ import (
 // JobRecord is the read-only view of a job. The base fields are always set; the others only if the
 // query's JobFields select them.
 type JobRecord struct {
-	ID                job.ID          `wire:"1"`
-	Array             JobArray        `wire:"2"`
-	Het               JobHet          `wire:"3"`
-	State             job.State       `wire:"4"`
-	Flags             job.Flag        `wire:"5"`
-	Imported          bool            `wire:"255"` // it ran under Slurm
-	PowersUp          bool            `wire:"230"` // it waits for nodes to power up
-	Name              string          `wire:"6"`
-	Owner             JobOwner        `wire:"7"`
-	Partition         string          `wire:"8"` // may be a comma-separated list while the job is pending
-	Account           string          `wire:"9"`
-	QOS               string          `wire:"10"`
-	Reservation       string          `wire:"11"`
-	Reason            job.Reason      `wire:"12"`
-	LastPendingReason job.Reason      `wire:"31"` // last pending reason before the start, ignoring Priority and Resources
-	Detail            string          `wire:"13"` // if set, shown instead of the name of Reason
-	Nodes             string          `wire:"14"` // hostlist of the current or past allocation
-	BatchHost         string          `wire:"15"`
-	Count             JobCount        `wire:"16"`
-	Memory            job.Memory      `wire:"17"`
-	GPUDefaults       job.GPUDefaults `wire:"105"` // the defaults that apply to the job
-	Priority          uint32          `wire:"18"`
-	Times             job.Times       `wire:"19"`
-	Attempt           uint32          `wire:"20"`
-	SLUID             uint64          `wire:"21"`
-	ResizedSLUID      uint64          `wire:"100"` // see job.Job
-	Held              job.Hold        `wire:"22"`
-	Request           *job.Request    `wire:"23"`
-	Deps              string          `wire:"24"` // dependencies as printed by squeue %E
-	Alloc             *job.Allocation `wire:"25"`
-	Steps             []job.Step      `wire:"26"`
-	Requested         job.Resources   `wire:"27"`
-	Used              job.Resources   `wire:"28"`
-	SchedNodes        string          `wire:"29"`
-	End               *job.Result     `wire:"30"`
-	Preemptable       job.Time        `wire:"32"`  // when a started job becomes preemptable; 0 for never; needs JobRequest
-	Preempted         job.Time        `wire:"33"`  // when the job was selected for preemption; 0 if it was not
-	Ranks             []JobRank       `wire:"34"`  // one for each partition in Partition
-	Preemption        *job.Preemption `wire:"75"`  // the most recent one, in this or an earlier attempt; may be nil
-	Faults            string          `wire:"42"`  // see job.Job.FaultSummary
-	Recovery          *JobRecovery    `wire:"113"` // nil without --on-node-fail, --on-straggler or --max-restarts
-	HasETTR           bool            `wire:"140"` // the job has incidents or recovery options
-	ImagePins         []job.ImagePin  `wire:"152"` // with JobRequest
-	Standing          *job.Standing   `wire:"35"`  // nil unless the job runs and guarantees concern it
-	Endpoint          *JobEndpoint    `wire:"275"` // with JobRequest; nil unless the job serves HTTP
-	Period            *job.Period     `wire:"36"`
-	Shape             *JobShape       `wire:"37"`
+	ID                job.ID            `wire:"1"`
+	Array             JobArray          `wire:"2"`
+	Het               JobHet            `wire:"3"`
+	State             job.State         `wire:"4"`
+	Flags             job.Flag          `wire:"5"`
+	Imported          bool              `wire:"255"` // it ran under Slurm
+	PowersUp          bool              `wire:"230"` // it waits for nodes to power up
+	Name              string            `wire:"6"`
+	Owner             JobOwner          `wire:"7"`
+	Partition         string            `wire:"8"` // may be a comma-separated list while the job is pending
+	Account           string            `wire:"9"`
+	QOS               string            `wire:"10"`
+	Reservation       string            `wire:"11"`
+	Reason            job.Reason        `wire:"12"`
+	LastPendingReason job.Reason        `wire:"31"` // last pending reason before the start, ignoring Priority and Resources
+	Detail            string            `wire:"13"` // if set, shown instead of the name of Reason
+	Nodes             string            `wire:"14"` // hostlist of the current or past allocation
+	BatchHost         string            `wire:"15"`
+	Count             JobCount          `wire:"16"`
+	Memory            job.Memory        `wire:"17"`
+	GPUDefaults       job.GPUDefaults   `wire:"105"` // the defaults that apply to the job
+	Priority          uint32            `wire:"18"`
+	Times             job.Times         `wire:"19"`
+	Attempt           uint32            `wire:"20"`
+	SLUID             uint64            `wire:"21"`
+	ResizedSLUID      uint64            `wire:"100"` // see job.Job
+	Held              job.Hold          `wire:"22"`
+	Request           *job.Request      `wire:"23"`
+	Deps              string            `wire:"24"` // dependencies as printed by squeue %E
+	Alloc             *job.Allocation   `wire:"25"`
+	Steps             []job.Step        `wire:"26"`
+	WaitingSteps      []job.WaitingStep `wire:"350,since=2"`
+	Requested         job.Resources     `wire:"27"`
+	Used              job.Resources     `wire:"28"`
+	SchedNodes        string            `wire:"29"`
+	End               *job.Result       `wire:"30"`
+	Preemptable       job.Time          `wire:"32"`  // when a started job becomes preemptable; 0 for never; needs JobRequest
+	Preempted         job.Time          `wire:"33"`  // when the job was selected for preemption; 0 if it was not
+	Ranks             []JobRank         `wire:"34"`  // one for each partition in Partition
+	Preemption        *job.Preemption   `wire:"75"`  // the most recent one, in this or an earlier attempt; may be nil
+	Faults            string            `wire:"42"`  // see job.Job.FaultSummary
+	Recovery          *JobRecovery      `wire:"113"` // nil without --on-node-fail, --on-straggler or --max-restarts
+	HasETTR           bool              `wire:"140"` // the job has incidents or recovery options
+	ImagePins         []job.ImagePin    `wire:"152"` // with JobRequest
+	Standing          *job.Standing     `wire:"35"`  // nil unless the job runs and guarantees concern it
+	Endpoint          *JobEndpoint      `wire:"275"` // with JobRequest; nil unless the job serves HTTP
+	Period            *job.Period       `wire:"36"`
+	Shape             *JobShape         `wire:"37"`
 	// Place orders pending jobs of equal priority, the lowest first, by their users' turns and then by shortness. It is 0
 	// where neither applies.
 	Place uint64 `wire:"38"`

@@ -230,6 +230,9 @@ type Grant struct {
 	WaitTime        uint32   `wire:"86"`
 	OOMKillStep     bool     `wire:"87"`
 
+	// ReportsEarlyExit is set if the controllers accept StepEndRequest.EarlyExit.
+	ReportsEarlyExit bool `wire:"350,since=2"`
+
 	// OnNodeFail is job.NodeFailRestartStep if srun launches the step again after a node failure,
 	// job.NodeFailContinue if the step keeps running, and otherwise job.NodeFailDefault.
 	OnNodeFail job.NodeFailAction `wire:"120"`
@@ -298,6 +301,8 @@ type StepEndRequest struct {
 	SucceededOn []uint32 `wire:"9"`
 	// Failure is the first failure among the tasks, or nil.
 	Failure *job.Failure `wire:"185"`
+	// EarlyExit may be set only with Grant.ReportsEarlyExit.
+	EarlyExit *job.EarlyExit `wire:"350,since=2"`
 }
 
 // StepEndReply names the nodes of the step that failed while it ran.

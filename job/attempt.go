@@ -29,6 +29,8 @@ type Attempt struct {
 	Delivery Delivery `wire:"22"`
 	// Idle is what has been reported about its idle GPUs.
 	Idle IdleStage `wire:"340,since=2"`
+	// WaitingSteps has at most MaxWaitingSteps, oldest first. Those that still wait at the end of the attempt stay.
+	WaitingSteps []WaitingStep `wire:"350,since=2"`
 	// WaitTimes breaks down the wait for the allocation. It is nil if there was none, or the reasons are unknown.
 	WaitTimes *WaitTimes `wire:"14"`
 	// Postmortem is nil unless something has failed.

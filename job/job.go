@@ -438,6 +438,9 @@ const (
 	InteractiveStep StepID = 0xfffffffa
 )
 
+// UnnumberedStep is the StepID under which a WaitingStep is displayed. It is neither stored nor sent.
+const UnnumberedStep = 0xfffffffd
+
 // Step is a job step. It is kept after it ends, for accounting.
 type Step struct {
 	ID            StepID      `wire:"1"`
@@ -496,6 +499,8 @@ type Step struct {
 	CancelledByUser string `wire:"185"`
 	// Files completes the patterns in Stdin, Stdout and Stderr. It is zero if none of them names a file.
 	Files StepFiles `wire:"171"`
+	// EarlyExit is nil unless the step was stopped long after one of its tasks had succeeded.
+	EarlyExit *EarlyExit `wire:"350,since=2"`
 }
 
 // StepFiles holds the values for a step's file names that srun takes from its own process. They can differ

@@ -19,6 +19,8 @@ type Postmortem struct {
 	Verdict      Verdict       `wire:"4"`
 	// Origin is the first of the steps that failed in a row up to Step. It is nil if that is Step itself.
 	Origin *FailedStep `wire:"5"`
+	// HasScriptMemoryKill is set if a process of the batch script, outside its steps, was killed for lack of memory.
+	HasScriptMemoryKill bool `wire:"350,since=2"`
 }
 
 // Verdict is a cause of an attempt's end that no other field of its record implies. Result.SystemComment has the

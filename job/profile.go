@@ -9,7 +9,8 @@ import (
 const (
 	// MaxProfilePoints bounds the points of a Profile. It has at least half as many if the attempt ran for long enough.
 	MaxProfilePoints = 48
-	// MinProfileTime is how long an attempt must have been measured on a node to leave a Profile.
+	// MinProfileTime is how long an attempt must have been measured on a node to leave a Profile, unless it has
+	// reached its time limit.
 	MinProfileTime = Time(3 * 60_000)
 	// profileTick is the shortest period of a point. It exceeds the time between two samples.
 	profileTick = Time(8000)
@@ -79,6 +80,29 @@ func (p *Profile) Points() (points []ProfilePoint) {
 func (p *Profile) Middle(i int) Time {
 	period := profileTick << p.Scale
 	return (Time(p.First)+Time(i))*period + period/2
+}
+
+// IdleTail returns for how long the attempt had used next to no CPU, GPU and file I/O when the profile ends. If hasGPUs is
+// set, a period in which they were not measured is not idle. p may be nil.
+func (p *Profile) IdleTail(hasGPUs bool) (idle Time) {
+	if p == nil {
+		return 0
+	}
+	const maxCPUHundredths, maxKBPerSecond = 2, 16
+	points := p.Points()
+	last := len(points) - 1
+	for i, point := range slices.Backward(points) {
+		isIdle := point.CPUHundredths < maxCPUHundredths*point.Seconds && point.ReadKB+point.WrittenKB < maxKBPerSecond*point.Seconds &&
+			point.GPUPercent == 0 && (point.GPUSeconds > 0 || !hasGPUs)
+		switch {
+		case i == last: // it is incomplete, and includes the termination
+		case isIdle, point.Seconds == 0 && i > 0 && points[i-1].Seconds > 0: // a sample can miss a short period
+			idle += profileTick << p.Scale
+		default:
+			return idle
+		}
+	}
+	return idle
 }
 
 // Plus returns the sum of two profiles, either of which may be nil.

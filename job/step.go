@@ -1,6 +1,7 @@
 package job
 
 import (
+	"slices"
 	"sort"
 
 	"muster/internal/bitset"
@@ -25,6 +26,53 @@ type StepTRES struct {
 	PerNode       string `wire:"5"`
 	PerSocket     string `wire:"6"`
 	PerTask       string `wire:"7"`
+}
+
+// EarlyExit describes the first task of a step that exited with status 0.
+type EarlyExit struct {
+	Task uint32 `wire:"1"`
+	// Seconds is how long the step ran on without it.
+	Seconds uint32 `wire:"2"`
+}
+
+// MinEarlyExitSeconds is the least EarlyExit.Seconds that is recorded.
+const MinEarlyExitSeconds = 20
+
+// WaitingStep is an srun that waits for resources which other steps of its job hold. Host and PID identify it.
+type WaitingStep struct {
+	Host  string `wire:"1"`
+	PID   uint32 `wire:"2"`
+	Name  string `wire:"3"`
+	Tasks uint32 `wire:"4"`
+	Since Time   `wire:"5"`
+	// Resource is "CPUs", "memory" or the name of a GRES, which it lacked on Node when it was listed.
+	Resource string `wire:"6"`
+	Node     NodeID `wire:"7"`
+}
+
+// MaxWaitingSteps bounds Attempt.WaitingSteps.
+const MaxWaitingSteps = 64
+
+// Bounded returns w with printable text of bounded size.
+func (w WaitingStep) Bounded() WaitingStep {
+	w.Host = boundedText(w.Host, maxNameBytes)
+	w.Name = boundedText(w.Name, maxNameBytes)
+	w.Resource = boundedText(w.Resource, maxNameBytes)
+	return w
+}
+
+// WaitingStepIndex returns the index in j.Attempt.WaitingSteps of the srun with a host and process ID, or -1.
+func (j *Job) WaitingStepIndex(host string, pid uint32) int {
+	return slices.IndexFunc(j.Attempt.WaitingSteps, func(w WaitingStep) bool { return w.PID == pid && w.Host == boundedText(host, maxNameBytes) })
+}
+
+// CurrentWaitingSteps returns the steps that wait now. An srun that dies during a failover stays in Attempt.WaitingSteps,
+// but none can be waiting for other steps while there are none.
+func (j *Job) CurrentWaitingSteps() []WaitingStep {
+	if !j.State.IsActive() || !slices.ContainsFunc(j.Attempt.Steps, func(s Step) bool { return s.IsActive() }) {
+		return nil
+	}
+	return j.Attempt.WaitingSteps
 }
 
 // RequestedTRES returns the step's resource requests.

@@ -44,6 +44,8 @@ func StepName(s job.StepID) string {
 		return "extern"
 	case job.InteractiveStep:
 		return "interactive"
+	case job.UnnumberedStep:
+		return "TBD"
 	}
 	return fmt.Sprint(uint32(s))
 }

@@ -204,6 +204,9 @@ func (m *Machine) noteCircumstances(r *jobRow, c *AttemptReport, n *partition.No
 	}
 	if c.Ended && r.Alloc.IsBatchShare(at) {
 		r.noteScriptEnd(c)
+		if c.OOM && m.work.Version() >= 2 { // the state does not say so if something else has ended the attempt
+			r.editPostmortem().HasScriptMemoryKill = true
+		}
 	}
 	return r
 }

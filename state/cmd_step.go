@@ -86,6 +86,9 @@ func (c *StepCreate) apply(m *Machine) Result {
 	s.End = 0
 	s.Suspended = -r.Times.TotalSuspended()
 	m.markIncidentsStepStarted(r)
+	if !m.isEnding(r) {
+		r.removeWaitingStep(s.Host, s.PID)
+	}
 	return m.addStep(r, &s)
 }
 
@@ -223,7 +226,8 @@ type StepEnd struct {
 	// SucceededOn holds the indexes of the step's nodes on which all tasks exited with status 0.
 	SucceededOn *bitset.Set `wire:"10"`
 	// Failure is the step's first failure, or nil.
-	Failure *job.Failure `wire:"185"`
+	Failure   *job.Failure   `wire:"185"`
+	EarlyExit *job.EarlyExit `wire:"350,since=2"`
 }
 
 // Kind implements Command.
@@ -248,6 +252,7 @@ func (c *StepEnd) apply(m *Machine) Result {
 	}
 	s.Usage = c.Usage
 	s.Ranges = c.Ranges
+	s.EarlyExit = c.EarlyExit
 	s.Parts = nil // most of a wide step's size, and needed only while it holds resources
 	s.Holder = nil
 	end := min(c.At, m.work.now)

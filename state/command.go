@@ -136,6 +136,9 @@ const (
 	KindAdvanceRollout Kind = 101 // since version 2
 )
 
+// KindStepWait is the kind of StepWait.
+const KindStepWait Kind = 107 // since version 2
+
 // KindReportIdleGPUs is the kind of ReportIdleGPUs.
 const KindReportIdleGPUs Kind = 104 // since version 2
 
@@ -193,6 +196,7 @@ var commandConstructors = [...]func() Command{
 	KindEnableAutoResume:    func() Command { return new(EnableAutoResume) },
 	KindRecoverStep:         func() Command { return new(RecoverStep) },
 	KindStepCancel:          func() Command { return new(StepCancel) },
+	KindStepWait:            func() Command { return new(StepWait) },
 	KindSetStepLimit:        func() Command { return new(SetStepLimit) },
 	KindAmendHistory:        func() Command { return new(AmendHistory) },
 	KindSetTimeLimits:       func() Command { return new(SetTimeLimits) },

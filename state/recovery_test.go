@@ -476,6 +476,9 @@ func (g *generator) interruptionCmd(j *job.Job, share *job.Share) Command {
 		slow := Straggler{Node: share.Node, Evidence: "slow"}
 		return &ReportStragglers{Run: RunOf(j), Slow: []Straggler{slow}}
 	case 3:
+		if g.pick("waiting step", 2) == 0 {
+			return &StepWait{Job: j.ID, Attempt: j.Attempt.Number, Step: job.WaitingStep{PID: uint32(g.pick("srun", 2))}, IsOver: g.pick("wait is over", 3) == 0}
+		}
 		return &EnableAutoResume{Job: j.ID, Attempt: j.Attempt.Number}
 	case 4:
 		return &AttemptReport{Job: j.ID, Attempt: j.Attempt.Number, Node: share.Name, LeaseHeld: true}

@@ -39,6 +39,11 @@ func (e *ending) noteDelivery(its string, j *job.Job) {
 	case job.DeliveryGuessed:
 		e.note("%s checkpoint warning found no handler for %s, and went to a Go program, which may have ignored it.", its, signal)
 	case job.DeliveryTrapped:
+		if s := stepLeftRunning(j); s != nil {
+			e.note("%s checkpoint warning reached a shell's trap for %s, and the script then ended while step %s still ran, so that step was killed.", its, signal, slurm.StepName(s.ID))
+			e.advise("A trap interrupts wait. To let the step save its work, replace wait with: until wait; do :; done")
+			return
+		}
 		e.note("%s checkpoint warning reached only a shell's trap for %s, which does not run during a foreground command.", its, signal)
 	case job.DeliveryHandled:
 		e.note("%s checkpoint warning reached a handler for %s. Its output names the process.", its, signal)

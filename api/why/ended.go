@@ -11,10 +11,13 @@ import (
 	"muster/internal/english"
 	"muster/job"
 	"muster/job/failure"
+	"muster/slurm"
 )
 
 // CauseUnknown is the cause of a failure of which Muster knows only the exit code.
 const CauseUnknown = "unknown"
+
+const causeOutOfMemory = "out_of_memory"
 
 // Reader holds what the explanation of an ended job needs besides the job's record.
 type Reader struct {
@@ -157,12 +160,15 @@ func (e *ending) decide() {
 		e.explainCancellation()
 	case j.State == job.Timeout && j.Attempt.Ending.Cause == job.CauseUsageLimit:
 		e.explainUsageLimit()
+		e.tellMemoryKills()
 	case j.State == job.Timeout:
 		e.explainTimeout()
 	case j.State == job.Preempted:
 		e.explainPreemption()
+		e.tellMemoryKills()
 	case j.State == job.NodeFail:
 		e.explainNodeFailure(interruption)
+		e.tellMemoryKills()
 	case j.State == job.BootFail:
 		e.conclude("boot_failure", "Nodes failed to boot", "could not start, because its nodes did not boot in time")
 		e.advise("Submit it again. The job is not at fault.")
@@ -187,7 +193,7 @@ func (e *ending) decide() {
 		e.advise("Look for an invalid memory access in its kernels, for example with compute-sanitizer.")
 	case isInterrupted:
 		e.conclude(interruption.Cause.String(), "Interrupted", "was interrupted: %s", interruption.Evidence)
-		e.quoteEarlierFailure()
+		e.tellStalls(e.findStalls())
 		e.advise("Submit it again. muster incidents %s shows what happened.", e.reader.JobID)
 	case j.Alloc == nil:
 		e.conclude("not_started", "Could not start", "could not start: %s", cmp.Or(english.Printable(j.Detail), j.Reason.String()))
@@ -199,7 +205,7 @@ func (e *ending) decide() {
 func (e *ending) explainHang(hang *job.Interruption) {
 	e.conclude("hang", "Hung", "hung: %s", hang.Evidence)
 	e.note("Its last sign of progress was at %s.", e.format.date(hang.FaultAt))
-	e.quoteEarlierFailure()
+	e.tellStalls(e.findStalls())
 	e.advise("Read the hang report, whose path is at the end of its output: muster logs %s", e.reader.JobID)
 	e.advise("If it was only slow, raise --hang-timeout or --startup-timeout.")
 }
@@ -211,6 +217,10 @@ func (e *ending) explainCompletion() {
 		e.conclude("completed_with_failed_step", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
 		e.show(c)
 		e.advise("To end a script at its first failure, begin it with set -e.")
+	}
+	if s := stepLeftRunning(e.job); s != nil && e.job.Attempt.Delivery == job.DeliveryNone {
+		e.note("Its script ended while step %s still ran, so that step was killed.", slurm.StepName(s.ID))
+		e.advise("If step %s was meant to finish, end the script with wait.", slurm.StepName(s.ID))
 	}
 }
 
@@ -230,7 +240,7 @@ func (e *ending) explainCancellation() {
 			e.Title = "Canceled by " + user
 			e.advise("Ask %s why.", user)
 		}
-		e.quoteEarlierFailure()
+		e.tellStalls(e.findStalls())
 	case j.Reason == job.ReasonDependencyNeverSatisfied:
 		e.conclude("dependency", "Dependency failed", "was canceled, because its dependency can never be satisfied")
 		for _, d := range j.Deps {
@@ -270,6 +280,7 @@ func (e *ending) explainTimeout() {
 	j := e.job
 	if j.Alloc != nil && j.Alloc.ReservationEnd != 0 && j.Alloc.ReservationEnd <= j.Times.LimitEnd {
 		e.conclude("reservation_ended", "Reservation ended", "was stopped at the end of reservation %s", j.Alloc.Reservation)
+		e.tellStalls(e.findStalls())
 		e.advise("Start it earlier, or ask an administrator to extend the reservation.")
 		return
 	}
@@ -277,17 +288,47 @@ func (e *ending) explainTimeout() {
 	if j.Request.WantsCheckpointWarnings() && j.Times.End < j.Times.LimitEnd {
 		e.note("It stopped before the limit, but after the checkpoint warning, so it counts as unfinished.")
 	}
-	if c := e.quoteEarlierFailure(); c != nil && c.step != nil && c.failure != nil && !c.failure.IsStopped {
-		e.advise("To end a step when one of its tasks fails, use srun --kill-on-bad-exit.")
-		return
+	doubt, isRemedy := e.explainWait()
+	advice := "Raise --time, or save checkpoints and resume with --checkpoint-signal."
+	if j.Request.WantsCheckpointWarnings() {
+		advice = "Submit it again. It continues only if it has saved a checkpoint and reads it. To need fewer restarts, raise --time."
 	}
 	switch {
-	case j.IsRequeuing():
-	case j.Request.WantsCheckpointWarnings():
-		e.advise("Submit it again. It continues only if it has saved a checkpoint and reads it. To need fewer restarts, raise --time.")
+	case j.IsRequeuing(), !isRemedy:
+	case doubt == "":
+		e.advise("%s", advice)
 	default:
-		e.advise("Raise --time, or save checkpoints and resume with --checkpoint-signal.")
+		e.advise("More time helps only if %s. In that case: %s", doubt, advice)
 	}
+}
+
+// explainWait says what a job that has reached its time limit may have been waiting for. isRemedy is false if more time
+// would not have helped, and otherwise doubt is a stall.doubt, or "" if nothing speaks against it.
+func (e *ending) explainWait() (doubt string, isRemedy bool) {
+	s := e.tellStalls(e.findStalls())
+	idle, isIdle := e.idleTime()
+	if s != nil {
+		if s.isMemoryKill() && s.doubt == "" {
+			e.Cause = causeOutOfMemory
+		}
+		e.Title, e.kind = e.Title+": "+s.title, s.title
+		if s.culprit != nil && s.culprit.isQuoted {
+			e.kind = s.culprit.failure.Finding.Kind()
+		}
+		if isIdle {
+			e.note("It had been idle for at least %s.", idle)
+		}
+		return s.doubt, s.doubt != ""
+	}
+	if isIdle {
+		e.Sentence += fmt.Sprintf(". It had been idle for at least %s, with next to no computing or file I/O", idle)
+		e.advise("Find out what it was waiting for, such as a process that has died or never started. --hang-timeout ends a stuck job early, and saves its stacks.")
+		return "it was meant to wait", true
+	}
+	if f := &e.script().Finding; f.Errors > 0 && !hasOnlyNotices(f, e.job.Notice) {
+		return "it has gone on working after the error in its output", true
+	}
+	return "", true
 }
 
 func (e *ending) explainPreemption() {

@@ -80,7 +80,7 @@ func TestEnded(t *testing.T) {
 		}, "time_limit_signal", "failed, probably because --signal sent it SIGTERM before its time limit: its script on n1 exited with code 1."},
 		{job.OutOfMemory, nil, "out_of_memory", "ran out of memory: its script on n1 exceeded the memory limit of 100 MiB for that node."},
 		{job.Timeout, nil, "time_limit", "reached its time limit of 1 minute."},
-		{job.Timeout, afterStep(0, 30, false), "time_limit", "reached its time limit of 1 minute."},
+		{job.Timeout, afterStep(0, 30, false), "time_limit", "reached its time limit of 1 minute, but before that " + fullDisk},
 		{job.Timeout, func(j *job.Job) {
 			j.Alloc.Reservation = "class"
 			j.Alloc.ReservationEnd = endTime

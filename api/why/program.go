@@ -195,24 +195,6 @@ func (e *ending) followsOwnSignal() bool {
 	return j.Request.Signal.Number != 0 && j.Times.LimitEnd != 0 && j.Times.LimitEnd.Sub(j.RunEnd()) <= lead
 }
 
-// quoteEarlierFailure shows a failure that the job's processes had not dealt with when something else ended the job.
-// It returns nil if there is none.
-func (e *ending) quoteEarlierFailure() *culprit {
-	var c *culprit
-	step, script := e.postmortem.Step, e.postmortem.Script
-	switch {
-	case step != nil && step.First != nil && step.End >= e.job.RunEnd() && (step.First.IsStopped || step.First.At < e.job.RunEnd()):
-		c = e.describeStep(step)
-	case script != nil && script.Finding.Signature != "" && (script.IsStopped || e.job.State == job.Cancelled):
-		c = e.describeFailure(script, nil)
-	default:
-		return nil
-	}
-	e.Sentence += ", but before that " + c.clause()
-	e.show(c)
-	return c
-}
-
 func (e *ending) describeStep(step *job.FailedStep) *culprit {
 	c := &culprit{step: step, subject: "step " + slurm.StepName(step.ID)}
 	switch {
@@ -224,7 +206,7 @@ func (e *ending) describeStep(step *job.FailedStep) *culprit {
 	case step.CancelledBy != "" && step.First == nil:
 		c.set("step_canceled", "Step canceled", "was canceled by "+step.CancelledBy, "")
 	case step.State == job.OutOfMemory && step.First == nil:
-		c.set("out_of_memory", "Out of memory", "exceeded its memory limit", "Raise --mem.")
+		c.set(causeOutOfMemory, "Out of memory", "exceeded its memory limit", "Raise --mem.")
 	case step.First == nil && step.Status > 128:
 		e.describeSignal(c, uint8(step.Status-128))
 	case step.First == nil:
@@ -290,7 +272,7 @@ func (e *ending) describeEnd(c *culprit, f *job.Failure) {
 	c.set(CauseUnknown, fmt.Sprintf("Exit code %d", code), describeExit(code, 0), "")
 	switch {
 	case f.Signal == job.OOMSignal:
-		c.set("out_of_memory", "Out of memory", "exceeded "+e.describeMemoryLimit(f), "Raise --mem, or use less memory. seff "+e.reader.JobID+" shows the usage.")
+		c.set(causeOutOfMemory, "Out of memory", "exceeded "+e.describeMemoryLimit(f), e.adviseOnMemory(f))
 	case f.Finding.IsAbort:
 		c.phrase = "aborted the MPI program"
 	case isCrash:
@@ -390,17 +372,37 @@ func (e *ending) nodeOf(f *job.Failure) string {
 	return ""
 }
 
-func (e *ending) describeMemoryLimit(f *job.Failure) string {
-	limit := f.MemoryMB
-	if a := e.job.Alloc; a != nil && limit == 0 {
-		if i := slices.IndexFunc(a.Nodes, func(s job.Share) bool { return s.Name == f.Node }); i >= 0 {
-			limit = a.Nodes[i].MemoryMB
+// jobMemoryOn returns the job's memory on a node in MiB, or 0 if that is not known.
+func (e *ending) jobMemoryOn(node string) uint64 {
+	if a := e.job.Alloc; a != nil {
+		if i := slices.IndexFunc(a.Nodes, func(s job.Share) bool { return s.Name == node }); i >= 0 {
+			return a.Nodes[i].MemoryMB
 		}
 	}
+	return 0
+}
+
+func (e *ending) describeMemoryLimit(f *job.Failure) string {
+	limit := cmp.Or(f.MemoryMB, e.jobMemoryOn(f.Node))
 	if limit == 0 {
 		return "its memory limit"
 	}
 	return fmt.Sprintf("the memory limit of %d MiB for that node", limit)
+}
+
+// adviseOnMemory names the limit to raise after a kill. Nobody knows how much the process needed, so the command doubles it.
+func (e *ending) adviseOnMemory(f *job.Failure) string {
+	j, id := e.job, e.reader.JobID
+	limit := e.jobMemoryOn(f.Node)
+	if f.MemoryMB != 0 && f.MemoryMB < limit {
+		return fmt.Sprintf("Raise --mem of that srun, which has %d of the job's %d MiB on the node, or use less memory.", f.MemoryMB, limit)
+	}
+	advice := "Raise --mem, or use less memory. seff " + id + " shows the usage."
+	hasWholeNode := j.Request.Memory.Per == job.MemoryPerNode && j.Request.Memory.MB == 0
+	if limit == 0 || hasWholeNode || !e.reader.MayReadOutput || j.Request.Interactive || j.Het.Leader != 0 || j.Imported || j.IsRequeuing() {
+		return advice
+	}
+	return fmt.Sprintf("%s To try twice as much: muster rerun %s -- --mem=%dM", advice, id, 2*limit)
 }
 
 // show adds the evidence and the advice for a culprit.

@@ -18,16 +18,23 @@ type Unfinished struct {
 	Job     *job.Job   // with all steps of its attempt
 	Earlier []*job.Job // its earlier attempts, oldest first
 	// Failures holds the reports of its nodes, including those about steps that have ended.
-	Failures []api.StepFailure
+	Failures    []api.StepFailure
+	MemoryKills []MemoryKill
+	Now         job.Time
 }
 
-// Trouble returns what has gone wrong so far. The summary has a cause only if tasks of a running step
-// have failed. Otherwise a sentence continues that of the job.
+// Trouble returns what has gone wrong so far. The summary has a cause only if a part of the job has died or is
+// kept waiting. Otherwise a sentence continues that of the job.
 func Trouble(u *Unfinished, reader *Reader) *Summary {
 	e := newEnding(u.Job, reader)
 	if u.Job.State == job.Running && u.Job.Attempt.Phase == job.PhaseRunning && u.Job.Attempt.Cancel == nil {
 		e.explainDeadTasks(u.Failures)
-		if step := e.postmortem.Step; step != nil && step.First != nil {
+		e.explainLiveStalls(u)
+		if step := e.postmortem.Step; step != nil && step.State == job.OutOfMemory && !step.IsFollowed && e.Cause == "" {
+			c := e.describeStep(step)
+			e.conclude(c.cause, c.title, "Job %s is running, but at %s %s.", e.reader.JobID, e.format.date(step.End), c.clause())
+			e.show(c)
+		} else if step != nil && step.First != nil {
 			e.noteStep("Earlier", step)
 		}
 		e.showUnexplainedOutput()

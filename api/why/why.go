@@ -3,6 +3,7 @@ package why
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ func Format(r *api.WhyReply) string {
 	p.printEndpoint(r.Endpoint)
 	switch {
 	case r.State == job.Pending:
-		p.printPending(r)
+		p.printPending(r, summary.Sentence)
 	case r.Booting == "":
 		p.printStaging(r.Job, r.Staging)
 		p.printCleanup(r.Activity)
@@ -36,8 +37,13 @@ func Format(r *api.WhyReply) string {
 	return p.text.String()
 }
 
-func (p *printer) printPending(r *api.WhyReply) {
-	p.printReasons(r.Reasons)
+func (p *printer) printPending(r *api.WhyReply, sentence string) {
+	reasons := r.Reasons
+	if len(reasons) > 0 && reasons[0].Detail != "" && strings.Contains(sentence, english.Printable(reasons[0].Detail)) {
+		p.line("  Its reason is %s.", reasons[0].Reason)
+		reasons = reasons[1:]
+	}
+	p.printReasons(reasons)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}
@@ -48,6 +54,9 @@ func (p *printer) printPending(r *api.WhyReply) {
 	p.printStart(r)
 	if r.Likely.IsKnown() {
 		p.line("It is likely to start %s.", describeWait(r.Likely))
+		if r.Planned != 0 {
+			p.line("The two differ because the plan assumes that jobs run to their time limits, whereas the estimate uses past run times.")
+		}
 	}
 	p.printSuggestions(r)
 }
@@ -73,8 +82,10 @@ func (p *printer) printEndpoint(e *api.JobEndpoint) {
 }
 
 func (p *printer) printReasons(reasons []api.WhyReason) {
-	for _, w := range reasons {
-		p.line("  %s: %s", w.Reason, w.Detail)
+	for i, w := range reasons {
+		if !slices.Contains(reasons[:i], w) {
+			p.line("  %s: %s", w.Reason, w.Detail)
+		}
 	}
 }
 
@@ -266,7 +277,7 @@ func (p *printer) printTurn(r *api.WhyReply) {
 	case r.Turn == 1:
 		p.line("%s This job's user is next.", rule)
 	default:
-		p.line("%s This job's user is behind %s.", rule, english.Count(int(r.Turn-1), "other user"))
+		p.line("%s This job's user is number %d in line. A user has a separate place for each account.", rule, r.Turn)
 	}
 }
 

@@ -226,9 +226,9 @@ func judge(entries []entry, at int, w window, exit Exit) (isCause, isCertain boo
 	// The lines after such an exception are the rest of its message, or come from the shutdown that it has begun.
 	isFatal := t.isOutermost && (!hasProgress || t.isUncaught) && !w.isStale
 	switch status := job.ShellStatus(exit.Code, exit.Signal); {
-	case exit.IsStopped:
+	case exit.IsStopped && (isLast || !w.isScript):
 		return isLast && !w.isReaction, true
-	case status == 0: // the script has gone on after a command that may have failed
+	case status == 0, exit.IsStopped: // the script has gone on after a command that may have failed
 		return t.isUncaught || isFatal && !isHandled && !t.isLogged(), false
 	case isFatal && status == 1:
 		isRest := !hasProgress && (t.isUncaught || !w.isScript && !w.isFollowed && !t.isLogged())

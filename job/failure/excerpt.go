@@ -85,8 +85,16 @@ func (e *entry) indent() int { return len(e.body) - len(strings.TrimLeft(e.body,
 // fold returns the last lines of a stream without frames, the noise of launchers, rules and repetitions.
 func fold(lines []line) []entry {
 	var entries []entry // the latest first
-	for i := len(lines) - 1; i >= 0 && len(entries) < maxEntries; i-- {
+	looksAbove := false // a closing line refers to an error that has not been found yet
+	for i := len(lines) - 1; i >= 0 && (len(entries) < maxEntries || looksAbove); i-- {
 		l := &lines[i]
+		if len(lines)-i <= tailLines && grammar().lookAbove.MatchString(l.body) {
+			looksAbove = true
+		} else if looksAbove && isSentence(l) && toneOf(l, l.body) >= complaint {
+			looksAbove = false
+		} else if len(entries) >= maxEntries {
+			continue
+		}
 		if l.role == frame || l.role == userFrame || l.role == boilerplate || grammar().launcher.MatchString(l.body) ||
 			!strings.ContainsFunc(l.body, func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }) {
 			continue
@@ -109,6 +117,9 @@ func fold(lines []line) []entry {
 	setTones(entries)
 	return entries
 }
+
+// isSentence tells a message from the name of a file, such as error.log.
+func isSentence(l *line) bool { return strings.Contains(strings.TrimSpace(l.body), " ") }
 
 // standsOut reports whether a line differs in a word on which the lines around it agree, as a status of 403 among those of 200.
 func standsOut(before, line, after string) bool {
@@ -160,6 +171,8 @@ func setTones(entries []entry) {
 			isUsage = true
 			e.tone = consequence
 		case isUsage && (e.indent() > 0 || e.tone != errorReport), i > 0 && e.indent() > 1 && e.tone == plain && entries[i-1].tone == aside:
+			e.tone = aside
+		case e.tone == plain && recurrences[e.pattern] > 3 && grammar().waiting.MatchString(e.body): // it shows no progress
 			e.tone = aside
 		case e.tone == plain && recurrences[e.pattern] > 3:
 			e.tone = progress
@@ -221,6 +234,13 @@ func findStart(entries []entry, focus *line) (start, message int) {
 			if lines, hasProgress := distance(entries, i); !hasProgress && (lines <= complaintReach || tone == errorReport && lines <= errorReach) {
 				message = i
 			}
+		}
+	}
+	// A closing line that refers to earlier errors is no message itself, however long the listing between them.
+	closing := lastOf(entries, func(e entry) bool { return e.isRecent && grammar().lookAbove.MatchString(e.body) })
+	if closing >= 0 && (message < 0 || message == closing) {
+		if above := lastOf(entries[:closing], func(e entry) bool { return e.tone >= complaint && isSentence(e.line) }); above >= 0 {
+			message = above
 		}
 	}
 	switch {

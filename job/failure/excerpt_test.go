@@ -148,3 +148,24 @@ func BenchmarkAnalyze_HostileOutput(b *testing.B) {
 		})
 	}
 }
+
+func TestAnalyze_FindsTheErrorAboveAListingOrAWaitingLoop(t *testing.T) {
+	const denied = "rsync: [sender] send_files failed to open \"/src/b.dat\": Permission denied (13)\n"
+	const closing = "\nsent 2,301 bytes  received 779 bytes\nrsync error: some files/attrs were not transferred (see previous errors) (code 23) at main.c(1338)\n"
+	names := strings.NewReplacer("0", "a", "1", "b", "2", "c", "3", "d", "4", "e", "5", "f", "6", "g", "7", "h", "8", "i", "9", "j")
+	analyzer := newAnalyzer(t)
+	for name, c := range map[string]struct {
+		output string
+		exit   Exit
+	}{
+		"numbered files": {denied + counted("f%d.dat\n", 40) + closing, Exit{Code: 23}},
+		"distinct files": {denied + names.Replace(counted("%d.dat\n", 400)) + closing, Exit{Code: 23}},
+		"tar":            {denied + counted("f%d.dat\n", 40) + "tar: Exiting with failure status due to previous errors\n", Exit{Code: 2}},
+		"a waiting loop": {denied + counted("waiting for the data (%d)\n", 40), Exit{Signal: 15, IsStopped: true}},
+	} {
+		f := analyzer.Analyze(&Process{Exit: c.exit, IsScript: true, Streams: []Stream{{Tail: []byte("starting\n" + c.output)}}})
+		if !strings.Contains(firstLines(&f), "Permission denied") || f.Errors == 0 {
+			t.Errorf("%s: got %d errors in\n%s", name, f.Errors, shownLines(&f))
+		}
+	}
+}

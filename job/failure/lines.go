@@ -53,7 +53,7 @@ var grammar = sync.OnceValue(func() (g struct {
 	escape, label, exception, groupMember, errorType, disconnect, probe, warning *regexp.Regexp
 	frame, library, wrapper, stackHeader, stackFrame, stackPlace, place          *regexp.Regexp
 	stepExit, launcher, boilerplate                                              *regexp.Regexp
-	errorReport, consequence, recovery, hint, measure                            *regexp.Regexp
+	errorReport, consequence, recovery, hint, measure, lookAbove, waiting        *regexp.Regexp
 }) {
 	g.escape = regexp.MustCompile(`\x1b(\[[0-?]*[ -/]*[@-~]|\][^\a\x1b]*(\a|\x1b\\)?|.)`)
 	// The labels of srun, torchrun --tee, mpirun --tag-output, Ray, vLLM and torch.distributed, and then vLLM's logger.
@@ -90,6 +90,8 @@ var grammar = sync.OnceValue(func() (g struct {
 		`\*\*\* .*Error \d+$|MPI_Abort|^\W*(error )?stop( \d+)?$|error termination|` +
 		`(execution|compilation) (halted|terminated|aborted|failed)|^\W*(aborting|exiting|stopping)\W*$|exiting (because|now|due)|\d+ errors? generated|errors occurred|is not recoverable|` +
 		`^error in rule |did not complete successfully|^\[\S+:\d+\] (Signal|Failing)`)
+	g.lookAbove = regexp.MustCompile(`(?i)\b(previous|earlier|preceding|above) (error|failure|message)|\b(errors?|see|messages?) above\b`)
+	g.waiting = regexp.MustCompile(`(?i)\bwaiting\b|\bnot (yet )?(ready|up|available)\b`)
 	g.hint = regexp.MustCompile(`(?i)%\||^\++ |^\W*(note|hint|tip|help|wandb):|^srun: [^ef]|^(cuda kernel errors|compile with|search for|exception raised from|see|try|please (check|see|report|refer)|for more|for debugging|set the env|for simplicity)\b|^make\S*: (enter|leav)|^[EI]\d{4} |^\S+ \S+: [EIW] `)
 	// What srun, Muster and torchrun say about the end of a task, a short share or idle GPUs, which the answer has in its own words.
 	g.launcher = regexp.MustCompile(`^srun: (error: \S+: tasks? [\d,-]+: |error: rank \d+: process aborted|Terminating |Job step aborted|Force Term)|error: \*\*\* (JOB|STEP) .* CANCELLED AT |` +

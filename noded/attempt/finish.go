@@ -44,6 +44,7 @@ type outcome struct {
 	inconclusive bool // the script was not started, and another node may do better
 	mayBeTypo    bool // with inconclusive: the failure says nothing about the node
 	mayPark      bool // see runner.mayPark
+	timedOut     bool // the attempt has reached its time limit
 	releaseOnly  bool // no script ran here; report only that the node is released
 	detail       string
 	drain        string         // if set, the reason to drain the node
@@ -136,6 +137,7 @@ func (a *runner) failureTime(o *outcome) (at time.Time, failed bool) {
 // tearDown removes the processes and the tracker of a finishing attempt and reports its outcome.
 func (a *runner) tearDown(o *outcome, endedOnItsOwn bool) {
 	o.mayPark = a.mayPark(o)
+	o.timedOut = a.deadlines.TimedOut || a.deadlines.Ending.GetState() == uint32(job.Timeout)
 	o.steps.UserUs = a.usage.exitedTasks.UserUs
 	o.steps.SystemUs = a.usage.exitedTasks.SystemUs
 	r := &pb.Report{AtMs: o.endMS, TimedOut: a.deadlines.TimedOut, DrainReason: o.drain}
@@ -441,7 +443,11 @@ func (a *runner) cleanUp(o *outcome, r *pb.Report) {
 	if summary := cfg.Usage.Summary(a.key); summary != nil {
 		r.GpuUsage = wire.Encode(nil, summary)
 	}
-	if profile := cfg.Usage.Profile(a.key, time.Now(), job.Time(a.clock.now())); profile != nil {
+	minProfileTime := job.MinProfileTime
+	if o.timedOut { // muster why tells from it whether more time would have helped
+		minProfileTime = 0
+	}
+	if profile := cfg.Usage.Profile(a.key, time.Now(), job.Time(a.clock.now()), minProfileTime); profile != nil {
 		r.Profile = wire.Encode(nil, profile)
 	}
 	if r.Parked {

@@ -2,12 +2,14 @@ package command
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"muster/api"
 	"muster/api/pb"
 	"muster/internal/retry"
 	"muster/internal/wire"
+	"muster/job"
 	"muster/noded/attempt"
 	"muster/noded/attempt/lifecycle"
 	"muster/noded/container"
@@ -29,8 +31,14 @@ func (x *Executor) prepareActivity(ctx context.Context, id *pb.Attempt) commandF
 	activity := &api.NodeActivity{Activity: activityOf(&a), Transfer: a.Hooks.Progress(), Usage: x.Usage.Recent(a.Key)}
 	activity.Wait = x.Attempts.Steps.FindWait(a.Key)
 	activity.Failures = x.Attempts.Steps.Failures(a.Key)
+	findMemoryKills := x.Attempts.Steps.WatchMemoryKills(a.Key)
 	return func(resp *pb.NodeCommandResult) error {
 		if activity.Activity == api.ActivityRunning && a.Tracker != nil {
+			activity.MemoryKills = findMemoryKills()
+			if a.PID != 0 && a.Tracker.FinalStats().OOMKills > 0 {
+				activity.MemoryKills = slices.Insert(activity.MemoryKills, 0, job.BatchStep)
+				activity.MemoryKills = activity.MemoryKills[:min(len(activity.MemoryKills), api.MaxStepFailures)]
+			}
 			pids, _ := a.Tracker.PIDs() // fails once the attempt has ended, and the rest is still true
 			lookAtProcesses(ctx, pids[:min(len(pids), maxLookedAtPIDs)], activity)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"muster/api"
 	"muster/job"
+	"muster/noded/shepherd"
 )
 
 // exitTally sums up the tasks of a step that have exited on this node.
@@ -67,6 +68,20 @@ func (st *step) oomKills() uint64 {
 		return st.cgroup.OOMKills()
 	}
 	return st.job.Tracker.OOMKills()
+}
+
+// WatchMemoryKills returns a function that, outside the event loop, lists the running steps of an attempt that have lost a
+// process for lack of memory. Their tasks may have survived that.
+func (r *Runner) WatchMemoryKills(attempt shepherd.Key) func() []job.StepID {
+	steps := r.steps.byAttempt(attempt)
+	return func() (killed []job.StepID) {
+		for _, st := range steps {
+			if len(killed) < api.MaxStepFailures && st.prepared.Load() && st.cgroup != nil && st.isWorkload() && st.oomKills() > 0 {
+				killed = append(killed, st.grant.Step)
+			}
+		}
+		return killed
+	}
 }
 
 // oomPollInterval is how often a step with --oom-kill-step is checked for out-of-memory kills.

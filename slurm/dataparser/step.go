@@ -15,8 +15,8 @@ func WriteSteps(w *Writer, list *api.JobList, wanted func(*job.Step) bool) {
 	w.List("steps", func() {
 		for i := range list.Jobs {
 			r := &list.Jobs[i]
-			for _, s := range format.Steps(r) {
-				if s.End == 0 && wanted(&s) {
+			for _, s := range format.CurrentSteps(r) {
+				if wanted(&s) {
 					w.Map("", func() { writeStep(w, list, r, &s) })
 				}
 			}
@@ -56,7 +56,7 @@ func writeStep(w *Writer, list *api.JobList, r *api.JobRecord, s *job.Step) {
 	w.String("network", "")
 	w.String("nodes", format.NodeNames(format.StepNodes(r, s)))
 	cpus := int64(0)
-	if isRegular {
+	if isRegular || s.ID == job.UnnumberedStep {
 		cpus = int64(s.CPUs)
 	}
 	w.Int("number_cpus", cpus)

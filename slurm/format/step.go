@@ -2,6 +2,7 @@ package format
 
 import (
 	"path"
+	"slices"
 	"strings"
 
 	"muster/api"
@@ -11,14 +12,31 @@ import (
 	"muster/slurm/opt"
 )
 
-// AppendStep appends one running step in the format of scontrol show step.
+// CurrentSteps returns the steps that scontrol show step lists. As in Slurm, one that waits has all nodes of its job, a CPU
+// for each task, and neither a number nor a name.
+func CurrentSteps(r *api.JobRecord) []job.Step {
+	steps := slices.DeleteFunc(slices.Clone(Steps(r)), func(s job.Step) bool { return s.End != 0 })
+	if len(r.WaitingSteps) == 0 || r.Alloc == nil {
+		return steps
+	}
+	var nodes []job.NodeID
+	for i := range r.Alloc.Nodes {
+		nodes = append(nodes, r.Alloc.Nodes[i].Node)
+	}
+	for _, w := range r.WaitingSteps {
+		steps = append(steps, job.Step{ID: job.UnnumberedStep, State: job.Pending, Nodes: nodes, Tasks: w.Tasks, CPUs: w.Tasks, Host: w.Host, PID: w.PID})
+	}
+	return steps
+}
+
+// AppendStep appends one of the CurrentSteps in the format of scontrol show step.
 func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 	w := newRecordWriter(dst, oneLine)
 	s := a.Step
 	w.pair("StepId", string(a.appendID(nil, false))).add("UserId", decimal(a.Job.Owner.UID)).
 		add("StartTime", formatTime(x, s.Start, "Unknown")).add("TimeLimit", string(slurm.AppendLimit(nil, StepLimit(s))))
 	w.newLine("State", s.State.String()).add("Partition", a.Job.Partition).add("NodeList", orNull(a.nodes()))
-	w.newLine("Nodes", decimal(a.nodeCount())).add("CPUs", stepCPUs(s)).add("Tasks", decimal(s.Tasks)).add("Name", s.Name).add("Network", null)
+	w.newLine("Nodes", decimal(a.nodeCount())).add("CPUs", stepCPUs(s)).add("Tasks", decimal(s.Tasks)).add("Name", orNull(s.Name)).add("Network", null)
 	tres := null
 	if s.ID < job.InteractiveStep {
 		allocated := a.allocated()
@@ -27,8 +45,8 @@ func AppendStep(dst []byte, x *Context, a *AcctRow, oneLine bool) []byte {
 	w.newLine("TRES", tres)
 	w.newLine("ResvPorts", orNull(s.Ports.String()))
 	w.newLine("CPUFreqReq", "Default")
-	if s.ID < job.InteractiveStep {
-		w.add("Dist", StepDist(s))
+	if s.ID < job.InteractiveStep || s.ID == job.UnnumberedStep {
+		w.add("Dist", StepLayout(s))
 	}
 	w.newLine("SrunHost:Pid", orNull(s.Host)+":"+decimal(s.PID))
 	t := s.RequestedTRES()
@@ -99,7 +117,7 @@ func StepLimit(s *job.Step) job.Minutes {
 
 // stepCPUs formats a step's CPU count. Slurm shows 0 for the batch step and other special steps.
 func stepCPUs(s *job.Step) string {
-	if s.ID >= job.InteractiveStep {
+	if s.ID >= job.InteractiveStep && s.ID != job.UnnumberedStep {
 		return "0"
 	}
 	return decimal(s.CPUs)

@@ -338,8 +338,8 @@ func showSteps(in *cli.Invocation, o *ScontrolOptions, id string) int {
 	shown := 0
 	for i := range list.Jobs {
 		r := &list.Jobs[i]
-		for _, s := range format.Steps(r) {
-			if s.End == 0 && wanted(&s) {
+		for _, s := range format.CurrentSteps(r) {
+			if wanted(&s) {
 				in.Stdout.Write(format.AppendStep(nil, x, &format.AcctRow{Job: r, Step: &s}, o.oneliner))
 				shown++
 			}

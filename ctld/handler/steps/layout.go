@@ -30,6 +30,10 @@ type stepLayout struct {
 	// does. Such counts are reduced to the GRES that the job has on the step's nodes.
 	inherited, jobGPUs bool
 	gresByNode         map[gres.Item][]uint64 // cached results of distributeGRES
+	tasks              uint32                 // known even if the step must wait
+	// lacks names a resource that other steps hold on the node lacksOn. It is "" if there is none.
+	lacks   string
+	lacksOn job.NodeID
 }
 
 // version returns the cluster version that all nodes of the step support.
@@ -123,6 +127,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 	if count > maxStepTasks {
 		return nil, "", api.Errorf(api.ErrInvalid, "a step may have at most %d tasks", maxStepTasks)
 	}
+	l.tasks = count
 	full := func(n *stepNode) uint32 { return n.share.CPUs }
 	perNode, ok := l.distributeTasks(count, full)
 	if !ok {
@@ -137,7 +142,7 @@ func layoutOnMaxNodes(snap *state.Snapshot, j *job.Job, req *api.StepRequest) (l
 		free := func(n *stepNode) uint32 { return n.free }
 		perNode, ok = l.distributeTasks(count, free)
 		if !ok {
-			return nil, l.describeBusy(j, "CPUs", l.nodes), nil
+			return l, l.describeBusy(j, "CPUs", l.nodes), nil
 		}
 	}
 	if err := l.assignResources(perNode); err != nil {
@@ -550,8 +555,10 @@ func (l *stepLayout) busyReason(j *job.Job) string {
 	return ""
 }
 
-// describeBusy formats the message that names a busy resource and the steps that hold it.
+// describeBusy formats the message that names a busy resource and the steps that hold it, and notes the resource in l.
 func (l *stepLayout) describeBusy(j *job.Job, resource string, nodes []stepNode) string {
+	held := max(slices.IndexFunc(nodes, func(n stepNode) bool { return n.free < n.share.CPUs }), 0)
+	l.lacks, l.lacksOn = resource, nodes[held].share.Node
 	var names, steps []string
 	var ids bitset.Set
 	for i := range nodes {

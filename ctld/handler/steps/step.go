@@ -42,6 +42,8 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		}
 	}
 	key := queueKey(req)
+	wait := &stepWait{core: core, r: r, req: req, since: core.Now()}
+	defer wait.end(ctx)
 	for {
 		snap := core.Snapshot()
 		j, err := lookupJob(snap, r, req.Job)
@@ -87,7 +89,7 @@ func createStep(ctx context.Context, core service.Core, r *service.Request, req 
 		case req.Immediate:
 			return nil, api.Reject(api.ErrState, api.CodeNodesBusy).WithHint(busy)
 		}
-		if err := service.Await(ctx, core.Changed(snap), 0); err != nil {
+		if err := wait.await(ctx, snap, j, layout); err != nil {
 			return nil, api.Errorf(api.ErrUnavailable, "waiting for resources of job %d: %v", req.Job, err)
 		}
 	}
@@ -150,6 +152,7 @@ func sendGrant(core service.Core, r *service.Request, snap *state.Snapshot, j *j
 		g.JobInfo = api.GrantJob{SLUID: j.SLUID, GID: j.Owner.GID, User: j.Owner.User, Group: j.Owner.Group, Partition: j.Alloc.Partition,
 			Account: j.Account, QOS: j.QOS, Licenses: j.Request.Licenses, Start: j.Times.Start, End: j.Times.LimitEnd}
 		if l.version(snap) >= 2 { // an older node refuses a grant with these fields
+			g.ReportsEarlyExit = true
 			g.PropagateExcept = policy.Tasks.PropagateExcept
 			g.JobInfo.Submission = j.Submission()
 			g.JobInfo.Append = policy.OpenMode.Append()
@@ -260,7 +263,7 @@ func endStep(ctx context.Context, core service.Core, r *service.Request, req *ap
 	}
 	cmd := &state.StepEnd{Job: req.Job, Attempt: req.Attempt, Step: req.Step, ExitCode: req.ExitCode, Signal: req.Signal,
 		Usage: req.Usage, At: core.Now(), FirstSent: r.FirstSent(core), Ranges: usageRanges(j, req), SucceededOn: succeededOn(j, req),
-		Failure: readmodel.CheckedFailure(snap, req.Failure)}
+		Failure: readmodel.CheckedFailure(snap, req.Failure), EarlyExit: req.EarlyExit}
 	if _, err := r.Propose(ctx, core, r.NewIdempotentEnvelope(cmd)); err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"muster/api"
+	"muster/api/why"
 	"muster/ctld/nodes/nodecmd"
 	"muster/ctld/service"
 	"muster/internal/english"
@@ -21,21 +22,21 @@ const (
 	maxNameBytes   = 200
 )
 
-// fillActivity describes what a job that holds nodes is doing, and returns the failures of its tasks. It asks a few of
+// fillActivity describes what a job that holds nodes is doing, and adds what its nodes report to u. It asks a few of
 // the nodes, so it returns service.ErrNeedsLeader on a follower.
-func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.WhyReply, j *job.Job) (failures []api.StepFailure, err error) {
+func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.WhyReply, j *job.Job, u *why.Unfinished) error {
 	a := v.activityInState(j)
 	if a == nil {
-		return nil, nil
+		return nil
 	}
 	reply.Activity = a
 	reply.Now = v.core.Now()
 	isStaging := a.Activity == api.ActivityStagingIn || a.Activity == api.ActivityStagingOut
 	if !isStaging && a.Activity != api.ActivityRunning {
-		return nil, nil
+		return nil
 	}
 	if r.OnFollower {
-		return nil, service.ErrNeedsLeader
+		return service.ErrNeedsLeader
 	}
 
 	staging := map[string]bool{}
@@ -54,15 +55,18 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 	for i := range usage.Nodes {
 		a.Wait = cmp.Or(a.Wait, usage.Nodes[i].Wait)
 		for _, f := range usage.Nodes[i].Failures {
-			failures = append(failures, api.StepFailure{Step: f.Step, First: *CheckedFailure(v.snap, &f.First)})
+			u.Failures = append(u.Failures, api.StepFailure{Step: f.Step, First: *CheckedFailure(v.snap, &f.First)})
 		}
-		usage.Nodes[i].Failures = nil
+		for _, step := range usage.Nodes[i].MemoryKills {
+			u.MemoryKills = append(u.MemoryKills, why.MemoryKill{Step: step, Node: usage.Nodes[i].Node})
+		}
+		usage.Nodes[i].Failures, usage.Nodes[i].MemoryKills = nil, nil
 		if t := usage.Nodes[i].Transfer; t != nil && reply.Staging != nil {
 			reply.Staging.Transfers = append(reply.Staging.Transfers, *t)
 		}
 	}
 	if a.Activity == api.ActivityStagingOut {
-		return nil, nil
+		return nil
 	}
 
 	// The job is as far as the node that lags most.
@@ -77,7 +81,7 @@ func (v *Jobs) fillActivity(ctx context.Context, r *service.Request, reply *api.
 	case a.Activity == api.ActivityRunning && r.Visibility(v.snap, "usage").CanSeeJob(j):
 		a.Usage = usage
 	}
-	return failures, nil
+	return nil
 }
 
 // activityInState returns what the replicated state says that a job is doing, or nil if it is doing nothing.

@@ -127,6 +127,9 @@ func (v *Jobs) fillOptional(r *api.JobRecord, j *job.Job, p *partition.Partition
 	}
 	if v.wants(api.JobSteps) {
 		r.Steps = visibleSteps(v.steps(j), v.accessTo(j))
+		if !v.wants(api.JobPeriod) {
+			r.WaitingSteps = j.CurrentWaitingSteps()
+		}
 	}
 	if v.wants(api.JobResources) {
 		r.Requested = v.snap.Terms(j).Requested

@@ -56,14 +56,14 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		j = snap.Job(j.ID)
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: zone, Endpoint: Endpoint(snap, j)}
-	unfinished := &why.Unfinished{Job: snap.WithSteps(j)}
+	unfinished := &why.Unfinished{Job: snap.WithSteps(j), Now: core.Now()}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
 		reply.ShortShare = job.FindShortShare(append([]*job.Job{j}, found...)...)
 		v.fillWhySharedGPUs(r, &reply, j)
-		if unfinished.Failures, err = v.fillActivity(ctx, r, &reply, j); err != nil {
+		if err := v.fillActivity(ctx, r, &reply, j, unfinished); err != nil {
 			return nil, err
 		}
 	}

@@ -89,13 +89,13 @@ func (r *Recorder) History(attempt shepherd.Key, s *telemetry.Snapshot, devices 
 	return result
 }
 
-// Profile returns the summary of an attempt's history for its record, or nil if the attempt was short. at is now on
-// the attempt clock, on which the profiles of all nodes agree.
-func (r *Recorder) Profile(attempt shepherd.Key, now time.Time, at job.Time) (profile *job.Profile) {
+// Profile returns the summary of an attempt's history for its record, or nil if less than minTime was measured. at is
+// now on the attempt clock, on which the profiles of all nodes agree.
+func (r *Recorder) Profile(attempt shepherd.Key, now time.Time, at, minTime job.Time) (profile *job.Profile) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.histories[attempt]
-	if h.measured().Milliseconds() < int64(job.MinProfileTime) {
+	if h == nil || h.measured().Milliseconds() < int64(minTime) {
 		return nil
 	}
 	for _, p := range h.Periods {

@@ -51,7 +51,7 @@ func TestProfile_SurvivesRestartAndSkipsShortJobs(t *testing.T) {
 	}
 	before := NewRecorder(file, slog.Default())
 	run(before)
-	if before.Profile(key, now, job.Time(now.UnixMilli())) != nil {
+	if before.Profile(key, now, job.Time(now.UnixMilli()), job.MinProfileTime) != nil {
 		t.Error("a job of two minutes has a profile")
 	}
 	if got := before.Recent(key); got.Seconds != 60 || got.CPUHundredths != 200 || got.IOStall != 25 || got.ReadKB != 100 {
@@ -63,7 +63,7 @@ func TestProfile_SurvivesRestartAndSkipsShortJobs(t *testing.T) {
 
 	after := NewRecorder(file, slog.Default())
 	run(after)
-	profile := after.Profile(key, now, job.Time(now.UnixMilli()))
+	profile := after.Profile(key, now, job.Time(now.UnixMilli()), job.MinProfileTime)
 	if profile == nil || !profile.IsValid() {
 		t.Fatalf("got profile %v", profile)
 	}
