@@ -19,6 +19,8 @@ const CauseUnknown = "unknown"
 
 const causeOutOfMemory = "out_of_memory"
 
+const endAtFailure = "To end a script at its first failure, begin it with set -e. A plain wait ignores failures, so run wait -n once for each background step."
+
 // Reader holds what the explanation of an ended job needs besides the job's record.
 type Reader struct {
 	JobID string // as squeue prints it
@@ -28,6 +30,8 @@ type Reader struct {
 	Signatures    []failure.SiteSignature
 	// Preemptor names the job for which this one was preempted, such as "job 12". It is "" if that is private.
 	Preemptor string
+	// IsExample is set if the job stands for the failed tasks of its array.
+	IsExample bool
 	// Output is the finding in the script's output, if that has been read just now.
 	Output *job.Finding
 	// PrivateDirs lists the directories that the cluster gives each job to itself.
@@ -216,7 +220,7 @@ func (e *ending) explainCompletion() {
 		c := e.describeStep(step)
 		e.conclude("completed_with_failed_step", "Completed, but a step failed", "completed, but its script ignored a failed step: %s", c.clause())
 		e.show(c)
-		e.advise("To end a script at its first failure, begin it with set -e.")
+		e.advise("%s", endAtFailure)
 	}
 	if s := stepLeftRunning(e.job); s != nil && e.job.Attempt.Delivery == job.DeliveryNone {
 		e.note("Its script ended while step %s still ran, so that step was killed.", slurm.StepName(s.ID))
@@ -295,6 +299,7 @@ func (e *ending) explainTimeout() {
 	}
 	switch {
 	case j.IsRequeuing(), !isRemedy:
+	case j.Attempt.Delivery == job.DeliveryTrapped && stepLeftRunning(j) != nil: // it would lose its work again; see noteDelivery
 	case doubt == "":
 		e.advise("%s", advice)
 	default:

@@ -111,8 +111,7 @@ func (e *ending) findDeadStep(step *job.FailedStep) (stall, bool) {
 	case first != nil && first.IsStopped, step.End >= end: // the script has stopped a step that it no longer needed
 		return stall{}, false
 	}
-	const advice = "To end a job when one of its steps fails, begin the script with set -e, and wait for background steps with wait -n."
-	return stallOf(e.describeStep(step), advice, "the rest of the job did not need that step"), true
+	return stallOf(e.describeStep(step), endAtFailure, "the rest of the job did not need that step"), true
 }
 
 // isAfterWarning reports whether the job had been warned of its time limit at the given time, so that its parts were meant to end.

@@ -121,7 +121,7 @@ func TestTrappedWarning_SaysThatTheScriptLeftItsStep(t *testing.T) {
 		j.Attempt.Steps = []job.Step{step(0, 0, 60)}
 	})
 	text := Format(&api.WhyReply{Ended: Ended(j, &Reader{})})
-	if !strings.Contains(text, "ended while step 0 still ran") || !strings.Contains(text, "until wait; do :; done") || strings.Contains(text, "foreground") {
+	if !strings.Contains(text, "ended while step 0 still ran") || !strings.Contains(text, "until wait; do :; done") || strings.Contains(text, "foreground") || strings.Contains(text, "Submit it again") {
 		t.Error(text)
 	}
 }
@@ -131,5 +131,19 @@ func TestPending_StatesEachReasonOnce(t *testing.T) {
 	text := Format(&api.WhyReply{Job: "7", State: job.Pending, Reasons: []api.WhyReason{held, limit, limit}})
 	if strings.Count(text, held.Detail) != 1 || strings.Count(text, limit.Detail) != 1 || !strings.Contains(text, "JobHeldUser") {
 		t.Error(text)
+	}
+}
+
+func TestIgnoredStep_AdviceCoversBackgroundSteps(t *testing.T) {
+	s := Ended(endedJob(job.Completed, afterStep(0, 1, false)), &Reader{})
+	if advice := strings.Join(s.NextSteps, "\n"); !strings.Contains(advice, "set -e") || !strings.Contains(advice, "wait -n") {
+		t.Error(advice)
+	}
+}
+
+func TestOutOfMemory_RerunsAllFailedTasksOfAnArray(t *testing.T) {
+	j := endedJob(job.OutOfMemory, func(j *job.Job) { j.Array.JobID = 5 })
+	if s := Ended(j, &Reader{JobID: "5_2", MayReadOutput: true, IsExample: true}); !strings.HasSuffix(s.NextSteps[0], "muster rerun 5 --failed -- --mem=200M") {
+		t.Error(s.NextSteps)
 	}
 }

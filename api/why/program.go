@@ -402,6 +402,9 @@ func (e *ending) adviseOnMemory(f *job.Failure) string {
 	if limit == 0 || hasWholeNode || !e.reader.MayReadOutput || j.Request.Interactive || j.Het.Leader != 0 || j.Imported || j.IsRequeuing() {
 		return advice
 	}
+	if e.reader.IsExample {
+		id = fmt.Sprint(j.Array.JobID, " --failed")
+	}
 	return fmt.Sprintf("%s To try twice as much: muster rerun %s -- --mem=%dM", advice, id, 2*limit)
 }
 

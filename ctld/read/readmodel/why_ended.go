@@ -144,7 +144,7 @@ func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string,
 		j = cmp.Or(why.TypicalFailure(records, MayQuoteOutput(v.snap, r, j)), j)
 	}
 	reader := newReader(v.snap, r, j, zone)
-	reader.Output = final
+	reader.Output, reader.IsExample = final, isArray
 	reply := &api.WhyReply{
 		Job: displayID(j), State: j.State, Zone: zone, Ended: why.Ended(j, reader),
 		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j),
