@@ -819,6 +819,7 @@ func (g *Grant) Code(coder *wire.Coder) {
 	coder.Bool(87, &g.OOMKillStep)
 	wire.Uint(coder, 120, &g.OnNodeFail)
 	coder.Since(2, "api.Grant.PropagateExcept", func() { wire.Texts(coder, 301, &g.PropagateExcept) })
+	coder.Since(2, "api.Grant.ReportsEarlyExit", func() { coder.Bool(350, &g.ReportsEarlyExit) })
 }
 
 // Code implements wire.Message.
@@ -1146,6 +1147,7 @@ func (j *JobRecord) Code(coder *wire.Coder) {
 	coder.Bool(230, &j.PowersUp)
 	coder.Bool(255, &j.Imported)
 	wire.Pointer(coder, 275, &j.Endpoint)
+	coder.Since(2, "api.JobRecord.WaitingSteps", func() { wire.Slice(coder, 350, &j.WaitingSteps) })
 }
 
 // Code implements wire.Message.
@@ -1303,6 +1305,7 @@ func (n *NodeActivity) Code(coder *wire.Coder) {
 	coder.Uint64(7, &n.MemoryMB)
 	wire.Pointer(coder, 8, &n.Wait)
 	wire.Slice(coder, 9, &n.Failures)
+	coder.Since(2, "api.NodeActivity.MemoryKills", func() { wire.Ints(coder, 350, &n.MemoryKills) })
 }
 
 // Code implements wire.Message.
@@ -2217,6 +2220,7 @@ func (s *StepEndRequest) Code(coder *wire.Coder) {
 	wire.Slice(coder, 7, &s.Ranges)
 	wire.Ints(coder, 9, &s.SucceededOn)
 	wire.Pointer(coder, 185, &s.Failure)
+	coder.Since(2, "api.StepEndRequest.EarlyExit", func() { wire.Pointer(coder, 350, &s.EarlyExit) })
 }
 
 // Code implements wire.Message.

@@ -108,6 +108,7 @@ func (a *Attempt) Code(coder *wire.Coder) {
 			})
 		})
 	})
+	coder.Since(2, "job.Attempt.WaitingSteps", func() { wire.Slice(coder, 350, &a.WaitingSteps) })
 }
 
 // Code implements wire.Message.
@@ -280,6 +281,12 @@ func (d *DrainWarning) Code(coder *wire.Coder) {
 	wire.Ints(coder, 1, &d.Nodes)
 	wire.Int(coder, 2, &d.Since)
 	wire.Int(coder, 3, &d.Deadline)
+}
+
+// Code implements wire.Message.
+func (e *EarlyExit) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &e.Task)
+	wire.Uint(coder, 2, &e.Seconds)
 }
 
 // Code implements wire.Message.
@@ -752,6 +759,7 @@ func (p *Postmortem) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 3, &p.Interruption)
 	wire.Uint(coder, 4, &p.Verdict)
 	wire.Pointer(coder, 5, &p.Origin)
+	coder.Since(2, "job.Postmortem.HasScriptMemoryKill", func() { coder.Bool(350, &p.HasScriptMemoryKill) })
 }
 
 // Code implements wire.Message.
@@ -1050,6 +1058,7 @@ func (s *Step) Code(coder *wire.Coder) {
 	wire.Ints(coder, 170, &s.TaskNodes)
 	wire.Struct(coder, 171, &s.Files)
 	coder.String(185, &s.CancelledByUser)
+	coder.Since(2, "job.Step.EarlyExit", func() { wire.Pointer(coder, 350, &s.EarlyExit) })
 }
 
 // Code implements wire.Message.
@@ -1200,6 +1209,17 @@ func (w *WaitTimes) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &w.Unavailable)
 	wire.Uint(coder, 4, &w.Limits)
 	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", w.LastReason == 218, func() { wire.Uint(coder, 5, &w.LastReason) })
+}
+
+// Code implements wire.Message.
+func (w *WaitingStep) Code(coder *wire.Coder) {
+	coder.String(1, &w.Host)
+	wire.Uint(coder, 2, &w.PID)
+	coder.String(3, &w.Name)
+	wire.Uint(coder, 4, &w.Tasks)
+	wire.Int(coder, 5, &w.Since)
+	coder.String(6, &w.Resource)
+	wire.Uint(coder, 7, &w.Node)
 }
 
 // Code implements wire.Message.

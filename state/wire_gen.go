@@ -284,12 +284,14 @@ func (e *Entry) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (e *Envelope) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindReportIdleGPUs", e.Kind == 104, func() {
-		coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
-			coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+		coder.SinceValue(2, "state.KindStepWait", e.Kind == 107, func() {
+			coder.SinceValue(2, "state.KindAdvanceRollout", e.Kind == 101, func() {
+				coder.SinceValue(2, "state.KindChangeRollout", e.Kind == 100, func() {
+					coder.SinceValue(2, "state.KindRecordGPUTime", e.Kind == 106, func() {
+						coder.SinceValue(2, "state.KindRecordBackup", e.Kind == 99, func() {
+							coder.SinceValue(2, "state.KindReleaseFenced", e.Kind == 89, func() {
+								coder.SinceValue(2, "state.KindSetWitnesses", e.Kind == 88, func() { wire.Uint(coder, 1, &e.Kind) })
+							})
 						})
 					})
 				})
@@ -895,12 +897,14 @@ func (s *Sharing) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (s *Skipped) Code(coder *wire.Coder) {
 	coder.SinceValue(2, "state.KindReportIdleGPUs", s.Original == 104, func() {
-		coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
-			coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
-				coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
-					coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
-						coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
-							coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+		coder.SinceValue(2, "state.KindStepWait", s.Original == 107, func() {
+			coder.SinceValue(2, "state.KindAdvanceRollout", s.Original == 101, func() {
+				coder.SinceValue(2, "state.KindChangeRollout", s.Original == 100, func() {
+					coder.SinceValue(2, "state.KindRecordGPUTime", s.Original == 106, func() {
+						coder.SinceValue(2, "state.KindRecordBackup", s.Original == 99, func() {
+							coder.SinceValue(2, "state.KindReleaseFenced", s.Original == 89, func() {
+								coder.SinceValue(2, "state.KindSetWitnesses", s.Original == 88, func() { wire.Uint(coder, 1, &s.Original) })
+							})
 						})
 					})
 				})
@@ -962,6 +966,15 @@ func (s *StepEnd) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 10, &s.SucceededOn)
 	wire.Int(coder, 20, &s.FirstSent)
 	wire.Pointer(coder, 185, &s.Failure)
+	coder.Since(2, "state.StepEnd.EarlyExit", func() { wire.Pointer(coder, 350, &s.EarlyExit) })
+}
+
+// Code implements wire.Message.
+func (s *StepWait) Code(coder *wire.Coder) {
+	wire.Uint(coder, 1, &s.Job)
+	wire.Uint(coder, 2, &s.Attempt)
+	wire.Struct(coder, 3, &s.Step)
+	coder.Bool(4, &s.IsOver)
 }
 
 // Code implements wire.Message.
