@@ -60,14 +60,14 @@ func (v *Jobs) explainRecords(ctx context.Context, r *service.Request, q *api.Wh
 		j = snap.Job(j.ID)
 	}
 	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: zone, Endpoint: Endpoint(snap, j)}
-	unfinished := &why.Unfinished{Job: snap.WithSteps(j)}
+	unfinished := &why.Unfinished{Job: snap.WithSteps(j), Now: core.Now()}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))
 		reply.Waits = nodeWaits(snap, j)
 		reply.Staging = v.staging(j)
 		reply.ShortShare = job.FindShortShare(append([]*job.Job{j}, found...)...)
 		v.fillWhySharedGPUs(r, &reply, j)
-		if unfinished.Failures, err = v.fillActivity(ctx, r, &reply, j); err != nil {
+		if err := v.fillActivity(ctx, r, &reply, j, unfinished); err != nil {
 			return nil, err
 		}
 	}

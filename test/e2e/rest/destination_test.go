@@ -70,7 +70,7 @@ func TestDestination(t *testing.T) {
 	}
 	wantMessage("test message")
 
-	// A fork with an array fails, and is resumed by hand.
+	// A fork with an array fails, and one rerun completes it.
 	const train = `test $SLURM_ARRAY_TASK_ID != 2 || test -e fixed || { echo 'error: <!channel> no data'; exit 3; }`
 	prepare := owner.sbatch("--hold", "--wrap", "true")
 	array := owner.sbatch("-J", "train", "--array=1-3", "-d", "afterok:"+prepare, "--wrap", train)
@@ -81,9 +81,7 @@ func TestDestination(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.dir, "fixed"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	again := owner.sbatch("--hold", "--array=2", "--wrap", train)
-	owner.run("scontrol", "update", "job", join, "Dependency=afterok:"+again)
-	owner.run("scontrol", "release", again)
+	owner.run("muster", "rerun", "--failed", array)
 	wantMessage("a pipeline of 5 jobs has finished with job " + join)
 
 	if text := owner.run("muster", "audit", "--json") + owner.run("muster", "events", "--json"); strings.Contains(text, "topsecret") {
