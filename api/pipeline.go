@@ -27,6 +27,7 @@ type Stage struct {
 	// ExitStatus is the highest exit code of its failed jobs, which is 0 if a signal or the controller has ended them.
 	ExitStatus uint32   `wire:"5,since=2"`
 	After      []job.ID `wire:"6,since=2"` // in a pipeline, the stages that it depends on
+	ReplacedBy job.ID   `wire:"7,since=2"` // with the outcome Replaced, its latest rerun
 }
 
 // RerunTerms says how a job that is submitted again fits into its pipeline.
@@ -84,7 +85,9 @@ type WhyPipeline struct {
 	Blocked JobSample `wire:"6,since=2"` // those that can never start because of it
 	Dropped JobSample `wire:"7,since=2"` // those that were canceled because of it
 	RerunAs job.ID    `wire:"8,since=2"` // its latest rerun
-	IsArray bool      `wire:"9,since=2"`
+	// IsReplaced is set if all that has failed in it has a rerun.
+	IsReplaced bool      `wire:"9,since=2"`
+	Failed     JobSample `wire:"10,since=2"` // the jobs behind it that have failed by themselves, and have no rerun
 }
 
 // JobSample counts jobs, and names the first few.

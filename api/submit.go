@@ -21,6 +21,9 @@ type SubmitRequest struct {
 	// second because of a dependency.
 	RefuseImpossible bool `wire:"380,since=2"`
 	RefuseBlocked    bool `wire:"381,since=2"`
+	// RefuseRepeated refuses a job with Invocation.RerunOf if all its tasks have another rerun that has not failed. The client
+	// cannot decide that, because the other rerun may be an earlier try of the same request.
+	RefuseRepeated bool `wire:"382,since=2"`
 	// From is the job with --checkpoint-signal in which sbatch runs, or 0.
 	From job.ID `wire:"370,since=2"`
 }

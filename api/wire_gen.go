@@ -2248,6 +2248,7 @@ func (s *Stage) Code(coder *wire.Coder) {
 	})
 	coder.Since(2, "api.Stage.ExitStatus", func() { wire.Uint(coder, 5, &s.ExitStatus) })
 	coder.Since(2, "api.Stage.After", func() { wire.Ints(coder, 6, &s.After) })
+	coder.Since(2, "api.Stage.ReplacedBy", func() { wire.Uint(coder, 7, &s.ReplacedBy) })
 }
 
 // Code implements wire.Message.
@@ -2562,6 +2563,7 @@ func (s *SubmitRequest) Code(coder *wire.Coder) {
 	coder.Since(2, "api.SubmitRequest.From", func() { wire.Uint(coder, 370, &s.From) })
 	coder.Since(2, "api.SubmitRequest.RefuseImpossible", func() { coder.Bool(380, &s.RefuseImpossible) })
 	coder.Since(2, "api.SubmitRequest.RefuseBlocked", func() { coder.Bool(381, &s.RefuseBlocked) })
+	coder.Since(2, "api.SubmitRequest.RefuseRepeated", func() { coder.Bool(382, &s.RefuseRepeated) })
 }
 
 // Code implements wire.Message.
@@ -3089,7 +3091,8 @@ func (w *WhyPipeline) Code(coder *wire.Coder) {
 	coder.Since(2, "api.WhyPipeline.Blocked", func() { wire.Struct(coder, 6, &w.Blocked) })
 	coder.Since(2, "api.WhyPipeline.Dropped", func() { wire.Struct(coder, 7, &w.Dropped) })
 	coder.Since(2, "api.WhyPipeline.RerunAs", func() { wire.Uint(coder, 8, &w.RerunAs) })
-	coder.Since(2, "api.WhyPipeline.IsArray", func() { coder.Bool(9, &w.IsArray) })
+	coder.Since(2, "api.WhyPipeline.IsReplaced", func() { coder.Bool(9, &w.IsReplaced) })
+	coder.Since(2, "api.WhyPipeline.Failed", func() { wire.Struct(coder, 10, &w.Failed) })
 }
 
 // Code implements wire.Message.

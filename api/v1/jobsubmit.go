@@ -74,12 +74,13 @@ type WaitResult struct {
 
 // WaitedJob is a job, an array or a task that muster wait has waited for.
 type WaitedJob struct {
-	ID       string `json:"id"`
-	Name     string `json:"name"`
-	Outcome  string `json:"outcome" doc:"succeeded, failed, never if it cannot start, or after a timeout waiting or running. In a pipeline also skipped if it was to run only after a failure, and replaced if it was submitted again."`
-	ExitCode uint32 `json:"exit_code,omitempty" doc:"The highest exit code, if it has failed."`
-	Cause    string `json:"cause,omitempty" doc:"As in JobWhy. Only the first 20 jobs that need an explanation have one."`
-	Sentence string `json:"sentence,omitempty"`
+	ID         string `json:"id"`
+	Name       string `json:"name"`
+	Outcome    string `json:"outcome" doc:"succeeded, failed, never if it cannot start, or after a timeout waiting or running. In a pipeline also skipped if it was to run only after a failure, and replaced if it was submitted again."`
+	ExitCode   uint32 `json:"exit_code,omitempty" doc:"The highest exit code, if it has failed."`
+	ReplacedBy string `json:"replaced_by,omitempty" doc:"Its latest rerun, if it was replaced."`
+	Cause      string `json:"cause,omitempty" doc:"As in JobWhy. Only the first 20 jobs that need an explanation have one."`
+	Sentence   string `json:"sentence,omitempty"`
 }
 
 // JobEstimate says when and where a job would start if it were submitted now.

@@ -105,6 +105,9 @@ func EndedArray(tasks []*job.Job, example *Summary, mayQuote, isOwn bool) *Summa
 	s := *example
 	s.IsExample = true
 	s.Sentence = fmt.Sprintf("Array %d has ended: %d of %s failed", id, failed, english.Count(total, "task"))
+	if failed+cancelled == 0 {
+		s.Sentence = fmt.Sprintf("Array %d has ended: all %s completed", id, english.Count(total, "task"))
+	}
 	if cancelled > 0 {
 		s.Sentence += fmt.Sprintf(", and %d %s canceled", cancelled, english.Choose(cancelled, "was", "were"))
 	}

@@ -49,7 +49,7 @@ func Remedy(c *api.DependencyCause, jobID string) string {
 	case c.HasFailed && c.IsOwn && c.RerunAs == 0:
 		return fmt.Sprintf("See muster why %d and remove the cause. Then %s submits that again, and resumes the jobs behind it.", c.Root, rerun)
 	case c.RerunAs != 0:
-		return fmt.Sprintf("Job %d has been submitted again as job %d. Make job %s depend on that one instead.", c.Root, c.RerunAs, jobID)
+		return fmt.Sprintf("Job %d has been submitted again as job %d, but job %s was not resumed. Its owner completes that with %s.", c.Root, c.RerunAs, jobID, rerun)
 	}
 	return "Give it another dependency with scontrol update job " + jobID + " Dependency=afterok:JOB, or none with Dependency=."
 }
@@ -79,6 +79,10 @@ func notePipeline(s *Summary, r *api.WhyReply) {
 	note(p.Waiting, "waits for it", "wait for it")
 	note(p.Blocked, "can never start because of it", "can never start because of it")
 	note(p.Dropped, "was canceled because of it", "were canceled because of it")
+	note(p.Failed, "behind it has failed", "behind it have failed")
+	if p.IsReplaced && r.Ended != nil {
+		s.NextSteps = []string{fmt.Sprintf("Follow its rerun: muster why %d", p.RerunAs)}
+	}
 	if p.RerunAs != 0 {
 		s.Evidence = append(s.Evidence, fmt.Sprintf("It has been submitted again as job %d.", p.RerunAs))
 	}
@@ -108,7 +112,7 @@ func noteCause(s *Summary, r *api.WhyReply) {
 	default:
 		s.Sentence = fmt.Sprintf("Job %s was canceled, because %s.", r.Job, DescribeCause(c))
 		s.Evidence, s.NextSteps = append(evidence, s.Evidence...), nil
-		if c.HasFailed && c.IsOwn && c.RerunAs == 0 {
+		if c.HasFailed && c.IsOwn {
 			s.NextSteps = []string{remedy}
 		}
 	}

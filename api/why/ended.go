@@ -224,7 +224,12 @@ func (e *ending) explainCompletion() {
 	}
 	if s := stepLeftRunning(e.job); s != nil && e.job.Attempt.Delivery == job.DeliveryNone {
 		e.note("Its script ended while step %s still ran, so that step was killed.", slurm.StepName(s.ID))
-		e.advise("If step %s was meant to finish, end the script with wait.", slurm.StepName(s.ID))
+		isServed := func(other job.Step) bool {
+			return other.ID < job.InteractiveStep && other.State == job.Completed && other.End > s.Start
+		}
+		if !slices.ContainsFunc(e.job.Attempt.Steps, isServed) { // otherwise it was probably a server, for which wait would never return
+			e.advise("If step %s was meant to finish, end the script with wait.", slurm.StepName(s.ID))
+		}
 	}
 }
 

@@ -111,7 +111,13 @@ func (e *ending) findDeadStep(step *job.FailedStep) (stall, bool) {
 	case first != nil && first.IsStopped, step.End >= end: // the script has stopped a step that it no longer needed
 		return stall{}, false
 	}
-	return stallOf(e.describeStep(step), endAtFailure, "the rest of the job did not need that step"), true
+	s := stallOf(e.describeStep(step), endAtFailure, "the rest of the job did not need that step")
+	_, isIdle := e.idleTime()
+	isSuccessor := func(later job.Step) bool {
+		return later.ID < job.InteractiveStep && later.ID > step.ID && later.Start >= step.End
+	}
+	s.isMinor = e.job.Alloc != nil && e.job.Alloc.Profile != nil && !isIdle && slices.ContainsFunc(e.job.Attempt.Steps, isSuccessor)
+	return s, true
 }
 
 // isAfterWarning reports whether the job had been warned of its time limit at the given time, so that its parts were meant to end.

@@ -70,6 +70,10 @@ func TestTimeout_NamesAStalledPartBeforeAnyAdviceOnTime(t *testing.T) {
 		{"a longer step computes", func(j *job.Job) {
 			j.Attempt.Steps, j.Alloc.Profile = []job.Step{step(0, 0, 60), step(1, 1, 10)}, profile(60)
 		}, "of 1 minute.\n", "", unconditional},
+		{"a later step computes after an ignored failure", func(j *job.Job) {
+			afterStep(0, 50, false)(j)
+			j.Attempt.Steps, j.Alloc.Profile = append(j.Attempt.Steps, step(1, 11, 60)), profile(60)
+		}, "of 1 minute.\n", "", unconditional},
 		{"a queue of steps advances", func(j *job.Job) {
 			j.Attempt.Steps, j.Attempt.WaitingSteps = []job.Step{step(0, 0, 30), step(1, 30, 60)}, waitingSince(1)
 		}, "of 1 minute.\n", "", unconditional},

@@ -492,7 +492,11 @@ func (e *ending) showOutput(c *culprit) {
 	case script.IsRedirected:
 		e.note("The script redirects errors to a file, which Muster does not read. Look for the cause there.")
 	case len(finding.Excerpt) == 0 && !e.job.Request.Interactive:
-		e.note("It printed nothing. Muster does not read output that is redirected to a file.")
+		subject := "It"
+		if c.step != nil { // the rest of the job may have printed much
+			subject = "That task"
+		}
+		e.note("%s printed nothing. Muster does not read output that is redirected to a file.", subject)
 	}
 	// A command before the step, or another task, may have printed the reason. An exception is in the sentence anyway.
 	// After a crash, the other tasks only miss the one that has crashed.

@@ -97,6 +97,7 @@ func (e *ending) showUnexplainedOutput() {
 	case e.FirstFailure != nil, isNoted, !e.reader.MayReadOutput:
 	case f.IsUnread:
 		e.note("Its output could not be read.")
+	case e.job.State == job.Completed && (e.job.Attempt.Number > 0 || e.job.Incidents != nil): // the file still has the error that restarted it
 	case (f.Errors > 0 || f.Signature != "") && !hasOnlyNotices(f, e.job.Notice):
 		if f.IsException {
 			e.Sentence += " Its output ends in a traceback: " + e.quote(f) + "."

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -39,7 +40,7 @@ func rerunCommand() *cli.Command {
 			&cli.BoolFlag{Name: "failed", Usage: "run only the array's failed tasks"},
 			&cli.StringFlag{Name: "tasks", Usage: "run only the array's tasks with these `INDEXES`, such as 3,7-9"},
 			&cli.PathFlag{Name: "script", Usage: "run the script in `FILE` instead of the stored one"},
-			&cli.BoolFlag{Name: "force", Usage: "submit it although JOB may still be running on a node that does not respond, or the new job cannot start"},
+			&cli.BoolFlag{Name: "force", Usage: "submit it although JOB may still be running on a node that does not respond, it already has a rerun, or the new job cannot start"},
 			&cli.BoolFlag{Name: "no-dependents", Usage: "leave the jobs that depend on JOB as they are"},
 			&cli.BoolFlag{Name: "parsable", Usage: "print only the ID of the new job"},
 			cmdline.JSONFlag(),
@@ -89,6 +90,12 @@ func rerunJob(c *cli.Context) error {
 	}
 	var reply api.SubmitReply
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
+		// An earlier command may have been interrupted before it had resumed all jobs.
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Kind == api.ErrState && request.RefuseRepeated && original.Terms.RepeatedAs != 0 {
+			resumed, resumeErr := resume(rerun, &original, request, original.Terms.RepeatedAs)
+			printResumed(c.App.ErrWriter, resumed)
+			err = errors.Join(err, resumeErr)
+		}
 		return err
 	}
 	if c.Bool("json") && request.TestOnly {

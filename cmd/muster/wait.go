@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -57,7 +58,14 @@ func waitCommand() *cli.Command {
 func waitForJobs(c *cli.Context) error {
 	w := &waiter{c: c, query: api.StagesQuery{Pipeline: c.Bool("pipeline")}}
 	defer w.poller.close()
-	names := c.Args().Slice()
+	var names []string
+	for _, arg := range c.Args().Slice() {
+		if strings.Trim(arg, "0123456789_,") == "" { // a name may have commas
+			names = append(names, strings.Split(arg, ",")...)
+		} else {
+			names = append(names, arg)
+		}
+	}
 	if len(names) == 0 {
 		names = []string{""}
 	}
@@ -173,6 +181,9 @@ func (w *waiter) report(hasTimedOut bool) error {
 	explained := 0
 	for _, s := range w.stages {
 		waited := v1.WaitedJob{ID: formatRef(s.Job), Name: s.Name, Outcome: s.Outcome.String(), ExitCode: s.ExitStatus}
+		if s.ReplacedBy != 0 {
+			waited.ReplacedBy = s.ReplacedBy.String()
+		}
 		isBad := s.Outcome == pipeline.Failed || s.Outcome == pipeline.Never
 		if isBad {
 			status = cmp.Or(status, int(s.ExitStatus))
@@ -201,7 +212,7 @@ func (w *waiter) report(hasTimedOut bool) error {
 
 var outcomePhrases = map[string]string{
 	"waiting": "is pending", "running": "is running", "succeeded": "completed", "failed": "failed", "never": "can never start",
-	"skipped": "was not needed", "replaced": "was submitted again",
+	"skipped": "was not needed", "replaced": "was submitted again as job ",
 }
 
 func (w *waiter) print(result *v1.WaitResult) error {
@@ -213,7 +224,8 @@ func (w *waiter) print(result *v1.WaitResult) error {
 		out.out = w.c.App.ErrWriter
 	}
 	for _, j := range result.Jobs {
-		out.printf("%s", english.Printable(cmp.Or(j.Sentence, fmt.Sprintf("Job %s %s.", j.ID, outcomePhrases[j.Outcome]))))
+		brief := fmt.Sprintf("Job %s %s%s.", j.ID, outcomePhrases[j.Outcome], j.ReplacedBy)
+		out.printf("%s", english.Printable(cmp.Or(j.Sentence, brief)))
 	}
 	return out.err
 }

@@ -131,7 +131,8 @@ func TestIdleService_StaysWantedBrieflyAfterClientLeaves(t *testing.T) {
 	f.awaitDemand(1)
 	leave()
 	f.awaitDemand(0)
-	if !f.isWanted(0) || !f.isWanted(0) || f.isWanted(wantedTime) {
+	first, second := f.isWanted(0), f.isWanted(0)
+	if !first || !second || f.isWanted(wantedTime) {
 		t.Error("want the service in each report, until wantedTime has passed")
 	}
 }

@@ -49,11 +49,22 @@ func (g *Graph) analyze(s *Stage) *stageBlock {
 			b := g.Evaluate(s.IsArray, w)
 			tasks, hanging, cause = append(tasks, b.Tasks), append(hanging, b.hanging), cmp.Or(cause, b.Cause)
 		case w.IsDropped && result.ofDropped == nil:
-			result.ofDropped = g.Evaluate(s.IsArray, w).Cause
+			result.ofDropped = g.dropCause(s, w)
 		}
 	}
 	result.pending = Block{Tasks: taskset.Union(tasks...), Cause: cause, hanging: taskset.Union(hanging...)}
 	return result
+}
+
+// dropCause prefers a failure that still keeps the tasks from being submitted again to one that has a rerun.
+func (g *Graph) dropCause(s *Stage, w *Wait) *Cause {
+	_, moved := g.Redirect(s, *w)
+	for i := range moved {
+		if cause := g.Evaluate(s.IsArray, &moved[i]).Cause; cause != nil {
+			return cause
+		}
+	}
+	return g.Evaluate(s.IsArray, w).Cause
 }
 
 // Evaluate returns the tasks of a wait that can never start.

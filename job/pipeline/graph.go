@@ -85,7 +85,8 @@ func newStage(records []*job.Job, kills func(*job.Request) bool) *Stage {
 
 // IsDropped reports whether a job was canceled because its dependency had failed.
 func IsDropped(j *job.Job) bool {
-	return j.State == job.Cancelled && j.Reason == job.ReasonDependencyNeverSatisfied
+	// A job that a user cancels keeps the reason for which it was pending.
+	return j.State == job.Cancelled && j.Reason == job.ReasonDependencyNeverSatisfied && !j.Attempt.Result.UserCancelled
 }
 
 func rerunOf(j *job.Job) job.ID {
@@ -263,6 +264,17 @@ func (g *Graph) Reruns(s *Stage, tasks *taskset.Set) (reruns []Part, rest *tasks
 		}
 	}
 	return reruns, tasks
+}
+
+// Repeated returns those of the given tasks of s that have failed and whose latest rerun has not, and one such rerun.
+func (g *Graph) Repeated(s *Stage, tasks *taskset.Set) (repeated *taskset.Set, as job.ID) {
+	reruns, _ := g.Reruns(s, tasks)
+	for _, rerun := range reruns {
+		if live := rerun.Tasks.Without(rerun.Stage.Failed); !live.Empty() {
+			repeated, as = taskset.Union(repeated, live), cmp.Or(as, rerun.Stage.ID)
+		}
+	}
+	return repeated, as
 }
 
 // Downstream returns the stages that depend on the given ones through any number of others, in the order of their distance.

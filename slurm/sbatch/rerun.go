@@ -177,11 +177,8 @@ func (r *Rerun) selectTasks(original *api.Original) (string, error) {
 		return "", fmt.Errorf("job %s is not an array, so it has no tasks to select", original.Job)
 	case r.Failed && original.Failed.Empty():
 		return "", fmt.Errorf("array %s has no failed tasks", original.Job)
-	case r.Failed && original.Terms != nil:
-		if tasks = original.Failed.Without(original.Terms.Repeated); tasks.Empty() {
-			return "", fmt.Errorf("the failed tasks of array %s have already been submitted again, as array %d; to repeat some once more, select them by their indexes",
-				original.Job, original.Terms.RepeatedAs)
-		}
+	case r.Failed && original.Terms != nil && !original.Failed.Without(original.Terms.Repeated).Empty():
+		tasks = original.Failed.Without(original.Terms.Repeated)
 	case r.Failed:
 		tasks = original.Failed
 	case r.Tasks != "":

@@ -30,14 +30,15 @@ func (r *Rerun) placeInPipeline(original *api.Original, request *api.SubmitReque
 	request.RefuseImpossible = !r.Force
 	request.RefuseBlocked = !r.Force && r.planned == nil // for each job of a chain, that would take quadratic time
 	if r.takesPlace(original, request, selected) {
-		for i := range request.Jobs {
-			invocation := *request.Jobs[i].Request.Invocation
-			invocation.RerunOf = terms.RerunOf
-			request.Jobs[i].Request.Invocation = &invocation
-		}
+		request.Jobs[0].Request.Invocation.RerunOf = terms.RerunOf // only the first component has an invocation
+		request.RefuseRepeated = !r.Force && r.planned == nil && !r.hasChanges()
 	}
-	if selected.Overlaps(terms.Repeated) {
-		warnings = append(warnings, fmt.Sprintf("job %s has already been submitted again as job %d, which has not failed", original.Job, terms.RepeatedAs))
+	if repeated := selected.Intersect(terms.Repeated); !repeated.Empty() {
+		subject := "job " + original.Job
+		if original.Array.JobID != 0 {
+			subject = fmt.Sprintf("job %d_[%s]", original.Array.JobID, slurm.AbbreviateIndices(repeated))
+		}
+		warnings = append(warnings, fmt.Sprintf("%s now runs once more, in addition to its earlier rerun in job %d", subject, terms.RepeatedAs))
 	}
 	asSubmitted, wait := request.Jobs[0].Dependency, r.planned
 	if r.changesDependency(original, asSubmitted) {
@@ -71,9 +72,11 @@ func (r *Rerun) takesPlace(original *api.Original, request *api.SubmitRequest, s
 	return original.Terms != nil && !r.LeavesDependents && !request.TestOnly && selected.Overlaps(original.Terms.Unsuccessful)
 }
 
+func (r *Rerun) hasChanges() bool { return len(r.Script) > 0 || r.Options != nil || len(r.More) > 0 }
+
 // changesDependency reports whether the changes of r have led to a --dependency other than the original's.
 func (r *Rerun) changesDependency(original *api.Original, dependency string) bool {
-	if len(r.Script) == 0 && r.Options == nil && len(r.More) == 0 {
+	if !r.hasChanges() {
 		return false
 	}
 	unchanged := Rerun{UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions}

@@ -28,6 +28,31 @@ func (s *submission) setDependencies(ctx context.Context, j *api.SubmitJob, out 
 	return nil
 }
 
+// checkNotRepeated refuses a rerun of work that an earlier rerun is doing, or has done.
+func (s *submission) checkNotRepeated(ctx context.Context, n *state.NewJob) error {
+	if n.Request.Invocation == nil {
+		return nil
+	}
+	p := readmodel.NewPipelines(ctx, s.core, s.snap, s.r)
+	first := p.Stage(n.Request.Invocation.RerunOf)
+	if first == nil || !s.r.OwnsJob(first.Records[0]) {
+		return p.Err()
+	}
+	if err := p.LinkAll(first.Records[0]); err != nil {
+		return err
+	}
+	tasks := cmp.Or(n.Tasks, taskset.Of(0))
+	repeated, as := p.Repeated(first, tasks)
+	if repeated.Empty() || !tasks.Intersect(first.Failed).Without(repeated).Empty() {
+		return p.Err()
+	}
+	text := fmt.Sprintf("job %d has already been submitted again as job %d, which has not failed", first.ID, as)
+	if first.IsArray {
+		text = fmt.Sprintf("the failed tasks of array %d have already been submitted again, last as array %d", first.ID, as)
+	}
+	return &api.Error{Kind: api.ErrState, Text: text, Hint: "to run it once more, force the submission or change its options"}
+}
+
 // checkNotBlocked refuses jobs that could never start because of a dependency.
 func (s *submission) checkNotBlocked(ctx context.Context, jobs []state.NewJob) error {
 	p := readmodel.NewPipelines(ctx, s.core, s.snap, s.r)

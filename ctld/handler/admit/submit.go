@@ -122,6 +122,11 @@ func submit(ctx context.Context, core service.Core, r *service.Request, req *api
 	if req.RefuseImpossible && !req.TestOnly && s.cannotStart != "" {
 		return nil, &api.Error{Kind: api.ErrState, Text: "the new job could not start: " + s.cannotStart, Hint: "change its options, or force the submission"}
 	}
+	if req.RefuseRepeated && !req.TestOnly {
+		if err := s.checkNotRepeated(ctx, &cmd.Jobs[0]); err != nil {
+			return nil, err
+		}
+	}
 	if req.RefuseBlocked && !req.TestOnly {
 		if err := s.checkNotBlocked(ctx, cmd.Jobs); err != nil {
 			return nil, err

@@ -9,7 +9,6 @@ import (
 	"muster/api/why"
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
-	"muster/internal/taskset"
 	"muster/job"
 	"muster/job/pipeline"
 	"muster/state"
@@ -93,6 +92,9 @@ func describeStage(p *readmodel.Pipelines, part pipeline.Part, inPipeline bool) 
 	if s.IsArray && part.Tasks != s.Tasks {
 		stage.Job.HasTask, stage.Job.Task, stage.IsArray = true, uint32(part.Tasks.Next(0)), false
 	}
+	if reruns, _ := p.Reruns(s, part.Tasks); stage.Outcome == pipeline.Replaced {
+		stage.ReplacedBy = reruns[0].Stage.ID
+	}
 	for i := 0; stage.Outcome == pipeline.Failed && i < len(s.Records); i++ {
 		if j := s.Records[i]; j.Attempt.Result.ExitCode > stage.ExitStatus && pipeline.TasksOf(j).Overlaps(part.Tasks) {
 			stage.ExitStatus = j.Attempt.Result.ExitCode
@@ -115,19 +117,12 @@ func rerunTerms(ctx context.Context, core service.Core, snap *state.Snapshot, r 
 	if isPlanned {
 		return terms, nil
 	}
-	if len(s.Waits) > 0 || s.IsArray && !s.Failed.Empty() {
+	if len(s.Waits) > 0 || !s.Failed.Empty() {
 		if err := p.LinkAll(j); err != nil {
 			return nil, err
 		}
-	} else {
-		p.LinkQueued(j)
 	}
-	reruns, _ := p.Reruns(s, s.Failed)
-	for _, rerun := range reruns {
-		if live := rerun.Tasks.Without(rerun.Stage.Failed); !live.Empty() {
-			terms.Repeated, terms.RepeatedAs = taskset.Union(terms.Repeated, live), rerun.Stage.ID
-		}
-	}
+	terms.Repeated, terms.RepeatedAs = p.Repeated(s, s.Failed)
 	var waits []pipeline.Wait
 	for _, w := range s.Waits {
 		w.IsPending = true // so that canceled tasks merge with the others

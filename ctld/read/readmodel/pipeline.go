@@ -100,7 +100,14 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 		return nil, err
 	}
 	p := NewPipelines(ctx, core, core.Snapshot(), r)
-	p.LinkQueued(found[0])
+	// Only a failure is worth a search of the history, for its reruns and for the jobs that it has canceled.
+	if slices.ContainsFunc(found, func(j *job.Job) bool { return j.HasFailed() || pipeline.IsDropped(j) }) {
+		if err := p.LinkAll(found[0]); err != nil {
+			return nil, err
+		}
+	} else {
+		p.LinkQueued(found[0])
+	}
 	if !slices.ContainsFunc(found, p.IsLinked) { // loading a large array again is costly
 		return reply, nil
 	}
@@ -108,7 +115,7 @@ func Why(ctx context.Context, core service.Core, r *service.Request, q *api.WhyR
 	if s == nil {
 		return reply, p.Err()
 	}
-	place := &api.WhyPipeline{IsArray: s.IsArray}
+	place := new(api.WhyPipeline)
 	if cause := p.explainUpstream(place, s, found, reply.State); cause != nil {
 		place.Cause = p.Describe(cause)
 		reply.Never = reply.Never || reply.State == job.Pending && place.SomeTasks == ""
@@ -159,8 +166,8 @@ func (p *Pipelines) quoteRoot(out *api.DependencyCause, c *pipeline.Cause, zone 
 const maxNamedDependents = 5
 
 func (p *Pipelines) explainDownstream(place *api.WhyPipeline, s *pipeline.Stage) {
-	if reruns, _ := p.Reruns(s, s.Failed); len(reruns) > 0 {
-		place.RerunAs = reruns[0].Stage.ID
+	if reruns, rest := p.Reruns(s, s.Failed); len(reruns) > 0 {
+		place.RerunAs, place.IsReplaced = reruns[0].Stage.ID, rest.Empty()
 	}
 	add := func(sample *api.JobSample, id job.ID) {
 		if sample.Count++; len(sample.First) < maxNamedDependents {
@@ -177,6 +184,8 @@ func (p *Pipelines) explainDownstream(place *api.WhyPipeline, s *pipeline.Stage)
 			add(&place.Blocked, behind.ID)
 		case !dropped.Empty() && isCause(p.DropCause(behind)):
 			add(&place.Dropped, behind.ID)
+		case p.Outcome(behind, behind.Tasks, true) == pipeline.Failed:
+			add(&place.Failed, behind.ID)
 		case isUnfinished && !behind.Pending.Empty():
 			add(&place.Waiting, behind.ID)
 		}
