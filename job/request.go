@@ -304,6 +304,8 @@ type Batch struct {
 	// ScriptSize and EnvironmentSize are the lengths of the two blobs in bytes.
 	ScriptSize      uint32 `wire:"17"`
 	EnvironmentSize uint32 `wire:"18"`
+	// Snapshot is nil unless the job sees its code as it was at submission. Jobs of salloc and srun may have one too.
+	Snapshot *Snapshot `wire:"390,since=2"`
 }
 
 // Rlimit is a resource limit of the submitting process. A Value of ^uint64(0) means unlimited.
