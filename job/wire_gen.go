@@ -141,6 +141,7 @@ func (b *Batch) Code(coder *wire.Coder) {
 	coder.Bool(15, &b.GetUserEnv)
 	wire.Uint(coder, 17, &b.ScriptSize)
 	wire.Uint(coder, 18, &b.EnvironmentSize)
+	coder.Since(2, "job.Batch.Snapshot", func() { wire.Pointer(coder, 390, &b.Snapshot) })
 }
 
 // Code implements wire.Message.
@@ -995,6 +996,17 @@ func (s *Size) Code(coder *wire.Coder) {
 	wire.Uint(coder, 17, &s.MinCPUs)
 	wire.Uint(coder, 18, &s.LikelyNodes)
 	coder.Bool(19, &s.ByAdmin)
+}
+
+// Code implements wire.Message.
+func (s *Snapshot) Code(coder *wire.Coder) {
+	coder.String(1, &s.ID)
+	coder.String(2, &s.Store)
+	coder.String(3, &s.Root)
+	coder.String(4, &s.Commit)
+	coder.Bool(5, &s.HasEdits)
+	wire.Uint(coder, 6, &s.Files)
+	coder.Bool(7, &s.NoBind)
 }
 
 // Code implements wire.Message.
