@@ -31,6 +31,7 @@ const (
 	CauseCancel
 	CauseNodeStop
 	CauseUsageLimit // since version 2
+	CauseSnapshot   // since version 2
 )
 
 // causeNames maps each cause to its name in command output, metric labels and the checkpoint file.
@@ -61,6 +62,7 @@ var causeNames = [...]string{
 	CauseCancel:           "cancel",
 	CauseNodeStop:         "node_stop",
 	CauseUsageLimit:       "usage_limit",
+	CauseSnapshot:         "snapshot_unavailable",
 }
 
 // String returns the name of the cause, such as "not_responding".

@@ -10,6 +10,7 @@ import (
 	"muster/internal/portfilter"
 	"muster/job"
 	"muster/noded/attempt/launch"
+	"muster/noded/container"
 	"muster/noded/hook"
 	"muster/noded/hook/checkpoint"
 	"muster/noded/hook/containerize"
@@ -21,6 +22,7 @@ import (
 	"muster/noded/hook/ownname"
 	"muster/noded/hook/profile"
 	"muster/noded/hook/scratch"
+	"muster/noded/hook/snapshot"
 	"muster/noded/hook/staging"
 	"muster/noded/host/inventory"
 	"muster/noded/shepherd"
@@ -66,6 +68,7 @@ func (n *Node) wireHooks() {
 	}
 	n.endpoints = endpoint.NewProvider(n.loop.Context(), n.spool.Path, portfilter.TableOf(cfg.DataDir), cfg.Log)
 	n.ownName = &ownname.Provider{Node: cfg.Name, Address: ownname.NetworkAddress(cfg.Addresses), Spool: n.spool, Log: cfg.Log}
+	n.snapshots = &snapshot.Provider{Node: cfg.Name, Server: filepath.Join(binDir, container.Program), SupportsViews: n.hasViews.Load}
 	n.hooks = []hook.Provider{
 		n.scratch,
 		&staging.Provider{
@@ -102,6 +105,7 @@ func (n *Node) wireHooks() {
 		n.hangs,
 		n.endpoints,
 		n.ownName,
+		n.snapshots,
 		profiles,
 		&nodelist.Provider{Spool: n.spool, Log: cfg.Log},
 		n.leases,

@@ -56,6 +56,13 @@ func (n *Node) diagnoseIsolation() []api.HostProblem {
 			})
 		}
 	}
+	if err := n.snapshots.Check(); err != nil && n.canMount.Load() {
+		found = append(found, api.HostProblem{
+			Check: hostcheck.CheckNamespaces,
+			Text:  "jobs with --snapshot avoid this node: " + err.Error(),
+			Fix:   "Load the kernel module fuse, give a node in a container the device /dev/fuse, and restart the node daemon.",
+		})
+	}
 	return found
 }
 

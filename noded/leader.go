@@ -54,6 +54,9 @@ func (n *Node) hello() (*pb.Hello, []*pb.Report) {
 		History: n.history.Load(), Running: n.attempts.Present(), Health: wire.Encode(nil, n.checks.Reporter.Report()),
 	}
 	h.Build.Newest = min(h.Build.Newest, uint32(n.shepherd.NewestVersion()))
+	if err := n.snapshots.Check(); err != nil {
+		h.SnapshotProblem = err.Error()
+	}
 	fabric := n.machine.Fabric()
 	h.Inventory.Domain = fabric.Domain
 	h.Inventory.ImexChannels = fabric.IMEX.HighestChannel()

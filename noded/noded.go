@@ -51,6 +51,7 @@ import (
 	"muster/noded/hook/lease"
 	"muster/noded/hook/ownname"
 	"muster/noded/hook/scratch"
+	"muster/noded/hook/snapshot"
 	"muster/noded/host/cgroup"
 	"muster/noded/host/hardware"
 	"muster/noded/host/inventory"
@@ -189,6 +190,7 @@ type Node struct {
 	stopAt      time.Time                  // on the leader's clock; zero unless the node is shutting down. Owned by the event loop.
 	history     atomic.Pointer[pb.History] // of the latest desired state; nil if there is none
 	shepherd    *shepherdlink.Link
+	hasViews    atomic.Bool // the shepherd can mount the views of snapshots
 	canMount    atomic.Bool // the shepherd can create mount namespaces
 
 	machine  *hardware.Machine
@@ -205,6 +207,7 @@ type Node struct {
 	poller    *lease.Poller
 	hangs     *hang.Provider // one of hooks
 	endpoints *endpoint.Provider
+	snapshots *snapshot.Provider
 	ownName   *ownname.Provider
 	scratch   *scratch.Provider // one of hooks
 	channels  *imex.Provider    // one of hooks
@@ -333,6 +336,7 @@ func (n *Node) wireShepherd() {
 		OnConnect: func(w *shepherd.Welcome) {
 			n.leases.ShepherdConnected(w)
 			n.canMount.Store(w.SupportsMountNamespaces)
+			n.hasViews.Store(w.SupportsViews)
 		},
 		OnReconnect: func(w *shepherd.Welcome) { n.attempts.Resync(w) },
 		OnDeath:     func() { n.attempts.HandleShepherdDeath() },

@@ -65,6 +65,8 @@ type Node struct {
 	AwaitsReadiness bool `wire:"45"`
 	// RunsPreflight is whether the node's daemon checks the node before each job. Simulated nodes do not.
 	RunsPreflight bool `wire:"44"`
+	// SnapshotProblem says why the node cannot run jobs with a job.Snapshot. It is "" if it can, or has never registered.
+	SnapshotProblem string `wire:"400,since=2"`
 	// UnresponsiveSince is when the node was marked as not responding. It is 0 if the node responds,
 	// is absent, or was out of service or rebooting when it stopped.
 	UnresponsiveSince job.Time `wire:"76"`
@@ -258,9 +260,19 @@ func (n *Node) Available() bool {
 // test that an operator requested may use a drained node.
 func (n *Node) AvailableFor(r *job.Request) bool {
 	if r.HealthTest == nil {
-		return n.Available() && !n.RefusesContainersOf(r)
+		return n.Available() && !n.LacksMeansFor(r)
 	}
 	return n.AvailableForTest(r.HealthTest.Trigger)
+}
+
+// LacksMeansFor reports whether a job with the given request needs containers or a snapshot, which the node cannot provide.
+func (n *Node) LacksMeansFor(r *job.Request) bool {
+	return n.RefusesContainersOf(r) || n.RefusesSnapshotOf(r)
+}
+
+// RefusesSnapshotOf reports whether a job with the given request has a snapshot, which the node cannot show.
+func (n *Node) RefusesSnapshotOf(r *job.Request) bool {
+	return r.Batch.Snapshot != nil && n.SnapshotProblem != ""
 }
 
 // RefusesContainersOf reports whether a job with the given request uses containers, which the node cannot start.

@@ -46,7 +46,7 @@ func (m *Machine) tryBatchReport(c *AttemptReport) bool {
 	case event == reportLeaseHeld:
 		return m.tryBatchLease(j, n)
 	case c.Staged:
-		return event == reportOther && !c.OverLimit && m.tryBatchStaged(j, n, c)
+		return event == reportOther && !c.OverLimit && !c.LostSnapshot && m.tryBatchStaged(j, n, c)
 	case j.IsRecovering():
 		return (event == reportReleased || event == reportParked) && m.tryBatchStop(j, n, c)
 	default:

@@ -49,6 +49,8 @@ type NodeRegister struct {
 	OldestVersion version.Cluster `wire:"290"`
 	NewestVersion version.Cluster `wire:"291"`
 
+	SnapshotProblem string `wire:"400,since=2"` // see partition.Node
+
 	// IsAhead is set if the node has seen changes that this state lacks. The attempts that it does not list have ended.
 	IsAhead bool `wire:"310"`
 	// ProvesRollback qualifies IsAhead: no restore or recovery explains it.
@@ -138,6 +140,7 @@ func (c *NodeRegister) apply(m *Machine) Result {
 	n.OldestVersion = c.OldestVersion
 	n.NewestVersion = c.NewestVersion
 	n.RunsPreflight = c.RunsPreflight
+	n.SnapshotProblem = c.SnapshotProblem
 	n.Reported = c.Found
 	n.IMEXChannels = c.IMEXChannels
 	if isNewMachine := booted && n.Flags&partition.NodeCloud != 0; c.Domain != "" || isNewMachine {

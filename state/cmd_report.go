@@ -53,6 +53,8 @@ type AttemptReport struct {
 	NodeFault bool `wire:"20"`
 	// OverLimit is set if the node is terminating the attempt for exceeding the limit that Detail names.
 	OverLimit bool `wire:"150"`
+	// LostSnapshot is set if the node is terminating the attempt because it cannot show its snapshot, with the cause in Detail.
+	LostSnapshot bool `wire:"400,since=2"`
 	// Rejected qualifies NodeFault: the node rejected the attempt before anything ran.
 	Rejected bool `wire:"43"`
 	// Inconclusive qualifies Ended or Failed: the batch script could not be started, for a reason that may lie with
@@ -110,7 +112,7 @@ const (
 	reportEnded
 	reportReleased
 	reportTimedOut
-	reportOther // only Staged, OverLimit or DrainReason, which also count beside other events
+	reportOther // only Staged, OverLimit, LostSnapshot or DrainReason, which also count beside other events
 )
 
 // event classifies the report.
@@ -285,6 +287,8 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 		m.endExited(r, c, at)
 	case c.OverLimit:
 		m.terminate(r, &job.Cancel{Cause: job.CauseOverLimit}, lifecycle.Event{At: at, Comment: c.Detail})
+	case c.LostSnapshot:
+		m.terminate(r, &job.Cancel{Cause: job.CauseSnapshot}, lifecycle.Event{At: at, Comment: c.Detail})
 	case event == reportTimedOut:
 		m.endTimedOut(r, at)
 	case c.Released && (batch || r.Alloc.UnreleasedCount() == 1):

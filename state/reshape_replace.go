@@ -105,7 +105,7 @@ func (m *Machine) checkReplacement(r *jobRow, s *job.Share) (share job.Share, re
 	if at := r.Alloc.ShareIndex(n.ID); at >= 0 && r.Alloc.Nodes[at].IsSpare() {
 		share = r.Alloc.Nodes[at]
 		share.Promote()
-		if !r.Alloc.MayPromote(&r.Alloc.Nodes[at]) || !n.IsFitFor(&share) || n.RefusesContainersOf(r.EffectiveRequest()) {
+		if !r.Alloc.MayPromote(&r.Alloc.Nodes[at]) || !n.IsFitFor(&share) || n.LacksMeansFor(r.EffectiveRequest()) {
 			return share, "spare node " + n.Name + " is out of service"
 		}
 		return share, ""

@@ -67,7 +67,7 @@ func importRules() []importRule {
 
 		{"cmd/muster-cmds cmd/slurm/...", "cmd/slurm/... api accounting partition conf/scriptfile " + formats + " " + base, "the commands must start in milliseconds and so link no daemon code"},
 		{"cmd/muster/...", control + " cmd/muster/... gres/... agent/hostcheck ctld/store/restore ctld/handler/accounts noded/host/cgroup slurm/...", "the admin tool runs the daemons as separate programs"},
-		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon health noded/health/selftest noded/data/cache/... noded/container/... noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
+		{"cmd/muster-user-helper cmd/muster-nvml cmd/muster-pmix", "api api/remote gres/gpumon health noded/health/selftest noded/data/cache/... noded/container/... noded/data/codeview noded/data/postmortem noded/shepherd noded/shepherd/launcher noded/steps/sshserver noded/data/transfer", "helper programs link no daemon code"},
 		{"test/robustness/pilot/...", "test/robustness/pilot/... cmd/muster/dev/hardware", "the pilot uses and judges the product from outside"},
 		{"cmd/musterd test/...", "...", ""},
 	}
@@ -119,7 +119,7 @@ func thirdPartyRules() map[string]string {
 		"github.com/klauspost/compress":           "sched/sim/trace sched/cyclelog ctld/store ctld/http/web noded/container/image/... test/framework/images",
 		"golang.org/x/time":                       "internal/httpserver slurm/submitfilter ctld/flowcontrol ctld/handler/admin ctld/http/httpauth ctld/leader/dispatch ctld/leader/power",
 		"golang.org/x/tools":                      "test internal/wire/wiregen",
-		"github.com/hanwen/go-fuse":               "test/framework/faultfs",
+		"github.com/hanwen/go-fuse":               "noded/data/codeview test/framework/faultfs",
 		"github.com/anishathalye/porcupine":       "test/robustness/chaos",
 		"github.com/google/go-cmp":                "test/...",
 		"pgregory.net/rapid":                      "sched/internal/schedtest internal/textfile/textfiletest",

@@ -189,6 +189,11 @@ func (e *ending) decide() {
 	case j.Attempt.Ending.Cause == job.CauseOverLimit:
 		e.conclude("over_limit", "Exceeded a limit", "was stopped at a limit: %s", e.systemComment())
 		e.advise("Request more, or use less.")
+	case j.Attempt.Ending.Cause == job.CauseSnapshot:
+		e.conclude(job.CauseSnapshot.String(), "Snapshot unavailable", "failed, because its snapshot was unavailable: %s", e.systemComment())
+		e.note("Muster ends such a job, so that it does not go on with the folder's current code. What it had synced is in the folder.")
+		e.advise("Correct what the message names, and run it again: muster rerun %s", e.reader.JobID)
+		e.advise("To run the folder's current code instead, submit it with --no-snapshot.")
 	case e.postmortem.Verdict == job.VerdictScriptSetup:
 		e.conclude("setup_failed", "Setup failed", "failed outside its script: %s", e.systemComment())
 		e.advise("Correct what the message names, or ask an administrator.")

@@ -1,4 +1,4 @@
-// Command muster-user-helper builds containers, stages data, fills the node's cache, serves muster ssh, tests the node and examines the output of failed jobs.
+// Command muster-user-helper builds containers, stages data, fills the node's cache, serves muster ssh and snapshots, tests the node and examines the output of failed jobs.
 // noded runs it as the job's user; see package noded/container. Under the name enroot, it is the command of package noded/container/enroot.
 package main
 
@@ -20,6 +20,7 @@ import (
 	"muster/noded/container/bundle"
 	"muster/noded/container/enroot"
 	"muster/noded/container/sandbox"
+	"muster/noded/data/codeview"
 	"muster/noded/data/postmortem"
 	"muster/noded/data/transfer"
 	"muster/noded/health/selftest"
@@ -72,6 +73,8 @@ func run(args []string) int {
 		return probe(args[0])
 	case command == postmortem.Command:
 		return exitCode(shepherd.RunHelper(args, postmortem.Serve))
+	case command == shepherd.ViewCommand:
+		return exitCode(shepherd.RunHelper(args, codeview.Main))
 	case command == health.BuiltinCommand && len(args) == 2:
 		return selftest.Main(args[0], args[1])
 	case command == remote.Command:

@@ -145,6 +145,7 @@ var rules = [...]Rule{
 		Text: "The job uses up a budget, `GrpTRESMins`, `GrpWall` or `MaxTRESMins`. A requeued job waits until the limit allows it.",
 	},
 	job.CauseOverLimit: {rank: rankLimit, Outcome: job.Failed, Text: "The job exceeds a limit on a node, such as that on scratch space."},
+	job.CauseSnapshot:  {rank: rankLimit, Outcome: job.Failed, Text: "A node cannot show the job its snapshot, or no longer can."},
 	job.CauseCulprit:   {rank: rankLimit, Outcome: job.Failed, Text: "A GPU error follows the job to another device."},
 
 	job.CausePreemption: {

@@ -38,6 +38,9 @@ func (s *Set) Adopt(w *shepherd.Welcome, records []journal.Record) {
 			s.adopt(r, w)
 		}
 	}
+	for _, loss := range w.LostViews { // reported ahead of the exits, whose reports wait for a worker
+		s.HandleShepherdEvent(&shepherd.Event{ViewLost: &loss})
+	}
 	isStepTask := func(k shepherd.Key) bool { return k.Step > 0 && k.Epilog == 0 && known[k.AttemptKey()] }
 	for _, e := range w.Exits {
 		switch {
@@ -183,6 +186,10 @@ func (s *Set) discardTracker(k shepherd.Key, tracker launch.Tracker) {
 func (s *Set) HandleShepherdEvent(e *shepherd.Event) {
 	s.guard(e.Key().AttemptKey(), func() {
 		switch a := s.runners[e.Key()]; {
+		case e.ViewLost != nil:
+			if a != nil {
+				a.handleViewLoss(e.ViewLost)
+			}
 		case s.Steps.HandleEvent(s.ctx, e):
 		case a == nil:
 			if e.Exited != nil && s.done.has(e.Key()) {
@@ -204,6 +211,9 @@ func (s *Set) HandleShepherdEvent(e *shepherd.Event) {
 func (s *Set) Resync(w *shepherd.Welcome) {
 	for _, a := range s.runners {
 		a.hooks.Observe(hook.ShepherdReconnected)
+	}
+	for _, loss := range w.LostViews {
+		s.HandleShepherdEvent(&shepherd.Event{ViewLost: &loss})
 	}
 	for _, r := range w.Running {
 		s.HandleShepherdEvent(&shepherd.Event{Started: &r})

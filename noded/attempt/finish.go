@@ -29,6 +29,7 @@ type endState struct {
 	epilogEnv    chan *pb.EpilogEnv
 	failure      string    // reason the launch failed
 	taskFailedAt time.Time // when a task of a step last failed on this node
+	hasLostView  bool      // see handleViewLoss
 	abandoned    bool      // the cleanup has panicked
 	// isGivenUp is set if the leader no longer knows the attempt. The job's output may then belong to a later one.
 	isGivenUp    atomic.Bool

@@ -191,7 +191,7 @@ func (s *Set) Launches() []*pb.Launch {
 func (s *Set) Present() []*pb.Attempt {
 	seen := map[shepherd.Key]*pb.Attempt{}
 	for _, r := range s.unacked {
-		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.OverLimit || r.Released {
+		if r.Ended || r.Failed || r.NodeFault || r.TimedOut || r.OverLimit || r.LostSnapshot || r.Released {
 			seen[hook.KeyOf(r.Attempt)] = r.Attempt
 		}
 	}

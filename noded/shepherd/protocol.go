@@ -76,7 +76,7 @@ type Spec struct {
 	HoldOut []string `wire:"23"`
 	// MountNamespace must be the same for all processes of an attempt. As in Slurm, the standard
 	// streams are opened in the node's namespace, unless they are among the job's private files; all other paths are
-	// resolved in this one.
+	// resolved in this one. With a View, so is an input file.
 	MountNamespace MountNamespace `wire:"24"`
 	// ControlSocket, if set, names a socket created by ListenControl. The process gets a
 	// connection to it as descriptor ControlFD.
@@ -261,6 +261,7 @@ type Event struct {
 	Joined         *JoinResult `wire:"6"`
 	Extension      *Extension  `wire:"75"`         // after a request to change it
 	Vouching       *Vouching   `wire:"76,since=2"` // likewise
+	ViewLost       *ViewLoss   `wire:"400,since=2"`
 }
 
 // Key returns the key of the process that e is about, or the zero Key if there is none.
@@ -274,6 +275,8 @@ func (e *Event) Key() Key {
 		return e.Exited.Key
 	case e.MessageWritten != nil:
 		return *e.MessageWritten
+	case e.ViewLost != nil:
+		return e.ViewLost.Key
 	}
 	return Key{}
 }
@@ -294,6 +297,9 @@ type Welcome struct {
 
 	Extension Extension `wire:"75"`
 	Vouching  Vouching  `wire:"76,since=2"`
+
+	SupportsViews bool       `wire:"400,since=2"` // given FUSEDevice and a server
+	LostViews     []ViewLoss `wire:"401,since=2"`
 }
 
 // JoinRequest asks to move a running process, such as an SSH login, into an attempt's mount
@@ -304,6 +310,7 @@ type JoinRequest struct {
 	UID            uint32         `wire:"3"`
 	GID            uint32         `wire:"4"`
 	MountNamespace MountNamespace `wire:"5"`
+	Groups         []uint32       `wire:"400,since=2"`
 }
 
 // JoinResult is the response to a JoinRequest.
@@ -329,6 +336,8 @@ type MountNamespace struct {
 	HasOwnIPC bool `wire:"6,since=2"`
 	// MayUseMPS keeps the node's SharedMemoryDir and IPC objects if a daemon of CUDA's Multi-Process Service is running.
 	MayUseMPS bool `wire:"7,since=2"`
+	// View, if not nil, is mounted last. It needs Welcome.SupportsViews.
+	View *View `wire:"400,since=2"`
 }
 
 // ScriptName is the name of the file that holds a batch script, as in Slurm.
@@ -341,7 +350,9 @@ const SharedMemoryDir = "/dev/shm"
 const TicketCachePrefix = "krb5cc"
 
 // IsEmpty reports whether the attempt is certain to use the node's namespace.
-func (ns *MountNamespace) IsEmpty() bool { return len(ns.Mounts) == 0 && ns.HostsFile == "" }
+func (ns *MountNamespace) IsEmpty() bool {
+	return len(ns.Mounts) == 0 && ns.HostsFile == "" && ns.View == nil
+}
 
 // Mount describes one private directory.
 type Mount struct {

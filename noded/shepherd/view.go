@@ -15,7 +15,11 @@ import (
 type View struct {
 	Dir    string `wire:"1,since=2"` // the mount point, which is resolved as the user
 	Server string `wire:"2,since=2"` // a program that has the subcommand ViewCommand
-	Config []byte `wire:"3,since=2"` // for the server; the shepherd does not decode it
+	// The remaining fields are for the server; see job.Snapshot.
+	Store  string `wire:"3,since=2"`
+	ID     string `wire:"4,since=2"`
+	NoBind bool   `wire:"5,since=2"`
+	Job    string `wire:"6,since=2"` // as it is shown to users
 }
 
 // ViewLoss says that the view of an attempt could not be mounted, or has stopped working. The attempt's later launches fail.

@@ -30,6 +30,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 	}
 	isSimple := len(demands) == 1 && len(c.Job.Job.Request.Partitions) == 1
 	containerFaults := describeContainerFaults(c, demands)
+	snapshotProblems := describeSnapshotProblems(c, demands)
 	oldNodes := describeOldNodes(c, demands)
 	for _, r := range c.Reasons {
 		switch {
@@ -43,6 +44,8 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 			add(describeMisfit(c.View, demands[0], r))
 		case r.Unavailable > 0 && len(containerFaults) > 0:
 			add(r.Reason.Withf("it needs nodes that are down, drained or unable to start containers: %s; sinfo -R says why", r.Detail))
+		case r.Unavailable > 0 && len(snapshotProblems) > 0:
+			add(r.Reason.Withf("it needs nodes that are down, drained or unable to show a snapshot: %s", r.Detail))
 		case r.Unavailable > 0 && len(oldNodes) > 0:
 			add(r.Reason.Withf("it needs nodes that are down, drained or still on an older cluster version: %s", r.Detail))
 		case r.Unavailable > 0 && hasOutsideUse(c, demands):
@@ -60,6 +63,7 @@ func describeReasons(c *Cycle, demands []*demand, limit limitStatus) []job.Pendi
 		add(job.ReasonDeadLine.With("its planned start is too late for its deadline; it will be canceled unless resources free up sooner"))
 	}
 	add(containerFaults...)
+	add(snapshotProblems...)
 	add(oldNodes...)
 	add(describeVictims(c)...)
 	for _, d := range demands {
@@ -78,6 +82,17 @@ func hasOutsideUse(c *Cycle, demands []*demand) bool {
 
 // describeContainerFaults names the nodes that a waiting job avoids because they cannot start containers.
 func describeContainerFaults(c *Cycle, demands []*demand) []job.PendingReason {
+	return describeAvoided(c, demands, "uses containers", (*partition.Node).RefusesContainersOf,
+		func(n *partition.Node) string { return n.Health.ContainerFault().Finding.String() })
+}
+
+// describeSnapshotProblems names the nodes that a waiting job avoids because they cannot show its snapshot.
+func describeSnapshotProblems(c *Cycle, demands []*demand) []job.PendingReason {
+	return describeAvoided(c, demands, "has a snapshot", (*partition.Node).RefusesSnapshotOf, func(n *partition.Node) string { return n.SnapshotProblem })
+}
+
+// describeAvoided names the nodes that refuse a waiting job because of a need, and the problem of the first.
+func describeAvoided(c *Cycle, demands []*demand, need string, refuses func(*partition.Node, *job.Request) bool, problem func(*partition.Node) string) []job.PendingReason {
 	if !hasReason(c.Reasons, job.ReasonResources, job.ReasonPriority, job.ReasonReqNodeNotAvail) {
 		return nil
 	}
@@ -85,14 +100,13 @@ func describeContainerFaults(c *Cycle, demands []*demand) []job.PendingReason {
 	for _, d := range demands {
 		var unfit []int
 		for _, i := range d.partition.Nodes {
-			if c.View.Nodes[i].Host.Node.RefusesContainersOf(d.job.EffectiveRequest()) {
+			if refuses(c.View.Nodes[i].Host.Node, d.job.EffectiveRequest()) {
 				unfit = append(unfit, i)
 			}
 		}
 		if len(unfit) > 0 {
 			first := c.View.Nodes[unfit[0]].Host.Node
-			reasons = append(reasons, job.ReasonReqNodeNotAvail.Withf("it uses containers, and so avoids %s (%s: %s)",
-				c.View.FormatNodes(unfit), first.Name, first.Health.ContainerFault().Finding.String()))
+			reasons = append(reasons, job.ReasonReqNodeNotAvail.Withf("it %s, and so avoids %s (%s: %s)", need, c.View.FormatNodes(unfit), first.Name, problem(first)))
 		}
 	}
 	return reasons

@@ -198,7 +198,7 @@ func (p *Planner) optionsFor(r request, s *fit.Substitution) []option {
 
 // isUsableSpare reports whether a job's spare, on node n, can run tasks.
 func isUsableSpare(j *job.Job, n *partition.Node, spare *job.Share) bool {
-	return j.Alloc.MayPromote(spare) && n.IsFitFor(spare) && !n.RefusesContainersOf(j.EffectiveRequest()) && spare.IsInUse()
+	return j.Alloc.MayPromote(spare) && n.IsFitFor(spare) && !n.LacksMeansFor(j.EffectiveRequest()) && spare.IsInUse()
 }
 
 // noteVacated keeps other recoveries off the failed nodes to which a job can return.

@@ -82,6 +82,9 @@ func Shape(r *job.Request) job.Request {
 
 	// Of these, only a part matters.
 	s.Placement.StartsContainers = r.UsesContainers()
+	if r.Batch.Snapshot != nil {
+		s.Batch.Snapshot = &job.Snapshot{}
+	}
 	s.Recovery = job.RecoveryOptions{SpareNodes: r.Recovery.SpareNodes}
 	s.Signal = job.Signal{}
 	if r.Signal.Resv {

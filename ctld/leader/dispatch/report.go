@@ -211,6 +211,7 @@ func toStateReport(node, boot string, r *pb.Report) *state.AttemptReport {
 	out.Profile = decodeProfile(r.Profile)
 	out.Unkillable = r.Unkillable && out.DrainReason != ""
 	out.OverLimit = r.OverLimit
+	out.LostSnapshot = r.LostSnapshot
 	out.Rejected = r.Rejected
 	out.Inconclusive = r.Inconclusive
 	out.WarnedOfTimeLimit = r.WarnedOfTimeLimit
@@ -262,6 +263,7 @@ func newRegistration(h *pb.Hello, problem string) *state.NodeRegister {
 		Port: uint16(min(h.Port, 65_535)), HostName: sanitize(h.HostName), OS: sanitize(h.Os), Arch: sanitize(h.Arch), Version: sanitize(h.Build.GetRelease()),
 		Problem: sanitize(problem), Starting: h.Starting, Restore: h.RestoreId, RunsPreflight: h.RunsPreflight,
 	}
+	r.SnapshotProblem = sanitize(h.SnapshotProblem)
 	r.SentNS = h.SentNs
 	r.StopAt = job.Time(h.StopAtMs)
 	r.OldestVersion, r.NewestVersion = h.Build.Versions()

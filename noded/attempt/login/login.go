@@ -107,7 +107,7 @@ func (d *Adopter) adopt(l *request) {
 	d.Log.Info("adopted login into job", "job", a.Key.Job, "uid", l.req.UID, "pid", pid)
 	a.Hooks.MarkUsed()
 	ns := a.Hooks.MountNamespace
-	if len(ns.Mounts) == 0 {
+	if len(ns.Mounts) == 0 && ns.View == nil {
 		l.result <- done
 		return
 	}
@@ -121,7 +121,7 @@ func (d *Adopter) adopt(l *request) {
 		l.result <- done
 	}
 	d.Loop.After(adoptTimeout, func() { delete(d.joining, pid) })
-	d.Shepherd.JoinNamespace(&shepherd.JoinRequest{PID: pid, Key: a.Key, UID: a.Launch.Uid, GID: a.Launch.Gid, MountNamespace: ns})
+	d.Shepherd.JoinNamespace(&shepherd.JoinRequest{PID: pid, Key: a.Key, UID: a.Launch.Uid, GID: a.Launch.Gid, Groups: a.Launch.Groups, MountNamespace: ns})
 }
 
 // HandleJoined processes the shepherd's answer to a request to move a login.

@@ -39,6 +39,10 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 		defer ns.close()
 		defer t.pool.namespaces.leave()
 	}
+	view, err := t.startView(s)
+	if err != nil {
+		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
+	}
 	controlFD, err := shepherd.DialControlFD(s.ControlSocket)
 	if err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
@@ -46,7 +50,7 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 	if controlFD >= 0 {
 		defer unix.Close(controlFD)
 	}
-	files, fail := t.prepare(s, outputs, ns)
+	files, fail := t.prepare(s, outputs, ns, view)
 	if fail != nil {
 		t.resetIdentity()
 		return nil, fail
@@ -74,7 +78,7 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 // prepare performs the launch steps that need the user's identity: it opens the standard streams,
 // changes to the working directory and finds the program. Everything after the streams is
 // resolved in the job's mount namespace ns, or in the node's if ns is nil.
-func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, ns *entrance) (*streams, *shepherd.Failure) {
+func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, ns *entrance, view *view) (*streams, *shepherd.Failure) {
 	if err := t.impersonate(s); err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
 	}
@@ -113,6 +117,13 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, ns *entrance) (*s
 			return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: "enter the job's mount namespace: " + err.Error()}
 		}
 	}
+	if err := t.useView(s, view, files); err != nil {
+		if s.Key == s.Key.AttemptKey() { // srun prints the failure of a task
+			writeStderr(files.err, fmt.Sprintf("slurmstepd: error: %v\n", err))
+		}
+		files.close()
+		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultOutput, Text: err.Error()}
+	}
 	text, err := enterWorkDir(s)
 	writeStderr(files.err, text)
 	if err != nil {
@@ -132,6 +143,26 @@ func (t *thread) prepare(s *shepherd.Spec, outputs *stepFiles, ns *entrance) (*s
 		s.Args = append([]string{path}, s.Args[min(1, len(s.Args)):]...) // argv[0] is the resolved path, as in Slurm
 	}
 	return files, nil
+}
+
+// useView completes the streams of a process with its view, which may be nil. The rules of enterView apply.
+func (t *thread) useView(s *shepherd.Spec, v *view, files *streams) error {
+	if err := t.enterView(s, v); err != nil || v == nil {
+		return err
+	}
+	if s.Key == v.key {
+		v.send(files.err)
+	}
+	if !hasInputInView(s) {
+		return nil
+	}
+	in, err := pathsOf(s).openStream(s.Stdin, unix.O_RDONLY)
+	if err != nil {
+		return fmt.Errorf("could not open stdin file %s: %w", s.Stdin, err)
+	}
+	unix.Close(files.in)
+	files.in = in
+	return nil
 }
 
 // brokenMountErrors come from a file system that has lost its server or its disk.

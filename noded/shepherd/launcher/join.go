@@ -30,14 +30,21 @@ func (s *Server) joinNamespace(e *shepherd.JoinRequest) {
 
 // join moves a login into the namespaces of an attempt.
 func (t *thread) join(e *shepherd.JoinRequest) error {
-	s := &shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, MountNamespace: e.MountNamespace}
+	s := &shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, Groups: e.Groups, MountNamespace: e.MountNamespace}
 	ns, err := t.openNamespace(s)
 	if ns == nil {
 		return err
 	}
 	defer ns.close()
-	if err = t.enterNamespace(s, ns); err == nil {
+	view, err := t.startView(s)
+	if err == nil {
+		err = t.enterNamespace(s, ns)
+	}
+	if err == nil {
 		err = t.showOwnFiles(s, ns, func(string) {})
+	}
+	if err == nil {
+		err = t.enterView(s, view)
 	}
 	t.resetIdentity()
 	t.pool.namespaces.leave()

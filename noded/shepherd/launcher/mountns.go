@@ -126,7 +126,10 @@ func unshareViews(withIPC bool) error {
 func (t *thread) openNamespace(s *shepherd.Spec) (*entrance, error) {
 	nt := t.pool.namespaces
 	spec := &s.MountNamespace
-	if len(spec.Mounts) == 0 && (!nt.canCreate() || !hasHostsFile(spec)) {
+	if spec.View != nil && !nt.canCreate() {
+		return nil, errors.New("a snapshot requires the node daemon to run as root with the capability SYS_ADMIN")
+	}
+	if len(spec.Mounts) == 0 && spec.View == nil && (!nt.canCreate() || !hasHostsFile(spec)) {
 		return nil, nil
 	}
 	if !nt.canCreate() {

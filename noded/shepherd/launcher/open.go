@@ -43,7 +43,7 @@ func openStreams(s *shepherd.Spec, outputs *stepFiles) (*streams, error) {
 	f := &streams{in: -1, out: -1, err: -1}
 	var err error
 	in := s.Stdin
-	if in == "" {
+	if in == "" || hasInputInView(s) { // see thread.useView
 		in = "/dev/null"
 	}
 	f.in, err = pathsOf(s).openStream(in, unix.O_RDONLY)

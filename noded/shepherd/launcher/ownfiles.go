@@ -200,6 +200,9 @@ func (t *thread) findsMPS(s *shepherd.Spec) bool {
 func (ns *namespace) listWishes(s *shepherd.Spec) []wish {
 	l := &wishList{mounts: s.MountNamespace.Mounts}
 	l.add(s.Dir, true)
+	if view := s.MountNamespace.View; view != nil {
+		l.add(view.Dir, true)
+	}
 	for _, path := range s.MountNamespace.Shown {
 		l.add(path, true)
 	}

@@ -26,7 +26,7 @@ type reuseKey string
 // have the sources yet, or noded has taken them back.
 func reuseKeyOf(s *shepherd.Spec) (_ reuseKey, isOwned bool) {
 	spec := &s.MountNamespace
-	if !spec.ShowsOwn || !spec.HasOwnIPC || hasHostsFile(spec) || slices.ContainsFunc(spec.Keep, spec.Covers) {
+	if !spec.ShowsOwn || spec.View != nil || !spec.HasOwnIPC || hasHostsFile(spec) || slices.ContainsFunc(spec.Keep, spec.Covers) {
 		return "", false
 	}
 	isOwned = true

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -34,10 +35,11 @@ type Server struct {
 	procs        map[shepherd.Key]*proc
 	exits        map[shepherd.Key]shepherd.Exit
 	failures     map[shepherd.Key]shepherd.Failure
-	held         map[shepherd.Key]*heldPipes   // kept until the process's exit is acknowledged
-	messageFiles map[shepherd.Key]*messageFile // kept until the process's exit is acknowledged
-	files        map[shepherd.Key]*stepFiles   // by stepKey
-	conn         *shepherd.Conn                // nil while noded is not connected
+	held         map[shepherd.Key]*heldPipes        // kept until the process's exit is acknowledged
+	messageFiles map[shepherd.Key]*messageFile      // kept until the process's exit is acknowledged
+	files        map[shepherd.Key]*stepFiles        // by stepKey
+	lostViews    map[shepherd.Key]shepherd.ViewLoss // kept until the attempt is released
+	conn         *shepherd.Conn                     // nil while noded is not connected
 }
 
 // proc is a process that has been requested and not yet reaped.
@@ -68,6 +70,7 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		held:         map[shepherd.Key]*heldPipes{},
 		files:        map[shepherd.Key]*stepFiles{},
 		messageFiles: map[shepherd.Key]*messageFile{},
+		lostViews:    map[shepherd.Key]shepherd.ViewLoss{},
 		leases:       newLeaseEnforcer(log),
 	}
 	if err := enableInterrupts(); err != nil {
@@ -83,6 +86,7 @@ func NewServer(log *slog.Logger) (*Server, error) {
 		return nil, err
 	}
 	s.threads = &threadPool{namespaces: newNamespaceTable(), spawner: sp}
+	s.threads.views.onLoss = s.recordViewLoss
 	return s, nil
 }
 
@@ -148,6 +152,8 @@ func (s *Server) serveConn(p *shepherd.Conn) {
 func (s *Server) welcomeLocked() *shepherd.Welcome {
 	w := &shepherd.Welcome{Instance: s.instance, PID: os.Getpid(), Release: version.Number, NewestVersion: version.Newest}
 	w.SupportsMountNamespaces = s.threads.namespaces.canCreate()
+	w.SupportsViews = w.SupportsMountNamespaces
+	w.LostViews = slices.Collect(maps.Values(s.lostViews))
 	s.leases.describe(w)
 	for k, p := range s.procs {
 		w.Running = append(w.Running, shepherd.Process{Key: k, PID: p.pid})
@@ -186,12 +192,16 @@ func (s *Server) handleRequest(req *shepherd.Request) {
 	for _, k := range req.Release {
 		s.relays.close(k)
 		s.leases.forget(k)
+		s.threads.views.forget(k)
 		s.threads.namespaces.forget(k)
 	}
 	for _, k := range req.Ack {
 		s.leases.forgetTask(k)
 	}
 	s.mu.Lock()
+	for _, k := range req.Release {
+		delete(s.lostViews, k)
+	}
 	if req.CloseStdin != nil {
 		s.held[*req.CloseStdin].closeStdin()
 	}
@@ -315,8 +325,17 @@ func (s *Server) failLocked(f *shepherd.Failure) {
 	s.sendLocked(&shepherd.Event{Failed: f})
 }
 
+// recordViewLoss stores the loss of a view and sends it to noded.
+func (s *Server) recordViewLoss(loss shepherd.ViewLoss) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lostViews[loss.Key] = loss
+	s.sendLocked(&shepherd.Event{ViewLost: &loss})
+}
+
 // recordExit stores an exit record from the reaper and sends it to noded.
 func (s *Server) recordExit(e shepherd.Exit) {
+	s.threads.views.verify(e.Key) // a process that may have run live code must not count as successful
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p := s.procs[e.Key]; p != nil {

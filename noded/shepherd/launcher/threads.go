@@ -52,6 +52,7 @@ type threadPool struct {
 	stuckTimer *time.Timer // detects a stalled queue; nil if not armed
 	spawner    *spawner
 	namespaces *namespaceTable
+	views      viewTable
 }
 
 // work is a function that runs on a launch thread on behalf of a job.

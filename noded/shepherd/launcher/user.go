@@ -68,16 +68,21 @@ func (t *thread) enterNamespace(s *shepherd.Spec, e *entrance) error {
 // setCapabilities makes either all or none of the calling thread's permitted capabilities
 // effective.
 func setCapabilities(effective bool) error {
+	if effective {
+		return limitCapabilities(math.MaxUint64)
+	}
+	return limitCapabilities(0)
+}
+
+// limitCapabilities makes those of the calling thread's permitted capabilities effective that have a bit in mask.
+func limitCapabilities(mask uint64) error {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var sets [2]unix.CapUserData
 	if err := unix.Capget(&header, &sets[0]); err != nil {
 		return os.NewSyscallError("capget", err)
 	}
 	for i := range sets {
-		sets[i].Effective = 0
-		if effective {
-			sets[i].Effective = sets[i].Permitted
-		}
+		sets[i].Effective = sets[i].Permitted & uint32(mask>>(32*i))
 	}
 	return os.NewSyscallError("capset", unix.Capset(&header, &sets[0]))
 }
