@@ -1032,7 +1032,9 @@ func (i *IncidentQuery) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (i *IncidentTotals) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", i.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
+	})
 	coder.Uint64(2, &i.Count)
 	coder.Uint64(3, &i.Open)
 	coder.Uint64(4, &i.Resumed)
@@ -1211,7 +1213,9 @@ func (j *JobRecovery) Code(coder *wire.Coder) {
 	wire.OptUint(coder, 6, &j.MaxRestarts)
 	wire.Pointer(coder, 7, &j.Current)
 	coder.String(8, &j.FailedNodes)
-	coder.SinceValue(2, "job.CauseUsageLimit", j.Cause == 26, func() { wire.Uint(coder, 30, &j.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", j.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", j.Cause == 26, func() { wire.Uint(coder, 30, &j.Cause) })
+	})
 	coder.Bool(80, &j.RestartOnFailure)
 	wire.Uint(coder, 130, &j.OnStraggler)
 	wire.Pointer(coder, 290, &j.Elastic)

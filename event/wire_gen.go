@@ -72,7 +72,9 @@ func (j *Job) Code(coder *wire.Coder) {
 	wire.Uint(coder, 15, &j.Signal)
 	coder.String(16, &j.FailedNode)
 	coder.Bool(17, &j.Requeuing)
-	coder.SinceValue(2, "job.CauseUsageLimit", j.Cause == 26, func() { wire.Uint(coder, 140, &j.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", j.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", j.Cause == 26, func() { wire.Uint(coder, 140, &j.Cause) })
+	})
 	wire.Uint(coder, 141, &j.Outcome)
 	coder.String(142, &j.Replacement)
 	wire.Pointer(coder, 290, &j.Resize)

@@ -110,7 +110,9 @@ func (a *Attempt) Code(coder *wire.Coder) {
 	})
 	coder.Since(2, "job.Attempt.WaitingSteps", func() { wire.Slice(coder, 350, &a.WaitingSteps) })
 	coder.Since(2, "job.Attempt.Answered", func() {
-		coder.SinceValue(2, "job.CauseUsageLimit", a.Answered == 26, func() { wire.Uint(coder, 370, &a.Answered) })
+		coder.SinceValue(2, "job.CauseSnapshot", a.Answered == 27, func() {
+			coder.SinceValue(2, "job.CauseUsageLimit", a.Answered == 26, func() { wire.Uint(coder, 370, &a.Answered) })
+		})
 	})
 }
 
@@ -163,7 +165,9 @@ func (c *Cancel) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &c.By)
 	wire.Int(coder, 2, &c.At)
 	wire.Uint(coder, 3, &c.FinalState)
-	coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 4, &c.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", c.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 4, &c.Cause) })
+	})
 	coder.SinceValue(2, "job.ReasonAssocBudgetLimit", c.Reason == 218, func() { wire.Uint(coder, 5, &c.Reason) })
 	wire.Uint(coder, 6, &c.Grace)
 	wire.Uint(coder, 7, &c.Requested)
@@ -180,7 +184,9 @@ func (c *Capacity) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (c *CauseTally) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 1, &c.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", c.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", c.Cause == 26, func() { wire.Uint(coder, 1, &c.Cause) })
+	})
 	wire.Uint(coder, 2, &c.Total)
 	wire.Uint(coder, 3, &c.InRow)
 	wire.Int(coder, 4, &c.Since)
@@ -295,7 +301,9 @@ func (e *EarlyExit) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (e *Ending) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "job.CauseUsageLimit", e.Cause == 26, func() { wire.Uint(coder, 1, &e.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", e.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", e.Cause == 26, func() { wire.Uint(coder, 1, &e.Cause) })
+	})
 	wire.Uint(coder, 2, &e.Action)
 	coder.Bool(3, &e.IsRestart)
 	coder.Bool(4, &e.IsUncertain)
@@ -486,7 +494,9 @@ func (i *Incident) Code(coder *wire.Coder) {
 	wire.Uint(coder, 8, &i.UID)
 	coder.String(9, &i.User)
 	coder.String(10, &i.Account)
-	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 11, &i.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", i.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 11, &i.Cause) })
+	})
 	coder.String(12, &i.Node)
 	coder.String(13, &i.Evidence)
 	wire.Texts(coder, 14, &i.OtherNodes)
@@ -513,7 +523,9 @@ func (i *IncidentLog) Code(coder *wire.Coder) {
 
 // Code implements wire.Message.
 func (i *Interruption) Code(coder *wire.Coder) {
-	coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", i.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", i.Cause == 26, func() { wire.Uint(coder, 1, &i.Cause) })
+	})
 	coder.String(2, &i.Node)
 	coder.String(3, &i.Evidence)
 	wire.Int(coder, 4, &i.FaultAt)
@@ -713,7 +725,9 @@ func (p *PendingResize) Code(coder *wire.Coder) {
 // Code implements wire.Message.
 func (p *Period) Code(coder *wire.Coder) {
 	wire.Uint(coder, 1, &p.Status)
-	coder.SinceValue(2, "job.CauseUsageLimit", p.Cause == 26, func() { wire.Uint(coder, 2, &p.Cause) })
+	coder.SinceValue(2, "job.CauseSnapshot", p.Cause == 27, func() {
+		coder.SinceValue(2, "job.CauseUsageLimit", p.Cause == 26, func() { wire.Uint(coder, 2, &p.Cause) })
+	})
 	coder.Bool(3, &p.Continues)
 	wire.Uint(coder, 4, &p.ExitCode)
 	wire.Uint(coder, 5, &p.Signal)

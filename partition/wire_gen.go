@@ -153,6 +153,7 @@ func (n *Node) Code(coder *wire.Coder) {
 	wire.Slice(coder, 310, &n.Clones)
 	wire.Int(coder, 311, &n.RollbackAt)
 	coder.Since(2, "partition.Node.FencedAt", func() { wire.Int(coder, 312, &n.FencedAt) })
+	coder.Since(2, "partition.Node.SnapshotProblem", func() { coder.String(400, &n.SnapshotProblem) })
 }
 
 // Code implements wire.Message.

@@ -114,6 +114,7 @@ func (a *AttemptReport) Code(coder *wire.Coder) {
 	wire.Int(coder, 310, &a.AllocatedAt)
 	coder.Since(2, "state.AttemptReport.ResultsNotice", func() { coder.String(320, &a.ResultsNotice) })
 	coder.Since(2, "state.AttemptReport.StoppedWithResults", func() { coder.Bool(321, &a.StoppedWithResults) })
+	coder.Since(2, "state.AttemptReport.LostSnapshot", func() { coder.Bool(400, &a.LostSnapshot) })
 }
 
 // Code implements wire.Message.
@@ -486,6 +487,7 @@ func (n *NodeRegister) Code(coder *wire.Coder) {
 	coder.Bool(310, &n.IsAhead)
 	coder.Bool(311, &n.ProvesRollback)
 	coder.Bool(312, &n.SkipsJobIDs)
+	coder.Since(2, "state.NodeRegister.SnapshotProblem", func() { coder.String(400, &n.SnapshotProblem) })
 }
 
 // Code implements wire.Message.

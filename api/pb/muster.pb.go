@@ -1550,29 +1550,30 @@ func (x *FromNode) GetHealth() []byte {
 
 // Hello identifies a node and describes its hardware and running attempts.
 type Hello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
-	BootId        string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
-	JournalId     string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
-	BootTimeMs    int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
-	StartedMs     int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
-	Addresses     []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
-	Port          uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
-	HostName      string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
-	Os            string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
-	Arch          string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
-	MetricsPort   uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
-	Build         *Build                 `protobuf:"bytes,11,opt,name=build" json:"build,omitempty"`                                 // newest is that of the shepherd, if it is lower
-	Inventory     *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
-	Running       []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
-	Problem       string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                   // why the node cannot run jobs; empty if it can
-	Starting      bool                   `protobuf:"varint,44,opt,name=starting" json:"starting,omitempty"`                                // with problem: the daemon has just started, and expects the problem to clear
-	ConfigSerial  uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`    // configuration that the node uses; 0 if it has none yet
-	StreamSeq     uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`             // counts the streams this daemon has opened; the highest is current
-	RestoreId     uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`             // the last DesiredState.restore_id that this daemon has acted on
-	RunsPreflight bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"` // the node has hardware to check; false for simulated nodes in benchmarks
-	Health        []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                     // wire-encoded health.Report
-	SentNs        int64                  `protobuf:"varint,75,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`                      // nanoseconds since the node booted
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Name            string                 `protobuf:"bytes,1,opt,name=name" json:"name,omitempty"`
+	BootId          string                 `protobuf:"bytes,2,opt,name=boot_id,json=bootId" json:"boot_id,omitempty"`
+	JournalId       string                 `protobuf:"bytes,3,opt,name=journal_id,json=journalId" json:"journal_id,omitempty"`
+	BootTimeMs      int64                  `protobuf:"varint,4,opt,name=boot_time_ms,json=bootTimeMs" json:"boot_time_ms,omitempty"`
+	StartedMs       int64                  `protobuf:"varint,5,opt,name=started_ms,json=startedMs" json:"started_ms,omitempty"` // start time of the node daemon
+	Addresses       []string               `protobuf:"bytes,6,rep,name=addresses" json:"addresses,omitempty"`
+	Port            uint32                 `protobuf:"varint,7,opt,name=port" json:"port,omitempty"`
+	HostName        string                 `protobuf:"bytes,8,opt,name=host_name,json=hostName" json:"host_name,omitempty"`
+	Os              string                 `protobuf:"bytes,9,opt,name=os" json:"os,omitempty"`
+	Arch            string                 `protobuf:"bytes,10,opt,name=arch" json:"arch,omitempty"`
+	MetricsPort     uint32                 `protobuf:"varint,30,opt,name=metrics_port,json=metricsPort" json:"metrics_port,omitempty"` // port of the HTTP metrics; 0 if there are none
+	Build           *Build                 `protobuf:"bytes,11,opt,name=build" json:"build,omitempty"`                                 // newest is that of the shepherd, if it is lower
+	Inventory       *Inventory             `protobuf:"bytes,12,opt,name=inventory" json:"inventory,omitempty"`
+	Running         []*Attempt             `protobuf:"bytes,13,rep,name=running" json:"running,omitempty"`
+	Problem         string                 `protobuf:"bytes,14,opt,name=problem" json:"problem,omitempty"`                                         // why the node cannot run jobs; empty if it can
+	Starting        bool                   `protobuf:"varint,44,opt,name=starting" json:"starting,omitempty"`                                      // with problem: the daemon has just started, and expects the problem to clear
+	ConfigSerial    uint64                 `protobuf:"varint,15,opt,name=config_serial,json=configSerial" json:"config_serial,omitempty"`          // configuration that the node uses; 0 if it has none yet
+	StreamSeq       uint64                 `protobuf:"varint,16,opt,name=stream_seq,json=streamSeq" json:"stream_seq,omitempty"`                   // counts the streams this daemon has opened; the highest is current
+	RestoreId       uint64                 `protobuf:"varint,18,opt,name=restore_id,json=restoreId" json:"restore_id,omitempty"`                   // the last DesiredState.restore_id that this daemon has acted on
+	RunsPreflight   bool                   `protobuf:"varint,43,opt,name=runs_preflight,json=runsPreflight" json:"runs_preflight,omitempty"`       // the node has hardware to check; false for simulated nodes in benchmarks
+	SnapshotProblem string                 `protobuf:"bytes,400,opt,name=snapshot_problem,json=snapshotProblem" json:"snapshot_problem,omitempty"` // why the node cannot run jobs with a snapshot; since version 2
+	Health          []byte                 `protobuf:"bytes,19,opt,name=health" json:"health,omitempty"`                                           // wire-encoded health.Report
+	SentNs          int64                  `protobuf:"varint,75,opt,name=sent_ns,json=sentNs" json:"sent_ns,omitempty"`                            // nanoseconds since the node booted
 	// The stream only announces that the daemon will be silent while its jobs keep running, and is answered
 	// with ToNode.absence. Only name, boot_id, journal_id and sent_ns are set.
 	AnnouncesAbsence bool `protobuf:"varint,76,opt,name=announces_absence,json=announcesAbsence" json:"announces_absence,omitempty"`
@@ -1757,6 +1758,13 @@ func (x *Hello) GetRunsPreflight() bool {
 		return x.RunsPreflight
 	}
 	return false
+}
+
+func (x *Hello) GetSnapshotProblem() string {
+	if x != nil {
+		return x.SnapshotProblem
+	}
+	return ""
 }
 
 func (x *Hello) GetHealth() []byte {
@@ -2555,6 +2563,7 @@ type Report struct {
 	CheckpointDelivery uint32                 `protobuf:"varint,137,opt,name=checkpoint_delivery,json=checkpointDelivery" json:"checkpoint_delivery,omitempty"`  // a job.Delivery; if set, the report says nothing else
 	LeaseHeld          bool                   `protobuf:"varint,120,opt,name=lease_held,json=leaseHeld" json:"lease_held,omitempty"`                             // the node enforces the lease of DesiredAttempt.lease_s
 	OverLimit          bool                   `protobuf:"varint,150,opt,name=over_limit,json=overLimit" json:"over_limit,omitempty"`                             // the node is terminating the attempt for exceeding a limit; see detail
+	LostSnapshot       bool                   `protobuf:"varint,400,opt,name=lost_snapshot,json=lostSnapshot" json:"lost_snapshot,omitempty"`                    // the node is terminating the attempt, because it cannot show its snapshot; see detail; since version 2
 	Rejected           bool                   `protobuf:"varint,43,opt,name=rejected" json:"rejected,omitempty"`                                                 // with node_fault: the node could not launch the attempt, and nothing has run there
 	Inconclusive       bool                   `protobuf:"varint,44,opt,name=inconclusive" json:"inconclusive,omitempty"`                                         // the batch script could not be started, and another node may do better
 	Unkillable         bool                   `protobuf:"varint,110,opt,name=unkillable" json:"unkillable,omitempty"`                                            // with drain_reason: all processes were sent SIGKILL, and some have not exited
@@ -2767,6 +2776,13 @@ func (x *Report) GetLeaseHeld() bool {
 func (x *Report) GetOverLimit() bool {
 	if x != nil {
 		return x.OverLimit
+	}
+	return false
+}
+
+func (x *Report) GetLostSnapshot() bool {
+	if x != nil {
+		return x.LostSnapshot
 	}
 	return false
 }
@@ -6482,8 +6498,9 @@ type Launch struct {
 	// The job has a checkpoint signal, and a batch script that leaves it to the nodes what follows a warning.
 	EndsWrappers bool `protobuf:"varint,321,opt,name=ends_wrappers,json=endsWrappers" json:"ends_wrappers,omitempty"` // since version 2
 	// Another submission that has started and not ended writes to the same file as this stream of the batch script.
-	JoinsStdout   bool `protobuf:"varint,322,opt,name=joins_stdout,json=joinsStdout" json:"joins_stdout,omitempty"` // since version 2
-	JoinsStderr   bool `protobuf:"varint,323,opt,name=joins_stderr,json=joinsStderr" json:"joins_stderr,omitempty"` // since version 2
+	JoinsStdout   bool          `protobuf:"varint,322,opt,name=joins_stdout,json=joinsStdout" json:"joins_stdout,omitempty"` // since version 2
+	JoinsStderr   bool          `protobuf:"varint,323,opt,name=joins_stderr,json=joinsStderr" json:"joins_stderr,omitempty"` // since version 2
+	Snapshot      *CodeSnapshot `protobuf:"bytes,400,opt,name=snapshot" json:"snapshot,omitempty"`                           // absent unless the job sees its code as it was submitted; since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6763,6 +6780,82 @@ func (x *Launch) GetJoinsStderr() bool {
 	return false
 }
 
+func (x *Launch) GetSnapshot() *CodeSnapshot {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
+// CodeSnapshot is the part of a job.Snapshot that a node needs. The user has chosen every field.
+type CodeSnapshot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            []byte                 `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`                        // since version 2
+	Store         []byte                 `protobuf:"bytes,2,opt,name=store" json:"store,omitempty"`                  // since version 2
+	Root          []byte                 `protobuf:"bytes,3,opt,name=root" json:"root,omitempty"`                    // since version 2
+	NoBind        bool                   `protobuf:"varint,4,opt,name=no_bind,json=noBind" json:"no_bind,omitempty"` // since version 2
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CodeSnapshot) Reset() {
+	*x = CodeSnapshot{}
+	mi := &file_api_pb_muster_proto_msgTypes[81]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CodeSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CodeSnapshot) ProtoMessage() {}
+
+func (x *CodeSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_api_pb_muster_proto_msgTypes[81]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CodeSnapshot.ProtoReflect.Descriptor instead.
+func (*CodeSnapshot) Descriptor() ([]byte, []int) {
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+}
+
+func (x *CodeSnapshot) GetId() []byte {
+	if x != nil {
+		return x.Id
+	}
+	return nil
+}
+
+func (x *CodeSnapshot) GetStore() []byte {
+	if x != nil {
+		return x.Store
+	}
+	return nil
+}
+
+func (x *CodeSnapshot) GetRoot() []byte {
+	if x != nil {
+		return x.Root
+	}
+	return nil
+}
+
+func (x *CodeSnapshot) GetNoBind() bool {
+	if x != nil {
+		return x.NoBind
+	}
+	return false
+}
+
 // Submission is a provenance.Submission.
 type Submission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6776,7 +6869,7 @@ type Submission struct {
 
 func (x *Submission) Reset() {
 	*x = Submission{}
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6788,7 +6881,7 @@ func (x *Submission) String() string {
 func (*Submission) ProtoMessage() {}
 
 func (x *Submission) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[81]
+	mi := &file_api_pb_muster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6801,7 +6894,7 @@ func (x *Submission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Submission.ProtoReflect.Descriptor instead.
 func (*Submission) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{81}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Submission) GetJob() uint32 {
@@ -6844,7 +6937,7 @@ type Endpoint struct {
 
 func (x *Endpoint) Reset() {
 	*x = Endpoint{}
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6856,7 +6949,7 @@ func (x *Endpoint) String() string {
 func (*Endpoint) ProtoMessage() {}
 
 func (x *Endpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[82]
+	mi := &file_api_pb_muster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6869,7 +6962,7 @@ func (x *Endpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Endpoint.ProtoReflect.Descriptor instead.
 func (*Endpoint) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{82}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Endpoint) GetReadyPath() string {
@@ -6906,7 +6999,7 @@ type ListenerReport struct {
 
 func (x *ListenerReport) Reset() {
 	*x = ListenerReport{}
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6918,7 +7011,7 @@ func (x *ListenerReport) String() string {
 func (*ListenerReport) ProtoMessage() {}
 
 func (x *ListenerReport) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[83]
+	mi := &file_api_pb_muster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6931,7 +7024,7 @@ func (x *ListenerReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListenerReport.ProtoReflect.Descriptor instead.
 func (*ListenerReport) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{83}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ListenerReport) GetPort() uint32 {
@@ -6972,7 +7065,7 @@ type ProfileFile struct {
 
 func (x *ProfileFile) Reset() {
 	*x = ProfileFile{}
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6984,7 +7077,7 @@ func (x *ProfileFile) String() string {
 func (*ProfileFile) ProtoMessage() {}
 
 func (x *ProfileFile) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[84]
+	mi := &file_api_pb_muster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6997,7 +7090,7 @@ func (x *ProfileFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProfileFile.ProtoReflect.Descriptor instead.
 func (*ProfileFile) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{84}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ProfileFile) GetPath() []byte {
@@ -7024,7 +7117,7 @@ type ProgressWatch struct {
 
 func (x *ProgressWatch) Reset() {
 	*x = ProgressWatch{}
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7036,7 +7129,7 @@ func (x *ProgressWatch) String() string {
 func (*ProgressWatch) ProtoMessage() {}
 
 func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[85]
+	mi := &file_api_pb_muster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7049,7 +7142,7 @@ func (x *ProgressWatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressWatch.ProtoReflect.Descriptor instead.
 func (*ProgressWatch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{85}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ProgressWatch) GetTimeoutS() uint32 {
@@ -7111,7 +7204,7 @@ type Preflight struct {
 
 func (x *Preflight) Reset() {
 	*x = Preflight{}
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7123,7 +7216,7 @@ func (x *Preflight) String() string {
 func (*Preflight) ProtoMessage() {}
 
 func (x *Preflight) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[86]
+	mi := &file_api_pb_muster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7136,7 +7229,7 @@ func (x *Preflight) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Preflight.ProtoReflect.Descriptor instead.
 func (*Preflight) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{86}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Preflight) GetRequest() []byte {
@@ -7166,7 +7259,7 @@ type Scratch struct {
 
 func (x *Scratch) Reset() {
 	*x = Scratch{}
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7178,7 +7271,7 @@ func (x *Scratch) String() string {
 func (*Scratch) ProtoMessage() {}
 
 func (x *Scratch) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[87]
+	mi := &file_api_pb_muster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7191,7 +7284,7 @@ func (x *Scratch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scratch.ProtoReflect.Descriptor instead.
 func (*Scratch) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{87}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Scratch) GetBase() string {
@@ -7271,7 +7364,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7283,7 +7376,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[88]
+	mi := &file_api_pb_muster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7296,7 +7389,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{88}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Staging) GetProgram() []string {
@@ -7380,7 +7473,7 @@ type Dataset struct {
 
 func (x *Dataset) Reset() {
 	*x = Dataset{}
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7392,7 +7485,7 @@ func (x *Dataset) String() string {
 func (*Dataset) ProtoMessage() {}
 
 func (x *Dataset) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[89]
+	mi := &file_api_pb_muster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7405,7 +7498,7 @@ func (x *Dataset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dataset.ProtoReflect.Descriptor instead.
 func (*Dataset) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{89}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Dataset) GetSource() string {
@@ -7433,7 +7526,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7445,7 +7538,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[90]
+	mi := &file_api_pb_muster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7458,7 +7551,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{90}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Copy) GetFrom() string {
@@ -7505,7 +7598,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7517,7 +7610,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[91]
+	mi := &file_api_pb_muster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7530,7 +7623,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{91}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *JobInfo) GetCluster() string {
@@ -7696,7 +7789,7 @@ type HetComponent struct {
 
 func (x *HetComponent) Reset() {
 	*x = HetComponent{}
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7708,7 +7801,7 @@ func (x *HetComponent) String() string {
 func (*HetComponent) ProtoMessage() {}
 
 func (x *HetComponent) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[92]
+	mi := &file_api_pb_muster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7721,7 +7814,7 @@ func (x *HetComponent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HetComponent.ProtoReflect.Descriptor instead.
 func (*HetComponent) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{92}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *HetComponent) GetJob() uint32 {
@@ -7787,7 +7880,7 @@ type BatchScript struct {
 
 func (x *BatchScript) Reset() {
 	*x = BatchScript{}
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7799,7 +7892,7 @@ func (x *BatchScript) String() string {
 func (*BatchScript) ProtoMessage() {}
 
 func (x *BatchScript) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[93]
+	mi := &file_api_pb_muster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7812,7 +7905,7 @@ func (x *BatchScript) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchScript.ProtoReflect.Descriptor instead.
 func (*BatchScript) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{93}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *BatchScript) GetScriptHash() []byte {
@@ -7855,7 +7948,7 @@ type AllocatedNode struct {
 
 func (x *AllocatedNode) Reset() {
 	*x = AllocatedNode{}
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7867,7 +7960,7 @@ func (x *AllocatedNode) String() string {
 func (*AllocatedNode) ProtoMessage() {}
 
 func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[94]
+	mi := &file_api_pb_muster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7880,7 +7973,7 @@ func (x *AllocatedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedNode.ProtoReflect.Descriptor instead.
 func (*AllocatedNode) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{94}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AllocatedNode) GetName() string {
@@ -7921,7 +8014,7 @@ type NodeResources struct {
 
 func (x *NodeResources) Reset() {
 	*x = NodeResources{}
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7933,7 +8026,7 @@ func (x *NodeResources) String() string {
 func (*NodeResources) ProtoMessage() {}
 
 func (x *NodeResources) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[95]
+	mi := &file_api_pb_muster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7946,7 +8039,7 @@ func (x *NodeResources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResources.ProtoReflect.Descriptor instead.
 func (*NodeResources) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{95}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *NodeResources) GetCpus() uint32 {
@@ -8018,7 +8111,7 @@ type AllocatedGres struct {
 
 func (x *AllocatedGres) Reset() {
 	*x = AllocatedGres{}
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8030,7 +8123,7 @@ func (x *AllocatedGres) String() string {
 func (*AllocatedGres) ProtoMessage() {}
 
 func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[96]
+	mi := &file_api_pb_muster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8043,7 +8136,7 @@ func (x *AllocatedGres) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocatedGres.ProtoReflect.Descriptor instead.
 func (*AllocatedGres) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{96}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *AllocatedGres) GetName() string {
@@ -8086,7 +8179,7 @@ type WarningSignal struct {
 
 func (x *WarningSignal) Reset() {
 	*x = WarningSignal{}
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8098,7 +8191,7 @@ func (x *WarningSignal) String() string {
 func (*WarningSignal) ProtoMessage() {}
 
 func (x *WarningSignal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[97]
+	mi := &file_api_pb_muster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8111,7 +8204,7 @@ func (x *WarningSignal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WarningSignal.ProtoReflect.Descriptor instead.
 func (*WarningSignal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{97}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *WarningSignal) GetNumber() uint32 {
@@ -8152,7 +8245,7 @@ type Signal struct {
 
 func (x *Signal) Reset() {
 	*x = Signal{}
-	mi := &file_api_pb_muster_proto_msgTypes[98]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8164,7 +8257,7 @@ func (x *Signal) String() string {
 func (*Signal) ProtoMessage() {}
 
 func (x *Signal) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[98]
+	mi := &file_api_pb_muster_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8177,7 +8270,7 @@ func (x *Signal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Signal.ProtoReflect.Descriptor instead.
 func (*Signal) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{98}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Signal) GetId() uint64 {
@@ -8253,7 +8346,7 @@ type RelayRequest struct {
 
 func (x *RelayRequest) Reset() {
 	*x = RelayRequest{}
-	mi := &file_api_pb_muster_proto_msgTypes[99]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8265,7 +8358,7 @@ func (x *RelayRequest) String() string {
 func (*RelayRequest) ProtoMessage() {}
 
 func (x *RelayRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[99]
+	mi := &file_api_pb_muster_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8278,7 +8371,7 @@ func (x *RelayRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayRequest.ProtoReflect.Descriptor instead.
 func (*RelayRequest) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{99}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RelayRequest) GetNode() string {
@@ -8335,7 +8428,7 @@ type NodeHeartbeat struct {
 
 func (x *NodeHeartbeat) Reset() {
 	*x = NodeHeartbeat{}
-	mi := &file_api_pb_muster_proto_msgTypes[100]
+	mi := &file_api_pb_muster_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8347,7 +8440,7 @@ func (x *NodeHeartbeat) String() string {
 func (*NodeHeartbeat) ProtoMessage() {}
 
 func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[100]
+	mi := &file_api_pb_muster_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8360,7 +8453,7 @@ func (x *NodeHeartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeHeartbeat.ProtoReflect.Descriptor instead.
 func (*NodeHeartbeat) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{100}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *NodeHeartbeat) GetNode() string {
@@ -8396,7 +8489,7 @@ type RelayReply struct {
 
 func (x *RelayReply) Reset() {
 	*x = RelayReply{}
-	mi := &file_api_pb_muster_proto_msgTypes[101]
+	mi := &file_api_pb_muster_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8408,7 +8501,7 @@ func (x *RelayReply) String() string {
 func (*RelayReply) ProtoMessage() {}
 
 func (x *RelayReply) ProtoReflect() protoreflect.Message {
-	mi := &file_api_pb_muster_proto_msgTypes[101]
+	mi := &file_api_pb_muster_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8421,7 +8514,7 @@ func (x *RelayReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayReply.ProtoReflect.Descriptor instead.
 func (*RelayReply) Descriptor() ([]byte, []int) {
-	return file_api_pb_muster_proto_rawDescGZIP(), []int{101}
+	return file_api_pb_muster_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RelayReply) GetNode() string {
@@ -8538,7 +8631,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x0e.muster.ReportR\x06report\x129\n" +
 	"\rsignal_result\x18\x04 \x01(\v2\x14.muster.SignalResultR\fsignalResult\x12@\n" +
 	"\x0ecommand_result\x18\x05 \x01(\v2\x19.muster.NodeCommandResultR\rcommandResult\x12\x16\n" +
-	"\x06health\x18\x06 \x01(\fR\x06health\"\xb4\a\n" +
+	"\x06health\x18\x06 \x01(\fR\x06health\"\xe0\a\n" +
 	"\x05Hello\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
@@ -8565,7 +8658,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"stream_seq\x18\x10 \x01(\x04R\tstreamSeq\x12\x1d\n" +
 	"\n" +
 	"restore_id\x18\x12 \x01(\x04R\trestoreId\x12%\n" +
-	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12\x16\n" +
+	"\x0eruns_preflight\x18+ \x01(\bR\rrunsPreflight\x12*\n" +
+	"\x10snapshot_problem\x18\x90\x03 \x01(\tR\x0fsnapshotProblem\x12\x16\n" +
 	"\x06health\x18\x13 \x01(\fR\x06health\x12\x17\n" +
 	"\asent_ns\x18K \x01(\x03R\x06sentNs\x12+\n" +
 	"\x11announces_absence\x18L \x01(\bR\x10announcesAbsence\x12\x1f\n" +
@@ -8641,7 +8735,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aread_kb\x18\x06 \x01(\x04R\x06readKb\x12\x1d\n" +
 	"\n" +
 	"written_kb\x18\a \x01(\x04R\twrittenKb\x12\x10\n" +
-	"\x03gpu\x18= \x01(\fR\x03gpu\"\xc4\t\n" +
+	"\x03gpu\x18= \x01(\fR\x03gpu\"\xea\t\n" +
 	"\x06Report\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12)\n" +
 	"\aattempt\x18\x02 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x14\n" +
@@ -8672,7 +8766,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\n" +
 	"lease_held\x18x \x01(\bR\tleaseHeld\x12\x1e\n" +
 	"\n" +
-	"over_limit\x18\x96\x01 \x01(\bR\toverLimit\x12\x1a\n" +
+	"over_limit\x18\x96\x01 \x01(\bR\toverLimit\x12$\n" +
+	"\rlost_snapshot\x18\x90\x03 \x01(\bR\flostSnapshot\x12\x1a\n" +
 	"\brejected\x18+ \x01(\bR\brejected\x12\"\n" +
 	"\finconclusive\x18, \x01(\bR\finconclusive\x12\x1e\n" +
 	"\n" +
@@ -8984,7 +9079,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
 	"\x05quiet\x18\x06 \x01(\bR\x05quiet\x12\x1f\n" +
 	"\vusage_limit\x18\a \x01(\tR\n" +
-	"usageLimit\"\x80\n" +
+	"usageLimit\"\xb3\n" +
 	"\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
@@ -9028,7 +9123,13 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"submission\x12$\n" +
 	"\rends_wrappers\x18\xc1\x02 \x01(\bR\fendsWrappers\x12\"\n" +
 	"\fjoins_stdout\x18\xc2\x02 \x01(\bR\vjoinsStdout\x12\"\n" +
-	"\fjoins_stderr\x18\xc3\x02 \x01(\bR\vjoinsStderr\"x\n" +
+	"\fjoins_stderr\x18\xc3\x02 \x01(\bR\vjoinsStderr\x121\n" +
+	"\bsnapshot\x18\x90\x03 \x01(\v2\x14.muster.CodeSnapshotR\bsnapshot\"a\n" +
+	"\fCodeSnapshot\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
+	"\x05store\x18\x02 \x01(\fR\x05store\x12\x12\n" +
+	"\x04root\x18\x03 \x01(\fR\x04root\x12\x17\n" +
+	"\ano_bind\x18\x04 \x01(\bR\x06noBind\"x\n" +
 	"\n" +
 	"Submission\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x13\n" +
@@ -9216,7 +9317,7 @@ func file_api_pb_muster_proto_rawDescGZIP() []byte {
 }
 
 var file_api_pb_muster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_api_pb_muster_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_api_pb_muster_proto_goTypes = []any{
 	(OutputChunk_Status)(0),    // 0: muster.OutputChunk.Status
 	(*RevocationsRequest)(nil), // 1: muster.RevocationsRequest
@@ -9300,27 +9401,28 @@ var file_api_pb_muster_proto_goTypes = []any{
 	(*Notice)(nil),             // 79: muster.Notice
 	(*Termination)(nil),        // 80: muster.Termination
 	(*Launch)(nil),             // 81: muster.Launch
-	(*Submission)(nil),         // 82: muster.Submission
-	(*Endpoint)(nil),           // 83: muster.Endpoint
-	(*ListenerReport)(nil),     // 84: muster.ListenerReport
-	(*ProfileFile)(nil),        // 85: muster.ProfileFile
-	(*ProgressWatch)(nil),      // 86: muster.ProgressWatch
-	(*Preflight)(nil),          // 87: muster.Preflight
-	(*Scratch)(nil),            // 88: muster.Scratch
-	(*Staging)(nil),            // 89: muster.Staging
-	(*Dataset)(nil),            // 90: muster.Dataset
-	(*Copy)(nil),               // 91: muster.Copy
-	(*JobInfo)(nil),            // 92: muster.JobInfo
-	(*HetComponent)(nil),       // 93: muster.HetComponent
-	(*BatchScript)(nil),        // 94: muster.BatchScript
-	(*AllocatedNode)(nil),      // 95: muster.AllocatedNode
-	(*NodeResources)(nil),      // 96: muster.NodeResources
-	(*AllocatedGres)(nil),      // 97: muster.AllocatedGres
-	(*WarningSignal)(nil),      // 98: muster.WarningSignal
-	(*Signal)(nil),             // 99: muster.Signal
-	(*RelayRequest)(nil),       // 100: muster.RelayRequest
-	(*NodeHeartbeat)(nil),      // 101: muster.NodeHeartbeat
-	(*RelayReply)(nil),         // 102: muster.RelayReply
+	(*CodeSnapshot)(nil),       // 82: muster.CodeSnapshot
+	(*Submission)(nil),         // 83: muster.Submission
+	(*Endpoint)(nil),           // 84: muster.Endpoint
+	(*ListenerReport)(nil),     // 85: muster.ListenerReport
+	(*ProfileFile)(nil),        // 86: muster.ProfileFile
+	(*ProgressWatch)(nil),      // 87: muster.ProgressWatch
+	(*Preflight)(nil),          // 88: muster.Preflight
+	(*Scratch)(nil),            // 89: muster.Scratch
+	(*Staging)(nil),            // 90: muster.Staging
+	(*Dataset)(nil),            // 91: muster.Dataset
+	(*Copy)(nil),               // 92: muster.Copy
+	(*JobInfo)(nil),            // 93: muster.JobInfo
+	(*HetComponent)(nil),       // 94: muster.HetComponent
+	(*BatchScript)(nil),        // 95: muster.BatchScript
+	(*AllocatedNode)(nil),      // 96: muster.AllocatedNode
+	(*NodeResources)(nil),      // 97: muster.NodeResources
+	(*AllocatedGres)(nil),      // 98: muster.AllocatedGres
+	(*WarningSignal)(nil),      // 99: muster.WarningSignal
+	(*Signal)(nil),             // 100: muster.Signal
+	(*RelayRequest)(nil),       // 101: muster.RelayRequest
+	(*NodeHeartbeat)(nil),      // 102: muster.NodeHeartbeat
+	(*RelayReply)(nil),         // 103: muster.RelayReply
 }
 var file_api_pb_muster_proto_depIdxs = []int32{
 	2,   // 0: muster.RevocationsRequest.build:type_name -> muster.Build
@@ -9352,10 +9454,10 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	36,  // 26: muster.Report.usage:type_name -> muster.Usage
 	38,  // 27: muster.Report.leftovers:type_name -> muster.Leftovers
 	39,  // 28: muster.Report.unsaved:type_name -> muster.UnsavedResults
-	84,  // 29: muster.Report.listener:type_name -> muster.ListenerReport
+	85,  // 29: muster.Report.listener:type_name -> muster.ListenerReport
 	70,  // 30: muster.ToNode.config:type_name -> muster.NodeConfig
 	71,  // 31: muster.ToNode.desired:type_name -> muster.DesiredState
-	99,  // 32: muster.ToNode.signal:type_name -> muster.Signal
+	100, // 32: muster.ToNode.signal:type_name -> muster.Signal
 	46,  // 33: muster.ToNode.command:type_name -> muster.NodeCommand
 	45,  // 34: muster.ToNode.revoked:type_name -> muster.Revocation
 	44,  // 35: muster.ToNode.absence:type_name -> muster.Absence
@@ -9416,61 +9518,62 @@ var file_api_pb_muster_proto_depIdxs = []int32{
 	74,  // 90: muster.DesiredAttempt.prefetch:type_name -> muster.Prefetch
 	33,  // 91: muster.Notice.attempt:type_name -> muster.Attempt
 	33,  // 92: muster.Launch.attempt:type_name -> muster.Attempt
-	92,  // 93: muster.Launch.info:type_name -> muster.JobInfo
-	94,  // 94: muster.Launch.script:type_name -> muster.BatchScript
-	95,  // 95: muster.Launch.nodes:type_name -> muster.AllocatedNode
-	96,  // 96: muster.Launch.resources:type_name -> muster.NodeResources
-	98,  // 97: muster.Launch.signal:type_name -> muster.WarningSignal
-	88,  // 98: muster.Launch.scratch:type_name -> muster.Scratch
+	93,  // 93: muster.Launch.info:type_name -> muster.JobInfo
+	95,  // 94: muster.Launch.script:type_name -> muster.BatchScript
+	96,  // 95: muster.Launch.nodes:type_name -> muster.AllocatedNode
+	97,  // 96: muster.Launch.resources:type_name -> muster.NodeResources
+	99,  // 97: muster.Launch.signal:type_name -> muster.WarningSignal
+	89,  // 98: muster.Launch.scratch:type_name -> muster.Scratch
 	76,  // 99: muster.Launch.node_list:type_name -> muster.NodeList
-	87,  // 100: muster.Launch.preflight:type_name -> muster.Preflight
-	86,  // 101: muster.Launch.progress:type_name -> muster.ProgressWatch
-	85,  // 102: muster.Launch.profile:type_name -> muster.ProfileFile
-	98,  // 103: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
-	83,  // 104: muster.Launch.endpoint:type_name -> muster.Endpoint
-	82,  // 105: muster.Launch.submission:type_name -> muster.Submission
-	89,  // 106: muster.Scratch.staging:type_name -> muster.Staging
-	91,  // 107: muster.Staging.out:type_name -> muster.Copy
-	90,  // 108: muster.Staging.datasets:type_name -> muster.Dataset
-	93,  // 109: muster.JobInfo.het:type_name -> muster.HetComponent
-	95,  // 110: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
-	97,  // 111: muster.NodeResources.devices:type_name -> muster.AllocatedGres
-	33,  // 112: muster.Signal.attempt:type_name -> muster.Attempt
-	27,  // 113: muster.RelayRequest.message:type_name -> muster.FromNode
-	101, // 114: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
-	34,  // 115: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
-	41,  // 116: muster.RelayReply.message:type_name -> muster.ToNode
-	10,  // 117: muster.Controller.Call:input_type -> muster.CallRequest
-	12,  // 118: muster.Controller.Calls:input_type -> muster.CallBatch
-	27,  // 119: muster.Controller.Sync:input_type -> muster.FromNode
-	16,  // 120: muster.Controller.Blob:input_type -> muster.BlobRequest
-	18,  // 121: muster.Controller.Ledger:input_type -> muster.LedgerRequest
-	20,  // 122: muster.Controller.Plans:input_type -> muster.PlansRequest
-	100, // 123: muster.Controller.Relay:input_type -> muster.RelayRequest
-	22,  // 124: muster.Controller.Index:input_type -> muster.IndexRequest
-	24,  // 125: muster.Controller.Hashes:input_type -> muster.HashesRequest
-	1,   // 126: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
-	7,   // 127: muster.Node.Step:input_type -> muster.StepStreamRequest
-	47,  // 128: muster.Witness.Vouch:input_type -> muster.Empty
-	5,   // 129: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
-	11,  // 130: muster.Controller.Call:output_type -> muster.CallReply
-	14,  // 131: muster.Controller.Calls:output_type -> muster.CallResultBatch
-	41,  // 132: muster.Controller.Sync:output_type -> muster.ToNode
-	17,  // 133: muster.Controller.Blob:output_type -> muster.BlobChunk
-	19,  // 134: muster.Controller.Ledger:output_type -> muster.LedgerChunk
-	21,  // 135: muster.Controller.Plans:output_type -> muster.PlansReply
-	102, // 136: muster.Controller.Relay:output_type -> muster.RelayReply
-	23,  // 137: muster.Controller.Index:output_type -> muster.IndexReply
-	25,  // 138: muster.Controller.Hashes:output_type -> muster.HashesReply
-	3,   // 139: muster.Controller.Revocations:output_type -> muster.RevocationsReply
-	9,   // 140: muster.Node.Step:output_type -> muster.StepStreamReply
-	4,   // 141: muster.Witness.Vouch:output_type -> muster.VouchReply
-	6,   // 142: muster.Endpoints.Connect:output_type -> muster.ConnectReply
-	130, // [130:143] is the sub-list for method output_type
-	117, // [117:130] is the sub-list for method input_type
-	117, // [117:117] is the sub-list for extension type_name
-	117, // [117:117] is the sub-list for extension extendee
-	0,   // [0:117] is the sub-list for field type_name
+	88,  // 100: muster.Launch.preflight:type_name -> muster.Preflight
+	87,  // 101: muster.Launch.progress:type_name -> muster.ProgressWatch
+	86,  // 102: muster.Launch.profile:type_name -> muster.ProfileFile
+	99,  // 103: muster.Launch.checkpoint_signal:type_name -> muster.WarningSignal
+	84,  // 104: muster.Launch.endpoint:type_name -> muster.Endpoint
+	83,  // 105: muster.Launch.submission:type_name -> muster.Submission
+	82,  // 106: muster.Launch.snapshot:type_name -> muster.CodeSnapshot
+	90,  // 107: muster.Scratch.staging:type_name -> muster.Staging
+	92,  // 108: muster.Staging.out:type_name -> muster.Copy
+	91,  // 109: muster.Staging.datasets:type_name -> muster.Dataset
+	94,  // 110: muster.JobInfo.het:type_name -> muster.HetComponent
+	96,  // 111: muster.HetComponent.nodes:type_name -> muster.AllocatedNode
+	98,  // 112: muster.NodeResources.devices:type_name -> muster.AllocatedGres
+	33,  // 113: muster.Signal.attempt:type_name -> muster.Attempt
+	27,  // 114: muster.RelayRequest.message:type_name -> muster.FromNode
+	102, // 115: muster.RelayRequest.heartbeats:type_name -> muster.NodeHeartbeat
+	34,  // 116: muster.NodeHeartbeat.heartbeat:type_name -> muster.Heartbeat
+	41,  // 117: muster.RelayReply.message:type_name -> muster.ToNode
+	10,  // 118: muster.Controller.Call:input_type -> muster.CallRequest
+	12,  // 119: muster.Controller.Calls:input_type -> muster.CallBatch
+	27,  // 120: muster.Controller.Sync:input_type -> muster.FromNode
+	16,  // 121: muster.Controller.Blob:input_type -> muster.BlobRequest
+	18,  // 122: muster.Controller.Ledger:input_type -> muster.LedgerRequest
+	20,  // 123: muster.Controller.Plans:input_type -> muster.PlansRequest
+	101, // 124: muster.Controller.Relay:input_type -> muster.RelayRequest
+	22,  // 125: muster.Controller.Index:input_type -> muster.IndexRequest
+	24,  // 126: muster.Controller.Hashes:input_type -> muster.HashesRequest
+	1,   // 127: muster.Controller.Revocations:input_type -> muster.RevocationsRequest
+	7,   // 128: muster.Node.Step:input_type -> muster.StepStreamRequest
+	47,  // 129: muster.Witness.Vouch:input_type -> muster.Empty
+	5,   // 130: muster.Endpoints.Connect:input_type -> muster.ConnectRequest
+	11,  // 131: muster.Controller.Call:output_type -> muster.CallReply
+	14,  // 132: muster.Controller.Calls:output_type -> muster.CallResultBatch
+	41,  // 133: muster.Controller.Sync:output_type -> muster.ToNode
+	17,  // 134: muster.Controller.Blob:output_type -> muster.BlobChunk
+	19,  // 135: muster.Controller.Ledger:output_type -> muster.LedgerChunk
+	21,  // 136: muster.Controller.Plans:output_type -> muster.PlansReply
+	103, // 137: muster.Controller.Relay:output_type -> muster.RelayReply
+	23,  // 138: muster.Controller.Index:output_type -> muster.IndexReply
+	25,  // 139: muster.Controller.Hashes:output_type -> muster.HashesReply
+	3,   // 140: muster.Controller.Revocations:output_type -> muster.RevocationsReply
+	9,   // 141: muster.Node.Step:output_type -> muster.StepStreamReply
+	4,   // 142: muster.Witness.Vouch:output_type -> muster.VouchReply
+	6,   // 143: muster.Endpoints.Connect:output_type -> muster.ConnectReply
+	131, // [131:144] is the sub-list for method output_type
+	118, // [118:131] is the sub-list for method input_type
+	118, // [118:118] is the sub-list for extension type_name
+	118, // [118:118] is the sub-list for extension extendee
+	0,   // [0:118] is the sub-list for field type_name
 }
 
 func init() { file_api_pb_muster_proto_init() }
@@ -9525,7 +9628,7 @@ func file_api_pb_muster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_api_pb_muster_proto_rawDesc), len(file_api_pb_muster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   102,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

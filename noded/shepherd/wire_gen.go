@@ -23,6 +23,7 @@ func (e *Event) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 75, &e.Extension)
 	coder.Since(2, "shepherd.Event.Vouching", func() { wire.Pointer(coder, 76, &e.Vouching) })
 	wire.Pointer(coder, 120, &e.LeaseAdded)
+	coder.Since(2, "shepherd.Event.ViewLost", func() { wire.Pointer(coder, 400, &e.ViewLost) })
 }
 
 // Code implements wire.Message.
@@ -63,6 +64,7 @@ func (j *JoinRequest) Code(coder *wire.Coder) {
 	wire.Uint(coder, 3, &j.UID)
 	wire.Uint(coder, 4, &j.GID)
 	wire.Struct(coder, 5, &j.MountNamespace)
+	coder.Since(2, "shepherd.JoinRequest.Groups", func() { wire.Ints(coder, 400, &j.Groups) })
 }
 
 // Code implements wire.Message.
@@ -122,6 +124,7 @@ func (m *MountNamespace) Code(coder *wire.Coder) {
 	coder.Since(2, "shepherd.MountNamespace.Shown", func() { wire.Texts(coder, 5, &m.Shown) })
 	coder.Since(2, "shepherd.MountNamespace.HasOwnIPC", func() { coder.Bool(6, &m.HasOwnIPC) })
 	coder.Since(2, "shepherd.MountNamespace.MayUseMPS", func() { coder.Bool(7, &m.MayUseMPS) })
+	coder.Since(2, "shepherd.MountNamespace.View", func() { wire.Pointer(coder, 400, &m.View) })
 }
 
 // Code implements wire.Message.
@@ -236,6 +239,28 @@ func (s *StepData) Code(coder *wire.Coder) {
 }
 
 // Code implements wire.Message.
+func (v *View) Code(coder *wire.Coder) {
+	coder.Since(2, "shepherd.View.Dir", func() { coder.String(1, &v.Dir) })
+	coder.Since(2, "shepherd.View.Server", func() { coder.String(2, &v.Server) })
+	coder.Since(2, "shepherd.View.Store", func() { coder.String(3, &v.Store) })
+	coder.Since(2, "shepherd.View.ID", func() { coder.String(4, &v.ID) })
+	coder.Since(2, "shepherd.View.NoBind", func() { coder.Bool(5, &v.NoBind) })
+	coder.Since(2, "shepherd.View.Job", func() { coder.String(6, &v.Job) })
+}
+
+// Code implements wire.Message.
+func (v *ViewLoss) Code(coder *wire.Coder) {
+	coder.Since(2, "shepherd.ViewLoss.Key", func() { wire.Struct(coder, 1, &v.Key) })
+	coder.Since(2, "shepherd.ViewLoss.Text", func() { coder.String(2, &v.Text) })
+}
+
+// Code implements wire.Message.
+func (v *ViewStatus) Code(coder *wire.Coder) {
+	coder.Since(2, "shepherd.ViewStatus.Err", func() { coder.String(1, &v.Err) })
+	coder.Since(2, "shepherd.ViewStatus.Binds", func() { wire.Texts(coder, 2, &v.Binds) })
+}
+
+// Code implements wire.Message.
 func (v *Vouching) Code(coder *wire.Coder) {
 	coder.Since(2, "shepherd.Vouching.Witnesses", func() { coder.Bytes(1, &v.Witnesses) })
 	coder.Since(2, "shepherd.Vouching.From", func() { coder.Int64(2, &v.From) })
@@ -255,4 +280,6 @@ func (w *Welcome) Code(coder *wire.Coder) {
 	wire.Uint(coder, 9, &w.NewestVersion)
 	wire.Struct(coder, 75, &w.Extension)
 	coder.Since(2, "shepherd.Welcome.Vouching", func() { wire.Struct(coder, 76, &w.Vouching) })
+	coder.Since(2, "shepherd.Welcome.SupportsViews", func() { coder.Bool(400, &w.SupportsViews) })
+	coder.Since(2, "shepherd.Welcome.LostViews", func() { wire.Slice(coder, 401, &w.LostViews) })
 }
