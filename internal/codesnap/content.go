@@ -20,6 +20,17 @@ func describe(path string, info fs.FileInfo) File {
 	return File{Path: path, Mode: info.Mode() & (fs.ModePerm | fs.ModeSymlink), Size: info.Size(), ModTime: info.ModTime().UnixNano(), changed: changeTime(info)}
 }
 
+func lstat(name, path string) (File, error) {
+	info, err := os.Lstat(name)
+	if err != nil {
+		return File{}, err
+	}
+	if !info.Mode().IsRegular() && info.Mode()&fs.ModeSymlink == 0 {
+		return File{}, errNotFile
+	}
+	return describe(path, info), nil
+}
+
 func isAbsent(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }

@@ -51,12 +51,14 @@ type Manifest struct {
 }
 
 // Find returns the listed file with the given path, or nil.
-func (m *Manifest) Find(path string) *File {
-	i, found := slices.BinarySearchFunc(m.Files, path, func(f File, path string) int { return strings.Compare(f.Path, path) })
+func (m *Manifest) Find(path string) *File { return find(m.Files, path) }
+
+func find(files []File, path string) *File {
+	i, found := slices.BinarySearchFunc(files, path, func(f File, path string) int { return strings.Compare(f.Path, path) })
 	if !found {
 		return nil
 	}
-	return &m.Files[i]
+	return &files[i]
 }
 
 // CodeFiles returns the number of files other than Git's own.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,6 +13,9 @@ import (
 
 // MaxFileSize is the size in bytes above which a file is left out.
 const MaxFileSize = 10 << 20
+
+// maxUntrackedSize bounds the bytes that count as code only by their names. Any more is a data set.
+const maxUntrackedSize = 1 << 30
 
 // Selection is the code of a project.
 type Selection struct {
@@ -76,7 +78,7 @@ func FindRoot(dir string) (string, error) {
 	}
 	root := dir
 	for at := dir; !isTooWide(at); at = filepath.Dir(at) {
-		if exists(at, ".git") || exists(at, OriginFile) {
+		if IsProject(at) {
 			root = at
 			if !isSubmodule(at) {
 				break
@@ -85,6 +87,9 @@ func FindRoot(dir string) (string, error) {
 	}
 	return root, nil
 }
+
+// IsProject reports whether dir is the root of a Git repository, or of a copy with an OriginFile.
+func IsProject(dir string) bool { return exists(dir, ".git") || exists(dir, OriginFile) }
 
 // Contains reports whether path is dir or lies below it. Both must be clean and absolute.
 func Contains(dir, path string) bool {
@@ -117,6 +122,9 @@ func Select(ctx context.Context, dir string) (*Selection, error) {
 		return nil, err
 	}
 	c.finish()
+	if err := c.checkUntrackedSize(); err != nil {
+		return nil, err
+	}
 	return &c.Selection, nil
 }
 
@@ -130,7 +138,13 @@ type chooser struct {
 
 func (c *chooser) abs(path string) string { return filepath.Join(c.Root, filepath.FromSlash(path)) }
 
-// isEnvironment reports whether a directory holds installed packages or a cache, and not the user's code.
+// IsEnvironment reports whether a directory holds installed packages or a cache, and not the user's code or results.
+func IsEnvironment(dir string) bool {
+	return slices.Contains([]string{"__pycache__", "node_modules", ".ipynb_checkpoints"}, filepath.Base(dir)) ||
+		exists(dir, "pyvenv.cfg") || exists(dir, "conda-meta") || exists(dir, "CACHEDIR.TAG")
+}
+
+// isEnvironment reports whether a directory of the project is, or is inside, an environment, which it then ignores.
 func (c *chooser) isEnvironment(dir string) bool {
 	if dir == "." || dir == "" {
 		return false
@@ -139,11 +153,10 @@ func (c *chooser) isEnvironment(dir string) bool {
 	if known {
 		return is
 	}
-	switch name := path.Base(dir); {
-	case c.isEnvironment(path.Dir(dir)), name == "__pycache__":
+	switch {
+	case c.isEnvironment(path.Dir(dir)):
 		is = true
-	case name == "node_modules", name == ".ipynb_checkpoints",
-		exists(c.abs(dir), "pyvenv.cfg"), exists(c.abs(dir), "conda-meta"), exists(c.abs(dir), "CACHEDIR.TAG"):
+	case IsEnvironment(c.abs(dir)):
 		is = true
 		c.Ignored = append(c.Ignored, dir)
 	}
@@ -155,6 +168,7 @@ func (c *chooser) isEnvironment(dir string) bool {
 func (c *chooser) addUntracked(file string) {
 	switch {
 	case strings.HasPrefix(file, OriginFile), c.isEnvironment(path.Dir(file)):
+	case strings.HasPrefix(path.Base(file), "slurm-") && path.Ext(file) == ".out": // nobody takes a job's output for code
 	case IsSource(file):
 		c.untracked = append(c.untracked, file)
 	default:
@@ -209,16 +223,9 @@ func (c *chooser) finish() {
 	files := make([]File, len(paths))
 	failures := make([]error, len(paths))
 	parallel(len(paths), func(i int) error {
-		info, err := os.Lstat(c.abs(paths[i]))
-		switch {
-		case err != nil:
-			failures[i] = err
-		case !info.Mode().IsRegular() && info.Mode()&fs.ModeSymlink == 0:
-			failures[i] = errNotFile
-		case info.Size() > MaxFileSize:
+		files[i], failures[i] = stat(c.abs(paths[i]), paths[i])
+		if files[i].Size > MaxFileSize {
 			failures[i] = errTooLarge
-		default:
-			files[i] = describe(paths[i], info)
 		}
 		return nil
 	})
@@ -231,10 +238,40 @@ func (c *chooser) finish() {
 		}
 	}
 	c.sortOmitted()
+	const maxMeasured = 1000 // a data set that is not ignored may have millions of files
+	parallel(min(len(c.Omitted), maxMeasured), func(i int) error {
+		if o := &c.Omitted[i]; o.Why == NotSource {
+			if f, _ := lstat(c.abs(o.Path), o.Path); f.Size > MaxFileSize {
+				o.Why = TooLarge
+			}
+		}
+		return nil
+	})
 	c.Ignored = outermost(slices.DeleteFunc(c.Ignored, func(dir string) bool {
 		i, _ := slices.BinarySearch(paths, dir+"/")
 		return path.Base(dir) == "__pycache__" || i < len(paths) && strings.HasPrefix(paths[i], dir+"/")
 	}))
+}
+
+func (c *chooser) checkUntrackedSize() error {
+	var total int64
+	var largest string
+	sizes := map[string]int64{}
+	for _, name := range c.untracked {
+		if f := find(c.Files, name); f != nil {
+			top, _, _ := strings.Cut(name, "/")
+			total += f.Size
+			sizes[top] += f.Size
+			if sizes[top] > sizes[largest] {
+				largest = top
+			}
+		}
+	}
+	if total <= maxUntrackedSize {
+		return nil
+	}
+	return fmt.Errorf("%s has %d MB of source files that Git does not track, and the most are in %s; move data out of the project, or ignore it with Git",
+		c.Root, total>>20, largest)
 }
 
 // omit records why a candidate could not be used. A tracked file that was deleted is simply not part of the code.
