@@ -86,6 +86,8 @@ type WhyReply struct {
 	MoreOutsideUses uint32       `wire:"23"`
 	// Endpoint is set for a replica of a service and a job with --expose.
 	Endpoint *JobEndpoint `wire:"275"`
+	// Snapshot is set if the job has one, and the caller may read its script.
+	Snapshot *job.Snapshot `wire:"390,since=2"`
 	// ShortShare is set if the job, or another of its tasks or components, has started with a short share.
 	ShortShare *job.ShortShare `wire:"24,since=2"`
 }

@@ -25,6 +25,15 @@ type Job struct {
 	CanReadScript bool `json:"can_read_script" doc:"The job is a batch job, and the caller owns it or is an operator."`
 }
 
+// JobSnapshot describes the frozen code of a job.
+type JobSnapshot struct {
+	ID        string `json:"id" doc:"Jobs with the same ID have the same code."`
+	Directory string `json:"directory" doc:"The project's folder."`
+	Files     int    `json:"files" doc:"The number of frozen files."`
+	Commit    string `json:"commit,omitempty" doc:"Omitted if the project has no Git commit."`
+	HasEdits  bool   `json:"has_edits" doc:"The code differs from the commit."`
+}
+
 // JobRequest holds the options of a job that its JobSummary lacks.
 type JobRequest struct {
 	Command          string `json:"command,omitempty" doc:"The path of the batch script."`
@@ -45,6 +54,8 @@ type JobRequest struct {
 	RestartOnFailure bool   `json:"restart_on_failure,omitempty" doc:"The script runs again if it fails on healthy nodes."`
 
 	Options map[string]string `json:"options,omitempty" doc:"Those of Muster's own options that the job has, such as hang_timeout, in the syntax of sbatch. An option without an argument is true."`
+
+	Snapshot *JobSnapshot `json:"snapshot,omitempty" doc:"Set for a job with --snapshot, if the caller may read its script."`
 }
 
 // JobArray describes the tasks of an array.

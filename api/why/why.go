@@ -19,6 +19,7 @@ func Format(r *api.WhyReply) string {
 	summary := Summarize(r)
 	p.printFindings(&summary)
 	p.printEndpoint(r.Endpoint)
+	p.printSnapshot(r)
 	switch {
 	case isBlockedByDependency(r):
 	case r.State == job.Pending:
@@ -82,6 +83,12 @@ func (p *printer) printEndpoint(e *api.JobEndpoint) {
 	}
 }
 
+func (p *printer) printSnapshot(r *api.WhyReply) {
+	if s := r.Snapshot; s != nil {
+		p.line("Its code is snapshot %s of %s (%s); muster diff %s shows what has changed since.", s.ShortID(), english.Printable(s.Root), s.Describe(), r.Job)
+	}
+}
+
 func (p *printer) printReasons(reasons []api.WhyReason) {
 	for i, w := range reasons {
 		if !slices.Contains(reasons[:i], w) {
@@ -99,6 +106,7 @@ func describeBoot(r *api.WhyReply) string {
 func Notes(r *api.WhyReply) []string {
 	p := newPrinter(r)
 	p.printEndpoint(r.Endpoint)
+	p.printSnapshot(r)
 	if r.Preemption != nil {
 		p.printPreemption(r.Preemption)
 	}

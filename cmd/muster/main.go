@@ -76,6 +76,7 @@ func commandGroups() []commandGroup {
 			logsCommand(),
 			waitCommand(),
 			rerunCommand(),
+			diffCommand(),
 			notifyCommand(),
 			openCommand(),
 			sshCommand(),

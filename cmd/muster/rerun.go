@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,6 +33,7 @@ func rerunCommand() *cli.Command {
 		Description: "Submits a new job with the stored script of JOB and its arguments, options, working directory,\n" +
 			"environment, umask and resource limits. Options of sbatch after -- override the original's, as in\n" +
 			"muster rerun 12 -- --mem=64G. JOB is a name, or the ID of a job, an array or a task such as 12_3.\n\n" +
+			"If JOB has a snapshot, the new job runs the same code. To take a new one, add -- --snapshot.\n\n" +
 			"If JOB did not succeed, the new job takes its place: your waiting jobs depend on it instead, and those\n" +
 			"that were canceled because of JOB are submitted again. Dependencies that were fulfilled are dropped.\n\n" +
 			"Tasks that run again keep the array's limit on running tasks, and SLURM_ARRAY_TASK_COUNT, _MIN, _MAX\n" +
@@ -64,7 +66,7 @@ func rerunJob(c *cli.Context) error {
 	const maxSubmitLine = 4096
 	rerun := &sbatch.Rerun{
 		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), Force: c.Bool("force"), LeavesDependents: c.Bool("no-dependents"),
-		UID: uint32(os.Getuid()), Now: time.Now(),
+		UID: uint32(os.Getuid()), Now: time.Now(), Snapshots: &sbatch.Snapshots{Connect: api.Connect},
 		SubmitLine: english.Clip("muster "+strings.Join(os.Args[1:], " "), maxSubmitLine),
 		SiteOptions: func() []api.SiteOption {
 			var config api.ConfigReply
@@ -88,6 +90,7 @@ func rerunJob(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	warnings = slices.Concat(warnings, rerun.Snapshots.Notes, rerun.Snapshots.Warnings)
 	var reply api.SubmitReply
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
 		// An earlier command may have been interrupted before it had resumed all jobs.

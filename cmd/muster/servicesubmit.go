@@ -229,7 +229,7 @@ func newSubmitRequest(sources sbatch.Sources, name string, options []opt.ParsedF
 				return fmt.Errorf("--%s works only with the sbatch command; remove it", name)
 			}
 		}
-		return nil
+		return o.RefuseSnapshot("with muster open or a service")
 	}
 	jobs, warnings, err := sources.Resolve()
 	if err != nil {

@@ -84,7 +84,7 @@ type HetComponent struct {
 // ForBatchScript returns the environment of a batch script as NAME=value entries: the user's
 // variables in base, overridden by the job's own.
 func ForBatchScript(j *Job, base []string) []string {
-	e := newEnviron(WithContainer(base, j.Request.Container))
+	e := j.newEnviron(base)
 	j.setIdentity(e)
 	j.setLayout(e)
 	j.setTimes(e)

@@ -28,7 +28,7 @@ func FilterForStep(e slurm.Export, environ []string) []string {
 		given, wanted := named[name]
 		switch {
 		case wanted && strings.Contains(given, "="):
-		case wanted, e.All, strings.HasPrefix(name, "SLURM"):
+		case wanted, e.All, strings.HasPrefix(name, "SLURM"), name == job.SnapshotVariable:
 			out = append(out, entry)
 		}
 	}
@@ -96,7 +96,7 @@ func LauncherVars(getenv func(string) (string, bool)) []string {
 // ForAllocation returns the environment of a command that runs on the host of salloc or srun: base
 // plus the job's variables, without the node-specific ones.
 func ForAllocation(j *Job, base []string) []string {
-	e := newEnviron(WithContainer(base, j.Request.Container))
+	e := j.newEnviron(base)
 	if j.Het.Size > 0 {
 		j.setHetAllocation(e)
 	} else {
@@ -135,6 +135,17 @@ func WithContainer(environ []string, c *job.Container) []string {
 	}
 	return append(out, slurm.ContainerVariable+"="+opt.EncodeContainer(c.ForSteps()))
 }
+
+// newEnviron returns base with the job's container and snapshot, in place of those of a job that has submitted it.
+func (j *Job) newEnviron(base []string) *environ {
+	vars := slices.DeleteFunc(WithContainer(base, j.Request.Container), isSnapshotVariable)
+	if s := j.Request.Batch.Snapshot; s != nil {
+		vars = append(vars, job.SnapshotVariable+"="+opt.EncodeSnapshot(s))
+	}
+	return newEnviron(vars)
+}
+
+func isSnapshotVariable(entry string) bool { return strings.HasPrefix(entry, job.SnapshotVariable+"=") }
 
 // setHetAllocation sets the variables for a heterogeneous allocation. Nearly all of them are per
 // component, so that the first component's values are not mistaken for another's.

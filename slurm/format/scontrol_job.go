@@ -265,6 +265,12 @@ func writeJobScript(w *recordWriter, r *api.JobRecord, q *job.Request) {
 	w.newLine("Command", orNull(q.Batch.Command))
 	w.newLine("SubmitLine", orNull(q.SubmitLine))
 	w.newLine("WorkDir", q.Batch.WorkDir)
+	if s := q.Batch.Snapshot; s != nil {
+		w.newLine("Snapshot", s.ShortID())
+		w.add("Commit", orNull(s.Commit))
+		w.add("CommitEdited", boolDigit(s.HasEdits))
+		w.newLine("SnapshotDir", s.Root)
+	}
 	for _, p := range [][2]string{{"AdminComment", q.AdminComment}, {"SystemComment", SystemComment(r)}, {"Comment", q.Comment}, {"Extra", q.Extra}} {
 		if p[1] != "" {
 			w.newLine(p[0], p[1])

@@ -121,6 +121,7 @@ func (o *Option) Variables(p Program) []string {
 		case p == Salloc && o.Name == "job-name": // salloc(1) has no variable for the job name
 		case ok && p == Srun && slices.Contains([]string{"export", "input", "output", "error", "container", "container-id", "container-type"}, o.Name):
 			// These have differently named variables in srunVariables.
+		case o.Name == "snapshot": // a variable would also reach the steps of a job
 		case ok:
 			out = append(out, prefix+rest)
 		default:

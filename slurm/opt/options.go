@@ -93,6 +93,7 @@ type ClientOptions struct {
 	Propagate  string
 	User       string // --uid: the user for whom root submits the job
 	Group      string
+	Snapshot   SnapshotMode // the command turns it into Job.Batch.Snapshot
 }
 
 // NewOptions returns the Options of a component with no option set.

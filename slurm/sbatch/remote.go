@@ -62,6 +62,10 @@ type Remote struct {
 	original  *job.Request // of the job that is submitted again, or nil
 	overrides []string     // arguments that take precedence over the Options of every component
 	replaces  bool         // see Rerun.Replaces
+
+	// These are set by Request.
+	snapshot          opt.SnapshotMode
+	overridesSnapshot bool // overrides has --snapshot
 }
 
 // Request validates the submission as sbatch does and returns its request, with warnings for the
@@ -92,6 +96,12 @@ func (r *Remote) Request() (*api.SubmitRequest, []string, error) {
 			return nil, nil, err
 		}
 		warnings = append(warnings, more...)
+	}
+	if r.snapshot, err = snapshotMode(jobs); err != nil {
+		return nil, nil, err
+	}
+	if jobs[0].SetFrom("snapshot") == opt.FromEnvironment && r.snapshot.IsOn() { // the original has had its effect
+		r.snapshot = opt.SnapshotDefault
 	}
 	umask, err := r.umask()
 	if err != nil {
@@ -206,6 +216,7 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	r.overridesSnapshot = slices.ContainsFunc(overrides, func(g opt.ParsedFlag) bool { return g.Flag.Name == "snapshot" })
 	for _, args := range r.Options {
 		given, err := parseOptions(args, flags)
 		if err != nil {
@@ -253,6 +264,9 @@ func (r *Remote) checkClientOptions(o *opt.Options) (warnings []string, err erro
 		if o.SetFrom(name) != opt.Unset && !r.inherits(o, name) {
 			return nil, fmt.Errorf("--%s works only with the sbatch command; remove it", name)
 		}
+	}
+	if err := o.RefuseSnapshot("through the API, which cannot read your files"); err != nil && r.original == nil {
+		return nil, err
 	}
 	for _, name := range []string{"wait", "propagate"} {
 		if o.SetFrom(name) != opt.Unset && !r.inherits(o, name) {

@@ -27,6 +27,8 @@ type Rerun struct {
 	LeavesDependents bool
 	// Replaces drops the options that More gives again, which would pile up over a series of changes.
 	Replaces bool
+	// Snapshots checks the original's snapshot, or takes a new one if More has --snapshot. It is nil in a server.
+	Snapshots *Snapshots
 
 	// These fields are as in Remote.
 	SubmitLine  string
@@ -112,7 +114,11 @@ func (r *Rerun) Request(original *api.Original) (*api.SubmitRequest, []string, e
 	if err != nil {
 		return nil, nil, err
 	}
-	warnings = slices.Concat(warnings, exportWarnings, pipelineWarnings, RerunNotes(original))
+	snapshotNotes, err := r.attachSnapshot(original, remote, request)
+	if err != nil {
+		return nil, nil, err
+	}
+	warnings = slices.Concat(warnings, exportWarnings, pipelineWarnings, snapshotNotes, RerunNotes(original))
 	if first.Hold && !slices.Contains(r.More, "--hold") && !slices.Contains(r.More, "-H") {
 		warnings = append(warnings, "the new job is held, because it has the option --hold; start it with scontrol release")
 	}

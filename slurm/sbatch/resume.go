@@ -203,7 +203,7 @@ func (r *resumption) resubmit(step *api.ResumeStep, result *v1.ResumedJob) error
 	if err := r.cluster.Original(&api.OriginalRequest{Job: api.JobRef{ID: step.Job}, ForRerun: true, IsPlanned: true}, &original); err != nil {
 		return err
 	}
-	again := &Rerun{SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, planned: &step.New}
+	again := &Rerun{SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, Snapshots: r.Snapshots, planned: &step.New}
 	if step.IsArray {
 		again.Tasks = slurm.FormatTasks(step.New.Tasks)
 	}

@@ -17,6 +17,7 @@ import (
 	"muster/job"
 	"muster/slurm/env"
 	"muster/slurm/format"
+	"muster/slurm/opt"
 )
 
 // Allocation is a job allocation granted to salloc or srun.
@@ -169,12 +170,22 @@ func (c *StepCommand) allocationRequest() (*api.SubmitRequest, error) {
 		return nil, fmt.Errorf("get host name: %w", err)
 	}
 	out := &api.SubmitRequest{Keep: c.opts.Step.NoShell, Immediate: c.opts.Step.Immediate == 0 || c.opts.Step.Immediate == 1}
+	var options []*opt.Options
 	for _, component := range c.components() {
 		if component.opts.Job.Name == "" {
 			component.opts.Job.Name = c.opts.Job.Name
 		}
 		out.Jobs = append(out.Jobs, component.componentJob(host))
+		options = append(options, component.opts)
 	}
+	if c.In.Name == "salloc" { // its command runs on this host, where no snapshot is mounted
+		return out, nil
+	}
+	submission := &submit.Submission{In: c.In}
+	if err := submission.AttachSnapshot(out, options, c.opts.Client.Quiet); err != nil {
+		return nil, err
+	}
+	submission.CleanSnapshots()
 	return out, nil
 }
 

@@ -62,6 +62,9 @@ func Srun(in *cli.Invocation) int {
 	if id == 0 && c.opts.SetFrom("relative") != opt.Unset {
 		return fatalf(in, "--relative option invalid for job allocation request")
 	}
+	if mode, has := c.opts.Client.Snapshot, in.Env(job.SnapshotVariable) != ""; id != 0 && mode != opt.SnapshotDefault && mode.IsOn() != has {
+		return fatalf(in, "a step runs the code of its job; give --snapshot or --no-snapshot when you submit the job")
+	}
 	if c.opts.Step.Async && !c.isAsyncChild() {
 		return c.runAsync(id)
 	}

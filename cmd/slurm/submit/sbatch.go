@@ -63,6 +63,7 @@ type Submission struct {
 	jobs       []*opt.Options // final options, per component
 	Warnings   []string
 	printed    []string // controller messages that were already printed
+	snapshots  sbatch.Snapshots
 }
 
 // parseCommandLine splits the arguments at ":" into heterogeneous job components and parses the
@@ -284,6 +285,9 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 	in := s.In
 	clientOpts := s.jobs[0].Client
 	quiet := s.early.Client.Quiet || clientOpts.Quiet
+	if err := s.AttachSnapshot(request, s.jobs, quiet); err != nil {
+		return s.Fail(err)
+	}
 	s.FlushWarnings(quiet)
 	if err := in.SwitchUserByName(clientOpts.User, clientOpts.Group); err != nil {
 		return s.Fail(err)
@@ -324,6 +328,7 @@ func (s *Submission) submit(request *api.SubmitRequest) int {
 		return 1
 	}
 	s.printJobID(&reply, quiet)
+	s.CleanSnapshots()
 	if clientOpts.Wait {
 		in.Stdout.Flush()
 		if request.Jobs[0].Request.Staging.HasFiles() && !quiet && stdio.IsTerminal(os.Stderr) {

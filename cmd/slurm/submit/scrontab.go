@@ -344,6 +344,9 @@ func (c *crontabCommand) buildJob(e *opt.CronEntry, host string) (*api.SubmitJob
 	if err := o.Finish(); err != nil {
 		return nil, err
 	}
+	if err := o.RefuseSnapshot("in a crontab"); err != nil {
+		return nil, err
+	}
 	b := &o.Job.Batch
 	if o.Job.Name == "" {
 		name, _, _ := strings.Cut(e.Command, " ")

@@ -64,6 +64,7 @@ func (s *submission) admit(req *job.Request) error {
 		{hasNewTerms, s.forgetOneNode},
 		{hasNewTerms, s.limitMemoryPerGPU},
 		{hasNewTerms, s.checkReservation},
+		{hasNewTerms, s.checkSnapshot},
 		{hasNewTerms, s.checkPartitions},
 		{hasNewTerms, s.defaultTimeLimit},
 		{true, s.unlessFailedBefore(s.checkTimeMin)},

@@ -55,6 +55,7 @@ func checkReplicaOptions(req *api.SubmitRequest) error {
 		{"--array", j.Array != ""}, {"--dependency", j.Dependency != ""}, {"--hold", j.Hold}, {"--priority", j.HasPriority},
 		{"--begin", j.Request.Timing.Begin != 0}, {"--deadline", j.Request.Timing.Deadline != 0}, {"--test-only", req.TestOnly},
 		{"--elastic", j.Request.Recovery.Elastic},
+		{"--snapshot", j.Request.Batch.Snapshot != nil}, // a service may have no job that keeps it from being cleaned up
 	} {
 		if o.isSet {
 			return api.Invalid(o.name + " does not apply to the replicas of a service; remove it")

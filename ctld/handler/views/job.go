@@ -171,6 +171,9 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobRequest {
 			details.Options[f.REST] = slurm.FormatField(q, f)
 		}
 	}
+	if s := q.Batch.Snapshot; s != nil {
+		details.Snapshot = &v1.JobSnapshot{ID: s.ID, Directory: s.Root, Files: int(s.Files), Commit: s.Commit, HasEdits: s.HasEdits}
+	}
 	if q.Container != nil {
 		details.ContainerImage = q.Container.Image
 	}

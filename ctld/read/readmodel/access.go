@@ -6,6 +6,7 @@ import (
 
 	"muster/ctld/service"
 	"muster/job"
+	"muster/state"
 )
 
 // This file lists what callers other than the owner and root receive of a stored job. A field that it does not name is
@@ -45,6 +46,9 @@ func VisibleRequest(q *job.Request, access service.Access) *job.Request {
 	if c := q.Container; c != nil {
 		shown.Container = &job.Container{Image: c.Image, Name: c.Name, Bundle: c.Bundle}
 	}
+	if s := b.Snapshot; s != nil && access == service.ScriptAccess {
+		shown.Batch.Snapshot = &job.Snapshot{ID: s.ID, Root: s.Root, Commit: s.Commit, HasEdits: s.HasEdits, Files: s.Files, NoBind: s.NoBind}
+	}
 	if access == service.ScriptAccess && q.Invocation != nil {
 		shown.Invocation = new(job.Invocation)
 		for _, option := range q.Invocation.Options {
@@ -52,6 +56,14 @@ func VisibleRequest(q *job.Request, access service.Access) *job.Request {
 		}
 	}
 	return shown
+}
+
+// visibleSnapshot returns what r's caller may read of a job's snapshot, or nil.
+func visibleSnapshot(r *service.Request, snap *state.Snapshot, j *job.Job) *job.Snapshot {
+	if j.Request.Batch.Snapshot == nil {
+		return nil
+	}
+	return VisibleRequest(j.Request, r.AccessTo(snap, j.Owner.UID, j.Owner.User)).Batch.Snapshot
 }
 
 // exportedValue matches an --export that assigns a variable, and the rest of the line. Command lines are stored without

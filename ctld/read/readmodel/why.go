@@ -59,7 +59,7 @@ func (v *Jobs) explainRecords(ctx context.Context, r *service.Request, q *api.Wh
 	if v.isBehindNextTask(j) { // it waits with the rest of its array
 		j = snap.Job(j.ID)
 	}
-	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: zone, Endpoint: Endpoint(snap, j)}
+	reply := api.WhyReply{Job: displayID(j), State: j.State, Zone: zone, Endpoint: Endpoint(snap, j), Snapshot: visibleSnapshot(r, snap, j)}
 	unfinished := &why.Unfinished{Job: snap.WithSteps(j), Now: core.Now()}
 	if j.State != job.Pending {
 		reply.Booting = v.nodeNames(BootingNodes(snap, j))

@@ -147,7 +147,7 @@ func (v *Jobs) explainEnded(r *service.Request, records []*job.Job, zone string,
 	reader.Output, reader.IsExample = final, isArray
 	reply := &api.WhyReply{
 		Job: displayID(j), State: j.State, Zone: zone, Ended: why.Ended(j, reader),
-		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j),
+		Staging: v.staging(j), Waits: nodeWaits(v.snap, j), Endpoint: Endpoint(v.snap, j), Snapshot: visibleSnapshot(r, v.snap, j),
 		ShortShare: job.FindShortShare(append([]*job.Job{j}, records...)...),
 	}
 	if isArray {
