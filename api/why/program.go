@@ -252,6 +252,10 @@ func (e *ending) describeFailure(f *job.Failure, step *job.FailedStep) *culprit 
 		}
 	}
 	c.cause, c.title, c.advice = s.Name, s.Title, s.Advice
+	if code := e.job.Request.Batch.Snapshot; s.Name == failure.MountPoint && code != nil && !code.NoBind {
+		c.advice = "With --snapshot, each directory that was ignored at submission is a mount point: it cannot be removed, and no file can be " +
+			"renamed into or out of it. --snapshot=nobind avoids that, but makes those directories slower."
+	}
 	if c.isQuoted = mayQuote; mayQuote {
 		c.title = english.Truncate(finding.Line, maxTitleBytes)
 	}

@@ -34,6 +34,7 @@ const (
 	PythonException  = "python_exception"
 	MissingCommand   = "missing_command"
 	MissingFile      = "missing_file"
+	MountPoint       = "mount_point"
 	NotExecutable    = "not_executable"
 	PermissionDenied = "permission_denied"
 	LaunchFailed     = "launch_failed"
@@ -221,6 +222,11 @@ var builtin = []Signature{
 		Name: "file_system_error", Title: "File system error", Phrase: "had a file system error",
 		Advice:  "Run it again. If the error recurs, tell an administrator.",
 		pattern: `Stale (NFS )?file handle|Input/output error|Transport endpoint is not connected`, statuses: errnoStatuses,
+	},
+	{
+		Name: MountPoint, Title: "Mount point in the way", Phrase: "renamed a file across file systems, or removed a directory that is in use",
+		Advice:  "Create a temporary file in the directory of its final name, and empty a mounted directory instead of removing it.",
+		pattern: `Invalid cross-device link|\[Errno 16\] Device or resource busy: |cannot (remove|move) .*: Device or resource busy`, statuses: errnoStatuses,
 	},
 	{
 		Name: "too_many_files", Title: "Too many open files", Phrase: "opened too many files",
