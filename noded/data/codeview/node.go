@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listedTimeout is how long the kernel may remember the name and attributes of a frozen file, or the name of a listed directory.
-// It remembers nothing about real files, because other nodes change them.
+// listedTimeout is how long the kernel may remember the name and attributes of a frozen file, or the name of a listed or
+// ignored directory. It remembers nothing about other files, because other nodes change them.
 const listedTimeout = time.Second
 
 // node is a file, link or directory of the view.
@@ -148,6 +148,9 @@ func (n *node) Lookup(ctx context.Context, child string, out *fuse.EntryOut) (*f
 			p.notices.tell(noticeHidden, name)
 		}
 		return nil, unix.ENOENT
+	}
+	if p.isIgnoredDir(name) { // or each path into its mount would wait for the server
+		out.SetEntryTimeout(listedTimeout)
 	}
 	if known := n.GetChild(child); known != nil && known.Mode() == stat.Mode&unix.S_IFMT && known.Operations().(*node).real.Load() == p.inodeOf(&stat) {
 		out.Attr = attributesOf(&stat)

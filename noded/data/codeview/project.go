@@ -195,11 +195,16 @@ func (p *project) noteCreation(name string, isDir bool) error {
 // isIgnored reports whether a file is live on purpose.
 func (p *project) isIgnored(name string) bool {
 	for dir := parentOf(name); dir != ""; dir = parentOf(dir) {
-		if _, found := slices.BinarySearch(p.manifest.Ignored, dir); found {
+		if p.isIgnoredDir(dir) {
 			return true
 		}
 	}
 	return isIgnored(name, p.ignoreRules)
+}
+
+func (p *project) isIgnoredDir(name string) bool {
+	_, found := slices.BinarySearch(p.manifest.Ignored, name)
+	return found
 }
 
 func (p *project) ignoreRules(dir string) []ignoreRule {

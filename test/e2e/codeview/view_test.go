@@ -116,7 +116,7 @@ func (p *project) servers(node string) (pids []int) {
 }
 
 func (p *project) shepherd(node string) int {
-	text, err := os.ReadFile(filepath.Join(p.Dir, node, shepherd.PIDFile))
+	text, err := os.ReadFile(filepath.Join(p.Dir, "noded", node, "data", shepherd.PIDFile))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func testCode(p *project) {
 func testContainers(p *project) {
 	root := filepath.Join(cluster.SharedDir(p.t), "root")
 	images.WriteRoot(p.t, root)
-	p.run("cp -r " + root + " ~/image")
+	p.run("cp -r " + root + " ~/image || test -d ~/image/root") // that directory is closed
 	id := p.submit(gate+`srun --container-image=$HOME/image --container-mounts=$PWD:/code --container-remap-root \
 		sh -c 'cat /code/config.yaml /code/data/sample >/code/$SLURMD_NODENAME.txt'`, "-N2")
 	inside := p.submit(gate+"cat config.yaml >script.txt", "-o", "inside.out",
@@ -197,6 +197,11 @@ func testBinds(p *project) {
 	const rename, remove = `python3 -c 'import os; open("tmp", "w"); os.rename("tmp", "data/new")'`, `python3 -c 'import shutil; shutil.rmtree("data")'`
 	p.expectEnd(p.submit(rename), "mount_point", "--snapshot=nobind")
 	p.expectEnd(p.submit(remove), "mount_point", "--snapshot=nobind")
+	id := p.submit(gate + "until ! grep -q $PWD/data /proc/self/mounts; do ls data; sleep 0.1; done; echo result >data/result")
+	p.awaitFile("started.flag")
+	p.run("mv data data.before; mkdir data; touch go.flag") // the job must follow its path, not the old directory
+	p.expectEnd(id, "completed", "")
+	p.expect("cat data/result", "result")
 	p.expectEnd(p.submit(rename+"\n"+remove, "--snapshot=nobind"), "completed", "")
 	p.expect("test -e data || echo gone", "gone")
 }

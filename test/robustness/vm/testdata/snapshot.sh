@@ -85,6 +85,13 @@ await_end "$id"
 test "$(state "$id")" = FAILED
 as_user muster why "$id" | xargs | grep 'no longer led to the snapshot'
 
+# The project is below /tmp, of which the job has its own.
+id=$(as_user sh -c 'mkdir /tmp/project && cd /tmp/project && echo old >config.yaml &&
+	sbatch --parsable --snapshot --mem=200M --hold --wrap "cat config.yaml >result" && echo edited >config.yaml')
+scontrol release "$id"
+await_end "$id"
+test "$(cat /tmp/project/result)" = old
+
 # The store has gone.
 id=$(submit -o lost.out --hold --wrap 'touch ran')
 as_user rm -r /nfs/home/.local
