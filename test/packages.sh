@@ -24,6 +24,14 @@ if [ -z "${MUSTER_RAY:-}" ] && [ ! -x "$ray/bin/ray" ]; then
 		echo "could not install Ray (installing needs micromamba); tests that need it are skipped"
 fi
 
+# So does Hydra, which is pure Python. test/e2e/training adds it to PyTorch's packages.
+hydra=${MUSTER_HYDRA:-${XDG_CACHE_HOME:-$HOME/.cache}/muster/hydra}
+if [ -z "${MUSTER_HYDRA:-}" ] && [ ! -x "$hydra/bin/python" ]; then
+	echo "installing Hydra in $hydra"
+	micromamba create --yes --quiet --prefix "$hydra" --override-channels --channel conda-forge hydra-core ||
+		echo "could not install Hydra (installing needs micromamba); tests that need it are skipped"
+fi
+
 # So do the programs that start or accompany a trainer. test/e2e/training looks for them in the same directory.
 launchers=${XDG_CACHE_HOME:-$HOME/.cache}/muster/launchers
 if [ ! -x "$launchers/bin/pixi" ]; then

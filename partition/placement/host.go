@@ -91,11 +91,11 @@ func (h *Host) HasSameResources(o *Host) bool {
 }
 
 // HardwareKey is like EquivalenceKey but ignores whether the node is available or in a spare pool.
-func (h *Host) HardwareKey() string { return h.key[1:] }
+func (h *Host) HardwareKey() string { return h.key[2:] }
 
 func (h *Host) buildKey() string {
 	s := &h.Size
-	b := append(make([]byte, 0, 96), '-')
+	b := append(make([]byte, 0, 96), '-', '-')
 	switch {
 	case h.Node.Available() && h.Node.SparePool != "":
 		b[0] = 's'
@@ -108,6 +108,9 @@ func (h *Host) buildKey() string {
 	}
 	if h.Node.Health.ContainerFault() != nil {
 		b[0] |= 0x80
+	}
+	if h.Node.SnapshotProblem != "" {
+		b[1] = 'p'
 	}
 	for _, n := range [...]uint64{
 		uint64(s.Sockets), uint64(s.CoresPerSocket), uint64(s.ThreadsPerCore), uint64(s.CPUs), uint64(s.CoreSpec),

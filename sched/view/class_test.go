@@ -22,6 +22,7 @@ func TestClassKey_DependsOnEveryPlacementField(t *testing.T) {
 		"Signal.Resv":     func(r *job.Request) { r.Signal.Resv = true },
 		"Timing.Limit":    func(r *job.Request) { r.Timing.Limit = 1 },
 		"Timing.MinLimit": func(r *job.Request) { r.Timing.MinLimit = 1 },
+		"Batch.Snapshot":  func(r *job.Request) { r.Batch.Snapshot = &job.Snapshot{} },
 		"Staging.In":      func(r *job.Request) { r.Staging.In = []string{"/data"} },
 	}
 	for _, group := range []string{"Size", "Memory", "GRES", "Placement"} {

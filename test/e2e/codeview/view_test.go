@@ -153,6 +153,7 @@ func TestView(t *testing.T) {
 		{"the folder is replaced", testReplacedFolder},
 		{"the store cannot be read", testLostStore},
 		{"the folder is another user's", testForeignFolder},
+		{"a node without FUSE is avoided", testNodeWithoutFUSE}, // last, because the node stays that way
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := newProject(t, c)
@@ -264,4 +265,17 @@ func testForeignFolder(p *project) {
 	}
 	p.run("scontrol release " + id)
 	p.expectEnd(id, "snapshot_unavailable", "you neither own that folder")
+}
+
+func testNodeWithoutFUSE(p *project) {
+	p.Kill("noded/n1")
+	const start = `mount --bind -o nodev /dev/fuse /dev/fuse && muster dev start --dir "$0" noded/n1`
+	p.RunAs(p.t, "root", "/", "/usr/bin/unshare", "--mount", "sh", "-c", start, p.Dir)
+	p.await("the node's report", func() bool {
+		id := p.submit("true", "-N2")
+		defer p.run("scancel " + id)
+		return strings.Contains(p.run("muster why "+id), "it has a snapshot, and so avoids n1 (n1: open /dev/fuse: permission denied)")
+	})
+	p.expectEnd(p.submit("echo $SLURMD_NODENAME >node.txt"), "completed", "")
+	p.expect("cat node.txt; srun --mem=100M -w n1 echo others run", "n2 others run")
 }

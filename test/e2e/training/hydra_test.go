@@ -3,9 +3,11 @@
 package training
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -29,8 +31,19 @@ const hydraProject = `mkdir -p src/lab/conf
 	sed -i 's/^    train.py/    -m lab.train/; s/bad-exit torchrun/bad-exit python -m torch.distributed.run/' train.sh
 	git init -q; git add -A; git -c user.name=a -c user.email=a@localhost commit -qm first`
 
+// findHydra returns the directory with the packages that test/packages.sh installs, or skips the test.
+func findHydra(t *testing.T) string {
+	cache, _ := os.UserCacheDir() // without one, nothing is found
+	prefix := cmp.Or(os.Getenv("MUSTER_HYDRA"), filepath.Join(cache, "muster", "hydra"))
+	found, _ := filepath.Glob(prefix + "/lib/python*/site-packages/hydra")
+	if len(found) == 0 {
+		t.Skipf("requires Hydra in %s; install micromamba and run test/packages.sh", prefix)
+	}
+	return filepath.Dir(found[0])
+}
+
 func TestHydra_EndsWithTheSameWeightsAfterAnEditAndAGPUFault(t *testing.T) {
-	python := cluster.FindPyTorch(t)
+	python, hydra := cluster.FindPyTorch(t), findHydra(t)
 	if os.Geteuid() != 0 || shepherd.CheckFUSE() != nil {
 		t.Skip("needs root and /dev/fuse")
 	}
@@ -45,10 +58,10 @@ func TestHydra_EndsWithTheSameWeightsAfterAnEditAndAGPUFault(t *testing.T) {
 	}
 	j.write("train.sh", guideBlock(t, guidePath, "torchrun", "bash"))
 	j.write("train.py", guideBlock(t, guidePath, "torchrun", "python"))
-	if err := shell(python + " -m venv --system-site-packages --without-pip .venv; .venv/bin/python -m pip install -q hydra-core"); err != nil {
-		t.Skipf("needs hydra-core, which could not be installed: %v", err)
-	}
-	if err := shell(hydraProject + "\n.venv/bin/python -m pip install -q --no-build-isolation -e ."); err != nil {
+	const install = `%s -m venv --system-site-packages --without-pip .venv
+		cp -r '%s'/hydra '%[2]s'/omegaconf '%[2]s'/antlr4 .venv/lib/python*/site-packages
+		.venv/bin/python -m pip install -q --no-index --no-build-isolation -e .`
+	if err := shell(hydraProject + "\n" + fmt.Sprintf(install, python, hydra)); err != nil {
 		t.Fatal(err)
 	}
 	j.Cluster = cluster.Up(t, "--controllers", "1", "--nodes", "3", "--gres", "gpu:1", "--cpus", "2", "--mem", "3000").
