@@ -3159,6 +3159,7 @@ func (w *WhyReply) Code(coder *wire.Coder) {
 	wire.Pointer(coder, 275, &w.Endpoint)
 	wire.Pointer(coder, 290, &w.Elastic)
 	coder.Since(2, "api.WhyReply.Pipeline", func() { wire.Pointer(coder, 380, &w.Pipeline) })
+	coder.Since(2, "api.WhyReply.Snapshot", func() { wire.Pointer(coder, 390, &w.Snapshot) })
 }
 
 // Code implements wire.Message.
