@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/user"
 	"slices"
 	"strings"
 	"testing"
@@ -21,82 +20,156 @@ while os.path.exists("hold"):
     time.sleep(0.1)
 `
 
-// snapshotConfig takes the name of the test's user.
 const snapshotConfig = `
-[policy]
-administrators = [%q]
 [[node]]
 names = "n[1-2]"
 cpus = 2
 memory = 1000
 `
 
-func TestSubmittedCopy_IsUsedByEveryAttemptTaskAndRerun(t *testing.T) {
+// snapshotProject is a Git repository on a cluster of its own.
+type snapshotProject struct {
+	*trainingJob
+	home string
+}
+
+func newSnapshotProject(t *testing.T) *snapshotProject {
 	for _, program := range []string{"git", "python3"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skipf("requires %s", program)
 		}
 	}
-	me, err := user.Current()
-	if err != nil {
-		t.Fatal(err)
+	if _, err := os.Stat("/dev/fuse"); err != nil || os.Getuid() != 0 {
+		t.Skip("requires root and /dev/fuse")
 	}
-	j := &trainingJob{t: t, dir: t.TempDir()}
-	j.write("submit.sh", guideBlock(t, guidePath, "Keep the code fixed", "bash"))
-	j.write("train.sh", guideBlock(t, guidePath, "Keep the code fixed", "sh"))
-	j.write("python", "#!/bin/sh\nexec python3 \"$@\"\n")
-	j.write("cluster.toml", fmt.Sprintf(snapshotConfig, me.Username))
-	j.Cluster = cluster.Up(t, "--controllers", "1", "--conf", j.path("cluster.toml"))
-	// shell runs a command as the user would, in the repository.
-	shell := func(command string) string {
-		cmd := exec.Command("sh", "-ec", command)
-		cmd.Dir = j.dir
-		cmd.Env = append(j.Env(), "GIT_CONFIG_GLOBAL=/dev/null", "PATH="+j.dir+":"+j.Bin+":"+os.Getenv("PATH"))
-		var stderr strings.Builder
-		cmd.Stderr = &stderr
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", command, err, &stderr)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	edit := func(version string) {
-		j.write("train.py", fmt.Sprintf(versionedTrainer, version))
-		j.write("model.py", fmt.Sprintf("VERSION = %q\n", version))
-	}
-	awaitRuns := func(count int) {
-		j.await(fmt.Sprint(count, " runs"), func() bool { return strings.Count(j.read("results.out"), "\n") >= count })
-		j.checkEqual("versions", slices.Collect(strings.Lines(j.read("results.out"))), slices.Repeat([]string{"submitted submitted\n"}, count))
-	}
+	p := &snapshotProject{&trainingJob{t: t, dir: t.TempDir()}, t.TempDir()}
+	p.write("train.sh", "#!/bin/sh\nsrun python3 train.py\n")
+	p.write("cluster.toml", snapshotConfig)
+	p.Cluster = cluster.Up(t, "--controllers", "1", "--conf", p.path("cluster.toml"))
+	p.Cluster = p.WithEnv("HOME="+p.home, "PATH="+p.Bin+":"+os.Getenv("PATH"))
+	p.edit("committed")
+	p.write(".gitignore", "*.out\nhold\n__pycache__\n")
+	p.write("old.py", "")
+	p.shell("git init -q; git add .gitignore train.* old.py; git -c user.name=test -c user.email=test@localhost commit -qm first; rm old.py")
+	p.edit("submitted") // train.py has an uncommitted edit, model.py is untracked, and old.py has been deleted
+	return p
+}
 
-	// At submission, train.py has an uncommitted edit, model.py is untracked, and old.py has been deleted.
-	edit("committed")
-	j.write(".gitignore", "*.out\nhold\n")
-	j.write("old.py", "")
-	shell("git init -q; git add .gitignore train.py old.py; git -c user.name=test -c user.email=test@localhost commit -qm first; rm old.py")
-	edit("submitted")
-	j.write("hold", "")
-	status := shell("git status --porcelain")
-	j.id = shell("bash submit.sh --parsable --hold --array=0-1 train.sh")
-	if got := shell("git status --porcelain"); got != status {
+// shell runs a command as the user would, in the repository.
+func (p *snapshotProject) shell(command string) string {
+	p.t.Helper()
+	return p.command("/bin/sh", "-ec", command)
+}
+
+// expect runs a command, which may fail, and checks what it prints.
+func (p *snapshotProject) expect(command string, parts ...string) {
+	p.t.Helper()
+	out := p.shell("{ " + command + "; } 2>&1 || echo failed")
+	for _, part := range parts {
+		if !strings.Contains(out, part) {
+			p.t.Errorf("%s does not print %q:\n%s", command, part, out)
+		}
+	}
+}
+
+func (p *snapshotProject) edit(version string) {
+	p.write("train.py", fmt.Sprintf(versionedTrainer, version))
+	p.write("model.py", fmt.Sprintf("VERSION = %q\n", version))
+}
+
+// awaitRuns waits for further runs of the trainer, and checks their version.
+func (p *snapshotProject) awaitRuns(count int, version string) {
+	p.t.Helper()
+	p.await(fmt.Sprint(count, " runs"), func() bool { return strings.Count(p.read("results.out"), "\n") >= count })
+	p.checkEqual("versions", slices.Collect(strings.Lines(p.read("results.out"))), slices.Repeat([]string{version + " " + version + "\n"}, count))
+	p.remove("results.out")
+}
+
+func TestSnapshot_IsUsedByEveryAttemptTaskAndRerun(t *testing.T) {
+	p := newSnapshotProject(t)
+	p.write("hold", "")
+	status, commit := p.shell("git status --porcelain"), p.shell("git rev-parse HEAD")
+	p.id = p.shell("sbatch --snapshot --parsable --hold --array=0-1 train.sh")
+	if got := p.shell("git status --porcelain"); got != status {
 		t.Errorf("git status has changed from %q to %q", status, got)
 	}
-	if got := shell("find .snapshots -name hold"); got != "" {
-		t.Errorf("an ignored file was copied to %s", got)
+	p.expect("scontrol show job "+p.id, "Commit="+commit+" CommitEdited=1", "SnapshotDir="+p.dir)
+	p.expect("muster why "+p.id, "commit "+commit[:7]+" with edits")
+	p.expect("muster diff", "nothing has changed")
+
+	p.edit("queued")
+	p.command("scontrol", "release", p.id)
+	p.awaitRuns(2, "submitted")
+
+	p.edit("running")
+	p.command("scontrol", "requeue", p.id+"_0")
+	p.command("scontrol", "update", "job="+p.id+"_0", "StartTime=now")
+	p.awaitRuns(1, "submitted")
+	p.remove("hold")
+	p.awaitEnd()
+
+	p.edit("finished")
+	p.write("new.py", "added = True\n")
+	p.expect("muster diff --brief "+p.id, "3 files have changed", "modified: model.py\nadded: new.py\nmodified: train.py")
+	p.expect("muster diff "+p.id, "--- a/model.py\n+++ b/model.py\n", "-VERSION = \"submitted\"\n+VERSION = \"finished\"\n", "+added = True")
+	p.expect("muster why "+p.id, "commit "+commit[:7]+" with edits")
+	rerun := "muster rerun --parsable " + p.id // --hold is repeated too
+	p.shell("scontrol release $(" + rerun + ")")
+	p.awaitRuns(2, "submitted")
+
+	again := p.shell(rerun + " -- --snapshot")
+	live := p.shell(rerun + " -- --no-snapshot")
+	p.edit("later")
+	p.command("scontrol", "release", again)
+	p.awaitRuns(2, "finished")
+	p.command("scontrol", "release", live)
+	p.awaitRuns(2, "later")
+	p.expect("muster diff "+live, "has no snapshot", "failed")
+
+	p.shell("rm -r ~/.local/share/muster/snapshots")
+	p.expect(rerun, "no longer available", "-- --snapshot", "failed")
+	p.expect("muster diff "+p.id, "is no longer in", commit[:7], "failed")
+}
+
+func TestSnapshot_PassesToTheJobsThatAJobSubmits(t *testing.T) {
+	p := newSnapshotProject(t)
+	for child, want := range map[string]string{
+		"sbatch train.sh":            "submitted",
+		"sbatch --snapshot train.sh": "submitted",
+		`srun --export=NONE $(command -v sbatch) --export=ALL --wrap="$(command -v python3) train.py"`: "submitted",
+		`sbatch --wrap="sbatch train.sh"`:               "submitted",
+		"sbatch --no-snapshot train.sh":                 "queued",
+		`sbatch --no-snapshot --wrap="sbatch train.sh"`: "queued",
+	} {
+		p.edit("submitted")
+		id := p.command("sbatch", "--snapshot", "--parsable", "--hold", "--wrap", child)
+		p.edit("queued")
+		p.command("scontrol", "release", id)
+		p.awaitRuns(1, want)
 	}
+}
 
-	edit("queued")
-	j.command("scontrol", "release", j.id)
-	awaitRuns(2)
+func TestSnapshot_IsDescribedOrRefusedAtSubmission(t *testing.T) {
+	p := newSnapshotProject(t)
+	p.expect("mkdir sub; truncate -s 2G set.tar; touch notes.txt; cd sub; sbatch --snapshot -H ../train.sh",
+		" of "+p.dir+": 5 files, commit ", "warning: Files that are larger than 10 MB", "set.tar", "notes.txt", "Submitted")
+	p.expect("cd; SBATCH_SNAPSHOT=1 sbatch -H "+p.path("train.sh"), " of "+p.dir+": ", "Submitted")
+	p.expect("cd; sbatch --snapshot --wrap=true", "home directory", "--no-snapshot", "failed")
+	p.expect("sbatch --snapshot=always train.sh", "--snapshot=nobind", "failed")
+	p.expect("srun --snapshot sh -c 'cat model.py; echo ${MUSTER_SNAPSHOT:+inherited}'", "Snapshot ", `"submitted"`, "inherited")
+	p.expect("salloc -Q srun --snapshot true", "a step runs the code of its job", "failed")
+}
 
-	edit("running")
-	j.command("scontrol", "requeue", j.id+"_0")
-	j.command("scontrol", "update", "job="+j.id+"_0", "StartTime=now")
-	awaitRuns(3)
-	j.remove("hold")
-	j.awaitEnd()
-
-	edit("finished")
-	j.command("scontrol", "release", j.command("muster", "rerun", "--parsable", j.id)) // --hold is repeated too
-	awaitRuns(5)
+func TestSnapshot_OutlastsCleaningWhileItsJobWaits(t *testing.T) {
+	p := newSnapshotProject(t)
+	waiting := p.shell("sbatch --snapshot --parsable --hold train.sh")
+	p.edit("never submitted")
+	p.shell("sbatch --snapshot --test-only train.sh")
+	p.edit("today")
+	for range 2 {
+		p.shell("find ~/.local/share/muster -exec touch -d '31 days ago' {} +; sbatch --snapshot --hold train.sh")
+	}
+	p.expect("grep -rl 'never submitted' ~/.local/share/muster | wc -l", "0")
+	p.command("scontrol", "release", waiting)
+	p.awaitRuns(1, "submitted")
 }
