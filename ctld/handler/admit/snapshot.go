@@ -7,7 +7,6 @@ import (
 
 	"muster/api"
 	"muster/job"
-	"muster/partition"
 )
 
 const hintNoSnapshot = "with --no-snapshot, the job runs its files as they are when it starts"
@@ -27,23 +26,23 @@ func (s *submission) checkSnapshot(req *job.Request) error {
 	if err := snapshot.Validate(); err != nil {
 		return refuse(api.ErrInvalid, err.Error())
 	}
-	var example *partition.Node
+	var example string
 	for _, name := range req.Partitions {
 		p := s.snap.Partition(name)
 		if p == nil {
 			continue
 		}
 		for _, id := range p.Nodes {
-			n := s.snap.Node(id)
-			if !n.RefusesSnapshotOf(req) {
+			switch n := s.snap.Node(id); {
+			case !n.RefusesSnapshotOf(req) && !n.IsOlderThan(2):
 				return nil
+			case example == "":
+				example = n.Name + ": " + cmp.Or(n.SnapshotProblem, "it runs an older release")
 			}
-			example = cmp.Or(example, n)
 		}
 	}
-	if example == nil { // other checks deal with a partition without nodes
+	if example == "" { // other checks deal with a partition without nodes
 		return nil
 	}
-	return refuse(api.ErrInvalid, fmt.Sprintf("no node in %s can show a job its snapshot (%s: %s)",
-		strings.Join(req.Partitions, ","), example.Name, example.SnapshotProblem))
+	return refuse(api.ErrInvalid, fmt.Sprintf("no node in %s can show a job its snapshot (%s)", strings.Join(req.Partitions, ","), example))
 }

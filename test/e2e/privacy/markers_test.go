@@ -36,7 +36,7 @@ var visible = map[service.Access][]string{
 		Step.Name Step.Host Step.Container Step.Stdin Step.Stdout Step.Stderr Step.Files.Dir Step.Files.JobName
 		PathOfFailedCopy`),
 	service.ScriptAccess: strings.Fields(`
-		SubmitLine Invocation.Options Step.CommandLine Script ExportInScript Wrap Argument StepArgument Output Error
+		SubmitLine Batch.Snapshot.Root Invocation.Options Step.CommandLine Script ExportInScript Wrap Argument StepArgument Output Error
 		CronScript ServiceScript ServiceReadyQuery ServiceKeyName`),
 }
 
@@ -45,12 +45,12 @@ var visible = map[service.Access][]string{
 var notFreeText = strings.Fields(`
 	Account Partitions QOS Reservation Licenses Cluster AdminComment GRES Cron HealthTest Options Holder Batch.Rlimits Batch.SubmitHost
 	Placement.Constraint Placement.Prefer Placement.Nodes Placement.Exclude Placement.Avoid Placement.Dist Placement.Hint Placement.Network
-	Container.Mounts.Flags
+	Container.Mounts.Flags Batch.Snapshot.ID Batch.Snapshot.Commit
 	Step.Nodes Step.Exclude Step.GRES Step.Dist Step.Constraint Step.Previous`)
 
 // absolutePaths lists the fields that must begin with a slash.
 var absolutePaths = strings.Fields(`
-	Batch.WorkDir Staging.In Staging.Out.To Staging.Datasets.Source Endpoint.ReadyPath Step.Files.Dir
+	Batch.WorkDir Batch.Snapshot.Store Batch.Snapshot.Root Staging.In Staging.Out.To Staging.Datasets.Source Endpoint.ReadyPath Step.Files.Dir
 	Container.Image Container.Mounts.Source Container.Mounts.Target Container.WorkDir Container.Save Container.Bundle`)
 
 var markerPattern = regexp.MustCompile(`MARK_(\w+?)_END`)
@@ -145,6 +145,7 @@ func (s *search) plantAll(p *peer) {
 	s.plant(reflect.ValueOf(&request).Elem(), "")
 	image, bundle := request.Container, &job.Container{Bundle: request.Container.Bundle} // they exclude each other
 	image.Bundle = ""
+	request.Batch.Snapshot.ID = strings.Repeat("0", 32)
 	var submitted api.SubmitReply
 	for _, request.Container = range []*job.Container{image, bundle, image} {
 		invoke(api.MethodSubmit.NewCall(&api.SubmitRequest{Script: []byte("#!/bin/sh\n"), Jobs: []api.SubmitJob{{Request: request, Hold: true}}}), &submitted)
