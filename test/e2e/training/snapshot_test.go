@@ -169,7 +169,7 @@ func TestSnapshot_OutlastsCleaningWhileItsJobWaits(t *testing.T) {
 	for range 2 {
 		p.shell("find ~/.local/share/muster -exec touch -d '31 days ago' {} +; sbatch --snapshot --hold train.sh")
 	}
-	p.expect("grep -rl 'never submitted' ~/.local/share/muster | wc -l", "0")
+	p.expect("grep -r 'never submitted' ~/.local/share/muster || echo no copy is left", "no copy is left")
 	p.command("scontrol", "release", waiting)
 	p.awaitRuns(1, "submitted")
 }
