@@ -375,3 +375,16 @@ func TestHetJob_DependentWaitsForAllComponents(t *testing.T) {
 	}
 	h.wantState(dependent, job.Pending, job.ReasonNone)
 }
+
+func TestHet_EndsWithComponentThatLosesItsSnapshot(t *testing.T) {
+	h := newHarness(t)
+	ids := h.submitHet(2)
+	h.startHetOnTwoNodes(ids)
+	h.must(&AttemptReport{Job: ids[1], Node: "n2", LostSnapshot: true, Detail: "the server was killed"})
+	if j := h.job(ids[1]); j.State != job.Failed || j.Attempt.Ending.Cause != job.CauseSnapshot {
+		t.Errorf("the component is %s with the cause %s", j.State, j.Attempt.Ending.Cause)
+	}
+	if j := h.job(ids[0]); j.State != job.Failed || j.Attempt.Result.SystemComment != "the server was killed" {
+		t.Errorf("the leader is %s with the comment %q", j.State, j.Attempt.Result.SystemComment)
+	}
+}

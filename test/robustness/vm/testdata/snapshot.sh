@@ -75,7 +75,7 @@ if grep /job_ "/proc/$server/cgroup"; then exit 1; fi
 kill -KILL "$server"
 await_end "$id"
 test "$(state "$id") $(remote 'cat checkpoint')" = 'FAILED synced'
-as_user muster why "$id" | xargs | grep 'served the snapshot.*was killed'
+as_user muster why "$id" | tr -s ' \n' ' ' | grep 'served the snapshot.*was killed'
 
 # Another client replaces the folder, upon which Linux removes the mount.
 id=$(submit -o replaced.out --wrap 'touch waiting; cd /; until grep -q replaced /nfs/project/config.yaml; do ls /nfs >/dev/null; sleep 1; done')
@@ -83,7 +83,7 @@ await remote 'test -e waiting'
 remote 'cd ..; mv project project.old; mkdir project; echo replaced >project/config.yaml'
 await_end "$id"
 test "$(state "$id")" = FAILED
-as_user muster why "$id" | xargs | grep 'no longer led to the snapshot'
+as_user muster why "$id" | tr -s ' \n' ' ' | grep 'no longer led to the snapshot'
 
 # The project is below /tmp, of which the job has its own.
 id=$(as_user sh -c 'mkdir /tmp/project && cd /tmp/project && echo old >config.yaml &&
