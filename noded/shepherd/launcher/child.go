@@ -31,6 +31,7 @@ type child struct {
 // fork it calls proceed; if that returns false, nothing is started and both results are nil. From
 // the fork onward, h refers to the process.
 func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed func() bool) (*child, *shepherd.Failure) {
+	view := t.pool.views.get(s) // before anything can block, so that the release of the attempt finds it
 	ns, err := t.openNamespace(s)
 	if err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: namespaceFault(err), Text: err.Error()}
@@ -39,8 +40,7 @@ func (t *thread) start(s *shepherd.Spec, outputs *stepFiles, h *handle, proceed 
 		defer ns.close()
 		defer t.pool.namespaces.leave()
 	}
-	view, err := t.startView(s)
-	if err != nil {
+	if err := t.startView(s, view); err != nil {
 		return nil, &shepherd.Failure{Key: s.Key, Fault: shepherd.FaultNode, Text: err.Error()}
 	}
 	controlFD, err := shepherd.DialControlFD(s.ControlSocket)

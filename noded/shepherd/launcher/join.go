@@ -31,12 +31,13 @@ func (s *Server) joinNamespace(e *shepherd.JoinRequest) {
 // join moves a login into the namespaces of an attempt.
 func (t *thread) join(e *shepherd.JoinRequest) error {
 	s := &shepherd.Spec{Key: e.Key, UID: e.UID, GID: e.GID, Groups: e.Groups, MountNamespace: e.MountNamespace}
+	view := t.pool.views.get(s)
 	ns, err := t.openNamespace(s)
 	if ns == nil {
 		return err
 	}
 	defer ns.close()
-	view, err := t.startView(s)
+	err = t.startView(s, view)
 	if err == nil {
 		err = t.enterNamespace(s, ns)
 	}

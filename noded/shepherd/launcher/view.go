@@ -136,22 +136,21 @@ func (v *view) send(files ...int) {
 	}
 }
 
-// startView returns the view that s needs, or nil, and starts its server unless that has been done. The thread must be root's,
-// and in the node's namespace.
-func (t *thread) startView(s *shepherd.Spec) (*view, error) {
-	v := t.pool.views.get(s)
+// startView starts the server of a view unless that has been done. v may be nil. The thread must be root's, and in the node's
+// namespace.
+func (t *thread) startView(s *shepherd.Spec, v *view) error {
 	if v == nil {
-		return nil, nil
+		return nil
 	}
 	v.setup.Lock()
 	defer v.setup.Unlock()
 	if !v.isStarted {
 		if err := t.spawnServer(s, v); err != nil {
-			return nil, fmt.Errorf("start the server of the job's snapshot: %w", err)
+			return fmt.Errorf("start the server of the job's snapshot: %w", err)
 		}
 		v.isStarted = true
 	}
-	return v, nil
+	return nil
 }
 
 func (t *thread) spawnServer(s *shepherd.Spec, v *view) error {
