@@ -173,7 +173,9 @@ func TestView_KeepsTheAppendsOfAllJobs(t *testing.T) {
 	var tasks sync.WaitGroup
 	for task := range 4 {
 		v := f.start(fmt.Sprint("1_", task), id)
-		tasks.Go(func() { v.run("exec 3>>new.csv; for i in $(seq 300); do echo line $i >&3; echo line $i >>tracked.csv; done") })
+		tasks.Go(func() {
+			v.run("exec 3>>new.csv; for i in $(seq 300); do echo line $i >&3; echo line $i >>tracked.csv; done")
+		})
 	}
 	tasks.Wait()
 	f.expect("grep -cx 'line [0-9]*' new.csv tracked.csv; head -1 tracked.csv", "new.csv:1200 tracked.csv:1200 header")
