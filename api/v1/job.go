@@ -34,6 +34,19 @@ type JobSnapshot struct {
 	HasEdits  bool   `json:"has_edits" doc:"The code differs from the commit."`
 }
 
+// JobDiff is the output of muster diff.
+type JobDiff struct {
+	ID       string       `json:"id"`
+	Snapshot JobSnapshot  `json:"snapshot"`
+	Changes  []FileChange `json:"changes" doc:"How the project's folder differs from the snapshot today, sorted by path."`
+}
+
+// FileChange is a file that has changed since a job's snapshot.
+type FileChange struct {
+	Path string `json:"path" doc:"Relative to the project's folder."`
+	Kind string `json:"kind" doc:"added, modified, deleted or mode_changed."`
+}
+
 // JobRequest holds the options of a job that its JobSummary lacks.
 type JobRequest struct {
 	Command          string `json:"command,omitempty" doc:"The path of the batch script."`

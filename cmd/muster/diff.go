@@ -12,6 +12,9 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"muster/api"
+	"muster/api/convert"
+	v1 "muster/api/v1"
+	"muster/cmd/muster/cmdline"
 	"muster/internal/codesnap"
 	"muster/internal/english"
 	"muster/slurm"
@@ -21,12 +24,12 @@ func diffCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "diff",
 		Usage:     "show how your code has changed since a job's snapshot",
-		UsageText: "muster diff [--brief] [JOB]",
+		UsageText: "muster diff [--brief | --json] [JOB]",
 		Description: "Compares the code of a job that was submitted with --snapshot with its project's folder today.\n" +
 			"JOB is an ID or a name; the default is your latest job. The output is a patch from the job's code to\n" +
 			"today's, so patch -R -p1 in a copy of the folder restores the job's text files.",
-		Flags:  []cli.Flag{&cli.BoolFlag{Name: "brief", Usage: "list only the files that differ"}},
-		Action: withJob(diffJob),
+		Flags:  []cli.Flag{&cli.BoolFlag{Name: "brief", Usage: "list only the files that differ"}, cmdline.JSONFlag()},
+		Action: withJSONError(withJob(diffJob)),
 	}
 }
 
@@ -57,6 +60,13 @@ func diffJob(c *cli.Context, id string) error {
 	changes, err := store.Compare(c.Context, m)
 	if err != nil {
 		return fmt.Errorf("compare the code of job %s with its folder: %w", original.Job, err)
+	}
+	if c.Bool("json") {
+		document := v1.JobDiff{ID: original.Job, Snapshot: *convert.JobSnapshot(snapshot), Changes: []v1.FileChange{}}
+		for _, change := range changes {
+			document.Changes = append(document.Changes, v1.FileChange{Path: change.Path, Kind: string(change.Kind)})
+		}
+		return cmdline.PrintJSON(c, document)
 	}
 	verdict := "nothing has changed"
 	if len(changes) > 0 {

@@ -23,7 +23,7 @@ const (
 	Added       ChangeKind = "added"
 	Modified    ChangeKind = "modified"
 	Deleted     ChangeKind = "deleted"
-	ModeChanged ChangeKind = "mode changed" // only whether it is executable
+	ModeChanged ChangeKind = "mode_changed" // only whether it is executable
 )
 
 // Compare returns how the code in the project's folder differs from a snapshot, sorted by path.

@@ -211,7 +211,7 @@ func TestCompare_ListsEachKindOfChange(t *testing.T) {
 	for _, c := range changes {
 		got = append(got, fmt.Sprint(c.Path, " ", c.Kind))
 	}
-	if want := []string{"edited.py modified", "gone.py deleted", "new.py added", "run.sh mode changed"}; !slices.Equal(got, want) {
+	if want := []string{"edited.py modified", "gone.py deleted", "new.py added", "run.sh mode_changed"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

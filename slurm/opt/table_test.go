@@ -10,7 +10,8 @@ import (
 func TestOwnOptions_AreDeclaredAsFields(t *testing.T) {
 	stepOptions := []string{"auto-resume", "no-checkpoint-signal"} // not part of a job's request
 	for o := range optionsFor(allPrograms) {
-		if !o.Extension || o.Note == notePyxis || slices.Contains(stepOptions, o.Name) {
+		// Only the user's own process can take a snapshot, so no update, REST request or Lua script can set one.
+		if !o.Extension || o.Note == notePyxis || o.Note == snapshotNote || slices.Contains(stepOptions, o.Name) {
 			continue
 		}
 		isComplete := func(f field.Field) bool {

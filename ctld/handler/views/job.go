@@ -164,15 +164,12 @@ func describeRequest(record *api.JobRecord, expand bool) v1.JobRequest {
 		Stdout: readmodel.OutputPath(record, format.StdoutPath, expand), Stderr: readmodel.OutputPath(record, format.StderrPath, expand),
 		QOS: record.QOS, GRES: gres.Spec(record.Requested.GRES).String(), Constraint: q.Placement.Constraint,
 		Dependency: record.Deps, Reservation: record.Reservation, Licenses: q.Licenses, Comment: q.Comment,
-		Options: map[string]string{},
+		Options: map[string]string{}, Snapshot: convert.JobSnapshot(q.Batch.Snapshot),
 	}
 	for i := range field.All {
 		if f := &field.All[i]; f.Option.Extension && f.IsSet(q) {
 			details.Options[f.REST] = slurm.FormatField(q, f)
 		}
-	}
-	if s := q.Batch.Snapshot; s != nil {
-		details.Snapshot = &v1.JobSnapshot{ID: s.ID, Directory: s.Root, Files: int(s.Files), Commit: s.Commit, HasEdits: s.HasEdits}
 	}
 	if q.Container != nil {
 		details.ContainerImage = q.Container.Image

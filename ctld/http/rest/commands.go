@@ -44,6 +44,7 @@ func commandDocuments() map[string]any {
 		"muster notify show":          v1.Destination{},
 		"muster notify test":          v1.Destination{},
 		"muster open":                 v1.List[v1.JobTemplate]{},
+		"muster diff":                 v1.JobDiff{},
 		"muster wait":                 v1.WaitResult{},
 		"muster open TEMPLATE":        v1.ReadyJob{},
 		"muster quota":                v1.List[v1.Quota]{},

@@ -111,6 +111,7 @@ func TestSnapshot_IsUsedByEveryAttemptTaskAndRerun(t *testing.T) {
 	p.edit("finished")
 	p.write("new.py", "added = True\n")
 	p.expect("muster diff --brief "+p.id, "3 files have changed", "modified: model.py\nadded: new.py\nmodified: train.py")
+	p.expect("muster diff --json "+p.id, `"new.py"`, `"added"`, commit)
 	p.expect("muster diff "+p.id, "--- a/model.py\n+++ b/model.py\n", "-VERSION = \"submitted\"\n+VERSION = \"finished\"\n", "+added = True")
 	p.expect("muster why "+p.id, "commit "+commit[:7]+" with edits")
 	rerun := "muster rerun --parsable " + p.id // --hold is repeated too

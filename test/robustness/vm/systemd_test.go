@@ -19,7 +19,7 @@ import (
 // controllers in cgroup v1. One boot serves several scripts, because emulation is slow.
 func TestPackages_CgroupV2AndNFS(t *testing.T) {
 	t.Parallel()
-	runScripts(t, machine{packages: []string{"nfs-kernel-server"}, scripts: []string{"nfs", "restart", "cgroups", "ssh", "snapshot"}})
+	runScripts(t, machine{packages: []string{"nfs-kernel-server"}, scripts: []string{"nfs", "restart", "cgroups", "ssh", "snapshot", "snapshotstore"}})
 }
 
 // Like many hosts with RHEL 8, this one also lacks the cpu controller.
