@@ -32,14 +32,18 @@ func (s Store) Take(ctx context.Context, selection *Selection) (id string, m *Ma
 			break
 		}
 		data := m.encode()
+		wasListed := id == digest(data)
 		id = digest(data)
 		if s.touch(id) != nil || !hasSize(s.listPath(id), int64(len(data))) {
 			if err = s.write(s.listPath(id), data, settle); err != nil {
 				break
 			}
 		}
-		// The contents are checked after the list is written; see Clean.
-		if err = s.checkInPlace(m); err == nil {
+		// Each content must be seen in place after the list is written; see Clean. A second copy has done that.
+		if !wasListed {
+			err = s.checkInPlace(m)
+		}
+		if err == nil {
 			s.updateHashes(m, known, now)
 			return id, m, nil
 		}
