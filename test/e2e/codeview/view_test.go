@@ -116,7 +116,7 @@ func (p *project) servers(node string) (pids []int) {
 }
 
 func (p *project) shepherd(node string) int {
-	text, err := os.ReadFile(filepath.Join(p.Dir, node, shepherd.PIDFile))
+	text, err := os.ReadFile(filepath.Join(p.Dir, "noded", node, "data", shepherd.PIDFile))
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -153,6 +153,7 @@ func TestView(t *testing.T) {
 		{"the folder is replaced", testReplacedFolder},
 		{"the store cannot be read", testLostStore},
 		{"the folder is another user's", testForeignFolder},
+		{"a node without FUSE is avoided", testNodeWithoutFUSE}, // last, because the node stays that way
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			p := newProject(t, c)
@@ -181,7 +182,7 @@ func testCode(p *project) {
 func testContainers(p *project) {
 	root := filepath.Join(cluster.SharedDir(p.t), "root")
 	images.WriteRoot(p.t, root)
-	p.run("cp -r " + root + " ~/image")
+	p.run("cp -r " + root + " ~/image || test -d ~/image/root") // that directory is closed
 	id := p.submit(gate+`srun --container-image=$HOME/image --container-mounts=$PWD:/code --container-remap-root \
 		sh -c 'cat /code/config.yaml /code/data/sample >/code/$SLURMD_NODENAME.txt'`, "-N2")
 	inside := p.submit(gate+"cat config.yaml >script.txt", "-o", "inside.out",
@@ -197,6 +198,11 @@ func testBinds(p *project) {
 	const rename, remove = `python3 -c 'import os; open("tmp", "w"); os.rename("tmp", "data/new")'`, `python3 -c 'import shutil; shutil.rmtree("data")'`
 	p.expectEnd(p.submit(rename), "mount_point", "--snapshot=nobind")
 	p.expectEnd(p.submit(remove), "mount_point", "--snapshot=nobind")
+	id := p.submit(gate + "until ! grep -q $PWD/data /proc/self/mounts; do ls data; sleep 0.1; done; echo result >data/result")
+	p.awaitFile("started.flag")
+	p.run("mv data data.before; mkdir data; touch go.flag") // the job must follow its path, not the old directory
+	p.expectEnd(id, "completed", "")
+	p.expect("cat data/result", "result")
 	p.expectEnd(p.submit(rename+"\n"+remove, "--snapshot=nobind"), "completed", "")
 	p.expect("test -e data || echo gone", "gone")
 }
@@ -259,4 +265,17 @@ func testForeignFolder(p *project) {
 	}
 	p.run("scontrol release " + id)
 	p.expectEnd(id, "snapshot_unavailable", "you neither own that folder")
+}
+
+func testNodeWithoutFUSE(p *project) {
+	p.Kill("noded/n1")
+	const start = `mount --bind -o nodev /dev/fuse /dev/fuse && muster dev start --dir "$0" noded/n1`
+	p.RunAs(p.t, "root", "/", "/usr/bin/unshare", "--mount", "sh", "-c", start, p.Dir)
+	p.await("the node's report", func() bool {
+		id := p.submit("true", "-N2")
+		defer p.run("scancel " + id)
+		return strings.Contains(p.run("muster why "+id), "it has a snapshot, and so avoids n1 (n1: open /dev/fuse: permission denied)")
+	})
+	p.expectEnd(p.submit("echo $SLURMD_NODENAME >node.txt"), "completed", "")
+	p.expect("cat node.txt; srun --mem=100M -w n1 echo others run", "n2 others run")
 }
