@@ -2,7 +2,9 @@ package codesnap
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -47,7 +49,7 @@ func (s Store) Compare(ctx context.Context, m *Manifest) ([]Change, error) {
 	changes = slices.DeleteFunc(changes, func(c Change) bool { return c.Kind == "" })
 	prefix, _ := filepath.Rel(today.Root, m.Root) // the folder may have become part of a repository
 	for _, f := range today.Files {
-		if path, isInside := strings.CutPrefix(f.Path, strings.TrimPrefix(filepath.ToSlash(prefix)+"/", "./")); isInside && m.Find(path) == nil {
+		if path, isInside := strings.CutPrefix(f.Path, strings.TrimPrefix(filepath.ToSlash(prefix)+"/", "./")); isInside && m.Find(path) == nil && !isForbidden(filepath.Join(m.Root, path)) {
 			changes = append(changes, Change{Path: path, Kind: Added})
 		}
 	}
@@ -74,4 +76,10 @@ func compareFile(root string, f, known *File) (ChangeKind, error) {
 		return ModeChanged, nil
 	}
 	return "", nil
+}
+
+// isForbidden reports whether the user may not read a file, so that no snapshot would hold it.
+func isForbidden(name string) bool {
+	_, _, err := readOnce(name, "", 0)
+	return errors.Is(err, fs.ErrPermission)
 }

@@ -190,6 +190,9 @@ func TestTake_NamesUnreadableFiles(t *testing.T) {
 		if m.CodeFiles() != 1 || !errors.Is(s.Omitted[1].Err, fs.ErrPermission) {
 			t.Errorf("got %d files, and left out %v", m.CodeFiles(), s.Omitted)
 		}
+		if changes, err := p.store.Compare(t.Context(), m); err != nil || len(changes) > 0 {
+			t.Errorf("Compare finds %v, %v", changes, err)
+		}
 	}
 }
 
