@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"syscall"
 	"time"
 
 	"muster/api"
@@ -151,6 +152,10 @@ func (s *Snapshots) findStore() (codesnap.Store, error) {
 	home, err := os.UserHomeDir() // unlike XDG_DATA_HOME, it is the same in every kind of session
 	if err != nil || !filepath.IsAbs(home) {
 		return codesnap.Store{}, errors.New("snapshots are stored in the home directory, but HOME is not an absolute path")
+	}
+	// After sudo -E, root would follow that user's links, and leave a store that she cannot use.
+	if info, err := os.Stat(home); err == nil && os.Geteuid() == 0 && info.Sys().(*syscall.Stat_t).Uid != 0 {
+		return codesnap.Store{}, fmt.Errorf("root cannot store snapshots in %s, which belongs to another user; set HOME to root's own", home)
 	}
 	client, err := s.Connect()
 	if err != nil {

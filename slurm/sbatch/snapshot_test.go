@@ -1,6 +1,7 @@
 package sbatch
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -88,5 +89,16 @@ func TestAttach_GivesAllComponentsTheInheritedSnapshot(t *testing.T) {
 				t.Errorf("%v, %q: got %s, want %s", test.modes, test.inherited, got, test.want)
 			}
 		}
+	}
+}
+
+func TestFindStore_KeepsRootOutOfAnotherUsersHome(t *testing.T) {
+	home := t.TempDir()
+	if os.Geteuid() != 0 || os.Chown(home, 1000, 1000) != nil {
+		t.Skip("requires root")
+	}
+	t.Setenv("HOME", home)
+	if _, err := new(Snapshots).findStore(); err == nil || !strings.Contains(err.Error(), "another user") {
+		t.Errorf("got %v", err)
 	}
 }
