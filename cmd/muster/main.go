@@ -89,6 +89,7 @@ func commandGroups() []commandGroup {
 			eventsCommand(),
 			cacheCommand(),
 			completionCommand(),
+			serveLaptopCommand(),
 		}},
 		{"For operators", []*cli.Command{
 			healthCommand(),

@@ -20,6 +20,7 @@ import (
 	"muster/api/viewrpc"
 	"muster/api/why"
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/laptopserver"
 	"muster/cmd/muster/tunnel"
 	"muster/conf"
 	"muster/internal/english"
@@ -40,7 +41,7 @@ func openCommand() *cli.Command {
 			"Until then, Ctrl-C cancels the new job. Afterwards, the job runs until scancel or its time limit.\n" +
 			"If you already have that job, the command prints its link again; use --job-name to start another.\n\n" +
 			"On a cluster without a gateway, the link works while the command keeps running, as with muster port-forward.\n" +
-			"It then also prints the ssh command that makes the link work on your own computer.",
+			"It then also prints the ssh command that makes the link work on your own computer. After muster login, it needs none.",
 		Flags:           []cli.Flag{&cli.BoolFlag{Name: "print", Usage: "print the template's script instead of submitting it"}, cmdline.JSONFlag()},
 		SkipFlagParsing: true,
 		Action:          openTemplate,
@@ -83,6 +84,7 @@ func parseOpenArgs(words []string, input *opt.Input) (*openArgs, error) {
 }
 
 func openTemplate(c *cli.Context) error {
+	laptop := laptopserver.FindLaptop()
 	var args *openArgs
 	err := withSbatchInput(func(input *opt.Input) (err error) {
 		args, err = parseOpenArgs(c.Args().Slice(), input)
@@ -120,10 +122,10 @@ func openTemplate(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	if hasGateway {
+	if hasGateway && laptop == nil { // a laptop may reach nothing but the login host
 		return printReadyJob(c, ready, args.asJSON)
 	}
-	return forwardApplication(c, &tunnel.Target{Job: ready, Socket: client.Socket()}, args.asJSON)
+	return forwardApplication(c, &tunnel.Target{Job: ready, Socket: client.Socket()}, laptop, args.asJSON)
 }
 
 func listTemplates(c *cli.Context, templates []v1.JobTemplate, asJSON bool) error {

@@ -16,8 +16,8 @@ import (
 
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
+	"muster/cmd/muster/laptopserver"
 	"muster/cmd/muster/tunnel"
-	"muster/internal/loopback"
 )
 
 func portForwardCommand() *cli.Command {
@@ -50,12 +50,13 @@ func parsePorts(text string) (local, remote uint16, err error) {
 }
 
 func forwardPort(c *cli.Context) error {
+	laptop := laptopserver.FindLaptop()
 	if c.NArg() == 1 {
 		target, err := findTarget(c, c.Args().First())
 		if err != nil {
 			return err
 		}
-		return forwardApplication(c, target, false)
+		return forwardApplication(c, target, laptop, false)
 	}
 	local, port, err := parsePorts(c.Args().Get(1))
 	if err != nil {
@@ -70,20 +71,26 @@ func forwardPort(c *cli.Context) error {
 			return err
 		}
 	}
-	listeners, err := loopback.Listen(int(local))
+	var listeners []net.Listener
+	var localPort int
+	report := throttledReport(c)
+	if laptop != nil {
+		listeners = make([]net.Listener, 1)
+		listeners[0], localPort, err = laptop.Listen(int(local), false)
+	} else {
+		listeners, localPort, err = tunnel.ListenOwn(int(local), report)
+	}
 	if err != nil {
 		return fmt.Errorf("%w; choose another local port, or 0:%d for a free one", err, port)
 	}
-	return holdTunnel(c, target, listeners, func(client *ssh.Client, own []tunnel.OwnListener) error {
-		for _, listener := range own {
-			go listener.Forward(client, port)
+	return holdTunnel(c, target, listeners, func(client *ssh.Client) error {
+		for _, listener := range listeners {
+			go tunnel.Forward(listener, client, port, report)
 		}
-		_, err := fmt.Fprintf(c.App.Writer, "Forwarding localhost:%d to port %d of job %d\n", portOf(listeners), port, target.Job.ID)
+		_, err := fmt.Fprintf(c.App.Writer, "Forwarding localhost:%d to port %d of job %d\n", localPort, port, target.Job.ID)
 		return err
 	})
 }
-
-func portOf(listeners []*net.TCPListener) int { return listeners[0].Addr().(*net.TCPAddr).Port }
 
 // The local ports of web applications. A job's link stays the same while its port is free.
 const (
@@ -92,10 +99,14 @@ const (
 )
 
 // forwardApplication prints the link to a job with --expose, and serves it like holdTunnel.
-func forwardApplication(c *cli.Context, target *tunnel.Target, asJSON bool) error {
+func forwardApplication(c *cli.Context, target *tunnel.Target, laptop *laptopserver.Laptop, asJSON bool) error {
 	id := target.Job.ID
 	if target.Job.Endpoint == nil {
 		return fmt.Errorf("job %d was not submitted with --expose; name the port to forward", id)
+	}
+	port := firstApplicationPort + int(id%applicationPorts)
+	if laptop != nil {
+		return forwardToLaptop(c, target, laptop, port, asJSON)
 	}
 	host, err := os.Hostname()
 	if err != nil {
@@ -106,49 +117,73 @@ func forwardApplication(c *cli.Context, target *tunnel.Target, asJSON bool) erro
 		return err
 	}
 	defer socket.Close()
-	listeners, err := loopback.Listen(firstApplicationPort + int(id%applicationPorts))
+	report := throttledReport(c)
+	listeners, port, err := tunnel.ListenOwn(port, report)
 	if err != nil {
-		if listeners, err = loopback.Listen(0); err != nil {
+		if listeners, port, err = tunnel.ListenOwn(0, report); err != nil {
 			return err
 		}
 	}
-	return holdTunnel(c, target, listeners, func(client *ssh.Client, own []tunnel.OwnListener) error {
+	return holdTunnel(c, target, listeners, func(client *ssh.Client) error {
 		proxy, err := tunnel.NewWebProxy(client, id)
 		if err != nil {
 			return err
 		}
 		go http.Serve(socket, proxy)
 		forPort := proxy.ForPort()
-		for _, listener := range own {
+		for _, listener := range listeners {
 			go http.Serve(listener, forPort)
 		}
-		port := portOf(listeners)
 		command := fmt.Sprintf("ssh -N -L %d:%s %s@%s", port, socket.Path, target.Job.Owner.User, host)
 		if asJSON {
 			return cmdline.PrintJSON(c, v1.ReadyJob{ID: id.String(), URL: proxy.Link(port), SSHCommand: command})
 		}
-		fmt.Fprintf(c.App.ErrWriter, applicationHelp, id, command, host)
+		fmt.Fprintf(c.App.ErrWriter, applicationHelp, id, fmt.Sprintf(sshHelp, host, command))
 		_, err = fmt.Fprintln(c.App.Writer, proxy.Link(port))
 		return err
 	})
 }
 
-// applicationHelp takes the job, the ssh command and this host.
+// forwardToLaptop is forwardApplication for a command that was given on a laptop, whose connection replaces ssh -L.
+func forwardToLaptop(c *cli.Context, target *tunnel.Target, laptop *laptopserver.Laptop, preferredPort int, asJSON bool) error {
+	listener, port, err := laptop.Listen(preferredPort, true)
+	if err != nil {
+		return err
+	}
+	return holdTunnel(c, target, []net.Listener{listener}, func(client *ssh.Client) error {
+		id := target.Job.ID
+		proxy, err := tunnel.NewWebProxy(client, id)
+		if err != nil {
+			return err
+		}
+		go http.Serve(listener, proxy)
+		if asJSON {
+			return cmdline.PrintJSON(c, v1.ReadyJob{ID: id.String(), URL: proxy.Link(port)})
+		}
+		fmt.Fprintf(c.App.ErrWriter, applicationHelp, id, "")
+		_, err = fmt.Fprintln(c.App.Writer, proxy.Link(port))
+		return err
+	})
+}
+
+// applicationHelp takes the job, and sshHelp or nothing.
 const applicationHelp = `Job %d keeps running if you press Ctrl-C or lose the connection. Repeat this command to return to it.
 When you are done, end it with scancel %[1]d.
-
-If your browser is on another computer, run this there, with the name by which you log in to %[3]s:
-  %[2]s
-
+%[2]s
 Leave this command running, and open:
 `
 
-// holdTunnel connects to a job, lets start put the listeners to work, and returns when the user interrupts it or the
-// connection ends. It closes the listeners.
-func holdTunnel(c *cli.Context, target *tunnel.Target, listeners []*net.TCPListener, start func(*ssh.Client, []tunnel.OwnListener) error) error {
+// sshHelp takes this host and the ssh command.
+const sshHelp = `
+If your browser is on another computer, run this there, with the name by which you log in to %s:
+  %s
+`
+
+// throttledReport returns a function that prints at most one error a second, so that other users cannot flood the terminal.
+func throttledReport(c *cli.Context) func(error) {
 	var mu sync.Mutex
 	var reportedAt time.Time
-	report := func(err error) { // other users must not be able to flood the terminal
+	return func(err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(reportedAt) >= time.Second {
@@ -156,10 +191,13 @@ func holdTunnel(c *cli.Context, target *tunnel.Target, listeners []*net.TCPListe
 			fmt.Fprintln(c.App.ErrWriter, "muster:", err)
 		}
 	}
-	var own []tunnel.OwnListener
+}
+
+// holdTunnel connects to a job, lets start put the listeners to work, and returns when the user interrupts it or the
+// connection ends. It closes the listeners.
+func holdTunnel(c *cli.Context, target *tunnel.Target, listeners []net.Listener, start func(*ssh.Client) error) error {
 	for _, listener := range listeners {
 		defer listener.Close()
-		own = append(own, tunnel.OwnListener{TCPListener: listener, Report: report})
 	}
 	defer cmdline.CatchInterrupts(c)() // to end the step
 	client, hangUp, err := target.Dial(c.Context)
@@ -168,7 +206,7 @@ func holdTunnel(c *cli.Context, target *tunnel.Target, listeners []*net.TCPListe
 	}
 	defer hangUp()
 	defer context.AfterFunc(c.Context, func() { client.Close() })()
-	if err := start(client, own); err != nil {
+	if err := start(client); err != nil {
 		return err
 	}
 	client.Wait()

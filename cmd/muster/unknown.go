@@ -22,6 +22,7 @@ var slurmEquivalents = []struct {
 	{[]string{"cancel", "kill", "stop", "delete", "rm", "scancel"}, "to cancel a job, use scancel"},
 	{[]string{"nodes", "node", "partitions", "info", "sinfo"}, "to list nodes and partitions, use sinfo"},
 	{[]string{"gpus", "gpu"}, "to see which GPUs are free, use muster top"},
+	{[]string{"login", "logout", "push", "pull"}, "it belongs to the program for your own computer, which a release has as muster-laptop"},
 	{[]string{"history", "sacct"}, "to list past jobs, use sacct"},
 	{[]string{"show", "describe", "hold", "release", "requeue", "drain", "resume", "scontrol"}, "to show or change a job or node, use scontrol"},
 }

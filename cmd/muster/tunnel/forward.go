@@ -11,6 +11,7 @@ import (
 
 	"muster/api/remote"
 	"muster/internal/duplex"
+	"muster/internal/loopback"
 	"muster/internal/portowner"
 )
 
@@ -18,6 +19,19 @@ import (
 type OwnListener struct {
 	*net.TCPListener
 	Report func(error) // gets the reason for each refusal
+}
+
+// ListenOwn returns an OwnListener for each loopback address, and their port. Port 0 selects a free one.
+func ListenOwn(port int, report func(error)) ([]net.Listener, int, error) {
+	listeners, err := loopback.Listen(port)
+	if err != nil {
+		return nil, 0, err
+	}
+	var own []net.Listener
+	for _, listener := range listeners {
+		own = append(own, OwnListener{TCPListener: listener, Report: report})
+	}
+	return own, listeners[0].Addr().(*net.TCPAddr).Port, nil
 }
 
 // Accept implements net.Listener. It fails only when the listener is closed.
@@ -43,7 +57,7 @@ func (l OwnListener) Accept() (net.Conn, error) {
 
 // Forward carries connections to a port of the job, until the listener is closed. It reports those that the job refuses,
 // possibly from several goroutines at once.
-func (l OwnListener) Forward(client *ssh.Client, port uint16) {
+func Forward(l net.Listener, client *ssh.Client, port uint16, report func(error)) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -56,10 +70,10 @@ func (l OwnListener) Forward(client *ssh.Client, port uint16) {
 			}
 			if err != nil {
 				conn.Close()
-				l.Report(err)
+				report(err)
 				return
 			}
-			duplex.JoinChannel(channel, requests, conn.(*net.TCPConn))
+			duplex.JoinChannel(channel, requests, conn.(duplex.Stream))
 		}()
 	}
 }

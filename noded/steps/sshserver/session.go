@@ -8,38 +8,22 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
-	"time"
 
-	"github.com/creack/pty"
 	"github.com/pkg/sftp"
 	"golang.org/x/crypto/ssh"
-	"golang.org/x/sys/unix"
+
+	"muster/internal/sshcommand"
 )
-
-// drainTimeout is how long a terminal whose command has exited may stay silent before its session ends. Background
-// processes can keep the terminal open.
-const drainTimeout = 100 * time.Millisecond
-
-// maxDrainBytes is the most that a terminal or a pipe buffers.
-const maxDrainBytes = 1 << 20
 
 // session is a channel that runs one shell, command or subsystem (RFC 4254, section 6).
 type session struct {
 	server    *server
 	channel   ssh.Channel
 	env       []string
-	terminal  *os.File // the master side; nil without a terminal
-	tty       *os.File // the command's side
-	run       func()   // serves what a request has started, once that request is answered
+	command   sshcommand.Command
+	run       func() // serves what a request has started, once that request is answered
 	isStarted bool
 	cleanUps  []func()
-}
-
-// windowSize is the size of a terminal in a request.
-type windowSize struct {
-	Columns, Rows, Width, Height uint32
 }
 
 func (s *server) serveSession(request ssh.NewChannel) {
@@ -48,6 +32,9 @@ func (s *server) serveSession(request ssh.NewChannel) {
 		return
 	}
 	c := &session{server: s, channel: channel, env: slices.Clone(s.env)}
+	c.command.Channel = channel
+	c.command.Name = "muster ssh"
+	defer c.command.CloseTerminal()
 	for r := range requests {
 		err := c.handle(r)
 		if err != nil && !errors.Is(err, errors.ErrUnsupported) {
@@ -65,12 +52,12 @@ func (s *server) serveSession(request ssh.NewChannel) {
 }
 
 func (c *session) handle(r *ssh.Request) error {
-	if r.Type == "window-change" && c.terminal != nil {
-		var size windowSize
+	if r.Type == "window-change" {
+		var size sshcommand.WindowSize
 		if err := ssh.Unmarshal(r.Payload, &size); err != nil {
 			return err
 		}
-		return c.resize(size)
+		return c.command.Resize(size)
 	}
 	if c.isStarted {
 		return errors.ErrUnsupported
@@ -118,39 +105,11 @@ func (c *session) openTerminal(payload []byte) error {
 	if err := ssh.Unmarshal(payload, &request); err != nil {
 		return err
 	}
-	if c.terminal != nil {
-		return errors.New("the session already has a terminal")
+	name, err := c.command.OpenTerminal(sshcommand.WindowSize{Columns: request.Columns, Rows: request.Rows})
+	if err == nil {
+		c.env = append(c.env, "TERM="+request.Term, "SSH_TTY="+name)
 	}
-	master, tty, err := pty.Open()
-	if err != nil {
-		return err
-	}
-	defer master.Close()
-	// Only a file that is non-blocking from the start has deadlines, and hangs up when closed during a read.
-	fd, err := unix.FcntlInt(master.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-	if err != nil {
-		return errors.Join(err, tty.Close())
-	}
-	err = unix.SetNonblock(fd, true)
-	c.terminal = os.NewFile(uintptr(fd), master.Name())
-	c.tty = tty
-	c.cleanUps = append(c.cleanUps, func() {
-		c.terminal.Close()
-		tty.Close()
-	})
-	c.env = append(c.env, "TERM="+request.Term, "SSH_TTY="+tty.Name())
-	return errors.Join(err, c.resize(windowSize{Columns: request.Columns, Rows: request.Rows}))
-}
-
-func (c *session) resize(size windowSize) error {
-	raw, err := c.terminal.SyscallConn()
-	if err != nil {
-		return err
-	}
-	controlErr := raw.Control(func(fd uintptr) {
-		err = unix.IoctlSetWinsize(int(fd), unix.TIOCSWINSZ, &unix.Winsize{Row: uint16(size.Rows), Col: uint16(size.Columns)})
-	})
-	return errors.Join(controlErr, err)
+	return err
 }
 
 // findShell returns the user's shell or, as an image may lack it, another.
@@ -171,51 +130,17 @@ func (c *session) start(args ...string) error {
 		cmd.Args[0] = "-" + filepath.Base(shell)
 	}
 	cmd.Env = append(c.env, "SHELL="+shell, "PWD="+c.server.dir)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: c.terminal != nil}
-	if c.terminal != nil {
-		return c.startInTerminal(cmd)
-	}
-	return c.startWithPipes(cmd)
-}
-
-func (c *session) startInTerminal(cmd *exec.Cmd) error {
-	cmd.Stdin = c.tty
-	cmd.Stdout = c.tty
-	cmd.Stderr = c.tty
-	if err := cmd.Start(); err != nil {
+	if err := c.command.Start(cmd); err != nil {
 		return err
 	}
-	c.tty.Close()
+	if !c.command.HasTerminal() {
+		c.server.commands.Store(&c.command, nil)
+	}
 	c.run = func() {
-		go io.Copy(c.terminal, c.channel)
-		exited := make(chan struct{})
-		go func() {
-			cmd.Wait()
-			close(exited)
-			c.terminal.SetReadDeadline(time.Now().Add(drainTimeout))
-		}()
-		c.copyFromTerminal(exited)
-		<-exited
-		c.reportExit(cmd.ProcessState)
+		c.command.Serve()
+		c.server.commands.Delete(&c.command)
 	}
 	return nil
-}
-
-// copyFromTerminal sends the terminal's output until it is closed or, after the command has exited, drained.
-func (c *session) copyFromTerminal(exited <-chan struct{}) {
-	buffer := make([]byte, 32<<10)
-	for drained := 0; drained < maxDrainBytes; {
-		n, err := c.terminal.Read(buffer)
-		if _, writeErr := c.channel.Write(buffer[:n]); err != nil || writeErr != nil {
-			return
-		}
-		select {
-		case <-exited:
-			drained += n
-			c.terminal.SetReadDeadline(time.Now().Add(drainTimeout))
-		default:
-		}
-	}
 }
 
 func (c *session) startSFTP() error {
@@ -234,27 +159,7 @@ func (c *session) startSFTP() error {
 			fmt.Fprintf(c.channel.Stderr(), "muster ssh: sftp: %v\r\n", err)
 			status = 1
 		}
-		c.finish("exit-status", struct{ Status uint32 }{uint32(status)})
+		c.command.Exit(status)
 	}
 	return nil
-}
-
-func (c *session) reportExit(state *os.ProcessState) {
-	status := state.Sys().(syscall.WaitStatus)
-	if !status.Signaled() {
-		c.finish("exit-status", struct{ Status uint32 }{uint32(status.ExitStatus())})
-		return
-	}
-	c.finish("exit-signal", struct {
-		Signal            string
-		CoreDumped        bool
-		Message, Language string
-	}{Signal: strings.TrimPrefix(unix.SignalName(status.Signal()), "SIG"), CoreDumped: status.CoreDump()})
-}
-
-// finish ends the session with a request that says how. Errors mean that the client has gone.
-func (c *session) finish(request string, payload any) {
-	c.channel.CloseWrite()
-	c.channel.SendRequest(request, false, ssh.Marshal(payload))
-	c.channel.Close()
 }

@@ -19,6 +19,7 @@ import (
 	"muster/api/remote"
 	"muster/internal/duplex"
 	"muster/internal/portowner"
+	"muster/internal/sshcommand"
 	"muster/job"
 )
 
@@ -28,7 +29,7 @@ type server struct {
 	env  []string // of every session
 	dir  string   // in which sessions start
 
-	commands sync.Map // has the process group of each running command without a terminal
+	commands sync.Map // has the *sshcommand.Command of each running command without a terminal
 
 	mu      sync.Mutex
 	dialers map[uint16]*portowner.Dialer
@@ -38,8 +39,8 @@ type server struct {
 // Processes that have detached, or ignore that, last until the job ends.
 func Serve(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 	s := &server{dir: startDir(), dialers: map[uint16]*portowner.Dialer{}}
-	defer s.commands.Range(func(pid, _ any) bool {
-		syscall.Kill(-pid.(int), syscall.SIGHUP)
+	defer s.commands.Range(func(command, _ any) bool {
+		command.(*sshcommand.Command).Signal(syscall.SIGHUP)
 		return true
 	})
 	defer out.Close() // first, so that the client does not take the hangup for a command's own status

@@ -1,4 +1,4 @@
-package sshserver
+package sshcommand
 
 import (
 	"errors"
@@ -18,7 +18,7 @@ import (
 const pipeTimeout = time.Second
 
 // startWithPipes starts a command without a terminal.
-func (c *session) startWithPipes(cmd *exec.Cmd) error {
+func (c *Command) startWithPipes(cmd *exec.Cmd) error {
 	stdin, inErr := cmd.StdinPipe()
 	stdout, outErr := cmd.StdoutPipe()
 	stderr, errErr := cmd.StderrPipe()
@@ -29,14 +29,14 @@ func (c *session) startWithPipes(cmd *exec.Cmd) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	c.server.commands.Store(cmd.Process.Pid, nil)
+	c.group.Store(int64(cmd.Process.Pid))
 	c.run = func() {
 		go func() {
-			io.Copy(stdin, c.channel)
+			io.Copy(stdin, c.Channel)
 			stdin.Close()
-			io.Copy(io.Discard, c.channel) // the client may need to finish writing before it reads
+			io.Copy(io.Discard, c.Channel) // the client may need to finish writing before it reads
 		}()
-		outputs := map[*os.File]io.Writer{stdout.(*os.File): c.channel, stderr.(*os.File): c.channel.Stderr()}
+		outputs := map[*os.File]io.Writer{stdout.(*os.File): c.Channel, stderr.(*os.File): c.Channel.Stderr()}
 		var copies sync.WaitGroup
 		var isHeld atomic.Bool
 		for pipe, to := range outputs {
@@ -49,17 +49,17 @@ func (c *session) startWithPipes(cmd *exec.Cmd) error {
 			})
 		}
 		state, err := cmd.Process.Wait() // cmd.Wait would close the pipes
-		c.server.commands.Delete(cmd.Process.Pid)
+		c.group.Store(0)
 		stdin.Close()
 		for pipe := range outputs {
 			pipe.SetReadDeadline(time.Now().Add(pipeTimeout))
 		}
 		copies.Wait()
 		if isHeld.Load() {
-			fmt.Fprintln(c.channel.Stderr(), "muster ssh: further output of background processes is discarded; redirect it to a file")
+			fmt.Fprintln(c.Channel.Stderr(), c.Name+": further output of background processes is discarded; redirect it to a file")
 		}
 		if err != nil {
-			c.channel.Close() // the client reports the missing status
+			c.Channel.Close() // the client reports the missing status
 			return
 		}
 		c.reportExit(state)
