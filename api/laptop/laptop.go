@@ -51,12 +51,13 @@ type Listening struct {
 
 // Request asks the login host to apply Send, if there is one, and then to run Args or serve Pull, if there is either.
 type Request struct {
-	Project  *Project `json:",omitzero"` // nil outside a project, where commands run in the home directory
-	Send     *Send    `json:",omitzero"`
-	Pull     []string `json:",omitzero"` // paths or patterns in the project; see Listed
-	Args     []string `json:",omitzero"` // what follows "muster"
-	Env      []string `json:",omitzero"` // added to the login environment
-	Terminal Terminal
+	Project    *Project `json:",omitzero"` // nil outside a project, where commands run in the home directory
+	Send       *Send    `json:",omitzero"`
+	Pull       []string `json:",omitzero"` // paths or patterns in the project; see Listed
+	PullsEdits bool     `json:",omitzero"` // in place of Pull, the code that was edited on the cluster
+	Args       []string `json:",omitzero"` // what follows "muster"
+	Env        []string `json:",omitzero"` // added to the login environment
+	Terminal   Terminal
 }
 
 // Terminal describes the standard streams on the laptop.
@@ -82,7 +83,7 @@ type Reply struct {
 	Listing []Listed `json:",omitzero"`
 	Skipped []string `json:",omitzero"` // what a Pull leaves out
 
-	IsRunning bool `json:",omitzero"` // the command has started
+	IsRunning   bool `json:",omitzero"` // the command has started
 	WantsInput  bool `json:",omitzero"`
 	HasTerminal bool `json:",omitzero"`
 }

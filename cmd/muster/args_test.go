@@ -84,7 +84,7 @@ var notQueries = []string{
 	"controllers demote", "controllers recover", "controllers delete",
 	"controllers confirm-time", "controllers rejoin", "controllers skip-entry", "controllers transfer", "dev",
 	"health breaker apply", "health breaker close", "health clear", "health override",
-	"manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "ssh", "token revoke", "upgrade drain", "upgrade finalize", "web",
+	"manual", "migrate conf", "migrate export", "migrate import", "port-forward", "restore", "serve-laptop", "ssh", "token revoke", "upgrade drain", "upgrade finalize", "web",
 	"rollout cancel", "rollout pause", "rollout resume", "rollout start",
 }
 

@@ -42,9 +42,15 @@ const hangUpTimeout = 10 * time.Second
 func (s *Server) Serve(ctx context.Context, in io.Reader, out io.WriteCloser) error {
 	defer out.Close()
 	fmt.Fprintf(out, "\n"+laptop.Greeting, laptop.Version, version.Number)
-	watched := &laptop.Watched{Reader: in}
+	input, feed := io.Pipe() // nothing interrupts a read of stdin itself
+	go func() {
+		_, err := io.Copy(feed, in)
+		feed.CloseWithError(err)
+	}()
+	watched := &laptop.Watched{Reader: input}
 	ctx, hangUp := context.WithCancel(ctx)
 	defer hangUp()
+	context.AfterFunc(ctx, func() { input.Close() })
 	conn, channels, err := laptop.Accept(duplex.Pipes{Reader: bufio.NewReaderSize(watched, 64<<10), WriteCloser: out})
 	if err != nil {
 		return fmt.Errorf("no laptop answers; only muster login should run this command: %w", err)
@@ -75,7 +81,7 @@ func (s *Server) Serve(ctx context.Context, in io.Reader, out io.WriteCloser) er
 	}()
 	select {
 	case <-ended:
-	case <-time.After(hangUpTimeout): // nothing interrupts a read of stdin
+	case <-time.After(hangUpTimeout): // a command ignores the hangup
 	}
 	return nil
 }

@@ -17,7 +17,8 @@ import (
 	"muster/internal/codesnap"
 )
 
-// servePull lists files, and sends those that the laptop then asks for. After the listing, a failure only ends the channel.
+// servePull lists the matching files or, without patterns, the edited code, and sends those that the laptop then asks for.
+// After the listing, a failure only ends the channel.
 func (p *project) servePull(patterns []string, in *bufio.Reader, out io.Writer) error {
 	if _, err := os.Stat(p.root); err != nil {
 		return fmt.Errorf("this folder has no copy on the cluster: %w", err)
@@ -28,6 +29,11 @@ func (p *project) servePull(patterns []string, in *bufio.Reader, out io.Writer) 
 	l := &lister{project: p, files: map[string]laptop.Listed{}}
 	for _, pattern := range patterns {
 		if err := l.addMatches(pattern); err != nil {
+			return err
+		}
+	}
+	if len(patterns) == 0 {
+		if err := l.addEdits(); err != nil {
 			return err
 		}
 	}
@@ -96,6 +102,20 @@ func (l *lister) addMatches(pattern string) error {
 	return nil
 }
 
+func (l *lister) addEdits() error {
+	for name, sent := range l.record.Files {
+		info, err := lstat(l.path(name))
+		if info != nil && info.Mode().IsRegular() && !sent.IsData {
+			err = l.addFile(name, info)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	maps.DeleteFunc(l.files, func(_ string, listed laptop.Listed) bool { return listed.IsAsSent })
+	return nil
+}
+
 // add lists a file or a tree. It follows a link to a directory only if it was named, such as one to scratch storage.
 func (l *lister) add(name string, isNamed bool) error {
 	if strings.HasPrefix(name, codesnap.OriginFile) || path.Base(name) == ".git" {
@@ -117,7 +137,7 @@ func (l *lister) add(name string, isNamed bool) error {
 	case err != nil, !utf8.ValidString(name), !info.IsDir() && !info.Mode().IsRegular():
 	case !info.IsDir():
 		return l.addFile(name, info)
-	case isNamed || !isLink && !codesnap.IsEnvironment(l.path(name)):
+	case isNamed || !isLink && !isInstalled(l.path(name)):
 		return l.addDir(name)
 	case path.Base(name) == "__pycache__":
 		return nil
@@ -145,4 +165,12 @@ func (l *lister) addFile(name string, info fs.FileInfo) error {
 	}
 	l.files[name] = listed
 	return nil
+}
+
+// isInstalled reports whether a directory holds packages or bytecode, which are of no use on another system.
+func isInstalled(dir string) bool {
+	return path.Base(dir) == "__pycache__" || slices.ContainsFunc([]string{"pyvenv.cfg", "conda-meta"}, func(marker string) bool {
+		_, err := os.Lstat(path.Join(dir, marker))
+		return err == nil
+	})
 }

@@ -124,7 +124,7 @@ func (c *session) serveRequest(ctx context.Context) (isStale bool, err error) {
 	}
 	isSbatch := len(request.Args) > 0 && request.Args[0] == "sbatch"
 	switch {
-	case request.Project != nil && len(request.Pull) > 0:
+	case request.Project != nil && (len(request.Pull) > 0 || request.PullsEdits):
 		return false, p.servePull(request.Pull, c.in, c.Channel)
 	case len(request.Args) == 0, request.Send != nil && !reply.IsApplied:
 		return reply.IsStale, laptop.WriteMessage(c.Channel, reply)
