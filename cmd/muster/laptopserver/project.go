@@ -130,14 +130,14 @@ func (p *project) save() error {
 	return atomicfile.Write(p.path(stateDir+"/record"), text, 0o600)
 }
 
-// version is what a path holds now. Without a file or link there, it is zero.
-type version struct {
+// current is what a path holds now. Without a file or link there, it is zero.
+type current struct {
 	hash   string
 	isLink bool
 	stamp  stamp
 }
 
-func (v version) is(f laptop.File) bool { return v.hash == f.Hash && v.isLink == f.IsLink }
+func (v current) is(f laptop.File) bool { return v.hash == f.Hash && v.isLink == f.IsLink }
 
 // lstat is os.Lstat, but returns nil for a directory or a missing file.
 func lstat(path string) (fs.FileInfo, error) {
@@ -149,7 +149,7 @@ func lstat(path string) (fs.FileInfo, error) {
 }
 
 // examine returns the current version of a file, and remembers its stamp if it is as it was sent.
-func (p *project) examine(name string) (v version, err error) {
+func (p *project) examine(name string) (v current, err error) {
 	info, err := lstat(p.path(name))
 	if info == nil {
 		return v, err

@@ -24,7 +24,7 @@ import (
 type arrival struct {
 	laptop.Change
 	staged string  // the new file; "" for a deletion
-	found  version // what it would replace
+	found  current // what it would replace
 	isKept bool    // the cluster's file stays as it is
 }
 
