@@ -11,6 +11,7 @@
 
 # make deb, make rpm   build the packages in dist/; ARCH=arm64 or ARCH=amd64 cross-compiles
 # make tar             the same for an archive of the files that make install copies
+# make laptop          build the archives of the program for users' own computers, for LAPTOP_PLATFORMS
 # make image           build the container image IMAGE (default: muster) on BASE, with docker or podman
 # make image-files     only prepare dist/image, which the Dockerfile copies
 # make release         build the packages, archives and chart of a release, with bills of materials and checksums, in dist/VERSION
@@ -96,6 +97,7 @@ INSTALL_FROM = $(BIN)
 # Raise RELEASE to package the same version again.
 RELEASE = 1
 MAINTAINER = Muster maintainers <maintainers@muster.invalid>
+LAPTOP_PLATFORMS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 IMAGE = muster
 CONTAINER_ENGINE ?= $(if $(shell command -v docker),docker,podman)
 # Further options of its build command.
@@ -157,7 +159,7 @@ SHORTENED_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' 'testi
 INTEGRATION_PACKAGES = ./test/e2e ./test/robustness/failover ./test/robustness/chaos ./test/sched/property $(DAEMON_PACKAGES) \
                        $(filter-out $(SMOKE_PACKAGE),$(call with_tests,./test/... $(SHORTENED_PACKAGES)))
 
-.PHONY: help build build-static build-cgo install programs deb rpm tar image image-files release publish release-notes check-tag demo test test-integration test-race test-slowest test-skipped test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
+.PHONY: help build build-static build-cgo install programs deb rpm tar laptop image image-files release publish release-notes check-tag demo test test-integration test-race test-slowest test-skipped test-full $(FULL_PARTS:%=test-full-%) test-full-packages vet test-full-setup docs-test test-site fuzz lint vulncheck cover conformance bench \
         bench-slurm bench-compare bench-live bench-wide bench-packages chaos-selftest pilot pilot-selftest ui ui-check generate record-logs freeze clean
 
 build: build-cgo build-static
@@ -221,6 +223,9 @@ deb rpm tar image-files: programs
 	@ARCH=$(ARCH) VERSION=$(VERSION) RELEASE=$(RELEASE) MAINTAINER='$(MAINTAINER)' COMMANDS='$(COMMANDS)' \
 		OLDEST_GLIBC=$(OLDEST_GLIBC) STRICT=$(STRICT) GO=$(GO) NFPM="$(abspath $(NFPM))" BIN="$(abspath $(BIN))" \
 		PROGRAMS="$(abspath $(PROGRAMS))" DIST="$(abspath $(DIST))" packaging/package.sh $@
+
+laptop:
+	@VERSION=$(VERSION) PLATFORMS='$(LAPTOP_PLATFORMS)' GO=$(GO) DIST="$(abspath $(DIST))" packaging/laptop.sh
 
 # Podman's default format has no HEALTHCHECK.
 image: image-files
@@ -332,6 +337,7 @@ lint: vet
 
 vet:
 	$(GO) vet -tags 'full,record,$(PMIX)' ./...
+	for os in darwin windows; do GOOS=$$os CGO_ENABLED=0 $(GO) build -o /dev/null ./cmd/muster-laptop || exit 1; done
 
 vulncheck:
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@$(GOVULNCHECK_VERSION) -tags '$(PMIX)' ./cmd/...

@@ -43,6 +43,7 @@ nav:
           - Arrays and dependencies: docs/user/arrays.md
           - Interactive use: docs/user/interactive.md
           - Notebooks and editors: docs/user/notebooks.md
+          - Work from your laptop: docs/user/laptop.md
           - Containers: docs/user/containers.md
           - Storage: docs/user/storage.md
           - Signals: docs/user/signals.md

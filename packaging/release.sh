@@ -1,5 +1,6 @@
 #!/bin/sh
-# Builds the packages, archives and bills of materials of both architectures, the chart, and their checksums, in DIST.
+# Builds the packages, archives and bills of materials of both architectures, the programs for laptops, the chart, and
+# their checksums, in DIST.
 # make release runs it from the top of the repository and sets its variables.
 set -eu
 
@@ -59,6 +60,8 @@ for arch in "$HOST_ARCH" $other; do
 		--output "spdx-json=$DIST/muster-$VERSION-linux-$arch.spdx.json"
 	rm -r "$DIST/bin-$arch"
 done
+
+$MAKE laptop DIST="$DIST"
 
 cp -R packaging/helm/muster "$work/chart"
 [ -z "$REPOSITORY" ] || sed -i "s|^  repository: .*|  repository: $REPOSITORY|" "$work/chart/values.yaml"

@@ -93,7 +93,7 @@ func SendsCode(args []string) bool {
 	options := args[1:]
 	isHelp := len(options) == 1 && slices.Contains([]string{"-h", "--help", "--usage", "-V", "--version"}, options[0])
 	switch args[0] {
-	case "sbatch", "srun", "salloc":
+	case "sbatch", "srun", "salloc", "diff":
 		return !isHelp
 	case "open":
 		return len(options) > 0 && !isHelp

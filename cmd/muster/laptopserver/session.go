@@ -181,7 +181,7 @@ func (c *session) run(ctx context.Context, request *laptop.Request, dir string, 
 // ignoresInput has the commands that never read their standard input.
 var ignoresInput = []string{
 	"sacct", "sbcast", "sdiag", "seff", "sinfo", "sprio", "squeue", "sreport", "sshare", "sstat", "swait",
-	"events", "incidents", "jobs", "logs", "open", "port-forward", "quota", "report", "rerun", "wait", "web", "why",
+	"diff", "events", "incidents", "jobs", "logs", "open", "port-forward", "quota", "report", "rerun", "wait", "web", "why",
 }
 
 // readsInput reports whether the laptop must pass on its standard input. Doing so always, as ssh does, would swallow the

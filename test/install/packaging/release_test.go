@@ -85,6 +85,14 @@ func TestRelease(t *testing.T) {
 		h.Await(t, "root", "scontrol ping")
 		finishJob()
 	})
+	t.Run("programs for laptops", func(t *testing.T) {
+		const script = `ls muster-laptop_* | wc -l; tar -tf muster-laptop_*_windows_amd64.tar.gz
+			tar -xf muster-laptop_*_linux_$1.tar.gz -C "$2"; "$2/muster" --version`
+		want := "6\nmuster.exe\nLICENSE\nTHIRD_PARTY_LICENSES\nmuster version " + version.Number + " (for a laptop)\n"
+		if got := shell(t, dir, script, runtime.GOARCH, t.TempDir()); got != want {
+			t.Errorf("got:\n%s\nwant:\n%s", got, want)
+		}
+	})
 	t.Run("publish", func(t *testing.T) { publish(t, dir, repository) })
 	for arch, names := range architectures {
 		t.Run("bill of materials "+arch, func(t *testing.T) {
