@@ -29,10 +29,16 @@ type Server struct {
 	// abandoned srun.
 	MaxSilence time.Duration
 
-	// HasScript reports whether the arguments of sbatch keep it from reading its script from standard input.
-	HasScript func(args []string) bool
+	// InspectSbatch examines the arguments of an sbatch that is to run in dir.
+	InspectSbatch func(args []string, dir string) Sbatch
 
 	sockets sync.Map // has the path of each tunnel's socket
+}
+
+// Sbatch is what the server must know about a submission before it starts.
+type Sbatch struct {
+	HasScript       bool // it does not read its script from standard input
+	DecidesSnapshot bool // its script has a directive about snapshots, which an option would override
 }
 
 // hangUpTimeout is how long commands get to end after the connection has.
@@ -110,9 +116,6 @@ func (s *Server) commandLine(args []string) []string {
 	program := filepath.Join(filepath.Dir(s.Program), filepath.Base(args[0])) // during a migration, PATH may lead to Slurm's
 	if target, _ := os.Readlink(program); target != "muster-cmds" {
 		return append([]string{s.Program}, args...)
-	}
-	if args[0] == "sbatch" {
-		return append([]string{program, "--snapshot"}, args[1:]...) // a later --no-snapshot overrides it
 	}
 	return append([]string{program}, args[1:]...)
 }

@@ -149,7 +149,15 @@ func (c *session) run(ctx context.Context, request *laptop.Request, dir string, 
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), request.Env...)
 	reply.IsRunning = true
-	reply.WantsInput = c.server.readsInput(request.Args)
+	reply.WantsInput = readsInput(request.Args)
+	if request.Args[0] == "sbatch" {
+		sbatch := c.server.InspectSbatch(request.Args[1:], dir)
+		reply.WantsInput = !sbatch.HasScript
+		hasVariable := slices.ContainsFunc(cmd.Env, func(entry string) bool { return strings.HasPrefix(entry, "SBATCH_SNAPSHOT=") })
+		if !sbatch.DecidesSnapshot && !hasVariable {
+			cmd.Args = slices.Insert(cmd.Args, 1, "--snapshot") // a later --no-snapshot overrides it
+		}
+	}
 	reply.HasTerminal = request.Terminal.HasOutput && (request.Terminal.HasInput || !reply.WantsInput)
 	defer c.command.CloseTerminal()
 	if reply.HasTerminal {
@@ -186,11 +194,9 @@ var ignoresInput = []string{
 
 // readsInput reports whether the laptop must pass on its standard input. Doing so always, as ssh does, would swallow the
 // list of a "while read" loop, and stop commands in the background.
-func (s *Server) readsInput(args []string) bool {
+func readsInput(args []string) bool {
 	options := args[1:]
 	switch args[0] {
-	case "sbatch":
-		return !s.HasScript(options) || slices.Contains(options, "/dev/stdin")
 	case "scontrol":
 		return !slices.ContainsFunc(options, func(word string) bool { return !strings.HasPrefix(word, "-") })
 	case "scancel":

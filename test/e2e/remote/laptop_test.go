@@ -40,6 +40,7 @@ func TestWorkFromLaptop(t *testing.T) {
 		l.expect(l.here("muster scontrol release "+id+"; muster logs -f "+id+" 2>/dev/null"), result)
 		l.expect(l.here("muster wait "+id+" >/dev/null; muster pull outputs 'slurm-*.out' >/dev/null; cat outputs/result slurm-"+id+".out"), result+"\n"+result)
 		l.expectFailure(l.here("muster scontrol show job "+id+"; exit 3"), 3, l.run(l.here("git rev-parse --short=7 HEAD")))
+		l.expectFailure(l.here("echo unsent >version.txt; muster diff "+id+"; exit 3"), 3, "+unsent")
 		l.expectFailure(l.here("muster sbatch -Q --wait --no-snapshot --wrap 'exit 7'"), 7, "")
 	})
 	t.Run("commands get only the input that they read", func(t *testing.T) {
@@ -164,6 +165,7 @@ func useNotebook(t *testing.T, l laptop) {
 	}
 	open := l.startHere("muster open jupyter --gpus=1 -w n2")
 	defer l.run("scancel -n jupyter")
+	open.await("Leave this command running")
 	link, err := url.Parse("http://" + open.await("http://"))
 	must(t, err)
 	tab, err := browser.Open(t.Context())

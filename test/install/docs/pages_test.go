@@ -23,7 +23,7 @@ const (
 var installationPages = []string{
 	"docs/admin/installation.md",
 	"docs/admin/ssh.md",
-	"docs/admin/web.md", // installs the package on the laptop, which the next page uses
+	"docs/admin/web.md", // installs the package on the portal, which the next page uses
 	"docs/admin/secrets.md",
 }
 
