@@ -27,8 +27,14 @@ import (
 // maxSilence is the time after which a connection counts as lost.
 const maxSilence = 20 * time.Second
 
+// loggedIn is the line that says that ssh has no more prompts. From then on, the user's profile gets maxProfileTime.
+const (
+	loggedIn       = "muster-logged-in"
+	maxProfileTime = time.Minute
+)
+
 // loginShell runs a command with the user's login environment, whichever shell parses it. csh cannot combine -l and -c.
-const loginShell = `sh -c 'case $SHELL in *csh) s=sh;; *) s=$SHELL;; esac; exec "$s" -lc "exec %s %s"'`
+const loginShell = `sh -c 'echo ` + loggedIn + `; case $SHELL in *csh) s=sh;; *) s=$SHELL;; esac; exec "$s" -lc "exec %s %s"'`
 
 // sshArgs returns the arguments of ssh. Its first value for an option counts, so these override the user's. They only
 // turn off what is meant for an interactive login.
@@ -98,7 +104,14 @@ func hold(in io.Reader, r *reporter) error {
 		close(killed)
 	})
 	h := &holder{watched: laptop.Watched{Reader: output}, spare: make(chan *Command)}
-	err := h.start(o.Socket, input)
+	isSlow := func() bool { return false }
+	err := h.start(o.Socket, input, func() {
+		timer := time.AfterFunc(maxProfileTime, func() { killTree(cmd.Process) })
+		isSlow = func() bool { return !timer.Stop() }
+	})
+	if isSlow() {
+		err = errors.New("your login profile there has not finished in a minute; let it start another shell or ask questions only in a terminal")
+	}
 	if !keep() {
 		<-killed
 		return errors.New("interrupted")
@@ -135,11 +148,15 @@ type noGreetingError struct{ output string }
 func (*noGreetingError) Error() string { return "the login host has not answered" }
 
 // awaitGreeting skips what the user's profile prints, and checks the server's version.
-func awaitGreeting(output *bufio.Reader) error {
+func awaitGreeting(output *bufio.Reader, onLogin func()) error {
 	const maxNoise = 4 << 10
 	var noise string
 	for {
 		line, err := output.ReadSlice('\n')
+		if strings.HasSuffix(string(line), loggedIn+"\n") {
+			onLogin()
+			continue
+		}
 		var protocol int
 		var release string
 		if _, err := fmt.Sscanf(string(line), laptop.Greeting, &protocol, &release); err == nil {
@@ -165,9 +182,9 @@ type holder struct {
 	logout   func()
 }
 
-func (h *holder) start(socket string, input io.WriteCloser) (err error) {
+func (h *holder) start(socket string, input io.WriteCloser, onLogin func()) (err error) {
 	output := bufio.NewReaderSize(&h.watched, 64<<10)
-	if err := awaitGreeting(output); err != nil {
+	if err := awaitGreeting(output, sync.OnceFunc(onLogin)); err != nil {
 		return err
 	}
 	if h.remote, err = laptop.Connect(duplex.Pipes{Reader: output, WriteCloser: input}); err != nil {

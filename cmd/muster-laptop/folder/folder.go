@@ -79,27 +79,29 @@ func Find(dir statedir.Dir, host, workDir string) (*Folder, error) {
 	return f, err
 }
 
-func (f *Folder) memoryName() string {
+// stateFile returns the name of the file that holds f.Dir. It is small, because every query reads it.
+func (f *Folder) stateFile() string {
 	key := sha256.Sum256([]byte(f.host + "\x00" + f.Folder))
-	return fmt.Sprintf("folder-%x.json", key[:8])
+	return fmt.Sprintf("folder-%x", key[:8])
 }
+
+func (f *Folder) memoryFile() string { return f.stateFile() + "-files" }
 
 // IsKnown reports whether the folder has been sent to the host.
 func (f *Folder) IsKnown() bool {
-	_, err := os.Stat(f.dir.Path(f.memoryName()))
+	_, err := os.Stat(f.dir.Path(f.stateFile()))
 	return err == nil
 }
 
 // Lock waits for other commands that send or fetch the folder's files. It must precede Load for those.
-func (f *Folder) Lock() (unlock func(), err error) { return statedir.Lock(f.dir.Path(f.memoryName())) }
+func (f *Folder) Lock() (unlock func(), err error) { return statedir.Lock(f.dir.Path(f.stateFile())) }
 
-// Load completes f.Project, and reads what earlier commands have sent and fetched.
+// Load completes f.Project.
 func (f *Folder) Load() (err error) {
-	f.memory = memory{Dir: "projects/" + filepath.Base(f.Folder), Sent: laptop.Manifest{}, Pulled: map[string]pulled{}, Hashes: map[string]hashed{}}
-	if _, err := f.dir.Load(f.memoryName(), &f.memory); err != nil {
+	f.Dir = "projects/" + filepath.Base(f.Folder)
+	if _, err := f.dir.Load(f.stateFile(), &f.Dir); err != nil {
 		return err
 	}
-	f.Dir = f.memory.Dir
 	if f.Host, err = os.Hostname(); err != nil {
 		return err
 	}
@@ -116,14 +118,23 @@ func (f *Folder) Load() (err error) {
 	return f.dir.Save(name, f.Laptop)
 }
 
-// MoveCopy chooses another directory on the cluster, from the next successful Send on.
-func (f *Folder) MoveCopy(dir string) {
-	if dir = path.Clean(strings.TrimPrefix(dir, "~/")); dir != f.Dir {
-		f.Dir = dir
-		f.memory.Dir = dir
+func (f *Folder) loadMemory() error {
+	f.memory = memory{Sent: laptop.Manifest{}, Pulled: map[string]pulled{}, Hashes: map[string]hashed{}}
+	_, err := f.dir.Load(f.memoryFile(), &f.memory)
+	if f.memory.Dir != f.Dir {
+		f.memory.Dir = f.Dir
 		clear(f.memory.Sent)
 		clear(f.memory.Pulled)
 	}
+	return err
+}
+
+// MoveCopy chooses another directory on the cluster, from the next Send on that the cluster answers.
+func (f *Folder) MoveCopy(dir string) {
+	if home, err := os.UserHomeDir(); err == nil && filepath.IsAbs(dir) && codesnap.Contains(home, dir) { // the shell has expanded ~
+		dir, _ = filepath.Rel(home, dir) // Contains has done that too
+	}
+	f.Dir = path.Clean(strings.TrimPrefix(filepath.ToSlash(dir), "~/"))
 }
 
 // Copy returns the name of the cluster's copy for messages.
@@ -160,7 +171,16 @@ func (f *Folder) Relative(name string) string {
 
 func (f *Folder) path(name string) string { return filepath.Join(f.Folder, filepath.FromSlash(name)) }
 
-func (f *Folder) save() error { return f.dir.Save(f.memoryName(), &f.memory) }
+func (f *Folder) save() error {
+	if err := f.dir.Save(f.memoryFile(), &f.memory); err != nil {
+		return err
+	}
+	var saved string
+	if _, err := f.dir.Load(f.stateFile(), &saved); err == nil && saved == f.Dir { // Windows cannot replace it while a query reads it
+		return nil
+	}
+	return f.dir.Save(f.stateFile(), f.Dir)
+}
 
 // read copies a file to w as the cluster is to have it, and returns its version.
 func (f *Folder) read(w io.Writer, name string, mode fs.FileMode) (version laptop.File, err error) {

@@ -304,3 +304,17 @@ func TestPull_WritesOnlyWhatWasAskedForInsideTheFolder(t *testing.T) {
 	must(t, err)
 	p.expect(parent, "grep -rl planted .", "./model/out/fine")
 }
+
+func TestSend_FollowsWhatHappensToPulledCode(t *testing.T) {
+	p := newPair(t)
+	p.sh(p.here, "echo base >a.py")
+	p.send(laptop.Send{}, 1)
+	p.sh(p.there, "echo cluster | tee a.py new.py")
+	p.pull(false, ".")
+	p.sh(p.here, "echo base >a.py")
+	p.send(laptop.Send{}, 1)
+	p.send(laptop.Send{}, 0)
+	p.expect(p.there, "cat a.py", "base")
+	must(t, os.RemoveAll(p.there))
+	p.send(laptop.Send{}, 2)
+}

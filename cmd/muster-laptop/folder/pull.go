@@ -37,6 +37,9 @@ type puller struct {
 // Pull fetches the files below the given paths or, without any, the cluster's edits of the code. It keeps a file that has
 // changed on the laptop, unless force is set. It never deletes.
 func (f *Folder) Pull(channel Channel, patterns []string, force bool) (*Pulled, error) {
+	if err := f.loadMemory(); err != nil {
+		return nil, err
+	}
 	request := &laptop.Request{Project: &f.Project, Pull: patterns}
 	isAsked := func(name string) bool { return laptop.IsPulled(name, patterns) }
 	if len(patterns) == 0 {

@@ -75,6 +75,9 @@ type Sent struct {
 // Send completes request.Send with the folder's changes, and sends the request. It repeats that only if the cluster has
 // answered that it did nothing, because it has other files than the laptop remembers.
 func (f *Folder) Send(ctx context.Context, channel Channel, request *laptop.Request) (*Sent, error) {
+	if err := f.loadMemory(); err != nil {
+		return nil, err
+	}
 	selection, err := codesnap.Select(ctx, f.Folder)
 	if err != nil {
 		return nil, err
@@ -97,6 +100,9 @@ func (f *Folder) Send(ctx context.Context, channel Channel, request *laptop.Requ
 		}
 		if !reply.IsStale {
 			return &Sent{Reply: reply, Changes: len(send.Changes), Omitted: f.missing(selection.Omitted, files)}, f.remember(send, reply, files)
+		}
+		if len(reply.Files) == 0 { // the copy is gone, and with it what was pulled from it
+			clear(f.memory.Pulled)
 		}
 		clear(f.memory.Sent)
 		maps.Copy(f.memory.Sent, reply.Files)
@@ -157,7 +163,8 @@ func (f *Folder) changes(files map[string]local, named []string) []laptop.Change
 		pulledHash := f.memory.Pulled[name].Hash
 		// A result can look like code. It stays the cluster's file, which jobs may rewrite, until it is edited here.
 		isResult := (!wasSent || sent.IsData) && pulledHash == version.Hash && !laptop.IsBelow(name, named)
-		if version != sent && !isResult {
+		hasUndonePull := pulledHash != "" && pulledHash != version.Hash
+		if (version != sent || hasUndonePull) && !isResult {
 			changes = append(changes, laptop.Change{Path: name, File: version, Pulled: pulledHash})
 		}
 	}
