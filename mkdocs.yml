@@ -44,6 +44,7 @@ nav:
           - Interactive use: docs/user/interactive.md
           - Notebooks and editors: docs/user/notebooks.md
           - Work from your laptop: docs/user/laptop.md
+          - Code snapshots: docs/user/snapshots.md
           - Containers: docs/user/containers.md
           - Storage: docs/user/storage.md
           - Signals: docs/user/signals.md
