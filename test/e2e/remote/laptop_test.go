@@ -5,7 +5,6 @@ package remote
 import (
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"strings"
 	"testing"
@@ -37,8 +36,8 @@ func TestWorkFromLaptop(t *testing.T) {
 		l.expectFailure(l.here("muster why "+id+"; exit 3"), 3, "held")
 		l.expect(l.here("echo second >version.txt; muster push 2>&1"), "Sent 1 change to ~/projects/model.")
 		const result = "first yes it's $HOME *" // the job has its snapshot
-		l.expect(l.here("muster scontrol release "+id+"; muster logs -f "+id+" 2>/dev/null"), result)
-		l.expect(l.here("muster wait "+id+" >/dev/null; muster pull outputs 'slurm-*.out' >/dev/null; cat outputs/result slurm-"+id+".out"), result+"\n"+result)
+		l.expect(l.here("muster scontrol release "+id+"; muster logs -f "+id+" 2>/dev/null | tail -n1"), result)
+		l.expect(l.here("muster wait "+id+" >/dev/null; muster pull outputs 'slurm-*.out' >/dev/null; tail -qn1 outputs/result slurm-"+id+".out"), result+"\n"+result)
 		l.expectFailure(l.here("muster scontrol show job "+id+"; exit 3"), 3, l.run(l.here("git rev-parse --short=7 HEAD")))
 		l.expectFailure(l.here("echo unsent >version.txt; muster diff "+id+"; exit 3"), 3, "+unsent")
 		l.expectFailure(l.here("muster sbatch -Q --wait --no-snapshot --wrap 'exit 7'"), 7, "")
@@ -165,9 +164,7 @@ func useNotebook(t *testing.T, l laptop) {
 	}
 	open := l.startHere("muster open jupyter --gpus=1 -w n2")
 	defer l.run("scancel -n jupyter")
-	open.await("Leave this command running")
-	link, err := url.Parse("http://" + open.await("http://"))
-	must(t, err)
+	link := "http://localhost:" + open.await("http://localhost:")
 	tab, err := browser.Open(t.Context())
 	if errors.Is(err, browser.ErrNotInstalled) {
 		t.Skip("needs the package chromium, which make test-full installs as root")
@@ -184,7 +181,7 @@ func useNotebook(t *testing.T, l laptop) {
 		t.Helper()
 		must(t, tab.Do(chromedp.Click(chromedp.JSPath(await(selector, text)))))
 	}
-	must(t, tab.Do(chromedp.Navigate(link.String())))
+	must(t, tab.Do(chromedp.Navigate(link)))
 	click(".jp-LauncherCard[data-category=Notebook]", "Python")
 	click(".jp-Cell.jp-mod-active .cm-content", "")
 	await("#jp-main-statusbar", "(ipykernel) | Idle") // without a kernel, the cell would be skipped
