@@ -59,7 +59,7 @@ func (r *reporter) send(line report) {
 	if !r.hasEnded {
 		json.NewEncoder(r.out).Encode(line) // if the command is gone, its order ends too
 	}
-	r.hasEnded = r.hasEnded || line.Text == ""
+	r.hasEnded = r.hasEnded || line.IsReady || line.Problem != ""
 }
 
 func (r *reporter) Write(text []byte) (int, error) {

@@ -76,11 +76,12 @@ type shell struct {
 	cluster *cluster.Cluster
 	user    string
 	dir     string
+	timeout time.Duration // of each command line
 }
 
 // newShell starts a cluster.
 func newShell(t *testing.T, userName string) shell {
-	sh := shell{t: t, user: userName, dir: cluster.SharedDir(t)}
+	sh := shell{t: t, user: userName, dir: cluster.SharedDir(t), timeout: 2 * time.Minute}
 	program, err := os.ReadFile("/proc/self/exe")
 	if err != nil {
 		t.Fatal(err)
@@ -114,7 +115,7 @@ func (sh shell) command(line string) *exec.Cmd {
 	if err != nil {
 		sh.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(sh.t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(sh.t.Context(), sh.timeout)
 	sh.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-ec", line)
 	cmd.Dir = sh.dir

@@ -162,6 +162,7 @@ func useNotebook(t *testing.T, l laptop) {
 	if _, err := os.Stat(jupyterPrefix + "/bin/jupyter-lab"); err != nil {
 		t.Skipf("requires JupyterLab; install micromamba and run test/packages.sh: %v", err)
 	}
+	l.timeout = 10 * time.Minute
 	open := l.startHere("muster open jupyter --gpus=1 -w n2")
 	defer l.run("scancel -n jupyter")
 	link := "http://localhost:" + open.await("http://localhost:")

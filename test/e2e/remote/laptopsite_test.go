@@ -101,9 +101,11 @@ func newLaptopSite(t *testing.T) *laptopSite {
 	s.run("mkdir -p /run/sshd; ssh-keygen -q -t ed25519 -N '' -f hostkey; touch authorized_keys; chmod -R a+rX laptop-bin authorized_keys")
 	jumpPort := ports.Reserve(t)
 	s.loginPort = jumpPort + 1
+	servers := s.shell
+	servers.timeout = time.Hour
 	for name, port := range map[string]int{"jump": jumpPort, "login": s.loginPort} {
 		s.write(name+".conf", fmt.Sprintf(serverConfig, port, s.dir))
-		s.start(`unshare -m sh -c 'mount --bind passwd /etc/passwd && mount --bind shadow /etc/shadow &&
+		servers.start(`unshare -m sh -c 'mount --bind passwd /etc/passwd && mount --bind shadow /etc/shadow &&
 			exec /usr/sbin/sshd -D -E $PWD/` + name + `.log -f $PWD/` + name + `.conf'`)
 		poll.Until(t, name+" to listen", func() bool {
 			log, _ := os.ReadFile(filepath.Join(s.dir, name+".log"))
