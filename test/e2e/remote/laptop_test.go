@@ -162,6 +162,18 @@ func useNotebook(t *testing.T, l laptop) {
 	if _, err := os.Stat(jupyterPrefix + "/bin/jupyter-lab"); err != nil {
 		t.Skipf("requires JupyterLab; install micromamba and run test/packages.sh: %v", err)
 	}
+	// The browser runs as root, and a tunnel admits only its own user. So this is her second laptop, on which she is root.
+	first := l.home
+	l.shell = l.as("root")
+	l.home += "-second"
+	l.run(fmt.Sprintf("mkdir -p %s/model; cp %s/config %[1]s", l.home, first))
+	login := l.startInTerminal("muster login -F ../config login")
+	login.giveCodes()
+	login.expectStatus(0)
+	defer l.run(l.here("muster logout"))
+	l.expectFailure(l.here("muster open jupyter"), 1, "is the copy of another folder")
+	l.run(l.here("muster push --to notebook"))
+
 	l.timeout = 10 * time.Minute
 	open := l.startHere("muster open jupyter --gpus=1 -w n2")
 	defer l.run("scancel -n jupyter")
