@@ -89,12 +89,15 @@ type Reply struct {
 }
 
 // SendsCode reports whether a command starts or reads the project's code, so that the changes must be sent first.
-func SendsCode(args []string) bool {
+// hasCopy says whether the current folder has been sent before.
+func SendsCode(args []string, hasCopy bool) bool {
 	options := args[1:]
 	isHelp := len(options) == 1 && slices.Contains([]string{"-h", "--help", "--usage", "-V", "--version"}, options[0])
 	switch args[0] {
-	case "sbatch", "srun", "salloc", "diff":
+	case "sbatch", "srun", "salloc":
 		return !isHelp
+	case "diff", "rerun": // they use the folder of an earlier job
+		return hasCopy && !isHelp
 	case "open":
 		return len(options) > 0 && !isHelp
 	case "service":

@@ -179,7 +179,7 @@ func (c *cluster) pull(args []string) error {
 		if pulled.Files == 0 {
 			fmt.Printf("Fetched nothing from %s.\n", f.Copy())
 		} else {
-			fmt.Printf("Fetched %s (%.1f MB) from %s.\n", english.Count(pulled.Files, "file"), float64(pulled.Bytes)/(1<<20), f.Copy())
+			fmt.Printf("Fetched %s (%.1f MB) from %s.\n", english.Count(pulled.Files, "file"), max(0.1, float64(pulled.Bytes)/(1<<20)), f.Copy())
 		}
 		if len(paths) == 0 && pulled.Files == 0 && len(pulled.Kept) == 0 {
 			fmt.Println("To fetch results, name them, as in muster pull outputs.")

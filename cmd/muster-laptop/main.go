@@ -21,7 +21,7 @@ Usage: muster COMMAND [OPTIONS...]
       Connect to a login host with your ssh. PATH is that of muster there.
   logout
       Close the connection. Batch jobs keep running.
-  sbatch, srun, salloc, open, diff
+  sbatch, srun, salloc, open, rerun, diff
       Send the changes of this folder's code to ~/projects/NAME, and run the
       command there. sbatch takes a snapshot unless you add --no-snapshot.
   squeue, scancel, logs, why, wait, and every other command of the cluster

@@ -70,9 +70,10 @@ func (c *cluster) run(args []string) error {
 
 // start sends a request, with the project's changes if the command needs them.
 func (c *cluster) start(channel folder.Channel, request *laptop.Request) (reply *laptop.Reply, err error) {
-	sendsCode := laptop.SendsCode(request.Args)
 	isSbatch := request.Args[0] == "sbatch"
 	f, err := c.findFolder()
+	hasCopy := err == nil && f.IsKnown()
+	sendsCode := laptop.SendsCode(request.Args, hasCopy)
 	switch {
 	case err == nil && sendsCode:
 		err = withFolder(f, func() error {
@@ -88,7 +89,7 @@ func (c *cluster) start(channel folder.Channel, request *laptop.Request) (reply 
 			return reportSent(f, sent, isSbatch)
 		})
 		return reply, err
-	case err == nil && f.IsKnown():
+	case hasCopy:
 		if err := f.Load(); err != nil {
 			return nil, err
 		}

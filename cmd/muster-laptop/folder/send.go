@@ -196,13 +196,26 @@ func (f *Folder) writeContents(w *laptop.Writer, changes []laptop.Change, files 
 	return nil
 }
 
-// missing returns the omissions that were neither pushed nor pulled.
+// missing returns the omissions that were neither pulled, nor pushed as they are now.
 func (f *Folder) missing(omitted []codesnap.Omission, files map[string]local) []codesnap.Omission {
 	return slices.DeleteFunc(omitted, func(o codesnap.Omission) bool {
 		_, isSent := files[o.Path]
 		_, wasPulled := f.memory.Pulled[o.Path]
-		return isSent || wasPulled || f.memory.Sent[o.Path].IsData
+		return isSent || wasPulled || f.isPushed(o.Path)
 	})
+}
+
+func (f *Folder) isPushed(name string) bool {
+	sent := f.memory.Sent[name]
+	if !sent.IsData {
+		return false
+	}
+	info, err := os.Lstat(f.path(name))
+	if err != nil {
+		return false
+	}
+	version, err := f.version(describe(name, info))
+	return err == nil && version.Hash == sent.Hash
 }
 
 func (f *Folder) remember(send *laptop.Send, reply *laptop.Reply, files map[string]local) error {

@@ -162,6 +162,7 @@ func useNotebook(t *testing.T, l laptop) {
 	if _, err := os.Stat(jupyterPrefix + "/bin/jupyter-lab"); err != nil {
 		t.Skipf("requires JupyterLab; install micromamba and run test/packages.sh: %v", err)
 	}
+	l.run(l.here("muster push"))
 	// The browser runs as root, and a tunnel admits only its own user. So this is her second laptop, on which she is root.
 	first := l.home
 	l.shell = l.as("root")
