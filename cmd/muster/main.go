@@ -90,6 +90,7 @@ func commandGroups() []commandGroup {
 			eventsCommand(),
 			cacheCommand(),
 			completionCommand(),
+			serveLaptopCommand(),
 		}},
 		{"For operators", []*cli.Command{
 			healthCommand(),
