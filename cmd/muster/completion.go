@@ -74,7 +74,7 @@ type lister func() ([]string, error)
 
 // argumentListers complete the first argument of commands.
 var argumentListers = map[string]lister{
-	"why": listJobWords, "logs": listJobWords, "rerun": listJobWords, "incidents": listJobWords,
+	"why": listJobWords, "logs": listJobWords, "rerun": listJobWords, "wait": listJobWords, "incidents": listJobWords,
 	"ssh": listRunningJobWords, "port-forward": listRunningJobWords,
 	"open": listTemplateNames,
 	"web": func() ([]string, error) {
