@@ -42,6 +42,9 @@ type freeGPUs struct {
 
 // SampleGPUs returns the present use of every GPU, as if it lasted for a second. Only the leader knows it.
 func SampleGPUs(core service.Core, snap *state.Snapshot) []accounting.GPUTime {
+	if !state.FromNodes(snap, findGPUs).exist {
+		return nil
+	}
 	s := &gpuSample{snap: snap, fleet: demand.NewFleet(snap.Nodes()), free: map[job.NodeID]*freeGPUs{}}
 	s.records, s.upcoming = NewJobs(core, snap, 0), upcomingReservations(snap, core.Now())
 	gpus, loads := NewGPUs(snap, core), NewLoads(core, snap)
@@ -59,6 +62,18 @@ func SampleGPUs(core service.Core, snap *state.Snapshot) []accounting.GPUTime {
 		s.add(accounting.GPUWithoutDemand, accounting.GPUParty{Type: f.name}, f.left)
 	}
 	return accounting.SumGPUTimes(s.uses)
+}
+
+// gpuPresence spares a cluster without GPUs all samples.
+type gpuPresence struct{ exist bool }
+
+func findGPUs(snap *state.Snapshot) gpuPresence {
+	for n := range snap.Nodes() {
+		if CountAccelerators(n) > 0 {
+			return gpuPresence{exist: true}
+		}
+	}
+	return gpuPresence{}
 }
 
 func upcomingReservations(snap *state.Snapshot, now job.Time) map[job.NodeID]*partition.Reservation {
