@@ -18,6 +18,7 @@ import (
 	"muster/ctld/handler"
 	"muster/ctld/handler/admit"
 	"muster/ctld/history"
+	"muster/ctld/leader/gpumeter"
 	"muster/ctld/leader/periodic"
 	"muster/ctld/leader/replicas"
 	"muster/ctld/leader/schedule"
@@ -231,3 +232,6 @@ func (c *controller) call(uid uint32, method api.AnyMethod, request, reply wire.
 	c.t.Helper()
 	must(c.t, c.CallOn(c.t, c, uid, method, request, reply))
 }
+
+// GPUMeter implements service.Core. No leader's task runs here, so the meter has no samples.
+func (c *controller) GPUMeter() (service.GPUMeter, error) { return new(gpumeter.Meter), nil }
