@@ -272,7 +272,7 @@ func (n *Node) LacksMeansFor(r *job.Request) bool {
 
 // RefusesSnapshotOf reports whether a job with the given request has a snapshot, which the node cannot show.
 func (n *Node) RefusesSnapshotOf(r *job.Request) bool {
-	return r.Batch.Snapshot != nil && n.SnapshotProblem != ""
+	return r.Batch.Snapshot != nil && (n.SnapshotProblem != "" || n.IsOlderThan(2)) // an older daemon would run the live code
 }
 
 // RefusesContainersOf reports whether a job with the given request uses containers, which the node cannot start.
