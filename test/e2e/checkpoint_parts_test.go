@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -159,7 +160,9 @@ wait
 	if got, want := dir.read("ids"), id+"\n"+id+"\n"+id; got != want {
 		t.Errorf("sbatch has printed %q, want %q", got, want)
 	}
-	if got, want := run("sacct", "-nXP", "-o", "jobname"), "run7\nsame-script\nrun7"; got != want {
+	// sacct orders by the second of submission, which a requeue renews.
+	names := strings.Fields(run("sacct", "-nXP", "-o", "jobname"))
+	if got, want := slices.Sorted(slices.Values(names)), []string{"run7", "run7", "same-script"}; !slices.Equal(got, want) {
 		t.Errorf("got the jobs %q, want %q", got, want)
 	}
 	if !strings.Contains(dir.read("out"), "no copy was submitted") {
