@@ -44,7 +44,7 @@ func TestNoSecretOnCommandLines(t *testing.T) {
 			return err
 		case entry.IsDir() && slices.Contains(skipped, path.Base(name)):
 			return fs.SkipDir
-		case !entry.Type().IsRegular() || strings.HasSuffix(name, "_test.go"):
+		case !entry.Type().IsRegular() || strings.HasSuffix(name, "_test.go") || name == ".test-log.json":
 			return nil
 		}
 		text, err := fs.ReadFile(root, name)

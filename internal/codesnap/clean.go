@@ -189,8 +189,7 @@ func (s Store) markNotes(m *Manifest, read map[string]map[string]Write, needed m
 		}
 	}
 	for name, w := range read[m.Root] {
-		isCreation := name == noteName(&File{Path: w.Path})
-		if f := m.Find(w.Path); isCreation || f != nil && name == noteName(f) {
+		if w.mayConcern(m) {
 			needed[name] = true
 		}
 	}

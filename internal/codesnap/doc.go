@@ -10,9 +10,8 @@
 // [Store.Open], and everything else from the real folder. A listed file's directories may be gone from the real folder.
 // The list includes the files below .git that fix HEAD and the index.
 //
-// Before a job writes, renames or removes a listed file, the view calls [Store.NoteWrite]. From then on,
-// [Store.Written] is true for every snapshot that holds this version of the file, and its jobs use the real file.
-// A later snapshot holds another version, so no clocks are compared.
+// The view keeps a [Write] for each file that jobs change and that a snapshot could hold. A job uses the real file in place
+// of its snapshot's as long as only jobs have changed it since that version.
 //
 // # A copy without Git
 //

@@ -23,7 +23,7 @@ type Store struct {
 const (
 	objectsDir = "objects" // contents, by their hash
 	listsDir   = "lists"   // manifests, by their ID
-	writesDir  = "writes"  // the notes of jobs' writes, by project and by the version that was replaced
+	writesDir  = "writes"  // the notes of jobs' writes, by project and path
 	hashesDir  = "hashes"  // the hashes of each project's files, so that unchanged ones need not be read
 	trashDir   = "trash"   // what each cleaning has set aside; see Clean
 	tempDir    = "tmp"     // files that are being written

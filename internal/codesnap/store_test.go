@@ -180,22 +180,21 @@ func TestTake_RefusesAStoreInsideTheProject(t *testing.T) {
 	}
 }
 
-func TestWritten_ConcernsOnlySnapshotsFromBeforeTheWrite(t *testing.T) {
+func TestNoteWrite_KeepsTheLatestNoteOfEachPath(t *testing.T) {
 	p := newProject(t, "features.json", "a.py")
-	_, first := p.take()
-	p.write("a.py", "edited")
-	_, second := p.take()
-	p.must(p.store.NoteWrite(first, first.Find("features.json"), "7"))
-	p.write("features.json", "by job 7")
-	_, later := p.take()
-	for m, want := range map[*Manifest]int{first: 1, second: 1, later: 0} {
-		w, err := p.store.Written(m, m.Find("features.json"))
-		p.must(err)
-		writes, err := p.store.Writes(m)
-		p.must(err)
-		if len(writes) != want || (w != nil) != (want == 1) || w != nil && w.Job != "7" {
-			t.Errorf("got %v and %v, want %d notes", w, writes, want)
+	_, m := p.take()
+	for _, want := range []Write{
+		{Path: "features.json", Job: "1000_25", Base: -1, Since: 2, Until: 1 << 62},
+		{Path: "features.json", Job: "7", Since: 3, Until: 4, IsRemoved: true},
+		{Path: "new file.json", Job: "8"},
+	} {
+		p.must(p.store.NoteWrite(m, &want))
+		if got, err := p.store.Written(m, want.Path); err != nil || got == nil || *got != want {
+			t.Errorf("got %+v and %v, want %+v", got, err, want)
 		}
+	}
+	if got, err := p.store.WrittenFiles(m); err != nil || !slices.Equal(got, []string{"features.json"}) {
+		t.Errorf("the written files are %q, with the error %v", got, err)
 	}
 }
 
@@ -223,8 +222,9 @@ func TestClean_RemovesOnlyOldSnapshotsWithoutJobs(t *testing.T) {
 		p.write("a.py", version)
 		var m *Manifest
 		ids[version], m = p.take()
-		p.must(p.store.NoteWrite(m, m.Find("a.py"), version))
-		p.must(p.store.NoteWrite(m, &File{Path: "made.py"}, version))
+		for _, path := range []string{"a.py", "made.py", version + ".json"} {
+			p.must(p.store.NoteWrite(m, &Write{Path: path, Job: "1"}))
+		}
 		if version == "pending" {
 			p.age(expired)
 		}

@@ -145,7 +145,7 @@ func (p *project) listReal(name string) (entries []fuse.DirEntry, _ error) {
 }
 
 // pathToCreate returns the path of a child that is about to be created or replaced, and prepares that.
-func (n *node) pathToCreate(ctx context.Context, child string, isDir bool) (string, error) {
+func (n *node) pathToCreate(ctx context.Context, child string) (string, error) {
 	p := n.project
 	name, err := n.pathToChange(ctx, child)
 	if err != nil {
@@ -164,18 +164,20 @@ func (n *node) pathToCreate(ctx context.Context, child string, isDir bool) (stri
 			return "", err
 		}
 	}
-	if err := p.ensureDir(parentOf(name)); err != nil {
-		return "", err
-	}
-	return name, p.noteCreation(name, isDir)
+	return name, p.ensureDir(parentOf(name))
 }
 
 // add creates a child with a call that takes its path.
 func (n *node) add(ctx context.Context, child string, isDir bool, out *fuse.EntryOut, create func(name string) error) (*fs.Inode, syscall.Errno) {
 	p := n.project
-	name, err := n.pathToCreate(ctx, child, isDir)
+	name, err := n.pathToCreate(ctx, child)
+	var c *change
+	if err == nil {
+		c, err = p.beginChange(name, isDir)
+	}
 	if err == nil {
 		err = create(name)
+		c.noteNow()
 	}
 	if err != nil {
 		return nil, errnoOf(err)
@@ -233,7 +235,18 @@ func (n *node) Unlink(ctx context.Context, child string) syscall.Errno {
 	if err != nil {
 		return errnoOf(err)
 	}
-	return errnoOf(unix.Unlinkat(p.real, name, 0))
+	return errnoOf(p.remove(name, func() error { return unix.Unlinkat(p.real, name, 0) }))
+}
+
+// remove runs a call that takes a file's name away, and notes that.
+func (p *project) remove(name string, call func() error) error {
+	c, err := p.beginChange(name, false)
+	if err != nil {
+		return err
+	}
+	c.announceRemoval()
+	defer c.noteNow()
+	return call()
 }
 
 // Rmdir implements fs.NodeRmdirer.
@@ -263,7 +276,7 @@ func (n *node) rename(ctx context.Context, child string, newParent *node, newChi
 	if moved == nil {
 		return unix.ESTALE
 	}
-	to, err := newParent.pathToCreate(ctx, newChild, moved.IsDir())
+	to, err := newParent.pathToCreate(ctx, newChild)
 	switch {
 	case err != nil:
 		return err
@@ -280,8 +293,15 @@ func (n *node) rename(ctx context.Context, child string, newParent *node, newChi
 	if err := p.thaw(p.files[to]); err != nil {
 		return err
 	}
-	if flags == 0 {
-		return unix.Renameat(p.real, from, p.real, to)
+	c, err := p.beginChange(to, moved.IsDir())
+	if err != nil {
+		return err
 	}
-	return unix.Renameat2(p.real, from, p.real, to, uint(flags))
+	defer c.noteNow()
+	return p.remove(from, func() error {
+		if flags == 0 {
+			return unix.Renameat(p.real, from, p.real, to)
+		}
+		return unix.Renameat2(p.real, from, p.real, to, uint(flags))
+	})
 }

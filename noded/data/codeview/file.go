@@ -16,6 +16,7 @@ import (
 type openFile struct {
 	node       *node
 	isWritable bool
+	change     *change
 
 	mu   sync.Mutex
 	file *os.File // the real file, or the store's copy
@@ -86,6 +87,12 @@ func (n *node) open(ctx context.Context, flags int) (*openFile, error) {
 			return nil, err
 		}
 	}
+	var c *change
+	if isChange {
+		if c, err = p.beginChange(name, false); err != nil {
+			return nil, err
+		}
+	}
 	file, stat, err := p.open(name, flags&passedFlags, 0)
 	if isAbsent(err) || err == unix.ELOOP {
 		return nil, unix.ESTALE
@@ -103,11 +110,12 @@ func (n *node) open(ctx context.Context, flags int) (*openFile, error) {
 	if !n.isOwn.Load() && flags&unix.O_ACCMODE != unix.O_WRONLY {
 		p.tellIfLive(name)
 	}
-	return n.newOpenFile(file, flags), nil
+	return n.newOpenFile(file, flags, c), nil
 }
 
-func (n *node) newOpenFile(file *os.File, flags int) *openFile {
-	h := &openFile{node: n, file: file, isWritable: flags&unix.O_ACCMODE != unix.O_RDONLY}
+func (n *node) newOpenFile(file *os.File, flags int, c *change) *openFile {
+	h := &openFile{node: n, file: file, isWritable: flags&unix.O_ACCMODE != unix.O_RDONLY, change: c}
+	c.noteSoon()
 	n.lastOpened.Store(h)
 	return h
 }
@@ -123,7 +131,11 @@ func cachingFor(flags uint32) uint32 {
 
 // Create implements fs.NodeCreater.
 func (n *node) Create(ctx context.Context, child string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32, syscall.Errno) {
-	name, err := n.pathToCreate(ctx, child, false)
+	name, err := n.pathToCreate(ctx, child)
+	var c *change
+	if err == nil {
+		c, err = n.project.beginChange(name, false)
+	}
 	if err != nil {
 		return nil, nil, 0, errnoOf(err)
 	}
@@ -134,7 +146,7 @@ func (n *node) Create(ctx context.Context, child string, flags, mode uint32, out
 	inode := n.newRealNode(ctx, &stat, out)
 	created := inode.Operations().(*node)
 	created.isOwn.Store(true)
-	return inode, created.newOpenFile(file, int(flags)), cachingFor(flags), 0
+	return inode, created.newOpenFile(file, int(flags), c), cachingFor(flags), 0
 }
 
 // current returns the file that holds the content. A reader of a frozen file follows it when the job writes it in place, because
@@ -196,6 +208,7 @@ func (h *openFile) Read(_ context.Context, buffer []byte, offset int64) (result 
 
 // Write implements fs.FileWriter. With O_APPEND, Linux ignores the offset, which other jobs may have made stale.
 func (h *openFile) Write(_ context.Context, data []byte, offset int64) (uint32, syscall.Errno) {
+	defer h.change.noteSoon()
 	var size int
 	err := h.use(func(fd int) (err error) {
 		size, err = unix.Pwrite(fd, data, offset)
@@ -208,6 +221,9 @@ func (h *openFile) Write(_ context.Context, data []byte, offset int64) (uint32, 
 func (h *openFile) Flush(context.Context) syscall.Errno {
 	if !h.isWritable {
 		return 0
+	}
+	if name, err := h.node.path(""); err == nil { // it may have been renamed since it was opened
+		defer h.node.project.changeOf(name).noteNow()
 	}
 	return errnoOf(h.use(func(fd int) error {
 		duplicate, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
@@ -229,6 +245,7 @@ func (h *openFile) Fsync(_ context.Context, flags uint32) syscall.Errno {
 
 // Allocate implements fs.FileAllocater.
 func (h *openFile) Allocate(_ context.Context, offset, size uint64, mode uint32) syscall.Errno {
+	defer h.change.noteSoon()
 	return errnoOf(h.use(func(fd int) error { return unix.Fallocate(fd, mode, int64(offset), int64(size)) }))
 }
 

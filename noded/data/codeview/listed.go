@@ -26,7 +26,7 @@ type listedFile struct {
 	// The job may change these two without thawing the file. chmod +x must not make it run live code.
 	mode    uint32
 	modTime int64
-	// examined is the last version of the real file for which the store had no note.
+	// examined is the last version of the real file that was found to be the user's.
 	examined   version
 	isVerified bool // the store's copy has the right hash
 	isCompared bool // the real file has been compared with it for a notice
@@ -38,8 +38,8 @@ type version struct {
 	isMissing                 bool
 }
 
-// isFrozen reports whether the job still sees the snapshot's version of a file, which may be nil. It does not once any job has
-// written the file. With isExact, it bypasses the attribute cache of NFS, as opening the real file would.
+// isFrozen reports whether the job still sees the snapshot's version of a file, which may be nil. It does not once jobs, and
+// only jobs, have changed the file. With isExact, it bypasses the attribute cache of NFS, as opening the real file would.
 func (p *project) isFrozen(f *listedFile, isExact bool) (bool, error) {
 	if f == nil || f.isThawed.Load() {
 		return false, nil
@@ -57,10 +57,10 @@ func (p *project) isFrozen(f *listedFile, isExact bool) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	isUntouched := err == nil && now.size == f.Size && now.modTime == f.ModTime
-	if isUntouched || now == f.examined { // a note precedes its change
+	if isUntouched || now == f.examined {
 		return !f.isThawed.Load(), nil
 	}
-	write, err := p.store.Written(p.manifest, f.File)
+	write, err := p.findWrite(f.Path, f.File)
 	if err != nil {
 		return false, err
 	}
@@ -71,7 +71,7 @@ func (p *project) isFrozen(f *listedFile, isExact bool) (bool, error) {
 	return !f.isThawed.Load(), nil
 }
 
-// markThawed records that a job has changed a file. The caller must hold f.mu, unless the server has not started.
+// markThawed records that a job has changed a file. The caller must hold f.mu.
 func (p *project) markThawed(f *listedFile, job string) {
 	if f.isThawed.Swap(true) {
 		return
@@ -102,7 +102,10 @@ func (p *project) thaw(f *listedFile) error {
 	}
 	_, err = p.stat(f.Path)
 	isMissing := err == unix.ENOENT
-	write, err := p.store.Written(p.manifest, f.File) // only now, because another job notes its write before it begins
+	var write *codesnap.Write
+	if !isCurrent {
+		write, err = p.findWrite(f.Path, f.File)
+	}
 	switch {
 	case err != nil:
 	case write != nil:
@@ -114,11 +117,11 @@ func (p *project) thaw(f *listedFile) error {
 	case isMissing:
 		err = p.restore(f)
 	}
-	if err == nil {
-		err = p.store.NoteWrite(p.manifest, f.File, p.job)
-	}
 	if err != nil {
 		p.notices.tell(noticeUnstored, f.Path, err)
+		return err
+	}
+	if _, err := p.beginChange(f.Path, false); err != nil {
 		return err
 	}
 	p.markThawed(f, p.job)

@@ -250,6 +250,7 @@ func (n *node) setAttributes(ctx context.Context, open fs.FileHandle, in *fuse.S
 	p := n.project
 	_, isResized := in.GetSize()
 	if h, isFile := open.(*openFile); isFile && h.isWritable {
+		defer h.change.noteSoon()
 		return h.use(func(fd int) error { return changeOpenFile(fd, in) })
 	}
 	name, err := n.pathToChange(ctx, "")
@@ -268,6 +269,13 @@ func (n *node) setAttributes(ctx context.Context, open fs.FileHandle, in *fuse.S
 	}
 	if _, err := n.statReal(name); err != nil {
 		return err
+	}
+	if _, setsTime := in.GetMTime(); (isResized || setsTime) && !n.IsDir() {
+		c, err := p.beginChange(name, false)
+		if err != nil {
+			return err
+		}
+		defer c.noteNow()
 	}
 	if isResized {
 		f, _, err := p.open(name, unix.O_WRONLY, 0)

@@ -19,6 +19,7 @@ const (
 	noticeHidden   = "%s is hidden from the job, because it is not in the job's snapshot"
 	noticeEdited   = "the job may not change %s, because it has been edited since the job was submitted"
 	noticeUnstored = "the job cannot change %s: %v"
+	noticeUnnoted  = "other jobs with a snapshot will take the change of %s for an edit of yours: %v"
 )
 
 // notices writes warnings to the output of the batch script. It is safe for concurrent use.

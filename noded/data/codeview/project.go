@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -30,11 +31,13 @@ type project struct {
 	notices  *notices
 	fail     func(error) // ends the server, and with it the job
 	locks    lockTable
+	patience time.Duration // notePatience
 
 	files   map[string]*listedFile
 	dirs    map[string]*listedDir // those with a listed file below them, and the project itself
 	ignores sync.Map              // []ignoreRule by directory
-	created sync.Map              // the paths of the modules that a job is known to have created
+	created sync.Map              // the paths of the modules that other jobs are known to have created
+	changes sync.Map              // *change by path
 }
 
 // listedDir is a directory of the snapshot. The real folder may lack it.
@@ -49,7 +52,8 @@ const listedInodes = 1 << 62
 
 // openProject reads a snapshot, and fails unless all of it is in the store.
 func openProject(spec *shepherd.View, output *notices, fail func(error)) (*project, error) {
-	p := &project{store: codesnap.Store{Dir: spec.Store}, job: spec.Job, uid: uint32(os.Geteuid()), gid: uint32(os.Getegid()), notices: output, fail: fail}
+	p := &project{store: codesnap.Store{Dir: spec.Store}, job: spec.Job, uid: uint32(os.Geteuid()), gid: uint32(os.Getegid()), notices: output, fail: fail,
+		patience: notePatience}
 	var err error
 	if p.manifest, err = p.store.Load(spec.ID); err != nil {
 		return nil, fmt.Errorf("%w; the node must be able to read %s", err, spec.Store)
@@ -60,7 +64,7 @@ func openProject(spec *shepherd.View, output *notices, fail func(error)) (*proje
 	if err := p.store.Check(p.manifest); err != nil {
 		return nil, err
 	}
-	writes, err := p.store.Writes(p.manifest)
+	written, err := p.store.WrittenFiles(p.manifest)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read which files of the snapshot other jobs have written: %w", err)
 	}
@@ -73,8 +77,13 @@ func openProject(spec *shepherd.View, output *notices, fail func(error)) (*proje
 	}
 	p.device = stat.Dev
 	p.index()
-	for name, write := range writes {
-		p.markThawed(p.files[name], write.Job)
+	for _, name := range written { // a directory is gone if jobs have removed all its files
+		if _, err := p.stat(name); err == nil {
+			continue
+		}
+		if _, err := p.isFrozen(p.files[name], false); err != nil {
+			return nil, err
+		}
 	}
 	return p, nil
 }
@@ -165,31 +174,20 @@ func (p *project) isHidden(name string, isDir bool) (bool, error) {
 	if !p.mayBeNewModule(name, isDir) {
 		return false, nil
 	}
-	if _, isResult := p.created.Load(name); isResult {
+	if _, isResult := p.created.Load(name); isResult || p.hasChanged(name) {
 		return false, nil
 	}
 	if stat, err := p.stat(name); err == nil && !isDir && stat.Size > codesnap.MaxFileSize { // sbatch has said that it is live
 		return false, nil
 	}
-	write, err := p.store.Written(p.manifest, &codesnap.File{Path: name})
+	write, err := p.store.Written(p.manifest, name)
+	if write != nil && !isDir { // the time of a directory says nothing about its files
+		write, err = p.findWrite(name, nil)
+	}
 	if write != nil {
 		p.created.Store(name, true)
 	}
 	return write == nil, err
-}
-
-// noteCreation keeps a file that the job is about to create visible, also on its other nodes and for later jobs.
-func (p *project) noteCreation(name string, isDir bool) error {
-	needsNote := isDir && p.files[name+".py"] != nil || !isDir && p.mayBeNewModule(name, false)
-	if _, isNoted := p.created.Load(name); isNoted || !needsNote {
-		return nil
-	}
-	if err := p.store.NoteWrite(p.manifest, &codesnap.File{Path: name}, p.job); err != nil {
-		p.notices.tell(noticeUnstored, name, err)
-		return err
-	}
-	p.created.Store(name, true)
-	return nil
 }
 
 // isIgnored reports whether a file is live on purpose.

@@ -92,13 +92,16 @@ type jobView struct {
 }
 
 // start mounts the view of a snapshot beside the folder.
-func (f *folder) start(job, id string) *jobView {
+func (f *folder) start(job, id string) *jobView { return f.startWith(job, id, notePatience) }
+
+func (f *folder) startWith(job, id string, patience time.Duration) *jobView {
 	v := &jobView{folder: &folder{t: f.t, dir: f.t.TempDir()}, failed: make(chan error, 100)}
 	var err error
 	v.project, err = openProject(&shepherd.View{Dir: f.dir, Store: f.store.Dir, ID: id, Job: job}, new(notices), func(err error) { v.failed <- err })
 	if err != nil {
 		f.t.Fatal(err)
 	}
+	v.project.patience = patience
 	server, err := newServer(v.project, v.dir, fuse.MountOptions{DirectMountStrict: true, AllowOther: true})
 	if err != nil {
 		f.t.Skipf("cannot mount: %v", err)
@@ -109,6 +112,12 @@ func (f *folder) start(job, id string) *jobView {
 		f.t.Fatal(err)
 	}
 	return v
+}
+
+// startAfterEdit is like start after a change by the user, but does not wait for a job to claim that change.
+func (f *folder) startAfterEdit(job, id, edit string) *jobView {
+	f.run("sleep 0.02; " + edit) // file times advance in ticks
+	return f.startWith(job, id, 0)
 }
 
 func (v *jobView) expectNotices(want ...string) {
@@ -195,10 +204,52 @@ func TestView_PassesAWriteOfAFrozenFileOnToEarlierJobs(t *testing.T) {
 			v.expectNotices("features.json has been written by job 1")
 		}
 		writer.expectNotices()
-		later := f.start("4", f.submit())
-		f.run("echo edited >features.json")
+		later := f.startAfterEdit("4", f.submit(), "echo edited >features.json")
 		later.expect("cat features.json", "fresh")
 	}
+}
+
+func TestView_KeepsAnEditFromEarlierJobsAlthoughAJobHasWrittenTheFile(t *testing.T) {
+	for edit, want := range map[string]string{"echo edited >m.py": "edited", "rm m.py": "v1"} {
+		f := newFolder(t, "echo v1 >m.py")
+		first := f.submit()
+		f.start("1", first).run("echo formatted >>m.py; echo made >made.py")
+		rerun := f.startAfterEdit("2", first, edit+"; echo edited >made.py")
+		rerun.expect("cat m.py; ls", "v1 m.py")
+
+		f.startAfterEdit("3", f.submit(), "true").run("[ -e m.py ] || echo v1 >m.py; echo formatted >>m.py")
+		f.expect("cat m.py", want+" formatted")
+		f.startAfterEdit("4", first, "true").expect("cat m.py", "v1")
+	}
+}
+
+func TestView_FollowsAResultThatWasSubmittedWhileAJobWroteIt(t *testing.T) {
+	for _, save := range []string{"echo $n >ck/tmp; mv ck/tmp ck/state.json", "echo $n >ck/state.json", "rm -f ck/state.json; echo $n >>ck/state.json"} {
+		f := newFolder(t, "touch train.py")
+		first := f.start("1", f.submit())
+		first.run("mkdir ck; n=2; " + save)
+		chained := f.submit()
+		first.run("sleep 0.02; n=4; " + save)
+		f.start("2", chained).expect("cat ck/state.json; n=8; "+save, "4")
+		f.expect("cat ck/state.json", "8")
+		f.start("3", chained).expect("cat ck/state.json", "8")
+	}
+}
+
+func TestView_KeepsTheAppendsOfJobsWithDifferentSnapshots(t *testing.T) {
+	f := newFolder(t, "echo header >results.csv")
+	first := f.submit()
+	f.start("1_0", first).run("echo a >>results.csv")
+	f.start("2", f.submit()).run("echo b >>results.csv")
+	f.start("1_1", first).run("echo c >>results.csv")
+	f.expect("cat results.csv", "header a b c")
+}
+
+func TestView_FollowsAFileThatAnotherJobKeepsOpen(t *testing.T) {
+	f := newFolder(t, "echo header >log.json")
+	id := f.submit()
+	writer, reader := f.start("1", id), f.start("2", id)
+	writer.expect(`python3 -c 'import os; fd = os.open("log.json", os.O_WRONLY | os.O_APPEND); os.write(fd, b"line"); print(open("`+reader.dir+`/log.json").read())'`, "header line")
 }
 
 func TestView_RefusesToDestroyAnEdit(t *testing.T) {
