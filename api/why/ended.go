@@ -190,10 +190,7 @@ func (e *ending) decide() {
 		e.conclude("over_limit", "Exceeded a limit", "was stopped at a limit: %s", e.systemComment())
 		e.advise("Request more, or use less.")
 	case j.Attempt.Ending.Cause == job.CauseSnapshot:
-		e.conclude(job.CauseSnapshot.String(), "Snapshot unavailable", "failed, because its snapshot was unavailable: %s", e.systemComment())
-		e.note("Muster ends such a job, so that it does not go on with the folder's current code. What it had synced is in the folder.")
-		e.advise("Correct what the message names, and run it again: muster rerun %s", e.reader.JobID)
-		e.advise("To run the folder's current code instead, submit it with --no-snapshot.")
+		e.explainLostSnapshot()
 	case e.postmortem.Verdict == job.VerdictScriptSetup:
 		e.conclude("setup_failed", "Setup failed", "failed outside its script: %s", e.systemComment())
 		e.advise("Correct what the message names, or ask an administrator.")
@@ -209,6 +206,22 @@ func (e *ending) decide() {
 	default:
 		e.explainProgramFailure()
 	}
+}
+
+// explainLostSnapshot gives each step with its condition, because only the node's message says what was lost.
+func (e *ending) explainLostSnapshot() {
+	e.conclude(job.CauseSnapshot.String(), "Snapshot unavailable", "failed, because its snapshot was unavailable: %s", e.systemComment())
+	e.note("Muster ends such a job, so that it does not go on with the folder's current code. What it had synced is in the folder.")
+	if e.job.Request.Interactive { // muster rerun refuses it
+		e.advise("Run the command again in the project's folder, which takes a new snapshot.")
+		e.advise("If it fails in the same way again, ask an administrator, or add --no-snapshot.")
+		return
+	}
+	id := e.reader.JobID
+	e.advise("If the project's folder and the stored snapshot are still in place, run the same code again: muster rerun %s", id)
+	e.advise("If the folder has moved, first move it back or leave a symbolic link to it. Or run today's code in its new place: muster rerun %s -- --snapshot --chdir DIR", id)
+	e.advise("If the snapshot has been deleted, run today's code: muster rerun %s -- --snapshot", id)
+	e.advise("If it fails in the same way again, ask an administrator, or run it without a snapshot: muster rerun %s -- --no-snapshot", id)
 }
 
 func (e *ending) explainHang(hang *job.Interruption) {

@@ -188,3 +188,17 @@ func TestDecisive_PrefersObservedCauseOfComponent(t *testing.T) {
 		}
 	}
 }
+
+func TestEnded_GivesAStepForEachWayToLoseASnapshot(t *testing.T) {
+	j := endedJob(job.Failed, func(j *job.Job) { j.Attempt.Ending.Cause = job.CauseSnapshot })
+	advice := func() string { return strings.Join(Ended(j, &Reader{JobID: "7"}).NextSteps, "\n") + "\n" }
+	for _, options := range []string{"", " -- --snapshot --chdir DIR", " -- --snapshot", " -- --no-snapshot"} {
+		if !strings.Contains(advice(), ": muster rerun 7"+options+"\n") {
+			t.Errorf("no rerun with %q in\n%s", options, advice())
+		}
+	}
+	j.Request.Interactive = true
+	if got := advice(); strings.Contains(got, "muster rerun") || !strings.Contains(got, "Run the command again") {
+		t.Errorf("for a job of srun, got\n%s", got)
+	}
+}

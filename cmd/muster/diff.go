@@ -4,20 +4,18 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
-	"muster/api"
 	"muster/api/convert"
 	v1 "muster/api/v1"
 	"muster/cmd/muster/cmdline"
 	"muster/internal/codesnap"
 	"muster/internal/english"
-	"muster/slurm"
+	"muster/slurm/sbatch"
 )
 
 func diffCommand() *cli.Command {
@@ -34,12 +32,8 @@ func diffCommand() *cli.Command {
 }
 
 func diffJob(c *cli.Context, id string) error {
-	ref, err := slurm.ParseOneJobRef(id)
+	original, err := fetchOriginal(id, false)
 	if err != nil {
-		return err
-	}
-	var original api.Original
-	if err := invoke(api.MethodOriginal, &api.OriginalRequest{Job: ref}, &original); err != nil {
 		return err
 	}
 	snapshot := original.Request.Batch.Snapshot
@@ -51,10 +45,10 @@ func diffJob(c *cli.Context, id string) error {
 	}
 	store := codesnap.Store{Dir: snapshot.Store}
 	m, err := store.Load(snapshot.ID)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the code of job %s (%s) is no longer in %s; a snapshot is removed 30 days after its last use", original.Job, snapshot.Describe(), store.Dir)
-	}
 	if err != nil {
+		return sbatch.ExplainStoreError(original.Job, snapshot, err)
+	}
+	if err := sbatch.CheckProject(original.Job, m.Root); err != nil {
 		return err
 	}
 	changes, err := store.Compare(c.Context, m)

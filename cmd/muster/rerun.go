@@ -59,10 +59,6 @@ func rerunJob(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ref, err := slurm.ParseOneJobRef(id)
-	if err != nil {
-		return err
-	}
 	const maxSubmitLine = 4096
 	rerun := &sbatch.Rerun{
 		More: c.Args().Tail(), Failed: c.Bool("failed"), Tasks: c.String("tasks"), Force: c.Bool("force"), LeavesDependents: c.Bool("no-dependents"),
@@ -82,11 +78,11 @@ func rerunJob(c *cli.Context) error {
 			return err
 		}
 	}
-	var original api.Original
-	if err := invoke(api.MethodOriginal, &api.OriginalRequest{Job: ref, ForRerun: true}, &original); err != nil {
+	original, err := fetchOriginal(id, true)
+	if err != nil {
 		return err
 	}
-	request, warnings, err := rerun.Request(&original)
+	request, warnings, err := rerun.Request(original)
 	if err != nil {
 		return err
 	}
@@ -95,7 +91,7 @@ func rerunJob(c *cli.Context) error {
 	if err := invoke(api.MethodSubmit, request, &reply); err != nil {
 		// An earlier command may have been interrupted before it had resumed all jobs.
 		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Kind == api.ErrState && request.RefuseRepeated && original.Terms.RepeatedAs != 0 {
-			resumed, resumeErr := resume(rerun, &original, request, original.Terms.RepeatedAs)
+			resumed, resumeErr := resume(rerun, original, request, original.Terms.RepeatedAs)
 			printResumed(c.App.ErrWriter, resumed)
 			err = errors.Join(err, resumeErr)
 		}
@@ -120,7 +116,7 @@ func rerunJob(c *cli.Context) error {
 		out.printf("Submitted batch job %d", reply.Jobs[0])
 	}
 	submitted := convert.SubmittedJob(&reply, warnings)
-	submitted.Resumed, err = resume(rerun, &original, request, reply.Jobs[0])
+	submitted.Resumed, err = resume(rerun, original, request, reply.Jobs[0])
 	if err != nil {
 		err = &statusError{fmt.Sprintf("job %d was submitted, but not all jobs behind job %s were resumed: %v", reply.Jobs[0], original.Job, err), 1}
 	}
@@ -129,6 +125,20 @@ func rerunJob(c *cli.Context) error {
 	}
 	printResumed(c.App.ErrWriter, submitted.Resumed)
 	return cmp.Or(out.err, err)
+}
+
+// fetchOriginal returns how a job was submitted.
+func fetchOriginal(id string, forRerun bool) (*api.Original, error) {
+	ref, err := slurm.ParseOneJobRef(id)
+	if err != nil {
+		return nil, err
+	}
+	var original api.Original
+	err = invoke(api.MethodOriginal, &api.OriginalRequest{Job: ref, ForRerun: forRerun}, &original)
+	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Errno == api.CodeNoSuchJob {
+		refusal.Text = fmt.Sprintf("job %s was not found; sacct lists your jobs", id)
+	}
+	return &original, err
 }
 
 func resume(rerun *sbatch.Rerun, original *api.Original, request *api.SubmitRequest, id job.ID) ([]v1.ResumedJob, error) {

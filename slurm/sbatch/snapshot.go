@@ -170,13 +170,12 @@ func (s *Snapshots) findStore() (codesnap.Store, error) {
 }
 
 // keep makes sure that an earlier job's snapshot is there for a new job.
-func (s *Snapshots) keep(old *job.Snapshot, jobID string) error {
+func (s *Snapshots) keep(old *job.Snapshot) error {
 	if slices.Contains(s.kept, old.ID) {
 		return nil
 	}
-	_, err := codesnap.Store{Dir: old.Store}.Keep(old.ID)
-	if err != nil {
-		return fmt.Errorf("the code of job %s is no longer available, as happens 30 days after its last use: %w; to run today's code, use muster rerun %[1]s -- --snapshot", jobID, err)
+	if _, err := (codesnap.Store{Dir: old.Store}).Keep(old.ID); err != nil {
+		return err
 	}
 	s.kept = append(s.kept, old.ID)
 	return nil
@@ -211,32 +210,4 @@ func (s *Snapshots) inUse() (ids []string, err error) {
 		return nil
 	})
 	return ids, err
-}
-
-// attachSnapshot gives the new job the original's snapshot, unless the user's further options decide otherwise.
-func (r *Rerun) attachSnapshot(original *api.Original, remote *Remote, request *api.SubmitRequest) (notes []string, err error) {
-	old := original.Request.Batch.Snapshot
-	switch {
-	case remote.snapshot == opt.SnapshotOff:
-		return nil, nil
-	case remote.snapshot.IsOn() && (old == nil || remote.overridesSnapshot):
-		if r.Snapshots == nil {
-			return nil, errors.New("only a command on the cluster can take a new snapshot; remove --snapshot, or use muster rerun")
-		}
-		dir, _ := findProject(&request.Jobs[0].Request.Batch)
-		if old != nil {
-			dir = old.Root
-		}
-		taken, err := r.Snapshots.take(dir, remote.snapshot)
-		setSnapshot(request, taken)
-		return nil, err
-	case old == nil:
-		return nil, nil
-	}
-	setSnapshot(request, old)
-	if r.Snapshots != nil {
-		err = r.Snapshots.keep(old, original.Job)
-	}
-	return []string{fmt.Sprintf("the new job runs the code of job %s (%s) without your later edits; for today's code, use muster rerun %[1]s -- --snapshot",
-		original.Job, old.Describe())}, err
 }

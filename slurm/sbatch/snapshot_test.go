@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/api"
+	"muster/internal/taskset"
 	"muster/job"
 	"muster/slurm/opt"
 )
@@ -100,5 +101,22 @@ func TestFindStore_KeepsRootOutOfAnotherUsersHome(t *testing.T) {
 	t.Setenv("HOME", home)
 	if _, err := new(Snapshots).findStore(); err == nil || !strings.Contains(err.Error(), "another user") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestRerun_RefusesAMissingProjectWithAStepThatKeepsTheSelectedTasks(t *testing.T) {
+	for _, more := range [][]string{nil, {"--chdir", t.TempDir()}, {"--snapshot"}, {"--snapshot", "--chdir=."}} {
+		_, original := submitted(t, "#!/bin/sh\n", []string{"--array=0-3"})
+		original.Array, original.Failed = job.Array{JobID: 7, Task: job.NoTask}, taskset.Of(1)
+		b := &original.Request.Batch
+		b.Snapshot = exampleSnapshot()
+		b.Snapshot.Root = t.TempDir() + "/gone"
+		b.SubmitDir, b.WorkDir = b.Snapshot.Root, b.Snapshot.Root
+		_, _, err := (&Rerun{More: more, Failed: true, Snapshots: new(Snapshots)}).Request(original)
+		for _, want := range []string{"no longer at " + b.Snapshot.Root, "symbolic link", "muster rerun --failed 7 -- --snapshot --chdir DIR"} {
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("%q: got %v, want %q", more, err, want)
+			}
+		}
 	}
 }

@@ -126,10 +126,58 @@ func TestSnapshot_IsUsedByEveryAttemptTaskAndRerun(t *testing.T) {
 	p.command("scontrol", "release", live)
 	p.awaitRuns(2, "later")
 	p.expect("muster diff "+live, "has no snapshot", "failed")
+}
 
-	p.shell("rm -r ~/.local/share/muster/snapshots")
-	p.expect(rerun, "no longer available", "-- --snapshot", "failed")
-	p.expect("muster diff "+p.id, "is no longer in", commit[:7], "failed")
+func TestSnapshot_OfADeletedStoreIsReplacedByTodaysCode(t *testing.T) {
+	p := newSnapshotProject(t)
+	id := p.shell("sbatch --snapshot --parsable --hold train.sh")
+	p.edit("today")
+	p.shell("rm -r ~/.local/share/muster/snapshots; scontrol release " + id + "; muster wait " + id + " || :")
+	step := "muster rerun " + id + " -- --snapshot"
+	p.expect("muster why "+id, step+"\n")
+	gone := " with edits) is no longer in " + p.home
+	p.expect("muster rerun "+id, gone, step+"\nfailed")
+	p.expect("muster diff "+id, gone, "failed")
+	p.expect("{ muster rerun "+id+"; muster diff "+id+"; } 2>&1 | grep -c '30 days'", "0\n")
+	p.shell("scontrol release $(" + step + " | cut -d' ' -f4)")
+	p.awaitRuns(1, "today")
+}
+
+func TestSnapshot_OfAMovedProjectRunsAgainThroughALinkOrInItsNewPlace(t *testing.T) {
+	p := newSnapshotProject(t)
+	// expectRun checks the version that a job finds in its submit directory, and the root of its snapshot.
+	expectRun := func(rerun, version, root string) {
+		t.Helper()
+		id := p.shell("muster rerun --parsable " + rerun + " 2>/dev/null")
+		p.shell("muster wait " + id)
+		p.expect("muster logs "+id+"; scontrol show job "+id, "version="+version, "SnapshotDir="+p.home+root+"\n")
+	}
+	for _, setup := range []string{"git init -q; mkdir sub; cd sub", "true"} {
+		p.shell("cd; rm -rf old new results; mkdir old results")
+		id := p.shell("cd ~/old; " + setup + `; echo version=submitted >v.py; sbatch -Q -W --snapshot --parsable --wrap='cat $SLURM_SUBMIT_DIR/v.py' >/dev/null
+			echo version=today >v.py; sacct -nXP -o JobID | sort -n | tail -1`)
+		expectRun(id+" -- --snapshot --chdir ~/results", "today", "/old")
+
+		workDir := p.shell("mv ~/old ~/new; dirname $(find ~/new -name v.py)")
+		gone := "no longer at " + p.home + "/old; move the folder back, or put a symbolic link"
+		for _, options := range []string{"", " -- --chdir ~/new", " -- --snapshot", " -- --snapshot --chdir ."} {
+			p.expect("cd ~/new; muster rerun "+id+options, gone, "muster rerun "+id+" -- --snapshot --chdir DIR", "failed")
+		}
+		p.expect("muster diff "+id, gone, "failed")
+		expectRun(id+" -- --snapshot --chdir "+workDir, "today", "/new")
+
+		p.shell("ln -s new ~/old")
+		expectRun(id, "submitted", "/old")
+		p.expect("muster diff --brief "+id, "v.py")
+	}
+}
+
+func TestDiffAndRerun_NameAJobThatWasNotFound(t *testing.T) {
+	p := newSnapshotProject(t)
+	for _, command := range []string{"muster diff", "muster rerun"} {
+		p.expect(command+" 999", "muster: job 999 was not found; sacct lists your jobs\nfailed")
+		p.expect(command+" --json 999", `"code": "not_found"`)
+	}
 }
 
 func TestSnapshot_PassesToTheJobsThatAJobSubmits(t *testing.T) {
