@@ -57,7 +57,7 @@ func Hash(w io.Writer, content io.Reader) (string, error) {
 	return hex.EncodeToString(digest.Sum(nil)), err
 }
 
-// Send holds the changes of a project. The content of each that is not a deletion follows the Request in its message.
+// Send holds the changes of a project. The content of each that has one follows the Request in its message.
 type Send struct {
 	Base    string // the digest of the Manifest to which Changes apply
 	Changes []Change
@@ -71,12 +71,18 @@ type Send struct {
 	TakeOver bool `json:",omitzero"`
 }
 
-// Change replaces or deletes a file.
+// Change replaces or deletes a file, or turns code into data.
 type Change struct {
 	Path   string
 	File   File
 	Pulled string `json:",omitzero"` // the hash of a version that the laptop has fetched, and may therefore replace
+
+	// KeepsFile means that the file still exists on the laptop, but is no longer code. Only the Manifest changes.
+	KeepsFile bool `json:",omitzero"`
 }
+
+// HasContent reports whether the change brings a new file.
+func (c Change) HasContent() bool { return c.File.Hash != "" && !c.KeepsFile }
 
 // Listed is a regular file that a pull can fetch. The laptop answers a listing with a message that holds the indexes of
 // the files that it wants. The last message has a content and a Fetched for each.

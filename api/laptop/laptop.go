@@ -79,6 +79,11 @@ type Reply struct {
 	Edited    []string `json:",omitzero"`
 	Conflicts []string `json:",omitzero"`
 	IsApplied bool     `json:",omitzero"` // the Send has taken effect
+	IsNewCopy bool     `json:",omitzero"` // nothing had been sent to Project.Dir before
+
+	// Added has the code that was made on the cluster, which snapshots include. It answers a Send and PullsEdits.
+	Added        []Listed `json:",omitzero"`
+	AddedProblem string   `json:",omitzero"` // why Added is unknown
 
 	Listing []Listed `json:",omitzero"`
 	Skipped []string `json:",omitzero"` // what a Pull leaves out

@@ -15,6 +15,7 @@ import (
 	"muster/cmd/muster-laptop/folder"
 	"muster/internal/codesnap"
 	"muster/internal/english"
+	"muster/internal/progress"
 )
 
 func (c *cluster) findFolder() (*folder.Folder, error) {
@@ -111,24 +112,41 @@ func (c *cluster) push(args []string) error {
 		if err != nil {
 			return err
 		}
-		if sent.Changes == 0 && len(sent.Edited) == 0 {
+		if sent.IsApplied && sent.Changes == 0 && len(sent.Edited) == 0 && len(sent.Outdated) == 0 {
 			fmt.Fprintf(os.Stderr, "%s is up to date.\n", f.Copy())
 		}
 		return reportSent(f, sent, false)
 	})
 }
 
+// resultAdvice is for a file that differs on the cluster because it is a result.
+const resultAdvice = "If jobs write the file, run git rm --cached FILE and add it to .gitignore; each side then keeps its version."
+
 // reportSent says what a Send has done, and returns an error if that keeps the command from running.
 func reportSent(f *folder.Folder, sent *folder.Sent, needsSameCode bool) error {
 	if !sent.IsApplied {
 		return fmt.Errorf("nothing was sent, because %s %s from the %s in %s.\n"+
-			"Keep yours with muster push --force FILE, or take the cluster's with muster pull --force FILE.",
+			resultAdvice+"\nOtherwise, copy yours to another name, and fetch the cluster's with muster pull --force FILE.\n"+
+			"To discard the cluster's version, run muster push --force FILE.",
 			listPaths(f, sent.Conflicts), english.Choose(len(sent.Conflicts), "differs", "differ"),
 			english.Choose(len(sent.Conflicts), "version that was made or edited", "versions that were made or edited"), f.Copy())
 	}
-	if sent.Changes > 0 {
+	if sent.IsNewCopy {
+		fmt.Fprintf(os.Stderr, "Created %s, a new copy of this folder.\n"+
+			"If you have only renamed the folder, muster push --to OLD_COPY --take-over returns to its old copy.\n", f.Copy())
+	}
+	if sent.Deletions > 0 {
+		fmt.Fprintf(os.Stderr, "Sent %s to %s, including %s.\n", english.Count(sent.Changes, "change"), f.Copy(), english.Count(sent.Deletions, "deletion"))
+	} else if sent.Changes > 0 {
 		fmt.Fprintf(os.Stderr, "Sent %s to %s.\n", english.Count(sent.Changes, "change"), f.Copy())
 	}
+	if len(sent.Retired) > 0 {
+		warn("no longer sent as code, but kept on the cluster: %s", listPaths(f, sent.Retired))
+	}
+	if len(sent.Outdated) > 0 {
+		warn("changed here but not sent, so jobs read the cluster's old version: %s; muster push FILE sends a file", listPaths(f, sent.Outdated))
+	}
+	reportUnfetched(f, sent.Unfetched, sent.AddedProblem)
 	omitted := map[codesnap.Reason][]string{}
 	for _, o := range sent.Omitted {
 		omitted[o.Why] = append(omitted[o.Why], o.Path)
@@ -139,7 +157,7 @@ func reportSent(f *folder.Folder, sent *folder.Sent, needsSameCode bool) error {
 	}{
 		{codesnap.Unreadable, "not sent, because unreadable: %s"},
 		{codesnap.TooLarge, "not sent, because too large for code: %s; muster push FILE sends a file"},
-		{codesnap.NotSource, "not sent, because neither tracked nor source code: %s; muster push FILE sends a file"},
+		{codesnap.NotSource, "not sent, because not code: %s; muster push FILE sends a file"},
 	} {
 		if names := omitted[group.why]; len(names) > 0 {
 			warn(group.format, listPaths(f, names))
@@ -150,10 +168,20 @@ func reportSent(f *folder.Folder, sent *folder.Sent, needsSameCode bool) error {
 	}
 	edited := fmt.Sprintf("%s %s edited in %s", listPaths(f, sent.Edited), english.Choose(len(sent.Edited), "was", "were"), f.Copy())
 	if needsSameCode {
-		return fmt.Errorf("nothing was submitted, because %s.\nFetch the edits with muster pull, or discard them with muster push --force FILE.", edited)
+		return fmt.Errorf("nothing was submitted, because %s.\n"+
+			"Fetch the edits with muster pull.\n"+resultAdvice+"\nTo discard the edits, run muster push --force FILE.", edited)
 	}
 	warn("%s; muster pull fetches the edits", edited)
 	return nil
+}
+
+func reportUnfetched(f *folder.Folder, names []string, problem string) {
+	if len(names) > 0 {
+		warn("made on the cluster, and part of the code in snapshots: %s; muster pull FILE fetches a file", listPaths(f, names))
+	}
+	if problem != "" {
+		warn("cannot look for code that was made on the cluster: %s", problem)
+	}
 }
 
 func listPaths(f *folder.Folder, names []string) string {
@@ -176,14 +204,15 @@ func (c *cluster) pull(args []string) error {
 		if err != nil {
 			return err
 		}
-		if pulled.Files == 0 {
+		switch {
+		case pulled.Files > 0:
+			fmt.Printf("Fetched %s (%s) from %s.\n", english.Count(pulled.Files, "file"), progress.Bytes(pulled.Bytes), f.Copy())
+		case len(paths) == 0 && len(pulled.Kept) == 0 && len(pulled.Failed) == 0:
+			fmt.Printf("The code that you sent has no new edits in %s. To fetch other files, name them, as in muster pull outputs.\n", f.Copy())
+		default:
 			fmt.Printf("Fetched nothing from %s.\n", f.Copy())
-		} else {
-			fmt.Printf("Fetched %s (%.1f MB) from %s.\n", english.Count(pulled.Files, "file"), max(0.1, float64(pulled.Bytes)/(1<<20)), f.Copy())
 		}
-		if len(paths) == 0 && pulled.Files == 0 && len(pulled.Kept) == 0 {
-			fmt.Println("To fetch results, name them, as in muster pull outputs.")
-		}
+		reportUnfetched(f, pulled.Unfetched, pulled.AddedProblem)
 		if len(pulled.Skipped) > 0 {
 			warn("left out, as virtual environments, links to folders or special files: %s", listPaths(f, pulled.Skipped))
 		}

@@ -14,6 +14,8 @@ import (
 // loginFile holds the connection.Login of the last muster login.
 const loginFile = "login.json"
 
+var errNotLoggedIn = errors.New("you are not logged in; run muster login USER@HOST")
+
 // cluster is where commands run.
 type cluster struct {
 	dir   statedir.Dir
@@ -24,7 +26,7 @@ func currentCluster(dir statedir.Dir) (*cluster, error) {
 	c := &cluster{dir: dir}
 	exists, err := dir.Load(loginFile, &c.login)
 	if err == nil && !exists {
-		err = errors.New("you are not logged in; run muster login USER@HOST")
+		err = errNotLoggedIn
 	}
 	return c, err
 }
@@ -99,8 +101,15 @@ func logout(dir statedir.Dir, args []string) error {
 	if len(args) > 0 {
 		return errors.New("muster logout takes no arguments")
 	}
-	if err := os.Remove(dir.Path(loginFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
+	message := "Logged out. Batch jobs keep running."
+	if err := os.Remove(dir.Path(loginFile)); errors.Is(err, os.ErrNotExist) {
+		message = "You were not logged in."
+	} else if err != nil {
 		return err
 	}
-	return connection.CloseAll(dir)
+	if err := connection.CloseAll(dir); err != nil {
+		return err
+	}
+	_, err := fmt.Println(message)
+	return err
 }

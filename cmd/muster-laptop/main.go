@@ -25,7 +25,7 @@ Usage: muster COMMAND [OPTIONS...]
       Send the changes of this folder's code to ~/projects/NAME, and run the
       command there. sbatch takes a snapshot unless you add --no-snapshot.
   squeue, scancel, logs, why, wait, and every other command of the cluster
-      Run it there. muster help lists those that are not Slurm's.
+      Run it there. After a login, muster help lists those that are not Slurm's.
   pull [--force] [PATH...]
       Fetch files of the cluster's copy or, without PATH, its edits of the code.
       --force replaces files that you have changed here.
@@ -71,6 +71,9 @@ func warn(format string, args ...any) {
 }
 
 func run(args []string) error {
+	if len(args) == 2 && args[0] == "help" { // the cluster's muster knows neither Slurm's commands nor this program's
+		args = []string{args[1], "--help"}
+	}
 	if len(args) == 0 || isHelp(args) {
 		_, err := fmt.Print(usage)
 		return err
@@ -94,6 +97,10 @@ func run(args []string) error {
 		return login(dir, args[1:])
 	case "logout":
 		return logout(dir, args[1:])
+	case "help":
+		if len(args) == 1 {
+			return help(dir)
+		}
 	}
 	c, err := currentCluster(dir)
 	if err != nil {
@@ -108,10 +115,24 @@ func run(args []string) error {
 	return c.run(args)
 }
 
+// help prints the commands of this program and, after a login, those of the cluster.
+func help(dir statedir.Dir) error {
+	fmt.Print(usage)
+	c, err := currentCluster(dir)
+	if errors.Is(err, errNotLoggedIn) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	fmt.Printf("\nOn %s:\n\n", c.login.Host)
+	return c.run([]string{"help"})
+}
+
 // isHelp reports whether the arguments ask for the help of this program, and not for that of a command on the cluster.
 func isHelp(args []string) bool {
 	switch args[0] {
-	case "login", "logout", "push", "pull":
+	case "login", "logout", "push", "pull", "help":
 		args = args[1:]
 	}
 	return len(args) > 0 && (args[0] == "-h" || args[0] == "--help")

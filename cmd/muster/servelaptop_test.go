@@ -32,3 +32,11 @@ func TestInspectSbatch_FindsTheScriptAndItsChoice(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownCommand_SuggestsThoseOfALaptop(t *testing.T) {
+	for typo, want := range map[string]string{"sbtach": "did you mean sbatch?", "pul": "did you mean muster pull?"} {
+		if err := run(t.Context(), newApp(), []string{"muster", typo}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("muster %s: got %v, want an error with %q", typo, err, want)
+		}
+	}
+}

@@ -10,6 +10,15 @@ import (
 	"muster/internal/english"
 )
 
+// These also follow "muster" on a laptop, whose program passes on every name that it does not know.
+var (
+	laptopCommands = []string{"login", "logout", "push", "pull"}
+	slurmCommands  = []string{
+		"sacct", "sacctmgr", "salloc", "sbatch", "sbcast", "scancel", "scontrol", "scrontab", "sdiag", "seff",
+		"sinfo", "sprio", "squeue", "sreport", "srun", "sshare", "sstat",
+	}
+)
+
 // slurmEquivalents lists what users of other systems try after "muster", and the command that does it.
 var slurmEquivalents = []struct {
 	guesses []string
@@ -22,7 +31,7 @@ var slurmEquivalents = []struct {
 	{[]string{"cancel", "kill", "stop", "delete", "rm", "scancel"}, "to cancel a job, use scancel"},
 	{[]string{"nodes", "node", "partitions", "info", "sinfo"}, "to list nodes and partitions, use sinfo"},
 	{[]string{"gpus", "gpu"}, "to see which GPUs are free, use muster top"},
-	{[]string{"login", "logout", "push", "pull"}, "it belongs to the program for your own computer, which a release has as muster-laptop"},
+	{laptopCommands, "it belongs to the program for your own computer, which a release has as muster-laptop"},
 	{[]string{"history", "sacct"}, "to list past jobs, use sacct"},
 	{[]string{"show", "describe", "hold", "release", "requeue", "drain", "resume", "scontrol"}, "to show or change a job or node, use scontrol"},
 }
@@ -39,10 +48,16 @@ func adviseCommand(c *cli.Context, name string) string {
 		}
 	}
 	names := commandNames(c.Command.Subcommands)
+	if c.Command.Name == c.App.Name {
+		names = slices.Concat(names, laptopCommands, slurmCommands)
+	}
 	slices.SortStableFunc(names, func(a, b string) int { return english.EditDistance(name, a) - english.EditDistance(name, b) })
 	if len(names) > 0 && english.EditDistance(name, names[0]) <= min(2, len(name)/2) {
 		closest := english.EditDistance(name, names[0])
 		names = slices.DeleteFunc(names, func(n string) bool { return english.EditDistance(name, n) > closest })
+		if slices.Contains(slurmCommands, names[0]) { // on the cluster, it is a program of its own
+			return fmt.Sprintf("did you mean %s?", strings.Join(names, " or "))
+		}
 		return fmt.Sprintf("did you mean %s %s?", c.Command.HelpName, strings.Join(names, " or "))
 	}
 	return fmt.Sprintf("see %s --help", c.Command.HelpName)

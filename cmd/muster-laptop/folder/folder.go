@@ -36,6 +36,8 @@ type memory struct {
 	Sent   laptop.Manifest
 	Pulled map[string]pulled // since the file was last sent
 	Hashes map[string]hashed
+	Pushed map[string]bool   // the paths that muster push has named
+	Told   map[string]string // the state of each file about which the user has had a notice
 }
 
 // pulled is the version of a file that was last fetched.
@@ -119,12 +121,14 @@ func (f *Folder) Load() (err error) {
 }
 
 func (f *Folder) loadMemory() error {
-	f.memory = memory{Sent: laptop.Manifest{}, Pulled: map[string]pulled{}, Hashes: map[string]hashed{}}
+	f.memory = memory{Sent: laptop.Manifest{}, Pulled: map[string]pulled{}, Hashes: map[string]hashed{}, Pushed: map[string]bool{}}
 	_, err := f.dir.Load(f.memoryFile(), &f.memory)
 	if f.memory.Dir != f.Dir {
 		f.memory.Dir = f.Dir
 		clear(f.memory.Sent)
 		clear(f.memory.Pulled)
+		clear(f.memory.Pushed)
+		clear(f.memory.Told)
 	}
 	return err
 }

@@ -210,8 +210,8 @@ func TestPush_SendsDataOnlyWhenNamed(t *testing.T) {
 	p.sh(p.here, "mkdir data; echo 1 | tee a.py data/x.bin data/y.bin")
 	p.send(laptop.Send{Named: []string{"data"}}, 3)
 	p.sh(p.here, "rm data/x.bin; echo 2 >data/y.bin")
-	if sent := p.send(laptop.Send{}, 0); len(sent.Omitted) != 1 {
-		t.Errorf("omitted %v, want the file that has changed since it was pushed", sent.Omitted)
+	if sent := p.send(laptop.Send{}, 0); !slices.Equal(sent.Outdated, []string{"data/y.bin"}) {
+		t.Errorf("got %+v, want the file that has changed since it was pushed", sent.Notices)
 	}
 	p.send(laptop.Send{Named: []string{"data"}}, 1)
 	p.expect(p.there, "cat data/*", "1 2")

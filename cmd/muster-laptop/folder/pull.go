@@ -23,6 +23,9 @@ type Pulled struct {
 	Kept    []string // files that have changed on both sides
 	Skipped []string // as in laptop.Reply
 	Failed  []error
+
+	Unfetched    []string // code that was made on the cluster, which is fetched only when it is named
+	AddedProblem string   // as in laptop.Reply
 }
 
 // puller is the state of a Pull. It trusts nothing that the login host says, and writes only through root.
@@ -52,6 +55,8 @@ func (f *Folder) Pull(channel Channel, patterns []string, force bool) (*Pulled, 
 	}
 	p := &puller{Folder: f, force: force, safeDirs: map[string]bool{".": true}}
 	p.Skipped = reply.Skipped
+	p.Unfetched = f.unfetched(reply.Added)
+	p.AddedProblem = reply.AddedProblem
 	if p.root, err = os.OpenRoot(f.Folder); err != nil {
 		return nil, err
 	}

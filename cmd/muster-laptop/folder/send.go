@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"slices"
+	"strings"
 
 	"muster/api/laptop"
 	"muster/internal/codesnap"
@@ -68,8 +70,10 @@ func readFailure(err error) error {
 // Sent is the result of Send.
 type Sent struct {
 	*laptop.Reply
-	Changes int
-	Omitted []codesnap.Omission // what is neither ignored, nor on the cluster
+	Changes   int // with the deletions
+	Deletions int
+	Retired   []string // what is no longer code, and stays on the cluster
+	Notices
 }
 
 // Send completes request.Send with the folder's changes, and sends the request. It repeats that only if the cluster has
@@ -99,7 +103,13 @@ func (f *Folder) Send(ctx context.Context, channel Channel, request *laptop.Requ
 			return nil, err
 		}
 		if !reply.IsStale {
-			return &Sent{Reply: reply, Changes: len(send.Changes), Omitted: f.missing(selection.Omitted, files)}, f.remember(send, reply, files)
+			sent := summarize(send.Changes, reply)
+			if reply.IsApplied {
+				f.remember(send)
+				sent.Notices = f.notices(selection.Omitted, files, reply.Added)
+			}
+			f.pruneHashes(files)
+			return sent, f.save()
 		}
 		if len(reply.Files) == 0 { // the copy is gone, and with it what was pulled from it
 			clear(f.memory.Pulled)
@@ -108,6 +118,21 @@ func (f *Folder) Send(ctx context.Context, channel Channel, request *laptop.Requ
 		maps.Copy(f.memory.Sent, reply.Files)
 	}
 	return nil, fmt.Errorf("the files in %s keep changing; run the command again", f.Copy())
+}
+
+func summarize(changes []laptop.Change, reply *laptop.Reply) *Sent {
+	sent := &Sent{Reply: reply}
+	for _, change := range changes {
+		if change.KeepsFile {
+			sent.Retired = append(sent.Retired, change.Path)
+			continue
+		}
+		sent.Changes++
+		if !change.HasContent() {
+			sent.Deletions++
+		}
+	}
+	return sent
 }
 
 // local is a file that the cluster should have.
@@ -168,17 +193,51 @@ func (f *Folder) changes(files map[string]local, named []string) []laptop.Change
 			changes = append(changes, laptop.Change{Path: name, File: version, Pulled: pulledHash})
 		}
 	}
+	present := &listings{folder: f, dirs: map[string]listing{}}
 	for _, name := range slices.Sorted(maps.Keys(f.memory.Sent)) {
-		if _, exists := files[name]; !exists && !f.memory.Sent[name].IsData {
+		sent := f.memory.Sent[name]
+		switch _, isCode := files[name]; {
+		case isCode, sent.IsData:
+		case present.mayHave(name, false):
+			sent.IsData = true
+			changes = append(changes, laptop.Change{Path: name, File: sent, KeepsFile: true})
+		default:
 			changes = append(changes, laptop.Change{Path: name, Pulled: f.memory.Pulled[name].Hash})
 		}
 	}
 	return changes
 }
 
+// listings finds files by their exact paths. Lstat would also find one that was renamed to another case on macOS, or
+// whose directory has become a link.
+type listings struct {
+	folder *Folder
+	dirs   map[string]listing
+}
+
+type listing struct {
+	entries []fs.DirEntry
+	err     error
+}
+
+// mayHave reports false only if the file or directory is certainly gone.
+func (l *listings) mayHave(name string, isDir bool) bool {
+	dir := path.Dir(name)
+	if dir != "." && !l.mayHave(dir, true) {
+		return false
+	}
+	list, isRead := l.dirs[dir]
+	if !isRead {
+		list.entries, list.err = os.ReadDir(l.folder.path(dir))
+		l.dirs[dir] = list
+	}
+	i, found := slices.BinarySearchFunc(list.entries, path.Base(name), func(e fs.DirEntry, base string) int { return strings.Compare(e.Name(), base) })
+	return list.err != nil || found && list.entries[i].IsDir() == isDir
+}
+
 func (f *Folder) writeContents(w *laptop.Writer, changes []laptop.Change, files map[string]local) error {
 	for _, change := range changes {
-		if change.File.Hash == "" {
+		if !change.HasContent() {
 			continue
 		}
 		version, err := f.read(w, change.Path, files[change.Path].mode)
@@ -196,41 +255,23 @@ func (f *Folder) writeContents(w *laptop.Writer, changes []laptop.Change, files 
 	return nil
 }
 
-// missing returns the omissions that were neither pulled, nor pushed as they are now.
-func (f *Folder) missing(omitted []codesnap.Omission, files map[string]local) []codesnap.Omission {
-	return slices.DeleteFunc(omitted, func(o codesnap.Omission) bool {
-		_, isSent := files[o.Path]
-		_, wasPulled := f.memory.Pulled[o.Path]
-		return isSent || wasPulled || f.isPushed(o.Path)
-	})
-}
-
-func (f *Folder) isPushed(name string) bool {
-	sent := f.memory.Sent[name]
-	if !sent.IsData {
-		return false
-	}
-	info, err := os.Lstat(f.path(name))
-	if err != nil {
-		return false
-	}
-	version, err := f.version(describe(name, info))
-	return err == nil && version.Hash == sent.Hash
-}
-
-func (f *Folder) remember(send *laptop.Send, reply *laptop.Reply, files map[string]local) error {
-	if reply.IsApplied {
-		for _, change := range send.Changes {
-			f.memory.Sent.Apply(change)
-			if change.File.Hash != change.Pulled {
-				delete(f.memory.Pulled, change.Path)
-			}
+// remember notes a Send that was applied.
+func (f *Folder) remember(send *laptop.Send) {
+	for _, change := range send.Changes {
+		f.memory.Sent.Apply(change)
+		if !change.KeepsFile && change.File.Hash != change.Pulled {
+			delete(f.memory.Pulled, change.Path)
 		}
 	}
+	for _, name := range send.Named {
+		f.memory.Pushed[name] = true
+	}
+}
+
+func (f *Folder) pruneHashes(files map[string]local) {
 	maps.DeleteFunc(f.memory.Hashes, func(name string, _ hashed) bool {
 		_, exists := files[name]
 		_, wasPulled := f.memory.Pulled[name]
 		return !exists && !wasPulled && !f.memory.Sent[name].IsData
 	})
-	return f.save()
 }

@@ -27,6 +27,7 @@ type project struct {
 	*laptop.Project
 	root   string
 	record record
+	isNew  bool // it had no record when it was loaded
 
 	lockFile *os.File
 	unlocked sync.Once
@@ -108,11 +109,12 @@ func (p *project) load(takesOver bool) error {
 	if err == nil {
 		err = json.Unmarshal(text, &p.record)
 	}
+	p.isNew = errors.Is(err, fs.ErrNotExist)
 	isOwn := err == nil && p.record.Laptop == p.Laptop && p.record.Folder == p.Folder
 	switch {
 	case isOwn:
 		return nil
-	case takesOver, errors.Is(err, fs.ErrNotExist):
+	case takesOver, p.isNew:
 		p.record = record{Laptop: p.Laptop, Host: p.Host, Folder: p.Folder, Files: laptop.Manifest{}, Stamps: map[string]stamp{}}
 		return nil
 	case err != nil:

@@ -2,6 +2,7 @@ package laptopserver
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode/utf8"
 
 	"muster/api/laptop"
@@ -19,9 +21,11 @@ import (
 
 // servePull lists the matching files or, without patterns, the edited code, and sends those that the laptop then asks for.
 // After the listing, a failure only ends the channel.
-func (p *project) servePull(patterns []string, in *bufio.Reader, out io.Writer) error {
-	if _, err := os.Stat(p.root); err != nil {
-		return fmt.Errorf("this folder has no copy on the cluster: %w", err)
+func (p *project) servePull(ctx context.Context, patterns []string, in *bufio.Reader, out io.Writer) error {
+	if _, err := os.Stat(p.root); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("this folder has no copy in %s; if it has one elsewhere, run muster push --to DIR --take-over", p.root)
+	} else if err != nil {
+		return fmt.Errorf("open the cluster's copy: %w", err)
 	}
 	if err := p.load(false); err != nil {
 		return err
@@ -32,12 +36,13 @@ func (p *project) servePull(patterns []string, in *bufio.Reader, out io.Writer) 
 			return err
 		}
 	}
+	reply := &laptop.Reply{Skipped: l.skipped}
 	if len(patterns) == 0 {
 		if err := l.addEdits(); err != nil {
 			return err
 		}
+		p.findAdded(ctx, reply)
 	}
-	reply := &laptop.Reply{Skipped: l.skipped}
 	for _, name := range slices.Sorted(maps.Keys(l.files)) {
 		reply.Listing = append(reply.Listing, l.files[name])
 	}
@@ -90,7 +95,12 @@ func (l *lister) addMatches(pattern string) error {
 	}
 	names := []string{pattern}
 	if _, err := os.Lstat(l.path(pattern)); err != nil {
-		if names, _ = fs.Glob(os.DirFS(l.root), pattern); len(names) == 0 { // a malformed pattern is only a name
+		names, _ = fs.Glob(os.DirFS(l.root), pattern) // a malformed pattern is only a name
+		switch {
+		case len(names) > 0:
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+			return fmt.Errorf("cannot pull %s: %s on the cluster has no such file or folder", pattern, l.root)
+		default:
 			return fmt.Errorf("cannot pull %s: %w", pattern, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package laptopserver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -23,14 +24,14 @@ import (
 // arrival is a change whose content has arrived.
 type arrival struct {
 	laptop.Change
-	staged string  // the new file; "" for a deletion
+	staged string  // the new file; "" if the change has no content
 	found  current // what it would replace
 	isKept bool    // the cluster's file stays as it is
 }
 
 // receive reads the rest of the message, and applies all changes unless one would overwrite an edit. It leaves the
 // project locked.
-func (p *project) receive(send *laptop.Send, message *laptop.Reader) (*laptop.Reply, error) {
+func (p *project) receive(ctx context.Context, send *laptop.Send, message *laptop.Reader) (*laptop.Reply, error) {
 	if err := sharedpath.MkdirAll(p.path(stateDir), 0o700); err != nil {
 		return nil, fmt.Errorf("create the project's folder: %w", err)
 	}
@@ -65,7 +66,10 @@ func (p *project) receive(send *laptop.Send, message *laptop.Reader) (*laptop.Re
 	reply, err := p.check(send, arrivals)
 	if err == nil && !reply.IsStale && len(reply.Conflicts) == 0 {
 		reply.IsApplied = true
-		err = p.apply(send, arrivals)
+		reply.IsNewCopy = p.isNew
+		if err = p.apply(arrivals); err == nil {
+			err = p.writeOrigin(ctx, send, reply)
+		}
 	}
 	return reply, errors.Join(err, p.save()) // also what was applied before a failure
 }
@@ -74,7 +78,7 @@ func (a *arrival) stage(path string, message *laptop.Reader) error {
 	if !fs.ValidPath(a.Path) || a.Path == "." || strings.HasPrefix(a.Path, codesnap.OriginFile) {
 		return errors.New("the project cannot have a file of that name")
 	}
-	if a.File.Hash == "" {
+	if !a.HasContent() {
 		return nil
 	}
 	a.staged = path
@@ -114,6 +118,10 @@ func (p *project) check(send *laptop.Send, arrivals []arrival) (reply *laptop.Re
 	for i := range arrivals {
 		a := &arrivals[i]
 		isChanged[a.Path] = true
+		if a.KeepsFile {
+			a.isKept = true
+			continue
+		}
 		if a.found, err = p.examine(a.Path); err != nil {
 			return nil, err
 		}
@@ -158,7 +166,7 @@ func (p *project) note(c laptop.Change) {
 	delete(p.record.Stamps, c.Path)
 }
 
-func (p *project) apply(send *laptop.Send, arrivals []arrival) error {
+func (p *project) apply(arrivals []arrival) error {
 	for _, isDeletion := range []bool{true, false} { // a file may take the place of a directory, and the reverse
 		for i := range arrivals {
 			if a := &arrivals[i]; isDeletion == (a.staged == "") {
@@ -169,11 +177,43 @@ func (p *project) apply(send *laptop.Send, arrivals []arrival) error {
 			}
 		}
 	}
-	if err := sharedpath.MkdirAll(p.path(p.Subdir), 0o777); err != nil {
+	return sharedpath.MkdirAll(p.path(p.Subdir), 0o777)
+}
+
+// writeOrigin tells snapshots which files are code, and how they relate to the laptop's commit.
+func (p *project) writeOrigin(ctx context.Context, send *laptop.Send, reply *laptop.Reply) error {
+	code := slices.DeleteFunc(slices.Sorted(maps.Keys(p.record.Files)), func(name string) bool { return p.record.Files[name].IsData })
+	origin := codesnap.Origin{Commit: send.Commit, HasEdits: send.HasEdits, Files: code}
+	if err := codesnap.WriteOrigin(p.root, origin); err != nil {
 		return err
 	}
-	code := slices.DeleteFunc(slices.Sorted(maps.Keys(p.record.Files)), func(name string) bool { return p.record.Files[name].IsData })
-	return codesnap.WriteOrigin(p.root, codesnap.Origin{Commit: send.Commit, HasEdits: send.HasEdits, Files: code})
+	hasOtherCode := p.findAdded(ctx, reply)
+	if origin.HasEdits || !hasOtherCode && len(reply.Edited) == 0 {
+		return nil
+	}
+	origin.HasEdits = true
+	return codesnap.WriteOrigin(p.root, origin)
+}
+
+// findAdded notes the files that a snapshot would take, although the laptop has not sent them. hasOtherCode also
+// counts those that it has sent as data. A failure must not keep the user from the commands that would repair it.
+func (p *project) findAdded(ctx context.Context, reply *laptop.Reply) (hasOtherCode bool) {
+	if !codesnap.IsProject(p.root) { // nothing has been sent
+		return false
+	}
+	selection, err := codesnap.Select(ctx, p.root)
+	if err != nil {
+		reply.AddedProblem = err.Error()
+		return false
+	}
+	for _, file := range selection.Files {
+		sent, wasSent := p.record.Files[file.Path]
+		hasOtherCode = hasOtherCode || !wasSent || sent.IsData
+		if !wasSent {
+			reply.Added = append(reply.Added, laptop.Listed{Path: strings.ToValidUTF8(file.Path, "?"), Size: file.Size, Modified: file.ModTime})
+		}
+	}
+	return hasOtherCode
 }
 
 func (p *project) install(a *arrival) error {

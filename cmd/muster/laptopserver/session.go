@@ -113,7 +113,7 @@ func (c *session) serveRequest(ctx context.Context) (isStale bool, err error) {
 		}
 		defer p.unlock()
 		if request.Send != nil {
-			if reply, err = p.receive(request.Send, message); err != nil {
+			if reply, err = p.receive(ctx, request.Send, message); err != nil {
 				return false, err
 			}
 		}
@@ -125,7 +125,7 @@ func (c *session) serveRequest(ctx context.Context) (isStale bool, err error) {
 	isSbatch := len(request.Args) > 0 && request.Args[0] == "sbatch"
 	switch {
 	case request.Project != nil && (len(request.Pull) > 0 || request.PullsEdits):
-		return false, p.servePull(request.Pull, c.in, c.Channel)
+		return false, p.servePull(ctx, request.Pull, c.in, c.Channel)
 	case len(request.Args) == 0, request.Send != nil && !reply.IsApplied:
 		return reply.IsStale, laptop.WriteMessage(c.Channel, reply)
 	case isSbatch && len(reply.Edited) > 0: // the job would not run the laptop's code

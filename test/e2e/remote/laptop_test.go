@@ -28,7 +28,9 @@ func TestWorkFromLaptop(t *testing.T) {
 	owner := site.newLaptop(cluster.OrdinaryUser(t))
 	owner.run(owner.here(newProject))
 	owner.expectFailure(owner.here("muster squeue"), 1, "run muster login")
+	owner.expectFailure(owner.here("muster help; exit 3"), 3, "pull [--force]")
 	owner.logInForTheFirstTime()
+	owner.expectFailure(owner.here("muster push; exit 3"), 3, "Created ~/projects/model, a new copy")
 
 	t.Run("submit, follow and fetch", func(t *testing.T) {
 		l := owner.in(t)
@@ -65,6 +67,39 @@ func TestWorkFromLaptop(t *testing.T) {
 		l.expectFailure(l.here("muster sbatch -J stopped train.sh"), 1, "version.txt was edited")
 		l.expect("squeue -h -t all -n stopped", "")
 		l.expect(l.here("muster pull >/dev/null; muster sbatch -Q --wait train.sh; cat version.txt"), "edited")
+	})
+	t.Run("help covers the commands of both sides", func(t *testing.T) {
+		l := owner.in(t)
+		l.expectOutput("muster help", "logout", "port-forward")
+		l.expectOutput("muster help pull", "pull [--force]")
+		l.expectOutput("muster help why", "muster why")
+		l.expectOutput("muster help sbatch", "--wrap")
+		l.expectOutput("! muster sbtach; ! muster pul", "did you mean sbatch?", "did you mean muster pull?")
+	})
+	t.Run("a job can print its commit", func(t *testing.T) {
+		l := owner.in(t)
+		l.run(l.here(`printf '%s\n' '#!/bin/sh' "scontrol show job \$SLURM_JOB_ID | sed -n 's/^ *Snapshot=[^ ]* //p' >outputs/commit" >commit.sh
+			git add .; git -c user.name=A -c user.email=a@example.org commit -qm Second`))
+		const submit = "mkdir -p outputs; muster sbatch --wait commit.sh; muster pull outputs/commit; cat outputs/commit"
+		commit := "Commit=" + l.run(l.here("git rev-parse HEAD"))
+		l.run("mkdir -p " + l.copyDir + "/outputs")
+		l.expectOutput(submit, commit+" CommitEdited=0", "Fetched 1 file (63 B)")
+		l.run("touch " + l.copyDir + "/nb_new.py")
+		l.expectOutput(submit, commit+" CommitEdited=1", "with edits", "in snapshots: nb_new.py")
+		l.expectOutput("muster pull", "in snapshots: nb_new.py")
+		l.run("rm " + l.copyDir + "/nb_new.py")
+	})
+	t.Run("a submission warns of data that has changed", func(t *testing.T) {
+		l := owner.in(t)
+		l.run(l.here("mkdir data; echo 1 >data/d.csv; muster push data; echo 2 >data/d.csv"))
+		l.expectOutput("rm commit.sh; muster sbatch --wait train.sh; rm -r data", "old version: data/d.csv", "including 1 deletion", "Submitted")
+	})
+	t.Run("a result is kept once it is untracked", func(t *testing.T) {
+		l := owner.in(t)
+		l.run(l.here("echo old >met.json; git add met.json; muster sbatch --wait --wrap 'echo result >met.json'"))
+		l.expectFailure(l.here("muster sbatch train.sh"), 1, "git rm --cached FILE")
+		l.expectOutput("git rm --cached met.json; echo met.json >>.gitignore; muster sbatch --wait train.sh", "kept on the cluster: met.json", "Submitted")
+		l.expect("cat "+l.copyDir+"/met.json", "result")
 	})
 	t.Run("a second user can read nothing", func(t *testing.T) {
 		l := owner.in(t)
@@ -147,7 +182,8 @@ func TestWorkFromLaptop(t *testing.T) {
 		l := owner.in(t)
 		run := l.startHere("muster srun -J last sh -c 'echo started; sleep 600'")
 		run.await("started")
-		l.expectFailure(l.here("muster logout; muster squeue"), 1, "not logged in")
+		l.expectOutput("muster logout", "Logged out.")
+		l.expectFailure(l.here("muster squeue"), 1, "not logged in")
 		run.expectStatus(255)
 		poll.Until(t, "the job to end", func() bool { return l.run("squeue -h -n last") == "" })
 

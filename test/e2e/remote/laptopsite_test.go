@@ -144,6 +144,17 @@ func (l laptop) here(line string) string {
 	return l.environment() + " setsid -w sh -ec '" + strings.ReplaceAll(line, "'", `'\''`) + "'"
 }
 
+// expectOutput runs line in the laptop's project, and checks that its two streams hold each of the texts.
+func (l laptop) expectOutput(line string, texts ...string) {
+	l.t.Helper()
+	output := l.run(l.here("exec 2>&1; " + line))
+	for _, text := range texts {
+		if !strings.Contains(output, text) {
+			l.t.Errorf("%s: want %q in:\n%s", line, text, output)
+		}
+	}
+}
+
 func (l laptop) environment() string {
 	return fmt.Sprintf("env -i -C %s/model HOME=%[1]s SHELL=/bin/sh TERM=vt100 PATH=%[2]s/laptop-bin:%[2]s:/usr/bin:/bin", l.home, l.dir)
 }
