@@ -215,7 +215,7 @@ func (c *chooser) finish() {
 	}
 	c.untracked = slices.DeleteFunc(c.untracked, isTracked)
 	c.Omitted = slices.DeleteFunc(c.Omitted, func(o Omission) bool { return isTracked(o.Path) })
-	c.HasEdits = c.Commit != "" && (c.HasEdits || len(c.untracked) > 0 && len(c.repositories) > 0)
+	c.HasEdits = c.Commit != "" && (c.HasEdits || len(c.untracked) > 0)
 	paths := slices.Concat(c.paths, c.untracked)
 	slices.Sort(paths)
 	paths = slices.Compact(paths) // a conflict lists a file several times
