@@ -44,3 +44,24 @@ type NodeGroup struct {
 	Utilization   []int    `json:"utilization_percent" doc:"-1 if not measured."`
 	Celsius       []int    `json:"temperature_celsius" doc:"-1 if not measured."`
 }
+
+// NodeSetQuery names the nodes of an action.
+type NodeSetQuery struct {
+	Nodes string `query:"nodes" required:"true" maxLength:"16384" doc:"A hostlist."`
+}
+
+// NodeSet says what draining or resuming a list of nodes would change.
+type NodeSet struct {
+	Problem   string     `json:"problem,omitempty" doc:"Why the list is invalid. The other fields are then empty."`
+	Count     int        `json:"count"`
+	InService NodeSubset `json:"in_service" doc:"The nodes that a drain would change."`
+	Drained   NodeSubset `json:"drained"`
+	Disabled  NodeSubset `json:"disabled" doc:"The nodes that a resume would change."`
+}
+
+// NodeSubset is a part of a NodeSet.
+type NodeSubset struct {
+	Names    string `json:"names" doc:"A hostlist."`
+	Count    int    `json:"count"`
+	JobCount int    `json:"job_count"`
+}

@@ -58,6 +58,8 @@ var (
 	MethodNodeMap = View[pages.NodeMapQuery, pages.NodeMap]{Name: "view.node_map", Read: api.ReadLive}
 	// MethodNode describes one node.
 	MethodNode = View[NodeQuery, v1.Node]{Name: "view.node", Read: api.ReadLive}
+	// MethodNodeSet says what an action would do to a list of nodes; since version 2.
+	MethodNodeSet = View[pages.NodeSetQuery, pages.NodeSet]{Name: "view.node_set", Read: api.ReadLive}
 	// MethodRollout describes the latest rolling update of nodes; since version 2.
 	MethodRollout = View[struct{}, v1.Rollout]{Name: "view.rollout", Read: api.ReadLinearizable}
 	// MethodPlan returns the scheduler's plan.

@@ -13,6 +13,7 @@ import (
 	"muster/gres"
 	"muster/internal/hostlist"
 	"muster/job"
+	"muster/partition"
 	"muster/slurm"
 	"muster/state"
 )
@@ -70,6 +71,27 @@ func ExpandNodes(snap *state.Snapshot, list string) ([]string, error) {
 		return nil, e.WithPrefix(UpdateErrorPrefix)
 	}
 	return names, err
+}
+
+// FindNodes returns the nodes of a hostlist, each once. Unlike ResolveNodes, it accepts only their names.
+func FindNodes(snap *state.Snapshot, list string) ([]*partition.Node, error) {
+	names, err := hostlist.Expand(list)
+	if err != nil || len(names) == 0 {
+		return nil, api.Errorf(api.ErrInvalid, "invalid node list %.64q; want names such as n[1-4],n7", list)
+	}
+	var nodes []*partition.Node
+	isListed := map[string]bool{}
+	for _, name := range names {
+		n := snap.NodeByName(name)
+		if n == nil {
+			return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+		}
+		if !isListed[name] {
+			isListed[name] = true
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes, nil
 }
 
 // ExpandHealthNodes is like ResolveNodes for muster health, whose errors do not follow Slurm's.

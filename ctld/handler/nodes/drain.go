@@ -7,7 +7,6 @@ import (
 
 	"muster/api"
 	"muster/ctld/service"
-	"muster/internal/hostlist"
 	"muster/partition"
 	"muster/state"
 )
@@ -21,21 +20,18 @@ func drainOrResume(ctx context.Context, core service.Core, r *service.Request, r
 		return nil, api.Errorf(api.ErrDenied, "only operators and administrators may %s a node", req.Action)
 	}
 	name := pairValue(req.Pairs, "NodeName")
-	names, err := hostlist.Expand(name)
-	if err != nil || len(names) == 0 {
-		return nil, api.Errorf(api.ErrInvalid, "invalid node list %.64q; want names such as n[1-4],n7", name)
+	nodes, err := service.FindNodes(snap, name)
+	if err != nil {
+		return nil, err
 	}
-	for _, name := range names {
-		node := snap.NodeByName(name)
-		if node == nil {
-			return nil, api.Errorf(api.ErrNotFound, "node %.64q does not exist in this cluster", name)
+	cmd := &state.UpdateNodes{State: strings.ToUpper(req.Action)}
+	for _, n := range nodes {
+		if req.Action == "resume" && n.State == partition.NodeFuture {
+			return nil, api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", n.Name)
 		}
-		if req.Action == "resume" && node.State == partition.NodeFuture {
-			return nil, api.Errorf(api.ErrState, "node %s is FUTURE; an administrator can add it to the cluster with scontrol update", name)
-		}
+		cmd.Names = append(cmd.Names, n.Name)
 	}
-	slices.Sort(names)
-	cmd := &state.UpdateNodes{Names: slices.Compact(names), State: strings.ToUpper(req.Action)}
+	slices.Sort(cmd.Names)
 	if req.Action == "drain" {
 		reason := strings.TrimSpace(pairValue(req.Pairs, "Reason"))
 		if reason == "" || len(reason) > service.MaxTextLen {

@@ -29,6 +29,7 @@ func nodeMethods() []service.Method {
 		service.View(viewrpc.MethodNodes, lister.list),
 		service.View(viewrpc.MethodNodeMap, lister.nodeMap),
 		service.View(viewrpc.MethodNode, describeNode),
+		service.View(viewrpc.MethodNodeSet, describeNodeSet),
 		service.View(viewrpc.MethodRollout, showRollout),
 	}
 }

@@ -22,7 +22,9 @@ func registerNodes(spec huma.API) {
 	registerView(spec, viewrpc.MethodNodeMap, huma.Operation{
 		OperationID: "getNodeMap", Path: "/ui/nodes", Summary: "Group, count and list nodes",
 	})
-
+	registerView(spec, viewrpc.MethodNodeSet, huma.Operation{
+		OperationID: "getNodeSet", Path: "/ui/node-set", Summary: "Preview the effect of draining or resuming nodes",
+	})
 	registerView(spec, viewrpc.MethodNodes, huma.Operation{
 		OperationID: "listNodes", Path: "/nodes", Summary: "List nodes",
 		Description: "On a large cluster, callers share the data for up to 5 seconds.",

@@ -19,7 +19,7 @@ import (
 )
 
 // waitTimeout bounds every operation of a Tab. On a busy host, VS Code needs about a minute to load.
-const waitTimeout = 3 * time.Minute
+var waitTimeout = 3 * time.Minute
 
 // Viewports, in CSS pixels.
 const (

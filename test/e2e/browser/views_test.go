@@ -20,6 +20,10 @@ var (
 	warmUp        = flag.Duration("warm-up", 0, "let the busy cluster run this long first, so that its charts have data")
 )
 
+func init() {
+	flag.DurationVar(&waitTimeout, "patience", waitTimeout, "fail when the page has not done what a test expects after this time")
+}
+
 // busyViews are the views of the cluster that busy.sh starts.
 var busyViews = []struct{ name, path string }{
 	{"overview", "/"},

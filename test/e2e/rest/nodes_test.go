@@ -120,4 +120,10 @@ func TestNodes_Privileges(t *testing.T) {
 	if got := get[pages.NodeMap](user, "/api/v1/ui/nodes?state=drain&format=table"); got.Matched != 1 {
 		t.Errorf("after an operator's drain, got %d drained nodes, want 1", got.Matched)
 	}
+	if got := get[pages.NodeSet](user, "/api/v1/ui/node-set?nodes=n1,n2,n1"); got.Count != 2 || got.Disabled.Names != "n1" || got.InService.Names != "n2" {
+		t.Errorf("got %+v, want n1 to resume and n2 to drain", got)
+	}
+	if got := get[pages.NodeSet](user, "/api/v1/ui/node-set?nodes=n1,x"); !strings.Contains(got.Problem, `"x" does not exist`) {
+		t.Errorf("got %+v for an unknown node", got)
+	}
 }

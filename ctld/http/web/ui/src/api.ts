@@ -1,6 +1,7 @@
 // The client of /api/v1. Every view reads with useResource and writes with send.
 import { useEffect, useRef, useState } from "preact/hooks";
-import { fetchSignedIn } from "./credential";
+import { fetchSignedIn, streamToDisk } from "./credential";
+import { trackAge } from "./freshness";
 import { onRefresh, refresh } from "./live";
 import type { components } from "./schema";
 
@@ -34,11 +35,26 @@ export function withParams(path: string, params: Params): string {
       query.set(name, String(value));
     }
   }
-  return query.size > 0 ? `${path}?${query}` : path;
+  return query.size > 0 ? `${path}${path.includes("?") ? "&" : "?"}${query}` : path;
 }
 
 /** The window event that reports an expired or missing session. */
 export const signedOutEvent = "muster:signed-out";
+
+const noResponse = () => new ApiError(0, "The controller did not respond.", "Check your network connection.");
+
+/** Returns the successful response to a request, before its body has arrived. It throws an ApiError on failure. */
+async function respond(path: string, init: Parameters<typeof fetchSignedIn>[1]): Promise<Response> {
+  const response = await fetchSignedIn("/api/v1" + path, init).catch(() => Promise.reject(noResponse()));
+  if (response.ok) {
+    return response;
+  }
+  if (response.status === 401) {
+    dispatchEvent(new Event(signedOutEvent));
+  }
+  const problem: Schemas["Error"] | undefined = await response.json().catch(() => undefined); // a proxy's errors have none
+  throw new ApiError(response.status, problem?.detail ?? (response.statusText || `The request failed with status ${response.status}.`), problem?.hint, problem?.code);
+}
 
 /** Makes one request to a path below /api/v1. It throws an ApiError on failure. */
 export async function request<T>(method: string, path: string, body?: unknown, signal?: AbortSignal, idempotencyKey?: string): Promise<T> {
@@ -49,24 +65,29 @@ export async function request<T>(method: string, path: string, body?: unknown, s
   if (idempotencyKey) {
     headers["Idempotency-Key"] = idempotencyKey;
   }
-  let response: Response;
-  let text: string;
-  try {
-    response = await fetchSignedIn("/api/v1" + path, { method, headers, body: JSON.stringify(body), signal });
-    text = await response.text();
-  } catch {
-    throw new ApiError(0, "The controller did not respond.", "Check your network connection.");
+  const response = await respond(path, { method, headers, body: JSON.stringify(body), signal });
+  return response.status === 204 ? (undefined as T) : response.json().catch(() => Promise.reject(noResponse()));
+}
+
+/** The largest download that passes through the page's memory. */
+const maxBufferedBytes = 32 * 2 ** 20;
+
+/** Saves the file at a path below /api/v1. It throws an ApiError on failure. */
+export async function download(path: string): Promise<void> {
+  const response = await respond(path, { headers: {} });
+  if (Number(response.headers.get("Content-Length")) > maxBufferedBytes) {
+    await response.body?.cancel();
+    return streamToDisk(path); // the browser itself reports a transfer that breaks off
   }
-  const isJSON = response.headers.get("Content-Type")?.includes("json");
-  const reply = isJSON && text !== "" ? JSON.parse(text) : undefined;
-  if (response.ok) {
-    return reply;
-  }
-  if (response.status === 401) {
-    dispatchEvent(new Event(signedOutEvent));
-  }
-  const problem: Schemas["Error"] | undefined = reply; // a proxy's errors have none
-  throw new ApiError(response.status, problem?.detail ?? response.statusText, problem?.hint, problem?.code);
+  const href = URL.createObjectURL(await response.blob().catch(() => Promise.reject(noResponse())));
+  const [, encoded, quoted, plain] = /filename(?:\*=utf-8''(.+)|="(.+)"|=(.+))/.exec(response.headers.get("Content-Disposition") ?? "") ?? [];
+  Object.assign(document.createElement("a"), { href, download: encoded ? decodeURIComponent(encoded) : (quoted ?? plain ?? "") }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** Returns a new key for Idempotency-Key. crypto.randomUUID would need HTTPS. */
+export function newRequestKey(): string {
+  return crypto.getRandomValues(new Uint32Array(4)).join("-");
 }
 
 /** Makes a change and then refreshes the page's resources. */
@@ -85,51 +106,82 @@ export interface Resource<T> {
   reload(): void;
 }
 
-/** Fetches a path below /api/v1 and keeps it up to date. A null path fetches nothing. */
-export function useResource<T>(path: string | null, options: { live?: boolean } = {}): Resource<T> {
-  const [state, setState] = useState<{ path?: string; data?: T; error?: ApiError }>({});
+interface ResourceOptions {
+  /** When to fetch again: after each change in the cluster, at most once a minute, or only after a failure. */
+  refresh?: "live" | "slow" | "never";
+  /** Returns further parameters for each request, such as the beginning of the last hour. */
+  params?(): Params;
+  /** Stands for the user's choice on which params depends. A change makes it a new query. */
+  key?: string;
+  /** The page shows nothing of the data, so its age does not matter to the reader. */
+  isHidden?: boolean;
+}
+
+const slowRefreshMs = 60_000;
+
+/** Fetches a path below /api/v1 and keeps it up to date. If that fails, the page says how old its data is. A null path fetches nothing. */
+export function useResource<T>(path: string | null, options: ResourceOptions = {}): Resource<T> {
+  const query = path === null ? null : `${path}?${options.key ?? ""}`;
+  const [state, setState] = useState<{ query?: string; data?: T; error?: ApiError }>({});
   const reload = useRef(() => {});
+  const params = useRef(options.params);
+  params.current = options.params;
+  const { refresh: pace = "live", isHidden } = options;
   useEffect(() => {
-    if (path === null) {
+    if (path === null || query === null) {
       return;
     }
-    const abort = new AbortController();
-    let isLoading = false;
+    const age = isHidden ? undefined : trackAge(pace !== "never");
+    let running: AbortController | undefined;
     let isOutdated = false;
+    let dueAt = 0;
     const load = async () => {
-      if (isLoading) {
+      if (running) {
         isOutdated = true;
         return;
       }
-      isLoading = true;
+      const { signal } = (running = new AbortController());
       isOutdated = false;
-      try {
-        setState({ path, data: await request<T>("GET", path, undefined, abort.signal) });
-      } catch (thrown) {
-        const error = thrown as ApiError;
-        if (!abort.signal.aborted) {
-          setState((old) => ({ path, error, data: error.isTransient && old.path === path ? old.data : undefined }));
-        }
+      const outcome = await request<T>("GET", withParams(path, params.current?.() ?? {}), undefined, signal).then(
+        (data) => ({ data, error: undefined }),
+        (error: ApiError) => ({ data: undefined, error }),
+      );
+      if (signal.aborted) {
+        return;
       }
-      isLoading = false;
-      if (isOutdated && !abort.signal.aborted) {
+      running = undefined;
+      const { data, error } = outcome;
+      const keepsData = !!error?.isTransient;
+      setState((old) => ({ query, error, data: keepsData && old.query === query ? old.data : data }));
+      age?.report(error);
+      dueAt = keepsData || pace === "live" ? 0 : pace === "slow" ? Date.now() + slowRefreshMs : Infinity;
+      if (isOutdated) {
         load();
       }
     };
     reload.current = load;
     load();
-    const unsubscribe = options.live === false ? undefined : onRefresh(load);
+    const unsubscribe = onRefresh((isReconnected) => {
+      if (isReconnected && (running || pace === "slow")) {
+        running?.abort(); // it may wait on a dead connection
+        running = undefined;
+        load();
+      } else if (pace === "live" || (!running && Date.now() >= dueAt)) {
+        load();
+      }
+    });
     return () => {
-      abort.abort();
-      unsubscribe?.();
+      running?.abort();
+      age?.end();
+      unsubscribe();
     };
-  }, [path]);
+  }, [query, pace]);
 
-  const isSameObject = path !== null && state.path?.split("?")[0] === path.split("?")[0];
+  const isSameObject = path !== null && state.query?.split("?")[0] === path.split("?")[0];
   return {
     data: isSameObject ? state.data : undefined,
-    error: state.path === path ? state.error : undefined,
-    stale: state.path !== path,
+    error: state.query === query ? state.error : undefined,
+    stale: state.query !== query,
     reload: () => reload.current(),
   };
 }

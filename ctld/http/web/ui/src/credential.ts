@@ -8,6 +8,13 @@ export function setSecret(secret: string): void {
   localStorage.setItem(storageKey, secret);
 }
 
+/** Calls a function when another tab has signed out. It returns a function that unsubscribes. */
+export function onSecretRemoved(listener: () => void): () => void {
+  const check = (event: StorageEvent) => event.key === storageKey && !event.newValue && listener();
+  addEventListener("storage", check);
+  return () => removeEventListener("storage", check);
+}
+
 function getSecret(): string {
   return localStorage.getItem(storageKey) ?? "";
 }
@@ -30,7 +37,7 @@ export function openEvents(path: string): EventStream {
 }
 
 /** Saves the file at a path below /api/v1. With a form, the browser writes it to disk as it arrives. */
-export function download(path: string): void {
+export function streamToDisk(path: string): void {
   const form = Object.assign(document.createElement("form"), { method: "post", action: "/download/api/v1" + path, target: "_blank" });
   form.append(Object.assign(document.createElement("input"), { type: "hidden", name: "session", value: getSecret() }));
   document.body.append(form);

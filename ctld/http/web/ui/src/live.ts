@@ -2,19 +2,27 @@
 // paces the events, so that many browsers cannot slow down the scheduler.
 import { useEffect, useState } from "preact/hooks";
 import { openEvents, type EventStream } from "./credential";
+import { currentTime, type Timestamp } from "./time";
 
-export type Connection = "connecting" | "live" | "reconnecting";
+export interface Connection {
+  state: "connecting" | "live" | "reconnecting";
+  /** Set while it is reconnecting. */
+  lostAt?: Timestamp;
+}
 
-const listeners = new Set<() => void>();
+/** isReconnected is true when the connection has returned. */
+type Listener = (isReconnected: boolean) => void;
+
+const listeners = new Set<Listener>();
 
 /** Calls a function whenever the page's data may have changed. It returns a function that unsubscribes. */
-export function onRefresh(listener: () => void): () => void {
+export function onRefresh(listener: Listener): () => void {
   listeners.add(listener);
   return () => listeners.delete(listener);
 }
 
-export function refresh(): void {
-  listeners.forEach((listener) => listener());
+export function refresh(isReconnected = false): void {
+  listeners.forEach((listener) => listener(isReconnected));
 }
 
 /** The server sends at least a ping every five seconds. A longer silence means that its host is gone. */
@@ -24,12 +32,13 @@ const maxRetryMs = 8_000;
 
 /** Keeps the stream open while the tab is visible, and returns its state. */
 export function useLiveConnection(): Connection {
-  const [connection, setConnection] = useState<Connection>("connecting");
+  const [connection, setConnection] = useState<Connection>({ state: "connecting" });
   useEffect(() => {
     let source: EventStream | undefined;
     let timer: number | undefined;
     let retryMs = firstRetryMs;
     let missedChanges = false;
+    let isLost = false;
 
     const close = () => {
       source?.close();
@@ -38,7 +47,8 @@ export function useLiveConnection(): Connection {
     const retry = () => {
       close();
       missedChanges = true;
-      setConnection("reconnecting");
+      isLost = true;
+      setConnection((old) => (old.lostAt ? old : { state: "reconnecting", lostAt: currentTime() }));
       refresh(); // an EventSource does not say why it failed, but a request reveals an expired session
       timer = setTimeout(open, retryMs * (0.5 + Math.random()));
       retryMs = Math.min(2 * retryMs, maxRetryMs);
@@ -47,11 +57,11 @@ export function useLiveConnection(): Connection {
       clearTimeout(timer);
       timer = setTimeout(retry, silenceMs);
       retryMs = firstRetryMs;
-      setConnection("live");
+      setConnection((old) => (old.state === "live" ? old : { state: "live" }));
       if (missedChanges) {
-        missedChanges = false;
-        refresh();
+        refresh(isLost);
       }
+      missedChanges = isLost = false;
     };
     const open = () => {
       close();

@@ -8,3 +8,6 @@ export const SessionContext = createContext<Schemas["Session"]>(undefined!);
 export function useSession(): Schemas["Session"] {
   return useContext(SessionContext);
 }
+
+/** The window event that ends the session. The browser forgets it at once, whether or not a controller answers. */
+export const signOutEvent = "muster:sign-out";

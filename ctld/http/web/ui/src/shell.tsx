@@ -3,13 +3,14 @@ import { ChartColumn, ChartGantt, Globe, LayoutDashboard, ListTodo, LogOut, Moon
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
 import { useEffect, useRef } from "preact/hooks";
-import { request, signedOutEvent } from "./api";
-import { Toasts } from "./components/actions";
+import { DialogHost } from "./components/actions";
+import { OutdatedNotice } from "./components/outage";
 import { Badge } from "./components/status";
-import { setSecret } from "./credential";
+import { Toasts } from "./components/toasts";
 import { useFailover } from "./failover";
+import { useOutdated } from "./freshness";
 import { useLiveConnection } from "./live";
-import { useSession } from "./session";
+import { signOutEvent, useSession } from "./session";
 import "./shell.css";
 import { setTheme, useTheme } from "./theme";
 
@@ -30,16 +31,34 @@ const connectionBadges = {
   reconnecting: <Badge tone="warn">Reconnecting</Badge>,
 };
 
-async function signOut() {
-  await request("DELETE", "/session");
-  setSecret("");
-  dispatchEvent(new Event(signedOutEvent));
+/** Lets the key / lead to the page's search field, or else to that of the jobs. */
+function useSearchKey(): void {
+  const { route } = useLocation();
+  useEffect(() => {
+    const focus = () => document.querySelector<HTMLElement>("main input[type=search]")?.focus();
+    const onKey = (event: KeyboardEvent) => {
+      if (event.key !== "/" || event.ctrlKey || event.metaKey || (event.target as Element).closest("input, textarea, select, dialog")) {
+        return;
+      }
+      event.preventDefault();
+      if (document.querySelector("main input[type=search]")) {
+        focus();
+      } else {
+        route("/jobs");
+        setTimeout(focus);
+      }
+    };
+    addEventListener("keydown", onKey);
+    return () => removeEventListener("keydown", onKey);
+  }, []);
 }
 
 export function Shell({ children }: { children: ComponentChildren }) {
   const session = useSession();
   const connection = useLiveConnection();
-  useFailover(connection);
+  const outdated = useOutdated(connection.lostAt);
+  useFailover(connection.state);
+  useSearchKey();
   const theme = useTheme();
   const otherTheme = theme === "dark" ? "light" : "dark";
   const { path } = useLocation();
@@ -51,7 +70,9 @@ export function Shell({ children }: { children: ComponentChildren }) {
   useEffect(() => {
     if (path !== previousPath.current) {
       previousPath.current = path;
-      main.current?.focus({ preventScroll: true });
+      if (!main.current?.contains(document.activeElement)) {
+        main.current?.focus({ preventScroll: true });
+      }
     }
   }, [path]);
 
@@ -77,19 +98,21 @@ export function Shell({ children }: { children: ComponentChildren }) {
           ))}
         </nav>
         <div class="account">
-          <div role="status">{connectionBadges[connection]}</div>
+          <div role="status">{outdated ? <Badge tone="bad">Out of date</Badge> : connectionBadges[connection.state]}</div>
           <span class="account-name">{session.user}</span>
           <button class="quiet" aria-label={`Use the ${otherTheme} theme`} title={`Use the ${otherTheme} theme`} onClick={() => setTheme(otherTheme)}>
             {theme === "dark" ? <Sun size={16} /> : <Moon size={16} />}
           </button>
-          <button class="quiet" aria-label="Sign out" title="Sign out" onClick={signOut}>
+          <button class="quiet" aria-label="Sign out" title="Sign out" onClick={() => dispatchEvent(new Event(signOutEvent))}>
             <LogOut size={16} />
           </button>
         </div>
       </header>
       <main ref={main} tabIndex={-1}>
+        {outdated && <OutdatedNotice outdated={outdated} />}
         {children}
       </main>
+      <DialogHost />
       <Toasts />
     </div>
   );

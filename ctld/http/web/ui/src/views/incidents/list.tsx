@@ -1,11 +1,10 @@
 import { ShieldCheck } from "lucide-preact";
-import { useMemo } from "preact/hooks";
 import { useResource, withParams, type Schemas } from "../../api";
 import { Card, Page, Segmented, Stat } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { formatCount, formatDuration, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
-import { addSeconds, currentTime } from "../../time";
+import { addSeconds, currentMinute } from "../../time";
 import { IncidentTable } from "./table";
 import { formatETTR } from "./wording";
 
@@ -31,8 +30,8 @@ export function IncidentsView() {
   const [query, setQuery] = useQuery();
   const { job, node, user, days = "" } = query;
   const offset = Number(query.offset) || 0;
-  const since = useMemo(() => (Number(days) > 0 && Number(days) <= maxDays ? addSeconds(currentTime(), -Number(days) * daySeconds) : undefined), [days]);
-  const resource = useResource<IncidentPage>(withParams("/ui/incidents", { job, nodes: node, user, since, offset, limit: pageSize }));
+  const params = () => ({ since: Number(days) > 0 && Number(days) <= maxDays ? addSeconds(currentMinute(), -Number(days) * daySeconds) : undefined });
+  const resource = useResource<IncidentPage>(withParams("/ui/incidents", { job, nodes: node, user, offset, limit: pageSize }), { params, key: days });
   const isFiltered = Boolean(job || node || user || days);
   return (
     <Page

@@ -23,7 +23,7 @@ export function JobView({ id }: { id: string }) {
   const path = `/jobs/${encodeURIComponent(id)}`;
   const resource = useResource<Job>(path);
   const job = resource.data;
-  const script = useResource<Schemas["JobScript"]>(job?.can_read_script ? `${path}/script` : null, { live: false });
+  const script = useResource<Schemas["JobScript"]>(job?.can_read_script ? `${path}/script` : null, { refresh: "never" });
   if (!job) {
     return (
       <Page title={`Job ${id}`} parent={parent}>
@@ -35,7 +35,7 @@ export function JobView({ id }: { id: string }) {
   }
   const isWaiting = job.state === "PENDING" || job.recovering;
   const hasRun = job.attempts.some((attempt) => attempt.start_time);
-  const actions = <JobActions id={id} state={job.state} held={job.held} canModify={job.can_modify} canRequeue={job.can_requeue} />;
+  const actions = <JobActions id={id} job={job} />;
   return (
     <Page key={id} title={job.name || `Job ${id}`} parent={parent} status={!job.array && <JobState state={job.state} />} subtitle={<Subtitle id={id} job={job} />} actions={actions}>
       {!job.array && job.start_time && job.state !== "PENDING" ? <Headline job={job} /> : null}

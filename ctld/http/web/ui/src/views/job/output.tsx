@@ -1,14 +1,14 @@
 // The output files of a job, shown as a terminal would show them.
 import "@xterm/xterm/css/xterm.css";
 
-import { Download, FileClock, FileX, Maximize2, Minimize2 } from "lucide-preact";
+import { FileClock, FileX, Maximize2, Minimize2 } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError, request, useResource, withParams, type Schemas } from "../../api";
+import { DownloadButton } from "../../components/actions";
 import { Card, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Badge } from "../../components/status";
-import { download } from "../../credential";
 import { formatBytes, formatCount, humanize } from "../../format";
 import { useQuery } from "../../query";
 import { Pager, scrollback, type PagerState } from "./pager";
@@ -24,7 +24,7 @@ export function OutputCard({ path, job }: { path: string; job: Schemas["Job"] })
   const [query, setQuery] = useQuery();
   // The cursors that have led to the current page of files.
   const [cursors, setCursors] = useState<string[]>([]);
-  const files = useResource<Files>(withParams(path + "/output/files", { cursor: cursors.at(-1) }), { live: false });
+  const files = useResource<Files>(withParams(path + "/output/files", { cursor: cursors.at(-1) }), { refresh: "never" });
   const { state, restarts, end_time } = job;
   useEffect(() => void import("./xterm").catch(() => {}), []); // while the list loads; usePager reports a failure
   const isComplete = files.data?.complete;
@@ -123,9 +123,7 @@ function Viewer({ path, name, hasEnded, chooser }: { path: string; name: string;
         <Placeholder file={file} error={error} hasEnded={hasEnded} onRetry={() => pager?.showEnd()} />
       ) : (
         <Search path={path} name={name} onChoose={(offset) => pager!.showAround(offset)}>
-          <button type="button" onClick={() => download(withParams(path + "/output/download", { file: name }))}>
-            <Download size={15} /> Download
-          </button>
+          <DownloadButton path={withParams(path + "/output/download", { file: name })}>Download</DownloadButton>
           <button type="button" onClick={() => setExpanded(!isExpanded)}>
             <Icon size={15} /> {isExpanded ? "Restore" : "Full height"}
           </button>

@@ -2,7 +2,8 @@
 import { Pencil, RotateCcw, Send } from "lucide-preact";
 import { useState } from "preact/hooks";
 import { useResource, withParams, type ApiError, type Resource, type Schemas } from "../../api";
-import { Action, toast } from "../../components/actions";
+import { Action } from "../../components/actions";
+import { toast } from "../../components/toasts";
 import { Card, Facts, Page } from "../../components/layout";
 import { ErrorNotice, Load, Notice } from "../../components/states";
 import { JobLink, NodeLink } from "../../components/status";
@@ -104,7 +105,7 @@ export function FailuresCard({ id, failures, canRerun }: { id: string; failures:
 export function RerunView({ id }: { id: string }) {
   const [query] = useQuery();
   const failed = query.failed === "true";
-  const script = useResource<Script>(`/jobs/${encodeURIComponent(id)}/script`, { live: false });
+  const script = useResource<Script>(`/jobs/${encodeURIComponent(id)}/script`, { refresh: "never" });
   return (
     <Page title={failed ? `Rerun the failed tasks of array ${id}` : `Resubmit job ${id}`} parent={{ href: `/jobs/${encodeURIComponent(id)}`, label: `Job ${id}` }}>
       <Load resource={script}>{(data) => (data.can_rerun ? <RerunForm key={id} id={id} original={data} failed={failed} /> : <Notes script={data} />)}</Load>

@@ -26,7 +26,7 @@ export function startedAttempts(attempts: Job["attempts"]): number[] {
 export function Usage({ path, job }: { path: string; job: Job }) {
   const [query, setQuery] = useQuery();
   const isFinal = !!job.end_time && job.state !== "COMPLETING";
-  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node, attempt: query.attempt }), { live: !isFinal });
+  const resource = useResource<Telemetry>(withParams(path + "/telemetry", { node: query.node, attempt: query.attempt }), { refresh: isFinal ? "never" : "live" });
   const nodes = resource.data?.node_names ?? [];
   const node = resource.data?.node;
   const activity = resource.data?.gpu_activity;

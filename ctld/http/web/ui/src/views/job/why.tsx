@@ -16,7 +16,7 @@ const retryMs = 5_000;
 
 export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["JobSummary"]; isArray: boolean }) {
   const zone = encodeURIComponent(Intl.DateTimeFormat().resolvedOptions().timeZone);
-  const resource = useResource<Why>(`${path}/why?zone=${zone}`, { live: false });
+  const resource = useResource<Why>(`${path}/why?zone=${zone}`, { refresh: "never" });
   const { data, error, reload } = resource;
   const trigger = JSON.stringify([job.state, job.reason, job.cause, job.held, job.time_limit_seconds, job.partition, job.node_count]);
   useEffect(() => {

@@ -3,6 +3,7 @@ import { Search, UserRound, X } from "lucide-preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Schemas } from "../../api";
 import { formatCount, formatTime, humanize } from "../../format";
+import { useSession } from "../../session";
 import { addSeconds, currentMinute, parseTime, type Timestamp } from "../../time";
 
 export type ChangeQuery = (changes: Record<string, string | undefined>) => void;
@@ -31,11 +32,13 @@ export function periodStart(name?: string): Timestamp | undefined {
 }
 
 export function FilterBar({ query, onChange }: FilterProps) {
-  const isMine = query.mine === "true";
+  // The address names the user, so that a colleague who opens it sees the same jobs.
+  const { user } = useSession();
+  const isMine = query.user === user || query.mine === "true";
   return (
     <div class="row job-filters">
       <SearchBox text={query.q ?? ""} onSearch={(q) => onChange({ q })} />
-      <button class="job-toggle" aria-pressed={isMine} onClick={() => onChange({ mine: isMine ? undefined : "true", user: undefined })}>
+      <button class="job-toggle" aria-pressed={isMine} onClick={() => onChange({ user: isMine ? undefined : user, mine: undefined })}>
         <UserRound size={15} /> Mine
       </button>
       <button class="job-toggle" aria-pressed={query.idle === "true"} onClick={() => onChange(query.idle ? { idle: undefined, sort: undefined } : { idle: "true", sort: "-idle" })}>
@@ -54,7 +57,6 @@ export function FilterBar({ query, onChange }: FilterProps) {
 const debounceMs = 200;
 
 function SearchBox({ text, onSearch }: { text: string; onSearch(text: string): void }) {
-  const input = useRef<HTMLInputElement>(null);
   // The draft holds typed text that has not reached the URL yet.
   const [draft, setDraft] = useState<string>();
   const search = useRef(onSearch);
@@ -72,22 +74,10 @@ function SearchBox({ text, onSearch }: { text: string; onSearch(text: string): v
     return () => clearTimeout(timer);
   }, [draft, text]);
 
-  useEffect(() => {
-    const focusOnSlash = (event: KeyboardEvent) => {
-      const isTyping = (event.target as Element).closest("input, textarea, select, dialog");
-      if (event.key === "/" && !isTyping && !event.ctrlKey && !event.metaKey) {
-        event.preventDefault();
-        input.current?.focus();
-      }
-    };
-    addEventListener("keydown", focusOnSlash);
-    return () => removeEventListener("keydown", focusOnSlash);
-  }, []);
-
   return (
     <div class="job-search" role="search">
       <Search size={16} />
-      <input ref={input} type="search" aria-label="Search jobs" aria-keyshortcuts="/" placeholder="Search by ID, name or user" maxLength={256} value={draft ?? text} onInput={(event) => setDraft(event.currentTarget.value)} />
+      <input type="search" aria-label="Search jobs" aria-keyshortcuts="/" placeholder="Search by ID, name or user" maxLength={256} value={draft ?? text} onInput={(event) => setDraft(event.currentTarget.value)} />
       <kbd aria-hidden="true">/</kbd>
     </div>
   );

@@ -2,12 +2,13 @@
 import "./jobs.css";
 
 import { ChevronLeft, ChevronRight, History, Plus, SearchX } from "lucide-preact";
-import { useMemo, useRef } from "preact/hooks";
+import { useRef } from "preact/hooks";
 import { useResource, withParams, type Schemas } from "../../api";
 import { Card, Page } from "../../components/layout";
 import { Empty, Load, Notice } from "../../components/states";
 import { formatCount, formatTime } from "../../format";
 import { useQuery } from "../../query";
+import type { Timestamp } from "../../time";
 import { clearedFilters, FilterBar, FilterChips, periodStart, StateTabs, type ChangeQuery } from "./filters";
 import { JobTable } from "./table";
 
@@ -16,9 +17,14 @@ type JobList = Schemas["JobTable"];
 export function JobsView() {
   const [query, setQuery] = useQuery();
   const { q, state, mine, user, account, partition, node, reason, array, idle, period, until, sort, cursor } = query;
-  // The period's start stays fixed, so that a refresh repeats the same request.
-  const since = useMemo(() => periodStart(period), [period]) ?? query.since;
-  const resource = useResource<JobList>(withParams("/ui/jobs", { q, state, mine, user, account, partition, node, reason, array, idle, since, until, sort, cursor }));
+  // The period's start moves on, except while the user pages through the jobs.
+  const start = useRef<Timestamp | undefined>(undefined);
+  const params = () => {
+    start.current = cursor && start.current ? start.current : periodStart(period);
+    return { since: start.current ?? query.since };
+  };
+  const filters = { q, state, mine, user, account, partition, node, reason, array, idle, until, sort, cursor };
+  const resource = useResource<JobList>(withParams("/ui/jobs", filters), { params, key: `${period} ${query.since}` });
   const change: ChangeQuery = (changes) => setQuery({ ...changes, cursor: undefined });
   const isFiltered = Object.keys(clearedFilters).some((name) => query[name]);
 

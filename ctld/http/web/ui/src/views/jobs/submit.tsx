@@ -5,8 +5,8 @@ import { CalendarClock, Send } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
 import { useRef, useState } from "preact/hooks";
-import { request, send, useResource, type ApiError, type Schemas } from "../../api";
-import { toast } from "../../components/actions";
+import { newRequestKey, request, send, useResource, type ApiError, type Schemas } from "../../api";
+import { toast } from "../../components/toasts";
 import { describeFree, gpuTypeName, type GPUCount } from "../../components/gpus";
 import { Card, Page, Segmented } from "../../components/layout";
 import { ErrorNotice, Load, Notice } from "../../components/states";
@@ -24,7 +24,7 @@ srun hostname
 `;
 
 export function SubmitView() {
-  const choices = useResource<Choices>("/ui/submit-choices", { live: false });
+  const choices = useResource<Choices>("/ui/submit-choices", { refresh: "never" });
   return (
     <Page title="Submit a job" parent={{ href: "/jobs", label: "Jobs" }}>
       <Load resource={choices}>{(data) => <SubmitForm choices={data} />}</Load>
@@ -42,8 +42,7 @@ export function useSubmitJob(): (path: string, body: Submission | Schemas["JobRe
   return async (path, body) => {
     const input = JSON.stringify([path, body]);
     if (unanswered.current?.input !== input) {
-      // Browsers lack crypto.randomUUID on plain HTTP.
-      unanswered.current = { input, key: crypto.getRandomValues(new Uint32Array(4)).join("-") };
+      unanswered.current = { input, key: newRequestKey() };
     }
     const job = await send<Schemas["SubmittedJob"]>("POST", path, body, unanswered.current.key).catch((error: ApiError) => {
       // A busy or unavailable controller says nothing about an earlier try.

@@ -1,6 +1,7 @@
 // Draining and resuming nodes, and clearing their conditions.
 import { Ban, Play } from "lucide-preact";
-import { ApiError, send, type Schemas } from "../../api";
+import { useState } from "preact/hooks";
+import { ApiError, request, send, useResource, withParams, type Schemas } from "../../api";
 import { Action } from "../../components/actions";
 import { Notice } from "../../components/states";
 import { pluralize } from "../../format";
@@ -77,42 +78,68 @@ function ReasonField() {
   );
 }
 
-export function NodesField({ nodes }: { nodes?: string }) {
+type NodeSet = Schemas["NodeSet"];
+
+const nodeSetPath = (nodes: string) => withParams("/ui/node-set", { nodes });
+
+/** A field for a list of nodes. describe says what the dialog would do to them. */
+export function NodesField({ nodes = "", describe }: { nodes?: string; describe?(set: NodeSet): string }) {
+  const [list, setList] = useState(nodes.trim());
+  const { data, stale, error } = useResource<NodeSet>(describe && list ? nodeSetPath(list) : null, { isHidden: true });
   return (
     <label class="field">
       <span>Nodes</span>
-      <input name="nodes" required autocomplete="off" placeholder="n[1-4],n7" defaultValue={nodes} />
+      <input name="nodes" required autocomplete="off" placeholder="n[1-4],n7" defaultValue={nodes} onInput={(event) => setList(event.currentTarget.value.trim())} />
+      {describe && <small role="status">{data && !stale && !error && (data.problem ?? describe(data))}</small>}
     </label>
   );
 }
 
+function describeDrain({ in_service: affected, drained }: NodeSet): string {
+  const change = affected.count > 0 && `Drains ${pluralize(affected.count, "node")} with ${pluralize(affected.job_count, "job")}: ${affected.names}.`;
+  return [change, drained.count > 0 && `Already drained, and gets the new reason: ${drained.names}.`].filter(Boolean).join(" ");
+}
+
+function describeResume({ count, disabled }: NodeSet): string {
+  const rest = disabled.count < count ? ` ${pluralize(count - disabled.count, "other node")} will not change.` : "";
+  return disabled.count > 0 ? `Resumes ${pluralize(disabled.count, "node")}: ${disabled.names}.${rest}` : "None of these nodes is drained or down.";
+}
+
 /** Drains or resumes a list of nodes, either all of them or none. nodes is the proposed list. */
 export function NodeSetActions({ nodes }: { nodes?: string }) {
-  const change = (action: string, result: string) => async (form: FormData) => {
-    const list = String(form.get("nodes")).trim();
-    await send("POST", `${nodePath(list)}/${action}`, form.has("reason") ? { reason: form.get("reason") } : undefined);
-    return `${result} ${list}.`;
+  const listOf = (form: FormData) => String(form.get("nodes")).trim();
+  const drain = async (form: FormData) => {
+    await send("POST", `${nodePath(listOf(form))}/drain`, { reason: form.get("reason") });
+    return `Drained ${listOf(form)}.`;
   };
-  const drain = (
+  const resume = async (form: FormData) => {
+    const { problem, disabled } = await request<NodeSet>("GET", nodeSetPath(listOf(form)));
+    if (problem || disabled.count === 0) {
+      throw new ApiError(409, problem ?? "Nothing was resumed, because none of these nodes is drained or down.", problem ? "" : "A health condition is cleared on its node's page.");
+    }
+    await send("POST", `${nodePath(listOf(form))}/resume`);
+    return `Resumed ${disabled.names}.`;
+  };
+  const drainBody = (
     <>
       <p>No new jobs will start on these nodes until they are resumed. Jobs keep running, but a job with a checkpoint signal is asked to save and move.</p>
-      <NodesField nodes={nodes} />
+      <NodesField nodes={nodes} describe={describeDrain} />
       <ReasonField />
     </>
   );
-  const resume = (
+  const resumeBody = (
     <>
       <p>The nodes return to service. Their health conditions stay open.</p>
-      <NodesField nodes={nodes} />
+      <NodesField nodes={nodes} describe={describeResume} />
     </>
   );
   return (
     <>
-      <Action run={change("resume", "Resumed")} confirm={{ title: "Resume nodes", body: resume, button: "Resume these nodes" }}>
+      <Action run={resume} confirm={{ title: "Resume nodes", body: resumeBody, button: "Resume these nodes" }}>
         <Play size={15} />
         Resume nodes
       </Action>
-      <Action danger run={change("drain", "Drained")} confirm={{ title: "Drain nodes", body: drain, button: "Drain these nodes" }}>
+      <Action danger run={drain} confirm={{ title: "Drain nodes", body: drainBody, button: "Drain these nodes" }}>
         <Ban size={15} />
         Drain nodes
       </Action>

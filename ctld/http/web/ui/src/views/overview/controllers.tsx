@@ -1,8 +1,7 @@
 import type { Schemas } from "../../api";
+import { describeUnreachable } from "../../components/outage";
 import { Notice } from "../../components/states";
 import { Badge } from "../../components/status";
-import { formatTime } from "../../format";
-import type { Timestamp } from "../../time";
 
 type Status = Schemas["ControllerList"];
 
@@ -19,8 +18,8 @@ export function Controllers({ status }: { status: Status }) {
   );
 }
 
-/** Warns about controllers that are not healthy, and about a missing gateway. asOf is the time of the data that the page still shows. */
-export function ControllerNotice({ status, asOf }: { status: Status; asOf?: Timestamp }) {
+/** Warns about controllers that are not healthy, and about a missing gateway. */
+export function ControllerNotice({ status }: { status: Status }) {
   const unreachable = status.items.filter((c) => !c.up).map((c) => c.name);
   const hasLeader = status.items.some((c) => c.up && c.role === "leader");
   const problems = status.items.filter((c) => c.problem).map((c) => `Controller ${c.name} ${c.problem}.`);
@@ -30,10 +29,7 @@ export function ControllerNotice({ status, asOf }: { status: Status; asOf?: Time
         <Notice tone="bad">
           <strong>The cluster has lost quorum{unreachable.length > 0 && `: ${describeUnreachable(unreachable)}`}.</strong>
           {problems.length > 0 && <div>{problems.join(" ")}</div>}
-          <div>
-            Running jobs continue, but no job can be submitted, started or changed until a majority of the controllers is back.
-            {asOf && ` The figures below are from ${formatTime(asOf)}.`}
-          </div>
+          <div>Running jobs continue, but no job can be submitted, started or changed until a majority of the controllers is back.</div>
         </Notice>
       </div>
     );
@@ -55,8 +51,4 @@ export function ControllerNotice({ status, asOf }: { status: Status; asOf?: Time
       <Notice tone="warn">{problems.join(" ")}</Notice>
     </div>
   );
-}
-
-function describeUnreachable(names: string[]): string {
-  return `${new Intl.ListFormat("en-US").format(names)} ${names.length === 1 ? "is" : "are"} unreachable`;
 }

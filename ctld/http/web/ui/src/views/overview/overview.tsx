@@ -16,7 +16,7 @@ export function OverviewView() {
   const resource = query.resource === "cpu" ? "cpu" : undefined;
   const overview = useResource<Schemas["Overview"]>(withParams("/ui/overview", { history_seconds: rangeSeconds[parseRange(query.range)], resource }));
   // A separate request, because it must succeed when the cluster has no leader.
-  const controllers = useResource<Schemas["ControllerList"]>("/controllers");
+  const controllers = useResource<Schemas["ControllerList"]>("/controllers", { isHidden: true }); // it is not shown after a failure
   const status = controllers.error ? undefined : controllers.data;
   const actions = (
     <>
@@ -28,7 +28,7 @@ export function OverviewView() {
   );
   return (
     <Page title="Overview" actions={actions}>
-      {status && <ControllerNotice status={status} asOf={overview.data?.time} />}
+      {status && <ControllerNotice status={status} />}
       <Load resource={overview}>{(data) => <Dashboard overview={data} />}</Load>
     </Page>
   );

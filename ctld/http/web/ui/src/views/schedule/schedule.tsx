@@ -36,7 +36,7 @@ export function ScheduleView() {
   const [from, to] = [query.from, query.to].map(parseTime);
   const chosen = from && to ? { from, to } : undefined;
   const isOver = chosen !== undefined && chosen.to < currentTime();
-  const resource = useResource<Plan>(withParams("/ui/plan", { partition, nodes, ...(chosen ?? { horizon_seconds: range }) }), { live: !isOver });
+  const resource = useResource<Plan>(withParams("/ui/plan", { partition, nodes, ...(chosen ?? { horizon_seconds: range }) }), { refresh: isOver ? "never" : "live" });
   const plan = resource.data;
   const partitions = [...new Set([...(plan?.partitions ?? []), ...(partition ? [partition] : [])])];
   const actions = (

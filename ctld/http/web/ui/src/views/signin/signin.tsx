@@ -2,16 +2,18 @@
 import { Check, Copy, KeyRound } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, request, signedOutEvent, useResource, type Schemas } from "../../api";
 import { Load, Loading, Notice } from "../../components/states";
-import { setSecret } from "../../credential";
-import { SessionContext } from "../../session";
+import { onSecretRemoved, setSecret } from "../../credential";
+import { importDrafts, keepDraftsOf } from "../../draft";
+import { SessionContext, signOutEvent } from "../../session";
 import "./signin.css";
 
 const problems = {
   link: ["This link has expired or was already used", "A link works once, within 5 minutes. Run the command below for a new link."],
   ended: ["You are signed out", "Sign in again to return to this page."],
+  unconfirmed: ["You are signed out in this browser", "No controller could be told, so a copy of the session would stay valid until it expires."],
   "sso-refused": ["Single sign-on failed", "Your identity was not accepted for this cluster. An administrator can find the reason in the controller's log."],
   "sso-unavailable": ["Single sign-on is unavailable", "Try again later, or sign in from a terminal."],
 } as const;
@@ -28,6 +30,11 @@ async function hasSession(): Promise<boolean> {
     () => true,
     () => false,
   );
+}
+
+async function isController(url: string): Promise<boolean> {
+  const { urls } = await request<Schemas["SessionHandover"]>("GET", "/session/handover");
+  return urls.includes(URL.parse(url)?.origin ?? "");
 }
 
 async function startSession(body: Schemas["SignInRequest"]): Promise<void> {
@@ -64,11 +71,14 @@ async function signIn(params: URLSearchParams): Promise<Problem | undefined> {
   if (!ticket) {
     return params.has("callback") ? finishSingleSignOn(params) : undefined;
   }
-  if (isHandover && (await hasSession())) {
-    return undefined;
-  }
   try {
-    await startSession({ ticket });
+    if (!isHandover || !(await hasSession())) {
+      await startSession({ ticket });
+    }
+    // A link from elsewhere must not plant a script in the user's form. Only a sibling controller's page makes a handover.
+    if (isHandover && params.get("drafts") && (await isController(document.referrer))) {
+      importDrafts(params.get("drafts")!);
+    }
     return undefined;
   } catch (error) {
     if ((error as ApiError).status !== 401) {
@@ -137,12 +147,34 @@ interface GateProps {
 const retryMs = 2_000;
 
 function SessionGate({ problem, onProblem, children }: GateProps) {
-  const session = useResource<Schemas["Session"]>("/session", { live: false });
-  const isSignedIn = useRef(false);
-  isSignedIn.current = session.data !== undefined;
+  const session = useResource<Schemas["Session"]>("/session", { refresh: "never", isHidden: true });
+  // The session that the user has ended. It stays in the resource for as long as no controller answers.
+  const [ended, setEnded] = useState<Schemas["Session"]>();
+  const current = session.data === ended ? undefined : session.data;
+  const latest = useRef(current);
+  latest.current = current;
+  useMemo(() => current && keepDraftsOf(current.user), [current?.user]); // before a form looks for its draft
+  useEffect(() => {
+    const forget = () => {
+      keepDraftsOf("");
+      setEnded((old) => latest.current ?? old);
+      onProblem("ended");
+    };
+    const signOut = () => {
+      request("DELETE", "/session").then(session.reload, (error: ApiError) => error.isTransient && onProblem("unconfirmed"));
+      setSecret("");
+      forget();
+    };
+    addEventListener(signOutEvent, signOut);
+    const unsubscribe = onSecretRemoved(forget);
+    return () => {
+      removeEventListener(signOutEvent, signOut);
+      unsubscribe();
+    };
+  }, []);
   useEffect(() => {
     const confirmSignOut = () => {
-      if (isSignedIn.current) {
+      if (latest.current) {
         onProblem("ended");
         session.reload();
       }
@@ -159,10 +191,14 @@ function SessionGate({ problem, onProblem, children }: GateProps) {
     return () => clearTimeout(timer);
   }, [session.error]);
 
-  if (session.data) {
-    return <SessionContext.Provider value={session.data}>{children}</SessionContext.Provider>;
+  if (current) {
+    return (
+      <SessionContext.Provider key={current.user} value={current}>
+        {children}
+      </SessionContext.Provider>
+    );
   }
-  if (session.error?.status === 401) {
+  if (session.data || session.error?.status === 401) {
     return <SignInPage problem={problem} onProblem={onProblem} />;
   }
   if (!session.error) {
@@ -193,10 +229,12 @@ function Frame({ title, children }: { title: string; children: ComponentChildren
 }
 
 function SignInPage({ problem, onProblem }: Omit<GateProps, "children">) {
-  const options = useResource<Schemas["SignInOptions"]>("/session/options", { live: false }).data;
+  const options = useResource<Schemas["SignInOptions"]>("/session/options", { refresh: "never", isHidden: true }).data;
   const { url, path } = useLocation();
   // The page comes from the URL, so only harmless characters may reach the user's shell.
-  const page = /^\/\w[\w/.+-]*$/.test(path) ? " " + path.slice(1) : "";
+  const page = /^\/\w[\w/.+-]*$/.test(path) ? path.slice(1) : "";
+  const filters = new URLSearchParams(location.search).toString(); // which encodes quotes
+  const argument = filters && (page || path === "/") ? ` '${page || "/"}?${filters}'` : page && " " + page;
   return (
     <Frame title={options?.cluster ? `Sign in to ${options.cluster}` : "Sign in"}>
       {problem && (
@@ -217,7 +255,7 @@ function SignInPage({ problem, onProblem }: Omit<GateProps, "children">) {
         </>
       )}
       <p>Run this command on a login host, and open the link that it prints.</p>
-      <Command text={"muster web" + page} />
+      <Command text={"muster web" + argument} />
       <p class="small muted">The link signs you in as the user who ran the command. You need no password.</p>
     </Frame>
   );

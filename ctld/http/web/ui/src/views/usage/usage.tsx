@@ -1,10 +1,10 @@
 // The Usage view: the tables of muster report. The server computes every figure.
-import { ChartColumn, Download } from "lucide-preact";
+import { ChartColumn } from "lucide-preact";
 import { useResource, withParams, type Schemas } from "../../api";
+import { DownloadButton } from "../../components/actions";
 import { Card, Page, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Table, type Column } from "../../components/table";
-import { download } from "../../credential";
 import { humanize, missing } from "../../format";
 import { useQuery } from "../../query";
 import { addSeconds, type Timestamp } from "../../time";
@@ -30,15 +30,11 @@ export function UsageView() {
   const name = reports.find(([report]) => report === query.report)?.[0] ?? "usage";
   const period = query.period ?? "this-month";
   // A report can cover years, so it is not fetched again with every change of the cluster.
-  const resource = useResource<Report>(withParams(`/reports/${name}`, { period }), { live: false });
+  const resource = useResource<Report>(withParams(`/reports/${name}`, { period }), { refresh: "slow" });
   const actions = (
     <>
       <button onClick={resource.reload}>Refresh</button>
-      {resource.data && (
-        <button onClick={() => download(withParams(`/reports/${name}`, { period, format: "csv" }))}>
-          <Download size={15} /> Download CSV
-        </button>
-      )}
+      {resource.data && <DownloadButton path={withParams(`/reports/${name}`, { period, format: "csv" })}>Download CSV</DownloadButton>}
     </>
   );
   return (
