@@ -56,7 +56,7 @@ type Phase uint8
 const (
 	PhaseQueued     Phase = iota
 	PhaseBooting          // it has nodes, and waits for their boot, their preflight checks or PrologSlurmctld
-	PhaseStagingIn        // the nodes copy its input
+	PhaseStagingIn        // the nodes copy its input, or check its snapshot
 	PhaseRunning          // possibly suspended, or in its grace time
 	PhaseRecovering       // see Allocation.Recovery
 	PhaseStagingOut       // see Allocation.StageOut

@@ -56,7 +56,7 @@ func (a *Allocation) NodeListVersion() uint32 {
 	return version
 }
 
-// IsStagingIn reports whether a working node is still copying the job's input.
+// IsStagingIn reports whether a working node is still copying the job's input, or checking its snapshot.
 func (a *Allocation) IsStagingIn() bool {
 	return slices.ContainsFunc(a.Nodes, func(s Share) bool { return s.AwaitsInput() && s.IsWorking() })
 }

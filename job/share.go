@@ -42,7 +42,7 @@ type Share struct {
 	// Leaving is set if the job continues without this node and the node has not yet reported that
 	// it has cleaned up.
 	Leaving bool `wire:"10"`
-	Staging bool `wire:"12"`  // the node is still staging in the job's data
+	Staging bool `wire:"12"`  // the node is still staging in the job's data, or checking its snapshot
 	Unsaved bool `wire:"160"` // the node has failed to stage out
 	// Spare is set if the node is held as a replacement and runs no tasks. Spares follow all other
 	// shares.
@@ -80,6 +80,8 @@ type Share struct {
 	// unless the job got much less.
 	WholeCPUs     uint32 `wire:"17,since=2"`
 	WholeMemoryMB uint64 `wire:"18,since=2"`
+	// ChecksSnapshot is set if the node's stage-in includes a check that it can read the job's snapshot. It stays set afterwards.
+	ChecksSnapshot bool `wire:"410,since=2"`
 }
 
 // HoldsResources reports whether the share's cores, memory and GRES are still allocated on its node.
@@ -137,7 +139,7 @@ func (s *Share) MustStop() bool { return s.Stopping || s.Leaving }
 // HasParkedData reports whether the node has ended the attempt and reported its usage, but keeps the scratch directory.
 func (s *Share) HasParkedData() bool { return s.KeepsData }
 
-// AwaitsInput reports whether the node has yet to stage in the job's data.
+// AwaitsInput reports whether the node has yet to stage in the job's data, or to check its snapshot.
 func (s *Share) AwaitsInput() bool { return s.Staging }
 
 // AwaitsLease reports whether the node has yet to confirm a lease that began while the attempt was running.
@@ -240,14 +242,14 @@ func (s *Share) KeepUnwantedData() { s.KeepsData = true }
 // DropData records that the attempt no longer has a scratch directory on the node.
 func (s *Share) DropData() { s.KeepsData = false }
 
-// Restart prepares the share for the next attempt in the same allocation. A node that has kept its scratch directory uses it
-// again, and any other stages in.
-func (s *Share) Restart(staging *Staging) {
+// Restart prepares the share for the next attempt of j in the same allocation, which has the given number of nodes. A node
+// that has kept its scratch directory uses it again.
+func (s *Share) Restart(j *Job, nodes int) {
 	s.DataRestarts++
 	if !s.KeepsData {
 		s.DataRestarts = 0
 	}
-	s.Staging = !s.KeepsData && staging.HasInput()
+	s.BeginStageIn(j, nodes)
 	s.KeepsData = false
 	s.Dormant = false
 	s.LeasePending = false // the next launch carries the lease
@@ -255,8 +257,12 @@ func (s *Share) Restart(staging *Staging) {
 	s.Replaces = nil
 }
 
-// BeginStageIn makes the share wait for the job's input, if there is any.
-func (s *Share) BeginStageIn(staging *Staging) { s.Staging = staging.HasInput() }
+// BeginStageIn makes the share wait for the input of j that it lacks, and for a check of the snapshot. nodes is the size of
+// the allocation. A job on one node needs no check, because its first process mounts the view there.
+func (s *Share) BeginStageIn(j *Job, nodes int) {
+	s.ChecksSnapshot = j.Request.Batch.Snapshot != nil && (nodes > 1 || j.Het.Leader != 0)
+	s.Staging = s.ChecksSnapshot || !s.KeepsData && j.Request.Staging.HasInput()
+}
 
 // FinishStageIn records that the node has the job's input.
 func (s *Share) FinishStageIn() { s.Staging = false }

@@ -151,10 +151,18 @@ func (j *Job) StagingNodes() (names []string) {
 	if !j.UsesAllocation() || j.IsBooting() {
 		return nil
 	}
+	hasInput := j.Request.Staging.HasInput() // or the nodes only check the snapshot
 	for i := range j.Alloc.Nodes {
-		if s := &j.Alloc.Nodes[i]; s.HoldsResources() && (j.IsStagingOut() || s.AwaitsInput() && !s.IsDormant()) {
+		if s := &j.Alloc.Nodes[i]; s.HoldsResources() && (j.IsStagingOut() || hasInput && s.AwaitsInput() && !s.IsDormant()) {
 			names = append(names, s.Name)
 		}
 	}
 	return names
+}
+
+// WaitsForStageIn reports whether the node of the share at index i must not start the attempt yet. At first, all nodes wait for
+// each other. After that, a node waits until its own check of the snapshot is recorded, and a restarted script for all checks.
+func (j *Job) WaitsForStageIn(i int) bool {
+	s := &j.Alloc.Nodes[i]
+	return j.Attempt.Phase == PhaseStagingIn || s.ChecksSnapshot && (s.AwaitsInput() || j.RunsScriptOn(i) && j.Alloc.IsStagingIn())
 }

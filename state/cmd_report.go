@@ -288,6 +288,7 @@ func (m *Machine) endFromReport(r *jobRow, c *AttemptReport, batch bool) {
 	case c.OverLimit:
 		m.terminate(r, &job.Cancel{Cause: job.CauseOverLimit}, lifecycle.Event{At: at, Comment: c.Detail})
 	case c.LostSnapshot:
+		r.Detail = c.Detail // for an srun that waits for its allocation
 		m.terminate(r, &job.Cancel{Cause: job.CauseSnapshot}, lifecycle.Event{At: at, Comment: c.Detail})
 	case event == reportTimedOut:
 		m.endTimedOut(r, at)

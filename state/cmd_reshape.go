@@ -58,7 +58,7 @@ func (m *Machine) checkNewShare(r *jobRow, s *job.Share) (share job.Share, reaso
 	}
 	share = job.Share{Node: n.ID, Name: n.Name, CPUs: s.CPUs, Cores: s.Cores, MemoryMB: s.MemoryMB, GRES: s.GRES, WholeNode: s.WholeNode, Shared: s.Shared,
 		WholeCPUs: s.WholeCPUs, WholeMemoryMB: s.WholeMemoryMB}
-	share.BeginStageIn(&r.Request.Staging)
+	share.BeginStageIn(&r.Job, len(r.Alloc.Nodes)+1)
 	if n.IsOff() {
 		return share, "node " + n.Name + " is not powered up"
 	}

@@ -134,6 +134,7 @@ func (m *Machine) applyRecoveryReport(r *jobRow, c *AttemptReport, n *partition.
 	case r.Alloc.IsParked(at): // a repeated report
 	case share.MustStop():
 		m.applyStopReport(r, c, n, at)
+	case share.IsSpare() && c.LostSnapshot: // the job does not need the node, whose release follows
 	case share.IsSpare() && (c.NodeFault || c.isCleanedUp()):
 		alloc := r.editAlloc()
 		alloc.ForgetFailedSpares(m.work.now)

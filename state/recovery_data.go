@@ -38,7 +38,7 @@ func (m *Machine) failSuspects(r *jobRow, nodes []job.NodeID) {
 // prepareRestart prepares next for a restart of j's script, which repeats its broadcasts.
 func prepareRestart(j *job.Job, next *job.Allocation) {
 	for i := range next.Nodes {
-		next.Nodes[i].Restart(&j.Request.Staging)
+		next.Nodes[i].Restart(j, len(next.Nodes))
 	}
 	if len(next.Broadcasts) > job.MaxBroadcasts/2 { // make room, in case each attempt uses other names
 		next.Broadcasts = slices.DeleteFunc(slices.Clone(next.Broadcasts), func(b job.Broadcast) bool { return b.Attempt != j.Attempt.Number })

@@ -75,6 +75,8 @@ func run(args []string) int {
 		return exitCode(shepherd.RunHelper(args, postmortem.Serve))
 	case command == shepherd.ViewCommand:
 		return exitCode(shepherd.RunHelper(args, codeview.Main))
+	case command == codeview.CheckCommand:
+		return exitCode(shepherd.RunHelper(args, codeview.ServeCheck))
 	case command == health.BuiltinCommand && len(args) == 2:
 		return selftest.Main(args[0], args[1])
 	case command == remote.Command:

@@ -63,7 +63,9 @@ func (a *runner) reconcile(want *pb.DesiredAttempt) {
 		return
 	}
 	a.setTimeLimit(want)
-	if !want.AwaitsInput {
+	if want.AwaitsInput {
+		a.recheckSnapshot()
+	} else {
 		a.handleAllTransferred()
 	}
 	switch {

@@ -251,6 +251,9 @@ func (a *runner) terminate(e *pb.Termination) {
 		return
 	}
 	before := a.deadlines.Ending
+	if before == nil && e.SnapshotLoss != "" && !a.end.hasLostView {
+		a.tellOfLoss(e.SnapshotLoss)
+	}
 	actions := a.deadlines.Terminate(a.facts(), e, a.set.Steps.HasTasks(a.key))
 	if a.deadlines.Ending != before && a.launch.Batch && a.phase.IsLaunched() {
 		a.set.cfg.Log.Info("terminating job", "job", a.key.Job, "attempt", a.key.Attempt, "state", job.State(e.State), "immediate", e.Immediate)

@@ -29,6 +29,7 @@ type startState struct {
 	claimed        atomic.Bool
 	transferred    *launch.Prepared // set once the input has arrived on this node
 	allTransferred bool             // the input has arrived on all of the job's nodes
+	hasRechecked   bool             // see recheckSnapshot
 	signals        []*pb.Signal     // received before the job was running
 	// hasChosenDir is set if the working directory is not that of the submission, so that it may exist nowhere.
 	hasChosenDir bool
@@ -101,18 +102,25 @@ func (a *runner) createResources(ctx context.Context, cancel context.CancelFunc)
 
 // cancelLaunch ends the preparation or the input transfers of an attempt that is being terminated.
 func (a *runner) cancelLaunch() {
+	if a.phase == lifecycle.Preparing && a.deadlines.Ending.GetSnapshotLoss() != "" {
+		return // endUnlaunched needs the script's output
+	}
 	a.start.cancel()
 	switch { // no goroutine would see the cancellation
 	case a.phase == lifecycle.Preparing && !a.start.claimed.Swap(true):
 		a.handlePrepared(nil, context.Canceled)
-	case a.phase == lifecycle.Transferring && a.start.transferred != nil:
+	case a.phase.IsWaiting() && a.start.transferred != nil:
 		a.handleTransferred(a.start.transferred, nil)
 	}
 }
 
-// canceledOutcome returns the outcome of an attempt that was terminated before it was launched.
-func (a *runner) canceledOutcome() *outcome {
-	return &outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch}
+// endUnlaunched ends an attempt that was terminated before it was launched. p is nil unless it was prepared.
+func (a *runner) endUnlaunched(p *launch.Prepared) {
+	if loss := a.deadlines.Ending.SnapshotLoss; loss != "" && p != nil && p.Spec != nil {
+		a.launchLossMessage(p.Spec, loss)
+		return
+	}
+	a.finish(&outcome{signal: uint32(unix.SIGTERM), releaseOnly: !a.launch.Batch})
 }
 
 // handlePrepared continues an attempt after preparation: it finishes it on failure, and otherwise
@@ -135,43 +143,55 @@ func (a *runner) handlePrepared(p *launch.Prepared, err error) {
 	case errors.As(err, &prologErr):
 		a.finish(&outcome{releaseOnly: !a.launch.Batch, signal: uint32(unix.SIGTERM), detail: err.Error(), drain: prologErr.DrainReason()})
 	case a.deadlines.Ending != nil:
-		a.finish(a.canceledOutcome())
+		a.endUnlaunched(p)
 	case errors.As(err, &nodeErr):
 		a.failLaunch(&outcome{failed: true, nodeFault: true, rejected: true, detail: err.Error(), drain: nodeErr.Error()}, err)
 	case err != nil:
 		a.failLaunch(&outcome{failed: true, inconclusive: a.launch.Batch, detail: err.Error()}, err)
 	case a.hooks.InputPending():
-		a.transferIn(p)
+		a.transferIn(p, lifecycle.Transferring)
+	case a.launch.GetSnapshot().GetCheck():
+		a.transferIn(p, lifecycle.Checking)
 	default:
 		a.launchPrepared(p)
 	}
 }
 
-// transferIn runs the hooks' input transfers in the background. It does not use a worker, because they
+// transferIn checks the snapshot and runs the hooks' input transfers in the background. It does not use a worker, because they
 // may take hours.
-func (a *runner) transferIn(p *launch.Prepared) {
-	a.enter(lifecycle.Transferring)
+func (a *runner) transferIn(p *launch.Prepared, phase lifecycle.Phase) {
+	a.enter(phase)
 	ctx, cancel := context.WithCancel(a.set.ctx)
 	a.start.cancel = cancel
 	a.runBackground(func() {
 		defer cancel()
+		if err := a.checkSnapshot(ctx); err != nil {
+			a.post(func() { a.handleTransferred(p, err) })
+			return
+		}
 		logged, err := a.hooks.TransferIn(ctx)
 		if p.Spec != nil && (!p.Spec.Append || p.Spec.SharesOutput != nil && !p.Spec.SharesOutput.IsRestart) { // opening the output empties it
 			p.Spec.Banner = logged
 		}
 		if err == nil {
-			a.postReport(&pb.Report{Staged: true, AtMs: a.clock.now()})
+			a.post(a.reportStaged)
 		}
 		a.post(func() { a.handleTransferred(p, err) })
 	})
 }
 
+// reportStaged tells the leader that the job need not wait for this node any longer.
+func (a *runner) reportStaged() {
+	a.report(&pb.Report{Staged: true, AtMs: a.clock.now()})
+	a.set.cfg.Journal.FlushSoon()
+}
+
 // handleTransferred continues an attempt after its input transfers have completed or failed.
 func (a *runner) handleTransferred(p *launch.Prepared, err error) {
 	switch {
-	case a.phase != lifecycle.Transferring:
+	case !a.phase.IsWaiting():
 	case a.deadlines.Ending != nil:
-		a.finish(a.canceledOutcome())
+		a.endUnlaunched(p)
 	case err != nil:
 		a.set.cfg.Log.Error("failed to transfer job input", "job", a.key.Job, "err", err)
 		a.finish(&outcome{failed: true, detail: err.Error()})
@@ -187,7 +207,7 @@ func (a *runner) handleTransferred(p *launch.Prepared, err error) {
 func (a *runner) handleAllTransferred() {
 	a.start.allTransferred = true
 	p := a.start.transferred
-	if a.phase != lifecycle.Transferring || p == nil {
+	if !a.phase.IsWaiting() || p == nil {
 		return // not transferred locally yet, or already running
 	}
 	a.start.transferred = nil

@@ -48,6 +48,13 @@ type Transferer interface {
 	Progress() *api.Transfer
 }
 
+// SnapshotChecker is implemented by the Hook of an attempt that has a snapshot.
+type SnapshotChecker interface {
+	// CheckSnapshot returns why the job's user cannot read the snapshot on this node, or nil. It may be repeated after a restart
+	// of noded, and may block until ctx is done.
+	CheckSnapshot(ctx context.Context) error
+}
+
 // DataOwner is implemented by an attempt's Hook whose resources outlast a restart in place.
 type DataOwner interface {
 	// OwnsData only marks the hook.
@@ -174,6 +181,14 @@ func (a *Attempt) OwnsData() bool { return len(implementing[DataOwner](a.hooks))
 
 // InheritsData reports whether the data of the DataOwners, such as Dir, comes from the job's previous attempt.
 func (a *Attempt) InheritsData() bool { return a.Launch.GetScratch().GetRestarts() > 0 }
+
+// CheckSnapshot checks the attempt's snapshot, if its launch asks for that.
+func (a *Attempt) CheckSnapshot(ctx context.Context) error {
+	if checkers := implementing[SnapshotChecker](a.hooks); len(checkers) > 0 && a.Launch.GetSnapshot().GetCheck() {
+		return checkers[0].CheckSnapshot(ctx)
+	}
+	return nil
+}
 
 // InputPending reports whether TransferIn must run before the attempt starts.
 func (a *Attempt) InputPending() bool {

@@ -9,6 +9,7 @@
 //	Provider.Bind *
 //	Observer.Attach *
 //	Hook.Setup                  after the prolog
+//	SnapshotChecker.CheckSnapshot
 //	Transferer.TransferIn       then the node waits for the job's other nodes
 //	Transferer.MarkStarted *
 //	Observer.Observe *          Launched, Started and other events

@@ -34,6 +34,7 @@ type termination struct {
 	grace         uint32
 	stageOutEndMS int64
 	usageLimit    string
+	snapshotLoss  string
 
 	immediate, keepData, reclaim, lacksResults, quiet bool
 }
@@ -52,6 +53,9 @@ func desiredOn(snap *state.Snapshot, j *job.Job, i int, sent *desired, now job.T
 		d := desired{stops: true, termination: terminationOf(j), runsEpilog: hasEnded && len(snap.Cluster().Programs.Epilog) > 0}
 		t := &d.termination
 		t.keepData = shouldKeepData(j, i)
+		if j.Attempt.Ending.Cause == job.CauseSnapshot && j.RunsScriptOn(i) {
+			t.snapshotLoss = j.Attempt.Result.SystemComment
+		}
 		switch {
 		case j.IsStagingOut():
 			t.stageOutEndMS = int64(j.Alloc.StageOut.Deadline - j.Alloc.ClockLag)
@@ -65,7 +69,7 @@ func desiredOn(snap *state.Snapshot, j *job.Job, i int, sent *desired, now job.T
 	d := desired{
 		endMS:       endMS(snap, j),
 		confirmAt:   sent.confirmAt,
-		awaitsInput: j.Attempt.Phase == job.PhaseStagingIn,
+		awaitsInput: j.WaitsForStageIn(i),
 		suspended:   j.State == job.Suspended,
 		resumed:     j.State == job.Running && j.Times.Suspend != 0,
 	}
@@ -136,7 +140,7 @@ func (s *Session) encodeDesired(snap *state.Snapshot, j *job.Job, d *desired) *p
 		out.Termination = &pb.Termination{
 			State: uint32(t.state), AtMs: int64(t.at), GraceS: t.grace, StageOutEndMs: t.stageOutEndMS,
 			Immediate: t.immediate, KeepData: t.keepData, Reclaim: t.reclaim, LacksResults: t.lacksResults, Quiet: t.quiet,
-			UsageLimit: t.usageLimit,
+			UsageLimit: t.usageLimit, SnapshotLoss: t.snapshotLoss,
 		}
 	}
 	if d.runsEpilog {

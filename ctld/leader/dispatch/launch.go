@@ -105,7 +105,7 @@ func (s *Session) newLaunch(snap *state.Snapshot, n *partition.Node, j *job.Job,
 		l.Submission = &pb.Submission{Job: from.Job, AtMs: from.AtMS, WritesFromMs: from.WritesFromMS, IsRestart: from.IsRestart}
 	}
 	if code := j.Request.Batch.Snapshot; code != nil {
-		l.Snapshot = &pb.CodeSnapshot{Id: []byte(code.ID), Store: []byte(code.Store), Root: []byte(code.Root), NoBind: code.NoBind}
+		l.Snapshot = &pb.CodeSnapshot{Id: []byte(code.ID), Store: []byte(code.Store), Root: []byte(code.Root), NoBind: code.NoBind, Check: share.ChecksSnapshot}
 	}
 	if j.Request.Profile.WritesSamples() {
 		l.Profile = &pb.ProfileFile{}

@@ -180,7 +180,7 @@ func (d *Deadlines) armLimit(f Facts) []Action {
 		endMS = max(endMS, f.EarliestLimitMS)
 	}
 	switch {
-	case f.Phase == Transferring && d.Ending == nil && f.EnforcesLimit: // there is no process to warn yet
+	case f.Phase.IsWaiting() && d.Ending == nil && f.EnforcesLimit: // there is no process to warn yet
 		d.due[limitTimer] = endMS
 		return nil
 	case !f.Phase.IsLaunched() || d.Ending != nil:
@@ -236,7 +236,7 @@ func (d *Deadlines) Terminate(f Facts, e *pb.Termination, hasTasks bool) []Actio
 		actions = d.warn(f)
 	}
 	switch f.Phase {
-	case Preparing, Transferring:
+	case Preparing, Checking, Transferring:
 		return append(actions, CancelLaunch)
 	case Starting: // Enter will terminate it, unless the launch hangs
 		d.due[killTimer] = f.NowMS

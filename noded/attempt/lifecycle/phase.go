@@ -13,6 +13,7 @@ type Phase uint8
 // The phases, in the order in which an attempt can pass through them.
 const (
 	Preparing    Phase = iota // files and cgroups are being created
+	Checking                  // without input: waiting for checks of the snapshot, on this node or another
 	Transferring              // waiting for input transfers, on this node or another
 	Starting                  // the batch script is on its way to the shepherd, and not yet running
 	Running                   // the batch script, its TaskEpilog or the teardown of its hooks is running
@@ -26,7 +27,8 @@ var phases = [...]struct {
 	name string
 	next []Phase
 }{
-	Preparing:    {"preparing", []Phase{Transferring, Starting, Holding, Finishing}},
+	Preparing:    {"preparing", []Phase{Checking, Transferring, Starting, Holding, Finishing}},
+	Checking:     {"checking", []Phase{Starting, Holding, Finishing}},
 	Transferring: {"transferring", []Phase{Starting, Holding, Finishing}},
 	Starting:     {"starting", []Phase{Running, Finishing}},
 	Running:      {"running", []Phase{Finishing}},
@@ -49,6 +51,9 @@ func (p *Phase) Advance(next Phase) error {
 
 // IsLaunching reports whether the attempt is not yet known to have started on this node.
 func (p Phase) IsLaunching() bool { return p < Running }
+
+// IsWaiting reports whether the attempt is prepared, and waits for this node or another to be ready.
+func (p Phase) IsWaiting() bool { return p == Checking || p == Transferring }
 
 // IsLaunched reports whether the attempt is starting or active, so that its time limit applies.
 func (p Phase) IsLaunched() bool { return p == Starting || p.IsActive() }

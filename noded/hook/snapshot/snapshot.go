@@ -1,4 +1,4 @@
-// Package snapshot is the hook that shows a job its code as it was submitted. It only describes the view to the shepherd, which
+// Package snapshot is the hook that shows a job its code as it was submitted. It describes the view to the shepherd, which
 // mounts it; package codeview is the server.
 package snapshot
 
@@ -11,6 +11,7 @@ import (
 
 	"muster/api/pb"
 	"muster/job"
+	"muster/noded/data/codeview"
 	"muster/noded/hook"
 	"muster/noded/shepherd"
 )
@@ -43,7 +44,7 @@ func (p *Provider) Bind(a *hook.Attempt) hook.Hook {
 	a.MountNamespace.View = &shepherd.View{
 		Dir: string(s.Root), Server: p.Server, Store: string(s.Store), ID: string(s.Id), NoBind: s.NoBind, Job: jobName(a.Launch),
 	}
-	return precondition{p}
+	return precondition{p, a}
 }
 
 // jobName returns the job's ID as users know it.
@@ -54,8 +55,19 @@ func jobName(l *pb.Launch) string {
 	return strconv.FormatUint(uint64(l.GetAttempt().GetJob()), 10)
 }
 
-// precondition keeps a job from a shepherd that would ignore its view.
-type precondition struct{ provider *Provider }
+// precondition keeps a job from a shepherd that would ignore its view, and from a node that cannot read its snapshot.
+type precondition struct {
+	provider *Provider
+	attempt  *hook.Attempt
+}
+
+var _ hook.SnapshotChecker = precondition{}
+
+// CheckSnapshot implements hook.SnapshotChecker.
+func (h precondition) CheckSnapshot(ctx context.Context) error {
+	l := h.attempt.Launch
+	return codeview.Check(ctx, h.attempt.MountNamespace.View, l.Uid, l.Gid, l.Groups)
+}
 
 // Setup implements hook.Hook.
 func (h precondition) Setup(context.Context) error {

@@ -24,8 +24,8 @@ type project struct {
 	dir  string
 }
 
-// startCluster returns a cluster of two nodes.
-func startCluster(t *testing.T) *cluster.Cluster {
+// startCluster returns a cluster of some nodes.
+func startCluster(t *testing.T, nodes int) *cluster.Cluster {
 	if os.Geteuid() != 0 || shepherd.CheckFUSE() != nil {
 		t.Skip("needs root and /dev/fuse")
 	}
@@ -34,7 +34,7 @@ func startCluster(t *testing.T) *cluster.Cluster {
 			t.Skipf("needs %s", program)
 		}
 	}
-	return cluster.Up(t, "--controllers", "1", "--nodes", "2", "--cpus", "8", "--mem", "4000")
+	return cluster.Up(t, "--controllers", "1", "--nodes", strconv.Itoa(nodes), "--cpus", "8", "--mem", "4000")
 }
 
 // newProject commits some code, in which every file says "old".
@@ -100,11 +100,14 @@ func (p *project) expectEnd(id, cause, text string) {
 }
 
 // servers returns the PIDs of the view servers that a node's shepherd has started.
-func (p *project) servers(node string) (pids []int) {
+func (p *project) servers(node string) []int { return helpers(p.shepherd(node), shepherd.ViewCommand) }
+
+// helpers returns the PIDs of the children of a process that run a subcommand.
+func helpers(parentPID int, subcommand string) (pids []int) {
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
-	parent := fmt.Sprintf("\nPPid:\t%d\n", p.shepherd(node))
+	parent := fmt.Sprintf("\nPPid:\t%d\n", parentPID)
 	for _, file := range files {
-		if command, _ := os.ReadFile(file); !strings.Contains(string(command), "\x00"+shepherd.ViewCommand+"\x00") {
+		if command, _ := os.ReadFile(file); !strings.Contains(string(command), "\x00"+subcommand+"\x00") {
 			continue
 		}
 		if status, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "status")); strings.Contains(string(status), parent) {
@@ -138,7 +141,7 @@ func (p *project) killServer(node string) {
 const gate = "touch started.flag; until [ -e go.flag ]; do sleep 0.1; done\n"
 
 func TestView(t *testing.T) {
-	c := startCluster(t)
+	c := startCluster(t, 2)
 	for _, test := range []struct {
 		name string
 		run  func(*project)
