@@ -970,6 +970,7 @@ func (s *Share) Code(coder *wire.Coder) {
 	wire.Int(coder, 291, &s.ReturnBy)
 	wire.Uint(coder, 292, &s.ReturnFor)
 	wire.Uint(coder, 293, &s.JoinedIn)
+	coder.Since(2, "job.Share.ChecksSnapshot", func() { coder.Bool(410, &s.ChecksSnapshot) })
 }
 
 // Code implements wire.Message.

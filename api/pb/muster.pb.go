@@ -5845,7 +5845,7 @@ type DesiredAttempt struct {
 	EndMs       int64                  `protobuf:"varint,4,opt,name=end_ms,json=endMs" json:"end_ms,omitempty"` // the time limit, on the attempt clock; 0 means never
 	// If set, a recent state time. The node reports that it has the attempt, once for each value.
 	ConfirmMs   int64 `protobuf:"varint,5,opt,name=confirm_ms,json=confirmMs" json:"confirm_ms,omitempty"`
-	AwaitsInput bool  `protobuf:"varint,6,opt,name=awaits_input,json=awaitsInput" json:"awaits_input,omitempty"` // some of the job's nodes are still staging in
+	AwaitsInput bool  `protobuf:"varint,6,opt,name=awaits_input,json=awaitsInput" json:"awaits_input,omitempty"` // see job.Job.WaitsForStageIn
 	Suspended   bool  `protobuf:"varint,7,opt,name=suspended" json:"suspended,omitempty"`
 	Resumed     bool  `protobuf:"varint,8,opt,name=resumed" json:"resumed,omitempty"` // it has been suspended, and no longer is
 	// A lease for an attempt that was launched without; see Launch.lease_s. The node confirms it with Report.lease_held.
@@ -6347,6 +6347,8 @@ type Termination struct {
 	LacksResults  bool   `protobuf:"varint,161,opt,name=lacks_results,json=lacksResults" json:"lacks_results,omitempty"` // the job fails unless some node has its Report.missing_results
 	Quiet         bool   `protobuf:"varint,6,opt,name=quiet" json:"quiet,omitempty"`                                     // Muster's options resume the job, so its output gets none of Slurm's messages
 	UsageLimit    string `protobuf:"bytes,7,opt,name=usage_limit,json=usageLimit" json:"usage_limit,omitempty"`          // since version 2; describes the budget or other usage limit that stops the job
+	// Why a node cannot show the snapshot, for the output of the batch script.
+	SnapshotLoss  string `protobuf:"bytes,410,opt,name=snapshot_loss,json=snapshotLoss" json:"snapshot_loss,omitempty"` // since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6447,6 +6449,13 @@ func (x *Termination) GetQuiet() bool {
 func (x *Termination) GetUsageLimit() string {
 	if x != nil {
 		return x.UsageLimit
+	}
+	return ""
+}
+
+func (x *Termination) GetSnapshotLoss() string {
+	if x != nil {
+		return x.SnapshotLoss
 	}
 	return ""
 }
@@ -6787,13 +6796,15 @@ func (x *Launch) GetSnapshot() *CodeSnapshot {
 	return nil
 }
 
-// CodeSnapshot is the part of a job.Snapshot that a node needs. The user has chosen every field.
+// CodeSnapshot is the part of a job.Snapshot that a node needs. The user has chosen every field but check.
 type CodeSnapshot struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            []byte                 `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`                        // since version 2
-	Store         []byte                 `protobuf:"bytes,2,opt,name=store" json:"store,omitempty"`                  // since version 2
-	Root          []byte                 `protobuf:"bytes,3,opt,name=root" json:"root,omitempty"`                    // since version 2
-	NoBind        bool                   `protobuf:"varint,4,opt,name=no_bind,json=noBind" json:"no_bind,omitempty"` // since version 2
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Id     []byte                 `protobuf:"bytes,1,opt,name=id" json:"id,omitempty"`                        // since version 2
+	Store  []byte                 `protobuf:"bytes,2,opt,name=store" json:"store,omitempty"`                  // since version 2
+	Root   []byte                 `protobuf:"bytes,3,opt,name=root" json:"root,omitempty"`                    // since version 2
+	NoBind bool                   `protobuf:"varint,4,opt,name=no_bind,json=noBind" json:"no_bind,omitempty"` // since version 2
+	// The node checks that it can read the snapshot, reports staged, and waits as for a stage-in.
+	Check         bool `protobuf:"varint,410,opt,name=check" json:"check,omitempty"` // since version 2
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6852,6 +6863,13 @@ func (x *CodeSnapshot) GetRoot() []byte {
 func (x *CodeSnapshot) GetNoBind() bool {
 	if x != nil {
 		return x.NoBind
+	}
+	return false
+}
+
+func (x *CodeSnapshot) GetCheck() bool {
+	if x != nil {
+		return x.Check
 	}
 	return false
 }
@@ -9067,7 +9085,7 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
 	"\x05fault\x18\x03 \x01(\rR\x05fault\x12\x14\n" +
-	"\x05plain\x18\x04 \x01(\bR\x05plain\"\xae\x02\n" +
+	"\x05plain\x18\x04 \x01(\bR\x05plain\"\xd4\x02\n" +
 	"\vTermination\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\rR\x05state\x12\x13\n" +
 	"\x05at_ms\x18\x03 \x01(\x03R\x04atMs\x12\x1c\n" +
@@ -9079,7 +9097,8 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rlacks_results\x18\xa1\x01 \x01(\bR\flacksResults\x12\x14\n" +
 	"\x05quiet\x18\x06 \x01(\bR\x05quiet\x12\x1f\n" +
 	"\vusage_limit\x18\a \x01(\tR\n" +
-	"usageLimit\"\xb3\n" +
+	"usageLimit\x12$\n" +
+	"\rsnapshot_loss\x18\x9a\x03 \x01(\tR\fsnapshotLoss\"\xb3\n" +
 	"\n" +
 	"\x06Launch\x12)\n" +
 	"\aattempt\x18\x01 \x01(\v2\x0f.muster.AttemptR\aattempt\x12\x17\n" +
@@ -9124,12 +9143,13 @@ const file_api_pb_muster_proto_rawDesc = "" +
 	"\rends_wrappers\x18\xc1\x02 \x01(\bR\fendsWrappers\x12\"\n" +
 	"\fjoins_stdout\x18\xc2\x02 \x01(\bR\vjoinsStdout\x12\"\n" +
 	"\fjoins_stderr\x18\xc3\x02 \x01(\bR\vjoinsStderr\x121\n" +
-	"\bsnapshot\x18\x90\x03 \x01(\v2\x14.muster.CodeSnapshotR\bsnapshot\"a\n" +
+	"\bsnapshot\x18\x90\x03 \x01(\v2\x14.muster.CodeSnapshotR\bsnapshot\"x\n" +
 	"\fCodeSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\fR\x05store\x12\x12\n" +
 	"\x04root\x18\x03 \x01(\fR\x04root\x12\x17\n" +
-	"\ano_bind\x18\x04 \x01(\bR\x06noBind\"x\n" +
+	"\ano_bind\x18\x04 \x01(\bR\x06noBind\x12\x15\n" +
+	"\x05check\x18\x9a\x03 \x01(\bR\x05check\"x\n" +
 	"\n" +
 	"Submission\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\rR\x03job\x12\x13\n" +
