@@ -258,9 +258,9 @@ func (s *Share) Restart(j *Job, nodes int) {
 }
 
 // BeginStageIn makes the share wait for the input of j that it lacks, and for a check of the snapshot. nodes is the size of
-// the allocation. A job on one node needs no check, because its first process mounts the view there.
+// the allocation.
 func (s *Share) BeginStageIn(j *Job, nodes int) {
-	s.ChecksSnapshot = j.Request.Batch.Snapshot != nil && (nodes > 1 || j.Het.Leader != 0)
+	s.ChecksSnapshot = j.ChecksSnapshotOn(nodes)
 	s.Staging = s.ChecksSnapshot || !s.KeepsData && j.Request.Staging.HasInput()
 }
 

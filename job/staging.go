@@ -160,6 +160,12 @@ func (j *Job) StagingNodes() (names []string) {
 	return names
 }
 
+// ChecksSnapshotOn reports whether the nodes of an allocation of that size check that they can read the job's snapshot. A job
+// on one node needs no check, because its first process mounts the view there.
+func (j *Job) ChecksSnapshotOn(nodes int) bool {
+	return j.Request.Batch.Snapshot != nil && (nodes > 1 || j.Het.Leader != 0)
+}
+
 // WaitsForStageIn reports whether the node of the share at index i must not start the attempt yet. At first, all nodes wait for
 // each other. After that, a node waits until its own check of the snapshot is recorded, and a restarted script for all checks.
 func (j *Job) WaitsForStageIn(i int) bool {

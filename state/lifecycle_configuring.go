@@ -75,12 +75,12 @@ func (r *jobRow) restartClock(now job.Time) {
 // lease. The time for a stage-in is charged and counts toward the time limit. r.Alloc must be a private copy.
 func (m *Machine) launch(r *jobRow) {
 	m.setFence(r)
+	if !r.Request.Staging.HasInput() && !r.ChecksSnapshotOn(len(r.Alloc.Nodes)) {
+		r.Enter(job.PhaseRunning)
+		return
+	}
+	r.Enter(job.PhaseStagingIn)
 	for i := range r.Alloc.Nodes {
 		r.Alloc.Nodes[i].BeginStageIn(&r.Job, len(r.Alloc.Nodes))
-	}
-	if anyShare(r.Alloc, (*job.Share).AwaitsInput) {
-		r.Enter(job.PhaseStagingIn)
-	} else {
-		r.Enter(job.PhaseRunning)
 	}
 }

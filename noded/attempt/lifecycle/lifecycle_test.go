@@ -17,6 +17,7 @@ import (
 func TestAdvance(t *testing.T) {
 	legal := []string{
 		"preparing>transferring", "preparing>starting", "preparing>holding", "preparing>finishing",
+		"preparing>checking", "checking>starting", "checking>holding", "checking>finishing",
 		"transferring>starting", "transferring>holding", "transferring>finishing",
 		"starting>running", "starting>finishing", "running>finishing", "holding>finishing", "finishing>released",
 	}
