@@ -250,6 +250,9 @@ func (s *Share) Restart(j *Job, nodes int) {
 		s.DataRestarts = 0
 	}
 	s.BeginStageIn(j, nodes)
+	if s.KeepsData {
+		s.Staging = s.ChecksSnapshot
+	}
 	s.KeepsData = false
 	s.Dormant = false
 	s.LeasePending = false // the next launch carries the lease
@@ -257,11 +260,11 @@ func (s *Share) Restart(j *Job, nodes int) {
 	s.Replaces = nil
 }
 
-// BeginStageIn makes the share wait for the input of j that it lacks, and for a check of the snapshot. nodes is the size of
+// BeginStageIn makes the share wait for the input of j, if there is any, and for a check of the snapshot. nodes is the size of
 // the allocation.
 func (s *Share) BeginStageIn(j *Job, nodes int) {
 	s.ChecksSnapshot = j.ChecksSnapshotOn(nodes)
-	s.Staging = s.ChecksSnapshot || !s.KeepsData && j.Request.Staging.HasInput()
+	s.Staging = s.ChecksSnapshot || j.Request.Staging.HasInput()
 }
 
 // FinishStageIn records that the node has the job's input.
