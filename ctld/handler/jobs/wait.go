@@ -63,7 +63,8 @@ func waitReady(ctx context.Context, core service.Core, r *service.Request, req *
 // if a node fails its preflight check.
 func isStarting(j *job.Job) bool {
 	isRejected := j.IsRequeuing() && j.WasRejected()
-	return j.State == job.Pending || isRejected || j.IsBooting()
+	isCheckingSnapshot := j.Attempt.Phase == job.PhaseStagingIn && !j.Request.Staging.HasInput()
+	return j.State == job.Pending || isRejected || j.IsBooting() || isCheckingSnapshot
 }
 
 // waitJob handles job.wait. It blocks until all records of the job have finished or, if the

@@ -174,7 +174,7 @@ func (l *stepLayout) unreadyReason(snap *state.Snapshot) string {
 		case snap.Node(share.Node).IsAbsent():
 			return "the daemon of node " + share.Name + " is stopped or starting"
 		case share.AwaitsInput():
-			return "node " + share.Name + " is staging in the job's input"
+			return "node " + share.Name + " is staging in the job's input, or checking its snapshot"
 		}
 	}
 	return ""

@@ -49,7 +49,8 @@ func testStoreHiddenOnOneNode(p *project) {
 	}
 	p.expect("srun --snapshot --mem=100M -J refused -w 'n[1-2]' touch started.flag 2>srun.out || echo failed; test ! -e started.flag", "failed")
 	p.expectEnd(p.run("squeue -h -t all -n refused -o %i"), "snapshot_unavailable", reason)
-	p.expect("srun --snapshot --mem=100M -w n1,n3 cat config.yaml 2>srun.out", "old old")
+	p.expect("grep -o '"+reason+"' srun.out || cat srun.out", reason)
+	p.expect("srun --snapshot --immediate --mem=100M -w n1,n3 cat config.yaml 2>&1 | grep -v Snapshot", "old old")
 }
 
 func testCheckAsUser(p *project) {
