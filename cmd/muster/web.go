@@ -35,7 +35,7 @@ func webCommand() *cli.Command {
 }
 
 // webPages are the top-level pages of the web interface. They take precedence over the names of jobs.
-var webPages = []string{"jobs", "services", "schedule", "nodes", "teams", "usage", "incidents"}
+var webPages = []string{"jobs", "services", "schedule", "nodes", "teams", "usage", "incidents", "messages"}
 
 func printWebLink(c *cli.Context) (err error) {
 	page := c.Args().First()

@@ -23,7 +23,7 @@ var waitTimeout = 3 * time.Minute
 
 // Viewports, in CSS pixels.
 const (
-	DesktopWidth = 1440
+	DesktopWidth = 1280
 	PhoneWidth   = 390
 	height       = 900
 )

@@ -42,7 +42,7 @@ func (s *site) startEverything(t *testing.T) []string {
 	s.signIn(t, s.admin, id).waitForStatus("Running")
 	s.Fault("n1", "xid", "--code", "79")
 	return []string{"/", "/jobs", "/jobs?period=1h", "/jobs/" + id, "/services", "/services/chat", "/schedule", "/nodes", "/nodes/n1", "/teams", "/usage",
-		"/incidents", "/incidents/" + id + "-1"}
+		"/incidents", "/incidents/" + id + "-1", "/messages"}
 }
 
 func TestOutage_EveryPageSaysHowOldItsDataIs(t *testing.T) {

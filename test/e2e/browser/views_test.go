@@ -43,6 +43,7 @@ var busyViews = []struct{ name, path string }{
 	{"usage", "/usage"},
 	{"incidents", "/incidents"},
 	{"incident", "/incidents/4-1"},
+	{"messages", "/messages"},
 }
 
 // busyFigures are patterns for times, durations and sizes in the views, which a wrong unit would break.

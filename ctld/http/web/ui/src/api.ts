@@ -66,7 +66,8 @@ export async function request<T>(method: string, path: string, body?: unknown, s
     headers["Idempotency-Key"] = idempotencyKey;
   }
   const response = await respond(path, { method, headers, body: JSON.stringify(body), signal });
-  return response.status === 204 ? (undefined as T) : response.json().catch(() => Promise.reject(noResponse()));
+  const text = await response.text().catch(() => Promise.reject(noResponse()));
+  return response.headers.get("Content-Type")?.includes("json") && text !== "" ? JSON.parse(text) : (undefined as T);
 }
 
 /** The largest download that passes through the page's memory. */
@@ -91,7 +92,7 @@ export function newRequestKey(): string {
 }
 
 /** Makes a change and then refreshes the page's resources. */
-export async function send<T = void>(method: "POST" | "PATCH" | "DELETE", path: string, body?: unknown, idempotencyKey?: string): Promise<T> {
+export async function send<T = void>(method: "POST" | "PUT" | "PATCH" | "DELETE", path: string, body?: unknown, idempotencyKey?: string): Promise<T> {
   const reply = await request<T>(method, path, body, undefined, idempotencyKey);
   refresh();
   return reply;

@@ -10,6 +10,7 @@ import { Page } from "./components/layout";
 import { Empty } from "./components/states";
 import { Shell } from "./shell";
 import { initTheme } from "./theme";
+import { MessagesView } from "./views/account/messages";
 import { IncidentView } from "./views/incidents/incident";
 import { IncidentsView } from "./views/incidents/list";
 import { JobView } from "./views/job/job";
@@ -56,6 +57,7 @@ function App() {
             <Route path="/usage" component={UsageView} />
             <Route path="/incidents" component={IncidentsView} />
             <Route path="/incidents/:id" component={IncidentView} />
+            <Route path="/messages" component={MessagesView} />
             <Route default component={NotFoundView} />
           </Router>
         </Shell>

@@ -1,5 +1,5 @@
 // The frame around every view: navigation, connection state and account.
-import { ChartColumn, ChartGantt, Globe, LayoutDashboard, ListTodo, LogOut, Moon, Server, Siren, Sun, Users } from "lucide-preact";
+import { Bell, ChartColumn, ChartGantt, Globe, LayoutDashboard, ListTodo, LogOut, Moon, Server, Siren, Sun, Users } from "lucide-preact";
 import type { ComponentChildren } from "preact";
 import { useLocation } from "preact-iso/router";
 import { useEffect, useRef } from "preact/hooks";
@@ -100,6 +100,9 @@ export function Shell({ children }: { children: ComponentChildren }) {
         <div class="account">
           <div role="status">{outdated ? <Badge tone="bad">Out of date</Badge> : connectionBadges[connection.state]}</div>
           <span class="account-name">{session.user}</span>
+          <a class="button quiet" href="/messages" aria-label="Messages" title="Messages">
+            <Bell size={16} />
+          </a>
           <button class="quiet" aria-label={`Use the ${otherTheme} theme`} title={`Use the ${otherTheme} theme`} onClick={() => setTheme(otherTheme)}>
             {theme === "dark" ? <Sun size={16} /> : <Moon size={16} />}
           </button>
