@@ -1,6 +1,7 @@
 package cycle
 
 import (
+	"maps"
 	"slices"
 
 	"muster/accounting"
@@ -71,6 +72,19 @@ func (g *Limits) CheckOrder(j *Candidate, runs []limits.Run) job.PendingReason {
 		}
 	}
 	return job.PendingReason{}
+}
+
+// PlaceHolders returns the indexes in View.Pending of the waiting jobs so far that keep a place under a limit.
+func (g *Limits) PlaceHolders() (indexes []int32) {
+	for ; g.enqueued < len(g.waiters); g.enqueued++ {
+		g.enqueueWaiter(g.enqueued)
+	}
+	for _, bucket := range slices.Sorted(maps.Keys(g.queues)) {
+		for _, place := range g.placesUnder(bucket) {
+			indexes = append(indexes, place.index)
+		}
+	}
+	return indexes
 }
 
 // checkDelay returns the limit through which a start would delay the job that holds a place.

@@ -23,6 +23,7 @@ import (
 	"muster/job"
 	"muster/sched"
 	"muster/sched/feed"
+	"muster/sched/view"
 	"muster/state"
 )
 
@@ -86,9 +87,23 @@ func Files(dir string) ([]string, error) {
 
 // Add records one cycle and deletes the oldest record if the log is full.
 func (l *Log) Add(snap *state.Snapshot, now job.Time, budget sched.Budget, plan *sched.Plan) error {
+	return l.add(snap, header{Now: now, Budget: budget}, plan)
+}
+
+// AddView is like Add for a cycle on v, which may have a shortlist.
+func (l *Log) AddView(snap *state.Snapshot, v *view.View, now job.Time, budget sched.Budget, plan *sched.Plan) error {
+	h := header{Now: now, Budget: budget, Shortlist: v.Shortlist}
+	for i := 0; v.Shortlist != nil && i < len(v.Pending); i++ {
+		h.Queue = append(h.Queue, v.Pending[i].Summary.ID)
+	}
+	slices.Sort(h.Queue)
+	return l.add(snap, h, plan)
+}
+
+func (l *Log) add(snap *state.Snapshot, h header, plan *sched.Plan) error {
 	var b bytes.Buffer
 	b.WriteString(magic)
-	head, err := json.Marshal(header{now, budget})
+	head, err := json.Marshal(h)
 	if err != nil {
 		return err
 	}
@@ -119,6 +134,9 @@ func (l *Log) Add(snap *state.Snapshot, now job.Time, budget sched.Budget, plan 
 type header struct {
 	Now    job.Time
 	Budget sched.Budget
+
+	Shortlist *view.Shortlist `json:",omitempty"`
+	Queue     []job.ID        `json:",omitempty"` // the sorted jobs of a view with a shortlist
 }
 
 func writePart(b *bytes.Buffer, part []byte) {
@@ -200,7 +218,11 @@ func replay(path string) (*ReplayResult, error) {
 	if err := m.Restore(r); err != nil {
 		return nil, err
 	}
-	v := feed.New().Update(m.Snapshot())
+	v := feed.NewExcluding(func(j *job.Job) bool {
+		_, isQueued := slices.BinarySearch(h.Queue, j.ID)
+		return h.Shortlist != nil && !isQueued
+	}).Update(m.Snapshot())
+	v.Shortlist = h.Shortlist
 	plan := sched.Schedule(v, h.Now, h.Budget)
 	again, err := canonical(plan, m.Snapshot())
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 // cost more than applying the changes. Plans made from a view remain valid.
 type Feed struct {
 	exclude func(*job.Job) bool // see NewExcluding; may be nil
+	survey  survey              // see Shorten
 
 	snap           *state.Snapshot   // passed to the last Update
 	cluster        *settings.Cluster // configuration of the view; nil before the first update
@@ -94,6 +95,7 @@ func (f *Feed) Apply(snap *state.Snapshot, changes *state.Changes) *view.View {
 		f.updatePromises(snap)
 	}
 	f.cluster = snap.Cluster()
+	f.view.Shortlist = f.survey.list
 	f.view.Policy = &f.cluster.Policy
 	f.view.Licenses = snap.UsableLicenses()
 	f.view.Topologies = snap.Topologies()
@@ -184,8 +186,8 @@ func (f *Feed) configChanged(snap *state.Snapshot) bool {
 // rebuild recomputes the nodes, partitions and allocations from scratch.
 func (f *Feed) rebuild(snap *state.Snapshot) {
 	*f = Feed{
-		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, snap.PendingCount()), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Cache{},
-		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, watched: map[job.ID]bool{}, snap: f.snap, exclude: f.exclude,
+		nodeIndex: map[job.NodeID]int{}, pending: make(map[job.ID]*pendingEntry, f.expectedLength(snap)), subjects: map[limits.Subject]*limits.Subject{}, limitCache: &limits.Cache{},
+		classes: map[string]*classRef{}, classByRequest: map[*job.Request]*classRef{}, watched: map[job.ID]bool{}, snap: f.snap, exclude: f.exclude, survey: f.survey,
 	}
 	for n := range snap.Nodes() {
 		f.view.Nodes = append(f.view.Nodes, newNode(snap, n, len(f.view.Nodes)))

@@ -10,8 +10,8 @@ import (
 	"muster/sched/view"
 )
 
-// demandSample is the number of running jobs, and of pending jobs, that stand for future demand.
-const demandSample = 1024
+// DemandSample is the number of running jobs, and of pending jobs, that stand for future demand.
+const DemandSample = 1024
 
 // nodeStates caches, for one cycle, the inputs of scores that depend on the nodes alone.
 type nodeStates struct {
@@ -247,7 +247,7 @@ func sampleDemand(v *view.View) iter.Seq[*job.Request] {
 		return n.Allocs
 	}
 	return func(yield func(*job.Request) bool) {
-		for i := range min(len(v.Pending), demandSample) {
+		for i := range min(len(v.Pending), DemandSample) {
 			if !yield(v.Pending[i].Class.Request) {
 				return
 			}
@@ -256,7 +256,7 @@ func sampleDemand(v *view.View) iter.Seq[*job.Request] {
 		for i := range v.Nodes {
 			total += len(allocsOn(&v.Nodes[i]))
 		}
-		stride := total/demandSample + 1
+		stride := total/DemandSample + 1
 		next := 0
 		for i := range v.Nodes {
 			allocs := allocsOn(&v.Nodes[i])

@@ -19,7 +19,7 @@ func addMagneticEntries(v *view.View, now job.Time, entries []Entry) []Entry {
 	isAttracted := attractionTest(v, now)
 	var attracted []int
 	for i := range entries {
-		if entries[i].Tasks == 0 && isAttracted(&entries[i]) { // once for a split array
+		if entries[i].Tasks == 0 && !entries[i].isPlaced && isAttracted(&entries[i]) { // once for a split array
 			attracted = append(attracted, i)
 		}
 	}

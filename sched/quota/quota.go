@@ -259,8 +259,10 @@ func (a *account) addScopes(r *resource, hasGuarantee bool, g accounting.Guarant
 func (a *account) isCoveredBy(s *scope) bool { return slices.Contains(a.covers[s.resource.index], s) }
 
 // sharesGuarantee reports whether any guarantee can cover the jobs of both accounts.
-func (a *account) sharesGuarantee(other *account) bool {
-	return slices.ContainsFunc(a.covers, func(covers []*scope) bool { return slices.ContainsFunc(covers, other.isCoveredBy) })
+func (a *account) sharesGuarantee(other *account) bool { return a.hasCover(other.isCoveredBy) }
+
+func (a *account) hasCover(matches func(*scope) bool) bool {
+	return slices.ContainsFunc(a.covers, func(covers []*scope) bool { return slices.ContainsFunc(covers, matches) })
 }
 
 // excess returns by how much n exceeds limit, or 0.

@@ -37,7 +37,7 @@ func (r *recordingPlanner) plan(snap *state.Snapshot, now job.Time, quick bool) 
 	if r.cycles == nil || len(plan.Starts)+len(plan.Diagnoses) == 0 {
 		return plan
 	}
-	if err := r.cycles.Add(snap, now, cycleBudget(quick), plan); err != nil {
+	if err := r.cycles.AddView(snap, r.view(snap), now, cycleBudget(quick), plan); err != nil {
 		r.log.Warn("failed to record scheduling cycle; recording disabled", "err", err)
 		r.cycles = nil
 	}

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"maps"
 	"slices"
 
 	"muster/job"
@@ -35,8 +36,22 @@ func (s *Scheduler) updateSkipped(snap *state.Snapshot) bool {
 	return released || s.arraysPaused != wasPaused
 }
 
-// skipReason returns why the scheduler skips a pending job, or nil if it does not.
-func (s *Scheduler) skipReason(j *job.Job) []job.PendingReason {
+// skipSet is an immutable copy of what the scheduler skips, which a survey can share.
+type skipSet struct {
+	quarantine   quarantine
+	arraysPaused bool
+}
+
+func (s *Scheduler) currentSkips() *skipSet {
+	return &skipSet{quarantine{maps.Clone(s.quarantine.culprits), maps.Clone(s.quarantine.perUser)}, s.arraysPaused}
+}
+
+func (s *skipSet) isEmpty() bool { return len(s.quarantine.culprits) == 0 && !s.arraysPaused }
+
+func (s *skipSet) has(j *job.Job) bool { return s.reason(j) != nil }
+
+// reason returns why the scheduler skips a pending job, or nil if it does not.
+func (s *skipSet) reason(j *job.Job) []job.PendingReason {
 	switch {
 	case s.quarantine.contains(j):
 		return []job.PendingReason{{Reason: job.ReasonSystemFailure, Detail: quarantineDetail}}
@@ -46,15 +61,15 @@ func (s *Scheduler) skipReason(j *job.Job) []job.PendingReason {
 	return nil
 }
 
-// withSkipReasons returns plan with a pending reason for each skipped job. It does not modify plan.
-func (s *Scheduler) withSkipReasons(plan *sched.Plan, snap *state.Snapshot) *sched.Plan {
-	if len(s.quarantine.culprits) == 0 && !s.arraysPaused {
+// withReasons returns plan with a pending reason for each skipped job. It does not modify plan.
+func (s *skipSet) withReasons(plan *sched.Plan, snap *state.Snapshot) *sched.Plan {
+	if s.isEmpty() {
 		return plan
 	}
 	out := *plan
 	out.Diagnoses = slices.Clone(plan.Diagnoses)
 	for j := range snap.PendingJobs() {
-		if reasons := s.skipReason(j); reasons != nil {
+		if reasons := s.reason(j); reasons != nil {
 			out.Diagnoses = append(out.Diagnoses, sched.Diagnosis{Job: j.ID, Reasons: reasons})
 		}
 	}

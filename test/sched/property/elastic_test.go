@@ -340,7 +340,7 @@ func (w *elasticWorkload) recoverJobs() bool {
 func (w *elasticWorkload) schedule(quick bool) bool {
 	snap := w.Snapshot()
 	w.budget.Quick = quick
-	plan := w.cache.Schedule(w.feed.Update(snap), w.Time, w.budget)
+	plan := w.plan(snap)
 	w.wake = plan.Wake
 	w.checkEvictions(plan)
 	hasActed := w.apply(feed.Commands(plan, snap)...)

@@ -82,9 +82,14 @@ func (s *simulation) checkPromisesFit(b bookings) {
 	}
 }
 
-// checkColdPlan checks that a new feed and an empty cache lead to the same plan as p.
+// checkColdPlan checks that a new feed and an empty cache lead to the same plan as p. A full cycle on a shortlist must
+// even agree with one on the whole queue, whereas a quick one may end sooner.
 func (s *simulation) checkColdPlan(p *sched.Plan) {
-	cold := sched.Schedule(feed.New().Update(s.Snapshot()), s.Time, s.budget)
+	v := feed.New().Update(s.Snapshot())
+	if p.Quick && p.Shortlist != nil {
+		v = v.Only(p.Shortlist)
+	}
+	cold := sched.Schedule(v, s.Time, s.budget)
 	snap := s.Snapshot()
 	sameCommands := reflect.DeepEqual(feed.Commands(cold, snap), feed.Commands(p, snap))
 	if !sameCommands || !reflect.DeepEqual(feed.Promises(cold, snap), feed.Promises(p, snap)) {

@@ -1,6 +1,7 @@
 package property
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -20,6 +21,7 @@ import (
 	"muster/slurm/opt"
 	"muster/state"
 	"muster/test/framework/handlertest"
+	"muster/test/framework/survey"
 )
 
 // slurmDefaults begins every cluster file here. The oracles know Slurm's rules, and each test turns on the others that it is about.
@@ -104,6 +106,7 @@ type testCluster struct {
 	// only the jobs ahead of it in queue postpone that start.
 	allowOvertaking bool
 	runToLimit      bool              // no job ends before its time limit
+	usesShortlist   bool              // decide as a controller with a long queue does
 	quickCycleFirst bool              // run a quick cycle before every full one
 	singleUser      bool              // alice submits all jobs instead of alternating with bob
 	onPlan          func(*sched.Plan) // if not nil, called with each plan before it is committed
@@ -208,11 +211,21 @@ func (tc *testCluster) advanceMinute() {
 	tc.runCycle(false)
 }
 
+var forcesShortlist = flag.Bool("shortlist", false, "decide on a shortlist in every test, and not only in some runs of the random ones")
+
+// plan runs a cycle with the cluster's budget.
+func (tc *testCluster) plan(snap *state.Snapshot) *sched.Plan {
+	if tc.usesShortlist || *forcesShortlist {
+		return survey.Schedule(&tc.cache, tc.feed.Update(snap), tc.Time, tc.budget)
+	}
+	return tc.cache.Schedule(tc.feed.Update(snap), tc.Time, tc.budget)
+}
+
 // runCycle runs a quick or full scheduling cycle, checks the plan and commits it.
 func (tc *testCluster) runCycle(quick bool) {
 	snap := tc.Snapshot()
 	tc.budget.Quick = quick
-	plan := tc.cache.Schedule(tc.feed.Update(snap), tc.Time, tc.budget)
+	plan := tc.plan(snap)
 	tc.checkPlan(plan)
 	if tc.onPlan != nil {
 		tc.onPlan(plan)

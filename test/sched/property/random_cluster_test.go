@@ -71,7 +71,12 @@ func TestRandomClusters_ReplayIsExact(t *testing.T) {
 
 // checkReplay records p in a log that keeps one cycle, and replays it.
 func (s *simulation) checkReplay(log *cyclelog.Log, p *sched.Plan) {
-	if err := log.Add(s.Snapshot(), s.Time, s.budget, p); err != nil {
+	v := s.feed.Update(s.Snapshot())
+	if p.Shortlist != nil { // the recorded cycle has only its own diagnoses
+		v = v.Only(p.Shortlist)
+		p = s.cache.Schedule(v, s.Time, s.budget)
+	}
+	if err := log.AddView(s.Snapshot(), v, s.Time, s.budget, p); err != nil {
 		s.t.Fatal(err)
 	}
 	files, err := cyclelog.Files(log.Dir())

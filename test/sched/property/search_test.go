@@ -154,6 +154,7 @@ func newSimulation(t *testing.T, c scenario, nodes, seed int) *simulation {
 		missedPreemptCycles: map[job.ID]int{}, idleCycles: map[job.ID]int{}}
 	s.budget = sched.Budget{Steps: 2_000_000, Planned: state.MaxPromises, GridNodes: seed % 2}
 	s.quickCycleFirst = seed%4 > 1
+	s.usesShortlist = seed%5 == 0
 	s.onPlan = s.runOracles
 	for n := 1; n <= nodes && strings.Contains(fmt.Sprint(c.options), enforceBinding); n++ {
 		r := &state.NodeRegister{Name: fmt.Sprint("n", n), BootID: "b", Journal: "j"}

@@ -37,6 +37,7 @@ import (
 	"muster/sched/wake"
 	"muster/state"
 	"muster/test/framework/handlertest"
+	"muster/test/framework/survey"
 )
 
 // epoch is the time at which every scenario begins: 2027-01-04T00:00:00Z, a Monday.
@@ -47,13 +48,14 @@ const maxCyclesPerInstant = 100
 
 // variant selects one of the scheduler's code paths. All must reach the same decisions.
 type variant struct {
-	name       string
-	gridNodes  int  // see sched.Budget
-	quickFirst bool // run a quick cycle before every full one
+	usesShortlist bool
+	name          string
+	gridNodes     int  // see sched.Budget
+	quickFirst    bool // run a quick cycle before every full one
 }
 
 func variants() []variant {
-	return []variant{{name: "exact"}, {name: "grid", gridNodes: 1}, {name: "quick", quickFirst: true}}
+	return []variant{{name: "exact"}, {name: "grid", gridNodes: 1}, {name: "quick", quickFirst: true}, {name: "shortlist", quickFirst: true, usesShortlist: true}}
 }
 
 // controller is a single controller whose clock moves only when the scenario says so. It
@@ -218,7 +220,11 @@ func (c *controller) runCycle(quick bool) bool {
 	budget.GridNodes = c.variant.gridNodes
 	budget.Quick = quick
 	snap := c.Snapshot()
-	plan := c.cache.Schedule(c.feed.Update(snap), c.Time, budget)
+	schedule := (*sched.Cache).Schedule
+	if c.variant.usesShortlist {
+		schedule = survey.Schedule
+	}
+	plan := schedule(&c.cache, c.feed.Update(snap), c.Time, budget)
 	if !quick {
 		c.plan = plan
 	}
