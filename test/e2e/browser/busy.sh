@@ -143,6 +143,13 @@ await() {
 	submit "$second" vision lr-sweep --array=0-11%2 --gpus-per-node=4 -c8 -t75 train.sh
 	submit "$third" product nightly-index --gpus=2 -t90 --begin=now+5hours train.sh
 	submit "$first" language export-weights --gpus=1 -t30 --hold train.sh
+
+	# These have long names.
+	team=foundation-models-multimodal-evaluation
+	sacctmgr -i add account $team Parent=research
+	sacctmgr -i add user "$first" Account=$team
+	submit "$first" $team llama3-70b-sft-lr3e-4-bs256-seed42-with-curriculum-and-longer-warmup -c2 -t600 train.sh
+	as "$first" muster service create document-embeddings-multilingual-large-v3 --replicas=0-2 --account=$team train.sh
 	as "$first" muster service create chat --replicas=1-2 --ready=/health train.sh
 } > /dev/null
 

@@ -34,6 +34,7 @@ var busyViews = []struct{ name, path string }{
 	{"job-failed", "/jobs/2"},
 	{"job-rerun", "/jobs/2/rerun"},
 	{"job-recovered", "/jobs/4"},
+	{"job-long-name", "/jobs/15"},
 	{"services", "/services"},
 	{"service", "/services/chat"},
 	{"schedule", "/schedule"},
@@ -60,6 +61,24 @@ const seriousViolations = `axe.run().then((result) => result.violations
 	.filter((v) => v.impact === "serious" || v.impact === "critical")
 	.map((v) => v.id + ": " + v.nodes[0].html.slice(0, 200) + "\n" + v.nodes[0].failureSummary))`
 
+// cutOffTexts is a script that lists the texts that an ancestor hides in part, unless the reader can scroll to the rest or it has a tooltip.
+// On a desktop, tables must fit without scrolling.
+const cutOffTexts = `[...document.querySelectorAll("header *, main *")]
+	.filter((e) => e.checkVisibility() && e.clientWidth > 1 && e.innerText?.trim() && !e.closest(".xterm, pre, textarea, select, [title]"))
+	.filter((e) => {
+		const { overflowX, overflowY } = getComputedStyle(e);
+		const hides = (overflow) => overflow === "hidden" || overflow === "clip";
+		const isTooWide = e.scrollWidth > e.clientWidth + 1;
+		return isTooWide && (hides(overflowX) || innerWidth > 1000 && e.matches(".table-scroll")) || hides(overflowY) && e.scrollHeight > e.clientHeight + 2;
+	})
+	.map((e) => e.className + ": " + e.innerText.slice(0, 80).replaceAll("\n", " "))`
+
+// unreachableControls is a script that lists what looks clickable, but cannot get the keyboard's focus. Graphics have a table beside them.
+const unreachableControls = `[...document.querySelectorAll("header *, main *")]
+	.filter((e) => e.checkVisibility() && getComputedStyle(e).cursor === "pointer" && !e.closest("canvas, svg, label, .xterm, :disabled"))
+	.filter((e) => { for (let at = e; at; at = at.parentElement) if (at.tabIndex >= 0 && !at.matches(".table-scroll")) return false; return !e.querySelector("a[href], button"); })
+	.map((e) => e.outerHTML.slice(0, 120))`
+
 // startBusyCluster returns the URL of a busy cluster and an operator's token.
 func startBusyCluster(t *testing.T) (url, token string) {
 	bin := cluster.BinDir(t)
@@ -76,7 +95,7 @@ func startBusyCluster(t *testing.T) (url, token string) {
 	return strings.Trim(match[1], `"'`), match[2]
 }
 
-// Every view is accessible in both themes, fits a phone, and loads nothing from elsewhere.
+// Every view is accessible in both themes, fits a phone, cuts nothing off, and loads nothing from elsewhere.
 func TestViews(t *testing.T) {
 	axe, err := os.ReadFile("../../../ctld/http/web/ui/node_modules/axe-core/axe.min.js")
 	if err != nil {
@@ -98,6 +117,12 @@ func TestViews(t *testing.T) {
 			}
 			if evaluate[bool](p, "document.documentElement.scrollWidth > innerWidth") {
 				t.Errorf("%s (%s) scrolls sideways", name, variant.name)
+			}
+			for _, text := range evaluate[[]string](p, cutOffTexts) {
+				t.Errorf("%s (%s) cuts off %s", name, variant.name, text)
+			}
+			for _, element := range evaluate[[]string](p, unreachableControls) {
+				t.Errorf("%s (%s): the keyboard does not reach %s", name, variant.name, element)
 			}
 			if *screenshotDir != "" {
 				p.check(os.MkdirAll(*screenshotDir, 0o755))
