@@ -38,7 +38,7 @@ func (f *Filter) Append(dst, data []byte) []byte {
 		r, n := utf8.DecodeRune(data)
 		switch {
 		case r == escape:
-			if n = sequenceLength(data); n > 0 {
+			if n = SequenceLength(data); n > 0 {
 				dst = f.appendSequence(dst, data[:n])
 			}
 		case r == '\n':
@@ -85,9 +85,9 @@ func Plain(line []byte) string {
 	}, string(f.Append(nil, line)))
 }
 
-// sequenceLength returns the length of the escape sequence at the start of data, or 0 if more is needed. A
+// SequenceLength returns the length of the escape sequence at the start of data, or 0 if more is needed. A
 // malformed sequence ends before the offending byte, so that it cannot hide the lines that follow.
-func sequenceLength(data []byte) int {
+func SequenceLength(data []byte) int {
 	if len(data) < 2 {
 		return 0
 	}

@@ -28,7 +28,7 @@ type Request struct {
 	Path   []byte // not a string, which JSON would force into UTF-8
 	Offset int64
 	Limit  int64
-	// Search, if set, asks for the lines from Offset on that contain it, ignoring the case of ASCII letters.
+	// Search, if set, asks for the lines from Offset on that contain it as they are displayed, ignoring the case of ASCII letters.
 	Search []byte
 	// Stat, if set, asks for the status, the size and the last Limit bytes of each of these files instead.
 	Stat [][]byte

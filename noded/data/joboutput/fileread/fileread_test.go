@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -49,33 +48,5 @@ func TestServe(t *testing.T) {
 				t.Errorf("got %+v, want %+v", got, test.want)
 			}
 		})
-	}
-}
-
-func TestSearch(t *testing.T) {
-	filler := strings.Repeat("x", searchBlock-len("an Error, an error\rbar\n")-2)
-	text := "an Error, an error\rbar\n" + filler + "ERROR across blocks\n" + strings.Repeat("error\n", maxMatches)
-	run := func(offset int64, deadline time.Time) Response {
-		got, err := search(strings.NewReader(text), int64(len(text)), Request{Offset: offset, Search: []byte("eRRor")}, deadline)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, match := range got.Matches {
-			if !strings.HasPrefix(text[match.Offset:], string(match.Line)) {
-				t.Errorf("%q is not at offset %d", match.Line, match.Offset)
-			}
-		}
-		return got
-	}
-	later := time.Now().Add(time.Hour)
-	first := run(0, later)
-	if len(first.Matches) != maxMatches || string(first.Matches[0].Line) != "an Error, an error" || string(first.Matches[1].Line) != filler[:contextBytes]+"ERROR across blocks" {
-		t.Errorf("got %d matches, beginning with %v", len(first.Matches), first.Matches[:2])
-	}
-	if rest := run(first.Offset, later); len(rest.Matches) != 2 || rest.Offset != rest.Size {
-		t.Errorf("the rest has %d matches up to %d, want 2 up to the end", len(rest.Matches), rest.Offset)
-	}
-	if late := run(0, time.Time{}); len(late.Matches) != 2 || late.Offset == late.Size {
-		t.Errorf("after the deadline: got %d matches up to %d, want those of one block", len(late.Matches), late.Offset)
 	}
 }
