@@ -141,8 +141,11 @@ func (o *Options) apply(opt *Option, value string, from Source) error {
 	if err := opt.checkAllowed(value, o.in.UID); err != nil {
 		return err
 	}
-	if from < FromCommandLine && len(o.preferred) > 0 && isExcluded(opt.Name, value, o.preferred) {
-		return nil
+	if from < FromCommandLine && len(o.preferred) > 0 {
+		var remains bool
+		if value, remains = withoutExcluded(opt.Name, value, o.preferred); !remains {
+			return nil
+		}
 	}
 	if from == FromDirective && slices.Contains(o.disabled, opt.Name) {
 		return nil

@@ -29,7 +29,7 @@ func terms(name, value string) []string {
 	}
 	var out []string
 	for item := range strings.SplitSeq(strings.ToLower(value), ",") {
-		item = strings.TrimPrefix(item, "gres/")
+		item = strings.TrimPrefix(strings.TrimPrefix(item, "gres/"), "gres:")
 		if i := strings.IndexAny(item, ":="); i >= 0 {
 			item = item[:i]
 		}
@@ -38,28 +38,35 @@ func terms(name, value string) []string {
 	return out
 }
 
-// isExcluded reports whether the overrides exclude all that an option asks for. An option that also asks for
-// something else, such as --gres=gpu:1,nvme:1, must not vanish, so its conflict remains an error.
-func isExcluded(name, value string, overrides []ParsedFlag) bool {
-	remaining := terms(name, value)
+// withoutExcluded returns an option's value without the items that the overrides exclude, such as the GPU of --gres=gpu:1,nvme:1.
+// It reports whether anything remains of the option.
+func withoutExcluded(name, value string, overrides []ParsedFlag) (string, bool) {
+	var winners []string
 	for _, g := range overrides {
-		for _, winner := range terms(g.Flag.Name, g.Value) {
-			remaining = slices.DeleteFunc(remaining, func(term string) bool {
-				return slices.Contains(exclusions, [2]string{term, winner}) || slices.Contains(exclusions, [2]string{winner, term})
-			})
-		}
+		winners = append(winners, terms(g.Flag.Name, g.Value)...)
 	}
-	return len(remaining) == 0
+	isExcluded := func(item string) bool {
+		term := terms(name, item)[0]
+		return slices.ContainsFunc(winners, func(winner string) bool {
+			return slices.Contains(exclusions, [2]string{term, winner}) || slices.Contains(exclusions, [2]string{winner, term})
+		})
+	}
+	items := slices.DeleteFunc(strings.Split(value, ","), isExcluded)
+	return strings.Join(items, ","), len(items) > 0
 }
 
-// Override returns given followed by overrides, without the options in given that cannot be combined with these.
+// Override returns given followed by overrides, without what in given cannot be combined with these.
 func Override(given, overrides []ParsedFlag) []ParsedFlag {
-	kept := slices.DeleteFunc(slices.Clone(given), func(g ParsedFlag) bool {
+	var kept []ParsedFlag
+	for _, g := range given {
 		// Unlike other options, a container option that is repeated in one list does not replace its value.
 		repeats := func(o ParsedFlag) bool { return containerKey(o.Flag.Name) == containerKey(g.Flag.Name) }
-		isContainerOption := strings.Contains(g.Flag.Name, "container-")
-		return isExcluded(g.Flag.Name, g.Value, overrides) || isContainerOption && slices.ContainsFunc(overrides, repeats)
-	})
+		isRepeated := strings.Contains(g.Flag.Name, "container-") && slices.ContainsFunc(overrides, repeats)
+		if value, remains := withoutExcluded(g.Flag.Name, g.Value, overrides); remains && !isRepeated {
+			g.Value = value
+			kept = append(kept, g)
+		}
+	}
 	return append(kept, overrides...)
 }
 

@@ -59,13 +59,17 @@ type Remote struct {
 	// be nil.
 	SiteOptions func() []api.SiteOption
 
-	original  *job.Request // of the job that is submitted again, or nil
-	overrides []string     // arguments that take precedence over the Options of every component
-	replaces  bool         // see Rerun.Replaces
+	// Overrides holds arguments of sbatch for every component. They replace the options and directives that they cannot be combined
+	// with, as --mem replaces --mem-per-cpu.
+	Overrides []string
+	GPUs      GPUChoice
+
+	original *job.Request // of the job that is submitted again, or nil
+	replaces bool         // see Rerun.Replaces
 
 	// These are set by Request.
 	snapshot          opt.SnapshotMode
-	overridesSnapshot bool // overrides has --snapshot
+	overridesSnapshot bool // Overrides has --snapshot
 }
 
 // Request validates the submission as sbatch does and returns its request, with warnings for the
@@ -167,6 +171,9 @@ func (r *Remote) checkSize() error {
 	if !r.Independent {
 		size *= components
 	}
+	for _, arg := range r.Overrides {
+		size += components * len(arg)
+	}
 	size += components * (directives.bytes + len(r.Dir))
 	if size > maxOptionBytes {
 		return fmt.Errorf("the options and directives of all components exceed %d bytes", maxOptionBytes)
@@ -209,10 +216,10 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		Independent:       r.Independent,
 		Getenv:            r.inputVariable,
 		Check:             newNodeListCheck(),
-		PreferCommandLine: r.original != nil,
+		PreferCommandLine: r.original != nil || len(r.Overrides) > 0 || r.GPUs != GPUChoice{},
 	}
 	flags := input.Flags()
-	overrides, err := parseOptions(r.overrides, flags)
+	overrides, err := parseOptions(r.Overrides, flags)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -222,16 +229,47 @@ func (r *Remote) resolve(input *opt.Input) ([]*opt.Options, []string, error) {
 		if err != nil {
 			return nil, nil, err
 		}
-		given = slices.DeleteFunc(given, func(g opt.ParsedFlag) bool {
-			return r.replaces && slices.ContainsFunc(overrides, func(o opt.ParsedFlag) bool { return o.Flag == g.Flag })
-		})
-		given = opt.Override(given, overrides)
+		given = r.override(given, overrides)
 		for _, g := range given {
 			sources.IgnorePBS = sources.IgnorePBS || g.Flag.Name == "ignore-pbs"
 		}
 		sources.CommandLine = append(sources.CommandLine, given)
 	}
+	if r.GPUs != (GPUChoice{}) {
+		if sources.CommandLine, err = r.chooseGPUs(sources, flags); err != nil {
+			return nil, nil, err
+		}
+	}
 	return sources.Resolve()
+}
+
+func (r *Remote) override(given, overrides []opt.ParsedFlag) []opt.ParsedFlag {
+	given = slices.DeleteFunc(slices.Clone(given), func(g opt.ParsedFlag) bool {
+		return r.replaces && slices.ContainsFunc(overrides, func(o opt.ParsedFlag) bool { return o.Flag == g.Flag })
+	})
+	return opt.Override(given, overrides)
+}
+
+// chooseGPUs returns the command line of each component with the options that r.GPUs stands for.
+func (r *Remote) chooseGPUs(sources Sources, flags []opt.Flag) (commandLines [][]opt.ParsedFlag, err error) {
+	sources.skipsValidation = true // the choice may settle a conflict
+	sources.Check = newNodeListCheck()
+	components, _, err := sources.Resolve()
+	if err != nil {
+		return nil, err
+	}
+	for i, o := range components {
+		args, err := r.GPUs.options(o)
+		if err != nil {
+			return nil, err
+		}
+		chosen, err := parseOptions(args, flags)
+		if err != nil {
+			return nil, err
+		}
+		commandLines = append(commandLines, r.override(sources.commandLine(i), chosen))
+	}
+	return commandLines, nil
 }
 
 func parseOptions(args []string, flags []opt.Flag) ([]opt.ParsedFlag, error) {

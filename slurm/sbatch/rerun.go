@@ -23,6 +23,8 @@ type Rerun struct {
 	Failed  bool     // run only the failed tasks of an array
 	Tasks   string   // run only these tasks, as in --array
 	Force   bool     // run although the original may still be running on a silent node, or the new job cannot start
+	// GPUs changes the GPUs of every component.
+	GPUs GPUChoice
 	// LeavesDependents keeps the new job from taking the place of an original that did not succeed.
 	LeavesDependents bool
 	// Replaces drops the options that More gives again, which would pile up over a series of changes.
@@ -216,7 +218,7 @@ func (r *Rerun) remote(original *api.Original) *Remote {
 	remote := &Remote{
 		Script: r.Script, Options: [][]string{nil}, Independent: q.Invocation.Independent, IgnoreDirectives: q.Invocation.IgnoreDirectives,
 		Environment: environment[:min(int(q.Invocation.Exported), len(environment))], Dir: q.Batch.SubmitDir, DefaultName: q.Name,
-		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q, overrides: r.More, replaces: r.Replaces,
+		SubmitLine: r.SubmitLine, UID: r.UID, Now: r.Now, SiteOptions: r.SiteOptions, original: q, Overrides: r.More, GPUs: r.GPUs, replaces: r.Replaces,
 	}
 	if len(r.Script) == 0 {
 		remote.Script = original.Script

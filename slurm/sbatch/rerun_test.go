@@ -152,12 +152,14 @@ func TestRerun_OverridesMutuallyExclusiveOptions(t *testing.T) {
 	}
 }
 
-func TestRerun_KeepsConflictsThatItCannotResolve(t *testing.T) {
+func TestRerun_ResolvesConflictsOnlyWithTheOriginal(t *testing.T) {
 	_, original := submitted(t, "#!/bin/sh\n", []string{"--gres=gpu:1,nvme:1"})
-	for _, more := range [][]string{{"--gpus-per-node=2"}, {"--mem=1G", "--mem-per-cpu=50"}} {
-		if _, _, err := (&Rerun{More: more}).Request(original); err == nil || !strings.Contains(err.Error(), "mutually exclusive") {
-			t.Errorf("%q: got the error %v", more, err)
-		}
+	request, _, err := (&Rerun{More: []string{"--gpus-per-node=2"}}).Request(original)
+	if err != nil || describeResources(request) != "node=nvme:1,gpu:2" {
+		t.Errorf("got %+v, %v; want the new GPUs and the old disk", request, err)
+	}
+	if _, _, err := (&Rerun{More: []string{"--mem=1G", "--mem-per-cpu=50"}}).Request(original); err == nil || !strings.Contains(err.Error(), "mutually exclusive") {
+		t.Errorf("got the error %v", err)
 	}
 }
 

@@ -29,6 +29,8 @@ type Sources struct {
 	PreferCommandLine bool
 	// Check, if not nil, can reject a component before the next component is resolved.
 	Check func(*opt.Options) error
+
+	skipsValidation bool // Resolve returns the options as they were given, and derives nothing from them
 }
 
 // Resolve returns the validated options of every heterogeneous job component. Options that are not
@@ -109,14 +111,18 @@ func FormatOption(g opt.ParsedFlag) string {
 	return "--" + g.Flag.Name
 }
 
+// commandLine returns the command line of component n. If the script has more components than the command line, the options of
+// the command line's last component apply to the rest.
+func (s *Sources) commandLine(n int) []opt.ParsedFlag {
+	if len(s.CommandLine) == 0 {
+		return nil
+	}
+	return s.CommandLine[min(n, len(s.CommandLine)-1)]
+}
+
 // resolveComponent applies and validates the options of component n.
 func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag, n int, getenv func(string) (string, bool)) error {
-	// If the script has more components than the command line, the options of the command line's
-	// last component apply to the rest.
-	var commandLine []opt.ParsedFlag
-	if len(s.CommandLine) > 0 {
-		commandLine = s.CommandLine[min(n, len(s.CommandLine)-1)]
-	}
+	commandLine := s.commandLine(n)
 	if s.PreferCommandLine {
 		o.Prefer(commandLine)
 	}
@@ -136,6 +142,9 @@ func (s *Sources) resolveComponent(o *opt.Options, directives [][]opt.ParsedFlag
 	}
 	if err := o.Apply(commandLine, opt.FromCommandLine); err != nil {
 		return err
+	}
+	if s.skipsValidation {
+		return nil
 	}
 	o.ReachesSteps = n == 0
 	return o.Finish()

@@ -72,7 +72,9 @@ func (r *Rerun) takesPlace(original *api.Original, request *api.SubmitRequest, s
 	return original.Terms != nil && !r.LeavesDependents && !request.TestOnly && selected.Overlaps(original.Terms.Unsuccessful)
 }
 
-func (r *Rerun) hasChanges() bool { return len(r.Script) > 0 || r.Options != nil || len(r.More) > 0 }
+func (r *Rerun) hasChanges() bool {
+	return len(r.Script) > 0 || r.Options != nil || len(r.More) > 0 || r.GPUs != GPUChoice{}
+}
 
 // changesDependency reports whether the changes of r have led to a --dependency other than the original's.
 func (r *Rerun) changesDependency(original *api.Original, dependency string) bool {
