@@ -95,7 +95,7 @@ func (v *Jobs) activityInState(j *job.Job) *api.WhyActivity {
 			nodes = append(nodes, s.Name)
 		}
 	}
-	a := &api.WhyActivity{Since: j.Times.Start}
+	a := &api.WhyActivity{Since: max(j.Times.AttemptStart(), j.Times.Resized)} // when it got its present nodes
 	switch {
 	case j.IsStagingOut():
 		a.Activity, a.Since, nodes = api.ActivityStagingOut, 0, j.StagingNodes()

@@ -37,7 +37,10 @@ const outcomes: Record<string, [string, Tone]> = {
   cancelled: ["Job cancelled", "neutral"],
 };
 
-export function describeOutcome({ outcome, open }: Incident): [text: string, tone: Tone] {
+export function describeOutcome({ outcome, open, replacement }: Incident): [text: string, tone: Tone] {
+  if (outcome === "restarted_job" && replacement) {
+    return ["Restarted on a new node", "ok"];
+  }
   if (outcome === "requeued" && open) {
     return ["Requeued, waiting", "warn"];
   }
