@@ -12,10 +12,20 @@ type JobSubmission struct {
 	CPUsPerTask      int               `json:"cpus_per_task,omitempty" minimum:"1"`
 	MemoryPerNode    Bytes             `json:"memory_per_node_bytes,omitempty" minimum:"1048576" doc:"Rounded up to whole MiB."`
 	TimeLimit        Seconds           `json:"time_limit_seconds,omitempty" minimum:"1" maximum:"1000000000" doc:"Rounded up to whole minutes."`
-	WorkingDirectory string            `json:"working_directory,omitempty" doc:"The default is the user's home directory."`
+	WorkingDirectory string            `json:"working_directory,omitempty" doc:"The default is the user's home directory, which ~ stands for. The job fails if the directory does not exist."`
 	ContainerImage   string            `json:"container_image,omitempty"`
 	Options          []string          `json:"options,omitempty" maxItems:"200" doc:"Further options of sbatch, such as --array=0-9."`
 	Environment      map[string]string `json:"environment,omitempty" doc:"HOME, USER, LOGNAME, SHELL and PATH have defaults."`
+
+	Overrides JobOverrides `json:"overrides,omitzero" required:"false"`
+}
+
+// JobOverrides replaces what the script and the other options of a job request for a resource, in whichever spelling. It applies
+// to every component of a heterogeneous job.
+type JobOverrides struct {
+	Options     []string `json:"options,omitempty" maxItems:"200" doc:"Options of sbatch. Each also replaces those that it cannot be combined with, as --mem replaces --mem-per-cpu."`
+	GPUsPerNode *int     `json:"gpus_per_node,omitempty" minimum:"0" doc:"Replaces every count of GPUs, such as --gpus, and keeps their type."`
+	GPUType     string   `json:"gpu_type,omitempty" maxLength:"256" example:"gpu:h100" doc:"As in --gres, without a count. It keeps the job's count of GPUs. A job without one gets one GPU per node."`
 }
 
 // JobScript describes how a batch job was submitted.
@@ -39,6 +49,8 @@ type JobRerun struct {
 	Force   bool     `json:"force,omitempty" doc:"Submit the job although it may still be running on the silent_nodes of JobScript, or the new job could never start."`
 
 	LeaveDependents bool `json:"leave_dependents,omitempty" doc:"Do not let the new job take the place of one that did not succeed."`
+
+	Overrides JobOverrides `json:"overrides,omitzero" required:"false"`
 }
 
 // SubmittedJob is the result of a JobSubmission or a JobRerun.
@@ -47,6 +59,8 @@ type SubmittedJob struct {
 	Warnings []string `json:"warnings"`
 
 	Resumed []ResumedJob `json:"resumed,omitempty" doc:"After a rerun, what has become of the jobs that depended on the original."`
+	// ResumeInterrupted is explained in Warnings.
+	ResumeInterrupted bool `json:"resume_interrupted,omitempty" doc:"Not all of those jobs were handled. Repeat the request with the same Idempotency-Key to handle the rest."`
 }
 
 // ResumedJob is a job, or some tasks of an array, behind a job that was submitted again.

@@ -40,6 +40,8 @@ var (
 	MethodJob = View[JobQuery, v1.Job]{Name: "view.job", Read: api.ReadLive}
 	// MethodJobWhy explains a job in any state.
 	MethodJobWhy = View[JobWhyQuery, v1.JobWhy]{Name: "view.job.why", Read: api.ReadLinearizable}
+	// MethodJobPipeline returns the graph of a job's pipeline; since version 2.
+	MethodJobPipeline = View[JobQuery, pages.Pipeline]{Name: "view.job.pipeline", Read: api.ReadLive}
 	// MethodJobTelemetry returns a job's usage over time.
 	MethodJobTelemetry = View[JobTelemetryQuery, v1.JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}
 	// MethodJobOutput returns a part of a job's output.

@@ -60,23 +60,12 @@ func listPipelines(p *readmodel.Pipelines, parts []pipeline.Part) (*api.StagesRe
 	for _, part := range parts {
 		from = append(from, part.Stage)
 	}
-	// The oldest job of each owner bounds the search of the history.
-	oldest := map[uint32]*job.Job{}
-	for _, s := range slices.Concat(from, p.Ancestors(from...)) {
-		if j := s.Records[0]; oldest[j.Owner.UID] == nil || j.Times.Submit < oldest[j.Owner.UID].Times.Submit {
-			oldest[j.Owner.UID] = j
-		}
-	}
-	for _, s := range from {
-		if j := oldest[s.Records[0].Owner.UID]; j != nil {
-			delete(oldest, j.Owner.UID)
-			if err := p.LinkAll(j); err != nil {
-				return nil, err
-			}
-		}
+	stages, err := p.Connected(from...)
+	if err != nil {
+		return nil, err
 	}
 	var reply api.StagesReply
-	for _, s := range p.Pipeline(from...) {
+	for _, s := range stages {
 		stage := describeStage(p, pipeline.Part{Stage: s, Tasks: s.Tasks}, true)
 		for _, up := range p.Upstream(s) {
 			stage.After = append(stage.After, up.ID)

@@ -34,6 +34,7 @@ func jobMethods() []service.Method {
 	return []service.Method{
 		service.View(viewrpc.MethodJob, describeJobPage),
 		service.View(viewrpc.MethodJobWhy, explainJob),
+		service.View(viewrpc.MethodJobPipeline, describePipeline),
 		service.View(viewrpc.MethodJobTelemetry, newTelemetryReader().read),
 		service.View(viewrpc.MethodJobOutput, readJobOutput),
 		service.View(viewrpc.MethodJobOutputFiles, listJobOutput),

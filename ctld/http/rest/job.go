@@ -36,6 +36,9 @@ func registerJob(spec huma.API) {
 		OperationID: "explainJob", Path: "/jobs/{id}/why", Summary: "Explain why a job waits, is slow, or has failed",
 		Description: "An explanation costs a scheduling cycle, so do not poll it. The status is 429 if too many are requested.",
 	})
+	registerView(spec, viewrpc.MethodJobPipeline, huma.Operation{
+		OperationID: "getJobPipeline", Path: "/ui/jobs/{id}/pipeline", Summary: "Show the graph of a job's pipeline, and how to resume it",
+	})
 	registerView(spec, viewrpc.MethodJobTelemetry, huma.Operation{
 		OperationID: "getJobTelemetry", Path: "/jobs/{id}/telemetry", Summary: "Show how a job uses its GPUs, CPUs and memory",
 	})
@@ -56,7 +59,8 @@ func registerJob(spec huma.API) {
 	})
 	registerView(spec, viewrpc.MethodJobOutputSearch, huma.Operation{
 		OperationID: "searchJobOutput", Path: "/jobs/{id}/output/search", Summary: "Find the lines of an output file that contain a text",
-		Description: "A request ends after 100 matches or about two seconds. Follow next_cursor to search the rest of the file.",
+		Description: "The search sees the text as a terminal displays it: without escape sequences, and only the last state of a progress bar. " +
+			"A request ends after 100 matches or about two seconds. Follow next_cursor to search the rest of the file.",
 	})
 	file := &huma.MediaType{Schema: &huma.Schema{Type: huma.TypeString, Format: "binary"}}
 	register(spec, huma.Operation{

@@ -59,6 +59,12 @@ func registerJobSubmission(spec huma.API) {
 		OperationID: "rerunJob", Method: http.MethodPost, Path: "/jobs/{id}/rerun", Summary: "Submit one of the caller's jobs again, or some tasks of an array",
 		DefaultStatus: http.StatusCreated,
 	}, rerunJob)
+	register(spec, huma.Operation{
+		OperationID: "previewJob", Method: http.MethodPost, Path: "/ui/jobs/preview", Summary: "Show the request that a submission results in",
+	}, previewJob)
+	register(spec, huma.Operation{
+		OperationID: "previewRerun", Method: http.MethodPost, Path: "/ui/jobs/{id}/rerun/preview", Summary: "Show the request that a rerun results in",
+	}, previewRerun)
 }
 
 type scriptOutput struct{ Body v1.JobScript }
@@ -99,21 +105,34 @@ func getJobScript(ctx context.Context, in *viewrpc.JobQuery) (*scriptOutput, err
 	return &scriptOutput{Body: script}, nil
 }
 
-func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
-	client := httprpc.FromContext(ctx)
-	original, err := fetchOriginal(ctx, in.ID, true)
-	if err != nil {
-		return nil, err
-	}
+// parseRerun applies the changes to the submission of a job.
+func parseRerun(ctx context.Context, original *api.Original, id string, changes *v1.JobRerun) (*sbatch.Rerun, *api.SubmitRequest, []string, error) {
 	var fetchErr error
 	rerun := &sbatch.Rerun{
-		Script: []byte(in.Body.Script), Options: in.Body.Options, Failed: in.Body.Failed, Tasks: in.Body.Tasks, Force: in.Body.Force, LeavesDependents: in.Body.LeaveDependents,
-		SubmitLine: "POST " + v1.Prefix + "/jobs/" + in.ID + "/rerun", UID: client.Caller.UID, Now: time.Now(),
+		Script: []byte(changes.Script), Options: changes.Options, Failed: changes.Failed, Tasks: changes.Tasks, Force: changes.Force, LeavesDependents: changes.LeaveDependents,
+		More: changes.Overrides.Options, GPUs: gpuChoice(&changes.Overrides), Replaces: true,
+		SubmitLine: "POST " + v1.Prefix + "/jobs/" + id + "/rerun", UID: httprpc.FromContext(ctx).Caller.UID, Now: time.Now(),
 		SiteOptions: siteOptions(ctx, &fetchErr),
 	}
 	request, warnings, err := rerun.Request(original)
 	if err != nil {
-		return nil, cmp.Or(fetchErr, api.Invalid(err.Error()))
+		return nil, nil, nil, cmp.Or(fetchErr, api.Invalid(err.Error()))
+	}
+	return rerun, request, warnings, nil
+}
+
+func gpuChoice(overrides *v1.JobOverrides) sbatch.GPUChoice {
+	return sbatch.GPUChoice{PerNode: overrides.GPUsPerNode, Type: overrides.GPUType}
+}
+
+func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
+	original, err := fetchOriginal(ctx, in.ID, true)
+	if err != nil {
+		return nil, err
+	}
+	rerun, request, warnings, err := parseRerun(ctx, original, in.ID, &in.Body)
+	if err != nil {
+		return nil, err
 	}
 	out, err := submit(ctx, in.client(ctx), in, request, warnings)
 	if err != nil {
@@ -125,6 +144,7 @@ func rerunJob(ctx context.Context, in *rerunInput) (*submittedOutput, error) {
 		Submit: caller(ctx, api.MethodSubmit), Update: caller(ctx, api.MethodUpdateJob),
 	}
 	if out.Body.Resumed, err = rerun.Resume(cluster, original, request, out.job); err != nil {
+		out.Body.ResumeInterrupted = true
 		out.Body.Warnings = append(out.Body.Warnings, fmt.Sprintf("not all jobs behind job %s were resumed: %v", original.Job, err))
 	}
 	return out, nil
@@ -167,9 +187,11 @@ func parseSubmission(ctx context.Context, submission *v1.JobSubmission, submitLi
 	}
 	var fetchErr error
 	remote := &sbatch.Remote{
-		Script:  []byte(submission.Script),
-		Options: [][]string{sbatchOptions(submission)},
-		Dir:     dir,
+		Script:    []byte(submission.Script),
+		Options:   [][]string{sbatchOptions(submission)},
+		Overrides: submission.Overrides.Options,
+		GPUs:      gpuChoice(&submission.Overrides),
+		Dir:       dir,
 		Home: func() (home string) {
 			home, fetchErr = submitDirectory(ctx, client, new(v1.JobSubmission))
 			return home

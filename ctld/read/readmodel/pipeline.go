@@ -73,6 +73,26 @@ func (p *Pipelines) LinkAll(j *job.Job) error {
 	})
 }
 
+// Connected links and returns the stages that dependencies and reruns connect with the given ones, by ID.
+func (p *Pipelines) Connected(from ...*pipeline.Stage) ([]*pipeline.Stage, error) {
+	// The oldest job of each owner bounds the search of the history.
+	oldest := map[uint32]*job.Job{}
+	for _, s := range slices.Concat(from, p.Ancestors(from...)) {
+		if j := s.Records[0]; oldest[j.Owner.UID] == nil || j.Times.Submit < oldest[j.Owner.UID].Times.Submit {
+			oldest[j.Owner.UID] = j
+		}
+	}
+	for _, s := range from {
+		if j := oldest[s.Records[0].Owner.UID]; j != nil {
+			delete(oldest, j.Owner.UID)
+			if err := p.LinkAll(j); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return p.Pipeline(from...), p.Err()
+}
+
 // Describe returns a cause as the caller may know it.
 func (p *Pipelines) Describe(c *pipeline.Cause) *api.DependencyCause {
 	out := &api.DependencyCause{Kind: c.Kind, Via: c.Via, Links: uint32(c.Links)}

@@ -85,7 +85,7 @@ func TestGPUTypes_AreCountedAndCanBeChosen(t *testing.T) {
 	p.waitForText("h100: 8 free of 12")
 	p.fill("script", "#!/bin/sh\n#SBATCH --hold\ntrue\n")
 	p.fill("gpus_per_node", "2")
-	evaluate[bool](p, `document.getElementsByName("gpu_type")[0].selectedIndex = 1, true`)
+	p.pickOption("gpu_type", "gpu:h100")
 	p.saveAs("submit-gpu-type")
 	p.click("Submit job")
 	p.waitForStatus("Pending")
@@ -101,7 +101,7 @@ const interceptSubmissions = `{
 	window.sentKeys = [];
 	window.fetch = async (url, init) => {
 		const response = await fetch(url, init);
-		if (init.method !== "POST") {
+		if (init.method !== "POST" || url.endsWith("/preview")) {
 			return response;
 		}
 		sentKeys.push(init.headers["Idempotency-Key"]);
@@ -118,7 +118,9 @@ func TestSubmit_RetryCreatesOneJob(t *testing.T) {
 	submit := func(failure, message string) {
 		t.Helper()
 		evaluate[bool](p, "window.failure = () => "+failure+", true")
-		p.clickAndBeRefused("Submit job", message)
+		evaluate[bool](p, "window.expectsRefusal = true")
+		p.click("Submit job")
+		p.check(p.WaitFor(`document.querySelector("form [role=alert]").innerText.includes(` + quote(message) + ")")) // and not the preview
 	}
 	for name, path := range map[string]string{"new": "/jobs/new", "rerun": "/jobs/" + original + "/rerun"} {
 		p.visit(path)

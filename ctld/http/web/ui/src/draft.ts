@@ -11,10 +11,15 @@ interface Drafts {
 /** The signed-in user, or "" after a sign-out, so that a form that is still open saves nothing. */
 let owner = "";
 
+/** Returns the owner's current drafts. Whatever else the storage holds, such as another release's format, counts as none. */
 function read(): Drafts {
-  const stored: Drafts | null = JSON.parse(localStorage.getItem(storageKey) ?? "null");
-  const forms = Object.entries(stored?.user === owner ? stored.forms : {}).filter(([, form]) => Date.now() - form.savedAt < lifetimeMs);
-  return { user: owner, forms: Object.fromEntries(forms) };
+  try {
+    const stored: Drafts | null = JSON.parse(localStorage.getItem(storageKey) ?? "null");
+    const forms = Object.entries(owner && stored?.user === owner ? stored.forms : {}).filter(([, form]) => Date.now() - form.savedAt < lifetimeMs);
+    return { user: owner, forms: Object.fromEntries(forms) };
+  } catch {
+    return { user: owner, forms: {} };
+  }
 }
 
 function write(drafts: Drafts): void {
@@ -37,15 +42,14 @@ export function loadDraft<T>(form: string): T | undefined {
 
 /** Stores the draft of a form, or with undefined removes it. It returns false if the browser has no room for it. */
 export function saveDraft(form: string, value: unknown): boolean {
-  const drafts = read();
-  delete drafts.forms[form];
-  if (value !== undefined && owner) {
-    drafts.forms[form] = { savedAt: Date.now(), value };
-  }
+  const others = read();
+  delete others.forms[form];
+  const added = value !== undefined && owner ? { [form]: { savedAt: Date.now(), value } } : {};
   try {
-    write(drafts);
+    write({ ...others, forms: { ...others.forms, ...added } });
     return true;
   } catch {
+    write(others); // an earlier state of the form must not come back
     return false;
   }
 }
@@ -58,5 +62,5 @@ export function exportDrafts(): string {
 }
 
 export function importDrafts(text: string): void {
-  localStorage.setItem(storageKey, JSON.stringify(JSON.parse(text)));
+  localStorage.setItem(storageKey, text);
 }

@@ -13,7 +13,7 @@ import { initTheme } from "./theme";
 import { IncidentView } from "./views/incidents/incident";
 import { IncidentsView } from "./views/incidents/list";
 import { JobView } from "./views/job/job";
-import { RerunView } from "./views/job/script";
+import { RerunView } from "./views/job/rerun";
 import { JobsView } from "./views/jobs/list";
 import { SubmitView } from "./views/jobs/submit";
 import { NodesView } from "./views/nodes/map";

@@ -8,6 +8,7 @@ import { secondsBetween } from "../../time";
 import { JobActions } from "../jobs/actions";
 import { EndpointCard } from "./endpoint";
 import { OutputCard } from "./output";
+import { PipelineCard } from "./pipeline";
 import { FailuresCard, ScriptCard } from "./script";
 import { ArrayCard, IncidentsCard, MembersTable, StepsCard } from "./tables";
 import { TimelineCard } from "./timeline";
@@ -44,6 +45,7 @@ export function JobView({ id }: { id: string }) {
           {job.endpoint && <EndpointCard endpoint={job.endpoint} job={job} />}
           {job.array && job.array.failures.length > 0 && <FailuresCard id={id} failures={job.array.failures} canRerun={!!script.data?.can_rerun} />}
           {job.cause !== "completed" && <WhyCard key={String(job.endpoint?.ready)} path={path} job={job} isArray={!!job.array} />}
+          <PipelineCard path={path} job={job} />
           {job.array && <ArrayCard id={id} array={job.array} />}
           {job.standing_notes && (
             <Card title="Guarantee">
@@ -95,7 +97,7 @@ function Headline({ job }: { job: Job }) {
   );
   const size = [pluralize(job.node_count, "node"), job.gpus > 0 && pluralize(job.cpus, "CPU"), job.memory_bytes > 0 && formatBytes(job.memory_bytes)];
   return (
-    <div class="stats">
+    <div class="stats job-headline">
       {job.end_time ? <Result job={job} /> : null}
       <Stat label={isRestarted ? `Run time of ${countAttempts(job)}` : "Run time"}
         value={formatDuration(isRestarted ? runs.reduce((sum, seconds) => sum + seconds) : job.elapsed_seconds)} detail={runTime} />
@@ -118,7 +120,7 @@ function countAttempts({ attempts }: Job): string {
 function Result({ job }: { job: Job }) {
   const { state, cause, reason_text, exit_code, signal, end_time } = job;
   const status = signal ? `Signal ${signal}` : `Exit code ${exit_code ?? missing}`;
-  const isLong = (reason_text ?? "").length > 32; // it is quoted just below
+  const isLong = /.{33}|\S{13}/.test(reason_text ?? ""); // for a tile; it is quoted just below
   const value = cause === "completed" || cause === "unknown" || isLong ? status : (reason_text ?? humanize(state));
   const detail = `At ${formatTime(end_time)}`;
   return <Stat label="Result" value={value} detail={detail} tone={state === "COMPLETED" ? "ok" : state === "CANCELLED" ? undefined : "bad"} />;
@@ -143,6 +145,7 @@ function NodeList({ hostlist, count }: { hostlist: string; count: number }) {
 
 function RequestCard({ job }: { job: Job }) {
   const { request } = job;
+  const { snapshot } = request;
   const mono = (text?: string) => text && <span class="mono">{text}</span>;
   const size = [pluralize(job.node_count, "node"), pluralize(job.cpus, "CPU"), job.memory_bytes > 0 && formatBytes(job.memory_bytes)];
   const nodes = job.nodes && <NodeList hostlist={job.nodes} count={job.node_count} />;
@@ -166,6 +169,8 @@ function RequestCard({ job }: { job: Job }) {
           ["On script failure", request.restart_on_failure && "restart in place"],
           ["Container", mono(request.container_image)],
           ["Script", mono(request.command)],
+          ["Commit", snapshot?.commit && <>{mono(snapshot.commit)}{snapshot.has_edits && ", with uncommitted edits"}</>],
+          ["Snapshot", snapshot && <>{mono(snapshot.id)}: {pluralize(snapshot.files, "file")} of {mono(snapshot.directory)}</>],
           ["Directory", mono(request.working_directory)],
           ["Output", mono(relativeTo(request.working_directory, request.stdout))],
           ["Errors", mono(relativeTo(request.working_directory, request.stderr))],

@@ -182,16 +182,17 @@ function Search({ path, name, onChoose, children }: { path: string; name: string
   const [found, setFound] = useState<Found>();
   const abort = useRef<AbortController | undefined>(undefined);
   useEffect(() => () => abort.current?.abort(), []);
-  const search = async (text: string, cursor?: string) => {
+  const search = async (text: string, earlier?: Found) => {
     abort.current?.abort();
     const { signal } = (abort.current = new AbortController());
-    let result: Found = { text, matches: [], cursor, isRunning: true };
+    let result: Found = { text, matches: earlier?.matches ?? [], cursor: earlier?.cursor, isRunning: true };
+    const enough = result.matches.length + matchesPerSearch;
     setFound(text ? result : undefined);
     for (let requests = 1; text && result.isRunning; requests++) {
       try {
         const part = await request<Schemas["JobOutputMatchList"]>("GET", withParams(path + "/output/search", { file: name, q: text, cursor: result.cursor }), undefined, signal);
         const matches = [...result.matches, ...part.items];
-        result = { text, matches, cursor: part.next_cursor, isRunning: !!part.next_cursor && matches.length < matchesPerSearch && requests < requestsPerSearch };
+        result = { text, matches, cursor: part.next_cursor, isRunning: !!part.next_cursor && matches.length < enough && requests < requestsPerSearch };
       } catch (thrown) {
         result = { ...result, isRunning: false, error: thrown as ApiError };
       }
@@ -213,7 +214,7 @@ function Search({ path, name, onChoose, children }: { path: string; name: string
         <span class="small muted" role="status">
           {found && (found.error?.message ?? `${formatCount(found.matches.length)} found${isDone ? "" : " so far"}`)}
         </span>
-        {found && !isDone && !found.isRunning && <button type="button" onClick={() => search(found.text, found.cursor)}>Search further</button>}
+        {found && !isDone && !found.isRunning && <button type="button" onClick={() => search(found.text, found)}>Search further</button>}
         <span class="spacer" />
         {children}
       </form>
