@@ -27,6 +27,7 @@ func (r *Report) chargeback(use *api.UsageReply) {
 			r.Notes = append(r.Notes, "New prices apply to the jobs that started from "+t.Since.Std().UTC().Format(time.RFC3339)+".")
 		}
 	}
+	r.currency = tariffs[0].Currency
 	r.Bars = len(r.Columns)
 	r.Columns = append(r.Columns, strings.TrimSuffix("total_"+tariffs[0].Currency, "_"))
 	r.addTree(membersOf(use), func(g group) []string {

@@ -15,8 +15,19 @@ type Source struct {
 }
 
 // Fetch returns one of the reports in Names for a period in the syntax of ParsePeriod. An invalid period
-// gives an *api.Error. With reprice, chargeback applies the current prices to all usage.
-func Fetch(source Source, name, period string, reprice bool, now time.Time) (*Report, error) {
+// or layout gives an *api.Error. With reprice, chargeback applies the current prices to all usage.
+func Fetch(source Source, name, period string, layout Layout, reprice bool, now time.Time) (*Report, error) {
+	if err := layout.validate(name); err != nil {
+		return nil, err
+	}
+	r, err := fetchUnsorted(source, name, period, layout, reprice, now)
+	if err != nil {
+		return nil, err
+	}
+	return r, r.sort(layout.Sort)
+}
+
+func fetchUnsorted(source Source, name, period string, layout Layout, reprice bool, now time.Time) (*Report, error) {
 	if reprice && name != "chargeback" {
 		return nil, api.Invalid("--reprice applies only to the chargeback report")
 	}
@@ -57,7 +68,7 @@ func Fetch(source Source, name, period string, reprice bool, now time.Time) (*Re
 			return nil, err
 		}
 	}
-	return New(name, p, &use), nil
+	return newGrouped(name, p, &use, layout), nil
 }
 
 func usageQuery(from, to time.Time) *api.UsageQuery {

@@ -7,6 +7,7 @@ import (
 
 	"muster/accounting"
 	"muster/api"
+	"muster/api/pages"
 )
 
 // gpuUseTexts complete the phrase "GPU hours that were".
@@ -60,6 +61,7 @@ func (r *Report) gpus(use *api.UsageReply) {
 		r.Outline = append(r.Outline, o)
 	}
 	for _, total := range totals {
+		r.gpuUses = append(r.gpuUses, pages.GPUUse{Use: total.use.String(), Text: gpuUseTexts[total.use]})
 		parts := slices.DeleteFunc(slices.Clone(use.GPUTimes), func(t accounting.GPUTime) bool { return t.Use != total.use })
 		if len(parts) == 0 || parts[0].By == (accounting.GPUParty{}) {
 			add(Outline{}, total.use.String(), "", "", total.ms)

@@ -50,7 +50,7 @@ func (r *Report) Chart() Chart {
 	}
 	c := Chart{Heading: heading(r.Columns[r.Bars]), Left: max(0, len(rows)-maxBars)}
 	for _, p := range r.Parts {
-		c.Legend = append(c.Legend, strings.TrimSuffix(heading(r.Columns[p]), " hours"))
+		c.Legend = append(c.Legend, strings.TrimSuffix(strings.TrimSuffix(heading(r.Columns[p]), " hours"), " minutes"))
 	}
 	for _, row := range rows[:min(len(rows), maxBars)] {
 		total := value(row, r.Bars)
@@ -81,11 +81,19 @@ func heading(column string) string {
 	return strings.Join(words, " ")
 }
 
+// heading returns the display name of column i. Only the last column of chargeback has the currency in its name.
+func (r *Report) heading(i int, name string) string {
+	if r.currency != "" && i >= r.Labels && i < len(r.Columns)-1 {
+		return heading(name) + " " + r.currency
+	}
+	return heading(name)
+}
+
 // Headings returns the display names of the columns.
 func (r *Report) Headings() []string {
 	var out []string
-	for _, c := range r.Columns {
-		out = append(out, heading(c))
+	for i, name := range r.Columns {
+		out = append(out, r.heading(i, name))
 	}
 	return out
 }

@@ -61,8 +61,12 @@ func parseUnit(name string, now time.Time) (Period, bool) {
 		layout              string
 		years, months, days int
 	}{{"2006-01-02T15:00", 0, 0, 0}, {"2006-01-02", 0, 0, 1}, {"2006-01", 0, 1, 0}, {"2006", 1, 0, 0}} {
-		if t, err := time.ParseInLocation(form.layout, name, now.Location()); err == nil {
-			return Period{name, t, t.AddDate(form.years, form.months, form.days)}, true
+		if t, err := time.Parse(form.layout, name); err == nil {
+			// Where daylight saving time skips midnight, the start and the end are at different times of day.
+			local := func(t time.Time) time.Time {
+				return timezone.Date(t.Year(), t.Month(), t.Day(), t.Hour(), 0, 0, 0, now.Location())
+			}
+			return Period{name, local(t), local(t.AddDate(form.years, form.months, form.days))}, true
 		}
 	}
 	return Period{}, false

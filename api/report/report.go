@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/pages"
 	"muster/gres"
 	"muster/internal/english"
 )
@@ -44,6 +45,10 @@ type Report struct {
 	Bars                  int       // index of the column shown in the chart
 	Parts                 []int     // indexes of the columns shown as bar segments
 
+	layout   Layout
+	currency string         // of all numbers, in chargeback
+	gpuUses  []pages.GPUUse // in gpus
+
 	// A report that shows durations in minutes has them in seconds here, for Document.
 	documentColumns []string
 	documentRows    [][]string
@@ -61,7 +66,12 @@ func newReport(name, cluster string, p Period, open bool) *Report {
 
 // New builds the named report, other than Reliability, from the usage in period p.
 func New(name string, p Period, use *api.UsageReply) *Report {
+	return newGrouped(name, p, use, Layout{})
+}
+
+func newGrouped(name string, p Period, use *api.UsageReply, layout Layout) *Report {
 	r := newReport(name, use.Cluster, p, use.Now < use.To)
+	r.layout = layout
 	switch name {
 	case "usage":
 		r.usage(use)
@@ -130,7 +140,7 @@ func (r *Report) usage(use *api.UsageReply) {
 // waits lists the mean time from eligibility to start of the jobs that ended in the period, by
 // partition and QOS, broken down by pending reason.
 func (r *Report) waits(use *api.UsageReply) {
-	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority", "resources", "unavailable", "limits", "unknown"}
+	r.Columns = []string{"partition", "qos", "jobs", "mean_wait_minutes", "priority_minutes", "resources_minutes", "unavailable_minutes", "limits_minutes", "unknown_minutes"}
 	r.documentColumns = []string{"partition", "qos", "jobs", "mean_wait_seconds", "priority_seconds", "resources_seconds", "unavailable_seconds", "limits_seconds", "unknown_seconds"}
 	r.Labels = 2
 	r.Bars = 3
@@ -181,6 +191,7 @@ func (r *Report) utilization(use *api.UsageReply) {
 		format := hours
 		if p.Resource == "mem" {
 			format = gibHours
+			r.Notes = append(r.Notes, "The row mem is in GiB hours.")
 		}
 		line := []string{p.Resource}
 		for _, n := range []uint64{p.Allocated, p.Down, p.PlannedDown, p.Idle, p.Planned, p.Reported} {

@@ -97,6 +97,10 @@ type branch struct {
 // Unlike sreport, it shows each account where it was at the time, so a moved account can appear twice.
 func (r *Report) addTree(members group, cells func(group) []string, compare func(a, b []string) int) {
 	r.Labels = 2
+	if r.layout.isFlat() {
+		r.addFlat(members, cells, compare)
+		return
+	}
 	if len(members) == 0 {
 		return
 	}
@@ -122,6 +126,49 @@ func (r *Report) addTree(members group, cells func(group) []string, compare func
 	root.fill(cells, compare)
 	r.addBranches(root.children, 0)
 	r.addRow(root.row, Outline{IsTotal: true})
+}
+
+// addFlat is addTree for a layout in which each member counts in exactly one row.
+func (r *Report) addFlat(members group, cells func(group) []string, compare func(a, b []string) int) {
+	root := &branch{row: []string{totalLabel, ""}}
+	branches := map[[2]string]*branch{}
+	for _, m := range members {
+		labels := [2]string{cmp.Or(m.account, NoAccount)}
+		if path := accounting.AccountPath(m.rows[0].Parents, m.account); r.layout.By == ByTopAccount && len(path) > 0 {
+			labels[0] = path[0]
+		}
+		if r.layout.By == ByUser {
+			labels[1] = m.user
+		}
+		if branches[labels] == nil {
+			branches[labels] = &branch{row: labels[:]}
+			root.children = append(root.children, branches[labels])
+		}
+		branches[labels].members = append(branches[labels].members, m)
+	}
+	if len(members) > 0 {
+		root.fill(cells, compare)
+		r.addBranches(root.children, 0)
+		r.addRow(root.row, Outline{IsTotal: true})
+	}
+	if r.layout.By != ByUser {
+		r.dropUserColumn()
+	}
+	if r.layout.By == ByAccount {
+		r.Notes = append(r.Notes, "An account's row leaves out its sub-accounts.")
+	}
+}
+
+func (r *Report) dropUserColumn() {
+	r.Columns = slices.Delete(r.Columns, 1, 2)
+	for i, row := range r.Rows {
+		r.Rows[i] = slices.Delete(row, 1, 2)
+	}
+	r.Labels--
+	r.Bars--
+	for i := range r.Parts {
+		r.Parts[i]--
+	}
 }
 
 // fill completes the rows of b and its descendants, and sorts them.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"muster/api/pages"
 	v1 "muster/api/v1"
 	"muster/internal/english"
 	"muster/internal/table"
@@ -88,17 +89,25 @@ func (r *Report) text(width int) string {
 
 // Document returns the report as muster report --json prints it.
 func (r *Report) Document() *v1.Report {
+	if r.documentColumns != nil {
+		return r.document(r.documentColumns, r.documentRows)
+	}
+	return r.document(r.Columns, r.Rows)
+}
+
+// Page returns the report for the web UI, with the same cells as its CSV.
+func (r *Report) Page() *pages.ReportPage {
+	return &pages.ReportPage{Table: *r.document(r.Columns, r.Rows), GPUUses: r.gpuUses}
+}
+
+func (r *Report) document(columns []string, rows [][]string) *v1.Report {
 	doc := &v1.Report{
 		Report: r.Name, Cluster: r.Cluster, Period: r.Period, Open: r.Open,
 		StartTime: v1.Time{Time: r.From}, EndTime: v1.Time{Time: r.To}, Zone: r.From.Location().String(),
 		Notes: append([]string{}, r.Notes...), Rows: []map[string]any{},
 	}
-	columns, rows := r.Columns, r.Rows
-	if r.documentColumns != nil {
-		columns, rows = r.documentColumns, r.documentRows
-	}
 	for i, name := range columns {
-		doc.Columns = append(doc.Columns, v1.ReportColumn{Name: name, Heading: heading(name), IsLabel: i < r.Labels})
+		doc.Columns = append(doc.Columns, v1.ReportColumn{Name: name, Heading: r.heading(i, name), IsLabel: i < r.Labels})
 	}
 	for n, row := range rows {
 		o := map[string]any{}
@@ -121,8 +130,14 @@ func (r *Report) Document() *v1.Report {
 	return doc
 }
 
+// compareNumbers compares two cells. One that was not measured is the lowest.
 func compareNumbers(a, b string) int {
-	x, _ := strconv.ParseFloat(a, 64)
-	y, _ := strconv.ParseFloat(b, 64)
-	return cmp.Compare(x, y)
+	value := func(cell string) float64 {
+		n, err := strconv.ParseFloat(cell, 64)
+		if err != nil {
+			return -1
+		}
+		return n
+	}
+	return cmp.Compare(value(a), value(b))
 }

@@ -22,9 +22,11 @@ func reportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "report",
 		Usage:     "print, save or mail an accounting or reliability report for a period",
-		UsageText: "muster report [--period P] [--format F | --json] [--reprice] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
+		UsageText: "muster report [--period P] [--by ROWS] [--sort COLUMN] [--format F | --json] [--reprice] [-o FILE] [--mail ADDRESSES] " + strings.Join(report.Names(), "|"),
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "period", Value: "yesterday", Usage: "`PERIOD` in the cluster's time zone: " + report.PeriodSyntax},
+			&cli.StringFlag{Name: "by", Value: report.ByTree, Usage: "the `ROWS` of a report by account: tree has subtotals; user, account and top-account add up to the total"},
+			&cli.StringFlag{Name: "sort", Usage: "sort by a numeric `COLUMN`; --sort=-COLUMN puts the highest first"},
 			cmdline.FormatFlag(report.Formats()...),
 			cmdline.JSONFlag(),
 			&cli.BoolFlag{Name: "reprice", Usage: "for chargeback, apply the current prices instead of those at each job's start"},
@@ -52,7 +54,8 @@ func runReport(c *cli.Context) error {
 		}
 	}
 	source := report.Source{Usage: invoke[*api.UsageQuery, *api.UsageReply], Reliability: invoke[*api.ReliabilityQuery, *api.ReliabilityReply]}
-	r, err := report.Fetch(source, name, c.String("period"), c.Bool("reprice"), time.Now())
+	layout := report.Layout{By: c.String("by"), Sort: c.String("sort")}
+	r, err := report.Fetch(source, name, c.String("period"), layout, c.Bool("reprice"), time.Now())
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"muster/api"
+	"muster/api/pages"
 	"muster/api/report"
 	v1 "muster/api/v1"
 	"muster/ctld/http/httprpc"
@@ -25,11 +26,21 @@ func registerReports(spec huma.API) {
 		Description: "Returns the output of muster report.",
 		Responses:   map[string]*huma.Response{"200": {Description: "OK", Content: content}, "default": problemResponse(spec)},
 	}, getReport)
+	register(spec, huma.Operation{
+		OperationID: "getReportPage", Method: http.MethodGet, Path: "/ui/reports/{name}", Summary: "Get a report with the cells of its CSV",
+	}, getReportPage)
+}
+
+// ReportQuery selects a report. It is exported because huma ignores the fields of other embedded structs.
+type ReportQuery struct {
+	Name   string `path:"name" doc:"usage, efficiency, waste, waits, utilization, gpus, chargeback or reliability."`
+	Period string `query:"period" default:"yesterday" maxLength:"64" doc:"As for muster report, such as last-month, 2026-10 or 2026-10-01..2026-10-15."`
+	By     string `query:"by" maxLength:"64" doc:"As for muster report: tree, user, account or top-account."`
+	Sort   string `query:"sort" maxLength:"256" doc:"A numeric column. A minus sign means descending."`
 }
 
 type reportInput struct {
-	Name   string `path:"name" doc:"usage, efficiency, waste, waits, utilization, gpus, chargeback or reliability."`
-	Period string `query:"period" default:"yesterday" maxLength:"64" doc:"As for muster report, such as last-month, 2026-10 or 2026-10-01..2026-10-15."`
+	ReportQuery
 	Format string `query:"format" default:"json" enum:"json,csv"`
 }
 
@@ -39,15 +50,29 @@ type reportOutput struct {
 	Body        []byte
 }
 
-func getReport(ctx context.Context, in *reportInput) (*reportOutput, error) {
-	if err := report.Validate(in.Name, in.Format); err != nil {
+func fetchReport(ctx context.Context, q *ReportQuery) (*report.Report, error) {
+	if err := report.Validate(q.Name, "json"); err != nil {
 		return nil, api.Errorf(api.ErrNotFound, "%v", err)
 	}
 	source := report.Source{
 		Usage:       invoker[*api.UsageQuery, *api.UsageReply](ctx),
 		Reliability: invoker[*api.ReliabilityQuery, *api.ReliabilityReply](ctx),
 	}
-	r, err := report.Fetch(source, in.Name, in.Period, false, time.Now())
+	return report.Fetch(source, q.Name, q.Period, report.Layout{By: q.By, Sort: q.Sort}, false, time.Now())
+}
+
+type reportPageOutput struct{ Body *pages.ReportPage }
+
+func getReportPage(ctx context.Context, q *ReportQuery) (*reportPageOutput, error) {
+	r, err := fetchReport(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return &reportPageOutput{r.Page()}, nil
+}
+
+func getReport(ctx context.Context, in *reportInput) (*reportOutput, error) {
+	r, err := fetchReport(ctx, &in.ReportQuery)
 	if err != nil {
 		return nil, err
 	}

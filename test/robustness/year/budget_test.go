@@ -67,7 +67,7 @@ func (s *site) checkBalance(usedHours float64, renewal time.Time) {
 	if math.Abs(float64(b.Used)/3600-usedHours) > 1e-6 || !b.End.Std().Equal(renewal) {
 		s.t.Errorf("the balance is %+v, want %.2f hours used until %v", b, usedHours, renewal)
 	}
-	r, err := report.Fetch(s.reportSource(), "usage", "this-month", false, s.Now().Std())
+	r, err := report.Fetch(s.reportSource(), "usage", "this-month", report.Layout{}, false, s.Now().Std())
 	must(s.t, err)
 	if reported, err := strconv.ParseFloat(cellsOf(r)["alice gpu_hours"], 64); err != nil || math.Abs(reported-usedHours) > rounding {
 		s.t.Errorf("the report has %.2f GPU hours (%v), want %.2f", reported, err, usedHours)

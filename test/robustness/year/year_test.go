@@ -221,7 +221,7 @@ func cellsOf(r *report.Report) map[string]string {
 func (s *site) checkReports(period string, from, to time.Time) figures {
 	cells := map[string]string{}
 	for _, name := range []string{"usage", "chargeback", "utilization"} {
-		r, err := report.Fetch(s.reportSource(), name, period, false, s.Now().Std())
+		r, err := report.Fetch(s.reportSource(), name, period, report.Layout{}, false, s.Now().Std())
 		must(s.t, err)
 		maps.Copy(cells, cellsOf(r))
 	}

@@ -421,7 +421,7 @@ func (l *lives) checkReports() {
 				hours(s.ran), fmt.Sprintf("%.2f", float64(s.usedMBSeconds)/3600/1024), percent(s.usedMBSeconds, s.memoryMeasured*memoryPerNode), hours(s.held)}
 		},
 	} {
-		r, err := report.Fetch(source, name, "2027-01", false, time.Unix(l.now(), 0))
+		r, err := report.Fetch(source, name, "2027-01", report.Layout{}, false, time.Unix(l.now(), 0))
 		l.must(err)
 		var got, want []string
 		for _, row := range r.Rows {

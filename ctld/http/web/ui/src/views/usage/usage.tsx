@@ -8,6 +8,8 @@ import { Table, type Column } from "../../components/table";
 import { humanize, missing } from "../../format";
 import { useQuery } from "../../query";
 import { addSeconds, type Timestamp } from "../../time";
+import { GPUSplit } from "./split";
+import "./usage.css";
 
 type Report = Schemas["Report"];
 type Row = Report["rows"][number];
@@ -23,31 +25,50 @@ const reports: [string, string][] = [
   ["reliability", "Reliability"],
 ];
 const periods = ["today", "yesterday", "this-week", "last-week", "this-month", "last-month", "this-year", "last-year"];
+const reportsByAccount = ["usage", "waste", "chargeback", "efficiency"];
+const groupings: [string, string][] = [
+  ["", "Teams and users"],
+  ["top-account", "Top-level teams"],
+  ["account", "Teams only"],
+  ["user", "Users only"],
+];
 const pageSize = 500;
+/** A label with more characters may wrap. */
+const longLabel = 14;
 
 export function UsageView() {
   const [query, setQuery] = useQuery();
   const name = reports.find(([report]) => report === query.report)?.[0] ?? "usage";
   const period = query.period ?? "this-month";
+  const by = (reportsByAccount.includes(name) && groupings.find(([value]) => value === query.by)?.[0]) || undefined;
+  const selection = { period, by, sort: query.sort };
   // A report can cover years, so it is not fetched again with every change of the cluster.
-  const resource = useResource<Report>(withParams(`/reports/${name}`, { period }), { refresh: "slow" });
+  const resource = useResource<Schemas["ReportPage"]>(withParams(`/ui/reports/${name}`, selection), { refresh: "slow" });
+  const table = resource.data?.table;
   const actions = (
     <>
       <button onClick={resource.reload}>Refresh</button>
-      {resource.data && <DownloadButton path={withParams(`/reports/${name}`, { period, format: "csv" })}>Download CSV</DownloadButton>}
+      {resource.data && <DownloadButton path={withParams(`/reports/${name}`, { ...selection, format: "csv" })}>Download CSV</DownloadButton>}
     </>
   );
   return (
-    <Page title="Usage" subtitle={resource.data && describePeriod(resource.data)} actions={actions}>
+    <Page title="Usage" subtitle={table && describePeriod(table)} actions={actions}>
       <div class="row">
         <select aria-label="Report" value={name} onChange={(event) => setQuery({ report: event.currentTarget.value, sort: undefined })}>
           {reports.map(([value, text]) => (
             <option value={value}>{text}</option>
           ))}
         </select>
-        <PeriodChooser period={period} report={resource.data} onChange={(period) => setQuery({ period })} />
+        <PeriodChooser period={period} report={table} onChange={(period) => setQuery({ period, sort: undefined })} />
       </div>
-      <Load resource={resource}>{(report) => <ReportTable report={report} isStale={resource.stale} />}</Load>
+      <Load resource={resource}>
+        {(page) => (
+          <div class="stack usage" aria-busy={resource.stale}>
+            {page.gpu_uses && <GPUSplit table={page.table} uses={page.gpu_uses} />}
+            <ReportTable report={page.table} by={by ?? ""} />
+          </div>
+        )}
+      </Load>
     </Page>
   );
 }
@@ -89,45 +110,26 @@ function PeriodChooser({ period, report, onChange }: { period: string; report?: 
   );
 }
 
-/** Returns the rows to show. Sorting flattens the account tree, and so compares either teams or users. */
-function arrange(report: Report, level: string, sort?: string): Row[] {
-  const isTree = report.rows.some((row) => "depth" in row);
-  const total = isTree ? report.rows.slice(-1) : [];
-  let rows = report.rows.slice(0, report.rows.length - total.length);
-  if (isTree && level === "teams") {
-    rows = rows.filter((row) => row.is_total);
-  } else if (sort) {
-    rows = rows.filter((row) => !row.is_total);
-  }
-  if (sort) {
-    const column = sort.replace(/^-/, "");
-    const direction = sort === column ? 1 : -1;
-    rows.sort((a, b) => direction * (Number(a[column] ?? -1) - Number(b[column] ?? -1)));
-  }
-  return [...rows, ...total];
-}
-
-function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) {
+function ReportTable({ report, by }: { report: Report; by: string }) {
   const [query, setQuery] = useQuery();
   const { sort } = query;
-  const hasTeams = report.report !== "gpus" && report.rows.slice(0, -1).some((row) => row.is_total);
-  const level = hasTeams && query.level === "teams" ? "teams" : "";
-  const rows = arrange(report, level, sort);
+  const { rows } = report;
   const limit = Number(query.rows) || pageSize;
   const columns = report.columns.map(({ name, heading, is_label, decimals }, i): Column<Row> => {
     const numbers = new Intl.NumberFormat("en-US", { minimumFractionDigits: decimals, maximumFractionDigits: decimals });
     const cell = (row: Row) => {
       const value = row[name];
-      const indent = i === 0 && !sort ? 18 * Number(row.depth ?? 0) : 0;
-      const text = typeof value === "number" ? numbers.format(value) : String(value ?? missing);
-      return <span style={{ marginLeft: `${indent}px`, fontWeight: row.is_total ? 600 : undefined }}>{text}</span>;
+      const indent = i === 0 ? 18 * Number(row.depth ?? 0) : 0;
+      const text = typeof value === "number" ? numbers.format(value) : i === 0 && name === "account" && value === "" ? "(no account)" : String(value ?? missing);
+      return <span class={is_label && text.length > longLabel ? "usage-long" : undefined} style={{ marginLeft: `${indent}px`, fontWeight: row.is_total ? 600 : undefined }}>{text}</span>;
     };
     return { header: heading.charAt(0).toUpperCase() + heading.slice(1), cell, ...(is_label ? {} : { layout: "numeric", sortKey: name }) };
   });
-  const levels = hasTeams && <Segmented label="Rows" options={[["", "Teams and users"], ["teams", "Teams only"]]} value={level} onChange={(level) => setQuery({ level })} />;
+  const levels = reportsByAccount.includes(report.report) && <Segmented label="Rows" options={groupings} value={by} onChange={(by) => setQuery({ by })} />;
+  const numberOf = new Map(rows.map((row, i) => [row, i]));
   const title = reports.find(([name]) => name === report.report)![1];
   return (
-    <div class="stack" aria-busy={isStale}>
+    <>
       <Card flush title={title} actions={levels}>
         {rows.length === 0 ? (
           <Empty icon={ChartColumn} title="Nothing was recorded in this period" />
@@ -136,7 +138,7 @@ function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) 
             label={title}
             columns={columns}
             rows={rows.slice(0, limit)}
-            rowKey={(row) => String(report.rows.indexOf(row))}
+            rowKey={(row) => numberOf.get(row)!}
             sort={sort}
             onSort={(next) => setQuery({ sort: next === `-${sort}` ? undefined : next })}
           />
@@ -146,6 +148,6 @@ function ReportTable({ report, isStale }: { report: Report; isStale: boolean }) 
       {report.notes.map((note) => (
         <p class="small muted">{note}</p>
       ))}
-    </div>
+    </>
   );
 }
