@@ -29,7 +29,8 @@ type ClusterLoad struct {
 
 	GPUTypes []v1.GPUCount `json:"gpu_types,omitempty"`
 
-	IdleGPUs              uint32   `json:"idle_gpus" doc:"Allocated GPUs that their job has not used for a minute."`
+	IdleGPUs              *uint32  `json:"idle_gpus,omitempty" doc:"Allocated GPUs that their job has not used for a minute. Omitted if busy is."`
+	SilentGPUs            uint64   `json:"silent_gpus,omitempty" doc:"Allocated GPUs whose node has stopped reporting. They count as neither busy nor idle."`
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the allocated GPUs that were measured."`
 }
 
@@ -38,7 +39,7 @@ type ResourceLoad struct {
 	Total       float64  `json:"total"`
 	Allocated   float64  `json:"allocated"`
 	Unavailable float64  `json:"unavailable" doc:"Not allocated, and unhealthy or on a node that accepts no new jobs."`
-	Busy        *float64 `json:"busy,omitempty" doc:"GPUs with a utilization above 0, or the CPU time that jobs use per second. Omitted if no node has measured it."`
+	Busy        *float64 `json:"busy,omitempty" doc:"GPUs with a utilization above 0, or the CPU time that jobs use per second. Omitted if no node has measured it, and until a new leader has heard from the nodes with jobs."`
 }
 
 // LoadHistory is the recent load of one resource.

@@ -14,13 +14,36 @@ type Teams struct {
 	TRESChoices      []string   `json:"tres_choices" doc:"gres/gpu if the cluster has GPUs, cpu, and every TRES with a guarantee."`
 	Capacity         uint64     `json:"capacity" doc:"The amount in service, without unhealthy devices."`
 	FairShareEnabled bool       `json:"fair_share_enabled" doc:"Fair share has a weight in the priority of jobs."`
-	Days             []string   `json:"days" doc:"The dates of hours_by_day in the cluster's time zone, such as 2026-10-31. The last is today."`
+	Days             []string   `json:"days" doc:"The dates of the usage in the cluster's time zone, such as 2026-10-31. The last is today."`
 	UsageError       string     `json:"usage_error,omitempty" doc:"Why the ledger could not be read. days is then empty."`
 	IsPartial        bool       `json:"is_partial" doc:"Accounts or usage are private, so other accounts may be missing."`
 	Accounts         []Team     `json:"accounts" doc:"In tree order."`
 	Users            []TeamUser `json:"users" doc:"The users of the requested account."`
 
+	Borrowing *Borrowing `json:"borrowing,omitempty" doc:"Omitted if is_partial."`
+	Usage     UsageChart `json:"usage" doc:"Of the requested account, or else of the cluster."`
+
 	Budgets []v1.Budget `json:"budgets" doc:"Of all accounts and users, and all TRES, in tree order."`
+}
+
+// Borrowing sums up the use beyond guarantees. A GPU counts once, even if it exceeds the guarantees of both an account and its parent.
+type Borrowing struct {
+	Amount    uint64   `json:"amount"`
+	Borrowers []string `json:"borrowers" doc:"Accounts, and \"(no account)\"."`
+}
+
+// UsageChart divides the allocated TRES-hours of each day. The cluster's are divided as by muster report --by account, and an account's
+// among its sub-accounts and its own users. Accounts and users that have since been deleted are included.
+type UsageChart struct {
+	Series     []UsageSeries `json:"series" doc:"The largest first. The last may sum up the small and the private ones."`
+	HoursByDay []float64     `json:"hours_by_day" doc:"The sums of the series."`
+}
+
+// UsageSeries is one part of a UsageChart.
+type UsageSeries struct {
+	Label      string    `json:"label"`
+	HoursByDay []float64 `json:"hours_by_day"`
+	Hours      float64   `json:"hours" doc:"On all days."`
 }
 
 // Team describes an account. Its figures include its sub-accounts.
@@ -45,11 +68,11 @@ type TeamUser struct {
 
 // TeamUsage holds the figures that accounts and users have in common.
 type TeamUsage struct {
-	Used       uint64         `json:"used" doc:"Allocated to running jobs. For an account and a TRES with guarantees, what counts against those."`
-	IdleGPUs   *uint32        `json:"idle_gpus,omitempty" doc:"The GPUs that running jobs have not used for a minute, as in muster top. Omitted if jobs or usage are private."`
-	Jobs       *TeamJobs      `json:"jobs,omitempty" doc:"Omitted if the jobs are private."`
-	FairShare  *TeamFairShare `json:"fair_share,omitempty" doc:"Omitted for root and with Fairshare=parent."`
-	HoursByDay []float64      `json:"hours_by_day" doc:"The allocated TRES-hours on each of the days. Empty if they are private."`
+	Used      uint64         `json:"used" doc:"Allocated to running jobs. For an account and a TRES with guarantees, what counts against those."`
+	IdleGPUs  *uint32        `json:"idle_gpus,omitempty" doc:"The GPUs that running jobs have not used for a minute, as in muster top. Omitted if jobs or usage are private, or if the jobs hold GPUs but the readings are missing."`
+	Jobs      *TeamJobs      `json:"jobs,omitempty" doc:"Omitted if the jobs are private."`
+	FairShare *TeamFairShare `json:"fair_share,omitempty" doc:"Omitted for root and with Fairshare=parent."`
+	Hours     *float64       `json:"hours,omitempty" doc:"The allocated TRES-hours on all of the days. Omitted if they are private or unknown."`
 }
 
 // TeamJobs counts jobs. Each array task counts as a job.

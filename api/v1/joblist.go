@@ -37,13 +37,21 @@ type JobSummary struct {
 
 	GPUUtilizationPercent *float64 `json:"gpu_utilization_percent,omitempty" doc:"The mean over the job's GPUs: now if it runs, and over its run time if it has ended. Omitted if it was not measured or is private."`
 	IdleGPUs              uint32   `json:"idle_gpus,omitempty" doc:"The GPUs that a running job, or the tasks of an array, have not used for a minute, as in muster top. Omitted if there are none or that is private."`
+	IdleTime              Seconds  `json:"idle_seconds,omitempty" doc:"Each of idle_gpus has been unused for at least this long."`
 	ExitCode              *uint32  `json:"exit_code,omitempty" doc:"Set once a job that started has ended. As in sacct, it may be 0 for a job that was killed, so judge success by state."`
 	Signal                uint8    `json:"signal,omitempty" doc:"The signal that killed the batch script."`
 
 	Tasks *JobStateCounts `json:"tasks,omitempty" doc:"Set if the summary stands for an array in a list of jobs. It counts the searched tasks that match all filters except state. The other fields describe one of the matching tasks: a running, pending, failed, canceled or completed one, in that order."`
+	Rerun *LatestRerun    `json:"rerun,omitempty" doc:"Set in a list of jobs if the job, or a task of the array, did not succeed, and the searched part of the history has a later rerun."`
 
 	CanModify  bool `json:"can_modify" doc:"The caller may cancel, hold, release or requeue the job."`
 	CanRequeue bool `json:"can_requeue" doc:"The job is a batch job that allows requeuing, has started, and is still in the controller's memory."`
+}
+
+// LatestRerun is the latest job that muster rerun has submitted in the place of another.
+type LatestRerun struct {
+	JobID uint32         `json:"job_id"`
+	Tasks JobStateCounts `json:"tasks" doc:"A job that is not an array counts as one task."`
 }
 
 // JobSearch selects a page of jobs. A job must match every filter that is set. A long history is searched in windows,
@@ -61,7 +69,7 @@ type JobSearch struct {
 	Idle      bool   `json:"idle" query:"idle" doc:"Only jobs with idle GPUs."`
 	Since     Time   `json:"since,omitzero" query:"since" doc:"Omit jobs that ended before this time."`
 	Until     Time   `json:"until,omitzero" query:"until" doc:"Only jobs that ended before this time."`
-	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,idle,-idle" doc:"A minus sign means descending. The default is -id. In another order, a job that changes between two pages may be skipped or repeated."`
+	Sort      string `json:"sort" query:"sort" enum:"id,-id,name,-name,user,-user,priority,-priority,submit,-submit,start,-start,end,-end,elapsed,-elapsed,idle,-idle" doc:"A minus sign means descending. The default is -id. In another order, a job that changes between two pages may be skipped or repeated."`
 	Limit     int    `json:"limit" query:"limit" minimum:"1" maximum:"500" default:"50"`
 	Cursor    string `json:"cursor" query:"cursor" doc:"The next_cursor of the previous page. The other parameters must be unchanged."`
 }

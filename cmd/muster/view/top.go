@@ -134,7 +134,11 @@ func (v *Top) writeSummary(w io.Writer) {
 	if s != nil && s.TotalGPUs > 0 {
 		fmt.Fprintf(w, "GPUs: %d of %d allocated", s.GPUs.Allocated, s.TotalGPUs)
 		if s.GPUs.Measured > 0 {
-			fmt.Fprintf(w, ", %d busy, %d idle, mean utilization %d%%\n", *s.GPUs.Busy, *s.GPUs.Idle, *s.GPUs.Utilization)
+			fmt.Fprintf(w, ", %d busy, %d idle, mean utilization %d%%", *s.GPUs.Busy, *s.GPUs.Idle, *s.GPUs.Utilization)
+			if s.ReportingNodeCount+s.OffNodeCount < s.NodeCount {
+				fmt.Fprint(w, " on the reporting nodes")
+			}
+			fmt.Fprintln(w)
 		} else {
 			fmt.Fprintln(w, ", utilization not measured")
 		}

@@ -48,7 +48,7 @@ func render(t *testing.T, v *Top, maxLines int) string {
 }
 
 func TestTopWriteText(t *testing.T) {
-	const summary = "GPUs: 3 of 6 allocated, 2 busy, 1 idle, mean utilization 45%\nNo GPU readings from n1\n"
+	const summary = "GPUs: 3 of 6 allocated, 2 busy, 1 idle, mean utilization 45% on the reporting nodes\nNo GPU readings from n1\n"
 	for _, tt := range []struct {
 		name     string
 		tables   convert.TelemetryTables

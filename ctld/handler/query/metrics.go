@@ -15,8 +15,11 @@ func LiveMetrics(core service.Core) *api.LiveMetrics {
 	snap := core.Snapshot()
 	counters := core.Counters()
 	live := readmodel.Shared(core, snap, func() api.LiveMetrics {
-		live := api.LiveMetrics{GPUs: readmodel.SumGPUs(core, snap).Load}
-		live.IdleSeconds = readmodel.NewLoads(core, snap).IdleTimes()
+		var live api.LiveMetrics
+		if loads := readmodel.NewLoads(core, snap); !loads.AwaitsNodes() {
+			live.GPUs = readmodel.SumGPUs(core, snap).Load
+			live.IdleSeconds = loads.IdleTimes()
+		}
 		for node := range snap.Nodes() {
 			if status, ok := core.Live(node.Name); ok {
 				live.Nodes = append(live.Nodes, api.NodeMemory{Node: node.ID, FreeMB: status.FreeMemory})

@@ -31,7 +31,7 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 		c.partitions[p.Name] = &pages.PartitionLoad{}
 	}
 	var gpus api.GPUTotals
-	var cpuHundredths uint64
+	var cpuHundredths, silentGPUs uint64
 	isReporting := false
 	records, loads := readmodel.NewNodes(core, snap), readmodel.NewLoads(core, snap)
 	for n := range snap.Nodes() {
@@ -48,6 +48,9 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 		gpus.Add(&load.GPUs)
 		cpuHundredths += load.CPUHundredths
 		isReporting = isReporting || load.Reporting
+		if !load.Reporting {
+			silentGPUs += load.GPUs.Allocated
+		}
 		for _, name := range status.Partitions {
 			p := c.partitions[name]
 			p.Nodes++
@@ -57,7 +60,8 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 			p.AllocatedCPUs += uint64(allocatedCPUs)
 		}
 	}
-	if isReporting {
+	isComplete := !loads.AwaitsNodes()
+	if isReporting && isComplete {
 		c.load.CPUs.Busy = new(float64(cpuHundredths) / 100)
 	}
 	counts := readmodel.SharedGPUCounts(core, snap)
@@ -66,11 +70,12 @@ func newNodeCensus(core service.Core, snap *state.Snapshot) *nodeCensus {
 	for _, count := range c.load.GPUTypes {
 		c.load.GPUs.Unavailable += count.OutOfService
 	}
-	c.load.IdleGPUs = gpus.Load.Idle
-	if gpus.Load.Measured > 0 {
+	if gpus.Load.Measured > 0 && isComplete {
+		c.load.IdleGPUs = new(gpus.Load.Idle)
+		c.load.SilentGPUs = silentGPUs
 		c.load.GPUs.Busy = new(float64(gpus.Load.Busy))
 	}
-	if allocated := gpus.AllocatedLoad; allocated.Measured > 0 {
+	if allocated := gpus.AllocatedLoad; allocated.Measured > 0 && isComplete {
 		c.load.GPUUtilizationPercent = new(roundHundredths(float64(allocated.UtilizationSum) / float64(allocated.Measured)))
 	}
 	return c

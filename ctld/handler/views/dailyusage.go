@@ -25,8 +25,11 @@ const (
 type usageDay struct {
 	start     time.Time
 	expires   time.Time
-	allocated map[member]accounting.TRESList // in resource-seconds; an account includes those that were below it
+	allocated map[spender]accounting.TRESList // in resource-seconds
 }
+
+// spender is a user in an account, while that had one place in the tree.
+type spender struct{ parents, account, user string }
 
 // dailyUsage caches the ledger's rollups of the last days. The zero value is ready to use.
 type dailyUsage struct {
@@ -44,14 +47,17 @@ func (u *dailyUsage) read(ctx context.Context, core service.Core) ([]usageDay, e
 	defer u.mu.Unlock()
 	now := core.Now().Std().In(zone)
 	days := make([]usageDay, usageDays)
+	startOf := func(i int) time.Time {
+		return timezone.Date(now.Year(), now.Month(), now.Day()-(usageDays-1)+i, 0, 0, 0, 0, zone)
+	}
 	for i := range days {
-		start := timezone.Date(now.Year(), now.Month(), now.Day()-(usageDays-1)+i, 0, 0, 0, 0, zone)
+		start := startOf(i)
 		cached := slices.IndexFunc(u.days, func(day usageDay) bool { return day.start.Equal(start) && now.Before(day.expires) })
 		if cached >= 0 {
 			days[i] = u.days[cached]
 			continue
 		}
-		days[i], err = readUsageDay(ctx, core.Ledger(), start, now)
+		days[i], err = readUsageDay(ctx, core.Ledger(), start, startOf(i+1), now)
 		if err != nil {
 			return nil, err
 		}
@@ -60,25 +66,19 @@ func (u *dailyUsage) read(ctx context.Context, core service.Core) ([]usageDay, e
 	return days, nil
 }
 
-func readUsageDay(ctx context.Context, ledger service.Ledger, start, now time.Time) (usageDay, error) {
-	end := start.AddDate(0, 0, 1)
+func readUsageDay(ctx context.Context, ledger service.Ledger, start, end, now time.Time) (usageDay, error) {
 	report, err := ledger.UsageRollup(ctx, job.NewTime(start), job.NewTime(end))
 	if err != nil {
 		return usageDay{}, err
 	}
-	day := usageDay{start: start, expires: now.Add(pastDayMaxAge), allocated: map[member]accounting.TRESList{}}
+	day := usageDay{start: start, expires: now.Add(pastDayMaxAge), allocated: map[spender]accounting.TRESList{}}
 	if now.Before(end) {
 		day.expires = now.Add(currentDayMaxAge)
 	}
 	for key, totals := range report.Totals {
-		members := map[member]bool{{key.Account, key.User}: true, {account: accounting.RootAccount}: true}
-		for _, account := range accounting.AccountPath(key.Parents, key.Account) {
-			members[member{account: account}] = true
-		}
-		for m := range members {
-			for _, amount := range totals.Allocated {
-				day.allocated[m] = day.allocated[m].Plus(amount.Name, amount.Count)
-			}
+		s := spender{parents: key.Parents, account: key.Account, user: key.User}
+		for _, amount := range totals.Allocated {
+			day.allocated[s] = day.allocated[s].Plus(amount.Name, amount.Count)
 		}
 	}
 	return day, nil

@@ -121,7 +121,9 @@ func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.
 		if summary.Tasks = selection.page[i].ref.tasks; summary.Tasks != nil {
 			summarizer.standForArray(&summary, j)
 			summary.IdleGPUs = selection.page[i].ref.arrayIdleGPUs
+			summary.IdleTime = v1.Seconds(selection.page[i].ref.arrayIdleSeconds)
 		}
+		summary.Rerun = selection.reruns.of(j, summary.Tasks)
 		found.table.Jobs = append(found.table.Jobs, summary)
 	}
 	return &found, nil
@@ -131,6 +133,7 @@ func (s *jobSearcher) search(ctx context.Context, core service.Core, r *service.
 type jobSelection struct {
 	table      pages.JobTable
 	page       []rankedJob
+	reruns     latestReruns
 	historyErr error // if set, finished jobs may be missing
 }
 
@@ -140,7 +143,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		return nil, err
 	}
 	list := pages.JobTable{Older: pager.cursor.Window.Number != 0}
-	arrays := arrayRows{}
+	arrays, reruns := arrayRows{}, latestReruns{}
 	add := func(row *jobRow) {
 		if row.array != 0 && filter.listedArray() == 0 && (filter.id.ID != row.ref.id || row.ref.id == row.array) {
 			arrays.add(row, filter.groups)
@@ -155,10 +158,13 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 	if !list.Older {
 		records := readmodel.NewJobs(core, snap, api.JobResources)
 		loads := readmodel.NewLoads(core, snap)
+		now := core.Now()
 		for j := range liveCandidates(snap, filter) {
 			row := newJobRow(j)
+			row.elapsed = runSeconds(j, now)
+			reruns.add(&row, filter)
 			if (filter.needsIdle() || row.array != 0) && j.State.IsActive() && filter.usage.CanSeeJob(j) {
-				row.idleGPUs = loads.IdleGPUs(j)
+				row.idleGPUs, row.idleSeconds = loads.IdleGPUs(j)
 				row.heldGPUs = uint32(j.Listed().GPUs())
 			}
 			if filter.matches(&row) && filter.matchesNode(j) && filter.matchesReason(records, j) {
@@ -171,7 +177,13 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 		return nil, ctx.Err()
 	}
 	for i := range history.rows {
-		if row := history.rows[i]; filter.matches(&row) && withoutLive(snap, &row) {
+		row := history.rows[i]
+		isMatch := filter.matches(&row)
+		if !isMatch && row.rerunOf == 0 || !withoutLive(snap, &row) {
+			continue
+		}
+		reruns.add(&row, filter)
+		if isMatch {
 			add(&row)
 		}
 	}
@@ -196,7 +208,7 @@ func (s *jobSearcher) selectJobs(ctx context.Context, core service.Core, snap *s
 	list.Offset = pager.skipped
 	page, next := pager.finish(older)
 	list.NextCursor = next
-	return &jobSelection{table: list, page: page, historyErr: historyErr}, nil
+	return &jobSelection{table: list, page: page, reruns: reruns, historyErr: historyErr}, nil
 }
 
 // liveCandidates yields the jobs of the state that may match, using an index if possible.

@@ -1,6 +1,7 @@
 package views
 
 import (
+	"cmp"
 	"slices"
 
 	v1 "muster/api/v1"
@@ -40,7 +41,9 @@ func (a arrayRows) add(row *jobRow, wanted stateGroups) {
 	}
 	array.row.idleGPUs = old.idleGPUs + row.idleGPUs
 	array.row.heldGPUs = old.heldGPUs + row.heldGPUs
+	array.row.idleSeconds = min(cmp.Or(old.idleSeconds, row.idleSeconds), cmp.Or(row.idleSeconds, old.idleSeconds))
 	array.row.ref.arrayIdleGPUs = array.row.idleGPUs
+	array.row.ref.arrayIdleSeconds = array.row.idleSeconds
 	if array.row.group&finishedGroups != 0 {
 		array.row.end = max(old.end, row.end)
 	}

@@ -60,8 +60,9 @@ type jobRef struct {
 	number     uint64   // of the ledger record; used if job is nil
 	job        *job.Job // may be nil
 	// tasks is set if the record stands for its array.
-	tasks         *v1.JobStateCounts
-	arrayIdleGPUs uint32 // of all the tasks that the row stands for
+	tasks            *v1.JobStateCounts
+	arrayIdleGPUs    uint32 // of all the tasks that the row stands for
+	arrayIdleSeconds uint32 // the least among those GPUs
 }
 
 // jobRow holds the values by which a job is filtered and sorted. It is much smaller than a decoded record.
@@ -73,7 +74,10 @@ type jobRow struct {
 	partition           string   // of the allocation
 	requested           []string // the partitions of a job without an allocation
 	submit, start, end  job.Time // end is 0 until the job has finished
+	elapsed             int64    // in seconds
 	idleGPUs, heldGPUs  uint32   // of a running job; set only for arrays, or if jobFilter.needsIdle
+	idleSeconds         uint32   // the least among idleGPUs
+	rerunOf             job.ID   // see job.Invocation
 
 	array, hetLeader job.ID
 	task, hetOffset  uint32
@@ -108,8 +112,24 @@ func newJobRow(j *job.Job) jobRow {
 	}
 	if row.group&finishedGroups != 0 {
 		row.end = j.Times.End
+		row.elapsed = runSeconds(j, j.Times.End)
+	}
+	if j.Request.Invocation != nil {
+		row.rerunOf = j.Request.Invocation.RerunOf
 	}
 	return row
+}
+
+// runSeconds returns the run time that the summary of a job shows.
+func runSeconds(j *job.Job, now job.Time) int64 {
+	if j.Alloc == nil || stateGroupOf(j) == pendingGroup {
+		return 0
+	}
+	times := j.Times
+	if j.IsStagingOut() {
+		times.End = now
+	}
+	return times.RunSeconds(j.State, now)
 }
 
 // jobFilter applies the filters of a search and private_data.

@@ -114,7 +114,7 @@ func (h *jobHistory) addJobsByID(ctx context.Context, core service.Core, filter 
 	}
 	for i := range window.rows {
 		row := &window.rows[i]
-		if row.ref.id != id && row.array != id && filter.matches(row) {
+		if row.ref.id != id && row.array != id && (row.rerunOf != 0 || filter.matches(row)) {
 			result.rows = append(result.rows, *row)
 		}
 	}

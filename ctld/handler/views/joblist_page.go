@@ -30,7 +30,7 @@ func (a *jobRank) compare(b *jobRank) int {
 	return cmp.Compare(a.id, b.id)
 }
 
-var jobSortKeys = []string{"id", "name", "user", "priority", "submit", "start", "end", "idle"}
+var jobSortKeys = []string{"id", "name", "user", "priority", "submit", "start", "end", "elapsed", "idle"}
 
 // maxRankText is the number of bytes of a name that affect its order. It bounds the size of a cursor.
 const maxRankText = 256
@@ -56,6 +56,8 @@ func rankJob(row *jobRow, sortKey string) jobRank {
 		rank.number = int64(row.start)
 	case "end":
 		rank.number = int64(row.end)
+	case "elapsed":
+		rank.number = row.elapsed
 	case "idle": // as in muster top
 		rank.group = int64(row.idleGPUs)
 		rank.number = int64(row.heldGPUs)

@@ -96,7 +96,8 @@ func (s *jobSummarizer) summarize(j *job.Job) v1.JobSummary {
 	summary.Elapsed = v1.Seconds(record.Times.RunSeconds(record.State, s.now))
 	summary.GPUUtilizationPercent = s.gpuUtilization(j)
 	if s.usage.CanSeeJob(j) {
-		summary.IdleGPUs = s.loads.IdleGPUs(j)
+		count, seconds := s.loads.IdleGPUs(j)
+		summary.IdleGPUs, summary.IdleTime = count, v1.Seconds(seconds)
 	}
 	summary.CanRequeue = j.Request.Requeue && !j.Request.Interactive && !j.Imported && s.snap.Job(j.ID) != nil
 	if j.State.HasEnded() {

@@ -146,11 +146,11 @@ func TestOverviewPrivateData(t *testing.T) {
 
 func TestTeams(t *testing.T) {
 	const (
-		root  = "root: 1 used, 3 pending for 3, 2 hours today"
-		bio   = "bio: 0 used, 3 pending for 3, 2 hours today"
-		phys  = "phys: 1 used, 0 pending for 0, 0 hours today"
-		bob   = "bob: 0 used, 3 pending for 3, 2 hours today"
-		alice = "alice: 1 used, 0 pending for 0, 0 hours today"
+		root  = "root: 1 used, 3 pending for 3, 2 hours a day"
+		bio   = "bio: 0 used, 3 pending for 3, 2 hours a day"
+		phys  = "phys: 1 used, 0 pending for 0, 0 hours a day"
+		bob   = "bob: 0 used, 3 pending for 3, 2 hours a day"
+		alice = "alice: 1 used, 0 pending for 0, 0 hours a day"
 	)
 	tests := []struct {
 		category, user, account string
@@ -161,15 +161,15 @@ func TestTeams(t *testing.T) {
 		{"accounts", "root", "bio", []string{root, bio, phys, bob}},
 		{"users", "alice", "bio", []string{root, bio, phys}},
 		{"usage", "alice", "phys", []string{"phys: 1 used, 0 pending for 0", alice}},
-		{"jobs", "alice", "bio", []string{"root: 1 used, 2 hours today", "bio: 0 used, 2 hours today", "phys: 1 used, 0 hours today", "bob: 0 used, 2 hours today"}},
+		{"jobs", "alice", "bio", []string{"root: 1 used, 2 hours a day", "bio: 0 used, 2 hours a day", "phys: 1 used, 0 hours a day", "bob: 0 used, 2 hours a day"}},
 	}
 	describe := func(name string, u pages.TeamUsage) string {
 		text := fmt.Sprintf("%s: %d used", name, u.Used)
 		if u.Jobs != nil {
 			text += fmt.Sprintf(", %d pending for %d", u.Jobs.Pending, u.Jobs.Requested)
 		}
-		if len(u.HoursByDay) > 0 {
-			text += fmt.Sprintf(", %g hours today", u.HoursByDay[usageDays-1])
+		if u.Hours != nil {
+			text += fmt.Sprintf(", %g hours a day", *u.Hours/usageDays)
 		}
 		return text
 	}

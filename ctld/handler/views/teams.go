@@ -63,6 +63,10 @@ func (h *teamsHandler) listTeams(ctx context.Context, core service.Core, r *serv
 		Budgets:          convert.Budgets(readmodel.VisibleBudgets(snap, r, table.budgets)).Items,
 	}
 	selected := strings.ToLower(q.Account)
+	teams.Usage = table.history.chart(selected, access)
+	if !teams.IsPartial {
+		teams.Borrowing = &table.borrowing
+	}
 	for _, team := range table.accounts {
 		if !access.canSeeAccount(team.Account) {
 			continue
@@ -119,6 +123,14 @@ func (a *teamAccess) canSeeAccount(account string) bool {
 	return a.memberOf[account] || a.accounts.CanSeeAccount(account) && a.usage.CanSeeAccount(account)
 }
 
+// canSeeHours reports whether the caller may see both the name and the usage of an account or a user.
+func (a *teamAccess) canSeeHours(m member) bool {
+	if m.user != "" {
+		return a.users.CanSeeUsage(m.account, m.user) && a.usage.CanSeeUsage(m.account, m.user)
+	}
+	return a.canSeeAccount(m.account) && a.usage.CanSeeAccount(m.account)
+}
+
 // redact removes the private figures of a user in an account, or of the account itself if user is "".
 func (a *teamAccess) redact(u *pages.TeamUsage, account, user string) {
 	canSee := func(v service.Visibility) bool {
@@ -129,7 +141,7 @@ func (a *teamAccess) redact(u *pages.TeamUsage, account, user string) {
 		u.IdleGPUs = nil
 	}
 	if !canSee(a.usage) {
-		u.HoursByDay = []float64{}
+		u.Hours = nil
 		u.IdleGPUs = nil
 	}
 }
@@ -137,7 +149,7 @@ func (a *teamAccess) redact(u *pages.TeamUsage, account, user string) {
 func (a *teamAccess) visibleUsers(account string, users []pages.TeamUser) []pages.TeamUser {
 	visible := []pages.TeamUser{}
 	for _, u := range users {
-		if a.users.CanSeeUsage(account, u.User) && a.usage.CanSeeUsage(account, u.User) {
+		if a.canSeeHours(member{account, u.User}) {
 			a.redact(&u.TeamUsage, account, u.User)
 			visible = append(visible, u)
 		}
@@ -150,6 +162,8 @@ type teamTable struct {
 	capacity   uint64
 	days       []string
 	usageError string
+	history    *usageHistory
+	borrowing  pages.Borrowing
 	accounts   []pages.Team
 	users      map[string][]pages.TeamUser // by account
 	budgets    []api.BudgetRecord          // of all TRES
@@ -169,7 +183,10 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 		table.usageError = usageErr.Error()
 	}
 
-	sums := sumTeamUsage(snap, loads, tres, days)
+	table.history = newUsageHistory(days, tres)
+	sums := sumTeamUsage(snap, loads, tres)
+	awaitsNodes := loads.AwaitsNodes()
+	isRootPool := false
 	listed := map[member]bool{}
 	for _, share := range snap.Shares() {
 		a := share.Assoc
@@ -178,11 +195,21 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 			continue // a user's further association, for another partition, or a user who is in no team
 		}
 		listed[key] = true
-		usage := *sums.of(key)
+		sum := sums.of(key)
+		usage := pages.TeamUsage{Used: sum.used, Jobs: &sum.jobs}
+		if sum.heldGPUs == 0 || sum.gpus.Measured > 0 && !awaitsNodes {
+			usage.IdleGPUs = &sum.gpus.Idle
+		}
+		if usageErr == nil {
+			usage.Hours = new(toHours(table.history.totals[key]))
+		}
 		usage.FairShare = toTeamFairShare(share)
 		if a.User != "" {
 			table.users[a.Account] = append(table.users[a.Account], pages.TeamUser{User: a.User, TeamUsage: usage})
 			continue
+		}
+		if a.Account == accounting.RootAccount {
+			_, isRootPool = a.GuaranteedTRES.Get(tres)
 		}
 		balance, isCounted := balances[a.Account]
 		if isCounted {
@@ -197,6 +224,7 @@ func newTeamTable(snap *state.Snapshot, loads *readmodel.Loads, tres string, bal
 		}
 		table.accounts = append(table.accounts, team)
 	}
+	table.borrowing = sumBorrowing(table.accounts, isRootPool)
 	return table
 }
 
@@ -209,69 +237,61 @@ func toTeamFairShare(share *accounting.Share) *pages.TeamFairShare {
 	return &pages.TeamFairShare{TargetPercent: roundHundredths(100 * target), UsagePercent: roundHundredths(100 * usage)}
 }
 
-// teamSums adds up usage by member.
-type teamSums struct {
-	days     int
-	byMember map[member]*pages.TeamUsage
+// teamSum describes the present jobs of a member.
+type teamSum struct {
+	used, heldGPUs uint64
+	gpus           api.GPULoad
+	jobs           pages.TeamJobs
 }
 
-func (s *teamSums) of(key member) *pages.TeamUsage {
-	if s.byMember[key] == nil {
-		s.byMember[key] = &pages.TeamUsage{IdleGPUs: new(uint32), Jobs: &pages.TeamJobs{}, HoursByDay: make([]float64, s.days)}
+func (s *teamSum) add(part *teamSum) {
+	s.used += part.used
+	s.heldGPUs += part.heldGPUs
+	s.gpus.Add(&part.gpus)
+	s.jobs.Running += part.jobs.Running
+	s.jobs.Pending += part.jobs.Pending
+	s.jobs.Requested += part.jobs.Requested
+}
+
+type teamSums map[member]*teamSum
+
+func (s teamSums) of(key member) *teamSum {
+	if s[key] == nil {
+		s[key] = &teamSum{}
 	}
-	return s.byMember[key]
+	return s[key]
 }
 
 // sumTeamUsage returns the figures of each user, and of each account with its sub-accounts.
-func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string, days []usageDay) *teamSums {
-	users := &teamSums{days: len(days), byMember: map[member]*pages.TeamUsage{}}
+func sumTeamUsage(snap *state.Snapshot, loads *readmodel.Loads, tres string) teamSums {
+	users := teamSums{}
 	for j := range snap.AllocatedJobs() {
-		if j.State.IsActive() {
-			inUse := accounting.AllocationInUse(j.Alloc)
-			sum := users.of(member{j.Account, j.Owner.User})
-			sum.Used += inUse.Get(tres)
-			*sum.IdleGPUs += loads.IdleGPUs(j)
-			sum.Jobs.Running++
+		if !j.State.IsActive() {
+			continue
 		}
+		inUse := accounting.AllocationInUse(j.Alloc)
+		part := teamSum{used: inUse.Get(tres), heldGPUs: j.Alloc.GPUs(), jobs: pages.TeamJobs{Running: 1}}
+		if part.heldGPUs > 0 {
+			part.gpus = loads.Job(j).Load.GPUs
+		}
+		users.of(member{j.Account, j.Owner.User}).add(&part)
 	}
 	for j := range snap.PendingJobs() {
 		sum := users.of(member{j.Account, j.Owner.User})
-		sum.Jobs.Pending += uint64(j.TaskCount())
-		sum.Jobs.Requested += uint64(j.TaskCount()) * requestedTRES(snap, j, tres)
+		sum.jobs.Pending += uint64(j.TaskCount())
+		sum.jobs.Requested += uint64(j.TaskCount()) * requestedTRES(snap, j, tres)
 	}
 
 	registry := snap.Registry().ForJobs()
-	all := &teamSums{days: len(days), byMember: maps.Clone(users.byMember)}
-	for key, sum := range users.byMember {
+	all := maps.Clone(users)
+	for key, sum := range users {
 		// As in the reports, the root includes jobs without an account.
 		own := cmp.Or(registry.Assoc(key.account, "", ""), registry.Assoc(accounting.RootAccount, "", ""))
 		for a := own; a != nil && key.user != ""; a = registry.ParentAssoc(a) {
-			addTeamUsage(all.of(member{account: a.Account}), sum)
-		}
-	}
-	for i, day := range days {
-		for key, allocated := range day.allocated {
-			seconds, _ := allocated.Get(tres)
-			all.of(key).HoursByDay[i] += float64(seconds) / time.Hour.Seconds()
-		}
-	}
-	for _, sum := range all.byMember {
-		for i, hours := range sum.HoursByDay {
-			sum.HoursByDay[i] = roundHundredths(hours)
+			all.of(member{account: a.Account}).add(sum)
 		}
 	}
 	return all
-}
-
-func addTeamUsage(sum, part *pages.TeamUsage) {
-	sum.Used += part.Used
-	*sum.IdleGPUs += *part.IdleGPUs
-	sum.Jobs.Running += part.Jobs.Running
-	sum.Jobs.Pending += part.Jobs.Pending
-	sum.Jobs.Requested += part.Jobs.Requested
-	for i, hours := range part.HoursByDay {
-		sum.HoursByDay[i] += hours
-	}
 }
 
 // requestedTRES returns the least amount of a TRES that one task of a pending job needs.

@@ -12,7 +12,7 @@ var idleThresholds = []struct {
 func collectIdleTimes(f *families, live *api.LiveMetrics) {
 	counts := f.gauge("muster_gpus_idle_for", "GPUs that a running job, other than a service, has not used for at least some time.")
 	longest := f.gauge("muster_gpus_longest_idle_seconds", "Longest time for which a running job, other than a service, has not used a GPU.")
-	if live == nil {
+	if live == nil || live.GPUs.Measured == 0 {
 		return
 	}
 	for _, t := range idleThresholds {

@@ -19,9 +19,12 @@ func TestIdleTimes_HaveFixedSeriesAndNoneWithoutTheLeader(t *testing.T) {
 		}
 		return all
 	}
-	got := values(&api.LiveMetrics{IdleSeconds: job.IdleTimes{60, 600, 3600, 30_000}})
+	got := values(&api.LiveMetrics{GPUs: api.GPULoad{Measured: 4}, IdleSeconds: job.IdleTimes{60, 600, 3600, 30_000}})
 	if want := []float64{3, 2, 1, 0, 30_000}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+	if got := values(&api.LiveMetrics{}); got != nil {
+		t.Errorf("got %v without readings", got)
 	}
 	if got := values(nil); got != nil {
 		t.Errorf("got %v without the leader", got)

@@ -307,10 +307,14 @@ func collectLive(f *families, live *api.LiveMetrics) {
 		return
 	}
 	measured.add(float64(live.GPUs.Measured))
-	busy.add(float64(live.GPUs.Busy))
-	idle.add(float64(live.GPUs.Idle))
-	utilization.add(float64(live.GPUs.UtilizationSum) / 100 / float64(max(live.GPUs.Measured, 1)))
-	power.add(float64(live.GPUs.Watts))
+	if live.GPUs.Measured > 0 {
+		busy.add(float64(live.GPUs.Busy))
+		idle.add(float64(live.GPUs.Idle))
+		utilization.add(float64(live.GPUs.UtilizationSum) / 100 / float64(live.GPUs.Measured))
+	}
+	if live.GPUs.Watts > 0 {
+		power.add(float64(live.GPUs.Watts))
+	}
 	cycle.add(float64(live.Stats.Cycles.Last) / 1e6)
 }
 

@@ -125,12 +125,28 @@ func (v *Loads) Job(j *job.Job) api.TopJob {
 	return row
 }
 
-// IdleGPUs returns the number of GPUs that a job holds but has not used for job.GPUIdleTime.
-func (v *Loads) IdleGPUs(j *job.Job) uint32 {
+// IdleGPUs returns the number of GPUs that a job holds but has not used for job.GPUIdleTime, and for how many seconds
+// all of them have been idle. That is 0 if a node is too old to tell.
+func (v *Loads) IdleGPUs(j *job.Job) (count, seconds uint32) {
 	if !j.State.IsActive() || j.Alloc.GPUs() == 0 {
-		return 0
+		return 0, 0
 	}
-	return v.Job(j).Load.GPUs.Idle
+	load := v.Job(j).Load
+	return load.GPUs.Idle, load.IdleSeconds.AtLeast(0).ShortestSeconds
+}
+
+// AwaitsNodes reports whether a node with jobs has yet to send its first heartbeat to this leader. Until then, a sum over the nodes
+// would be too low. A node that never does so is soon marked as not responding, which ends the wait.
+func (v *Loads) AwaitsNodes() bool {
+	for n := range v.snap.Nodes() {
+		if use := v.snap.NodeUse(n.ID); use == nil || use.Jobs == 0 || !n.IsResponsive() {
+			continue
+		}
+		if live, _ := v.core.Live(n.Name); live.UsageAt == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // IdleTimes returns the idle times of the GPUs of all jobs that are expected to use them.

@@ -15,9 +15,24 @@ export function countTasks(counts: Counts): number {
   return groups.reduce((sum, group) => sum + counts[group], 0);
 }
 
+function describeCounts(counts: Counts): string {
+  return groups
+    .filter((group) => counts[group] > 0)
+    .map((group) => `${formatCount(counts[group])} ${group}`)
+    .join(", ");
+}
+
 export function TaskCounts({ counts }: { counts: Counts }) {
-  const parts = groups.filter((group) => counts[group] > 0).map((group) => `${formatCount(counts[group])} ${group}`);
-  return <span class="job-reason">{parts.join(", ")}</span>;
+  return <span class="job-reason">{describeCounts(counts)}</span>;
+}
+
+/** Names the job that took the place of a failed job or of failed tasks, and says how it has fared. */
+export function Rerun({ rerun: { job_id, tasks }, isArray }: { rerun: Schemas["LatestRerun"]; isArray: boolean }) {
+  return (
+    <span class="job-reason">
+      <a href={`/jobs/${job_id}`} style={{ textDecoration: "underline" }}>Rerun as {job_id}</a>: {isArray ? describeCounts(tasks) : groups.find((group) => tasks[group] > 0)}
+    </span>
+  );
 }
 
 export function ArrayToggle({ counts, isExpanded, onToggle }: { counts: Counts; isExpanded: boolean; onToggle(): void }) {

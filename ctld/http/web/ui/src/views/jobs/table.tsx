@@ -6,7 +6,7 @@ import { Badge, JobLink, JobState, Meter, Time } from "../../components/status";
 import { Table, type Column } from "../../components/table";
 import { formatBytes, formatDuration, formatPercent, formatTime, missing, pluralize } from "../../format";
 import { currentTime, secondsBetween, type Timestamp } from "../../time";
-import { ArrayTasks, ArrayToggle, countTasks, TaskCounts } from "./array";
+import { ArrayTasks, ArrayToggle, countTasks, Rerun, TaskCounts } from "./array";
 import type { ChangeQuery } from "./filters";
 
 type Job = Schemas["JobSummary"];
@@ -23,11 +23,11 @@ export function JobTable({ jobs, sort, onChange }: { jobs: Job[]; sort?: string;
   const columns: Column<Job>[] = [
     { header: "ID", sortKey: "id", cell: (job) => <ID job={job} isExpanded={expanded === job.id} onToggle={() => toggle(job)} /> },
     { header: "Name", sortKey: "name", cell: (job) => <Lines main={<Name job={job} />} detail={filterBy("partition", job.partition.split(",")[0])} /> },
-    { header: "State", cell: (job) => (job.held && job.state === "PENDING" ? <Badge tone="neutral">Held</Badge> : <JobState state={job.state} />) },
+    { header: "State", cell: (job) => <State job={job} /> },
     { header: "Details", cell: (job) => <Details job={job} /> },
     { header: "User", sortKey: "user", cell: (job) => <Lines main={filterBy("user", job.user)} detail={filterBy("account", job.account)} /> },
     { header: "Resources", cell: (job) => <Resources job={job} /> },
-    { header: "Run time", sortKey: "start", cell: (job) => <RunTime job={job} /> },
+    { header: "Run time", sortKey: "elapsed", cell: (job) => <RunTime job={job} /> },
     { header: "GPU use", sortKey: "idle", layout: "numeric", cell: (job) => <GPUUse job={job} /> },
     { header: "Submitted", sortKey: "submit", layout: "numeric", cell: (job) => <Time at={job.submit_time} relative /> },
   ];
@@ -66,10 +66,25 @@ function Name({ job }: { job: Job }) {
   );
 }
 
+function State({ job }: { job: Job }) {
+  // An array's state is that of one task, which in the list of completed jobs is a completed one.
+  if (job.tasks && job.end_time) {
+    const { running, pending, completed, failed } = job.tasks;
+    if (running + pending > 0) {
+      return <JobState state={running > 0 ? "RUNNING" : "PENDING"} />;
+    }
+    if (completed > 0 && failed > 0) {
+      return <Badge tone="bad">Partly failed</Badge>;
+    }
+  }
+  return job.held && job.state === "PENDING" ? <Badge tone="neutral">Held</Badge> : <JobState state={job.state} />;
+}
+
 /** Says why a job waits, where it runs, or how it ended. */
 function Details({ job }: { job: Job }) {
   if (job.tasks && job.tasks.pending < countTasks(job.tasks)) {
-    return <Lines main={<TaskCounts counts={job.tasks} />} detail={job.state === "PENDING" && job.reason_text} />;
+    const detail = describeIdle(job) || (job.rerun && <Rerun rerun={job.rerun} isArray />) || (job.state === "PENDING" && job.reason_text);
+    return <Lines main={<TaskCounts counts={job.tasks} />} detail={detail} />;
   }
   if (job.state === "PENDING") {
     const reason = job.reason_text ?? "Waiting for the scheduler";
@@ -78,14 +93,20 @@ function Details({ job }: { job: Job }) {
   }
   const nodes = <span title={job.nodes}>{job.nodes}</span>;
   if (!job.end_time) {
-    return <Lines main={nodes} detail={job.restarts > 0 && pluralize(job.restarts, "restart")} />;
+    const notes = [describeIdle(job), job.restarts > 0 && pluralize(job.restarts, "restart")].filter(Boolean);
+    return <Lines main={nodes} detail={notes.length > 0 && <span class="job-reason">{notes.join(" · ")}</span>} />;
   }
   const ended = (
     <>
       Ended <Time at={job.end_time} relative />
+      {job.rerun && <Rerun rerun={job.rerun} isArray={false} />}
     </>
   );
   return <Lines main={describeEnd(job) ?? nodes} detail={ended} />;
+}
+
+function describeIdle({ idle_gpus: count, idle_seconds: seconds }: Job): string | undefined {
+  return count && seconds ? `${pluralize(count, "GPU")} idle for ${formatDuration(seconds - (seconds % 60))}` : undefined;
 }
 
 function describeWait(start: Timestamp): string {

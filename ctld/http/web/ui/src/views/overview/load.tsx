@@ -46,7 +46,7 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
   const unavailableText = unavailable > 0 ? ` · ${formatAmount(unavailable)} unavailable` : "";
   const busyShare = Math.min(busy ?? 0, allocated);
   // A GPU without readings, or with a short pause, is neither busy nor idle.
-  const wasted = hasGPUs ? load.idle_gpus : allocated - busyShare;
+  const wasted = hasGPUs ? (load.idle_gpus ?? 0) : allocated - busyShare;
   const busyText = hasGPUs && busy !== undefined && allocated > 0 ? `${formatCount(wasted)} allocated but idle` : describeBusy(busy, allocated);
   return (
     <div class="overview-stats">
@@ -68,6 +68,7 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
         detail={
           <>
             {busyText}
+            {hasGPUs && !!load.silent_gpus && ` · ${formatCount(load.silent_gpus)} not reporting`}
             {hasGPUs && load.gpu_utilization_percent !== undefined && ` · ${formatPercent(load.gpu_utilization_percent)} utilization`}
             <Meter label={busyText} total={total} parts={busy === undefined ? [] : [[busyShare, "ok"], [wasted, "warn"]]} />
           </>
@@ -79,7 +80,7 @@ function LoadHeadlines({ load }: { load: Schemas["ClusterLoad"] }) {
 
 function describeBusy(busy: number | undefined, allocated: number): string {
   if (busy === undefined) {
-    return "No node has reported its utilization";
+    return "Readings from the nodes are missing";
   }
   if (allocated === 0) {
     return "None is allocated";
@@ -107,6 +108,7 @@ export function LoadChart({ load, history, now }: LoadChartProps) {
   const isShort = secondsBetween(points[0].time, now) < 0.9 * rangeSeconds[range];
   const actions = (
     <>
+      {load.gpus.total > 0 && <a class="small" href="/usage?report=gpus">Where GPU hours went</a>}
       {load.gpus.total > 0 && (
         <Segmented label="Resource" options={[["gpu", "GPUs"], ["cpu", "CPUs"]]} value={history.resource} onChange={(r) => setQuery({ resource: r === "cpu" ? r : undefined })} />
       )}

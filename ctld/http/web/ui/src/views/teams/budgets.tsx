@@ -2,6 +2,7 @@ import { withParams, type Schemas } from "../../api";
 import { Card } from "../../components/layout";
 import { Badge, Meter, type Tone } from "../../components/status";
 import { Table, type Column } from "../../components/table";
+import { humanize } from "../../format";
 import { unitOf } from "./units";
 
 type Budget = Schemas["Budget"];
@@ -15,27 +16,28 @@ const columns: Column<Budget>[] = [
     header: "Account",
     cell: (budget) => (
       <>
-        <a href={withParams("/teams", { account: budget.account })}>{budget.account}</a>
+        <a class="teams-name" href={withParams("/teams", { account: budget.account })}>{budget.account}</a>
         {budget.user && <div class="small muted">{budget.partition ? `${budget.user} in ${budget.partition}` : budget.user}</div>}
       </>
     ),
   },
-  { header: "Budget", cell: (budget) => `${hours(budget, budget.budget_hours)} ${unitOf(budget.tres).hoursName}, ${budget.period}` },
   {
     header: "Balance",
     cell: (budget) => {
       const [tone, label] = levels[budget.level] ?? ["accent", ""];
       const total = Math.max(budget.budget_hours, budget.used_hours);
       return (
-        <>
+        <div class="teams-balance">
           <Meter label={`${hours(budget, budget.used_hours)} of ${hours(budget, budget.budget_hours)} hours used`} total={total} parts={[[budget.used_hours, tone]]} />
-          {label && <Badge tone={tone}>{label}</Badge>}
-        </>
+          <span class="small">
+            {hours(budget, budget.left_hours)} of {hours(budget, budget.budget_hours)} {unitOf(budget.tres).hoursName} left {label && <Badge tone={tone}>{label}</Badge>}
+          </span>
+        </div>
       );
     },
   },
   { header: "Used", layout: "numeric", cell: (budget) => hours(budget, budget.used_hours) },
-  { header: "Left", layout: "numeric", cell: (budget) => hours(budget, budget.left_hours) },
+  { header: "Period", cell: (budget) => humanize(budget.period) },
   { header: "Renewed on", cell: (budget) => budget.renewal_date },
 ];
 

@@ -3,7 +3,7 @@ import type { Schemas } from "../../api";
 import { seriesColor } from "../../components/chart";
 import { Legend } from "../../components/layout";
 import { formatPercent, missing } from "../../format";
-import { sum, type Unit } from "./units";
+import type { Unit } from "./units";
 
 type Team = Schemas["Team"];
 
@@ -95,29 +95,11 @@ function formatShare(percent: number): string {
   return percent < 10 ? `${Number(percent.toFixed(1))}%` : formatPercent(percent);
 }
 
-export interface UsageSeries {
-  label: string;
-  hours: number[];
-}
-
-const maxSeries = 7;
-
-/** Keeps the largest series, and merges the remainder into one. */
-function limitSeries(series: UsageSeries[]): UsageSeries[] {
-  const sorted = series.filter((s) => sum(s.hours) > 0).sort((a, b) => sum(b.hours) - sum(a.hours));
-  if (sorted.length <= maxSeries + 1) {
-    return sorted;
-  }
-  const rest = sorted.slice(maxSeries);
-  return [...sorted.slice(0, maxSeries), { label: `${rest.length} others`, hours: rest[0].hours.map((_, day) => sum(rest.map((s) => s.hours[day]))) }];
-}
-
 const dayFormat = new Intl.DateTimeFormat("en-US", { month: "short", day: "numeric", timeZone: "UTC" });
 
 /** Draws one stacked column for each day. days holds dates such as 2026-10-31, and ends with today. */
-export function UsageChart({ days, series, unit }: { days: string[]; series: UsageSeries[]; unit: Unit }) {
-  const shown = limitSeries(series);
-  const totals = days.map((_, day) => sum(shown.map((s) => s.hours[day])));
+export function UsageChart({ days, usage, unit }: { days: string[]; usage: Schemas["UsageChart"]; unit: Unit }) {
+  const { series: shown, hours_by_day: totals } = usage;
   const highest = Math.max(...totals);
   return (
     <div class="stack">
@@ -127,14 +109,14 @@ export function UsageChart({ days, series, unit }: { days: string[]; series: Usa
             <div class="teams-column">
               {totals[day] > 0 && <b>{unit.formatHours(totals[day])}</b>}
               {shown.map((s, i) => (
-                <span title={`${s.label}: ${unit.formatHours(s.hours[day])}`} style={{ height: percentOf(s.hours[day], highest), background: `var(${seriesColor(i)})` }} />
+                <span title={`${s.label}: ${unit.formatHours(s.hours_by_day[day])}`} style={{ height: percentOf(s.hours_by_day[day], highest), background: `var(${seriesColor(i)})` }} />
               ))}
             </div>
             <span class="small muted">{day === days.length - 1 ? "Today" : dayFormat.format(new Date(date))}</span>
           </div>
         ))}
       </div>
-      <Legend items={shown.map((s, i) => ({ label: s.label, color: seriesColor(i), value: unit.formatHours(sum(s.hours)) }))} />
+      <Legend items={shown.map((s, i) => ({ label: s.label, color: seriesColor(i), value: unit.formatHours(s.hours) }))} />
     </div>
   );
 }

@@ -6,9 +6,9 @@ import { Table, type Column } from "../../components/table";
 import { formatCount, missing, pluralize } from "../../format";
 import { useQuery } from "../../query";
 import { Budgets } from "./budgets";
-import { BalanceBar, BalanceLegend, FairShare, UsageChart, type UsageSeries } from "./graphics";
+import { BalanceBar, BalanceLegend, FairShare, UsageChart } from "./graphics";
 import "./teams.css";
-import { sum, unitOf } from "./units";
+import { unitOf } from "./units";
 
 type Teams = Schemas["Teams"];
 type Team = Schemas["Team"];
@@ -29,6 +29,7 @@ export function TeamsView() {
       {teams && choices.length > 1 && (
         <Segmented label="Resource" options={choices.map((tres) => [tres, unitOf(tres).name])} value={teams.tres} onChange={(tres) => setQuery({ tres })} />
       )}
+      {choices.length > 0 && choices[0] !== "cpu" && <a class="button" href="/usage?report=gpus">Where GPU hours went</a>}
       <a class="button" href="/usage">Other periods and cost</a>
       {selected && <a class="button" href={withParams("/jobs", { account })}>View jobs</a>}
     </>
@@ -40,24 +41,23 @@ export function TeamsView() {
       parent={account ? { href: withParams("/teams", { tres: query.tres }), label: "Teams" } : undefined}
       actions={actions}
     >
-      <Load resource={resource}>{(data) => (account ? <TeamPage teams={data} team={selected} isLoading={resource.stale} /> : <AllTeams teams={data} />)}</Load>
+      <div class="stack teams">
+        <Load resource={resource}>{(data) => (account ? <TeamPage teams={data} team={selected} isLoading={resource.stale} /> : <AllTeams teams={data} isLoading={resource.stale} />)}</Load>
+      </div>
     </Page>
   );
 }
 
-function AllTeams({ teams }: { teams: Teams }) {
+function AllTeams({ teams, isLoading }: { teams: Teams; isLoading: boolean }) {
   const root = teams.accounts.find((team) => team.depth === 0);
   const accounts = teams.accounts.filter((team) => team !== root);
   if (accounts.length === 0) {
     return <NoAccounts isPartial={teams.is_partial} />;
   }
   const names = new Set(accounts.map((team) => team.account));
-  const parents = new Set(accounts.map((team) => team.parent));
   const topLevel = accounts.filter((team) => !names.has(team.parent));
-  const leaves = accounts.filter((team) => !parents.has(team.account));
   const hasGuarantees = accounts.some((team) => team.guaranteed > 0);
   const unit = unitOf(teams.tres);
-  const borrowers = leaves.filter((team) => team.borrowed > 0);
   return (
     <>
       {teams.is_partial && <Notice tone="neutral">Accounts are private on this cluster. You see the accounts that you belong to or coordinate.</Notice>}
@@ -65,7 +65,7 @@ function AllTeams({ teams }: { teams: Teams }) {
         <div class="stats">
           <Stat label={`${unit.name} in use`} value={unit.format(root.used)} detail={`${unit.format(teams.capacity)} are on nodes in service`} />
           {hasGuarantees && <Stat label="Guaranteed" value={unit.format(root.guaranteed)} detail={`to ${pluralize(topLevel.filter((team) => team.guaranteed > 0).length, "top-level account")}`} />}
-          {hasGuarantees && <Stat label="Borrowed" value={unit.format(sum(borrowers.map((team) => team.borrowed)))} detail={describeBorrowers(borrowers)} />}
+          {hasGuarantees && teams.borrowing && <Stat label="Borrowed" value={unit.format(teams.borrowing.amount)} detail={describeBorrowers(teams.borrowing.borrowers)} />}
           <DemandStat team={root} teams={teams} />
         </div>
       )}
@@ -77,30 +77,16 @@ function AllTeams({ teams }: { teams: Teams }) {
           <code>sacctmgr modify account NAME set GuaranteedTRES={teams.tres}=16</code>
         </Notice>
       )}
-      <Usage teams={teams} series={ownUsage(accounts)} />
+      <Usage teams={teams} isLoading={isLoading} />
     </>
   );
 }
 
-function describeBorrowers(borrowers: Team[]): string {
+function describeBorrowers(borrowers: string[]): string {
   if (borrowers.length === 0) {
     return "No account exceeds its guarantee";
   }
-  return `by ${borrowers.length === 1 ? borrowers[0].account : pluralize(borrowers.length, "account")}`;
-}
-
-/** Returns the usage of each account without that of its sub-accounts, so that the series can be stacked. */
-function ownUsage(accounts: Team[]): UsageSeries[] {
-  const series = new Map(accounts.map((team) => [team.account, { label: team.account, hours: [...team.hours_by_day] }]));
-  for (const team of accounts) {
-    const parent = series.get(team.parent);
-    if (parent) {
-      parent.hours = parent.hours.map((hours, day) => hours - (team.hours_by_day[day] ?? 0));
-    }
-  }
-  const roundingError = 0.05;
-  const parents = new Set(accounts.map((team) => team.parent));
-  return [...series.values()].filter((s) => !parents.has(s.label) || sum(s.hours) > roundingError);
+  return `by ${borrowers.length <= 2 ? borrowers.join(" and ") : pluralize(borrowers.length, "account")}`;
 }
 
 function NoAccounts({ isPartial }: { isPartial: boolean }) {
@@ -139,8 +125,6 @@ function TeamPage({ teams, team, isLoading }: { teams: Teams; team?: Team; isLoa
   }
   const accounts = teams.accounts.filter((other) => subtree.has(other.account));
   const users = isLoading ? [] : teams.users;
-  const children = accounts.filter((other) => other.parent === team.account);
-  const series = [...children.map((child) => ({ label: child.account, hours: child.hours_by_day })), ...users.map((user) => ({ label: user.user, hours: user.hours_by_day }))];
   const userColumns: Column<TeamUser>[] = [
     { header: "User", cell: (user) => <a href={withParams("/jobs", { account: team.account, user: user.user })}>{user.user}</a> },
     { header: `${unit.name} in use`, layout: "numeric", cell: (user) => unit.format(user.used) },
@@ -161,7 +145,7 @@ function TeamPage({ teams, team, isLoading }: { teams: Teams; team?: Team; isLoa
           <Table label="Users" columns={userColumns} rows={users} rowKey={(user) => user.user} />
         </Card>
       )}
-      <Usage teams={teams} series={series} />
+      <Usage teams={teams} isLoading={isLoading} />
     </>
   );
 }
@@ -201,7 +185,7 @@ function usageColumns<Row extends Team | TeamUser>(teams: Teams, jobFilter: (row
     ...idleColumns,
     { header: "Pending demand", layout: "numeric", cell: demand },
     { header: "Fair share", cell: (row) => <FairShare share={row.fair_share} affectsPriority={teams.fair_share_enabled} isContested={isContested(row)} /> },
-    { header: `${unit.hoursName}, 7 days`, layout: "numeric", cell: (row) => (row.hours_by_day.length > 0 ? unit.formatHours(sum(row.hours_by_day)) : missing) },
+    { header: `${unit.hoursName}, 7 days`, layout: "numeric", cell: (row) => (row.hours === undefined ? missing : unit.formatHours(row.hours)) },
   ];
 }
 
@@ -212,7 +196,7 @@ function Accounts({ title, teams, accounts }: { title: string; teams: Teams; acc
   const matches = accounts.filter((team) => team.account.includes(search));
   if (query.sort) {
     const direction = query.sort === "idle" ? 1 : -1;
-    matches.sort((a, b) => direction * ((a.idle_gpus ?? 0) - (b.idle_gpus ?? 0)));
+    matches.sort((a, b) => direction * ((a.idle_gpus ?? -1) - (b.idle_gpus ?? -1)));
   }
   const changeSort = (next: string) => setQuery({ sort: next === `-${query.sort}` ? undefined : next });
   const limit = Number(query.rows) || pageSize;
@@ -225,7 +209,7 @@ function Accounts({ title, teams, accounts }: { title: string; teams: Teams; acc
     </a>
   );
   const columns: Column<Team>[] = [
-    { header: "Account", layout: "truncate", cell: name },
+    { header: "Account", cell: name },
     { header: `${unit.name} in use`, cell: (team) => <BalanceBar team={team} unit={unit} scale={scale} /> },
     ...usageColumns<Team>(teams, (team) => ({ account: team.account })),
   ];
@@ -251,12 +235,16 @@ function Accounts({ title, teams, accounts }: { title: string; teams: Teams; acc
   );
 }
 
-function Usage({ teams, series }: { teams: Teams; series: UsageSeries[] }) {
+/** While isLoading, the chart in teams is that of the previous page. */
+function Usage({ teams, isLoading }: { teams: Teams; isLoading: boolean }) {
   const unit = unitOf(teams.tres);
-  let content = <UsageChart days={teams.days} series={series} unit={unit} />;
+  if (isLoading) {
+    return null;
+  }
+  let content = <UsageChart days={teams.days} usage={teams.usage} unit={unit} />;
   if (teams.usage_error) {
     content = <Notice tone="warn">The usage history is unavailable: {teams.usage_error}</Notice>;
-  } else if (!series.some((s) => sum(s.hours) > 0)) {
+  } else if (teams.usage.series.length === 0) {
     content = <Empty icon={ChartColumn} title="No usage to show for the last 7 days" />;
   }
   return <Card title={`${unit.hoursName} by day`}>{content}</Card>;

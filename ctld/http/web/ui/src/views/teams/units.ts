@@ -23,7 +23,3 @@ export function unitOf(tres: string): Unit {
 function formatHours(hours: number): string {
   return hours.toLocaleString("en-US", { maximumFractionDigits: hours < 10 ? 2 : 0 });
 }
-
-export function sum(values: number[]): number {
-  return values.reduce((total, value) => total + value, 0);
-}
