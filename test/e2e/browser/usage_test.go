@@ -86,16 +86,16 @@ func TestUsage_LastMonthByTeam(t *testing.T) {
 	p.capture("usage-last-month")
 
 	p.setValue(`[aria-label="Report"]`, "chargeback")
-	p.click("Teams only")
-	p.waitForRow("Cost", 1, `^research \(all\) 360.00 360.00$`)
+	p.click("Top-level teams")
+	p.waitForRow("Cost", 1, `^research 360.00 360.00$`)
 	csv := p.download("Download CSV")
-	if want := s.RunAs(t, s.admin, s.dir, "muster", "report", "chargeback", "--period=last-month", "--format=csv"); strings.TrimSpace(csv) != want {
+	if want := s.RunAs(t, s.admin, s.dir, "muster", "report", "chargeback", "--period=last-month", "--by=top-account", "--format=csv"); strings.TrimSpace(csv) != want {
 		t.Errorf("the download has\n%s\nbut the command prints\n%s", csv, want)
 	}
 
 	p.setValue(`[name="first"]`, lastMonth.AddDate(0, -1, 0).Format(time.DateOnly))
 	p.click("Show days")
-	p.waitForRow("Cost", 0, `^product \(all\) 36.00`)
+	p.waitForRow("Cost", 0, `^product 36.00`)
 	p.capture("usage-cost")
 }
 
@@ -119,12 +119,12 @@ func TestUsage_WhoWastesGPUs(t *testing.T) {
 	p.waitForText("3 allocated but idle")
 	p.click("Jobs")
 	p.click("Idle GPUs")
-	p.waitForRow("Jobs", 0, "train-vision.* 2 idle")
+	p.waitForRow("Jobs", 0, `train-vision.* 2 GPUs idle for \dm .* 2 idle`)
 	p.waitForRow("Jobs", 1, "train-language.* 1 idle")
 	if strings.Contains(p.text(), "train-product") {
 		t.Error("a job without idle GPUs is listed")
 	}
-	p.capture("idle-jobs")
+	p.inspect("idle-jobs")
 
 	p.click("Teams")
 	p.waitForText("research")
