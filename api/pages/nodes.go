@@ -18,14 +18,29 @@ type NodeMapQuery struct {
 
 // NodeMap has the selected nodes twice: all of them in a compact form for a map, and one page in detail.
 type NodeMap struct {
-	Total      int              `json:"total" doc:"The number of nodes in the cluster."`
-	Matched    int              `json:"matched" doc:"The number of selected nodes."`
-	States     map[string]int   `json:"states" doc:"How many nodes each value of the state filter would select."`
-	Partitions []string         `json:"partitions" doc:"All partitions of the cluster."`
-	Grouping   string           `json:"grouping" enum:"block,switch,partition,name" doc:"What the groups are."`
-	Groups     []NodeGroup      `json:"groups"`
-	Nodes      []v1.NodeSummary `json:"nodes"`
-	Rollout    *v1.Rollout      `json:"rollout,omitempty" doc:"The rolling update, until it has ended."`
+	Total      int            `json:"total" doc:"The number of nodes in the cluster."`
+	Matched    int            `json:"matched" doc:"The number of selected nodes."`
+	States     map[string]int `json:"states" doc:"How many nodes each value of the state filter would select."`
+	Partitions []string       `json:"partitions" doc:"All partitions of the cluster."`
+	Grouping   string         `json:"grouping" enum:"block,switch,partition,name" doc:"What the groups are."`
+	Groups     []NodeGroup    `json:"groups"`
+	Nodes      []NodeRow      `json:"nodes"`
+	GPUs       v1.GPUCount    `json:"gpus" doc:"The sum over all types of GPUs of the listed nodes."`
+	KeptGPUs   []v1.KeptGPUs  `json:"kept_gpus,omitempty" doc:"What the reserved ones are kept for."`
+	Rollout    *v1.Rollout    `json:"rollout,omitempty" doc:"The rolling update, until it has ended."`
+}
+
+// NodeRow is a node that a NodeMap has in detail.
+type NodeRow struct {
+	v1.NodeSummary
+	GPUMarks []GPUMark `json:"gpu_marks"`
+}
+
+// GPUMark describes one GPU. Its health is apart from its use, because a job can hold a faulty GPU, and a healthy one can be
+// out of service with its node.
+type GPUMark struct {
+	Use    string `json:"use" enum:"free,allocated,reserved,used_outside,out_of_service" doc:"As GPUCount counts it."`
+	Faulty bool   `json:"faulty,omitempty"`
 }
 
 // NotMeasured stands for a missing measurement in a NodeGroup.

@@ -6,20 +6,24 @@ import (
 
 // OverviewQuery selects the history in an Overview.
 type OverviewQuery struct {
-	Resource string     `query:"resource" enum:"gpu,cpu" doc:"The resource of the history. The default is gpu if the cluster has GPUs."`
-	History  v1.Seconds `query:"history_seconds" minimum:"0" maximum:"86400" doc:"The length of the history. 0 omits it." default:"3600"`
+	Resource  string     `query:"resource" enum:"gpu,cpu" doc:"The resource of the history. The default is gpu if the cluster has GPUs."`
+	History   v1.Seconds `query:"history_seconds" minimum:"0" maximum:"86400" doc:"The length of the history. 0 omits it." default:"3600"`
+	AllEvents bool       `query:"all_events" json:",omitempty" doc:"Returns up to 256 events instead of the latest few."`
 }
 
 // Overview summarizes the cluster.
 type Overview struct {
-	Time       v1.Time             `json:"time"`
-	Load       *ClusterLoad        `json:"load,omitempty" doc:"Omitted if nodes are private."`
-	History    *LoadHistory        `json:"history,omitempty" doc:"Omitted if nodes are private."`
-	Nodes      *NodeOverview       `json:"nodes,omitempty" doc:"Omitted if nodes are private."`
-	Queue      QueueOverview       `json:"queue"`
-	Partitions []PartitionOverview `json:"partitions" doc:"Empty if partitions are private. Only operators get hidden partitions."`
-	OwnJobs    OwnJobs             `json:"own_jobs"`
-	Events     []NotableEvent      `json:"events" doc:"The latest events of nodes, controllers and interrupted jobs, newest first."`
+	Time          v1.Time             `json:"time"`
+	Load          *ClusterLoad        `json:"load,omitempty" doc:"Omitted if nodes are private."`
+	History       *LoadHistory        `json:"history,omitempty" doc:"Omitted if nodes are private."`
+	Nodes         *NodeOverview       `json:"nodes,omitempty" doc:"Omitted if nodes are private."`
+	Queue         QueueOverview       `json:"queue"`
+	Partitions    []PartitionOverview `json:"partitions" doc:"Empty if partitions are private. Only operators get hidden partitions."`
+	OwnJobs       OwnJobs             `json:"own_jobs"`
+	Events        []NotableEvent      `json:"events" doc:"The latest events of nodes, controllers and interrupted jobs, newest first."`
+	HasMoreEvents bool                `json:"has_more_events"`
+	Attention     Attention           `json:"attention"`
+	KeptGPUs      []v1.KeptGPUs       `json:"kept_gpus,omitempty" doc:"What the reserved GPUs are kept for. Omitted if nodes are private."`
 }
 
 // ClusterLoad compares the allocation of the cluster's resources with their use.
@@ -121,10 +125,11 @@ type OwnJobs struct {
 
 // NotableEvent is the short form of an event.
 type NotableEvent struct {
-	Cursor  uint64  `json:"cursor"`
-	Time    v1.Time `json:"time"`
-	Type    string  `json:"type"`
-	Message string  `json:"message"`
-	Node    string  `json:"node,omitempty"`
-	JobID   uint32  `json:"job_id,omitempty"`
+	Cursor     uint64  `json:"cursor"`
+	Time       v1.Time `json:"time"`
+	Type       string  `json:"type"`
+	Message    string  `json:"message"`
+	Node       string  `json:"node,omitempty"`
+	JobID      uint32  `json:"job_id,omitempty"`
+	FailedNode string  `json:"failed_node,omitempty" doc:"Of a job's incident."`
 }

@@ -104,6 +104,7 @@ type PlanReservation struct {
 	Users       []string     `json:"users,omitempty"`
 	Accounts    []string     `json:"accounts,omitempty"`
 	NodeCount   int          `json:"node_count,omitempty"`
+	Nodes       string       `json:"nodes,omitempty" doc:"A hostlist."`
 	Periods     []PlanPeriod `json:"periods" doc:"The current or next occurrence, and later occurrences in the range."`
 	Spans       []PlanSpan   `json:"spans"`
 }
@@ -112,4 +113,34 @@ type PlanReservation struct {
 type PlanPeriod struct {
 	Start v1.Time `json:"start"`
 	End   v1.Time `json:"end,omitzero" doc:"Absent if it never ends."`
+}
+
+// MaintenanceQuery is a v1.MaintenanceRequest that may be incomplete.
+type MaintenanceQuery struct {
+	Name       string  `json:"name" query:"name" maxLength:"4096"`
+	Nodes      string  `json:"nodes" query:"nodes" maxLength:"16384"`
+	StartTime  v1.Time `json:"start_time,omitzero" query:"start_time"`
+	IgnoreJobs bool    `json:"ignore_jobs" query:"ignore_jobs"`
+}
+
+// MaintenancePreview says what reserving nodes for maintenance would do, or why it would be refused. A problem is a sentence.
+type MaintenancePreview struct {
+	NameProblem  string           `json:"name_problem,omitempty"`
+	NodesProblem string           `json:"nodes_problem,omitempty"`
+	StartProblem string           `json:"start_problem,omitempty"`
+	JobsProblem  string           `json:"jobs_problem,omitempty"`
+	Nodes        string           `json:"nodes" doc:"A hostlist."`
+	NodeCount    int              `json:"node_count"`
+	JobCount     int              `json:"job_count" doc:"Running jobs that may not have ended by the start."`
+	Jobs         []MaintenanceJob `json:"jobs,omitempty" doc:"Those of them that end last."`
+	FreeTime     v1.Time          `json:"free_time,omitzero" doc:"When all of them will have ended. Absent if one has no time limit."`
+}
+
+// MaintenanceJob is a job in the way of maintenance.
+type MaintenanceJob struct {
+	JobID   uint32  `json:"job_id"`
+	Name    string  `json:"name"`
+	User    string  `json:"user"`
+	Nodes   string  `json:"nodes" doc:"The hostlist of its nodes among the chosen ones."`
+	EndTime v1.Time `json:"end_time,omitzero" doc:"Absent if it has no time limit."`
 }

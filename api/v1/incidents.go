@@ -67,6 +67,13 @@ type IncidentDetail struct {
 	JobIncidentCount int                `json:"job_incident_count" doc:"All incidents of the job."`
 	ETTRPercent      *float64           `json:"ettr_percent,omitempty" doc:"The job's effective training time ratio."`
 	Condition        *IncidentCondition `json:"condition,omitempty" doc:"Absent if no health check caused the incident, or if the history of nodes is private or has expired."`
+	Leaderless       *LeaderlessPeriod  `json:"leaderless,omitempty" doc:"Set if the node fell silent in a period without a leader, or within seconds of its end. Its last heartbeat is then unknown, and fault_time is only the latest possible time. Absent once the events of that time have expired."`
+}
+
+// LeaderlessPeriod is a time in which no controller received heartbeats.
+type LeaderlessPeriod struct {
+	StartTime Time `json:"start_time"`
+	EndTime   Time `json:"end_time"`
 }
 
 // IncidentCondition is the health condition that caused an incident.

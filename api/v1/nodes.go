@@ -55,7 +55,9 @@ type Node struct {
 	NodeSummary
 	Drift           []HealthDrift `json:"drift" doc:"The facts in which this node differs from most of the nodes like it."`
 	ReasonBy        string        `json:"reason_by,omitempty" doc:"The user who set the reason; muster for a health condition."`
+	ReasonAutomatic bool          `json:"reason_automatic,omitempty" doc:"The controller set the reason, although reason_by is slurm, as in sinfo."`
 	ReasonTime      Time          `json:"reason_time,omitzero"`
+	KeptGPUs        []KeptGPUs    `json:"kept_gpus,omitempty" doc:"What the reserved GPUs are kept for."`
 	Actions         []string      `json:"actions" enum:"drain,resume" doc:"The actions that the user may take and that would have an effect."`
 	Reservation     string        `json:"reservation,omitempty"`
 	SparePool       string        `json:"spare_pool,omitempty" doc:"The partition whose spare pool contains the node."`
@@ -111,4 +113,15 @@ type NodeChange struct {
 // NodeDrainRequest is the body of a request to drain a node.
 type NodeDrainRequest struct {
 	Reason string `json:"reason" minLength:"1" doc:"Shown by sinfo -R."`
+}
+
+// KeptGPUs says what some of the GPUs that count as reserved are kept for.
+type KeptGPUs struct {
+	GPUs      float64 `json:"gpus"`
+	Cause     string  `json:"cause" enum:"job,reservation,spare_pool,stranded,other" doc:"Jobs have taken the cores or the memory of a stranded GPU. other sums up the rest of a long list."`
+	Name      string  `json:"name,omitempty" doc:"Of the job, the reservation, or the spare pool's partition. Like job_id, user and start_time, it is omitted if private_data hides it."`
+	JobID     uint32  `json:"job_id,omitempty"`
+	User      string  `json:"user,omitempty"`
+	Planned   bool    `json:"planned,omitempty" doc:"The job has a planned start, and jobs that end before it may use the GPUs. Otherwise, jobs with a time limit may."`
+	StartTime Time    `json:"start_time,omitzero" doc:"The job's planned start."`
 }

@@ -64,6 +64,10 @@ var (
 	MethodRollout = View[struct{}, v1.Rollout]{Name: "view.rollout", Read: api.ReadLinearizable}
 	// MethodPlan returns the scheduler's plan.
 	MethodPlan = View[pages.PlanQuery, pages.Plan]{Name: "view.plan", Read: api.ReadLinearizable}
+	// MethodMaintenance says what reserving nodes for maintenance would do; since version 2.
+	MethodMaintenance = View[pages.MaintenanceQuery, pages.MaintenancePreview]{Name: "view.maintenance", Read: api.ReadLive}
+	// MethodServiceTable returns the pages of services; since version 2.
+	MethodServiceTable = View[pages.ServiceTableQuery, pages.ServiceTable]{Name: "view.service_table", Read: api.ReadLive}
 	// MethodTeams returns the teams' quotas and usage.
 	MethodTeams = View[pages.TeamsQuery, pages.Teams]{Name: "view.teams", Read: api.ReadLive}
 	// MethodIncidents lists incidents.

@@ -5,6 +5,7 @@ import (
 
 	"muster/api/convert"
 	"muster/api/pages"
+	"muster/internal/hostlist"
 	"muster/job"
 	"muster/partition"
 	"muster/state"
@@ -30,11 +31,22 @@ func listReservations(snap *state.Snapshot, a *axis, now, to job.Time) []pages.P
 		}
 		list = append(list, pages.PlanReservation{
 			Name: r.Name, Maintenance: r.IsMaintenance(), Recurs: r.Recurs(), Users: r.Users, Accounts: r.Accounts,
-			NodeCount: len(r.Nodes), Periods: periods, Spans: spans,
+			NodeCount: len(r.Nodes), Nodes: reservedNodes(snap, r), Periods: periods, Spans: spans,
 		})
 	}
 	slices.SortStableFunc(list, func(x, y pages.PlanReservation) int { return x.Periods[0].Start.Compare(y.Periods[0].Start.Time) })
 	return list[:min(len(list), maxReservations)]
+}
+
+func reservedNodes(snap *state.Snapshot, r *partition.Reservation) string {
+	var names []string
+	for _, id := range r.Nodes {
+		if n := snap.Node(id); n != nil {
+			names = append(names, n.Name)
+		}
+	}
+	hostlist.Sort(names)
+	return hostlist.Compress(names)
 }
 
 // listOccurrences returns the current or next occurrence, and the later ones that start before to.

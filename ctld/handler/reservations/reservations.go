@@ -4,10 +4,14 @@ package reservations
 
 import (
 	"muster/api"
+	"muster/api/viewrpc"
 	"muster/ctld/service"
 )
 
-// Methods returns the RPC that creates, updates and deletes reservations.
+// Methods returns the RPCs that create, update and delete reservations, and preview maintenance.
 func Methods() []service.Method {
-	return []service.Method{service.Unary(api.MethodUpdateReservation, service.OneAtATime(updateReservation))}
+	return []service.Method{
+		service.Unary(api.MethodUpdateReservation, service.OneAtATime(updateReservation)),
+		service.View(viewrpc.MethodMaintenance, previewMaintenance),
+	}
 }

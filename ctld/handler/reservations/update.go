@@ -113,7 +113,7 @@ func (u *reservationUpdate) buildCommand(action string, names []string, fields [
 	}
 	old := u.snap.Reservation(name)
 	switch {
-	case len(names) > 1 || len(name) > service.MaxTextLen || strings.ContainsAny(name, " ,\n\x00"):
+	case len(names) > 1 || !isValidName(name):
 		return nil, api.Invalid(u.prefix + "Invalid reservation name")
 	case u.create && old != nil:
 		return nil, api.Reject(api.ErrInvalid, api.CodeReservationDuplicate).WithPrefix(u.prefix)
@@ -144,6 +144,10 @@ func (u *reservationUpdate) buildCommand(action string, names []string, fields [
 			WithHint("MaxStartDelay applies only to whole nodes; reserve whole nodes or omit it")
 	}
 	return &state.SetReservation{Create: u.create, Value: u.value}, nil
+}
+
+func isValidName(name string) bool {
+	return len(name) <= service.MaxTextLen && !strings.ContainsAny(name, " ,\n\x00")
 }
 
 // setField applies one Name=Value assignment.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"muster/api"
+	"muster/api/viewrpc"
 	"muster/ctld/handler/admit"
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
@@ -35,6 +36,7 @@ var serviceName = regexp.MustCompile(`^[a-z]([a-z0-9-]{0,46}[a-z0-9])?$`)
 func Methods() []service.Method {
 	return []service.Method{
 		service.Unary(api.MethodServices, list),
+		service.View(viewrpc.MethodServiceTable, table),
 		service.Unary(api.MethodChangeService, change),
 		service.Unary(api.MethodReportLoad, reportLoad),
 	}
@@ -179,10 +181,15 @@ func (c *serviceChange) findAndAuthorize() (err error) {
 	if changesContent {
 		return api.Errorf(api.ErrDenied, "only %s may change what service %s runs and who may call it", c.old.User, req.Name)
 	}
-	if !c.r.IsOperator(c.snap) && !c.r.IsCoordinator(c.snap, c.old.Current.Account) {
+	if !canManage(c.snap, c.r, c.old) {
 		return api.Errorf(api.ErrDenied, "only %s, operators and the account's coordinators may change service %s", c.old.User, req.Name)
 	}
 	return nil
+}
+
+// canManage reports whether the caller may scale or delete a service, and revoke its keys.
+func canManage(snap *state.Snapshot, r *service.Request, v *state.Service) bool {
+	return r.Owns(v.UID, v.User) || r.IsOperator(snap) || r.IsCoordinator(snap, v.Current.Account)
 }
 
 func (c *serviceChange) setTemplate(ctx context.Context) (err error) {

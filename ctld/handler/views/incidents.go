@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"muster/api/viewrpc"
 	"muster/ctld/handler/reliability"
 	"muster/ctld/service"
+	"muster/event"
 	"muster/health"
 	"muster/job"
 	"muster/slurm"
@@ -31,6 +33,8 @@ const (
 	maxIncidentChanges = 20
 	// conditionLookback is how long before an incident its condition may have been raised.
 	conditionLookback = 24 * time.Hour
+	// termStartSlack is how far apart a leader's first entry and the start of its watch over the nodes may be.
+	termStartSlack = 5 * time.Second
 )
 
 // incidentViews serves the incident views from cached reads of the ledger. The caches hold the data of
@@ -142,6 +146,7 @@ func (v *incidentViews) describe(ctx context.Context, core service.Core, r *serv
 	}
 	i := ofJob[at]
 	detail := &v1.IncidentDetail{Incident: convert.Incident(i, max(core.Now(), snap.Now())), JobIncidentCount: len(ofJob)}
+	detail.Leaderless = leaderlessBefore(snap.Events(0), i)
 	if j := r.VisibleJob(snap, i.Job); j != nil {
 		detail.JobName = j.Request.Name
 	}
@@ -161,6 +166,23 @@ func (v *incidentViews) describe(ctx context.Context, core service.Core, r *serv
 		detail.Condition = &redacted
 	}
 	return detail, err
+}
+
+// leaderlessBefore returns the period without a leader at whose end an incident's node was already silent, or nil. A
+// leader counts a node's silence from the start of its own term, so the incident's FaultAt is then no heartbeat.
+func leaderlessBefore(events iter.Seq[*event.Event], i *job.Incident) *v1.LeaderlessPeriod {
+	if i.Cause != job.CauseNotResponding && i.Cause != job.CauseReboot {
+		return nil
+	}
+	for e := range events {
+		if e.At > i.FaultAt.Add(termStartSlack) {
+			break
+		}
+		if e.Controller != nil && e.At >= i.FaultAt.Add(-termStartSlack) {
+			return &v1.LeaderlessPeriod{StartTime: convert.Time(e.Controller.Since), EndTime: convert.Time(e.At)}
+		}
+	}
+	return nil
 }
 
 func (v *incidentViews) all(ctx context.Context, core service.Core, snap *state.Snapshot) ([]job.Incident, error) {

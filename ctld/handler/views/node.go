@@ -51,6 +51,7 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 	d := &v1.Node{
 		NodeSummary:     *summarizeNode(records, loads, n, hidePartitions),
 		ReasonBy:        record.ReasonBy,
+		ReasonAutomatic: record.ReasonBy == partition.ControllerUser,
 		ReasonTime:      convert.Time(record.ReasonAt),
 		Actions:         []string{},
 		System:          describeSystem(n, &record),
@@ -68,6 +69,9 @@ func describeNode(ctx context.Context, core service.Core, r *service.Request, q 
 	gpus := readmodel.NewGPUs(snap, core)
 	d.GPUStates = gpuStates(gpus, n)
 	d.Usage.GPUTypes = convert.GPUCounts(readmodel.CountByType(gpus.States(n)))
+	kept := keptGPUs{}
+	kept.add(gpus.States(n))
+	d.KeptGPUs = kept.describe(snap, r)
 	if r.IsOperator(snap) {
 		d.Actions = nodeActions(n)
 	}
@@ -277,7 +281,15 @@ func newNodeChange(e *event.Event) v1.NodeChange {
 	case e.Type == event.NodeDown || e.Type == event.NodeDrained || e.Type == event.NodeInvalid:
 		// The other events carry the reason of an earlier change.
 		change.Detail = e.Node.Reason
-		change.User = e.Node.User
+		change.User = humanAuthor(e.Node.User)
 	}
 	return change
+}
+
+// humanAuthor returns the author of a node's reason, or "" for the name that the controller uses for Slurm's sake.
+func humanAuthor(user string) string {
+	if user == partition.ControllerUser {
+		return ""
+	}
+	return user
 }

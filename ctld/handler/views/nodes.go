@@ -133,13 +133,49 @@ func gpuStates(gpus *readmodel.GPUs, n *partition.Node) []string {
 	}
 	for _, s := range gpus.States(n) {
 		isFaulty := s.Obstacle == api.GPUOutOfService && n.Health.BlocksDevice(s.Name, s.Index)
-		if s.Unallocated < gres.WholeDevice && !isFaulty {
-			states = append(states, "allocated")
+		if isFaulty {
+			states = append(states, s.Obstacle.String())
 		} else {
-			states = append(states, cmp.Or(s.Obstacle.String(), "free"))
+			states = append(states, gpuUse(&s))
 		}
 	}
 	return states
+}
+
+// gpuUse returns GPUMark.Use.
+func gpuUse(s *readmodel.GPUState) string {
+	if s.Unallocated < gres.WholeDevice {
+		return "allocated"
+	}
+	return cmp.Or(s.Obstacle.String(), "free")
+}
+
+// addNodeRows fills in a map's nodes, and counts their GPUs as the overview does.
+func addNodeRows(m *pages.NodeMap, core service.Core, r *service.Request, snap *state.Snapshot, page []v1.NodeSummary) {
+	gpus, kept := readmodel.NewGPUs(snap, core), keptGPUs{}
+	var sum []api.GPUCount
+	m.Nodes = make([]pages.NodeRow, len(page))
+	for i := range page {
+		row := &m.Nodes[i]
+		*row = pages.NodeRow{NodeSummary: page[i], GPUMarks: []pages.GPUMark{}}
+		n := snap.NodeByName(row.Name)
+		if n == nil {
+			continue
+		}
+		states := gpus.States(n)
+		for _, s := range states {
+			row.GPUMarks = append(row.GPUMarks, pages.GPUMark{Use: gpuUse(&s), Faulty: s.IsFaulty(n)})
+		}
+		kept.add(states)
+		for _, count := range readmodel.CountByType(states) {
+			count.GRES, count.Type = gres.GPU, ""
+			sum = api.AddGPUCounts(sum, count)
+		}
+	}
+	if len(sum) > 0 {
+		m.GPUs = convert.GPUCounts(sum)[0]
+	}
+	m.KeptGPUs = kept.describe(snap, r)
 }
 
 // nodeGrouper assigns nodes to the groups of the map.
@@ -294,7 +330,7 @@ func (l *nodeLister) nodeMap(_ context.Context, core service.Core, r *service.Re
 	if err := sortNodes(selected.nodes, q.Sort); err != nil {
 		return nil, err
 	}
-	m.Nodes = selected.page(snap, core, q.Offset, q.Limit)
+	addNodeRows(m, core, r, snap, selected.page(snap, core, q.Offset, q.Limit))
 	return m, nil
 }
 

@@ -40,26 +40,32 @@ func isNotable(e *event.Event) bool {
 	return true
 }
 
-// latest returns up to limit events that the caller may see, newest first.
-func (n *notableEvents) latest(core service.Core, r *service.Request, limit int) []pages.NotableEvent {
+// latest returns all or the last few of the events that the caller may see, newest first.
+func (n *notableEvents) latest(core service.Core, r *service.Request, all bool) (list []pages.NotableEvent, hasMore bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	snap := core.Snapshot() // under the lock, so that the cursor never goes back
 	n.advance(snap)
 	redact := events.Redactor(snap, r)
-	list := []pages.NotableEvent{}
+	list = []pages.NotableEvent{}
 	for _, e := range slices.Backward(n.recent) {
-		if len(list) == limit {
-			break
+		visible := redact(e)
+		if visible == nil {
+			continue
 		}
-		if visible := redact(e); visible != nil {
-			record := convert.Event(visible)
-			list = append(list, pages.NotableEvent{
-				Cursor: e.Cursor, Time: record.Time, Type: string(e.Type), Message: describeNotable(visible), Node: record.Node, JobID: record.JobID,
-			})
+		if !all && len(list) == overviewEvents {
+			return list, true
 		}
+		record := convert.Event(visible)
+		entry := pages.NotableEvent{
+			Cursor: e.Cursor, Time: record.Time, Type: string(e.Type), Message: describeNotable(visible), Node: record.Node, JobID: record.JobID,
+		}
+		if visible.Job != nil {
+			entry.FailedNode = visible.Job.FailedNode
+		}
+		list = append(list, entry)
 	}
-	return list
+	return list, false
 }
 
 func (n *notableEvents) advance(snap *state.Snapshot) {
@@ -93,6 +99,10 @@ func describeNotable(e *event.Event) string {
 			text += " (" + e.Health.Detail + ")"
 		}
 		return text
+	case e.Node != nil:
+		shown := *e
+		shown.Node = &event.Node{Name: e.Node.Name, Reason: e.Node.Reason, User: humanAuthor(e.Node.User)}
+		return eventformat.Message(&shown)
 	}
 	return eventformat.Message(e)
 }

@@ -62,7 +62,11 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 		Queue:      summarizeQueue(jobs, visibility),
 		Partitions: []pages.PartitionOverview{},
 		OwnJobs:    summarizeOwnJobs(core, r, snap, jobs.Owners[r.Caller.UID]),
-		Events:     h.events.latest(core, r, overviewEvents),
+	}
+	overview.Events, overview.HasMoreEvents = h.events.latest(core, r, q.AllEvents)
+	var err error
+	if overview.Attention, err = describeAttention(core, r, snap, jobs); err != nil {
+		return nil, err
 	}
 	var partitionLoads map[string]*pages.PartitionLoad
 	if !r.IsPrivate(snap, "nodes") {
@@ -77,6 +81,7 @@ func (h *overviewHandler) getOverview(_ context.Context, core service.Core, r *s
 		overview.Nodes.Drift = convert.HealthDrift(drift[:min(len(drift), overviewConditions)])
 		overview.History = readLoadHistory(core, q, &nodes.load)
 		partitionLoads = nodes.partitions
+		overview.KeptGPUs = sharedKeptGPUs(core, snap).describe(snap, r)
 	}
 	if r.IsPrivate(snap, "partitions") {
 		return overview, nil

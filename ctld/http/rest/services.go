@@ -10,6 +10,7 @@ import (
 	"muster/api"
 	"muster/api/convert"
 	v1 "muster/api/v1"
+	"muster/api/viewrpc"
 	"muster/ctld/http/httprpc"
 	"muster/job"
 )
@@ -48,6 +49,9 @@ type createdServiceOutput struct {
 }
 
 func registerServices(spec huma.API) {
+	registerView(spec, viewrpc.MethodServiceTable, huma.Operation{
+		OperationID: "getServiceTable", Path: "/ui/services", Summary: "List services with the caller's rights and the failed replicas",
+	})
 	register(spec, huma.Operation{
 		OperationID: "listServices", Method: http.MethodGet, Path: "/services", Summary: "List the services that the caller may see or call",
 	}, listServices)

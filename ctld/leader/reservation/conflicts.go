@@ -75,8 +75,22 @@ func (s *Selector) heldShares(id job.NodeID) iter.Seq2[*job.Job, *job.Share] {
 			share := &j.Alloc.Nodes[j.Alloc.ShareIndex(id)]
 			isIgnored := !s.onlyFree && (v.HasFlag(partition.FlagIgnoreJobs) || share.Tenure == job.Grown)
 			isOwn := j.Alloc.Reservation == v.Name || j.Request.Reservation == v.Name
-			until := view.OrNever(cmp.Or(view.Until(j, share), j.Times.LimitEnd))
-			if !isIgnored && !isOwn && until > max(v.Start, s.now) && !yield(j, share) {
+			if !isIgnored && !isOwn && heldUntil(j, share) > max(v.Start, s.now) && !yield(j, share) {
+				return
+			}
+		}
+	}
+}
+
+func heldUntil(j *job.Job, share *job.Share) job.Time {
+	return view.OrNever(cmp.Or(view.Until(j, share), j.Times.LimitEnd))
+}
+
+// Obstacles yields the jobs that make a node busy, each with the time until which it may hold the node, or view.Never.
+func (s *Selector) Obstacles(id job.NodeID) iter.Seq2[*job.Job, job.Time] {
+	return func(yield func(*job.Job, job.Time) bool) {
+		for j, share := range s.heldShares(id) {
+			if !yield(j, heldUntil(j, share)) {
 				return
 			}
 		}

@@ -78,7 +78,7 @@ func (c *incidentCounters) observe(i *job.Incident) {
 
 func collectRecoveries(f *families, census *readmodel.JobCensus) {
 	f.gauge("muster_jobs_recovering", "Interrupted jobs that have neither resumed nor ended.").
-		add(float64(census.Recovering))
+		add(float64(len(census.Recovering)))
 	f.gauge("muster_job_spare_nodes", "Nodes that jobs hold as their own spares.").
 		add(float64(census.Spares))
 }

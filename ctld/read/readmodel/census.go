@@ -28,7 +28,7 @@ func SharedGPUCounts(core service.Core, snap *state.Snapshot) GPUCounts {
 type JobCensus struct {
 	Groups     map[JobGroupKey]*JobGroup
 	Owners     map[uint32]*OwnerJobs // by UID
-	Recovering int                   // interrupted jobs that have neither resumed nor ended
+	Recovering []job.ID              // interrupted jobs that have neither resumed nor ended
 	Spares     int                   // nodes that jobs hold as their own spares
 }
 
@@ -67,7 +67,7 @@ func CountJobs(core service.Core, snap *state.Snapshot) *JobCensus {
 		records := NewJobs(core, snap, 0)
 		for j := range snap.Jobs() {
 			if j.HasOpenIncident() {
-				c.Recovering++
+				c.Recovering = append(c.Recovering, j.ID)
 			}
 			switch {
 			case j.State == job.Pending:

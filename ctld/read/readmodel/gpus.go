@@ -41,6 +41,16 @@ type GPUState struct {
 	// which job, reservation or spare pool it is kept.
 	IsStranded bool
 	KeptFor    accounting.GPUParty
+	KeptUntil  job.Time // the planned start of KeptFor.Job, or 0 if it has none
+}
+
+// IsFaulty reports whether a fault of the device itself, and not only the state of its node n, keeps new jobs off it.
+func (s *GPUState) IsFaulty(n *partition.Node) bool {
+	if n.Health == nil {
+		return false
+	}
+	worst := worstOfDevice(n.Health, s.Device)
+	return worst != nil && !worst.IsOutsideUse()
 }
 
 // Planner is the part of service.Core that knows the scheduler's plan.
@@ -175,10 +185,10 @@ func worstOfDevice(status *health.Status, d *gres.Device) (worst *health.Conditi
 
 // reserveByCount marks as many free GPUs as reservations and planned starts need. These name no particular devices.
 func (g *GPUs) reserveByCount(n *partition.Node, states []GPUState) {
-	reserve := func(it gres.Item, count int, keptFor accounting.GPUParty) {
+	reserve := func(it gres.Item, count int, keptFor accounting.GPUParty, until job.Time) {
 		for i := len(states) - 1; i >= 0 && count > 0; i-- {
 			if s := &states[i]; s.Obstacle == 0 && s.Unallocated == gres.WholeDevice && accepts(it, s.Name, s.Type) {
-				s.Obstacle, s.KeptFor = api.GPUReserved, keptFor
+				s.Obstacle, s.KeptFor, s.KeptUntil = api.GPUReserved, keptFor, until
 				count--
 			}
 		}
@@ -186,22 +196,25 @@ func (g *GPUs) reserveByCount(n *partition.Node, states []GPUState) {
 	for _, resv := range g.reservations[n.ID] {
 		for _, it := range resv.GRESOn(n.ID) {
 			held := g.countHeld(n, it, func(j *job.Job) bool { return j.Alloc.Reservation == resv.Name })
-			reserve(it, int(it.Count)-held, accounting.GPUParty{Reservation: resv.Name})
+			reserve(it, int(it.Count)-held, accounting.GPUParty{Reservation: resv.Name}, 0)
 		}
 	}
 	for k, kind := range n.GRES.Kinds() {
 		it := gres.Item{Name: kind.Name, Type: cmp.Or(kind.Type, gres.NoType)}
 		lacking := 0 // beyond the GPUs that jobs will have returned by then
-		var waiting job.ID
+		var waiting promisedShare
 		for _, p := range g.promises[n.ID] {
 			if p.kind == k && p.count > lacking {
 				endsInTime := func(j *job.Job) bool { return j.Times.LimitEnd != 0 && j.Times.LimitEnd <= p.start }
 				if more := p.count - g.countHeld(n, it, endsInTime); more > lacking {
-					lacking, waiting = more, p.job
+					lacking, waiting = more, p
 				}
 			}
 		}
-		reserve(it, lacking, jobParty(g.snap.Job(waiting)))
+		if waiting.start == view.Never {
+			waiting.start = 0
+		}
+		reserve(it, lacking, jobParty(g.snap.Job(waiting.job)), waiting.start)
 	}
 }
 
