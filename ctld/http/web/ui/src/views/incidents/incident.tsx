@@ -39,8 +39,8 @@ export function IncidentView({ id }: { id: string }) {
   );
 }
 
-function summarize(incident: Incident): string {
-  const lost = formatPhase(incident.lost_seconds);
+function summarize(incident: Detail): string {
+  const lost = (incident.leaderless ? "at least " : "") + formatPhase(incident.lost_seconds);
   if (incident.open) {
     return `Job ${incident.job} has been interrupted for ${lost}`;
   }

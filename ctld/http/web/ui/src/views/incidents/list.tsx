@@ -1,4 +1,6 @@
 import { ShieldCheck } from "lucide-preact";
+import { useEffect } from "preact/hooks";
+import { useLocation } from "preact-iso/router";
 import { useResource, withParams, type Schemas } from "../../api";
 import { Card, Page, Segmented, Stat } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
@@ -32,6 +34,7 @@ export function IncidentsView() {
   const offset = Number(query.offset) || 0;
   const params = () => ({ since: Number(days) > 0 && Number(days) <= maxDays ? addSeconds(currentMinute(), -Number(days) * daySeconds) : undefined });
   const resource = useResource<IncidentPage>(withParams("/ui/incidents", { job, nodes: node, user, offset, limit: pageSize }), { params, key: days });
+  useIncidentOfEvent(resource.stale ? undefined : resource.data);
   const isFiltered = Boolean(job || node || user || days);
   return (
     <Page
@@ -48,7 +51,7 @@ export function IncidentsView() {
             placeholder={label}
             key={name + (query[name] ?? "")}
             defaultValue={query[name]}
-            onChange={(event) => setQuery({ [name]: event.currentTarget.value.trim(), offset: undefined })}
+            onChange={(event) => setQuery({ [name]: event.currentTarget.value.trim(), offset: undefined, at: undefined, failed: undefined })}
           />
         ))}
         {isFiltered && <a href="/incidents">Clear filters</a>}
@@ -74,6 +77,18 @@ export function IncidentsView() {
       </p>
     </Page>
   );
+}
+
+/** An event does not know its incident's ID, so its link has the job, the failed node and its own time. This opens that incident. */
+function useIncidentOfEvent(page?: IncidentPage): void {
+  const { query, route } = useLocation();
+  const { job, at, failed } = query;
+  const id = at && page?.incidents.find((i) => String(i.job_id) === job && (i.node || "") === (failed ?? "") && i.detect_time <= at)?.id;
+  useEffect(() => {
+    if (id) {
+      route(`/incidents/${id}`, true);
+    }
+  }, [id]);
 }
 
 function Headlines({ page: { total, summary } }: { page: IncidentPage }) {

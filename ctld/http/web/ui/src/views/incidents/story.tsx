@@ -6,11 +6,14 @@ import { formatDuration, formatTime, humanize } from "../../format";
 import { addSeconds, compareTimes, secondsBetween, type Timestamp } from "../../time";
 import { describeCause, type Incident } from "./wording";
 
+type Detail = Schemas["IncidentDetail"];
 type Condition = Schemas["IncidentCondition"];
 
 interface StoryEvent {
   /** Absent if the event is still awaited. */
   at?: Timestamp;
+  /** The event happened at an unknown time before at. */
+  isBound?: boolean;
   tone: Tone;
   title: string;
   body?: ComponentChildren;
@@ -24,11 +27,16 @@ const actions: Record<string, string> = {
 };
 
 const faults: Record<string, string> = {
-  not_responding: "Last heartbeat of the node",
+  not_responding: "No heartbeat from here on",
   hang: "Last sign of progress",
 };
 
-function faultEvent(incident: Incident, condition?: Condition): StoryEvent {
+function faultEvent(incident: Detail, condition?: Condition): StoryEvent {
+  if (incident.leaderless) {
+    const { start_time, end_time } = incident.leaderless;
+    const body = `The cluster had no leader from ${formatTime(start_time)} to ${formatTime(end_time)}, and the node fell silent in that time or right after it. The times on this page count from its end, so the job may have lost more.`;
+    return { at: incident.fault_time, isBound: true, tone: "bad", title: "The node's last heartbeat is unknown", body };
+  }
   const evidence = condition?.evidence || incident.evidence;
   return { at: incident.fault_time, tone: "bad", title: faults[incident.cause] ?? describeCause(incident), body: evidence && <pre>{evidence}</pre> };
 }
@@ -94,7 +102,7 @@ const nodeChanges: Record<string, string> = {
 };
 
 /** Returns the events in order, with the awaited events last. */
-function listEvents(incident: Incident, condition?: Condition): StoryEvent[] {
+function listEvents(incident: Detail, condition?: Condition): StoryEvent[] {
   const events = [faultEvent(incident, condition), detectionEvent(incident, condition)];
   if (incident.fence_time || incident.open) {
     events.push(fenceEvent(incident));
@@ -118,14 +126,14 @@ export function formatPhase(seconds: number): string {
   return seconds >= 1 && seconds < 60 ? `${seconds.toFixed(1)}s` : formatDuration(seconds);
 }
 
-export function Story({ incident, condition }: { incident: Incident; condition?: Condition }) {
+export function Story({ incident, condition }: { incident: Detail; condition?: Condition }) {
   const faultAt = incident.fault_time!;
   return (
     <ol class="incident-story">
-      {listEvents(incident, condition).map(({ at, tone, title, body }) => (
+      {listEvents(incident, condition).map(({ at, isBound, tone, title, body }) => (
         <li class={at ? `tone-${tone}` : `tone-${tone} awaited`}>
           <div class="incident-when">
-            {at ? <time dateTime={at}>{formatTime(at)}</time> : "Pending"}
+            {isBound ? "Unknown" : at ? <time dateTime={at}>{formatTime(at)}</time> : "Pending"}
             {at !== undefined && at > faultAt && <span class="small muted">+{formatPhase(secondsBetween(faultAt, at))}</span>}
           </div>
           <div class="incident-event">

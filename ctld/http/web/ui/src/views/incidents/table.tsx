@@ -13,9 +13,7 @@ function CauseCell({ incident }: { incident: Incident }) {
   return (
     <div class="incident-cause">
       <a href={`/incidents/${incident.id}`}>{describeCause(incident)}</a>
-      <span class="small muted" title={incident.evidence}>
-        {incident.evidence}
-      </span>
+      <span class="small muted">{incident.evidence}</span>
     </div>
   );
 }
@@ -33,7 +31,7 @@ export function FailedNodes({ incident }: { incident: Incident }) {
 }
 
 const columns: Column<Incident>[] = [
-  { header: "Cause", cell: (i) => <CauseCell incident={i} /> },
+  { header: "Cause", layout: "wrap", cell: (i) => <CauseCell incident={i} /> },
   { header: "Detected", cell: (i) => <Time at={i.detect_time} /> },
   { header: "Job", cell: (i) => <JobLink id={i.job} /> },
   { header: "User", cell: (i) => i.user },

@@ -3,8 +3,9 @@ import { TriangleAlert, X } from "lucide-preact";
 import { useResource, withParams, type Schemas } from "../../api";
 import { Meter } from "../../components/status";
 import { formatPercent, missing, pluralize } from "../../format";
-import { formatCelsius, hasProblem, measurement, nodePath, NodeState, stepColor, stepOf, type Coloring, type Metric, type NodeSummary } from "./scales";
+import { formatCelsius, hasProblem, measurement, nodePath, NodeState, stepColor, stepOf, type Coloring, type Metric } from "./scales";
 
+type NodeRow = Schemas["NodeRow"];
 type Reading = Schemas["TelemetryGPU"];
 
 const maxLargeCards = 6;
@@ -34,7 +35,7 @@ export function NodeCards({ list, coloring }: { list: Schemas["NodeMap"]; colori
   );
 }
 
-function NodeCard({ node, coloring, readings }: { node: NodeSummary; coloring: Coloring; readings: Reading[] }) {
+function NodeCard({ node, coloring, readings }: { node: NodeRow; coloring: Coloring; readings: Reading[] }) {
   const problemTone = node.state === "down" ? "tone-bad" : "tone-warn";
   return (
     <a class={hasProblem(node.state, node.condition_count) ? `node-card problem ${problemTone}` : "node-card"} href={nodePath(node.name)}>
@@ -76,19 +77,19 @@ function Figure({ name, value }: { name: string; value: string }) {
   );
 }
 
-function GPUStates({ node }: { node: NodeSummary }) {
+function GPUStates({ node }: { node: NodeRow }) {
   return (
     <div class="gpu-squares" aria-hidden="true">
-      {node.gpu_states.map((state, index) => (
-        <span class={state} title={`GPU ${index}: ${state.replaceAll("_", " ")}`}>
-          {state === "out_of_service" ? <X size={15} /> : index}
+      {node.gpu_marks.map(({ use, faulty }, index) => (
+        <span class={faulty ? `${use} faulty` : use} title={`GPU ${index}: ${use.replaceAll("_", " ")}${faulty ? ", faulty" : ""}`}>
+          {faulty ? <X size={15} /> : index}
         </span>
       ))}
     </div>
   );
 }
 
-function GPUReadings({ node, metric, readings }: { node: NodeSummary; metric: Metric; readings: Reading[] }) {
+function GPUReadings({ node, metric, readings }: { node: NodeRow; metric: Metric; readings: Reading[] }) {
   const values = readings.length > 0 ? readings.map((g) => measurement(metric, g)) : node.gpu_states.map(() => undefined);
   return (
     <div class="gpu-squares">

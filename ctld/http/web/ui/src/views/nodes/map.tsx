@@ -1,6 +1,8 @@
 // The Nodes view: filters, and the selected nodes as a map or a table.
 import { Lock, SearchX, X } from "lucide-preact";
 import { useResource, withParams, type Schemas } from "../../api";
+import { formatGPUs } from "../../components/gpus";
+import { KeptGPUs } from "../../components/kept";
 import { Card, Page, Segmented } from "../../components/layout";
 import { Empty, Load } from "../../components/states";
 import { Meter, NodeLink } from "../../components/status";
@@ -149,6 +151,7 @@ function NodeMap({ list, coloring }: { list: NodeList; coloring: Coloring }) {
       <>
         <NodeCards list={list} coloring={coloring} />
         {list.nodes.some((n) => n.gpus_total > 0) && <MapLegend entries={coloring === "state" ? gpuLegend(list) : scaleLegend(coloring)} />}
+        {coloring === "state" && <KeptGPUs kept={list.kept_gpus} />}
       </>
     );
   }
@@ -179,8 +182,8 @@ interface LegendEntry {
   label: string;
   /** A design token. Without it, the swatch is hollow. */
   color?: string;
-  /** The outline that the map draws around a node with a problem. */
-  ring?: "down" | "warn";
+  /** The outline that the map draws around a node with a problem, or the hatching of a GPU. */
+  ring?: "down" | "warn" | "closed";
   count?: number;
 }
 
@@ -191,20 +194,21 @@ function MapLegend({ entries }: { entries: LegendEntry[] }) {
         <li key={label}>
           <i class={ring ?? (color ? undefined : "hollow")} style={color ? { backgroundColor: `var(${color})` } : undefined} />
           {label}
-          {count !== undefined && <b>{formatCount(count)}</b>}
+          {count !== undefined && <b>{formatGPUs(count)}</b>}
         </li>
       ))}
     </ul>
   );
 }
 
-function gpuLegend({ nodes }: NodeList): LegendEntry[] {
-  const count = (state: string) => nodes.flatMap((n) => n.gpu_states).filter((s) => s === state).length;
+function gpuLegend({ gpus, nodes }: NodeList): LegendEntry[] {
+  const faulty = nodes.flatMap((n) => n.gpu_marks).filter((mark) => mark.faulty).length;
   return [
-    { label: "Allocated GPUs", color: "--accent-fill", count: count("allocated") },
-    { label: "Free", color: "--node-idle", count: count("free") },
-    { label: "Reserved or used outside Muster", color: "--warn-fill", count: count("reserved") + count("used_outside") },
-    { label: "Out of service", color: "--bad", count: count("out_of_service") },
+    { label: "Allocated GPUs", color: "--accent-fill", count: gpus.allocated },
+    { label: "Free", color: "--node-idle", count: gpus.free },
+    { label: "Reserved or used outside Muster", color: "--warn-fill", count: gpus.reserved + gpus.used_outside },
+    { label: "Out of service", ring: "closed", count: gpus.out_of_service },
+    { label: "Faulty, in use or not", color: "--bad", count: faulty },
   ];
 }
 

@@ -2,6 +2,7 @@
 import { Lock } from "lucide-preact";
 import { useResource, withParams, type Schemas } from "../../api";
 import { measuredActivity } from "../../components/activity";
+import { KeptGPUs } from "../../components/kept";
 import { Card, Facts, Page, Stat } from "../../components/layout";
 import { Empty, Load, Notice } from "../../components/states";
 import { Badge, JobLink, JobState, Meter, Time, type Tone } from "../../components/status";
@@ -33,7 +34,8 @@ function Sections({ node }: { node: Node }) {
       <Reason node={node} />
       <Conditions name={node.name} health={node.health} />
       <Usage node={node} />
-      <div class="split">
+      <KeptGPUs kept={node.kept_gpus} />
+      <div class="split node-sections">
         <div class="stack">
           {node.devices.length > 0 && (
             <Card title="GPUs" actions={<span class="small muted">{[...new Set(node.devices.map((d) => d.reading.model))].filter(Boolean).join(", ")}</span>} flush>
@@ -74,7 +76,7 @@ function Reason({ node }: { node: Node }) {
       <strong>This node takes no new jobs{reason ? `: ${reason}` : "."}</strong>
       {node.reason_by && (
         <div>
-          Set by {node.reason_by}, <Time at={node.reason_time} />.
+          {node.reason_automatic || node.reason_by === "muster" ? "Set automatically" : `Set by ${node.reason_by}`}, <Time at={node.reason_time} />.
         </div>
       )}
       {!reporting && <div>It is not sending heartbeats, so there are no readings.</div>}
@@ -120,7 +122,7 @@ function deviceStatus({ reading, allocated, blocked, condition }: Device): [text
     return ["Faulty", "bad"];
   }
   if (reading.obstacle && !allocated) {
-    return reading.obstacle === "reserved" ? ["Reserved", "warn"] : ["Out of service", "bad"];
+    return reading.obstacle === "reserved" ? ["Reserved", "warn"] : ["Unavailable", "neutral"];
   }
   if (reading.error) {
     return ["Unmonitored", "warn"];
@@ -215,7 +217,7 @@ function markDevices(node: Node): Record<string, GPUMark> {
 
 const jobColumns: Column<Schemas["JobSummary"]>[] = [
   { header: "Job", cell: (j) => <JobLink id={j.id} /> },
-  { header: "Name", layout: "truncate", cell: (j) => j.name },
+  { header: "Name", layout: "wrap", cell: (j) => j.name },
   { header: "User", cell: (j) => j.user },
   { header: "State", cell: (j) => <JobState state={j.state} /> },
   { header: "Nodes", layout: "numeric", cell: (j) => formatCount(j.node_count) },

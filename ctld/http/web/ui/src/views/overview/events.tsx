@@ -1,8 +1,9 @@
-import type { Schemas } from "../../api";
+import { withParams, type Schemas } from "../../api";
 import { Card } from "../../components/layout";
 import { Empty } from "../../components/states";
 import { Badge, Time, type Tone } from "../../components/status";
 import { humanize } from "../../format";
+import { useQuery } from "../../query";
 
 type Event = Schemas["NotableEvent"];
 
@@ -29,15 +30,28 @@ const kinds: Record<string, [label: string, tone: Tone]> = {
   "controller.outage": ["Outage", "bad"],
 };
 
-export function Events({ events }: { events: Event[] }) {
+export function Events({ events, hasMore }: { events: Event[]; hasMore: boolean }) {
+  const [query, setQuery] = useQuery();
+  const showsAll = query.events === "all";
+  const actions = (
+    <>
+      <a class="small" href="/incidents">All incidents</a>
+      {(hasMore || showsAll) && <button onClick={() => setQuery({ events: showsAll ? undefined : "all" })}>{showsAll ? "Fewer events" : "More events"}</button>}
+    </>
+  );
   return (
-    <Card title="Recent events" flush>
+    <Card title="Recent events" flush actions={actions}>
       {events.length === 0 && <Empty title="No notable events">Faults, drained nodes, interrupted jobs and failovers appear here.</Empty>}
       <div class="overview-events">
         {events.map((event) => (
           <EventRow key={event.cursor} event={event} />
         ))}
       </div>
+      {showsAll && (
+        <p class="overview-note small muted">
+          <code>muster events</code> also lists older and routine events.
+        </p>
+      )}
     </Card>
   );
 }
@@ -50,7 +64,7 @@ function EventRow({ event }: { event: Event }) {
       <span>
         <Badge tone={tone}>{label}</Badge>
       </span>
-      {href ? <a href={href}>{event.message}</a> : <span>{event.message}</span>}
+      {href ? <a class="overview-subject" href={href}>{event.message}</a> : <span>{event.message}</span>}
       <span class="small muted">
         <Time at={event.time} relative />
       </span>
@@ -60,7 +74,7 @@ function EventRow({ event }: { event: Event }) {
 
 function subjectPath(event: Event): string | undefined {
   if (event.job_id) {
-    return `/jobs/${event.job_id}`;
+    return withParams("/incidents", { job: event.job_id, at: event.time, failed: event.failed_node });
   }
   return event.node && `/nodes/${encodeURIComponent(event.node)}`;
 }

@@ -1,5 +1,7 @@
 // Which GPUs a job can get now, by type.
+import type { Schemas } from "../../api";
 import { describeFree, formatGPUs, gpuTypeName, type GPUCount } from "../../components/gpus";
+import { KeptGPUs } from "../../components/kept";
 import { Card } from "../../components/layout";
 import { Meter } from "../../components/status";
 import { Table, type Column } from "../../components/table";
@@ -11,7 +13,7 @@ const uses = [
   ["Out of service", "out_of_service"],
 ] as const;
 
-export function GPUTypes({ counts }: { counts: GPUCount[] }) {
+export function GPUTypes({ counts, kept }: { counts: GPUCount[]; kept?: Schemas["KeptGPUs"][] }) {
   const columns: Column<GPUCount>[] = [
     { header: "Type", cell: gpuTypeName },
     { header: "Free now", cell: (count) => <FreeGPUs count={count} /> },
@@ -20,6 +22,11 @@ export function GPUTypes({ counts }: { counts: GPUCount[] }) {
   return (
     <Card title="GPUs by type" flush>
       <Table label="GPUs by type" columns={columns} rows={counts} rowKey={(count) => `${count.gres}:${count.type}`} />
+      {kept && (
+        <div class="overview-note">
+          <KeptGPUs kept={kept} />
+        </div>
+      )}
     </Card>
   );
 }

@@ -42,10 +42,10 @@ type Job = Schemas["JobSummary"];
 
 const jobColumns: Column<Job>[] = [
   { header: "Job", cell: (job) => <JobLink id={job.id} /> },
-  { header: "Name", layout: "truncate", cell: (job) => job.name },
+  { header: "Name", layout: "wrap", cell: (job) => job.name },
   { header: "State", cell: (job) => <JobState state={job.state} /> },
   { header: "Size", cell: (job) => (job.gpus > 0 ? pluralize(job.gpus, "GPU") : pluralize(job.cpus, "CPU")) },
-  { header: "Progress", cell: describeProgress },
+  { header: "Progress", layout: "wrap", cell: describeProgress },
 ];
 
 function describeProgress(job: Job): string {

@@ -3,6 +3,7 @@ import { useResource, withParams, type Schemas } from "../../api";
 import { Page } from "../../components/layout";
 import { Load } from "../../components/states";
 import { useQuery } from "../../query";
+import { Attention } from "./attention";
 import { ControllerNotice, Controllers } from "./controllers";
 import { Events } from "./events";
 import { GPUTypes } from "./gpus";
@@ -14,7 +15,7 @@ import "./overview.css";
 export function OverviewView() {
   const [query] = useQuery();
   const resource = query.resource === "cpu" ? "cpu" : undefined;
-  const overview = useResource<Schemas["Overview"]>(withParams("/ui/overview", { history_seconds: rangeSeconds[parseRange(query.range)], resource }));
+  const overview = useResource<Schemas["Overview"]>(withParams("/ui/overview", { history_seconds: rangeSeconds[parseRange(query.range)], resource, all_events: query.events === "all" }));
   // A separate request, because it must succeed when the cluster has no leader.
   const controllers = useResource<Schemas["ControllerList"]>("/controllers", { isHidden: true }); // it is not shown after a failure
   const status = controllers.error ? undefined : controllers.data;
@@ -38,8 +39,9 @@ function Dashboard({ overview }: { overview: Schemas["Overview"] }) {
   const { load, history, nodes, queue, partitions } = overview;
   return (
     <>
+      <Attention attention={overview.attention} />
       <Headlines overview={overview} />
-      {load?.gpu_types && <GPUTypes counts={load.gpu_types} />}
+      {load?.gpu_types && <GPUTypes counts={load.gpu_types} kept={overview.kept_gpus} />}
       <div class="overview-grid">
         {load && history && <LoadChart load={load} history={history} now={overview.time} />}
         <Queue queue={queue} />
@@ -56,7 +58,7 @@ function Dashboard({ overview }: { overview: Schemas["Overview"] }) {
           </div>
         )}
       </div>
-      <Events events={overview.events} />
+      <Events events={overview.events} hasMore={overview.has_more_events} />
     </>
   );
 }

@@ -50,6 +50,11 @@ function markersOf(scale: Scale, event: PlanEvent): Box[] {
   return boxesOf(scale, event, event.spans).map((box) => ({ ...box, x: box.x - markerWidth / 2, width: markerWidth }));
 }
 
+/** Returns the top of a reservation's box, which is drawn over the jobs. It has room for a title if the jobs' labels keep theirs. */
+function bannerOf(box: Box): Box {
+  return { ...box, height: box.height >= 3 * lineHeight ? lineHeight + 2 : Math.min(4, box.height) };
+}
+
 export type Target = { job: PlanJob } | { event: PlanEvent } | { reservation: Reservation; period: Reservation["periods"][number] } | { row: number; step: number };
 
 /** Returns the topmost object at a point. */
@@ -59,6 +64,18 @@ export function findTarget(plan: Plan, scale: Scale, x: number, y: number): Targ
   if (incident) {
     return { event: incident };
   }
+  const findReservation = (part: (box: Box) => Box): Target | undefined => {
+    for (const reservation of plan.reservations) {
+      const period = reservation.periods.find((p) => p.start < plan.to && boxesOf(scale, p, reservation.spans).map(part).some(contains));
+      if (period) {
+        return { reservation, period };
+      }
+    }
+  };
+  const banner = findReservation(bannerOf);
+  if (banner) {
+    return banner;
+  }
   const job = plan.jobs.filter((j) => boxesOf(scale, j, j.spans).some(contains)).pop();
   if (job) {
     return { job };
@@ -67,11 +84,9 @@ export function findTarget(plan: Plan, scale: Scale, x: number, y: number): Targ
   if (event) {
     return { event };
   }
-  for (const reservation of plan.reservations) {
-    const period = reservation.periods.find((p) => p.start < plan.to && boxesOf(scale, p, reservation.spans).some(contains));
-    if (period) {
-      return { reservation, period };
-    }
+  const reserved = findReservation((box) => box);
+  if (reserved) {
+    return reserved;
   }
   const row = Math.floor((y - axisHeight) / scale.rowHeight);
   if (!plan.rows[row]) {
@@ -196,15 +211,30 @@ class Painter {
     });
   }
 
+  private reservedBoxes({ periods, spans }: Reservation): Box[] {
+    return periods.filter(({ start }) => start < this.plan.to).flatMap((period) => boxesOf(this.scale, period, spans));
+  }
+
+  drawReservationGround(reservation: Reservation) {
+    for (const box of this.reservedBoxes(reservation)) {
+      this.fill(box, "--warn-soft", 0.75);
+      if (box.height >= lineHeight && bannerOf(box).height < lineHeight) {
+        this.text(reservationTitle(reservation), box.x + 7, box.y + Math.min(box.height / 2 + 2, 13), box.width - 12, "--warn", 600);
+      }
+    }
+  }
+
+  /** Draws the part of a reservation that jobs must not hide. */
   drawReservation(reservation: Reservation) {
-    for (const period of reservation.periods.filter(({ start }) => start < this.plan.to)) {
-      for (const box of boxesOf(this.scale, period, reservation.spans)) {
-        this.fill(box, "--warn-soft", 0.75);
-        this.hatch(box, "--warn-fill", 0.4);
-        this.fill({ ...box, width: 1.5 }, "--warn-fill");
-        if (box.height >= lineHeight) {
-          this.text(reservationTitle(reservation), box.x + 7, box.y + Math.min(box.height / 2, 13), box.width - 12, "--warn", 600);
-        }
+    for (const box of this.reservedBoxes(reservation)) {
+      this.hatch(box, "--warn-fill", 0.45);
+      const banner = bannerOf(box);
+      const hasTitle = banner.height >= lineHeight;
+      this.fill(banner, hasTitle ? "--warn-soft" : "--warn-fill");
+      this.fill({ ...box, width: 1.5 }, "--warn-fill");
+      this.fill({ ...box, x: box.x + box.width - 1.5, width: 1.5 }, "--warn-fill");
+      if (hasTitle) {
+        this.text(reservationTitle(reservation), box.x + 7, box.y + banner.height / 2 + 0.5, box.width - 12, "--warn", 600);
       }
     }
   }
@@ -306,10 +336,11 @@ export function drawPlan(canvas: HTMLCanvasElement, plan: Plan, scale: Scale, co
   painter.drawGrid();
   painter.drawLoads();
   plan.past.events.filter((e) => !e.incident).forEach((event) => painter.drawOutage(event));
-  plan.reservations.forEach((reservation) => painter.drawReservation(reservation));
+  plan.reservations.forEach((reservation) => painter.drawReservationGround(reservation));
   // Emphasis means nothing if all jobs are the user's.
   const hasOthers = plan.jobs.some((job) => job.user !== user);
   plan.jobs.forEach((job) => painter.drawJob(job, coloring.colorOf(job), hasOthers && job.user === user));
+  plan.reservations.forEach((reservation) => painter.drawReservation(reservation));
   plan.past.events.filter((e) => e.incident).forEach((event) => painter.drawIncident(event));
   if (plan.from <= plan.now && plan.now <= plan.to) {
     painter.drawNow();

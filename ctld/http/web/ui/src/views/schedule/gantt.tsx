@@ -104,7 +104,7 @@ function describeTarget(plan: Plan, target: Target): (string | undefined)[] | un
   if ("reservation" in target) {
     const { reservation, period } = target;
     const end = period.end ? `to ${formatTime(period.end)}` : "without an end";
-    return [reservationTitle(reservation), `From ${formatTime(period.start)} ${end}`, reservation.node_count ? pluralize(reservation.node_count, "node") : undefined];
+    return [reservationTitle(reservation), `From ${formatTime(period.start)} ${end}`, reservation.node_count && reservation.node_count > 32 ? pluralize(reservation.node_count, "node") : reservation.nodes];
   }
   const row = plan.rows[target.row];
   const load = hasLoad(row) ? `Small jobs: ${row.running_load_percent[target.step] ?? 0}% running, ${row.planned_load_percent[target.step] ?? 0}% planned` : undefined;

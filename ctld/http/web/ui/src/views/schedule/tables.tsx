@@ -42,7 +42,7 @@ function When({ at, now }: { at: Timestamp; now: Timestamp }) {
 
 export const jobColumns: Column<PlanJob>[] = [
   { header: "Job", cell: (job) => <JobLink id={job.id!} /> },
-  { header: "Name", layout: "truncate", cell: (job) => job.name },
+  { header: "Name", layout: "wrap", cell: (job) => job.name },
   { header: "User", cell: (job) => job.user },
   { header: "Resources", layout: "truncate", cell: describeSize },
 ];
@@ -111,14 +111,14 @@ function Reservations({ plan }: { plan: Plan }) {
     </>
   );
   const columns: Column<Reservation>[] = [
-    { header: "Reservation", cell: name },
+    { header: "Reservation", layout: "wrap", cell: name },
     { header: "Start", cell: (r) => <When at={r.periods[0].start} now={plan.now} /> },
     { header: "End", cell: (r) => <Time at={r.periods[0].end} /> },
     { header: "For", layout: "truncate", cell: (r) => [...(r.accounts ?? []), ...(r.users ?? [])].join(", ") || missing },
-    { header: "Nodes", layout: "numeric", cell: (r) => formatCount(r.node_count ?? 0) },
+    { header: "Nodes", layout: "wrap", cell: (r) => <a href={withParams("/schedule", { nodes: r.nodes, list: "reservations" })}>{r.nodes}</a> },
   ];
   if (operator) {
-    columns.push({ header: "Action", cell: (r) => <DeleteReservation name={r.name!} /> });
+    columns.push({ header: "Action", cell: (r) => <DeleteReservation name={r.name!} nodes={r.nodes} /> });
   }
   return <Table label="Reservations" columns={columns} rows={visible} rowKey={(r) => r.name!} />;
 }

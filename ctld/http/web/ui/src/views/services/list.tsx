@@ -7,20 +7,30 @@ import { useQuery } from "../../query";
 import { useSession } from "../../session";
 import { Address, formatRange, problemsOf, servicePath, ServiceState, type Service } from "./status";
 
+function NameAndAddress({ service }: { service: Service }) {
+  return (
+    <>
+      <a href={servicePath(service)}>{service.name}</a>
+      <p class="small">
+        <Address url={service.url} />
+      </p>
+    </>
+  );
+}
+
 const columns: Column<Service>[] = [
-  { header: "Service", cell: (s) => <a href={servicePath(s)}>{s.name}</a> },
-  { header: "User", cell: (s) => s.user },
+  { header: "Service", layout: "wrap", cell: (s) => <NameAndAddress service={s} /> },
   { header: "State", cell: (s) => <ServiceState service={s} /> },
   { header: "Ready", layout: "numeric", cell: (s) => `${s.ready} of ${s.desired}` },
   { header: "Bounds", layout: "numeric", cell: (s) => formatRange(s.range) },
-  { header: "Address", cell: (s) => <Address url={s.url} /> },
-  { header: "Reason", layout: "wrap", cell: (s) => problemsOf(s)[0] },
+  { header: "User", cell: (s) => s.user },
+  { header: "Reason", layout: "wrap", cell: problemsOf },
 ];
 
 export function ServicesView() {
   const session = useSession();
   const [{ user = "" }, setQuery] = useQuery();
-  const resource = useResource<Schemas["ServiceList"]>(withParams("/services", { user }));
+  const resource = useResource<Schemas["ServiceTable"]>(withParams("/ui/services", { user }));
   const owners: [string, string][] = [
     ["", "All"],
     [session.user, "Mine"],
@@ -29,7 +39,7 @@ export function ServicesView() {
     <Page title="Services" subtitle="Jobs that are kept running behind one address" actions={<Segmented label="Owner" options={owners} value={user} onChange={(value) => setQuery({ user: value })} />}>
       <Card flush>
         <Load resource={resource}>
-          {({ items: services }) =>
+          {({ services }) =>
             services.length === 0 ? (
               <Empty icon={Globe} title="No services">
                 Create one with <code>muster service create NAME SCRIPT</code>.

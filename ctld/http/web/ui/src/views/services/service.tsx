@@ -25,8 +25,8 @@ const columns: Column<Schemas["Replica"]>[] = [
 export function ServiceView({ name }: { name: string }) {
   const session = useSession();
   const [{ user }] = useQuery();
-  const resource = useResource<Service>(withParams(`/services/${encodeURIComponent(name)}`, { user }));
-  const service = resource.stale ? undefined : resource.data; // the query names the owner
+  const resource = useResource<Schemas["ServiceTable"]>(withParams("/ui/services", { name, user }));
+  const service = resource.stale ? undefined : resource.data?.services[0]; // the query names the service
   if (!service) {
     return (
       <Page title={name} parent={parent}>
@@ -36,10 +36,10 @@ export function ServiceView({ name }: { name: string }) {
       </Page>
     );
   }
-  const canManage = session.operator || session.user === service.user;
+  const seesSharing = session.operator || session.user === service.user;
   const problems = problemsOf(service);
   const subtitle = ["Service", service.user, service.account && `account ${service.account}`].filter(Boolean).join(" · ");
-  const actions = canManage && (
+  const actions = service.can_manage && (
     <>
       <Scale service={service} />
       <Delete service={service} />
@@ -47,7 +47,7 @@ export function ServiceView({ name }: { name: string }) {
   );
   return (
     <Page key={service.service_id} title={service.name} parent={parent} status={<ServiceState service={service} />} subtitle={subtitle} actions={actions}>
-      {problems.length > 0 && <Notice tone={service.ready === 0 && service.desired > 0 ? "bad" : "warn"}>{problems.map((text) => <div>{text}</div>)}</Notice>}
+      {problems.length > 0 && <Notice tone={service.ready === 0 && service.desired > 0 ? "bad" : "warn"}>{problems}</Notice>}
       <div class="stats">
         <Stat label="Ready replicas" value={`${service.ready} of ${service.desired}`} detail={service.idle && "The next request starts one"} />
         <Stat label="Bounds" value={formatRange(service.range)} detail={service.range.min < service.range.max && `Aims at ${pluralize(service.target_requests, "open request")} for each`} />
@@ -69,7 +69,7 @@ export function ServiceView({ name }: { name: string }) {
                 ["Affinity", service.affinity && "Each caller stays on one replica"],
                 ["Readiness", service.ready_path ? <span class="mono">GET {service.ready_path}</span> : "Accepts connections"],
                 ["Startup timeout", formatDuration(service.startup_timeout_seconds)],
-                ["Shared with", canManage && ([...service.shared_users, ...service.shared_accounts.map((account) => `account ${account}`)].join(", ") || "Nobody")],
+                ["Shared with", seesSharing && ([...service.shared_users, ...service.shared_accounts.map((account) => `account ${account}`)].join(", ") || "Nobody")],
                 ["Keys", service.keys.map((key) => key.name).join(", ")],
                 ["Created", <Time at={service.create_time} />],
               ]}

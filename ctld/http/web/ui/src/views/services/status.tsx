@@ -1,9 +1,10 @@
 // What the pages of services and jobs share.
 import { ExternalLink } from "lucide-preact";
+import type { ComponentChildren } from "preact";
 import type { Schemas } from "../../api";
-import { Badge } from "../../components/status";
+import { Badge, JobLink } from "../../components/status";
 
-export type Service = Schemas["Service"];
+export type Service = Schemas["ServiceRow"];
 
 /** The path of a service, both as a page and below /api/v1. */
 export function servicePath({ name, user }: { name: string; user: string }, action = ""): string {
@@ -44,8 +45,17 @@ export function capitalize(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** Says what keeps a service from its desired state, or returns nothing. */
-export function problemsOf({ notes, ready, replicas }: Service): string[] {
-  const waiting = ready > 0 ? [] : replicas.filter((r) => !r.retired).map((r) => `job ${r.job_id} is ${r.status}`);
-  return (notes.length > 0 ? notes : waiting.slice(0, 3)).map((text) => `${capitalize(text)}.`);
+const maxUnreadyReplicas = 3;
+
+/** Says what keeps a service from its desired state, with links to the jobs. The list is empty if nothing does. */
+export function problemsOf({ notes, ready, desired, replicas, failed_job_ids: failed = [] }: Service): ComponentChildren[] {
+  const link = (id: number) => <JobLink id={String(id)} />;
+  const unready = ready < desired ? replicas.filter((r) => !r.ready && !r.retired) : [];
+  const problems = [
+    ...notes.map((text) => <p>{capitalize(text)}.</p>),
+    ...failed.map((id) => <p>See job {link(id)} for the latest failure.</p>),
+    ...unready.slice(0, maxUnreadyReplicas).map((r) => <p>Job {link(r.job_id)} is {r.status}.</p>),
+  ];
+  const isUnexplained = ready < desired && problems.length === 0;
+  return isUnexplained ? [<p>The other replicas are not submitted yet, or their jobs are private.</p>] : problems;
 }
