@@ -100,6 +100,7 @@ func TestGPUs_SayWhatTheyAreKeptForAndWhichAreFaulty(t *testing.T) {
 	other := s.signIn(t, cluster.SecondUser(t))
 	other.waitForText("2 GPUs are reserved for other users' jobs")
 
+	p.visit("/nodes")
 	s.Fault("n1", "thermal", "--gpu", "0")
 	p.check(p.WaitFor(`/Allocated GPUs\s+2\s.*Out of service\s+2\s+Faulty, in use or not\s+1/s.test(document.body.innerText)`))
 	if marks := evaluate[int](p, `document.querySelectorAll(".gpu-squares svg").length`); marks != 1 {
