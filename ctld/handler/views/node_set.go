@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"muster/api"
 	"muster/api/pages"
 	"muster/ctld/service"
 	"muster/internal/hostlist"
@@ -15,8 +14,8 @@ import (
 
 func describeNodeSet(_ context.Context, core service.Core, r *service.Request, q *pages.NodeSetQuery) (*pages.NodeSet, error) {
 	snap := core.Snapshot()
-	if !r.IsOperator(snap) {
-		return nil, api.Errorf(api.ErrDenied, "only operators and administrators may change nodes")
+	if r.IsPrivate(snap, "nodes") {
+		return nil, errNodesHidden()
 	}
 	nodes, err := service.FindNodes(snap, q.Nodes)
 	if err != nil { // which is no failure while the user is typing

@@ -54,7 +54,7 @@ export function saveDraft(form: string, value: unknown): boolean {
   }
 }
 
-/** Takes the drafts out of this controller's origin, for importDrafts on another. */
+/** Takes the drafts out of this controller's origin, where no later sign-out could reach them, for importDrafts on another. */
 export function exportDrafts(): string {
   const text = localStorage.getItem(storageKey) ?? "";
   localStorage.removeItem(storageKey);
