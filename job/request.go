@@ -306,7 +306,12 @@ type Batch struct {
 	EnvironmentSize uint32 `wire:"18"`
 	// Snapshot is nil unless the job sees its code as it was at submission. Jobs of salloc and srun may have one too.
 	Snapshot *Snapshot `wire:"390,since=2"`
+	// IsRemote is set if no command ran in SubmitDir, as with the REST API.
+	IsRemote bool `wire:"411,since=2"`
 }
+
+// HasProvenDir reports whether the working directory existed at submission. Any other may be a typing mistake.
+func (b *Batch) HasProvenDir() bool { return b.WorkDir == b.SubmitDir && !b.IsRemote }
 
 // Rlimit is a resource limit of the submitting process. A Value of ^uint64(0) means unlimited.
 type Rlimit struct {

@@ -144,6 +144,7 @@ func (b *Batch) Code(coder *wire.Coder) {
 	wire.Uint(coder, 17, &b.ScriptSize)
 	wire.Uint(coder, 18, &b.EnvironmentSize)
 	coder.Since(2, "job.Batch.Snapshot", func() { wire.Pointer(coder, 390, &b.Snapshot) })
+	coder.Since(2, "job.Batch.IsRemote", func() { coder.Bool(411, &b.IsRemote) })
 }
 
 // Code implements wire.Message.

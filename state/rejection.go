@@ -33,7 +33,7 @@ func (m *Machine) forgiveInconclusive(r *jobRow, c *AttemptReport) *AttemptRepor
 		next = *r.Rejections
 	}
 	limit := secondOpinions
-	if b := &r.Request.Batch; c.Ended && b.WorkDir == b.SubmitDir {
+	if c.Ended && r.Request.Batch.HasProvenDir() {
 		limit = provenDirOpinions
 	} else if c.Ended && m.work.Version() >= 2 && lifecycle.WouldRejectionHold(&r.Job, m.work.now) {
 		return c // no other node has become free to try the directory, and a release would not correct a typo

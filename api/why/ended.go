@@ -436,7 +436,11 @@ func (e *ending) addRecord() {
 	}
 	e.noteFaults()
 	if j.Alloc == nil || j.Times.Start == 0 {
-		e.note("It ended as %s at %s, without having started.", j.State, e.format.date(j.Times.End))
+		when := "without having started"
+		if j.Attempt.Number > 0 {
+			when = "while it waited to run again"
+		}
+		e.note("It ended as %s at %s, %s.", j.State, e.format.date(j.Times.End), when)
 		return
 	}
 	elapsed := j.Times.End.Sub(j.Times.AttemptStart()).Round(time.Second)

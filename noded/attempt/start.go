@@ -31,7 +31,7 @@ type startState struct {
 	allTransferred bool             // the input has arrived on all of the job's nodes
 	hasRechecked   bool             // see recheckSnapshot
 	signals        []*pb.Signal     // received before the job was running
-	// hasChosenDir is set if the working directory is not that of the submission, so that it may exist nowhere.
+	// hasChosenDir is set if the working directory may exist nowhere; see job.Batch.HasProvenDir.
 	hasChosenDir bool
 }
 
@@ -220,7 +220,7 @@ func (a *runner) launchPrepared(p *launch.Prepared) {
 	a.hooks.MarkStarted()
 	a.data.hasStarted = true
 	if p.Spec != nil {
-		a.start.hasChosenDir = p.Request.Batch.WorkDir != p.Request.Batch.SubmitDir
+		a.start.hasChosenDir = !p.Request.Batch.HasProvenDir()
 		a.enter(lifecycle.Starting)
 		a.launchScript(p)
 		a.hooks.Observe(hook.Launched)

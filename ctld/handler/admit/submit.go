@@ -356,6 +356,7 @@ func (s *submission) applyDefaults(j *api.SubmitJob, out *state.NewJob) {
 	}
 	s.held = out.Hold.IsHeld()
 	s.setPartitions(req, s.resolveAlternates(req.Partitions))
+	req.Batch.IsRemote = req.Batch.SubmitHost == "" && s.snap.Version() >= 2 // the commands name their host
 	if s.r.Caller.Host != "" {
 		req.Batch.SubmitHost = s.r.Caller.Host
 	}

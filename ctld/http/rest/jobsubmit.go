@@ -244,6 +244,9 @@ func submitDirectory(ctx context.Context, client *httprpc.Client, submission *v1
 	if choices.Home == "" {
 		return "", &api.Error{Kind: api.ErrInvalid, Text: "the home directory of " + client.Caller.User + " is unknown", Hint: "give an absolute working directory"}
 	}
+	if below, ok := strings.CutPrefix(submission.WorkingDirectory, "~/"); ok {
+		return path.Join(choices.Home, below), nil
+	}
 	return choices.Home, nil
 }
 

@@ -83,7 +83,7 @@ func TestOutage_NamesTheLostQuorumAndOutlastsTheLastController(t *testing.T) {
 	since := `document.querySelector(".outdated strong").innerText`
 	before := evaluate[string](p, since)
 	s.Kill("ctld/c1")
-	p.waitForText("No controller answers")
+	p.waitForText("Its controller does not answer")
 	if after := evaluate[string](p, since); after != before {
 		t.Errorf("%q has become %q", before, after)
 	}

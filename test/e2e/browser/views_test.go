@@ -34,7 +34,7 @@ var busyViews = []struct{ name, path string }{
 	{"job-failed", "/jobs/2"},
 	{"job-rerun", "/jobs/2/rerun"},
 	{"job-recovered", "/jobs/4"},
-	{"job-long-name", "/jobs/15"},
+	{"job-long-name", "/jobs/16"},
 	{"services", "/services"},
 	{"service", "/services/chat"},
 	{"schedule", "/schedule"},
@@ -49,7 +49,7 @@ var busyViews = []struct{ name, path string }{
 
 // busyFigures are patterns for times, durations and sizes in the views, which a wrong unit would break.
 var busyFigures = map[string]string{
-	"overview":    `\d(ms|s|m) of 8h`,
+	"overview":    `\d(ms|s|m) of 10h`,
 	"jobs":        `96 CPUs · 375 GiB`,
 	"job-running": `7h \d+m left of 8h`,
 	"schedule":    `in \dh`,

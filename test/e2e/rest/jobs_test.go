@@ -20,6 +20,16 @@ func submitJob(c *client, submission v1.JobSubmission) string {
 	return must(c.api().Submit(c.t.Context(), submission))(c.t).ID
 }
 
+func TestJobSubmission_FailsAtOnceInAMistypedDirectory(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	id := submitJob(s.admin, v1.JobSubmission{Script: "#!/bin/sh\n", WorkingDirectory: s.dir + "/typo"})
+	s.admin.awaitState(id, "FAILED")
+	if why := s.admin.run("muster", "why", id); !strings.Contains(why, "/typo") || s.admin.getJob(id).Restarts > 3 {
+		t.Errorf("after %d restarts, muster why says:\n%s", s.admin.getJob(id).Restarts, why)
+	}
+}
+
 func TestJobSubmission(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "[timers]\nmin_job_age = \"2s\"\n")

@@ -19,7 +19,7 @@ var sourceHash string
 
 // pagePatterns match the paths of the views; see src/main.tsx.
 var pagePatterns = []string{
-	"/{$}", "/jobs", "/jobs/{id}", "/jobs/{id}/rerun", "/services", "/services/{name}", "/schedule", "/nodes", "/nodes/{name}", "/teams", "/usage", "/incidents", "/incidents/{id}", "/login",
+	"/{$}", "/jobs", "/jobs/{id}", "/jobs/{id}/rerun", "/services", "/services/{name}", "/schedule", "/nodes", "/nodes/{name}", "/teams", "/usage", "/incidents", "/incidents/{id}", "/messages", "/login",
 	"/gateway/{label}/{challenge}",
 }
 

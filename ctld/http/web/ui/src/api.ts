@@ -94,7 +94,7 @@ export function newRequestKey(): string {
 /** Makes a change and then refreshes the page's resources. */
 export async function send<T = void>(method: "POST" | "PUT" | "PATCH" | "DELETE", path: string, body?: unknown, idempotencyKey?: string): Promise<T> {
   const reply = await request<T>(method, path, body, undefined, idempotencyKey);
-  refresh();
+  refresh("action");
   return reply;
 }
 
@@ -162,8 +162,8 @@ export function useResource<T>(path: string | null, options: ResourceOptions = {
     };
     reload.current = load;
     load();
-    const unsubscribe = onRefresh((isReconnected) => {
-      if (isReconnected && (running || pace === "slow")) {
+    const unsubscribe = onRefresh((cause) => {
+      if (cause === "reconnection" && (running || pace === "slow")) {
         running?.abort(); // it may wait on a dead connection
         running = undefined;
         load();

@@ -10,8 +10,9 @@ export interface Connection {
   lostAt?: Timestamp;
 }
 
-/** isReconnected is true when the connection has returned. */
-type Listener = (isReconnected: boolean) => void;
+/** Why to fetch again: the cluster has changed, the user has changed it, or the connection has returned. */
+type Cause = "change" | "action" | "reconnection";
+type Listener = (cause: Cause) => void;
 
 const listeners = new Set<Listener>();
 
@@ -21,8 +22,8 @@ export function onRefresh(listener: Listener): () => void {
   return () => listeners.delete(listener);
 }
 
-export function refresh(isReconnected = false): void {
-  listeners.forEach((listener) => listener(isReconnected));
+export function refresh(cause: Cause = "change"): void {
+  listeners.forEach((listener) => listener(cause));
 }
 
 /** The server sends at least a ping every five seconds. A longer silence means that its host is gone. */
@@ -59,7 +60,7 @@ export function useLiveConnection(): Connection {
       retryMs = firstRetryMs;
       setConnection((old) => (old.state === "live" ? old : { state: "live" }));
       if (missedChanges) {
-        refresh(isLost);
+        refresh(isLost ? "reconnection" : "change");
       }
       missedChanges = isLost = false;
     };

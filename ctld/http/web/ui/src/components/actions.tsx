@@ -123,8 +123,8 @@ function Dialog({ question: { title, body, button, run, danger, requestKey }, on
       <form class="stack" onSubmit={submit}>
         <h2 id={titleID}>{title}</h2>
         {body}
+        {error && <p class="small muted">The last try failed{error.isTransient && ", but may have taken effect"}:</p>}
         {error && <ErrorNotice error={error} />}
-        {error?.status === 0 && <p class="small muted">The change may have been made nevertheless.</p>}
         <div class="row">
           <span class="spacer" />
           <button type="button" onClick={(event) => isRepeat(event) || dialog.current?.close()}>

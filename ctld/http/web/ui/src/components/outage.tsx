@@ -12,7 +12,7 @@ export function OutdatedNotice({ outdated: { since, error } }: { outdated: Outda
   // This request succeeds on a controller that has no leader.
   const controllers = useResource<Schemas["ControllerList"]>("/controllers", { isHidden: true });
   const status = controllers.error ? undefined : controllers.data;
-  let cause = error && error.status !== 0 ? error.message : "No controller answers. Check your network connection; the page keeps trying.";
+  let cause = error && error.status !== 0 ? error.message : "Its controller does not answer, or your network is down. If another controller answers, the page moves there once no dialog is open.";
   if (status && !status.has_quorum) {
     const unreachable = status.items.filter((c) => !c.up).map((c) => c.name);
     cause = `The cluster has lost quorum${unreachable.length > 0 ? `: ${describeUnreachable(unreachable)}` : ""}. Running jobs continue, but nothing can be changed.`;

@@ -8,6 +8,7 @@ import { Badge, Time } from "../../components/status";
 import { Table } from "../../components/table";
 import { formatCount, formatDuration, formatTime, humanize, pluralize } from "../../format";
 import { secondsBetween, type Timestamp } from "../../time";
+import { onRefresh } from "../../live";
 
 type Why = Schemas["JobWhy"];
 
@@ -24,6 +25,7 @@ export function WhyCard({ path, job, isArray }: { path: string; job: Schemas["Jo
       reload();
     }
   }, [trigger]);
+  useEffect(() => onRefresh((cause) => cause === "action" && reload()), []); // such as a rerun, which leaves the job itself as it was
   useEffect(() => {
     const timer = setInterval(() => document.hidden || reload(), (error || data?.partial ? retryMs : refreshMs) * (0.9 + Math.random() / 5));
     return () => clearInterval(timer);

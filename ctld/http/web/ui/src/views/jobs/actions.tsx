@@ -74,7 +74,7 @@ function RequeueEffect(props: EffectProps) {
   if (!job.array) {
     return (
       <>
-        <p>{active > 0 ? "The job is stopped, loses its unsaved work, and returns" : "The job returns"} to the queue. Its script then runs from the beginning.</p>
+        <p>{active > 0 ? "The job is stopped, loses its unsaved work, and returns" : "The job returns"} to the queue. After the cluster’s delay for requeued jobs, its script runs from the beginning.</p>
         <Components id={props.id} job={job} />
         {completed > 0 && <Notice tone="warn">The job has succeeded. Running it again {overwrites} that it has written.</Notice>}
       </>
