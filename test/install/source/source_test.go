@@ -63,7 +63,7 @@ func TestGoInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if !slices.Contains([]string{"muster", "musterd", "muster-cmds", "muster-shepherd", "muster-user-helper", "muster-nvml"}, e.Name()) {
+		if !slices.Contains([]string{"muster", "musterd", "muster-cmds", "muster-shepherd", "muster-user-helper", "muster-nvml", "muster-laptop"}, e.Name()) {
 			t.Errorf("go install installs %s", e.Name())
 		}
 	}
