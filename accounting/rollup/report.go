@@ -112,6 +112,18 @@ func (r *Report) ListEvent(e *accounting.Event) {
 	}
 }
 
+// Live selects the parts of the present state that a Report includes. Each costs a pass over the jobs or the nodes.
+type Live uint8
+
+// The flags of a Live.
+const (
+	LiveJobs  Live = 1 << iota // those that have started
+	LiveWaits                  // the pending jobs
+	LiveNodes                  // and reservations
+
+	AllLive = LiveJobs | LiveWaits | LiveNodes
+)
+
 // AddJob adds a period of a job, which need not have ended, without its use of GPUs.
 func (r *Report) AddJob(j *job.Job, p *job.Period) {
 	from, to, cpus := waitInterval(j, p)

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api"
 	"muster/api/pb"
 	"muster/conf/settings"
@@ -234,7 +235,7 @@ func (p peer) Ledger(ctx context.Context, req *pb.LedgerRequest, _ ...grpc.CallO
 func (c cluster) wantUnavailable(l *Ledger) {
 	c.t.Helper()
 	ctx := c.t.Context()
-	_, usageErr := l.UsageRollup(ctx, 0, c.Now())
+	_, usageErr := l.UsageRollup(ctx, 0, c.Now(), rollup.AllLive)
 	for query, err := range map[string]error{
 		"jobs":   l.Scan(ctx, l.cfg.Core.Snapshot(), accounting.Scan{}, func(*job.Job) bool { return true }),
 		"audits": l.Audits(ctx, 0, 0, func(*accounting.Audit) bool { return true }),

@@ -74,7 +74,7 @@ func (l *Ledger) diskUsage(ctx context.Context, from, to job.Time) (*rollup.Repo
 
 // UsageRollup implements service.Ledger. It reads the rollups before taking the state snapshot, so a
 // job that ends in between is counted exactly once.
-func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error) {
+func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time, live rollup.Live) (*rollup.Report, error) {
 	const tries = 4
 	for range tries {
 		u, through, err := l.diskUsage(ctx, from, to)
@@ -93,24 +93,35 @@ func (l *Ledger) UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Re
 		if first, _ := snap.OutboxRange(); first > through+1 {
 			continue // records left the outbox after the rollups were read
 		}
-		addLiveUsage(u, snap, through, max(l.cfg.Core.Now(), snap.Now()))
+		addLiveUsage(u, snap, through, live, max(l.cfg.Core.Now(), snap.Now()))
 		return u, nil
 	}
 	return nil, api.Errorf(api.ErrUnavailable, "finished jobs are arriving faster than usage can be read; retry")
 }
 
-// addLiveUsage adds the usage that the ledger lacks: outbox records after through, running and
-// pending jobs, and the current state of nodes and reservations.
-func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, now job.Time) {
+// addLiveUsage adds the usage that the ledger lacks: outbox records after through, and the parts of the state in live.
+func addLiveUsage(u *rollup.Report, snap *state.Snapshot, through uint64, live rollup.Live, now job.Time) {
 	for _, r := range snap.Outbox(through + 1) {
 		u.Add(&r)
 	}
-	for j := range snap.UnrecordedJobs() {
-		u.AddJob(j, snap.Period(j, now))
+	if live&rollup.LiveJobs != 0 {
+		for j := range snap.UnrecordedJobs() {
+			if j.Times.Submit.Unix() < u.To {
+				u.AddJob(j, snap.Period(j, now))
+			}
+		}
 	}
-	for j := range snap.PendingJobs() {
-		u.AddJob(j, j.Period(now))
+	if live&rollup.LiveWaits != 0 {
+		for j := range snap.PendingJobs() {
+			u.AddJob(j, j.Period(now))
+		}
 	}
+	if live&rollup.LiveNodes != 0 {
+		addLiveNodes(u, snap, now)
+	}
+}
+
+func addLiveNodes(u *rollup.Report, snap *state.Snapshot, now job.Time) {
 	for n := range snap.Nodes() {
 		if e := state.NodeEvent(n, now); e != nil {
 			u.Add(&accounting.Record{Event: e})

@@ -215,9 +215,9 @@ type Ledger interface {
 	// Incidents calls f for each revision of an incident that was written at or after from, oldest first.
 	Incidents(ctx context.Context, from job.Time, f func(*job.Incident) bool) error
 	// UsageRollup returns job usage and cluster utilization between two times, which are rounded
-	// outward to whole hours in the cluster's time zone. Anything still in progress counts up to
+	// outward to whole hours in the cluster's time zone. Of what is still in progress, the parts in live count up to
 	// now.
-	UsageRollup(ctx context.Context, from, to job.Time) (*rollup.Report, error)
+	UsageRollup(ctx context.Context, from, to job.Time, live rollup.Live) (*rollup.Report, error)
 }
 
 // HistoryScan selects the records of Ledger.JobsBackward.

@@ -57,7 +57,7 @@ func (p fakeLedger) JobsByNumber(context.Context, []uint64, func(uint64, *job.Jo
 	return nil
 }
 
-func (p fakeLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+func (p fakeLedger) UsageRollup(context.Context, job.Time, job.Time, rollup.Live) (*rollup.Report, error) {
 	return nil, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/flowcontrol"
 	"muster/ctld/service"
@@ -184,7 +185,7 @@ func filterNewEvents(ctx context.Context, core service.Core, list []api.UsageEve
 	if from <= 0 || from >= to || to > core.Now() {
 		return nil, api.Invalid("an imported event must start before it ends and must end in the past")
 	}
-	use, err := core.Ledger().UsageRollup(ctx, from, to)
+	use, err := core.Ledger().UsageRollup(ctx, from, to, rollup.AllLive)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api/convert"
 	"muster/api/pages"
 	"muster/ctld/service"
@@ -113,7 +114,7 @@ type nodeEvent struct {
 
 // readEvents reads when the selected nodes were out of service or reserved.
 func (c *Chart) readEvents(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, from, to job.Time) error {
-	usage, err := ledger.UsageRollup(ctx, from, to)
+	usage, err := ledger.UsageRollup(ctx, from, to, rollup.LiveNodes)
 	if err != nil {
 		return err
 	}

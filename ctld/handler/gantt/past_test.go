@@ -39,7 +39,7 @@ func (l *pastLedger) Scan(_ context.Context, _ *state.Snapshot, scan accounting.
 	return l.err
 }
 
-func (l *pastLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+func (l *pastLedger) UsageRollup(context.Context, job.Time, job.Time, rollup.Live) (*rollup.Report, error) {
 	return &rollup.Report{Events: l.events}, nil
 }
 

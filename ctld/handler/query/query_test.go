@@ -472,7 +472,7 @@ func (*badMessage) Code(w *wire.Coder) {
 
 // UsageRollup implements service.Ledger by summing the snapshot's outbox, running jobs and
 // reservations.
-func (c *fakeCore) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Report, error) {
+func (c *fakeCore) UsageRollup(_ context.Context, from, to job.Time, _ rollup.Live) (*rollup.Report, error) {
 	u := rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix())
 	for _, r := range c.m.Snapshot().Outbox(0) {
 		u.Add(&r)

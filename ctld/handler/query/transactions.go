@@ -90,7 +90,7 @@ func (t *registryLister) events(ctx context.Context) error {
 	if to == 0 || to > now {
 		to = now + 1000
 	}
-	use, err := t.core.Ledger().UsageRollup(ctx, from, to)
+	use, err := t.core.Ledger().UsageRollup(ctx, from, to, rollup.AllLive)
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func reportUsage(ctx context.Context, core service.Core, r *service.Request, q *
 	if q.From >= q.To {
 		return nil, api.Errorf(api.ErrInvalid, "the report period must start before it ends and at most a year from now")
 	}
-	u, err := core.Ledger().UsageRollup(ctx, q.From, q.To)
+	u, err := core.Ledger().UsageRollup(ctx, q.From, q.To, rollup.AllLive)
 	if err != nil {
 		return nil, err
 	}

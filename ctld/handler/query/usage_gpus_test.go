@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/read/readmodel"
 	"muster/ctld/service"
@@ -138,7 +139,7 @@ func TestGPUTimes_NameOnlyWhatTheCallerMaySee(t *testing.T) {
 		c.runOnGPU(t, "n1", 4000)
 		c.since = c.now
 		c.now += 60_000
-		u, _ := c.UsageRollup(t.Context(), c.since, c.now)
+		u, _ := c.UsageRollup(t.Context(), c.since, c.now, rollup.AllLive)
 		for n := range c.Snapshot().Nodes() {
 			u.Add(&accounting.Record{Event: state.NodeEvent(n, c.now)})
 		}

@@ -45,7 +45,7 @@ func (u *reservationUsage) sumUsage(ctx context.Context, name string, from, to i
 	if first >= last {
 		return sum, u.addFromRecords(ctx, &sum, name, from, to)
 	}
-	whole, err := u.core.Ledger().UsageRollup(ctx, job.Time(first*1000), job.Time(last*1000))
+	whole, err := u.core.Ledger().UsageRollup(ctx, job.Time(first*1000), job.Time(last*1000), rollup.AllLive)
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/api"
 	"muster/ctld/service"
 	"muster/health"
@@ -57,7 +58,7 @@ func busyUntil(e *accounting.Event, jobs []interval) job.Time {
 // load reads the records that are relevant to the period.
 func (h *history) load(ctx context.Context, ledger service.Ledger, snap *state.Snapshot, now job.Time) error {
 	// Rollups take whole seconds, so round the end up.
-	usage, err := ledger.UsageRollup(ctx, h.period.from, h.period.to.Add(time.Second))
+	usage, err := ledger.UsageRollup(ctx, h.period.from, h.period.to.Add(time.Second), rollup.AllLive)
 	if err != nil {
 		return err
 	}

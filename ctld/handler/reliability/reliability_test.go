@@ -36,7 +36,7 @@ type fakeLedger struct {
 	incidents []job.Incident
 }
 
-func (l *fakeLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+func (l *fakeLedger) UsageRollup(context.Context, job.Time, job.Time, rollup.Live) (*rollup.Report, error) {
 	return &rollup.Report{Events: l.events}, nil
 }
 

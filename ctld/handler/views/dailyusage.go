@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"muster/accounting"
+	"muster/accounting/rollup"
 	"muster/ctld/service"
 	"muster/internal/timezone"
 	"muster/job"
@@ -67,7 +68,7 @@ func (u *dailyUsage) read(ctx context.Context, core service.Core) ([]usageDay, e
 }
 
 func readUsageDay(ctx context.Context, ledger service.Ledger, start, end, now time.Time) (usageDay, error) {
-	report, err := ledger.UsageRollup(ctx, job.NewTime(start), job.NewTime(end))
+	report, err := ledger.UsageRollup(ctx, job.NewTime(start), job.NewTime(end), rollup.LiveJobs)
 	if err != nil {
 		return usageDay{}, err
 	}

@@ -50,7 +50,7 @@ func (overviewCore) Ledger() service.Ledger { return dailyLedger{} }
 // dailyLedger reports that bob has used two CPU-hours in every period.
 type dailyLedger struct{ service.Ledger }
 
-func (dailyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+func (dailyLedger) UsageRollup(context.Context, job.Time, job.Time, rollup.Live) (*rollup.Report, error) {
 	totals := &rollup.Totals{Allocated: accounting.TRESList{{Name: "cpu", Count: 7200}}}
 	return &rollup.Report{Totals: map[rollup.Key]*rollup.Totals{{Account: "bio", User: "bob"}: totals}}, nil
 }

@@ -139,7 +139,7 @@ func (emptyLedger) JobsBackward(context.Context, service.HistoryScan, func(uint6
 	return service.HistoryPosition{}, nil
 }
 
-func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time) (*rollup.Report, error) {
+func (emptyLedger) UsageRollup(context.Context, job.Time, job.Time, rollup.Live) (*rollup.Report, error) {
 	return &rollup.Report{}, nil
 }
 

@@ -370,6 +370,6 @@ func (l *memoryLedger) JobsByNumber(_ context.Context, numbers []uint64, f func(
 	return nil
 }
 
-func (*memoryLedger) UsageRollup(_ context.Context, from, to job.Time) (*rollup.Report, error) {
+func (*memoryLedger) UsageRollup(_ context.Context, from, to job.Time, _ rollup.Live) (*rollup.Report, error) {
 	return rollup.NewReport(rollup.Calendar{Zone: time.UTC}, from.Unix(), to.Unix()), nil
 }
