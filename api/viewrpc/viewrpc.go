@@ -40,6 +40,8 @@ var (
 	MethodJob = View[JobQuery, v1.Job]{Name: "view.job", Read: api.ReadLive}
 	// MethodJobWhy explains a job in any state.
 	MethodJobWhy = View[JobWhyQuery, v1.JobWhy]{Name: "view.job.why", Read: api.ReadLinearizable}
+	// MethodJobPipeline returns the graph of a job's pipeline; since version 2.
+	MethodJobPipeline = View[JobQuery, pages.Pipeline]{Name: "view.job.pipeline", Read: api.ReadLive}
 	// MethodJobTelemetry returns a job's usage over time.
 	MethodJobTelemetry = View[JobTelemetryQuery, v1.JobTelemetry]{Name: "view.job.telemetry", Read: api.ReadLive}
 	// MethodJobOutput returns a part of a job's output.
@@ -64,6 +66,10 @@ var (
 	MethodRollout = View[struct{}, v1.Rollout]{Name: "view.rollout", Read: api.ReadLinearizable}
 	// MethodPlan returns the scheduler's plan.
 	MethodPlan = View[pages.PlanQuery, pages.Plan]{Name: "view.plan", Read: api.ReadLinearizable}
+	// MethodMaintenance says what reserving nodes for maintenance would do; since version 2.
+	MethodMaintenance = View[pages.MaintenanceQuery, pages.MaintenancePreview]{Name: "view.maintenance", Read: api.ReadLive}
+	// MethodServiceTable returns the pages of services; since version 2.
+	MethodServiceTable = View[pages.ServiceTableQuery, pages.ServiceTable]{Name: "view.service_table", Read: api.ReadLive}
 	// MethodTeams returns the teams' quotas and usage.
 	MethodTeams = View[pages.TeamsQuery, pages.Teams]{Name: "view.teams", Read: api.ReadLive}
 	// MethodIncidents lists incidents.
