@@ -49,14 +49,15 @@ func (b *Builder) repeatOrder(v *view.View, entries []Entry) []Entry {
 	}
 	slices.SortStableFunc(placed, func(x, y keyedEntry[Entry]) int { return cmp.Compare(x.key, y.key) })
 
-	// Nothing says what the jobs behind a lost fence compete for, so every job behind it must stand for them.
+	// Nothing says what the jobs behind a lost fence compete for, so every job behind it, and every new one, must stand for them.
 	gap := uint64(math.MaxUint64)
 	if at := slices.IndexFunc(v.Shortlist.Fences, func(id job.ID) bool { return !isReady[id] }); at >= 0 {
 		gap = keyOf(&v.Shortlist.Jobs[v.Shortlist.Fences[at]].Places[0])
 	}
+	hasGap := gap != math.MaxUint64
 	entries = entries[:0]
 	for _, p := range placed {
-		if p.key > gap && p.entry.Role == view.Listed {
+		if p.entry.Role == view.Listed && (p.key > gap || hasGap && !p.entry.isPlaced) {
 			p.entry.Role = view.Fence
 		}
 		entries = append(entries, p.entry)

@@ -1,5 +1,12 @@
 package quota
 
+import (
+	"slices"
+
+	"muster/gres"
+	"muster/partition/placement"
+)
+
 // Contest records the guarantees on which waiting jobs depend.
 type Contest struct {
 	ledger *Ledger
@@ -26,4 +33,12 @@ func (c *Contest) Affects(account string) bool {
 // MayCover reports whether any guarantee can cover the jobs of an account.
 func (l *Ledger) MayCover(account string) bool {
 	return l.lookup(account).hasCover(func(*scope) bool { return true })
+}
+
+// MayCharge reports whether a job on a node can count against any guarantee.
+func (l *Ledger) MayCharge(h *placement.Host) bool {
+	return slices.ContainsFunc(l.resources, func(r *resource) bool {
+		installed, _ := r.acceleratorsOf(h)
+		return installed > 0 || !gres.IsAccelerator(r.gres)
+	})
 }

@@ -236,7 +236,7 @@ func TestLongQueue_GuaranteesHoldUpOnlyTheAccountsThatShareOne(t *testing.T) {
 		return func(r *job.Request) { r.Account = name }
 	}
 	withLongQueue(t, func(c *longQueueCluster) func(*job.Request) {
-		for _, line := range []string{"add account lab GuaranteedTRES=cpu=2", "add account other GuaranteedTRES=cpu=1", "add user root Account=lab,other"} {
+		for _, line := range []string{"add account name=lab guaranteedtres=cpu=2", "add account name=other guaranteedtres=cpu=1", "add user name=root account=lab,other"} {
 			if _, err := c.core.Sacctmgr(c.t, 0, line); err != nil {
 				c.t.Fatal(err)
 			}
