@@ -64,7 +64,7 @@ func newBenchmark(ctx context.Context, c *cluster, s settings) (*benchmark, erro
 	if err := c.extendConfig(workload.ClusterTables() + probeTables); err != nil {
 		return nil, err
 	}
-	for _, args := range workload.AccountCommands() {
+	for _, args := range workload.AccountCommands(s.guarantee) {
 		if _, err := c.command("sacctmgr", append([]string{"--immediate"}, args...)...); err != nil {
 			return nil, err
 		}

@@ -28,10 +28,9 @@ import (
 
 // initialConfig is the cluster file before the simulated nodes are added. A development cluster
 // needs one real node.
-const initialConfig = `defaults = "slurm" # the results are compared with Slurm's
+const initialConfig = `defaults = %q
 [policy]
-order = %q
-def_mem_per_cpu = 2000
+def_mem_per_cpu = 1800
 enforce = ["associations", "limits", "qos"]
 [limits]
 max_jobs = 10_000_000
@@ -69,7 +68,7 @@ func startCluster(s settings) (*cluster, error) {
 
 func (c *cluster) start(s settings) error {
 	initial := filepath.Join(c.tmp, "initial.toml")
-	text := fmt.Appendf(nil, initialConfig, s.order)
+	text := fmt.Appendf(nil, initialConfig, s.defaults)
 	if s.heartbeat != 0 {
 		text = fmt.Appendf(text, "[timers]\nheartbeat = %q\n", s.heartbeat)
 	}

@@ -29,6 +29,7 @@ const (
 type curvePoint struct {
 	sbatch, squeue       []time.Duration
 	starts               []time.Duration // from the end of a probe job to the next start
+	otherStarts          []time.Duration // the same for the other jobs, which are mostly backfilled
 	jobs                 float64         // records in memory
 	liveHeap, peakMemory float64
 	snapshotTime         time.Duration
@@ -54,7 +55,7 @@ func (b *benchmark) measureCurve(ctx context.Context) error {
 		return err
 	}
 	fmt.Printf("live heap without jobs: %.0f MB\n", empty.liveHeap/1e6)
-	fmt.Println("| Nodes | Controllers | Pending | sbatch, ms | squeue --me, ms | End to start: median, 99th percentile, ms " +
+	fmt.Println("| Nodes | Controllers | Pending | sbatch, ms | squeue --me, ms | End to start: median, 99th percentile, ms | Other starts " +
 		"| Live heap, MB | For each job, kB | Peak memory, MB | Snapshot, s | Snapshot, MB " +
 		"| Failover: submission, start, s | Cold start: submission, start, s |")
 	for _, pending := range b.settings.curve {
@@ -70,8 +71,8 @@ func (b *benchmark) measureCurve(ctx context.Context) error {
 			}
 		}
 		ms := func(samples []time.Duration, p int) float64 { return 1000 * percentile(samples, p).Seconds() }
-		fmt.Printf("| %d | %d | %d | %.1f | %.1f | %.0f, %.0f | %.0f | %.1f | %.0f | %.2f | %.1f | %s | %s |\n",
-			b.settings.nodes, b.settings.controllers, pending, ms(p.sbatch, 50), ms(p.squeue, 50), ms(p.starts, 50), ms(p.starts, 99),
+		fmt.Printf("| %d | %d | %d | %.1f | %.1f | %.0f, %.0f | %s | %.0f | %.1f | %.0f | %.2f | %.1f | %s | %s |\n",
+			b.settings.nodes, b.settings.controllers, pending, ms(p.sbatch, 50), ms(p.squeue, 50), ms(p.starts, 50), ms(p.starts, 99), summarize(p.otherStarts),
 			p.liveHeap/1e6, (p.liveHeap-empty.liveHeap)/p.jobs/1e3, p.peakMemory/1e6,
 			p.snapshotTime.Seconds(), float64(p.snapshotSize)/1e6, p.failover, p.coldStart)
 	}
@@ -89,7 +90,7 @@ func (b *benchmark) measureProbes(ctx context.Context, p *curvePoint) error {
 	if err := await(ctx, b.recorder.checkProbesRun); err != nil {
 		return err
 	}
-	if p.starts, _ = b.recorder.waits(time.Now()); len(p.starts) == 0 {
+	if p.starts, p.otherStarts = b.recorder.waits(time.Now()); len(p.starts) == 0 {
 		return errors.New("no probe job has ended; raise -for or -ends")
 	}
 	return nil

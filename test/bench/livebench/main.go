@@ -35,7 +35,8 @@ type settings struct {
 	curve       []int // ascending numbers of pending jobs
 	endsPerSec  float64
 	duration    time.Duration
-	order       string
+	defaults    string
+	guarantee   uint64
 	heartbeat   time.Duration
 	scrape      bool
 	faults      int
@@ -53,7 +54,8 @@ func main() {
 	flag.Func("curve", "instead of -pending, grow the queue through these comma-separated sizes, and print a table row for each", s.setCurve)
 	flag.Float64Var(&s.endsPerSec, "ends", 20, "jobs that end per second, half of them probe jobs")
 	flag.DurationVar(&s.duration, "for", 2*time.Minute, "how long to measure starts")
-	flag.StringVar(&s.order, "order", "balanced", "queue order: balanced or slurm")
+	flag.StringVar(&s.defaults, "defaults", "recommended", "the cluster's defaults: recommended or slurm")
+	flag.Uint64Var(&s.guarantee, "guarantee", 0, "guarantee each account this many GPUs")
 	flag.DurationVar(&s.heartbeat, "heartbeat", 0, "heartbeat interval of the nodes; 0 is the default of cluster.toml")
 	flag.BoolVar(&s.scrape, "scrape", false, "measure scrapes of the metrics endpoints instead of starts")
 	flag.IntVar(&s.faults, "faults", 0, "instead of starts, measure the health monitoring, with a fault on this many nodes at once")

@@ -132,6 +132,10 @@ func (b *benchmark) listViews() ([]*view, error) {
 	}, nil
 }
 
+// slowestRequest is a script that separates the controller's part of a view's time from the browser's.
+const slowestRequest = `performance.getEntriesByType("resource").filter((e) => e.name.includes("/api/") && !e.name.includes("/changes"))
+	.map((e) => [Math.round(e.responseStart - e.requestStart), new URL(e.name).pathname]).sort((a, b) => b[0] - a[0])[0].join(" ms for ")`
+
 // loadViews times each view in Chromium, from the navigation until it is painted with its data.
 func (b *benchmark) loadViews(ctx context.Context, views []*view, token string) error {
 	tab, err := browser.Open(ctx)
@@ -143,6 +147,7 @@ func (b *benchmark) loadViews(ctx context.Context, views []*view, token string) 
 		return err
 	}
 	times := map[*view][]time.Duration{}
+	slowest := map[*view]string{}
 	for range loadRuns { // alternating between views lets the server's short-lived caches expire
 		for _, v := range views {
 			begin := time.Now()
@@ -150,6 +155,9 @@ func (b *benchmark) loadViews(ctx context.Context, views []*view, token string) 
 				return fmt.Errorf("load %s: %w", v.path, err)
 			}
 			times[v] = append(times[v], time.Since(begin))
+			if slowest[v], err = browser.Evaluate[string](tab, slowestRequest); err != nil {
+				return err
+			}
 			requests, err := tab.Requests()
 			if err != nil {
 				return err
@@ -158,7 +166,7 @@ func (b *benchmark) loadViews(ctx context.Context, views []*view, token string) 
 		}
 	}
 	for _, v := range views {
-		fmt.Printf("view %s: %s\n", v.name, summarize(times[v]))
+		fmt.Printf("view %s: %s; its slowest request in the last run: %s\n", v.name, summarize(times[v]), slowest[v])
 	}
 	if b.settings.screenshots == "" {
 		return nil

@@ -83,10 +83,10 @@ func NodeTable(nodes []partition.Node) string {
 }
 
 // AccountCommands returns the arguments of the sacctmgr calls that create the QOS, accounts and
-// users.
-func (w *Workload) AccountCommands() [][]string {
+// users. guarantee is as in Size.
+func (w *Workload) AccountCommands(guarantee uint64) [][]string {
 	var commands [][]string
-	for _, c := range registryChanges(Size{}) {
+	for _, c := range registryChanges(Size{Guarantee: guarantee}) {
 		switch a := c.Assoc; {
 		case c.QOS != nil:
 			args := []string{"add", "qos", c.QOS.Name, fmt.Sprint("Priority=", c.QOS.Priority)}
@@ -99,7 +99,7 @@ func (w *Workload) AccountCommands() [][]string {
 			if n, ok := a.Limits.MaxJobs.Get(); ok {
 				args = append(args, fmt.Sprint("MaxJobs=", n))
 			}
-			commands = append(commands, appendTRES(args, "GrpTRES", a.Limits.GrpTRES))
+			commands = append(commands, appendTRES(appendTRES(args, "GrpTRES", a.Limits.GrpTRES), "GuaranteedTRES", a.GuaranteedTRES))
 		}
 	}
 	return commands
